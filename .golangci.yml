@@ -54,29 +54,29 @@ linters:
           allow: [footfall/behavior, footfall/messages]
         trackers:
           list-mode: lax
-          files: ["${config-path}/trackers/**", "!$test"]
+          files: ["${config-path}/internal/trackers/**", "!$test"]
           deny: *ours
-          allow: [footfall/trackers, footfall/messages, footfall/store$]
+          allow: [footfall/internal/trackers, footfall/messages, footfall/store$]
         audiences:
           list-mode: lax
-          files: ["${config-path}/audiences/**", "!$test"]
+          files: ["${config-path}/actors/audiences/**", "!$test"]
           deny: *ours
-          allow: [footfall/audiences, footfall/behavior, footfall/messages]
+          allow: [footfall/actors/audiences, footfall/behavior, footfall/messages]
         audiences-tests:
           list-mode: lax
-          files: ["${config-path}/audiences/**_test.go"]
+          files: ["${config-path}/actors/audiences/**_test.go"]
           deny: *ours
-          allow: [footfall/audiences, footfall/behavior, footfall/messages, footfall/store]
+          allow: [footfall/actors/audiences, footfall/behavior, footfall/messages, footfall/store]
         actors:
           list-mode: lax
           files: ["${config-path}/actors/**", "!$test"]
           deny: *ours
-          allow: [footfall/actors, footfall/audiences, footfall/behavior, footfall/messages, footfall/store$]
+          allow: [footfall/actors, footfall/actors/audiences, footfall/behavior, footfall/messages, footfall/store$]
         actors-tests:
           list-mode: lax
           files: ["${config-path}/actors/**_test.go"]
           deny: *ours
-          allow: [footfall/actors, footfall/audiences, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
+          allow: [footfall/actors, footfall/actors/audiences, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
         cluster:
           list-mode: lax
           files: ["${config-path}/cluster/**", "!$test"]
@@ -89,14 +89,14 @@ linters:
           allow: [footfall/cluster, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
         datasets:
           list-mode: lax
-          files: ["${config-path}/datasets/**", "!$test"]
+          files: ["${config-path}/internal/datasets/**", "!$test"]
           deny: *ours
-          allow: [footfall/datasets, footfall/behavior, footfall/messages]
+          allow: [footfall/internal/datasets, footfall/behavior, footfall/messages]
         datasets-tests:
           list-mode: lax
-          files: ["${config-path}/datasets/**_test.go"]
+          files: ["${config-path}/internal/datasets/**_test.go"]
           deny: *ours
-          allow: [footfall/datasets, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
+          allow: [footfall/internal/datasets, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
         inference:
           list-mode: lax
           files: ["${config-path}/inference/**", "!$test"]
@@ -109,14 +109,14 @@ linters:
           allow: [footfall/inference, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
         rabbitmq:
           list-mode: lax
-          files: ["${config-path}/rabbitmq/**", "!$test"]
+          files: ["${config-path}/internal/rabbitmq/**", "!$test"]
           deny: *ours
-          allow: [footfall/rabbitmq, footfall/behavior, footfall/messages]
+          allow: [footfall/internal/rabbitmq, footfall/behavior, footfall/messages]
         rabbitmq-tests:
           list-mode: lax
-          files: ["${config-path}/rabbitmq/**_test.go"]
+          files: ["${config-path}/internal/rabbitmq/**_test.go"]
           deny: *ours
-          allow: [footfall/rabbitmq, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
+          allow: [footfall/internal/rabbitmq, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
         store:
           list-mode: lax
           files: ["${config-path}/store/**", "!$test"]
@@ -129,29 +129,29 @@ linters:
           allow: [footfall/store, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
         api:
           list-mode: lax
-          files: ["${config-path}/api/**", "!$test"]
+          files: ["${config-path}/internal/api/**", "!$test"]
           deny: *ours
-          allow: [footfall/api, footfall/docs, footfall/trackers, footfall/actors, footfall/audiences, footfall/cluster, footfall/datasets, footfall/inference, footfall/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
+          allow: [footfall/internal/api, footfall/docs, footfall/internal/trackers, footfall/actors, footfall/actors/audiences, footfall/cluster, footfall/internal/datasets, footfall/inference, footfall/internal/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
         backup:
           list-mode: lax
-          files: ["${config-path}/backup/**", "!$test"]
+          files: ["${config-path}/internal/backup/**", "!$test"]
           deny: *ours
-          allow: [footfall/backup, footfall/actors, footfall/audiences, footfall/cluster, footfall/datasets, footfall/inference, footfall/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
+          allow: [footfall/internal/backup, footfall/actors, footfall/actors/audiences, footfall/cluster, footfall/internal/datasets, footfall/inference, footfall/internal/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
         delivery:
           list-mode: lax
-          files: ["${config-path}/delivery/**", "!$test"]
+          files: ["${config-path}/internal/delivery/**", "!$test"]
           deny: *ours
-          allow: [footfall/delivery, footfall/actors, footfall/audiences, footfall/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
+          allow: [footfall/internal/delivery, footfall/actors, footfall/actors/audiences, footfall/internal/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
         learning:
           list-mode: lax
-          files: ["${config-path}/learning/**", "!$test"]
+          files: ["${config-path}/internal/learning/**", "!$test"]
           deny: *ours
-          allow: [footfall/learning, footfall/actors, footfall/audiences, footfall/cluster, footfall/datasets, footfall/inference, footfall/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
+          allow: [footfall/internal/learning, footfall/actors, footfall/actors/audiences, footfall/cluster, footfall/internal/datasets, footfall/inference, footfall/internal/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
         warehouse:
           list-mode: lax
-          files: ["${config-path}/warehouse/**", "!$test"]
+          files: ["${config-path}/internal/warehouse/**", "!$test"]
           deny: *ours
-          allow: [footfall/warehouse, footfall/actors, footfall/audiences, footfall/cluster, footfall/datasets, footfall/inference, footfall/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
+          allow: [footfall/internal/warehouse, footfall/actors, footfall/actors/audiences, footfall/cluster, footfall/internal/datasets, footfall/inference, footfall/internal/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
         deploy-local:
           list-mode: lax
           files: ["${config-path}/deploy/local/**"]
@@ -162,11 +162,11 @@ linters:
           files: ["${config-path}/node/**", "!$test"]
           deny:
             - {pkg: footfall/cmd, desc: "the commands import the node, not the other way round"}
-            - {pkg: footfall/bench, desc: "benchmarks measure the node; it has no code for them"}
+            - {pkg: footfall/tools/bench, desc: "benchmarks measure the node; it has no code for them"}
             - {pkg: footfall/deploy/local, desc: "for tests, benchmarks and targets of the Makefile"}
         bench:
           list-mode: lax
-          files: ["${config-path}/bench/**"]
+          files: ["${config-path}/tools/bench/**"]
           deny:
             - {pkg: footfall/cmd, desc: "the commands import the benchmarks, not the other way round"}
         footfall:

@@ -1,5 +1,5 @@
 # All commands to build, run and test Footfall, for people and for CI. Every target first installs what it needs; except
-# for packages of apt, that stays in the checkout. Longer steps are in scripts/.
+# for packages of apt, that stays in the checkout. Longer steps are in tools/scripts/.
 #
 # Variables, on the command line or in the environment:
 #   DATA="FILE…"       run: load your own orders; MAP=NAME|FILE: what their columns mean (docs/import.md)
@@ -33,18 +33,21 @@ export TENSORFLOW ?= cpu
 export PYTHON KEY REGISTRY
 export PATH := $(CURDIR)/.tools/bin:$(PATH)
 # Without -buildvcs=false Go calls git, which fails in many containers because the checkout has another owner. VERSION
-# replaces its result.
-export GOFLAGS := $(strip $(shell go env GOFLAGS 2>/dev/null) -buildvcs=false)
+# replaces its result. With -trimpath, all checkouts and the release build share one build cache. The tag drops the gRPC
+# transport from Google's storage client; Footfall uses its HTTP transport. Only debuggers need DWARF, and they build
+# their own binary; stack traces and profiles work without it.
+GO_FLAGS := -buildvcs=false -trimpath -tags=disable_grpc_modules -gcflags=all=-dwarf=false
+export GOFLAGS := $(strip $(filter-out $(GO_FLAGS),$(shell go env GOFLAGS 2>/dev/null)) $(GO_FLAGS))
 
-VERSION  := $(shell scripts/version.sh)
-LDFLAGS  := -X main.version=$(VERSION)
+VERSION  := $(shell tools/scripts/version.sh)
+LDFLAGS  := -w -X main.version=$(VERSION)
 FUZZTIME ?= 30s
 
 # Recipes that link TensorFlow start with this: it sets the environment that `make env` prints.
-WITH_ENV = eval "$$(scripts/env.sh)" &&
+WITH_ENV = eval "$$(tools/scripts/env.sh)" &&
 
 # Long builds say what they do.
-PATIENTLY = scripts/patiently.sh
+PATIENTLY = tools/scripts/patiently.sh
 FIRST     = (the first time takes about four minutes on two cores, later seconds)
 
 # These tools are built from source. The others are in .venv (training/requirements-common.in) or in go.mod (go tool).
@@ -67,15 +70,15 @@ build: build-cli ## build both binaries into bin/
 
 .PHONY: build-cli
 build-cli: setup ## build only the command line, bin/footfall
-	@CGO_ENABLED=0 $(PATIENTLY) "building bin/footfall $(FIRST)" go build -ldflags "$(LDFLAGS)" -o bin/footfall ./cmd/footfall
+	@$(WITH_ENV) $(PATIENTLY) "building bin/footfall $(FIRST)" go build -ldflags "$(LDFLAGS)" -o bin/footfall ./cmd/footfall
 
 .PHONY: setup
 setup: ## install Python packages and TensorFlow into .venv (other targets do that if they need it)
-	@scripts/setup.sh
+	@tools/scripts/setup.sh
 
 .PHONY: env
 env: setup ## print the environment for plain go commands: eval "$(make -s env)"
-	@scripts/env.sh
+	@tools/scripts/env.sh
 
 .PHONY: train
 train: build-cli ## train all models from the warehouse of a running shop (NODE=HOST:PORT), and publish those that are better; from other data (SOURCE=FILE) into data/models
@@ -83,7 +86,7 @@ train: build-cli ## train all models from the warehouse of a running shop (NODE=
 
 .PHONY: lab
 lab: setup ## install JupyterLab, Matplotlib, MLflow and DVC into .tools/lab, for notebooks and experiments
-	@scripts/python-tools.sh lab
+	@tools/scripts/python-tools.sh lab
 
 .PHONY: notebooks
 notebooks: build lab ## execute all notebooks in training/notebooks, with the demonstration or the shop of the node in FOOTFALL_NODE
@@ -93,27 +96,27 @@ notebooks: build lab ## execute all notebooks in training/notebooks, with the de
 # stage is test-python.
 .PHONY: models-train
 models-train: build-cli ## CI of models: train them from the warehouse of the node in FOOTFALL_NODE, or from SOURCE
-	@scripts/models.sh train
+	@tools/scripts/models.sh train
 
 .PHONY: models-evaluate
 models-evaluate: build-cli ## CI of models: compare them with the serving versions
-	@scripts/models.sh evaluate
+	@tools/scripts/models.sh evaluate
 
 .PHONY: models-gate
 models-gate: setup ## CI of models: keep the versions that are better
-	@scripts/models.sh gate
+	@tools/scripts/models.sh gate
 
 .PHONY: models-publish
 models-publish: build-cli ## CI of models: publish these versions
-	@scripts/models.sh publish
+	@tools/scripts/models.sh publish
 
 .PHONY: models-deploy
 models-deploy: build-cli ## CI of models: let them serve a share of the customers
-	@scripts/models.sh deploy
+	@tools/scripts/models.sh deploy
 
 .PHONY: bench
-bench: build ## run the benchmarks; results also go to bench/results.json
-	@bin/footfall bench --results bench/results.json
+bench: build ## run the benchmarks; results also go to tools/bench/results.json
+	@bin/footfall bench --results tools/bench/results.json
 
 # On a machine with a GPU this installs the TensorFlow wheel for GPUs.
 .PHONY: gpu-check
@@ -123,43 +126,43 @@ gpu-check: build ## prove that every model runs on the GPUs with the processor's
 
 .PHONY: cluster
 cluster: build rabbitmq-install postgres-install ## run three nodes with RabbitMQ, PostgreSQL and Prometheus until Ctrl-C, to practise outages (build/cluster --help)
-	@scripts/servers.sh prometheus || echo "footfall: starting the cluster without Prometheus" >&2
-	@CGO_ENABLED=0 $(PATIENTLY) "building build/cluster" go build -o build/cluster ./deploy/local/cluster
+	@tools/scripts/servers.sh prometheus || echo "footfall: starting the cluster without Prometheus" >&2
+	@$(WITH_ENV) $(PATIENTLY) "building build/cluster" go build -o build/cluster ./deploy/local/cluster
 	@exec build/cluster run $(if $(filter-out 0,$(SECURE)),--secure) $(if $(CLUSTER_DIR),--dir "$(CLUSTER_DIR)") $(if $(NODES),--nodes $(NODES))
 
 .PHONY: rabbitmq
 rabbitmq: rabbitmq-install ## run a separate RabbitMQ broker on free ports, until Ctrl-C
-	@CGO_ENABLED=0 go build -o build/rabbitmq ./deploy/local/rabbitmq
+	@$(WITH_ENV) go build -o build/rabbitmq ./deploy/local/rabbitmq
 	@exec build/rabbitmq $(if $(RABBITMQ_DIR),--dir "$(RABBITMQ_DIR)")
 
 .PHONY: rabbitmq-install
 rabbitmq-install: ## install RabbitMQ if it is missing; it does not start by itself
-	@scripts/servers.sh rabbitmq
+	@tools/scripts/servers.sh rabbitmq
 
 .PHONY: postgres
 postgres: postgres-install ## run a separate PostgreSQL server on a free port, until Ctrl-C
-	@CGO_ENABLED=0 go build -o build/postgres ./deploy/local/postgres
+	@$(WITH_ENV) go build -o build/postgres ./deploy/local/postgres
 	@exec build/postgres $(if $(POSTGRES_DIR),--dir "$(POSTGRES_DIR)")
 
 .PHONY: postgres-install
 postgres-install: ## install PostgreSQL if it is missing; it does not start by itself
-	@scripts/servers.sh postgres
+	@tools/scripts/servers.sh postgres
 
 .PHONY: prometheus-install
 prometheus-install: ## install Prometheus if it is missing; it does not start by itself
-	@scripts/servers.sh prometheus
+	@tools/scripts/servers.sh prometheus
 
 .PHONY: chromium-install
 chromium-install: ## install Chromium without a window if no Chrome is there; a test uses the console with it
-	@scripts/servers.sh chromium
+	@tools/scripts/servers.sh chromium
 
 .PHONY: release
 release: setup ## build binaries, image, chart and their checksums into build/release/VERSION (KEY=release.key signs them)
-	@scripts/release.sh
+	@tools/scripts/release.sh
 
 .PHONY: publish
 publish: ## push the image and the chart of that release to REGISTRY, such as ghcr.io/example (KEY=release.key signs them)
-	@scripts/publish.sh
+	@tools/scripts/publish.sh
 
 .PHONY: clean
 clean: ## remove the results of builds (not data/, .venv/ and .tools/)
@@ -182,14 +185,14 @@ test-all: build ## run every test: make test, the race detector, slow tests, and
 
 .PHONY: test-go-all
 test-go-all: setup rabbitmq-install postgres-install prometheus-install chromium-install oip-client tracker-sdks-all spark
-	@$(WITH_ENV) scripts/test-go.sh all
+	@$(WITH_ENV) tools/scripts/test-go.sh all
 
 # Targets run one after the other, also with make -j: the tests use all cores.
 .NOTPARALLEL:
 
 .PHONY: test-go
 test-go: setup rabbitmq-install postgres-install prometheus-install chromium-install tracker-sdks ## run only the quick Go tests
-	@$(WITH_ENV) scripts/test-go.sh
+	@$(WITH_ENV) tools/scripts/test-go.sh
 
 .PHONY: chaos
 chaos: setup rabbitmq-install postgres-install ## inject faults into nodes, network and servers of a cluster under load (ROUNDS=20, SEED=, ONLY=, LOGS=)
@@ -203,32 +206,32 @@ soak: setup rabbitmq-install postgres-install ## restart nodes of a cluster unde
 
 .PHONY: oip-client
 oip-client: setup ## install a client of the Open Inference Protocol, for a test
-	@scripts/python-tools.sh oip-client
+	@tools/scripts/python-tools.sh oip-client
 
 .PHONY: tracker-sdks
 tracker-sdks: setup ## install the SDKs of Segment, RudderStack and Snowplow for Python and Node.js, for a test
-	@scripts/tracker-sdks.sh python node
+	@tools/scripts/tracker-sdks.sh python node
 
 .PHONY: tracker-sdks-all
 tracker-sdks-all: tracker-sdks ## the same also for web pages and Java
-	@scripts/tracker-sdks.sh browser java
+	@tools/scripts/tracker-sdks.sh browser java
 
 .PHONY: spark
 spark: setup ## install PySpark, and Java if it is missing, for tests of the warehouse
-	@scripts/servers.sh java
-	@scripts/python-tools.sh spark
+	@tools/scripts/servers.sh java
+	@tools/scripts/python-tools.sh spark
 
 .PHONY: test-python
 test-python: build ## run only the Python tests
-	@scripts/test-python.sh
+	@tools/scripts/test-python.sh
 
 .PHONY: test-deploy
 test-deploy: setup ## run only the checks of images, compose and the Helm chart
-	@scripts/test-deploy.sh
+	@tools/scripts/test-deploy.sh
 
 .PHONY: fuzz
 fuzz: setup ## run every fuzz target for FUZZTIME (30s)
-	@$(WITH_ENV) FUZZTIME=$(FUZZTIME) scripts/fuzz.sh
+	@$(WITH_ENV) FUZZTIME=$(FUZZTIME) tools/scripts/fuzz.sh
 
 .PHONY: lint
 lint: setup tool-golangci-lint tool-actionlint ## run the linters, which also check the import directions between packages
@@ -247,12 +250,12 @@ fmt: setup tool-golangci-lint ## format Go, protobuf and Python
 
 .PHONY: generate
 generate: setup ## generate code from messages/proto
-	@scripts/generate.sh
+	@tools/scripts/generate.sh
 
 .PHONY: generate-check
 generate-check: setup ## fail if the committed generated code is out of date
 	@echo "footfall: comparing the generated code with its sources" >&2
-	@scripts/generate.sh --check
+	@tools/scripts/generate.sh --check
 
 .PHONY: dashboards
 dashboards: ## generate Grafana's dashboards (make test checks that they are up to date)
@@ -260,16 +263,16 @@ dashboards: ## generate Grafana's dashboards (make test checks that they are up 
 
 .PHONY: tidy-check
 tidy-check: ## fail if go.mod or go.sum is not tidy
-	@{ for dir in . deploy/check trackers/sdktest/go; do (cd $$dir && go mod tidy -diff) || exit; done; } || { echo "footfall: go.mod or go.sum is not tidy; run go mod tidy and commit" >&2; exit 1; }
+	@{ for dir in . deploy/check internal/trackers/sdktest/go; do (cd $$dir && go mod tidy -diff) || exit; done; } || { echo "footfall: go.mod or go.sum is not tidy; run go mod tidy and commit" >&2; exit 1; }
 
 .PHONY: lock
 lock: ## resolve training/requirements*.in into the pinned requirements*.txt
-	@scripts/lock.sh
+	@tools/scripts/lock.sh
 
 .PHONY: tool-golangci-lint
 tool-golangci-lint:
-	@scripts/tool.sh $(GOLANGCI_LINT)
+	@tools/scripts/tool.sh $(GOLANGCI_LINT)
 
 .PHONY: tool-actionlint
 tool-actionlint:
-	@scripts/tool.sh $(ACTIONLINT)
+	@tools/scripts/tool.sh $(ACTIONLINT)

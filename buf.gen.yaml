@@ -6,15 +6,6 @@ plugins:
   - local: [go, tool, protoc-gen-go-grpc]
     out: .
     opt: module=footfall
-  - local: [go, tool, protoc-gen-go-vtproto]
-    out: .
-    opt:
-      - module=footfall
-      - features=marshal+unmarshal+unmarshal_unsafe+size+pool
-      - pool=footfall/messages/footfallv1.Event
-      - pool=footfall/messages/footfallv1.EventBatch
-      - pool=footfall/messages/footfallv1.Purchase
-      - pool=footfall/messages/footfallv1.Line
   # Both read the REST calls of all services together.
   - local: [go, tool, protoc-gen-grpc-gateway]
     out: .

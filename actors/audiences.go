@@ -3,7 +3,7 @@ package actors
 import (
 	"context"
 
-	"footfall/audiences"
+	"footfall/actors/audiences"
 	"footfall/messages"
 )
 

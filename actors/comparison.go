@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"footfall/audiences"
-	"footfall/audiences/expression"
+	"footfall/actors/audiences"
+	"footfall/actors/audiences/expression"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )

@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/audiences"
-	"footfall/audiences/expression"
+	"footfall/actors/audiences"
+	"footfall/actors/audiences/expression"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )

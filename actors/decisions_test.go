@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/audiences"
+	"footfall/actors/audiences"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/store"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"footfall/audiences"
+	"footfall/actors/audiences"
 	"footfall/messages"
 )
 

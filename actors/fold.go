@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"footfall/actors/audiences"
 	"footfall/actors/telemetry"
-	"footfall/audiences"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"

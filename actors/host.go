@@ -14,8 +14,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"footfall/audiences"
-	"footfall/audiences/expression"
+	"footfall/actors/audiences"
+	"footfall/actors/audiences/expression"
 	"footfall/behavior"
 	"footfall/behavior/value"
 	"footfall/messages"

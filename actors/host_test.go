@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/audiences"
+	"footfall/actors/audiences"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"

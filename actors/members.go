@@ -4,7 +4,7 @@ import (
 	"iter"
 	"math/bits"
 
-	"footfall/audiences"
+	"footfall/actors/audiences"
 )
 
 // audienceMembers is what a shard knows of an audience.

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"math"
 
-	"footfall/audiences"
-	"footfall/audiences/expression"
+	"footfall/actors/audiences"
+	"footfall/actors/audiences/expression"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"footfall/audiences"
+	"footfall/actors/audiences"
 	"footfall/behavior"
 	"footfall/messages"
 )

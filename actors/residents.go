@@ -5,7 +5,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"footfall/audiences"
+	"footfall/actors/audiences"
 	"footfall/behavior"
 )
 

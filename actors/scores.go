@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"math"
 
-	"footfall/audiences"
+	"footfall/actors/audiences"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"

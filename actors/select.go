@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"footfall/audiences"
-	"footfall/audiences/expression"
+	"footfall/actors/audiences"
+	"footfall/actors/audiences/expression"
 	"footfall/behavior"
 	"footfall/behavior/value"
 	"footfall/messages"

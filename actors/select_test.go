@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"footfall/audiences/expression"
+	"footfall/actors/audiences/expression"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"

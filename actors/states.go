@@ -3,7 +3,7 @@ package actors
 import (
 	"context"
 
-	"footfall/audiences/expression"
+	"footfall/actors/audiences/expression"
 	"footfall/behavior"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"footfall/actors/audiences"
 	"footfall/actors/telemetry"
-	"footfall/audiences"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"footfall/audiences/expression"
+	"footfall/actors/audiences/expression"
 )
 
 // TestExpressions compares the names in expressions.md with the code, and compiles the examples.

@@ -15,7 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"footfall/audiences"
+	"footfall/actors/audiences"
 	"footfall/behavior"
 	"footfall/inference"
 	"footfall/messages/footfallv1"
@@ -66,13 +66,13 @@ func TestMetricsTable(t *testing.T) {
 	part := regexp.MustCompile(`\b(?:counter|gauge)\("([a-z0-9_]+)",`)
 	var inCode []string
 	for _, file := range []string{"metrics.go", "bridge_metrics.go"} {
-		text := read(t, filepath.Join(root, "rabbitmq", file))
+		text := read(t, filepath.Join(root, "internal", "rabbitmq", file))
 		prefix := regexp.MustCompile(`"(footfall_[a-z0-9_]+_)" \+`).FindStringSubmatch(text)[1]
 		for _, m := range part.FindAllStringSubmatch(text, -1) {
 			inCode = append(inCode, prefix+m[1])
 		}
 	}
-	for _, folder := range []string{"actors", "api", "audiences", "cluster", "delivery", "inference", "learning", "node", "rabbitmq", "store", "trackers", "warehouse"} {
+	for _, folder := range []string{"actors", "cluster", "inference", "internal", "node", "store"} {
 		require.NoError(t, filepath.WalkDir(filepath.Join(root, folder), func(path string, _ fs.DirEntry, err error) error {
 			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") && filepath.Base(path) != "document.go" { // that one has names of tables
 				for _, m := range literal.FindAllStringSubmatch(read(t, path), -1) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"footfall/api/access"
+	"footfall/internal/api/access"
 	"footfall/node/config"
 )
 

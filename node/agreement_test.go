@@ -12,9 +12,9 @@ import (
 
 	"footfall/actors"
 	"footfall/behavior"
+	"footfall/internal/warehouse/export"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
-	"footfall/warehouse/export"
 )
 
 // exported keeps the last exported row of each customer.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"footfall/audiences/registry"
+	"footfall/actors/audiences/registry"
 	"footfall/cluster"
 	"footfall/messages/footfallv1"
 )

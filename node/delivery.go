@@ -3,8 +3,8 @@ package node
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"footfall/api"
-	"footfall/delivery"
+	"footfall/internal/api"
+	"footfall/internal/delivery"
 	"footfall/messages/footfallv1"
 )
 

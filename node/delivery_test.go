@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/delivery"
 	"footfall/deploy/local"
+	"footfall/internal/delivery"
 	"footfall/messages/footfallv1"
 	"footfall/node/config"
 )

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/delivery"
+	"footfall/internal/delivery"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/node/config"

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"footfall/api"
 	"footfall/deploy/local"
+	"footfall/internal/api"
 	"footfall/messages/footfallv1"
 )
 

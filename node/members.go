@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
-	"footfall/api"
 	"footfall/cluster"
+	"footfall/internal/api"
 	"footfall/node/config"
 	"footfall/store"
 	"footfall/store/storage"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"footfall/api"
+	"footfall/internal/api"
 	"footfall/store/pebblelog"
 	"footfall/store/pebblestore"
 	"footfall/store/postgresstore"

@@ -23,9 +23,9 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"footfall/api"
 	"footfall/deploy/local"
 	"footfall/inference"
+	"footfall/internal/api"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/node/config"

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/backup"
 	"footfall/behavior"
-	"footfall/datasets/datasetstest"
+	"footfall/internal/backup"
+	"footfall/internal/datasets/datasetstest"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/node/config"

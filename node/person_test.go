@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/api"
+	"footfall/internal/api"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"footfall/actors"
-	"footfall/api"
+	"footfall/internal/api"
 	"footfall/messages"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"footfall/internal/warehouse"
 	"footfall/messages/footfallv1"
-	"footfall/warehouse"
 )
 
 // sendBatch sends calls as the SDKs of trackers do.

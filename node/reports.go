@@ -9,12 +9,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"footfall/api"
 	"footfall/behavior"
-	"footfall/learning/monitor"
+	"footfall/internal/api"
+	"footfall/internal/learning/monitor"
+	"footfall/internal/warehouse"
+	"footfall/internal/warehouse/reports"
 	"footfall/messages/footfallv1"
-	"footfall/warehouse"
-	"footfall/warehouse/reports"
 )
 
 // openReports makes reports from the warehouse, if the node writes one.

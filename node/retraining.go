@@ -7,11 +7,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"footfall/datasets"
 	"footfall/inference"
-	"footfall/learning/retraining"
+	"footfall/internal/datasets"
+	"footfall/internal/learning/retraining"
+	"footfall/internal/warehouse/export"
 	"footfall/messages"
-	"footfall/warehouse/export"
 )
 
 // openRetraining makes the owner of shard 0 keep the models up to date.

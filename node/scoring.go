@@ -11,7 +11,7 @@ import (
 	"footfall/cluster"
 	"footfall/inference"
 	"footfall/inference/service"
-	"footfall/learning/finetune"
+	"footfall/internal/learning/finetune"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/node/config"

@@ -6,12 +6,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"footfall/api"
-	"footfall/rabbitmq"
-	"footfall/rabbitmq/broker"
+	"footfall/internal/api"
+	"footfall/internal/rabbitmq"
+	"footfall/internal/rabbitmq/broker"
+	"footfall/internal/warehouse"
 	"footfall/store"
 	"footfall/store/storage"
-	"footfall/warehouse"
 )
 
 // connectWithin bounds how long a starting node waits for its broker. Then it exits, and its supervisor restarts it.

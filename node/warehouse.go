@@ -6,8 +6,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"footfall/behavior"
+	"footfall/internal/warehouse"
 	"footfall/messages/footfallv1"
-	"footfall/warehouse"
 )
 
 // openWarehouse makes the node write the history of the shards that it owns.

@@ -22,11 +22,11 @@ import (
 	"footfall/behavior"
 	"footfall/behavior/behaviortest"
 	"footfall/deploy/local"
+	"footfall/internal/warehouse"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/node/config"
 	"footfall/store/storage"
-	"footfall/warehouse"
 )
 
 // logRow is what the log, and the table events, say of an event.

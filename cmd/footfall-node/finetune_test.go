@@ -15,8 +15,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"footfall/datasets/datasetstest"
 	"footfall/deploy/local"
+	"footfall/internal/datasets/datasetstest"
 )
 
 // The commands under "Fine-tuning" in docs/models.md run against a node with the models of the checkout, and print what the

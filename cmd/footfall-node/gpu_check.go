@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,7 +16,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"footfall/bench"
 	"footfall/inference"
 	"footfall/inference/tensorflow"
 	"footfall/node/config"
@@ -34,7 +34,7 @@ const (
 func runGPUCheck(ctx context.Context, args []string, out, errs io.Writer) int {
 	flags := pflag.NewFlagSet("footfall-node gpu-check", pflag.ContinueOnError)
 	flags.SetOutput(out)
-	models := flags.String("models", demoModels, "folder with the models")
+	models := flags.String("models", "models", "folder with the models")
 	devices := flags.StringSlice("device", nil, "devices to check, such as GPU:1 or CPU:1 (default: every GPU)")
 	flags.Usage = func() {
 		fmt.Fprintf(out, `Check that every model runs on the GPUs, with the same scores as on the processor.
@@ -67,16 +67,15 @@ Exit codes: 0 all is well, 1 a check failed, 2 wrong arguments, 3 there is no GP
 		fmt.Fprintf(errs, "footfall-node: gpu-check: %v\n", err)
 		return exitFailed
 	}
-	m := bench.ThisMachine()
-	fmt.Fprintf(out, "%s, %d cores, %s; %s; Footfall %s; %s\n\n", m.CPU, m.Cores, cmp.Or(gpuNames(), "no GPU"), runner.Version(), version, time.Now().Format(time.DateOnly))
+	fmt.Fprintf(out, "%d cores, %s; %s; Footfall %s; %s\n\n", inference.Cores, cmp.Or(gpuNames(), "no GPU"), runner.Version(), version, time.Now().Format(time.DateOnly))
 	const line = "| %-6s | %-21s | %-17s | %-18s | %12s | %12s |\n"
-	fmt.Fprintf(out, line, "device", "model", "operations on it", "largest difference", "rows/s", "of the limit")
+	fmt.Fprintf(out, line, "device", "model", "operations on it", "largest difference", "rows/s", "against CPU")
 	fmt.Fprintf(out, line, "---", "---", "---", "---", "---:", "---:")
 	var failed []error
 	for _, device := range *devices {
 		for _, model := range registry.Models() {
-			r, err := checkModel(ctx, runner, *models, model, device)
-			rate, share := fmt.Sprintf("%.0f", r.speed.Scored), fmt.Sprintf("%.2f", r.speed.Scored/r.speed.Raw)
+			r, err := checkModel(ctx, runner, model, device)
+			rate, share := fmt.Sprintf("%.0f", r.rate), fmt.Sprintf("%.2f", r.rate/r.cpuRate)
 			if err != nil {
 				failed = append(failed, fmt.Errorf("%s on %s: %w", model.Name, device, err))
 				rate, share = "failed", ""
@@ -84,7 +83,7 @@ Exit codes: 0 all is well, 1 a check failed, 2 wrong arguments, 3 there is no GP
 			fmt.Fprintf(out, line, device, model.Name, fmt.Sprintf("%d of %d", r.placed, r.operations), fmt.Sprintf("%.1g", r.difference), rate, share)
 		}
 	}
-	fmt.Fprint(out, "\noperations: those that compute rows. difference: from the scores of the processor. limit: TensorFlow alone\n")
+	fmt.Fprint(out, "\noperations: only operations that compute rows. difference: from the scores of the CPU\n")
 	if err := errors.Join(failed...); err != nil {
 		fmt.Fprintf(errs, "footfall-node: gpu-check failed:\n%v\n", err)
 		return exitFailed
@@ -125,11 +124,12 @@ type checked struct {
 	// placed of the operations that compute rows ran on the device.
 	placed, operations int
 	difference         float64
-	speed              bench.Throughput
+	// rate and cpuRate are rows per second on the device and on the CPU.
+	rate, cpuRate float64
 }
 
 // checkModel compares the newest version of a model on a device with the same one on the processor.
-func checkModel(ctx context.Context, runner *tensorflow.Runner, dir string, model inference.Model, device string) (r checked, err error) {
+func checkModel(ctx context.Context, runner *tensorflow.Runner, model inference.Model, device string) (r checked, err error) {
 	if model.Err != nil {
 		return r, model.Err
 	}
@@ -144,7 +144,7 @@ func checkModel(ctx context.Context, runner *tensorflow.Runner, dir string, mode
 		}
 		defer func() { err = errors.Join(err, sessions[i].Close()) }()
 	}
-	rows := bench.Rows(checkedRows, v.Contract)
+	rows := randomRows(v.Contract)
 	if err := r.place(sessions[1], rows, device); err != nil {
 		return r, err
 	}
@@ -161,12 +161,41 @@ func checkModel(ctx context.Context, runner *tensorflow.Runner, dir string, mode
 	if !(r.difference <= maxDifference) { // also if it is no number
 		return r, fmt.Errorf("scores differ from those of the processor by %g, more than %g", r.difference, maxDifference)
 	}
-	scorer, stop, err := startModels(ctx, dir, []string{model.Name}, config.Default().InferenceThreads, device)
-	if err != nil {
+	if r.cpuRate, err = measureRate(sessions[0], rows); err != nil {
 		return r, err
 	}
-	r.speed, err = bench.Compare(sessions[1], v.Contract, scorer, 200*time.Millisecond)
-	return r, errors.Join(err, stop())
+	r.rate, err = measureRate(sessions[1], rows)
+	return r, err
+}
+
+// randomRows returns checkedRows input rows for a model, distributed roughly like real features.
+func randomRows(c *inference.Contract) inference.Batch {
+	rnd := rand.New(rand.NewPCG(1, 1))
+	batch := inference.Batch{Rows: checkedRows}
+	for _, in := range c.Inputs {
+		values := make([]float32, checkedRows*in.Width())
+		for i := range values {
+			values[i] = float32(rnd.ExpFloat64() * 8)
+		}
+		if in.Name == inference.Sequence {
+			batch.Sequences = [][]float32{values}
+		} else {
+			batch.Features = [][]float32{values}
+		}
+	}
+	return batch
+}
+
+// measureRate scores a batch repeatedly for half a second and returns rows per second.
+func measureRate(s inference.Session, batch inference.Batch) (float64, error) {
+	scores, rows, start := make([]float32, batch.Rows), 0, time.Now()
+	for time.Since(start) < 500*time.Millisecond {
+		if err := s.Run(batch, scores); err != nil {
+			return 0, err
+		}
+		rows += batch.Rows
+	}
+	return float64(rows) / time.Since(start).Seconds(), nil
 }
 
 // place counts the operations that compute rows, and returns an error unless all of them run on the device.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"footfall/bench"
 	"footfall/inference"
 	"footfall/inference/tensorflow"
 )
@@ -17,10 +16,10 @@ import (
 func TestGPUCheck(t *testing.T) {
 	const model = "purchase_prediction"
 	models := t.TempDir()
-	require.NoError(t, os.CopyFS(filepath.Join(models, model), os.DirFS(filepath.Join("..", "..", demoModels, model))))
+	require.NoError(t, os.CopyFS(filepath.Join(models, model), os.DirFS(filepath.Join("..", "..", "models", model))))
 	var out, errs bytes.Buffer
 	require.Equal(t, exitOK, runGPUCheck(t.Context(), []string{"--models", models, "--device", "CPU:1"}, &out, &errs), "%s", &errs)
-	require.Regexp(t, `(?m)^\| CPU:1 +\| purchase_prediction +\| (\d+) of \d+ +\| \S+ +\| +\d{4,} \| +\d\.\d\d \|$`, out.String())
+	require.Regexp(t, `(?m)^\| CPU:1 +\| purchase_prediction +\| (\d+) of \d+ +\| \S+ +\| +\d{4,} \| +\d+\.\d\d \|$`, out.String())
 	require.Empty(t, errs.String())
 
 	if gpuNames() == "" {
@@ -39,6 +38,6 @@ func TestGPUCheck(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, s.Close()) }()
 	var r checked
-	require.ErrorContains(t, r.place(s, bench.Rows(checkedRows, v.Contract), "CPU:1"), "operations ran elsewhere, such as")
+	require.ErrorContains(t, r.place(s, randomRows(v.Contract), "CPU:1"), "operations ran elsewhere, such as")
 	require.Zero(t, r.placed)
 }

@@ -62,12 +62,6 @@ func main() {
 }
 
 func run(ctx context.Context, args, environ []string, out, errs io.Writer) int {
-	if len(args) > 0 && args[0] == "bench" {
-		return runBench(ctx, args[1:], out, errs)
-	}
-	if len(args) > 0 && args[0] == "bench-part" {
-		return runPart(ctx, args[1:], os.Stdin, out, errs)
-	}
 	if len(args) > 0 && args[0] == "gpu-check" {
 		return runGPUCheck(ctx, args[1:], out, errs)
 	}

@@ -18,7 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"footfall/api/access"
+	"footfall/internal/api/access"
 	"footfall/node/config"
 )
 

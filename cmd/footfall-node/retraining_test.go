@@ -18,10 +18,10 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"footfall/behavior"
-	"footfall/datasets/datasetstest"
 	"footfall/deploy/local"
 	"footfall/inference/tensorflow"
-	"footfall/learning/retraining"
+	"footfall/internal/datasets/datasetstest"
+	"footfall/internal/learning/retraining"
 	"footfall/messages/footfallv1"
 	"footfall/node"
 	"footfall/node/config"

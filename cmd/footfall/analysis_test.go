@@ -21,9 +21,9 @@ import (
 	"footfall/behavior/behaviortest"
 	"footfall/deploy/local"
 	"footfall/docs"
+	"footfall/internal/warehouse"
+	"footfall/internal/warehouse/warehousetest"
 	"footfall/messages/footfallv1"
-	"footfall/warehouse"
-	"footfall/warehouse/warehousetest"
 )
 
 // blocks returns the fenced blocks of a page in a language.

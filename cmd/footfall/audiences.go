@@ -15,7 +15,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 	"github.com/spf13/cobra"
 
-	"footfall/audiences"
+	"footfall/actors/audiences"
 	"footfall/messages/footfallv1"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"footfall/backup"
 	"footfall/behavior"
+	"footfall/internal/backup"
 )
 
 // copyResult is what backup, restore and reshard print.

@@ -9,7 +9,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
-	"footfall/api/access"
+	"footfall/internal/api/access"
 )
 
 const day = 24 * time.Hour

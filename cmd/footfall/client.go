@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"footfall/api/access"
+	"footfall/internal/api/access"
 	"footfall/messages/footfallv1"
 )
 

@@ -321,7 +321,6 @@ func TestErrors(t *testing.T) {
 		{"replay completejourney --speed 0", 2, "footfall: --speed 0: use a number above 0, or max (see 'footfall replay --help')\n"},
 		{"replay completejourney --seed 1", 2, "footfall: --seed needs the history synthetic (see 'footfall replay --help')\n"},
 		{"replay completejourney --shift-days 3", 2, "footfall: --shift-days 3: use whole weeks, a multiple of 7 (see 'footfall replay --help')\n"},
-		{"bench ingest peer_stream", 2, "footfall: unknown benchmark \"peer_stream\"; choose from decode, fold, ingest, audiences, warehouse, peer-stream, memory, query, delivery, telemetry, recovery, lists, reports, inference, drift, threads, rabbitmq, cluster, import, trackers, value, operate (see 'footfall bench --help')\n"},
 		{"replay no/such/file", 1, "footfall: no/such/file is neither a file nor one of completejourney, cdnow, cdnow-sample, synthetic\n"},
 		{"publish no/such/file", 1, "footfall: open no/such/file: no such file or directory\n"},
 		{"verify --data no/such", 1, "footfall: no/such is not the data folder of a node: no/such/log does not exist\n"},

@@ -17,7 +17,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
-	"footfall/audiences/expression"
+	"footfall/actors/audiences/expression"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )

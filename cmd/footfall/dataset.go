@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"footfall/datasets"
+	"footfall/internal/datasets"
 )
 
 // openDataset opens a data set by name and reports downloads and invalid rows on standard error. change

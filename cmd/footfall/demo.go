@@ -19,11 +19,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	"footfall/behavior"
-	"footfall/datasets"
-	"footfall/datasets/replay"
 	"footfall/deploy/local"
+	"footfall/internal/datasets"
+	"footfall/internal/datasets/replay"
+	"footfall/internal/warehouse/export"
 	"footfall/messages/footfallv1"
-	"footfall/warehouse/export"
 )
 
 func (a *app) demoCommand() *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"footfall/behavior"
-	"footfall/datasets"
+	"footfall/internal/datasets"
 )
 
 // openOrders opens the user's own files, and chooses the folder for the node's data unless the user has: one for each content of the

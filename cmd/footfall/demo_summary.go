@@ -14,9 +14,9 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 
 	"footfall/behavior"
-	"footfall/datasets"
-	"footfall/datasets/replay"
-	"footfall/learning/quality"
+	"footfall/internal/datasets"
+	"footfall/internal/datasets/replay"
+	"footfall/internal/learning/quality"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"footfall/datasets"
-	"footfall/learning/quality"
+	"footfall/internal/datasets"
+	"footfall/internal/learning/quality"
 	"footfall/messages/footfallv1"
 )
 

@@ -15,11 +15,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"footfall/behavior"
-	"footfall/datasets"
+	"footfall/internal/datasets"
+	"footfall/internal/warehouse"
+	"footfall/internal/warehouse/export"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
-	"footfall/warehouse"
-	"footfall/warehouse/export"
 )
 
 func (a *app) featuresCommand() *cobra.Command {

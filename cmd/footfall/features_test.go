@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"footfall/datasets"
+	"footfall/internal/datasets"
 	"footfall/messages/footfallv1"
 )
 

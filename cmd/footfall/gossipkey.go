@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"footfall/api/access"
+	"footfall/internal/api/access"
 )
 
 func (a *app) gossipKeyCommand() *cobra.Command {

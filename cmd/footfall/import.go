@@ -17,11 +17,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"footfall/datasets/orders"
-	"footfall/datasets/replay"
-	"footfall/datasets/tables"
+	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/replay"
+	"footfall/internal/datasets/tables"
+	"footfall/internal/warehouse/export"
 	"footfall/messages/footfallv1"
-	"footfall/warehouse/export"
 )
 
 func (a *app) importCommand() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 
 	"footfall/behavior"
-	"footfall/datasets/orders"
+	"footfall/internal/datasets/orders"
 	"footfall/messages"
 )
 
@@ -98,8 +98,7 @@ func (i *importer) preview() preview {
 	total := orders.Month{Month: "total"}
 	for _, m := range h.Months {
 		p.Months = append(p.Months, monthOf(&m))
-		total.Orders, total.Revenue, total.Refunded, total.NoCustomer =
-			total.Orders+m.Orders, total.Revenue+m.Revenue, total.Refunded+m.Refunded, total.NoCustomer+m.NoCustomer
+		total.Orders, total.Revenue, total.Refunded, total.NoCustomer = total.Orders+m.Orders, total.Revenue+m.Revenue, total.Refunded+m.Refunded, total.NoCustomer+m.NoCustomer
 	}
 	p.Total = monthOf(&total)
 	for _, e := range h.Examples {

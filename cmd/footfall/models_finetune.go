@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc"
 
 	"footfall/behavior"
+	"footfall/internal/warehouse/export"
 	"footfall/messages/footfallv1"
-	"footfall/warehouse/export"
 )
 
 type fineTuneFlags struct {

@@ -14,11 +14,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"footfall/actors"
-	"footfall/backup"
+	"footfall/internal/backup"
+	"footfall/internal/rabbitmq"
+	"footfall/internal/rabbitmq/broker"
 	"footfall/messages"
 	"footfall/node/config"
-	"footfall/rabbitmq"
-	"footfall/rabbitmq/broker"
 	"footfall/store/storage"
 )
 

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/api"
+	"footfall/internal/api"
 )
 
 // printJSON prints v as indented JSON.

@@ -23,7 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"footfall/behavior"
-	"footfall/datasets/replay"
+	"footfall/internal/datasets/replay"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )

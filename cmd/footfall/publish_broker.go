@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"footfall/internal/rabbitmq"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
-	"footfall/rabbitmq"
 )
 
 // brokerFlags select a broker and the credentials for it.

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/deploy/local"
+	"footfall/internal/rabbitmq"
 	"footfall/messages"
-	"footfall/rabbitmq"
 	"footfall/store/storage"
 )
 

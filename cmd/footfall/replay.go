@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"footfall/behavior"
-	"footfall/datasets"
-	"footfall/datasets/replay"
+	"footfall/internal/datasets"
+	"footfall/internal/datasets/replay"
 	"footfall/messages/footfallv1"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/structpb"
 
+	"footfall/internal/warehouse/reports"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
-	"footfall/warehouse/reports"
 )
 
 func (a *app) reportCommand() *cobra.Command {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"footfall/backup"
+	"footfall/internal/backup"
 )
 
 func (a *app) reshardCommand() *cobra.Command {

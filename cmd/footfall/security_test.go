@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"footfall/api/access"
+	"footfall/internal/api/access"
 )
 
 // A token is sent only over TLS or to this machine.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"footfall/datasets/replay"
+	"footfall/internal/datasets/replay"
 	"footfall/messages/footfallv1"
 )
 

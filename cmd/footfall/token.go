@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"footfall/api/access"
+	"footfall/internal/api/access"
 )
 
 func (a *app) tokenCommand() *cobra.Command {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"footfall/backup"
 	"footfall/behavior"
+	"footfall/internal/backup"
 	"footfall/store"
 	"footfall/store/storage"
 )

@@ -65,7 +65,7 @@ func TestUpgrade(t *testing.T) {
 func unpackOldData(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	out, err := exec.CommandContext(t.Context(), "tar", "-xzf", "../../backup/testdata/version-1.tar.gz", "-C", dir).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "tar", "-xzf", "../../internal/backup/testdata/version-1.tar.gz", "-C", dir).CombinedOutput()
 	require.NoError(t, err, string(out))
 	return dir
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"footfall/internal/warehouse"
 	"footfall/messages/footfallv1"
-	"footfall/warehouse"
 )
 
 func (a *app) warehouseCommand() *cobra.Command {

@@ -67,7 +67,7 @@ func TestRelease(t *testing.T) {
 		git config user.name test; git config user.email test@example.com
 		git add --all; git reset --quiet .venv; git commit --quiet --allow-empty -m release; git tag "$TAG"`
 	must(checkout, []string{"TAG=v9.8.6"}, commit)
-	out, err := sh(checkout, nil, "scripts/release.sh")
+	out, err := sh(checkout, nil, "tools/scripts/release.sh")
 	require.Error(t, err)
 	require.Contains(t, out, "CHANGELOG.md has no section '## 9.8.6'")
 	must(checkout, []string{"TAG=v9.8.7"}, `printf '\n## [9.8.7]\nSleep well.\n' >>CHANGELOG.md`+commit)
@@ -81,7 +81,7 @@ func TestRelease(t *testing.T) {
 		// One other system is enough, and the cache of Go has most packages without further flags.
 		"PLATFORMS=" + cmp.Or(os.Getenv("PLATFORMS"), "linux/arm64"), "GO_FLAGS=",
 	}
-	t.Log(must(checkout, env, "scripts/release.sh"))
+	t.Log(must(checkout, env, "tools/scripts/release.sh"))
 	release := filepath.Join(checkout, "build/release/9.8.7")
 
 	t.Run("signature", func(t *testing.T) {
@@ -107,7 +107,7 @@ func TestRelease(t *testing.T) {
 		server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
 		defer server.Close()
 		host := strings.TrimPrefix(server.URL, "http://")
-		t.Log(must(checkout, append(env, "REGISTRY="+host+"/shop", "GH_TOKEN="), "scripts/publish.sh"))
+		t.Log(must(checkout, append(env, "REGISTRY="+host+"/shop", "GH_TOKEN="), "tools/scripts/publish.sh"))
 
 		tag, err := name.NewTag(host + "/shop/footfall:9.8.7")
 		require.NoError(t, err)

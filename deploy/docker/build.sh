@@ -16,7 +16,7 @@ ldflags="-s -w -X main.version=$version"
 
 CGO_ENABLED=0 go build -ldflags "$ldflags" -o "$out/bin/footfall" ./cmd/footfall
 
-# The linker finds libraries of the library by LD_LIBRARY_PATH. Why no flags: see scripts/env.sh.
+# The linker finds libraries of the library by LD_LIBRARY_PATH. Why no flags: see tools/scripts/env.sh.
 CGO_ENABLED=1 C_INCLUDE_PATH=$tensorflow/include LIBRARY_PATH=$tensorflow/link:$tensorflow/lib/tensorflow \
 	LD_LIBRARY_PATH=$tensorflow/lib/tensorflow LD_RUN_PATH=$run_path \
 	go build -ldflags "$ldflags" -o "$out/bin/footfall-node" ./cmd/footfall-node

@@ -1,7 +1,7 @@
 # Image of a node that runs models on NVIDIA GPUs. It contains the CUDA libraries; the machine must have the driver.
 # Build it in the root of the checkout:
 #
-#	docker build -f deploy/docker/node-gpu.Dockerfile --build-arg VERSION=$(scripts/version.sh) -t footfall:gpu .
+#	docker build -f deploy/docker/node-gpu.Dockerfile --build-arg VERSION=$(tools/scripts/version.sh) -t footfall:gpu .
 #
 # The node reads its configuration from the environment (FOOTFALL_…) or from a file. The root file system may be
 # read-only: the node writes only to /var/lib/footfall and /tmp, and in a cluster, with RabbitMQ and PostgreSQL, only to

@@ -1,6 +1,6 @@
 # Image of a node, with both binaries and TensorFlow for the CPU. Build it in the root of the checkout:
 #
-#	docker build -f deploy/docker/node.Dockerfile --build-arg VERSION=$(scripts/version.sh) -t footfall:cpu .
+#	docker build -f deploy/docker/node.Dockerfile --build-arg VERSION=$(tools/scripts/version.sh) -t footfall:cpu .
 #
 # The node reads its configuration from the environment (FOOTFALL_…) or from a file. The root file system may be
 # read-only: the node writes only to /var/lib/footfall and /tmp, and in a cluster, with RabbitMQ and PostgreSQL, only to

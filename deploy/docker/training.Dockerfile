@@ -1,7 +1,7 @@
 # Image that trains models. Its command is a worker, which trains whenever the nodes of a cluster ask for it: see
 # docs/models.md. `footfall train` is in it, too. Build it in the root of the checkout:
 #
-#	docker build -f deploy/docker/training.Dockerfile --build-arg VERSION=$(scripts/version.sh) -t footfall:training .
+#	docker build -f deploy/docker/training.Dockerfile --build-arg VERSION=$(tools/scripts/version.sh) -t footfall:training .
 #
 # The root file system may be read-only: it writes only to /var/lib/footfall, where it caches data sets, and /tmp.
 

@@ -24,8 +24,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"footfall/api/access"
 	"footfall/deploy/local"
+	"footfall/internal/api/access"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"footfall/delivery"
+	"footfall/internal/delivery"
 	"footfall/messages/footfallv1"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
-	"footfall/delivery"
+	"footfall/internal/delivery"
 	"footfall/messages/footfallv1"
 )
 

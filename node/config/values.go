@@ -15,7 +15,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"footfall/delivery"
+	"footfall/internal/delivery"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )

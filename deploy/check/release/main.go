@@ -1,6 +1,6 @@
 // Program release builds the files of a release: the image of a node, an archive with the same
 // programs, the command line for other systems, the Helm chart and the bill of materials. With
-// -registry it pushes an existing release. scripts/release.sh and scripts/publish.sh call it.
+// -registry it pushes an existing release. tools/scripts/release.sh and tools/scripts/publish.sh call it.
 package main
 
 import (

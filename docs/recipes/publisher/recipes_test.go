@@ -18,9 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/deploy/local"
+	"footfall/internal/rabbitmq"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
-	"footfall/rabbitmq"
 )
 
 // recipe is a program in the folder of its language.

@@ -1,0 +1,401 @@
+// Package audiences decides which customers are in which audience. It has no I/O and no clock: the owner of a shard calls [Set.Decide] for each
+// customer that has changed or is due, stores the transitions, and applies them to the customer's [State].
+package audiences
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strings"
+	"unicode"
+
+	"footfall/actors/audiences/expression"
+	"footfall/behavior"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// MaxAudiences bounds the audiences of a cluster, and by that the size of a [State].
+const MaxAudiences = 200
+
+// Set has the compiled audiences of a cluster. It is immutable. The zero Set has none and moves nobody.
+type Set struct {
+	audiences []Audience  // in order of name
+	rules     []*Audience // the same, in order of key
+	removed   []*Audience // audiences that no longer exist, in order of key; see With
+	needs     expression.Needs
+	daily     bool
+	complete  bool // nobody is in an audience that the set does not have
+}
+
+// Audience is one compiled audience.
+type Audience struct {
+	Name string
+	// Digest changes with the rule.
+	Digest uint64
+	// Key stands for the name in a [State].
+	Key uint32
+	// Daily reports whether the rule has parts that change with the days, without a moment of their own. Then its members are right after each
+	// change of a customer and at the end of each day; else at most a minute after time alone changes them.
+	Daily bool
+	// Removed says that the audience no longer exists: the cause of its transitions is [Rule].
+	Removed bool
+	// Err says why the rule does not compile. Nobody enters or leaves the audience then.
+	Err error
+
+	where, stay *expression.Expression // stay is nil if where alone counts
+	again       reentry
+}
+
+// Compile compiles audiences. An audience whose rule does not compile stays in the set with its error, and nobody enters or leaves it: such a rule
+// may come from a newer version. The errors name their audience.
+func Compile(definitions []*footfallv1.Audience) (*Set, []error) {
+	s := &Set{audiences: make([]Audience, 0, len(definitions)), complete: true}
+	var errs []error
+	for _, d := range definitions {
+		a, fault := compile(d)
+		if fault == nil && len(s.audiences) == MaxAudiences {
+			s.complete = false
+			errs = append(errs, fmt.Errorf("audience %s is ignored: there are %d already; delete some", d.GetName(), MaxAudiences))
+			continue
+		}
+		if fault != nil {
+			a.Err = fault
+			errs = append(errs, fmt.Errorf("audience %s: %w", d.GetName(), fault))
+		}
+		s.audiences = append(s.audiences, a)
+	}
+	slices.SortFunc(s.audiences, func(a, b Audience) int { return cmp.Compare(a.Name, b.Name) })
+	for i := range s.audiences {
+		a := &s.audiences[i]
+		if a.Err == nil {
+			s.needs |= a.where.Needs()
+			if a.stay != nil {
+				s.needs |= a.stay.Needs()
+			}
+			s.daily = s.daily || a.Daily
+		}
+		s.rules = append(s.rules, a)
+	}
+	slices.SortFunc(s.rules, byKey)
+	for i := 1; i < len(s.rules); i++ {
+		if a, b := s.rules[i-1], s.rules[i]; a.Key == b.Key {
+			b.Err = fmt.Errorf("its name has the same digest as %q: choose another name", a.Name)
+			errs = append(errs, fmt.Errorf("audience %s: %w", b.Name, b.Err))
+		}
+	}
+	s.rules = slices.CompactFunc(s.rules, func(a, b *Audience) bool { return a.Key == b.Key })
+	return s, errs
+}
+
+// Check returns what is wrong with an audience that somebody wants to save.
+func Check(d *footfallv1.Audience) *messages.Fault {
+	if fault := checkName(d.GetName()); fault != nil {
+		return fault
+	}
+	for _, text := range []struct {
+		field, value string
+		limit        int
+	}{{"title", d.GetTitle(), 100}, {"description", d.GetDescription(), 1000}, {"where", d.GetWhere(), maxRule}, {"stay", d.GetStay(), maxRule}} {
+		if len(text.value) > text.limit {
+			return &messages.Fault{Field: text.field, Reason: fmt.Sprintf("must have at most %d bytes, not %d", text.limit, len(text.value))}
+		}
+	}
+	if strings.ContainsFunc(d.GetTitle(), unicode.IsControl) {
+		return &messages.Fault{Field: "title", Reason: "must not contain control characters"}
+	}
+	_, fault := compile(d)
+	return fault
+}
+
+const (
+	maxName = 64
+	maxRule = 10_000
+)
+
+func checkName(name string) *messages.Fault {
+	valid := len(name) > 0 && len(name) <= maxName && name[0] >= 'a' && name[0] <= 'z'
+	for _, c := range []byte(name) {
+		valid = valid && (c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c == '_')
+	}
+	if !valid {
+		return &messages.Fault{Field: "name", Reason: fmt.Sprintf("%q must be 1 to %d lower-case letters, digits and underscores, beginning with a letter", name, maxName)}
+	}
+	return nil
+}
+
+func compile(d *footfallv1.Audience) (a Audience, fault *messages.Fault) {
+	h := fnv.New64a()
+	_, _ = fmt.Fprintf(h, "%q %q %q", d.GetWhere(), d.GetStay(), d.GetReentry()) // a hash does not fail
+	a = Audience{Name: d.GetName(), Digest: h.Sum64(), Key: KeyOf(d.GetName())}
+	var err error
+	if d.GetWhere() == "" {
+		return a, &messages.Fault{Field: "where", Reason: "must not be empty"}
+	}
+	if a.where, err = expression.Condition(d.GetWhere(), expression.AnyModel); err != nil {
+		return a, FaultOf("where", err)
+	}
+	if fault := readsAudiences("where", a.where); fault != nil {
+		return a, fault
+	}
+	a.Daily = a.where.Daily()
+	if d.GetStay() != "" {
+		if a.stay, err = expression.Condition(d.GetStay(), expression.AnyModel); err != nil {
+			return a, FaultOf("stay", err)
+		}
+		if fault := readsAudiences("stay", a.stay); fault != nil {
+			return a, fault
+		}
+		a.Daily = a.Daily || a.stay.Daily()
+	}
+	if a.again, err = parseReentry(d.GetReentry()); err != nil {
+		return a, &messages.Fault{Field: "reentry", Reason: err.Error()}
+	}
+	return a, nil
+}
+
+// readsAudiences returns a fault if a rule reads the customer's audiences: its result would depend on the order in which rules are evaluated.
+func readsAudiences(field string, rule *expression.Expression) *messages.Fault {
+	if rule.Needs()&expression.Audiences == 0 {
+		return nil
+	}
+	return &messages.Fault{Field: field, Reason: "rules of audiences cannot read audiences: write the condition itself"}
+}
+
+// FaultOf returns the fault of a field with an expression, with line and column.
+func FaultOf(field string, err error) *messages.Fault {
+	if e, ok := errors.AsType[*expression.Error](err); ok {
+		return &messages.Fault{Field: field, Reason: e.Error()}
+	}
+	return &messages.Fault{Field: field, Reason: err.Error()}
+}
+
+func byKey(a, b *Audience) int { return cmp.Compare(a.Key, b.Key) }
+
+// KeyOf returns the key of an audience's name.
+func KeyOf(name string) uint32 {
+	h := fnv.New32a()
+	_, _ = h.Write([]byte(name)) // a hash does not fail
+	return h.Sum32()
+}
+
+// Models returns the models whose scores the rule reads.
+func (a *Audience) Models() (out []string) {
+	for _, rule := range a.expressions() {
+		out = append(out, rule.Models()...)
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// The values of [Audience.Basis].
+const (
+	BasisRhythm = "own_rhythm"
+	BasisModel  = "model"
+)
+
+// Basis says what the rule estimates the future from: [BasisModel] for the score of a model, [BasisRhythm] for the customer's own gaps between
+// shopping days, and "" if it reads facts only.
+func (a *Audience) Basis() string {
+	if len(a.Models()) > 0 {
+		return BasisModel
+	}
+	for _, rule := range a.expressions() {
+		if strings.Contains(rule.String(), "return_") {
+			return BasisRhythm
+		}
+	}
+	return ""
+}
+
+func (a *Audience) expressions() []*expression.Expression {
+	return slices.DeleteFunc([]*expression.Expression{a.where, a.stay}, func(e *expression.Expression) bool { return e == nil })
+}
+
+// Audiences returns all audiences, in order of name.
+func (s *Set) Audiences() []Audience { return s.audiences }
+
+// Needs returns which facts the rules read.
+func (s *Set) Needs() expression.Needs { return s.needs }
+
+// Daily reports whether customers have to be decided at the end of each day, too, since a rule needs it. These moments are not in the due moments of
+// [Set.Decide].
+func (s *Set) Daily() bool { return s.daily }
+
+// With returns a set that also knows names of audiences that may no longer exist. Members of such an audience leave it, and the transition needs its
+// name, of which a [State] has only the key.
+func (s *Set) With(names ...string) *Set {
+	out := *s
+	for _, name := range names {
+		if key := KeyOf(name); find(s.rules, key) == nil && find(out.removed, key) == nil {
+			out.removed = append(slices.Clone(out.removed), &Audience{Name: name, Key: key, Removed: true})
+			slices.SortFunc(out.removed, byKey)
+		}
+	}
+	if len(out.removed) == len(s.removed) {
+		return s
+	}
+	return &out
+}
+
+func find(sorted []*Audience, key uint32) *Audience {
+	i, ok := slices.BinarySearchFunc(sorted, key, func(a *Audience, key uint32) int { return cmp.Compare(a.Key, key) })
+	if !ok {
+		return nil
+	}
+	return sorted[i]
+}
+
+// Of returns the audience with a key; nil if the set does not know it.
+func (s *Set) Of(key uint32) *Audience {
+	if a := find(s.rules, key); a != nil {
+		return a
+	}
+	return find(s.removed, key)
+}
+
+// Members returns the customer's memberships with the names of the audiences, in order of name.
+func (s *Set) Members(st State) (out []Member) {
+	st.Members(func(m *Member) bool {
+		if a := s.Of(m.Key); a != nil {
+			m.Name = a.Name
+			out = append(out, *m)
+		}
+		return true
+	})
+	slices.SortFunc(out, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
+	return out
+}
+
+// Names appends the names of the customer's audiences, in order of key.
+func (s *Set) Names(st State, into []string) []string {
+	for e := range st.entries() {
+		if a := s.Of(e.key); e.member() && a != nil {
+			into = append(into, a.Name)
+		}
+	}
+	return into
+}
+
+// Cause is what made an owner decide. The highest one of several counts.
+type Cause uint8
+
+// The causes, weakest first.
+const (
+	// NoCause means that nothing has changed.
+	NoCause Cause = iota
+	Time
+	Rule
+	Import
+	Correction
+	Merge
+	Event
+	Erase
+)
+
+var causes = [...]string{"", "time", "rule", "import", "correction", "merge", "event", "erase"}
+
+// String returns the name of the cause in a transition.
+func (c Cause) String() string {
+	if int(c) < len(causes) {
+		return causes[c]
+	}
+	return ""
+}
+
+// Change is a customer who enters or leaves an audience.
+type Change struct {
+	Audience *Audience
+	Entered  bool
+	// Values are the variables of the rule and their values.
+	Values []expression.Value
+}
+
+// Decide compares a customer with all audiences. It appends the changes to into, and returns the earliest moment at which time alone may change an
+// audience, in Unix milliseconds; 0 for none.
+func (s *Set) Decide(st State, f *expression.Facts, cal *behavior.Calendar, into []Change) (changes []Change, due int64) {
+	rest := st
+	e := rest.next()
+	for _, a := range s.rules {
+		for ; e.key < a.Key && e.exists(); e = rest.next() {
+			into = s.leaveRemoved(e, into)
+		}
+		var have entry
+		if e.exists() && e.key == a.Key {
+			have, e = e, rest.next()
+		}
+		if a.Err != nil {
+			continue
+		}
+		next := int64(0)
+		if have.member() {
+			var stays bool
+			if stays, next = a.stays(f); !stays {
+				into = append(into, Change{Audience: a, Values: a.where.Values(f, nil)})
+				next = max(0, a.next(have.since, f, cal))
+			}
+		} else if next = a.next(have.since, f, cal); next < 0 {
+			into = append(into, Change{Audience: a, Entered: true, Values: a.where.Values(f, nil)})
+			_, next = a.stays(f)
+		}
+		if next > 0 && (due == 0 || next < due) {
+			due = next
+		}
+	}
+	for ; e.exists(); e = rest.next() {
+		into = s.leaveRemoved(e, into)
+	}
+	return into, due
+}
+
+// leaveRemoved appends the change of a member whose audience no longer exists.
+func (s *Set) leaveRemoved(e entry, into []Change) []Change {
+	if a := find(s.removed, e.key); a != nil && e.member() && s.complete {
+		return append(into, Change{Audience: a})
+	}
+	return into
+}
+
+// Leave appends changes by which a customer leaves all audiences, such as one who is erased or whose history another ID continues.
+func (s *Set) Leave(st State, into []Change) []Change {
+	for e := range st.entries() {
+		if a := s.Of(e.key); e.member() && a != nil {
+			into = append(into, Change{Audience: a})
+		}
+	}
+	return into
+}
+
+// stays reports whether a member stays, and the earliest moment at which time alone may make it leave: not before each condition that holds now may
+// have changed. 0 means that time alone does not.
+func (a *Audience) stays(f *expression.Facts) (stays bool, next int64) {
+	never := false
+	for _, condition := range [...]*expression.Expression{a.where, a.stay} {
+		if condition != nil && condition.True(f) {
+			at := condition.Next(f)
+			stays, never, next = true, never || at == 0, max(next, at)
+		}
+	}
+	if never {
+		next = 0
+	}
+	return stays, next
+}
+
+// next returns when a customer who is outside may enter by time alone: -1 means now, 0 never. entered is the last entry, 0 if there was none.
+func (a *Audience) next(entered int64, f *expression.Facts, cal *behavior.Calendar) int64 {
+	if entered != 0 {
+		switch allowed := a.again.after(entered, cal); {
+		case allowed == never:
+			return 0
+		case allowed > f.At:
+			return allowed
+		}
+	}
+	if a.where.True(f) {
+		return -1
+	}
+	return a.where.Next(f)
+}

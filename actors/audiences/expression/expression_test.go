@@ -1,0 +1,187 @@
+package expression_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"footfall/actors/audiences/expression"
+	"footfall/behavior"
+	"footfall/behavior/value"
+	"footfall/messages/footfallv1"
+)
+
+var models = []string{"churn_risk", "purchase_prediction"}
+
+// TestErrors has the mistakes that people make, and the answers.
+func TestErrors(t *testing.T) {
+	for text, want := range map[string]string{
+		"":                                  "line 1, column 1: the expression is empty",
+		"spend_84 = 5":                      "line 1, column 10: write == instead of =",
+		"spend_84 > 5 and purchases > 3":    "line 1, column 14: write && instead of and",
+		"spend_84 > 0,7":                    "line 1, column 13: write decimals with a point, such as 0.5",
+		"spend_84 > (3":                     "line 1, column 14: the expression ends too early; a value or a closing bracket is missing",
+		"segment == “lapsed”":               `line 1, column 12: write " instead of “`,
+		"spend84 > 3":                       "line 1, column 1: there is no spend84; did you mean spend_84 or spend?",
+		"churn_rsk > .7":                    "line 1, column 1: there is no churn_rsk; did you mean churn_risk?",
+		"since(purchase) > 30":              "line 1, column 19: since(purchase) is a duration; write days(30) instead of 30",
+		"purchase > 3":                      "line 1, column 1: purchase is a kind of event; since(purchase) is the time since the last one",
+		"since(order) > days(3)":            "line 1, column 1: since() needs a kind of event: purchase, page_view, cart_add, cart_remove, campaign_received, coupon_redeemed, event",
+		`spend_84 > "200"`:                  `line 1, column 12: spend_84 is a number; write one without quotes instead of "200"`,
+		"attributes.age > 30":               "line 1, column 1: attributes.age is a text; write double(attributes.age) to compare it with a number",
+		"spend_84":                          "line 1, column 1: spend_84 is a number, not a condition; compare it with something, such as spend_84 > 100",
+		"spend_84 < 0":                      "line 1, column 1: spend_84 < 0 never holds: spend_84 is never below 0",
+		"return_28 > 1.2":                   "line 1, column 1: return_28 > 1.2 never holds: return_28 is between 0 and 1",
+		"purchases >= 0":                    "line 1, column 1: purchases >= 0 always holds: purchases is 0 or a whole number above it",
+		"purchases > 5 &&\n  purchases < 6": "line 2, column 3: the condition never holds: purchases < 6 contradicts the rest",
+		"since(purchase) > days(30) && since(purchase) < days(7)":   "line 1, column 31: the condition never holds: since(purchase) < days(7) contradicts the rest",
+		"purchases > 3 || purchases <= 3":                           "line 1, column 1: the condition always holds; write true for all customers",
+		`shopping_days_in("DAIRY") > 0`:                             `line 1, column 1: shopping_days_in() needs a department and either a number of days or two dates, such as shopping_days_in("DAIRY", 28)`,
+		`shopping_days_in("DAIRY", 100) > 0`:                        "line 1, column 27: 100 is not a number of days from 1 to 84",
+		`shopping_days_in("DAIRY", "2026-11", "2026-12-01") > 0`:    `line 1, column 27: "2026-11" is not a date such as "2026-11-29"`,
+		`shopping_days_in("DAIRY", "2026-12-02", "2026-12-01") > 0`: `line 1, column 41: "2026-12-01" is before "2026-12-02"; write the earlier date first`,
+		`shopping_days_in("DAIRY", 28) > 28`:                        `line 1, column 1: shopping_days_in("DAIRY", 28) > 28 never holds: shopping_days_in("DAIRY", 28) is a whole number from 0 to 28`,
+	} {
+		_, err := expression.Condition(text, models)
+		var fault *expression.Error
+		if assert.ErrorAs(t, err, &fault, text) {
+			assert.Equal(t, want, fault.Error(), text)
+		}
+	}
+}
+
+// TestAnyModel checks that a stored rule may name models that do not serve, but has no mistyped names.
+func TestAnyModel(t *testing.T) {
+	e, err := expression.Condition("churn_risk > .5 && lifetime_value > .2 && churn_risk < .9", expression.AnyModel)
+	require.NoError(t, err)
+	assert.Equal(t, []string{"churn_risk", "lifetime_value"}, e.Models())
+	for text, want := range map[string]string{
+		"spent_84 > .5": "line 1, column 1: there is no spent_84; did you mean spend_84?",
+		"return_30 < 1": "line 1, column 1: there is no return_30; did you mean return_7 or return_28?",
+	} {
+		_, err := expression.Condition(text, expression.AnyModel)
+		require.EqualError(t, err, want)
+	}
+	_, err = expression.Condition("return_30 < 1 && x > 0.1", append([]string{"return_30"}, expression.AnyModel...))
+	require.NoError(t, err)
+}
+
+func calendar(t testing.TB) *behavior.Calendar {
+	zone, err := time.LoadLocation("Europe/Berlin")
+	require.NoError(t, err)
+	return behavior.NewCalendar(zone)
+}
+
+// TestConditions evaluates rules for a customer with three orders.
+func TestConditions(t *testing.T) {
+	cal := calendar(t)
+	noon := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	var rec behavior.Record
+	for i, order := range []struct {
+		day         int
+		spend       int64
+		departments []uint32
+	}{{0, 20, []uint32{1}}, {7, 40, []uint32{1}}, {70, 90, []uint32{1, 2, behavior.Department("DAIRY")}}} {
+		ev := behavior.Event{
+			ID: uint64(i + 1), Revision: 1, Kind: behavior.Purchase, Time: noon.AddDate(0, 0, order.day).UnixMilli(),
+			Spend: order.spend * 10_000, Departments: order.departments,
+		}
+		rec, _ = behavior.Apply(rec, &ev, cal)
+	}
+	ev := behavior.Event{ID: 9, Revision: 1, Kind: behavior.Profile, Time: noon.AddDate(0, 0, 70).UnixMilli(), Attributes: []behavior.Attribute{{Key: "age", Value: "41"}, {Key: "city", Value: "Bonn"}}}
+	rec, _ = behavior.Apply(rec, &ev, cal)
+	source := expression.Source{
+		ID: "900", Record: rec, Calendar: cal, At: noon.AddDate(0, 0, 80).UnixMilli(), Segment: "regulars", Audiences: []string{"new_department"},
+		Scores: []expression.Score{{Model: "churn_risk", Value: .75}}, Gaps: &expression.Gaps{},
+		Value: &value.Model{R: 1, Alpha: 10, A: 1, B: 4, P: 6, Q: 4, V: 100},
+	}
+	for text, want := range map[string]bool{
+		"churn_risk > 0.7 && spend_84 > 100":                                       true,
+		"spend == 150 && spend_28 == 90 && purchases == 3":                         true,
+		"expected_orders > 1 && expected_orders < 8":                               true,
+		"expected_spend / expected_orders > 30":                                    true,
+		"last_basket > 2 * usual_basket":                                           true,
+		"usual_basket == 30 && gap_before_last == 63":                              true,
+		"new_departments == 2":                                                     true,
+		"since(purchase) == days(10)":                                              true,
+		"since(purchase) > days(10)":                                               false,
+		"since(cart_add) > days(1000)":                                             true,
+		"since(cart_add) < since(purchase)":                                        false,
+		"purchase_prediction > 0.1 || purchase_prediction < 0.05":                  false,
+		"!(purchase_prediction > 0.1)":                                             false,
+		"!(purchase_prediction > 0.1 && purchases > 5)":                            true,
+		`segment in ["regulars", "lapsed"]`:                                        true,
+		`attributes.city == "Bonn" && double(attributes.age) > 40`:                 true,
+		`attributes.street != "x"`:                                                 false,
+		`has(attributes.city) && !has(attributes.street)`:                          true,
+		`first_shopping_day == "2026-03-01" && last_shopping_day > "2026-05"`:      true,
+		`"new_department" in audiences && !("first_order" in audiences)`:           true,
+		`customer_id in ["900", "901"] && customer_id != "901"`:                    true,
+		`shopping_days_in("DAIRY", 11) == 1 && shopping_days_in("DAIRY", 10) == 0`: true,
+		`shopping_days_in("DAIRY", "2026-03-01", "2026-05-10") == 1 && shopping_days_in("DAIRY", "2026-03-01", "2026-05-09") == 0`:             true,
+		`shopping_days_in("DAIRY", "2026-05-01", "2026-05-31") > 0 || shopping_days_in("DAIRY", "2026-05-01", "2026-06-30") == 0 || spend < 5`: true,
+		`shopping_days_in("MEAT", 84) == 0`:                                         true,
+		`shopping_days_until("2026-02-28") == 0 && !(recency_on("2026-02-28") > 5)`: false,
+		`shopping_days_until("2026-03-01") == 1 && recency_on("2026-03-31") == 23`:  true,
+		`shopping_days_until("2026-12-31") == shopping_days`:                        true,
+	} {
+		e, err := expression.Condition(text, models)
+		require.NoError(t, err, text)
+		var f expression.Facts
+		f.Load(e.Needs(), &source)
+		assert.Equal(t, want, e.True(&f), "%s %v", text, e.Values(&f, nil))
+	}
+}
+
+// TestLifetimeFields checks that expressions have all fields of a customer's lifetime in the API.
+func TestLifetimeFields(t *testing.T) {
+	names := map[string]bool{}
+	for _, n := range expression.Names() {
+		names[n.Name] = true
+	}
+	fields := (*footfallv1.Lifetime)(nil).ProtoReflect().Descriptor().Fields()
+	for i := range fields.Len() {
+		assert.True(t, names[string(fields.Get(i).Name())], fields.Get(i).Name())
+	}
+	for _, feature := range behavior.FeatureNames {
+		assert.True(t, names[feature], feature)
+	}
+}
+
+// TestReturn checks the chance of a purchase against one that is counted by hand.
+func TestReturn(t *testing.T) {
+	cal := calendar(t)
+	day := func(n int) int64 { return time.Date(2026, 3, n, 12, 0, 0, 0, time.UTC).UnixMilli() }
+	shopper := func(days ...int) (rec behavior.Record) {
+		for _, n := range days {
+			rec, _ = behavior.Apply(rec, &behavior.Event{ID: uint64(n), Revision: 1, Kind: behavior.Purchase, Time: day(n), Spend: 1}, cal)
+		}
+		return rec
+	}
+	weekly := shopper(1, 8, 15, 22, 32) // gaps of 7, 7, 7 and 10 days
+	var gaps expression.Gaps
+	for range 1000 {
+		gaps.Add(weekly, cal.Day(day(101)))
+		gaps.Add(shopper(1, 51, 101), cal.Day(day(101))) // gaps of 50 days
+	}
+	value := func(name string, rec behavior.Record, at int64, gaps *expression.Gaps) float64 {
+		e, err := expression.Number(name, nil)
+		require.NoError(t, err)
+		var f expression.Facts
+		f.Load(e.Needs(), &expression.Source{Record: rec, Calendar: cal, At: at, Gaps: gaps})
+		v, ok := e.Value(&f)
+		require.Equal(t, len(rec) > 0, ok)
+		return v
+	}
+	// 8 days after the last purchase: one of the own gaps was at least as long, and it ended within 7 days. Of the population's gaps, 3,000 that
+	// ended were as long and 1,000 that have not; 1,000 ended within 7 days, and no other one within 28.
+	assert.InDelta(t, (1+3*1./4)/(1+3), value("return_7", weekly, day(40), &gaps), .001)
+	assert.InDelta(t, (1+3*1./4)/(1+3), value("return_28", weekly, day(40), &gaps), .001)
+	// On the day of the purchase: 3,000 of 7,000 gaps ended after 7 days, then 1,000 of 4,000 after 10.
+	assert.InDelta(t, (4+3*(1-4./7*3/4))/(4+3), value("return_28", weekly, day(32), &gaps), .001)
+	assert.Zero(t, value("return_28", weekly, day(500), &gaps))
+	assert.InDelta(t, .5, value("return_7", shopper(1), day(9), nil), .001) // a new shop
+	value("return_7", nil, day(9), &gaps)
+}

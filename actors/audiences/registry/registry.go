@@ -1,0 +1,409 @@
+// Package registry collects the definitions of audiences for a node: the shipped ones, those of a file, and those that users save in the store. For the
+// same name, a saved one counts before one of the file, and that before a shipped one.
+package registry
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"footfall/actors/audiences"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// The sources of a definition.
+const (
+	Shipped = "shipped"
+	File    = "file"
+	Saved   = "saved"
+)
+
+const (
+	// interval is the time between two reads of file and store.
+	interval = time.Second
+	maxFile  = 4 << 20
+	// maxNames bounds the names that were ever saved, since a deleted audience leaves a mark.
+	maxNames = 2000
+	// attempts bounds how often a change is tried again because another node was first.
+	attempts = 5
+)
+
+// Store keeps the saved audiences for all nodes, as documents of kind [messages.AudienceDocument]. A document without where marks a deleted
+// audience; an empty one means that the definition of the file, or the shipped one, counts again.
+type Store interface {
+	Documents(ctx context.Context, kind messages.DocumentKind) ([]messages.Document, error)
+	PutDocument(ctx context.Context, kind messages.DocumentKind, name string, generation uint64, body []byte) error
+}
+
+// Config configures a [Registry].
+type Config struct {
+	Store Store
+	// File is the path of a YAML file with audiences; empty for none.
+	File string
+	// Set receives the compiled audiences after each change, once Ready returns true.
+	Set   func(*audiences.Set)
+	Ready func(context.Context) bool
+	Now   func() time.Time
+	// Registry exports metrics.
+	Registry prometheus.Registerer
+	Logger   *slog.Logger
+}
+
+// Registry keeps the definitions up to date. Its methods may be called from any goroutine.
+//
+// Invariants:
+//  1. A definition that has an error, or a file or store that cannot be read, replaces no valid one.
+//  2. Set gets nothing before file and store were read once, because a saved definition may replace a shipped one.
+type Registry struct {
+	Config
+	invalid *prometheus.GaugeVec
+
+	syncing sync.Mutex // held during Sync
+	content string     // of the file
+	file    []*footfallv1.Audience
+	saved   []messages.Document
+	inputs  string // tells whether something has changed since the last update
+	ready   bool
+	rules   string                          // the rules that Set has received
+	good    map[string]*footfallv1.Audience // the last valid definition of each name
+	logged  map[string]string               // the last logged error of each source and name
+
+	mu   sync.Mutex // guards list
+	list []*footfallv1.Audience
+}
+
+// New returns a registry that has read nothing yet: see Sync.
+func New(c Config) (*Registry, error) {
+	r := &Registry{
+		Config: c, good: map[string]*footfallv1.Audience{}, logged: map[string]string{},
+		invalid: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "footfall_audiences_invalid",
+			Help: "Definitions of audiences with an error, by source: file or saved. A file that cannot be read counts as one.",
+		}, []string{"source"}),
+	}
+	r.invalid.WithLabelValues(File)
+	r.invalid.WithLabelValues(Saved)
+	return r, c.Registry.Register(r.invalid)
+}
+
+// Run reads file and store every second until ctx ends.
+func (r *Registry) Run(ctx context.Context) error {
+	ticks := time.NewTicker(interval)
+	defer ticks.Stop()
+	for {
+		_ = r.Sync(ctx) // logged
+		select {
+		case <-ticks.C:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// Sync reads file and store. If it fails, the last known definitions stay valid.
+func (r *Registry) Sync(ctx context.Context) error {
+	return errors.Join(r.sync(ctx))
+}
+
+func (r *Registry) sync(ctx context.Context) (unread, err error) {
+	r.syncing.Lock()
+	defer r.syncing.Unlock()
+	if r.File != "" {
+		content, definitions, err := readFile(r.File)
+		if err != nil {
+			unread = fmt.Errorf("audiences.file: %w", err)
+		} else {
+			r.content, r.file = content, definitions
+		}
+		r.report(File, unread)
+	}
+	saved, err := r.Store.Documents(ctx, messages.AudienceDocument)
+	if err != nil {
+		err = fmt.Errorf("saved audiences cannot be read: %w", err)
+	} else {
+		r.saved = saved
+	}
+	if !errors.Is(err, context.Canceled) {
+		r.report(Saved, err)
+	}
+	r.ready = r.ready || r.Ready(ctx)
+	var all strings.Builder
+	fmt.Fprint(&all, r.content, unread != nil, r.ready)
+	for i := range r.saved {
+		fmt.Fprintf(&all, "\n%s %d", r.saved[i].Name, r.saved[i].Generation)
+	}
+	if inputs := all.String(); inputs != r.inputs && (r.List() != nil || unread == nil && err == nil) {
+		r.update(unread != nil)
+		r.inputs = inputs
+	}
+	return unread, err
+}
+
+func readFile(path string) (content string, definitions []*footfallv1.Audience, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", nil, err
+	}
+	defer func() { _ = f.Close() }()
+	b, err := io.ReadAll(io.LimitReader(f, maxFile+1))
+	if err != nil {
+		return "", nil, err
+	}
+	if len(b) > maxFile {
+		return "", nil, fmt.Errorf("%s has more than %d bytes", path, maxFile)
+	}
+	if definitions, err = audiences.Parse(b); err != nil {
+		return "", nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return string(b), definitions, nil
+}
+
+// report logs an error of a source once, and when it is over.
+func (r *Registry) report(what string, err error) {
+	text := ""
+	if err != nil {
+		text = err.Error()
+	}
+	switch last := r.logged[what]; {
+	case text == last:
+		return
+	case text != "":
+		r.Logger.Error("definitions of audiences have an error: the last valid ones stay in force", "source", what, "error", text)
+	default:
+		r.Logger.Info("definitions of audiences are valid again", "source", what)
+	}
+	r.logged[what] = text
+}
+
+// update joins the definitions of all sources, and passes them on if a rule has changed.
+func (r *Registry) update(fileUnread bool) {
+	byName := map[string]*footfallv1.Audience{}
+	add := func(source string, definitions []*footfallv1.Audience) {
+		for _, a := range definitions {
+			a = proto.CloneOf(a)
+			a.Source = source
+			byName[a.GetName()] = a
+		}
+	}
+	add(Shipped, audiences.Shipped())
+	add(File, r.file)
+	invalid := map[string]int{File: 0, Saved: 0}
+	if fileUnread {
+		invalid[File]++
+	}
+	for i := range r.saved {
+		switch a, err := decode(&r.saved[i]); {
+		case err != nil:
+			byName[r.saved[i].Name] = &footfallv1.Audience{Name: r.saved[i].Name, Source: Saved, Generation: r.saved[i].Generation, Error: err.Error()}
+		case a == nil:
+		case a.GetWhere() == "":
+			delete(byName, a.GetName())
+		default:
+			byName[a.GetName()] = a
+		}
+	}
+	list := make([]*footfallv1.Audience, 0, len(byName))
+	var all strings.Builder
+	all.WriteString("rules\n")
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		a := byName[name]
+		if a.GetError() == "" {
+			if fault := audiences.Check(a); fault != nil {
+				a.Error = fault.Error()
+			}
+		}
+		if a.GetError() == "" {
+			r.good[name] = a
+			r.report(name, nil)
+		} else {
+			invalid[a.GetSource()]++
+			r.report(name, errors.New(a.GetError()))
+			if good := r.good[name]; good != nil {
+				wrong := a
+				a = proto.CloneOf(good)
+				a.Error, a.Source, a.Generation, a.Changed = wrong.GetError(), wrong.GetSource(), wrong.GetGeneration(), wrong.GetChanged()
+			}
+		}
+		list = append(list, a)
+		fmt.Fprintf(&all, "%q %q %q %q\n", name, a.GetWhere(), a.GetStay(), a.GetReentry())
+	}
+	maps.DeleteFunc(r.good, func(name string, _ *footfallv1.Audience) bool { return byName[name] == nil })
+	for source, n := range invalid {
+		r.invalid.WithLabelValues(source).Set(float64(n))
+	}
+	set, errs := audiences.Compile(list)
+	compiled := map[string]*audiences.Audience{}
+	for i := range set.Audiences() {
+		compiled[set.Audiences()[i].Name] = &set.Audiences()[i]
+	}
+	for _, a := range list {
+		c := compiled[a.GetName()]
+		if c == nil { // there are too many
+			a.Error = cmp.Or(a.GetError(), fmt.Sprintf("is ignored, because there are more than %d audiences", audiences.MaxAudiences))
+			continue
+		}
+		a.Basis, a.Precision = c.Basis(), Precision(c.Daily)
+		if c.Err != nil {
+			a.Error = cmp.Or(a.GetError(), c.Err.Error())
+		}
+	}
+	r.mu.Lock()
+	r.list = list
+	r.mu.Unlock()
+	if rules := all.String(); r.ready && r.rules != rules {
+		r.rules = rules
+		r.Logger.Info("audiences have changed", "audiences", len(list), "errors", len(errs))
+		r.Set(set)
+	}
+}
+
+// Precision returns how soon after the moment at which time alone changes a rule customers enter and leave.
+func Precision(daily bool) string {
+	if daily {
+		return "day"
+	}
+	return "minute"
+}
+
+// decode returns a saved audience; nil if its document is empty.
+func decode(d *messages.Document) (*footfallv1.Audience, error) {
+	if len(d.Body) == 0 {
+		return nil, nil
+	}
+	a := &footfallv1.Audience{}
+	if err := proto.Unmarshal(d.Body, a); err != nil {
+		return nil, fmt.Errorf("its document in the store is damaged: %w; save it again", err)
+	}
+	a.Name, a.Source, a.Generation = d.Name, Saved, d.Generation
+	return a, nil
+}
+
+// List returns all definitions, in order of name; nil before the first successful Sync. The caller must not change them.
+func (r *Registry) List() []*footfallv1.Audience {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.list
+}
+
+// Get returns a definition; nil if there is none.
+func (r *Registry) Get(name string) *footfallv1.Audience {
+	for _, a := range r.List() {
+		if a.GetName() == name {
+			return a
+		}
+	}
+	return nil
+}
+
+// Save creates or replaces an audience. With a generation, it fails with *messages.GenerationError if the audience has another one. Without a rule,
+// the definition of the file, or the shipped one, counts again.
+func (r *Registry) Save(ctx context.Context, a *footfallv1.Audience, generation *uint64) (*footfallv1.Audience, error) {
+	restore := a.GetWhere() == "" && a.GetStay() == "" && a.GetReentry() == ""
+	if restore && !r.below(a.GetName()) {
+		return nil, &messages.Fault{Field: "where", Reason: "must not be empty"}
+	}
+	var body []byte
+	if !restore {
+		if fault := audiences.Check(a); fault != nil {
+			return nil, fault
+		}
+		var err error
+		body, err = proto.Marshal(&footfallv1.Audience{
+			Title: a.GetTitle(), Description: a.GetDescription(), Where: a.GetWhere(), Stay: a.GetStay(), Reentry: a.GetReentry(), Changed: timestamppb.New(r.Now()),
+		})
+		if err != nil {
+			return nil, &messages.Fault{Reason: err.Error()} // a text is not valid UTF-8
+		}
+	}
+	if err := r.put(ctx, a.GetName(), generation, body); err != nil {
+		return nil, err
+	}
+	if saved := r.Get(a.GetName()); saved != nil {
+		return saved, nil
+	}
+	return nil, fmt.Errorf("audience %s was saved, and another user has deleted it since", a.GetName())
+}
+
+// below reports whether the file or the shipped audiences have a name.
+func (r *Registry) below(name string) bool {
+	r.syncing.Lock()
+	defer r.syncing.Unlock()
+	has := func(a *footfallv1.Audience) bool { return a.GetName() == name }
+	return slices.ContainsFunc(r.file, has) || slices.ContainsFunc(audiences.Shipped(), has)
+}
+
+// Delete removes an audience, whatever its source. Its members leave.
+func (r *Registry) Delete(ctx context.Context, name string) error {
+	mark, err := proto.Marshal(&footfallv1.Audience{Changed: timestamppb.New(r.Now())})
+	if err != nil {
+		return err
+	}
+	return r.put(ctx, name, nil, mark)
+}
+
+// put stores a document and reads all again, so that this node has the change at once.
+func (r *Registry) put(ctx context.Context, name string, generation *uint64, body []byte) error {
+	for attempt := 1; ; attempt++ {
+		if err := r.Sync(ctx); r.List() == nil {
+			return fmt.Errorf("the node does not know the audiences yet: %w", err)
+		}
+		have, err := r.generation(name)
+		if err != nil {
+			return err
+		}
+		if generation != nil {
+			have = *generation
+		}
+		err = r.Store.PutDocument(ctx, messages.AudienceDocument, name, have, body)
+		if _, other := errors.AsType[*messages.GenerationError](err); other && generation == nil && attempt < attempts {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		_, err = r.sync(ctx)
+		return err
+	}
+}
+
+// generation returns the generation of a saved audience, 0 if it was never saved, or a fault if there is no room for another one.
+func (r *Registry) generation(name string) (uint64, error) {
+	r.syncing.Lock()
+	defer r.syncing.Unlock()
+	have := uint64(0)
+	for i := range r.saved {
+		if r.saved[i].Name == name {
+			have = r.saved[i].Generation
+		}
+	}
+	list := r.List()
+	for _, a := range list {
+		if a.GetName() == name {
+			return have, nil
+		}
+		if audiences.KeyOf(a.GetName()) == audiences.KeyOf(name) {
+			return 0, &messages.Fault{Field: "name", Reason: fmt.Sprintf("has the same digest as %s; choose another name", a.GetName())}
+		}
+	}
+	if len(list) >= audiences.MaxAudiences {
+		return 0, &messages.Fault{Field: "name", Reason: fmt.Sprintf("there are %d audiences already; delete one first", len(list))}
+	}
+	if have == 0 && len(r.saved) >= maxNames {
+		return 0, &messages.Fault{Field: "name", Reason: fmt.Sprintf("%d names have been used; choose that of a deleted audience", len(r.saved))}
+	}
+	return have, nil
+}

@@ -1,0 +1,303 @@
+package audiences
+
+import (
+	"cmp"
+	"encoding/binary"
+	"iter"
+	"math"
+	"slices"
+	"unicode/utf8"
+
+	"footfall/actors/audiences/expression"
+	"footfall/behavior"
+	"footfall/messages/footfallv1"
+)
+
+// State packs which audiences a customer is in, since when and why, and when the customer last entered those that do not allow the next entry yet. It
+// is stored beside the scores of the customer. nil is the state of a new customer.
+//
+// The bytes are canonical: they depend on the memberships and remembered entries only. Each entry has the key of its audience, the cause (0 for a
+// remembered entry), the length of the rest, the time of the entry and, for a membership, the offset and the values. Entries are in order of key.
+type State []byte
+
+const (
+	// maxRemembered bounds the remembered entries. At the limit, the oldest one is forgotten: the customer may enter that audience again.
+	maxRemembered = 100
+	// maxValues and maxText bound the values of a membership. The transition has all of them.
+	maxValues = 8
+	maxText   = 64
+)
+
+// Member is a membership in a [State].
+type Member struct {
+	// Name is set by [Set.Members].
+	Name string
+	Key  uint32
+	// Since is in Unix milliseconds.
+	Since  int64
+	Offset uint64
+	Cause  Cause
+	// Values are in order of name.
+	Values []expression.Value
+}
+
+// entry is one entry of a [State].
+type entry struct {
+	key   uint32
+	cause Cause
+	since int64
+	rest  []byte // offset and values
+	whole []byte
+}
+
+func (e *entry) exists() bool { return e.whole != nil }
+func (e *entry) member() bool { return e.cause != NoCause }
+
+// next removes the first entry. Without one, the result does not exist.
+func (st *State) next() (e entry) {
+	b := []byte(*st)
+	if len(b) < 6 {
+		return e
+	}
+	size, n := binary.Uvarint(b[5:])
+	if n <= 0 || size > uint64(len(b)-5-n) {
+		*st = nil // damaged: the store has checksums, so that this does not happen
+		return e
+	}
+	end := 5 + n + int(size)
+	since, m := binary.Uvarint(b[5+n : end])
+	e = entry{key: binary.BigEndian.Uint32(b), cause: Cause(b[4]), since: int64(since), rest: b[5+n+max(m, 0) : end], whole: b[:end]}
+	*st = State(b[end:])
+	return e
+}
+
+func (st State) entries() iter.Seq[entry] {
+	return func(yield func(entry) bool) {
+		for e := st.next(); e.exists(); e = st.next() {
+			if !yield(e) {
+				return
+			}
+		}
+	}
+}
+
+// Members calls each with every membership, in order of key, until it returns false.
+func (st State) Members(each func(*Member) bool) {
+	for e := range st.entries() {
+		if !e.member() {
+			continue
+		}
+		offset, n := binary.Uvarint(e.rest)
+		m := Member{Key: e.key, Since: e.since, Offset: offset, Cause: e.cause, Values: readValues(e.rest[max(n, 0):])}
+		if !each(&m) {
+			return
+		}
+	}
+}
+
+// In reports whether the customer is in an audience.
+func (st State) In(key uint32) bool {
+	for e := range st.entries() {
+		if e.key >= key {
+			return e.key == key && e.member()
+		}
+	}
+	return false
+}
+
+// Apply returns the state after a transition; st stays as it is. To apply a transition again changes nothing. The set decides how long the entry is
+// remembered after the customer has left; that of an audience which the set does not have stays.
+func (s *Set) Apply(st State, t *footfallv1.Transition, cal *behavior.Calendar) State {
+	key, now, entered := KeyOf(t.GetAudience()), cmp.Or(t.GetAsOf(), t.GetTime()).AsTime().UnixMilli(), t.GetChange() == Entered
+	out := make(State, 0, len(st)+64)
+	remembered, oldest := 0, entry{since: math.MaxInt64}
+	add := func(e entry) {
+		if !e.member() {
+			if a := find(s.rules, e.key); a != nil && a.Err == nil && a.again.after(e.since, cal) <= now {
+				return
+			}
+			if remembered++; e.since < oldest.since {
+				oldest = e
+			}
+		}
+		out = append(out, e.whole...)
+	}
+	for e := range st.entries() {
+		if entered && e.key >= key {
+			out, entered = appendMember(out, key, now, t), false
+		}
+		switch {
+		case e.key != key:
+			add(e)
+		case t.GetChange() == Left:
+			left := State(appendEntry(nil, key, NoCause, e.since, nil))
+			add(left.next())
+		}
+	}
+	if entered {
+		out = appendMember(out, key, now, t)
+	}
+	if remembered > maxRemembered {
+		st, out = out, make(State, 0, len(out))
+		for e := range st.entries() {
+			if e.member() || e.key != oldest.key {
+				out = append(out, e.whole...)
+			}
+		}
+	}
+	if len(out) == 0 {
+		return nil
+	}
+	return slices.Clip(out)
+}
+
+// The changes of a transition.
+const (
+	Entered = "entered"
+	Left    = "left"
+)
+
+func appendMember(b []byte, key uint32, since int64, t *footfallv1.Transition) []byte {
+	values := make([]expression.Value, 0, len(t.GetValues())+len(t.GetTexts()))
+	for name, number := range t.GetValues() {
+		values = append(values, expression.Value{Name: name, Number: number})
+	}
+	for name, text := range t.GetTexts() {
+		values = append(values, expression.Value{Name: name, Text: text})
+	}
+	slices.SortFunc(values, func(a, b expression.Value) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Text, b.Text))
+	})
+	cause := Cause(max(slices.Index(causes[:], t.GetCause()), int(Time)))
+	rest := binary.AppendUvarint(nil, uint64(t.GetOffset()))
+	return appendEntry(b, key, cause, since, appendValues(rest, values))
+}
+
+func appendEntry(b []byte, key uint32, cause Cause, since int64, rest []byte) []byte {
+	var at [binary.MaxVarintLen64]byte
+	n := binary.PutUvarint(at[:], uint64(since))
+	b = append(binary.BigEndian.AppendUint32(b, key), byte(cause))
+	b = binary.AppendUvarint(b, uint64(n+len(rest)))
+	return append(append(b, at[:n]...), rest...)
+}
+
+// names are the variables that a [State] stores as a number: their position from 1 on. Others are stored as text. New names are appended at the end:
+// stored states depend on the positions.
+var names = [...]string{
+	"since(purchase)", "purchases", "shopping_days", "overdue", "return_28", "return_7", "spend_28", "spend_84", "visit_days_28", "visit_days_84",
+	"last_basket", "usual_basket", "gap_before_last", "new_departments", "spend", "since(cart_add)", "since(page_view)", "discount_share_84", "segment",
+	"recency_days", "visit_days_7", "log_spend_28", "log_spend_84", "gap_ewma", "departments_28", "events", "discount", "first_day_spend",
+	"first_shopping_day", "last_shopping_day", "refunds", "page_views", "cart_adds", "cart_removes", "campaigns_received", "coupons_redeemed", "too_late",
+	"since(campaign_received)", "since(coupon_redeemed)", "since(event)", "since(cart_remove)",
+	"customer_id", "expected_orders", "expected_spend",
+	"visit_rate_3", "visit_rate_7", "visit_rate_14", "visit_rate_28", "visit_rate_56", "visit_rate_112", "gap_ends_7", "gap_ends_28",
+	"log_away", "log_known", "log_shopping_days", "campaigns", "campaign_days_left", "campaign_days_left_28", "campaign_age", "redemptions",
+	"redemptions_84", "redemption_days_84", "redemption_rate", "redemption_age",
+}
+
+// How a value is stored: its name and one of these share a number.
+const (
+	storedText = iota
+	storedInteger
+	storedHundredths
+	storedFloat
+	storedKinds
+)
+
+// appendValues appends as many values as a [State] keeps.
+func appendValues(b []byte, values []expression.Value) []byte {
+	kept := 0
+	for _, v := range values {
+		if len(v.Name) > maxText || kept == maxValues {
+			continue
+		}
+		kept++
+		kind, whole := storedFloat, int64(0)
+		switch rounded, hundredths := math.Round(v.Number), math.Round(v.Number*100); {
+		case v.Text != "":
+			kind = storedText
+		case rounded == v.Number && math.Abs(rounded) < 1<<53:
+			kind, whole = storedInteger, int64(rounded)
+		case hundredths/100 == v.Number && math.Abs(hundredths) < 1<<53:
+			kind, whole = storedHundredths, int64(hundredths)
+		}
+		code := slices.Index(names[:], v.Name) + 1
+		b = binary.AppendUvarint(b, uint64(code*storedKinds+kind))
+		if code == 0 {
+			b = appendText(b, v.Name)
+		}
+		switch kind {
+		case storedText:
+			b = appendText(b, cut(v.Text))
+		case storedFloat:
+			b = binary.BigEndian.AppendUint64(b, math.Float64bits(v.Number))
+		default:
+			b = binary.AppendVarint(b, whole)
+		}
+	}
+	return b
+}
+
+func appendText(b []byte, text string) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
+}
+
+// cut shortens a text to what a [State] keeps.
+func cut(text string) string {
+	if len(text) <= maxText {
+		return text
+	}
+	end := maxText
+	for end > 0 && !utf8.RuneStart(text[end]) {
+		end--
+	}
+	return text[:end]
+}
+
+func readValues(b []byte) (out []expression.Value) {
+	number := func() uint64 {
+		v, n := binary.Uvarint(b)
+		if n <= 0 {
+			b = nil
+			return 0
+		}
+		b = b[n:]
+		return v
+	}
+	text := func() string {
+		size := int(min(number(), uint64(len(b))))
+		defer func() { b = b[size:] }()
+		return string(b[:size])
+	}
+	for len(b) > 0 {
+		head := number()
+		v, code := expression.Value{}, int(head/storedKinds)
+		switch {
+		case code == 0:
+			v.Name = text()
+		case code <= len(names):
+			v.Name = names[code-1]
+		}
+		switch head % storedKinds {
+		case storedText:
+			v.Text = text()
+		case storedFloat:
+			if len(b) < 8 {
+				return out
+			}
+			v.Number = math.Float64frombits(binary.BigEndian.Uint64(b))
+			b = b[8:]
+		default:
+			whole, n := binary.Varint(b)
+			if n <= 0 {
+				return out
+			}
+			b = b[n:]
+			if v.Number = float64(whole); head%storedKinds == storedHundredths {
+				v.Number /= 100
+			}
+		}
+		out = append(out, v)
+	}
+	return out
+}

@@ -1,0 +1,156 @@
+package api
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/health"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/reflection"
+
+	"footfall/inference/oip"
+	"footfall/internal/api/access"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+	"footfall/messages/inferencev2"
+)
+
+// Options are the parts of a node that its API serves. All are required unless they say otherwise.
+type Options struct {
+	Identity Identity
+	Limits   Limits
+	Host     Host
+	Delivery Delivery
+	// Audiences has the definitions of the audiences.
+	Audiences Definitions
+	// Cluster reaches the other nodes; nil for a single node.
+	Cluster Cluster
+	// Access authenticates callers; nil accepts every call.
+	Access *access.Access
+	// Reports is nil if the node keeps no history.
+	Reports Reports
+	// Past is nil if the node keeps no history.
+	Past Past
+	// Models and DeadLetters may be nil.
+	Models      Models
+	DeadLetters DeadLetters
+	// LogErr returns why the log accepts no events; nil while it does.
+	LogErr func(context.Context) error
+	// Unsharded is nil if the log is not on RabbitMQ.
+	Unsharded Unsharded
+	// Warehouse is nil without one.
+	Warehouse Warehouse
+	Trainings Trainings
+	Trackers  Trackers
+	// Keeps says how long the node keeps what it has stored.
+	Keeps func(ctx context.Context) (Keeps, error)
+	// Ready returns the response of /readyz, State the node's state: joining, active or draining.
+	Ready func() Readiness
+	State func() string
+	// Now is the clock.
+	Now func() time.Time
+
+	// Tracing creates a span for each call; nil turns tracing off.
+	Tracing trace.TracerProvider
+
+	Metrics  *Metrics
+	Gatherer prometheus.Gatherer
+	Logger   *slog.Logger
+}
+
+// API holds the gRPC and the HTTP servers of a node. The caller starts and stops them.
+//
+// While State is draining, each HTTP response closes its connection, so that the client sends its next call on another one. gRPC has no
+// such response: there the caller stops GRPC early, and serves new connections with LastGRPC until the node has left its cluster.
+type API struct {
+	GRPC, LastGRPC *grpc.Server
+	// HTTP ends all streams, also those of GRPC, when it is shut down.
+	HTTP *http.Server
+	// CancelCalls makes HTTP answer the calls in progress with an error.
+	CancelCalls func()
+	// Report makes a report, as the servers do for a client.
+	Report func(context.Context, *footfallv1.GetReportRequest) (*footfallv1.Report, error)
+
+	health   *health.Server
+	patterns []string
+}
+
+// New builds the servers.
+func New(o Options) (*API, error) {
+	i := &interceptor{metrics: o.Metrics, logger: o.Logger, queryTimeout: o.Limits.Query, stopping: make(chan struct{})}
+	var nodes *router
+	if o.Cluster != nil {
+		nodes = &router{o.Cluster, o.Identity.Name}
+	}
+	ingest := newIngest(o.Host, o.Identity, o.Limits, o.Metrics, o.Now)
+	customers := &Customers{
+		host: o.Host, id: o.Identity, models: o.Models, reports: o.Reports, past: o.Past, nodes: nodes,
+		validator: messages.Validator{Shards: o.Identity.Shards, Currency: o.Identity.Currency, Rules: messages.NoRules},
+	}
+	var inferenceServer *oip.Server // nil without models
+	if o.Models != nil {
+		inferenceServer = &oip.Server{
+			Backend: o.Models, Version: o.Identity.Version, Timeout: o.Limits.Query, Metrics: o.Metrics.oip,
+			Ready: func() bool { return o.State() != stateDraining },
+		}
+	}
+	admin := &Admin{
+		host: o.Host, id: o.Identity, models: o.Models, nodes: nodes, state: o.State, now: o.Now, logger: o.Logger,
+		dead: newDeadLetters(o.DeadLetters, ingest, o.Logger), unsharded: o.Unsharded, warehouse: o.Warehouse, trainings: o.Trainings, trackers: o.Trackers, logErr: o.LogErr,
+	}
+	customers.admin, customers.keeps, customers.definitions = admin, o.Keeps, o.Audiences
+	audiences := &Audiences{host: o.Host, id: o.Identity, nodes: nodes, now: o.Now, definitions: o.Audiences, customers: customers, delivery: o.Delivery, feeds: make(chan struct{}, maxFeeds)}
+
+	gateway, err := newGateway(newInProcess(i, ingest, customers, audiences, admin))
+	if err != nil {
+		return nil, err
+	}
+	s := &server{
+		id: o.Identity, limits: o.Limits, interceptor: i, ingest: ingest, audiences: audiences, trackers: o.Trackers, logger: o.Logger,
+		ready: o.Ready, gatherer: o.Gatherer, gateway: gateway,
+		inference: inferenceHandler(inferenceServer, ingest, o.Limits, o.Logger),
+		access:    o.Access,
+	}
+	handler, err := s.handler()
+	if err != nil {
+		return nil, err
+	}
+	calls, cancel := context.WithCancelCause(context.Background())
+	a := &API{
+		GRPC:        newGRPC(i, o.Limits, o.Access, o.Tracing, dailyAge),
+		LastGRPC:    newGRPC(i, o.Limits, o.Access, o.Tracing, lastAge),
+		HTTP:        newHTTP(tracedHTTP(o.Tracing, closing(o.State, handler)), o.Limits, o.Access, o.Logger),
+		CancelCalls: func() { cancel(errStopping) },
+		Report:      customers.GetReport,
+		health:      health.NewServer(),
+		patterns:    s.patterns,
+	}
+	a.HTTP.BaseContext = func(net.Listener) context.Context { return calls }
+	a.HTTP.RegisterOnShutdown(sync.OnceFunc(func() { close(i.stopping) }))
+	ingest.nodes = nodes
+	for _, server := range []*grpc.Server{a.GRPC, a.LastGRPC} {
+		footfallv1.RegisterIngestServiceServer(server, ingest)
+		footfallv1.RegisterCustomerServiceServer(server, customers)
+		footfallv1.RegisterAudienceServiceServer(server, audiences)
+		footfallv1.RegisterAdminServiceServer(server, admin)
+		healthpb.RegisterHealthServer(server, &healthServer{a.health, o.Ready})
+		if nodes != nil {
+			footfallv1.RegisterNodeServiceServer(server, &between{host: o.Host, nodes: o.Cluster, ingest: ingest, customers: customers, delivery: o.Delivery})
+		}
+		if inferenceServer != nil {
+			inferencev2.RegisterGRPCInferenceServiceServer(server, inferenceServer)
+		}
+		reflection.Register(server)
+	}
+	return a, nil
+}
+
+// LeaveService notifies clients that watch the node's health that it is not ready any more.
+func (a *API) LeaveService() { a.health.Shutdown() }

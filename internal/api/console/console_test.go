@@ -1,0 +1,271 @@
+package console_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/cdproto/input"
+	"github.com/chromedp/cdproto/page"
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+	"github.com/stretchr/testify/require"
+
+	"footfall/internal/api/access"
+)
+
+var (
+	rewrite   = flag.Bool("rewrite", false, "write the pictures of the documentation again")
+	images, _ = filepath.Abs("../../../docs/images") // the test changes the working directory
+)
+
+// TestConsole uses the console as people do, in Chromium: by mouse, by keyboard and on a phone, in both colour schemes.
+func TestConsole(t *testing.T) {
+	url := startShop(t)
+	b := open(t, url+"/")
+	b.sees(t, "Today")
+	size := eval[int](t, b, `performance.getEntries().reduce((sum, e) => sum + (/navigation|resource/.test(e.entryType) && !e.name.includes('/v1/') ? e.decodedBodySize : 0), 0)`)
+	require.Greater(t, size, 10_000)
+	require.LessOrEqual(t, size, 200_000)
+	t.Logf("%d bytes, first paint after %.0f ms", size, eval[float64](t, b, `performance.getEntriesByName('first-contentful-paint')[0].startTime`))
+
+	// A customer who was about to leave buys again, and leaves the audience at once.
+	b.do(t, chromedp.WaitVisible(`//a[.="See who, and why"]`))
+	publish(t, url, []event{purchase("back", regular, time.Now())})
+	b.do(t, chromedp.WaitVisible(fmt.Sprintf(`//ol[@role="log"]/li[contains(., "%s left About to leave")]`, regular)))
+	b.picture(t, "today")
+
+	// From the start page, "who is about to leave, and why" takes two clicks.
+	b.click(t, `//a[.="See who, and why"]`)
+	b.sees(t, "About to leave")
+	require.Contains(t, b.text(t, "tbody"), "chance to buy within 4 weeks")
+	first := b.text(t, "tbody a")
+	b.click(t, `//tbody//a`)
+	b.sees(t, first)
+	require.Contains(t, b.text(t, "main"), "chance to buy within 4 weeks")
+	b.picture(t, "customer")
+
+	// Each page has an address, so that a reload and the back button work.
+	require.Equal(t, "#/customers/"+first, eval[string](t, b, `location.hash`))
+	b.do(t, chromedp.Reload())
+	b.sees(t, first)
+	b.do(t, chromedp.NavigateBack())
+	b.sees(t, "About to leave")
+	b.do(t, chromedp.NavigateBack())
+	b.sees(t, "Today")
+
+	// The same by keyboard: a search, and the first link of the page after it.
+	_, err := chromedp.Call(b.ctx, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: input.DispatchKeyEventTypeKeyDown, Key: "/", Text: "/"})
+	require.NoError(t, err)
+	b.do(t, chromedp.KeyEvent(first+kb.Enter))
+	b.sees(t, first)
+	b.do(t, chromedp.KeyEvent(kb.Tab), chromedp.KeyEvent(kb.Enter))
+	b.sees(t, "About to leave")
+
+	// A new audience: the editor marks a fault where it is, and counts when it is corrected.
+	b.visit(t, "#/audiences/new-audience")
+	b.do(t, chromedp.SendKeys("input[name=title]", "Wine lovers, 2nd try"), chromedp.SendKeys("textarea[name=where]", "purchases > 3 && spent_84 > 100"))
+	b.becomes(t, `document.querySelector('.editor mark')?.textContent`, "spent_84")
+	b.do(t, chromedp.SetValue("textarea[name=where]", ""), chromedp.SendKeys("textarea[name=where]", "purchases > 3 && spend_84 > 100"))
+	b.becomes(t, `/^[1-9]\d* customers would be in/.test(document.querySelector('section h2')?.textContent) ? 'counted' : ''`, "counted")
+	b.click(t, `//button[.="Save"]`)
+	b.sees(t, "Wine lovers, 2nd try")
+	require.Equal(t, "#/audiences/wine_lovers_2nd_try", eval[string](t, b, `location.hash`))
+
+	// Reports: a cell leads to its customers, and a group can become an audience that stays current.
+	publish(t, url, pastYear(time.Now()))
+	const complete = `() => Promise.all(['customers?where=shopping_days%20%3E%200&count=true', 'reports/rfm'].map(path => fetch('v1/' + path).then(r => r.json()))).then(([list, report]) =>
+		list.total > 500 && report.rows?.reduce((sum, row) => sum + row.customers, 0) > .95 * list.total)`
+	eval[bool](t, b, `(async complete => { while (!await complete()) await new Promise(done => setTimeout(done, 100)); return true })(`+complete+`)`, chromedp.EvalAwaitPromise)
+	b.visit(t, "#/reports/rfm")
+	b.sees(t, "RFM groups")
+	b.do(t, chromedp.EmulateViewport(1200, 1480))
+	b.picture(t, "reports")
+	b.do(t, chromedp.EmulateViewport(1200, 860))
+	cell := eval[string](t, b, `[...document.querySelectorAll('.grid td a[href]')].map(a => a.firstChild.textContent).find(n => n > 1)`)
+	b.click(t, fmt.Sprintf(`//div[@class="grid"]//td/a[text()=%q]`, cell))
+	b.sees(t, "Customers")
+	require.Equal(t, cell+" customers", b.text(t, "section h2"))
+	b.do(t, chromedp.NavigateBack())
+	b.sees(t, "RFM groups")
+	b.click(t, `//tr[contains(., "At risk")]//a[.="Create"]`)
+	b.sees(t, "New audience")
+	require.Equal(t, "At risk", eval[string](t, b, `document.querySelector('input[name=title]').value`))
+	require.Contains(t, eval[string](t, b, `document.querySelector('textarea[name=where]').value`), "since(purchase) > days(")
+
+	// Every page fits on a phone, and its text can be read in both colour schemes.
+	b.do(t, chromedp.EmulateViewport(360, 740, chromedp.EmulateMobile))
+	for _, address := range []string{"#/", "#/customers", "#/customers/" + first, "#/audiences", "#/audiences/about_to_leave", "#/audiences/new-audience", "#/reports", "#/reports/flow", "#/reports/cohorts", "#/reports/value", "#/reports/trends", "#/reports/together", "#/reports/drift", "#/reports/quality", "#/connect", "#/models", "#/cluster"} {
+		b.visit(t, address)
+		require.LessOrEqual(t, eval[int](t, b, `document.documentElement.scrollWidth`), 360, address)
+		for _, scheme := range []string{"light", "dark"} {
+			b.do(t, b.scheme(scheme))
+			require.Empty(t, eval[[]string](t, b, faint), "%s %s", address, scheme)
+		}
+	}
+
+	for _, complaint := range b.said() {
+		// The browser reports refused calls, too.
+		require.Contains(t, complaint, "status of 400")
+	}
+}
+
+// TestToken enters a wrong token, and then the right one, into the console of a node that requires tokens.
+func TestToken(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "tokens.yaml")
+	secret, token, err := access.NewToken("marketing", access.RolesOf(access.Read), time.Time{})
+	require.NoError(t, err)
+	require.NoError(t, access.AddToken(file, token))
+	b := open(t, startNode(t, file)+"/#/cluster")
+	b.do(t, chromedp.SendKeys("#access input", "wrong"+kb.Enter))
+	b.becomes(t, `document.querySelector('#access-reason').textContent.includes('unknown') ? 'refused' : ''`, "refused")
+	b.do(t, chromedp.SendKeys("#access input", secret+kb.Enter))
+	b.sees(t, "Cluster")
+	require.Contains(t, b.text(t, "main"), "16 active")
+}
+
+// faint returns the texts whose contrast to their background is below 4.5, the minimum of WCAG 2 AA.
+const faint = `(() => {
+	const canvas = new OffscreenCanvas(1, 1).getContext('2d', {willReadFrequently: true});
+	const light = color => {
+		canvas.clearRect(0, 0, 1, 1);
+		canvas.fillStyle = color;
+		canvas.fillRect(0, 0, 1, 1);
+		const [r, g, b, a] = canvas.getImageData(0, 0, 1, 1).data;
+		const [x, y, z] = [r, g, b].map(v => (v /= 255) <= .04045 ? v / 12.92 : ((v + .055) / 1.055) ** 2.4);
+		return a ? .2126 * x + .7152 * y + .0722 * z : null;
+	};
+	const found = new Set(), texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+	for (let text; text = texts.nextNode();) {
+		const e = text.parentElement;
+		if (!text.data.trim() || !e.checkVisibility() || e.closest('noscript, pre, :disabled')) continue;
+		let behind = null;
+		for (let box = e; box && behind === null; box = box.parentElement) behind = light(getComputedStyle(box).backgroundColor);
+		const front = light(getComputedStyle(e).color);
+		if ((Math.max(front, behind) + .05) / (Math.min(front, behind) + .05) < 4.5) found.add(text.data);
+	}
+	return [...found];
+})()`
+
+// browser is a tab of Chromium.
+type browser struct {
+	ctx context.Context
+
+	mu sync.Mutex
+	// complaints are errors in the console of the browser, such as exceptions and violations of the content security policy.
+	complaints []string
+}
+
+func open(t *testing.T, url string) *browser {
+	t.Helper()
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(chromium(t)), chromedp.NoSandbox)
+	ctx, stop := chromedp.NewExecAllocator(t.Context(), options...)
+	t.Cleanup(stop)
+	ctx, closeTab := chromedp.NewContext(ctx)
+	t.Cleanup(closeTab)
+	b := &browser{ctx: ctx}
+	b.do(t, chromedp.EmulateViewport(1200, 860), b.scheme("light"))
+	messages := chromedp.Console(ctx)
+	go func() {
+		for m, err := range messages {
+			if err != nil {
+				return
+			}
+			b.mu.Lock()
+			b.complaints = append(b.complaints, fmt.Sprint(m.Type, " ", m.Source, " ", m.Text, " ", m.URL))
+			b.mu.Unlock()
+		}
+	}()
+	b.do(t, chromedp.Navigate(url))
+	return b
+}
+
+func chromium(t *testing.T) string {
+	t.Helper()
+	for _, name := range []string{"chromium-headless-shell", "chromium", "google-chrome"} {
+		if path, err := exec.LookPath(name); err == nil {
+			return path
+		}
+	}
+	t.Fatal("Chromium is missing: tools/scripts/servers.sh chromium installs it")
+	return ""
+}
+
+func (b *browser) do(t *testing.T, steps ...chromedp.Action[chromedp.Void]) {
+	t.Helper()
+	require.NoError(t, chromedp.Do(b.ctx, steps...), "%v", b.said())
+}
+
+func (b *browser) said() []string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return append([]string(nil), b.complaints...)
+}
+
+func eval[T any](t *testing.T, b *browser, expression string, options ...chromedp.EvaluateOption) T {
+	t.Helper()
+	v, err := chromedp.Run(b.ctx, chromedp.Evaluate[T](expression, options...))
+	require.NoError(t, err, expression)
+	return v
+}
+
+// sees waits for the page with a title.
+func (b *browser) sees(t *testing.T, title string) {
+	t.Helper()
+	b.becomes(t, `document.querySelector('main[aria-busy=false] h1')?.textContent`, title)
+}
+
+// visit goes to a page as a link does, and waits until it has its data.
+func (b *browser) visit(t *testing.T, address string) {
+	t.Helper()
+	follow := fmt.Sprintf(`new Promise(done => { addEventListener('hashchange', () => done(true), {once: true}); location.hash = %q })`, address)
+	_, err := chromedp.Run(b.ctx, chromedp.Evaluate[bool](follow, chromedp.EvalAwaitPromise))
+	require.NoError(t, err)
+	b.becomes(t, `document.querySelector('main').ariaBusy`, "false")
+}
+
+// becomes waits until an expression has a value.
+func (b *browser) becomes(t *testing.T, expression, want string) {
+	t.Helper()
+	_, err := chromedp.Run(b.ctx, chromedp.Poll[bool](fmt.Sprintf("(%s) === %q", expression, want)))
+	if err != nil {
+		require.NoError(t, err, "%s is %v; %v", expression, eval[any](t, b, expression), b.said())
+	}
+}
+
+func (b *browser) click(t *testing.T, xpath string) {
+	t.Helper()
+	b.do(t, chromedp.Click("//main"+xpath))
+}
+
+func (b *browser) text(t *testing.T, selector string) string {
+	t.Helper()
+	return eval[string](t, b, fmt.Sprintf(`document.querySelector(%q).innerText`, selector))
+}
+
+func (b *browser) scheme(name string) chromedp.Action[chromedp.Void] {
+	return chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error {
+		_, err := chromedp.Call(ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
+			{Name: "prefers-color-scheme", Value: name}, {Name: "prefers-reduced-motion", Value: "reduce"},
+		}})
+		return err
+	})
+}
+
+// picture writes what the browser shows into the documentation, with -rewrite.
+func (b *browser) picture(t *testing.T, name string) {
+	t.Helper()
+	if !*rewrite {
+		return
+	}
+	shot, err := chromedp.Call(b.ctx, page.CaptureScreenshot, page.CaptureScreenshotParams{Format: page.CaptureScreenshotFormatWebp, Quality: new(int64(80))})
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(images, name+".webp"), shot.Data, 0o644))
+}

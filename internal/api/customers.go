@@ -1,0 +1,466 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"footfall/actors"
+	"footfall/actors/audiences"
+	"footfall/actors/audiences/expression"
+	"footfall/behavior"
+	"footfall/behavior/value"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+const (
+	// maxBatch bounds the customers of one call.
+	maxBatch = 1000
+	// defaultHistory and maxHistory bound the events of one response.
+	defaultHistory = 1000
+	maxHistory     = 10_000
+	// maxBusyDays bounds the days of a customer whose orders are not kept one by one.
+	maxBusyDays = 100
+)
+
+// Customers serves the state, features, scores and history of customers. Any node answers: it
+// forwards a call to the owner of the customer's shard.
+type Customers struct {
+	footfallv1.UnimplementedCustomerServiceServer
+
+	host    Host
+	id      Identity
+	models  Models  // may be nil
+	reports Reports // nil without history
+	past    Past    // nil without history
+	nodes   *router // nil for a single node
+	admin   *Admin
+	// definitions has the audiences, which memberships refer to.
+	definitions Definitions
+	keeps       func(context.Context) (Keeps, error)
+	validator   messages.Validator
+}
+
+// GetCustomer implements the gRPC service.
+func (s *Customers) GetCustomer(ctx context.Context, r *footfallv1.GetCustomerRequest) (*footfallv1.Customer, error) {
+	if f := s.validateIDs(r.GetCustomerId(), r.GetWaitFor()); f != nil {
+		return nil, f
+	}
+	if r.GetAt() != nil && !r.GetAt().IsValid() {
+		return nil, &messages.Fault{Field: "at", Reason: "is not a valid time"}
+	}
+	shard := messages.ShardOf(r.GetCustomerId(), s.id.Shards)
+	if r.GetAllowStale() && s.nodes != nil && !s.nodes.answers(shard) {
+		if c, err := s.get(ctx, r); !moved(err) {
+			if err == nil {
+				c.AsOf.StaleMs = max(c.GetAsOf().GetStaleMs(), s.nodes.Stale(shard).Milliseconds())
+			}
+			return c, err
+		}
+	}
+	return route(ctx, s.nodes, shard,
+		func(ctx context.Context) (*footfallv1.Customer, error) { return s.get(ctx, r) },
+		func(ctx context.Context, owner grpc.ClientConnInterface) (*footfallv1.Customer, error) {
+			return footfallv1.NewCustomerServiceClient(owner).GetCustomer(ctx, r)
+		})
+}
+
+// get returns a customer of a shard on this node.
+func (s *Customers) get(ctx context.Context, r *footfallv1.GetCustomerRequest) (*footfallv1.Customer, error) {
+	if r.GetExplain() != "" {
+		if err := s.checkExplainable(r.GetExplain()); err != nil {
+			return nil, err
+		}
+	}
+	if r.GetWaitFor() != "" {
+		switch err := s.host.WaitFor(ctx, r.GetCustomerId(), r.GetWaitFor()); {
+		case errors.Is(err, context.DeadlineExceeded):
+			return nil, fmt.Errorf("event %q of customer %q was not applied: %w", r.GetWaitFor(), r.GetCustomerId(), err)
+		case err != nil:
+			return nil, err
+		}
+	}
+	a, err := s.host.Ask(ctx, r.GetCustomerId())
+	if err != nil {
+		return nil, err
+	}
+	if a.Redirect != "" {
+		return s.redirected(ctx, a.Redirect, r)
+	}
+	if ms := r.GetAt().AsTime().UnixMilli(); s.past != nil && r.GetAt() != nil && ms < a.AsOf {
+		c, err := s.getPast(ctx, r, a, ms)
+		if _, unknown := errors.AsType[*messages.Fault](err); !unknown || ms < a.Record.Lifetime().LastEvent {
+			return c, err
+		}
+		// Nothing has happened since, so the present state answers, too.
+	}
+	at, err := featureTime(a, r.GetAt())
+	if err != nil {
+		return nil, err
+	}
+	c := s.render(a, at)
+	if r.GetForecast() {
+		c.NextYear = s.forecast(a, at)
+	}
+	if r.GetExplain() != "" {
+		if err := s.explain(ctx, c, r.GetExplain(), a, at); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// forecast returns what to expect of a customer, nil if that is not known.
+func (s *Customers) forecast(a *actors.Answer, at int64) *footfallv1.Forecast {
+	l, m := a.Record.Lifetime(), s.host.Value()
+	b, ok := value.BuyerOf(&l, a.Calendar.Day(at))
+	if !ok || m == nil {
+		return nil
+	}
+	f := m.Forecast(b, value.Year)
+	money := func(v float64) string { return messages.FormatMoney(int64(math.Round(v*100)) * 100) }
+	return &footfallv1.Forecast{
+		Orders: f.Orders, OrdersLow: uint32(f.LowOrders), OrdersHigh: uint32(f.HighOrders),
+		Revenue: money(f.Revenue), RevenueLow: money(f.LowRevenue), RevenueHigh: money(f.HighRevenue),
+	}
+}
+
+// redirected answers for a customer who is known under another ID.
+func (s *Customers) redirected(ctx context.Context, id string, r *footfallv1.GetCustomerRequest) (*footfallv1.Customer, error) {
+	r = proto.CloneOf(r)
+	r.CustomerId = id
+	return joined(ctx, func(ctx context.Context) (*footfallv1.Customer, error) { return s.GetCustomer(ctx, r) })
+}
+
+// joinPause and joinPatience bound how often and how long a call asks again for a customer whose history is on its way between two shards.
+const (
+	joinPause    = 20 * time.Millisecond
+	joinPatience = time.Second
+)
+
+// joined calls ask for the ID that a customer's other ID redirects to. The shard of that ID may not have received the history yet.
+func joined[T any](ctx context.Context, ask func(context.Context) (T, error)) (T, error) {
+	ctx = newCall(ctx)
+	for began := time.Now(); ; {
+		v, err := ask(ctx)
+		if statusOf(err).Code() != codes.NotFound || time.Since(began) > joinPatience || rest(ctx, joinPause) != nil {
+			return v, err
+		}
+	}
+}
+
+// BatchGetCustomers implements the gRPC service.
+func (s *Customers) BatchGetCustomers(ctx context.Context, r *footfallv1.BatchGetCustomersRequest) (*footfallv1.BatchGetCustomersResponse, error) {
+	ids := r.GetCustomerIds()
+	if len(ids) == 0 || len(ids) > maxBatch {
+		return nil, &messages.Fault{Field: "customer_ids", Reason: fmt.Sprintf("must name 1 to %d customers, not %d", maxBatch, len(ids))}
+	}
+	seen := make(map[string]int, len(ids))
+	for i, id := range ids {
+		field := "customer_ids[" + strconv.Itoa(i) + "]"
+		if f := s.validateIDs(id, ""); f != nil {
+			return nil, &messages.Fault{Field: field, Reason: f.Reason}
+		}
+		if first, ok := seen[id]; ok {
+			return nil, &messages.Fault{Field: field, Reason: fmt.Sprintf("repeats customer_ids[%d]", first)}
+		}
+		seen[id] = i
+	}
+	if r.GetAt() != nil && !r.GetAt().IsValid() {
+		return nil, &messages.Fault{Field: "at", Reason: "is not a valid time"}
+	}
+	if s.nodes == nil {
+		return s.getLocal(ctx, r)
+	}
+	return s.gather(ctx, r)
+}
+
+// getLocal returns customers of shards on this node, in the order of the request.
+func (s *Customers) getLocal(ctx context.Context, r *footfallv1.BatchGetCustomersRequest) (*footfallv1.BatchGetCustomersResponse, error) {
+	ids := r.GetCustomerIds()
+	answers, err := s.host.AskMany(ctx, ids)
+	if err != nil {
+		return nil, err
+	}
+	out := &footfallv1.BatchGetCustomersResponse{Customers: make([]*footfallv1.Customer, 0, len(ids))}
+	for i, a := range answers {
+		if a == nil {
+			out.NotFound = append(out.NotFound, ids[i])
+			continue
+		}
+		if a.Redirect != "" {
+			switch c, err := s.redirected(ctx, a.Redirect, &footfallv1.GetCustomerRequest{At: r.GetAt()}); {
+			case err == nil:
+				out.Customers = append(out.Customers, c)
+			case statusOf(err).Code() == codes.NotFound:
+				out.NotFound = append(out.NotFound, ids[i])
+			default:
+				return nil, err
+			}
+			continue
+		}
+		at, err := featureTime(a, r.GetAt())
+		if err != nil {
+			return nil, err
+		}
+		out.Customers = append(out.Customers, s.render(a, at))
+	}
+	return out, nil
+}
+
+// GetHistory implements the gRPC service.
+func (s *Customers) GetHistory(ctx context.Context, r *footfallv1.GetHistoryRequest) (*footfallv1.GetHistoryResponse, error) {
+	id := r.GetCustomerId()
+	if f := s.validateIDs(id, ""); f != nil {
+		return nil, f
+	}
+	limit := int(r.GetLimit())
+	switch {
+	case limit == 0:
+		limit = defaultHistory
+	case limit > maxHistory:
+		return nil, &messages.Fault{Field: "limit", Reason: fmt.Sprintf("must be at most %d", maxHistory)}
+	}
+	shard := messages.ShardOf(id, s.id.Shards)
+	return route(ctx, s.nodes, shard,
+		func(ctx context.Context) (*footfallv1.GetHistoryResponse, error) {
+			return s.history(ctx, id, limit)
+		},
+		func(ctx context.Context, owner grpc.ClientConnInterface) (*footfallv1.GetHistoryResponse, error) {
+			return footfallv1.NewCustomerServiceClient(owner).GetHistory(ctx, r)
+		})
+}
+
+// history returns the events of a customer whose shard is on this node.
+func (s *Customers) history(ctx context.Context, id string, limit int) (*footfallv1.GetHistoryResponse, error) {
+	a, unknown := s.host.Ask(ctx, id)
+	if unknown == nil && a.Redirect != "" {
+		r := &footfallv1.GetHistoryRequest{CustomerId: a.Redirect, Limit: uint32(limit)}
+		return joined(ctx, func(ctx context.Context) (*footfallv1.GetHistoryResponse, error) { return s.GetHistory(ctx, r) })
+	}
+	out := &footfallv1.GetHistoryResponse{}
+	var err error
+	out.Truncated, err = s.host.History(ctx, id, limit, func(e actors.HistoryEntry) error {
+		entry := &footfallv1.HistoryEntry{
+			Offset:  int64(e.Position.Offset),
+			Index:   e.Position.Index,
+			Event:   e.Event,
+			Outcome: e.Outcome,
+			Reason:  e.Reason,
+		}
+		if e.Record.Exists() {
+			entry.State = s.renderState(e.Record, e.Calendar, e.CustomerID, e.Shard, e.Position.Offset+1, e.AsOf)
+		}
+		out.Entries = append(out.Entries, entry)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(out.GetEntries()) == 0 && unknown != nil { // else retention has removed the events
+		return nil, unknown
+	}
+	return out, nil
+}
+
+// readRules allow to ask for IDs that the rules of the log refuse now, but did not always. Empty
+// rules have no fault.
+var readRules, _ = messages.NewRules(nil)
+
+// validateIDs checks the IDs of a request by the same rules as those of events. eventID may be
+// empty.
+func (s *Customers) validateIDs(customerID, eventID string) *messages.Fault {
+	v := s.validator
+	v.Rules = readRules
+	probe := footfallv1.Event{EventId: eventID, CustomerId: customerID}
+	if eventID == "" {
+		probe.EventId = "-"
+	}
+	switch f := v.Validate(&probe); f.Field {
+	case "event_id":
+		return &messages.Fault{Field: "wait_for", Reason: f.Reason}
+	case "customer_id":
+		return f
+	default: // the probe has no time, which is a fault, too
+		return nil
+	}
+}
+
+// featureTime returns the time that features are computed for, in Unix milliseconds: at, or else
+// that of the answer. It cannot be before the customer's latest event, because the state contains
+// that event.
+func featureTime(a *actors.Answer, at *timestamppb.Timestamp) (int64, error) {
+	if at == nil {
+		return a.AsOf, nil
+	}
+	ms, last := at.AsTime().UnixMilli(), a.Record.Lifetime().LastEvent
+	if ms < last {
+		return 0, &messages.Fault{Field: "at", Reason: fmt.Sprintf("must not be before %s, the latest event of customer %q: this node has no warehouse with earlier states", formatTime(last), a.CustomerID)}
+	}
+	if at.AsTime().Year() > 2200 {
+		return 0, &messages.Fault{Field: "at", Reason: "must not be after 2200"}
+	}
+	return ms, nil
+}
+
+func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339Nano) }
+
+// explainScores sets what the scores of a customer mean.
+func (s *Customers) explainScores(c *footfallv1.Customer) {
+	if s.models == nil {
+		return
+	}
+	for _, score := range c.GetScores() {
+		if contract := s.models.Contract(score.GetModel(), score.GetVersion()); contract != nil {
+			score.Kind = new(string(contract.Outputs[0].Kind))
+		}
+		c.Segment = cmp.Or(s.models.Segment(score.GetModel(), score.GetVersion(), float32(score.GetValue())), c.GetSegment())
+	}
+}
+
+// render returns a customer with its features at a time, and its latest scores.
+func (s *Customers) render(a *actors.Answer, at int64) *footfallv1.Customer {
+	c := s.renderState(a.Record, a.Calendar, a.CustomerID, a.Shard, a.Next, at)
+	for _, score := range a.Scores {
+		c.Scores = append(c.Scores, &footfallv1.Score{
+			Model:   score.Model,
+			Version: score.Version,
+			Value:   shortFloat(score.Value),
+			Offset:  int64(score.Position.Offset),
+			Time:    timestamppb.New(time.UnixMilli(score.Time)),
+		})
+	}
+	s.explainScores(c)
+	c.Audiences = s.memberships(a.Audiences)
+	if a.Due != 0 {
+		c.NextEvaluation = timestamppb.New(time.UnixMilli(a.Due))
+	}
+	return c
+}
+
+// memberships returns the customer's audiences, and why the customer is in each.
+func (s *Customers) memberships(members []audiences.Member) (out []*footfallv1.Membership) {
+	for i := range members {
+		m := &members[i]
+		one := &footfallv1.Membership{
+			Audience: m.Name, Since: timestamppb.New(time.UnixMilli(m.Since)), Offset: int64(m.Offset), Cause: m.Cause.String(),
+			Basis: s.definitions.Get(m.Name).GetBasis(),
+		}
+		one.Values, one.Texts = valueMaps(m.Values)
+		out = append(out, one)
+	}
+	return out
+}
+
+// valueMaps returns the numbers and the texts among the values of variables.
+func valueMaps(values []expression.Value) (numbers map[string]float64, texts map[string]string) {
+	for _, v := range values {
+		switch {
+		case v.Text == "" && numbers == nil:
+			numbers = map[string]float64{v.Name: v.Number}
+		case v.Text == "":
+			numbers[v.Name] = v.Number
+		case texts == nil:
+			texts = map[string]string{v.Name: v.Text}
+		default:
+			texts[v.Name] = v.Text
+		}
+	}
+	return numbers, texts
+}
+
+// renderState is render without scores.
+func (s *Customers) renderState(rec behavior.Record, cal *behavior.Calendar, customerID string, shard int, next uint64, at int64) *footfallv1.Customer {
+	total := rec.Lifetime()
+	c := &footfallv1.Customer{
+		Shard:         uint32(shard),
+		Owner:         s.id.Name,
+		AsOf:          &footfallv1.AsOf{Time: timestamppb.New(time.UnixMilli(at)), Offset: int64(next) - 1},
+		LastEventTime: timestamppb.New(time.UnixMilli(total.LastEvent)),
+		Features:      make(map[string]float64, len(behavior.FeatureTable)),
+		Lifetime:      lifetime(total),
+	}
+	setNames(c, rec, customerID)
+	for _, d := range rec.Consents() {
+		consent := &footfallv1.ConsentState{Purpose: d.Purpose, Granted: d.Granted, Time: timestamppb.New(time.UnixMilli(d.At))}
+		if d.Until != 0 {
+			consent.Until = timestamppb.New(time.UnixMilli(d.Until))
+		}
+		c.Consents = append(c.Consents, consent)
+	}
+	busy := rec.BusyDays()
+	for _, d := range busy[max(0, len(busy)-maxBusyDays):] {
+		c.BusyDays = append(c.BusyDays, &footfallv1.BusyDay{Date: behavior.FormatDate(d.Day), Orders: d.Orders, Spend: messages.FormatMoney(d.Spend)})
+	}
+	var features behavior.Features
+	rec.Features(at, cal, &features)
+	for i, v := range features {
+		c.Features[behavior.FeatureTable[i].Name] = v
+	}
+	var days [10][5]float64
+	rec.Sequence(at, cal, &days)
+	for _, d := range days {
+		c.Sequence = append(c.Sequence, &footfallv1.ShoppingDay{AgeDays: d[0], GapDays: d[1], LogSpend: d[2], Departments: d[3], DiscountShare: d[4]})
+	}
+	if attributes := rec.Attributes(); len(attributes) > 0 {
+		c.Attributes = make(map[string]string, len(attributes))
+		for _, a := range attributes {
+			c.Attributes[a.Key] = a.Value
+		}
+	}
+	return c
+}
+
+// setNames sets all IDs of a customer.
+func setNames(c *footfallv1.Customer, rec behavior.Record, customerID string) {
+	c.IdentifiedAs = rec.KnownAs()
+	c.CustomerId, c.AlsoKnownAs = cmp.Or(c.GetIdentifiedAs(), customerID), nil
+	for _, id := range append(rec.Aliases(), customerID) {
+		if id != c.GetCustomerId() {
+			c.AlsoKnownAs = append(c.AlsoKnownAs, id)
+		}
+	}
+}
+
+func lifetime(l behavior.Lifetime) *footfallv1.Lifetime {
+	out := &footfallv1.Lifetime{
+		Events:            l.Events,
+		Purchases:         l.Purchases,
+		ShoppingDays:      l.ShoppingDays,
+		Refunds:           l.Refunds,
+		PageViews:         l.PageViews,
+		CartAdds:          l.CartAdds,
+		CartRemoves:       l.CartRemoves,
+		CampaignsReceived: l.Campaigns,
+		CouponsRedeemed:   l.Redemptions,
+		TooLate:           l.TooLate,
+		Spend:             messages.FormatMoney(l.Spend),
+		Discount:          messages.FormatMoney(l.Discount),
+		FirstDaySpend:     messages.FormatMoney(l.FirstDaySpend),
+	}
+	if l.Purchases > 0 {
+		out.FirstShoppingDay = behavior.FormatDate(l.FirstShoppingDay)
+		out.LastShoppingDay = behavior.FormatDate(l.LastShoppingDay)
+	}
+	return out
+}
+
+// shortFloat converts a float32 by its shortest decimal, so that JSON shows 0.1 and not
+// 0.10000000149011612. float32(shortFloat(v)) == v.
+func shortFloat(v float32) float64 {
+	f, err := strconv.ParseFloat(strconv.FormatFloat(float64(v), 'g', -1, 32), 64)
+	if err != nil {
+		return float64(v)
+	}
+	return f
+}

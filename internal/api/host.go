@@ -1,0 +1,123 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"footfall/actors"
+	"footfall/actors/audiences"
+	"footfall/behavior"
+	"footfall/behavior/value"
+	"footfall/inference"
+	"footfall/inference/oip"
+	"footfall/inference/rollout"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// Host runs the shards of this node. *actors.Host implements it.
+type Host interface {
+	Append(ctx context.Context, shard int, events []*footfallv1.Event) error
+	// AppendAll is Append for several shards. It returns the errors by shard, none if all events are accepted.
+	AppendAll(ctx context.Context, byShard map[int][]*footfallv1.Event) (failed map[int]error)
+	// AppendRefused writes refused events to the log, so that they become dead letters.
+	AppendRefused(ctx context.Context, shard int, events []*footfallv1.RefusedEvent) error
+	AppendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]actors.Result, error)
+	AwaitRelay(ctx context.Context, shard, source int, sequence uint64) (actors.Result, error)
+	NoteRejected(customerID, eventID string, f messages.Fault)
+
+	Ask(ctx context.Context, customerID string) (*actors.Answer, error)
+	AskMany(ctx context.Context, ids []string) ([]*actors.Answer, error)
+	// Select returns customers of a shard, Sales its orders by day.
+	Select(ctx context.Context, shard int, sel *actors.Selection) (*actors.Selected, error)
+	Sales(ctx context.Context, shard int) (days []actors.DaySales, today int32, err error)
+	// Value has the parameters of forecasts, nil as long as there are none.
+	Value() *value.Model
+	// AudiencesAt returns the audiences to which a customer would belong at a time by the present rules.
+	AudiencesAt(a *actors.Answer, at int64) []audiences.Member
+	WaitFor(ctx context.Context, customerID, eventID string) error
+	History(ctx context.Context, customerID string, limit int, each func(actors.HistoryEntry) error) (truncated bool, err error)
+
+	// Stored counts what logs and base snapshots have of customers.
+	Stored(ctx context.Context, ids []string) (actors.Stored, error)
+
+	Tick(ctx context.Context, date string) (appended bool, err error)
+	SetClock(ctx context.Context, mode footfallv1.ClockMode) error
+	// Rules returns the rules in a shard's log; SetRules appends rules to all logs.
+	Rules(ctx context.Context, shard int) (*footfallv1.LogRules, error)
+	SetRules(ctx context.Context, rules *footfallv1.Rules) error
+	// EventRules returns the rules by which this node refuses events.
+	EventRules() *messages.Rules
+	Clock() footfallv1.ClockMode
+	WaitIdle(ctx context.Context, scored bool) error
+	WaitShardIdle(ctx context.Context, shard int, scored bool) error
+	Status() []actors.Status
+	HeavyHitters(ctx context.Context, shard, limit int) (actors.HeavyHitters, error)
+	Verify(ctx context.Context, shard int) (*actors.Verified, error)
+	// AudienceSizes returns the numbers of members in a shard by audience, and whether its customers are still being compared with changed rules.
+	AudienceSizes(shard int) (sizes map[string]uint64, evaluating bool, err error)
+}
+
+// Models scores customers with the models of this or of other nodes. *service.Service implements it.
+type Models interface {
+	// Backend runs single models for clients.
+	oip.Backend
+	// Explain returns how much each feature contributes to a model's score.
+	Explain(ctx context.Context, model string, features, sequence []float32) (*inference.Explanation, error)
+	// Segment returns the name of the segment that a score of a version means; empty for other
+	// models.
+	Segment(model, version string, score float32) string
+	// Contract returns the contract of a version; nil if this node can't read it.
+	Contract(model, version string) *inference.Contract
+
+	// List returns the models of this node in order of name; none on a node that uses other nodes.
+	List() []*footfallv1.Model
+	// Devices returns the devices that run them: "CPU:0".
+	Devices() []string
+	// Change applies a roll-out decision on all nodes.
+	Change(ctx context.Context, c rollout.Change) (*footfallv1.Model, error)
+	// Publish adds the files in a directory as the next version of a model.
+	Publish(ctx context.Context, name, dir string) (version string, err error)
+	// Files returns a directory with the files of a version; by default the champion's.
+	Files(ctx context.Context, model, version string) (dir string, err error)
+}
+
+// Identity describes the node in its responses.
+type Identity struct {
+	Name string
+	// Cluster is the configured name of the cluster.
+	Cluster  string
+	Version  string
+	Roles    []string
+	Shards   int
+	Currency string
+	// Calendar has the offsets of the retailer's time zone by this machine's time zone data. Days of
+	// customers come from the calendar of an answer.
+	Calendar *behavior.Calendar
+	// Timezone is the name of the retailer's time zone.
+	Timezone string
+	Started  time.Time
+	// Zone is informational: the operator's name for the location of the node.
+	Zone string
+	// MemoryBudget is how many bytes of memory customers may take.
+	MemoryBudget int64
+	// HTTPAddress and GRPCAddress are the addresses that clients and other nodes use.
+	HTTPAddress, GRPCAddress string
+}
+
+// Limits bound requests.
+type Limits struct {
+	// Message bounds the bytes of one request.
+	Message int64
+	// Ingest bounds the bytes of all requests with events that are in progress.
+	Ingest int64
+	// Query ends a call that has no deadline of its own.
+	Query time.Duration
+	// Streams bounds the concurrent calls on one gRPC connection.
+	Streams uint32
+	// Headers bounds the time for a handshake and for the headers of a request.
+	Headers time.Duration
+}
+
+// maxHeaders bounds the headers of a request in bytes.
+const maxHeaders = 64 << 10

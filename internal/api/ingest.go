@@ -1,0 +1,311 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"footfall/actors"
+	"footfall/internal/api/access"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// Ingest validates published events and appends the valid ones to the logs of their shards. The
+// response says for each other event which rule it breaks.
+//
+// Invariants:
+//  1. Every event that it reports as accepted is durable.
+//  2. accepted + rejected = the events of the request; or the call fails as a whole. Then some
+//     events may be in the log, and the client can send all again: shards drop duplicates.
+//  3. The bytes of all requests in progress are bounded.
+type Ingest struct {
+	footfallv1.UnimplementedIngestServiceServer
+
+	host      Host
+	nodes     *router // nil for a single node
+	validator messages.Validator
+	metrics   *Metrics
+	budget    byteBudget
+	// tracked is the part of the budget for trackers, and publicLetters bounds the bytes of dead letters that write keys cause. An attacker
+	// can use these endpoints, but must not stop other publishers, or push their dead letters out of the store.
+	tracked       byteBudget
+	publicLetters *rate.Limiter
+	now           func() time.Time
+	// patience bounds how long a call without a deadline waits for results.
+	patience time.Duration
+}
+
+func newIngest(host Host, id Identity, limits Limits, m *Metrics, now func() time.Time) *Ingest {
+	g := &Ingest{
+		host:          host,
+		validator:     messages.Validator{Shards: id.Shards, Currency: id.Currency, Rules: messages.NoRules},
+		metrics:       m,
+		budget:        byteBudget{limit: limits.Ingest},
+		publicLetters: rate.NewLimiter(publicLetterRate, publicLetterBurst),
+		now:           now,
+		patience:      limits.Query,
+	}
+	g.tracked = byteBudget{limit: limits.Ingest / 2, within: &g.budget}
+	return g
+}
+
+// Publish implements the gRPC service.
+func (g *Ingest) Publish(ctx context.Context, batch *footfallv1.EventBatch) (*footfallv1.PublishResponse, error) {
+	return g.publishBatch(ctx, batch, false)
+}
+
+// PublishApplied implements the gRPC service.
+func (g *Ingest) PublishApplied(ctx context.Context, batch *footfallv1.EventBatch) (*footfallv1.PublishResponse, error) {
+	return g.publishBatch(ctx, batch, true)
+}
+
+func (g *Ingest) publishBatch(ctx context.Context, batch *footfallv1.EventBatch, applied bool) (*footfallv1.PublishResponse, error) {
+	if n := len(batch.GetEvents()); n == 0 || n > messages.MaxEvents {
+		return nil, &messages.Fault{Field: "events", Reason: fmt.Sprintf("must hold 1 to %d events, not %d", messages.MaxEvents, n)}
+	}
+	size, budget := int64(batch.SizeVT()), g.budgetOf(ctx)
+	if err := budget.acquire(size); err != nil {
+		return nil, err
+	}
+	defer budget.release(size)
+	return g.publish(ctx, messages.DecodedEvents(batch.GetEvents()), applied)
+}
+
+// budgetOf returns the budget for the requests of a caller.
+func (g *Ingest) budgetOf(ctx context.Context) *byteBudget {
+	if access.Public(ctx) {
+		return &g.tracked
+	}
+	return &g.budget
+}
+
+// publish validates and appends the events of one request. With applied it waits until they are folded, and returns the result of each.
+func (g *Ingest) publish(ctx context.Context, events []messages.DecodedEvent, applied bool) (*footfallv1.PublishResponse, error) {
+	if !access.Checked(ctx) {
+		return nil, errors.New("the endpoint has not checked the key of the tracker") // a bug
+	}
+	if applied && access.Public(ctx) {
+		return nil, status.Error(codes.PermissionDenied, "a write key can't wait for results: they say what is known about a customer")
+	}
+	response := &footfallv1.PublishResponse{}
+	byShard := make(map[int][]*footfallv1.Event)
+	indexes := make(map[int][]int) // of the events in byShard; only with applied
+	var remote refusals
+	if !forwarded(ctx) { // the node that received the call has validated them
+		g.validate(ctx, events)
+	}
+	if applied {
+		response.Results = make([]*footfallv1.EventResult, len(events))
+	}
+	for i := range events {
+		ev := &events[i]
+		if ev.Fault != nil {
+			g.reject(response, i, ev, &remote)
+			if applied {
+				response.Results[i] = refusedResult(clip(ev.EventID), ev.Fault)
+			}
+			continue
+		}
+		shard := g.shardOf(ev)
+		byShard[shard] = append(byShard[shard], ev.Event)
+		if applied {
+			indexes[shard] = append(indexes[shard], i)
+		}
+		response.Accepted++
+	}
+	remote.notify(ctx, g.nodes, g.metrics)
+	if !applied {
+		if err := g.appendAll(ctx, byShard); err != nil {
+			return nil, err
+		}
+		return response, nil
+	}
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, g.patience)
+		defer cancel()
+	}
+	err := eachShard(byShard, func(shard int, events []*footfallv1.Event) error {
+		results, err := g.appendApplied(ctx, shard, events)
+		for i, r := range results {
+			response.Results[indexes[shard][i]] = r
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i, r := range response.GetResults() {
+		r.Index = uint32(i)
+	}
+	return response, nil
+}
+
+func (g *Ingest) shardOf(ev *messages.DecodedEvent) int {
+	return messages.ShardOf(ev.CustomerID, g.validator.Shards)
+}
+
+// maxAhead is how far ahead of this node's clock the time of an event may be. The sender's clock may
+// be wrong, but not by that much.
+const maxAhead = 24 * time.Hour
+
+// validate sets the faults of events.
+func (g *Ingest) validate(ctx context.Context, events []messages.DecodedEvent) {
+	now, validator := g.now(), g.validator
+	validator.Rules = g.host.EventRules()
+	public := access.Public(ctx)
+	for i := range events {
+		ev := &events[i]
+		if ev.Fault == nil && public {
+			ev.Fault = restrict(ev.Event)
+		}
+		if ev.Fault == nil {
+			ev.Fault = validator.Validate(ev.Event)
+		}
+		if ev.Fault == nil && ev.Event.GetTime().AsTime().Sub(now) > maxAhead {
+			ev.Fault = &messages.Fault{Field: "time", Reason: fmt.Sprintf("%s is more than 24 h after %s, the time on this node: correct the clock of the sender",
+				ev.Event.GetTime().AsTime().Format(time.RFC3339), now.UTC().Format(time.RFC3339))}
+		}
+		if ev.Fault == nil && ev.Event.GetIdentify().GetMerge() && !access.Allows(ctx, access.Merge) {
+			ev.Fault = &messages.Fault{Field: "identify.merge", Reason: "needs a token with the role merge: it joins two known customers"}
+		}
+	}
+}
+
+// restrict limits an event to what a write key may do: it adds events and identifies guests. An attacker can read such a key in a web page. So its
+// events never replace the events of servers, and cannot use up the sequence of a producer.
+func restrict(ev *footfallv1.Event) *messages.Fault {
+	ev.Revision, ev.Producer, ev.Sequence = new(uint32(0)), "", 0
+	const needsToken = " needs the token of a server: everybody can read a write key"
+	switch k := ev.GetKind().(type) {
+	case *footfallv1.Event_Void:
+		return &messages.Fault{Field: "void", Reason: "withdrawing an event" + needsToken}
+	case *footfallv1.Event_Erase:
+		return &messages.Fault{Field: "erase", Reason: "erasing a customer" + needsToken}
+	case *footfallv1.Event_Identify:
+		if k.Identify.GetMerge() || !strings.HasPrefix(ev.GetCustomerId(), messages.GuestPrefix) {
+			return &messages.Fault{Field: "identify", Reason: "joining a customer whose ID does not begin with " + messages.GuestPrefix + needsToken}
+		}
+	}
+	return nil
+}
+
+// republish publishes the events of a dead letter: all of them, or none if one is invalid. invalid
+// is the index of that event, else -1.
+//
+// It removes producer and sequence. The shard may have folded higher sequence numbers since, and
+// would drop these events as duplicates. Their event IDs still identify real duplicates.
+func (g *Ingest) republish(ctx context.Context, events []messages.DecodedEvent) (invalid int, err error) {
+	var size int64
+	for i := range events {
+		if ev := &events[i]; ev.Fault == nil {
+			ev.Event.Producer, ev.Event.Sequence = "", 0
+			size += int64(ev.Event.SizeVT())
+		}
+	}
+	g.validate(ctx, events)
+	if i := slices.IndexFunc(events, func(ev messages.DecodedEvent) bool { return ev.Fault != nil }); i >= 0 {
+		return i, nil
+	}
+	if err := g.budget.acquire(size); err != nil {
+		return -1, err
+	}
+	defer g.budget.release(size)
+	response, err := g.publish(ctx, events, false)
+	if err == nil && len(response.GetRejected()) > 0 {
+		return int(response.GetRejected()[0].GetIndex()), nil
+	}
+	return -1, err
+}
+
+func (g *Ingest) reject(response *footfallv1.PublishResponse, index int, ev *messages.DecodedEvent, remote *refusals) {
+	g.metrics.rejected(ev.Fault)
+	response.Rejected = append(response.Rejected, &footfallv1.Rejection{
+		Index:   uint32(index),
+		EventId: clip(ev.EventID),
+		Field:   ev.Fault.Field,
+		Reason:  ev.Fault.Reason,
+	})
+	// A query with wait_for may wait for this event at the shard's owner, if the IDs are valid.
+	probe := footfallv1.Event{EventId: ev.EventID, CustomerId: ev.CustomerID}
+	if f := g.validator.Validate(&probe); f.Field == "event_id" || f.Field == "customer_id" {
+		return
+	}
+	if !remote.note(g.nodes, g.shardOf(ev), ev.CustomerID, ev.EventID, *ev.Fault) {
+		g.host.NoteRejected(ev.CustomerID, ev.EventID, *ev.Fault)
+	}
+}
+
+// clip returns an event ID as valid text of at most the length that IDs may have.
+func clip(id string) string {
+	return strings.ToValidUTF8(id[:min(len(id), messages.MaxID)], "\ufffd")
+}
+
+// eachShard calls do for the events of each shard concurrently.
+func eachShard[E any](byShard map[int][]E, do func(shard int, events []E) error) error {
+	if len(byShard) == 1 {
+		for shard, events := range byShard {
+			return do(shard, events)
+		}
+	}
+	var (
+		wg     sync.WaitGroup
+		mu     sync.Mutex
+		failed = map[int]error{}
+	)
+	for shard, events := range byShard {
+		wg.Go(func() {
+			if err := do(shard, events); err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				failed[shard] = err
+			}
+		})
+	}
+	wg.Wait()
+	return oneError(failed, len(byShard))
+}
+
+// oneError returns the error of the first shard that failed, so that it is the same one on every retry.
+func oneError(failed map[int]error, shards int) error {
+	if len(failed) == 0 {
+		return nil
+	}
+	err := failed[slices.Min(slices.Collect(maps.Keys(failed)))]
+	if len(failed) == shards {
+		return err
+	}
+	return &PartialError{Shards: shards, Failed: len(failed), Err: err}
+}
+
+func (g *Ingest) appendAll(ctx context.Context, byShard map[int][]*footfallv1.Event) error {
+	failed := g.host.AppendAll(ctx, byShard)
+	for shard, err := range failed {
+		if _, ok := errors.AsType[*actors.NotActiveError](err); !ok {
+			failed[shard] = fmt.Errorf("the log of shard %d: %w", shard, err)
+		}
+	}
+	return oneError(failed, len(byShard))
+}
+
+// PartialError reports that the logs of some shards accepted their events and others failed.
+type PartialError struct {
+	Shards, Failed int
+	Err            error
+}
+
+func (e *PartialError) Error() string {
+	return fmt.Sprintf("%d of %d shards did not accept their events (send all events again: duplicates are dropped): %v", e.Failed, e.Shards, e.Err)
+}
+
+func (e *PartialError) Unwrap() error { return e.Err }

@@ -1,0 +1,66 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"unicode/utf8"
+
+	"google.golang.org/grpc"
+
+	"footfall/inference"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// Trainings records why models are trained and what becomes of them.
+type Trainings interface {
+	Trainings(ctx context.Context) (*footfallv1.Trainings, error)
+	// Request asks workers for a training. The owner of shard 0 must be asked.
+	Request(ctx context.Context, models []string, text string) (*footfallv1.TrainingRequest, error)
+	Report(ctx context.Context, r *footfallv1.TrainingResult) error
+}
+
+// ListTrainings implements the gRPC service.
+func (s *Admin) ListTrainings(ctx context.Context, _ *footfallv1.ListTrainingsRequest) (*footfallv1.Trainings, error) {
+	return s.trainings.Trainings(ctx)
+}
+
+const (
+	maxTrainedModels = 100
+	// maxTrainingResult bounds the encoded size of a result: the store keeps many of them in one document.
+	maxTrainingResult = 16 << 10
+)
+
+// RequestTraining implements the gRPC service.
+func (s *Admin) RequestTraining(ctx context.Context, r *footfallv1.RequestTrainingRequest) (*footfallv1.TrainingRequest, error) {
+	if n := len(r.GetModels()); n > maxTrainedModels {
+		return nil, &messages.Fault{Field: "models", Reason: fmt.Sprintf("has %d names; at most %d are possible", n, maxTrainedModels)}
+	}
+	for i, name := range r.GetModels() {
+		if !inference.ValidName(name) {
+			return nil, &messages.Fault{Field: fmt.Sprintf("models[%d]", i), Reason: fmt.Sprintf("%q is not the name of a model", brief(name))}
+		}
+	}
+	if text := r.GetText(); len(text) > maxReason || !utf8.ValidString(text) {
+		return nil, &messages.Fault{Field: "text", Reason: fmt.Sprintf("must be UTF-8 of at most %d bytes", maxReason)}
+	}
+	return route(ctx, s.nodes, clockShard,
+		func(ctx context.Context) (*footfallv1.TrainingRequest, error) {
+			return s.trainings.Request(ctx, r.GetModels(), r.GetText())
+		},
+		func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.TrainingRequest, error) {
+			return footfallv1.NewAdminServiceClient(conn).RequestTraining(ctx, r)
+		})
+}
+
+// ReportTraining implements the gRPC service.
+func (s *Admin) ReportTraining(ctx context.Context, r *footfallv1.ReportTrainingRequest) (*footfallv1.ReportTrainingResponse, error) {
+	result := r.GetResult()
+	if !inference.ValidName(result.GetModel()) {
+		return nil, &messages.Fault{Field: "result.model", Reason: fmt.Sprintf("%q is not the name of a model", brief(result.GetModel()))}
+	}
+	if n := proto.Size(result); n > maxTrainingResult {
+		return nil, &messages.Fault{Field: "result", Reason: fmt.Sprintf("has %d bytes; at most %d are possible", n, maxTrainingResult)}
+	}
+	return &footfallv1.ReportTrainingResponse{}, s.trainings.Report(ctx, result)
+}

@@ -1,0 +1,197 @@
+package orders
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"footfall/internal/datasets/tables"
+	"footfall/messages"
+)
+
+// Use is what a column of a table is used for.
+type Use struct {
+	Column string `json:"column"`
+	// As is empty if the column is not used.
+	As string `json:"as"`
+	// Example is a value of the column.
+	Example string `json:"example"`
+}
+
+var roleTexts = map[string]string{
+	"order": "number of the order", "customer": "customer", "guest": "guest", "time": "time of the order", "currency": "currency", "total": "amount of the whole order",
+	"order_discount": "discount on the whole order", "refunded": "refunded so far", "product": "product", "department": "department",
+	"quantity": "quantity", "price": "price of one piece", "amount": "amount of the line", "discount": "discount on the line",
+}
+
+// Uses says what the columns of a table are used for, in their order.
+func (m *Mapping) Uses(t *tables.Table, sample []tables.Row) []Use {
+	var all []Use
+	for i, column := range t.Columns {
+		u := Use{Column: column}
+		var as []string
+		for _, r := range roles {
+			if slices.Contains(*r.names(&m.Columns), column) {
+				as = append(as, roleTexts[r.name])
+			}
+		}
+		for _, r := range m.ruleKinds() {
+			if _, ok := r.rules[column]; ok {
+				as = append(as, r.text)
+			}
+		}
+		u.As = strings.Join(as, ", ")
+		for r := range sample {
+			if v := strings.Join(strings.Fields(string(sample[r].Fields[i])), " "); v != "" {
+				u.Example = shorten(v, 30)
+				break
+			}
+		}
+		all = append(all, u)
+	}
+	return all
+}
+
+func shorten(s string, most int) string {
+	if r := []rune(s); len(r) > most {
+		return string(r[:most-1]) + "…"
+	}
+	return s
+}
+
+// Decisions says in sentences how the mapping reads a table: everything that could also be meant otherwise.
+func (m *Mapping) Decisions(t *tables.Table, sample []tables.Row, loc *time.Location, currency string) []string {
+	var list []string
+	say := func(format string, args ...any) { list = append(list, fmt.Sprintf(format, args...)) }
+	c := &m.Columns
+
+	for _, f := range t.Files {
+		for _, r := range roles {
+			for _, name := range *r.names(c) {
+				if !slices.Contains(f.Columns, name) {
+					say("%s has no column %s.", f.Path, name)
+				}
+			}
+		}
+	}
+	if len(m.Only) > 0 {
+		say("Only rows are read whose %s.", ruleText(m.Only))
+	}
+	if m.Lines != "" {
+		say("Each row is a whole order with its %s. If an order is there several times, the earliest counts.", m.Lines)
+	}
+	if len(c.Order) == 0 {
+		say("There is no number of the order: what a customer buys at one time is one order.")
+	}
+	m.describeTimes(t, sample, loc, say)
+	m.describeDecimals(t, sample, say)
+	switch {
+	case len(c.Total) > 0:
+		say("An order costs its %s.", either(c.Total))
+	case len(c.Amount) > 0:
+		say("%s is the amount of a whole line.", either(c.Amount))
+	case len(c.Quantity) > 0:
+		say("%s is the price of one piece: a line costs %s × %s%s.", either(c.Price), either(c.Price), either(c.Quantity), minus(c.Discount))
+	}
+	if len(c.Currency) == 0 && currency != "" {
+		say("All amounts are in %s.", currency)
+	}
+	switch {
+	case len(c.Refunded) > 0:
+		say("%s was paid back, on the day of the order: the file has no other.", either(c.Refunded))
+	case len(m.Refunds) > 0:
+		say("Rows are refunds if %s.", ruleText(m.Refunds))
+	default:
+		say("Orders below zero are refunds of earlier ones.")
+	}
+	if len(m.Cancelled) > 0 {
+		say("Orders are cancelled if %s.", ruleText(m.Cancelled))
+	}
+	if len(m.Skip) > 0 {
+		say("Rows are skipped if %s.", ruleText(m.Skip))
+	}
+	if len(c.Guest) > 0 {
+		say("Orders without %s are those of the guest %s, who joins the customer that later orders in the same browser.", either(c.Customer), either(c.Guest))
+	} else if m.Guests {
+		say("An order without a customer is that of a guest.")
+	} else {
+		say("Orders without %s are skipped.", either(c.Customer))
+	}
+	return list
+}
+
+func (m *Mapping) describeTimes(t *tables.Table, sample []tables.Row, loc *time.Location, say func(string, ...any)) {
+	r, err := newReader(m, t, loc, new(reasons))
+	if err != nil {
+		return
+	}
+	ambiguous, dateOnly, local := "", true, false
+	var meant time.Time
+	for i := range sample {
+		v := r.joined(&sample[i], r.at, ' ', bytes.TrimSpace)
+		at, ok := parseTime(v, m.Dates)
+		if !ok {
+			continue
+		}
+		dateOnly, local = dateOnly && !at.hasTime, local || !at.zoned
+		if at.ambiguous && ambiguous == "" {
+			ambiguous, _, _ = strings.Cut(string(v), " ")
+			meant = time.Date(at.year, time.Month(at.month), at.day, 0, 0, 0, 0, time.UTC)
+		}
+	}
+	if ambiguous != "" {
+		say("Dates have the %s: %s is %s.", m.Dates, ambiguous, meant.Format("2 January 2006"))
+	}
+	if dateOnly {
+		say("Orders have a date without a time: they count at noon.")
+	} else if local {
+		say("Times are in the time zone %s.", loc)
+	} else {
+		say("Times, days and months are shown in the time zone %s.", loc)
+	}
+}
+
+// describeDecimals says how amounts are read, if a value could be read in two ways.
+func (m *Mapping) describeDecimals(t *tables.Table, sample []tables.Row, say func(string, ...any)) {
+	for f, file := range t.Files {
+		comma := file.DecimalComma
+		if m.DecimalComma != nil {
+			comma = *m.DecimalComma
+		}
+		if !comma {
+			continue
+		}
+		for _, names := range []Names{m.Columns.Price, m.Columns.Amount, m.Columns.Total} {
+			for _, name := range names {
+				i := slices.Index(t.Columns, name)
+				for r := range sample {
+					v := sample[r].Fields[i]
+					if amount, ok := messages.ParseMoneyText(v, true); sample[r].File == f && ok && bytes.IndexByte(v, ',') >= 0 {
+						say("The comma separates decimals: %s is %s.", bytes.TrimSpace(v), messages.FormatMoney(amount))
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+func either(names []string) string { return strings.Join(names, " or ") }
+
+func minus(discount Names) string {
+	if len(discount) == 0 {
+		return ""
+	}
+	return " − " + either(discount)
+}
+
+func ruleText(r Rules) string {
+	var parts []string
+	for _, column := range slices.Sorted(maps.Keys(r)) {
+		parts = append(parts, column+" is "+oneOf(r[column]))
+	}
+	return strings.Join(parts, ", or ")
+}

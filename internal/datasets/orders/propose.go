@@ -1,0 +1,345 @@
+package orders
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"footfall/internal/datasets/tables"
+	"footfall/messages"
+)
+
+// SampleRows is a good number of rows for [Propose].
+const SampleRows = 10_000
+
+// Propose derives a mapping from the names of the columns and from sample rows. It takes a ready mapping if its columns are there. The
+// caller should show the result: a column may be missing, and [Convert] then says which.
+func Propose(t *tables.Table, sample []tables.Row) *Mapping {
+	for _, name := range Ready() {
+		m := loadReady(name)
+		m.limitTo(t.Columns)
+		if c := &m.Columns; len(c.Order) > 0 && len(c.Customer) > 0 && len(c.Time) > 0 && len(c.Product) > 0 && len(c.Quantity) > 0 && len(c.Price)+len(c.Amount) > 0 {
+			m.guessDates(t, sample)
+			return m
+		}
+	}
+	p := proposal{table: t, sample: sample, m: new(Mapping)}
+	p.assign()
+	p.timeOfDay()
+	p.m.guessDates(t, sample)
+	p.amounts()
+	p.rules()
+	return p.m
+}
+
+// Complete fills in what a mapping leaves open and the rows can tell: the order of day and month.
+func (m *Mapping) Complete(t *tables.Table, sample []tables.Row) {
+	if m.Name != "" {
+		m.limitTo(t.Columns)
+	}
+	if m.Dates == "" && m.check(t.Columns) == nil {
+		m.guessDates(t, sample)
+	}
+}
+
+type proposal struct {
+	table  *tables.Table
+	sample []tables.Row
+	m      *Mapping
+	// used has the columns that have a meaning already.
+	used []string
+}
+
+// values yields the values of a column that are not empty.
+func (p *proposal) values(column string) func(yield func(*tables.Row, []byte) bool) {
+	i := slices.Index(p.table.Columns, column)
+	return func(yield func(*tables.Row, []byte) bool) {
+		for r := range p.sample {
+			if v := bytes.TrimSpace(p.sample[r].Fields[i]); len(v) > 0 && !yield(&p.sample[r], v) {
+				return
+			}
+		}
+	}
+}
+
+// share returns how many of a column's values pass a test, from 0 to 1, and their number.
+func (p *proposal) share(column string, test func(*tables.Row, []byte) bool) (share float64, n int) {
+	passed := 0
+	for row, v := range p.values(column) {
+		if n++; test(row, v) {
+			passed++
+		}
+	}
+	return float64(passed) / float64(max(n, 1)), n
+}
+
+func (p *proposal) isNumber(row *tables.Row, v []byte) bool {
+	_, ok := messages.ParseMoneyText(v, p.table.Files[row.File].DecimalComma)
+	return ok
+}
+
+func isTime(_ *tables.Row, v []byte) bool {
+	if _, ok := parseTime(v, DayFirst); ok {
+		return true
+	}
+	_, ok := parseTime(v, MonthFirst)
+	return ok
+}
+
+// fits reports whether the values of a column can have a meaning.
+func (p *proposal) fits(role, column string) bool {
+	switch role {
+	case "time":
+		share, n := p.share(column, isTime)
+		return n == 0 || share > .9
+	case "total", "order_discount", "refunded", "quantity", "price", "amount", "discount":
+		share, n := p.share(column, p.isNumber)
+		return n == 0 || share > .95
+	case "currency":
+		share, _ := p.share(column, func(_ *tables.Row, v []byte) bool { return len(v) == 3 })
+		return share > .9
+	case "order", "customer":
+		_, n := p.share(column, isTime)
+		return n > 0
+	}
+	return true
+}
+
+// assign gives each meaning the column with the best name.
+func (p *proposal) assign() {
+	type candidate struct {
+		score  int
+		role   role
+		column string
+	}
+	var all []candidate
+	for _, r := range roles {
+		for _, column := range p.table.Columns {
+			if score := p.nameScore(r.name, column); score > 0 {
+				if _, n := p.share(column, isTime); n*2 < len(p.sample) && r.name != "refunded" && r.name != "discount" && r.name != "order_discount" {
+					score -= 300 // mostly empty
+				}
+				all = append(all, candidate{score, r, column})
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Compare(b.score, a.score) })
+	for _, c := range all {
+		if names := c.role.names(&p.m.Columns); len(*names) == 0 && !slices.Contains(p.used, c.column) && p.fits(c.role.name, c.column) {
+			*names = Names{c.column}
+			p.used = append(p.used, c.column)
+		}
+	}
+}
+
+// nameScore says how well the name of a column fits a meaning; 0 is not at all.
+func (p *proposal) nameScore(role, column string) int {
+	name := normalize(strings.TrimPrefix(column, p.table.Files[0].Lines+"."))
+	best := 0
+	for i, known := range commonNames[role] {
+		switch {
+		case name == known:
+			return 1000 - i
+		case len(known) > 3 && (strings.HasPrefix(name, known+" ") || strings.HasSuffix(name, " "+known)):
+			best = max(best, 500-i)
+		}
+	}
+	return best
+}
+
+// named returns the unused column with the best name for a meaning that [Columns] does not have.
+func (p *proposal) named(role string) string {
+	best, high := "", 0
+	for _, column := range p.table.Columns {
+		if score := p.nameScore(role, column); score > high && !slices.Contains(p.used, column) {
+			best, high = column, score
+		}
+	}
+	return best
+}
+
+// timeOfDay adds a column with the time of day to one with dates.
+func (p *proposal) timeOfDay() {
+	column := p.named("time of day")
+	if column == "" {
+		return
+	}
+	if len(p.m.Columns.Time) == 0 {
+		if p.fits("time", column) {
+			p.m.Columns.Time = Names{column}
+			p.used = append(p.used, column)
+		}
+		return
+	}
+	dated, _ := p.share(p.m.Columns.Time[0], func(_ *tables.Row, v []byte) bool {
+		m, ok := parseTime(v, DayFirst)
+		return ok && m.hasTime
+	})
+	clock, n := p.share(column, func(_ *tables.Row, v []byte) bool {
+		m, ok := parseTime(append([]byte("2026-01-01 "), v...), DayFirst)
+		return ok && m.hasTime
+	})
+	if dated == 0 && n > 0 && clock > .9 {
+		p.m.Columns.Time = append(p.m.Columns.Time, column)
+		p.used = append(p.used, column)
+	}
+}
+
+// guessDates finds out whether 03/04/2026 is in March or in April. If the dates allow both, it takes the order in which they span less
+// time: in most files, days change more often than months. [Convert] corrects a wrong guess.
+func (m *Mapping) guessDates(t *tables.Table, sample []tables.Row) {
+	r, err := newReader(m, t, time.UTC, new(reasons))
+	if err != nil || len(r.at) == 0 {
+		return
+	}
+	ordered := false
+	measure := func(order DateOrder) (failed int, span time.Duration) {
+		var first, last time.Time
+		for i := range sample {
+			v := r.joined(&sample[i], r.at, ' ', bytes.TrimSpace)
+			if len(v) == 0 {
+				continue
+			}
+			m, ok := parseTime(v, order)
+			if !ok {
+				failed++
+				continue
+			}
+			ordered = ordered || m.ordered
+			at := m.in(time.UTC)
+			if first.IsZero() || at.Before(first) {
+				first = at
+			}
+			if at.After(last) {
+				last = at
+			}
+		}
+		return failed, last.Sub(first)
+	}
+	dayFailed, daySpan := measure(DayFirst)
+	monthFailed, monthSpan := measure(MonthFirst)
+	if !ordered {
+		return // such as 2026-03-04
+	}
+	m.guessed, m.Dates = dayFailed == monthFailed, DayFirst
+	if monthFailed < dayFailed || m.guessed && monthSpan < daySpan {
+		m.Dates = MonthFirst
+	}
+}
+
+// amounts decides whether a price is that of one piece, and whether an amount is that of a line or of the whole order.
+func (p *proposal) amounts() {
+	c := &p.m.Columns
+	if len(c.Quantity) > 0 && len(c.Price)+len(c.Amount) == 1 {
+		one := append(slices.Clone(c.Price), c.Amount...)
+		switch piece, line := p.votes(one[0]); {
+		case piece > 3*line:
+			c.Price, c.Amount = one, nil
+		case line > 3*piece:
+			c.Price, c.Amount = nil, one
+		}
+	}
+	if len(c.Price) > 0 && len(c.Amount) > 0 {
+		c.Price = nil // the amount is what was paid
+	}
+	if len(c.Total) == 0 || len(c.Order) == 0 {
+		return
+	}
+	// A total that differs between the rows of an order is that of a line.
+	totals, rows, differs := map[string]string{}, 0, 0
+	order := slices.Index(p.table.Columns, c.Order[0])
+	for row, v := range p.values(c.Total[0]) {
+		number := string(row.Fields[order])
+		if before, known := totals[number]; known {
+			if rows++; before != string(v) {
+				differs++
+			}
+		}
+		totals[number] = string(v)
+	}
+	if differs*2 > rows {
+		if len(c.Amount) == 0 {
+			c.Amount, c.Price = c.Total, nil
+		}
+		c.Total = nil
+	}
+}
+
+// votes looks for products that were bought in different quantities. If the value stays the same, it is the price of one piece; if it
+// grows with the quantity, it is that of the line.
+func (p *proposal) votes(column string) (piece, line int) {
+	c := &p.m.Columns
+	if len(c.Product) == 0 {
+		return 0, 0
+	}
+	type seen struct{ quantity, value int64 }
+	products := map[string]seen{}
+	product, quantity := slices.Index(p.table.Columns, c.Product[0]), slices.Index(p.table.Columns, c.Quantity[0])
+	for row, v := range p.values(column) {
+		comma := p.table.Files[row.File].DecimalComma
+		value, ok := messages.ParseMoneyText(v, comma)
+		n, counted := messages.ParseMoneyText(row.Fields[quantity], comma)
+		if !ok || !counted || value <= 0 || n <= 0 {
+			continue
+		}
+		key := string(row.Fields[product])
+		before, known := products[key]
+		if !known {
+			products[key] = seen{n, value}
+			continue
+		}
+		if before.quantity == n {
+			continue
+		}
+		if before.value == value {
+			piece++
+		} else if one, ok := messages.MultiplyMoney(before.value, n); ok {
+			if other, ok := messages.MultiplyMoney(value, before.quantity); ok && max(one-other, other-one) <= max(n, before.quantity)/messages.MoneyScale*100 {
+				line++
+			}
+		}
+	}
+	return piece, line
+}
+
+// rules finds rows that are refunds, cancelled or not paid yet, by the words in their status and type.
+func (p *proposal) rules() {
+	m := p.m
+	if column := p.named("cancelled at"); column != "" {
+		m.Cancelled = Rules{column: {"*"}}
+		p.used = append(p.used, column)
+	}
+	if column := p.named("status"); column != "" {
+		p.rule(&m.Cancelled, column, cancelledWords)
+		p.rule(&m.Skip, column, waitingWords)
+		p.used = append(p.used, column)
+	}
+	if column := p.named("type"); column != "" {
+		p.rule(&m.Cancelled, column, cancelledWords[:len(cancelledWords)-5]) // here, "refunded" is no state
+		p.rule(&m.Refunds, column, refundWords)
+	}
+}
+
+// rule adds the values of a column that begin with one of the words.
+func (p *proposal) rule(to *Rules, column string, words []string) {
+	found := map[string]bool{}
+	for _, v := range p.values(column) {
+		if len(found) > 20 {
+			return // no status
+		}
+		value := normalize(string(v))
+		if slices.ContainsFunc(words, func(w string) bool { return strings.HasPrefix(value, w) }) {
+			found[strings.ToLower(string(v))] = true
+		}
+	}
+	if len(found) == 0 {
+		return
+	}
+	if *to == nil {
+		*to = Rules{}
+	}
+	(*to)[column] = slices.Sorted(maps.Keys(found))
+}

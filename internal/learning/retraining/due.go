@@ -1,0 +1,134 @@
+package retraining
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"footfall/behavior"
+	"footfall/internal/learning/monitor"
+	"footfall/messages/footfallv1"
+)
+
+// The reasons of a request, beside the kinds of findings.
+const (
+	// First: the history suffices for a first version of a model.
+	First = "first"
+	// Age: a quarter has gone by since the last training.
+	Age = "age"
+	// Asked: an operator asked for it.
+	Asked = "asked"
+)
+
+const (
+	// enough is the history in days with which a model can learn what customers do within a week. One that looks 28 days ahead needs more by
+	// growth, and a shop with few customers more again.
+	enough = 98
+	growth = 1.45
+	// lasting is how long a finding lasts before it is a reason, in days.
+	lasting = 7
+	// pause is the time between two requests for a model, so that the second has new outcomes to learn from.
+	pause = 14
+	// quarter is the age at which a model is trained again, and a request without a result made again.
+	quarter = 91
+)
+
+// situation is what decides whether a training is due.
+type situation struct {
+	// day is the last one that has ended. history counts the days since the first purchase.
+	day, history int32
+	// serving are the models with a version that serves.
+	serving  []string
+	findings []monitor.Finding
+}
+
+// due returns the request that is due, without its ID; nil if there is none.
+func due(t *footfallv1.Trainings, now situation) *footfallv1.TrainingRequest {
+	if firstIsDue(t, now) {
+		return &footfallv1.TrainingRequest{Reason: First, Text: fmt.Sprintf("%d days of history suffice for first versions of models", now.history)}
+	}
+	missing := func(model string) bool { // a model trained now would learn from incomplete data
+		return slices.ContainsFunc(now.findings, func(f monitor.Finding) bool { return f.Kind == monitor.Feed && f.Model == model })
+	}
+	for _, kind := range []string{monitor.Quality, monitor.Drift} {
+		r := &footfallv1.TrainingRequest{Reason: kind}
+		var texts []string
+		for _, f := range now.findings {
+			last := lastTrained(t, f.Model)
+			switch {
+			case f.Kind != kind, f.Through-f.Since < lasting, !slices.Contains(now.serving, f.Model), missing(f.Model), now.day-last < pause:
+				continue
+			case t.GetTrials()[f.Model] != nil: // its canary decides first
+				continue
+			case kind == monitor.Drift && now.day-f.Since < 2*(last-f.Since): // the last version has learned most of what is known about the change
+				continue
+			}
+			if !slices.Contains(r.Models, f.Model) {
+				r.Models = append(r.Models, f.Model)
+			}
+			if len(texts) < 3 && !slices.Contains(texts, f.Text) {
+				texts = append(texts, f.Text)
+			}
+		}
+		if r.Text = strings.Join(texts, "; "); len(r.Models) > 0 {
+			return r
+		}
+	}
+	r := &footfallv1.TrainingRequest{Reason: Age, Text: "a quarter has gone by since the last training"}
+	for _, model := range now.serving {
+		if now.day-lastTrained(t, model) >= quarter && t.GetTrials()[model] == nil {
+			r.Models = append(r.Models, model)
+		}
+	}
+	if len(r.Models) == 0 {
+		return nil
+	}
+	return r
+}
+
+// firstIsDue reports whether a model without a version may get one now: at the beginning, and again once the history has grown.
+func firstIsDue(t *footfallv1.Trainings, now situation) bool {
+	i := slices.IndexFunc(t.GetRequests(), func(r *footfallv1.TrainingRequest) bool { return r.GetReason() == First })
+	if i < 0 {
+		return len(now.serving) == 0 && now.history >= enough
+	}
+	last := t.GetRequests()[i]
+	missing := len(now.serving) == 0 || slices.ContainsFunc(t.GetResults(), func(r *footfallv1.TrainingResult) bool {
+		return r.GetId() == last.GetId() && !slices.Contains(now.serving, r.GetModel())
+	})
+	then := now.history - (now.day - dayOf(last.GetThrough()))
+	return missing && float64(now.history) >= growth*float64(then)
+}
+
+// lastTrained returns the day of the last training of a model. While a request has no result, it is so much later that the next one comes after a
+// quarter.
+func lastTrained(t *footfallv1.Trainings, model string) int32 {
+	for _, r := range t.GetRequests() {
+		if len(r.GetModels()) > 0 && !slices.Contains(r.GetModels(), model) {
+			continue
+		}
+		day := dayOf(r.GetThrough())
+		if Open(t, r) {
+			day += quarter - pause
+		}
+		return day
+	}
+	return dayOf(t.GetSince())
+}
+
+// Open reports whether a request has no result yet. A later training of its models answers it, too, as by hand.
+func Open(t *footfallv1.Trainings, r *footfallv1.TrainingRequest) bool {
+	return !slices.ContainsFunc(t.GetResults(), func(result *footfallv1.TrainingResult) bool {
+		covers := len(r.GetModels()) == 0 || slices.Contains(r.GetModels(), result.GetModel())
+		return result.GetId() == r.GetId() || covers && result.GetTime().AsTime().After(r.GetRequested().AsTime())
+	})
+}
+
+// dayOf parses a day that this package has formatted.
+func dayOf(date string) int32 {
+	day, err := behavior.ParseDate(date)
+	if err != nil {
+		return 0
+	}
+	return day
+}

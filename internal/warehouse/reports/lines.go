@@ -1,0 +1,206 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/parquet-go/parquet-go"
+
+	"footfall/behavior"
+	"footfall/internal/warehouse"
+	"footfall/messages"
+)
+
+// window is a range of days, both ends included.
+type window struct{ first, last int32 }
+
+func (w window) has(day int32) bool { return w.first <= day && day <= w.last }
+
+// shoppingDaysIn returns an expression for the days on which a customer bought from a department.
+func shoppingDaysIn(department string, w window) string {
+	return fmt.Sprintf("shopping_days_in(%q, %q, %q)", department, behavior.FormatDate(w.first), behavior.FormatDate(w.last))
+}
+
+// orderLine is what reports need of a row of the table order_lines.
+type orderLine struct {
+	customer string
+	names    [levels]string
+	amount   int64
+	order    Order // its place only
+}
+
+// Columns implements warehouse.Scanner.
+func (*orderLine) Columns() []string {
+	return []string{"customer_id", "department", "product_id", "amount", "shard", "log_offset", "log_index"}
+}
+
+// Scan implements warehouse.Scanner.
+func (l *orderLine) Scan(column int, v parquet.Value) {
+	switch column {
+	case 0:
+		l.customer = string(v.ByteArray())
+	case 1:
+		l.names[byDepartment] = string(v.ByteArray())
+	case 2:
+		l.names[byProduct] = string(v.ByteArray())
+	case 3:
+		l.amount = v.Int64()
+	case 4:
+		l.order.Shard = v.Int32()
+	case 5:
+		l.order.Offset = v.Int64()
+	case 6:
+		l.order.Index = v.Int32()
+	}
+}
+
+// comparePlaces compares orders by shard and place in its log.
+func comparePlaces(a, b *Order) int {
+	return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Index, b.Index))
+}
+
+// sold collects the lines of a customer's orders.
+type sold struct {
+	id     string
+	orders []Order // by place
+	lines  [][]line
+}
+
+// begin takes the orders of some days.
+func (s *sold) begin(c *Customer, days []window) {
+	s.id, s.orders = c.ID, s.orders[:0]
+	for _, o := range c.Orders {
+		if slices.ContainsFunc(days, func(w window) bool { return w.has(o.Day) }) {
+			s.orders = append(s.orders, o)
+		}
+	}
+	slices.SortFunc(s.orders, func(a, b Order) int { return comparePlaces(&a, &b) })
+	for len(s.lines) < len(s.orders) {
+		s.lines = append(s.lines, nil)
+	}
+	for i := range s.orders {
+		s.lines[i] = s.lines[i][:0]
+	}
+}
+
+// add adds a line, unless its order does not count.
+func (s *sold) add(l *orderLine, g *goods) {
+	if i, ok := slices.BinarySearchFunc(s.orders, l.order, func(o, at Order) int { return comparePlaces(&o, &at) }); ok {
+		s.lines[i] = append(s.lines[i], line{g.pair(l.names), l.amount})
+	}
+}
+
+// finish adds the customer to the baskets.
+func (s *sold) finish(b *baskets) {
+	all := make([]basket, 0, len(s.orders))
+	for i, o := range s.orders {
+		if len(s.lines[i]) == 0 {
+			continue
+		}
+		paid := int64(0)
+		for _, l := range s.lines[i] {
+			paid += l.amount
+		}
+		all = append(all, basket{o.Day, paid - int64(o.Paid), s.lines[i]})
+	}
+	if len(all) > 0 {
+		b.add(s.id, all)
+	}
+}
+
+// beside reads customers in order of their IDs, beside something else in that order.
+type beside struct {
+	next    func() (*Customer, bool)
+	present *Customer
+}
+
+// find returns a customer, nil if there is none. Each ID must be above the one before.
+func (b *beside) find(id string) *Customer {
+	for b.present != nil && b.present.ID < id {
+		b.present, _ = b.next()
+	}
+	if b.present == nil || b.present.ID != id {
+		return nil
+	}
+	return b.present
+}
+
+// baskets reads what the customers have bought on some days. It leaves out guests.
+func (p *past) baskets(ctx context.Context, o *Options, g *goods, days []window) (map[int32]*baskets, error) {
+	var (
+		readers = map[int32]*beside{}
+		out     = map[int32]*baskets{}
+		// joined are the customers whose orders are under several IDs, by the place of each order.
+		joined = map[Order]*sold{}
+		finish []func()
+		own    sold
+	)
+	for shard, all := range p.shards {
+		b := &baskets{goods: g, data: packed{}.closed()}
+		out[shard] = b
+		next, stop := iter.Pull(all.sorted())
+		defer stop()
+		r := &beside{next: next}
+		r.present, _ = next()
+		readers[shard] = r
+		for c := range all.several() {
+			if strings.HasPrefix(c.ID, messages.GuestPrefix) {
+				continue
+			}
+			s := &sold{}
+			s.begin(c, days)
+			for _, order := range s.orders {
+				joined[Order{Shard: order.Shard, Offset: order.Offset, Index: order.Index}] = s
+			}
+			finish = append(finish, func() { s.finish(b) })
+		}
+	}
+	read := func(id string, lines []orderLine) error {
+		if r := readers[lines[0].order.Shard]; r != nil && !strings.HasPrefix(id, messages.GuestPrefix) {
+			if c := r.find(id); c != nil {
+				own.begin(c, days)
+				for i := range lines {
+					own.add(&lines[i], g)
+				}
+				own.finish(out[lines[0].order.Shard])
+				return nil
+			}
+		}
+		for i := 0; i < len(lines) && len(joined) > 0; i++ {
+			if s := joined[lines[i].order]; s != nil {
+				s.add(&lines[i], g)
+			}
+		}
+		return nil
+	}
+	inDays := func(files []warehouse.File) []warehouse.File {
+		return slices.DeleteFunc(files, func(f warehouse.File) bool {
+			return !slices.ContainsFunc(days, func(w window) bool { return w.inMonth(f.Month) })
+		})
+	}
+	customer := func(l *orderLine) string { return l.customer }
+	files, err := o.Files(ctx, p.numbers(), warehouse.OrderLines.Name)
+	if err == nil {
+		err = rowsOf(ctx, o.Warehouse, inDays(files), nil, customer, read)
+	}
+	if err == nil && len(p.elsewhere) > 0 {
+		if files, err = o.otherFiles(ctx, p.numbers(), warehouse.OrderLines.Name); err == nil {
+			err = rowsOf(ctx, o.Warehouse, inDays(files), p.elsewhere, customer, read)
+		}
+	}
+	for _, f := range finish {
+		f()
+	}
+	return out, err
+}
+
+// inMonth reports whether events of these days may be in a month, such as 2026-12, in UTC.
+func (w window) inMonth(month string) bool {
+	name := func(day int32) string { return time.Unix(int64(day)*86_400, 0).UTC().Format("2006-01") }
+	return name(w.first-1) <= month && month <= name(w.last+1)
+}

@@ -1,0 +1,52 @@
+package warehouse
+
+import (
+	"context"
+
+	"footfall/actors/audiences"
+	"footfall/messages/footfallv1"
+)
+
+// readTransitions adds the transitions of a shard that are not written yet.
+func (g *group) readTransitions(ctx context.Context, c *chunk, shard int, epoch uint64) error {
+	at, ok := c.positions[shard]
+	if !ok {
+		at = g.catalog.positions[shard]
+	}
+	before := at.Transitions
+	for {
+		page, err := g.Store.Transitions(ctx, shard, epoch, at.Transitions, 1000)
+		if g.lost(err, epoch, shard) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		for _, row := range page {
+			at.Transitions = row.Seq
+			var t footfallv1.Transition
+			if err := t.UnmarshalVT(row.Body); err != nil {
+				return err
+			}
+			if t.GetCause() != audiences.Erase.String() { // it would keep the ID of the erased customer
+				c.transitions = append(c.transitions, transitionRow(&t))
+			}
+		}
+		if len(page) == 0 {
+			break
+		}
+	}
+	if at.Transitions != before {
+		c.positions[shard] = at
+	}
+	return nil
+}
+
+func transitionRow(t *footfallv1.Transition) Transition {
+	return Transition{
+		ID: t.GetId(), Audience: t.GetAudience(), CustomerID: t.GetCustomerId(), IdentifiedAs: given(t.GetIdentifiedAs()),
+		Change: t.GetChange(), Cause: t.GetCause(), Time: t.GetTime().AsTime(), AsOf: t.GetAsOf().AsTime(),
+		Numbers: t.GetValues(), Texts: t.GetTexts(),
+		Shard: int32(t.GetShard()), LogOffset: t.GetOffset(), Sequence: int64(t.GetSequence()),
+	}
+}

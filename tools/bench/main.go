@@ -1,0 +1,115 @@
+// Bench runs Footfall's benchmarks. It is a development tool and is not part of a release.
+//
+//	make bench BENCH="ingest query"
+//
+// Machines differ and are noisy, so most rows compare a value with a baseline from the same run, such
+// as a plain loop, a raw client or a previous build. The ratio says more than either value.
+//
+// A rate per core is events divided by the CPU time of the whole process. It includes garbage
+// collection, compaction and other background work, and excludes other processes.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strconv"
+	"syscall"
+	"time"
+	_ "time/tzdata" // for machines without a time zone database
+
+	"github.com/dustin/go-humanize"
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/jedib0t/go-pretty/v6/text"
+	"github.com/spf13/pflag"
+
+	"footfall/actors"
+	"footfall/deploy/local"
+	"footfall/node/config"
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, os.Args[1:])
+	stop()
+	if err != nil && !errors.Is(err, pflag.ErrHelp) {
+		fmt.Fprintln(os.Stderr, "bench:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, args []string) error {
+	if len(args) > 0 && args[0] == "part" {
+		return runPart(ctx, args[1:])
+	}
+	s := &Suite{Progress: func(text string) { fmt.Fprintln(os.Stderr, text) }}
+	flags := pflag.NewFlagSet("bench", pflag.ContinueOnError)
+	results := flags.String("results", "build/bench.json", "file for the results, as JSON")
+	models := flags.String("models", "models", "directory of the models")
+	bin := flags.String("bin", "bin", "directory with the footfall and footfall-node binaries to measure")
+	flags.BoolVar(&s.Quick, "quick", false, "run everything ten times smaller: a smoke test, not a measurement")
+	flags.StringVar(&s.Dir, "dir", "", "directory for temporary logs and stores (default: the system's)")
+	flags.Usage = func() {
+		fmt.Fprint(os.Stderr, "Benchmark Footfall on this machine. Without a NAME, all benchmarks run.\n\nUsage: bench [flags] [NAME…]\n\n")
+		for _, b := range benchmarks {
+			fmt.Fprintf(os.Stderr, "  %-12s %s\n", b.name, b.about)
+		}
+		fmt.Fprint(os.Stderr, "\n", flags.FlagUsages())
+	}
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	s.Scorer = func(ctx context.Context, names ...string) (actors.Scorer, func() error, error) {
+		return startModels(ctx, *models, names, config.Default().InferenceThreads)
+	}
+	s.Raw = rawModels{*models}
+	s.Versions = func(ctx context.Context, model string) (Versions, func() error, error) {
+		return startVersions(ctx, *models, model)
+	}
+	s.Part = func(ctx context.Context, cores []int, part Part) (*Running, error) {
+		return startPart(ctx, *models, cores, part)
+	}
+	s.Node = func(file string) local.Command {
+		return local.Command{Path: filepath.Join(*bin, "footfall-node"), Args: []string{"--config", file}, Env: os.Environ()}
+	}
+	if err := s.Run(ctx, flags.Args()...); err != nil {
+		return err
+	}
+	printRows(os.Stdout, s.Rows)
+	return s.WriteJSON(*results, time.Now())
+}
+
+// printRows prints a description of the machine and the results as a table.
+func printRows(w io.Writer, rows []Row) {
+	t := table.NewWriter()
+	t.AppendHeader(table.Row{"benchmark", "measured", "unit", "ratio", "baseline", "its value", "target", "met"})
+	t.SetColumnConfigs([]table.ColumnConfig{{Number: 2, Align: text.AlignRight}, {Number: 4, Align: text.AlignRight}, {Number: 6, Align: text.AlignRight}})
+	t.SetStyle(table.StyleLight)
+	for i, row := range rows {
+		if i > 0 && row.Group != rows[i-1].Group {
+			t.AppendSeparator()
+		}
+		limit, ratio, met := "", "", ""
+		if row.Limit > 0 {
+			limit, ratio = formatValue(row.Limit), fmt.Sprintf("%.2f", row.Ratio)
+		}
+		if row.Met != nil {
+			met = map[bool]string{true: "yes", false: "no"}[*row.Met]
+		}
+		t.AppendRow(table.Row{row.Name, formatValue(row.Value), row.Unit, ratio, row.Against, limit, row.Target, met})
+	}
+	m := ThisMachine()
+	fmt.Fprintf(w, "%s, %d cores, %s, %s, %s\n%s\n", m.CPU, m.Cores, m.Memory, m.Go, time.Now().Format(time.DateOnly), t.Render())
+}
+
+// formatValue formats a measurement with at least three significant digits.
+func formatValue(v float64) string {
+	if v >= 1000 {
+		return humanize.Comma(int64(v))
+	}
+	return strconv.FormatFloat(v, 'g', 3, 64)
+}

@@ -1,0 +1,262 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"footfall/actors"
+	"footfall/deploy/local"
+)
+
+// Row is one result.
+type Row struct {
+	Group string `json:"group"`
+	Name  string `json:"name"`
+	// Value is the measurement in Unit.
+	Value float64 `json:"value"`
+	Unit  string  `json:"unit"`
+	// Limit is the value to compare with: the maximum of this machine, measured in the same run, or
+	// the result of another system. 0 means none.
+	Limit float64 `json:"limit,omitempty"`
+	// Against describes the limit.
+	Against string `json:"against,omitempty"`
+	// Ratio is Value over Limit.
+	Ratio float64 `json:"ratio,omitempty"`
+	// Target is the required result, such as "≤ 2 ms". Met says whether this run reached it.
+	Target string `json:"target,omitempty"`
+	Met    *bool  `json:"met,omitempty"`
+}
+
+// Suite runs benchmarks and collects their results in Rows. It skips benchmarks whose functions are
+// nil.
+type Suite struct {
+	// Dir is the folder for logs and stores, made if there is none. The suite removes its files.
+	Dir string
+	// Quick makes everything about ten times smaller: to try the benchmarks, not to quote the
+	// results.
+	Quick bool
+	// Progress, if not nil, is called with a line about each step.
+	Progress func(text string)
+	// Scorer starts the inference service with some models; nil without TensorFlow, like Raw and
+	// Versions.
+	Scorer func(ctx context.Context, models ...string) (actors.Scorer, func() error, error)
+	// Raw runs models without the inference service.
+	Raw Raw
+	// Versions starts the inference service with two versions of a model.
+	Versions func(ctx context.Context, model string) (Versions, func() error, error)
+	// Part starts a part of the benchmark threads as a child process on these cores only.
+	Part func(ctx context.Context, cores []int, part Part) (*Running, error)
+	// Node returns the command that runs a node with a configuration file.
+	Node   func(configFile string) local.Command
+	Logger *slog.Logger
+
+	Rows []Row
+}
+
+// benchmarks lists all benchmarks in the order in which they run.
+var benchmarks = []struct {
+	name, about string
+	run         func(*Suite, context.Context) error
+}{
+	{"decode", "decoding events from protobuf", (*Suite).decode},
+	{"fold", "decoding and folding events in a plain loop: the limit for ingest", (*Suite).foldLoop},
+	{"ingest", "events through the durable log, shards and checkpoints", (*Suite).ingest},
+	{"audiences", "ingest with and without audiences; a new rule for a million customers", (*Suite).audiences},
+	{"warehouse", "ingest with and without the warehouse; the size of a retailer's order lines", (*Suite).history},
+	{"peer-stream", "a fixed stream, through the shards and through the durable log, in turn with other programs", (*Suite).peerStream},
+	{"memory", "memory of a million resident customers", (*Suite).memory},
+	{"query", "queries during ingest", (*Suite).query},
+	{"delivery", "from an event to a webhook's call, during ingest", (*Suite).delivery},
+	{"telemetry", "ingest with and without telemetry; a scrape", (*Suite).telemetry},
+	{"recovery", "replaying a log; starting with a million customers", (*Suite).recovery},
+	{"lists", "counts and lists of customers by expression", (*Suite).lists},
+	{"reports", "reports about a million customers", (*Suite).reports},
+	{"inference", "throughput of models; latency of single requests; reloading versions", (*Suite).inferenceActors},
+	{"drift", "comparing rows with training rows; what counting inputs adds to scoring", (*Suite).drift},
+	{"threads", "folding and scoring in one process, by number of threads for models", (*Suite).threads},
+	{"rabbitmq", "the log on RabbitMQ streams", (*Suite).rabbitMQ},
+	{"cluster", "three nodes against one; forwarded queries; nodes that join, leave and are killed", (*Suite).cluster},
+	{"import", "reading an export of 10M order lines, gathering them to orders, converting them to events", (*Suite).importFile},
+	{"trackers", "calls of tracker SDKs, compared with the same events; memory of 10,000 connected browsers", (*Suite).trackers},
+	{"value", "learning the parameters of forecasts from a million customers", (*Suite).value},
+	{"operate", "draining a node and restoring a backup, with a million customers", (*Suite).operate},
+}
+
+// Names returns the name of each benchmark and what it measures.
+func Names() [][2]string {
+	var out [][2]string
+	for _, b := range benchmarks {
+		out = append(out, [2]string{b.name, b.about})
+	}
+	return out
+}
+
+// Run runs the named benchmarks, by default all.
+func (s *Suite) Run(ctx context.Context, names ...string) error {
+	for _, name := range names {
+		if !slices.ContainsFunc(Names(), func(n [2]string) bool { return n[0] == name }) {
+			var known []string
+			for _, n := range Names() {
+				known = append(known, n[0])
+			}
+			return fmt.Errorf("there is no benchmark %q: choose from %s", name, strings.Join(known, ", "))
+		}
+	}
+	if s.Logger == nil {
+		s.Logger = slog.New(slog.DiscardHandler)
+	}
+	if s.Dir != "" {
+		if err := os.MkdirAll(s.Dir, 0o755); err != nil {
+			return err
+		}
+	}
+	for _, b := range benchmarks {
+		if len(names) > 0 && !slices.Contains(names, b.name) {
+			continue
+		}
+		s.say("%s: %s", b.name, b.about)
+		runtime.GC()
+		if err := b.run(s, ctx); err != nil {
+			return fmt.Errorf("%s: %w", b.name, err)
+		}
+	}
+	return nil
+}
+
+func (s *Suite) say(format string, args ...any) {
+	if s.Progress != nil {
+		s.Progress(fmt.Sprintf(format, args...))
+	}
+}
+
+// size returns n, or a tenth of it in a quick run.
+func (s *Suite) size(n int) int {
+	if s.Quick {
+		return max(n/10, 1)
+	}
+	return n
+}
+
+// dir creates a folder, which remove deletes.
+func (s *Suite) dir(name string) (path string, remove func(), err error) {
+	path, err = os.MkdirTemp(s.Dir, "bench-"+name+"-")
+	return path, func() { _ = os.RemoveAll(path) }, err
+}
+
+// add computes the ratio of a row and appends it to Rows.
+func (s *Suite) add(r Row) {
+	if r.Limit > 0 {
+		r.Ratio = r.Value / r.Limit
+	}
+	s.Rows = append(s.Rows, r)
+}
+
+// atLeast and atMost set a target for the value.
+func (r Row) atLeast(v float64, target string) Row { return r.target(r.Value >= v, "≥ "+target) }
+func (r Row) atMost(v float64, target string) Row  { return r.target(r.Value <= v, "≤ "+target) }
+
+// ratioAtLeast and ratioAtMost set a target for the ratio.
+func (r Row) ratioAtLeast(v float64) Row {
+	return r.target(r.Value/r.Limit >= v, fmt.Sprintf("≥ %.2f of it", v))
+}
+
+func (r Row) ratioAtMost(v float64) Row {
+	return r.target(r.Value/r.Limit <= v, fmt.Sprintf("≤ %.2f of it", v))
+}
+
+func (r Row) target(met bool, text string) Row {
+	if r.Target != "" {
+		met, text = met && *r.Met, r.Target+", "+text
+	}
+	r.Target, r.Met = text, &met
+	return r
+}
+
+// Results is the JSON document that WriteJSON writes.
+type Results struct {
+	Time    time.Time `json:"time"`
+	Machine Machine   `json:"machine"`
+	Quick   bool      `json:"quick"`
+	Rows    []Row     `json:"rows"`
+}
+
+// Machine describes the machine that the results come from.
+type Machine struct {
+	CPU    string `json:"cpu"`
+	Cores  int    `json:"cores"`
+	Memory string `json:"memory"`
+	Go     string `json:"go"`
+}
+
+// ThisMachine returns the description of this machine.
+func ThisMachine() Machine {
+	m := Machine{CPU: runtime.GOARCH, Cores: runtime.NumCPU(), Go: runtime.Version(), Memory: memory()}
+	if b, err := os.ReadFile("/proc/cpuinfo"); err == nil {
+		for line := range strings.Lines(string(b)) {
+			if name, ok := strings.CutPrefix(line, "model name"); ok {
+				m.CPU = strings.TrimSpace(strings.TrimLeft(name, "\t :"))
+				break
+			}
+		}
+	}
+	return m
+}
+
+// WriteJSON writes the results to a file in one step.
+func (s *Suite) WriteJSON(path string, now time.Time) error {
+	b, err := json.MarshalIndent(Results{Time: now, Machine: ThisMachine(), Quick: s.Quick, Rows: s.Rows}, "", "  ")
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	tmp := path + ".tmp"
+	if err := os.WriteFile(tmp, append(b, '\n'), 0o644); err != nil {
+		return err
+	}
+	return os.Rename(tmp, path)
+}
+
+// usage is the time, and the CPU time of this process, at one moment.
+type usage struct {
+	wall time.Time
+	cpu  time.Duration
+}
+
+func measure() usage {
+	var r syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &r)
+	return usage{time.Now(), time.Duration(r.Utime.Nano() + r.Stime.Nano())}
+}
+
+// since returns the time and CPU time since u.
+func (u usage) since() (wall, cpu time.Duration) {
+	v := measure()
+	return v.wall.Sub(u.wall), v.cpu - u.cpu
+}
+
+func perSecond(n int, d time.Duration) float64 { return float64(n) / d.Seconds() }
+
+// median calls do n times and returns the median of its results.
+func median(n int, do func() (float64, error)) (float64, error) {
+	var all []float64
+	for range n {
+		v, err := do()
+		if err != nil {
+			return 0, err
+		}
+		all = append(all, v)
+	}
+	slices.Sort(all)
+	return all[len(all)/2], nil
+}
