@@ -138,10 +138,10 @@ type decoder struct {
 
 // decode decodes and validates an event of a record of the given type into into, unless there is a fault. The header is complete as
 // far as it could be read. Purchases are scanned in one pass; everything else is decoded in full.
-func (d *decoder) decode(kind messages.RecordType, raw []byte, shard int, v *messages.Validator, into *behavior.Event) (header, *messages.Fault) {
+func (d *decoder) decode(kind messages.RecordType, raw []byte, shard int, v *messages.Validator, into *behavior.Event) (header, *messages.FieldError) {
 	var ev *footfallv1.Event
 	if kind == messages.JSONRecord {
-		var fault *messages.Fault
+		var fault *messages.FieldError
 		if ev, fault = messages.DecodeJSONEvent(raw); fault != nil {
 			event, customer := messages.PeekJSONEvent(raw)
 			return header{event: event, customer: customer}, fault
@@ -153,13 +153,13 @@ func (d *decoder) decode(kind messages.RecordType, raw []byte, shard int, v *mes
 		}
 		ev = &footfallv1.Event{}
 		if err := ev.UnmarshalVTUnsafe(raw); err != nil {
-			return headerOf(ev), &messages.Fault{Reason: "unreadable event: " + err.Error()}
+			return headerOf(ev), &messages.FieldError{Reason: "unreadable event: " + err.Error()}
 		}
 	}
 	fault := v.ValidateIn(shard, ev)
 	if fault == nil {
 		if err := behavior.Flatten(ev, into); err != nil {
-			fault = &messages.Fault{Reason: err.Error()}
+			fault = &messages.FieldError{Reason: err.Error()}
 		}
 	}
 	return headerOf(ev), fault

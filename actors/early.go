@@ -52,7 +52,7 @@ func (f *fold) limit() int64 { return max(f.dayEnd, f.newest) + aheadMS }
 // wait keeps the event that is being folded until its day comes. at is its time, 0 before the first rules.
 func (f *fold) wait(ev header, at int64, to customers) {
 	if f.early.bytes+len(f.raw) > maxEarlyBytes {
-		f.reject(f.eventKind(), f.at, ev, &messages.Fault{Field: "time", Reason: fmt.Sprintf(
+		f.reject(f.eventKind(), f.at, ev, &messages.FieldError{Field: "time", Reason: fmt.Sprintf(
 			"%s lies more than 50 h past the last day that has ended, and too many such events are waiting", time.UnixMilli(at).UTC().Format(time.RFC3339),
 		)}, f.raw, to)
 		return

@@ -79,7 +79,7 @@ type fold struct {
 type Result struct {
 	Outcome behavior.Outcome
 	// Fault says why an event was refused, nil for all others.
-	Fault *messages.Fault
+	Fault *messages.FieldError
 	// Forgotten: it was refused because its customer was erased after it had happened.
 	Forgotten bool
 	// Shard and Sequence name the relay that passed the event on to another shard; Sequence is 0 without one.
@@ -178,7 +178,7 @@ func (f *fold) eachPageOfControl(rec *messages.Record, from customers, want func
 		var ev behavior.Event
 		switch id := r.GetCustomerId(); {
 		case !from.record(id).Paged():
-		case r.Join != nil:
+		case r.MergeState != nil:
 			for n := range behavior.PageCount {
 				want(behavior.PageID(id, n))
 			}
@@ -235,7 +235,7 @@ func (f *fold) record(rec *messages.Record, to customers) error {
 			f.one(messages.Position{Offset: rec.Offset, Index: index}, raw, to)
 		})
 		if err != nil {
-			f.reject(rec.Type, messages.Position{Offset: rec.Offset}, header{}, &messages.Fault{Reason: err.Error()}, rec.Body, to)
+			f.reject(rec.Type, messages.Position{Offset: rec.Offset}, header{}, &messages.FieldError{Reason: err.Error()}, rec.Body, to)
 		}
 	}
 	f.next, f.sum = rec.Offset+1, rec.Sum
@@ -250,11 +250,11 @@ const maxEventBytes = 8 << 20
 func (f *fold) one(at messages.Position, raw []byte, to customers) {
 	f.at, f.raw = at, raw
 	if reason, ok := f.poison[at]; ok {
-		f.reject(f.eventKind(), at, header{}, &messages.Fault{Reason: reason}, raw, to)
+		f.reject(f.eventKind(), at, header{}, &messages.FieldError{Reason: reason}, raw, to)
 		return
 	}
 	if len(raw) > maxEventBytes {
-		f.reject(f.eventKind(), at, header{}, &messages.Fault{Reason: fmt.Sprintf("has %d bytes, and an event at most %d", len(raw), maxEventBytes)}, raw, to)
+		f.reject(f.eventKind(), at, header{}, &messages.FieldError{Reason: fmt.Sprintf("has %d bytes, and an event at most %d", len(raw), maxEventBytes)}, raw, to)
 		return
 	}
 	if f.rules == nil { // published before the first owner has written the rules
@@ -370,7 +370,7 @@ func (f *fold) refuseErased(until int64) {
 }
 
 func (f *fold) refuse(field, reason string) {
-	f.result = Result{Outcome: behavior.Refused, Fault: &messages.Fault{Field: field, Reason: reason}}
+	f.result = Result{Outcome: behavior.Refused, Fault: &messages.FieldError{Field: field, Reason: reason}}
 }
 
 func (f *fold) count(o behavior.Outcome) {
@@ -415,7 +415,7 @@ func (f *fold) eventKind() messages.RecordType {
 	return messages.EventRecord
 }
 
-func (f *fold) reject(kind messages.RecordType, at messages.Position, ev header, fault *messages.Fault, body []byte, to customers) {
+func (f *fold) reject(kind messages.RecordType, at messages.Position, ev header, fault *messages.FieldError, body []byte, to customers) {
 	f.rejected++
 	to.reject(messages.DeadLetter{
 		Position: at, Field: fault.Field, Reason: fault.Reason,
@@ -431,17 +431,17 @@ func (f *fold) control(rec *messages.Record, at messages.Position, to customers)
 	var c footfallv1.Control
 	err := func() error {
 		if !rec.FromNode {
-			return &messages.Fault{Reason: "a control record that is not from a node"}
+			return &messages.FieldError{Reason: "a control record that is not from a node"}
 		}
 		if err := c.UnmarshalVT(rec.Body); err != nil {
-			return &messages.Fault{Reason: "unreadable control record: " + err.Error()}
+			return &messages.FieldError{Reason: "unreadable control record: " + err.Error()}
 		}
 		return f.controlled(&c, to)
 	}()
 	if err != nil {
-		fault, ok := err.(*messages.Fault) //nolint:errorlint // all are faults
+		fault, ok := err.(*messages.FieldError) //nolint:errorlint // all are faults
 		if !ok {
-			fault = &messages.Fault{Reason: err.Error()}
+			fault = &messages.FieldError{Reason: err.Error()}
 		}
 		f.reject(rec.Type, at, header{}, fault, rec.Body, to)
 	}
@@ -455,7 +455,7 @@ func (f *fold) controlled(c *footfallv1.Control, to customers) error {
 	case *footfallv1.Control_Refused:
 		f.raw, f.kind = k.Refused.GetBody(), messages.JSONRecord
 		f.reject(f.kind, f.at, header{event: k.Refused.GetEventId(), customer: k.Refused.GetCustomerId()},
-			&messages.Fault{Field: k.Refused.GetField(), Reason: k.Refused.GetReason()}, f.raw, to)
+			&messages.FieldError{Field: k.Refused.GetField(), Reason: k.Refused.GetReason()}, f.raw, to)
 	case *footfallv1.Control_Epoch:
 		if f.rules == nil && k.Epoch.GetRules() != nil {
 			if err := f.setRules(k.Epoch.GetRules()); err != nil {
@@ -468,7 +468,7 @@ func (f *fold) controlled(c *footfallv1.Control, to customers) error {
 	case *footfallv1.Control_Tick:
 		day, err := behavior.ParseDate(k.Tick.GetDate())
 		if err != nil {
-			return &messages.Fault{Field: "tick.date", Reason: err.Error()}
+			return &messages.FieldError{Field: "tick.date", Reason: err.Error()}
 		}
 		if f.ticked && day <= f.lastTick {
 			return nil
@@ -545,7 +545,7 @@ func (f *fold) meta(m *footfallv1.CheckpointMeta) {
 	m.Rules, m.NewestEvent = f.rules, f.newest
 	m.Early, m.Tombstones = slices.Clone(f.early.events), f.erased.list()
 	m.Relayed, m.Received = f.sent.list(), f.received.list()
-	m.Events, m.Duplicates, m.Rejected, m.TooLate = f.events, f.duplicates, f.rejected, f.tooLate
+	m.Events, m.Repeated, m.Rejected, m.TooLate = f.events, f.duplicates, f.rejected, f.tooLate
 	m.Corrected, m.Held, m.Forgotten = f.corrected, f.held, f.forgotten
 }
 
@@ -580,7 +580,7 @@ func (f *fold) restore(m *footfallv1.CheckpointMeta) error {
 	if err := f.messages.restore(m.GetOrigins()); err != nil {
 		return corrupt(err)
 	}
-	f.events, f.duplicates, f.rejected, f.tooLate = m.GetEvents(), m.GetDuplicates(), m.GetRejected(), m.GetTooLate()
+	f.events, f.duplicates, f.rejected, f.tooLate = m.GetEvents(), m.GetRepeated(), m.GetRejected(), m.GetTooLate()
 	f.corrected, f.held, f.forgotten = m.GetCorrected(), m.GetHeld(), m.GetForgotten()
 	return nil
 }

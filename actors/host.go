@@ -284,7 +284,7 @@ func (h *Host) AppendAll(ctx context.Context, byShard map[int][]*footfallv1.Even
 		if len(byShard[shard]) == 0 {
 			continue
 		}
-		if st := h.shards[shard].read(); st.State == messages.ShardFailed && messages.Permanent(st.Err) {
+		if st := h.shards[shard].read(); st.State == messages.ShardFailed && messages.IsPermanent(st.Err) {
 			failed[shard] = &NotActiveError{Shard: shard, State: st.State, Err: st.Err}
 			continue
 		}

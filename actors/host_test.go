@@ -177,7 +177,7 @@ func TestAskAndWaitFor(t *testing.T) {
 		require.ErrorAs(t, n.host.WaitFor(t.Context(), "900", "b-2"), &rejected)
 		require.Equal(t, "time", rejected.Fault.Field)
 
-		n.host.NoteRejected("900", "b-3", messages.Fault{Field: "currency", Reason: "no"})
+		n.host.NoteRejected("900", "b-3", messages.FieldError{Field: "currency", Reason: "no"})
 		require.ErrorAs(t, n.host.WaitFor(t.Context(), "900", "b-3"), &rejected)
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

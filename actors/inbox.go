@@ -309,7 +309,7 @@ func (s *shard) folded(customer, event string, r *Result) {
 	case behavior.Refused:
 		s.waiters.rejected(customer, event, *r.Fault)
 	case behavior.Early:
-		s.waiters.rejected(customer, event, messages.Fault{Field: "time", Reason: "lies too far ahead: the event counts once its day has come"})
+		s.waiters.rejected(customer, event, messages.FieldError{Field: "time", Reason: "lies too far ahead: the event counts once its day has come"})
 	default:
 		if len(s.waiters.events) > 0 {
 			s.waiters.applied(customer, s.fold.event.ID)

@@ -14,7 +14,7 @@ import (
 type MemoryFold struct {
 	replay
 	relays []*footfallv1.Relay
-	fault  *messages.Fault
+	fault  *messages.FieldError
 }
 
 // NewMemoryFold returns a fold without customers.
@@ -25,7 +25,7 @@ func NewMemoryFold(loc *time.Location, currency string) (*MemoryFold, error) {
 	return m, m.control(&footfallv1.Control{Kind: &footfallv1.Control_Epoch{Epoch: &footfallv1.EpochBegin{Rules: DefaultRules(loc)}}})
 }
 
-// Apply folds an event. The error is a *messages.Fault if a node would make the event a dead letter.
+// Apply folds an event. The error is a *messages.FieldError if a node would make the event a dead letter.
 func (m *MemoryFold) Apply(ev *footfallv1.Event) error {
 	body, err := ev.MarshalVT()
 	if err != nil {
@@ -72,5 +72,5 @@ func (m *MemoryFold) take(rec messages.Record) error {
 func (m *MemoryFold) pass(_ int, r *footfallv1.Relay) { m.relays = append(m.relays, r) }
 
 func (m *MemoryFold) reject(d messages.DeadLetter) {
-	m.fault = &messages.Fault{Field: d.Field, Reason: d.Reason}
+	m.fault = &messages.FieldError{Field: d.Field, Reason: d.Reason}
 }

@@ -19,11 +19,11 @@ import (
 type Metrics struct {
 	apply, append, handoff, commits prometheus.Histogram
 	transitions                     *prometheus.CounterVec
-	// results and newer count over all shards of the process. duplicates is the former name of the result repeated, until the next release.
-	results           *prometheus.CounterVec
-	newer, duplicates prometheus.Counter
-	events            telemetry.Metrics
-	host              atomic.Pointer[Host]
+	// results and newer count over all shards of the process.
+	results *prometheus.CounterVec
+	newer   prometheus.Counter
+	events  telemetry.Metrics
+	host    atomic.Pointer[Host]
 }
 
 var (
@@ -71,9 +71,6 @@ func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
 		transitions: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_audience_transitions_total", Help: "Customers that entered or left an audience, by what made the owner decide.",
 		}, []string{"audience", "change", "cause"}),
-		duplicates: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "footfall_duplicate_events_total", Help: "The former name of footfall_event_results_total{result=\"repeated\"}, until the next release.",
-		}),
 		results: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_event_results_total", Help: "Events that this process has folded, by what became of them; erased: refused, because the customer was erased.",
 		}, []string{"result"}),
@@ -84,7 +81,7 @@ func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
 	for _, r := range (tally{}).byResult() {
 		m.results.WithLabelValues(r.name) // so that rates are right from the first event on
 	}
-	for _, c := range []prometheus.Collector{m.apply, m.append, m.handoff, m.commits, m.transitions, m.newer, m.results, m.duplicates, m} {
+	for _, c := range []prometheus.Collector{m.apply, m.append, m.handoff, m.commits, m.transitions, m.newer, m.results, m} {
 		if err := reg.Register(c); err != nil {
 			return nil, err
 		}
@@ -222,7 +219,6 @@ func (c *processCounter) count(s *shard) {
 	c.total.tooLate += now.tooLate - last.tooLate
 	if m := s.host.cfg.Metrics; m != nil {
 		m.newer.Add(float64(now.newer - last.newer))
-		m.duplicates.Add(float64(now.duplicates - last.duplicates))
 		before := last.byResult()
 		for i, r := range now.byResult() {
 			if n := r.events - before[i].events; n > 0 {

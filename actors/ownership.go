@@ -354,7 +354,7 @@ func (s *shard) fail(err error) {
 	}
 	s.state, s.err = messages.ShardFailed, err
 	s.retryAt = time.Time{}
-	if s.notify == nil && !messages.Permanent(err) && !errors.As(err, &stale) {
+	if s.notify == nil && !messages.IsPermanent(err) && !errors.As(err, &stale) {
 		s.retryAt = s.host.cfg.Now().Add(retryAfter)
 	}
 	s.endTerm()

@@ -118,7 +118,7 @@ func (f *fold) unite(id, other string, to customers) {
 		state := append([]byte{}, rec...)
 		to.change(id, func(behavior.Record) behavior.Record { return behavior.RedirectTo(other, f.event.Time, f.calendar) })
 		f.result.Outcome = behavior.Redirected
-		f.pass(other, &footfallv1.Relay{From: id, Join: state}, to)
+		f.pass(other, &footfallv1.Relay{From: id, MergeState: state}, to)
 	}
 }
 
@@ -150,7 +150,7 @@ func (f *fold) receive(r *footfallv1.Relay, to customers) error {
 		} else {
 			f.unite(id, r.GetFrom(), to)
 		}
-	case r.Join != nil:
+	case r.MergeState != nil:
 		f.result = Result{}
 		if err := f.join(id, r, to); err != nil {
 			return err
@@ -178,13 +178,13 @@ func (f *fold) receive(r *footfallv1.Relay, to customers) error {
 func (f *fold) join(id string, r *footfallv1.Relay, to customers) error {
 	if main := to.record(id).Redirect(); main != "" {
 		f.result.Outcome = behavior.Redirected
-		f.pass(main, &footfallv1.Relay{From: r.GetFrom(), Join: r.GetJoin()}, to)
+		f.pass(main, &footfallv1.Relay{From: r.GetFrom(), MergeState: r.GetMergeState()}, to)
 		return nil
 	}
 	var state behavior.Record
-	if len(r.GetJoin()) > 0 {
+	if len(r.GetMergeState()) > 0 {
 		var err error
-		if state, err = behavior.Load(r.GetJoin()); err != nil {
+		if state, err = behavior.Load(r.GetMergeState()); err != nil {
 			return err
 		}
 	}

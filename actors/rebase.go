@@ -75,7 +75,7 @@ func SplitMeta(m *footfallv1.CheckpointMeta, shard, shards int, customers uint64
 		return messages.ShardOf(id, shards) != shard
 	})
 	if !lower {
-		out.Events, out.Duplicates, out.Rejected, out.TooLate, out.Corrected, out.Held, out.Forgotten = 0, 0, 0, 0, 0, 0, 0
+		out.Events, out.Repeated, out.Rejected, out.TooLate, out.Corrected, out.Held, out.Forgotten = 0, 0, 0, 0, 0, 0, 0
 		out.Relayed, out.Pending = nil, nil
 		return out
 	}

@@ -65,7 +65,7 @@ func TestRules(t *testing.T) {
 		n.verify()
 
 		changed.ZoneStarts = nil
-		var fault *messages.Fault
+		var fault *messages.FieldError
 		require.ErrorAs(t, n.host.SetRules(t.Context(), changed), &fault)
 	})
 }

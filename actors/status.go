@@ -128,7 +128,7 @@ func (e *NotActiveError) Unwrap() error { return e.Err }
 // RejectedError reports that the event that a query waits for was rejected.
 type RejectedError struct {
 	EventID string
-	Fault   messages.Fault
+	Fault   messages.FieldError
 }
 
 func (e *RejectedError) Error() string {

@@ -99,7 +99,7 @@ func (v *Verified) compareMeta(re *replay, meta *footfallv1.CheckpointMeta) {
 		{"republished messages", string(meta.GetOrigins()), string(want.GetOrigins())},
 		{"clock", meta.GetClock(), want.GetClock()},
 		{"events", meta.GetEvents(), want.GetEvents()},
-		{"duplicates", meta.GetDuplicates(), want.GetDuplicates()},
+		{"repeated", meta.GetRepeated(), want.GetRepeated()},
 		{"rejected", meta.GetRejected(), want.GetRejected()},
 		{"too late", meta.GetTooLate(), want.GetTooLate()},
 		{"customers", meta.GetCustomers(), re.count()},

@@ -39,7 +39,7 @@ type idleWaiter struct {
 
 type rejection struct {
 	customer, event string
-	fault           messages.Fault
+	fault           messages.FieldError
 }
 
 const maxRejections = 1024
@@ -63,7 +63,7 @@ func (h *Host) WaitFor(ctx context.Context, customerID, eventID string) error {
 }
 
 // NoteRejected records an event that was rejected before it reached the log, so that WaitFor can report it.
-func (h *Host) NoteRejected(customerID, eventID string, fault messages.Fault) {
+func (h *Host) NoteRejected(customerID, eventID string, fault messages.FieldError) {
 	if customerID != "" && eventID != "" {
 		s := h.shardOf(customerID)
 		s.post(func() { s.waiters.rejected(customerID, eventID, fault) })
@@ -121,7 +121,7 @@ func (w *waiters) joined(customer string, rec behavior.Record) {
 }
 
 // rejected answers the callers that wait for a rejected event, and remembers it.
-func (w *waiters) rejected(customer, event string, fault messages.Fault) {
+func (w *waiters) rejected(customer, event string, fault messages.FieldError) {
 	// No caller can wait for an event without an ID; IDs of megabytes must not be kept.
 	if event == "" || len(event) > messages.MaxID || len(customer) > messages.MaxID {
 		return

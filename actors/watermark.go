@@ -56,7 +56,7 @@ var ErrClock = errors.New("the clock is wall, not driven: a tick can only be dri
 func (h *Host) Tick(ctx context.Context, date string) (appended bool, err error) {
 	day, err := behavior.ParseDate(date)
 	if err != nil {
-		return false, &messages.Fault{Field: "date", Reason: err.Error()}
+		return false, &messages.FieldError{Field: "date", Reason: err.Error()}
 	}
 	if h.Clock() != footfallv1.ClockMode_CLOCK_MODE_DRIVEN {
 		return false, ErrClock
@@ -79,7 +79,7 @@ func (h *Host) Tick(ctx context.Context, date string) (appended bool, err error)
 // SetClock changes who ends days. It returns once every log has the change: the owners of the shards fold it.
 func (h *Host) SetClock(ctx context.Context, mode footfallv1.ClockMode) error {
 	if mode != footfallv1.ClockMode_CLOCK_MODE_WALL && mode != footfallv1.ClockMode_CLOCK_MODE_DRIVEN {
-		return &messages.Fault{Field: "mode", Reason: "must be wall or driven"}
+		return &messages.FieldError{Field: "mode", Reason: "must be wall or driven"}
 	}
 	return h.each(func(s *shard) error {
 		return s.appendControl(ctx, &footfallv1.Control{

@@ -69,25 +69,25 @@ func NewCalendar(loc *time.Location) *Calendar {
 	return newCalendar(spans)
 }
 
-// CalendarOf returns the calendar with the offsets of rules. It fails with *messages.Fault if they
+// CalendarOf returns the calendar with the offsets of rules. It fails with *messages.FieldError if they
 // are invalid.
 func CalendarOf(rules *footfallv1.Rules) (*Calendar, error) {
 	starts, offsets := rules.GetZoneStarts(), rules.GetZoneOffsets()
 	switch {
 	case len(starts) == 0 || starts[0] != 0:
-		return nil, &messages.Fault{Field: "zone_starts", Reason: "must begin with 0, the start of 1970"}
+		return nil, &messages.FieldError{Field: "zone_starts", Reason: "must begin with 0, the start of 1970"}
 	case len(starts) > math.MaxUint16:
-		return nil, &messages.Fault{Field: "zone_starts", Reason: fmt.Sprintf("must have at most %d entries, not %d", math.MaxUint16, len(starts))}
+		return nil, &messages.FieldError{Field: "zone_starts", Reason: fmt.Sprintf("must have at most %d entries, not %d", math.MaxUint16, len(starts))}
 	case len(starts) != len(offsets):
-		return nil, &messages.Fault{Field: "zone_offsets", Reason: fmt.Sprintf("must have one entry for each of the %d zone_starts, not %d", len(starts), len(offsets))}
+		return nil, &messages.FieldError{Field: "zone_offsets", Reason: fmt.Sprintf("must have one entry for each of the %d zone_starts, not %d", len(starts), len(offsets))}
 	}
 	var spans []span
 	for i, offset := range offsets {
 		if starts[i] >= tableEnd/1000 || i > 0 && starts[i] <= starts[i-1] {
-			return nil, &messages.Fault{Field: fmt.Sprintf("zone_starts[%d]", i), Reason: "must be later than the start before it, and not after 2200"}
+			return nil, &messages.FieldError{Field: fmt.Sprintf("zone_starts[%d]", i), Reason: "must be later than the start before it, and not after 2200"}
 		}
 		if offset <= -dayMillis/1000 || offset >= dayMillis/1000 {
-			return nil, &messages.Fault{Field: fmt.Sprintf("zone_offsets[%d]", i), Reason: fmt.Sprintf("must be less than a day, not %d seconds", offset)}
+			return nil, &messages.FieldError{Field: fmt.Sprintf("zone_offsets[%d]", i), Reason: fmt.Sprintf("must be less than a day, not %d seconds", offset)}
 		}
 		if i > 0 {
 			spans[len(spans)-1].until = starts[i] * 1000

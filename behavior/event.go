@@ -149,11 +149,11 @@ func text(hash uint64, s string) uint64 {
 }
 
 // Flatten converts an event that the validator of messages has accepted. It does not allocate for
-// purchases. An error is a *messages.Fault that names the unreadable field.
+// purchases. An error is a *messages.FieldError that names the unreadable field.
 func Flatten(ev *footfallv1.Event, into *Event) error {
 	into.reset()
 	if ev.GetTime() == nil {
-		return &messages.Fault{Field: "time", Reason: "is required"}
+		return &messages.FieldError{Field: "time", Reason: "is required"}
 	}
 	into.ID = EventID(ev.EventId)
 	into.Time = millis(ev.Time)
@@ -174,7 +174,7 @@ func Flatten(ev *footfallv1.Event, into *Event) error {
 		into.Kind = Refund
 		amount, err := messages.ParseMoney(k.Refund.GetAmount())
 		if err != nil {
-			return &messages.Fault{Field: "refund.amount", Reason: err.Error()}
+			return &messages.FieldError{Field: "refund.amount", Reason: err.Error()}
 		}
 		into.Spend = amount
 		if id := k.Refund.GetBasketId(); id != "" {
@@ -230,7 +230,7 @@ func Flatten(ev *footfallv1.Event, into *Event) error {
 			content++
 		}
 	default:
-		return &messages.Fault{Field: "kind", Reason: "is required"}
+		return &messages.FieldError{Field: "kind", Reason: "is required"}
 	}
 	into.digest(content)
 	return nil
@@ -309,7 +309,7 @@ func (e *Event) line(l *messages.ScannedLine) uint64 {
 }
 
 func lineFault(i int, field string, err error) error {
-	return &messages.Fault{Field: fmt.Sprintf("purchase.lines[%d].%s", i, field), Reason: err.Error()}
+	return &messages.FieldError{Field: fmt.Sprintf("purchase.lines[%d].%s", i, field), Reason: err.Error()}
 }
 
 func millis(t *timestamppb.Timestamp) int64 { return millisOf(t.Seconds, t.Nanos) }

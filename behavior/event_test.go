@@ -94,7 +94,7 @@ func TestFlatten(t *testing.T) {
 		"purchase.lines[0].discount": event(&footfallv1.Purchase{Lines: []*footfallv1.Line{{Amount: "1", Discount: "-"}}}),
 		"refund.amount":              event(&footfallv1.Refund{}),
 	} {
-		var fault *messages.Fault
+		var fault *messages.FieldError
 		require.ErrorAs(t, Flatten(ev, &Event{}), &fault, field)
 		require.Equal(t, field, fault.Field)
 	}

@@ -83,7 +83,7 @@ func (c *MembershipConfig) validate() error {
 		address(fmt.Sprintf("Join[%d]", i), s)
 	}
 	if c.Now == nil {
-		faults = append(faults, &messages.Fault{Field: "Now", Reason: "is nil"})
+		faults = append(faults, &messages.FieldError{Field: "Now", Reason: "is nil"})
 	}
 	return errors.Join(faults...)
 }

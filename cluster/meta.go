@@ -43,7 +43,7 @@ func (m *Member) checkMeta() (faults []error) {
 		}
 	}
 	if m.Name == "" {
-		faults = append(faults, &messages.Fault{Field: "Name", Reason: "is empty"})
+		faults = append(faults, &messages.FieldError{Field: "Name", Reason: "is empty"})
 	}
 	check("Name", m.Name, maxName)
 	check("Incarnation", m.Incarnation, maxIncarnation)

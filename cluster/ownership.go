@@ -512,7 +512,7 @@ func (o *Ownership) shardFailed(e ShardChanged) {
 	next.retryAt = o.now.Add(failedRetry << min(k.failures, 2))
 	switch {
 	case k.state == messages.ShardDraining:
-	case messages.Permanent(e.Err):
+	case messages.IsPermanent(e.Err):
 		next.state = messages.ShardFailed
 	default:
 		next.state = messages.ShardAcquiring

@@ -91,7 +91,7 @@ func (a *attempt) offer() offerResult {
 func (a *attempt) replied(r messages.ScoreReply) {
 	in := a.current
 	closed := errors.Is(r.Err, ErrClosed)
-	if r.Fault == nil && !closed {
+	if r.DeviceErr == nil && !closed {
 		if len(r.Models) > 0 {
 			in.runSucceeded()
 		}
@@ -105,11 +105,11 @@ func (a *attempt) replied(r messages.ScoreReply) {
 	}
 	a.failed = append(a.failed, in)
 	a.keepBest(r)
-	if r.Fault != nil && r.Fault.Reason != messages.DeviceHangs {
-		if r.Fault.Whole {
-			in.runFailed(r.Fault)
+	if r.DeviceErr != nil && r.DeviceErr.Reason != messages.DeviceHangs {
+		if r.DeviceErr.Whole {
+			in.runFailed(r.DeviceErr)
 		} else {
-			a.partial = append(a.partial, partialReply{in, len(r.Models), r.Fault})
+			a.partial = append(a.partial, partialReply{in, len(r.Models), r.DeviceErr})
 			if time.Now().UnixNano() < a.pool.noRetryUntil.Load() {
 				a.request.Reply(a.best)
 				return

@@ -177,7 +177,7 @@ func (b *batch) answer(fault *messages.DeviceError) {
 			own := b.scores[j][:r.Rows:r.Rows]
 			b.scores[j] = b.scores[j][r.Rows:]
 			if b.faulty[j] {
-				reply.Fault = fault
+				reply.DeviceErr = fault
 			}
 			if err := v.check(own, b.failed[j]); err != nil {
 				reply.Err = errors.Join(reply.Err, err)

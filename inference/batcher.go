@@ -89,7 +89,7 @@ func (b *batcher) Receive(ctx actor.Context) {
 		if hang := b.device.hang.Load(); hang != nil {
 			b.device.queued.Add(-int64(m.Rows))
 			b.device.load.Add(-int64(m.Rows))
-			m.Reply(messages.ScoreReply{Err: hang, Fault: hang})
+			m.Reply(messages.ScoreReply{Err: hang, DeviceErr: hang})
 			return
 		}
 		b.waiting = append(b.waiting, waitingRequest{m, time.Now()})
@@ -239,16 +239,16 @@ func (b *batcher) checkRuns() {
 			}
 		}
 		if running.claim() {
-			running.replyAll(messages.ScoreReply{Err: hang, Fault: hang})
+			running.replyAll(messages.ScoreReply{Err: hang, DeviceErr: hang})
 		}
 	}
 	if hang := d.hang.Load(); hang != nil {
 		for _, next := range b.running {
 			if next.since.Load() == 0 && next.claim() { // perhaps no worker is left to run it
-				next.replyAll(messages.ScoreReply{Err: hang, Fault: hang})
+				next.replyAll(messages.ScoreReply{Err: hang, DeviceErr: hang})
 			}
 		}
-		b.answerWaiting(messages.ScoreReply{Err: hang, Fault: hang})
+		b.answerWaiting(messages.ScoreReply{Err: hang, DeviceErr: hang})
 	}
 	if len(b.running) > 0 {
 		b.setCheck(wait)

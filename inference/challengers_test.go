@@ -203,7 +203,7 @@ func TestBrokenCanary(t *testing.T) {
 				pass(2 * time.Millisecond)
 				reply := a.take()[0]
 				require.NoError(t, reply.Err)
-				require.Nil(t, reply.Fault, "the device is not at fault")
+				require.Nil(t, reply.DeviceErr, "the device is not at fault")
 				require.Equal(t, []float32{.1, .2, .3}, reply.Models[0].Values)
 				require.Empty(t, reply.Models[1].Values)
 				require.EqualValues(t, 3, f.figures().Errors)

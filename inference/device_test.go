@@ -406,7 +406,7 @@ func TestDeviceFailingModel(t *testing.T) {
 		reply := score("dense")
 		require.Equal(t, wantScores(.1).Models[1:], reply.Models)
 		require.NoError(t, reply.Err)
-		require.ErrorContains(t, reply.Fault, "inference: device CPU:0 fails: dense 1: out of memory")
+		require.ErrorContains(t, reply.DeviceErr, "inference: device CPU:0 fails: dense 1: out of memory")
 		reply = score("dense lstm")
 		require.Empty(t, reply.Models)
 		require.ErrorIs(t, reply.Err, broken)

@@ -34,7 +34,7 @@ func TestDeviceHangs(t *testing.T) {
 		require.Len(t, failures, 1)
 		require.Equal(t, messages.DeviceHangs, failures[0].Reason)
 		for _, a := range []*asked{&running, &ready, &waiting} {
-			require.Equal(t, []messages.ScoreReply{{Err: failures[0], Fault: failures[0]}}, a.take())
+			require.Equal(t, []messages.ScoreReply{{Err: failures[0], DeviceErr: failures[0]}}, a.take())
 		}
 		require.False(t, f.Score(live(request(late.reply, .1))))
 		require.EqualError(t, failures[0], "inference: device CPU:0 fails: a run takes longer than 1s")
@@ -91,7 +91,7 @@ func TestDeviceHangsWhileClosing(t *testing.T) {
 		pass(time.Second)
 		replies := a.take()
 		require.Len(t, replies, 1)
-		require.Equal(t, messages.DeviceHangs, replies[0].Fault.Reason)
+		require.Equal(t, messages.DeviceHangs, replies[0].DeviceErr.Reason)
 		require.Empty(t, closed)
 		g.release <- struct{}{}
 		require.NoError(t, <-closed)
@@ -113,7 +113,7 @@ func TestInvalidRowsAreNoDeviceFault(t *testing.T) {
 		pass(2 * time.Millisecond)
 		replies := a.take()
 		require.Len(t, replies, 1)
-		require.Nil(t, replies[0].Fault)
+		require.Nil(t, replies[0].DeviceErr)
 		require.ErrorContains(t, replies[0].Err, "assertion failed")
 		require.NoError(t, f.Close())
 	})

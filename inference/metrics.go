@@ -125,13 +125,13 @@ func (m *Metrics) dropDevice(device string) {
 // supervisedSeries has the series of a device that outlive its restarts.
 type supervisedSeries struct {
 	up       prometheus.Gauge
-	failures map[messages.DeviceFault]prometheus.Counter
+	failures map[messages.DeviceFailure]prometheus.Counter
 	retried  prometheus.Counter
 }
 
 func (m *Metrics) supervised(device string) supervisedSeries {
-	s := supervisedSeries{up: m.up.WithLabelValues(device), failures: make(map[messages.DeviceFault]prometheus.Counter), retried: m.retried.WithLabelValues(device)}
-	for _, reason := range []messages.DeviceFault{messages.DeviceRunFailed, messages.DeviceHangs, messages.DeviceLoadFailed} {
+	s := supervisedSeries{up: m.up.WithLabelValues(device), failures: make(map[messages.DeviceFailure]prometheus.Counter), retried: m.retried.WithLabelValues(device)}
+	for _, reason := range []messages.DeviceFailure{messages.DeviceRunFailed, messages.DeviceHangs, messages.DeviceLoadFailed} {
 		s.failures[reason] = m.failures.WithLabelValues(device, string(reason))
 	}
 	return s
@@ -209,7 +209,7 @@ func (m *Metrics) Remote(name string) *RemoteSeries {
 func (s *RemoteSeries) SetUp(up bool) { s.setUp(up) }
 
 // Failed counts that the device went out of service.
-func (s *RemoteSeries) Failed(reason messages.DeviceFault) { s.failures[reason].Inc() }
+func (s *RemoteSeries) Failed(reason messages.DeviceFailure) { s.failures[reason].Inc() }
 
 // Retried counts rows that moved to another device after this one had failed.
 func (s *RemoteSeries) Retried(rows int) { s.retried.Add(float64(rows)) }

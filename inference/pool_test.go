@@ -507,7 +507,7 @@ func TestPoolRemote(t *testing.T) {
 		require.Equal(t, []messages.ScoreReply{wantScores(.1)}, p.ask(t, .1))
 		require.Len(t, other.asked, 1)
 		p.SetRemote([]Target{other})
-		other.reply = messages.ScoreReply{Err: errBroken, Fault: &messages.DeviceError{Device: other.name, Reason: messages.DeviceRunFailed, Whole: true, Err: errBroken}}
+		other.reply = messages.ScoreReply{Err: errBroken, DeviceErr: &messages.DeviceError{Device: other.name, Reason: messages.DeviceRunFailed, Whole: true, Err: errBroken}}
 		require.ErrorIs(t, p.ask(t, .1, .2, .3)[2].Err, errBroken)
 		require.Equal(t, []string{"CPU:0 (out)"}, p.states())
 		p.SetRemote(nil)

@@ -36,7 +36,7 @@ func NextInBatch(b []byte) (event []byte, n int) {
 //
 // An Event with the type of a batch is such a fault. Its event_id is in the place of a batch's
 // event, and all its other fields would be ignored as unknown ones.
-func CheckBatch(b []byte) (events int, f *Fault) {
+func CheckBatch(b []byte) (events int, f *FieldError) {
 	var (
 		one   []byte
 		other bool
@@ -44,7 +44,7 @@ func CheckBatch(b []byte) (events int, f *Fault) {
 	for len(b) > 0 {
 		raw, n := NextInBatch(b)
 		if n < 0 {
-			return 0, &Fault{Reason: "unreadable batch of events"}
+			return 0, &FieldError{Reason: "unreadable batch of events"}
 		}
 		if raw != nil {
 			events++
@@ -54,7 +54,7 @@ func CheckBatch(b []byte) (events int, f *Fault) {
 		b = b[n:]
 	}
 	if other && events == 1 && !hasCustomer(one) {
-		return 0, &Fault{Reason: "the message is not the batch of events that its type says: one event goes with the type " + TypeEvent}
+		return 0, &FieldError{Reason: "the message is not the batch of events that its type says: one event goes with the type " + TypeEvent}
 	}
 	return events, nil
 }

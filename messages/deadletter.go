@@ -82,10 +82,10 @@ func (l *DeadLetter) Proto(shard int) *footfallv1.DeadLetter {
 		Shard:       uint32(shard),
 		Offset:      int64(l.Position.Offset),
 		Index:       l.Position.Index,
-		Field:       ClipText(l.Field, maxDeadLetterText),
-		Reason:      ClipText(l.Reason, maxDeadLetterText),
-		EventId:     ClipText(l.EventID, MaxID),
-		CustomerId:  ClipText(l.CustomerID, MaxID),
+		Field:       TruncateText(l.Field, maxDeadLetterText),
+		Reason:      TruncateText(l.Reason, maxDeadLetterText),
+		EventId:     TruncateText(l.EventID, MaxID),
+		CustomerId:  TruncateText(l.CustomerID, MaxID),
 		ContentType: contentType,
 		Type:        name,
 		Body:        l.Body,
@@ -105,8 +105,8 @@ func DeadLetterOf(p *footfallv1.DeadLetter) DeadLetter {
 	}
 }
 
-// ClipText returns the valid UTF-8 within the first limit bytes of s.
-func ClipText(s string, limit int) string {
+// TruncateText returns the valid UTF-8 within the first limit bytes of s.
+func TruncateText(s string, limit int) string {
 	if len(s) > limit {
 		for limit > 0 && !utf8.RuneStart(s[limit]) {
 			limit--

@@ -49,6 +49,6 @@ func TestClipText(t *testing.T) {
 		limit int
 		want  string
 	}{{"", 0, ""}, {"abc", 3, "abc"}, {"abc", 2, "ab"}, {"éé", 3, "é"}, {"é", 1, ""}, {"a\xffb", 9, "ab"}, {"\x80\x80\x80", 1, ""}} {
-		require.Equal(t, c.want, ClipText(c.in, c.limit), "%q", c.in)
+		require.Equal(t, c.want, TruncateText(c.in, c.limit), "%q", c.in)
 	}
 }

@@ -12,18 +12,18 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// DecodedEvent is one event of a body: an Event, or the Fault that kept it from being decoded.
+// DecodedEvent is one event of a body: an Event, or the FieldError that kept it from being decoded.
 type DecodedEvent struct {
-	Event *footfallv1.Event
-	Fault *Fault
+	Event      *footfallv1.Event
+	FieldError *FieldError
 	// EventID and CustomerID identify a faulty event, too, as far as they can be read.
 	EventID, CustomerID string
 	// Raw is the event's part of the body; nil for an event that came decoded.
 	Raw []byte
 }
 
-// Names reports whether an event is of a customer, or says that another ID is that customer.
-func (d *DecodedEvent) Names(customer string) bool {
+// Mentions reports whether an event is of a customer, or says that another ID is that customer.
+func (d *DecodedEvent) Mentions(customer string) bool {
 	if d.CustomerID == customer {
 		return true
 	}
@@ -50,7 +50,7 @@ func DecodedEvents(events []*footfallv1.Event) []DecodedEvent {
 }
 
 // DecodeEvents decodes the events of a body: one event, a batch, or JSON in any form that
-// [SplitJSONEvents] reads. An event that cannot be decoded has a Fault and does not affect the
+// [SplitJSONEvents] reads. An event that cannot be decoded has a FieldError and does not affect the
 // others. The error says why the body cannot be divided into events. Rules are not checked: see
 // [Validator].
 func DecodeEvents(t RecordType, body []byte) ([]DecodedEvent, error) {
@@ -65,7 +65,7 @@ func DecodeEvents(t RecordType, body []byte) ([]DecodedEvent, error) {
 			return nil, err
 		}
 		out := make([]DecodedEvent, len(parts))
-		InParallel(len(parts), func(i int) { out[i] = decodeJSONEvent(parts[i]) })
+		ParallelFor(len(parts), func(i int) { out[i] = decodeJSONEvent(parts[i]) })
 		return out, nil
 	default:
 		return nil, fmt.Errorf("record type %d holds no events", t)
@@ -74,7 +74,7 @@ func DecodeEvents(t RecordType, body []byte) ([]DecodedEvent, error) {
 
 func decodeJSONEvent(raw []byte) DecodedEvent {
 	ev, fault := DecodeJSONEvent(raw)
-	d := DecodedEvent{Event: ev, Fault: fault, EventID: ev.GetEventId(), CustomerID: ev.GetCustomerId(), Raw: raw}
+	d := DecodedEvent{Event: ev, FieldError: fault, EventID: ev.GetEventId(), CustomerID: ev.GetCustomerId(), Raw: raw}
 	if fault != nil {
 		d.EventID, d.CustomerID = PeekJSONEvent(raw)
 	}
@@ -103,7 +103,7 @@ func decodeBatch(body []byte) ([]DecodedEvent, error) {
 func decodeProtobufEvent(raw []byte) DecodedEvent {
 	ev := new(footfallv1.Event)
 	if err := ev.UnmarshalVT(raw); err != nil {
-		return DecodedEvent{Fault: &Fault{Reason: "is not a protobuf event: " + err.Error()}, Raw: raw}
+		return DecodedEvent{FieldError: &FieldError{Reason: "is not a protobuf event: " + err.Error()}, Raw: raw}
 	}
 	return DecodedEvent{Event: ev, EventID: ev.EventId, CustomerID: ev.CustomerId, Raw: raw}
 }
@@ -111,10 +111,10 @@ func decodeProtobufEvent(raw []byte) DecodedEvent {
 // stride is how many events a goroutine decodes at a time: about a millisecond of JSON.
 const stride = 64
 
-// InParallel calls do for 0 to n-1, on all cores if n exceeds a stride, and returns when all calls
+// ParallelFor calls do for 0 to n-1, on all cores if n exceeds a stride, and returns when all calls
 // have returned. It repeats a panic of do in the caller's goroutine, where the caller can recover
 // from it.
-func InParallel(n int, do func(i int)) {
+func ParallelFor(n int, do func(i int)) {
 	workers := min(runtime.GOMAXPROCS(0), (n+stride-1)/stride)
 	if workers <= 1 {
 		for i := range n {

@@ -31,7 +31,7 @@ func TestDecodeEventsKeepsOrder(t *testing.T) {
 		for i, ev := range events {
 			require.Equal(t, fmt.Sprint("e", i), ev.EventID)
 			if i%5 == 3 {
-				require.Equal(t, "customer_id", ev.Fault.Field)
+				require.Equal(t, "customer_id", ev.FieldError.Field)
 			} else {
 				require.Equal(t, ev.EventID, ev.Event.GetEventId())
 			}
@@ -48,8 +48,8 @@ func TestDecodeBatch(t *testing.T) {
 	events, err := DecodeEvents(BatchRecord, body)
 	require.NoError(t, err)
 	require.Len(t, events, 2)
-	require.Contains(t, events[0].Fault.Reason, "is not a protobuf event: ")
-	require.Nil(t, events[1].Fault)
+	require.Contains(t, events[0].FieldError.Reason, "is not a protobuf event: ")
+	require.Nil(t, events[1].FieldError)
 	require.Equal(t, []string{"e", "900"}, []string{events[1].EventID, events[1].CustomerID})
 	_, err = DecodeEvents(BatchRecord, body[:len(body)-1])
 	require.ErrorContains(t, err, "is not a protobuf batch of events: ")
@@ -62,7 +62,7 @@ func TestDecodeBatch(t *testing.T) {
 // A panic in a goroutine reaches the caller, who can recover from it.
 func TestInParallelRepeatsPanics(t *testing.T) {
 	require.PanicsWithValue(t, "a bug", func() {
-		InParallel(10*stride, func(i int) {
+		ParallelFor(10*stride, func(i int) {
 			if i == 5*stride {
 				panic("a bug")
 			}

@@ -85,14 +85,14 @@ func (e *IdentityError) foldVersion() string {
 	return text + "use the newer version of Footfall that wrote it"
 }
 
-// Fault is a broken rule of an event.
-type Fault struct {
+// FieldError is a broken rule of an event.
+type FieldError struct {
 	// Field is the path of the field in snake case: "purchase.lines[2].amount".
 	Field  string
 	Reason string
 }
 
-func (f *Fault) Error() string {
+func (f *FieldError) Error() string {
 	if f.Field == "" {
 		return f.Reason
 	}

@@ -59,8 +59,6 @@ http:
     - selector: footfall.v1.AdminService.AdmitMembers
       post: /v1/cluster/members:admit
       body: "*"
-    - selector: footfall.v1.AdminService.DrainMember
-      post: /v1/cluster/members/{member}:drain
     - selector: footfall.v1.AdminService.ListShards
       get: /v1/shards
     - selector: footfall.v1.AdminService.ListHotCustomers

@@ -20,9 +20,9 @@ import (
 
 // DecodeJSONEvent decodes one event as [UnmarshalJSON] does. The rules of an event are not checked
 // here: see [Validator].
-func DecodeJSONEvent(raw []byte) (*footfallv1.Event, *Fault) {
+func DecodeJSONEvent(raw []byte) (*footfallv1.Event, *FieldError) {
 	if len(raw) > MaxJSONEvent {
-		return nil, &Fault{Reason: fmt.Sprintf("the event has %d bytes, more than %d", len(raw), MaxJSONEvent)}
+		return nil, &FieldError{Reason: fmt.Sprintf("the event has %d bytes, more than %d", len(raw), MaxJSONEvent)}
 	}
 	if ev := scanJSONEvent(raw); ev != nil {
 		return ev, nil
@@ -71,9 +71,9 @@ func PeekJSONEvent(raw []byte) (eventID, customerID string) {
 //
 // The fault names the first field that does not exist, is given twice, or has a value of a wrong
 // type. what is the subject of reasons that concern the whole JSON.
-func UnmarshalJSON(raw []byte, into proto.Message, what string) *Fault {
+func UnmarshalJSON(raw []byte, into proto.Message, what string) *FieldError {
 	if !utf8.Valid(raw) {
-		return &Fault{Reason: what + " is not valid UTF-8"}
+		return &FieldError{Reason: what + " is not valid UTF-8"}
 	}
 	if !json.Valid(raw) {
 		return syntaxFault(raw, what)
@@ -116,9 +116,9 @@ func (d *jsonReader) more(first bool) bool {
 }
 
 // members calls do for each member of an object. do must read the value.
-func (d *jsonReader) members(do func(key string) *Fault) *Fault {
+func (d *jsonReader) members(do func(key string) *FieldError) *FieldError {
 	if d.s[d.at] != '{' {
-		return &Fault{Reason: "must be an object, not " + d.describe()}
+		return &FieldError{Reason: "must be an object, not " + d.describe()}
 	}
 	for first := true; d.more(first); first = false {
 		key, f := d.text()
@@ -135,20 +135,20 @@ func (d *jsonReader) members(do func(key string) *Fault) *Fault {
 	return nil
 }
 
-func (d *jsonReader) message(m protoreflect.Message) *Fault {
+func (d *jsonReader) message(m protoreflect.Message) *FieldError {
 	if t, ok := m.Interface().(*timestamppb.Timestamp); ok {
 		return d.time(t)
 	}
 	fields := m.Descriptor().Fields()
 	var seen uint64 // bits by the index of the field
-	return d.members(func(key string) *Fault {
+	return d.members(func(key string) *FieldError {
 		field := findField(fields, key)
 		if field == nil {
-			return &Fault{fieldName(key), "no such field" + didYouMean(key, fields)}
+			return &FieldError{fieldName(key), "no such field" + didYouMean(key, fields)}
 		}
 		name := string(field.Name())
 		if seen&(1<<field.Index()) != 0 {
-			return &Fault{name, "is given twice"}
+			return &FieldError{name, "is given twice"}
 		}
 		seen |= 1 << field.Index()
 		if strings.HasPrefix(d.s[d.at:], "null") {
@@ -156,7 +156,7 @@ func (d *jsonReader) message(m protoreflect.Message) *Fault {
 			return nil
 		}
 		if one := field.ContainingOneof(); one != nil && !one.IsSynthetic() && m.WhichOneof(one) != nil {
-			return &Fault{string(one.Name()), "exactly one kind of event is required, and " + name + " is a second one"}
+			return &FieldError{string(one.Name()), "exactly one kind of event is required, and " + name + " is a second one"}
 		}
 		if parts := fields.ByName("quantity_thousandths"); parts != nil && name == "quantity" {
 			whole, thousandths, f := d.quantity()
@@ -166,7 +166,7 @@ func (d *jsonReader) message(m protoreflect.Message) *Fault {
 			m.Set(field, protoreflect.ValueOfUint32(whole))
 			if thousandths > 0 {
 				if seen&(1<<parts.Index()) != 0 {
-					return &Fault{name, "must be a whole number where quantity_thousandths is given"}
+					return &FieldError{name, "must be a whole number where quantity_thousandths is given"}
 				}
 				seen |= 1 << parts.Index()
 				m.Set(parts, protoreflect.ValueOfUint32(thousandths))
@@ -177,11 +177,11 @@ func (d *jsonReader) message(m protoreflect.Message) *Fault {
 	})
 }
 
-func (d *jsonReader) field(m protoreflect.Message, field protoreflect.FieldDescriptor) *Fault {
+func (d *jsonReader) field(m protoreflect.Message, field protoreflect.FieldDescriptor) *FieldError {
 	switch {
 	case field.IsList():
 		if d.s[d.at] != '[' {
-			return &Fault{Reason: "must be an array, not " + d.describe()}
+			return &FieldError{Reason: "must be an array, not " + d.describe()}
 		}
 		list := m.Mutable(field).List()
 		for i := 0; d.more(i == 0); i++ {
@@ -200,10 +200,10 @@ func (d *jsonReader) field(m protoreflect.Message, field protoreflect.FieldDescr
 		return nil
 	case field.IsMap(): // from text to text
 		values := m.Mutable(field).Map()
-		return d.members(func(key string) *Fault {
+		return d.members(func(key string) *FieldError {
 			k := protoreflect.ValueOfString(key).MapKey()
 			if values.Has(k) {
-				return &Fault{"[" + brief(key) + "]", "is given twice"}
+				return &FieldError{"[" + brief(key) + "]", "is given twice"}
 			}
 			v, f := d.scalar(field.MapValue())
 			if f != nil {
@@ -222,11 +222,11 @@ func (d *jsonReader) field(m protoreflect.Message, field protoreflect.FieldDescr
 	return f
 }
 
-func (d *jsonReader) scalar(field protoreflect.FieldDescriptor) (v protoreflect.Value, f *Fault) {
+func (d *jsonReader) scalar(field protoreflect.FieldDescriptor) (v protoreflect.Value, f *FieldError) {
 	start := d.at
-	wrong := func(want string) (protoreflect.Value, *Fault) {
+	wrong := func(want string) (protoreflect.Value, *FieldError) {
 		d.at = start
-		return v, &Fault{Reason: "must be " + want + ", not " + d.describe()}
+		return v, &FieldError{Reason: "must be " + want + ", not " + d.describe()}
 	}
 	switch field.Kind() {
 	case protoreflect.StringKind:
@@ -264,7 +264,7 @@ func (d *jsonReader) scalar(field protoreflect.FieldDescriptor) (v protoreflect.
 		if n, ok := enumNumber(field.Enum(), s); ok {
 			return protoreflect.ValueOfEnum(n), nil
 		}
-		return v, &Fault{Reason: fmt.Sprintf("must be %s, not %s", strings.Join(enumWords(field.Enum()), " or "), brief(s))}
+		return v, &FieldError{Reason: fmt.Sprintf("must be %s, not %s", strings.Join(enumWords(field.Enum()), " or "), brief(s))}
 	case protoreflect.Uint32Kind:
 		n, ok := d.whole(math.MaxUint32)
 		if !ok {
@@ -285,7 +285,7 @@ func (d *jsonReader) scalar(field protoreflect.FieldDescriptor) (v protoreflect.
 		}
 		return protoreflect.ValueOfFloat64(n), nil
 	default: // no request has one
-		return v, &Fault{Reason: "cannot be given in JSON"}
+		return v, &FieldError{Reason: "cannot be given in JSON"}
 	}
 }
 
@@ -304,13 +304,13 @@ func (d *jsonReader) whole(limit uint64) (uint64, bool) {
 }
 
 // quantity reads a number of units with decimals.
-func (d *jsonReader) quantity() (whole, thousandths uint32, f *Fault) {
+func (d *jsonReader) quantity() (whole, thousandths uint32, f *FieldError) {
 	start := d.at
 	s, ok := d.number()
 	n, err := parseDecimal(strings.TrimPrefix(s, "-"), 3, math.MaxUint32*1000+999)
 	if !ok || err != nil || n > 0 && s[0] == '-' {
 		d.at = start
-		return 0, 0, &Fault{Reason: "must be a number such as 2 or 1.25, not " + d.describe()}
+		return 0, 0, &FieldError{Reason: "must be a number such as 2 or 1.25, not " + d.describe()}
 	}
 	return uint32(n / 1000), uint32(n % 1000), nil
 }
@@ -333,7 +333,7 @@ func (d *jsonReader) number() (string, bool) {
 }
 
 // text reads a string.
-func (d *jsonReader) text() (string, *Fault) {
+func (d *jsonReader) text() (string, *FieldError) {
 	d.at++
 	start, escaped := d.at, false
 	for ; d.s[d.at] != '"'; d.at++ {
@@ -349,7 +349,7 @@ func (d *jsonReader) text() (string, *Fault) {
 	}
 	s, ok := unescape(s)
 	if !ok {
-		return "", &Fault{Reason: "has one half of a surrogate pair without the other"}
+		return "", &FieldError{Reason: "has one half of a surrogate pair without the other"}
 	}
 	return s, nil
 }
@@ -399,23 +399,23 @@ func hexRune(s string) rune {
 	return rune(n)
 }
 
-func (d *jsonReader) time(into *timestamppb.Timestamp) *Fault {
+func (d *jsonReader) time(into *timestamppb.Timestamp) *FieldError {
 	const want = `must be a time such as "2017-01-01T11:53:26Z"`
 	start := d.at
 	s, ok := d.number()
 	if ok && d.s[start] == '"' {
 		t, reason := parseTime(s)
 		if reason != "" {
-			return &Fault{Reason: want + reason}
+			return &FieldError{Reason: want + reason}
 		}
 		into.Seconds, into.Nanos = t.Unix(), int32(t.Nanosecond())
 		return nil
 	}
 	d.at = start
 	if ok {
-		return &Fault{Reason: want + ", not " + d.describe() + ": write it as text, since a number does not say its unit"}
+		return &FieldError{Reason: want + ", not " + d.describe() + ": write it as text, since a number does not say its unit"}
 	}
-	return &Fault{Reason: want + ", not " + d.describe()}
+	return &FieldError{Reason: want + ", not " + d.describe()}
 }
 
 // parseTime parses a time as RFC 3339 or as databases write it. The reason follows the description
@@ -447,8 +447,8 @@ func parseTime(s string) (t time.Time, reason string) {
 	return t, ", not " + brief(s)
 }
 
-// EnumWord returns the name of an enum's value without its prefix: "driven" for CLOCK_MODE_DRIVEN.
-func EnumWord(e protoreflect.EnumDescriptor, n protoreflect.EnumNumber) string {
+// EnumName returns the name of an enum's value without its prefix: "driven" for CLOCK_MODE_DRIVEN.
+func EnumName(e protoreflect.EnumDescriptor, n protoreflect.EnumNumber) string {
 	v := e.Values().ByNumber(n)
 	if v == nil {
 		return strconv.Itoa(int(n))
@@ -465,7 +465,7 @@ func enumPrefix(e protoreflect.EnumDescriptor) string {
 func enumWords(e protoreflect.EnumDescriptor) []string {
 	words := make([]string, 0, e.Values().Len())
 	for i := 1; i < e.Values().Len(); i++ {
-		words = append(words, EnumWord(e, e.Values().Get(i).Number()))
+		words = append(words, EnumName(e, e.Values().Get(i).Number()))
 	}
 	return words
 }
@@ -523,7 +523,7 @@ func fieldName(key string) string {
 }
 
 // in returns a fault of a part of a field as one of the field.
-func (f *Fault) in(field string) *Fault {
+func (f *FieldError) in(field string) *FieldError {
 	switch {
 	case f == nil:
 		return nil

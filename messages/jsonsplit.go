@@ -338,7 +338,7 @@ func (s *scanner) enterBatch() bool {
 
 // syntaxFault says where and why raw is not JSON; nil for valid JSON. what is the subject of the
 // reason.
-func syntaxFault(raw []byte, what string) *Fault {
+func syntaxFault(raw []byte, what string) *FieldError {
 	var value json.RawMessage
 	err := json.Unmarshal(raw, &value)
 	if err == nil {
@@ -350,7 +350,7 @@ func syntaxFault(raw []byte, what string) *Fault {
 		// Programs that write NaN for a missing value write it without quotes.
 		for _, word := range []string{"NaN", "Infinity"} {
 			if bytes.HasPrefix(raw[max(0, syntax.Offset-1):], []byte(word)) {
-				return &Fault{Reason: "malformed JSON" + at + ": " + word + " is not a JSON value: leave the field out, or the event if it needs the field"}
+				return &FieldError{Reason: "malformed JSON" + at + ": " + word + " is not a JSON value: leave the field out, or the event if it needs the field"}
 			}
 		}
 	}
@@ -358,5 +358,5 @@ func syntaxFault(raw []byte, what string) *Fault {
 	if errors.Is(err, io.ErrUnexpectedEOF) || strings.Contains(reason, "unexpected end") {
 		reason = what + " is truncated"
 	}
-	return &Fault{Reason: "malformed JSON" + at + ": " + reason}
+	return &FieldError{Reason: "malformed JSON" + at + ": " + reason}
 }

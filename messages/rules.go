@@ -49,19 +49,19 @@ func mustRules(r *footfallv1.Rules) *Rules {
 
 // NewRules prepares the rules of a log for validation. The earliest date begins at midnight of the
 // rules' time zone, or of UTC without one; an empty date allows all times since 1970. A blank ID is
-// missing whatever the rules say. The error is a *[Fault] that names the invalid field.
+// missing whatever the rules say. The error is a *[FieldError] that names the invalid field.
 func NewRules(r *footfallv1.Rules) (*Rules, error) {
 	rules := new(Rules)
 	if date := r.GetEarliestDate(); date != "" {
 		day, err := time.Parse(time.DateOnly, date)
 		if err != nil || day.Unix() < minTime || day.Unix() >= endTime {
-			return nil, &Fault{"earliest_date", fmt.Sprintf("must be a date from 1970 to 2200 such as 1990-01-01, not %s", brief(date))}
+			return nil, &FieldError{"earliest_date", fmt.Sprintf("must be a date from 1970 to 2200 such as 1990-01-01, not %s", brief(date))}
 		}
 		rules.earliest = max(minTime, day.Unix()-zoneOffset(r, day.Unix()))
 	}
 	for i, text := range r.GetMissingIds() {
 		if text = strings.TrimSpace(text); len(text) > MaxID || !utf8.ValidString(text) {
-			return nil, &Fault{fmt.Sprintf("missing_ids[%d]", i), fmt.Sprintf("must be UTF-8 of at most %d bytes", MaxID)}
+			return nil, &FieldError{fmt.Sprintf("missing_ids[%d]", i), fmt.Sprintf("must be UTF-8 of at most %d bytes", MaxID)}
 		}
 		if text == "" {
 			continue
@@ -100,9 +100,9 @@ func (r *Rules) IsMissing(id string) bool {
 	return id == "" || r.id(id) != ""
 }
 
-// WholeID returns an ID without the decimals that pandas adds to a column of numbers with gaps: 1001.0 is 1001. Imports and trackers use it, since
+// TrimFloatSuffix returns an ID without the decimals that pandas adds to a column of numbers with gaps: 1001.0 is 1001. Imports and trackers use it, since
 // an order under two IDs would count twice.
-func WholeID[T string | []byte](id T) T {
+func TrimFloatSuffix[T string | []byte](id T) T {
 	digits := len(id) - len(".0")
 	if digits < 1 || string(id[digits:]) != ".0" {
 		return id

@@ -77,7 +77,7 @@ func TestNewRulesFaults(t *testing.T) {
 		{&pb.Rules{MissingIds: []string{strings.Repeat("x", MaxID+1)}}, "missing_ids[0]"},
 	} {
 		_, err := NewRules(c.rules)
-		fault := new(Fault)
+		fault := new(FieldError)
 		require.ErrorAs(t, err, &fault)
 		require.Equal(t, c.field, fault.Field)
 	}

@@ -38,8 +38,8 @@ type ScoreReply struct {
 	Err    error
 	// Whole is set where, for each model in Models, all versions whose scores customers see are in it.
 	Whole bool
-	// Fault is set where the device failed, not the rows: another device may succeed.
-	Fault *DeviceError
+	// DeviceErr is set where the device failed, not the rows: another device may succeed.
+	DeviceErr *DeviceError
 }
 
 // ModelScores has one value of one model version for each row, in the order of the request. A second element of the same model comes
@@ -54,23 +54,23 @@ type ModelScores struct {
 // CustomerHash returns the hash by which canaries and shadows choose their share of the customers.
 func CustomerHash(id []byte) uint64 { return xxhash.Sum64(id) }
 
-// DeviceFault is why a device failed. It is also a label of metrics.
-type DeviceFault string
+// DeviceFailure is why a device failed. It is also a label of metrics.
+type DeviceFailure string
 
 // The faults of a device.
 const (
 	// DeviceRunFailed: models fail on the device, whatever the rows.
-	DeviceRunFailed DeviceFault = "run"
+	DeviceRunFailed DeviceFailure = "run"
 	// DeviceHangs: a run takes longer than it may.
-	DeviceHangs DeviceFault = "hang"
+	DeviceHangs DeviceFailure = "hang"
 	// DeviceLoadFailed: the device can't load models that other devices serve.
-	DeviceLoadFailed DeviceFault = "load"
+	DeviceLoadFailed DeviceFailure = "load"
 )
 
 // DeviceError reports that a device does not work, whatever the rows.
 type DeviceError struct {
 	Device string
-	Reason DeviceFault
+	Reason DeviceFailure
 	// Whole is set where no model runs on the device.
 	Whole bool
 	Err   error

@@ -33,9 +33,9 @@ type ShardChange struct {
 	Err error
 }
 
-// Permanent reports whether a shard that failed with this error would fail again: its log has a gap, or bytes are wrong. A
+// IsPermanent reports whether a shard that failed with this error would fail again: its log has a gap, or bytes are wrong. A
 // person has to look at it.
-func Permanent(err error) bool {
+func IsPermanent(err error) bool {
 	var (
 		gap       *LogGapError
 		regressed *LogRegressedError

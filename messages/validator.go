@@ -77,25 +77,25 @@ type Validator struct {
 }
 
 // Validate returns the fault of the event, or nil. It does not allocate for a valid event.
-func (v Validator) Validate(ev *footfallv1.Event) *Fault {
+func (v Validator) Validate(ev *footfallv1.Event) *FieldError {
 	if ev == nil {
-		return &Fault{Reason: "the event is empty"}
+		return &FieldError{Reason: "the event is empty"}
 	}
 	rules := v.rules()
 	if r := rules.eventID(ev.EventId); r != "" {
-		return &Fault{"event_id", r}
+		return &FieldError{"event_id", r}
 	}
 	if r := rules.customerID(ev.CustomerId); r != "" {
-		return &Fault{"customer_id", r}
+		return &FieldError{"customer_id", r}
 	}
 	if ev.Time == nil {
-		return &Fault{"time", isRequired}
+		return &FieldError{"time", isRequired}
 	}
 	if r := instant(ev.Time); r != "" {
-		return &Fault{"time", r}
+		return &FieldError{"time", r}
 	}
 	if r := rules.time(ev.Time.Seconds); r != "" {
-		return &Fault{"time", r}
+		return &FieldError{"time", r}
 	}
 	if ev.Producer != "" || ev.Sequence != 0 {
 		if f := producer(ev); f != nil {
@@ -107,12 +107,12 @@ func (v Validator) Validate(ev *footfallv1.Event) *Fault {
 
 // ValidateIn is Validate for a reader of one shard's log. An event whose customer belongs to
 // another shard is invalid, too.
-func (v Validator) ValidateIn(shard int, ev *footfallv1.Event) *Fault {
+func (v Validator) ValidateIn(shard int, ev *footfallv1.Event) *FieldError {
 	if f := v.Validate(ev); f != nil {
 		return f
 	}
 	if s := ShardOf(ev.CustomerId, v.Shards); s != shard {
-		return &Fault{"customer_id", fmt.Sprintf("belongs to shard %d, not %d", s, shard)}
+		return &FieldError{"customer_id", fmt.Sprintf("belongs to shard %d, not %d", s, shard)}
 	}
 	return nil
 }
@@ -124,7 +124,7 @@ func (v *Validator) rules() *Rules {
 	return v.Rules
 }
 
-func (v Validator) kind(ev *footfallv1.Event) *Fault {
+func (v Validator) kind(ev *footfallv1.Event) *FieldError {
 	switch k := ev.Kind.(type) {
 	case *footfallv1.Event_Purchase:
 		if k != nil && k.Purchase != nil {
@@ -175,37 +175,37 @@ func (v Validator) kind(ev *footfallv1.Event) *Fault {
 			return consent(k.Consent)
 		}
 	}
-	return &Fault{"kind", "one kind of event is required: " + kindNames}
+	return &FieldError{"kind", "one kind of event is required: " + kindNames}
 }
 
 const kindNames = "purchase, refund, page_view, cart_add, cart_remove, campaign_received, coupon_redeemed, profile, identify, erase, void or consent"
 
-func (v Validator) purchase(p *footfallv1.Purchase) *Fault {
+func (v Validator) purchase(p *footfallv1.Purchase) *FieldError {
 	if r := name(p.BasketId); r != "" {
-		return &Fault{"purchase.basket_id", r}
+		return &FieldError{"purchase.basket_id", r}
 	}
 	if !v.isCurrency(p.Currency) {
-		return &Fault{"purchase.currency", v.otherCurrency(p.Currency)}
+		return &FieldError{"purchase.currency", v.otherCurrency(p.Currency)}
 	}
 	if len(p.Lines) == 0 {
-		return &Fault{"purchase.lines", "at least one line is required"}
+		return &FieldError{"purchase.lines", "at least one line is required"}
 	}
 	if len(p.Lines) > MaxLines {
-		return &Fault{"purchase.lines", fmt.Sprintf("has %d lines, more than %d", len(p.Lines), MaxLines)}
+		return &FieldError{"purchase.lines", fmt.Sprintf("has %d lines, more than %d", len(p.Lines), MaxLines)}
 	}
 	sum := int64(0) // cannot overflow: see MaxMoney
 	for i, l := range p.Lines {
 		amount, sub, r := line(l)
 		if r != "" {
-			return &Fault{"purchase.lines[" + strconv.Itoa(i) + "]" + sub, r}
+			return &FieldError{"purchase.lines[" + strconv.Itoa(i) + "]" + sub, r}
 		}
 		sum += amount
 	}
 	if sum < 0 {
-		return &Fault{"purchase.lines", "add up to " + FormatMoney(sum) + ", below zero: send what you paid back as a refund"}
+		return &FieldError{"purchase.lines", "add up to " + FormatMoney(sum) + ", below zero: send what you paid back as a refund"}
 	}
 	if sum > MaxOrder {
-		return &Fault{"purchase.lines", "add up to " + FormatMoney(sum) + ", more than " + FormatMoney(MaxOrder)}
+		return &FieldError{"purchase.lines", "add up to " + FormatMoney(sum) + ", more than " + FormatMoney(MaxOrder)}
 	}
 	return fault("purchase.store_id", name(p.StoreId))
 }
@@ -249,18 +249,18 @@ func quantity(whole, thousandths uint32) (field, reason string) {
 	return "", ""
 }
 
-func (v Validator) refund(r *footfallv1.Refund) *Fault {
+func (v Validator) refund(r *footfallv1.Refund) *FieldError {
 	if reason := name(r.BasketId); reason != "" {
-		return &Fault{"refund.basket_id", reason}
+		return &FieldError{"refund.basket_id", reason}
 	}
 	if !v.isCurrency(r.Currency) {
-		return &Fault{"refund.currency", v.otherCurrency(r.Currency)}
+		return &FieldError{"refund.currency", v.otherCurrency(r.Currency)}
 	}
 	if r.Amount == "" {
-		return &Fault{"refund.amount", isRequired}
+		return &FieldError{"refund.amount", isRequired}
 	}
 	if m, err := ParseMoney(r.Amount); err != nil || m <= 0 {
-		return &Fault{"refund.amount", badMoney(r.Amount, err, "is not above zero")}
+		return &FieldError{"refund.amount", badMoney(r.Amount, err, "is not above zero")}
 	}
 	return fault("refund.reason", text(r.Reason, MaxText))
 }
@@ -274,30 +274,30 @@ func (v Validator) otherCurrency(have string) string {
 	return fmt.Sprintf("must be empty or %s, the currency of the cluster, not %s", v.Currency, brief(have))
 }
 
-func pageView(p *footfallv1.PageView) *Fault {
+func pageView(p *footfallv1.PageView) *FieldError {
 	return cmp.Or(
 		fault("page_view.url", text(p.Url, MaxURL)),
 		fault("page_view.product_id", name(p.ProductId)),
 		fault("page_view.department", name(p.Department)))
 }
 
-func cartChange(field string, c *footfallv1.CartChange) *Fault {
+func cartChange(field string, c *footfallv1.CartChange) *FieldError {
 	if r := requiredID(c.ProductId); r != "" {
-		return &Fault{field + ".product_id", r}
+		return &FieldError{field + ".product_id", r}
 	}
 	if r := name(c.Department); r != "" {
-		return &Fault{field + ".department", r}
+		return &FieldError{field + ".department", r}
 	}
 	sub, r := quantity(c.Quantity, c.QuantityThousandths)
 	return fault(field+sub, r)
 }
 
-func campaignReceived(c *footfallv1.CampaignReceived) *Fault {
+func campaignReceived(c *footfallv1.CampaignReceived) *FieldError {
 	if r := requiredID(c.CampaignId); r != "" {
-		return &Fault{"campaign_received.campaign_id", r}
+		return &FieldError{"campaign_received.campaign_id", r}
 	}
 	if r := name(c.CampaignType); r != "" {
-		return &Fault{"campaign_received.campaign_type", r}
+		return &FieldError{"campaign_received.campaign_type", r}
 	}
 	if c.Ends != nil {
 		return fault("campaign_received.ends", instant(c.Ends))
@@ -305,16 +305,16 @@ func campaignReceived(c *footfallv1.CampaignReceived) *Fault {
 	return nil
 }
 
-func couponRedeemed(c *footfallv1.CouponRedeemed) *Fault {
+func couponRedeemed(c *footfallv1.CouponRedeemed) *FieldError {
 	return cmp.Or(
 		fault("coupon_redeemed.coupon_id", requiredID(c.CouponId)),
 		fault("coupon_redeemed.campaign_id", name(c.CampaignId)),
 		fault("coupon_redeemed.basket_id", name(c.BasketId)))
 }
 
-func profile(p *footfallv1.Profile) *Fault {
+func profile(p *footfallv1.Profile) *FieldError {
 	if len(p.Attributes) > MaxAttributes {
-		return &Fault{"profile.attributes", fmt.Sprintf("has %d attributes, more than %d", len(p.Attributes), MaxAttributes)}
+		return &FieldError{"profile.attributes", fmt.Sprintf("has %d attributes, more than %d", len(p.Attributes), MaxAttributes)}
 	}
 	for k, v := range p.Attributes {
 		if attribute(k, v) == "" {
@@ -323,7 +323,7 @@ func profile(p *footfallv1.Profile) *Fault {
 		// Report the same fault whatever the order of the map.
 		for _, k := range slices.Sorted(maps.Keys(p.Attributes)) {
 			if r := attribute(k, p.Attributes[k]); r != "" {
-				return &Fault{"profile.attributes[" + brief(k) + "]", r}
+				return &FieldError{"profile.attributes[" + brief(k) + "]", r}
 			}
 		}
 	}
@@ -346,41 +346,41 @@ func attribute(key, value string) (reason string) {
 	return text(value, MaxAttributeValue)
 }
 
-func (v Validator) identify(i *footfallv1.Identify, self string) *Fault {
+func (v Validator) identify(i *footfallv1.Identify, self string) *FieldError {
 	if r := v.rules().customerID(i.KnownAs); r != "" {
-		return &Fault{"identify.known_as", r}
+		return &FieldError{"identify.known_as", r}
 	}
 	if i.KnownAs == self {
-		return &Fault{"identify.known_as", "must be another customer than customer_id"}
+		return &FieldError{"identify.known_as", "must be another customer than customer_id"}
 	}
 	if strings.HasPrefix(i.KnownAs, GuestPrefix) { // guests that are known as each other would pass their events on in a circle
-		return &Fault{"identify.known_as", "must be a customer, not a guest: the guest's ID belongs in customer_id"}
+		return &FieldError{"identify.known_as", "must be a customer, not a guest: the guest's ID belongs in customer_id"}
 	}
 	return nil
 }
 
-func void(v *footfallv1.Void) *Fault {
+func void(v *footfallv1.Void) *FieldError {
 	switch v.Kind {
 	case "", "purchase", "refund", "page_view", "cart_add", "cart_remove", "campaign_received", "coupon_redeemed", "profile", "consent":
 		return nil
 	case "void", "identify", "erase":
-		return &Fault{"void.kind", "nobody can withdraw an event of the kind " + v.Kind}
+		return &FieldError{"void.kind", "nobody can withdraw an event of the kind " + v.Kind}
 	}
-	return &Fault{"void.kind", "must be the kind of the event to withdraw, such as refund, or empty for a purchase, not " + brief(v.Kind)}
+	return &FieldError{"void.kind", "must be the kind of the event to withdraw, such as refund, or empty for a purchase, not " + brief(v.Kind)}
 }
 
-func consent(c *footfallv1.Consent) *Fault {
+func consent(c *footfallv1.Consent) *FieldError {
 	switch {
 	case c.Purpose == "":
-		return &Fault{"consent.purpose", isRequired}
+		return &FieldError{"consent.purpose", isRequired}
 	case len(c.Purpose) > MaxPurpose:
-		return &Fault{"consent.purpose", tooLong(c.Purpose, MaxPurpose)}
+		return &FieldError{"consent.purpose", tooLong(c.Purpose, MaxPurpose)}
 	}
 	if r := plain(c.Purpose); r != "" {
-		return &Fault{"consent.purpose", r}
+		return &FieldError{"consent.purpose", r}
 	}
 	if c.Granted == nil {
-		return &Fault{"consent.granted", isRequired + ": true or false"}
+		return &FieldError{"consent.granted", isRequired + ": true or false"}
 	}
 	if c.Until != nil {
 		return fault("consent.until", instant(c.Until))
@@ -411,12 +411,12 @@ func dropUnknown(m protoreflect.Message) {
 	})
 }
 
-func producer(ev *footfallv1.Event) *Fault {
+func producer(ev *footfallv1.Event) *FieldError {
 	switch {
 	case ev.Producer == "":
-		return &Fault{"producer", "is required where sequence is given"}
+		return &FieldError{"producer", "is required where sequence is given"}
 	case ev.Sequence == 0:
-		return &Fault{"sequence", "must be above 0 where producer is given"}
+		return &FieldError{"sequence", "must be above 0 where producer is given"}
 	}
 	return fault("producer", name(ev.Producer))
 }
@@ -425,11 +425,11 @@ func producer(ev *footfallv1.Event) *Fault {
 
 const isRequired = "is required"
 
-func fault(field, reason string) *Fault {
+func fault(field, reason string) *FieldError {
 	if reason == "" {
 		return nil
 	}
-	return &Fault{field, reason}
+	return &FieldError{field, reason}
 }
 
 // badMoney returns the reason for an invalid amount: err or, without one, its wrong sign.

@@ -243,7 +243,7 @@ func TestValidateInShard(t *testing.T) {
 	own := ShardOf(ev.CustomerId, testValidator.Shards)
 	require.Nil(t, testValidator.ValidateIn(own, ev))
 	f := testValidator.ValidateIn(own+1, ev)
-	require.Equal(t, &Fault{"customer_id", fmt.Sprintf("belongs to shard %d, not %d", own, own+1)}, f)
+	require.Equal(t, &FieldError{"customer_id", fmt.Sprintf("belongs to shard %d, not %d", own, own+1)}, f)
 	ev.EventId = ""
 	require.Equal(t, "event_id", testValidator.ValidateIn(own+1, ev).Field)
 }

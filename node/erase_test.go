@@ -46,10 +46,10 @@ func (n *testNode) unknown(t *testing.T, id string) {
 	require.Equal(t, codes.NotFound, status.Code(err), "history of %s: %v", id, err)
 }
 
-func places(r *footfallv1.EraseReceipt) map[string]*footfallv1.ErasedPlace {
-	out := map[string]*footfallv1.ErasedPlace{}
-	for _, p := range r.GetPlaces() {
-		out[p.GetPlace()] = p
+func places(r *footfallv1.EraseReceipt) map[string]*footfallv1.DataLocation {
+	out := map[string]*footfallv1.DataLocation{}
+	for _, p := range r.GetLocations() {
+		out[p.GetName()] = p
 	}
 	return out
 }
@@ -130,14 +130,14 @@ func testErase(t *testing.T, c *config.Config) {
 		n.unknown(t, id)
 	}
 	require.Len(t, n.listDeadLetters(t), 1)
-	require.GreaterOrEqual(t, len(receipt.GetPlaces()), 8)
-	require.Equal(t, time.Now().UTC().AddDate(0, 0, 8).Format(time.DateOnly), places(receipt)["transitions"].GetGoneBy())
+	require.GreaterOrEqual(t, len(receipt.GetLocations()), 8)
+	require.Equal(t, time.Now().UTC().AddDate(0, 0, 8).Format(time.DateOnly), places(receipt)["transitions"].GetDeletionDate())
 	require.Contains(t, places(receipt)["destinations"].GetAction(), "crm")
 	if n.warehouse != nil {
-		require.Equal(t, time.Now().UTC().AddDate(0, 0, 1).Format(time.DateOnly), places(receipt)["warehouse"].GetGoneBy())
+		require.Equal(t, time.Now().UTC().AddDate(0, 0, 1).Format(time.DateOnly), places(receipt)["warehouse"].GetDeletionDate())
 	}
-	for _, p := range receipt.GetPlaces() {
-		require.NotEqual(t, p.GetGoneBy() == "", p.GetAction() == "", "%v", p)
+	for _, p := range receipt.GetLocations() {
+		require.NotEqual(t, p.GetDeletionDate() == "", p.GetAction() == "", "%v", p)
 	}
 
 	// Nothing brings the person back: the events again, the dead letter, an import, a restart.
@@ -170,7 +170,7 @@ func testErase(t *testing.T, c *config.Config) {
 	r := erase("unheard of", true)
 	require.Equal(t, []string{"unheard of"}, r.GetIds())
 	require.Zero(t, places(r)["state"].GetCount())
-	var got struct{ Places []struct{ Place string } }
+	var got struct{ Locations []struct{ Place string } }
 	require.Equal(t, http.StatusOK, n.do(t, http.MethodDelete, customerPath("901")+"?dry_run=true", &got))
 	require.EqualValues(t, 1, n.lifetimeEvents(t, "901", "o1"))
 	require.Equal(t, http.StatusOK, n.do(t, http.MethodDelete, customerPath("901")+"?reason=asked", &got))

@@ -91,7 +91,7 @@ func Compile(definitions []*footfallv1.Audience) (*Set, []error) {
 }
 
 // Check returns what is wrong with an audience that somebody wants to save.
-func Check(d *footfallv1.Audience) *messages.Fault {
+func Check(d *footfallv1.Audience) *messages.FieldError {
 	if fault := checkName(d.GetName()); fault != nil {
 		return fault
 	}
@@ -100,11 +100,11 @@ func Check(d *footfallv1.Audience) *messages.Fault {
 		limit        int
 	}{{"title", d.GetTitle(), 100}, {"description", d.GetDescription(), 1000}, {"where", d.GetWhere(), maxRule}, {"stay", d.GetStay(), maxRule}} {
 		if len(text.value) > text.limit {
-			return &messages.Fault{Field: text.field, Reason: fmt.Sprintf("must have at most %d bytes, not %d", text.limit, len(text.value))}
+			return &messages.FieldError{Field: text.field, Reason: fmt.Sprintf("must have at most %d bytes, not %d", text.limit, len(text.value))}
 		}
 	}
 	if strings.ContainsFunc(d.GetTitle(), unicode.IsControl) {
-		return &messages.Fault{Field: "title", Reason: "must not contain control characters"}
+		return &messages.FieldError{Field: "title", Reason: "must not contain control characters"}
 	}
 	_, fault := compile(d)
 	return fault
@@ -115,24 +115,24 @@ const (
 	maxRule = 10_000
 )
 
-func checkName(name string) *messages.Fault {
+func checkName(name string) *messages.FieldError {
 	valid := len(name) > 0 && len(name) <= maxName && name[0] >= 'a' && name[0] <= 'z'
 	for _, c := range []byte(name) {
 		valid = valid && (c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c == '_')
 	}
 	if !valid {
-		return &messages.Fault{Field: "name", Reason: fmt.Sprintf("%q must be 1 to %d lower-case letters, digits and underscores, beginning with a letter", name, maxName)}
+		return &messages.FieldError{Field: "name", Reason: fmt.Sprintf("%q must be 1 to %d lower-case letters, digits and underscores, beginning with a letter", name, maxName)}
 	}
 	return nil
 }
 
-func compile(d *footfallv1.Audience) (a Audience, fault *messages.Fault) {
+func compile(d *footfallv1.Audience) (a Audience, fault *messages.FieldError) {
 	h := fnv.New64a()
 	_, _ = fmt.Fprintf(h, "%q %q %q", d.GetWhere(), d.GetStay(), d.GetReentry()) // a hash does not fail
 	a = Audience{Name: d.GetName(), Digest: h.Sum64(), Key: KeyOf(d.GetName())}
 	var err error
 	if d.GetWhere() == "" {
-		return a, &messages.Fault{Field: "where", Reason: "must not be empty"}
+		return a, &messages.FieldError{Field: "where", Reason: "must not be empty"}
 	}
 	if a.where, err = expression.Condition(d.GetWhere(), expression.AnyModel); err != nil {
 		return a, FaultOf("where", err)
@@ -151,25 +151,25 @@ func compile(d *footfallv1.Audience) (a Audience, fault *messages.Fault) {
 		a.Daily = a.Daily || a.stay.Daily()
 	}
 	if a.again, err = parseReentry(d.GetReentry()); err != nil {
-		return a, &messages.Fault{Field: "reentry", Reason: err.Error()}
+		return a, &messages.FieldError{Field: "reentry", Reason: err.Error()}
 	}
 	return a, nil
 }
 
 // readsAudiences returns a fault if a rule reads the customer's audiences: its result would depend on the order in which rules are evaluated.
-func readsAudiences(field string, rule *expression.Expression) *messages.Fault {
+func readsAudiences(field string, rule *expression.Expression) *messages.FieldError {
 	if rule.Needs()&expression.Audiences == 0 {
 		return nil
 	}
-	return &messages.Fault{Field: field, Reason: "rules of audiences cannot read audiences: write the condition itself"}
+	return &messages.FieldError{Field: field, Reason: "rules of audiences cannot read audiences: write the condition itself"}
 }
 
 // FaultOf returns the fault of a field with an expression, with line and column.
-func FaultOf(field string, err error) *messages.Fault {
+func FaultOf(field string, err error) *messages.FieldError {
 	if e, ok := errors.AsType[*expression.Error](err); ok {
-		return &messages.Fault{Field: field, Reason: e.Error()}
+		return &messages.FieldError{Field: field, Reason: e.Error()}
 	}
-	return &messages.Fault{Field: field, Reason: err.Error()}
+	return &messages.FieldError{Field: field, Reason: err.Error()}
 }
 
 func byKey(a, b *Audience) int { return cmp.Compare(a.Key, b.Key) }

@@ -159,7 +159,7 @@ const maxDump = 1 << 10
 
 func (a *app) printDeadLetter(letter *footfallv1.GetDeadLetterResponse) error {
 	l := letter.GetLetter()
-	fault := messages.Fault{Field: l.GetField(), Reason: l.GetReason()}
+	fault := messages.FieldError{Field: l.GetField(), Reason: l.GetReason()}
 	fmt.Fprintln(a.out, text.Bold.Sprint("Dead letter "+printable(l.GetId())))
 	content := "unknown content type"
 	if l.GetContentType() != "" {
@@ -278,7 +278,7 @@ reason; the exit code is then 1.`,
 
 func (a *app) printRefusals(answer *footfallv1.ReplayDeadLettersResponse) {
 	for _, r := range answer.GetRefusals() {
-		fault := messages.Fault{Field: r.GetField(), Reason: r.GetReason()}
+		fault := messages.FieldError{Field: r.GetField(), Reason: r.GetReason()}
 		fmt.Fprint(a.out, printable(r.GetId()))
 		if r.GetEventId() != "" {
 			fmt.Fprintf(a.out, " (%s)", printable(r.GetEventId()))

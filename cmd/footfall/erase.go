@@ -61,13 +61,13 @@ func (a *app) printReceipt(r *footfallv1.EraseReceipt) error {
 	found := uint64(0)
 	var todo []string
 	t := newTable("place", "holds", ">count", "gone by")
-	for _, p := range r.GetPlaces() {
+	for _, p := range r.GetLocations() {
 		found += p.GetCount()
-		n, name := "", strings.ReplaceAll(p.GetPlace(), "_", " ")
+		n, name := "", strings.ReplaceAll(p.GetName(), "_", " ")
 		if p.GetCount() > 0 {
 			n = count(p.GetCount())
 		}
-		t.AppendRow(table.Row{name, p.GetHolds(), n, cmp.Or(p.GetGoneBy(), "-")})
+		t.AppendRow(table.Row{name, p.GetContents(), n, cmp.Or(p.GetDeletionDate(), "-")})
 		if p.GetAction() != "" {
 			todo = append(todo, name+": "+p.GetAction())
 		}

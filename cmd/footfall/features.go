@@ -237,7 +237,7 @@ func (a *app) featuresOf(ctx context.Context, data *datasets.Dataset, src export
 		}
 		return a.rows(ctx, src, data, f, w)
 	})
-	if fault := (*messages.Fault)(nil); errors.As(err, &fault) && strings.HasSuffix(fault.Field, "currency") {
+	if fault := (*messages.FieldError)(nil); errors.As(err, &fault) && strings.HasSuffix(fault.Field, "currency") {
 		return fmt.Errorf("%w; set --currency to the currency of all events", err)
 	}
 	return err

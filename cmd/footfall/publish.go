@@ -159,7 +159,7 @@ func sortedByTime(ctx context.Context, in io.Reader) bool {
 
 // validateIgnoringCurrency checks everything but the currency, which only the node knows. A replay numbers the
 // events that pass this check, so publish does the same.
-func validateIgnoringCurrency(ev *footfallv1.Event) *messages.Fault {
+func validateIgnoringCurrency(ev *footfallv1.Event) *messages.FieldError {
 	currency := ev.GetRefund().GetCurrency()
 	if p := ev.GetPurchase(); p != nil {
 		currency = p.GetCurrency()
@@ -274,7 +274,7 @@ func (a *app) printPublished(p *published) error {
 		}
 	} else {
 		for _, r := range p.Rejected {
-			fault := messages.Fault{Field: r.Field, Reason: r.Reason}
+			fault := messages.FieldError{Field: r.Field, Reason: r.Reason}
 			fmt.Fprintf(a.out, "line %d", r.Line)
 			if r.EventID != "" {
 				fmt.Fprintf(a.out, " (%s)", r.EventID)
@@ -286,7 +286,7 @@ func (a *app) printPublished(p *published) error {
 		}
 		for _, o := range p.Others {
 			fmt.Fprintf(a.out, "line %d (%s): %s", o.Line, o.EventID, o.Outcome)
-			if fault := (messages.Fault{Field: o.Field, Reason: o.Reason}); o.Reason != "" {
+			if fault := (messages.FieldError{Field: o.Field, Reason: o.Reason}); o.Reason != "" {
 				fmt.Fprintf(a.out, ": %s", fault.Error())
 			}
 			fmt.Fprintln(a.out)

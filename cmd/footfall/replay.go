@@ -122,18 +122,16 @@ type replayed struct {
 	Source   string `json:"source"`
 	Accepted uint64 `json:"accepted"`
 	// Repeated counts the accepted events that changed nothing, because the shards knew them.
-	Repeated uint64 `json:"repeated"`
-	// Duplicates is the former name of Repeated, until the next release.
-	Duplicates uint64            `json:"duplicates"`
-	Rejected   uint64            `json:"rejected"`
-	Reasons    map[string]uint64 `json:"reasons"`
-	First      string            `json:"first_day"`
-	Last       string            `json:"last_day"`
-	Ticks      int               `json:"ticks"`
-	Clock      string            `json:"clock"`
-	Seconds    float64           `json:"seconds"`
-	Rate       float64           `json:"events_per_second"`
-	ShiftDays  int               `json:"shift_days"`
+	Repeated  uint64            `json:"repeated"`
+	Rejected  uint64            `json:"rejected"`
+	Reasons   map[string]uint64 `json:"reasons"`
+	First     string            `json:"first_day"`
+	Last      string            `json:"last_day"`
+	Ticks     int               `json:"ticks"`
+	Clock     string            `json:"clock"`
+	Seconds   float64           `json:"seconds"`
+	Rate      float64           `json:"events_per_second"`
+	ShiftDays int               `json:"shift_days"`
 }
 
 func (a *app) replay(ctx context.Context, name string, f *replayFlags) error {
@@ -178,7 +176,7 @@ func (a *app) replay(ctx context.Context, name string, f *replayFlags) error {
 	}
 	seconds := max(report.Elapsed.Seconds(), 1e-9)
 	result := replayed{
-		Source: data.Name, Accepted: report.Accepted, Repeated: min(after-before, report.Accepted), Duplicates: min(after-before, report.Accepted), Rejected: report.Rejected, Reasons: report.Reasons,
+		Source: data.Name, Accepted: report.Accepted, Repeated: min(after-before, report.Accepted), Rejected: report.Rejected, Reasons: report.Reasons,
 		First: behavior.FormatDate(report.First), Last: behavior.FormatDate(report.Last), Ticks: report.DaysEnded,
 		Clock: clockName(report.Clock), Seconds: seconds, Rate: float64(report.Sent) / seconds, ShiftDays: data.Shift,
 	}

@@ -203,19 +203,19 @@ func (r *remote) reply(ctx context.Context, scores []messages.ModelScores, errs 
 		return reply
 	}
 	if unavailable != nil || invalid {
-		reply.Fault = &messages.DeviceError{Device: r.endpoint.Name, Reason: messages.DeviceRunFailed, Whole: len(reply.Models) == 0, Err: errors.Join(errs...)}
+		reply.DeviceErr = &messages.DeviceError{Device: r.endpoint.Name, Reason: messages.DeviceRunFailed, Whole: len(reply.Models) == 0, Err: errors.Join(errs...)}
 		if ctx.Err() != nil {
-			reply.Fault.Reason = messages.DeviceHangs
+			reply.DeviceErr.Reason = messages.DeviceHangs
 		}
 	}
 	switch {
 	case len(reply.Models) > 0:
 		r.failures.Store(0)
 	case unavailable != nil && status.Code(unavailable) == codes.Unavailable:
-		r.requestProbe(reply.Fault) // the server is down
-	case reply.Fault != nil && int(r.failures.Add(1)) >= r.remotes.MaxFailures:
+		r.requestProbe(reply.DeviceErr) // the server is down
+	case reply.DeviceErr != nil && int(r.failures.Add(1)) >= r.remotes.MaxFailures:
 		r.failures.Store(0)
-		r.requestProbe(reply.Fault)
+		r.requestProbe(reply.DeviceErr)
 	}
 	if changed {
 		r.requestProbe(nil)

@@ -219,7 +219,7 @@ func (r *Remotes) supervise(ctx context.Context, s *server) {
 	}
 }
 
-func faultOf(err error) messages.DeviceFault {
+func faultOf(err error) messages.DeviceFailure {
 	if fault, ok := errors.AsType[*messages.DeviceError](err); ok {
 		return fault.Reason
 	}

@@ -51,15 +51,15 @@ const firstDay = "1970-01-01"
 // would admit events of all days until then, and the wall clock would end no day before. So the day
 // must have begun by this node's clock. Today is allowed, since a replay may shift a history to end
 // today.
-func (s *Admin) validateTick(date string) *messages.Fault {
+func (s *Admin) validateTick(date string) *messages.FieldError {
 	day, err := behavior.ParseDate(date)
 	switch today := s.id.Calendar.DayOf(s.now()); {
 	case err != nil:
-		return &messages.Fault{Field: "date", Reason: fmt.Sprintf("must be a day such as \"2017-01-31\", not %q", brief(date))}
+		return &messages.FieldError{Field: "date", Reason: fmt.Sprintf("must be a day such as \"2017-01-31\", not %q", brief(date))}
 	case day < 0:
-		return &messages.Fault{Field: "date", Reason: fmt.Sprintf("must not be before %s, not %s", firstDay, date)}
+		return &messages.FieldError{Field: "date", Reason: fmt.Sprintf("must not be before %s, not %s", firstDay, date)}
 	case day > today:
-		return &messages.Fault{Field: "date", Reason: fmt.Sprintf("must not be after %s, which is today in %s: %s has not begun",
+		return &messages.FieldError{Field: "date", Reason: fmt.Sprintf("must not be after %s, which is today in %s: %s has not begun",
 			behavior.FormatDate(today), s.id.Timezone, date)}
 	}
 	return nil
@@ -88,7 +88,7 @@ func (s *Admin) SetClock(ctx context.Context, r *footfallv1.SetClockRequest) (*f
 	switch r.GetMode() {
 	case footfallv1.ClockMode_CLOCK_MODE_WALL, footfallv1.ClockMode_CLOCK_MODE_DRIVEN:
 	default:
-		return nil, &messages.Fault{Field: "mode", Reason: "must be wall or driven"}
+		return nil, &messages.FieldError{Field: "mode", Reason: "must be wall or driven"}
 	}
 	if err := s.host.SetClock(ctx, r.GetMode()); err != nil {
 		return nil, err
@@ -216,7 +216,7 @@ func (s *Admin) selectShards(named []uint32) ([]uint32, error) {
 	}
 	shards := slices.Compact(slices.Sorted(slices.Values(named)))
 	if last := shards[len(shards)-1]; int(last) >= s.id.Shards {
-		return nil, &messages.Fault{Field: "shards", Reason: fmt.Sprintf("must be from 0 to %d, not %d", s.id.Shards-1, last)}
+		return nil, &messages.FieldError{Field: "shards", Reason: fmt.Sprintf("must be from 0 to %d, not %d", s.id.Shards-1, last)}
 	}
 	return shards, nil
 }

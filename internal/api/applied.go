@@ -120,6 +120,6 @@ func relayResult(r *actors.Result) *footfallv1.AwaitRelayResponse {
 }
 
 // refusedResult returns the result of an event that this node has refused.
-func refusedResult(id string, f *messages.Fault) *footfallv1.EventResult {
+func refusedResult(id string, f *messages.FieldError) *footfallv1.EventResult {
 	return &footfallv1.EventResult{EventId: id, Outcome: behavior.Refused.String(), Field: f.Field, Reason: f.Reason}
 }

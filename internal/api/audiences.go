@@ -200,9 +200,9 @@ func (s *Audiences) TestAudience(ctx context.Context, r *footfallv1.TestAudience
 	case limit == 0:
 		limit = defaultExamples
 	case limit > maxExamples:
-		return nil, &messages.Fault{Field: "limit", Reason: fmt.Sprintf("must be at most %d, not %d", maxExamples, limit)}
+		return nil, &messages.FieldError{Field: "limit", Reason: fmt.Sprintf("must be at most %d, not %d", maxExamples, limit)}
 	case r.GetWhere() == "":
-		return nil, &messages.Fault{Field: "where", Reason: "must not be empty; true stands for all customers"}
+		return nil, &messages.FieldError{Field: "where", Reason: "must not be empty; true stands for all customers"}
 	}
 	rule, err := s.customers.compile(ctx, "where", r.GetWhere(), expression.Condition)
 	if err != nil {

@@ -61,7 +61,7 @@ func (b *between) checkShard(shard uint32) error {
 // NoteRejected implements the gRPC service.
 func (b *between) NoteRejected(_ context.Context, r *footfallv1.NoteRejectedRequest) (*footfallv1.NoteRejectedResponse, error) {
 	for _, ev := range r.GetEvents()[:min(len(r.GetEvents()), maxNotified)] {
-		b.host.NoteRejected(ev.GetCustomerId(), ev.GetEventId(), messages.Fault{Field: ev.GetField(), Reason: ev.GetReason()})
+		b.host.NoteRejected(ev.GetCustomerId(), ev.GetEventId(), messages.FieldError{Field: ev.GetField(), Reason: ev.GetReason()})
 	}
 	return &footfallv1.NoteRejectedResponse{}, nil
 }
@@ -97,7 +97,7 @@ type refusals struct {
 }
 
 // note adds a rejected event, unless this node owns its shard. It reports whether it did.
-func (r *refusals) note(nodes *router, shard int, customerID, eventID string, f messages.Fault) (added bool) {
+func (r *refusals) note(nodes *router, shard int, customerID, eventID string, f messages.FieldError) (added bool) {
 	if nodes == nil || nodes.answers(shard) {
 		return false
 	}

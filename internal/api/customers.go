@@ -57,7 +57,7 @@ func (s *Customers) GetCustomer(ctx context.Context, r *footfallv1.GetCustomerRe
 		return nil, f
 	}
 	if r.GetAt() != nil && !r.GetAt().IsValid() {
-		return nil, &messages.Fault{Field: "at", Reason: "is not a valid time"}
+		return nil, &messages.FieldError{Field: "at", Reason: "is not a valid time"}
 	}
 	shard := messages.ShardOf(r.GetCustomerId(), s.id.Shards)
 	if r.GetAllowStale() && s.nodes != nil && !s.nodes.answers(shard) {
@@ -99,7 +99,7 @@ func (s *Customers) get(ctx context.Context, r *footfallv1.GetCustomerRequest) (
 	}
 	if ms := r.GetAt().AsTime().UnixMilli(); s.past != nil && r.GetAt() != nil && ms < a.AsOf {
 		c, err := s.getPast(ctx, r, a, ms)
-		if _, unknown := errors.AsType[*messages.Fault](err); !unknown || ms < a.Record.Lifetime().LastEvent {
+		if _, unknown := errors.AsType[*messages.FieldError](err); !unknown || ms < a.Record.Lifetime().LastEvent {
 			return c, err
 		}
 		// Nothing has happened since, so the present state answers, too.
@@ -163,21 +163,21 @@ func joined[T any](ctx context.Context, ask func(context.Context) (T, error)) (T
 func (s *Customers) BatchGetCustomers(ctx context.Context, r *footfallv1.BatchGetCustomersRequest) (*footfallv1.BatchGetCustomersResponse, error) {
 	ids := r.GetCustomerIds()
 	if len(ids) == 0 || len(ids) > maxBatch {
-		return nil, &messages.Fault{Field: "customer_ids", Reason: fmt.Sprintf("must name 1 to %d customers, not %d", maxBatch, len(ids))}
+		return nil, &messages.FieldError{Field: "customer_ids", Reason: fmt.Sprintf("must name 1 to %d customers, not %d", maxBatch, len(ids))}
 	}
 	seen := make(map[string]int, len(ids))
 	for i, id := range ids {
 		field := "customer_ids[" + strconv.Itoa(i) + "]"
 		if f := s.validateIDs(id, ""); f != nil {
-			return nil, &messages.Fault{Field: field, Reason: f.Reason}
+			return nil, &messages.FieldError{Field: field, Reason: f.Reason}
 		}
 		if first, ok := seen[id]; ok {
-			return nil, &messages.Fault{Field: field, Reason: fmt.Sprintf("repeats customer_ids[%d]", first)}
+			return nil, &messages.FieldError{Field: field, Reason: fmt.Sprintf("repeats customer_ids[%d]", first)}
 		}
 		seen[id] = i
 	}
 	if r.GetAt() != nil && !r.GetAt().IsValid() {
-		return nil, &messages.Fault{Field: "at", Reason: "is not a valid time"}
+		return nil, &messages.FieldError{Field: "at", Reason: "is not a valid time"}
 	}
 	if s.nodes == nil {
 		return s.getLocal(ctx, r)
@@ -229,7 +229,7 @@ func (s *Customers) GetHistory(ctx context.Context, r *footfallv1.GetHistoryRequ
 	case limit == 0:
 		limit = defaultHistory
 	case limit > maxHistory:
-		return nil, &messages.Fault{Field: "limit", Reason: fmt.Sprintf("must be at most %d", maxHistory)}
+		return nil, &messages.FieldError{Field: "limit", Reason: fmt.Sprintf("must be at most %d", maxHistory)}
 	}
 	shard := messages.ShardOf(id, s.id.Shards)
 	return route(ctx, s.nodes, shard,
@@ -279,7 +279,7 @@ var readRules, _ = messages.NewRules(nil)
 
 // validateIDs checks the IDs of a request by the same rules as those of events. eventID may be
 // empty.
-func (s *Customers) validateIDs(customerID, eventID string) *messages.Fault {
+func (s *Customers) validateIDs(customerID, eventID string) *messages.FieldError {
 	v := s.validator
 	v.Rules = readRules
 	probe := footfallv1.Event{EventId: eventID, CustomerId: customerID}
@@ -288,7 +288,7 @@ func (s *Customers) validateIDs(customerID, eventID string) *messages.Fault {
 	}
 	switch f := v.Validate(&probe); f.Field {
 	case "event_id":
-		return &messages.Fault{Field: "wait_for", Reason: f.Reason}
+		return &messages.FieldError{Field: "wait_for", Reason: f.Reason}
 	case "customer_id":
 		return f
 	default: // the probe has no time, which is a fault, too
@@ -305,10 +305,10 @@ func featureTime(a *actors.Answer, at *timestamppb.Timestamp) (int64, error) {
 	}
 	ms, last := at.AsTime().UnixMilli(), a.Record.Lifetime().LastEvent
 	if ms < last {
-		return 0, &messages.Fault{Field: "at", Reason: fmt.Sprintf("must not be before %s, the latest event of customer %q: this node has no warehouse with earlier states", formatTime(last), a.CustomerID)}
+		return 0, &messages.FieldError{Field: "at", Reason: fmt.Sprintf("must not be before %s, the latest event of customer %q: this node has no warehouse with earlier states", formatTime(last), a.CustomerID)}
 	}
 	if at.AsTime().Year() > 2200 {
-		return 0, &messages.Fault{Field: "at", Reason: "must not be after 2200"}
+		return 0, &messages.FieldError{Field: "at", Reason: "must not be after 2200"}
 	}
 	return ms, nil
 }

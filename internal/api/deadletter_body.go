@@ -102,8 +102,8 @@ func deadLetterJSON(l *footfallv1.DeadLetter) (string, error) {
 			if err := json.Compact(&lines, ev.Raw); err != nil {
 				return "", fmt.Errorf("the body is not JSON of events: %w", err)
 			}
-		case ev.Fault != nil:
-			return "", errors.New("the body " + ev.Fault.Reason)
+		case ev.FieldError != nil:
+			return "", errors.New("the body " + ev.FieldError.Reason)
 		default:
 			lines.Write(appendMessage(lines.AvailableBuffer(), ev.Event.ProtoReflect(), true))
 		}

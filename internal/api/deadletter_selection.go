@@ -20,7 +20,7 @@ func (f *deadLetterFilter) matches(l *footfallv1.DeadLetter) bool {
 	if f.reason == "" {
 		return true
 	}
-	fault := messages.Fault{Field: l.GetField(), Reason: l.GetReason()}
+	fault := messages.FieldError{Field: l.GetField(), Reason: l.GetReason()}
 	return strings.Contains(strings.ToLower(fault.Error()), strings.ToLower(f.reason))
 }
 
@@ -37,18 +37,18 @@ type selection struct {
 func newSelection(ids []string, all bool, f deadLetterFilter) (*selection, error) {
 	switch {
 	case all && len(ids) > 0:
-		return nil, &messages.Fault{Field: "ids", Reason: "must be empty if all is set"}
+		return nil, &messages.FieldError{Field: "ids", Reason: "must be empty if all is set"}
 	case all:
 		return &selection{all: true, filter: f}, nil
 	case !f.empty():
-		return nil, &messages.Fault{Field: "all", Reason: "must be set to select by reason, customer_id or source"}
+		return nil, &messages.FieldError{Field: "all", Reason: "must be set to select by reason, customer_id or source"}
 	case len(ids) == 0 || len(ids) > maxDeadLetters:
-		return nil, &messages.Fault{Field: "ids", Reason: fmt.Sprintf("must name 1 to %d dead letters, not %d; or set all", maxDeadLetters, len(ids))}
+		return nil, &messages.FieldError{Field: "ids", Reason: fmt.Sprintf("must name 1 to %d dead letters, not %d; or set all", maxDeadLetters, len(ids))}
 	}
 	s := &selection{ids: ids, left: make(map[string]bool, len(ids))}
 	for i, id := range ids {
 		if id == "" {
-			return nil, &messages.Fault{Field: fmt.Sprintf("ids[%d]", i), Reason: "is empty"}
+			return nil, &messages.FieldError{Field: fmt.Sprintf("ids[%d]", i), Reason: "is empty"}
 		}
 		s.left[id] = true
 	}
@@ -57,7 +57,7 @@ func newSelection(ids []string, all bool, f deadLetterFilter) (*selection, error
 
 func selectOne(id string) (*selection, error) {
 	if id == "" {
-		return nil, &messages.Fault{Field: "id", Reason: "is required"}
+		return nil, &messages.FieldError{Field: "id", Reason: "is required"}
 	}
 	return newSelection([]string{id}, false, deadLetterFilter{})
 }

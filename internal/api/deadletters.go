@@ -58,7 +58,7 @@ func (s *Admin) ListDeadLetters(ctx context.Context, r *footfallv1.ListDeadLette
 	case limit == 0:
 		limit = defaultDeadLetters
 	case limit > maxDeadLetters:
-		return nil, &messages.Fault{Field: "limit", Reason: fmt.Sprintf("must be at most %d", maxDeadLetters)}
+		return nil, &messages.FieldError{Field: "limit", Reason: fmt.Sprintf("must be at most %d", maxDeadLetters)}
 	}
 	letters, more, err := s.dead.list(ctx, deadLetterFilter{r.GetReason(), r.GetCustomerId(), r.GetSource()}, limit)
 	if err != nil {
@@ -93,7 +93,7 @@ func (s *Admin) ReplayDeadLetters(ctx context.Context, r *footfallv1.ReplayDeadL
 func (s *Admin) FixDeadLetter(ctx context.Context, r *footfallv1.FixDeadLetterRequest) (*footfallv1.FixDeadLetterResponse, error) {
 	n := len(r.GetEvents())
 	if n == 0 || n > messages.MaxEvents {
-		return nil, &messages.Fault{Field: "events", Reason: fmt.Sprintf("must hold 1 to %d events, not %d", messages.MaxEvents, n)}
+		return nil, &messages.FieldError{Field: "events", Reason: fmt.Sprintf("must hold 1 to %d events, not %d", messages.MaxEvents, n)}
 	}
 	if err := s.dead.fix(ctx, r.GetId(), r.GetEvents()); err != nil {
 		return nil, err
@@ -177,7 +177,7 @@ func (d *deadLetters) replay(ctx context.Context, sel *selection) (*footfallv1.R
 		}
 		if invalid >= 0 {
 			ev := &events[invalid]
-			refuse(&footfallv1.DeadLetterRefusal{Id: l.GetId(), EventId: clip(ev.EventID), Field: eventField(events, invalid), Reason: ev.Fault.Reason})
+			refuse(&footfallv1.DeadLetterRefusal{Id: l.GetId(), EventId: clip(ev.EventID), Field: eventField(events, invalid), Reason: ev.FieldError.Reason})
 			return messages.KeepDeadLetter, nil
 		}
 		response.Replayed++
@@ -211,7 +211,7 @@ func (d *deadLetters) fix(ctx context.Context, id string, replacement []*footfal
 		case err != nil:
 			return messages.KeepDeadLetter, err
 		case invalid >= 0:
-			return messages.KeepDeadLetter, &messages.Fault{Field: eventField(events, invalid), Reason: events[invalid].Fault.Reason}
+			return messages.KeepDeadLetter, &messages.FieldError{Field: eventField(events, invalid), Reason: events[invalid].FieldError.Reason}
 		}
 		fixed = true
 		return messages.RemoveDeadLetter, nil
@@ -286,7 +286,7 @@ func noDeadLetter(id string) error {
 
 // eventField returns the field of an event's fault, with the event's index if there are several.
 func eventField(events []messages.DecodedEvent, i int) string {
-	field := events[i].Fault.Field
+	field := events[i].FieldError.Field
 	if len(events) == 1 {
 		return field
 	}

@@ -130,9 +130,9 @@ func (s *Audiences) ResumeDestination(ctx context.Context, r *footfallv1.ResumeD
 func (s *Audiences) ReplayDestination(ctx context.Context, r *footfallv1.ReplayDestinationRequest) (*footfallv1.Destination, error) {
 	switch since := r.GetSince(); {
 	case since == nil:
-		return nil, &messages.Fault{Field: "since", Reason: `is required, such as "2026-03-12T08:00:00Z"`}
+		return nil, &messages.FieldError{Field: "since", Reason: `is required, such as "2026-03-12T08:00:00Z"`}
 	case since.AsTime().After(s.now()):
-		return nil, &messages.Fault{Field: "since", Reason: "must not be in the future"}
+		return nil, &messages.FieldError{Field: "since", Reason: "must not be in the future"}
 	}
 	return s.changeDestination(ctx, r.GetName(), func() error { return s.delivery.Replay(ctx, r.GetName(), r.GetSince().AsTime()) })
 }
@@ -154,7 +154,7 @@ func (s *Audiences) ListFailedCalls(ctx context.Context, r *footfallv1.ListFaile
 	}
 	limit := int(cmp.Or(r.GetLimit(), defaultFailedCalls))
 	if limit > maxFailedCalls {
-		return nil, &messages.Fault{Field: "limit", Reason: fmt.Sprintf("must be at most %d, not %d", maxFailedCalls, limit)}
+		return nil, &messages.FieldError{Field: "limit", Reason: fmt.Sprintf("must be at most %d, not %d", maxFailedCalls, limit)}
 	}
 	calls, more, err := s.delivery.Failed(ctx, r.GetName(), limit)
 	if err != nil {

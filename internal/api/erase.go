@@ -46,7 +46,7 @@ func (s *Customers) EraseCustomer(ctx context.Context, r *footfallv1.EraseCustom
 		Kind: &footfallv1.Event_Erase{Erase: &footfallv1.Erase{Reason: r.GetReason()}},
 	}
 	if f := s.validator.Validate(ev); f != nil {
-		return nil, &messages.Fault{Field: "reason", Reason: f.Reason}
+		return nil, &messages.FieldError{Field: "reason", Reason: f.Reason}
 	}
 	customer, err := s.find(ctx, id)
 	if err != nil {
@@ -72,33 +72,33 @@ func (s *Customers) EraseCustomer(ctx context.Context, r *footfallv1.EraseCustom
 		return nil, err
 	}
 	today := s.id.Calendar.DayOf(now)
-	out.Places = []*footfallv1.ErasedPlace{
-		{Place: "state", Holds: "totals, features, attributes, consents and scores", Count: customer.GetLifetime().GetEvents(), GoneBy: s.goneBy(today, keeps.OldState)},
+	out.Locations = []*footfallv1.DataLocation{
+		{Name: "state", Contents: "totals, features, attributes, consents and scores", Count: customer.GetLifetime().GetEvents(), DeletionDate: s.goneBy(today, keeps.OldState)},
 		logPlace(keeps, stored, counted, s.id.Calendar, now),
 		snapshotPlace(keeps, stored, counted, s.id.Calendar, now),
 		lettersPlace(letters, unclear, lettersErr, today),
 		{
-			Place: "transitions", Holds: "which audiences the customer entered and left, and why",
-			GoneBy: behavior.FormatDate(s.id.Calendar.DayOf(now.Add(keeps.Transitions)) + 1),
+			Name: "transitions", Contents: "which audiences the customer entered and left, and why",
+			DeletionDate: behavior.FormatDate(s.id.Calendar.DayOf(now.Add(keeps.Transitions)) + 1),
 		},
 		{
-			Place: "exports", Holds: "files that 'footfall features', 'footfall customers' and 'footfall customer export' have written",
+			Name: "exports", Contents: "files that 'footfall features', 'footfall customers' and 'footfall customer export' have written",
 			Action: "Delete the customer's rows, or the files.",
 		},
 		{
-			Place: "backups", Holds: "the state at the time of each backup",
+			Name: "backups", Contents: "the state at the time of each backup",
 			Action: fmt.Sprintf("Delete the backups from before %s. If you restore one, erase the customer again.", now.UTC().Format(time.RFC3339)),
 		},
 	}
 	if keeps.Warehouse > 0 {
-		out.Places = slices.Insert(out.Places, 3, &footfallv1.ErasedPlace{
-			Place: "warehouse", Holds: "the history of the events, and of scores and audiences",
-			GoneBy: behavior.FormatDate(s.id.Calendar.DayOf(now.Add(keeps.Warehouse))),
+		out.Locations = slices.Insert(out.Locations, 3, &footfallv1.DataLocation{
+			Name: "warehouse", Contents: "the history of the events, and of scores and audiences",
+			DeletionDate: behavior.FormatDate(s.id.Calendar.DayOf(now.Add(keeps.Warehouse))),
 		})
 	}
 	if len(keeps.Destinations) > 0 {
-		out.Places = append(out.Places, &footfallv1.ErasedPlace{
-			Place: "destinations", Holds: "what other programs got when the customer entered and left audiences",
+		out.Locations = append(out.Locations, &footfallv1.DataLocation{
+			Name: "destinations", Contents: "what other programs got when the customer entered and left audiences",
 			Action: "Erase the customer in these, too: " + strings.Join(keeps.Destinations, ", ") + ".",
 		})
 	}
@@ -203,10 +203,10 @@ func (s *Customers) goneBy(day int32, later time.Time) string {
 
 const unlimited = "The log keeps its messages without a limit of time. Set log.retention.age."
 
-func logPlace(keeps Keeps, stored actors.Stored, counted bool, cal *behavior.Calendar, now time.Time) *footfallv1.ErasedPlace {
-	p := &footfallv1.ErasedPlace{Place: "log", Holds: "the events as they were published", Count: stored.Events}
+func logPlace(keeps Keeps, stored actors.Stored, counted bool, cal *behavior.Calendar, now time.Time) *footfallv1.DataLocation {
+	p := &footfallv1.DataLocation{Name: "log", Contents: "the events as they were published", Count: stored.Events}
 	if !counted {
-		p.Holds += ", which were too many to count"
+		p.Contents += ", which were too many to count"
 	}
 	switch {
 	case keeps.Log.MaxAge <= 0:
@@ -215,33 +215,33 @@ func logPlace(keeps Keeps, stored actors.Stored, counted bool, cal *behavior.Cal
 		p.Action = fmt.Sprintf("RabbitMQ deletes a segment of a stream once it is older than %d days and a newer one was begun. "+
 			"If few events arrive, that takes longer.", int(keeps.Log.MaxAge.Hours()/24))
 	default:
-		p.GoneBy = behavior.FormatDate(cal.DayOf(now.Add(keeps.Log.MaxAge)) + 1)
+		p.DeletionDate = behavior.FormatDate(cal.DayOf(now.Add(keeps.Log.MaxAge)) + 1)
 	}
 	return p
 }
 
-func snapshotPlace(keeps Keeps, stored actors.Stored, counted bool, cal *behavior.Calendar, now time.Time) *footfallv1.ErasedPlace {
-	p := &footfallv1.ErasedPlace{Place: "base_snapshot", Holds: "the state at the beginning of the log", Count: stored.Snapshots}
+func snapshotPlace(keeps Keeps, stored actors.Stored, counted bool, cal *behavior.Calendar, now time.Time) *footfallv1.DataLocation {
+	p := &footfallv1.DataLocation{Name: "base_snapshot", Contents: "the state at the beginning of the log", Count: stored.Snapshots}
 	switch {
 	case counted && stored.Snapshots == 0:
-		p.GoneBy = behavior.FormatDate(cal.DayOf(now))
+		p.DeletionDate = behavior.FormatDate(cal.DayOf(now))
 	case keeps.Log.MaxAge <= 0:
 		p.Action = unlimited
 	default:
-		p.GoneBy = behavior.FormatDate(cal.DayOf(now.Add(keeps.Log.MaxAge)) + 1)
+		p.DeletionDate = behavior.FormatDate(cal.DayOf(now.Add(keeps.Log.MaxAge)) + 1)
 	}
 	return p
 }
 
-func lettersPlace(removed, unclear uint64, err error, today int32) *footfallv1.ErasedPlace {
-	p := &footfallv1.ErasedPlace{Place: "dead_letters", Holds: "refused events until now, also those that give another customer this ID", Count: removed}
+func lettersPlace(removed, unclear uint64, err error, today int32) *footfallv1.DataLocation {
+	p := &footfallv1.DataLocation{Name: "dead_letters", Contents: "refused events until now, also those that give another customer this ID", Count: removed}
 	switch {
 	case err != nil:
 		p.Action = "They could not be read. Run the command again later: " + brief(err.Error())
 	case unclear > 0:
 		p.Action = fmt.Sprintf("%d more messages with events of several customers name the customer. Fix or drop them: 'footfall deadletters'.", unclear)
 	default:
-		p.GoneBy = behavior.FormatDate(today)
+		p.DeletionDate = behavior.FormatDate(today)
 	}
 	return p
 }
@@ -283,7 +283,7 @@ func belongs(l *footfallv1.DeadLetter, ids []string) (own, named bool) {
 	}
 	own = true
 	for _, ev := range events {
-		is := slices.ContainsFunc(ids, ev.Names)
+		is := slices.ContainsFunc(ids, ev.Mentions)
 		own, named = own && is, named || is
 	}
 	return own, named

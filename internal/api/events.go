@@ -58,10 +58,10 @@ func (g *Ingest) serveEvents(i *interceptor, limit int64) http.HandlerFunc {
 		err = i.call(r.Context(), "POST /v1/events", func() error {
 			events, err := decodeBody(kind, body)
 			if err != nil {
-				return &messages.Fault{Field: "body", Reason: err.Error()}
+				return &messages.FieldError{Field: "body", Reason: err.Error()}
 			}
 			if len(events) == 0 {
-				return &messages.Fault{Field: "body", Reason: "holds no event"}
+				return &messages.FieldError{Field: "body", Reason: "holds no event"}
 			}
 			response, err = g.publish(r.Context(), events, applied)
 			return err
@@ -75,20 +75,20 @@ func (g *Ingest) serveEvents(i *interceptor, limit int64) http.HandlerFunc {
 }
 
 // waitsForResults reports whether a request has wait=applied, the only parameter.
-func waitsForResults(r *http.Request) (bool, *messages.Fault) {
+func waitsForResults(r *http.Request) (bool, *messages.FieldError) {
 	query := r.URL.Query()
 	wait, ok := query["wait"]
 	switch {
 	case !ok:
 		if r.URL.RawQuery != "" {
 			for _, name := range slices.Sorted(maps.Keys(query)) {
-				return false, &messages.Fault{Field: name, Reason: "no such parameter: the call takes wait"}
+				return false, &messages.FieldError{Field: name, Reason: "no such parameter: the call takes wait"}
 			}
-			return false, &messages.Fault{Reason: "the query is malformed"}
+			return false, &messages.FieldError{Reason: "the query is malformed"}
 		}
 		return false, nil
 	case len(query) > 1 || len(wait) > 1 || wait[0] != "applied":
-		return false, &messages.Fault{Field: "wait", Reason: "must be \"applied\", without other parameters: /v1/events?wait=applied"}
+		return false, &messages.FieldError{Field: "wait", Reason: "must be \"applied\", without other parameters: /v1/events?wait=applied"}
 	}
 	return true, nil
 }
@@ -102,7 +102,7 @@ func writePublishResponse(w http.ResponseWriter, response *footfallv1.PublishRes
 	if response.GetAccepted() == 0 {
 		code = http.StatusBadRequest
 		first := response.GetRejected()[0]
-		f := messages.Fault{Field: first.GetField(), Reason: first.GetReason()}
+		f := messages.FieldError{Field: first.GetField(), Reason: first.GetReason()}
 		message := f.Error()
 		if n := len(response.GetRejected()); n > 1 {
 			message = fmt.Sprintf("none of %d events was accepted; the first: %s", n, message)
@@ -191,7 +191,7 @@ func writeBodyError(w http.ResponseWriter, err error, limit int64) {
 	case errors.Is(err, errEncoding):
 		writeHTTPError(w, http.StatusUnsupportedMediaType, "unsupported_media_type", err.Error())
 	default:
-		writeError(w, statusOf(&messages.Fault{Field: "body", Reason: "cannot be read: " + err.Error()}))
+		writeError(w, statusOf(&messages.FieldError{Field: "body", Reason: "cannot be read: " + err.Error()}))
 	}
 }
 

@@ -315,9 +315,9 @@ func FuzzBody(f *testing.F) {
 			return
 		}
 		for _, ev := range events {
-			require.NotEqual(t, ev.Event == nil, ev.Fault == nil)
-			if ev.Fault != nil {
-				require.NotEmpty(t, ev.Fault.Reason)
+			require.NotEqual(t, ev.Event == nil, ev.FieldError == nil)
+			if ev.FieldError != nil {
+				require.NotEmpty(t, ev.FieldError.Reason)
 			}
 		}
 	})

@@ -36,9 +36,9 @@ func (s *Customers) checkExplainable(model string) error {
 		}
 	}
 	if len(names) == 0 {
-		return &messages.Fault{Field: "explain", Reason: "no model serves on this node"}
+		return &messages.FieldError{Field: "explain", Reason: "no model serves on this node"}
 	}
-	return &messages.Fault{Field: "explain", Reason: fmt.Sprintf("no model \"%s\" serves: the serving models are %s", brief(model), strings.Join(names, ", "))}
+	return &messages.FieldError{Field: "explain", Reason: fmt.Sprintf("no model \"%s\" serves: the serving models are %s", brief(model), strings.Join(names, ", "))}
 }
 
 // explain adds to c how much each feature contributes to a model's score.
@@ -56,9 +56,9 @@ func (s *Customers) explain(ctx context.Context, c *footfallv1.Customer, model s
 		// It was unloaded just now: name the models that serve.
 		return cmp.Or(s.checkExplainable(model), err)
 	case errors.As(err, &cannot):
-		return &messages.Fault{Field: "explain", Reason: model + ": " + cannot.Reason}
+		return &messages.FieldError{Field: "explain", Reason: model + ": " + cannot.Reason}
 	case errors.As(err, &baseline):
-		return &messages.Fault{Field: "explain", Reason: fmt.Sprintf("%s has no baseline for %s: its model.yaml needs bins or a baseline for it", model, baseline.Feature)}
+		return &messages.FieldError{Field: "explain", Reason: fmt.Sprintf("%s has no baseline for %s: its model.yaml needs bins or a baseline for it", model, baseline.Feature)}
 	default:
 		return err
 	}

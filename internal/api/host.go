@@ -24,7 +24,7 @@ type Host interface {
 	AppendRefused(ctx context.Context, shard int, events []*footfallv1.RefusedEvent) error
 	AppendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]actors.Result, error)
 	AwaitRelay(ctx context.Context, shard, source int, sequence uint64) (actors.Result, error)
-	NoteRejected(customerID, eventID string, f messages.Fault)
+	NoteRejected(customerID, eventID string, f messages.FieldError)
 
 	Ask(ctx context.Context, customerID string) (*actors.Answer, error)
 	AskMany(ctx context.Context, ids []string) ([]*actors.Answer, error)

@@ -22,7 +22,7 @@ const (
 // the most events.
 func (s *Admin) ListHotCustomers(ctx context.Context, request *footfallv1.ListHotCustomersRequest) (*footfallv1.ListHotCustomersResponse, error) {
 	if request.GetLimit() > maxHotCustomers {
-		return nil, &messages.Fault{Field: "limit", Reason: fmt.Sprintf("must be at most %d, not %d", maxHotCustomers, request.GetLimit())}
+		return nil, &messages.FieldError{Field: "limit", Reason: fmt.Sprintf("must be at most %d, not %d", maxHotCustomers, request.GetLimit())}
 	}
 	shards, err := s.selectShards(request.GetShards())
 	if err != nil {

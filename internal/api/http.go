@@ -97,13 +97,13 @@ func (p queryParser) Parse(msg proto.Message, values url.Values, filter *utiliti
 		}
 		switch {
 		case fd == nil || filter.HasCommonPrefix([]string{string(fd.Name())}):
-			return &messages.Fault{Field: name, Reason: "no such parameter" + knownParameters(fields, filter)}
+			return &messages.FieldError{Field: name, Reason: "no such parameter" + knownParameters(fields, filter)}
 		case len(values[name]) > 1 && !fd.IsList():
-			return &messages.Fault{Field: name, Reason: "is given twice"}
+			return &messages.FieldError{Field: name, Reason: "is given twice"}
 		}
 		single := url.Values{name: values[name]}
 		if err := p.DefaultQueryParser.Parse(msg, single, filter); err != nil {
-			return &messages.Fault{Field: name, Reason: "must be " + describeType(fd) + ", not \"" + brief(values[name][0]) + "\""}
+			return &messages.FieldError{Field: name, Reason: "must be " + describeType(fd) + ", not \"" + brief(values[name][0]) + "\""}
 		}
 	}
 	return nil
@@ -125,14 +125,14 @@ func acceptsQuery(r *http.Request) bool {
 }
 
 // rejectQuery returns a fault if a request to an endpoint without parameters has a query.
-func rejectQuery(r *http.Request) *messages.Fault {
+func rejectQuery(r *http.Request) *messages.FieldError {
 	if r.URL.RawQuery == "" {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.URL.Query())) {
-		return &messages.Fault{Field: name, Reason: "no such parameter: the call takes none"}
+		return &messages.FieldError{Field: name, Reason: "no such parameter: the call takes none"}
 	}
-	return &messages.Fault{Reason: "the query is malformed"}
+	return &messages.FieldError{Reason: "the query is malformed"}
 }
 
 func knownParameters(fields protoreflect.FieldDescriptors, filter *utilities.DoubleArray) string {
@@ -279,14 +279,14 @@ func (s *server) serveREST(w http.ResponseWriter, r *http.Request) {
 		r.Method = http.MethodGet // net/http drops the body
 	}
 	if r.Method == http.MethodGet && r.URL.Path == customerByQuery {
-		var f *messages.Fault
+		var f *messages.FieldError
 		if r, f = withCustomerPath(r); f != nil {
 			writeError(w, statusOf(f))
 			return
 		}
 	}
 	if strings.HasPrefix(r.URL.Path, reportsPath) {
-		var f *messages.Fault
+		var f *messages.FieldError
 		if r, f = withFormat(r); f != nil {
 			writeError(w, statusOf(f))
 			return
@@ -302,13 +302,13 @@ func (s *server) serveREST(w http.ResponseWriter, r *http.Request) {
 const customerByQuery = "/v1/customers:get"
 
 // withCustomerPath returns a request to customerByQuery as the one with the ID in its path.
-func withCustomerPath(r *http.Request) (*http.Request, *messages.Fault) {
+func withCustomerPath(r *http.Request) (*http.Request, *messages.FieldError) {
 	query := r.URL.Query()
 	switch ids := query["id"]; {
 	case len(ids) == 0 || ids[0] == "":
-		return nil, &messages.Fault{Field: "id", Reason: "is required: /v1/customers:get?id=900"}
+		return nil, &messages.FieldError{Field: "id", Reason: "is required: /v1/customers:get?id=900"}
 	case len(ids) > 1:
-		return nil, &messages.Fault{Field: "id", Reason: "is given twice"}
+		return nil, &messages.FieldError{Field: "id", Reason: "is given twice"}
 	}
 	r = r.Clone(r.Context())
 	const customers = "/v1/customers/"

@@ -71,7 +71,7 @@ func (g *Ingest) PublishApplied(ctx context.Context, batch *footfallv1.EventBatc
 
 func (g *Ingest) publishBatch(ctx context.Context, batch *footfallv1.EventBatch, applied bool) (*footfallv1.PublishResponse, error) {
 	if n := len(batch.GetEvents()); n == 0 || n > messages.MaxEvents {
-		return nil, &messages.Fault{Field: "events", Reason: fmt.Sprintf("must hold 1 to %d events, not %d", messages.MaxEvents, n)}
+		return nil, &messages.FieldError{Field: "events", Reason: fmt.Sprintf("must hold 1 to %d events, not %d", messages.MaxEvents, n)}
 	}
 	size, budget := int64(batch.SizeVT()), g.budgetOf(ctx)
 	if err := budget.acquire(size); err != nil {
@@ -109,10 +109,10 @@ func (g *Ingest) publish(ctx context.Context, events []messages.DecodedEvent, ap
 	}
 	for i := range events {
 		ev := &events[i]
-		if ev.Fault != nil {
+		if ev.FieldError != nil {
 			g.reject(response, i, ev, &remote)
 			if applied {
-				response.Results[i] = refusedResult(clip(ev.EventID), ev.Fault)
+				response.Results[i] = refusedResult(clip(ev.EventID), ev.FieldError)
 			}
 			continue
 		}
@@ -166,35 +166,35 @@ func (g *Ingest) validate(ctx context.Context, events []messages.DecodedEvent) {
 	public := access.Public(ctx)
 	for i := range events {
 		ev := &events[i]
-		if ev.Fault == nil && public {
-			ev.Fault = restrict(ev.Event)
+		if ev.FieldError == nil && public {
+			ev.FieldError = restrict(ev.Event)
 		}
-		if ev.Fault == nil {
-			ev.Fault = validator.Validate(ev.Event)
+		if ev.FieldError == nil {
+			ev.FieldError = validator.Validate(ev.Event)
 		}
-		if ev.Fault == nil && ev.Event.GetTime().AsTime().Sub(now) > maxAhead {
-			ev.Fault = &messages.Fault{Field: "time", Reason: fmt.Sprintf("%s is more than 24 h after %s, the time on this node: correct the clock of the sender",
+		if ev.FieldError == nil && ev.Event.GetTime().AsTime().Sub(now) > maxAhead {
+			ev.FieldError = &messages.FieldError{Field: "time", Reason: fmt.Sprintf("%s is more than 24 h after %s, the time on this node: correct the clock of the sender",
 				ev.Event.GetTime().AsTime().Format(time.RFC3339), now.UTC().Format(time.RFC3339))}
 		}
-		if ev.Fault == nil && ev.Event.GetIdentify().GetMerge() && !access.Allows(ctx, access.Merge) {
-			ev.Fault = &messages.Fault{Field: "identify.merge", Reason: "needs a token with the role merge: it joins two known customers"}
+		if ev.FieldError == nil && ev.Event.GetIdentify().GetMerge() && !access.Allows(ctx, access.Merge) {
+			ev.FieldError = &messages.FieldError{Field: "identify.merge", Reason: "needs a token with the role merge: it joins two known customers"}
 		}
 	}
 }
 
 // restrict limits an event to what a write key may do: it adds events and identifies guests. An attacker can read such a key in a web page. So its
 // events never replace the events of servers, and cannot use up the sequence of a producer.
-func restrict(ev *footfallv1.Event) *messages.Fault {
+func restrict(ev *footfallv1.Event) *messages.FieldError {
 	ev.Revision, ev.Producer, ev.Sequence = new(uint32(0)), "", 0
 	const needsToken = " needs the token of a server: everybody can read a write key"
 	switch k := ev.GetKind().(type) {
 	case *footfallv1.Event_Void:
-		return &messages.Fault{Field: "void", Reason: "withdrawing an event" + needsToken}
+		return &messages.FieldError{Field: "void", Reason: "withdrawing an event" + needsToken}
 	case *footfallv1.Event_Erase:
-		return &messages.Fault{Field: "erase", Reason: "erasing a customer" + needsToken}
+		return &messages.FieldError{Field: "erase", Reason: "erasing a customer" + needsToken}
 	case *footfallv1.Event_Identify:
 		if k.Identify.GetMerge() || !strings.HasPrefix(ev.GetCustomerId(), messages.GuestPrefix) {
-			return &messages.Fault{Field: "identify", Reason: "joining a customer whose ID does not begin with " + messages.GuestPrefix + needsToken}
+			return &messages.FieldError{Field: "identify", Reason: "joining a customer whose ID does not begin with " + messages.GuestPrefix + needsToken}
 		}
 	}
 	return nil
@@ -208,13 +208,13 @@ func restrict(ev *footfallv1.Event) *messages.Fault {
 func (g *Ingest) republish(ctx context.Context, events []messages.DecodedEvent) (invalid int, err error) {
 	var size int64
 	for i := range events {
-		if ev := &events[i]; ev.Fault == nil {
+		if ev := &events[i]; ev.FieldError == nil {
 			ev.Event.Producer, ev.Event.Sequence = "", 0
 			size += int64(ev.Event.SizeVT())
 		}
 	}
 	g.validate(ctx, events)
-	if i := slices.IndexFunc(events, func(ev messages.DecodedEvent) bool { return ev.Fault != nil }); i >= 0 {
+	if i := slices.IndexFunc(events, func(ev messages.DecodedEvent) bool { return ev.FieldError != nil }); i >= 0 {
 		return i, nil
 	}
 	if err := g.budget.acquire(size); err != nil {
@@ -229,20 +229,20 @@ func (g *Ingest) republish(ctx context.Context, events []messages.DecodedEvent) 
 }
 
 func (g *Ingest) reject(response *footfallv1.PublishResponse, index int, ev *messages.DecodedEvent, remote *refusals) {
-	g.metrics.rejected(ev.Fault)
+	g.metrics.rejected(ev.FieldError)
 	response.Rejected = append(response.Rejected, &footfallv1.Rejection{
 		Index:   uint32(index),
 		EventId: clip(ev.EventID),
-		Field:   ev.Fault.Field,
-		Reason:  ev.Fault.Reason,
+		Field:   ev.FieldError.Field,
+		Reason:  ev.FieldError.Reason,
 	})
 	// A query with wait_for may wait for this event at the shard's owner, if the IDs are valid.
 	probe := footfallv1.Event{EventId: ev.EventID, CustomerId: ev.CustomerID}
 	if f := g.validator.Validate(&probe); f.Field == "event_id" || f.Field == "customer_id" {
 		return
 	}
-	if !remote.note(g.nodes, g.shardOf(ev), ev.CustomerID, ev.EventID, *ev.Fault) {
-		g.host.NoteRejected(ev.CustomerID, ev.EventID, *ev.Fault)
+	if !remote.note(g.nodes, g.shardOf(ev), ev.CustomerID, ev.EventID, *ev.FieldError) {
+		g.host.NoteRejected(ev.CustomerID, ev.EventID, *ev.FieldError)
 	}
 }
 

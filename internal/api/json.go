@@ -219,7 +219,7 @@ func appendValue(b []byte, fd protoreflect.FieldDescriptor, v protoreflect.Value
 		b = base64.StdEncoding.AppendEncode(b, v.Bytes())
 		return append(b, '"')
 	case protoreflect.EnumKind:
-		return appendString(b, messages.EnumWord(fd.Enum(), v.Enum()))
+		return appendString(b, messages.EnumName(fd.Enum(), v.Enum()))
 	default:
 		return appendMessage(b, v.Message(), sparse)
 	}
@@ -257,7 +257,7 @@ func appendTime(b []byte, m protoreflect.Message) []byte {
 	return append(b, '"')
 }
 
-// unmarshal decodes a request body. The error is a *messages.Fault that names the field.
+// unmarshal decodes a request body. The error is a *messages.FieldError that names the field.
 func unmarshal(body []byte, m proto.Message) error {
 	if f := messages.UnmarshalJSON(body, m, "the body"); f != nil {
 		f.Field = cmp.Or(f.Field, "body")

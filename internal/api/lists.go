@@ -42,7 +42,7 @@ func (s *Customers) list(ctx context.Context, r *footfallv1.ListCustomersRequest
 	case r.GetLimit() == 0:
 		r.Limit = defaultListed
 	case r.GetLimit() > maxListed:
-		return nil, &messages.Fault{Field: "limit", Reason: fmt.Sprintf("must be at most %d; ask for the next page to get more", maxListed)}
+		return nil, &messages.FieldError{Field: "limit", Reason: fmt.Sprintf("must be at most %d; ask for the next page to get more", maxListed)}
 	}
 	if _, err := s.selection(ctx, r); err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func (s *Customers) compile(ctx context.Context, field, text string, compile fun
 		e, err = compile(text, s.modelNames(ctx))
 	}
 	if fault, ok := errors.AsType[*expression.Error](err); ok {
-		return nil, &messages.Fault{Field: field, Reason: fault.Error()}
+		return nil, &messages.FieldError{Field: field, Reason: fault.Error()}
 	}
 	return e, err
 }
@@ -115,7 +115,7 @@ func cutAscending(order string) (text string, ascending bool) {
 // page says where a list continues: after a customer of a shard.
 type page struct {
 	shard int
-	after *footfallv1.CustomerPlace
+	after *footfallv1.ListCursor
 }
 
 // digest tells requests for different lists apart.
@@ -146,7 +146,7 @@ func parsePage(r *footfallv1.ListCustomersRequest, audience string) (page, error
 		err = proto.Unmarshal(b, &p)
 	}
 	if err != nil || p.GetList().GetLimit() != digest(r, audience) {
-		return page{}, &messages.Fault{Field: "page", Reason: "must be next_page of a response to the same request"}
+		return page{}, &messages.FieldError{Field: "page", Reason: "must be next_page of a response to the same request"}
 	}
 	return page{int(p.GetShard()), p.GetAfter()}, nil
 }
@@ -221,7 +221,7 @@ func (l *lister) sorted(ctx context.Context) {
 	for _, part := range l.parts {
 		more = more || part.GetMore()
 		for i, c := range part.GetCustomers() {
-			all = append(all, entry{placeOf(part.GetPlaces()[i]), c})
+			all = append(all, entry{placeOf(part.GetCursors()[i]), c})
 		}
 	}
 	slices.SortFunc(all, func(a, b entry) int { return a.place.Compare(b.place) })
@@ -233,7 +233,7 @@ func (l *lister) sorted(ctx context.Context) {
 	}
 	if more && len(all) > 0 {
 		last := all[len(all)-1].place
-		l.next = &page{after: &footfallv1.CustomerPlace{Rank: last.Rank, CustomerId: last.ID}}
+		l.next = &page{after: &footfallv1.ListCursor{Rank: last.Rank, CustomerId: last.ID}}
 	}
 }
 
@@ -261,7 +261,7 @@ func (l *lister) byShard(ctx context.Context) {
 			if part.GetMore() || n < len(part.GetCustomers()) {
 				l.next = &page{shard: shard}
 				if n > 0 {
-					l.next.after = part.GetPlaces()[n-1]
+					l.next.after = part.GetCursors()[n-1]
 				}
 				return
 			}
@@ -300,7 +300,7 @@ func patient(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, time.Duration(shardPatience*float64(time.Until(deadline))))
 }
 
-func placeOf(p *footfallv1.CustomerPlace) actors.Place {
+func placeOf(p *footfallv1.ListCursor) actors.Place {
 	return actors.Place{Rank: p.GetRank(), ID: p.GetCustomerId()}
 }
 
@@ -334,7 +334,7 @@ func (s *Customers) selectLocal(ctx context.Context, r *footfallv1.SelectCustome
 	for i := range found.Customers {
 		c := &found.Customers[i]
 		out.Customers = append(out.Customers, listed(c))
-		out.Places = append(out.Places, &footfallv1.CustomerPlace{Rank: c.Place.Rank, CustomerId: c.Place.ID})
+		out.Cursors = append(out.Cursors, &footfallv1.ListCursor{Rank: c.Place.Rank, CustomerId: c.Place.ID})
 	}
 	return out, nil
 }

@@ -65,7 +65,7 @@ type scripted struct {
 	mu       sync.Mutex
 	appended map[int][]*footfallv1.Event
 	refused  []*footfallv1.RefusedEvent
-	rejected map[string]messages.Fault
+	rejected map[string]messages.FieldError
 
 	appendErr func(shard int) error
 	askErr    error
@@ -167,11 +167,11 @@ func (h *scripted) AwaitRelay(context.Context, int, int, uint64) (actors.Result,
 	return actors.Result{Outcome: behavior.Applied}, nil
 }
 
-func (h *scripted) NoteRejected(customerID, eventID string, f messages.Fault) {
+func (h *scripted) NoteRejected(customerID, eventID string, f messages.FieldError) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.rejected == nil {
-		h.rejected = map[string]messages.Fault{}
+		h.rejected = map[string]messages.FieldError{}
 	}
 	h.rejected[customerID+" "+eventID] = f
 }

@@ -151,19 +151,13 @@ func (s *Admin) AdmitMembers(ctx context.Context, r *footfallv1.AdmitMembersRequ
 	return &footfallv1.AdmitMembersResponse{}, s.nodes.AdmitMembers(ctx, r.GetMembers())
 }
 
-// DrainMember implements the gRPC service.
-func (s *Admin) DrainMember(ctx context.Context, r *footfallv1.DrainMemberRequest) (*footfallv1.DrainMemberResponse, error) {
-	_, err := s.DrainMembers(ctx, &footfallv1.DrainMembersRequest{Members: []string{r.GetMember()}, Force: r.GetForce()})
-	return &footfallv1.DrainMemberResponse{}, err
-}
-
 // checkNamed checks the names of members that a request drains or admits.
 func (s *Admin) checkNamed(names []string) error {
 	if s.nodes == nil {
 		return status.Error(codes.FailedPrecondition, "this node is not part of a cluster, so no other node can take over its shards: stop it instead")
 	}
 	if len(names) == 0 {
-		return &messages.Fault{Field: "members", Reason: "must name at least one member"}
+		return &messages.FieldError{Field: "members", Reason: "must name at least one member"}
 	}
 	return nil
 }

@@ -71,9 +71,6 @@ func TestDrainMembers(t *testing.T) {
 		_, err := s.DrainMembers(t.Context(), &footfallv1.DrainMembersRequest{Members: []string{"n2", "n3"}})
 		require.Equal(t, test.code, status.Code(err))
 		require.Equal(t, []string{"n2", "n3"}, c.drained)
-		_, err = s.DrainMember(t.Context(), &footfallv1.DrainMemberRequest{Member: "n2"})
-		require.Equal(t, test.code, status.Code(err))
-		require.Equal(t, []string{"n2"}, c.drained)
 	}
 	_, err := s.DrainMembers(t.Context(), &footfallv1.DrainMembersRequest{})
 	require.Equal(t, codes.InvalidArgument, status.Code(err))

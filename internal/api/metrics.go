@@ -154,7 +154,7 @@ func (m *Metrics) tracked(r *http.Request, status int) {
 	m.trackers.WithLabelValues(protocol, result).Inc()
 }
 
-func (m *Metrics) rejected(f *messages.Fault) {
+func (m *Metrics) rejected(f *messages.FieldError) {
 	reason := f.Field
 	if i := strings.IndexAny(reason, ".["); i >= 0 {
 		reason = reason[:i]

@@ -127,13 +127,13 @@ func mergeVersion(all []nodeVersion, withNode bool) *footfallv1.ModelVersion {
 		return cmp.Compare(rankOf(a.version.GetState(), versionStates), rankOf(b.version.GetState(), versionStates))
 	}).version
 	out := proto.CloneOf(best) // keeps fields that only newer nodes know
-	out.Rows, out.Places = 0, nil
+	out.Rows, out.Nodes = 0, nil
 	var (
 		devices []string
 		trials  []*footfallv1.ModelTrial
 	)
 	for _, v := range all {
-		p := &footfallv1.ModelPlace{Node: v.node, State: v.version.GetState(), Rows: v.version.GetRows(), Error: v.version.GetError()}
+		p := &footfallv1.ModelPlacement{Node: v.node, State: v.version.GetState(), Rows: v.version.GetRows(), Error: v.version.GetError()}
 		if v.version.GetDevice() != "" {
 			p.Devices = strings.Split(v.version.GetDevice(), ",")
 		}
@@ -145,7 +145,7 @@ func mergeVersion(all []nodeVersion, withNode bool) *footfallv1.ModelVersion {
 		}
 		out.Rows += p.GetRows()
 		if rollout.VersionState(p.GetState()) != rollout.Idle {
-			out.Places = append(out.Places, p)
+			out.Nodes = append(out.Nodes, p)
 		}
 		if t := v.version.GetTrial(); t != nil && v.newest {
 			trials = append(trials, t)

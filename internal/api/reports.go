@@ -169,7 +169,7 @@ func parseReportParameter(msg proto.Message, name string, values []string) bool 
 }
 
 // withFormat returns a request for a report with the parameter format as one with the header Accept: spreadsheets and links cannot set headers.
-func withFormat(r *http.Request) (*http.Request, *messages.Fault) {
+func withFormat(r *http.Request) (*http.Request, *messages.FieldError) {
 	query := r.URL.Query()
 	types := map[string]string{"csv": typeCSV, "json": typeJSON}
 	format := query.Get("format")
@@ -177,7 +177,7 @@ func withFormat(r *http.Request) (*http.Request, *messages.Fault) {
 		return r, nil
 	}
 	if types[format] == "" {
-		return nil, &messages.Fault{Field: "format", Reason: "must be json or csv, not " + strconv.Quote(brief(format))}
+		return nil, &messages.FieldError{Field: "format", Reason: "must be json or csv, not " + strconv.Quote(brief(format))}
 	}
 	r = r.Clone(r.Context())
 	r.Header.Set("Accept", types[format])

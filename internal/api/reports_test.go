@@ -38,7 +38,7 @@ func (counting) List() *footfallv1.ListReportsResponse {
 
 func (counting) Make(ctx context.Context, r *footfallv1.GetReportRequest, gather func(context.Context, *footfallv1.GetReportCubeRequest) ([]*footfallv1.ReportCube, error)) (*footfallv1.Report, error) {
 	if r.GetParameters()["by"] == "" {
-		return nil, &messages.Fault{Field: "by", Reason: "is required"}
+		return nil, &messages.FieldError{Field: "by", Reason: "is required"}
 	}
 	parts, err := gather(ctx, &footfallv1.GetReportCubeRequest{Report: r.GetName(), Parameters: r.GetParameters()})
 	if err != nil {

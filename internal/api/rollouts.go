@@ -31,7 +31,7 @@ func (s *Admin) CanaryModel(ctx context.Context, r *footfallv1.CanaryModelReques
 		share = defaultCanary
 	}
 	if !(share > 0 && share < 1) {
-		return nil, &messages.Fault{Field: "share", Reason: "must be above 0 and below 1: to serve all customers, promote the version"}
+		return nil, &messages.FieldError{Field: "share", Reason: "must be above 0 and below 1: to serve all customers, promote the version"}
 	}
 	return s.change(ctx, rollout.Change{
 		Action: string(rollout.Canary), Model: r.GetName(), Version: r.GetVersion(), Share: share,
@@ -45,7 +45,7 @@ func (s *Admin) ShadowModel(ctx context.Context, r *footfallv1.ShadowModelReques
 		share = 1
 	}
 	if !(share > 0 && share <= 1) {
-		return nil, &messages.Fault{Field: "share", Reason: "must be above 0, and at most 1"}
+		return nil, &messages.FieldError{Field: "share", Reason: "must be above 0, and at most 1"}
 	}
 	return s.change(ctx, rollout.Change{
 		Action: string(rollout.Shadow), Model: r.GetName(), Version: r.GetVersion(), Share: share,
@@ -61,7 +61,7 @@ func (s *Admin) PromoteModel(ctx context.Context, r *footfallv1.PromoteModelRequ
 func (s *Admin) RollbackModel(ctx context.Context, r *footfallv1.RollbackModelRequest) (*footfallv1.Model, error) {
 	reason := r.GetReason()
 	if len(reason) > maxReason || !utf8.ValidString(reason) {
-		return nil, &messages.Fault{Field: "reason", Reason: "must be UTF-8 of at most 500 bytes"}
+		return nil, &messages.FieldError{Field: "reason", Reason: "must be UTF-8 of at most 500 bytes"}
 	}
 	return s.change(ctx, rollout.Change{Action: rollout.Rollback, Model: r.GetName(), Reason: reason}, nil)
 }
@@ -77,7 +77,7 @@ func (s *Admin) change(ctx context.Context, c rollout.Change, l *footfallv1.Roll
 	}{{"limits.error_share", l.GetErrorShare(), 0, 1}, {"limits.slowdown", l.GetSlowdown(), 1, 1e6}, {"limits.shift", l.GetShift(), 0, 1e6}} {
 		// 0 means that the request does not set the limit.
 		if f.value != 0 && !(f.value >= f.least && f.value <= f.most) {
-			return nil, &messages.Fault{Field: f.name, Reason: fmt.Sprintf("must be from %v to %v, or 0 for the default, not %v", f.least, f.most, f.value)}
+			return nil, &messages.FieldError{Field: f.name, Reason: fmt.Sprintf("must be from %v to %v, or 0 for the default, not %v", f.least, f.most, f.value)}
 		}
 	}
 	c.Limits = rollout.Limits{MinRows: l.GetMinRows(), ErrorShare: l.GetErrorShare(), Slowdown: l.GetSlowdown(), Shift: l.GetShift()}
@@ -107,7 +107,7 @@ func modelStatus(err error) error {
 	case errors.As(err, &other):
 		return status.Error(codes.Aborted, err.Error())
 	case errors.As(err, &archive):
-		return &messages.Fault{Field: "archive", Reason: archive.Err.Error()}
+		return &messages.FieldError{Field: "archive", Reason: archive.Err.Error()}
 	default:
 		return err
 	}

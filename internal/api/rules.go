@@ -42,7 +42,7 @@ func (s *Admin) GetRules(ctx context.Context, _ *footfallv1.GetRulesRequest) (*f
 // SetRules implements the gRPC service. Of two calls at the same time, one may lose its change.
 func (s *Admin) SetRules(ctx context.Context, r *footfallv1.SetRulesRequest) (*footfallv1.EventRules, error) {
 	if r.EarliestDate == nil && len(r.GetMissingIds()) == 0 && !r.GetSetMissingIds() && !r.GetUpdateTimezone() {
-		return nil, &messages.Fault{Reason: "nothing to change: set earliest_date, missing_ids or update_timezone"}
+		return nil, &messages.FieldError{Reason: "nothing to change: set earliest_date, missing_ids or update_timezone"}
 	}
 	log, err := s.logRules(ctx)
 	if err != nil {
@@ -75,13 +75,13 @@ func (s *Admin) SetRules(ctx context.Context, r *footfallv1.SetRulesRequest) (*f
 }
 
 // validateEarliest refuses dates that have not begun: every event would be refused.
-func (s *Admin) validateEarliest(date string) *messages.Fault {
+func (s *Admin) validateEarliest(date string) *messages.FieldError {
 	day, err := behavior.ParseDate(date)
 	switch today := s.id.Calendar.DayOf(s.now()); {
 	case err != nil:
-		return &messages.Fault{Field: "earliest_date", Reason: fmt.Sprintf("must be a date such as \"1990-01-01\", not %q", brief(date))}
+		return &messages.FieldError{Field: "earliest_date", Reason: fmt.Sprintf("must be a date such as \"1990-01-01\", not %q", brief(date))}
 	case day > today:
-		return &messages.Fault{Field: "earliest_date", Reason: fmt.Sprintf("must not be after %s, which is today in %s, not %s", behavior.FormatDate(today), s.id.Timezone, date)}
+		return &messages.FieldError{Field: "earliest_date", Reason: fmt.Sprintf("must not be after %s, which is today in %s, not %s", behavior.FormatDate(today), s.id.Timezone, date)}
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func (s *Customers) GetSales(ctx context.Context, r *footfallv1.GetSalesRequest)
 	case days == 0:
 		days = defaultSalesDays
 	case days > actors.SalesDays:
-		return nil, &messages.Fault{Field: "days", Reason: fmt.Sprintf("must be at most %d", actors.SalesDays)}
+		return nil, &messages.FieldError{Field: "days", Reason: fmt.Sprintf("must be at most %d", actors.SalesDays)}
 	}
 	out := &footfallv1.Sales{Currency: s.id.Currency}
 	var (

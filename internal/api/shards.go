@@ -48,7 +48,6 @@ func (s *Admin) localShards() *footfallv1.ListShardsResponse {
 			QueryRate:       st.Rates.Queries,
 			Events:          st.Events,
 			Repeated:        st.Duplicates,
-			Duplicates:      st.Duplicates,
 			Rejected:        st.Rejected,
 			Unscored:        st.Unscored,
 			Sweeping:        st.Sweeping,

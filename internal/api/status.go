@@ -50,7 +50,7 @@ func statusOf(err error) *status.Status {
 		return nil
 	}
 	var (
-		fault     *messages.Fault
+		fault     *messages.FieldError
 		notFound  *actors.NotFoundError
 		rejected  *actors.RejectedError
 		busy      *actors.BusyError

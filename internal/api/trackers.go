@@ -156,10 +156,10 @@ func (s *server) publishCalls(r *http.Request, path string, body []byte) error {
 		}
 	}
 	if unreadable != nil {
-		fault := &messages.Fault{Reason: "the request cannot be read: " + unreadable.Error()}
+		fault := &messages.FieldError{Reason: "the request cannot be read: " + unreadable.Error()}
 		s.interceptor.metrics.rejected(fault)
 		s.trackers.Refuse(senderOf(r), "the request cannot be read: 'footfall deadletters' shows it")
-		return s.ingest.keepRefused(ctx, path, []messages.DecodedEvent{{Fault: fault, Raw: body}})
+		return s.ingest.keepRefused(ctx, path, []messages.DecodedEvent{{FieldError: fault, Raw: body}})
 	}
 	if err := s.ingest.publishCalls(ctx, path, batch.Calls); err != nil {
 		return err
@@ -217,10 +217,10 @@ func (g *Ingest) keepRefused(ctx context.Context, path string, events []messages
 	byShard := map[int][]*footfallv1.RefusedEvent{}
 	for i := range events {
 		ev := &events[i]
-		if ev.Fault == nil {
+		if ev.FieldError == nil {
 			continue
 		}
-		refused := &footfallv1.RefusedEvent{CustomerId: clip(ev.CustomerID), EventId: clip(ev.EventID), Field: ev.Fault.Field, Reason: ev.Fault.Reason}
+		refused := &footfallv1.RefusedEvent{CustomerId: clip(ev.CustomerID), EventId: clip(ev.EventID), Field: ev.FieldError.Field, Reason: ev.FieldError.Reason}
 		if ev.Event != nil {
 			refused.Body = appendMessage(nil, ev.Event.ProtoReflect(), true)
 		}

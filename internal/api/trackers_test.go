@@ -125,7 +125,7 @@ func TestTrackersKeepRefusedEvents(t *testing.T) {
 	require.Equal(t, accepted, s.post(t, "/v1/batch", batchOf(badCall, trackedOrder, `"text"`)).body)
 	var refused []bool
 	for _, c := range usage.calls[""] {
-		refused = append(refused, c.Events[0].Fault != nil)
+		refused = append(refused, c.Events[0].FieldError != nil)
 	}
 	require.Equal(t, []bool{true, false, true}, refused, "the counts of the names")
 	require.Len(t, host.appended[messages.ShardOf("900", shardsOfTest)], 1)
@@ -139,7 +139,7 @@ func TestTrackersKeepRefusedEvents(t *testing.T) {
 	require.Contains(t, string(bad.GetBody()), `"currency":"EURO"`)
 	events, err := messages.DecodeEvents(messages.JSONRecord, bad.GetBody())
 	require.NoError(t, err)
-	require.Nil(t, events[0].Fault)
+	require.Nil(t, events[0].FieldError)
 	require.Equal(t, "POST /v1/batch\n\n\"text\"", string(byCustomer[""].GetBody()))
 
 	// No replay can take a request for events of Footfall, which may erase customers.

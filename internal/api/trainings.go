@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"footfall/inference"
 	"footfall/messages"
@@ -34,15 +35,15 @@ const (
 // RequestTraining implements the gRPC service.
 func (s *Admin) RequestTraining(ctx context.Context, r *footfallv1.RequestTrainingRequest) (*footfallv1.TrainingRequest, error) {
 	if n := len(r.GetModels()); n > maxTrainedModels {
-		return nil, &messages.Fault{Field: "models", Reason: fmt.Sprintf("has %d names; at most %d are possible", n, maxTrainedModels)}
+		return nil, &messages.FieldError{Field: "models", Reason: fmt.Sprintf("has %d names; at most %d are possible", n, maxTrainedModels)}
 	}
 	for i, name := range r.GetModels() {
 		if !inference.ValidName(name) {
-			return nil, &messages.Fault{Field: fmt.Sprintf("models[%d]", i), Reason: fmt.Sprintf("%q is not the name of a model", brief(name))}
+			return nil, &messages.FieldError{Field: fmt.Sprintf("models[%d]", i), Reason: fmt.Sprintf("%q is not the name of a model", brief(name))}
 		}
 	}
 	if text := r.GetText(); len(text) > maxReason || !utf8.ValidString(text) {
-		return nil, &messages.Fault{Field: "text", Reason: fmt.Sprintf("must be UTF-8 of at most %d bytes", maxReason)}
+		return nil, &messages.FieldError{Field: "text", Reason: fmt.Sprintf("must be UTF-8 of at most %d bytes", maxReason)}
 	}
 	return route(ctx, s.nodes, clockShard,
 		func(ctx context.Context) (*footfallv1.TrainingRequest, error) {
@@ -57,10 +58,10 @@ func (s *Admin) RequestTraining(ctx context.Context, r *footfallv1.RequestTraini
 func (s *Admin) ReportTraining(ctx context.Context, r *footfallv1.ReportTrainingRequest) (*footfallv1.ReportTrainingResponse, error) {
 	result := r.GetResult()
 	if !inference.ValidName(result.GetModel()) {
-		return nil, &messages.Fault{Field: "result.model", Reason: fmt.Sprintf("%q is not the name of a model", brief(result.GetModel()))}
+		return nil, &messages.FieldError{Field: "result.model", Reason: fmt.Sprintf("%q is not the name of a model", brief(result.GetModel()))}
 	}
 	if n := proto.Size(result); n > maxTrainingResult {
-		return nil, &messages.Fault{Field: "result", Reason: fmt.Sprintf("has %d bytes; at most %d are possible", n, maxTrainingResult)}
+		return nil, &messages.FieldError{Field: "result", Reason: fmt.Sprintf("has %d bytes; at most %d are possible", n, maxTrainingResult)}
 	}
 	return &footfallv1.ReportTrainingResponse{}, s.trainings.Report(ctx, result)
 }

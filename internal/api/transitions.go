@@ -253,7 +253,7 @@ func (s *Audiences) parsePosition(text string) ([]*footfallv1.TransitionPosition
 	if text == "" {
 		return at, nil
 	}
-	fault := &messages.Fault{Field: "after", Reason: "is not a position of this cluster's transitions: use one from an earlier response, or none"}
+	fault := &messages.FieldError{Field: "after", Reason: "is not a position of this cluster's transitions: use one from an earlier response, or none"}
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(b) == 0 || b[0] != positionVersion {
 		return nil, fault
@@ -362,7 +362,7 @@ func (s *Audiences) serveTransitions(i *interceptor, w http.ResponseWriter, r *h
 func feedParameters(r *http.Request) (after string, only []string, err error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		return "", nil, &messages.Fault{Reason: "the query is malformed"}
+		return "", nil, &messages.FieldError{Reason: "the query is malformed"}
 	}
 	after = r.Header.Get("Last-Event-ID")
 	for name, values := range query {
@@ -376,7 +376,7 @@ func feedParameters(r *http.Request) (after string, only []string, err error) {
 				only = append(only, strings.Split(v, ",")...)
 			}
 		default:
-			return "", nil, &messages.Fault{Field: name, Reason: "no such parameter: the call takes after, audiences"}
+			return "", nil, &messages.FieldError{Field: name, Reason: "no such parameter: the call takes after, audiences"}
 		}
 	}
 	return after, only, nil

@@ -86,7 +86,7 @@ func fillWith(t testing.TB, s *storage.Storage, shards, customers int, value fun
 		require.NoError(t, err)
 		m := &footfallv1.CheckpointMeta{
 			NextOffset: 3, Sum: messages.RecordSum(first.Type, first.Body), LastTick: "2017-01-31", Clock: footfallv1.ClockMode_CLOCK_MODE_DRIVEN,
-			Customers: uint64(len(of[shard])), Events: 1000, Duplicates: 3, EpochRead: epoch, Sweeping: true,
+			Customers: uint64(len(of[shard])), Events: 1000, Repeated: 3, EpochRead: epoch, Sweeping: true,
 			Producers: []*footfallv1.ProducerMark{{Producer: "till-1", Sequence: 9, Seen: bytes.Repeat([]byte{0xff}, 128)}},
 			Models:    []*footfallv1.ModelRef{{Model: "churn_risk", Version: "1"}},
 		}

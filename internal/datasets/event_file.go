@@ -228,7 +228,7 @@ type chunk struct {
 	first  int64
 	rows   [][]byte
 	events []*footfallv1.Event
-	faults []*messages.Fault
+	faults []*messages.FieldError
 	err    error
 	done   chan struct{}
 }
@@ -305,10 +305,10 @@ func convertRows(ctx context.Context, rows iter.Seq2[[]byte, error], w *historyW
 }
 
 func (c *chunk) decode() {
-	c.events, c.faults = make([]*footfallv1.Event, len(c.rows)), make([]*messages.Fault, len(c.rows))
+	c.events, c.faults = make([]*footfallv1.Event, len(c.rows)), make([]*messages.FieldError, len(c.rows))
 	for i, raw := range c.rows {
 		if raw == nil {
-			c.faults[i] = &messages.Fault{Reason: fmt.Sprintf("the row is larger than %d bytes", messages.MaxJSONEvent)}
+			c.faults[i] = &messages.FieldError{Reason: fmt.Sprintf("the row is larger than %d bytes", messages.MaxJSONEvent)}
 			continue
 		}
 		ev, f := messages.DecodeJSONEvent(raw)

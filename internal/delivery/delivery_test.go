@@ -270,7 +270,7 @@ func TestPauseAndReplay(t *testing.T) {
 	commitRounds(o, 0, after, 8, 1, "ann")
 	require.Eventually(t, func() bool { return len(r.got("ann")) == 3 }, within, time.Millisecond)
 
-	_, isFault := errors.AsType[*messages.Fault](o.service.Pause(t.Context(), "cmr"))
+	_, isFault := errors.AsType[*messages.FieldError](o.service.Pause(t.Context(), "cmr"))
 	require.True(t, isFault)
 }
 

@@ -85,7 +85,7 @@ func (s *Service) find(name string) (*destination, error) {
 			return d, nil
 		}
 	}
-	return nil, &messages.Fault{Field: "name", Reason: fmt.Sprintf("there is no destination %q in the configuration of this node", name)}
+	return nil, &messages.FieldError{Field: "name", Reason: fmt.Sprintf("there is no destination %q in the configuration of this node", name)}
 }
 
 // readStates reads what operators have decided on any node.

@@ -134,23 +134,23 @@ func (s *splitter) split(m sourceMessage) *splitResult {
 }
 
 // read decodes and validates the events. It returns a fault if the whole message is rejected.
-func (s *splitter) read() (reason rejectReason, f *messages.Fault) {
+func (s *splitter) read() (reason rejectReason, f *messages.FieldError) {
 	m := &s.src
 	// These texts come from publishers and may be very long.
 	switch {
 	case len(m.body) > maxMessageBytes:
-		return rejectTooLarge, &messages.Fault{Reason: fmt.Sprintf("the message has %d bytes, more than %d", len(m.body), maxMessageBytes)}
+		return rejectTooLarge, &messages.FieldError{Reason: fmt.Sprintf("the message has %d bytes, more than %d", len(m.body), maxMessageBytes)}
 	case !plainEncoding(m.encoding):
-		return rejectContent, &messages.Fault{Field: "content_encoding", Reason: fmt.Sprintf("must be empty, not %s", quoted(m.encoding))}
+		return rejectContent, &messages.FieldError{Field: "content_encoding", Reason: fmt.Sprintf("must be empty, not %s", quoted(m.encoding))}
 	case len(m.body) == 0:
-		return rejectNoEvent, &messages.Fault{Reason: "the message is empty"}
+		return rejectNoEvent, &messages.FieldError{Reason: "the message is empty"}
 	}
 	switch mediaType(m.contentType) {
 	case messages.ContentJSON:
 		return s.readJSON()
 	case messages.ContentProtobuf:
 	default:
-		return rejectContent, &messages.Fault{Field: "content_type", Reason: fmt.Sprintf("must be %s or %s, not %s", messages.ContentProtobuf, messages.ContentJSON, quoted(m.contentType))}
+		return rejectContent, &messages.FieldError{Field: "content_type", Reason: fmt.Sprintf("must be %s or %s, not %s", messages.ContentProtobuf, messages.ContentJSON, quoted(m.contentType))}
 	}
 	switch m.typeName {
 	case messages.TypeEvent:
@@ -159,9 +159,9 @@ func (s *splitter) read() (reason rejectReason, f *messages.Fault) {
 	case messages.TypeBatch:
 		return s.readBatch()
 	case messages.TypeControl:
-		return rejectContent, &messages.Fault{Field: "type", Reason: "control records are for nodes"}
+		return rejectContent, &messages.FieldError{Field: "type", Reason: "control records are for nodes"}
 	default:
-		return rejectContent, &messages.Fault{Field: "type", Reason: fmt.Sprintf("must be %s or %s with protobuf, not %s", messages.TypeEvent, messages.TypeBatch, quoted(m.typeName))}
+		return rejectContent, &messages.FieldError{Field: "type", Reason: fmt.Sprintf("must be %s or %s with protobuf, not %s", messages.TypeEvent, messages.TypeBatch, quoted(m.typeName))}
 	}
 }
 
@@ -183,10 +183,10 @@ func mediaType(contentType string) string {
 	return strings.ToLower(strings.TrimSpace(word))
 }
 
-func (s *splitter) readJSON() (reason rejectReason, f *messages.Fault) {
+func (s *splitter) readJSON() (reason rejectReason, f *messages.FieldError) {
 	parts, err := messages.SplitJSONEvents(s.src.body)
 	if err != nil {
-		return rejectUnreadable, &messages.Fault{Reason: err.Error()}
+		return rejectUnreadable, &messages.FieldError{Reason: err.Error()}
 	}
 	if len(parts) == 0 {
 		return rejectNoEvent, noEvent
@@ -222,7 +222,7 @@ func (s *splitter) encode(ev *footfallv1.Event) []byte {
 
 // readBatch reads a batch like the readers of a log: it ignores unknown fields, and rejects a batch
 // that it cannot read to the end as a whole.
-func (s *splitter) readBatch() (reason rejectReason, f *messages.Fault) {
+func (s *splitter) readBatch() (reason rejectReason, f *messages.FieldError) {
 	events, f := messages.CheckBatch(s.src.body)
 	switch {
 	case f != nil:
@@ -230,7 +230,7 @@ func (s *splitter) readBatch() (reason rejectReason, f *messages.Fault) {
 	case events == 0:
 		return rejectNoEvent, noEvent
 	case events > messages.MaxEvents:
-		return rejectTooLarge, &messages.Fault{Reason: fmt.Sprintf("the message holds %d events, more than %d", events, messages.MaxEvents)}
+		return rejectTooLarge, &messages.FieldError{Reason: fmt.Sprintf("the message holds %d events, more than %d", events, messages.MaxEvents)}
 	}
 	index := 0
 	for b := s.src.body; len(b) > 0; {
@@ -244,19 +244,19 @@ func (s *splitter) readBatch() (reason rejectReason, f *messages.Fault) {
 	return 0, nil
 }
 
-var noEvent = &messages.Fault{Reason: "the message holds no event"}
+var noEvent = &messages.FieldError{Reason: "the message holds no event"}
 
 func (s *splitter) readProtobuf(index int, raw []byte) {
 	// The strings point into the message: dead letters clone them.
 	ev := &footfallv1.Event{}
-	reason, f := rejectUnreadable, (*messages.Fault)(nil)
+	reason, f := rejectUnreadable, (*messages.FieldError)(nil)
 	if err := ev.UnmarshalVTUnsafe(raw); err != nil {
-		f = &messages.Fault{Reason: "unreadable event: " + err.Error()}
+		f = &messages.FieldError{Reason: "unreadable event: " + err.Error()}
 	} else {
 		reason, f = rejectInvalid, s.rules.Validate(ev)
 	}
 	if f == nil && eventField(len(raw)) > maxMessageBytes {
-		reason, f = rejectTooLarge, &messages.Fault{Reason: fmt.Sprintf("the event has %d bytes and does not fit into a message of the log", len(raw))}
+		reason, f = rejectTooLarge, &messages.FieldError{Reason: fmt.Sprintf("the event has %d bytes and does not fit into a message of the log", len(raw))}
 	}
 	if f != nil {
 		s.reject(reason, f, index, raw, messages.ContentProtobuf, messages.TypeEvent, ev.EventId, ev.CustomerId)
@@ -271,7 +271,7 @@ func (s *splitter) add(customerID string, raw []byte) {
 
 // makeBatches groups the valid events by shard. It returns a fault if one shard gets more batches
 // than readers of the log could recognise when the message is republished.
-func (s *splitter) makeBatches() *messages.Fault {
+func (s *splitter) makeBatches() *messages.FieldError {
 	if len(s.valid) > 1 {
 		slices.SortStableFunc(s.valid, func(a, b validEvent) int { return cmp.Compare(a.shard, b.shard) })
 	}
@@ -292,7 +292,7 @@ func (s *splitter) makeBatches() *messages.Fault {
 			n++
 		}
 		if number == maxRecentBatches {
-			return &messages.Fault{Reason: fmt.Sprintf("the message holds too many events of shard %d, more than %d messages of the log: send it in parts", shard, maxRecentBatches)}
+			return &messages.FieldError{Reason: fmt.Sprintf("the message holds too many events of shard %d, more than %d messages of the log: send it in parts", shard, maxRecentBatches)}
 		}
 		start := len(s.bodies)
 		for _, ev := range rest[:n] {
@@ -338,13 +338,13 @@ func clone(h hash.Hash) hash.Hash {
 }
 
 // rejectMessage rejects the whole message.
-func (s *splitter) rejectMessage(reason rejectReason, f *messages.Fault) *splitResult {
+func (s *splitter) rejectMessage(reason rejectReason, f *messages.FieldError) *splitResult {
 	s.out.batches, s.out.rejected, s.out.events = s.out.batches[:0], s.out.rejected[:0], 0
 	s.reject(reason, f, 0, s.src.body, s.src.contentType, s.src.typeName, "", "")
 	return &s.out
 }
 
-func (s *splitter) reject(reason rejectReason, f *messages.Fault, index int, body []byte, contentType, typeName, eventID, customerID string) {
+func (s *splitter) reject(reason rejectReason, f *messages.FieldError, index int, body []byte, contentType, typeName, eventID, customerID string) {
 	var sum [sha256.Size]byte
 	s.out.rejected = append(s.out.rejected, rejected{reason, &footfallv1.DeadLetter{
 		Id:          fmt.Sprintf("unsharded-%s-%d", hex.EncodeToString(s.digest.Sum(sum[:0])[:16]), index),
@@ -361,7 +361,7 @@ func (s *splitter) reject(reason rejectReason, f *messages.Fault, index int, bod
 }
 
 // clip copies a publisher's text, as valid UTF-8 of at most limit bytes.
-func clip(s string, limit int) string { return strings.Clone(messages.ClipText(s, limit)) }
+func clip(s string, limit int) string { return strings.Clone(messages.TruncateText(s, limit)) }
 
 // quoted quotes the beginning of a publisher's text for a reason.
 func quoted(s string) string { return fmt.Sprintf("%q", clip(s, 64)) }

@@ -269,7 +269,7 @@ func TestSplitRejects(t *testing.T) {
 			require.Len(t, out.rejected, 1)
 			r := out.rejected[0]
 			require.Equal(t, c.why, r.reason)
-			require.Equal(t, c.reason, (&messages.Fault{Field: r.deadLetter.Field, Reason: r.deadLetter.Reason}).Error())
+			require.Equal(t, c.reason, (&messages.FieldError{Field: r.deadLetter.Field, Reason: r.deadLetter.Reason}).Error())
 			require.Equal(t, c.in.body, r.deadLetter.Body)
 			require.Equal(t, "footfall.unsharded", r.deadLetter.Source)
 			require.Equal(t, c.in.typeName, r.deadLetter.Type)

@@ -75,7 +75,7 @@ func (q *DeadLetterQueue) Put(ctx context.Context, deadLetters ...*footfallv1.De
 
 // deadLetterMessage converts a dead letter into a message of a node.
 func deadLetterMessage(l *footfallv1.DeadLetter, user string) amqp.Publishing {
-	fault := messages.Fault{Field: clip(l.GetField(), maxReasonText), Reason: clip(l.GetReason(), maxReasonText)}
+	fault := messages.FieldError{Field: clip(l.GetField(), maxReasonText), Reason: clip(l.GetReason(), maxReasonText)}
 	position := strconv.FormatUint(uint64(l.GetIndex()), 10)
 	if _, ok := shardOfSource(l.GetSource()); ok {
 		position = strconv.FormatInt(l.GetOffset(), 10) + "/" + position

@@ -170,7 +170,7 @@ func (c *call) refund(f *facts, list []facts) {
 	if v, ok := money(f[repaid]); ok {
 		o.paid, o.known = v, true
 	}
-	r := &footfallv1.Refund{BasketId: c.knownID(f[orderID]), Currency: f[currency], Reason: messages.ClipText(f[reason], messages.MaxText)}
+	r := &footfallv1.Refund{BasketId: c.knownID(f[orderID]), Currency: f[currency], Reason: messages.TruncateText(f[reason], messages.MaxText)}
 	r.Amount = cmp.Or(f[repaid], f[total], f[subtotal], f[revenue]) // the validator refuses what cannot be read
 	if o.known {
 		r.Amount = messages.FormatMoney(magnitude(o.paid))
@@ -234,7 +234,7 @@ func (c *call) pageView(f *facts, _ []facts) { c.view("", f[category]) }
 
 func (c *call) view(product, department string) {
 	c.event(c.callID).Kind = &footfallv1.Event_PageView{PageView: &footfallv1.PageView{
-		Url: messages.ClipText(c.url, messages.MaxURL), ProductId: label(product), Department: label(department),
+		Url: messages.TruncateText(c.url, messages.MaxURL), ProductId: label(product), Department: label(department),
 	}}
 }
 

@@ -128,7 +128,7 @@ func Decode(r *Request) (*Batch, error) {
 	people := make([]person, len(parts))
 	batch.Calls = make([]Call, len(parts))
 	var made atomic.Int64
-	messages.InParallel(len(parts), func(i int) {
+	messages.ParallelFor(len(parts), func(i int) {
 		if made.Load() > maxParts {
 			return
 		}
@@ -199,7 +199,7 @@ func (c *call) decode(d *decoder, part []byte) {
 	c.decoder, c.Call, c.person, c.callID, c.url, c.lines, c.part, c.properties = d, Call{}, person{}, "", "", 0, part, nil
 	if err := c.parse(); err != nil {
 		c.Name, c.at = "invalid", d.Received
-		c.Events = []messages.DecodedEvent{{Fault: &messages.Fault{Reason: err.Error()}, Raw: part}}
+		c.Events = []messages.DecodedEvent{{FieldError: &messages.FieldError{Reason: err.Error()}, Raw: part}}
 		return
 	}
 	c.read(c)
@@ -242,7 +242,7 @@ func (c *call) identities(user, guest string) {
 
 // knownID returns an ID as imports read it, or "" if the text stands for a missing one: by the rules, or 0 and false, which PHP writes.
 func (d *decoder) knownID(id string) string {
-	id = messages.WholeID(id)
+	id = messages.TrimFloatSuffix(id)
 	if id == "0" || id == "false" || d.Rules.IsMissing(id) {
 		return ""
 	}

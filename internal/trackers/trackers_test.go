@@ -172,7 +172,7 @@ func TestInvalidCalls(t *testing.T) {
 	refused := 0
 	for _, c := range calls {
 		for _, ev := range c.Events {
-			if ev.Fault != nil {
+			if ev.FieldError != nil {
 				refused++
 				require.NotEmpty(t, ev.Raw)
 			}
@@ -183,8 +183,8 @@ func TestInvalidCalls(t *testing.T) {
 	// Neither does a trait that is a whole document.
 	deep := strings.Repeat(`{"x":[`, 200) + strings.Repeat(`]}`, 200)
 	calls = decode(t, Request{Path: "/v1/batch", Body: []byte(`{"batch":[{"type":"identify","userId":"kim","traits":` + deep + `},{"type":"page","userId":"kim"}]}`)})
-	require.NotNil(t, calls[0].Events[0].Fault)
-	require.Nil(t, calls[1].Events[0].Fault)
+	require.NotNil(t, calls[0].Events[0].FieldError)
+	require.Nil(t, calls[1].Events[0].FieldError)
 }
 
 func TestManyCalls(t *testing.T) {
@@ -242,7 +242,7 @@ func FuzzDecode(f *testing.F) {
 			require.LessOrEqual(t, len(c.Name), messages.MaxName)
 			for _, ev := range c.Events {
 				if ev.Event == nil {
-					require.NotNil(t, ev.Fault)
+					require.NotNil(t, ev.FieldError)
 					require.NotNil(t, ev.Raw)
 				}
 			}

@@ -59,7 +59,7 @@ func (r *reader) text(v *fastjson.Value) string {
 }
 
 // label returns a name that is short enough for an event.
-func label(s string) string { return messages.ClipText(s, messages.MaxName) }
+func label(s string) string { return messages.TruncateText(s, messages.MaxName) }
 
 // layouts are the forms of times. Without a zone, they are in UTC.
 var layouts = []string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05Z07", "2006-01-02 15:04:05", time.DateOnly}

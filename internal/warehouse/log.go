@@ -215,7 +215,7 @@ func (r *Event) Message(lines []OrderLine) (*footfallv1.Event, error) {
 		if err != nil {
 			return nil, err
 		}
-		if len(decoded) != 1 || decoded[0].Fault != nil {
+		if len(decoded) != 1 || decoded[0].FieldError != nil {
 			return nil, fmt.Errorf("the event at %d.%d could not be read when it was written", r.LogOffset, r.LogIndex)
 		}
 		return decoded[0].Event, nil
@@ -316,6 +316,6 @@ func BroughtOrders(raw []byte) bool {
 	if err := c.UnmarshalVT(raw); err != nil {
 		return false
 	}
-	rec, err := behavior.Load(c.GetRelay().GetJoin())
+	rec, err := behavior.Load(c.GetRelay().GetMergeState())
 	return err == nil && rec.HasOrders()
 }

@@ -89,7 +89,7 @@ func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (
 	return rec, scores, members, err
 }
 
-// checkWhole fails with *messages.Fault if the warehouse lacks purchases that the present state has: it may be younger than the customer.
+// checkWhole fails with *messages.FieldError if the warehouse lacks purchases that the present state has: it may be younger than the customer.
 func checkWhole(today *actors.Answer, events []*footfallv1.Event) error {
 	rec, err := actors.FoldCustomer(today.CustomerID, today.Calendar, events)
 	if err != nil {
@@ -100,7 +100,7 @@ func checkWhole(today *actors.Answer, events []*footfallv1.Event) error {
 		have = rec.Lifetime().Purchases
 	}
 	if want := today.Record.Lifetime().Purchases; have < want {
-		return &messages.Fault{Field: "at", Reason: fmt.Sprintf(
+		return &messages.FieldError{Field: "at", Reason: fmt.Sprintf(
 			"earlier states of customer %q are not known: the warehouse has %d of the %d purchases, since it began after the first ones", today.CustomerID, have, want)}
 	}
 	return nil

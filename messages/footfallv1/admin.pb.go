@@ -177,10 +177,11 @@ func (x *Cluster) GetUnsharded() *UnshardedQueue {
 	return nil
 }
 
-// Outage says what the cluster does not do at the moment: answer for customers of some shards, or accept events.
+// Outage describes a current loss of service: some shards are not served, or events are not
+// accepted.
 type Outage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty if no events are accepted.
+	// The unserved shards; empty if the outage is that events are not accepted.
 	Shards []uint32 `protobuf:"varint,1,rep,packed,name=shards,proto3" json:"shards,omitempty"`
 	// Not set if it is not known.
 	Since         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
@@ -240,7 +241,8 @@ func (x *Outage) GetReason() string {
 	return ""
 }
 
-// UnshardedQueue has the events of publishers that name no shard, until a member has moved them to the logs of their shards.
+// UnshardedQueue holds events that were published without a shard, until a member moves them to
+// their shards' logs.
 type UnshardedQueue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Messages that no member has received yet.
@@ -307,7 +309,7 @@ func (x *UnshardedQueue) GetMember() string {
 type Member struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// joining, active, draining, drained, stopped (in order), or missing.
+	// joining, active, draining, drained, stopped (shut down gracefully), or missing.
 	State       string   `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	Roles       []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
 	Devices     []string `protobuf:"bytes,4,rep,name=devices,proto3" json:"devices,omitempty"`
@@ -319,7 +321,7 @@ type Member struct {
 	Started *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=started,proto3" json:"started,omitempty"`
 	// The availability zone, as configured.
 	Zone string `protobuf:"bytes,10,opt,name=zone,proto3" json:"zone,omitempty"`
-	// The bytes of memory that customers may take.
+	// The memory budget for resident customers, in bytes.
 	MemoryBudget  uint64 `protobuf:"varint,11,opt,name=memory_budget,json=memoryBudget,proto3" json:"memory_budget,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -432,99 +434,9 @@ func (x *Member) GetMemoryBudget() uint64 {
 	return 0
 }
 
-type DrainMemberRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the member.
-	Member string `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
-	// Drain the member even if no other active member can take its shards.
-	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *DrainMemberRequest) Reset() {
-	*x = DrainMemberRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[5]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *DrainMemberRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*DrainMemberRequest) ProtoMessage() {}
-
-func (x *DrainMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[5]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use DrainMemberRequest.ProtoReflect.Descriptor instead.
-func (*DrainMemberRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *DrainMemberRequest) GetMember() string {
-	if x != nil {
-		return x.Member
-	}
-	return ""
-}
-
-func (x *DrainMemberRequest) GetForce() bool {
-	if x != nil {
-		return x.Force
-	}
-	return false
-}
-
-type DrainMemberResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *DrainMemberResponse) Reset() {
-	*x = DrainMemberResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *DrainMemberResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*DrainMemberResponse) ProtoMessage() {}
-
-func (x *DrainMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use DrainMemberResponse.ProtoReflect.Descriptor instead.
-func (*DrainMemberResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{6}
-}
-
 type DrainMembersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The names of the members. They need not run.
+	// The names of the members. They do not have to be running.
 	Members []string `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
 	// Drain them even if no other active member can take their shards.
 	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
@@ -534,7 +446,7 @@ type DrainMembersRequest struct {
 
 func (x *DrainMembersRequest) Reset() {
 	*x = DrainMembersRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[7]
+	mi := &file_footfall_v1_admin_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -546,7 +458,7 @@ func (x *DrainMembersRequest) String() string {
 func (*DrainMembersRequest) ProtoMessage() {}
 
 func (x *DrainMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[7]
+	mi := &file_footfall_v1_admin_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -559,7 +471,7 @@ func (x *DrainMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainMembersRequest.ProtoReflect.Descriptor instead.
 func (*DrainMembersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DrainMembersRequest) GetMembers() []string {
@@ -584,7 +496,7 @@ type DrainMembersResponse struct {
 
 func (x *DrainMembersResponse) Reset() {
 	*x = DrainMembersResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[8]
+	mi := &file_footfall_v1_admin_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -596,7 +508,7 @@ func (x *DrainMembersResponse) String() string {
 func (*DrainMembersResponse) ProtoMessage() {}
 
 func (x *DrainMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[8]
+	mi := &file_footfall_v1_admin_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -609,7 +521,7 @@ func (x *DrainMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainMembersResponse.ProtoReflect.Descriptor instead.
 func (*DrainMembersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{6}
 }
 
 type AdmitMembersRequest struct {
@@ -621,7 +533,7 @@ type AdmitMembersRequest struct {
 
 func (x *AdmitMembersRequest) Reset() {
 	*x = AdmitMembersRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[9]
+	mi := &file_footfall_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -633,7 +545,7 @@ func (x *AdmitMembersRequest) String() string {
 func (*AdmitMembersRequest) ProtoMessage() {}
 
 func (x *AdmitMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[9]
+	mi := &file_footfall_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -646,7 +558,7 @@ func (x *AdmitMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitMembersRequest.ProtoReflect.Descriptor instead.
 func (*AdmitMembersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AdmitMembersRequest) GetMembers() []string {
@@ -664,7 +576,7 @@ type AdmitMembersResponse struct {
 
 func (x *AdmitMembersResponse) Reset() {
 	*x = AdmitMembersResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[10]
+	mi := &file_footfall_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -676,7 +588,7 @@ func (x *AdmitMembersResponse) String() string {
 func (*AdmitMembersResponse) ProtoMessage() {}
 
 func (x *AdmitMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[10]
+	mi := &file_footfall_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -689,7 +601,7 @@ func (x *AdmitMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitMembersResponse.ProtoReflect.Descriptor instead.
 func (*AdmitMembersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 type ListShardsRequest struct {
@@ -700,7 +612,7 @@ type ListShardsRequest struct {
 
 func (x *ListShardsRequest) Reset() {
 	*x = ListShardsRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[11]
+	mi := &file_footfall_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -712,7 +624,7 @@ func (x *ListShardsRequest) String() string {
 func (*ListShardsRequest) ProtoMessage() {}
 
 func (x *ListShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[11]
+	mi := &file_footfall_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -725,7 +637,7 @@ func (x *ListShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShardsRequest.ProtoReflect.Descriptor instead.
 func (*ListShardsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 type ListShardsResponse struct {
@@ -740,7 +652,7 @@ type ListShardsResponse struct {
 
 func (x *ListShardsResponse) Reset() {
 	*x = ListShardsResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[12]
+	mi := &file_footfall_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -752,7 +664,7 @@ func (x *ListShardsResponse) String() string {
 func (*ListShardsResponse) ProtoMessage() {}
 
 func (x *ListShardsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[12]
+	mi := &file_footfall_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -765,7 +677,7 @@ func (x *ListShardsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShardsResponse.ProtoReflect.Descriptor instead.
 func (*ListShardsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListShardsResponse) GetShards() []*Shard {
@@ -793,8 +705,8 @@ type Shard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Shard uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	Owner string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
-	// idle, acquiring, recovering, active, draining or failed; lapsed if the owner runs the shard but may not answer for it, because
-	// its lease has ended; unknown if the owner does not answer.
+	// idle, acquiring, recovering, active, draining or failed; lapsed if the owner runs the shard but
+	// may not answer for it, because its lease has ended; unknown if the owner does not answer.
 	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	Epoch uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// The offset of the last folded message; -1 before the first.
@@ -804,11 +716,9 @@ type Shard struct {
 	Customers uint64 `protobuf:"varint,7,opt,name=customers,proto3" json:"customers,omitempty"`
 	Resident  uint64 `protobuf:"varint,8,opt,name=resident,proto3" json:"resident,omitempty"`
 	// Events per second over the last ten seconds.
-	Rate   float64 `protobuf:"fixed64,9,opt,name=rate,proto3" json:"rate,omitempty"`
-	Events uint64  `protobuf:"varint,10,opt,name=events,proto3" json:"events,omitempty"`
-	// The former name of repeated, until the next release.
-	Duplicates uint64 `protobuf:"varint,11,opt,name=duplicates,proto3" json:"duplicates,omitempty"`
-	Rejected   uint64 `protobuf:"varint,12,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	Rate     float64 `protobuf:"fixed64,9,opt,name=rate,proto3" json:"rate,omitempty"`
+	Events   uint64  `protobuf:"varint,10,opt,name=events,proto3" json:"events,omitempty"`
+	Rejected uint64  `protobuf:"varint,12,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	// The number of customers whose latest state is not scored yet.
 	Unscored       uint64                 `protobuf:"varint,13,opt,name=unscored,proto3" json:"unscored,omitempty"`
 	LastTick       string                 `protobuf:"bytes,14,opt,name=last_tick,json=lastTick,proto3" json:"last_tick,omitempty"`
@@ -820,14 +730,14 @@ type Shard struct {
 	Sweeping bool `protobuf:"varint,18,opt,name=sweeping,proto3" json:"sweeping,omitempty"`
 	// How long the owner took to take the shard over: to load its state and catch up with the log.
 	TookOverSeconds float64 `protobuf:"fixed64,19,opt,name=took_over_seconds,json=tookOverSeconds,proto3" json:"took_over_seconds,omitempty"`
-	// The load over the last ten seconds: the share of one core that folding took, the bytes of folded messages per second, and
-	// the answered queries per second.
+	// The load over the last ten seconds: the share of one core that folding took, the bytes of
+	// folded messages per second, and the answered queries per second.
 	ApplyShare float64 `protobuf:"fixed64,20,opt,name=apply_share,json=applyShare,proto3" json:"apply_share,omitempty"`
 	BytesRate  float64 `protobuf:"fixed64,21,opt,name=bytes_rate,json=bytesRate,proto3" json:"bytes_rate,omitempty"`
 	QueryRate  float64 `protobuf:"fixed64,22,opt,name=query_rate,json=queryRate,proto3" json:"query_rate,omitempty"`
-	// Events that changed nothing, because they were known.
+	// The number of events that had been applied before and were ignored.
 	Repeated uint64 `protobuf:"varint,23,opt,name=repeated,proto3" json:"repeated,omitempty"`
-	// Since when the node has the shard without serving it.
+	// Since when the node has owned the shard without serving it.
 	UnservedSince *timestamppb.Timestamp `protobuf:"bytes,24,opt,name=unserved_since,json=unservedSince,proto3" json:"unserved_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -835,7 +745,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[13]
+	mi := &file_footfall_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -847,7 +757,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[13]
+	mi := &file_footfall_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -860,7 +770,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Shard) GetShard() uint32 {
@@ -929,13 +839,6 @@ func (x *Shard) GetRate() float64 {
 func (x *Shard) GetEvents() uint64 {
 	if x != nil {
 		return x.Events
-	}
-	return 0
-}
-
-func (x *Shard) GetDuplicates() uint64 {
-	if x != nil {
-		return x.Duplicates
 	}
 	return 0
 }
@@ -1043,7 +946,7 @@ type ListHotCustomersRequest struct {
 
 func (x *ListHotCustomersRequest) Reset() {
 	*x = ListHotCustomersRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[14]
+	mi := &file_footfall_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1055,7 +958,7 @@ func (x *ListHotCustomersRequest) String() string {
 func (*ListHotCustomersRequest) ProtoMessage() {}
 
 func (x *ListHotCustomersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[14]
+	mi := &file_footfall_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1068,7 +971,7 @@ func (x *ListHotCustomersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHotCustomersRequest.ProtoReflect.Descriptor instead.
 func (*ListHotCustomersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListHotCustomersRequest) GetLimit() uint32 {
@@ -1097,7 +1000,7 @@ type ListHotCustomersResponse struct {
 
 func (x *ListHotCustomersResponse) Reset() {
 	*x = ListHotCustomersResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[15]
+	mi := &file_footfall_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1109,7 +1012,7 @@ func (x *ListHotCustomersResponse) String() string {
 func (*ListHotCustomersResponse) ProtoMessage() {}
 
 func (x *ListHotCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[15]
+	mi := &file_footfall_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1122,7 +1025,7 @@ func (x *ListHotCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHotCustomersResponse.ProtoReflect.Descriptor instead.
 func (*ListHotCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListHotCustomersResponse) GetCustomers() []*HotCustomer {
@@ -1139,7 +1042,7 @@ func (x *ListHotCustomersResponse) GetMissing() []uint32 {
 	return nil
 }
 
-// HotCustomer is a heavy hitter: a customer that many events of a shard come from.
+// HotCustomer is a heavy hitter: a customer with a large share of a shard's events.
 type HotCustomer struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	CustomerId string                 `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
@@ -1147,7 +1050,8 @@ type HotCustomer struct {
 	Owner      string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Events per second over the last one or two minutes.
 	Rate float64 `protobuf:"fixed64,4,opt,name=rate,proto3" json:"rate,omitempty"`
-	// The estimated number of events in that time, with events of the minute before counted half. It is at most error too high.
+	// The estimated number of events in that time, with events of the previous minute counted half.
+	// It overestimates by at most error.
 	Events        uint64 `protobuf:"varint,5,opt,name=events,proto3" json:"events,omitempty"`
 	Error         uint64 `protobuf:"varint,6,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1156,7 +1060,7 @@ type HotCustomer struct {
 
 func (x *HotCustomer) Reset() {
 	*x = HotCustomer{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[16]
+	mi := &file_footfall_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1168,7 +1072,7 @@ func (x *HotCustomer) String() string {
 func (*HotCustomer) ProtoMessage() {}
 
 func (x *HotCustomer) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[16]
+	mi := &file_footfall_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1181,7 +1085,7 @@ func (x *HotCustomer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotCustomer.ProtoReflect.Descriptor instead.
 func (*HotCustomer) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HotCustomer) GetCustomerId() string {
@@ -1234,7 +1138,7 @@ type ListModelsRequest struct {
 
 func (x *ListModelsRequest) Reset() {
 	*x = ListModelsRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[17]
+	mi := &file_footfall_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1246,7 +1150,7 @@ func (x *ListModelsRequest) String() string {
 func (*ListModelsRequest) ProtoMessage() {}
 
 func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[17]
+	mi := &file_footfall_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1259,7 +1163,7 @@ func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsRequest.ProtoReflect.Descriptor instead.
 func (*ListModelsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 type ListModelsResponse struct {
@@ -1274,7 +1178,7 @@ type ListModelsResponse struct {
 
 func (x *ListModelsResponse) Reset() {
 	*x = ListModelsResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[18]
+	mi := &file_footfall_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1190,7 @@ func (x *ListModelsResponse) String() string {
 func (*ListModelsResponse) ProtoMessage() {}
 
 func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[18]
+	mi := &file_footfall_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1203,7 @@ func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsResponse.ProtoReflect.Descriptor instead.
 func (*ListModelsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListModelsResponse) GetModels() []*Model {
@@ -1330,7 +1234,7 @@ type Model struct {
 
 func (x *Model) Reset() {
 	*x = Model{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[19]
+	mi := &file_footfall_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1342,7 +1246,7 @@ func (x *Model) String() string {
 func (*Model) ProtoMessage() {}
 
 func (x *Model) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[19]
+	mi := &file_footfall_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1355,7 +1259,7 @@ func (x *Model) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Model.ProtoReflect.Descriptor instead.
 func (*Model) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Model) GetName() string {
@@ -1404,7 +1308,7 @@ type RolloutEvent struct {
 
 func (x *RolloutEvent) Reset() {
 	*x = RolloutEvent{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[20]
+	mi := &file_footfall_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1416,7 +1320,7 @@ func (x *RolloutEvent) String() string {
 func (*RolloutEvent) ProtoMessage() {}
 
 func (x *RolloutEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[20]
+	mi := &file_footfall_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1429,7 +1333,7 @@ func (x *RolloutEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutEvent.ProtoReflect.Descriptor instead.
 func (*RolloutEvent) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RolloutEvent) GetTime() *timestamppb.Timestamp {
@@ -1474,8 +1378,8 @@ func (x *RolloutEvent) GetShare() float64 {
 	return 0
 }
 
-// ModelTrial compares a canary or shadow with the champion on the same rows. Over several nodes, rows and errors are sums,
-// means are over all rows, and shift is the largest.
+// ModelTrial compares a canary or shadow with the champion on the same rows. Across nodes, rows and
+// errors are sums, means are over all rows, and shift is the maximum.
 type ModelTrial struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Since *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
@@ -1484,8 +1388,8 @@ type ModelTrial struct {
 	Errors uint64 `protobuf:"varint,3,opt,name=errors,proto3" json:"errors,omitempty"`
 	// The population stability index of its values against the champion's.
 	Shift float64 `protobuf:"fixed64,4,opt,name=shift,proto3" json:"shift,omitempty"`
-	// The mean difference between its values and the champion's, and the mean absolute difference. For segments the latter is
-	// the share of rows with another segment.
+	// The mean difference between its values and the champion's, and the mean absolute difference.
+	// For segments the latter is the share of rows with another segment.
 	Difference         float64 `protobuf:"fixed64,5,opt,name=difference,proto3" json:"difference,omitempty"`
 	AbsoluteDifference float64 `protobuf:"fixed64,6,opt,name=absolute_difference,json=absoluteDifference,proto3" json:"absolute_difference,omitempty"`
 	// The mean duration of a run, in seconds.
@@ -1497,7 +1401,7 @@ type ModelTrial struct {
 
 func (x *ModelTrial) Reset() {
 	*x = ModelTrial{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[21]
+	mi := &file_footfall_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1509,7 +1413,7 @@ func (x *ModelTrial) String() string {
 func (*ModelTrial) ProtoMessage() {}
 
 func (x *ModelTrial) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[21]
+	mi := &file_footfall_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1522,7 +1426,7 @@ func (x *ModelTrial) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelTrial.ProtoReflect.Descriptor instead.
 func (*ModelTrial) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ModelTrial) GetSince() *timestamppb.Timestamp {
@@ -1586,11 +1490,12 @@ type RolloutLimits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of rows before any limit but error_share applies. Default: 1000.
 	MinRows uint64 `protobuf:"varint,1,opt,name=min_rows,json=minRows,proto3" json:"min_rows,omitempty"`
-	// The largest share of rows that only the champion could score, from 20 such rows on. Default: 0.01.
+	// The maximum share of rows that only the champion could score. It applies once there are 20 such
+	// rows. Default: 0.01.
 	ErrorShare float64 `protobuf:"fixed64,2,opt,name=error_share,json=errorShare,proto3" json:"error_share,omitempty"`
-	// The largest ratio of the duration of its runs to the champion's. Default: 3. 2 ms more are always allowed.
+	// The maximum ratio of its run time to the champion's, with a tolerance of 2 ms. Default: 3.
 	Slowdown float64 `protobuf:"fixed64,3,opt,name=slowdown,proto3" json:"slowdown,omitempty"`
-	// The largest ModelTrial.shift. Default: 0.25.
+	// The maximum ModelTrial.shift. Default: 0.25.
 	Shift         float64 `protobuf:"fixed64,4,opt,name=shift,proto3" json:"shift,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1598,7 +1503,7 @@ type RolloutLimits struct {
 
 func (x *RolloutLimits) Reset() {
 	*x = RolloutLimits{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[22]
+	mi := &file_footfall_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1610,7 +1515,7 @@ func (x *RolloutLimits) String() string {
 func (*RolloutLimits) ProtoMessage() {}
 
 func (x *RolloutLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[22]
+	mi := &file_footfall_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1623,7 +1528,7 @@ func (x *RolloutLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutLimits.ProtoReflect.Descriptor instead.
 func (*RolloutLimits) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RolloutLimits) GetMinRows() uint64 {
@@ -1659,7 +1564,8 @@ type CanaryModelRequest struct {
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Empty means the version on trial or, without one, the highest version.
 	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	// The share of customers that see its scores, above 0 and below 1; 0 means 0.1. A larger share includes all customers of a smaller one.
+	// The share of customers that see its scores, above 0 and below 1; 0 means 0.1. A larger share
+	// includes all customers of a smaller one.
 	Share         float64        `protobuf:"fixed64,3,opt,name=share,proto3" json:"share,omitempty"`
 	Limits        *RolloutLimits `protobuf:"bytes,4,opt,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1668,7 +1574,7 @@ type CanaryModelRequest struct {
 
 func (x *CanaryModelRequest) Reset() {
 	*x = CanaryModelRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[23]
+	mi := &file_footfall_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +1586,7 @@ func (x *CanaryModelRequest) String() string {
 func (*CanaryModelRequest) ProtoMessage() {}
 
 func (x *CanaryModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[23]
+	mi := &file_footfall_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +1599,7 @@ func (x *CanaryModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanaryModelRequest.ProtoReflect.Descriptor instead.
 func (*CanaryModelRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CanaryModelRequest) GetName() string {
@@ -1738,7 +1644,7 @@ type ShadowModelRequest struct {
 
 func (x *ShadowModelRequest) Reset() {
 	*x = ShadowModelRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[24]
+	mi := &file_footfall_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1750,7 +1656,7 @@ func (x *ShadowModelRequest) String() string {
 func (*ShadowModelRequest) ProtoMessage() {}
 
 func (x *ShadowModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[24]
+	mi := &file_footfall_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1763,7 +1669,7 @@ func (x *ShadowModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowModelRequest.ProtoReflect.Descriptor instead.
 func (*ShadowModelRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ShadowModelRequest) GetName() string {
@@ -1805,7 +1711,7 @@ type PromoteModelRequest struct {
 
 func (x *PromoteModelRequest) Reset() {
 	*x = PromoteModelRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[25]
+	mi := &file_footfall_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1817,7 +1723,7 @@ func (x *PromoteModelRequest) String() string {
 func (*PromoteModelRequest) ProtoMessage() {}
 
 func (x *PromoteModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[25]
+	mi := &file_footfall_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1830,7 +1736,7 @@ func (x *PromoteModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteModelRequest.ProtoReflect.Descriptor instead.
 func (*PromoteModelRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PromoteModelRequest) GetName() string {
@@ -1858,7 +1764,7 @@ type RollbackModelRequest struct {
 
 func (x *RollbackModelRequest) Reset() {
 	*x = RollbackModelRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[26]
+	mi := &file_footfall_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1870,7 +1776,7 @@ func (x *RollbackModelRequest) String() string {
 func (*RollbackModelRequest) ProtoMessage() {}
 
 func (x *RollbackModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[26]
+	mi := &file_footfall_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1883,7 +1789,7 @@ func (x *RollbackModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackModelRequest.ProtoReflect.Descriptor instead.
 func (*RollbackModelRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RollbackModelRequest) GetName() string {
@@ -1903,8 +1809,8 @@ func (x *RollbackModelRequest) GetReason() string {
 type ModelVersion struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Version string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
-	// serving, canary, shadow, loading, refused, failed or idle. Over several nodes, it is the first of these states that a node with
-	// the latest decision reports.
+	// serving, canary, shadow, loading, refused, failed or idle. Over several nodes, it is the first
+	// of these states that a node with the latest decision reports.
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	// The share of customers that see its scores, 0 to 1.
 	Traffic float64 `protobuf:"fixed64,3,opt,name=traffic,proto3" json:"traffic,omitempty"`
@@ -1914,20 +1820,20 @@ type ModelVersion struct {
 	Device string `protobuf:"bytes,5,opt,name=device,proto3" json:"device,omitempty"`
 	// The number of rows it has scored, on all nodes.
 	Rows uint64 `protobuf:"varint,6,opt,name=rows,proto3" json:"rows,omitempty"`
-	// Why it does not serve although it should; with the names of nodes if they differ.
+	// Why the version fails to serve. It includes node names if the errors differ between nodes.
 	Error       string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
 	Description string `protobuf:"bytes,8,opt,name=description,proto3" json:"description,omitempty"`
 	// Set while it is on trial.
 	Trial *ModelTrial `protobuf:"bytes,9,opt,name=trial,proto3" json:"trial,omitempty"`
 	// The nodes on which it is not idle, in order of name.
-	Places        []*ModelPlace `protobuf:"bytes,10,rep,name=places,proto3" json:"places,omitempty"`
+	Nodes         []*ModelPlacement `protobuf:"bytes,10,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ModelVersion) Reset() {
 	*x = ModelVersion{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[27]
+	mi := &file_footfall_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1939,7 +1845,7 @@ func (x *ModelVersion) String() string {
 func (*ModelVersion) ProtoMessage() {}
 
 func (x *ModelVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[27]
+	mi := &file_footfall_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1952,7 +1858,7 @@ func (x *ModelVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelVersion.ProtoReflect.Descriptor instead.
 func (*ModelVersion) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ModelVersion) GetVersion() string {
@@ -2018,15 +1924,15 @@ func (x *ModelVersion) GetTrial() *ModelTrial {
 	return nil
 }
 
-func (x *ModelVersion) GetPlaces() []*ModelPlace {
+func (x *ModelVersion) GetNodes() []*ModelPlacement {
 	if x != nil {
-		return x.Places
+		return x.Nodes
 	}
 	return nil
 }
 
-// ModelPlace is the state of a version on one node.
-type ModelPlace struct {
+// ModelPlacement is the state of a version on one node.
+type ModelPlacement struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// As ModelVersion.state.
@@ -2038,21 +1944,21 @@ type ModelPlace struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ModelPlace) Reset() {
-	*x = ModelPlace{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[28]
+func (x *ModelPlacement) Reset() {
+	*x = ModelPlacement{}
+	mi := &file_footfall_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ModelPlace) String() string {
+func (x *ModelPlacement) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ModelPlace) ProtoMessage() {}
+func (*ModelPlacement) ProtoMessage() {}
 
-func (x *ModelPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[28]
+func (x *ModelPlacement) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2063,40 +1969,40 @@ func (x *ModelPlace) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ModelPlace.ProtoReflect.Descriptor instead.
-func (*ModelPlace) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{28}
+// Deprecated: Use ModelPlacement.ProtoReflect.Descriptor instead.
+func (*ModelPlacement) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
-func (x *ModelPlace) GetNode() string {
+func (x *ModelPlacement) GetNode() string {
 	if x != nil {
 		return x.Node
 	}
 	return ""
 }
 
-func (x *ModelPlace) GetState() string {
+func (x *ModelPlacement) GetState() string {
 	if x != nil {
 		return x.State
 	}
 	return ""
 }
 
-func (x *ModelPlace) GetDevices() []string {
+func (x *ModelPlacement) GetDevices() []string {
 	if x != nil {
 		return x.Devices
 	}
 	return nil
 }
 
-func (x *ModelPlace) GetRows() uint64 {
+func (x *ModelPlacement) GetRows() uint64 {
 	if x != nil {
 		return x.Rows
 	}
 	return 0
 }
 
-func (x *ModelPlace) GetError() string {
+func (x *ModelPlacement) GetError() string {
 	if x != nil {
 		return x.Error
 	}
@@ -2105,7 +2011,7 @@ func (x *ModelPlace) GetError() string {
 
 type TickRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The day that ends, ISO 8601; not before the last one. Only with a driven clock.
+	// The day to end, ISO 8601; not before the last tick. Requires a driven clock.
 	Date          string `protobuf:"bytes,1,opt,name=date,proto3" json:"date,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2113,7 +2019,7 @@ type TickRequest struct {
 
 func (x *TickRequest) Reset() {
 	*x = TickRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[29]
+	mi := &file_footfall_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2125,7 +2031,7 @@ func (x *TickRequest) String() string {
 func (*TickRequest) ProtoMessage() {}
 
 func (x *TickRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[29]
+	mi := &file_footfall_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2138,7 +2044,7 @@ func (x *TickRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TickRequest.ProtoReflect.Descriptor instead.
 func (*TickRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TickRequest) GetDate() string {
@@ -2158,7 +2064,7 @@ type TickResponse struct {
 
 func (x *TickResponse) Reset() {
 	*x = TickResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[30]
+	mi := &file_footfall_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2170,7 +2076,7 @@ func (x *TickResponse) String() string {
 func (*TickResponse) ProtoMessage() {}
 
 func (x *TickResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[30]
+	mi := &file_footfall_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2183,7 +2089,7 @@ func (x *TickResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TickResponse.ProtoReflect.Descriptor instead.
 func (*TickResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TickResponse) GetAppended() bool {
@@ -2202,7 +2108,7 @@ type SetClockRequest struct {
 
 func (x *SetClockRequest) Reset() {
 	*x = SetClockRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[31]
+	mi := &file_footfall_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2214,7 +2120,7 @@ func (x *SetClockRequest) String() string {
 func (*SetClockRequest) ProtoMessage() {}
 
 func (x *SetClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[31]
+	mi := &file_footfall_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2227,7 +2133,7 @@ func (x *SetClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClockRequest.ProtoReflect.Descriptor instead.
 func (*SetClockRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetClockRequest) GetMode() ClockMode {
@@ -2245,7 +2151,7 @@ type SetClockResponse struct {
 
 func (x *SetClockResponse) Reset() {
 	*x = SetClockResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[32]
+	mi := &file_footfall_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2257,7 +2163,7 @@ func (x *SetClockResponse) String() string {
 func (*SetClockResponse) ProtoMessage() {}
 
 func (x *SetClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[32]
+	mi := &file_footfall_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2270,7 +2176,7 @@ func (x *SetClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClockResponse.ProtoReflect.Descriptor instead.
 func (*SetClockResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 type GetRulesRequest struct {
@@ -2281,7 +2187,7 @@ type GetRulesRequest struct {
 
 func (x *GetRulesRequest) Reset() {
 	*x = GetRulesRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[33]
+	mi := &file_footfall_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2199,7 @@ func (x *GetRulesRequest) String() string {
 func (*GetRulesRequest) ProtoMessage() {}
 
 func (x *GetRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[33]
+	mi := &file_footfall_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2212,7 @@ func (x *GetRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetRulesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 // EventRules decide whether, and on which day, an event counts.
@@ -2314,10 +2220,11 @@ type EventRules struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ISO 8601. Earlier events are refused.
 	EarliestDate string `protobuf:"bytes,1,opt,name=earliest_date,json=earliestDate,proto3" json:"earliest_date,omitempty"`
-	// Text that stands for a missing ID, such as "nan".
+	// Placeholders for a missing ID, such as "nan".
 	MissingIds []string `protobuf:"bytes,2,rep,name=missing_ids,json=missingIds,proto3" json:"missing_ids,omitempty"`
 	Timezone   string   `protobuf:"bytes,3,opt,name=timezone,proto3" json:"timezone,omitempty"`
-	// The first date from which the time zone data of this node differ from the rules; empty if they are equal.
+	// The first date from which the time zone data of this node differ from the rules; empty if they
+	// are equal.
 	TimezoneDiffersFrom string `protobuf:"bytes,4,opt,name=timezone_differs_from,json=timezoneDiffersFrom,proto3" json:"timezone_differs_from,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
@@ -2325,7 +2232,7 @@ type EventRules struct {
 
 func (x *EventRules) Reset() {
 	*x = EventRules{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[34]
+	mi := &file_footfall_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2337,7 +2244,7 @@ func (x *EventRules) String() string {
 func (*EventRules) ProtoMessage() {}
 
 func (x *EventRules) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[34]
+	mi := &file_footfall_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2350,7 +2257,7 @@ func (x *EventRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRules.ProtoReflect.Descriptor instead.
 func (*EventRules) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *EventRules) GetEarliestDate() string {
@@ -2381,13 +2288,14 @@ func (x *EventRules) GetTimezoneDiffersFrom() string {
 	return ""
 }
 
-// SetRulesRequest changes the rules in all logs, from their end on. Fields that are not given stay.
+// SetRulesRequest changes the rules for events appended from now on. Unset fields keep their
+// values.
 type SetRulesRequest struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	EarliestDate *string                `protobuf:"bytes,1,opt,name=earliest_date,json=earliestDate,proto3,oneof" json:"earliest_date,omitempty"`
 	// Replaces the list, unless it is empty.
 	MissingIds []string `protobuf:"bytes,2,rep,name=missing_ids,json=missingIds,proto3" json:"missing_ids,omitempty"`
-	// Replace the list by missing_ids even if that is empty.
+	// Replace the list with missing_ids even if missing_ids is empty.
 	SetMissingIds bool `protobuf:"varint,3,opt,name=set_missing_ids,json=setMissingIds,proto3" json:"set_missing_ids,omitempty"`
 	// Use the time zone data of the node that receives the call for days that have not ended yet.
 	UpdateTimezone bool `protobuf:"varint,4,opt,name=update_timezone,json=updateTimezone,proto3" json:"update_timezone,omitempty"`
@@ -2397,7 +2305,7 @@ type SetRulesRequest struct {
 
 func (x *SetRulesRequest) Reset() {
 	*x = SetRulesRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[35]
+	mi := &file_footfall_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2409,7 +2317,7 @@ func (x *SetRulesRequest) String() string {
 func (*SetRulesRequest) ProtoMessage() {}
 
 func (x *SetRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[35]
+	mi := &file_footfall_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2422,7 +2330,7 @@ func (x *SetRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesRequest.ProtoReflect.Descriptor instead.
 func (*SetRulesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SetRulesRequest) GetEarliestDate() string {
@@ -2465,7 +2373,7 @@ type WaitIdleRequest struct {
 
 func (x *WaitIdleRequest) Reset() {
 	*x = WaitIdleRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[36]
+	mi := &file_footfall_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2477,7 +2385,7 @@ func (x *WaitIdleRequest) String() string {
 func (*WaitIdleRequest) ProtoMessage() {}
 
 func (x *WaitIdleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[36]
+	mi := &file_footfall_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2490,7 +2398,7 @@ func (x *WaitIdleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitIdleRequest.ProtoReflect.Descriptor instead.
 func (*WaitIdleRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WaitIdleRequest) GetScored() bool {
@@ -2515,7 +2423,7 @@ type WaitIdleResponse struct {
 
 func (x *WaitIdleResponse) Reset() {
 	*x = WaitIdleResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[37]
+	mi := &file_footfall_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2527,7 +2435,7 @@ func (x *WaitIdleResponse) String() string {
 func (*WaitIdleResponse) ProtoMessage() {}
 
 func (x *WaitIdleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[37]
+	mi := &file_footfall_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2540,7 +2448,7 @@ func (x *WaitIdleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitIdleResponse.ProtoReflect.Descriptor instead.
 func (*WaitIdleResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 type VerifyRequest struct {
@@ -2553,7 +2461,7 @@ type VerifyRequest struct {
 
 func (x *VerifyRequest) Reset() {
 	*x = VerifyRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[38]
+	mi := &file_footfall_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2565,7 +2473,7 @@ func (x *VerifyRequest) String() string {
 func (*VerifyRequest) ProtoMessage() {}
 
 func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[38]
+	mi := &file_footfall_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2578,7 +2486,7 @@ func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyRequest.ProtoReflect.Descriptor instead.
 func (*VerifyRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *VerifyRequest) GetShards() []uint32 {
@@ -2606,7 +2514,7 @@ type VerifyProgress struct {
 
 func (x *VerifyProgress) Reset() {
 	*x = VerifyProgress{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[39]
+	mi := &file_footfall_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2526,7 @@ func (x *VerifyProgress) String() string {
 func (*VerifyProgress) ProtoMessage() {}
 
 func (x *VerifyProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[39]
+	mi := &file_footfall_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2539,7 @@ func (x *VerifyProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyProgress.ProtoReflect.Descriptor instead.
 func (*VerifyProgress) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *VerifyProgress) GetShard() uint32 {
@@ -2699,7 +2607,7 @@ type ListDeadLettersRequest struct {
 
 func (x *ListDeadLettersRequest) Reset() {
 	*x = ListDeadLettersRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[40]
+	mi := &file_footfall_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2711,7 +2619,7 @@ func (x *ListDeadLettersRequest) String() string {
 func (*ListDeadLettersRequest) ProtoMessage() {}
 
 func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[40]
+	mi := &file_footfall_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2724,7 +2632,7 @@ func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListDeadLettersRequest) GetLimit() uint32 {
@@ -2766,7 +2674,7 @@ type ListDeadLettersResponse struct {
 
 func (x *ListDeadLettersResponse) Reset() {
 	*x = ListDeadLettersResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[41]
+	mi := &file_footfall_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2778,7 +2686,7 @@ func (x *ListDeadLettersResponse) String() string {
 func (*ListDeadLettersResponse) ProtoMessage() {}
 
 func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[41]
+	mi := &file_footfall_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2791,7 +2699,7 @@ func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListDeadLettersResponse) GetLetters() []*DeadLetter {
@@ -2815,19 +2723,22 @@ type DeadLetter struct {
 	Id string `protobuf:"bytes,9,opt,name=id,proto3" json:"id,omitempty"`
 	// The log or queue that it comes from: footfall.events.<shard> or footfall.unsharded.
 	Source string `protobuf:"bytes,10,opt,name=source,proto3" json:"source,omitempty"`
-	// For a dead letter from a shard's log: the shard, the offset of the message, and the index of the event in it.
+	// For a dead letter from a shard's log: the shard, the offset of the message, and the index of
+	// the event in it.
 	Shard  uint32 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	Offset int64  `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	Index  uint32 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	// The invalid field; empty if the whole event or message is invalid.
 	Field  string `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
 	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Empty if they cannot be read.
+	// The IDs of the event and the customer; empty if they cannot be read.
 	EventId    string `protobuf:"bytes,6,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
 	CustomerId string `protobuf:"bytes,7,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
-	// application/x-protobuf, application/json, another type from the publisher, or empty if it is unknown.
+	// application/x-protobuf, application/json, another type from the publisher, or empty if it is
+	// unknown.
 	ContentType string `protobuf:"bytes,11,opt,name=content_type,json=contentType,proto3" json:"content_type,omitempty"`
-	// For protobuf, the name of the message: footfall.v1.Event, footfall.v1.EventBatch or footfall.v1.Control; empty if it is unknown.
+	// For protobuf, the name of the message: footfall.v1.Event, footfall.v1.EventBatch or
+	// footfall.v1.Control; empty if it is unknown.
 	Type string `protobuf:"bytes,12,opt,name=type,proto3" json:"type,omitempty"`
 	// The event or message, unchanged.
 	Body          []byte `protobuf:"bytes,8,opt,name=body,proto3" json:"body,omitempty"`
@@ -2837,7 +2748,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[42]
+	mi := &file_footfall_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2849,7 +2760,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[42]
+	mi := &file_footfall_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2862,7 +2773,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DeadLetter) GetId() string {
@@ -2958,7 +2869,7 @@ type GetDeadLetterRequest struct {
 
 func (x *GetDeadLetterRequest) Reset() {
 	*x = GetDeadLetterRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[43]
+	mi := &file_footfall_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2970,7 +2881,7 @@ func (x *GetDeadLetterRequest) String() string {
 func (*GetDeadLetterRequest) ProtoMessage() {}
 
 func (x *GetDeadLetterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[43]
+	mi := &file_footfall_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2983,7 +2894,7 @@ func (x *GetDeadLetterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeadLetterRequest.ProtoReflect.Descriptor instead.
 func (*GetDeadLetterRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetDeadLetterRequest) GetId() string {
@@ -3006,7 +2917,7 @@ type GetDeadLetterResponse struct {
 
 func (x *GetDeadLetterResponse) Reset() {
 	*x = GetDeadLetterResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[44]
+	mi := &file_footfall_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3018,7 +2929,7 @@ func (x *GetDeadLetterResponse) String() string {
 func (*GetDeadLetterResponse) ProtoMessage() {}
 
 func (x *GetDeadLetterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[44]
+	mi := &file_footfall_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3031,7 +2942,7 @@ func (x *GetDeadLetterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeadLetterResponse.ProtoReflect.Descriptor instead.
 func (*GetDeadLetterResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetDeadLetterResponse) GetLetter() *DeadLetter {
@@ -3070,7 +2981,7 @@ type ReplayDeadLettersRequest struct {
 
 func (x *ReplayDeadLettersRequest) Reset() {
 	*x = ReplayDeadLettersRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[45]
+	mi := &file_footfall_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3082,7 +2993,7 @@ func (x *ReplayDeadLettersRequest) String() string {
 func (*ReplayDeadLettersRequest) ProtoMessage() {}
 
 func (x *ReplayDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[45]
+	mi := &file_footfall_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3095,7 +3006,7 @@ func (x *ReplayDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ReplayDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReplayDeadLettersRequest) GetIds() []string {
@@ -3135,7 +3046,7 @@ func (x *ReplayDeadLettersRequest) GetSource() string {
 
 type ReplayDeadLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The number of dead letters whose events are in the log now. They are removed.
+	// The number of dead letters that were appended to the log and removed.
 	Replayed uint32 `protobuf:"varint,1,opt,name=replayed,proto3" json:"replayed,omitempty"`
 	// The number of dead letters that are still invalid or do not exist.
 	Refused uint32 `protobuf:"varint,2,opt,name=refused,proto3" json:"refused,omitempty"`
@@ -3147,7 +3058,7 @@ type ReplayDeadLettersResponse struct {
 
 func (x *ReplayDeadLettersResponse) Reset() {
 	*x = ReplayDeadLettersResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[46]
+	mi := &file_footfall_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3159,7 +3070,7 @@ func (x *ReplayDeadLettersResponse) String() string {
 func (*ReplayDeadLettersResponse) ProtoMessage() {}
 
 func (x *ReplayDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[46]
+	mi := &file_footfall_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3172,7 +3083,7 @@ func (x *ReplayDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ReplayDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ReplayDeadLettersResponse) GetReplayed() uint32 {
@@ -3196,7 +3107,7 @@ func (x *ReplayDeadLettersResponse) GetRefusals() []*DeadLetterRefusal {
 	return nil
 }
 
-// DeadLetterRefusal says why a dead letter was not replayed. It is unchanged.
+// DeadLetterRefusal says why a dead letter was not replayed. The dead letter stays unchanged.
 type DeadLetterRefusal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3209,7 +3120,7 @@ type DeadLetterRefusal struct {
 
 func (x *DeadLetterRefusal) Reset() {
 	*x = DeadLetterRefusal{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[47]
+	mi := &file_footfall_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3221,7 +3132,7 @@ func (x *DeadLetterRefusal) String() string {
 func (*DeadLetterRefusal) ProtoMessage() {}
 
 func (x *DeadLetterRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[47]
+	mi := &file_footfall_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3234,7 +3145,7 @@ func (x *DeadLetterRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterRefusal.ProtoReflect.Descriptor instead.
 func (*DeadLetterRefusal) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DeadLetterRefusal) GetId() string {
@@ -3276,7 +3187,7 @@ type FixDeadLetterRequest struct {
 
 func (x *FixDeadLetterRequest) Reset() {
 	*x = FixDeadLetterRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[48]
+	mi := &file_footfall_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3288,7 +3199,7 @@ func (x *FixDeadLetterRequest) String() string {
 func (*FixDeadLetterRequest) ProtoMessage() {}
 
 func (x *FixDeadLetterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[48]
+	mi := &file_footfall_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3301,7 +3212,7 @@ func (x *FixDeadLetterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FixDeadLetterRequest.ProtoReflect.Descriptor instead.
 func (*FixDeadLetterRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *FixDeadLetterRequest) GetId() string {
@@ -3328,7 +3239,7 @@ type FixDeadLetterResponse struct {
 
 func (x *FixDeadLetterResponse) Reset() {
 	*x = FixDeadLetterResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[49]
+	mi := &file_footfall_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3340,7 +3251,7 @@ func (x *FixDeadLetterResponse) String() string {
 func (*FixDeadLetterResponse) ProtoMessage() {}
 
 func (x *FixDeadLetterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[49]
+	mi := &file_footfall_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3353,7 +3264,7 @@ func (x *FixDeadLetterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FixDeadLetterResponse.ProtoReflect.Descriptor instead.
 func (*FixDeadLetterResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *FixDeadLetterResponse) GetAccepted() uint32 {
@@ -3377,7 +3288,7 @@ type DropDeadLettersRequest struct {
 
 func (x *DropDeadLettersRequest) Reset() {
 	*x = DropDeadLettersRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[50]
+	mi := &file_footfall_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3389,7 +3300,7 @@ func (x *DropDeadLettersRequest) String() string {
 func (*DropDeadLettersRequest) ProtoMessage() {}
 
 func (x *DropDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[50]
+	mi := &file_footfall_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3402,7 +3313,7 @@ func (x *DropDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DropDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DropDeadLettersRequest) GetIds() []string {
@@ -3443,7 +3354,7 @@ func (x *DropDeadLettersRequest) GetSource() string {
 type DropDeadLettersResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Dropped uint32                 `protobuf:"varint,1,opt,name=dropped,proto3" json:"dropped,omitempty"`
-	// Requested IDs that no dead letter has.
+	// Requested IDs that match no dead letter.
 	Missing       []string `protobuf:"bytes,2,rep,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3451,7 +3362,7 @@ type DropDeadLettersResponse struct {
 
 func (x *DropDeadLettersResponse) Reset() {
 	*x = DropDeadLettersResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[51]
+	mi := &file_footfall_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3463,7 +3374,7 @@ func (x *DropDeadLettersResponse) String() string {
 func (*DropDeadLettersResponse) ProtoMessage() {}
 
 func (x *DropDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[51]
+	mi := &file_footfall_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3476,7 +3387,7 @@ func (x *DropDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DropDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DropDeadLettersResponse) GetDropped() uint32 {
@@ -3493,8 +3404,9 @@ func (x *DropDeadLettersResponse) GetMissing() []string {
 	return nil
 }
 
-// PublishModelRequest is a part of an archive: a tar file of at most 1 GiB with the files of the version and, last, its
-// model.yaml. The key files there has the digest of the other files.
+// PublishModelRequest is a chunk of a tar archive of at most 1 GiB. The archive contains the
+// version's files, with model.yaml last. The key "files" of model.yaml holds the digest of the
+// other files.
 type PublishModelRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Archive       []byte                 `protobuf:"bytes,1,opt,name=archive,proto3" json:"archive,omitempty"`
@@ -3504,7 +3416,7 @@ type PublishModelRequest struct {
 
 func (x *PublishModelRequest) Reset() {
 	*x = PublishModelRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[52]
+	mi := &file_footfall_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3516,7 +3428,7 @@ func (x *PublishModelRequest) String() string {
 func (*PublishModelRequest) ProtoMessage() {}
 
 func (x *PublishModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[52]
+	mi := &file_footfall_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3529,7 +3441,7 @@ func (x *PublishModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishModelRequest.ProtoReflect.Descriptor instead.
 func (*PublishModelRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PublishModelRequest) GetArchive() []byte {
@@ -3550,7 +3462,7 @@ type PublishModelResponse struct {
 
 func (x *PublishModelResponse) Reset() {
 	*x = PublishModelResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[53]
+	mi := &file_footfall_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3562,7 +3474,7 @@ func (x *PublishModelResponse) String() string {
 func (*PublishModelResponse) ProtoMessage() {}
 
 func (x *PublishModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[53]
+	mi := &file_footfall_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3575,7 +3487,7 @@ func (x *PublishModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishModelResponse.ProtoReflect.Descriptor instead.
 func (*PublishModelResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PublishModelResponse) GetModel() string {
@@ -3603,7 +3515,7 @@ type DownloadModelRequest struct {
 
 func (x *DownloadModelRequest) Reset() {
 	*x = DownloadModelRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[54]
+	mi := &file_footfall_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3615,7 +3527,7 @@ func (x *DownloadModelRequest) String() string {
 func (*DownloadModelRequest) ProtoMessage() {}
 
 func (x *DownloadModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[54]
+	mi := &file_footfall_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3628,7 +3540,7 @@ func (x *DownloadModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadModelRequest.ProtoReflect.Descriptor instead.
 func (*DownloadModelRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DownloadModelRequest) GetName() string {
@@ -3645,7 +3557,7 @@ func (x *DownloadModelRequest) GetVersion() string {
 	return ""
 }
 
-// DownloadModelResponse is a part of an archive as in PublishModelRequest.
+// DownloadModelResponse is a chunk of an archive as in PublishModelRequest.
 type DownloadModelResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Archive       []byte                 `protobuf:"bytes,1,opt,name=archive,proto3" json:"archive,omitempty"`
@@ -3655,7 +3567,7 @@ type DownloadModelResponse struct {
 
 func (x *DownloadModelResponse) Reset() {
 	*x = DownloadModelResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[55]
+	mi := &file_footfall_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3667,7 +3579,7 @@ func (x *DownloadModelResponse) String() string {
 func (*DownloadModelResponse) ProtoMessage() {}
 
 func (x *DownloadModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[55]
+	mi := &file_footfall_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3680,7 +3592,7 @@ func (x *DownloadModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadModelResponse.ProtoReflect.Descriptor instead.
 func (*DownloadModelResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DownloadModelResponse) GetArchive() []byte {
@@ -3709,7 +3621,7 @@ type TrainingRequest struct {
 
 func (x *TrainingRequest) Reset() {
 	*x = TrainingRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[56]
+	mi := &file_footfall_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3721,7 +3633,7 @@ func (x *TrainingRequest) String() string {
 func (*TrainingRequest) ProtoMessage() {}
 
 func (x *TrainingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[56]
+	mi := &file_footfall_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3734,7 +3646,7 @@ func (x *TrainingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrainingRequest.ProtoReflect.Descriptor instead.
 func (*TrainingRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *TrainingRequest) GetId() string {
@@ -3779,23 +3691,23 @@ func (x *TrainingRequest) GetRequested() *timestamppb.Timestamp {
 	return nil
 }
 
-// TrainingResult is what became of a model that was trained. It is also the message model.published or, without a version,
-// model.rejected.
+// TrainingResult is the outcome of training a model. It is also the message model.published or,
+// without a version, model.rejected.
 type TrainingResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// That of the request; empty if somebody has trained without one.
+	// The ID of the request; empty if the model was trained without one.
 	Id    string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Model string `protobuf:"bytes,2,opt,name=model,proto3" json:"model,omitempty"`
 	// The published version; empty if none is better than the serving one.
 	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	// The version that served meanwhile; empty for a first version.
+	// The version that was serving during training; empty for a first version.
 	Parent string `protobuf:"bytes,4,opt,name=parent,proto3" json:"parent,omitempty"`
 	// Why it was published or rejected.
 	Reasons []string `protobuf:"bytes,5,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	// The quality of the new and of the serving version on the newest weeks.
 	Evaluation map[string]float64 `protobuf:"bytes,6,rep,name=evaluation,proto3" json:"evaluation,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	Champion   map[string]float64 `protobuf:"bytes,7,rep,name=champion,proto3" json:"champion,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	// What it was trained on: source, digest, rows, days.
+	// The training data: source, digest, rows, days.
 	Data          map[string]string      `protobuf:"bytes,8,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Time          *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=time,proto3" json:"time,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3804,7 +3716,7 @@ type TrainingResult struct {
 
 func (x *TrainingResult) Reset() {
 	*x = TrainingResult{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[57]
+	mi := &file_footfall_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3816,7 +3728,7 @@ func (x *TrainingResult) String() string {
 func (*TrainingResult) ProtoMessage() {}
 
 func (x *TrainingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[57]
+	mi := &file_footfall_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3829,7 +3741,7 @@ func (x *TrainingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrainingResult.ProtoReflect.Descriptor instead.
 func (*TrainingResult) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *TrainingResult) GetId() string {
@@ -3895,14 +3807,14 @@ func (x *TrainingResult) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
-// AwaitedTrial is a canary whose outcomes are awaited.
+// AwaitedTrial is a canary whose outcomes are not known yet.
 type AwaitedTrial struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Version string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
 	// The last day that had ended when it was first seen, and when its outcomes were last compared.
 	Since    string `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
 	Compared string `protobuf:"bytes,3,opt,name=compared,proto3" json:"compared,omitempty"`
-	// What the outcomes say.
+	// The result of the last comparison.
 	Text          string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3910,7 +3822,7 @@ type AwaitedTrial struct {
 
 func (x *AwaitedTrial) Reset() {
 	*x = AwaitedTrial{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[58]
+	mi := &file_footfall_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3922,7 +3834,7 @@ func (x *AwaitedTrial) String() string {
 func (*AwaitedTrial) ProtoMessage() {}
 
 func (x *AwaitedTrial) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[58]
+	mi := &file_footfall_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3935,7 +3847,7 @@ func (x *AwaitedTrial) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedTrial.ProtoReflect.Descriptor instead.
 func (*AwaitedTrial) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *AwaitedTrial) GetVersion() string {
@@ -3966,10 +3878,10 @@ func (x *AwaitedTrial) GetText() string {
 	return ""
 }
 
-// Trainings is what a cluster knows about the training of its models.
+// Trainings is the cluster's history of training requests and results.
 type Trainings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The newest first.
+	// Newest first.
 	Requests []*TrainingRequest `protobuf:"bytes,1,rep,name=requests,proto3" json:"requests,omitempty"`
 	Results  []*TrainingResult  `protobuf:"bytes,2,rep,name=results,proto3" json:"results,omitempty"`
 	// IDs of requests that RabbitMQ has not confirmed yet.
@@ -3984,7 +3896,7 @@ type Trainings struct {
 
 func (x *Trainings) Reset() {
 	*x = Trainings{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[59]
+	mi := &file_footfall_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3996,7 +3908,7 @@ func (x *Trainings) String() string {
 func (*Trainings) ProtoMessage() {}
 
 func (x *Trainings) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[59]
+	mi := &file_footfall_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4009,7 +3921,7 @@ func (x *Trainings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trainings.ProtoReflect.Descriptor instead.
 func (*Trainings) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Trainings) GetRequests() []*TrainingRequest {
@@ -4055,7 +3967,7 @@ type ListTrainingsRequest struct {
 
 func (x *ListTrainingsRequest) Reset() {
 	*x = ListTrainingsRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[60]
+	mi := &file_footfall_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4067,7 +3979,7 @@ func (x *ListTrainingsRequest) String() string {
 func (*ListTrainingsRequest) ProtoMessage() {}
 
 func (x *ListTrainingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[60]
+	mi := &file_footfall_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4080,7 +3992,7 @@ func (x *ListTrainingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTrainingsRequest.ProtoReflect.Descriptor instead.
 func (*ListTrainingsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 type RequestTrainingRequest struct {
@@ -4094,7 +4006,7 @@ type RequestTrainingRequest struct {
 
 func (x *RequestTrainingRequest) Reset() {
 	*x = RequestTrainingRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[61]
+	mi := &file_footfall_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4106,7 +4018,7 @@ func (x *RequestTrainingRequest) String() string {
 func (*RequestTrainingRequest) ProtoMessage() {}
 
 func (x *RequestTrainingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[61]
+	mi := &file_footfall_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4119,7 +4031,7 @@ func (x *RequestTrainingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestTrainingRequest.ProtoReflect.Descriptor instead.
 func (*RequestTrainingRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RequestTrainingRequest) GetModels() []string {
@@ -4145,7 +4057,7 @@ type ReportTrainingRequest struct {
 
 func (x *ReportTrainingRequest) Reset() {
 	*x = ReportTrainingRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[62]
+	mi := &file_footfall_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4157,7 +4069,7 @@ func (x *ReportTrainingRequest) String() string {
 func (*ReportTrainingRequest) ProtoMessage() {}
 
 func (x *ReportTrainingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[62]
+	mi := &file_footfall_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4170,7 +4082,7 @@ func (x *ReportTrainingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTrainingRequest.ProtoReflect.Descriptor instead.
 func (*ReportTrainingRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReportTrainingRequest) GetResult() *TrainingResult {
@@ -4188,7 +4100,7 @@ type ReportTrainingResponse struct {
 
 func (x *ReportTrainingResponse) Reset() {
 	*x = ReportTrainingResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[63]
+	mi := &file_footfall_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4200,7 +4112,7 @@ func (x *ReportTrainingResponse) String() string {
 func (*ReportTrainingResponse) ProtoMessage() {}
 
 func (x *ReportTrainingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[63]
+	mi := &file_footfall_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4213,7 +4125,7 @@ func (x *ReportTrainingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTrainingResponse.ProtoReflect.Descriptor instead.
 func (*ReportTrainingResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 type ListWarehouseFilesRequest struct {
@@ -4226,7 +4138,7 @@ type ListWarehouseFilesRequest struct {
 
 func (x *ListWarehouseFilesRequest) Reset() {
 	*x = ListWarehouseFilesRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[64]
+	mi := &file_footfall_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4238,7 +4150,7 @@ func (x *ListWarehouseFilesRequest) String() string {
 func (*ListWarehouseFilesRequest) ProtoMessage() {}
 
 func (x *ListWarehouseFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[64]
+	mi := &file_footfall_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4251,7 +4163,7 @@ func (x *ListWarehouseFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWarehouseFilesRequest.ProtoReflect.Descriptor instead.
 func (*ListWarehouseFilesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListWarehouseFilesRequest) GetTable() string {
@@ -4267,7 +4179,7 @@ type ListWarehouseFilesResponse struct {
 	Location string `protobuf:"bytes,1,opt,name=location,proto3" json:"location,omitempty"`
 	// In order of path.
 	Files []*WarehouseFile `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
-	// Shards whose owner did not answer: rows of theirs may be missing.
+	// Shards whose owner did not answer: their rows may be missing.
 	Missing       []uint32 `protobuf:"varint,3,rep,packed,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4275,7 +4187,7 @@ type ListWarehouseFilesResponse struct {
 
 func (x *ListWarehouseFilesResponse) Reset() {
 	*x = ListWarehouseFilesResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[65]
+	mi := &file_footfall_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4287,7 +4199,7 @@ func (x *ListWarehouseFilesResponse) String() string {
 func (*ListWarehouseFilesResponse) ProtoMessage() {}
 
 func (x *ListWarehouseFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[65]
+	mi := &file_footfall_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4300,7 +4212,7 @@ func (x *ListWarehouseFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWarehouseFilesResponse.ProtoReflect.Descriptor instead.
 func (*ListWarehouseFilesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListWarehouseFilesResponse) GetLocation() string {
@@ -4324,13 +4236,13 @@ func (x *ListWarehouseFilesResponse) GetMissing() []uint32 {
 	return nil
 }
 
-// WarehouseFile is a valid file of the warehouse.
+// WarehouseFile is a committed file of the warehouse.
 type WarehouseFile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Relative to the location.
 	Path  string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	Table string `protobuf:"bytes,2,opt,name=table,proto3" json:"table,omitempty"`
-	// That of the rows, such as 2026-12.
+	// The month of the rows, such as 2026-12.
 	Month         string `protobuf:"bytes,3,opt,name=month,proto3" json:"month,omitempty"`
 	Rows          uint64 `protobuf:"varint,4,opt,name=rows,proto3" json:"rows,omitempty"`
 	Bytes         uint64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
@@ -4340,7 +4252,7 @@ type WarehouseFile struct {
 
 func (x *WarehouseFile) Reset() {
 	*x = WarehouseFile{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[66]
+	mi := &file_footfall_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4352,7 +4264,7 @@ func (x *WarehouseFile) String() string {
 func (*WarehouseFile) ProtoMessage() {}
 
 func (x *WarehouseFile) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[66]
+	mi := &file_footfall_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4365,7 +4277,7 @@ func (x *WarehouseFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarehouseFile.ProtoReflect.Descriptor instead.
 func (*WarehouseFile) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *WarehouseFile) GetPath() string {
@@ -4411,7 +4323,7 @@ type ListTrackersRequest struct {
 
 func (x *ListTrackersRequest) Reset() {
 	*x = ListTrackersRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[67]
+	mi := &file_footfall_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4423,7 +4335,7 @@ func (x *ListTrackersRequest) String() string {
 func (*ListTrackersRequest) ProtoMessage() {}
 
 func (x *ListTrackersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[67]
+	mi := &file_footfall_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4436,12 +4348,12 @@ func (x *ListTrackersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTrackersRequest.ProtoReflect.Descriptor instead.
 func (*ListTrackersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{67}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 type ListTrackersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What trackers have sent in the last seven days, by name, the most frequent first: at most 500 names.
+	// The tracker calls of the last seven days by name, most frequent first: at most 500 names.
 	Calls []*TrackerCalls `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
 	// Requests that were refused as a whole, the newest first.
 	Refusals      []*TrackerRefusal `protobuf:"bytes,2,rep,name=refusals,proto3" json:"refusals,omitempty"`
@@ -4451,7 +4363,7 @@ type ListTrackersResponse struct {
 
 func (x *ListTrackersResponse) Reset() {
 	*x = ListTrackersResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[68]
+	mi := &file_footfall_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4463,7 +4375,7 @@ func (x *ListTrackersResponse) String() string {
 func (*ListTrackersResponse) ProtoMessage() {}
 
 func (x *ListTrackersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[68]
+	mi := &file_footfall_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4476,7 +4388,7 @@ func (x *ListTrackersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTrackersResponse.ProtoReflect.Descriptor instead.
 func (*ListTrackersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{68}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListTrackersResponse) GetCalls() []*TrackerCalls {
@@ -4497,15 +4409,15 @@ func (x *ListTrackersResponse) GetRefusals() []*TrackerRefusal {
 type TrackerCalls struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The kinds of events that Footfall makes of them, such as purchase. Empty: Footfall does not use these calls.
+	// The kinds of events that these calls map to, such as purchase; empty if the calls are ignored.
 	Kinds []string `protobuf:"bytes,2,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	Count uint64   `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	// Events that were refused and are dead letters now.
 	Refused uint64 `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`
-	// The field that the newest of them was refused for.
+	// The invalid field of the latest refused event.
 	RefusedField string                 `protobuf:"bytes,5,opt,name=refused_field,json=refusedField,proto3" json:"refused_field,omitempty"`
 	LastTime     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
-	// The newest first: SDKs with their versions, and names of keys.
+	// The SDKs (with versions) and the names of the keys that sent the calls, newest first.
 	Sdks          []string `protobuf:"bytes,7,rep,name=sdks,proto3" json:"sdks,omitempty"`
 	Keys          []string `protobuf:"bytes,8,rep,name=keys,proto3" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4514,7 +4426,7 @@ type TrackerCalls struct {
 
 func (x *TrackerCalls) Reset() {
 	*x = TrackerCalls{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[69]
+	mi := &file_footfall_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4526,7 +4438,7 @@ func (x *TrackerCalls) String() string {
 func (*TrackerCalls) ProtoMessage() {}
 
 func (x *TrackerCalls) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[69]
+	mi := &file_footfall_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4539,7 +4451,7 @@ func (x *TrackerCalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackerCalls.ProtoReflect.Descriptor instead.
 func (*TrackerCalls) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{69}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *TrackerCalls) GetName() string {
@@ -4598,7 +4510,8 @@ func (x *TrackerCalls) GetKeys() []string {
 	return nil
 }
 
-// TrackerRefusal counts requests of one sender that were refused for the same reason, such as an unknown key.
+// TrackerRefusal counts requests of one sender that were refused for the same reason, such as an
+// unknown key.
 type TrackerRefusal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The origin of the web page, or the name of the program.
@@ -4612,7 +4525,7 @@ type TrackerRefusal struct {
 
 func (x *TrackerRefusal) Reset() {
 	*x = TrackerRefusal{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[70]
+	mi := &file_footfall_v1_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4624,7 +4537,7 @@ func (x *TrackerRefusal) String() string {
 func (*TrackerRefusal) ProtoMessage() {}
 
 func (x *TrackerRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[70]
+	mi := &file_footfall_v1_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4637,7 +4550,7 @@ func (x *TrackerRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackerRefusal.ProtoReflect.Descriptor instead.
 func (*TrackerRefusal) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{70}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *TrackerRefusal) GetFrom() string {
@@ -4706,11 +4619,7 @@ const file_footfall_v1_admin_proto_rawDesc = "" +
 	"\astarted\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x12\x12\n" +
 	"\x04zone\x18\n" +
 	" \x01(\tR\x04zone\x12#\n" +
-	"\rmemory_budget\x18\v \x01(\x04R\fmemoryBudget\"B\n" +
-	"\x12DrainMemberRequest\x12\x16\n" +
-	"\x06member\x18\x01 \x01(\tR\x06member\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"\x15\n" +
-	"\x13DrainMemberResponse\"E\n" +
+	"\rmemory_budget\x18\v \x01(\x04R\fmemoryBudget\"E\n" +
 	"\x13DrainMembersRequest\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x16\n" +
@@ -4722,7 +4631,7 @@ const file_footfall_v1_admin_proto_rawDesc = "" +
 	"\x12ListShardsResponse\x12*\n" +
 	"\x06shards\x18\x01 \x03(\v2\x12.footfall.v1.ShardR\x06shards\x12-\n" +
 	"\aoutages\x18\x02 \x03(\v2\x13.footfall.v1.OutageR\aoutages\x129\n" +
-	"\tunsharded\x18\x03 \x01(\v2\x1b.footfall.v1.UnshardedQueueR\tunsharded\"\xec\x05\n" +
+	"\tunsharded\x18\x03 \x01(\v2\x1b.footfall.v1.UnshardedQueueR\tunsharded\"\xcc\x05\n" +
 	"\x05Shard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -4734,10 +4643,7 @@ const file_footfall_v1_admin_proto_rawDesc = "" +
 	"\bresident\x18\b \x01(\x04R\bresident\x12\x12\n" +
 	"\x04rate\x18\t \x01(\x01R\x04rate\x12\x16\n" +
 	"\x06events\x18\n" +
-	" \x01(\x04R\x06events\x12\x1e\n" +
-	"\n" +
-	"duplicates\x18\v \x01(\x04R\n" +
-	"duplicates\x12\x1a\n" +
+	" \x01(\x04R\x06events\x12\x1a\n" +
 	"\brejected\x18\f \x01(\x04R\brejected\x12\x1a\n" +
 	"\bunscored\x18\r \x01(\x04R\bunscored\x12\x1b\n" +
 	"\tlast_tick\x18\x0e \x01(\tR\blastTick\x12C\n" +
@@ -4819,7 +4725,7 @@ const file_footfall_v1_admin_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\tR\aversion\"B\n" +
 	"\x14RollbackModelRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xa6\x03\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xa8\x03\n" +
 	"\fModelVersion\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x18\n" +
@@ -4831,14 +4737,13 @@ const file_footfall_v1_admin_proto_rawDesc = "" +
 	"\x04rows\x18\x06 \x01(\x04R\x04rows\x12\x14\n" +
 	"\x05error\x18\a \x01(\tR\x05error\x12 \n" +
 	"\vdescription\x18\b \x01(\tR\vdescription\x12-\n" +
-	"\x05trial\x18\t \x01(\v2\x17.footfall.v1.ModelTrialR\x05trial\x12/\n" +
-	"\x06places\x18\n" +
-	" \x03(\v2\x17.footfall.v1.ModelPlaceR\x06places\x1a=\n" +
+	"\x05trial\x18\t \x01(\v2\x17.footfall.v1.ModelTrialR\x05trial\x121\n" +
+	"\x05nodes\x18\n" +
+	" \x03(\v2\x1b.footfall.v1.ModelPlacementR\x05nodes\x1a=\n" +
 	"\x0fEvaluationEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"z\n" +
-	"\n" +
-	"ModelPlace\x12\x12\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"~\n" +
+	"\x0eModelPlacement\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x18\n" +
 	"\adevices\x18\x03 \x03(\tR\adevices\x12\x12\n" +
@@ -5033,7 +4938,7 @@ const file_footfall_v1_admin_proto_rawDesc = "" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x04R\x05count\x127\n" +
-	"\tlast_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\blastTime2\xb7\x12\n" +
+	"\tlast_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\blastTime2\xe5\x11\n" +
 	"\fAdminService\x12B\n" +
 	"\n" +
 	"GetCluster\x12\x1e.footfall.v1.GetClusterRequest\x1a\x14.footfall.v1.Cluster\x12M\n" +
@@ -5042,8 +4947,7 @@ const file_footfall_v1_admin_proto_rawDesc = "" +
 	"\x10ListHotCustomers\x12$.footfall.v1.ListHotCustomersRequest\x1a%.footfall.v1.ListHotCustomersResponse\x12e\n" +
 	"\x12ListWarehouseFiles\x12&.footfall.v1.ListWarehouseFilesRequest\x1a'.footfall.v1.ListWarehouseFilesResponse\x12S\n" +
 	"\fDrainMembers\x12 .footfall.v1.DrainMembersRequest\x1a!.footfall.v1.DrainMembersResponse\x12S\n" +
-	"\fAdmitMembers\x12 .footfall.v1.AdmitMembersRequest\x1a!.footfall.v1.AdmitMembersResponse\x12P\n" +
-	"\vDrainMember\x12\x1f.footfall.v1.DrainMemberRequest\x1a .footfall.v1.DrainMemberResponse\x12M\n" +
+	"\fAdmitMembers\x12 .footfall.v1.AdmitMembersRequest\x1a!.footfall.v1.AdmitMembersResponse\x12M\n" +
 	"\n" +
 	"ListModels\x12\x1e.footfall.v1.ListModelsRequest\x1a\x1f.footfall.v1.ListModelsResponse\x12B\n" +
 	"\vCanaryModel\x12\x1f.footfall.v1.CanaryModelRequest\x1a\x12.footfall.v1.Model\x12B\n" +
@@ -5080,191 +4984,187 @@ func file_footfall_v1_admin_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_admin_proto_rawDescData
 }
 
-var file_footfall_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
+var file_footfall_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
 var file_footfall_v1_admin_proto_goTypes = []any{
 	(*GetClusterRequest)(nil),          // 0: footfall.v1.GetClusterRequest
 	(*Cluster)(nil),                    // 1: footfall.v1.Cluster
 	(*Outage)(nil),                     // 2: footfall.v1.Outage
 	(*UnshardedQueue)(nil),             // 3: footfall.v1.UnshardedQueue
 	(*Member)(nil),                     // 4: footfall.v1.Member
-	(*DrainMemberRequest)(nil),         // 5: footfall.v1.DrainMemberRequest
-	(*DrainMemberResponse)(nil),        // 6: footfall.v1.DrainMemberResponse
-	(*DrainMembersRequest)(nil),        // 7: footfall.v1.DrainMembersRequest
-	(*DrainMembersResponse)(nil),       // 8: footfall.v1.DrainMembersResponse
-	(*AdmitMembersRequest)(nil),        // 9: footfall.v1.AdmitMembersRequest
-	(*AdmitMembersResponse)(nil),       // 10: footfall.v1.AdmitMembersResponse
-	(*ListShardsRequest)(nil),          // 11: footfall.v1.ListShardsRequest
-	(*ListShardsResponse)(nil),         // 12: footfall.v1.ListShardsResponse
-	(*Shard)(nil),                      // 13: footfall.v1.Shard
-	(*ListHotCustomersRequest)(nil),    // 14: footfall.v1.ListHotCustomersRequest
-	(*ListHotCustomersResponse)(nil),   // 15: footfall.v1.ListHotCustomersResponse
-	(*HotCustomer)(nil),                // 16: footfall.v1.HotCustomer
-	(*ListModelsRequest)(nil),          // 17: footfall.v1.ListModelsRequest
-	(*ListModelsResponse)(nil),         // 18: footfall.v1.ListModelsResponse
-	(*Model)(nil),                      // 19: footfall.v1.Model
-	(*RolloutEvent)(nil),               // 20: footfall.v1.RolloutEvent
-	(*ModelTrial)(nil),                 // 21: footfall.v1.ModelTrial
-	(*RolloutLimits)(nil),              // 22: footfall.v1.RolloutLimits
-	(*CanaryModelRequest)(nil),         // 23: footfall.v1.CanaryModelRequest
-	(*ShadowModelRequest)(nil),         // 24: footfall.v1.ShadowModelRequest
-	(*PromoteModelRequest)(nil),        // 25: footfall.v1.PromoteModelRequest
-	(*RollbackModelRequest)(nil),       // 26: footfall.v1.RollbackModelRequest
-	(*ModelVersion)(nil),               // 27: footfall.v1.ModelVersion
-	(*ModelPlace)(nil),                 // 28: footfall.v1.ModelPlace
-	(*TickRequest)(nil),                // 29: footfall.v1.TickRequest
-	(*TickResponse)(nil),               // 30: footfall.v1.TickResponse
-	(*SetClockRequest)(nil),            // 31: footfall.v1.SetClockRequest
-	(*SetClockResponse)(nil),           // 32: footfall.v1.SetClockResponse
-	(*GetRulesRequest)(nil),            // 33: footfall.v1.GetRulesRequest
-	(*EventRules)(nil),                 // 34: footfall.v1.EventRules
-	(*SetRulesRequest)(nil),            // 35: footfall.v1.SetRulesRequest
-	(*WaitIdleRequest)(nil),            // 36: footfall.v1.WaitIdleRequest
-	(*WaitIdleResponse)(nil),           // 37: footfall.v1.WaitIdleResponse
-	(*VerifyRequest)(nil),              // 38: footfall.v1.VerifyRequest
-	(*VerifyProgress)(nil),             // 39: footfall.v1.VerifyProgress
-	(*ListDeadLettersRequest)(nil),     // 40: footfall.v1.ListDeadLettersRequest
-	(*ListDeadLettersResponse)(nil),    // 41: footfall.v1.ListDeadLettersResponse
-	(*DeadLetter)(nil),                 // 42: footfall.v1.DeadLetter
-	(*GetDeadLetterRequest)(nil),       // 43: footfall.v1.GetDeadLetterRequest
-	(*GetDeadLetterResponse)(nil),      // 44: footfall.v1.GetDeadLetterResponse
-	(*ReplayDeadLettersRequest)(nil),   // 45: footfall.v1.ReplayDeadLettersRequest
-	(*ReplayDeadLettersResponse)(nil),  // 46: footfall.v1.ReplayDeadLettersResponse
-	(*DeadLetterRefusal)(nil),          // 47: footfall.v1.DeadLetterRefusal
-	(*FixDeadLetterRequest)(nil),       // 48: footfall.v1.FixDeadLetterRequest
-	(*FixDeadLetterResponse)(nil),      // 49: footfall.v1.FixDeadLetterResponse
-	(*DropDeadLettersRequest)(nil),     // 50: footfall.v1.DropDeadLettersRequest
-	(*DropDeadLettersResponse)(nil),    // 51: footfall.v1.DropDeadLettersResponse
-	(*PublishModelRequest)(nil),        // 52: footfall.v1.PublishModelRequest
-	(*PublishModelResponse)(nil),       // 53: footfall.v1.PublishModelResponse
-	(*DownloadModelRequest)(nil),       // 54: footfall.v1.DownloadModelRequest
-	(*DownloadModelResponse)(nil),      // 55: footfall.v1.DownloadModelResponse
-	(*TrainingRequest)(nil),            // 56: footfall.v1.TrainingRequest
-	(*TrainingResult)(nil),             // 57: footfall.v1.TrainingResult
-	(*AwaitedTrial)(nil),               // 58: footfall.v1.AwaitedTrial
-	(*Trainings)(nil),                  // 59: footfall.v1.Trainings
-	(*ListTrainingsRequest)(nil),       // 60: footfall.v1.ListTrainingsRequest
-	(*RequestTrainingRequest)(nil),     // 61: footfall.v1.RequestTrainingRequest
-	(*ReportTrainingRequest)(nil),      // 62: footfall.v1.ReportTrainingRequest
-	(*ReportTrainingResponse)(nil),     // 63: footfall.v1.ReportTrainingResponse
-	(*ListWarehouseFilesRequest)(nil),  // 64: footfall.v1.ListWarehouseFilesRequest
-	(*ListWarehouseFilesResponse)(nil), // 65: footfall.v1.ListWarehouseFilesResponse
-	(*WarehouseFile)(nil),              // 66: footfall.v1.WarehouseFile
-	(*ListTrackersRequest)(nil),        // 67: footfall.v1.ListTrackersRequest
-	(*ListTrackersResponse)(nil),       // 68: footfall.v1.ListTrackersResponse
-	(*TrackerCalls)(nil),               // 69: footfall.v1.TrackerCalls
-	(*TrackerRefusal)(nil),             // 70: footfall.v1.TrackerRefusal
-	nil,                                // 71: footfall.v1.ModelVersion.EvaluationEntry
-	nil,                                // 72: footfall.v1.TrainingResult.EvaluationEntry
-	nil,                                // 73: footfall.v1.TrainingResult.ChampionEntry
-	nil,                                // 74: footfall.v1.TrainingResult.DataEntry
-	nil,                                // 75: footfall.v1.Trainings.TrialsEntry
-	(ClockMode)(0),                     // 76: footfall.v1.ClockMode
-	(*timestamppb.Timestamp)(nil),      // 77: google.protobuf.Timestamp
-	(*Event)(nil),                      // 78: footfall.v1.Event
+	(*DrainMembersRequest)(nil),        // 5: footfall.v1.DrainMembersRequest
+	(*DrainMembersResponse)(nil),       // 6: footfall.v1.DrainMembersResponse
+	(*AdmitMembersRequest)(nil),        // 7: footfall.v1.AdmitMembersRequest
+	(*AdmitMembersResponse)(nil),       // 8: footfall.v1.AdmitMembersResponse
+	(*ListShardsRequest)(nil),          // 9: footfall.v1.ListShardsRequest
+	(*ListShardsResponse)(nil),         // 10: footfall.v1.ListShardsResponse
+	(*Shard)(nil),                      // 11: footfall.v1.Shard
+	(*ListHotCustomersRequest)(nil),    // 12: footfall.v1.ListHotCustomersRequest
+	(*ListHotCustomersResponse)(nil),   // 13: footfall.v1.ListHotCustomersResponse
+	(*HotCustomer)(nil),                // 14: footfall.v1.HotCustomer
+	(*ListModelsRequest)(nil),          // 15: footfall.v1.ListModelsRequest
+	(*ListModelsResponse)(nil),         // 16: footfall.v1.ListModelsResponse
+	(*Model)(nil),                      // 17: footfall.v1.Model
+	(*RolloutEvent)(nil),               // 18: footfall.v1.RolloutEvent
+	(*ModelTrial)(nil),                 // 19: footfall.v1.ModelTrial
+	(*RolloutLimits)(nil),              // 20: footfall.v1.RolloutLimits
+	(*CanaryModelRequest)(nil),         // 21: footfall.v1.CanaryModelRequest
+	(*ShadowModelRequest)(nil),         // 22: footfall.v1.ShadowModelRequest
+	(*PromoteModelRequest)(nil),        // 23: footfall.v1.PromoteModelRequest
+	(*RollbackModelRequest)(nil),       // 24: footfall.v1.RollbackModelRequest
+	(*ModelVersion)(nil),               // 25: footfall.v1.ModelVersion
+	(*ModelPlacement)(nil),             // 26: footfall.v1.ModelPlacement
+	(*TickRequest)(nil),                // 27: footfall.v1.TickRequest
+	(*TickResponse)(nil),               // 28: footfall.v1.TickResponse
+	(*SetClockRequest)(nil),            // 29: footfall.v1.SetClockRequest
+	(*SetClockResponse)(nil),           // 30: footfall.v1.SetClockResponse
+	(*GetRulesRequest)(nil),            // 31: footfall.v1.GetRulesRequest
+	(*EventRules)(nil),                 // 32: footfall.v1.EventRules
+	(*SetRulesRequest)(nil),            // 33: footfall.v1.SetRulesRequest
+	(*WaitIdleRequest)(nil),            // 34: footfall.v1.WaitIdleRequest
+	(*WaitIdleResponse)(nil),           // 35: footfall.v1.WaitIdleResponse
+	(*VerifyRequest)(nil),              // 36: footfall.v1.VerifyRequest
+	(*VerifyProgress)(nil),             // 37: footfall.v1.VerifyProgress
+	(*ListDeadLettersRequest)(nil),     // 38: footfall.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),    // 39: footfall.v1.ListDeadLettersResponse
+	(*DeadLetter)(nil),                 // 40: footfall.v1.DeadLetter
+	(*GetDeadLetterRequest)(nil),       // 41: footfall.v1.GetDeadLetterRequest
+	(*GetDeadLetterResponse)(nil),      // 42: footfall.v1.GetDeadLetterResponse
+	(*ReplayDeadLettersRequest)(nil),   // 43: footfall.v1.ReplayDeadLettersRequest
+	(*ReplayDeadLettersResponse)(nil),  // 44: footfall.v1.ReplayDeadLettersResponse
+	(*DeadLetterRefusal)(nil),          // 45: footfall.v1.DeadLetterRefusal
+	(*FixDeadLetterRequest)(nil),       // 46: footfall.v1.FixDeadLetterRequest
+	(*FixDeadLetterResponse)(nil),      // 47: footfall.v1.FixDeadLetterResponse
+	(*DropDeadLettersRequest)(nil),     // 48: footfall.v1.DropDeadLettersRequest
+	(*DropDeadLettersResponse)(nil),    // 49: footfall.v1.DropDeadLettersResponse
+	(*PublishModelRequest)(nil),        // 50: footfall.v1.PublishModelRequest
+	(*PublishModelResponse)(nil),       // 51: footfall.v1.PublishModelResponse
+	(*DownloadModelRequest)(nil),       // 52: footfall.v1.DownloadModelRequest
+	(*DownloadModelResponse)(nil),      // 53: footfall.v1.DownloadModelResponse
+	(*TrainingRequest)(nil),            // 54: footfall.v1.TrainingRequest
+	(*TrainingResult)(nil),             // 55: footfall.v1.TrainingResult
+	(*AwaitedTrial)(nil),               // 56: footfall.v1.AwaitedTrial
+	(*Trainings)(nil),                  // 57: footfall.v1.Trainings
+	(*ListTrainingsRequest)(nil),       // 58: footfall.v1.ListTrainingsRequest
+	(*RequestTrainingRequest)(nil),     // 59: footfall.v1.RequestTrainingRequest
+	(*ReportTrainingRequest)(nil),      // 60: footfall.v1.ReportTrainingRequest
+	(*ReportTrainingResponse)(nil),     // 61: footfall.v1.ReportTrainingResponse
+	(*ListWarehouseFilesRequest)(nil),  // 62: footfall.v1.ListWarehouseFilesRequest
+	(*ListWarehouseFilesResponse)(nil), // 63: footfall.v1.ListWarehouseFilesResponse
+	(*WarehouseFile)(nil),              // 64: footfall.v1.WarehouseFile
+	(*ListTrackersRequest)(nil),        // 65: footfall.v1.ListTrackersRequest
+	(*ListTrackersResponse)(nil),       // 66: footfall.v1.ListTrackersResponse
+	(*TrackerCalls)(nil),               // 67: footfall.v1.TrackerCalls
+	(*TrackerRefusal)(nil),             // 68: footfall.v1.TrackerRefusal
+	nil,                                // 69: footfall.v1.ModelVersion.EvaluationEntry
+	nil,                                // 70: footfall.v1.TrainingResult.EvaluationEntry
+	nil,                                // 71: footfall.v1.TrainingResult.ChampionEntry
+	nil,                                // 72: footfall.v1.TrainingResult.DataEntry
+	nil,                                // 73: footfall.v1.Trainings.TrialsEntry
+	(ClockMode)(0),                     // 74: footfall.v1.ClockMode
+	(*timestamppb.Timestamp)(nil),      // 75: google.protobuf.Timestamp
+	(*Event)(nil),                      // 76: footfall.v1.Event
 }
 var file_footfall_v1_admin_proto_depIdxs = []int32{
 	4,  // 0: footfall.v1.Cluster.members:type_name -> footfall.v1.Member
-	76, // 1: footfall.v1.Cluster.clock:type_name -> footfall.v1.ClockMode
+	74, // 1: footfall.v1.Cluster.clock:type_name -> footfall.v1.ClockMode
 	2,  // 2: footfall.v1.Cluster.outages:type_name -> footfall.v1.Outage
 	3,  // 3: footfall.v1.Cluster.unsharded:type_name -> footfall.v1.UnshardedQueue
-	77, // 4: footfall.v1.Outage.since:type_name -> google.protobuf.Timestamp
-	77, // 5: footfall.v1.Member.started:type_name -> google.protobuf.Timestamp
-	13, // 6: footfall.v1.ListShardsResponse.shards:type_name -> footfall.v1.Shard
+	75, // 4: footfall.v1.Outage.since:type_name -> google.protobuf.Timestamp
+	75, // 5: footfall.v1.Member.started:type_name -> google.protobuf.Timestamp
+	11, // 6: footfall.v1.ListShardsResponse.shards:type_name -> footfall.v1.Shard
 	2,  // 7: footfall.v1.ListShardsResponse.outages:type_name -> footfall.v1.Outage
 	3,  // 8: footfall.v1.ListShardsResponse.unsharded:type_name -> footfall.v1.UnshardedQueue
-	77, // 9: footfall.v1.Shard.last_checkpoint:type_name -> google.protobuf.Timestamp
-	77, // 10: footfall.v1.Shard.unserved_since:type_name -> google.protobuf.Timestamp
-	16, // 11: footfall.v1.ListHotCustomersResponse.customers:type_name -> footfall.v1.HotCustomer
-	19, // 12: footfall.v1.ListModelsResponse.models:type_name -> footfall.v1.Model
-	27, // 13: footfall.v1.Model.versions:type_name -> footfall.v1.ModelVersion
-	20, // 14: footfall.v1.Model.events:type_name -> footfall.v1.RolloutEvent
-	77, // 15: footfall.v1.RolloutEvent.time:type_name -> google.protobuf.Timestamp
-	77, // 16: footfall.v1.ModelTrial.since:type_name -> google.protobuf.Timestamp
-	22, // 17: footfall.v1.CanaryModelRequest.limits:type_name -> footfall.v1.RolloutLimits
-	22, // 18: footfall.v1.ShadowModelRequest.limits:type_name -> footfall.v1.RolloutLimits
-	71, // 19: footfall.v1.ModelVersion.evaluation:type_name -> footfall.v1.ModelVersion.EvaluationEntry
-	21, // 20: footfall.v1.ModelVersion.trial:type_name -> footfall.v1.ModelTrial
-	28, // 21: footfall.v1.ModelVersion.places:type_name -> footfall.v1.ModelPlace
-	76, // 22: footfall.v1.SetClockRequest.mode:type_name -> footfall.v1.ClockMode
-	42, // 23: footfall.v1.ListDeadLettersResponse.letters:type_name -> footfall.v1.DeadLetter
-	42, // 24: footfall.v1.GetDeadLetterResponse.letter:type_name -> footfall.v1.DeadLetter
-	47, // 25: footfall.v1.ReplayDeadLettersResponse.refusals:type_name -> footfall.v1.DeadLetterRefusal
-	78, // 26: footfall.v1.FixDeadLetterRequest.events:type_name -> footfall.v1.Event
-	77, // 27: footfall.v1.TrainingRequest.requested:type_name -> google.protobuf.Timestamp
-	72, // 28: footfall.v1.TrainingResult.evaluation:type_name -> footfall.v1.TrainingResult.EvaluationEntry
-	73, // 29: footfall.v1.TrainingResult.champion:type_name -> footfall.v1.TrainingResult.ChampionEntry
-	74, // 30: footfall.v1.TrainingResult.data:type_name -> footfall.v1.TrainingResult.DataEntry
-	77, // 31: footfall.v1.TrainingResult.time:type_name -> google.protobuf.Timestamp
-	56, // 32: footfall.v1.Trainings.requests:type_name -> footfall.v1.TrainingRequest
-	57, // 33: footfall.v1.Trainings.results:type_name -> footfall.v1.TrainingResult
-	75, // 34: footfall.v1.Trainings.trials:type_name -> footfall.v1.Trainings.TrialsEntry
-	57, // 35: footfall.v1.ReportTrainingRequest.result:type_name -> footfall.v1.TrainingResult
-	66, // 36: footfall.v1.ListWarehouseFilesResponse.files:type_name -> footfall.v1.WarehouseFile
-	69, // 37: footfall.v1.ListTrackersResponse.calls:type_name -> footfall.v1.TrackerCalls
-	70, // 38: footfall.v1.ListTrackersResponse.refusals:type_name -> footfall.v1.TrackerRefusal
-	77, // 39: footfall.v1.TrackerCalls.last_time:type_name -> google.protobuf.Timestamp
-	77, // 40: footfall.v1.TrackerRefusal.last_time:type_name -> google.protobuf.Timestamp
-	58, // 41: footfall.v1.Trainings.TrialsEntry.value:type_name -> footfall.v1.AwaitedTrial
+	75, // 9: footfall.v1.Shard.last_checkpoint:type_name -> google.protobuf.Timestamp
+	75, // 10: footfall.v1.Shard.unserved_since:type_name -> google.protobuf.Timestamp
+	14, // 11: footfall.v1.ListHotCustomersResponse.customers:type_name -> footfall.v1.HotCustomer
+	17, // 12: footfall.v1.ListModelsResponse.models:type_name -> footfall.v1.Model
+	25, // 13: footfall.v1.Model.versions:type_name -> footfall.v1.ModelVersion
+	18, // 14: footfall.v1.Model.events:type_name -> footfall.v1.RolloutEvent
+	75, // 15: footfall.v1.RolloutEvent.time:type_name -> google.protobuf.Timestamp
+	75, // 16: footfall.v1.ModelTrial.since:type_name -> google.protobuf.Timestamp
+	20, // 17: footfall.v1.CanaryModelRequest.limits:type_name -> footfall.v1.RolloutLimits
+	20, // 18: footfall.v1.ShadowModelRequest.limits:type_name -> footfall.v1.RolloutLimits
+	69, // 19: footfall.v1.ModelVersion.evaluation:type_name -> footfall.v1.ModelVersion.EvaluationEntry
+	19, // 20: footfall.v1.ModelVersion.trial:type_name -> footfall.v1.ModelTrial
+	26, // 21: footfall.v1.ModelVersion.nodes:type_name -> footfall.v1.ModelPlacement
+	74, // 22: footfall.v1.SetClockRequest.mode:type_name -> footfall.v1.ClockMode
+	40, // 23: footfall.v1.ListDeadLettersResponse.letters:type_name -> footfall.v1.DeadLetter
+	40, // 24: footfall.v1.GetDeadLetterResponse.letter:type_name -> footfall.v1.DeadLetter
+	45, // 25: footfall.v1.ReplayDeadLettersResponse.refusals:type_name -> footfall.v1.DeadLetterRefusal
+	76, // 26: footfall.v1.FixDeadLetterRequest.events:type_name -> footfall.v1.Event
+	75, // 27: footfall.v1.TrainingRequest.requested:type_name -> google.protobuf.Timestamp
+	70, // 28: footfall.v1.TrainingResult.evaluation:type_name -> footfall.v1.TrainingResult.EvaluationEntry
+	71, // 29: footfall.v1.TrainingResult.champion:type_name -> footfall.v1.TrainingResult.ChampionEntry
+	72, // 30: footfall.v1.TrainingResult.data:type_name -> footfall.v1.TrainingResult.DataEntry
+	75, // 31: footfall.v1.TrainingResult.time:type_name -> google.protobuf.Timestamp
+	54, // 32: footfall.v1.Trainings.requests:type_name -> footfall.v1.TrainingRequest
+	55, // 33: footfall.v1.Trainings.results:type_name -> footfall.v1.TrainingResult
+	73, // 34: footfall.v1.Trainings.trials:type_name -> footfall.v1.Trainings.TrialsEntry
+	55, // 35: footfall.v1.ReportTrainingRequest.result:type_name -> footfall.v1.TrainingResult
+	64, // 36: footfall.v1.ListWarehouseFilesResponse.files:type_name -> footfall.v1.WarehouseFile
+	67, // 37: footfall.v1.ListTrackersResponse.calls:type_name -> footfall.v1.TrackerCalls
+	68, // 38: footfall.v1.ListTrackersResponse.refusals:type_name -> footfall.v1.TrackerRefusal
+	75, // 39: footfall.v1.TrackerCalls.last_time:type_name -> google.protobuf.Timestamp
+	75, // 40: footfall.v1.TrackerRefusal.last_time:type_name -> google.protobuf.Timestamp
+	56, // 41: footfall.v1.Trainings.TrialsEntry.value:type_name -> footfall.v1.AwaitedTrial
 	0,  // 42: footfall.v1.AdminService.GetCluster:input_type -> footfall.v1.GetClusterRequest
-	11, // 43: footfall.v1.AdminService.ListShards:input_type -> footfall.v1.ListShardsRequest
-	14, // 44: footfall.v1.AdminService.ListHotCustomers:input_type -> footfall.v1.ListHotCustomersRequest
-	64, // 45: footfall.v1.AdminService.ListWarehouseFiles:input_type -> footfall.v1.ListWarehouseFilesRequest
-	7,  // 46: footfall.v1.AdminService.DrainMembers:input_type -> footfall.v1.DrainMembersRequest
-	9,  // 47: footfall.v1.AdminService.AdmitMembers:input_type -> footfall.v1.AdmitMembersRequest
-	5,  // 48: footfall.v1.AdminService.DrainMember:input_type -> footfall.v1.DrainMemberRequest
-	17, // 49: footfall.v1.AdminService.ListModels:input_type -> footfall.v1.ListModelsRequest
-	23, // 50: footfall.v1.AdminService.CanaryModel:input_type -> footfall.v1.CanaryModelRequest
-	24, // 51: footfall.v1.AdminService.ShadowModel:input_type -> footfall.v1.ShadowModelRequest
-	25, // 52: footfall.v1.AdminService.PromoteModel:input_type -> footfall.v1.PromoteModelRequest
-	26, // 53: footfall.v1.AdminService.RollbackModel:input_type -> footfall.v1.RollbackModelRequest
-	52, // 54: footfall.v1.AdminService.PublishModel:input_type -> footfall.v1.PublishModelRequest
-	54, // 55: footfall.v1.AdminService.DownloadModel:input_type -> footfall.v1.DownloadModelRequest
-	67, // 56: footfall.v1.AdminService.ListTrackers:input_type -> footfall.v1.ListTrackersRequest
-	60, // 57: footfall.v1.AdminService.ListTrainings:input_type -> footfall.v1.ListTrainingsRequest
-	61, // 58: footfall.v1.AdminService.RequestTraining:input_type -> footfall.v1.RequestTrainingRequest
-	62, // 59: footfall.v1.AdminService.ReportTraining:input_type -> footfall.v1.ReportTrainingRequest
-	29, // 60: footfall.v1.AdminService.Tick:input_type -> footfall.v1.TickRequest
-	31, // 61: footfall.v1.AdminService.SetClock:input_type -> footfall.v1.SetClockRequest
-	33, // 62: footfall.v1.AdminService.GetRules:input_type -> footfall.v1.GetRulesRequest
-	35, // 63: footfall.v1.AdminService.SetRules:input_type -> footfall.v1.SetRulesRequest
-	36, // 64: footfall.v1.AdminService.WaitIdle:input_type -> footfall.v1.WaitIdleRequest
-	38, // 65: footfall.v1.AdminService.Verify:input_type -> footfall.v1.VerifyRequest
-	40, // 66: footfall.v1.AdminService.ListDeadLetters:input_type -> footfall.v1.ListDeadLettersRequest
-	43, // 67: footfall.v1.AdminService.GetDeadLetter:input_type -> footfall.v1.GetDeadLetterRequest
-	45, // 68: footfall.v1.AdminService.ReplayDeadLetters:input_type -> footfall.v1.ReplayDeadLettersRequest
-	48, // 69: footfall.v1.AdminService.FixDeadLetter:input_type -> footfall.v1.FixDeadLetterRequest
-	50, // 70: footfall.v1.AdminService.DropDeadLetters:input_type -> footfall.v1.DropDeadLettersRequest
-	1,  // 71: footfall.v1.AdminService.GetCluster:output_type -> footfall.v1.Cluster
-	12, // 72: footfall.v1.AdminService.ListShards:output_type -> footfall.v1.ListShardsResponse
-	15, // 73: footfall.v1.AdminService.ListHotCustomers:output_type -> footfall.v1.ListHotCustomersResponse
-	65, // 74: footfall.v1.AdminService.ListWarehouseFiles:output_type -> footfall.v1.ListWarehouseFilesResponse
-	8,  // 75: footfall.v1.AdminService.DrainMembers:output_type -> footfall.v1.DrainMembersResponse
-	10, // 76: footfall.v1.AdminService.AdmitMembers:output_type -> footfall.v1.AdmitMembersResponse
-	6,  // 77: footfall.v1.AdminService.DrainMember:output_type -> footfall.v1.DrainMemberResponse
-	18, // 78: footfall.v1.AdminService.ListModels:output_type -> footfall.v1.ListModelsResponse
-	19, // 79: footfall.v1.AdminService.CanaryModel:output_type -> footfall.v1.Model
-	19, // 80: footfall.v1.AdminService.ShadowModel:output_type -> footfall.v1.Model
-	19, // 81: footfall.v1.AdminService.PromoteModel:output_type -> footfall.v1.Model
-	19, // 82: footfall.v1.AdminService.RollbackModel:output_type -> footfall.v1.Model
-	53, // 83: footfall.v1.AdminService.PublishModel:output_type -> footfall.v1.PublishModelResponse
-	55, // 84: footfall.v1.AdminService.DownloadModel:output_type -> footfall.v1.DownloadModelResponse
-	68, // 85: footfall.v1.AdminService.ListTrackers:output_type -> footfall.v1.ListTrackersResponse
-	59, // 86: footfall.v1.AdminService.ListTrainings:output_type -> footfall.v1.Trainings
-	56, // 87: footfall.v1.AdminService.RequestTraining:output_type -> footfall.v1.TrainingRequest
-	63, // 88: footfall.v1.AdminService.ReportTraining:output_type -> footfall.v1.ReportTrainingResponse
-	30, // 89: footfall.v1.AdminService.Tick:output_type -> footfall.v1.TickResponse
-	32, // 90: footfall.v1.AdminService.SetClock:output_type -> footfall.v1.SetClockResponse
-	34, // 91: footfall.v1.AdminService.GetRules:output_type -> footfall.v1.EventRules
-	34, // 92: footfall.v1.AdminService.SetRules:output_type -> footfall.v1.EventRules
-	37, // 93: footfall.v1.AdminService.WaitIdle:output_type -> footfall.v1.WaitIdleResponse
-	39, // 94: footfall.v1.AdminService.Verify:output_type -> footfall.v1.VerifyProgress
-	41, // 95: footfall.v1.AdminService.ListDeadLetters:output_type -> footfall.v1.ListDeadLettersResponse
-	44, // 96: footfall.v1.AdminService.GetDeadLetter:output_type -> footfall.v1.GetDeadLetterResponse
-	46, // 97: footfall.v1.AdminService.ReplayDeadLetters:output_type -> footfall.v1.ReplayDeadLettersResponse
-	49, // 98: footfall.v1.AdminService.FixDeadLetter:output_type -> footfall.v1.FixDeadLetterResponse
-	51, // 99: footfall.v1.AdminService.DropDeadLetters:output_type -> footfall.v1.DropDeadLettersResponse
-	71, // [71:100] is the sub-list for method output_type
-	42, // [42:71] is the sub-list for method input_type
+	9,  // 43: footfall.v1.AdminService.ListShards:input_type -> footfall.v1.ListShardsRequest
+	12, // 44: footfall.v1.AdminService.ListHotCustomers:input_type -> footfall.v1.ListHotCustomersRequest
+	62, // 45: footfall.v1.AdminService.ListWarehouseFiles:input_type -> footfall.v1.ListWarehouseFilesRequest
+	5,  // 46: footfall.v1.AdminService.DrainMembers:input_type -> footfall.v1.DrainMembersRequest
+	7,  // 47: footfall.v1.AdminService.AdmitMembers:input_type -> footfall.v1.AdmitMembersRequest
+	15, // 48: footfall.v1.AdminService.ListModels:input_type -> footfall.v1.ListModelsRequest
+	21, // 49: footfall.v1.AdminService.CanaryModel:input_type -> footfall.v1.CanaryModelRequest
+	22, // 50: footfall.v1.AdminService.ShadowModel:input_type -> footfall.v1.ShadowModelRequest
+	23, // 51: footfall.v1.AdminService.PromoteModel:input_type -> footfall.v1.PromoteModelRequest
+	24, // 52: footfall.v1.AdminService.RollbackModel:input_type -> footfall.v1.RollbackModelRequest
+	50, // 53: footfall.v1.AdminService.PublishModel:input_type -> footfall.v1.PublishModelRequest
+	52, // 54: footfall.v1.AdminService.DownloadModel:input_type -> footfall.v1.DownloadModelRequest
+	65, // 55: footfall.v1.AdminService.ListTrackers:input_type -> footfall.v1.ListTrackersRequest
+	58, // 56: footfall.v1.AdminService.ListTrainings:input_type -> footfall.v1.ListTrainingsRequest
+	59, // 57: footfall.v1.AdminService.RequestTraining:input_type -> footfall.v1.RequestTrainingRequest
+	60, // 58: footfall.v1.AdminService.ReportTraining:input_type -> footfall.v1.ReportTrainingRequest
+	27, // 59: footfall.v1.AdminService.Tick:input_type -> footfall.v1.TickRequest
+	29, // 60: footfall.v1.AdminService.SetClock:input_type -> footfall.v1.SetClockRequest
+	31, // 61: footfall.v1.AdminService.GetRules:input_type -> footfall.v1.GetRulesRequest
+	33, // 62: footfall.v1.AdminService.SetRules:input_type -> footfall.v1.SetRulesRequest
+	34, // 63: footfall.v1.AdminService.WaitIdle:input_type -> footfall.v1.WaitIdleRequest
+	36, // 64: footfall.v1.AdminService.Verify:input_type -> footfall.v1.VerifyRequest
+	38, // 65: footfall.v1.AdminService.ListDeadLetters:input_type -> footfall.v1.ListDeadLettersRequest
+	41, // 66: footfall.v1.AdminService.GetDeadLetter:input_type -> footfall.v1.GetDeadLetterRequest
+	43, // 67: footfall.v1.AdminService.ReplayDeadLetters:input_type -> footfall.v1.ReplayDeadLettersRequest
+	46, // 68: footfall.v1.AdminService.FixDeadLetter:input_type -> footfall.v1.FixDeadLetterRequest
+	48, // 69: footfall.v1.AdminService.DropDeadLetters:input_type -> footfall.v1.DropDeadLettersRequest
+	1,  // 70: footfall.v1.AdminService.GetCluster:output_type -> footfall.v1.Cluster
+	10, // 71: footfall.v1.AdminService.ListShards:output_type -> footfall.v1.ListShardsResponse
+	13, // 72: footfall.v1.AdminService.ListHotCustomers:output_type -> footfall.v1.ListHotCustomersResponse
+	63, // 73: footfall.v1.AdminService.ListWarehouseFiles:output_type -> footfall.v1.ListWarehouseFilesResponse
+	6,  // 74: footfall.v1.AdminService.DrainMembers:output_type -> footfall.v1.DrainMembersResponse
+	8,  // 75: footfall.v1.AdminService.AdmitMembers:output_type -> footfall.v1.AdmitMembersResponse
+	16, // 76: footfall.v1.AdminService.ListModels:output_type -> footfall.v1.ListModelsResponse
+	17, // 77: footfall.v1.AdminService.CanaryModel:output_type -> footfall.v1.Model
+	17, // 78: footfall.v1.AdminService.ShadowModel:output_type -> footfall.v1.Model
+	17, // 79: footfall.v1.AdminService.PromoteModel:output_type -> footfall.v1.Model
+	17, // 80: footfall.v1.AdminService.RollbackModel:output_type -> footfall.v1.Model
+	51, // 81: footfall.v1.AdminService.PublishModel:output_type -> footfall.v1.PublishModelResponse
+	53, // 82: footfall.v1.AdminService.DownloadModel:output_type -> footfall.v1.DownloadModelResponse
+	66, // 83: footfall.v1.AdminService.ListTrackers:output_type -> footfall.v1.ListTrackersResponse
+	57, // 84: footfall.v1.AdminService.ListTrainings:output_type -> footfall.v1.Trainings
+	54, // 85: footfall.v1.AdminService.RequestTraining:output_type -> footfall.v1.TrainingRequest
+	61, // 86: footfall.v1.AdminService.ReportTraining:output_type -> footfall.v1.ReportTrainingResponse
+	28, // 87: footfall.v1.AdminService.Tick:output_type -> footfall.v1.TickResponse
+	30, // 88: footfall.v1.AdminService.SetClock:output_type -> footfall.v1.SetClockResponse
+	32, // 89: footfall.v1.AdminService.GetRules:output_type -> footfall.v1.EventRules
+	32, // 90: footfall.v1.AdminService.SetRules:output_type -> footfall.v1.EventRules
+	35, // 91: footfall.v1.AdminService.WaitIdle:output_type -> footfall.v1.WaitIdleResponse
+	37, // 92: footfall.v1.AdminService.Verify:output_type -> footfall.v1.VerifyProgress
+	39, // 93: footfall.v1.AdminService.ListDeadLetters:output_type -> footfall.v1.ListDeadLettersResponse
+	42, // 94: footfall.v1.AdminService.GetDeadLetter:output_type -> footfall.v1.GetDeadLetterResponse
+	44, // 95: footfall.v1.AdminService.ReplayDeadLetters:output_type -> footfall.v1.ReplayDeadLettersResponse
+	47, // 96: footfall.v1.AdminService.FixDeadLetter:output_type -> footfall.v1.FixDeadLetterResponse
+	49, // 97: footfall.v1.AdminService.DropDeadLetters:output_type -> footfall.v1.DropDeadLettersResponse
+	70, // [70:98] is the sub-list for method output_type
+	42, // [42:70] is the sub-list for method input_type
 	42, // [42:42] is the sub-list for extension type_name
 	42, // [42:42] is the sub-list for extension extendee
 	0,  // [0:42] is the sub-list for field type_name
@@ -5277,14 +5177,14 @@ func file_footfall_v1_admin_proto_init() {
 	}
 	file_footfall_v1_control_proto_init()
 	file_footfall_v1_event_proto_init()
-	file_footfall_v1_admin_proto_msgTypes[35].OneofWrappers = []any{}
+	file_footfall_v1_admin_proto_msgTypes[33].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_admin_proto_rawDesc), len(file_footfall_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   76,
+			NumMessages:   74,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,7 +25,6 @@ const (
 	AdminService_ListWarehouseFiles_FullMethodName = "/footfall.v1.AdminService/ListWarehouseFiles"
 	AdminService_DrainMembers_FullMethodName       = "/footfall.v1.AdminService/DrainMembers"
 	AdminService_AdmitMembers_FullMethodName       = "/footfall.v1.AdminService/AdmitMembers"
-	AdminService_DrainMember_FullMethodName        = "/footfall.v1.AdminService/DrainMember"
 	AdminService_ListModels_FullMethodName         = "/footfall.v1.AdminService/ListModels"
 	AdminService_CanaryModel_FullMethodName        = "/footfall.v1.AdminService/CanaryModel"
 	AdminService_ShadowModel_FullMethodName        = "/footfall.v1.AdminService/ShadowModel"
@@ -56,19 +55,19 @@ const (
 type AdminServiceClient interface {
 	GetCluster(ctx context.Context, in *GetClusterRequest, opts ...grpc.CallOption) (*Cluster, error)
 	ListShards(ctx context.Context, in *ListShardsRequest, opts ...grpc.CallOption) (*ListShardsResponse, error)
-	// ListHotCustomers lists the heavy hitters: the customers that most events come from.
+	// ListHotCustomers lists the heavy hitters: the customers with the highest event rates.
 	ListHotCustomers(ctx context.Context, in *ListHotCustomersRequest, opts ...grpc.CallOption) (*ListHotCustomersResponse, error)
-	// ListWarehouseFiles lists the valid files of the warehouse, exactly. The folder may have others for some seconds.
+	// ListWarehouseFiles lists the committed files of the warehouse. The directory may contain other
+	// files for a few seconds.
 	ListWarehouseFiles(ctx context.Context, in *ListWarehouseFilesRequest, opts ...grpc.CallOption) (*ListWarehouseFilesResponse, error)
-	// DrainMembers makes members hand over their shards and get none until AdmitMembers, also after a restart. It returns
-	// when that is decided. Without force it refuses to leave no active member that owns shards (FAILED_PRECONDITION).
+	// DrainMembers makes members hand over their shards and get none until AdmitMembers, even after a
+	// restart. It returns once the decision is stored. Without force it fails with
+	// FAILED_PRECONDITION if no active member would be left to own shards.
 	DrainMembers(ctx context.Context, in *DrainMembersRequest, opts ...grpc.CallOption) (*DrainMembersResponse, error)
 	// AdmitMembers lets drained members own shards again.
 	AdmitMembers(ctx context.Context, in *AdmitMembersRequest, opts ...grpc.CallOption) (*AdmitMembersResponse, error)
-	// DrainMember is DrainMembers for one member, until the next release.
-	DrainMember(ctx context.Context, in *DrainMemberRequest, opts ...grpc.CallOption) (*DrainMemberResponse, error)
 	ListModels(ctx context.Context, in *ListModelsRequest, opts ...grpc.CallOption) (*ListModelsResponse, error)
-	// CanaryModel serves the scores of a version to a share of the customers, always the same ones.
+	// CanaryModel serves the scores of a version to a fixed share of the customers.
 	CanaryModel(ctx context.Context, in *CanaryModelRequest, opts ...grpc.CallOption) (*Model, error)
 	// ShadowModel compares the scores of a version with the champion's, without serving them.
 	ShadowModel(ctx context.Context, in *ShadowModelRequest, opts ...grpc.CallOption) (*Model, error)
@@ -76,31 +75,34 @@ type AdminServiceClient interface {
 	PromoteModel(ctx context.Context, in *PromoteModelRequest, opts ...grpc.CallOption) (*Model, error)
 	// RollbackModel ends a canary or shadow; without one, it restores the previous champion.
 	RollbackModel(ctx context.Context, in *RollbackModelRequest, opts ...grpc.CallOption) (*Model, error)
-	// PublishModel stores a complete version as the next one of its model. After an error there is no new version.
+	// PublishModel stores a complete version as the next version of its model. A failed call creates
+	// no version.
 	PublishModel(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PublishModelRequest, PublishModelResponse], error)
 	// DownloadModel sends the files of a version.
 	DownloadModel(ctx context.Context, in *DownloadModelRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DownloadModelResponse], error)
-	// ListTrackers returns what trackers send, and what Footfall uses of it.
+	// ListTrackers returns the calls that trackers send and the events that they map to.
 	ListTrackers(ctx context.Context, in *ListTrackersRequest, opts ...grpc.CallOption) (*ListTrackersResponse, error)
-	// ListTrainings returns why models were trained, and what became of them.
+	// ListTrainings returns the training requests and their results.
 	ListTrainings(ctx context.Context, in *ListTrainingsRequest, opts ...grpc.CallOption) (*Trainings, error)
 	// RequestTraining asks workers to train models now.
 	RequestTraining(ctx context.Context, in *RequestTrainingRequest, opts ...grpc.CallOption) (*TrainingRequest, error)
-	// ReportTraining records what became of a trained model, and publishes it to RabbitMQ.
+	// ReportTraining records the result of a training and publishes it to RabbitMQ.
 	ReportTraining(ctx context.Context, in *ReportTrainingRequest, opts ...grpc.CallOption) (*ReportTrainingResponse, error)
 	// Tick appends the end of a day to every shard's log.
 	Tick(ctx context.Context, in *TickRequest, opts ...grpc.CallOption) (*TickResponse, error)
 	SetClock(ctx context.Context, in *SetClockRequest, opts ...grpc.CallOption) (*SetClockResponse, error)
 	GetRules(ctx context.Context, in *GetRulesRequest, opts ...grpc.CallOption) (*EventRules, error)
 	SetRules(ctx context.Context, in *SetRulesRequest, opts ...grpc.CallOption) (*EventRules, error)
-	// WaitIdle returns when every shard has folded all messages that were in the log at the time of the call.
+	// WaitIdle returns when every shard has folded all messages that were in the log at the time of
+	// the call.
 	WaitIdle(ctx context.Context, in *WaitIdleRequest, opts ...grpc.CallOption) (*WaitIdleResponse, error)
 	// Verify checkpoints each shard, replays its log, and compares the result byte for byte.
 	Verify(ctx context.Context, in *VerifyRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[VerifyProgress], error)
-	// ListDeadLetters lists events and messages that could not be accepted, the oldest of each log first.
+	// ListDeadLetters lists events and messages that could not be accepted, the oldest of each log
+	// first.
 	ListDeadLetters(ctx context.Context, in *ListDeadLettersRequest, opts ...grpc.CallOption) (*ListDeadLettersResponse, error)
 	GetDeadLetter(ctx context.Context, in *GetDeadLetterRequest, opts ...grpc.CallOption) (*GetDeadLetterResponse, error)
-	// ReplayDeadLetters publishes dead letters again, unchanged, according to the present rules.
+	// ReplayDeadLetters publishes dead letters again, unchanged, according to the current rules.
 	ReplayDeadLetters(ctx context.Context, in *ReplayDeadLettersRequest, opts ...grpc.CallOption) (*ReplayDeadLettersResponse, error)
 	// FixDeadLetter publishes corrected events and removes the dead letter.
 	FixDeadLetter(ctx context.Context, in *FixDeadLetterRequest, opts ...grpc.CallOption) (*FixDeadLetterResponse, error)
@@ -170,16 +172,6 @@ func (c *adminServiceClient) AdmitMembers(ctx context.Context, in *AdmitMembersR
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AdmitMembersResponse)
 	err := c.cc.Invoke(ctx, AdminService_AdmitMembers_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *adminServiceClient) DrainMember(ctx context.Context, in *DrainMemberRequest, opts ...grpc.CallOption) (*DrainMemberResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(DrainMemberResponse)
-	err := c.cc.Invoke(ctx, AdminService_DrainMember_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -433,19 +425,19 @@ func (c *adminServiceClient) DropDeadLetters(ctx context.Context, in *DropDeadLe
 type AdminServiceServer interface {
 	GetCluster(context.Context, *GetClusterRequest) (*Cluster, error)
 	ListShards(context.Context, *ListShardsRequest) (*ListShardsResponse, error)
-	// ListHotCustomers lists the heavy hitters: the customers that most events come from.
+	// ListHotCustomers lists the heavy hitters: the customers with the highest event rates.
 	ListHotCustomers(context.Context, *ListHotCustomersRequest) (*ListHotCustomersResponse, error)
-	// ListWarehouseFiles lists the valid files of the warehouse, exactly. The folder may have others for some seconds.
+	// ListWarehouseFiles lists the committed files of the warehouse. The directory may contain other
+	// files for a few seconds.
 	ListWarehouseFiles(context.Context, *ListWarehouseFilesRequest) (*ListWarehouseFilesResponse, error)
-	// DrainMembers makes members hand over their shards and get none until AdmitMembers, also after a restart. It returns
-	// when that is decided. Without force it refuses to leave no active member that owns shards (FAILED_PRECONDITION).
+	// DrainMembers makes members hand over their shards and get none until AdmitMembers, even after a
+	// restart. It returns once the decision is stored. Without force it fails with
+	// FAILED_PRECONDITION if no active member would be left to own shards.
 	DrainMembers(context.Context, *DrainMembersRequest) (*DrainMembersResponse, error)
 	// AdmitMembers lets drained members own shards again.
 	AdmitMembers(context.Context, *AdmitMembersRequest) (*AdmitMembersResponse, error)
-	// DrainMember is DrainMembers for one member, until the next release.
-	DrainMember(context.Context, *DrainMemberRequest) (*DrainMemberResponse, error)
 	ListModels(context.Context, *ListModelsRequest) (*ListModelsResponse, error)
-	// CanaryModel serves the scores of a version to a share of the customers, always the same ones.
+	// CanaryModel serves the scores of a version to a fixed share of the customers.
 	CanaryModel(context.Context, *CanaryModelRequest) (*Model, error)
 	// ShadowModel compares the scores of a version with the champion's, without serving them.
 	ShadowModel(context.Context, *ShadowModelRequest) (*Model, error)
@@ -453,31 +445,34 @@ type AdminServiceServer interface {
 	PromoteModel(context.Context, *PromoteModelRequest) (*Model, error)
 	// RollbackModel ends a canary or shadow; without one, it restores the previous champion.
 	RollbackModel(context.Context, *RollbackModelRequest) (*Model, error)
-	// PublishModel stores a complete version as the next one of its model. After an error there is no new version.
+	// PublishModel stores a complete version as the next version of its model. A failed call creates
+	// no version.
 	PublishModel(grpc.ClientStreamingServer[PublishModelRequest, PublishModelResponse]) error
 	// DownloadModel sends the files of a version.
 	DownloadModel(*DownloadModelRequest, grpc.ServerStreamingServer[DownloadModelResponse]) error
-	// ListTrackers returns what trackers send, and what Footfall uses of it.
+	// ListTrackers returns the calls that trackers send and the events that they map to.
 	ListTrackers(context.Context, *ListTrackersRequest) (*ListTrackersResponse, error)
-	// ListTrainings returns why models were trained, and what became of them.
+	// ListTrainings returns the training requests and their results.
 	ListTrainings(context.Context, *ListTrainingsRequest) (*Trainings, error)
 	// RequestTraining asks workers to train models now.
 	RequestTraining(context.Context, *RequestTrainingRequest) (*TrainingRequest, error)
-	// ReportTraining records what became of a trained model, and publishes it to RabbitMQ.
+	// ReportTraining records the result of a training and publishes it to RabbitMQ.
 	ReportTraining(context.Context, *ReportTrainingRequest) (*ReportTrainingResponse, error)
 	// Tick appends the end of a day to every shard's log.
 	Tick(context.Context, *TickRequest) (*TickResponse, error)
 	SetClock(context.Context, *SetClockRequest) (*SetClockResponse, error)
 	GetRules(context.Context, *GetRulesRequest) (*EventRules, error)
 	SetRules(context.Context, *SetRulesRequest) (*EventRules, error)
-	// WaitIdle returns when every shard has folded all messages that were in the log at the time of the call.
+	// WaitIdle returns when every shard has folded all messages that were in the log at the time of
+	// the call.
 	WaitIdle(context.Context, *WaitIdleRequest) (*WaitIdleResponse, error)
 	// Verify checkpoints each shard, replays its log, and compares the result byte for byte.
 	Verify(*VerifyRequest, grpc.ServerStreamingServer[VerifyProgress]) error
-	// ListDeadLetters lists events and messages that could not be accepted, the oldest of each log first.
+	// ListDeadLetters lists events and messages that could not be accepted, the oldest of each log
+	// first.
 	ListDeadLetters(context.Context, *ListDeadLettersRequest) (*ListDeadLettersResponse, error)
 	GetDeadLetter(context.Context, *GetDeadLetterRequest) (*GetDeadLetterResponse, error)
-	// ReplayDeadLetters publishes dead letters again, unchanged, according to the present rules.
+	// ReplayDeadLetters publishes dead letters again, unchanged, according to the current rules.
 	ReplayDeadLetters(context.Context, *ReplayDeadLettersRequest) (*ReplayDeadLettersResponse, error)
 	// FixDeadLetter publishes corrected events and removes the dead letter.
 	FixDeadLetter(context.Context, *FixDeadLetterRequest) (*FixDeadLetterResponse, error)
@@ -510,9 +505,6 @@ func (UnimplementedAdminServiceServer) DrainMembers(context.Context, *DrainMembe
 }
 func (UnimplementedAdminServiceServer) AdmitMembers(context.Context, *AdmitMembersRequest) (*AdmitMembersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AdmitMembers not implemented")
-}
-func (UnimplementedAdminServiceServer) DrainMember(context.Context, *DrainMemberRequest) (*DrainMemberResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method DrainMember not implemented")
 }
 func (UnimplementedAdminServiceServer) ListModels(context.Context, *ListModelsRequest) (*ListModelsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListModels not implemented")
@@ -705,24 +697,6 @@ func _AdminService_AdmitMembers_Handler(srv interface{}, ctx context.Context, de
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServiceServer).AdmitMembers(ctx, req.(*AdmitMembersRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _AdminService_DrainMember_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(DrainMemberRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(AdminServiceServer).DrainMember(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: AdminService_DrainMember_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(AdminServiceServer).DrainMember(ctx, req.(*DrainMemberRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1128,10 +1102,6 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AdmitMembers",
 			Handler:    _AdminService_AdmitMembers_Handler,
-		},
-		{
-			MethodName: "DrainMember",
-			Handler:    _AdminService_DrainMember_Handler,
 		},
 		{
 			MethodName: "ListModels",

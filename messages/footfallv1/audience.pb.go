@@ -22,7 +22,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Audience is a named rule. Customers enter it when the rule becomes true, and leave it when it no longer is.
+// Audience is a named rule. Customers enter it when the rule becomes true, and leave it when it no
+// longer is.
 type Audience struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 64 lower-case letters, digits and underscores, beginning with a letter.
@@ -31,11 +32,11 @@ type Audience struct {
 	Description string `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
 	// An expression. A customer for whom it is true enters.
 	Where string `protobuf:"bytes,4,opt,name=where,proto3" json:"where,omitempty"`
-	// A member stays while this or where is true; empty means where alone. With a second threshold, scores near the first one do
-	// not move customers in and out.
+	// A member stays while this or where is true; empty means where alone. With a second threshold,
+	// scores near the first one do not move customers in and out.
 	Stay string `protobuf:"bytes,5,opt,name=stay,proto3" json:"stay,omitempty"`
-	// When a customer who has left may enter again: always (the default), once, daily, or a time after the last entry in hours or
-	// calendar days, such as "48h" or "30 days".
+	// When a customer who has left may enter again: always (the default), once, daily, or a duration
+	// since the last entry in hours or calendar days, such as "48h" or "30 days".
 	Reentry string `protobuf:"bytes,6,opt,name=reentry,proto3" json:"reentry,omitempty"`
 	// shipped, file (audiences.file of the nodes) or saved.
 	Source string `protobuf:"bytes,10,opt,name=source,proto3" json:"source,omitempty"`
@@ -44,16 +45,18 @@ type Audience struct {
 	Changed    *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=changed,proto3" json:"changed,omitempty"`
 	// The number of members.
 	Customers uint64 `protobuf:"varint,13,opt,name=customers,proto3" json:"customers,omitempty"`
-	// minute if customers enter and leave at most a minute after time alone makes them, day if some parts of the rule are
-	// evaluated at changes and at the end of each day only.
+	// minute if customers enter and leave at most a minute after time alone makes them, day if some
+	// parts of the rule are evaluated at changes and at the end of each day only.
 	Precision string `protobuf:"bytes,14,opt,name=precision,proto3" json:"precision,omitempty"`
-	// Shards that are still comparing their customers with a changed rule, and shards whose owner did not answer.
+	// Shards that are still comparing their customers with a changed rule, and shards whose owner did
+	// not answer.
 	Evaluating []uint32 `protobuf:"varint,15,rep,packed,name=evaluating,proto3" json:"evaluating,omitempty"`
 	Missing    []uint32 `protobuf:"varint,16,rep,packed,name=missing,proto3" json:"missing,omitempty"`
-	// What is wrong with the definition. Until it is corrected, the last valid one counts. If the node knows none, nobody enters or leaves.
+	// The validation error of the definition. The last valid definition applies until it is fixed. If
+	// the node has none, nobody enters or leaves.
 	Error string `protobuf:"bytes,17,opt,name=error,proto3" json:"error,omitempty"`
-	// own_rhythm if the rule estimates from the customer's own gaps between shopping days when the customer returns; model if it reads
-	// the score of a model; empty if it reads facts only.
+	// own_rhythm if the rule estimates from the customer's own gaps between shopping days when the
+	// customer returns; model if it reads the score of a model; empty if it reads facts only.
 	Basis         string `protobuf:"bytes,18,opt,name=basis,proto3" json:"basis,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -328,7 +331,8 @@ func (x *GetAudienceRequest) GetName() string {
 	return ""
 }
 
-// SaveAudienceRequest creates or replaces an audience. Without where, stay and reentry, the definition of the file or the shipped one counts again.
+// SaveAudienceRequest creates or replaces an audience. If where, stay and reentry are all empty,
+// the definition from the file or the shipped one applies again.
 type SaveAudienceRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -337,7 +341,7 @@ type SaveAudienceRequest struct {
 	Where       string                 `protobuf:"bytes,4,opt,name=where,proto3" json:"where,omitempty"`
 	Stay        string                 `protobuf:"bytes,5,opt,name=stay,proto3" json:"stay,omitempty"`
 	Reentry     string                 `protobuf:"bytes,6,opt,name=reentry,proto3" json:"reentry,omitempty"`
-	// Replace only this generation; not given, replace any.
+	// Replace only this generation; if unset, replace any.
 	Generation    *uint64 `protobuf:"varint,7,opt,name=generation,proto3,oneof" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -703,166 +707,6 @@ func (x *ListAudienceCustomersRequest) GetPage() string {
 	return ""
 }
 
-// Transition says that a customer entered or left an audience.
-type Transition struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unique, and the same in every copy.
-	Id         string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Audience   string `protobuf:"bytes,2,opt,name=audience,proto3" json:"audience,omitempty"`
-	CustomerId string `protobuf:"bytes,3,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
-	// entered or left.
-	Change string `protobuf:"bytes,4,opt,name=change,proto3" json:"change,omitempty"`
-	// What made the owner decide: event, time (nothing but time passing), rule (a changed rule), merge, correction, import or erase.
-	Cause string `protobuf:"bytes,5,opt,name=cause,proto3" json:"cause,omitempty"`
-	// When the owner decided.
-	Time *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=time,proto3" json:"time,omitempty"`
-	// The state that the decision is based on: all messages of the shard's log up to this offset.
-	Shard  uint32 `protobuf:"varint,7,opt,name=shard,proto3" json:"shard,omitempty"`
-	Offset int64  `protobuf:"varint,8,opt,name=offset,proto3" json:"offset,omitempty"`
-	// The variables of the rule and their values, numbers and texts.
-	Values map[string]float64 `protobuf:"bytes,9,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	Texts  map[string]string  `protobuf:"bytes,10,rep,name=texts,proto3" json:"texts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Counts the transitions of the shard.
-	Sequence uint64 `protobuf:"varint,11,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// Earlier transitions of the customer that this destination refused: their IDs. Only destinations get it.
-	Missed []string `protobuf:"bytes,12,rep,name=missed,proto3" json:"missed,omitempty"`
-	// The time for which the rule was evaluated: that of the log if its clock is driven, else the same as time.
-	AsOf *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
-	// The customer ID of the last identify event, by which answers and lists call the customer. customer_id is the same in all transitions of a
-	// customer.
-	IdentifiedAs  string `protobuf:"bytes,14,opt,name=identified_as,json=identifiedAs,proto3" json:"identified_as,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Transition) Reset() {
-	*x = Transition{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[10]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Transition) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Transition) ProtoMessage() {}
-
-func (x *Transition) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[10]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Transition.ProtoReflect.Descriptor instead.
-func (*Transition) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{10}
-}
-
-func (x *Transition) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *Transition) GetAudience() string {
-	if x != nil {
-		return x.Audience
-	}
-	return ""
-}
-
-func (x *Transition) GetCustomerId() string {
-	if x != nil {
-		return x.CustomerId
-	}
-	return ""
-}
-
-func (x *Transition) GetChange() string {
-	if x != nil {
-		return x.Change
-	}
-	return ""
-}
-
-func (x *Transition) GetCause() string {
-	if x != nil {
-		return x.Cause
-	}
-	return ""
-}
-
-func (x *Transition) GetTime() *timestamppb.Timestamp {
-	if x != nil {
-		return x.Time
-	}
-	return nil
-}
-
-func (x *Transition) GetShard() uint32 {
-	if x != nil {
-		return x.Shard
-	}
-	return 0
-}
-
-func (x *Transition) GetOffset() int64 {
-	if x != nil {
-		return x.Offset
-	}
-	return 0
-}
-
-func (x *Transition) GetValues() map[string]float64 {
-	if x != nil {
-		return x.Values
-	}
-	return nil
-}
-
-func (x *Transition) GetTexts() map[string]string {
-	if x != nil {
-		return x.Texts
-	}
-	return nil
-}
-
-func (x *Transition) GetSequence() uint64 {
-	if x != nil {
-		return x.Sequence
-	}
-	return 0
-}
-
-func (x *Transition) GetMissed() []string {
-	if x != nil {
-		return x.Missed
-	}
-	return nil
-}
-
-func (x *Transition) GetAsOf() *timestamppb.Timestamp {
-	if x != nil {
-		return x.AsOf
-	}
-	return nil
-}
-
-func (x *Transition) GetIdentifiedAs() string {
-	if x != nil {
-		return x.IdentifiedAs
-	}
-	return ""
-}
-
 type WatchTransitionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Continue after this position of a response; empty means from now on.
@@ -875,7 +719,7 @@ type WatchTransitionsRequest struct {
 
 func (x *WatchTransitionsRequest) Reset() {
 	*x = WatchTransitionsRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[11]
+	mi := &file_footfall_v1_audience_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -887,7 +731,7 @@ func (x *WatchTransitionsRequest) String() string {
 func (*WatchTransitionsRequest) ProtoMessage() {}
 
 func (x *WatchTransitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[11]
+	mi := &file_footfall_v1_audience_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -900,7 +744,7 @@ func (x *WatchTransitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTransitionsRequest.ProtoReflect.Descriptor instead.
 func (*WatchTransitionsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *WatchTransitionsRequest) GetAfter() string {
@@ -917,60 +761,7 @@ func (x *WatchTransitionsRequest) GetAudiences() []string {
 	return nil
 }
 
-type WatchTransitionsResponse struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Transition *Transition            `protobuf:"bytes,1,opt,name=transition,proto3" json:"transition,omitempty"`
-	// Where to continue; empty if another transition follows at once.
-	Position      string `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *WatchTransitionsResponse) Reset() {
-	*x = WatchTransitionsResponse{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[12]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *WatchTransitionsResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*WatchTransitionsResponse) ProtoMessage() {}
-
-func (x *WatchTransitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[12]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use WatchTransitionsResponse.ProtoReflect.Descriptor instead.
-func (*WatchTransitionsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{12}
-}
-
-func (x *WatchTransitionsResponse) GetTransition() *Transition {
-	if x != nil {
-		return x.Transition
-	}
-	return nil
-}
-
-func (x *WatchTransitionsResponse) GetPosition() string {
-	if x != nil {
-		return x.Position
-	}
-	return ""
-}
-
-// Destination is a place that transitions are sent to. The nodes' configuration defines it.
+// Destination is a receiver of transitions. It is defined in the nodes' configuration.
 type Destination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -984,7 +775,8 @@ type Destination struct {
 	Causes    []string `protobuf:"bytes,6,rep,name=causes,proto3" json:"causes,omitempty"`
 	// running, paused or failing.
 	State string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
-	// Transitions that are not delivered yet, also those that the destination leaves out, and the age of the oldest in seconds.
+	// Transitions that are not delivered yet, also those that the destination leaves out, and the age
+	// of the oldest in seconds.
 	Waiting       uint64  `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	OldestSeconds float64 `protobuf:"fixed64,9,opt,name=oldest_seconds,json=oldestSeconds,proto3" json:"oldest_seconds,omitempty"`
 	Delivered     uint64  `protobuf:"varint,10,opt,name=delivered,proto3" json:"delivered,omitempty"`
@@ -1001,7 +793,7 @@ type Destination struct {
 
 func (x *Destination) Reset() {
 	*x = Destination{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[13]
+	mi := &file_footfall_v1_audience_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1013,7 +805,7 @@ func (x *Destination) String() string {
 func (*Destination) ProtoMessage() {}
 
 func (x *Destination) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[13]
+	mi := &file_footfall_v1_audience_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1026,7 +818,7 @@ func (x *Destination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Destination.ProtoReflect.Descriptor instead.
 func (*Destination) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Destination) GetName() string {
@@ -1135,7 +927,7 @@ type ListDestinationsRequest struct {
 
 func (x *ListDestinationsRequest) Reset() {
 	*x = ListDestinationsRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[14]
+	mi := &file_footfall_v1_audience_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1147,7 +939,7 @@ func (x *ListDestinationsRequest) String() string {
 func (*ListDestinationsRequest) ProtoMessage() {}
 
 func (x *ListDestinationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[14]
+	mi := &file_footfall_v1_audience_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1160,7 +952,7 @@ func (x *ListDestinationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDestinationsRequest.ProtoReflect.Descriptor instead.
 func (*ListDestinationsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{12}
 }
 
 type ListDestinationsResponse struct {
@@ -1172,7 +964,7 @@ type ListDestinationsResponse struct {
 
 func (x *ListDestinationsResponse) Reset() {
 	*x = ListDestinationsResponse{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[15]
+	mi := &file_footfall_v1_audience_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1184,7 +976,7 @@ func (x *ListDestinationsResponse) String() string {
 func (*ListDestinationsResponse) ProtoMessage() {}
 
 func (x *ListDestinationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[15]
+	mi := &file_footfall_v1_audience_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1197,7 +989,7 @@ func (x *ListDestinationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDestinationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDestinationsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListDestinationsResponse) GetDestinations() []*Destination {
@@ -1216,7 +1008,7 @@ type PauseDestinationRequest struct {
 
 func (x *PauseDestinationRequest) Reset() {
 	*x = PauseDestinationRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[16]
+	mi := &file_footfall_v1_audience_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1228,7 +1020,7 @@ func (x *PauseDestinationRequest) String() string {
 func (*PauseDestinationRequest) ProtoMessage() {}
 
 func (x *PauseDestinationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[16]
+	mi := &file_footfall_v1_audience_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1241,7 +1033,7 @@ func (x *PauseDestinationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDestinationRequest.ProtoReflect.Descriptor instead.
 func (*PauseDestinationRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{16}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PauseDestinationRequest) GetName() string {
@@ -1260,7 +1052,7 @@ type ResumeDestinationRequest struct {
 
 func (x *ResumeDestinationRequest) Reset() {
 	*x = ResumeDestinationRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[17]
+	mi := &file_footfall_v1_audience_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1272,7 +1064,7 @@ func (x *ResumeDestinationRequest) String() string {
 func (*ResumeDestinationRequest) ProtoMessage() {}
 
 func (x *ResumeDestinationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[17]
+	mi := &file_footfall_v1_audience_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1285,7 +1077,7 @@ func (x *ResumeDestinationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeDestinationRequest.ProtoReflect.Descriptor instead.
 func (*ResumeDestinationRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{17}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ResumeDestinationRequest) GetName() string {
@@ -1295,7 +1087,7 @@ func (x *ResumeDestinationRequest) GetName() string {
 	return ""
 }
 
-// ReplayDestinationRequest sends transitions again that the destination has had.
+// ReplayDestinationRequest resends transitions that were already delivered.
 type ReplayDestinationRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1307,7 +1099,7 @@ type ReplayDestinationRequest struct {
 
 func (x *ReplayDestinationRequest) Reset() {
 	*x = ReplayDestinationRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[18]
+	mi := &file_footfall_v1_audience_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1319,7 +1111,7 @@ func (x *ReplayDestinationRequest) String() string {
 func (*ReplayDestinationRequest) ProtoMessage() {}
 
 func (x *ReplayDestinationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[18]
+	mi := &file_footfall_v1_audience_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1332,7 +1124,7 @@ func (x *ReplayDestinationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayDestinationRequest.ProtoReflect.Descriptor instead.
 func (*ReplayDestinationRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReplayDestinationRequest) GetName() string {
@@ -1360,7 +1152,7 @@ type ListFailedCallsRequest struct {
 
 func (x *ListFailedCallsRequest) Reset() {
 	*x = ListFailedCallsRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[19]
+	mi := &file_footfall_v1_audience_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1372,7 +1164,7 @@ func (x *ListFailedCallsRequest) String() string {
 func (*ListFailedCallsRequest) ProtoMessage() {}
 
 func (x *ListFailedCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[19]
+	mi := &file_footfall_v1_audience_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1385,7 +1177,7 @@ func (x *ListFailedCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailedCallsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailedCallsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{19}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListFailedCallsRequest) GetName() string {
@@ -1414,7 +1206,7 @@ type ListFailedCallsResponse struct {
 
 func (x *ListFailedCallsResponse) Reset() {
 	*x = ListFailedCallsResponse{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[20]
+	mi := &file_footfall_v1_audience_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1426,7 +1218,7 @@ func (x *ListFailedCallsResponse) String() string {
 func (*ListFailedCallsResponse) ProtoMessage() {}
 
 func (x *ListFailedCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[20]
+	mi := &file_footfall_v1_audience_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1439,7 +1231,7 @@ func (x *ListFailedCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailedCallsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailedCallsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{20}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListFailedCallsResponse) GetCalls() []*FailedCall {
@@ -1476,7 +1268,7 @@ type FailedCall struct {
 
 func (x *FailedCall) Reset() {
 	*x = FailedCall{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[21]
+	mi := &file_footfall_v1_audience_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1488,7 +1280,7 @@ func (x *FailedCall) String() string {
 func (*FailedCall) ProtoMessage() {}
 
 func (x *FailedCall) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[21]
+	mi := &file_footfall_v1_audience_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1501,7 +1293,7 @@ func (x *FailedCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedCall.ProtoReflect.Descriptor instead.
 func (*FailedCall) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{21}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FailedCall) GetTransition() *Transition {
@@ -1543,7 +1335,7 @@ type RetryFailedCallsRequest struct {
 
 func (x *RetryFailedCallsRequest) Reset() {
 	*x = RetryFailedCallsRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[22]
+	mi := &file_footfall_v1_audience_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1347,7 @@ func (x *RetryFailedCallsRequest) String() string {
 func (*RetryFailedCallsRequest) ProtoMessage() {}
 
 func (x *RetryFailedCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[22]
+	mi := &file_footfall_v1_audience_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1360,7 @@ func (x *RetryFailedCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryFailedCallsRequest.ProtoReflect.Descriptor instead.
 func (*RetryFailedCallsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{22}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RetryFailedCallsRequest) GetName() string {
@@ -1595,7 +1387,7 @@ type RetryFailedCallsResponse struct {
 
 func (x *RetryFailedCallsResponse) Reset() {
 	*x = RetryFailedCallsResponse{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[23]
+	mi := &file_footfall_v1_audience_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1607,7 +1399,7 @@ func (x *RetryFailedCallsResponse) String() string {
 func (*RetryFailedCallsResponse) ProtoMessage() {}
 
 func (x *RetryFailedCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[23]
+	mi := &file_footfall_v1_audience_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1620,7 +1412,7 @@ func (x *RetryFailedCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryFailedCallsResponse.ProtoReflect.Descriptor instead.
 func (*RetryFailedCallsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{23}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RetryFailedCallsResponse) GetRetried() uint64 {
@@ -1641,7 +1433,7 @@ var File_footfall_v1_audience_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\n" +
-	"\x1afootfall/v1/audience.proto\x12\vfootfall.v1\x1a\x17footfall/v1/query.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaa\x03\n" +
+	"\x1afootfall/v1/audience.proto\x12\vfootfall.v1\x1a\x17footfall/v1/query.proto\x1a\x1cfootfall/v1/transition.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaa\x03\n" +
 	"\bAudience\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05title\x18\x02 \x01(\tR\x05title\x12 \n" +
@@ -1696,40 +1488,10 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\tR\x05order\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x12\n" +
-	"\x04page\x18\x04 \x01(\tR\x04page\"\xdb\x04\n" +
-	"\n" +
-	"Transition\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
-	"\baudience\x18\x02 \x01(\tR\baudience\x12\x1f\n" +
-	"\vcustomer_id\x18\x03 \x01(\tR\n" +
-	"customerId\x12\x16\n" +
-	"\x06change\x18\x04 \x01(\tR\x06change\x12\x14\n" +
-	"\x05cause\x18\x05 \x01(\tR\x05cause\x12.\n" +
-	"\x04time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x14\n" +
-	"\x05shard\x18\a \x01(\rR\x05shard\x12\x16\n" +
-	"\x06offset\x18\b \x01(\x03R\x06offset\x12;\n" +
-	"\x06values\x18\t \x03(\v2#.footfall.v1.Transition.ValuesEntryR\x06values\x128\n" +
-	"\x05texts\x18\n" +
-	" \x03(\v2\".footfall.v1.Transition.TextsEntryR\x05texts\x12\x1a\n" +
-	"\bsequence\x18\v \x01(\x04R\bsequence\x12\x16\n" +
-	"\x06missed\x18\f \x03(\tR\x06missed\x12/\n" +
-	"\x05as_of\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\x12#\n" +
-	"\ridentified_as\x18\x0e \x01(\tR\fidentifiedAs\x1a9\n" +
-	"\vValuesEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a8\n" +
-	"\n" +
-	"TextsEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"M\n" +
+	"\x04page\x18\x04 \x01(\tR\x04page\"M\n" +
 	"\x17WatchTransitionsRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\tR\x05after\x12\x1c\n" +
-	"\taudiences\x18\x02 \x03(\tR\taudiences\"o\n" +
-	"\x18WatchTransitionsResponse\x127\n" +
-	"\n" +
-	"transition\x18\x01 \x01(\v2\x17.footfall.v1.TransitionR\n" +
-	"transition\x12\x1a\n" +
-	"\bposition\x18\x02 \x01(\tR\bposition\"\xf1\x02\n" +
+	"\taudiences\x18\x02 \x03(\tR\taudiences\"\xf1\x02\n" +
 	"\vDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x10\n" +
@@ -1805,7 +1567,7 @@ func file_footfall_v1_audience_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_audience_proto_rawDescData
 }
 
-var file_footfall_v1_audience_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_footfall_v1_audience_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_footfall_v1_audience_proto_goTypes = []any{
 	(*Audience)(nil),                     // 0: footfall.v1.Audience
 	(*ListAudiencesRequest)(nil),         // 1: footfall.v1.ListAudiencesRequest
@@ -1817,71 +1579,64 @@ var file_footfall_v1_audience_proto_goTypes = []any{
 	(*TestAudienceRequest)(nil),          // 7: footfall.v1.TestAudienceRequest
 	(*TestAudienceResponse)(nil),         // 8: footfall.v1.TestAudienceResponse
 	(*ListAudienceCustomersRequest)(nil), // 9: footfall.v1.ListAudienceCustomersRequest
-	(*Transition)(nil),                   // 10: footfall.v1.Transition
-	(*WatchTransitionsRequest)(nil),      // 11: footfall.v1.WatchTransitionsRequest
-	(*WatchTransitionsResponse)(nil),     // 12: footfall.v1.WatchTransitionsResponse
-	(*Destination)(nil),                  // 13: footfall.v1.Destination
-	(*ListDestinationsRequest)(nil),      // 14: footfall.v1.ListDestinationsRequest
-	(*ListDestinationsResponse)(nil),     // 15: footfall.v1.ListDestinationsResponse
-	(*PauseDestinationRequest)(nil),      // 16: footfall.v1.PauseDestinationRequest
-	(*ResumeDestinationRequest)(nil),     // 17: footfall.v1.ResumeDestinationRequest
-	(*ReplayDestinationRequest)(nil),     // 18: footfall.v1.ReplayDestinationRequest
-	(*ListFailedCallsRequest)(nil),       // 19: footfall.v1.ListFailedCallsRequest
-	(*ListFailedCallsResponse)(nil),      // 20: footfall.v1.ListFailedCallsResponse
-	(*FailedCall)(nil),                   // 21: footfall.v1.FailedCall
-	(*RetryFailedCallsRequest)(nil),      // 22: footfall.v1.RetryFailedCallsRequest
-	(*RetryFailedCallsResponse)(nil),     // 23: footfall.v1.RetryFailedCallsResponse
-	nil,                                  // 24: footfall.v1.Transition.ValuesEntry
-	nil,                                  // 25: footfall.v1.Transition.TextsEntry
-	(*timestamppb.Timestamp)(nil),        // 26: google.protobuf.Timestamp
-	(*ListedCustomer)(nil),               // 27: footfall.v1.ListedCustomer
-	(*ListCustomersResponse)(nil),        // 28: footfall.v1.ListCustomersResponse
+	(*WatchTransitionsRequest)(nil),      // 10: footfall.v1.WatchTransitionsRequest
+	(*Destination)(nil),                  // 11: footfall.v1.Destination
+	(*ListDestinationsRequest)(nil),      // 12: footfall.v1.ListDestinationsRequest
+	(*ListDestinationsResponse)(nil),     // 13: footfall.v1.ListDestinationsResponse
+	(*PauseDestinationRequest)(nil),      // 14: footfall.v1.PauseDestinationRequest
+	(*ResumeDestinationRequest)(nil),     // 15: footfall.v1.ResumeDestinationRequest
+	(*ReplayDestinationRequest)(nil),     // 16: footfall.v1.ReplayDestinationRequest
+	(*ListFailedCallsRequest)(nil),       // 17: footfall.v1.ListFailedCallsRequest
+	(*ListFailedCallsResponse)(nil),      // 18: footfall.v1.ListFailedCallsResponse
+	(*FailedCall)(nil),                   // 19: footfall.v1.FailedCall
+	(*RetryFailedCallsRequest)(nil),      // 20: footfall.v1.RetryFailedCallsRequest
+	(*RetryFailedCallsResponse)(nil),     // 21: footfall.v1.RetryFailedCallsResponse
+	(*timestamppb.Timestamp)(nil),        // 22: google.protobuf.Timestamp
+	(*ListedCustomer)(nil),               // 23: footfall.v1.ListedCustomer
+	(*Transition)(nil),                   // 24: footfall.v1.Transition
+	(*ListCustomersResponse)(nil),        // 25: footfall.v1.ListCustomersResponse
+	(*WatchTransitionsResponse)(nil),     // 26: footfall.v1.WatchTransitionsResponse
 }
 var file_footfall_v1_audience_proto_depIdxs = []int32{
-	26, // 0: footfall.v1.Audience.changed:type_name -> google.protobuf.Timestamp
+	22, // 0: footfall.v1.Audience.changed:type_name -> google.protobuf.Timestamp
 	0,  // 1: footfall.v1.ListAudiencesResponse.audiences:type_name -> footfall.v1.Audience
-	27, // 2: footfall.v1.TestAudienceResponse.examples:type_name -> footfall.v1.ListedCustomer
-	26, // 3: footfall.v1.Transition.time:type_name -> google.protobuf.Timestamp
-	24, // 4: footfall.v1.Transition.values:type_name -> footfall.v1.Transition.ValuesEntry
-	25, // 5: footfall.v1.Transition.texts:type_name -> footfall.v1.Transition.TextsEntry
-	26, // 6: footfall.v1.Transition.as_of:type_name -> google.protobuf.Timestamp
-	10, // 7: footfall.v1.WatchTransitionsResponse.transition:type_name -> footfall.v1.Transition
-	13, // 8: footfall.v1.ListDestinationsResponse.destinations:type_name -> footfall.v1.Destination
-	26, // 9: footfall.v1.ReplayDestinationRequest.since:type_name -> google.protobuf.Timestamp
-	21, // 10: footfall.v1.ListFailedCallsResponse.calls:type_name -> footfall.v1.FailedCall
-	10, // 11: footfall.v1.FailedCall.transition:type_name -> footfall.v1.Transition
-	26, // 12: footfall.v1.FailedCall.time:type_name -> google.protobuf.Timestamp
-	1,  // 13: footfall.v1.AudienceService.ListAudiences:input_type -> footfall.v1.ListAudiencesRequest
-	3,  // 14: footfall.v1.AudienceService.GetAudience:input_type -> footfall.v1.GetAudienceRequest
-	4,  // 15: footfall.v1.AudienceService.SaveAudience:input_type -> footfall.v1.SaveAudienceRequest
-	5,  // 16: footfall.v1.AudienceService.DeleteAudience:input_type -> footfall.v1.DeleteAudienceRequest
-	7,  // 17: footfall.v1.AudienceService.TestAudience:input_type -> footfall.v1.TestAudienceRequest
-	9,  // 18: footfall.v1.AudienceService.ListAudienceCustomers:input_type -> footfall.v1.ListAudienceCustomersRequest
-	11, // 19: footfall.v1.AudienceService.WatchTransitions:input_type -> footfall.v1.WatchTransitionsRequest
-	14, // 20: footfall.v1.AudienceService.ListDestinations:input_type -> footfall.v1.ListDestinationsRequest
-	16, // 21: footfall.v1.AudienceService.PauseDestination:input_type -> footfall.v1.PauseDestinationRequest
-	17, // 22: footfall.v1.AudienceService.ResumeDestination:input_type -> footfall.v1.ResumeDestinationRequest
-	18, // 23: footfall.v1.AudienceService.ReplayDestination:input_type -> footfall.v1.ReplayDestinationRequest
-	19, // 24: footfall.v1.AudienceService.ListFailedCalls:input_type -> footfall.v1.ListFailedCallsRequest
-	22, // 25: footfall.v1.AudienceService.RetryFailedCalls:input_type -> footfall.v1.RetryFailedCallsRequest
-	2,  // 26: footfall.v1.AudienceService.ListAudiences:output_type -> footfall.v1.ListAudiencesResponse
-	0,  // 27: footfall.v1.AudienceService.GetAudience:output_type -> footfall.v1.Audience
-	0,  // 28: footfall.v1.AudienceService.SaveAudience:output_type -> footfall.v1.Audience
-	6,  // 29: footfall.v1.AudienceService.DeleteAudience:output_type -> footfall.v1.DeleteAudienceResponse
-	8,  // 30: footfall.v1.AudienceService.TestAudience:output_type -> footfall.v1.TestAudienceResponse
-	28, // 31: footfall.v1.AudienceService.ListAudienceCustomers:output_type -> footfall.v1.ListCustomersResponse
-	12, // 32: footfall.v1.AudienceService.WatchTransitions:output_type -> footfall.v1.WatchTransitionsResponse
-	15, // 33: footfall.v1.AudienceService.ListDestinations:output_type -> footfall.v1.ListDestinationsResponse
-	13, // 34: footfall.v1.AudienceService.PauseDestination:output_type -> footfall.v1.Destination
-	13, // 35: footfall.v1.AudienceService.ResumeDestination:output_type -> footfall.v1.Destination
-	13, // 36: footfall.v1.AudienceService.ReplayDestination:output_type -> footfall.v1.Destination
-	20, // 37: footfall.v1.AudienceService.ListFailedCalls:output_type -> footfall.v1.ListFailedCallsResponse
-	23, // 38: footfall.v1.AudienceService.RetryFailedCalls:output_type -> footfall.v1.RetryFailedCallsResponse
-	26, // [26:39] is the sub-list for method output_type
-	13, // [13:26] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	23, // 2: footfall.v1.TestAudienceResponse.examples:type_name -> footfall.v1.ListedCustomer
+	11, // 3: footfall.v1.ListDestinationsResponse.destinations:type_name -> footfall.v1.Destination
+	22, // 4: footfall.v1.ReplayDestinationRequest.since:type_name -> google.protobuf.Timestamp
+	19, // 5: footfall.v1.ListFailedCallsResponse.calls:type_name -> footfall.v1.FailedCall
+	24, // 6: footfall.v1.FailedCall.transition:type_name -> footfall.v1.Transition
+	22, // 7: footfall.v1.FailedCall.time:type_name -> google.protobuf.Timestamp
+	1,  // 8: footfall.v1.AudienceService.ListAudiences:input_type -> footfall.v1.ListAudiencesRequest
+	3,  // 9: footfall.v1.AudienceService.GetAudience:input_type -> footfall.v1.GetAudienceRequest
+	4,  // 10: footfall.v1.AudienceService.SaveAudience:input_type -> footfall.v1.SaveAudienceRequest
+	5,  // 11: footfall.v1.AudienceService.DeleteAudience:input_type -> footfall.v1.DeleteAudienceRequest
+	7,  // 12: footfall.v1.AudienceService.TestAudience:input_type -> footfall.v1.TestAudienceRequest
+	9,  // 13: footfall.v1.AudienceService.ListAudienceCustomers:input_type -> footfall.v1.ListAudienceCustomersRequest
+	10, // 14: footfall.v1.AudienceService.WatchTransitions:input_type -> footfall.v1.WatchTransitionsRequest
+	12, // 15: footfall.v1.AudienceService.ListDestinations:input_type -> footfall.v1.ListDestinationsRequest
+	14, // 16: footfall.v1.AudienceService.PauseDestination:input_type -> footfall.v1.PauseDestinationRequest
+	15, // 17: footfall.v1.AudienceService.ResumeDestination:input_type -> footfall.v1.ResumeDestinationRequest
+	16, // 18: footfall.v1.AudienceService.ReplayDestination:input_type -> footfall.v1.ReplayDestinationRequest
+	17, // 19: footfall.v1.AudienceService.ListFailedCalls:input_type -> footfall.v1.ListFailedCallsRequest
+	20, // 20: footfall.v1.AudienceService.RetryFailedCalls:input_type -> footfall.v1.RetryFailedCallsRequest
+	2,  // 21: footfall.v1.AudienceService.ListAudiences:output_type -> footfall.v1.ListAudiencesResponse
+	0,  // 22: footfall.v1.AudienceService.GetAudience:output_type -> footfall.v1.Audience
+	0,  // 23: footfall.v1.AudienceService.SaveAudience:output_type -> footfall.v1.Audience
+	6,  // 24: footfall.v1.AudienceService.DeleteAudience:output_type -> footfall.v1.DeleteAudienceResponse
+	8,  // 25: footfall.v1.AudienceService.TestAudience:output_type -> footfall.v1.TestAudienceResponse
+	25, // 26: footfall.v1.AudienceService.ListAudienceCustomers:output_type -> footfall.v1.ListCustomersResponse
+	26, // 27: footfall.v1.AudienceService.WatchTransitions:output_type -> footfall.v1.WatchTransitionsResponse
+	13, // 28: footfall.v1.AudienceService.ListDestinations:output_type -> footfall.v1.ListDestinationsResponse
+	11, // 29: footfall.v1.AudienceService.PauseDestination:output_type -> footfall.v1.Destination
+	11, // 30: footfall.v1.AudienceService.ResumeDestination:output_type -> footfall.v1.Destination
+	11, // 31: footfall.v1.AudienceService.ReplayDestination:output_type -> footfall.v1.Destination
+	18, // 32: footfall.v1.AudienceService.ListFailedCalls:output_type -> footfall.v1.ListFailedCallsResponse
+	21, // 33: footfall.v1.AudienceService.RetryFailedCalls:output_type -> footfall.v1.RetryFailedCallsResponse
+	21, // [21:34] is the sub-list for method output_type
+	8,  // [8:21] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_audience_proto_init() }
@@ -1890,6 +1645,7 @@ func file_footfall_v1_audience_proto_init() {
 		return
 	}
 	file_footfall_v1_query_proto_init()
+	file_footfall_v1_transition_proto_init()
 	file_footfall_v1_audience_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1897,7 +1653,7 @@ func file_footfall_v1_audience_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_audience_proto_rawDesc), len(file_footfall_v1_audience_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -37,10 +37,10 @@ type CheckpointMeta struct {
 	// Customers whose latest state is not scored yet.
 	Unscored []string `protobuf:"bytes,6,rep,name=unscored,proto3" json:"unscored,omitempty"`
 	// The number of customers, and counters of events since the shard was created.
-	Customers  uint64 `protobuf:"varint,7,opt,name=customers,proto3" json:"customers,omitempty"`
-	Events     uint64 `protobuf:"varint,8,opt,name=events,proto3" json:"events,omitempty"`
-	Duplicates uint64 `protobuf:"varint,9,opt,name=duplicates,proto3" json:"duplicates,omitempty"`
-	Rejected   uint64 `protobuf:"varint,10,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	Customers uint64 `protobuf:"varint,7,opt,name=customers,proto3" json:"customers,omitempty"`
+	Events    uint64 `protobuf:"varint,8,opt,name=events,proto3" json:"events,omitempty"`
+	Repeated  uint64 `protobuf:"varint,9,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	Rejected  uint64 `protobuf:"varint,10,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	// Model versions. The customers' scores refer to them by their index in this list.
 	Models []*ModelRef `protobuf:"bytes,11,rep,name=models,proto3" json:"models,omitempty"`
 	// Whether the sweep after last_tick was still running.
@@ -55,11 +55,12 @@ type CheckpointMeta struct {
 	Serving []*ModelRef `protobuf:"bytes,16,rep,name=serving,proto3" json:"serving,omitempty"`
 	// The rules that apply; not set before the first.
 	Rules *Rules `protobuf:"bytes,17,opt,name=rules,proto3" json:"rules,omitempty"`
-	// Events that are too early for the days that have ended. They are folded once their day has come.
+	// Events that are too early for the days that have ended. They are folded once their day has
+	// come.
 	Early []*EarlyEvent `protobuf:"bytes,18,rep,name=early,proto3" json:"early,omitempty"`
 	// The time of the newest event, Unix milliseconds.
 	NewestEvent int64 `protobuf:"varint,19,opt,name=newest_event,json=newestEvent,proto3" json:"newest_event,omitempty"`
-	// What remains of erased customers.
+	// The tombstones of erased customers.
 	Tombstones []*Tombstone `protobuf:"bytes,20,rep,name=tombstones,proto3" json:"tombstones,omitempty"`
 	// The last sequence of relays to and from other shards.
 	Relayed  []*RelayMark `protobuf:"bytes,21,rep,name=relayed,proto3" json:"relayed,omitempty"`
@@ -70,19 +71,22 @@ type CheckpointMeta struct {
 	Corrected uint64 `protobuf:"varint,24,opt,name=corrected,proto3" json:"corrected,omitempty"`
 	Held      uint64 `protobuf:"varint,25,opt,name=held,proto3" json:"held,omitempty"`
 	Forgotten uint64 `protobuf:"varint,26,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
-	// The sequence of the last transition that the customers' memberships contain. Later ones are in the store's log of transitions.
+	// The sequence of the last transition that the customers' memberships contain. Later ones are in
+	// the store's log of transitions.
 	Transitions uint64 `protobuf:"varint,27,opt,name=transitions,proto3" json:"transitions,omitempty"`
-	// The rules that all customers were compared with last, by audience.
+	// The rules that all customers were last evaluated against, by audience.
 	Evaluated []*EvaluatedAudience `protobuf:"bytes,28,rep,name=evaluated,proto3" json:"evaluated,omitempty"`
-	// Customers who have changed since their audiences were last evaluated, with the cause of each (audiences.Cause).
+	// Customers who have changed since their audiences were last evaluated, with the cause of each
+	// (audiences.Cause).
 	Undecided       []string `protobuf:"bytes,29,rep,name=undecided,proto3" json:"undecided,omitempty"`
 	UndecidedCauses []byte   `protobuf:"bytes,30,opt,name=undecided_causes,json=undecidedCauses,proto3" json:"undecided_causes,omitempty"`
-	// Whether all customers have to be evaluated, for example because there were too many of these. Then undecided_causes ends with the weakest
-	// cause of the others.
+	// Whether all customers have to be evaluated, for example because undecided grew too long. If so,
+	// undecided_causes ends with the weakest cause of the unlisted customers.
 	EvaluateAll bool `protobuf:"varint,31,opt,name=evaluate_all,json=evaluateAll,proto3" json:"evaluate_all,omitempty"`
-	// Whether the numbers of members in evaluated are to be counted anew meanwhile.
+	// Whether that evaluation also recounts the members in evaluated.
 	CountMembers bool `protobuf:"varint,32,opt,name=count_members,json=countMembers,proto3" json:"count_members,omitempty"`
-	// The gaps between the shopping days of all customers (expression.Gaps), and how many customers they are from.
+	// The gaps between the shopping days of all customers (expression.Gaps), and how many customers
+	// they are from.
 	Gaps          []uint64 `protobuf:"varint,33,rep,packed,name=gaps,proto3" json:"gaps,omitempty"`
 	GapsCustomers uint64   `protobuf:"varint,34,opt,name=gaps_customers,json=gapsCustomers,proto3" json:"gaps_customers,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -175,9 +179,9 @@ func (x *CheckpointMeta) GetEvents() uint64 {
 	return 0
 }
 
-func (x *CheckpointMeta) GetDuplicates() uint64 {
+func (x *CheckpointMeta) GetRepeated() uint64 {
 	if x != nil {
-		return x.Duplicates
+		return x.Repeated
 	}
 	return 0
 }
@@ -421,7 +425,8 @@ func (x *EvaluatedAudience) GetCustomers() uint64 {
 // Delivery is how far a destination has got with the transitions of a shard.
 type Delivery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// All transitions up to this sequence were delivered, set aside, left out or lost, except those in waiting.
+	// All transitions up to this sequence were delivered, set aside, left out or lost, except those
+	// in waiting.
 	Through   uint64      `protobuf:"varint,1,opt,name=through,proto3" json:"through,omitempty"`
 	SetAside  []*SetAside `protobuf:"bytes,2,rep,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
 	Delivered uint64      `protobuf:"varint,3,opt,name=delivered,proto3" json:"delivered,omitempty"`
@@ -431,7 +436,8 @@ type Delivery struct {
 	Waiting []uint64 `protobuf:"varint,5,rep,packed,name=waiting,proto3" json:"waiting,omitempty"`
 	// Transitions that were deleted before the destination had them.
 	Lost uint64 `protobuf:"varint,6,opt,name=lost,proto3" json:"lost,omitempty"`
-	// When the destination was new. It also keeps the encoded message from being empty, which would delete it.
+	// When the destination was new. It also keeps the encoded message from being empty, which would
+	// delete it.
 	SinceMs       int64 `protobuf:"varint,7,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -520,7 +526,8 @@ func (x *Delivery) GetSinceMs() int64 {
 type DestinationState struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Paused bool                   `protobuf:"varint,1,opt,name=paused,proto3" json:"paused,omitempty"`
-	// Counts the replays. A shard's owner carries out the last one: it sends all transitions from replay_since_ms on again.
+	// Counts the replays. A shard's owner carries out the last one: it sends all transitions from
+	// replay_since_ms on again.
 	Replay        uint64 `protobuf:"varint,2,opt,name=replay,proto3" json:"replay,omitempty"`
 	ReplaySinceMs int64  `protobuf:"varint,3,opt,name=replay_since_ms,json=replaySinceMs,proto3" json:"replay_since_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -758,10 +765,11 @@ func (x *EarlyEvent) GetFromNode() bool {
 	return false
 }
 
-// Outcomes says what became of the events in a part of a shard's log. Each checkpoint writes it as a value of the shard.
+// Outcomes records the outcomes of the events in a range of a shard's log. Each checkpoint writes
+// one as a shard value.
 type Outcomes struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The log position at which the part begins.
+	// The log position at which the range begins.
 	First uint64 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
 	Sum   uint32 `protobuf:"varint,2,opt,name=sum,proto3" json:"sum,omitempty"`
 	// The offset at which it ends.
@@ -770,7 +778,7 @@ type Outcomes struct {
 	Runs []byte `protobuf:"bytes,3,opt,name=runs,proto3" json:"runs,omitempty"`
 	// Why events were refused. Runs have an index into this list.
 	Reasons []string `protobuf:"bytes,4,rep,name=reasons,proto3" json:"reasons,omitempty"`
-	// Earlier events that had to wait for their day, and counted in this part. Each has the position at which it counted.
+	// Early events that were applied in this range, each with the position at which it was applied.
 	Released      []*EarlyEvent `protobuf:"bytes,5,rep,name=released,proto3" json:"released,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1021,7 +1029,8 @@ type ProducerMark struct {
 	Producer string                 `protobuf:"bytes,1,opt,name=producer,proto3" json:"producer,omitempty"`
 	// The highest sequence.
 	Sequence uint64 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// Which of the 1,024 sequences up to it have come: sequence s has bit s mod 1,024, the lowest bit of the first byte being 0.
+	// A bitmap of the 1,024 sequences up to the highest that were seen: sequence s has bit s mod
+	// 1,024, where bit 0 is the lowest bit of the first byte.
 	Seen          []byte `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1134,7 +1143,7 @@ var File_footfall_v1_checkpoint_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1cfootfall/v1/checkpoint.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\"\xf0\t\n" +
+	"\x1cfootfall/v1/checkpoint.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\"\xec\t\n" +
 	"\x0eCheckpointMeta\x12\x1f\n" +
 	"\vnext_offset\x18\x01 \x01(\x04R\n" +
 	"nextOffset\x12\x10\n" +
@@ -1144,10 +1153,8 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\tproducers\x18\x05 \x03(\v2\x19.footfall.v1.ProducerMarkR\tproducers\x12\x1a\n" +
 	"\bunscored\x18\x06 \x03(\tR\bunscored\x12\x1c\n" +
 	"\tcustomers\x18\a \x01(\x04R\tcustomers\x12\x16\n" +
-	"\x06events\x18\b \x01(\x04R\x06events\x12\x1e\n" +
-	"\n" +
-	"duplicates\x18\t \x01(\x04R\n" +
-	"duplicates\x12\x1a\n" +
+	"\x06events\x18\b \x01(\x04R\x06events\x12\x1a\n" +
+	"\brepeated\x18\t \x01(\x04R\brepeated\x12\x1a\n" +
 	"\brejected\x18\n" +
 	" \x01(\x04R\brejected\x12-\n" +
 	"\x06models\x18\v \x03(\v2\x15.footfall.v1.ModelRefR\x06models\x12\x1a\n" +

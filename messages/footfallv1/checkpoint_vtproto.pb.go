@@ -311,8 +311,8 @@ func (m *CheckpointMeta) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x50
 	}
-	if m.Duplicates != 0 {
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Duplicates))
+	if m.Repeated != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Repeated))
 		i--
 		dAtA[i] = 0x48
 	}
@@ -1068,8 +1068,8 @@ func (m *CheckpointMeta) SizeVT() (n int) {
 	if m.Events != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Events))
 	}
-	if m.Duplicates != 0 {
-		n += 1 + protohelpers.SizeOfVarint(uint64(m.Duplicates))
+	if m.Repeated != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Repeated))
 	}
 	if m.Rejected != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Rejected))
@@ -1674,9 +1674,9 @@ func (m *CheckpointMeta) UnmarshalVT(dAtA []byte) error {
 			}
 		case 9:
 			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Duplicates", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Repeated", wireType)
 			}
-			m.Duplicates = 0
+			m.Repeated = 0
 			for shift := uint(0); ; shift += 7 {
 				if shift >= 64 {
 					return protohelpers.ErrIntOverflow
@@ -1686,7 +1686,7 @@ func (m *CheckpointMeta) UnmarshalVT(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				m.Duplicates |= uint64(b&0x7F) << shift
+				m.Repeated |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

@@ -228,13 +228,14 @@ func (*Control_Relay) isControl_Kind() {}
 
 func (*Control_Refused) isControl_Kind() {}
 
-// EpochBegin is the first record of a new owner. The owner becomes active when it reads the record back.
+// EpochBegin is the first record of a new owner. The owner becomes active when it reads the record
+// back.
 type EpochBegin struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Epoch uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// A random number by which the owner recognises its own record.
 	Token uint64 `protobuf:"fixed64,2,opt,name=token,proto3" json:"token,omitempty"`
-	// They apply if the log has no rules yet.
+	// The initial rules. They apply if the log has no rules yet.
 	Rules         *Rules `protobuf:"bytes,3,opt,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -291,18 +292,19 @@ func (x *EpochBegin) GetRules() *Rules {
 	return nil
 }
 
-// Rules decide whether, and on which day, an event counts. They apply from their position in the log on.
+// Rules decide whether, and on which day, an event counts. They apply from their position in the
+// log on.
 type Rules struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ISO 8601. Earlier events are refused.
 	EarliestDate string `protobuf:"bytes,1,opt,name=earliest_date,json=earliestDate,proto3" json:"earliest_date,omitempty"`
-	// Text that stands for a missing ID, such as "nan". Case and surrounding blanks do not matter.
+	// Placeholders for a missing ID, such as "nan". Case and surrounding whitespace are ignored.
 	MissingIds []string `protobuf:"bytes,2,rep,name=missing_ids,json=missingIds,proto3" json:"missing_ids,omitempty"`
-	// The offsets of the retailer's time zone: zone_offsets[i] seconds east of UTC from zone_starts[i] on, in seconds since 1970.
-	// Days that have ended keep the offsets that they had.
+	// The offsets of the retailer's time zone: zone_offsets[i] seconds east of UTC from
+	// zone_starts[i] on, in seconds since 1970. Days that have ended keep the offsets that they had.
 	ZoneStarts  []int64 `protobuf:"zigzag64,3,rep,packed,name=zone_starts,json=zoneStarts,proto3" json:"zone_starts,omitempty"`
 	ZoneOffsets []int32 `protobuf:"zigzag32,4,rep,packed,name=zone_offsets,json=zoneOffsets,proto3" json:"zone_offsets,omitempty"`
-	// The key of the hashes that remain of erased customers. Only the first rules set it.
+	// The key of the hashes in tombstones. Only the first rules set it.
 	EraseKey      []byte `protobuf:"bytes,5,opt,name=erase_key,json=eraseKey,proto3" json:"erase_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -373,23 +375,26 @@ func (x *Rules) GetEraseKey() []byte {
 	return nil
 }
 
-// Relay brings to this shard what concerns one of its customers and was folded in another shard. The other shard's owner appends it.
+// Relay carries an event or state from another shard to the shard that holds the customer's record.
+// The source shard's owner appends it.
 type Relay struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The other shard, and a counter of its relays to this one, from 1. A repeated relay is ignored.
+	// The source shard, and a counter of its relays to this shard, from 1. A repeated relay is
+	// ignored.
 	Source   uint32 `protobuf:"varint,1,opt,name=source,proto3" json:"source,omitempty"`
 	Sequence uint64 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// The customer of this shard, and the ID in the other shard.
+	// The customer in this shard, and the ID in the source shard.
 	CustomerId string `protobuf:"bytes,3,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
 	From       string `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`
 	// The event that caused the relay.
 	Event *Event `protobuf:"bytes,5,opt,name=event,proto3" json:"event,omitempty"`
-	// Without join and link, the relay folds the event into customer_id.
-	// With join, it also adds this state of from, which redirects to customer_id from now on.
-	Join []byte `protobuf:"bytes,6,opt,name=join,proto3,oneof" json:"join,omitempty"`
-	// With link, customer_id and from are one person, and the ID that sorts later has to redirect to the other one.
+	// Without merge_state and link, the relay folds the event into customer_id. merge_state is the
+	// state of from: it is merged into customer_id, and from redirects to customer_id from now on.
+	MergeState []byte `protobuf:"bytes,6,opt,name=merge_state,json=mergeState,proto3,oneof" json:"merge_state,omitempty"`
+	// If set, customer_id and from are one person, and the ID that sorts later must redirect to the
+	// other.
 	Link bool `protobuf:"varint,7,opt,name=link,proto3" json:"link,omitempty"`
-	// With these, all IDs of a person who was erased, customer_id no longer redirects to one of them.
+	// All IDs of an erased person. customer_id stops redirecting to any of them.
 	Erased        []string `protobuf:"bytes,8,rep,name=erased,proto3" json:"erased,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -460,9 +465,9 @@ func (x *Relay) GetEvent() *Event {
 	return nil
 }
 
-func (x *Relay) GetJoin() []byte {
+func (x *Relay) GetMergeState() []byte {
 	if x != nil {
-		return x.Join
+		return x.MergeState
 	}
 	return nil
 }
@@ -481,16 +486,17 @@ func (x *Relay) GetErased() []string {
 	return nil
 }
 
-// RefusedEvent becomes a dead letter. A node writes it for an event that it has refused, if the sender would neither correct it nor send it again.
+// RefusedEvent becomes a dead letter. A node writes it for an invalid event whose sender would
+// neither fix nor resend it.
 type RefusedEvent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As far as they could be read.
+	// The IDs, if they could be read.
 	CustomerId string `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
 	EventId    string `protobuf:"bytes,2,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
-	// The invalid field, and what is wrong with it.
+	// The invalid field and the reason.
 	Field  string `protobuf:"bytes,3,opt,name=field,proto3" json:"field,omitempty"`
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	// JSON of the event, or what the sender has sent.
+	// The event as JSON, or the sender's original payload.
 	Body          []byte `protobuf:"bytes,5,opt,name=body,proto3" json:"body,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -678,18 +684,19 @@ const file_footfall_v1_control_proto_rawDesc = "" +
 	"\vzone_starts\x18\x03 \x03(\x12R\n" +
 	"zoneStarts\x12!\n" +
 	"\fzone_offsets\x18\x04 \x03(\x11R\vzoneOffsets\x12\x1b\n" +
-	"\terase_key\x18\x05 \x01(\fR\beraseKey\"\xe8\x01\n" +
+	"\terase_key\x18\x05 \x01(\fR\beraseKey\"\xfc\x01\n" +
 	"\x05Relay\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x1f\n" +
 	"\vcustomer_id\x18\x03 \x01(\tR\n" +
 	"customerId\x12\x12\n" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12(\n" +
-	"\x05event\x18\x05 \x01(\v2\x12.footfall.v1.EventR\x05event\x12\x17\n" +
-	"\x04join\x18\x06 \x01(\fH\x00R\x04join\x88\x01\x01\x12\x12\n" +
+	"\x05event\x18\x05 \x01(\v2\x12.footfall.v1.EventR\x05event\x12$\n" +
+	"\vmerge_state\x18\x06 \x01(\fH\x00R\n" +
+	"mergeState\x88\x01\x01\x12\x12\n" +
 	"\x04link\x18\a \x01(\bR\x04link\x12\x16\n" +
-	"\x06erased\x18\b \x03(\tR\x06erasedB\a\n" +
-	"\x05_join\"\x8c\x01\n" +
+	"\x06erased\x18\b \x03(\tR\x06erasedB\x0e\n" +
+	"\f_merge_state\"\x8c\x01\n" +
 	"\fRefusedEvent\x12\x1f\n" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +
 	"customerId\x12\x19\n" +

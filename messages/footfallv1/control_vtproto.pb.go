@@ -408,10 +408,10 @@ func (m *Relay) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x38
 	}
-	if m.Join != nil {
-		i -= len(m.Join)
-		copy(dAtA[i:], m.Join)
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Join)))
+	if m.MergeState != nil {
+		i -= len(m.MergeState)
+		copy(dAtA[i:], m.MergeState)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.MergeState)))
 		i--
 		dAtA[i] = 0x32
 	}
@@ -781,8 +781,8 @@ func (m *Relay) SizeVT() (n int) {
 		l = m.Event.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
-	if m.Join != nil {
-		l = len(m.Join)
+	if m.MergeState != nil {
+		l = len(m.MergeState)
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Link {
@@ -1774,7 +1774,7 @@ func (m *Relay) UnmarshalVT(dAtA []byte) error {
 			iNdEx = postIndex
 		case 6:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Join", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field MergeState", wireType)
 			}
 			var byteLen int
 			for shift := uint(0); ; shift += 7 {
@@ -1801,9 +1801,9 @@ func (m *Relay) UnmarshalVT(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Join = append(m.Join[:0], dAtA[iNdEx:postIndex]...)
-			if m.Join == nil {
-				m.Join = []byte{}
+			m.MergeState = append(m.MergeState[:0], dAtA[iNdEx:postIndex]...)
+			if m.MergeState == nil {
+				m.MergeState = []byte{}
 			}
 			iNdEx = postIndex
 		case 7:
@@ -3182,7 +3182,7 @@ func (m *Relay) UnmarshalVTUnsafe(dAtA []byte) error {
 			iNdEx = postIndex
 		case 6:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Join", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field MergeState", wireType)
 			}
 			var byteLen int
 			for shift := uint(0); ; shift += 7 {
@@ -3209,7 +3209,7 @@ func (m *Relay) UnmarshalVTUnsafe(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Join = dAtA[iNdEx:postIndex]
+			m.MergeState = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 7:
 			if wireType != 0 {

@@ -26,19 +26,20 @@ const (
 // Required: event_id, customer_id, time and exactly one kind.
 type Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unique per customer and kind, 1 to 128 bytes of UTF-8 without control characters. Text that stands for a missing ID, such as
-	// "nan", is refused.
+	// Unique per customer and kind, 1 to 128 bytes of UTF-8 without control characters. Placeholders
+	// for a missing ID, such as "nan", are refused.
 	EventId string `protobuf:"bytes,1,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
 	// As event_id, but not "." or "..".
 	CustomerId string `protobuf:"bytes,2,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
 	// When it happened.
 	Time *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
-	// A publisher that may repeat events long after sets its name and a counter. A
-	// shard ignores a sequence that it has seen.
+	// A publisher that may resend events much later sets its name and a sequence number. A shard
+	// ignores a sequence number that it has seen.
 	Producer string `protobuf:"bytes,4,opt,name=producer,proto3" json:"producer,omitempty"`
 	// Counts from 1 for each producer; 0 means none.
 	Sequence uint64 `protobuf:"varint,5,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// An event with the same customer, kind and event_id replaces one with the same or a lower revision. Not given, it is 1.
+	// An event replaces one with the same customer, kind and event_id and the same or a lower
+	// revision. Default: 1.
 	Revision *uint32 `protobuf:"varint,6,opt,name=revision,proto3,oneof" json:"revision,omitempty"`
 	// Types that are valid to be assigned to Kind:
 	//
@@ -370,7 +371,7 @@ func (x *EventBatch) GetEvents() []*Event {
 // Purchase is a paid basket.
 type Purchase struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The number of the order, by which refunds name it. Empty means the event_id.
+	// The order number, which refunds refer to. Default: the event_id.
 	BasketId string `protobuf:"bytes,1,opt,name=basket_id,json=basketId,proto3" json:"basket_id,omitempty"`
 	// ISO 4217 in any case; empty means the currency of the cluster.
 	Currency string `protobuf:"bytes,2,opt,name=currency,proto3" json:"currency,omitempty"`
@@ -439,18 +440,19 @@ func (x *Purchase) GetStoreId() string {
 	return ""
 }
 
-// Line is one product of a basket.
+// Line is a line item of an order.
 type Line struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	ProductId  string                 `protobuf:"bytes,1,opt,name=product_id,json=productId,proto3" json:"product_id,omitempty"`
 	Department string                 `protobuf:"bytes,2,opt,name=department,proto3" json:"department,omitempty"`
 	Quantity   uint32                 `protobuf:"varint,3,opt,name=quantity,proto3" json:"quantity,omitempty"`
-	// The amount paid for the whole line, a decimal such as "0.50"; below zero for a returned product. It is rounded to four places.
-	// In JSON, amounts may be numbers.
+	// The amount paid for the whole line, a decimal such as "0.50"; below zero for a returned
+	// product. It is rounded to four places. In JSON, amounts may be numbers.
 	Amount string `protobuf:"bytes,4,opt,name=amount,proto3" json:"amount,omitempty"`
 	// The discount on the regular price of the whole line, not below zero.
 	Discount string `protobuf:"bytes,5,opt,name=discount,proto3" json:"discount,omitempty"`
-	// Thousandths of a unit beside quantity: 1.25 kg are 1 and 250. In JSON, quantity is 1.25.
+	// The fractional part of the quantity in thousandths: 1.25 kg is quantity 1 and 250 thousandths.
+	// In JSON, write quantity 1.25.
 	QuantityThousandths uint32 `protobuf:"varint,6,opt,name=quantity_thousandths,json=quantityThousandths,proto3" json:"quantity_thousandths,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
@@ -528,8 +530,8 @@ func (x *Line) GetQuantityThousandths() uint32 {
 	return 0
 }
 
-// Refund is a repaid amount. It reduces the order with this basket_id or, without one, the newest order up to its time
-// that is large enough.
+// Refund is a repaid amount. It reduces the order with this basket_id or, without one, the newest
+// order up to its time that is large enough.
 type Refund struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	BasketId string                 `protobuf:"bytes,1,opt,name=basket_id,json=basketId,proto3" json:"basket_id,omitempty"`
@@ -899,7 +901,7 @@ func (x *Profile) GetAttributes() map[string]string {
 type Identify struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	KnownAs string                 `protobuf:"bytes,1,opt,name=known_as,json=knownAs,proto3" json:"known_as,omitempty"`
-	// Join them even if both are known customers. That needs the role merge.
+	// Merge the IDs even if both are known customers. Requires the role merge.
 	Merge         bool `protobuf:"varint,2,opt,name=merge,proto3" json:"merge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -994,7 +996,8 @@ func (x *Erase) GetReason() string {
 	return ""
 }
 
-// Void withdraws the event of the same customer with the same event_id, until one with a higher revision comes.
+// Void withdraws the event of the same customer with the same event_id, until one with a higher
+// revision comes.
 type Void struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The kind of that event; empty means purchase.
@@ -1046,7 +1049,7 @@ type Consent struct {
 	Purpose string                 `protobuf:"bytes,1,opt,name=purpose,proto3" json:"purpose,omitempty"`
 	// Required.
 	Granted *bool `protobuf:"varint,2,opt,name=granted,proto3,oneof" json:"granted,omitempty"`
-	// When the consent ends; not given, it does not end.
+	// When the consent expires; if unset, it never does.
 	Until         *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -26,7 +26,7 @@ type PublishResponse struct {
 	// The number of events that were appended to the log.
 	Accepted uint32       `protobuf:"varint,1,opt,name=accepted,proto3" json:"accepted,omitempty"`
 	Rejected []*Rejection `protobuf:"bytes,2,rep,name=rejected,proto3" json:"rejected,omitempty"`
-	// What became of each event, in their order. Only PublishApplied returns them.
+	// The outcome of each event, in request order. Only PublishApplied returns them.
 	Results       []*EventResult `protobuf:"bytes,3,rep,name=results,proto3" json:"results,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -83,16 +83,16 @@ func (x *PublishResponse) GetResults() []*EventResult {
 	return nil
 }
 
-// EventResult says what became of an event.
+// EventResult is the outcome of an event.
 type EventResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The index of the event in the request, from 0.
 	Index   uint32 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	EventId string `protobuf:"bytes,2,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
-	// applied, repeated, corrected, held, too_late, refused; early if the event's day has not come yet; accepted if the event is
-	// in the log, but its outcome was not known in time.
+	// applied, repeated, corrected, held, too_late, refused; early if the event's day has not come
+	// yet; accepted if the event is in the log, but its outcome was not known in time.
 	Outcome string `protobuf:"bytes,3,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	// Why it is not applied.
+	// Why the event was not applied.
 	Field         string `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
 	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields

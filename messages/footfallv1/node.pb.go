@@ -24,12 +24,12 @@ const (
 type SelectCustomersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Shard uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
-	// Without page.
+	// The list request; its page is ignored.
 	List *ListCustomersRequest `protobuf:"bytes,2,opt,name=list,proto3" json:"list,omitempty"`
 	// Only members of this audience; empty means all customers.
 	Audience string `protobuf:"bytes,3,opt,name=audience,proto3" json:"audience,omitempty"`
 	// Continue after this customer.
-	After         *CustomerPlace `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
+	After         *ListCursor `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -85,134 +85,11 @@ func (x *SelectCustomersRequest) GetAudience() string {
 	return ""
 }
 
-func (x *SelectCustomersRequest) GetAfter() *CustomerPlace {
+func (x *SelectCustomersRequest) GetAfter() *ListCursor {
 	if x != nil {
 		return x.After
 	}
 	return nil
-}
-
-// CustomerPlace is the place of a customer in a list: the highest rank comes first, then the lowest ID.
-type CustomerPlace struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Rank          float64                `protobuf:"fixed64,1,opt,name=rank,proto3" json:"rank,omitempty"`
-	CustomerId    string                 `protobuf:"bytes,2,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *CustomerPlace) Reset() {
-	*x = CustomerPlace{}
-	mi := &file_footfall_v1_node_proto_msgTypes[1]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *CustomerPlace) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*CustomerPlace) ProtoMessage() {}
-
-func (x *CustomerPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[1]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use CustomerPlace.ProtoReflect.Descriptor instead.
-func (*CustomerPlace) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{1}
-}
-
-func (x *CustomerPlace) GetRank() float64 {
-	if x != nil {
-		return x.Rank
-	}
-	return 0
-}
-
-func (x *CustomerPlace) GetCustomerId() string {
-	if x != nil {
-		return x.CustomerId
-	}
-	return ""
-}
-
-type SelectCustomersResponse struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Customers []*ListedCustomer      `protobuf:"bytes,1,rep,name=customers,proto3" json:"customers,omitempty"`
-	// Those of the customers.
-	Places []*CustomerPlace `protobuf:"bytes,2,rep,name=places,proto3" json:"places,omitempty"`
-	// Whether more customers follow.
-	More          bool   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
-	Total         uint64 `protobuf:"varint,4,opt,name=total,proto3" json:"total,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *SelectCustomersResponse) Reset() {
-	*x = SelectCustomersResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *SelectCustomersResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*SelectCustomersResponse) ProtoMessage() {}
-
-func (x *SelectCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use SelectCustomersResponse.ProtoReflect.Descriptor instead.
-func (*SelectCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *SelectCustomersResponse) GetCustomers() []*ListedCustomer {
-	if x != nil {
-		return x.Customers
-	}
-	return nil
-}
-
-func (x *SelectCustomersResponse) GetPlaces() []*CustomerPlace {
-	if x != nil {
-		return x.Places
-	}
-	return nil
-}
-
-func (x *SelectCustomersResponse) GetMore() bool {
-	if x != nil {
-		return x.More
-	}
-	return false
-}
-
-func (x *SelectCustomersResponse) GetTotal() uint64 {
-	if x != nil {
-		return x.Total
-	}
-	return 0
 }
 
 type GetShardSalesRequest struct {
@@ -224,7 +101,7 @@ type GetShardSalesRequest struct {
 
 func (x *GetShardSalesRequest) Reset() {
 	*x = GetShardSalesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[3]
+	mi := &file_footfall_v1_node_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -236,7 +113,7 @@ func (x *GetShardSalesRequest) String() string {
 func (*GetShardSalesRequest) ProtoMessage() {}
 
 func (x *GetShardSalesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[3]
+	mi := &file_footfall_v1_node_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -249,7 +126,7 @@ func (x *GetShardSalesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetShardSalesRequest.ProtoReflect.Descriptor instead.
 func (*GetShardSalesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *GetShardSalesRequest) GetShard() uint32 {
@@ -263,7 +140,7 @@ type GetShardSalesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Oldest first, without days that have no orders.
 	Days []*ShardDaySales `protobuf:"bytes,1,rep,name=days,proto3" json:"days,omitempty"`
-	// The present day of the shard, as in ShardDaySales.
+	// The current day of the shard, as in ShardDaySales.
 	Today         int32 `protobuf:"varint,2,opt,name=today,proto3" json:"today,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -271,7 +148,7 @@ type GetShardSalesResponse struct {
 
 func (x *GetShardSalesResponse) Reset() {
 	*x = GetShardSalesResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[4]
+	mi := &file_footfall_v1_node_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -283,7 +160,7 @@ func (x *GetShardSalesResponse) String() string {
 func (*GetShardSalesResponse) ProtoMessage() {}
 
 func (x *GetShardSalesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[4]
+	mi := &file_footfall_v1_node_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -296,7 +173,7 @@ func (x *GetShardSalesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetShardSalesResponse.ProtoReflect.Descriptor instead.
 func (*GetShardSalesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *GetShardSalesResponse) GetDays() []*ShardDaySales {
@@ -327,7 +204,7 @@ type ShardDaySales struct {
 
 func (x *ShardDaySales) Reset() {
 	*x = ShardDaySales{}
-	mi := &file_footfall_v1_node_proto_msgTypes[5]
+	mi := &file_footfall_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -339,7 +216,7 @@ func (x *ShardDaySales) String() string {
 func (*ShardDaySales) ProtoMessage() {}
 
 func (x *ShardDaySales) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[5]
+	mi := &file_footfall_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -352,7 +229,7 @@ func (x *ShardDaySales) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDaySales.ProtoReflect.Descriptor instead.
 func (*ShardDaySales) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ShardDaySales) GetDay() int32 {
@@ -386,7 +263,7 @@ func (x *ShardDaySales) GetCustomers() uint64 {
 type GetReportCubeRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Report string                 `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
-	// The name of the cube in the report; empty to ask only for the present day.
+	// The name of the cube in the report; empty to ask only for the current day.
 	Cube          string            `protobuf:"bytes,2,opt,name=cube,proto3" json:"cube,omitempty"`
 	Parameters    map[string]string `protobuf:"bytes,3,rep,name=parameters,proto3" json:"parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Shards        []uint32          `protobuf:"varint,4,rep,packed,name=shards,proto3" json:"shards,omitempty"`
@@ -396,7 +273,7 @@ type GetReportCubeRequest struct {
 
 func (x *GetReportCubeRequest) Reset() {
 	*x = GetReportCubeRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	mi := &file_footfall_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -408,7 +285,7 @@ func (x *GetReportCubeRequest) String() string {
 func (*GetReportCubeRequest) ProtoMessage() {}
 
 func (x *GetReportCubeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	mi := &file_footfall_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -421,7 +298,7 @@ func (x *GetReportCubeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReportCubeRequest.ProtoReflect.Descriptor instead.
 func (*GetReportCubeRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetReportCubeRequest) GetReport() string {
@@ -455,14 +332,14 @@ func (x *GetReportCubeRequest) GetShards() []uint32 {
 // ReportCube has sums by key.
 type ReportCube struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The shards whose customers it has: those that the node owns.
+	// The requested shards that the node owns and has included.
 	Shards []uint32 `protobuf:"varint,1,rep,packed,name=shards,proto3" json:"shards,omitempty"`
-	// The latest present day of these shards, in days since 1970-01-01.
+	// The latest current day of these shards, in days since 1970-01-01.
 	Today int32    `protobuf:"varint,2,opt,name=today,proto3" json:"today,omitempty"`
 	Keys  []string `protobuf:"bytes,3,rep,name=keys,proto3" json:"keys,omitempty"`
 	// The sums of the first key, then those of the next one: the same number for each.
 	Sums []int64 `protobuf:"zigzag64,4,rep,packed,name=sums,proto3" json:"sums,omitempty"`
-	// Many events of the node are not in the warehouse yet, such as those of an import.
+	// Whether many of the node's events, such as an import, are not in the warehouse yet.
 	Incomplete bool `protobuf:"varint,5,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	// The day of the latest order, if the cube has read the history.
 	LastOrder     int32 `protobuf:"varint,6,opt,name=last_order,json=lastOrder,proto3" json:"last_order,omitempty"`
@@ -472,7 +349,7 @@ type ReportCube struct {
 
 func (x *ReportCube) Reset() {
 	*x = ReportCube{}
-	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	mi := &file_footfall_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -484,7 +361,7 @@ func (x *ReportCube) String() string {
 func (*ReportCube) ProtoMessage() {}
 
 func (x *ReportCube) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	mi := &file_footfall_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -497,7 +374,7 @@ func (x *ReportCube) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportCube.ProtoReflect.Descriptor instead.
 func (*ReportCube) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ReportCube) GetShards() []uint32 {
@@ -551,7 +428,7 @@ type ReadTransitionsRequest struct {
 
 func (x *ReadTransitionsRequest) Reset() {
 	*x = ReadTransitionsRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	mi := &file_footfall_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -563,7 +440,7 @@ func (x *ReadTransitionsRequest) String() string {
 func (*ReadTransitionsRequest) ProtoMessage() {}
 
 func (x *ReadTransitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	mi := &file_footfall_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -576,129 +453,12 @@ func (x *ReadTransitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTransitionsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTransitionsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ReadTransitionsRequest) GetAfter() []*TransitionPosition {
 	if x != nil {
 		return x.After
-	}
-	return nil
-}
-
-// TransitionPosition is a position in the transitions of a shard.
-type TransitionPosition struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Shard uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
-	// The sequence of the last transition that was read.
-	Sequence uint64 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// Begin at the end: the response has the sequence.
-	End           bool `protobuf:"varint,3,opt,name=end,proto3" json:"end,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TransitionPosition) Reset() {
-	*x = TransitionPosition{}
-	mi := &file_footfall_v1_node_proto_msgTypes[9]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TransitionPosition) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TransitionPosition) ProtoMessage() {}
-
-func (x *TransitionPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[9]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TransitionPosition.ProtoReflect.Descriptor instead.
-func (*TransitionPosition) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{9}
-}
-
-func (x *TransitionPosition) GetShard() uint32 {
-	if x != nil {
-		return x.Shard
-	}
-	return 0
-}
-
-func (x *TransitionPosition) GetSequence() uint64 {
-	if x != nil {
-		return x.Sequence
-	}
-	return 0
-}
-
-func (x *TransitionPosition) GetEnd() bool {
-	if x != nil {
-		return x.End
-	}
-	return false
-}
-
-type ReadTransitionsResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// In order for each shard.
-	Transitions []*Transition `protobuf:"bytes,1,rep,name=transitions,proto3" json:"transitions,omitempty"`
-	// Where to continue, for the shards that the node owns.
-	Next          []*TransitionPosition `protobuf:"bytes,2,rep,name=next,proto3" json:"next,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ReadTransitionsResponse) Reset() {
-	*x = ReadTransitionsResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[10]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ReadTransitionsResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ReadTransitionsResponse) ProtoMessage() {}
-
-func (x *ReadTransitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[10]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ReadTransitionsResponse.ProtoReflect.Descriptor instead.
-func (*ReadTransitionsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{10}
-}
-
-func (x *ReadTransitionsResponse) GetTransitions() []*Transition {
-	if x != nil {
-		return x.Transitions
-	}
-	return nil
-}
-
-func (x *ReadTransitionsResponse) GetNext() []*TransitionPosition {
-	if x != nil {
-		return x.Next
 	}
 	return nil
 }
@@ -715,7 +475,7 @@ type AwaitRelayRequest struct {
 
 func (x *AwaitRelayRequest) Reset() {
 	*x = AwaitRelayRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[11]
+	mi := &file_footfall_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -727,7 +487,7 @@ func (x *AwaitRelayRequest) String() string {
 func (*AwaitRelayRequest) ProtoMessage() {}
 
 func (x *AwaitRelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[11]
+	mi := &file_footfall_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -740,7 +500,7 @@ func (x *AwaitRelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRelayRequest.ProtoReflect.Descriptor instead.
 func (*AwaitRelayRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AwaitRelayRequest) GetShard() uint32 {
@@ -770,7 +530,7 @@ type AwaitRelayResponse struct {
 	Outcome string `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Field   string `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`
 	Reason  string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The shard to which the relay was passed on, if it was, and its sequence there.
+	// The shard that the relay was forwarded to, if any, and its sequence there.
 	NextShard     uint32 `protobuf:"varint,4,opt,name=next_shard,json=nextShard,proto3" json:"next_shard,omitempty"`
 	NextSequence  uint64 `protobuf:"varint,5,opt,name=next_sequence,json=nextSequence,proto3" json:"next_sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -779,7 +539,7 @@ type AwaitRelayResponse struct {
 
 func (x *AwaitRelayResponse) Reset() {
 	*x = AwaitRelayResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[12]
+	mi := &file_footfall_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -791,7 +551,7 @@ func (x *AwaitRelayResponse) String() string {
 func (*AwaitRelayResponse) ProtoMessage() {}
 
 func (x *AwaitRelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[12]
+	mi := &file_footfall_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -804,7 +564,7 @@ func (x *AwaitRelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRelayResponse.ProtoReflect.Descriptor instead.
 func (*AwaitRelayResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AwaitRelayResponse) GetOutcome() string {
@@ -851,7 +611,7 @@ type NoteRejectedRequest struct {
 
 func (x *NoteRejectedRequest) Reset() {
 	*x = NoteRejectedRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[13]
+	mi := &file_footfall_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +623,7 @@ func (x *NoteRejectedRequest) String() string {
 func (*NoteRejectedRequest) ProtoMessage() {}
 
 func (x *NoteRejectedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[13]
+	mi := &file_footfall_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +636,7 @@ func (x *NoteRejectedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRejectedRequest.ProtoReflect.Descriptor instead.
 func (*NoteRejectedRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *NoteRejectedRequest) GetEvents() []*RejectedEvent {
@@ -894,7 +654,7 @@ type NoteRejectedResponse struct {
 
 func (x *NoteRejectedResponse) Reset() {
 	*x = NoteRejectedResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[14]
+	mi := &file_footfall_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -906,7 +666,7 @@ func (x *NoteRejectedResponse) String() string {
 func (*NoteRejectedResponse) ProtoMessage() {}
 
 func (x *NoteRejectedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[14]
+	mi := &file_footfall_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -919,7 +679,7 @@ func (x *NoteRejectedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRejectedResponse.ProtoReflect.Descriptor instead.
 func (*NoteRejectedResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 type RejectedEvent struct {
@@ -934,7 +694,7 @@ type RejectedEvent struct {
 
 func (x *RejectedEvent) Reset() {
 	*x = RejectedEvent{}
-	mi := &file_footfall_v1_node_proto_msgTypes[15]
+	mi := &file_footfall_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -946,7 +706,7 @@ func (x *RejectedEvent) String() string {
 func (*RejectedEvent) ProtoMessage() {}
 
 func (x *RejectedEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[15]
+	mi := &file_footfall_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -959,7 +719,7 @@ func (x *RejectedEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedEvent.ProtoReflect.Descriptor instead.
 func (*RejectedEvent) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RejectedEvent) GetCustomerId() string {
@@ -993,7 +753,8 @@ func (x *RejectedEvent) GetReason() string {
 type PrepareShardRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Shard uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
-	// The log position of the last checkpoint: the next offset, and the checksum of the message before it.
+	// The log position of the last checkpoint: the next offset, and the checksum of the message
+	// before it.
 	NextOffset    uint64 `protobuf:"varint,2,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
 	Sum           uint32 `protobuf:"varint,3,opt,name=sum,proto3" json:"sum,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1002,7 +763,7 @@ type PrepareShardRequest struct {
 
 func (x *PrepareShardRequest) Reset() {
 	*x = PrepareShardRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[16]
+	mi := &file_footfall_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1014,7 +775,7 @@ func (x *PrepareShardRequest) String() string {
 func (*PrepareShardRequest) ProtoMessage() {}
 
 func (x *PrepareShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[16]
+	mi := &file_footfall_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1027,7 +788,7 @@ func (x *PrepareShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareShardRequest.ProtoReflect.Descriptor instead.
 func (*PrepareShardRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PrepareShardRequest) GetShard() uint32 {
@@ -1059,7 +820,7 @@ type PrepareShardResponse struct {
 
 func (x *PrepareShardResponse) Reset() {
 	*x = PrepareShardResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[17]
+	mi := &file_footfall_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1071,7 +832,7 @@ func (x *PrepareShardResponse) String() string {
 func (*PrepareShardResponse) ProtoMessage() {}
 
 func (x *PrepareShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[17]
+	mi := &file_footfall_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1084,7 +845,7 @@ func (x *PrepareShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareShardResponse.ProtoReflect.Descriptor instead.
 func (*PrepareShardResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 type GetLogRulesRequest struct {
@@ -1095,7 +856,7 @@ type GetLogRulesRequest struct {
 
 func (x *GetLogRulesRequest) Reset() {
 	*x = GetLogRulesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[18]
+	mi := &file_footfall_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1107,7 +868,7 @@ func (x *GetLogRulesRequest) String() string {
 func (*GetLogRulesRequest) ProtoMessage() {}
 
 func (x *GetLogRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[18]
+	mi := &file_footfall_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1120,14 +881,15 @@ func (x *GetLogRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLogRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetLogRulesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 // LogRules are the rules of a log at its end.
 type LogRules struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Rules *Rules                 `protobuf:"bytes,1,opt,name=rules,proto3" json:"rules,omitempty"`
-	// The last day that has ended, as "2017-01-31"; empty before the first tick. It keeps the offsets of its time zone.
+	// The last day that has ended, as "2017-01-31"; empty before the first tick. It keeps the offsets
+	// of its time zone.
 	LastTick      string `protobuf:"bytes,2,opt,name=last_tick,json=lastTick,proto3" json:"last_tick,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1135,7 +897,7 @@ type LogRules struct {
 
 func (x *LogRules) Reset() {
 	*x = LogRules{}
-	mi := &file_footfall_v1_node_proto_msgTypes[19]
+	mi := &file_footfall_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1147,7 +909,7 @@ func (x *LogRules) String() string {
 func (*LogRules) ProtoMessage() {}
 
 func (x *LogRules) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[19]
+	mi := &file_footfall_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1160,7 +922,7 @@ func (x *LogRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRules.ProtoReflect.Descriptor instead.
 func (*LogRules) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LogRules) GetRules() *Rules {
@@ -1181,21 +943,12 @@ var File_footfall_v1_node_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16footfall/v1/node.proto\x12\vfootfall.v1\x1a\x1afootfall/v1/audience.proto\x1a\x19footfall/v1/control.proto\x1a\x17footfall/v1/query.proto\"\xb3\x01\n" +
+	"\x16footfall/v1/node.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\x1a\x17footfall/v1/query.proto\x1a\x1cfootfall/v1/transition.proto\"\xb0\x01\n" +
 	"\x16SelectCustomersRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x125\n" +
 	"\x04list\x18\x02 \x01(\v2!.footfall.v1.ListCustomersRequestR\x04list\x12\x1a\n" +
-	"\baudience\x18\x03 \x01(\tR\baudience\x120\n" +
-	"\x05after\x18\x04 \x01(\v2\x1a.footfall.v1.CustomerPlaceR\x05after\"D\n" +
-	"\rCustomerPlace\x12\x12\n" +
-	"\x04rank\x18\x01 \x01(\x01R\x04rank\x12\x1f\n" +
-	"\vcustomer_id\x18\x02 \x01(\tR\n" +
-	"customerId\"\xb2\x01\n" +
-	"\x17SelectCustomersResponse\x129\n" +
-	"\tcustomers\x18\x01 \x03(\v2\x1b.footfall.v1.ListedCustomerR\tcustomers\x122\n" +
-	"\x06places\x18\x02 \x03(\v2\x1a.footfall.v1.CustomerPlaceR\x06places\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
-	"\x05total\x18\x04 \x01(\x04R\x05total\",\n" +
+	"\baudience\x18\x03 \x01(\tR\baudience\x12-\n" +
+	"\x05after\x18\x04 \x01(\v2\x17.footfall.v1.ListCursorR\x05after\",\n" +
 	"\x14GetShardSalesRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\"]\n" +
 	"\x15GetShardSalesResponse\x12.\n" +
@@ -1228,14 +981,7 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"last_order\x18\x06 \x01(\x05R\tlastOrder\"O\n" +
 	"\x16ReadTransitionsRequest\x125\n" +
-	"\x05after\x18\x01 \x03(\v2\x1f.footfall.v1.TransitionPositionR\x05after\"X\n" +
-	"\x12TransitionPosition\x12\x14\n" +
-	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x1a\n" +
-	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x10\n" +
-	"\x03end\x18\x03 \x01(\bR\x03end\"\x89\x01\n" +
-	"\x17ReadTransitionsResponse\x129\n" +
-	"\vtransitions\x18\x01 \x03(\v2\x17.footfall.v1.TransitionR\vtransitions\x123\n" +
-	"\x04next\x18\x02 \x03(\v2\x1f.footfall.v1.TransitionPositionR\x04next\"]\n" +
+	"\x05after\x18\x01 \x03(\v2\x1f.footfall.v1.TransitionPositionR\x05after\"]\n" +
 	"\x11AwaitRelayRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\rR\x06source\x12\x1a\n" +
@@ -1289,67 +1035,61 @@ func file_footfall_v1_node_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_node_proto_rawDescData
 }
 
-var file_footfall_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_footfall_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_footfall_v1_node_proto_goTypes = []any{
 	(*SelectCustomersRequest)(nil),  // 0: footfall.v1.SelectCustomersRequest
-	(*CustomerPlace)(nil),           // 1: footfall.v1.CustomerPlace
-	(*SelectCustomersResponse)(nil), // 2: footfall.v1.SelectCustomersResponse
-	(*GetShardSalesRequest)(nil),    // 3: footfall.v1.GetShardSalesRequest
-	(*GetShardSalesResponse)(nil),   // 4: footfall.v1.GetShardSalesResponse
-	(*ShardDaySales)(nil),           // 5: footfall.v1.ShardDaySales
-	(*GetReportCubeRequest)(nil),    // 6: footfall.v1.GetReportCubeRequest
-	(*ReportCube)(nil),              // 7: footfall.v1.ReportCube
-	(*ReadTransitionsRequest)(nil),  // 8: footfall.v1.ReadTransitionsRequest
-	(*TransitionPosition)(nil),      // 9: footfall.v1.TransitionPosition
-	(*ReadTransitionsResponse)(nil), // 10: footfall.v1.ReadTransitionsResponse
-	(*AwaitRelayRequest)(nil),       // 11: footfall.v1.AwaitRelayRequest
-	(*AwaitRelayResponse)(nil),      // 12: footfall.v1.AwaitRelayResponse
-	(*NoteRejectedRequest)(nil),     // 13: footfall.v1.NoteRejectedRequest
-	(*NoteRejectedResponse)(nil),    // 14: footfall.v1.NoteRejectedResponse
-	(*RejectedEvent)(nil),           // 15: footfall.v1.RejectedEvent
-	(*PrepareShardRequest)(nil),     // 16: footfall.v1.PrepareShardRequest
-	(*PrepareShardResponse)(nil),    // 17: footfall.v1.PrepareShardResponse
-	(*GetLogRulesRequest)(nil),      // 18: footfall.v1.GetLogRulesRequest
-	(*LogRules)(nil),                // 19: footfall.v1.LogRules
-	nil,                             // 20: footfall.v1.GetReportCubeRequest.ParametersEntry
-	(*ListCustomersRequest)(nil),    // 21: footfall.v1.ListCustomersRequest
-	(*ListedCustomer)(nil),          // 22: footfall.v1.ListedCustomer
-	(*Transition)(nil),              // 23: footfall.v1.Transition
-	(*Rules)(nil),                   // 24: footfall.v1.Rules
+	(*GetShardSalesRequest)(nil),    // 1: footfall.v1.GetShardSalesRequest
+	(*GetShardSalesResponse)(nil),   // 2: footfall.v1.GetShardSalesResponse
+	(*ShardDaySales)(nil),           // 3: footfall.v1.ShardDaySales
+	(*GetReportCubeRequest)(nil),    // 4: footfall.v1.GetReportCubeRequest
+	(*ReportCube)(nil),              // 5: footfall.v1.ReportCube
+	(*ReadTransitionsRequest)(nil),  // 6: footfall.v1.ReadTransitionsRequest
+	(*AwaitRelayRequest)(nil),       // 7: footfall.v1.AwaitRelayRequest
+	(*AwaitRelayResponse)(nil),      // 8: footfall.v1.AwaitRelayResponse
+	(*NoteRejectedRequest)(nil),     // 9: footfall.v1.NoteRejectedRequest
+	(*NoteRejectedResponse)(nil),    // 10: footfall.v1.NoteRejectedResponse
+	(*RejectedEvent)(nil),           // 11: footfall.v1.RejectedEvent
+	(*PrepareShardRequest)(nil),     // 12: footfall.v1.PrepareShardRequest
+	(*PrepareShardResponse)(nil),    // 13: footfall.v1.PrepareShardResponse
+	(*GetLogRulesRequest)(nil),      // 14: footfall.v1.GetLogRulesRequest
+	(*LogRules)(nil),                // 15: footfall.v1.LogRules
+	nil,                             // 16: footfall.v1.GetReportCubeRequest.ParametersEntry
+	(*ListCustomersRequest)(nil),    // 17: footfall.v1.ListCustomersRequest
+	(*ListCursor)(nil),              // 18: footfall.v1.ListCursor
+	(*TransitionPosition)(nil),      // 19: footfall.v1.TransitionPosition
+	(*Rules)(nil),                   // 20: footfall.v1.Rules
+	(*ReadTransitionsResponse)(nil), // 21: footfall.v1.ReadTransitionsResponse
+	(*SelectCustomersResponse)(nil), // 22: footfall.v1.SelectCustomersResponse
 }
 var file_footfall_v1_node_proto_depIdxs = []int32{
-	21, // 0: footfall.v1.SelectCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
-	1,  // 1: footfall.v1.SelectCustomersRequest.after:type_name -> footfall.v1.CustomerPlace
-	22, // 2: footfall.v1.SelectCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
-	1,  // 3: footfall.v1.SelectCustomersResponse.places:type_name -> footfall.v1.CustomerPlace
-	5,  // 4: footfall.v1.GetShardSalesResponse.days:type_name -> footfall.v1.ShardDaySales
-	20, // 5: footfall.v1.GetReportCubeRequest.parameters:type_name -> footfall.v1.GetReportCubeRequest.ParametersEntry
-	9,  // 6: footfall.v1.ReadTransitionsRequest.after:type_name -> footfall.v1.TransitionPosition
-	23, // 7: footfall.v1.ReadTransitionsResponse.transitions:type_name -> footfall.v1.Transition
-	9,  // 8: footfall.v1.ReadTransitionsResponse.next:type_name -> footfall.v1.TransitionPosition
-	15, // 9: footfall.v1.NoteRejectedRequest.events:type_name -> footfall.v1.RejectedEvent
-	24, // 10: footfall.v1.LogRules.rules:type_name -> footfall.v1.Rules
-	13, // 11: footfall.v1.NodeService.NoteRejected:input_type -> footfall.v1.NoteRejectedRequest
-	18, // 12: footfall.v1.NodeService.GetLogRules:input_type -> footfall.v1.GetLogRulesRequest
-	16, // 13: footfall.v1.NodeService.PrepareShard:input_type -> footfall.v1.PrepareShardRequest
-	11, // 14: footfall.v1.NodeService.AwaitRelay:input_type -> footfall.v1.AwaitRelayRequest
-	8,  // 15: footfall.v1.NodeService.ReadTransitions:input_type -> footfall.v1.ReadTransitionsRequest
-	0,  // 16: footfall.v1.NodeService.SelectCustomers:input_type -> footfall.v1.SelectCustomersRequest
-	3,  // 17: footfall.v1.NodeService.GetShardSales:input_type -> footfall.v1.GetShardSalesRequest
-	6,  // 18: footfall.v1.NodeService.GetReportCube:input_type -> footfall.v1.GetReportCubeRequest
-	14, // 19: footfall.v1.NodeService.NoteRejected:output_type -> footfall.v1.NoteRejectedResponse
-	19, // 20: footfall.v1.NodeService.GetLogRules:output_type -> footfall.v1.LogRules
-	17, // 21: footfall.v1.NodeService.PrepareShard:output_type -> footfall.v1.PrepareShardResponse
-	12, // 22: footfall.v1.NodeService.AwaitRelay:output_type -> footfall.v1.AwaitRelayResponse
-	10, // 23: footfall.v1.NodeService.ReadTransitions:output_type -> footfall.v1.ReadTransitionsResponse
-	2,  // 24: footfall.v1.NodeService.SelectCustomers:output_type -> footfall.v1.SelectCustomersResponse
-	4,  // 25: footfall.v1.NodeService.GetShardSales:output_type -> footfall.v1.GetShardSalesResponse
-	7,  // 26: footfall.v1.NodeService.GetReportCube:output_type -> footfall.v1.ReportCube
-	19, // [19:27] is the sub-list for method output_type
-	11, // [11:19] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	17, // 0: footfall.v1.SelectCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
+	18, // 1: footfall.v1.SelectCustomersRequest.after:type_name -> footfall.v1.ListCursor
+	3,  // 2: footfall.v1.GetShardSalesResponse.days:type_name -> footfall.v1.ShardDaySales
+	16, // 3: footfall.v1.GetReportCubeRequest.parameters:type_name -> footfall.v1.GetReportCubeRequest.ParametersEntry
+	19, // 4: footfall.v1.ReadTransitionsRequest.after:type_name -> footfall.v1.TransitionPosition
+	11, // 5: footfall.v1.NoteRejectedRequest.events:type_name -> footfall.v1.RejectedEvent
+	20, // 6: footfall.v1.LogRules.rules:type_name -> footfall.v1.Rules
+	9,  // 7: footfall.v1.NodeService.NoteRejected:input_type -> footfall.v1.NoteRejectedRequest
+	14, // 8: footfall.v1.NodeService.GetLogRules:input_type -> footfall.v1.GetLogRulesRequest
+	12, // 9: footfall.v1.NodeService.PrepareShard:input_type -> footfall.v1.PrepareShardRequest
+	7,  // 10: footfall.v1.NodeService.AwaitRelay:input_type -> footfall.v1.AwaitRelayRequest
+	6,  // 11: footfall.v1.NodeService.ReadTransitions:input_type -> footfall.v1.ReadTransitionsRequest
+	0,  // 12: footfall.v1.NodeService.SelectCustomers:input_type -> footfall.v1.SelectCustomersRequest
+	1,  // 13: footfall.v1.NodeService.GetShardSales:input_type -> footfall.v1.GetShardSalesRequest
+	4,  // 14: footfall.v1.NodeService.GetReportCube:input_type -> footfall.v1.GetReportCubeRequest
+	10, // 15: footfall.v1.NodeService.NoteRejected:output_type -> footfall.v1.NoteRejectedResponse
+	15, // 16: footfall.v1.NodeService.GetLogRules:output_type -> footfall.v1.LogRules
+	13, // 17: footfall.v1.NodeService.PrepareShard:output_type -> footfall.v1.PrepareShardResponse
+	8,  // 18: footfall.v1.NodeService.AwaitRelay:output_type -> footfall.v1.AwaitRelayResponse
+	21, // 19: footfall.v1.NodeService.ReadTransitions:output_type -> footfall.v1.ReadTransitionsResponse
+	22, // 20: footfall.v1.NodeService.SelectCustomers:output_type -> footfall.v1.SelectCustomersResponse
+	2,  // 21: footfall.v1.NodeService.GetShardSales:output_type -> footfall.v1.GetShardSalesResponse
+	5,  // 22: footfall.v1.NodeService.GetReportCube:output_type -> footfall.v1.ReportCube
+	15, // [15:23] is the sub-list for method output_type
+	7,  // [7:15] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_node_proto_init() }
@@ -1357,16 +1097,16 @@ func file_footfall_v1_node_proto_init() {
 	if File_footfall_v1_node_proto != nil {
 		return
 	}
-	file_footfall_v1_audience_proto_init()
 	file_footfall_v1_control_proto_init()
 	file_footfall_v1_query_proto_init()
+	file_footfall_v1_transition_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_node_proto_rawDesc), len(file_footfall_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -35,17 +35,18 @@ const (
 //
 // NodeService is for calls between the nodes of a cluster. It is not part of the public API.
 type NodeServiceClient interface {
-	// NoteRejected notifies the owner of a shard of events that another node has rejected, so that queries that wait for such
-	// an event fail at once.
+	// NoteRejected notifies the owner of a shard of events that another node has rejected, so that
+	// queries that wait for such an event fail at once.
 	NoteRejected(ctx context.Context, in *NoteRejectedRequest, opts ...grpc.CallOption) (*NoteRejectedResponse, error)
 	// GetLogRules returns the rules of the log. The owner of shard 0 answers.
 	GetLogRules(ctx context.Context, in *GetLogRulesRequest, opts ...grpc.CallOption) (*LogRules, error)
-	// PrepareShard prepares the next owner of a shard before the present owner releases it. It returns when the next owner is
-	// ready. That may wait for other incoming hand-overs.
+	// PrepareShard prepares the next owner of a shard before the current owner releases it. It
+	// returns when the next owner is ready. That may wait for other incoming hand-overs.
 	PrepareShard(ctx context.Context, in *PrepareShardRequest, opts ...grpc.CallOption) (*PrepareShardResponse, error)
-	// AwaitRelay returns what became of the event of a relay, once the shard has folded it.
+	// AwaitRelay returns the outcome of a relayed event once the shard has folded it.
 	AwaitRelay(ctx context.Context, in *AwaitRelayRequest, opts ...grpc.CallOption) (*AwaitRelayResponse, error)
-	// ReadTransitions returns transitions of shards that the called node owns. If there are none, it waits for them for a short time.
+	// ReadTransitions returns transitions of shards that the called node owns. If there are none, it
+	// waits for them for a short time.
 	ReadTransitions(ctx context.Context, in *ReadTransitionsRequest, opts ...grpc.CallOption) (*ReadTransitionsResponse, error)
 	// SelectCustomers returns customers of a shard that the called node owns.
 	SelectCustomers(ctx context.Context, in *SelectCustomersRequest, opts ...grpc.CallOption) (*SelectCustomersResponse, error)
@@ -149,17 +150,18 @@ func (c *nodeServiceClient) GetReportCube(ctx context.Context, in *GetReportCube
 //
 // NodeService is for calls between the nodes of a cluster. It is not part of the public API.
 type NodeServiceServer interface {
-	// NoteRejected notifies the owner of a shard of events that another node has rejected, so that queries that wait for such
-	// an event fail at once.
+	// NoteRejected notifies the owner of a shard of events that another node has rejected, so that
+	// queries that wait for such an event fail at once.
 	NoteRejected(context.Context, *NoteRejectedRequest) (*NoteRejectedResponse, error)
 	// GetLogRules returns the rules of the log. The owner of shard 0 answers.
 	GetLogRules(context.Context, *GetLogRulesRequest) (*LogRules, error)
-	// PrepareShard prepares the next owner of a shard before the present owner releases it. It returns when the next owner is
-	// ready. That may wait for other incoming hand-overs.
+	// PrepareShard prepares the next owner of a shard before the current owner releases it. It
+	// returns when the next owner is ready. That may wait for other incoming hand-overs.
 	PrepareShard(context.Context, *PrepareShardRequest) (*PrepareShardResponse, error)
-	// AwaitRelay returns what became of the event of a relay, once the shard has folded it.
+	// AwaitRelay returns the outcome of a relayed event once the shard has folded it.
 	AwaitRelay(context.Context, *AwaitRelayRequest) (*AwaitRelayResponse, error)
-	// ReadTransitions returns transitions of shards that the called node owns. If there are none, it waits for them for a short time.
+	// ReadTransitions returns transitions of shards that the called node owns. If there are none, it
+	// waits for them for a short time.
 	ReadTransitions(context.Context, *ReadTransitionsRequest) (*ReadTransitionsResponse, error)
 	// SelectCustomers returns customers of a shard that the called node owns.
 	SelectCustomers(context.Context, *SelectCustomersRequest) (*SelectCustomersResponse, error)

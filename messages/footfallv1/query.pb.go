@@ -27,14 +27,15 @@ type GetCustomerRequest struct {
 	CustomerId string                 `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
 	// The ID of an event. The answer waits until it is applied.
 	WaitFor string `protobuf:"bytes,2,opt,name=wait_for,json=waitFor,proto3" json:"wait_for,omitempty"`
-	// Answer as of this time: from all events that are dated up to then, as they are known today. Without a warehouse, it must not be before the last
-	// event.
+	// Answer as of this time, from all events dated up to then as they are known today. Without a
+	// warehouse, it must not be before the customer's last event.
 	At *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=at,proto3" json:"at,omitempty"`
 	// The name of a model whose scores are to be explained.
 	Explain string `protobuf:"bytes,4,opt,name=explain,proto3" json:"explain,omitempty"`
-	// Allow an answer from a node that owned the shard and does not know whether it still does. as_of says how stale it may be.
+	// Allow an answer from a node that owned the shard and does not know whether it still does. as_of
+	// says how stale it may be.
 	AllowStale bool `protobuf:"varint,5,opt,name=allow_stale,json=allowStale,proto3" json:"allow_stale,omitempty"`
-	// Also answer with next_year.
+	// Include next_year in the response.
 	Forecast      bool `protobuf:"varint,6,opt,name=forecast,proto3" json:"forecast,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -176,7 +177,7 @@ func (x *AsOf) GetStaleMs() int64 {
 	return 0
 }
 
-// Customer is the present state of a customer.
+// Customer is the current state of a customer.
 type Customer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CustomerId    string                 `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
@@ -187,11 +188,9 @@ type Customer struct {
 	// All features, by name.
 	Features map[string]float64 `protobuf:"bytes,6,rep,name=features,proto3" json:"features,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// The last ten shopping days, oldest first. Missing ones come first.
-	Sequence []*ShoppingDay `protobuf:"bytes,7,rep,name=sequence,proto3" json:"sequence,omitempty"`
-	Segment  string         `protobuf:"bytes,8,opt,name=segment,proto3" json:"segment,omitempty"`
-	Scores   []*Score       `protobuf:"bytes,9,rep,name=scores,proto3" json:"scores,omitempty"`
-	// Deprecated: always empty. See audiences.
-	Insights   []*Insight        `protobuf:"bytes,10,rep,name=insights,proto3" json:"insights,omitempty"`
+	Sequence   []*ShoppingDay    `protobuf:"bytes,7,rep,name=sequence,proto3" json:"sequence,omitempty"`
+	Segment    string            `protobuf:"bytes,8,opt,name=segment,proto3" json:"segment,omitempty"`
+	Scores     []*Score          `protobuf:"bytes,9,rep,name=scores,proto3" json:"scores,omitempty"`
 	Lifetime   *Lifetime         `protobuf:"bytes,11,opt,name=lifetime,proto3" json:"lifetime,omitempty"`
 	Attributes map[string]string `protobuf:"bytes,12,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The customer ID of the last identify event.
@@ -202,13 +201,13 @@ type Customer struct {
 	Consents []*ConsentState `protobuf:"bytes,15,rep,name=consents,proto3" json:"consents,omitempty"`
 	// Other IDs of the same person, whose history is part of this one.
 	AlsoKnownAs []string `protobuf:"bytes,16,rep,name=also_known_as,json=alsoKnownAs,proto3" json:"also_known_as,omitempty"`
-	// The newest days, at most 100, whose orders were too many to keep one by one.
+	// The latest days, at most 100, with too many orders to store individually.
 	BusyDays []*BusyDay `protobuf:"bytes,17,rep,name=busy_days,json=busyDays,proto3" json:"busy_days,omitempty"`
 	// The audiences that the customer is in, in order of name.
 	Audiences []*Membership `protobuf:"bytes,18,rep,name=audiences,proto3" json:"audiences,omitempty"`
-	// When time alone will next change an audience of the customer, if nothing happens until then.
+	// When the customer's audiences are next evaluated if no event arrives before.
 	NextEvaluation *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=next_evaluation,json=nextEvaluation,proto3" json:"next_evaluation,omitempty"`
-	// Set if the request has forecast, once enough customers have come back.
+	// Set if the request has forecast, once there are enough repeat customers.
 	NextYear      *Forecast `protobuf:"bytes,20,opt,name=next_year,json=nextYear,proto3" json:"next_year,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -307,13 +306,6 @@ func (x *Customer) GetScores() []*Score {
 	return nil
 }
 
-func (x *Customer) GetInsights() []*Insight {
-	if x != nil {
-		return x.Insights
-	}
-	return nil
-}
-
 func (x *Customer) GetLifetime() *Lifetime {
 	if x != nil {
 		return x.Lifetime
@@ -384,11 +376,11 @@ func (x *Customer) GetNextYear() *Forecast {
 	return nil
 }
 
-// Forecast is what to expect of a customer in the next 365 days. In the past, the ranges would have held for 8 of 10
-// customers.
+// Forecast is a customer's expected orders and revenue in the next 365 days. On past data, the
+// ranges held for 8 of 10 customers.
 type Forecast struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Orders; those of one day count once.
+	// The number of orders; orders on the same day count as one.
 	Orders     float64 `protobuf:"fixed64,1,opt,name=orders,proto3" json:"orders,omitempty"`
 	OrdersLow  uint32  `protobuf:"varint,2,opt,name=orders_low,json=ordersLow,proto3" json:"orders_low,omitempty"`
 	OrdersHigh uint32  `protobuf:"varint,3,opt,name=orders_high,json=ordersHigh,proto3" json:"orders_high,omitempty"`
@@ -487,7 +479,7 @@ type Membership struct {
 	Texts  map[string]string  `protobuf:"bytes,6,rep,name=texts,proto3" json:"texts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// As in Audience.
 	Basis string `protobuf:"bytes,7,opt,name=basis,proto3" json:"basis,omitempty"`
-	// For a past time: what was decided then is not known, so the present rule was applied.
+	// Set for a past time whose membership was not recorded: the current rule was applied instead.
 	Computed      *bool `protobuf:"varint,8,opt,name=computed,proto3,oneof" json:"computed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -583,18 +575,19 @@ type ListCustomersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An expression that is true or false; empty means all customers.
 	Where string `protobuf:"bytes,1,opt,name=where,proto3" json:"where,omitempty"`
-	// An expression with a number, the highest first; with " asc" at its end the lowest first. Empty means by shard and ID, which is the
-	// fastest for long lists.
+	// A numeric expression to sort by, descending; append " asc" for ascending. Empty means by shard
+	// and ID, which is fastest for long lists.
 	Order string `protobuf:"bytes,2,opt,name=order,proto3" json:"order,omitempty"`
 	// The maximum number of customers; 0 means 100.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// next_page of the response before.
+	// next_page of the previous response.
 	Page string `protobuf:"bytes,4,opt,name=page,proto3" json:"page,omitempty"`
 	// Also count all customers for whom where is true.
 	Count bool `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
 	// Include guests.
 	Guests bool `protobuf:"varint,6,opt,name=guests,proto3" json:"guests,omitempty"`
-	// Compute order for each customer, but list them by shard and ID. For long lists, which the caller sorts.
+	// Compute order for each customer, but list them by shard and ID. For long lists, which the
+	// caller sorts.
 	Unsorted      bool `protobuf:"varint,7,opt,name=unsorted,proto3" json:"unsorted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -755,7 +748,7 @@ type ListedCustomer struct {
 	CustomerId   string                 `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
 	LastPurchase *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=last_purchase,json=lastPurchase,proto3" json:"last_purchase,omitempty"`
 	Purchases    uint64                 `protobuf:"varint,3,opt,name=purchases,proto3" json:"purchases,omitempty"`
-	// Decimals: all orders, and those of the last 84 days.
+	// Decimals: the spend on all orders, and on the orders of the last 84 days.
 	Spend    string `protobuf:"bytes,4,opt,name=spend,proto3" json:"spend,omitempty"`
 	Spend_84 string `protobuf:"bytes,5,opt,name=spend_84,json=spend84,proto3" json:"spend_84,omitempty"`
 	Segment  string `protobuf:"bytes,6,opt,name=segment,proto3" json:"segment,omitempty"`
@@ -870,6 +863,131 @@ func (x *ListedCustomer) GetOrder() float64 {
 	return 0
 }
 
+// ListCursor is the sort key of a customer in a list: descending rank, then ascending ID.
+type ListCursor struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rank          float64                `protobuf:"fixed64,1,opt,name=rank,proto3" json:"rank,omitempty"`
+	CustomerId    string                 `protobuf:"bytes,2,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListCursor) Reset() {
+	*x = ListCursor{}
+	mi := &file_footfall_v1_query_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListCursor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListCursor) ProtoMessage() {}
+
+func (x *ListCursor) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListCursor.ProtoReflect.Descriptor instead.
+func (*ListCursor) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ListCursor) GetRank() float64 {
+	if x != nil {
+		return x.Rank
+	}
+	return 0
+}
+
+func (x *ListCursor) GetCustomerId() string {
+	if x != nil {
+		return x.CustomerId
+	}
+	return ""
+}
+
+// SelectCustomersResponse is one shard's part of a list, sent between nodes. It is in this file so
+// that its customers are encoded without reflection.
+type SelectCustomersResponse struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Customers []*ListedCustomer      `protobuf:"bytes,1,rep,name=customers,proto3" json:"customers,omitempty"`
+	// The cursor of each customer.
+	Cursors []*ListCursor `protobuf:"bytes,2,rep,name=cursors,proto3" json:"cursors,omitempty"`
+	// Whether more customers follow.
+	More          bool   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
+	Total         uint64 `protobuf:"varint,4,opt,name=total,proto3" json:"total,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SelectCustomersResponse) Reset() {
+	*x = SelectCustomersResponse{}
+	mi := &file_footfall_v1_query_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SelectCustomersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SelectCustomersResponse) ProtoMessage() {}
+
+func (x *SelectCustomersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SelectCustomersResponse.ProtoReflect.Descriptor instead.
+func (*SelectCustomersResponse) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *SelectCustomersResponse) GetCustomers() []*ListedCustomer {
+	if x != nil {
+		return x.Customers
+	}
+	return nil
+}
+
+func (x *SelectCustomersResponse) GetCursors() []*ListCursor {
+	if x != nil {
+		return x.Cursors
+	}
+	return nil
+}
+
+func (x *SelectCustomersResponse) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *SelectCustomersResponse) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
 // GetSalesRequest asks for the orders of the last days.
 type GetSalesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -881,7 +999,7 @@ type GetSalesRequest struct {
 
 func (x *GetSalesRequest) Reset() {
 	*x = GetSalesRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[8]
+	mi := &file_footfall_v1_query_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -893,7 +1011,7 @@ func (x *GetSalesRequest) String() string {
 func (*GetSalesRequest) ProtoMessage() {}
 
 func (x *GetSalesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[8]
+	mi := &file_footfall_v1_query_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -906,7 +1024,7 @@ func (x *GetSalesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSalesRequest.ProtoReflect.Descriptor instead.
 func (*GetSalesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetSalesRequest) GetDays() uint32 {
@@ -928,7 +1046,7 @@ type Sales struct {
 
 func (x *Sales) Reset() {
 	*x = Sales{}
-	mi := &file_footfall_v1_query_proto_msgTypes[9]
+	mi := &file_footfall_v1_query_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1058,7 @@ func (x *Sales) String() string {
 func (*Sales) ProtoMessage() {}
 
 func (x *Sales) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[9]
+	mi := &file_footfall_v1_query_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1071,7 @@ func (x *Sales) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sales.ProtoReflect.Descriptor instead.
 func (*Sales) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Sales) GetDays() []*DaySales {
@@ -982,7 +1100,7 @@ type DaySales struct {
 	// ISO 8601.
 	Date   string `protobuf:"bytes,1,opt,name=date,proto3" json:"date,omitempty"`
 	Orders uint64 `protobuf:"varint,2,opt,name=orders,proto3" json:"orders,omitempty"`
-	// Decimal, without what was repaid.
+	// Decimal, net of refunds.
 	Revenue string `protobuf:"bytes,3,opt,name=revenue,proto3" json:"revenue,omitempty"`
 	// Customers with an order on that day.
 	Customers     uint64 `protobuf:"varint,4,opt,name=customers,proto3" json:"customers,omitempty"`
@@ -992,7 +1110,7 @@ type DaySales struct {
 
 func (x *DaySales) Reset() {
 	*x = DaySales{}
-	mi := &file_footfall_v1_query_proto_msgTypes[10]
+	mi := &file_footfall_v1_query_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1004,7 +1122,7 @@ func (x *DaySales) String() string {
 func (*DaySales) ProtoMessage() {}
 
 func (x *DaySales) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[10]
+	mi := &file_footfall_v1_query_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1017,7 +1135,7 @@ func (x *DaySales) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DaySales.ProtoReflect.Descriptor instead.
 func (*DaySales) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DaySales) GetDate() string {
@@ -1061,7 +1179,7 @@ type ConsentState struct {
 
 func (x *ConsentState) Reset() {
 	*x = ConsentState{}
-	mi := &file_footfall_v1_query_proto_msgTypes[11]
+	mi := &file_footfall_v1_query_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1073,7 +1191,7 @@ func (x *ConsentState) String() string {
 func (*ConsentState) ProtoMessage() {}
 
 func (x *ConsentState) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[11]
+	mi := &file_footfall_v1_query_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1086,7 +1204,7 @@ func (x *ConsentState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsentState.ProtoReflect.Descriptor instead.
 func (*ConsentState) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ConsentState) GetPurpose() string {
@@ -1117,7 +1235,8 @@ func (x *ConsentState) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
-// BusyDay is a day with hundreds of orders, of which only the sums are kept. Its orders can't be corrected or voided.
+// BusyDay is a day with hundreds of orders, of which only the totals are stored. Its orders cannot
+// be corrected or voided.
 type BusyDay struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ISO 8601.
@@ -1131,7 +1250,7 @@ type BusyDay struct {
 
 func (x *BusyDay) Reset() {
 	*x = BusyDay{}
-	mi := &file_footfall_v1_query_proto_msgTypes[12]
+	mi := &file_footfall_v1_query_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1143,7 +1262,7 @@ func (x *BusyDay) String() string {
 func (*BusyDay) ProtoMessage() {}
 
 func (x *BusyDay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[12]
+	mi := &file_footfall_v1_query_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1156,7 +1275,7 @@ func (x *BusyDay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BusyDay.ProtoReflect.Descriptor instead.
 func (*BusyDay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *BusyDay) GetDate() string {
@@ -1198,7 +1317,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_footfall_v1_query_proto_msgTypes[13]
+	mi := &file_footfall_v1_query_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1329,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[13]
+	mi := &file_footfall_v1_query_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1342,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Explanation) GetModel() string {
@@ -1274,7 +1393,7 @@ type ShoppingDay struct {
 
 func (x *ShoppingDay) Reset() {
 	*x = ShoppingDay{}
-	mi := &file_footfall_v1_query_proto_msgTypes[14]
+	mi := &file_footfall_v1_query_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1405,7 @@ func (x *ShoppingDay) String() string {
 func (*ShoppingDay) ProtoMessage() {}
 
 func (x *ShoppingDay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[14]
+	mi := &file_footfall_v1_query_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1418,7 @@ func (x *ShoppingDay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShoppingDay.ProtoReflect.Descriptor instead.
 func (*ShoppingDay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ShoppingDay) GetAgeDays() float64 {
@@ -1345,9 +1464,11 @@ type Score struct {
 	Value   float64                `protobuf:"fixed64,3,opt,name=value,proto3" json:"value,omitempty"`
 	Offset  int64                  `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
 	Time    *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
-	// For a past time: the score of then is not known, so the present version of the model has scored the customer of then.
+	// Set for a past time whose score was not recorded: the current model version scored the past
+	// state instead.
 	Computed *bool `protobuf:"varint,6,opt,name=computed,proto3,oneof" json:"computed,omitempty"`
-	// What the value is: probability, segment, or amount for money in the cluster's currency. Missing if the node does not know the model.
+	// The kind of value: probability, segment, or amount (money in the cluster's currency). Unset if
+	// the node does not know the model.
 	Kind          *string `protobuf:"bytes,7,opt,name=kind,proto3,oneof" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1355,7 +1476,7 @@ type Score struct {
 
 func (x *Score) Reset() {
 	*x = Score{}
-	mi := &file_footfall_v1_query_proto_msgTypes[15]
+	mi := &file_footfall_v1_query_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1367,7 +1488,7 @@ func (x *Score) String() string {
 func (*Score) ProtoMessage() {}
 
 func (x *Score) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[15]
+	mi := &file_footfall_v1_query_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1380,7 +1501,7 @@ func (x *Score) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Score.ProtoReflect.Descriptor instead.
 func (*Score) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Score) GetModel() string {
@@ -1432,82 +1553,6 @@ func (x *Score) GetKind() string {
 	return ""
 }
 
-type Insight struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	InsightId     string                 `protobuf:"bytes,1,opt,name=insight_id,json=insightId,proto3" json:"insight_id,omitempty"`
-	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	CustomerId    string                 `protobuf:"bytes,3,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
-	Time          *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
-	Text          string                 `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Insight) Reset() {
-	*x = Insight{}
-	mi := &file_footfall_v1_query_proto_msgTypes[16]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Insight) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Insight) ProtoMessage() {}
-
-func (x *Insight) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[16]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Insight.ProtoReflect.Descriptor instead.
-func (*Insight) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{16}
-}
-
-func (x *Insight) GetInsightId() string {
-	if x != nil {
-		return x.InsightId
-	}
-	return ""
-}
-
-func (x *Insight) GetKind() string {
-	if x != nil {
-		return x.Kind
-	}
-	return ""
-}
-
-func (x *Insight) GetCustomerId() string {
-	if x != nil {
-		return x.CustomerId
-	}
-	return ""
-}
-
-func (x *Insight) GetTime() *timestamppb.Timestamp {
-	if x != nil {
-		return x.Time
-	}
-	return nil
-}
-
-func (x *Insight) GetText() string {
-	if x != nil {
-		return x.Text
-	}
-	return ""
-}
-
 // Lifetime has totals over all events of a customer.
 type Lifetime struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
@@ -1535,7 +1580,7 @@ type Lifetime struct {
 
 func (x *Lifetime) Reset() {
 	*x = Lifetime{}
-	mi := &file_footfall_v1_query_proto_msgTypes[17]
+	mi := &file_footfall_v1_query_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1592,7 @@ func (x *Lifetime) String() string {
 func (*Lifetime) ProtoMessage() {}
 
 func (x *Lifetime) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[17]
+	mi := &file_footfall_v1_query_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1605,7 @@ func (x *Lifetime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lifetime.ProtoReflect.Descriptor instead.
 func (*Lifetime) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{17}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Lifetime) GetEvents() uint64 {
@@ -1679,7 +1724,7 @@ type BatchGetCustomersRequest struct {
 
 func (x *BatchGetCustomersRequest) Reset() {
 	*x = BatchGetCustomersRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[18]
+	mi := &file_footfall_v1_query_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1691,7 +1736,7 @@ func (x *BatchGetCustomersRequest) String() string {
 func (*BatchGetCustomersRequest) ProtoMessage() {}
 
 func (x *BatchGetCustomersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[18]
+	mi := &file_footfall_v1_query_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1704,7 +1749,7 @@ func (x *BatchGetCustomersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchGetCustomersRequest.ProtoReflect.Descriptor instead.
 func (*BatchGetCustomersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *BatchGetCustomersRequest) GetCustomerIds() []string {
@@ -1732,7 +1777,7 @@ type BatchGetCustomersResponse struct {
 
 func (x *BatchGetCustomersResponse) Reset() {
 	*x = BatchGetCustomersResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[19]
+	mi := &file_footfall_v1_query_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1744,7 +1789,7 @@ func (x *BatchGetCustomersResponse) String() string {
 func (*BatchGetCustomersResponse) ProtoMessage() {}
 
 func (x *BatchGetCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[19]
+	mi := &file_footfall_v1_query_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1757,7 +1802,7 @@ func (x *BatchGetCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchGetCustomersResponse.ProtoReflect.Descriptor instead.
 func (*BatchGetCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{19}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *BatchGetCustomersResponse) GetCustomers() []*Customer {
@@ -1785,7 +1830,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[20]
+	mi := &file_footfall_v1_query_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1797,7 +1842,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[20]
+	mi := &file_footfall_v1_query_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1810,7 +1855,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{20}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetHistoryRequest) GetCustomerId() string {
@@ -1832,7 +1877,8 @@ type HistoryEntry struct {
 	Offset int64                  `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
 	Index  uint32                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	Event  *Event                 `protobuf:"bytes,3,opt,name=event,proto3" json:"event,omitempty"`
-	// applied, repeated, corrected, held, too_late, refused or early; joined for the history of another ID.
+	// applied, repeated, corrected, held, too_late, refused or early; joined for the history of
+	// another ID.
 	Outcome string `protobuf:"bytes,4,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Reason  string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The state right after the event, as of the event's time.
@@ -1843,7 +1889,7 @@ type HistoryEntry struct {
 
 func (x *HistoryEntry) Reset() {
 	*x = HistoryEntry{}
-	mi := &file_footfall_v1_query_proto_msgTypes[21]
+	mi := &file_footfall_v1_query_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1855,7 +1901,7 @@ func (x *HistoryEntry) String() string {
 func (*HistoryEntry) ProtoMessage() {}
 
 func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[21]
+	mi := &file_footfall_v1_query_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1868,7 +1914,7 @@ func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEntry.ProtoReflect.Descriptor instead.
 func (*HistoryEntry) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{21}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HistoryEntry) GetOffset() int64 {
@@ -1924,7 +1970,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[22]
+	mi := &file_footfall_v1_query_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1936,7 +1982,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[22]
+	mi := &file_footfall_v1_query_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1949,7 +1995,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{22}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetHistoryResponse) GetEntries() []*HistoryEntry {
@@ -1969,7 +2015,7 @@ func (x *GetHistoryResponse) GetTruncated() bool {
 type EraseCustomerRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	CustomerId string                 `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
-	// Only list what is stored where.
+	// Only list the locations of the customer's data.
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Recorded with the event.
 	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -1979,7 +2025,7 @@ type EraseCustomerRequest struct {
 
 func (x *EraseCustomerRequest) Reset() {
 	*x = EraseCustomerRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[23]
+	mi := &file_footfall_v1_query_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1991,7 +2037,7 @@ func (x *EraseCustomerRequest) String() string {
 func (*EraseCustomerRequest) ProtoMessage() {}
 
 func (x *EraseCustomerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[23]
+	mi := &file_footfall_v1_query_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2004,7 +2050,7 @@ func (x *EraseCustomerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EraseCustomerRequest.ProtoReflect.Descriptor instead.
 func (*EraseCustomerRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{23}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *EraseCustomerRequest) GetCustomerId() string {
@@ -2028,7 +2074,7 @@ func (x *EraseCustomerRequest) GetReason() string {
 	return ""
 }
 
-// EraseReceipt lists where data of a customer were stored, and by when each is gone.
+// EraseReceipt lists where a customer's data was stored, and by when it is deleted there.
 type EraseReceipt struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	CustomerId string                 `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
@@ -2036,14 +2082,14 @@ type EraseReceipt struct {
 	Ids []string `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
 	// When the customer was erased; not set for a dry run.
 	Erased        *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=erased,proto3" json:"erased,omitempty"`
-	Places        []*ErasedPlace         `protobuf:"bytes,4,rep,name=places,proto3" json:"places,omitempty"`
+	Locations     []*DataLocation        `protobuf:"bytes,4,rep,name=locations,proto3" json:"locations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EraseReceipt) Reset() {
 	*x = EraseReceipt{}
-	mi := &file_footfall_v1_query_proto_msgTypes[24]
+	mi := &file_footfall_v1_query_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2055,7 +2101,7 @@ func (x *EraseReceipt) String() string {
 func (*EraseReceipt) ProtoMessage() {}
 
 func (x *EraseReceipt) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[24]
+	mi := &file_footfall_v1_query_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2068,7 +2114,7 @@ func (x *EraseReceipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EraseReceipt.ProtoReflect.Descriptor instead.
 func (*EraseReceipt) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{24}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *EraseReceipt) GetCustomerId() string {
@@ -2092,45 +2138,46 @@ func (x *EraseReceipt) GetErased() *timestamppb.Timestamp {
 	return nil
 }
 
-func (x *EraseReceipt) GetPlaces() []*ErasedPlace {
+func (x *EraseReceipt) GetLocations() []*DataLocation {
 	if x != nil {
-		return x.Places
+		return x.Locations
 	}
 	return nil
 }
 
-// ErasedPlace is one place with data of a customer.
-type ErasedPlace struct {
+// DataLocation is one location of a customer's data.
+type DataLocation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// state, log, base_snapshot, dead_letters, transitions, exports, backups or destinations.
-	Place string `protobuf:"bytes,1,opt,name=place,proto3" json:"place,omitempty"`
-	// What is stored there.
-	Holds string `protobuf:"bytes,2,opt,name=holds,proto3" json:"holds,omitempty"`
+	// state, log, base_snapshot, warehouse, dead_letters, transitions, exports, backups or
+	// destinations.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// A description of the stored data.
+	Contents string `protobuf:"bytes,2,opt,name=contents,proto3" json:"contents,omitempty"`
 	// The number of events or entries, where it is known.
 	Count uint64 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
-	// ISO 8601: the day by which the data are gone; empty if the operator has to delete them.
-	GoneBy string `protobuf:"bytes,4,opt,name=gone_by,json=goneBy,proto3" json:"gone_by,omitempty"`
+	// ISO 8601: the day by which the data is deleted; empty if the operator has to delete it.
+	DeletionDate string `protobuf:"bytes,4,opt,name=deletion_date,json=deletionDate,proto3" json:"deletion_date,omitempty"`
 	// What the operator has to do, if anything.
 	Action        string `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ErasedPlace) Reset() {
-	*x = ErasedPlace{}
-	mi := &file_footfall_v1_query_proto_msgTypes[25]
+func (x *DataLocation) Reset() {
+	*x = DataLocation{}
+	mi := &file_footfall_v1_query_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ErasedPlace) String() string {
+func (x *DataLocation) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ErasedPlace) ProtoMessage() {}
+func (*DataLocation) ProtoMessage() {}
 
-func (x *ErasedPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[25]
+func (x *DataLocation) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2141,40 +2188,40 @@ func (x *ErasedPlace) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ErasedPlace.ProtoReflect.Descriptor instead.
-func (*ErasedPlace) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{25}
+// Deprecated: Use DataLocation.ProtoReflect.Descriptor instead.
+func (*DataLocation) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{26}
 }
 
-func (x *ErasedPlace) GetPlace() string {
+func (x *DataLocation) GetName() string {
 	if x != nil {
-		return x.Place
+		return x.Name
 	}
 	return ""
 }
 
-func (x *ErasedPlace) GetHolds() string {
+func (x *DataLocation) GetContents() string {
 	if x != nil {
-		return x.Holds
+		return x.Contents
 	}
 	return ""
 }
 
-func (x *ErasedPlace) GetCount() uint64 {
+func (x *DataLocation) GetCount() uint64 {
 	if x != nil {
 		return x.Count
 	}
 	return 0
 }
 
-func (x *ErasedPlace) GetGoneBy() string {
+func (x *DataLocation) GetDeletionDate() string {
 	if x != nil {
-		return x.GoneBy
+		return x.DeletionDate
 	}
 	return ""
 }
 
-func (x *ErasedPlace) GetAction() string {
+func (x *DataLocation) GetAction() string {
 	if x != nil {
 		return x.Action
 	}
@@ -2198,7 +2245,7 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\x04AsOf\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x19\n" +
-	"\bstale_ms\x18\x03 \x01(\x03R\astaleMs\"\xc7\b\n" +
+	"\bstale_ms\x18\x03 \x01(\x03R\astaleMs\"\x95\b\n" +
 	"\bCustomer\x12\x1f\n" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +
 	"customerId\x12\x14\n" +
@@ -2209,9 +2256,7 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\bfeatures\x18\x06 \x03(\v2#.footfall.v1.Customer.FeaturesEntryR\bfeatures\x124\n" +
 	"\bsequence\x18\a \x03(\v2\x18.footfall.v1.ShoppingDayR\bsequence\x12\x18\n" +
 	"\asegment\x18\b \x01(\tR\asegment\x12*\n" +
-	"\x06scores\x18\t \x03(\v2\x12.footfall.v1.ScoreR\x06scores\x120\n" +
-	"\binsights\x18\n" +
-	" \x03(\v2\x14.footfall.v1.InsightR\binsights\x121\n" +
+	"\x06scores\x18\t \x03(\v2\x12.footfall.v1.ScoreR\x06scores\x121\n" +
 	"\blifetime\x18\v \x01(\v2\x15.footfall.v1.LifetimeR\blifetime\x12E\n" +
 	"\n" +
 	"attributes\x18\f \x03(\v2%.footfall.v1.Customer.AttributesEntryR\n" +
@@ -2292,7 +2337,17 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"TextsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\b\n" +
-	"\x06_order\"%\n" +
+	"\x06_order\"A\n" +
+	"\n" +
+	"ListCursor\x12\x12\n" +
+	"\x04rank\x18\x01 \x01(\x01R\x04rank\x12\x1f\n" +
+	"\vcustomer_id\x18\x02 \x01(\tR\n" +
+	"customerId\"\xb1\x01\n" +
+	"\x17SelectCustomersResponse\x129\n" +
+	"\tcustomers\x18\x01 \x03(\v2\x1b.footfall.v1.ListedCustomerR\tcustomers\x121\n" +
+	"\acursors\x18\x02 \x03(\v2\x17.footfall.v1.ListCursorR\acursors\x12\x12\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
+	"\x05total\x18\x04 \x01(\x04R\x05total\"%\n" +
 	"\x0fGetSalesRequest\x12\x12\n" +
 	"\x04days\x18\x01 \x01(\rR\x04days\"h\n" +
 	"\x05Sales\x12)\n" +
@@ -2337,15 +2392,7 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\bcomputed\x18\x06 \x01(\bH\x00R\bcomputed\x88\x01\x01\x12\x17\n" +
 	"\x04kind\x18\a \x01(\tH\x01R\x04kind\x88\x01\x01B\v\n" +
 	"\t_computedB\a\n" +
-	"\x05_kind\"\xa1\x01\n" +
-	"\aInsight\x12\x1d\n" +
-	"\n" +
-	"insight_id\x18\x01 \x01(\tR\tinsightId\x12\x12\n" +
-	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x1f\n" +
-	"\vcustomer_id\x18\x03 \x01(\tR\n" +
-	"customerId\x12.\n" +
-	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
-	"\x04text\x18\x05 \x01(\tR\x04text\"\x87\x04\n" +
+	"\x05_kind\"\x87\x04\n" +
 	"\bLifetime\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12\x1c\n" +
 	"\tpurchases\x18\x02 \x01(\x04R\tpurchases\x12#\n" +
@@ -2388,18 +2435,18 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +
 	"customerId\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xa7\x01\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xae\x01\n" +
 	"\fEraseReceipt\x12\x1f\n" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +
 	"customerId\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x122\n" +
-	"\x06erased\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x06erased\x120\n" +
-	"\x06places\x18\x04 \x03(\v2\x18.footfall.v1.ErasedPlaceR\x06places\"\x80\x01\n" +
-	"\vErasedPlace\x12\x14\n" +
-	"\x05place\x18\x01 \x01(\tR\x05place\x12\x14\n" +
-	"\x05holds\x18\x02 \x01(\tR\x05holds\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\x04R\x05count\x12\x17\n" +
-	"\agone_by\x18\x04 \x01(\tR\x06goneBy\x12\x16\n" +
+	"\x06erased\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x06erased\x127\n" +
+	"\tlocations\x18\x04 \x03(\v2\x19.footfall.v1.DataLocationR\tlocations\"\x91\x01\n" +
+	"\fDataLocation\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\bcontents\x18\x02 \x01(\tR\bcontents\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x04R\x05count\x12#\n" +
+	"\rdeletion_date\x18\x04 \x01(\tR\fdeletionDate\x12\x16\n" +
 	"\x06action\x18\x05 \x01(\tR\x06action2\x83\x05\n" +
 	"\x0fCustomerService\x12E\n" +
 	"\vGetCustomer\x12\x1f.footfall.v1.GetCustomerRequest\x1a\x15.footfall.v1.Customer\x12b\n" +
@@ -2424,7 +2471,7 @@ func file_footfall_v1_query_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_query_proto_rawDescData
 }
 
-var file_footfall_v1_query_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_footfall_v1_query_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_footfall_v1_query_proto_goTypes = []any{
 	(*GetCustomerRequest)(nil),        // 0: footfall.v1.GetCustomerRequest
 	(*AsOf)(nil),                      // 1: footfall.v1.AsOf
@@ -2434,91 +2481,92 @@ var file_footfall_v1_query_proto_goTypes = []any{
 	(*ListCustomersRequest)(nil),      // 5: footfall.v1.ListCustomersRequest
 	(*ListCustomersResponse)(nil),     // 6: footfall.v1.ListCustomersResponse
 	(*ListedCustomer)(nil),            // 7: footfall.v1.ListedCustomer
-	(*GetSalesRequest)(nil),           // 8: footfall.v1.GetSalesRequest
-	(*Sales)(nil),                     // 9: footfall.v1.Sales
-	(*DaySales)(nil),                  // 10: footfall.v1.DaySales
-	(*ConsentState)(nil),              // 11: footfall.v1.ConsentState
-	(*BusyDay)(nil),                   // 12: footfall.v1.BusyDay
-	(*Explanation)(nil),               // 13: footfall.v1.Explanation
-	(*ShoppingDay)(nil),               // 14: footfall.v1.ShoppingDay
-	(*Score)(nil),                     // 15: footfall.v1.Score
-	(*Insight)(nil),                   // 16: footfall.v1.Insight
-	(*Lifetime)(nil),                  // 17: footfall.v1.Lifetime
-	(*BatchGetCustomersRequest)(nil),  // 18: footfall.v1.BatchGetCustomersRequest
-	(*BatchGetCustomersResponse)(nil), // 19: footfall.v1.BatchGetCustomersResponse
-	(*GetHistoryRequest)(nil),         // 20: footfall.v1.GetHistoryRequest
-	(*HistoryEntry)(nil),              // 21: footfall.v1.HistoryEntry
-	(*GetHistoryResponse)(nil),        // 22: footfall.v1.GetHistoryResponse
-	(*EraseCustomerRequest)(nil),      // 23: footfall.v1.EraseCustomerRequest
-	(*EraseReceipt)(nil),              // 24: footfall.v1.EraseReceipt
-	(*ErasedPlace)(nil),               // 25: footfall.v1.ErasedPlace
-	nil,                               // 26: footfall.v1.Customer.FeaturesEntry
-	nil,                               // 27: footfall.v1.Customer.AttributesEntry
-	nil,                               // 28: footfall.v1.Membership.ValuesEntry
-	nil,                               // 29: footfall.v1.Membership.TextsEntry
-	nil,                               // 30: footfall.v1.ListedCustomer.ValuesEntry
-	nil,                               // 31: footfall.v1.ListedCustomer.TextsEntry
-	nil,                               // 32: footfall.v1.Explanation.ContributionsEntry
-	(*timestamppb.Timestamp)(nil),     // 33: google.protobuf.Timestamp
-	(*Event)(nil),                     // 34: footfall.v1.Event
-	(*ListReportsRequest)(nil),        // 35: footfall.v1.ListReportsRequest
-	(*GetReportRequest)(nil),          // 36: footfall.v1.GetReportRequest
-	(*ListReportsResponse)(nil),       // 37: footfall.v1.ListReportsResponse
-	(*Report)(nil),                    // 38: footfall.v1.Report
+	(*ListCursor)(nil),                // 8: footfall.v1.ListCursor
+	(*SelectCustomersResponse)(nil),   // 9: footfall.v1.SelectCustomersResponse
+	(*GetSalesRequest)(nil),           // 10: footfall.v1.GetSalesRequest
+	(*Sales)(nil),                     // 11: footfall.v1.Sales
+	(*DaySales)(nil),                  // 12: footfall.v1.DaySales
+	(*ConsentState)(nil),              // 13: footfall.v1.ConsentState
+	(*BusyDay)(nil),                   // 14: footfall.v1.BusyDay
+	(*Explanation)(nil),               // 15: footfall.v1.Explanation
+	(*ShoppingDay)(nil),               // 16: footfall.v1.ShoppingDay
+	(*Score)(nil),                     // 17: footfall.v1.Score
+	(*Lifetime)(nil),                  // 18: footfall.v1.Lifetime
+	(*BatchGetCustomersRequest)(nil),  // 19: footfall.v1.BatchGetCustomersRequest
+	(*BatchGetCustomersResponse)(nil), // 20: footfall.v1.BatchGetCustomersResponse
+	(*GetHistoryRequest)(nil),         // 21: footfall.v1.GetHistoryRequest
+	(*HistoryEntry)(nil),              // 22: footfall.v1.HistoryEntry
+	(*GetHistoryResponse)(nil),        // 23: footfall.v1.GetHistoryResponse
+	(*EraseCustomerRequest)(nil),      // 24: footfall.v1.EraseCustomerRequest
+	(*EraseReceipt)(nil),              // 25: footfall.v1.EraseReceipt
+	(*DataLocation)(nil),              // 26: footfall.v1.DataLocation
+	nil,                               // 27: footfall.v1.Customer.FeaturesEntry
+	nil,                               // 28: footfall.v1.Customer.AttributesEntry
+	nil,                               // 29: footfall.v1.Membership.ValuesEntry
+	nil,                               // 30: footfall.v1.Membership.TextsEntry
+	nil,                               // 31: footfall.v1.ListedCustomer.ValuesEntry
+	nil,                               // 32: footfall.v1.ListedCustomer.TextsEntry
+	nil,                               // 33: footfall.v1.Explanation.ContributionsEntry
+	(*timestamppb.Timestamp)(nil),     // 34: google.protobuf.Timestamp
+	(*Event)(nil),                     // 35: footfall.v1.Event
+	(*ListReportsRequest)(nil),        // 36: footfall.v1.ListReportsRequest
+	(*GetReportRequest)(nil),          // 37: footfall.v1.GetReportRequest
+	(*ListReportsResponse)(nil),       // 38: footfall.v1.ListReportsResponse
+	(*Report)(nil),                    // 39: footfall.v1.Report
 }
 var file_footfall_v1_query_proto_depIdxs = []int32{
-	33, // 0: footfall.v1.GetCustomerRequest.at:type_name -> google.protobuf.Timestamp
-	33, // 1: footfall.v1.AsOf.time:type_name -> google.protobuf.Timestamp
+	34, // 0: footfall.v1.GetCustomerRequest.at:type_name -> google.protobuf.Timestamp
+	34, // 1: footfall.v1.AsOf.time:type_name -> google.protobuf.Timestamp
 	1,  // 2: footfall.v1.Customer.as_of:type_name -> footfall.v1.AsOf
-	33, // 3: footfall.v1.Customer.last_event_time:type_name -> google.protobuf.Timestamp
-	26, // 4: footfall.v1.Customer.features:type_name -> footfall.v1.Customer.FeaturesEntry
-	14, // 5: footfall.v1.Customer.sequence:type_name -> footfall.v1.ShoppingDay
-	15, // 6: footfall.v1.Customer.scores:type_name -> footfall.v1.Score
-	16, // 7: footfall.v1.Customer.insights:type_name -> footfall.v1.Insight
-	17, // 8: footfall.v1.Customer.lifetime:type_name -> footfall.v1.Lifetime
-	27, // 9: footfall.v1.Customer.attributes:type_name -> footfall.v1.Customer.AttributesEntry
-	13, // 10: footfall.v1.Customer.explanation:type_name -> footfall.v1.Explanation
-	11, // 11: footfall.v1.Customer.consents:type_name -> footfall.v1.ConsentState
-	12, // 12: footfall.v1.Customer.busy_days:type_name -> footfall.v1.BusyDay
-	4,  // 13: footfall.v1.Customer.audiences:type_name -> footfall.v1.Membership
-	33, // 14: footfall.v1.Customer.next_evaluation:type_name -> google.protobuf.Timestamp
-	3,  // 15: footfall.v1.Customer.next_year:type_name -> footfall.v1.Forecast
-	33, // 16: footfall.v1.Membership.since:type_name -> google.protobuf.Timestamp
-	28, // 17: footfall.v1.Membership.values:type_name -> footfall.v1.Membership.ValuesEntry
-	29, // 18: footfall.v1.Membership.texts:type_name -> footfall.v1.Membership.TextsEntry
-	7,  // 19: footfall.v1.ListCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
-	33, // 20: footfall.v1.ListedCustomer.last_purchase:type_name -> google.protobuf.Timestamp
-	30, // 21: footfall.v1.ListedCustomer.values:type_name -> footfall.v1.ListedCustomer.ValuesEntry
-	31, // 22: footfall.v1.ListedCustomer.texts:type_name -> footfall.v1.ListedCustomer.TextsEntry
-	10, // 23: footfall.v1.Sales.days:type_name -> footfall.v1.DaySales
-	33, // 24: footfall.v1.ConsentState.until:type_name -> google.protobuf.Timestamp
-	33, // 25: footfall.v1.ConsentState.time:type_name -> google.protobuf.Timestamp
-	32, // 26: footfall.v1.Explanation.contributions:type_name -> footfall.v1.Explanation.ContributionsEntry
-	33, // 27: footfall.v1.Score.time:type_name -> google.protobuf.Timestamp
-	33, // 28: footfall.v1.Insight.time:type_name -> google.protobuf.Timestamp
-	33, // 29: footfall.v1.BatchGetCustomersRequest.at:type_name -> google.protobuf.Timestamp
+	34, // 3: footfall.v1.Customer.last_event_time:type_name -> google.protobuf.Timestamp
+	27, // 4: footfall.v1.Customer.features:type_name -> footfall.v1.Customer.FeaturesEntry
+	16, // 5: footfall.v1.Customer.sequence:type_name -> footfall.v1.ShoppingDay
+	17, // 6: footfall.v1.Customer.scores:type_name -> footfall.v1.Score
+	18, // 7: footfall.v1.Customer.lifetime:type_name -> footfall.v1.Lifetime
+	28, // 8: footfall.v1.Customer.attributes:type_name -> footfall.v1.Customer.AttributesEntry
+	15, // 9: footfall.v1.Customer.explanation:type_name -> footfall.v1.Explanation
+	13, // 10: footfall.v1.Customer.consents:type_name -> footfall.v1.ConsentState
+	14, // 11: footfall.v1.Customer.busy_days:type_name -> footfall.v1.BusyDay
+	4,  // 12: footfall.v1.Customer.audiences:type_name -> footfall.v1.Membership
+	34, // 13: footfall.v1.Customer.next_evaluation:type_name -> google.protobuf.Timestamp
+	3,  // 14: footfall.v1.Customer.next_year:type_name -> footfall.v1.Forecast
+	34, // 15: footfall.v1.Membership.since:type_name -> google.protobuf.Timestamp
+	29, // 16: footfall.v1.Membership.values:type_name -> footfall.v1.Membership.ValuesEntry
+	30, // 17: footfall.v1.Membership.texts:type_name -> footfall.v1.Membership.TextsEntry
+	7,  // 18: footfall.v1.ListCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
+	34, // 19: footfall.v1.ListedCustomer.last_purchase:type_name -> google.protobuf.Timestamp
+	31, // 20: footfall.v1.ListedCustomer.values:type_name -> footfall.v1.ListedCustomer.ValuesEntry
+	32, // 21: footfall.v1.ListedCustomer.texts:type_name -> footfall.v1.ListedCustomer.TextsEntry
+	7,  // 22: footfall.v1.SelectCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
+	8,  // 23: footfall.v1.SelectCustomersResponse.cursors:type_name -> footfall.v1.ListCursor
+	12, // 24: footfall.v1.Sales.days:type_name -> footfall.v1.DaySales
+	34, // 25: footfall.v1.ConsentState.until:type_name -> google.protobuf.Timestamp
+	34, // 26: footfall.v1.ConsentState.time:type_name -> google.protobuf.Timestamp
+	33, // 27: footfall.v1.Explanation.contributions:type_name -> footfall.v1.Explanation.ContributionsEntry
+	34, // 28: footfall.v1.Score.time:type_name -> google.protobuf.Timestamp
+	34, // 29: footfall.v1.BatchGetCustomersRequest.at:type_name -> google.protobuf.Timestamp
 	2,  // 30: footfall.v1.BatchGetCustomersResponse.customers:type_name -> footfall.v1.Customer
-	34, // 31: footfall.v1.HistoryEntry.event:type_name -> footfall.v1.Event
+	35, // 31: footfall.v1.HistoryEntry.event:type_name -> footfall.v1.Event
 	2,  // 32: footfall.v1.HistoryEntry.state:type_name -> footfall.v1.Customer
-	21, // 33: footfall.v1.GetHistoryResponse.entries:type_name -> footfall.v1.HistoryEntry
-	33, // 34: footfall.v1.EraseReceipt.erased:type_name -> google.protobuf.Timestamp
-	25, // 35: footfall.v1.EraseReceipt.places:type_name -> footfall.v1.ErasedPlace
+	22, // 33: footfall.v1.GetHistoryResponse.entries:type_name -> footfall.v1.HistoryEntry
+	34, // 34: footfall.v1.EraseReceipt.erased:type_name -> google.protobuf.Timestamp
+	26, // 35: footfall.v1.EraseReceipt.locations:type_name -> footfall.v1.DataLocation
 	0,  // 36: footfall.v1.CustomerService.GetCustomer:input_type -> footfall.v1.GetCustomerRequest
-	18, // 37: footfall.v1.CustomerService.BatchGetCustomers:input_type -> footfall.v1.BatchGetCustomersRequest
-	20, // 38: footfall.v1.CustomerService.GetHistory:input_type -> footfall.v1.GetHistoryRequest
+	19, // 37: footfall.v1.CustomerService.BatchGetCustomers:input_type -> footfall.v1.BatchGetCustomersRequest
+	21, // 38: footfall.v1.CustomerService.GetHistory:input_type -> footfall.v1.GetHistoryRequest
 	5,  // 39: footfall.v1.CustomerService.ListCustomers:input_type -> footfall.v1.ListCustomersRequest
-	8,  // 40: footfall.v1.CustomerService.GetSales:input_type -> footfall.v1.GetSalesRequest
-	35, // 41: footfall.v1.CustomerService.ListReports:input_type -> footfall.v1.ListReportsRequest
-	36, // 42: footfall.v1.CustomerService.GetReport:input_type -> footfall.v1.GetReportRequest
-	23, // 43: footfall.v1.CustomerService.EraseCustomer:input_type -> footfall.v1.EraseCustomerRequest
+	10, // 40: footfall.v1.CustomerService.GetSales:input_type -> footfall.v1.GetSalesRequest
+	36, // 41: footfall.v1.CustomerService.ListReports:input_type -> footfall.v1.ListReportsRequest
+	37, // 42: footfall.v1.CustomerService.GetReport:input_type -> footfall.v1.GetReportRequest
+	24, // 43: footfall.v1.CustomerService.EraseCustomer:input_type -> footfall.v1.EraseCustomerRequest
 	2,  // 44: footfall.v1.CustomerService.GetCustomer:output_type -> footfall.v1.Customer
-	19, // 45: footfall.v1.CustomerService.BatchGetCustomers:output_type -> footfall.v1.BatchGetCustomersResponse
-	22, // 46: footfall.v1.CustomerService.GetHistory:output_type -> footfall.v1.GetHistoryResponse
+	20, // 45: footfall.v1.CustomerService.BatchGetCustomers:output_type -> footfall.v1.BatchGetCustomersResponse
+	23, // 46: footfall.v1.CustomerService.GetHistory:output_type -> footfall.v1.GetHistoryResponse
 	6,  // 47: footfall.v1.CustomerService.ListCustomers:output_type -> footfall.v1.ListCustomersResponse
-	9,  // 48: footfall.v1.CustomerService.GetSales:output_type -> footfall.v1.Sales
-	37, // 49: footfall.v1.CustomerService.ListReports:output_type -> footfall.v1.ListReportsResponse
-	38, // 50: footfall.v1.CustomerService.GetReport:output_type -> footfall.v1.Report
-	24, // 51: footfall.v1.CustomerService.EraseCustomer:output_type -> footfall.v1.EraseReceipt
+	11, // 48: footfall.v1.CustomerService.GetSales:output_type -> footfall.v1.Sales
+	38, // 49: footfall.v1.CustomerService.ListReports:output_type -> footfall.v1.ListReportsResponse
+	39, // 50: footfall.v1.CustomerService.GetReport:output_type -> footfall.v1.Report
+	25, // 51: footfall.v1.CustomerService.EraseCustomer:output_type -> footfall.v1.EraseReceipt
 	44, // [44:52] is the sub-list for method output_type
 	36, // [36:44] is the sub-list for method input_type
 	36, // [36:36] is the sub-list for extension type_name
@@ -2536,14 +2584,14 @@ func file_footfall_v1_query_proto_init() {
 	file_footfall_v1_query_proto_msgTypes[4].OneofWrappers = []any{}
 	file_footfall_v1_query_proto_msgTypes[6].OneofWrappers = []any{}
 	file_footfall_v1_query_proto_msgTypes[7].OneofWrappers = []any{}
-	file_footfall_v1_query_proto_msgTypes[15].OneofWrappers = []any{}
+	file_footfall_v1_query_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_query_proto_rawDesc), len(file_footfall_v1_query_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   33,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

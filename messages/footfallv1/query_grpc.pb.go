@@ -38,12 +38,12 @@ type CustomerServiceClient interface {
 	GetHistory(ctx context.Context, in *GetHistoryRequest, opts ...grpc.CallOption) (*GetHistoryResponse, error)
 	// ListCustomers lists the customers for whom an expression is true, on all nodes.
 	ListCustomers(ctx context.Context, in *ListCustomersRequest, opts ...grpc.CallOption) (*ListCustomersResponse, error)
-	// GetSales returns orders and revenue by day, as the customers' records have them now.
+	// GetSales returns orders and revenue by day, from the customers' current records.
 	GetSales(ctx context.Context, in *GetSalesRequest, opts ...grpc.CallOption) (*Sales, error)
 	ListReports(ctx context.Context, in *ListReportsRequest, opts ...grpc.CallOption) (*ListReportsResponse, error)
 	// GetReport returns a table about all customers, computed from their history.
 	GetReport(ctx context.Context, in *GetReportRequest, opts ...grpc.CallOption) (*Report, error)
-	// EraseCustomer forgets a person: everything before this call in the log, under all IDs.
+	// EraseCustomer deletes a person's data under all IDs, up to this call's position in the log.
 	EraseCustomer(ctx context.Context, in *EraseCustomerRequest, opts ...grpc.CallOption) (*EraseReceipt, error)
 }
 
@@ -144,12 +144,12 @@ type CustomerServiceServer interface {
 	GetHistory(context.Context, *GetHistoryRequest) (*GetHistoryResponse, error)
 	// ListCustomers lists the customers for whom an expression is true, on all nodes.
 	ListCustomers(context.Context, *ListCustomersRequest) (*ListCustomersResponse, error)
-	// GetSales returns orders and revenue by day, as the customers' records have them now.
+	// GetSales returns orders and revenue by day, from the customers' current records.
 	GetSales(context.Context, *GetSalesRequest) (*Sales, error)
 	ListReports(context.Context, *ListReportsRequest) (*ListReportsResponse, error)
 	// GetReport returns a table about all customers, computed from their history.
 	GetReport(context.Context, *GetReportRequest) (*Report, error)
-	// EraseCustomer forgets a person: everything before this call in the log, under all IDs.
+	// EraseCustomer deletes a person's data under all IDs, up to this call's position in the log.
 	EraseCustomer(context.Context, *EraseCustomerRequest) (*EraseReceipt, error)
 	mustEmbedUnimplementedCustomerServiceServer()
 }

@@ -175,8 +175,8 @@ type ReportParameter struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Description string                 `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
-	// What applies without it, in words.
-	Otherwise string `protobuf:"bytes,3,opt,name=otherwise,proto3" json:"otherwise,omitempty"`
+	// The default, in words.
+	Default string `protobuf:"bytes,3,opt,name=default,proto3" json:"default,omitempty"`
 	// The possible values, if there are only a few.
 	Values        []string `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -227,9 +227,9 @@ func (x *ReportParameter) GetDescription() string {
 	return ""
 }
 
-func (x *ReportParameter) GetOtherwise() string {
+func (x *ReportParameter) GetDefault() string {
 	if x != nil {
-		return x.Otherwise
+		return x.Default
 	}
 	return ""
 }
@@ -244,7 +244,7 @@ func (x *ReportParameter) GetValues() []string {
 type GetReportRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Those of the report. Over HTTP each is a parameter of the query.
+	// The parameters of the report. Over HTTP they are query parameters.
 	Parameters    map[string]string `protobuf:"bytes,2,rep,name=parameters,proto3" json:"parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -307,7 +307,7 @@ type Report struct {
 	Columns    []*ReportColumn   `protobuf:"bytes,6,rep,name=columns,proto3" json:"columns,omitempty"`
 	// By the names of the columns. Values are numbers or texts; missing ones are null.
 	Rows []*structpb.Struct `protobuf:"bytes,7,rep,name=rows,proto3" json:"rows,omitempty"`
-	// What a reader should know, such as missing history.
+	// Caveats, such as missing history.
 	Notes []string `protobuf:"bytes,8,rep,name=notes,proto3" json:"notes,omitempty"`
 	// Shards whose owner did not answer: their customers are missing.
 	Missing []uint32 `protobuf:"varint,9,rep,packed,name=missing,proto3" json:"missing,omitempty"`
@@ -417,13 +417,14 @@ func (x *Report) GetGrid() *ReportGrid {
 	return nil
 }
 
-// ReportGrid has names of columns.
+// ReportGrid names the report columns that make up a grid.
 type ReportGrid struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The values of these columns are the headers of the grid's rows and columns, in the order in which they occur.
+	// The values of these columns are the headers of the grid's rows and columns, in the order in
+	// which they occur.
 	Rows    string `protobuf:"bytes,1,opt,name=rows,proto3" json:"rows,omitempty"`
 	Columns string `protobuf:"bytes,2,opt,name=columns,proto3" json:"columns,omitempty"`
-	// What a cell shows: the first one, or another one that the reader chooses.
+	// The columns that a cell can show; the first is the default.
 	Cells         []string `protobuf:"bytes,3,rep,name=cells,proto3" json:"cells,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -484,7 +485,8 @@ type ReportColumn struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Title string                 `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
-	// text, count, number, money (a decimal, as text), share (1 is all), date (ISO 8601), or where: an expression for the customers of the row.
+	// text, count, number, money (a decimal, as text), share (1 is all), date (ISO 8601), or where:
+	// an expression for the customers of the row.
 	Type          string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -556,11 +558,11 @@ const file_footfall_v1_report_proto_rawDesc = "" +
 	"\vdescription\x18\x03 \x01(\tR\vdescription\x12<\n" +
 	"\n" +
 	"parameters\x18\x04 \x03(\v2\x1c.footfall.v1.ReportParameterR\n" +
-	"parameters\"}\n" +
+	"parameters\"y\n" +
 	"\x0fReportParameter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x1c\n" +
-	"\totherwise\x18\x03 \x01(\tR\totherwise\x12\x16\n" +
+	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x18\n" +
+	"\adefault\x18\x03 \x01(\tR\adefault\x12\x16\n" +
 	"\x06values\x18\x04 \x03(\tR\x06values\"\xb4\x01\n" +
 	"\x10GetReportRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12M\n" +

@@ -363,7 +363,7 @@ func (c *cluster) erase(t *testing.T, all ...*member) {
 		receipt, err := all[i%2].EraseCustomer(t.Context(), &footfallv1.EraseCustomerRequest{CustomerId: customer(i)})
 		require.NoError(t, err)
 		require.Equal(t, []string{customer(i)}, receipt.GetIds())
-		require.EqualValues(t, c.accepted[customer(i)], receipt.GetPlaces()[0].GetCount())
+		require.EqualValues(t, c.accepted[customer(i)], receipt.GetLocations()[0].GetCount())
 		for _, m := range all {
 			_, err := m.GetCustomer(t.Context(), &footfallv1.GetCustomerRequest{CustomerId: customer(i)})
 			require.Equal(t, codes.NotFound, status.Code(err))

@@ -50,7 +50,7 @@ func states(t *testing.T, reporter *member, node string) string {
 	var all []string
 	for _, m := range list.GetModels() {
 		for _, v := range m.GetVersions() {
-			for _, p := range v.GetPlaces() {
+			for _, p := range v.GetNodes() {
 				if p.GetNode() == node {
 					all = append([]string{v.GetVersion() + " " + p.GetState()}, all...)
 				}

@@ -314,7 +314,7 @@ func (r *Registry) Get(name string) *footfallv1.Audience {
 func (r *Registry) Save(ctx context.Context, a *footfallv1.Audience, generation *uint64) (*footfallv1.Audience, error) {
 	restore := a.GetWhere() == "" && a.GetStay() == "" && a.GetReentry() == ""
 	if restore && !r.below(a.GetName()) {
-		return nil, &messages.Fault{Field: "where", Reason: "must not be empty"}
+		return nil, &messages.FieldError{Field: "where", Reason: "must not be empty"}
 	}
 	var body []byte
 	if !restore {
@@ -326,7 +326,7 @@ func (r *Registry) Save(ctx context.Context, a *footfallv1.Audience, generation 
 			Title: a.GetTitle(), Description: a.GetDescription(), Where: a.GetWhere(), Stay: a.GetStay(), Reentry: a.GetReentry(), Changed: timestamppb.New(r.Now()),
 		})
 		if err != nil {
-			return nil, &messages.Fault{Reason: err.Error()} // a text is not valid UTF-8
+			return nil, &messages.FieldError{Reason: err.Error()} // a text is not valid UTF-8
 		}
 	}
 	if err := r.put(ctx, a.GetName(), generation, body); err != nil {
@@ -396,14 +396,14 @@ func (r *Registry) generation(name string) (uint64, error) {
 			return have, nil
 		}
 		if audiences.KeyOf(a.GetName()) == audiences.KeyOf(name) {
-			return 0, &messages.Fault{Field: "name", Reason: fmt.Sprintf("has the same digest as %s; choose another name", a.GetName())}
+			return 0, &messages.FieldError{Field: "name", Reason: fmt.Sprintf("has the same digest as %s; choose another name", a.GetName())}
 		}
 	}
 	if len(list) >= audiences.MaxAudiences {
-		return 0, &messages.Fault{Field: "name", Reason: fmt.Sprintf("there are %d audiences already; delete one first", len(list))}
+		return 0, &messages.FieldError{Field: "name", Reason: fmt.Sprintf("there are %d audiences already; delete one first", len(list))}
 	}
 	if have == 0 && len(r.saved) >= maxNames {
-		return 0, &messages.Fault{Field: "name", Reason: fmt.Sprintf("%d names have been used; choose that of a deleted audience", len(r.saved))}
+		return 0, &messages.FieldError{Field: "name", Reason: fmt.Sprintf("%d names have been used; choose that of a deleted audience", len(r.saved))}
 	}
 	return have, nil
 }

@@ -52,7 +52,6 @@ var methods = map[string]Role{
 	"/footfall.v1.AdminService/ListDeadLetters":    Read,
 	"/footfall.v1.AdminService/GetDeadLetter":      Read,
 	"/footfall.v1.AdminService/Verify":             Operate, // it replays the whole log
-	"/footfall.v1.AdminService/DrainMember":        Operate,
 	"/footfall.v1.AdminService/DrainMembers":       Operate,
 	"/footfall.v1.AdminService/AdmitMembers":       Operate,
 	"/footfall.v1.AdminService/Tick":               Operate,
@@ -154,7 +153,6 @@ var routes = []route{
 	{http.MethodPost, "/v1/deadletters:drop", Operate},
 	{http.MethodPost, "/v1/cluster/members:drain", Operate},
 	{http.MethodPost, "/v1/cluster/members:admit", Operate},
-	{http.MethodPost, "/v1/cluster/members/{member}:drain", Operate},
 	{http.MethodPost, "/v1/clock:tick", Operate},
 	{http.MethodPost, "/v1/clock:set", Operate},
 	{http.MethodGet, "/v1/rules", Read},

@@ -35,6 +35,6 @@ func text(b []byte) string {
 var quotedValue = regexp.MustCompile(`"[^"]*"|-?[0-9][0-9.,T:Z-]*|\[[0-9]+\]`)
 
 // faultText describes a fault without the value, so that equal faults are counted together.
-func faultText(f *messages.Fault) string {
+func faultText(f *messages.FieldError) string {
 	return strings.Join(strings.Fields(quotedValue.ReplaceAllString(f.Field+" "+f.Reason, "…")), " ")
 }

@@ -19,7 +19,7 @@ func trim(b []byte) []byte {
 // parseID returns an ID without the traces of spreadsheets: blanks, the apostrophe that makes a number text, and the decimals that
 // pandas gives to numbers with gaps.
 func parseID(b []byte) []byte {
-	return messages.WholeID(bytes.TrimPrefix(trim(b), []byte("'")))
+	return messages.TrimFloatSuffix(bytes.TrimPrefix(trim(b), []byte("'")))
 }
 
 // isRounded reports whether a spreadsheet has shown a long number as 1.23E+12. Different numbers look the same then.

@@ -36,7 +36,7 @@ type Rejection struct {
 }
 
 func (r Rejection) String() string {
-	reason := messages.Fault{Field: r.Field, Reason: r.Reason}
+	reason := messages.FieldError{Field: r.Field, Reason: r.Reason}
 	return fmt.Sprintf("event %d (%s): %s", r.Row, r.EventID, reason.Error())
 }
 

@@ -140,9 +140,9 @@ func (c *calls) count(now time.Time, day int, caller string, sent *trackers.Call
 	c.Keys = newest(c.Keys, caller)
 	for i := range sent.Events {
 		ev := &sent.Events[i]
-		if ev.Fault != nil {
+		if ev.FieldError != nil {
 			c.Refused[day]++
-			c.Field = bounded(ev.Fault.Field) // the reason may quote the customer's ID
+			c.Field = bounded(ev.FieldError.Field) // the reason may quote the customer's ID
 			refused = true
 			continue
 		}

@@ -69,7 +69,7 @@ func TestCounts(t *testing.T) {
 	n1.Count("web", []trackers.Call{
 		{Name: "Order Completed", Library: "analytics-python 2.4.0", Events: []messages.DecodedEvent{identify(), purchase()}},
 		{Name: "Order Completed", Library: "analytics-node 3.1.0", Events: []messages.DecodedEvent{
-			{Fault: &messages.Fault{Field: "purchase.lines[0].amount", Reason: "is wrong"}},
+			{FieldError: &messages.FieldError{Field: "purchase.lines[0].amount", Reason: "is wrong"}},
 		}},
 		{Name: "Wishlist Viewed", Library: "analytics-node 3.1.0", Events: []messages.DecodedEvent{identify()}},
 		{Name: "identify", Library: "analytics-node 3.1.0", Events: []messages.DecodedEvent{identify()}},

@@ -126,7 +126,7 @@ func TestPastHasWhatCounts(t *testing.T) {
 	for id, last := range guests {
 		identify := &footfallv1.Event{EventId: "i", CustomerId: last.CustomerId, Time: last.Time, Kind: &footfallv1.Event_Identify{Identify: &footfallv1.Identify{KnownAs: id}}}
 		l.add(identify, "redirected", nil)
-		l.add(identify, "joined", &footfallv1.Relay{CustomerId: id, From: last.CustomerId, Event: identify, Join: rec})
+		l.add(identify, "joined", &footfallv1.Relay{CustomerId: id, From: last.CustomerId, Event: identify, MergeState: rec})
 	}
 	l.write()
 	for _, parts := range []int{1, 3} {

@@ -52,7 +52,7 @@ func (p Parameters) Day(name string, otherwise int32) (int32, error) {
 	}
 	day, err := behavior.ParseDate(p[name])
 	if err != nil {
-		return 0, &messages.Fault{Field: name, Reason: "must be a date such as " + behavior.FormatDate(otherwise) + ", not " + strconv.Quote(p[name])}
+		return 0, &messages.FieldError{Field: name, Reason: "must be a date such as " + behavior.FormatDate(otherwise) + ", not " + strconv.Quote(p[name])}
 	}
 	return day, nil
 }
@@ -64,7 +64,7 @@ func (p Parameters) Count(name string, otherwise, least, most int) (int, error) 
 	}
 	n, err := strconv.Atoi(p[name])
 	if err != nil || n < least || n > most {
-		return 0, &messages.Fault{Field: name, Reason: fmt.Sprintf("must be a whole number from %d to %d, not %q", least, most, p[name])}
+		return 0, &messages.FieldError{Field: name, Reason: fmt.Sprintf("must be a whole number from %d to %d, not %q", least, most, p[name])}
 	}
 	return n, nil
 }
@@ -75,7 +75,7 @@ func (p Parameters) Choice(name string, values ...string) (string, error) {
 		p[name] = values[0]
 	}
 	if !slices.Contains(values, p[name]) {
-		return "", &messages.Fault{Field: name, Reason: fmt.Sprintf("must be %s, not %q", strings.Join(values, " or "), p[name])}
+		return "", &messages.FieldError{Field: name, Reason: fmt.Sprintf("must be %s, not %q", strings.Join(values, " or "), p[name])}
 	}
 	return p[name], nil
 }
@@ -166,7 +166,7 @@ func find(name string) (*Report, error) {
 		for i, r := range All {
 			names[i] = r.Name
 		}
-		return nil, &messages.Fault{Field: "name", Reason: fmt.Sprintf("there is no report %q; there are %s", name, strings.Join(names, ", "))}
+		return nil, &messages.FieldError{Field: "name", Reason: fmt.Sprintf("there is no report %q; there are %s", name, strings.Join(names, ", "))}
 	}
 	return All[i], nil
 }
@@ -181,7 +181,7 @@ func (r *Report) check(p Parameters) error {
 		for i := range r.Parameters {
 			known[i] = r.Parameters[i].Name
 		}
-		return &messages.Fault{Field: name, Reason: "no such parameter: report " + r.Name + " takes " + cmp.Or(strings.Join(known, ", "), "none")}
+		return &messages.FieldError{Field: name, Reason: "no such parameter: report " + r.Name + " takes " + cmp.Or(strings.Join(known, ", "), "none")}
 	}
 	return nil
 }

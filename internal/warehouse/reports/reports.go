@@ -51,7 +51,7 @@ func (*Reports) List() *footfallv1.ListReportsResponse {
 	for _, r := range All {
 		info := &footfallv1.ReportInfo{Name: r.Name, Title: r.Title, Description: r.Description}
 		for _, p := range r.Parameters {
-			info.Parameters = append(info.Parameters, &footfallv1.ReportParameter{Name: p.Name, Description: p.Description, Otherwise: p.Otherwise, Values: p.Values})
+			info.Parameters = append(info.Parameters, &footfallv1.ReportParameter{Name: p.Name, Description: p.Description, Default: p.Otherwise, Values: p.Values})
 		}
 		out.Reports = append(out.Reports, info)
 	}
@@ -66,7 +66,7 @@ func (r *Reports) Cube(ctx context.Context, request *footfallv1.GetReportCubeReq
 	}
 	compute := report.Cubes[request.GetCube()]
 	if compute == nil && request.GetCube() != "" {
-		return nil, &messages.Fault{Field: "cube", Reason: fmt.Sprintf("report %s has no cube %q: all nodes need the same version", report.Name, request.GetCube())}
+		return nil, &messages.FieldError{Field: "cube", Reason: fmt.Sprintf("report %s has no cube %q: all nodes need the same version", report.Name, request.GetCube())}
 	}
 	out := &footfallv1.ReportCube{Incomplete: r.o.Incomplete != nil && r.o.Incomplete()}
 	h := &History{Calendar: r.o.Calendar, Warehouse: r.o.Warehouse, files: r.o.Files}

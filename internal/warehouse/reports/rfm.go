@@ -111,12 +111,12 @@ func (b *bands) parameter() Parameters {
 func parseBands(p Parameters) (b bands, err error) {
 	texts := strings.Fields(p["bands"])
 	if len(texts) != len(b.recency)+len(b.frequency) {
-		return b, &messages.Fault{Field: "bands", Reason: "must have the limits of the grid"}
+		return b, &messages.FieldError{Field: "bands", Reason: "must have the limits of the grid"}
 	}
 	for i, text := range texts {
 		n, err := strconv.ParseInt(text, 10, 32)
 		if err != nil {
-			return b, &messages.Fault{Field: "bands", Reason: err.Error()}
+			return b, &messages.FieldError{Field: "bands", Reason: err.Error()}
 		}
 		if i < len(b.recency) {
 			b.recency[i] = int32(n)
@@ -284,7 +284,7 @@ func cellKey(recency, frequency int) string { return fmt.Sprint(recency, " ", fr
 func (q *Query) dayOf(name string, otherwise int32) (int32, error) {
 	day, err := q.Parameters.Day(name, otherwise)
 	if err == nil && day > q.Today {
-		err = &messages.Fault{Field: name, Reason: "must not be after " + behavior.FormatDate(q.Today) + ", the present day"}
+		err = &messages.FieldError{Field: name, Reason: "must not be after " + behavior.FormatDate(q.Today) + ", the present day"}
 	}
 	return day, err
 }
@@ -478,7 +478,7 @@ func flowTable(ctx context.Context, q *Query) (*Table, error) {
 		return nil, err
 	}
 	if from >= to {
-		return nil, &messages.Fault{Field: "from", Reason: "must be before " + behavior.FormatDate(to)}
+		return nil, &messages.FieldError{Field: "from", Reason: "must be before " + behavior.FormatDate(to)}
 	}
 	b, err := bandsOn(ctx, q, to)
 	if err != nil {

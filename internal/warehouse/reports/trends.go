@@ -57,7 +57,7 @@ func comparedIn(p Parameters, today int32) (c compared, err error) {
 	}
 	c[timeBefore] = c[thisTime] - periodDays
 	if c[yearAgo], err = p.Day("year_ago", c[thisTime]-yearDays); err == nil && c[yearAgo] > c[timeBefore]-periodDays {
-		err = &messages.Fault{Field: "year_ago", Reason: "must be before " + behavior.FormatDate(c[timeBefore]-periodDays+1) + ", where the other weeks begin"}
+		err = &messages.FieldError{Field: "year_ago", Reason: "must be before " + behavior.FormatDate(c[timeBefore]-periodDays+1) + ", where the other weeks begin"}
 	}
 	return c, err
 }

@@ -36,11 +36,11 @@ const isDate = value => /^\d{4}-\d\d-\d\d$/.test(value);
 
 // form has a field for each parameter. applied are the values of the report that is shown.
 function form(name, parameters, query, applied) {
-  const field = ({name, description, otherwise, values}) => {
+  const field = ({name, description, default: fallback, values}) => {
     const value = query.get(name) ?? applied[name] ?? '';
     const input = values.length
       ? el('select', {name}, values.map(v => el('option', {value: v, selected: v === value}, title(v))))
-      : el('input', {name, value, type: isDate(applied[name]) ? 'date' : 'text', placeholder: otherwise, autocomplete: 'off'});
+      : el('input', {name, value, type: isDate(applied[name]) ? 'date' : 'text', placeholder: fallback, autocomplete: 'off'});
     return el('label', {title: description}, title(name), input);
   };
   const all = el('form', {className: 'parameters'}, parameters.map(field), el('button', {}, 'Show'));
