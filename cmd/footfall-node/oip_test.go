@@ -25,12 +25,10 @@ import (
 // tritonclient, an independent client of the Open Inference Protocol, gets the same scores over HTTP and gRPC as the models
 // return in this process.
 func TestInferenceProtocolWithTritonClient(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	python := os.Getenv("FOOTFALL_OIP_PYTHON")
 	if python == "" {
-		if local.Heavy() {
-			t.Fatal("FOOTFALL_OIP_PYTHON must name a Python with tritonclient; run make oip-client")
-		}
-		t.Skip("the test needs tritonclient; run make oip-client")
+		local.SkipMissing(t, "FOOTFALL_OIP_PYTHON must name a Python with tritonclient: run make oip-client")
 	}
 	const rows = 70
 	width := inference.Width(inference.Features)

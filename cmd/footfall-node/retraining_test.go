@@ -65,14 +65,7 @@ func openShop(t *testing.T, customers func(id string) bool) *trainedShop {
 	}
 	s.day = s.calendar.Day(s.events[0].GetTime().AsTime().UnixMilli())
 
-	var err error
-	s.root, err = filepath.Abs("../..")
-	require.NoError(t, err)
-	s.command = filepath.Join(s.dir, "footfall")
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", s.command, "./cmd/footfall")
-	build.Dir, build.Env = s.root, append(os.Environ(), "CGO_ENABLED=0")
-	out, err := build.CombinedOutput()
-	require.NoError(t, err, string(out))
+	s.root, s.command = local.Checkout(t), local.Binary(t, "footfall")
 
 	broker := local.TestBroker(t, local.BrokerOptions{})
 	c := config.Default()

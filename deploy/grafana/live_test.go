@@ -74,13 +74,13 @@ func TestOnCluster(t *testing.T) {
 
 // cluster is a cluster that a child process runs.
 type cluster struct {
-	bin, dir   string
+	dir        string
 	http, grpc []string
 	broker     string
 	prometheus string
 }
 
-// startCluster builds the programs and starts the cluster.
+// startCluster starts the cluster of make cluster.
 func startCluster(t *testing.T) *cluster {
 	t.Helper()
 	// Not t.TempDir: if this process is root, PostgreSQL runs as another user, who needs access.
@@ -88,16 +88,12 @@ func startCluster(t *testing.T) *cluster {
 	require.NoError(t, err)
 	require.NoError(t, os.Chmod(top, 0o711)) //nolint:gosec // see above
 	t.Cleanup(func() { _ = os.RemoveAll(top) })
-	c := &cluster{bin: filepath.Join(top, "bin"), dir: filepath.Join(top, "cluster")}
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", c.bin+"/", "./cmd/footfall", "./cmd/footfall-node", "./deploy/local/cluster")
-	build.Dir = "../.."
-	text, err := build.CombinedOutput()
-	require.NoError(t, err, string(text))
+	c := &cluster{dir: filepath.Join(top, "cluster")}
 
 	out := filepath.Join(top, "out")
 	p, err := local.StartProcess(local.Command{
-		Title: "the cluster", Path: filepath.Join(c.bin, "cluster"), Env: os.Environ(), Dir: "../..", Log: out, OrphanSignal: syscall.SIGTERM,
-		Args: []string{"run", "--node", filepath.Join(c.bin, "footfall-node"), "--dir", c.dir, "--port", "0", "--models", "models"},
+		Title: "the cluster", Path: local.Binary(t, "cluster"), Env: os.Environ(), Dir: "../..", Log: out, OrphanSignal: syscall.SIGTERM,
+		Args: []string{"run", "--node", local.Binary(t, "footfall-node"), "--dir", c.dir, "--port", "0", "--models", "models"},
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() {
@@ -110,6 +106,7 @@ func startCluster(t *testing.T) *cluster {
 		defer cancel()
 		require.NoError(t, p.Stop(ctx, syscall.SIGTERM))
 	})
+	var text []byte
 	watched, done := p.Watch(t.Context())
 	defer done(nil)
 	limit, cancel := context.WithTimeout(watched, 2*time.Minute)
@@ -133,7 +130,7 @@ func startCluster(t *testing.T) *cluster {
 
 func (c *cluster) cli(t *testing.T, args ...string) {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), filepath.Join(c.bin, "footfall"), args...).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), local.Binary(t, "footfall"), args...).CombinedOutput()
 	require.NoError(t, err, string(out))
 }
 
@@ -206,7 +203,7 @@ func (c *cluster) awaitScrapes(t *testing.T) {
 // restart stops a node in order and starts it again, which causes hand-overs of shards.
 func (c *cluster) restart(t *testing.T, i int) {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), filepath.Join(c.bin, "cluster"), "restart", fmt.Sprintf("n%d", i+1), "--dir", c.dir).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), local.Binary(t, "cluster"), "restart", fmt.Sprintf("n%d", i+1), "--dir", c.dir).CombinedOutput()
 	require.NoError(t, err, string(out))
 }
 

@@ -1,6 +1,9 @@
 package local
 
-import "os"
+import (
+	"fmt"
+	"os"
+)
 
 // Heavy reports whether the slow tests shall run, too: `make test-all` sets FOOTFALL_HEAVY=1.
 func Heavy() bool { return os.Getenv("FOOTFALL_HEAVY") == "1" }
@@ -11,4 +14,14 @@ func SkipUnlessHeavy(t TB) {
 		t.Helper()
 		t.Skip("a slow test: FOOTFALL_HEAVY=1 or make test-all runs it")
 	}
+}
+
+// SkipMissing skips a test whose prerequisite is not installed. In CI and under make, which install
+// every prerequisite, it fails the test instead, so that no test is skipped unnoticed.
+func SkipMissing(tb TB, format string, args ...any) {
+	tb.Helper()
+	if os.Getenv("CI") != "" || os.Getenv("FOOTFALL_BUILT") == "1" {
+		tb.Fatalf(format, args...)
+	}
+	tb.Skip(fmt.Sprintf(format, args...))
 }

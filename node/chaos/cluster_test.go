@@ -42,14 +42,13 @@ const (
 
 // cluster is the nodes, the servers, and the network between them.
 type cluster struct {
+	*local.Cluster
 	t       *testing.T
 	seed    uint64
 	rng     *rand.Rand
 	dir     string
 	net     *network
 	subnet  string // loopback addresses of this test, with a final dot
-	broker  *local.Broker
-	store   *local.Postgres
 	disk    *disk
 	hook    *receiver
 	db      string // the URL of the database, past the network
@@ -66,12 +65,10 @@ func newCluster(t *testing.T, seed uint64, nodes int) *cluster {
 	c := &cluster{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir(), net: newNetwork(t), disk: newDisk(t)}
 	// Every address of 127.0.0.0/8 is local: a subnet of its own keeps this test apart from others.
 	c.subnet = fmt.Sprintf("127.%d.%d.", 1+os.Getpid()%250, 1+time.Now().UnixNano()%250)
-	c.broker, c.store = local.TestServers(t, local.BrokerOptions{}, local.PostgresOptions{Dir: c.disk.dir, Unsynced: true, Settings: map[string]string{
+	c.Cluster = local.TestCluster(t, local.BrokerOptions{}, local.PostgresOptions{Dir: c.disk.dir, Unsynced: true, Settings: map[string]string{
 		"max_wal_size": "48MB", "min_wal_size": "32MB", "shared_buffers": "32MB",
 	}})
-	var err error
-	c.db, err = c.store.CreateDatabase(t.Context(), "footfall")
-	require.NoError(t, err)
+	c.db = c.Postgres.URL("")
 	c.hook = newReceiver(t, c.dir, c.subnet+"201:9000")
 	for i := range maxNodes {
 		c.nodes[i] = c.node(i)
@@ -116,7 +113,7 @@ func (c *cluster) node(i int) *local.Node {
 			"node.roles":  config.RoleShards,
 			"http.listen": own + ":8080", "grpc.listen": own + ":8081", "cluster.listen": own + ":7946",
 			"grpc.advertise": proxy + ":8081", "cluster.advertise": proxy + ":7946", "cluster.join": strings.Join(others, ","),
-			"log.url": through(broker, c.broker.URL()), "store.url": through(postgres, c.db),
+			"log.url": through(broker, c.Broker.URL()), "store.url": through(postgres, c.db),
 			"audiences.file": c.audiencesFile(), "destinations": destination(through(webhook, c.hook.url())),
 			"shards": strconv.Itoa(shards), "checkpoint.interval": "500ms", "drain.timeout": "10s",
 		},

@@ -167,34 +167,34 @@ var faults = []fault{
 	}},
 
 	{name: "kill -9 of PostgreSQL", target: server, inject: func(c *cluster, _ *round) (string, func()) {
-		require.NoError(c.t, c.store.Kill())
-		return "", func() { require.NoError(c.t, c.store.Restart(c.t.Context())) }
+		require.NoError(c.t, c.Postgres.Kill())
+		return "", func() { require.NoError(c.t, c.Postgres.Restart(c.t.Context())) }
 	}},
 	{name: "restart of PostgreSQL", target: server, inject: func(c *cluster, _ *round) (string, func()) {
-		require.NoError(c.t, c.store.Halt(c.t.Context()))
-		return "", func() { require.NoError(c.t, c.store.Restart(c.t.Context())) }
+		require.NoError(c.t, c.Postgres.Halt(c.t.Context()))
+		return "", func() { require.NoError(c.t, c.Postgres.Restart(c.t.Context())) }
 	}},
 	{name: "PostgreSQL's disk full", target: server, inject: func(c *cluster, _ *round) (string, func()) {
 		free := c.disk.fill(c.t)
 		return "", func() {
 			free()
 			select {
-			case <-c.store.Process().Done(): // without space for its write-ahead log the server ends
-				require.NoError(c.t, c.store.Restart(c.t.Context()))
+			case <-c.Postgres.Process().Done(): // without space for its write-ahead log the server ends
+				require.NoError(c.t, c.Postgres.Restart(c.t.Context()))
 			default:
 			}
 		}
 	}},
 	{name: "kill -9 of RabbitMQ", target: server, inject: func(c *cluster, _ *round) (string, func()) {
-		require.NoError(c.t, c.broker.Kill())
-		return "", func() { require.NoError(c.t, c.broker.Restart(c.t.Context())) }
+		require.NoError(c.t, c.Broker.Kill())
+		return "", func() { require.NoError(c.t, c.Broker.Restart(c.t.Context())) }
 	}},
 	{name: "kill -9 of the webhook", target: server, inject: func(c *cluster, _ *round) (string, func()) {
 		require.NoError(c.t, c.hook.process.Kill())
 		return "", func() { c.hook.start(c.t) }
 	}},
 	{name: "restart of RabbitMQ", target: server, inject: func(c *cluster, _ *round) (string, func()) {
-		require.NoError(c.t, c.broker.Restart(c.t.Context()))
+		require.NoError(c.t, c.Broker.Restart(c.t.Context()))
 		return "", func() {}
 	}},
 }

@@ -300,7 +300,7 @@ func answers(r *footfallv1.BatchGetCustomersRequest, all *footfallv1.BatchGetCus
 // the number of the shard, or without a shard, so that the nodes' bridge moves them to one. It
 // sends each event once. Steps that need a node go through one.
 func (l *load) publishToBroker(sharded bool) func(context.Context, int, *rand.Rand) {
-	p := &brokerPublisher{url: l.c.broker.URL()}
+	p := &brokerPublisher{url: l.c.Broker.URL()}
 	return func(ctx context.Context, client int, rng *rand.Rand) {
 		s := l.nextStep(rng)
 		if len(s.events) > 1 || s.events[0].GetIdentify() != nil {
@@ -450,7 +450,7 @@ var probes = sync.OnceValue(func() []string {
 func (l *load) awaitBridge(n *local.Node) {
 	t := l.c.t
 	t.Helper()
-	p := &brokerPublisher{url: l.c.broker.URL()}
+	p := &brokerPublisher{url: l.c.Broker.URL()}
 	for _, id := range probes() {
 		require.NoError(t, p.publish(t.Context(), context.WithoutCancel(t.Context()), unsharded, event(id, 0)))
 	}

@@ -30,9 +30,7 @@ const shards = 16
 // cluster is the broker and the database that the nodes of a test share, and a record of what was
 // published.
 type cluster struct {
-	broker   *local.Broker
-	postgres *local.Postgres
-	database string
+	*local.Cluster
 
 	mu       sync.Mutex     // guards what follows
 	accepted map[string]int // number of events of each customer
@@ -41,12 +39,8 @@ type cluster struct {
 
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
-	c := &cluster{accepted: map[string]int{}}
-	c.broker, c.postgres = local.TestServers(t, local.BrokerOptions{}, local.PostgresOptions{Unsynced: true})
-	var err error
-	c.database, err = c.postgres.CreateDatabase(t.Context(), "footfall")
-	require.NoError(t, err)
-	return c
+	servers := local.TestCluster(t, local.BrokerOptions{}, local.PostgresOptions{Unsynced: true})
+	return &cluster{Cluster: servers, accepted: map[string]int{}}
 }
 
 const customers = 60
@@ -374,7 +368,7 @@ func (c *cluster) erase(t *testing.T, all ...*member) {
 // withoutDatabase kills the database: no node can renew its lease. Queries wait unless they accept
 // stale answers, until the database is back.
 func (c *cluster) withoutDatabase(t *testing.T, n1, n2 *member) {
-	require.NoError(t, c.postgres.Kill())
+	require.NoError(t, c.Postgres.Kill())
 	r := &footfallv1.GetCustomerRequest{CustomerId: customer(1)}
 	leaseNoted := func(m *member) bool { return strings.Contains(strings.Join(m.node.Ready().Notes, "; "), "lease") }
 	require.Eventually(t, func() bool { return leaseNoted(n1) && leaseNoted(n2) }, patience, 100*time.Millisecond)
@@ -404,7 +398,7 @@ func (c *cluster) withoutDatabase(t *testing.T, n1, n2 *member) {
 		require.True(t, ready.Ready, "without the database a node still answers and accepts events: %v", ready.Reasons)
 		require.True(t, leaseNoted(m), "%v", ready.Notes)
 	}
-	require.NoError(t, c.postgres.Restart(t.Context()))
+	require.NoError(t, c.Postgres.Restart(t.Context()))
 	for _, m := range []*member{n1, n2} {
 		require.Eventually(t, func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -88,8 +88,6 @@ func (c *cluster) memberWith(t *testing.T, o local.NodeOptions, join ...*member)
 	settings := map[string]string{
 		"node.roles":          config.RoleShards,
 		"node.zone":           "zone of " + o.Name,
-		"log.url":             c.broker.URL(),
-		"store.url":           c.database,
 		"cluster.join":        strings.Join(gossip, ","),
 		"shards":              strconv.Itoa(shards),
 		"clock":               "driven",
@@ -98,7 +96,7 @@ func (c *cluster) memberWith(t *testing.T, o local.NodeOptions, join ...*member)
 		"drain.delay":         drainDelay.String(),
 	}
 	maps.Copy(settings, o.Settings)
-	o.Settings = settings
+	o.Settings = c.Settings(settings)
 	return &member{Node: local.TestNode(t, o)}
 }
 

@@ -106,7 +106,7 @@ func TestRollingRestart(t *testing.T) {
 func TestRollingUpgrade(t *testing.T) {
 	c, nodes, balanced := threeNodes(t)
 	owners := awaitBalance(t, nodes...)
-	db, err := pgx.Connect(t.Context(), c.database)
+	db, err := pgx.Connect(t.Context(), c.Postgres.URL(""))
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) }()
 	for _, sql := range []string{
@@ -120,7 +120,7 @@ func TestRollingUpgrade(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	conn, err := amqp.Dial(c.broker.URL())
+	conn, err := amqp.Dial(c.Broker.URL())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close()) }()
 	ch, err := conn.Channel()

@@ -65,7 +65,7 @@ func (s *Suite) withCluster(ctx context.Context, name string, do func(*clusterBe
 	if err := os.Chmod(dir, 0o711); err != nil { //nolint:gosec // the files in it have their own permissions
 		return err
 	}
-	broker, postgres, err := local.StartServers(ctx,
+	servers, err := local.StartCluster(ctx,
 		local.BrokerOptions{Dir: filepath.Join(dir, "broker")}, local.PostgresOptions{Dir: filepath.Join(dir, "postgres")})
 	if errors.Is(err, local.ErrNoRabbitMQ) {
 		s.say("skipped: %v", err)
@@ -75,11 +75,10 @@ func (s *Suite) withCluster(ctx context.Context, name string, do func(*clusterBe
 		return err
 	}
 	after := context.WithoutCancel(ctx)
-	defer func() { err = errors.Join(err, broker.Stop(after), postgres.Stop(after)) }()
-	nodes, err := local.NewNodes(clusterSize+1, local.NodeOptions{Dir: dir, Command: s.Node, Settings: map[string]string{
+	defer func() { err = errors.Join(err, servers.Stop(after)) }()
+	nodes, err := local.NewNodes(clusterSize+1, local.NodeOptions{Dir: dir, Command: s.Node, Settings: servers.Settings(map[string]string{
 		"node.roles": config.RoleShards, "shards": strconv.Itoa(shards), "clock": "driven",
-		"log.url": broker.URL(), "store.url": postgres.URL(""),
-	}})
+	})})
 	if err != nil {
 		return err
 	}

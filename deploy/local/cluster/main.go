@@ -157,8 +157,7 @@ type cluster struct {
 	options
 	out, log io.Writer
 
-	broker     *local.Broker
-	postgres   *local.Postgres
+	servers    *local.Cluster
 	prometheus *prometheus
 	nodes      []*local.Node // the first options.nodes of them are started
 	parts      []*part       // nodes, then servers
@@ -199,7 +198,7 @@ func (c *cluster) start(ctx context.Context) (err error) {
 	}
 	c.choosePorts(ctx)
 	c.say("starting RabbitMQ and PostgreSQL")
-	c.broker, c.postgres, err = local.StartServers(ctx,
+	c.servers, err = local.StartCluster(ctx,
 		local.BrokerOptions{Dir: filepath.Join(c.dir, "rabbitmq"), Plugins: []string{"rabbitmq_management", "rabbitmq_prometheus"}},
 		local.PostgresOptions{Dir: filepath.Join(c.dir, "postgres")},
 	)
@@ -258,20 +257,20 @@ func (c *cluster) listParts() {
 		}
 	}
 	add(&part{
-		name: "rabbitmq", about: c.broker.URL() + "  pages " + c.broker.ManagementURL(), log: c.broker.Log(),
-		start: again(c.broker.Restart), stop: c.broker.Halt, process: c.broker.Process,
+		name: "rabbitmq", about: c.servers.Broker.URL() + "  pages " + c.servers.Broker.ManagementURL(), log: c.servers.Broker.Log(),
+		start: again(c.servers.Broker.Restart), stop: c.servers.Broker.Halt, process: c.servers.Broker.Process,
 		setFull: func(ctx context.Context, full bool) error {
 			least := "50MB" // RabbitMQ's default
 			if full {
 				least = "1000000GB"
 			}
-			_, err := c.broker.Control(ctx, "set_disk_free_limit", least)
+			_, err := c.servers.Broker.Control(ctx, "set_disk_free_limit", least)
 			return err
 		},
 	})
 	add(&part{
-		name: "postgres", about: c.postgres.URL(""), log: c.postgres.Log(),
-		start: again(c.postgres.Restart), stop: c.postgres.Halt, process: c.postgres.Process,
+		name: "postgres", about: c.servers.Postgres.URL(""), log: c.servers.Postgres.Log(),
+		start: again(c.servers.Postgres.Restart), stop: c.servers.Postgres.Halt, process: c.servers.Postgres.Process,
 	})
 	if p := c.prometheus; p != nil {
 		add(&part{
@@ -362,12 +361,12 @@ func (c *cluster) configureNodes(ctx context.Context) (err error) {
 			Command: func(configFile string) local.Command {
 				return local.Command{Path: c.binary, Args: []string{"--config", configFile}, Env: os.Environ()}
 			},
-			Settings: map[string]string{
+			Settings: c.servers.Settings(map[string]string{
 				"node.roles": c.roles, "clock": "driven",
-				"drain.delay": "2s", // load balancers on this machine notice soon
-				"log.url":     c.broker.URL(), "store.url": c.postgres.URL(""), "models.url": "file:" + c.models,
+				"drain.delay":   "2s", // load balancers on this machine notice soon
+				"models.url":    "file:" + c.models,
 				"warehouse.url": "file:" + filepath.Join(c.dir, "warehouse"),
-			},
+			}),
 		}
 		if c.port != 0 {
 			o.Settings["http.listen"], o.Settings["grpc.listen"] = local.Address(c.port+2*i), local.Address(c.port+2*i+1)
@@ -460,11 +459,8 @@ func (c *cluster) stop(ctx context.Context, failed error) error {
 	if c.prometheus != nil {
 		errs = append(errs, c.prometheus.process.Kill())
 	}
-	if c.broker != nil {
-		errs = append(errs, c.broker.Stop(ctx))
-	}
-	if c.postgres != nil {
-		errs = append(errs, c.postgres.Stop(ctx))
+	if c.servers != nil {
+		errs = append(errs, c.servers.Stop(ctx))
 	}
 	err := errors.Join(errs...)
 	keep := err != nil || slices.ContainsFunc(c.parts, func(p *part) bool { return p.crashed.Load() })

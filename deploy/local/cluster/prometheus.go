@@ -73,7 +73,7 @@ func (c *cluster) startPrometheus(ctx context.Context, path string) (*prometheus
 	}
 	address := local.Address(ports.Next())
 	p := &prometheus{url: "http://" + address, log: c.log, targetsFile: filepath.Join(dir, "targets.yml")}
-	if u := c.broker.PrometheusURL(); u != "" {
+	if u := c.servers.Broker.PrometheusURL(); u != "" {
 		broker, _, _ := strings.Cut(strings.TrimPrefix(u, "http://"), "/")
 		p.targets = append(p.targets, target{broker, "job: rabbitmq, cluster: footfall, instance: rabbitmq, __scheme__: http"})
 	}

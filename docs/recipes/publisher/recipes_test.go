@@ -221,11 +221,11 @@ func (r *recipe) prepare(t *testing.T) string {
 	t.Helper()
 	for _, program := range r.needs {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("%s is not installed", program)
+			local.SkipMissing(t, "%s is not installed", program)
 		}
 	}
 	if r.run[0] == "" {
-		t.Skip(`FOOTFALL_PYTHON is not set: run make setup, then eval "$(make -s env)"`)
+		local.SkipMissing(t, `FOOTFALL_PYTHON is not set: run make setup, then eval "$(make -s env)"`)
 	}
 	home := r.language
 	if r.install == nil {

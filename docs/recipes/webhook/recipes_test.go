@@ -14,6 +14,8 @@ import (
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 	"github.com/stretchr/testify/require"
+
+	"footfall/deploy/local"
 )
 
 const secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
@@ -27,7 +29,7 @@ func TestReceivers(t *testing.T) {
 	} {
 		t.Run(recipe[0], func(t *testing.T) {
 			if _, err := exec.LookPath(recipe[0]); err != nil {
-				t.Skip(err)
+				local.SkipMissing(t, "%v", err)
 			}
 			l, err := net.Listen("tcp", "127.0.0.1:0")
 			require.NoError(t, err)

@@ -32,7 +32,7 @@ echo "$id ended" >> log
 func TestWorkers(t *testing.T) {
 	python := os.Getenv("FOOTFALL_PYTHON")
 	if python == "" {
-		t.Skip(`FOOTFALL_PYTHON is not set: run make setup, then eval "$(make -s env)"`)
+		local.SkipMissing(t, `FOOTFALL_PYTHON is not set: run make setup, then eval "$(make -s env)"`)
 	}
 	server := local.TestBroker(t, local.BrokerOptions{})
 	b, err := broker.Open(t.Context(), broker.Options{

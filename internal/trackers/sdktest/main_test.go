@@ -3,29 +3,14 @@
 package sdktest_test
 
 import (
-	"context"
-	"log/slog"
 	"os"
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"footfall/deploy/local"
-	"footfall/node"
-	"footfall/node/config"
+	"footfall/node/nodetest"
 )
 
 func TestMain(m *testing.M) {
-	local.NodeMain(func(ctx context.Context, configFile string) error {
-		c, err := config.Load(config.Sources{File: configFile})
-		if err != nil {
-			return err
-		}
-		n, err := node.New(node.Options{Config: c, Version: "v-test", Registry: prometheus.NewRegistry(), Logger: slog.New(slog.NewTextHandler(os.Stderr, nil))})
-		if err != nil {
-			return err
-		}
-		return n.Run(ctx)
-	})
+	local.NodeMain(nodetest.Serve)
 	os.Exit(m.Run())
 }

@@ -51,7 +51,7 @@ var programs = map[string]string{
 // each customer has done exactly that.
 func TestSDKs(t *testing.T) {
 	if os.Getenv("FOOTFALL_TRACKERS_PYTHON") == "" {
-		t.Skip(`FOOTFALL_TRACKERS_PYTHON is not set: run make tracker-sdks, then eval "$(make -s env)"`)
+		local.SkipMissing(t, `FOOTFALL_TRACKERS_PYTHON is not set: run make tracker-sdks, then eval "$(make -s env)"`)
 	}
 	c := newCluster(t)
 	n := c.node

@@ -235,14 +235,13 @@ func TestSparkGivesTheSameFiles(t *testing.T) {
 		l.add(ev, "applied", nil)
 	}
 	l.write()
-	binary, out := filepath.Join(t.TempDir(), "footfall"), t.TempDir()
+	binary, out := local.Binary(t, "footfall"), t.TempDir()
 	run := func(name string, args ...string) {
 		cmd := exec.CommandContext(t.Context(), name, args...)
 		cmd.Dir = "../../.."
 		output, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s", output)
 	}
-	run("go", "build", "-o", binary, "./cmd/footfall")
 	dir, options := l.files.Location(), []string{"--every", "day", "--to", "2024-02-20"}
 	run(warehousetest.Spark(t), append([]string{"training/spark_features.py", dir, out, "--parts", "3", "--footfall", binary}, options...)...)
 	for part := range 3 {

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"footfall/deploy/local"
 	"footfall/internal/warehouse"
 )
 
@@ -71,7 +72,7 @@ func Python(t testing.TB, in []byte, args ...string) ([]byte, error) {
 	t.Helper()
 	python := os.Getenv("FOOTFALL_PYTHON")
 	if python == "" {
-		t.Skip(`FOOTFALL_PYTHON is not set: run make setup, then eval "$(make -s env)"`)
+		local.SkipMissing(t, `FOOTFALL_PYTHON is not set: run make setup, then eval "$(make -s env)"`)
 	}
 	var out, problems bytes.Buffer
 	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), python, args...)
