@@ -29,19 +29,24 @@ func top(t *testing.T) string {
 	return dir
 }
 
+// skipMissing skips a test whose prerequisite is missing. In CI it fails the test instead.
+func skipMissing(t *testing.T, reason string) {
+	t.Helper()
+	if os.Getenv("CI") != "" {
+		t.Fatal(reason)
+	}
+	t.Skip(reason)
+}
+
 // maxSize is the largest size of a node's image in bytes, without TensorFlow's library.
 const maxSize = 190_000_000
 
 // TestNodeImage builds the image of a node, checks its content, and runs it.
 func TestNodeImage(t *testing.T) {
 	if err := image.Supported(); err != nil {
-		t.Skip(err)
+		skipMissing(t, err.Error())
 	}
-	node, err := image.Build(t.Context(), filepath.Join(top(t), "deploy/docker/node.Dockerfile"), top(t), t.TempDir(), map[string]string{
-		"VERSION": "v1-test",
-		// The tests have compiled nearly all packages already, with the paths of this machine.
-		"GO_FLAGS": "",
-	})
+	node, err := image.Build(t.Context(), filepath.Join(top(t), "deploy/docker/node.Dockerfile"), top(t), t.TempDir(), map[string]string{"VERSION": "v1-test"})
 	require.NoError(t, err)
 
 	t.Run("size", func(t *testing.T) {
@@ -253,7 +258,7 @@ func TestNodeImagesAreAlike(t *testing.T) {
 func TestHadolint(t *testing.T) {
 	hadolint := os.Getenv("FOOTFALL_HADOLINT")
 	if hadolint == "" {
-		t.Skip("FOOTFALL_HADOLINT names no hadolint: make test-deploy does")
+		skipMissing(t, "FOOTFALL_HADOLINT names no hadolint: make test-deploy does")
 	}
 	out, err := exec.Command(hadolint, append([]string{"--failure-threshold", "style"}, dockerfiles(t)...)...).CombinedOutput()
 	require.NoError(t, err, string(out))

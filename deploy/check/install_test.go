@@ -74,7 +74,7 @@ func startKubernetes(t *testing.T) (kubectl func(args ...string) string) {
 	t.Helper()
 	programs := os.Getenv("FOOTFALL_KUBERNETES")
 	if programs == "" {
-		t.Skip("FOOTFALL_KUBERNETES names no folder with kube-apiserver, kube-controller-manager, etcd and kubectl: make test-all installs them if it finds micromamba")
+		skipMissing(t, "FOOTFALL_KUBERNETES names no folder with kube-apiserver, kube-controller-manager, etcd and kubectl: make test-all installs them if it finds micromamba")
 	}
 	dir := t.TempDir()
 	start := func(program string, args ...string) {

@@ -40,7 +40,7 @@ func TestRelease(t *testing.T) {
 		t.Skip("a release takes minutes: make test-all builds one")
 	}
 	if err := image.Supported(); err != nil {
-		t.Skip(err)
+		skipMissing(t, err.Error())
 	}
 	dir := t.TempDir()
 	sh := func(in string, env []string, script string) (string, error) {
@@ -78,8 +78,8 @@ func TestRelease(t *testing.T) {
 	require.NoError(t, err)
 	env := []string{
 		"KEY=" + string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})),
-		// One other system is enough, and the cache of Go has most packages without further flags.
-		"PLATFORMS=" + cmp.Or(os.Getenv("PLATFORMS"), "linux/arm64"), "GO_FLAGS=",
+		// One other system is enough.
+		"PLATFORMS=" + cmp.Or(os.Getenv("PLATFORMS"), "linux/arm64"),
 	}
 	t.Log(must(checkout, env, "tools/scripts/release.sh"))
 	release := filepath.Join(checkout, "build/release/9.8.7")

@@ -5,21 +5,20 @@
 #	build.sh VERSION /tensorflow /out
 #
 # At run time the node finds the library in ../lib/tensorflow, seen from its own folder, as in the archive of a release,
-# or in /opt/footfall/lib/tensorflow, as in an image. GO_FLAGS has further flags for go build.
+# or in /opt/footfall/lib/tensorflow, as in an image.
 set -euo pipefail
 version=$1 tensorflow=$2 out=$3
 run_path='$ORIGIN/../lib/tensorflow:/opt/footfall/lib/tensorflow'
 
 mkdir -p "$out/bin" "$out/licenses"
-export GOFLAGS="-buildvcs=false ${GO_FLAGS-}"
+GOFLAGS=$(tools/scripts/goflags.sh)
+export GOFLAGS
 ldflags="-s -w -X main.version=$version"
-
-CGO_ENABLED=0 go build -ldflags "$ldflags" -o "$out/bin/footfall" ./cmd/footfall
 
 # The linker finds libraries of the library by LD_LIBRARY_PATH. Why no flags: see tools/scripts/env.sh.
 CGO_ENABLED=1 C_INCLUDE_PATH=$tensorflow/include LIBRARY_PATH=$tensorflow/link:$tensorflow/lib/tensorflow \
 	LD_LIBRARY_PATH=$tensorflow/lib/tensorflow LD_RUN_PATH=$run_path \
-	go build -ldflags "$ldflags" -o "$out/bin/footfall-node" ./cmd/footfall-node
+	go build -ldflags "$ldflags" -o "$out/bin/" ./cmd/footfall ./cmd/footfall-node
 
 {
 	printf 'go %s\n' "$(go env GOROOT)"

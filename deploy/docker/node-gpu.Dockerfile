@@ -19,8 +19,6 @@ RUN go mod download
 COPY --from=tensorflow /tensorflow /tensorflow
 COPY . .
 ARG VERSION=unknown
-# Without the paths of the machine that builds.
-ARG GO_FLAGS=-trimpath
 RUN deploy/docker/build.sh "$VERSION" /tensorflow /out
 
 FROM debian:12.11-slim AS root

@@ -11,7 +11,7 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 ARG VERSION=unknown
-RUN CGO_ENABLED=0 GOFLAGS=-buildvcs=false go build -ldflags "-s -w -X main.version=$VERSION" -o /binaries/footfall ./cmd/footfall
+RUN CGO_ENABLED=0 GOFLAGS="$(tools/scripts/goflags.sh)" go build -ldflags "-s -w -X main.version=$VERSION" -o /binaries/footfall ./cmd/footfall
 
 FROM python:3.11.13-slim-bookworm
 ARG VERSION=unknown

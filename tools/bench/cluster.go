@@ -52,10 +52,6 @@ func (s *Suite) cluster(ctx context.Context) error {
 
 // withCluster starts a broker and a database, configures nodes without starting them, and calls do.
 func (s *Suite) withCluster(ctx context.Context, name string, do func(*clusterBench) error) (err error) {
-	if s.Node == nil {
-		s.say("skipped: the path of the node's program is unknown")
-		return nil
-	}
 	dir, remove, err := s.dir(name)
 	if err != nil {
 		return err
@@ -76,7 +72,7 @@ func (s *Suite) withCluster(ctx context.Context, name string, do func(*clusterBe
 	}
 	after := context.WithoutCancel(ctx)
 	defer func() { err = errors.Join(err, servers.Stop(after)) }()
-	nodes, err := local.NewNodes(clusterSize+1, local.NodeOptions{Dir: dir, Command: s.Node, Settings: servers.Settings(map[string]string{
+	nodes, err := local.NewNodes(clusterSize+1, local.NodeOptions{Dir: dir, Command: s.nodeCommand, Settings: servers.Settings(map[string]string{
 		"node.roles": config.RoleShards, "shards": strconv.Itoa(shards), "clock": "driven",
 	})})
 	if err != nil {

@@ -128,10 +128,7 @@ func (s *Suite) driftInEvidently(ctx context.Context, python string, usual, now 
 
 // countersOf adds what the live counters of a model's inputs take of the CPU time for scoring.
 func (s *Suite) countersOf(ctx context.Context) (err error) {
-	if s.Scorer == nil {
-		return nil
-	}
-	scorer, stop, err := s.Scorer(ctx, "purchase_prediction") // the fastest model
+	scorer, stop, err := s.startScorer(ctx, "purchase_prediction") // the fastest model
 	if err != nil {
 		return err
 	}

@@ -124,10 +124,7 @@ func (s *Suite) ingest(ctx context.Context) error {
 	s.add(Row{
 		Group: "ingest", Name: name + ", whole machine", Value: plain.rate, Unit: "events/s", Limit: limit * 2, Against: "plain loop on two cores",
 	}.atLeast(400_000, "400k"))
-	if s.Scorer == nil {
-		return nil
-	}
-	scorer, closeScorer, err := s.Scorer(ctx, "purchase_prediction")
+	scorer, closeScorer, err := s.startScorer(ctx, "purchase_prediction")
 	if err != nil {
 		return err
 	}

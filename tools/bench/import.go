@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -43,7 +42,7 @@ func (s *Suite) importFile(ctx context.Context) error {
 			cpu   func() (time.Duration, error)
 		}{
 			{&own, func() (time.Duration, error) { return gatherOrders(ctx, dir, path, n) }},
-			{&other, func() (time.Duration, error) { return runDuckDB(ctx, path, n) }},
+			{&other, func() (time.Duration, error) { return groupInDuckDB(ctx, path, n) }},
 			{&events, func() (time.Duration, error) { return convertOrders(ctx, dir, path, n) }},
 		} {
 			if m.rates == &other && peer == "" {
@@ -171,43 +170,20 @@ func duckDBVersion(ctx context.Context) string {
 	return strings.TrimSpace(string(out))
 }
 
-// groupInDuckDB gathers the lines of each order to lists. It keeps the orders in a table, since DuckDB does not even read columns that a query does
-// not need in the end. Of several ways to write it, this is the fastest: a list of structs takes longer.
-const groupInDuckDB = `
-import duckdb, json, resource, sys
-def cpu():
-    r = resource.getrusage(resource.RUSAGE_SELF)
-    return r.ru_utime + r.ru_stime
-db = duckdb.connect()
-db.execute("set preserve_insertion_order = false")
-db.execute("set enable_progress_bar = false")
-before = cpu()
-db.execute("""create table orders as
-    select InvoiceNo, min(InvoiceDate) as placed, any_value(CustomerID) as customer, list(StockCode) as products, list(Quantity) as quantities,
-        list(UnitPrice) as prices
-    from read_csv(?) group by InvoiceNo""", [sys.argv[1]])
-used = cpu() - before
-lines, = db.execute("select sum(len(products)) from orders").fetchone()
-print(json.dumps({"lines": int(lines), "cpu": used}))
-`
+// groupLinesSQL groups the lines of each order into lists. It stores the orders in a table, because
+// DuckDB skips columns that a query does not need. A list of structs would be slower.
+const groupLinesSQL = `SET preserve_insertion_order = false;
+CREATE TABLE orders AS
+    SELECT InvoiceNo, min(InvoiceDate) AS placed, any_value(CustomerID) AS customer, list(StockCode) AS products,
+        list(Quantity) AS quantities, list(UnitPrice) AS prices
+    FROM read_csv('%s') GROUP BY InvoiceNo;
+SELECT sum(len(products)) FROM orders;`
 
-// runDuckDB reads the lines and gathers them to orders with DuckDB, and returns the CPU time without that of its start.
-func runDuckDB(ctx context.Context, path string, n int) (time.Duration, error) {
-	cmd := python(ctx, "-c", groupInDuckDB, path)
-	cmd.Stderr = os.Stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return 0, fmt.Errorf("DuckDB: %w", err)
+// groupInDuckDB groups a file of n lines into orders with DuckDB, and returns the CPU time.
+func groupInDuckDB(ctx context.Context, path string, n int) (time.Duration, error) {
+	lines, cpu, err := runDuckDB(ctx, filepath.Dir(path), fmt.Sprintf(groupLinesSQL, filepath.Base(path)))
+	if err == nil && lines != int64(n) {
+		err = fmt.Errorf("DuckDB found %d lines, not %d", lines, n)
 	}
-	var result struct {
-		Lines int
-		CPU   float64
-	}
-	if err := json.Unmarshal(out, &result); err != nil {
-		return 0, fmt.Errorf("DuckDB printed %q: %w", out, err)
-	}
-	if result.Lines != n {
-		return 0, fmt.Errorf("DuckDB found %d lines, not %d", result.Lines, n)
-	}
-	return time.Duration(result.CPU * float64(time.Second)), nil
+	return cpu, err
 }

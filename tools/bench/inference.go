@@ -16,12 +16,6 @@ import (
 	"footfall/node/config"
 )
 
-// Raw runs models directly in TensorFlow, as the limit for the inference service.
-type Raw interface {
-	// Open loads a model by name.
-	Open(ctx context.Context, model string) (inference.Session, *inference.Contract, error)
-}
-
 const (
 	// requestRows is the number of rows in a shard's request.
 	requestRows = actors.ScoreRows
@@ -36,9 +30,6 @@ const (
 // session and the same batch size, and measures the latency of single requests on a device that is
 // not busy.
 func (s *Suite) inferenceActors(ctx context.Context) error {
-	if s.Scorer == nil || s.Raw == nil {
-		return nil
-	}
 	for _, m := range []struct{ name, about string }{
 		{"purchase_prediction", "Dense"},
 		{"purchase_sequence", "LSTM"},
@@ -54,12 +45,12 @@ func (s *Suite) inferenceActors(ctx context.Context) error {
 }
 
 func (s *Suite) inferenceModel(ctx context.Context, model, about string) (err error) {
-	session, contract, err := s.Raw.Open(ctx, model)
+	session, contract, err := s.openSession(ctx, model)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, session.Close()) }()
-	scorer, stop, err := s.Scorer(ctx, model)
+	scorer, stop, err := s.startScorer(ctx, model)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"strconv"
 	"syscall"
 	"time"
@@ -26,10 +25,6 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 	"github.com/spf13/pflag"
-
-	"footfall/actors"
-	"footfall/deploy/local"
-	"footfall/node/config"
 )
 
 func main() {
@@ -49,10 +44,13 @@ func run(ctx context.Context, args []string) error {
 	s := &Suite{Progress: func(text string) { fmt.Fprintln(os.Stderr, text) }}
 	flags := pflag.NewFlagSet("bench", pflag.ContinueOnError)
 	results := flags.String("results", "build/bench.json", "file for the results, as JSON")
-	models := flags.String("models", "models", "directory of the models")
-	bin := flags.String("bin", "bin", "directory with the footfall and footfall-node binaries to measure")
+	flags.StringVar(&s.Models, "models", "models", "directory of the models")
+	flags.StringVar(&s.Bin, "bin", "bin", "directory with the footfall and footfall-node binaries to measure")
 	flags.BoolVar(&s.Quick, "quick", false, "run everything ten times smaller: a smoke test, not a measurement")
 	flags.StringVar(&s.Dir, "dir", "", "directory for temporary logs and stores (default: the system's)")
+	flags.IntVar(&s.Shop.Customers, "customers", 100_000, "shop: number of customers")
+	flags.StringVar(&s.Shop.Against, "against", "", "shop: directory with the binaries of a second build to compare with")
+	flags.IntVar(&s.Shop.Rounds, "rounds", 1, "shop: interleaved runs of each build; rows show medians")
 	flags.Usage = func() {
 		fmt.Fprint(os.Stderr, "Benchmark Footfall on this machine. Without a NAME, all benchmarks run.\n\nUsage: bench [flags] [NAME…]\n\n")
 		for _, b := range benchmarks {
@@ -62,19 +60,6 @@ func run(ctx context.Context, args []string) error {
 	}
 	if err := flags.Parse(args); err != nil {
 		return err
-	}
-	s.Scorer = func(ctx context.Context, names ...string) (actors.Scorer, func() error, error) {
-		return startModels(ctx, *models, names, config.Default().InferenceThreads)
-	}
-	s.Raw = rawModels{*models}
-	s.Versions = func(ctx context.Context, model string) (Versions, func() error, error) {
-		return startVersions(ctx, *models, model)
-	}
-	s.Part = func(ctx context.Context, cores []int, part Part) (*Running, error) {
-		return startPart(ctx, *models, cores, part)
-	}
-	s.Node = func(file string) local.Command {
-		return local.Command{Path: filepath.Join(*bin, "footfall-node"), Args: []string{"--config", file}, Env: os.Environ()}
 	}
 	if err := s.Run(ctx, flags.Args()...); err != nil {
 		return err

@@ -203,9 +203,6 @@ func together(parts ...*Running) ([]Done, error) {
 // of the events and half of the rows add up to 1. Other processes on the machine distort that. The
 // same share by CPU time then still shows how much the two slow each other down.
 func (s *Suite) threads(ctx context.Context) error {
-	if s.Part == nil {
-		return nil
-	}
 	all, err := cores()
 	if err != nil {
 		return err
@@ -219,7 +216,7 @@ func (s *Suite) threads(ctx context.Context) error {
 		var parts []*Running
 		for _, w := range what {
 			w.part.Limit = limit
-			p, err := s.Part(ctx, w.cores, w.part)
+			p, err := s.startPart(ctx, w.cores, w.part)
 			if err != nil {
 				return d, err
 			}

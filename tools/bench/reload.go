@@ -50,10 +50,7 @@ func (r *reloader) reload(ctx context.Context) error {
 // reloading measures the memory that reloads leave behind, and the latency of single rows during
 // reloads.
 func (s *Suite) reloading(ctx context.Context, model, about string) (err error) {
-	if s.Versions == nil {
-		return nil
-	}
-	v, stop, err := s.Versions(ctx, model)
+	v, stop, err := s.startVersions(ctx, model)
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"footfall/actors"
+	"github.com/google/renameio/v2"
+
 	"footfall/deploy/local"
 )
 
@@ -36,8 +37,7 @@ type Row struct {
 	Met    *bool  `json:"met,omitempty"`
 }
 
-// Suite runs benchmarks and collects their results in Rows. It skips benchmarks whose functions are
-// nil.
+// Suite runs benchmarks and collects their results in Rows.
 type Suite struct {
 	// Dir is the folder for logs and stores, made if there is none. The suite removes its files.
 	Dir string
@@ -46,18 +46,13 @@ type Suite struct {
 	Quick bool
 	// Progress, if not nil, is called with a line about each step.
 	Progress func(text string)
-	// Scorer starts the inference service with some models; nil without TensorFlow, like Raw and
-	// Versions.
-	Scorer func(ctx context.Context, models ...string) (actors.Scorer, func() error, error)
-	// Raw runs models without the inference service.
-	Raw Raw
-	// Versions starts the inference service with two versions of a model.
-	Versions func(ctx context.Context, model string) (Versions, func() error, error)
-	// Part starts a part of the benchmark threads as a child process on these cores only.
-	Part func(ctx context.Context, cores []int, part Part) (*Running, error)
-	// Node returns the command that runs a node with a configuration file.
-	Node   func(configFile string) local.Command
+	// Bin is the directory with the footfall and footfall-node binaries to measure.
+	Bin string
+	// Models is the directory of the models.
+	Models string
 	Logger *slog.Logger
+	// Shop configures the benchmark "shop".
+	Shop ShopOptions
 
 	Rows []Row
 }
@@ -67,6 +62,7 @@ var benchmarks = []struct {
 	name, about string
 	run         func(*Suite, context.Context) error
 }{
+	{"shop", "a large shop on the built node with default settings and all models: loading, then live orders", (*Suite).shop},
 	{"decode", "decoding events from protobuf", (*Suite).decode},
 	{"fold", "decoding and folding events in a plain loop: the limit for ingest", (*Suite).foldLoop},
 	{"ingest", "events through the durable log, shards and checkpoints", (*Suite).ingest},
@@ -91,23 +87,14 @@ var benchmarks = []struct {
 	{"operate", "draining a node and restoring a backup, with a million customers", (*Suite).operate},
 }
 
-// Names returns the name of each benchmark and what it measures.
-func Names() [][2]string {
-	var out [][2]string
-	for _, b := range benchmarks {
-		out = append(out, [2]string{b.name, b.about})
-	}
-	return out
-}
-
 // Run runs the named benchmarks, by default all.
 func (s *Suite) Run(ctx context.Context, names ...string) error {
+	var known []string
+	for _, b := range benchmarks {
+		known = append(known, b.name)
+	}
 	for _, name := range names {
-		if !slices.ContainsFunc(Names(), func(n [2]string) bool { return n[0] == name }) {
-			var known []string
-			for _, n := range Names() {
-				known = append(known, n[0])
-			}
+		if !slices.Contains(known, name) {
 			return fmt.Errorf("there is no benchmark %q: choose from %s", name, strings.Join(known, ", "))
 		}
 	}
@@ -130,6 +117,11 @@ func (s *Suite) Run(ctx context.Context, names ...string) error {
 		}
 	}
 	return nil
+}
+
+// nodeCommand returns the command that runs the built node with a configuration file.
+func (s *Suite) nodeCommand(configFile string) local.Command {
+	return local.Command{Path: filepath.Join(s.Bin, "footfall-node"), Args: []string{"--config", configFile}, Env: os.Environ()}
 }
 
 func (s *Suite) say(format string, args ...any) {
@@ -211,7 +203,7 @@ func ThisMachine() Machine {
 	return m
 }
 
-// WriteJSON writes the results to a file in one step.
+// WriteJSON atomically writes the results to a file.
 func (s *Suite) WriteJSON(path string, now time.Time) error {
 	b, err := json.MarshalIndent(Results{Time: now, Machine: ThisMachine(), Quick: s.Quick, Rows: s.Rows}, "", "  ")
 	if err != nil {
@@ -220,11 +212,7 @@ func (s *Suite) WriteJSON(path string, now time.Time) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	tmp := path + ".tmp"
-	if err := os.WriteFile(tmp, append(b, '\n'), 0o644); err != nil {
-		return err
-	}
-	return os.Rename(tmp, path)
+	return renameio.WriteFile(path, append(b, '\n'), 0o644)
 }
 
 // usage is the time, and the CPU time of this process, at one moment.

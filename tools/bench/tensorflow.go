@@ -22,7 +22,12 @@ import (
 	"footfall/node/config"
 )
 
-// startModels serves only the named ones of the models in dir.
+// startScorer starts the inference service with one model and default settings.
+func (s *Suite) startScorer(ctx context.Context, model string) (_ actors.Scorer, stop func() error, err error) {
+	return startModels(ctx, s.Models, []string{model}, config.Default().InferenceThreads)
+}
+
+// startModels starts the inference service with the named models of dir.
 func startModels(ctx context.Context, dir string, names []string, threads int) (_ actors.Scorer, done func() error, err error) {
 	return startCopies(ctx, threads, func(only string) error {
 		for _, name := range names {
@@ -45,10 +50,10 @@ func (v twoVersions) Promote(ctx context.Context, version string) error {
 	return err
 }
 
-// startVersions serves the first version of a model in dir, and has a copy of it for the second.
-func startVersions(ctx context.Context, dir, model string) (_ Versions, done func() error, err error) {
+// startVersions serves the first version of a model, with a copy of it as the second version.
+func (s *Suite) startVersions(ctx context.Context, model string) (_ Versions, done func() error, err error) {
 	scorer, done, err := startCopies(ctx, config.Default().InferenceThreads, func(only string) error {
-		first := filepath.Join(dir, model, "1")
+		first := filepath.Join(s.Models, model, "1")
 		text, err := os.ReadFile(filepath.Join(first, "model.yaml"))
 		if err != nil {
 			return err
@@ -97,11 +102,9 @@ func startCopies(ctx context.Context, threads int, fill func(dir string) error) 
 	return s, func() error { return errors.Join(s.Close(), remove()) }, nil
 }
 
-// rawModels opens models without the actors around them.
-type rawModels struct{ dir string }
-
-func (m rawModels) Open(ctx context.Context, model string) (inference.Session, *inference.Contract, error) {
-	dir := filepath.Join(m.dir, model, "1")
+// openSession loads a model without the inference actors around it.
+func (s *Suite) openSession(ctx context.Context, model string) (inference.Session, *inference.Contract, error) {
+	dir := filepath.Join(s.Models, model, "1")
 	c, err := inference.ReadContract(dir)
 	if err != nil {
 		return nil, nil, err
@@ -118,12 +121,12 @@ func (m rawModels) Open(ctx context.Context, model string) (inference.Session, *
 var partModels = []string{"purchase_prediction", "purchase_sequence"}
 
 // startPart starts this program as a part of a benchmark.
-func startPart(ctx context.Context, models string, cores []int, part Part) (*Running, error) {
+func (s *Suite) startPart(ctx context.Context, cores []int, part Part) (*Running, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, self, "part", "--models", models, "--threads", strconv.Itoa(part.Threads), "--limit", part.Limit.String(),
+	cmd := exec.CommandContext(ctx, self, "part", "--models", s.Models, "--threads", strconv.Itoa(part.Threads), "--limit", part.Limit.String(),
 		"--fold="+strconv.FormatBool(part.Fold), "--score="+strconv.FormatBool(part.Score))
 	cmd.Stderr = os.Stderr
 	return StartPart(cmd, cores)

@@ -33,10 +33,6 @@ import (
 
 // trackers measures what calls of tracker SDKs and connected browsers cost a node.
 func (s *Suite) trackers(ctx context.Context) error {
-	if s.Node == nil {
-		s.say("skipped: the path of the node's program is unknown")
-		return nil
-	}
 	return errors.Join(s.trackerCalls(ctx), s.browsers(ctx, false), s.browsers(ctx, true))
 }
 
@@ -62,7 +58,7 @@ func (s *Suite) withNode(ctx context.Context, secure bool, do func(*webNode) err
 	}
 	defer ports.Release()
 	n := &webNode{debug: local.Address(ports.Next())}
-	o := local.NodeOptions{Name: "n1", Dir: dir, Command: s.Node, Settings: map[string]string{
+	o := local.NodeOptions{Name: "n1", Dir: dir, Command: s.nodeCommand, Settings: map[string]string{
 		"node.roles": config.RoleShards, "shards": strconv.Itoa(shards), "debug.listen": n.debug, "warehouse.url": "",
 		"log.url": "pebble:" + filepath.Join(dir, "log"), "store.url": "pebble:" + filepath.Join(dir, "store"), "limits.connections": "0",
 	}}

@@ -14,7 +14,7 @@ tensorflow=$root/.venv/tensorflow
 wheel=$(cat "$tensorflow/wheel")
 
 printf 'export CGO_ENABLED=1\n'
-printf 'export GOFLAGS=%q\n' "${GOFLAGS-}"
+printf 'export GOFLAGS=%q\n' "$("$root/tools/scripts/goflags.sh")"
 printf 'export C_INCLUDE_PATH=%q\n' "$tensorflow/include"
 printf 'export LIBRARY_PATH=%q\n' "$tensorflow/lib"
 printf 'export LD_RUN_PATH=%q\n' "$wheel"

@@ -2,11 +2,13 @@
 # Builds everything that users install into build/release/VERSION, with checksums, and signs these with KEY, a private key
 # in PEM format. docs/releases.md shows how to make a key, and how to verify a release.
 #
-# PLATFORMS are the systems for which it builds the command line alone, GO_FLAGS the flags of go build.
+# PLATFORMS are the systems for which it builds the command line alone.
 set -euo pipefail
 # shellcheck source=tools/scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
 cd "$root"
+GOFLAGS=$(tools/scripts/goflags.sh)
+export GOFLAGS
 
 version=$(tools/scripts/version.sh)
 out=$root/build/release/$version
@@ -37,7 +39,7 @@ say "building release $version (some minutes; the first time more)"
 	cd deploy/check
 	# The packages of this module do not link TensorFlow.
 	go run ./release -top "$root" -out "$out" -version "$version" \
-		-platforms "${PLATFORMS-linux/arm64 darwin/arm64}" -go-flags "${GO_FLAGS--trimpath}" \
+		-platforms "${PLATFORMS-linux/arm64 darwin/arm64}" \
 		-created "$(git -c "safe.directory=$root" log -1 --format=%ct 2>/dev/null || echo 0)"
 )
 

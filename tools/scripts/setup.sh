@@ -56,7 +56,7 @@ python=$(tools/scripts/python.sh)
 
 need_gb=3
 [ "$lock" = training/requirements.txt ] || need_gb=12
-rm -rf .venv
+rm -rf .venv bin/footfall-node # the binary holds the path of the previous .venv
 free_gb=$(($(df -Pk . | awk 'NR == 2 { print $4 }') / 1024 / 1024))
 [ "$free_gb" -ge "$need_gb" ] ||
 	die "TensorFlow needs $need_gb GB of free disk and $root has $free_gb: free some, or clone to another disk"
@@ -72,8 +72,9 @@ fi
 say "setting up .venv from $lock (about half a minute beyond the download of 300 MB, once)"
 "$python" -m venv .venv
 # Only wheels, with the hashes of the lock file. The lock file is complete, so --no-deps skips the resolver.
+# Python compiles the few modules that are used on their first import; compiling all of them takes minutes.
 .venv/bin/python -m pip install --quiet --disable-pip-version-check --no-input \
-	--require-hashes --only-binary=:all: --no-deps --requirement "$lock" >&2 ||
+	--require-hashes --only-binary=:all: --no-deps --no-compile --requirement "$lock" >&2 ||
 	die "pip could not install $lock (see above): check the network and the disk, then run the same command again"
 
 # --- The C library --------------------------------------------------------------------------------------------------------

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Installs a Go tool with a fixed version into .tools/bin, unless it is there already.
+# Installs a pinned version of a Go tool into .tools/bin, unless it is there already. With micromamba it takes
+# conda-forge's build, which saves minutes; otherwise it builds the tool from source.
 #
 #	tools/scripts/tool.sh buf github.com/bufbuild/buf/cmd/buf v1.75.0
 #
@@ -22,6 +23,13 @@ installed && exit 0
 
 say "installing $name $version (once)"
 rm -f "$tools/$name@"*
+if have micromamba && rm -rf "$tools/$name" &&
+	micromamba create --yes --quiet --prefix "$tools/$name" --channel conda-forge "$name=${version#v}" >/dev/null 2>&1; then
+	ln -sfn "../$name/bin/$name" "$tools/bin/$name"
+	touch "$stamp"
+	exit
+fi
+rm -f "$tools/bin/$name"
 # Outside the module, so that its requirements do not affect the tool, and without the flags that link TensorFlow.
 (cd "$tools" && CGO_ENABLED=0 GOFLAGS=-mod=mod GOBIN="$tools/bin" go install "$package@$version") ||
 	die "$name $version could not be installed (see above): check the network, then run the same command again"

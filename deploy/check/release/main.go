@@ -29,8 +29,6 @@ type release struct {
 	top, out, version string
 	// platforms are the systems for which the command line is built, such as darwin/arm64.
 	platforms []string
-	// goFlags are flags of go build for all programs.
-	goFlags string
 	// created is the time of the commit, so that equal sources give equal files.
 	created time.Time
 }
@@ -42,7 +40,6 @@ func main() {
 	flag.StringVar(&r.out, "out", "", "folder of the results")
 	flag.StringVar(&r.version, "version", "", "version")
 	platforms := flag.String("platforms", "", "systems for the command line, such as \"linux/arm64\"")
-	flag.StringVar(&r.goFlags, "go-flags", "", "flags of go build")
 	flag.Int64Var(&created, "created", 0, "time of the commit in seconds since 1970")
 	registry := flag.String("registry", "", "registry to push to; empty: build")
 	key := flag.String("key", "", "file with the private key that signs what is pushed")
@@ -71,7 +68,7 @@ func (r *release) build(ctx context.Context) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	node, err := image.Build(ctx, filepath.Join(r.top, "deploy/docker/node.Dockerfile"), r.top, dir, map[string]string{"VERSION": r.version, "GO_FLAGS": r.goFlags})
+	node, err := image.Build(ctx, filepath.Join(r.top, "deploy/docker/node.Dockerfile"), r.top, dir, map[string]string{"VERSION": r.version})
 	if err != nil {
 		return err
 	}
@@ -112,7 +109,7 @@ func (r *release) writeCommandLine(ctx context.Context, node *image.Image, dir, 
 	file := filepath.Join(dir, system, machine, "footfall")
 	build := exec.CommandContext(ctx, "go", "build", "-ldflags", "-s -w -X main.version="+r.version, "-o", file, "./cmd/footfall")
 	build.Dir = r.top
-	build.Env = append(os.Environ(), "GOFLAGS=-buildvcs=false "+r.goFlags, "CGO_ENABLED=0", "GOOS="+system, "GOARCH="+machine)
+	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+system, "GOARCH="+machine)
 	build.Stderr = os.Stderr
 	if err := build.Run(); err != nil {
 		return err

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs a command that is mostly quick. If it takes longer, it says what is going on, and then once a minute.
 #
-#	tools/scripts/patiently.sh "building both binaries (about five minutes on two cores; later builds take seconds)" go build …
+#	tools/scripts/progress.sh "building both binaries (about five minutes on two cores; later builds take seconds)" go build …
 set -euo pipefail
 # shellcheck source=tools/scripts/lib.sh
 . "$(dirname "$0")/lib.sh"

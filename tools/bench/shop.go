@@ -1,0 +1,216 @@
+package main
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/dustin/go-humanize"
+)
+
+// ShopOptions configure the benchmark "shop". It measures built binaries from the outside, through
+// the command line, HTTP and /proc, so it can compare any two builds.
+type ShopOptions struct {
+	// Customers is the size of the shop. A customer has six orders of three lines on average.
+	Customers int
+	// Against, if not empty, is the directory of a second build to compare with.
+	Against string
+	// Rounds is how often each build runs. Builds are interleaved, and rows show medians.
+	Rounds int
+}
+
+// shopSQL writes the shop's order lines to large-shop.csv.
+//
+//go:embed shop.sql
+var shopSQL string
+
+// duckDBLoadSQL is the baseline for loading: the same file to Parquet tables of lines and orders.
+const duckDBLoadSQL = `
+CREATE TABLE lines AS FROM read_csv('large-shop.csv');
+COPY lines TO 'lines.parquet';
+COPY (SELECT order_id, any_value(customer_id), min(order_date), any_value(store_id), sum(quantity * price)
+      FROM lines GROUP BY order_id) TO 'orders.parquet';
+SELECT count(*) FROM lines;`
+
+// shopFile is the generated order file.
+type shopFile struct {
+	path  string
+	lines int64
+	// duckDBCPU is the CPU time of duckDBLoadSQL.
+	duckDBCPU time.Duration
+}
+
+// shop loads a large shop into a node with default settings and all models, then sends live orders.
+func (s *Suite) shop(ctx context.Context) error {
+	dir, remove, err := s.dir("shop")
+	if err != nil {
+		return err
+	}
+	defer remove()
+	file, err := generateShop(ctx, dir, s.size(s.Shop.Customers))
+	if err != nil {
+		return err
+	}
+	builds := []string{s.Bin}
+	if s.Shop.Against != "" {
+		builds = append(builds, s.Shop.Against)
+	}
+	runs := make([][][]Row, len(builds)) // by build, round and row
+	for range max(s.Shop.Rounds, 1) {
+		for i, bin := range builds {
+			rows, err := s.runShop(ctx, bin, file)
+			if err != nil {
+				return fmt.Errorf("the build in %s: %w", bin, err)
+			}
+			runs[i] = append(runs[i], rows)
+		}
+	}
+	medianOf := func(build, row int) float64 {
+		var values []float64
+		for _, rows := range runs[build] {
+			values = append(values, rows[row].Value)
+		}
+		return middle(values)
+	}
+	for i, row := range runs[0][0] {
+		row.Value = medianOf(0, i)
+		if len(builds) > 1 {
+			row.Limit, row.Against = medianOf(1, i), "the other build"
+		}
+		s.add(row)
+	}
+	return nil
+}
+
+// generateShop writes the order file into dir and measures DuckDB on it.
+func generateShop(ctx context.Context, dir string, customers int) (file shopFile, err error) {
+	if _, _, err := runDuckDB(ctx, dir, fmt.Sprintf("SET VARIABLE customers = %d;\n%s", customers, shopSQL)); err != nil {
+		return file, err
+	}
+	file.path = filepath.Join(dir, "large-shop.csv")
+	file.lines, file.duckDBCPU, err = runDuckDB(ctx, dir, duckDBLoadSQL)
+	return file, err
+}
+
+// runDuckDB runs SQL in dir. It returns the number that the last statement yields, and DuckDB's CPU
+// time without the start of Python.
+func runDuckDB(ctx context.Context, dir, sql string) (result int64, cpu time.Duration, err error) {
+	const script = `import duckdb, sys, time
+duckdb.execute("SET enable_progress_bar = false")
+start = time.process_time_ns()
+print(duckdb.execute(sys.argv[1]).fetchone()[0], time.process_time_ns() - start)`
+	cmd := python(ctx, "-c", script, sql)
+	cmd.Dir, cmd.Stderr = dir, os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return 0, 0, fmt.Errorf("DuckDB: %w", err)
+	}
+	_, err = fmt.Sscan(string(out), &result, &cpu)
+	return result, cpu, err
+}
+
+// runShop measures one build on a new node and returns the same rows for every build.
+func (s *Suite) runShop(ctx context.Context, bin string, file shopFile) (rows []Row, err error) {
+	dir, remove, err := s.dir("shop-node")
+	if err != nil {
+		return nil, err
+	}
+	defer remove()
+	n, err := s.startShopNode(ctx, bin, dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, n.Close()) }()
+
+	s.say("shop: %s loads %s order lines", bin, humanize.Comma(file.lines))
+	if rows, err = s.loadShop(ctx, n, file); err != nil {
+		return nil, fmt.Errorf("loading: %w", err)
+	}
+	for _, load := range liveLoads {
+		s.say("shop: %s, live orders, %s", bin, load.name)
+		more, err := s.sendLiveOrders(ctx, n, load)
+		if err != nil {
+			return nil, fmt.Errorf("live orders, %s: %w", load.name, err)
+		}
+		rows = append(rows, more...)
+	}
+	return rows, nil
+}
+
+// loadShop imports the order file and measures until the node is idle.
+func (s *Suite) loadShop(ctx context.Context, n *shopNode, file shopFile) ([]Row, error) {
+	before, err := n.sample()
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.CommandContext(ctx, filepath.Join(n.bin, "footfall"), "import", file.path, "--yes", "--node", n.GRPC)
+	cmd.Dir = n.dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("footfall import: %w\n%s", err, out)
+	}
+	commandEnded := time.Since(before.at)
+	commandCPU := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	commandWritten := float64(cmd.ProcessState.SysUsage().(*syscall.Rusage).Oublock * 512)
+
+	n.lines = file.lines
+	quiet := loadingQuiet
+	if s.Quick {
+		quiet = liveQuiet
+	}
+	total, err := n.finishWork(ctx, before, quiet)
+	if err != nil {
+		return nil, err
+	}
+	if err := n.checkScores(ctx); err != nil {
+		return nil, err
+	}
+	kept, err := directorySize(filepath.Join(n.dir, "data"))
+	cpu := total.cpu + commandCPU
+	row := func(name string, value float64, unit string) Row {
+		return Row{Group: "shop: loading", Name: name, Value: value, Unit: unit}
+	}
+	return []Row{
+		row("loading "+humanize.Comma(int64(s.size(s.Shop.Customers)))+" customers: CPU until idle", cpu.Seconds(), "s"),
+		row("  of that in the command", commandCPU.Seconds(), "s"),
+		row("  against DuckDB making Parquet of the file ("+strconv.FormatFloat(file.duckDBCPU.Seconds(), 'f', 1, 64)+" s)",
+			cpu.Seconds()/file.duckDBCPU.Seconds(), "times"),
+		row("  the command ends after", commandEnded.Seconds(), "s"),
+		row("  the warehouse is complete after", total.warehouse.Seconds(), "s"),
+		row("  the node is idle after", total.wall.Seconds(), "s"),
+		row("  peak resident memory of the node", total.peakMemory/(1<<20), "MiB"),
+		row("  written to disk", (total.written+commandWritten)/1e6, "MB"),
+		row("  kept on disk", float64(kept)/1e6, "MB"),
+	}, err
+}
+
+// directorySize returns the total size of the files below dir in bytes.
+func directorySize(dir string) (size int64, err error) {
+	err = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
+		var info fs.FileInfo
+		if err == nil && !entry.IsDir() {
+			if info, err = entry.Info(); err == nil {
+				size += info.Size()
+			}
+		}
+		if errors.Is(err, fs.ErrNotExist) && size > 0 { // deleted by a compaction
+			return nil
+		}
+		return err
+	})
+	return size, err
+}
+
+// withoutSettings removes the variables that would override a node's default settings.
+func withoutSettings(environ []string) []string {
+	return slices.DeleteFunc(environ, func(v string) bool { return strings.HasPrefix(v, "FOOTFALL_") })
+}

@@ -1,0 +1,83 @@
+#!/usr/bin/env bash
+# Runs suites of slow tests; make test-all calls it. Each suite takes at most 15 minutes on two cores with
+# warm caches. Together they run every test of every package.
+#
+#	tools/scripts/test-all.sh [list | SUITE…]
+set -euo pipefail
+# shellcheck source=tools/scripts/lib.sh
+. "$(dirname "$0")/lib.sh"
+cd "$root"
+
+# Each line has a suite's name, its Go packages, and a description. The suite "core" gets every package
+# that no other line names, so a new package needs no entry.
+table='
+core      |                                          | fold, actors, ownership, stores, API: long random histories
+rabbitmq  | ./internal/rabbitmq/... ./deploy/local/... | the log on RabbitMQ: killed brokers, trimming, alarms
+node      | ./node                                   | one node: repeated kill -9, full disks, slow brokers
+cluster   | ./node/clustertest                       | several nodes: hand-overs, rolling upgrades, fail-over
+leases    |                                          | leases on a machine that is overloaded for ten minutes
+chaos     | ./node/chaos                             | 20 rounds of random faults under load
+models    | ./inference/... ./internal/learning/... ./cmd/footfall-node | roll-outs, retraining, the inference protocol
+training  |                                          | the Python tests with full training runs
+commands  | ./cmd/footfall/... ./internal/warehouse/... | the command line, backups, object stores, Spark
+trackers  | ./internal/trackers/...                  | all tracker SDKs against a node
+docs      | ./docs/... ./deploy/grafana/...          | walkthroughs, recipes and dashboards against a cluster
+deploy    |                                          | a release, and the chart in a Kubernetes API server
+notebooks |                                          | every notebook against the demo
+bench     | ./tools/bench                            | a small run of every benchmark
+race      |                                          | the quick tests with the race detector
+'
+
+# column N [SUITE] prints a column of the table, for one suite or for all.
+column() { awk -F ' *[|] *' -v n="$1" -v suite="${2-}" 'NF && (suite == "" || $1 == suite) { print $n }' <<<"$table"; }
+
+go_test() (
+	eval "$(tools/scripts/env.sh)"
+	FOOTFALL_BUILT=1 go test -vet=off -count 1 -timeout 30m "$@"
+)
+
+# The race detector cannot check TensorFlow's C code.
+packages_without_tensorflow() {
+	go list -test -f '{{.ImportPath}} {{join .Deps " "}} ' ./... | awk '
+		$1 ~ /\.test$/ && !index($0, " github.com/galeone/tensorflow/tensorflow/go ") { sub(/\.test$/, "", $1); print $1 }'
+}
+
+# shellcheck disable=SC2046 # package lists are split into words
+run_suite() {
+	export FOOTFALL_HEAVY=1
+	case $1 in
+	core) go_test $(comm -23 <(go list ./... | sort) <(go list $(column 2) | sort)) ;;
+	cluster) go_test -skip TestLeasesOnBusyMachine $(column 2 cluster) ;;
+	leases) go_test -run TestLeasesOnBusyMachine $(column 2 cluster) ;;
+	chaos) FOOTFALL_CHAOS_ROUNDS=20 go_test $(column 2 chaos) ;;
+	models) make oip-client && go_test $(column 2 models) ;;
+	training) make lab test-python ;;
+	commands) make spark && go_test $(column 2 commands) ;;
+	trackers) make tracker-sdks-all && go_test $(column 2 trackers) ;;
+	docs) tools/scripts/servers.sh maven && go_test $(column 2 docs) ;;
+	deploy) make test-deploy ;;
+	notebooks) make notebooks ;;
+	race) FOOTFALL_HEAVY='' go_test -race $(packages_without_tensorflow) ;;
+	*) go_test $(column 2 "$1") ;;
+	esac
+}
+
+if [ "${1-}" = list ]; then
+	awk -F ' *[|] *' 'NF { printf "  %-10s %s\n", $1, $3 }' <<<"$table"
+	exit
+fi
+
+# shellcheck disable=SC2046
+[ $# -gt 0 ] || set -- $(column 1)
+for suite; do
+	[ -n "$(column 1 "$suite")" ] || die "there is no suite $suite: choose from $(column 1 | xargs)"
+done
+
+failed=()
+for suite; do
+	say "suite $suite: $(column 3 "$suite")"
+	start=$SECONDS result=passed
+	(run_suite "$suite") || { result=FAILED && failed+=("$suite"); }
+	say "suite $suite $result in $((SECONDS - start)) s"
+done
+[ "${#failed[@]}" -eq 0 ] || die "failed suites: ${failed[*]}; repeat them with make test-all SUITE=\"${failed[*]}\""
