@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -467,7 +466,7 @@ func TestWallClockEndsDays(t *testing.T) {
 	})
 }
 
-func TestHistoryAndReplay(t *testing.T) {
+func TestHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
 		n.start()
@@ -487,20 +486,5 @@ func TestHistoryAndReplay(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, truncated)
 		require.Equal(t, []string{"b-4 applied 5", "b-9 applied 6", "b-9 repeated 6", "b-0 repeated 6"}, got)
-
-		// Replay passes the customers at each tick.
-		_, err = n.host.Tick(t.Context(), "2017-01-05")
-		require.NoError(t, err)
-		var days []string
-		err = Replay(t.Context(), n.cfg, messages.ShardOf("900", 4), n.log, n.store, func(day int32, _ *behavior.Calendar, each iter.Seq2[string, behavior.Record]) error {
-			for id, rec := range each {
-				if id == "900" {
-					days = append(days, fmt.Sprintf("%s %d", behavior.FormatDate(day), rec.Lifetime().Purchases))
-				}
-			}
-			return nil
-		})
-		require.NoError(t, err)
-		require.Equal(t, []string{"2017-01-05 6"}, days)
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
 
@@ -31,9 +30,6 @@ type replay struct {
 	only     map[string]bool
 	onEvent  func(id string, r *Result)
 	onForget func(id string)
-	// onDayEnd, if set, is called at the end of each day.
-	onDayEnd func(day int32) error
-	failed   error
 	// keepOutcomes records what becomes of the events, in parts.
 	keepOutcomes bool
 	parts        []messages.ShardValue
@@ -128,7 +124,7 @@ func (r *replay) run(ctx context.Context, next uint64) (again bool, err error) {
 			if r.fold.next == next {
 				break
 			}
-			if err := errors.Join(r.fold.record(&batch.Records[i], r), r.failed); err != nil {
+			if err := r.fold.record(&batch.Records[i], r); err != nil {
 				return false, err
 			}
 		}
@@ -208,31 +204,9 @@ func (r *replay) unreject(string) {}
 
 func (r *replay) pass(int, *footfallv1.Relay) {}
 
-func (r *replay) dayEnded(day int32) {
-	if r.onDayEnd != nil && r.failed == nil {
-		r.failed = r.onDayEnd(day)
-	}
-}
+func (r *replay) dayEnded(int32) {}
 
 func (r *replay) epochBegan(uint64, uint64) {}
-
-// Replay folds a shard's log again, from its base snapshot or its beginning to its end. It calls onDayEnd at the end of each day with the
-// customers at that time, without guests, in no order; a record is valid until onDayEnd returns. Training sets are made from it, so that they
-// equal what is served.
-func Replay(ctx context.Context, cfg Config, shard int, log store.Log, store store.CheckpointStore, onDayEnd func(day int32, cal *behavior.Calendar, each iter.Seq2[string, behavior.Record]) error) error {
-	cfg = cfg.withDefaults()
-	_, next, err := log.Bounds(ctx, shard)
-	if err != nil {
-		return err
-	}
-	r := replay{cfg: &cfg, shard: shard, log: log, store: store, poison: map[messages.Position]string{}}
-	r.onDayEnd = func(day int32) error { return onDayEnd(day, r.fold.calendar, r.eachCustomer) }
-	again, err := r.run(ctx, next)
-	if err == nil && again {
-		return fmt.Errorf("shard %d: folding %v panicked: %s", shard, r.fold.at, r.poison[r.fold.at])
-	}
-	return err
-}
 
 // eachCustomer yields the customers, without guests, in no order, by the names that answers show.
 func (r *replay) eachCustomer(yield func(string, behavior.Record) bool) {

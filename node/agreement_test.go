@@ -5,12 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/actors"
 	"footfall/behavior"
 	"footfall/internal/warehouse/export"
 	"footfall/messages"
@@ -31,7 +29,7 @@ func (e exported) Write(rows []export.Row) error {
 func (exported) Close() error { return nil }
 
 // TestExportHistoryAndCustomerAgree publishes a mixed history, and compares what a node says of each customer with the end of the customer's
-// history, with an export of the node's log, and with an export of the same events from a file.
+// history, and with an export of the same events from a file.
 func TestExportHistoryAndCustomerAgree(t *testing.T) {
 	c := testConfig(t.TempDir())
 	n := startNode(t, c)
@@ -105,18 +103,6 @@ func TestExportHistoryAndCustomerAgree(t *testing.T) {
 	n.unknown(t, "901")
 	n.stop(t)
 
-	// The log of the stopped node.
-	days := export.Days{Every: export.Daily}
-	n2, err := New(Options{Config: c, Version: "v-test", Logger: n.logger, Registry: prometheus.NewRegistry()})
-	require.NoError(t, err)
-	rows := exported{}
-	_, err = export.StoppedNode{
-		Config: actors.Config{Node: "offline", Shards: c.Shards, Location: c.Location, Currency: c.Currency, Now: time.Now}, Log: n2.storage.Log, Store: n2.storage.Store,
-	}.Features(t.Context(), days, rows, nil)
-	require.NoError(t, err)
-	require.NoError(t, n2.Close())
-	compareRows(t, live, rows)
-
 	// The same events from a file, sorted by time as a file must be: an erase forgets what was before it.
 	file := slices.Clone(events)
 	slices.SortStableFunc(file, func(a, b *footfallv1.Event) int { return a.GetTime().AsTime().Compare(b.GetTime().AsTime()) })
@@ -127,7 +113,7 @@ func TestExportHistoryAndCustomerAgree(t *testing.T) {
 			}
 		}
 	}}
-	clear(rows)
+	days, rows := export.Days{Every: export.Daily}, exported{}
 	_, err = export.Features(t.Context(), source, days, nil, rows, nil)
 	require.NoError(t, err)
 	compareRows(t, live, rows)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,36 +37,25 @@ SOURCE is one of:
                                                    of 64 parts, which together have all customers
   node                                             the warehouse of the running node that --node names, with its
                                                    time zone and currency
-  log                                              the log of a stopped node, in the folder --data; without
-                                                   what the customers did next
 
 --format lifetimes exports one row per customer with frequency, recency, T and monetary_value, as the Python
 package lifetimes needs them.`,
 		Example: `  footfall features completejourney --out build/features.parquet
   footfall features completejourney --out build/daily.parquet --every day --from 2017-06-01 --to 2017-06-30
   footfall features data/warehouse --timezone Europe/Berlin --currency EUR --out build/own.parquet
-  footfall features log --data data/demo --out build/own.parquet
   footfall features cdnow-sample --format lifetimes --to 1997-09-30 --out build/cdnow.csv`,
 		Args: exactArgs("SOURCE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.check(); err != nil {
 				return err
 			}
-			if args[0] == "log" || args[0] == "node" {
-				for _, name := range []string{"timezone", "currency"} {
-					if cmd.Flags().Changed(name) {
-						return usagef("--%s cannot be set for the source %s, which has its own", name, args[0])
-					}
-				}
-			}
-			if args[0] == "log" {
-				return a.featuresOfLog(cmd.Context(), &f)
-			}
-			if f.data != "" {
-				return usagef("--data needs the source log")
-			}
 			if args[0] != "node" {
 				return a.features(cmd.Context(), args[0], &f)
+			}
+			for _, name := range []string{"timezone", "currency"} {
+				if cmd.Flags().Changed(name) {
+					return usagef("--%s cannot be set for the source node, which has its own", name)
+				}
 			}
 			c, err := a.dial()
 			if err != nil {
@@ -83,7 +71,6 @@ package lifetimes needs them.`,
 	flags.StringVar(&f.from, "from", "", "first day, such as 2017-01-01")
 	flags.StringVar(&f.to, "to", "", "last day, such as 2017-12-31; with --format lifetimes the end of the observation")
 	flags.StringVar(&f.unit, "unit", "week", "with --format lifetimes: unit of recency and T, week or day")
-	flags.StringVar(&f.data, "data", "", "with the source log: data folder of the node (default \"data\")")
 	flags.StringVar(&f.part, "part", "0/1", "with a warehouse: the part to export, counted from 0, and the number of parts")
 	flags.StringVar(&f.timezone, "timezone", "UTC", "time zone of a file or a warehouse")
 	flags.StringVar(&f.currency, "currency", "USD", "currency of a file or a warehouse")
@@ -91,7 +78,7 @@ package lifetimes needs them.`,
 }
 
 type featuresFlags struct {
-	out, format, every, from, to, unit, data, part, timezone, currency string
+	out, format, every, from, to, unit, part, timezone, currency string
 
 	days        export.Days
 	unitDays    float64
@@ -280,34 +267,6 @@ func (f *featuresFlags) writer(w io.Writer, source, digest string, loc *time.Loc
 		{Key: "footfall.timezone", Value: loc.String()},
 		{Key: "footfall.fold_version", Value: strconv.Itoa(behavior.FoldVersion)},
 	}, more...)...)
-}
-
-// featuresOfLog exports features from the log of a stopped node.
-func (a *app) featuresOfLog(ctx context.Context, f *featuresFlags) (err error) {
-	if f.format == "lifetimes" {
-		return usagef("--format lifetimes is not available for the source log")
-	}
-	data, id, err := openFolder(cmp.Or(f.data, "data"))
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, data.Close()) }()
-	loc, err := time.LoadLocation(id.Timezone)
-	if err != nil {
-		return err
-	}
-	node := export.StoppedNode{Config: offlineConfig(id, loc), Log: data.Log, Store: data.Store}
-	result := exported{File: f.out, Source: "log", Digest: data.Log.UUID()}
-	return a.export(f, &result, func(w io.Writer) (int, error) {
-		out := f.writer(w, result.Source, result.Digest, loc)
-		p := a.newProgress("export", -1)
-		defer p.end()
-		n, err := node.Features(ctx, f.days, out, func(day int32, rows int) { p.update(int64(rows), behavior.FormatDate(day)) })
-		if err != nil {
-			return n, err
-		}
-		return n, out.Close()
-	})
 }
 
 func (a *app) rows(ctx context.Context, src export.History, data *datasets.Dataset, f *featuresFlags, w io.Writer) (int, error) {
