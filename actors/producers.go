@@ -129,8 +129,6 @@ func restoreProducers(marks []*footfallv1.ProducerMark) producers {
 		for i := range e.seen {
 			if b := m.GetSeen(); len(b) >= 8*(i+1) {
 				e.seen[i] = binary.LittleEndian.Uint64(b[8*i:])
-			} else { // from version 1, which took all sequences up to the highest one for seen
-				e.seen[i] = ^uint64(0)
 			}
 		}
 		p.byName[e.name] = e

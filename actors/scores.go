@@ -160,7 +160,7 @@ func splitValue(id string, value []byte) (v customerValue, err error) {
 	return v, nil
 }
 
-// splitParts is splitValue for a record of any fold version, which it does not check.
+// splitParts is splitValue without the validation of the record.
 func splitParts(id string, value []byte) (v customerValue, err error) {
 	if len(value) < 2 {
 		return v, corruptValue(id, "%d bytes", len(value))

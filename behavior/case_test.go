@@ -133,35 +133,6 @@ func TestExtendManyViews(t *testing.T) {
 	require.EqualValues(t, maxTouches+200, fast.Lifetime().Events)
 }
 
-// Records of version 1 keep their totals, shopping days, gaps and event IDs.
-func TestUpgrade(t *testing.T) {
-	cal := NewCalendar(zone(t, "America/New_York"))
-	for _, c := range []struct {
-		name     string
-		lifetime Lifetime
-		gap      float64
-	}{
-		{"one_purchase", Lifetime{Events: 1, Purchases: 1, Spend: 5000, Discount: 500, ShoppingDays: 1, FirstShoppingDay: 17167, LastShoppingDay: 17167, FirstDaySpend: 5000, LastPurchase: 1483272000000, LastEvent: 1483272000000}, 28},
-	} {
-		rec, err := Upgrade(golden(t, "v1_"+c.name))
-		require.NoError(t, err)
-		require.NoError(t, rec.Validate())
-		require.Equal(t, c.lifetime, rec.Lifetime())
-		var f Features
-		rec.Features(rec.LastEvent(), cal, &f)
-		require.InDelta(t, c.gap, f[GapEWMA], 0)
-	}
-	for _, name := range []string{"all_kinds", "long", "erased"} {
-		rec, err := Upgrade(golden(t, "v1_"+name))
-		require.NoError(t, err)
-		require.NoError(t, rec.Validate())
-		var f Features
-		rec.Features(rec.LastEvent(), cal, &f)
-		require.Equal(t, name == "all_kinds", rec.KnownAs() == "anna")
-	}
-}
-
-// memoryPages has the pages of one customer.
 // An order that was reported under two IDs of a person counts once, also if it has left only one of the two records.
 func TestMergeKnowsOrdersThatLeft(t *testing.T) {
 	cal := NewCalendar(time.UTC)
@@ -182,6 +153,7 @@ func TestMergeKnowsOrdersThatLeft(t *testing.T) {
 	}
 }
 
+// memoryPages has the pages of one customer.
 type memoryPages map[int]Record
 
 func (p memoryPages) Page(n int) Record { return p[n] }

@@ -187,7 +187,7 @@ func (r Record) BusyDays() (out []Day) {
 	p := decoded(r)
 	defer p.release()
 	for i := range p.orders {
-		if o := &p.orders[i]; o.busy && o.digest != upgradedDay {
+		if o := &p.orders[i]; o.busy {
 			out = append(out, Day{o.at.day(), o.number, o.paid - p.repaid[i]})
 		}
 	}
@@ -262,7 +262,6 @@ func MergePaged(rec, other Record, id string, pages Pages) Record {
 	for _, a := range q.aliases {
 		p.addAlias(a.id, a.day)
 	}
-	p.upgraded = p.upgraded || q.upgraded
 	p.tooLate += min(q.tooLate, ^uint32(0)-p.tooLate)
 	p.mergeLeft(q)
 	p.removeLeft(q)

@@ -20,7 +20,7 @@ func (r Record) extend(ev *Event, at stamp, pages Pages) (_ Record, ok bool) {
 			return r, false
 		}
 		r = r.create(ev)
-	} else if r.head().u8(hFlags)&(flagRedirect|flagSettle|flagUpgraded) != 0 {
+	} else if r.head().u8(hFlags)&(flagRedirect|flagSettle) != 0 {
 		return r, false
 	}
 	switch ev.Kind {

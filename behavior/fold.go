@@ -280,7 +280,7 @@ func (p *person) repayLeft(i int) bool {
 
 // hasLeft reports whether an order, named by a key of some kind, has left the record.
 func (p *person) hasLeft(key uint64, kind Kind) bool {
-	for _, as := range []Kind{kind, Purchase, anyKind} {
+	for _, as := range []Kind{kind, Purchase} {
 		if digest, ok := p.leftKey(rekey(key, kind, as)); ok && (as != Purchase || digest != 0) {
 			return true
 		}
@@ -288,18 +288,12 @@ func (p *person) hasLeft(key uint64, kind Kind) bool {
 	return false
 }
 
-// anyKind is the kind of the event IDs of version 1, which stored only the IDs.
-const anyKind Kind = 0
-
 // rekey returns the key that the same ID has for another kind.
 func rekey(key uint64, from, to Kind) uint64 { return key ^ keyOf(from, 0) ^ keyOf(to, 0) }
 
 // afterLeaving returns the outcome of an event that has left the record, 0 for another one.
 func (p *person) afterLeaving(e *entry, kind Kind) Outcome {
 	digest, ok := p.leftKey(e.key)
-	if !ok && p.upgraded {
-		digest, ok = p.leftKey(rekey(e.key, kind, anyKind))
-	}
 	switch {
 	case !ok:
 		return 0
@@ -343,8 +337,6 @@ func (p *person) void(v entry, kind Kind) Outcome {
 		if digest == 0 {
 			return Repeated
 		}
-		return p.late()
-	} else if _, ok := p.leftKey(rekey(v.key, kind, anyKind)); ok {
 		return p.late()
 	}
 	if p.removeSettings(v.key) {
@@ -392,7 +384,7 @@ func (p *person) settle() {
 	}
 	for j := range p.refunds {
 		if r := &p.refunds[j]; r.number == 0 {
-			p.repayNewest(j, r, false)
+			p.repayNewest(j, r)
 		}
 	}
 }
@@ -454,18 +446,14 @@ func (p *person) repayNamed(j int, r *refund) {
 		p.repaid[i] += part
 		left -= part
 	}
-	if p.match[j] < 0 && p.upgraded {
-		p.repayNewest(j, r, true)
-	}
 }
 
-// repayNewest reduces the newest order up to the refund's time that is large enough; with upgraded, a
-// day of version 1, which does not know its orders.
-func (p *person) repayNewest(j int, r *refund, upgraded bool) {
+// repayNewest reduces the newest order up to the refund's time that is large enough.
+func (p *person) repayNewest(j int, r *refund) {
 	later, _ := slices.BinarySearchFunc(p.orders, r.at+1, func(o order, at stamp) int { return cmp.Compare(o.at, at) })
 	for i := later - 1; i >= 0; i-- {
 		o := &p.orders[i]
-		if o.paid-p.repaid[i] >= r.repays() && (!upgraded || o.busy && o.digest == upgradedDay) {
+		if o.paid-p.repaid[i] >= r.repays() {
 			p.repaid[i] += r.repays()
 			p.match[j] = int32(i)
 			return
@@ -691,7 +679,7 @@ func (p *person) collapse(day int32) {
 	for ; to < len(p.orders) && p.orders[to].at.day() == day; to++ {
 		if !p.orders[to].busy {
 			singles++
-		} else if p.orders[to].digest != upgradedDay {
+		} else {
 			busy = true
 		}
 	}
@@ -703,10 +691,6 @@ func (p *person) collapse(day int32) {
 	kept := slices.Clone(p.orders[:from])
 	for i := from; i < to; i++ {
 		o := p.orders[i]
-		if o.busy && o.digest == upgradedDay {
-			kept = append(kept, o)
-			continue
-		}
 		sum.at = max(sum.at, o.at)
 		count := uint64(1)
 		if o.busy {
@@ -729,7 +713,7 @@ func (p *person) collapse(day int32) {
 	}
 	refunds := p.refunds[:0]
 	for j := range p.refunds {
-		if i := int(p.match[j]); i >= from && i < to && (!p.orders[i].busy || p.orders[i].digest != upgradedDay) {
+		if i := int(p.match[j]); i >= from && i < to {
 			p.leaveRefund(&p.refunds[j])
 			continue
 		}

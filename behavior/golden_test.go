@@ -59,8 +59,7 @@ func goldens() map[string][]Event {
 	return histories
 }
 
-// TestGolden compares the bytes of records with those stored under version 2, which must still load. Files of the earlier layout have the
-// same customers.
+// TestGolden compares the bytes of records with those stored under version 2, which must still load.
 func TestGolden(t *testing.T) {
 	cal := NewCalendar(zone(t, "America/New_York"))
 	for name, events := range goldens() {
@@ -80,10 +79,14 @@ func TestGolden(t *testing.T) {
 			text, err := os.ReadFile(path)
 			require.NoError(t, err)
 			require.Equal(t, string(text), lines.String())
-			for _, layout := range []string{"layout3_", ""} {
-				loaded, err := Load(golden(t, "v2_"+layout+name))
-				require.NoError(t, err)
-				require.Equal(t, rec.Tidy(), loaded.Tidy())
+			stored := golden(t, "v2_layout3_"+name)
+			loaded, err := Load(stored)
+			require.NoError(t, err)
+			require.Equal(t, rec.Tidy(), loaded.Tidy())
+			for _, layout := range []byte{recordVersion - 1, recordVersion + 1} {
+				stored[0] = layout
+				_, err = Load(stored)
+				require.ErrorContains(t, err, fmt.Sprintf("has layout %d, this program reads only layout 3", layout))
 			}
 		})
 	}
@@ -119,9 +122,7 @@ func FuzzLoad(f *testing.F) {
 			require.ErrorAs(t, err, &corrupt)
 			return
 		}
-		if b[0] == recordVersion {
-			require.Equal(t, b, []byte(rec))
-		}
+		require.Equal(t, b, []byte(rec))
 		var features Features
 		var sequence [10][5]float64
 		for i, kind := range []Kind{Purchase, Refund, Void, PageView, Profile, Purchase, Consent} {

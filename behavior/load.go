@@ -9,17 +9,14 @@ import (
 	"footfall/messages"
 )
 
-// Load checks a stored record and returns it, in the memory of b unless it has an earlier layout. Errors are *messages.CorruptError.
+// Load checks a stored record and returns it, in the memory of b. Errors are *messages.CorruptError.
 func Load(b []byte) (Record, error) {
 	r := Record(b)
 	if len(r) == 0 {
 		return nil, corrupt("is empty")
 	}
-	if r[0] == 2 {
-		return fromLayout2(b)
-	}
 	if r[0] != recordVersion {
-		return nil, corrupt("has layout %d, this program reads layouts up to %d", r[0], recordVersion)
+		return nil, corrupt("has layout %d, this program reads only layout %d", r[0], recordVersion)
 	}
 	if err := r.Validate(); err != nil {
 		return nil, err
@@ -107,7 +104,7 @@ func (p *person) check() error {
 	if last != p.left.baseDay {
 		return corrupt("has base day %d, its days end with %d", p.left.baseDay, last)
 	}
-	if p.left.baseGap != p.baseGap() && !p.upgraded {
+	if p.left.baseGap != p.baseGap() {
 		return corrupt("has base gap %v, its days %v", p.left.baseGap, p.baseGap())
 	}
 	return nil

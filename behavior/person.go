@@ -13,7 +13,7 @@ import (
 // be extended. It holds only facts: what follows from them, such as gaps and the order that a refund
 // belongs to, is computed when it is needed. So the order in which events arrive leaves no trace.
 type person struct {
-	known, upgraded bool
+	known bool
 	// paged: keys is empty, and pages has the keys. page: the record is a page itself.
 	paged, page bool
 	pages       Pages // nil if the caller has none
@@ -86,15 +86,12 @@ func (e *entry) ref() *entry { return e }
 
 type order struct {
 	entry
-	// busy: the entry stands for number orders of a day. Its digest is then 0, or upgradedDay.
+	// busy: the entry stands for number orders of a day. Its digest is then 0.
 	busy           bool
 	number         uint64
 	paid, discount int64
 	mask           int32 // index of the order's words in person.masks
 }
-
-// upgradedDay is the digest of a day that comes from version 1.
-const upgradedDay = 1
 
 // touch is a view, a change of a cart, or an update of the customer's profile, consents or IDs.
 type touch struct {
@@ -325,7 +322,7 @@ func (p *person) load(r Record) bool {
 		return false
 	}
 	flags := h.u8(hFlags)
-	p.known, p.upgraded = flags&flagKnown != 0, flags&flagUpgraded != 0
+	p.known = flags&flagKnown != 0
 	p.paged, p.page = flags&flagPaged != 0, flags&flagPage != 0
 	l, keys, days := r.left()
 	p.left = totals{
@@ -584,10 +581,9 @@ func (p *person) flags() (f int) {
 	set(flagSettle, len(p.refunds)+len(p.voids)+len(p.changes) > 0)
 	set(flagDated, len(p.campaigns)+len(p.redemptions) > 0)
 	set(flagKnown, p.known)
-	set(flagUpgraded, p.upgraded)
 	set(flagPaged, p.paged)
 	set(flagPage, p.page)
-	set(flagBusy, slices.ContainsFunc(p.orders, func(o order) bool { return o.busy && o.digest != upgradedDay }))
+	set(flagBusy, slices.ContainsFunc(p.orders, func(o order) bool { return o.busy }))
 	return f
 }
 

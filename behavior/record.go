@@ -63,8 +63,7 @@ const (
 	flagDated
 	// flagKnown: the customer was identified, or another ID was identified as this customer.
 	flagKnown
-	// flagUpgraded: the keys contain event IDs of version 1, which do not say their kind.
-	flagUpgraded
+	_ // unused
 	// flagPaged: the keys are in pages.
 	flagPaged
 	// flagPage: the record is such a page, not a customer.

@@ -80,7 +80,7 @@ func (e *IdentityError) foldVersion() string {
 	want, _ := strconv.Atoi(e.Want)
 	text := fmt.Sprintf("the state in the store has fold version %d, and this version of Footfall needs %d: ", have, want)
 	if have < want {
-		return text + "stop all nodes and run 'footfall upgrade'"
+		return text + "use the older version of Footfall that wrote it, or start with an empty log and store"
 	}
 	return text + "use the newer version of Footfall that wrote it"
 }

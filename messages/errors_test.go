@@ -12,7 +12,7 @@ func TestIdentityErrorSaysWhatToDo(t *testing.T) {
 	require.EqualError(t, &IdentityError{Field: "currency", Have: "USD", Want: "EUR"},
 		"currency is fixed at creation: stored USD, configured EUR; set currency: USD, or start with an empty log and store")
 	require.EqualError(t, &IdentityError{Field: FoldVersionField, Have: "1", Want: "2"},
-		"the state in the store has fold version 1, and this version of Footfall needs 2: stop all nodes and run 'footfall upgrade'")
+		"the state in the store has fold version 1, and this version of Footfall needs 2: use the older version of Footfall that wrote it, or start with an empty log and store")
 	require.EqualError(t, &IdentityError{Field: FoldVersionField, Have: "3", Want: "2"},
 		"the state in the store has fold version 3, and this version of Footfall needs 2: use the newer version of Footfall that wrote it")
 }

@@ -38,9 +38,6 @@ func (n *Node) retention(ctx context.Context, shard int, epoch uint64) {
 // retain trims the log of a shard once. It skips a shard whose log is being replayed.
 func (n *Node) retain(ctx context.Context, shard int, epoch uint64) {
 	n.watchHeadroom(ctx, shard)
-	if shard == 0 { // one node of the cluster does it
-		n.deleteOldState(ctx)
-	}
 	if n.host.Checkpointed(shard).Next == 0 {
 		return // the shard needs all of its log
 	}
@@ -64,17 +61,6 @@ func (n *Node) retain(ctx context.Context, shard int, epoch uint64) {
 		n.logger.Error("the log could not be trimmed", "shard", shard, "error", err)
 	case count > 0:
 		n.logger.Info("log trimmed", "shard", shard, "messages", count)
-	}
-}
-
-// deleteOldState deletes the state from before an upgrade 7 days after it.
-func (n *Node) deleteOldState(ctx context.Context) {
-	switch deleted, err := n.storage.DeleteOldState(ctx, n.now()); {
-	case errors.Is(err, context.Canceled):
-	case err != nil:
-		n.logger.Warn("the state from before the upgrade could not be deleted: the node tries again in a minute", "error", err)
-	case deleted:
-		n.logger.Info("deleted the state from before the upgrade, which was 7 days ago: 'footfall upgrade --back' is no longer possible")
 	}
 }
 

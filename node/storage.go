@@ -60,10 +60,9 @@ func (n *Node) openStorage(reg prometheus.Registerer) error {
 }
 
 // keeps says how long the node keeps what it has stored.
-func (n *Node) keeps(ctx context.Context) (api.Keeps, error) {
-	old, err := n.storage.OldStateUntil(ctx)
+func (n *Node) keeps(context.Context) (api.Keeps, error) {
 	keeps := api.Keeps{
-		Log: store.Retention{MaxAge: n.cfg.LogAge, MaxBytes: n.cfg.LogSize}, Broker: n.broker != nil, OldState: old, Transitions: n.cfg.TransitionsAge,
+		Log: store.Retention{MaxAge: n.cfg.LogAge, MaxBytes: n.cfg.LogSize}, Broker: n.broker != nil, Transitions: n.cfg.TransitionsAge,
 	}
 	if n.warehouse != nil {
 		keeps.Warehouse = warehouse.ErasedWithin
@@ -71,7 +70,7 @@ func (n *Node) keeps(ctx context.Context) (api.Keeps, error) {
 	for _, d := range n.cfg.Destinations {
 		keeps.Destinations = append(keeps.Destinations, d.Name)
 	}
-	return keeps, err
+	return keeps, nil
 }
 
 // deadLetters returns the dead letters of the store and, with a broker, those of its queue.

@@ -176,11 +176,8 @@ type Retention struct {
 }
 
 // CompareIdentity fails with *messages.IdentityError for the first field in which two identities
-// differ. The identity of a log has no fold version: it matches every one.
+// differ.
 func CompareIdentity(have, want messages.Identity) error {
-	if want.FoldVersion == 0 {
-		have.FoldVersion = 0 // earlier versions of Footfall stored one in the log, too
-	}
 	for _, f := range []struct{ field, have, want string }{
 		{messages.FoldVersionField, strconv.Itoa(have.FoldVersion), strconv.Itoa(want.FoldVersion)},
 		{"shards", strconv.Itoa(have.Shards), strconv.Itoa(want.Shards)},

@@ -140,7 +140,7 @@ If the command is interrupted, run it again to continue.`,
 			err := pass(func(archive *backup.Archive) (err error) {
 				header = archive.Header
 				if v := archive.Identity().FoldVersion; v != behavior.FoldVersion {
-					return fmt.Errorf("%s has fold version %d, and this program has %d: restore it with the version of Footfall that wrote it (%s), then run 'footfall upgrade'",
+					return fmt.Errorf("%s has fold version %d, and this program has %d: restore it with the version of Footfall that wrote it (%s)",
 						args[0], v, behavior.FoldVersion, header.By)
 				}
 				if target, err = a.openTarget(cmd.Context(), into, fmt.Sprintf("restore %+v", header), archive.Identity()); err != nil {

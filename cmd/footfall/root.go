@@ -70,7 +70,7 @@ Try it: 'footfall demo' starts one node and replays a year of real retail data i
 	add(groupStart, a.demoCommand(), a.nodeCommand())
 	add(groupSend, a.importCommand(), a.trackersCommand(), a.publishCommand(), a.replayCommand())
 	add(groupQuery, a.customerCommand(), a.customersCommand(), a.audiencesCommand(), a.reportCommand(), a.featuresCommand(), a.trainCommand(), a.modelsCommand())
-	add(groupOperate, a.clusterCommand(), a.shardsCommand(), a.planCommand(), a.rulesCommand(), a.healthCommand(), a.deadlettersCommand(), a.destinationsCommand(), a.warehouseCommand(), a.eraseCommand(), a.verifyCommand(), a.backupCommand(), a.restoreCommand(), a.reshardCommand(), a.upgradeCommand(), a.tokenCommand(), a.certsCommand(), a.gossipKeyCommand(), a.versionCommand())
+	add(groupOperate, a.clusterCommand(), a.shardsCommand(), a.planCommand(), a.rulesCommand(), a.healthCommand(), a.deadlettersCommand(), a.destinationsCommand(), a.warehouseCommand(), a.eraseCommand(), a.verifyCommand(), a.backupCommand(), a.restoreCommand(), a.reshardCommand(), a.tokenCommand(), a.certsCommand(), a.gossipKeyCommand(), a.versionCommand())
 	return root
 }
 

@@ -25,8 +25,6 @@ type Keeps struct {
 	Log store.Retention
 	// Broker: the log is on RabbitMQ, which removes it in segments.
 	Broker bool
-	// OldState is when the state from before an upgrade is deleted; zero without one.
-	OldState time.Time
 	// Warehouse is how long it takes until the rows of an erased customer have left the files of the warehouse; 0 without one.
 	Warehouse time.Duration
 	// Transitions is how long those of audiences are kept. Destinations are the names of the programs that get them.
@@ -73,7 +71,7 @@ func (s *Customers) EraseCustomer(ctx context.Context, r *footfallv1.EraseCustom
 	}
 	today := s.id.Calendar.DayOf(now)
 	out.Locations = []*footfallv1.DataLocation{
-		{Name: "state", Contents: "totals, features, attributes, consents and scores", Count: customer.GetLifetime().GetEvents(), DeletionDate: s.goneBy(today, keeps.OldState)},
+		{Name: "state", Contents: "totals, features, attributes, consents and scores", Count: customer.GetLifetime().GetEvents(), DeletionDate: behavior.FormatDate(today)},
 		logPlace(keeps, stored, counted, s.id.Calendar, now),
 		snapshotPlace(keeps, stored, counted, s.id.Calendar, now),
 		lettersPlace(letters, unclear, lettersErr, today),
@@ -191,14 +189,6 @@ func (s *Customers) erase(ctx context.Context, ev *footfallv1.Event, ids []strin
 			return err
 		}
 	}
-}
-
-// goneBy returns a day, or that of a later time.
-func (s *Customers) goneBy(day int32, later time.Time) string {
-	if !later.IsZero() {
-		day = max(day, s.id.Calendar.DayOf(later)+1)
-	}
-	return behavior.FormatDate(day)
 }
 
 const unlimited = "The log keeps its messages without a limit of time. Set log.retention.age."

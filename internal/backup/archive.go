@@ -31,8 +31,6 @@ import (
 // A customer is: length of ID uvarint │ ID │ value. A dead letter is: record type byte │
 // footfall.v1.DeadLetter. A transition is: sequence uvarint │ footfall.v1.Transition. A delivery is:
 // length of destination uvarint │ destination │ footfall.v1.Delivery.
-//
-// Version 1 has no documents, transitions and deliveries.
 const (
 	frameHeader     = 'H'
 	frameMeta       = 'M'
@@ -268,8 +266,8 @@ func readArchive(r io.Reader) (*Archive, error) {
 		err = &ArchiveError{Reason: "it has no header"}
 	case json.Unmarshal(body, &a.Header) != nil || a.Header.Format != archiveFormat:
 		err = &ArchiveError{Reason: "it is not a backup of Footfall"}
-	case a.Header.Version < 1 || a.Header.Version > archiveVersion:
-		err = &ArchiveError{Reason: fmt.Sprintf("it has version %d, and this program reads versions up to %d", a.Header.Version, archiveVersion)}
+	case a.Header.Version != archiveVersion:
+		err = &ArchiveError{Reason: fmt.Sprintf("it has version %d, and this program reads only version %d: restore it with the version of Footfall that wrote it (%s)", a.Header.Version, archiveVersion, a.Header.By)}
 	case a.Header.Identity.Shards < 1 || a.Header.Identity.Shards > 1<<16:
 		err = &ArchiveError{Reason: fmt.Sprintf("its header names %d shards", a.Header.Identity.Shards)}
 	}

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klauspost/compress/zstd"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 	"google.golang.org/protobuf/proto"
@@ -29,12 +30,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if config := os.Getenv(upgradeKey); config != "" {
-		if err := upgradeUntilKilled(config); err != nil {
-			panic(err)
-		}
-		return
-	}
 	goleak.VerifyTestMain(m)
 }
 
@@ -557,6 +552,19 @@ func TestFolder(t *testing.T) {
 	require.NoDirExists(t, path+".partial")
 	_, err := OpenFolder(path, "b", identity(1))
 	require.ErrorContains(t, err, "already exists")
+}
+
+// An archive of another version is refused.
+func TestOtherArchiveVersion(t *testing.T) {
+	for _, version := range []int{archiveVersion - 1, archiveVersion + 1} {
+		header := fmt.Sprintf(`{"format":%q,"version":%d,"by":"0.0.9"}`, archiveFormat, version)
+		z, err := zstd.NewWriter(nil)
+		require.NoError(t, err)
+		_, err = readArchive(bytes.NewReader(z.EncodeAll(append([]byte{frameHeader, byte(len(header))}, header...), nil)))
+		require.ErrorContains(t, err, fmt.Sprintf("it has version %d, and this program reads only version 2", version))
+		require.ErrorContains(t, err, "0.0.9")
+		require.NoError(t, z.Close())
+	}
 }
 
 // A truncated archive, or one with a changed byte, is refused.

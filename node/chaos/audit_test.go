@@ -31,7 +31,7 @@ CREATE FUNCTION chaos_saved() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
 	FROM footfall_shards s WHERE s.shard = NEW.shard;
 	RETURN NULL;
 END $$;
-CREATE TRIGGER chaos_saved AFTER INSERT OR UPDATE ON footfall_checkpoints_v2 FOR EACH ROW EXECUTE FUNCTION chaos_saved();
+CREATE TRIGGER chaos_saved AFTER INSERT OR UPDATE ON footfall_checkpoints FOR EACH ROW EXECUTE FUNCTION chaos_saved();
 
 INSERT INTO chaos_audit (what, shard, epoch, owner, writer) SELECT 'before', shard, epoch, owner, '' FROM footfall_shards;
 `

@@ -113,7 +113,7 @@ func TestRollingUpgrade(t *testing.T) {
 		`INSERT INTO footfall_identity (name, value) SELECT 'tables usable from version', version::text FROM footfall_schema
 			ON CONFLICT (name) DO UPDATE SET value = excluded.value`,
 		`UPDATE footfall_schema SET version = 999`,
-		`ALTER TABLE footfall_customers_v2 ADD COLUMN newer text NOT NULL DEFAULT 'kept'`,
+		`ALTER TABLE footfall_customers ADD COLUMN newer text NOT NULL DEFAULT 'kept'`,
 		`CREATE TABLE footfall_newer (one int PRIMARY KEY)`,
 	} {
 		_, err := db.Exec(t.Context(), sql)

@@ -199,20 +199,6 @@ func TestIdentity(t *testing.T) {
 	require.NoError(t, l.CheckIdentity(id), "events do not depend on the fold version")
 }
 
-// TestOldIdentity opens a log whose identity has a digest of other time zone data, and a fold version:
-// earlier versions of Footfall stored both.
-func TestOldIdentity(t *testing.T) {
-	l := open(t, "log", mem(vfs.NewMem()))
-	leave, err := l.db.Enter()
-	require.NoError(t, err)
-	require.NoError(t, l.db.SetSync([]byte("\x00identity"), []byte(`{"fold_version":1,"shards":64,"timezone":"UTC","timezone_sum":"0123","currency":"USD"}`)))
-	leave()
-	id := messages.Identity{FoldVersion: 2, Shards: 64, Timezone: "UTC", Currency: "USD"}
-	require.NoError(t, l.CheckIdentity(id))
-	id.Timezone = "Europe/Berlin"
-	require.Equal(t, &messages.IdentityError{Field: "timezone", Have: "UTC", Want: "Europe/Berlin"}, l.CheckIdentity(id))
-}
-
 func TestClosed(t *testing.T) {
 	l := open(t, "log", mem(vfs.NewMem()))
 	r, err := l.Open(t.Context(), 1, messages.LogPosition{})

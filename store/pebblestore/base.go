@@ -29,7 +29,7 @@ func (s *Store) SnapshotBase(ctx context.Context, shard int, epoch uint64) error
 	sh.baseMu.Lock()
 	defer sh.baseMu.Unlock()
 
-	generation, _, err := s.base(shard, baseKind)
+	generation, _, err := s.base(shard)
 	if err != nil {
 		return err
 	}
@@ -134,13 +134,13 @@ func (s *Store) Base(ctx context.Context, shard int) (generation uint64, meta *f
 		return 0, nil, err
 	}
 	defer leave()
-	return s.base(shard, baseKind)
+	return s.base(shard)
 }
 
-// base returns the base snapshot, which is baseKind or oldBaseKind.
-func (s *Store) base(shard int, kind byte) (generation uint64, meta *footfallv1.CheckpointMeta, err error) {
+// base returns the base snapshot's generation and meta. The caller must have called Enter.
+func (s *Store) base(shard int) (generation uint64, meta *footfallv1.CheckpointMeta, err error) {
 	what := fmt.Sprintf("store shard %d base snapshot", shard)
-	v, err := s.get(key(shard, kind), what)
+	v, err := s.get(key(shard, baseKind), what)
 	if err != nil || v == nil {
 		return 0, nil, err
 	}
@@ -166,7 +166,7 @@ func (s *Store) ScanBase(ctx context.Context, shard int, generation uint64, afte
 		return nil, err
 	}
 	// Checked after the scan, since a newer snapshot may have removed customers during it.
-	switch now, meta, err := s.base(shard, baseKind); {
+	switch now, meta, err := s.base(shard); {
 	case err != nil:
 		return nil, err
 	case meta == nil || now != generation:
@@ -175,31 +175,18 @@ func (s *Store) ScanBase(ctx context.Context, shard int, generation uint64, afte
 	return out, nil
 }
 
-// NeededFrom implements store.CheckpointStore. While the old state is kept, the log must also reach
-// back to what a replay of that needs.
+// NeededFrom implements store.CheckpointStore.
 func (s *Store) NeededFrom(ctx context.Context, shard int) (uint64, error) {
 	_, leave, err := s.enter(ctx, shard)
 	if err != nil {
 		return 0, err
 	}
 	defer leave()
-	needed, err := s.neededFrom(shard, baseKind, metaKind)
-	if err != nil {
-		return 0, err
-	}
-	if old, err := s.meta(shard, oldMetaKind); err != nil || old == nil {
-		return needed, err
-	}
-	before, err := s.neededFrom(shard, oldBaseKind, oldMetaKind)
-	return min(needed, before), err
-}
-
-func (s *Store) neededFrom(shard int, baseKind, metaKind byte) (uint64, error) {
-	_, base, err := s.base(shard, baseKind)
+	_, base, err := s.base(shard)
 	if err != nil || base == nil {
 		return 0, err
 	}
-	meta, err := s.meta(shard, metaKind)
+	meta, err := s.meta(shard)
 	if err != nil {
 		return 0, err
 	}

@@ -29,8 +29,7 @@
 //	0x1b Unix ms (8) ID          a due moment of a customer, without a value
 //	0x1c name                    a value of the shard
 //
-// The kinds 0x12 to 0x18 are the folded state. That of fold version 1 has the kinds 0x02, 0x03, 0x07 and
-// 0x08. After an upgrade it stays until DeleteOld.
+// The kinds 0x12 to 0x18 are the folded state.
 //
 // A CRC-32C of key and value precedes every value.
 package pebblestore

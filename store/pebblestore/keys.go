@@ -19,18 +19,11 @@ const (
 	dueKind        = 27
 	valueKind      = 28
 
-	// The folded state. Each fold version has its own kinds, so that an upgrade can write the new
-	// state beside the old one: see upgrade.go.
+	// The folded state.
 	metaKind     = 18
 	customerKind = 19
 	baseKind     = 23
 	baseRowKind  = 24
-
-	// The folded state of version 1.
-	oldMetaKind     = 2
-	oldCustomerKind = 3
-	oldBaseKind     = 7
-	oldBaseRowKind  = 8
 
 	// shardBase is added to the shard, since keys that begin with a zero byte belong to pebbledb.
 	shardBase = 0x0100

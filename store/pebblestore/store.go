@@ -436,18 +436,18 @@ func (s *Store) Load(ctx context.Context, shard int, epoch uint64) (*footfallv1.
 		return nil, err
 	}
 	defer leave()
-	m, err := s.meta(shard, metaKind)
+	m, err := s.meta(shard)
 	if err := s.finishRead(sh, epoch, err); err != nil {
 		return nil, err
 	}
 	return m, nil
 }
 
-// meta returns the meta of the last checkpoint, which is metaKind or oldMetaKind; nil before the
-// first. The caller must have called Enter.
-func (s *Store) meta(shard int, kind byte) (*footfallv1.CheckpointMeta, error) {
+// meta returns the meta of the last checkpoint; nil before the first. The caller must have called
+// Enter.
+func (s *Store) meta(shard int) (*footfallv1.CheckpointMeta, error) {
 	what := fmt.Sprintf("store shard %d checkpoint", shard)
-	v, err := s.get(key(shard, kind), what)
+	v, err := s.get(key(shard, metaKind), what)
 	if err != nil || v == nil {
 		return nil, err
 	}

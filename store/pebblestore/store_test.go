@@ -172,18 +172,17 @@ func TestInUse(t *testing.T) {
 	open(t, dir, Options{})
 }
 
-// TestOldIdentity opens a store whose identity has a digest of other time zone data. It refuses state
-// of an earlier fold version.
-func TestOldIdentity(t *testing.T) {
+// A store with state of another fold version is refused, and keeps its identity.
+func TestOtherFoldVersion(t *testing.T) {
 	s := open(t, "store", mem(vfs.NewMem()))
-	leave, err := s.db.Enter()
-	require.NoError(t, err)
-	require.NoError(t, s.db.SetSync([]byte("\x00identity"), []byte(`{"fold_version":2,"shards":64,"timezone":"UTC","timezone_sum":"0123","currency":"USD"}`)))
-	leave()
 	id := messages.Identity{FoldVersion: 2, Shards: 64, Timezone: "UTC", Currency: "USD"}
 	require.NoError(t, s.CheckIdentity(id))
-	id.FoldVersion = 3
-	require.ErrorContains(t, s.CheckIdentity(id), "run 'footfall upgrade'")
+	other := id
+	other.FoldVersion = 3
+	require.ErrorContains(t, s.CheckIdentity(other), "use the older version of Footfall")
+	other.FoldVersion = 1
+	require.ErrorContains(t, s.CheckIdentity(other), "use the newer version of Footfall")
+	require.NoError(t, s.CheckIdentity(id))
 }
 
 func TestClosed(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -55,9 +54,9 @@ func (s *Store) SnapshotBase(ctx context.Context, shard int, epoch uint64) error
 		}
 		err = inTxOnConn(ctx, conn, shard, lockWrite, try, s.fenced(shard, epoch, func(ctx context.Context, tx pgx.Tx, _ *shardRow, _ int) error {
 			_, err := tx.Exec(ctx, `
-				INSERT INTO footfall_bases_v2 (shard, generation, meta) VALUES ($1, $2, $3)
+				INSERT INTO footfall_bases (shard, generation, meta) VALUES ($1, $2, $3)
 				ON CONFLICT (shard) DO UPDATE SET generation = excluded.generation, meta = excluded.meta
-				WHERE footfall_bases_v2.generation < excluded.generation`, shard, generation, meta)
+				WHERE footfall_bases.generation < excluded.generation`, shard, generation, meta)
 			return err
 		}))
 		if err != nil {
@@ -72,7 +71,7 @@ func (s *Store) SnapshotBase(ctx context.Context, shard int, epoch uint64) error
 
 // copyBase copies the customers of the last checkpoint, as they are stored, and returns its meta.
 func copyBase(ctx context.Context, tx pgx.Tx, shard int, generation int64) (meta []byte, err error) {
-	err = tx.QueryRow(ctx, `SELECT meta FROM footfall_checkpoints_v2 WHERE shard = $1`, shard).Scan(&meta)
+	err = tx.QueryRow(ctx, `SELECT meta FROM footfall_checkpoints WHERE shard = $1`, shard).Scan(&meta)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, fmt.Errorf("store shard %d: a base snapshot needs a checkpoint, and there is none yet", shard)
 	}
@@ -82,15 +81,15 @@ func copyBase(ctx context.Context, tx pgx.Tx, shard int, generation int64) (meta
 	for after := []byte{}; ; {
 		var through []byte
 		err := tx.QueryRow(ctx, `
-			SELECT id FROM footfall_customers_v2 WHERE shard = $1 AND id > $2 ORDER BY id LIMIT 1 OFFSET $3`,
+			SELECT id FROM footfall_customers WHERE shard = $1 AND id > $2 ORDER BY id LIMIT 1 OFFSET $3`,
 			shard, after, baseRows-1).Scan(&through)
 		last := errors.Is(err, pgx.ErrNoRows)
 		if err != nil && !last {
 			return nil, err
 		}
 		if _, err := tx.Exec(ctx, `
-			INSERT INTO footfall_base_customers_v2 (shard, generation, id, value)
-			SELECT shard, $2, id, value FROM footfall_customers_v2
+			INSERT INTO footfall_base_customers (shard, generation, id, value)
+			SELECT shard, $2, id, value FROM footfall_customers
 			WHERE shard = $1 AND id > $3 AND ($5 OR id <= $4)`, shard, generation, after, through, last); err != nil {
 			return nil, err
 		}
@@ -105,8 +104,8 @@ func copyBase(ctx context.Context, tx pgx.Tx, shard int, generation int64) (meta
 func deleteBases(ctx context.Context, conn *pgx.Conn, shard int, below int64) error {
 	for {
 		tag, err := conn.Exec(ctx, `
-			DELETE FROM footfall_base_customers_v2 WHERE (shard, generation, id) IN (
-				SELECT shard, generation, id FROM footfall_base_customers_v2
+			DELETE FROM footfall_base_customers WHERE (shard, generation, id) IN (
+				SELECT shard, generation, id FROM footfall_base_customers
 				WHERE shard = $1 AND generation < $2 ORDER BY generation, id LIMIT $3)`, shard, below, baseRows)
 		if err != nil || tag.RowsAffected() == 0 {
 			return err
@@ -116,22 +115,21 @@ func deleteBases(ctx context.Context, conn *pgx.Conn, shard int, below int64) er
 
 // Base implements store.CheckpointStore.
 func (s *Store) Base(ctx context.Context, shard int) (generation uint64, meta *footfallv1.CheckpointMeta, err error) {
-	generation, meta, _, err = s.base(ctx, shard, "_v2")
+	generation, meta, _, err = s.base(ctx, shard)
 	return generation, meta, err
 }
 
-// base returns the metas of the base snapshot and of the last checkpoint in the tables with a
-// suffix; nil where there is none.
-func (s *Store) base(ctx context.Context, shard int, suffix string) (generation uint64, base, checkpoint *footfallv1.CheckpointMeta, err error) {
+// base returns the metas of the base snapshot and of the last checkpoint; nil for a missing one.
+func (s *Store) base(ctx context.Context, shard int) (generation uint64, base, checkpoint *footfallv1.CheckpointMeta, err error) {
 	db, err := s.databaseOf(shard)
 	if err != nil {
 		return 0, nil, nil, err
 	}
 	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
 		generation, base, checkpoint = 0, nil, nil
-		rows, err := conn.Query(ctx, fmt.Sprintf(`
-			SELECT coalesce(b.generation, 0), b.meta, c.meta FROM footfall_checkpoints%[1]s c
-			LEFT JOIN footfall_bases%[1]s b ON b.shard = c.shard WHERE c.shard = $1`, suffix), shard)
+		rows, err := conn.Query(ctx, `
+			SELECT coalesce(b.generation, 0), b.meta, c.meta FROM footfall_checkpoints c
+			LEFT JOIN footfall_bases b ON b.shard = c.shard WHERE c.shard = $1`, shard)
 		if err != nil {
 			return err
 		}
@@ -158,9 +156,9 @@ func (s *Store) ScanBase(ctx context.Context, shard int, generation uint64, afte
 		return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
 			p.begin()
 			rows, err := conn.Query(ctx, `
-				SELECT c.id, c.value FROM footfall_bases_v2 b
+				SELECT c.id, c.value FROM footfall_bases b
 				LEFT JOIN LATERAL (
-					SELECT id, value FROM footfall_base_customers_v2
+					SELECT id, value FROM footfall_base_customers
 					WHERE shard = b.shard AND generation = b.generation AND id > $3 ORDER BY id LIMIT $4
 				) c ON true WHERE b.shard = $1 AND b.generation = $2`,
 				shard, bigint(generation), []byte(p.after), p.rows)
@@ -176,21 +174,10 @@ func (s *Store) ScanBase(ctx context.Context, shard int, generation uint64, afte
 	})
 }
 
-// NeededFrom implements store.CheckpointStore. While the old state is kept, the log must also reach
-// back to what a replay of that needs.
+// NeededFrom implements store.CheckpointStore.
 func (s *Store) NeededFrom(ctx context.Context, shard int) (uint64, error) {
-	needed := uint64(math.MaxUint64)
-	for _, suffix := range []string{"_v2", ""} {
-		_, base, checkpoint, err := s.base(ctx, shard, suffix)
-		if err != nil {
-			return 0, err
-		}
-		if checkpoint == nil && suffix == "" {
-			break // there is no old state
-		}
-		next := min(base.GetNextOffset(), checkpoint.GetNextOffset())
-		// The log verifies a position by the checksum of the message before it.
-		needed = min(needed, next-min(next, 1))
-	}
-	return needed, nil
+	_, base, checkpoint, err := s.base(ctx, shard)
+	next := min(base.GetNextOffset(), checkpoint.GetNextOffset())
+	// The log verifies a position by the checksum of the message before it.
+	return next - min(next, 1), err
 }

@@ -20,7 +20,7 @@ import (
 func TestAcquireFromFrozenOwner(t *testing.T) {
 	addr := newDatabase(t)
 	p, through := newProxy(t, addr, func(fromClient bool, piece []byte) verdict {
-		if fromClient && bytes.Contains(piece, []byte("INSERT INTO footfall_customers_v2")) {
+		if fromClient && bytes.Contains(piece, []byte("INSERT INTO footfall_customers")) {
 			return holdHalf
 		}
 		return pass

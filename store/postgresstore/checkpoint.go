@@ -58,7 +58,7 @@ func (s *Store) Checkpoint(ctx context.Context, c *messages.Checkpoint) error {
 		}
 		dropped = dead.dropped - row.dead.dropped
 		w.queue(len(meta), `
-			INSERT INTO footfall_checkpoints_v2 (shard, write_id, meta) VALUES ($1, $2, $3)
+			INSERT INTO footfall_checkpoints (shard, write_id, meta) VALUES ($1, $2, $3)
 			ON CONFLICT (shard) DO UPDATE SET write_id = excluded.write_id, meta = excluded.meta`,
 			c.Shard, write, withChecksum(metaKind, c.Shard, nil, meta))
 		w.due(c)
@@ -80,7 +80,7 @@ func (s *Store) Checkpoint(ctx context.Context, c *messages.Checkpoint) error {
 
 // lastWrite returns the write ID of the shard's last checkpoint; 0 before the first.
 func lastWrite(ctx context.Context, tx pgx.Tx, shard int) (write int64, err error) {
-	rows, err := tx.Query(ctx, `SELECT write_id FROM footfall_checkpoints_v2 WHERE shard = $1`, shard)
+	rows, err := tx.Query(ctx, `SELECT write_id FROM footfall_checkpoints WHERE shard = $1`, shard)
 	if err != nil {
 		return 0, err
 	}
@@ -160,7 +160,7 @@ func (w *batchSender) customers(ctx context.Context, c *messages.Checkpoint, ord
 		order = order[n:]
 		if len(ids) > 0 {
 			w.queue(size, `
-				INSERT INTO footfall_customers_v2 (shard, id, value)
+				INSERT INTO footfall_customers (shard, id, value)
 				SELECT $1, u.id, u.value FROM unnest($2::bytea[], $3::bytea[]) AS u(id, value)
 				ON CONFLICT (shard, id) DO UPDATE SET value = excluded.value`,
 				c.Shard, ids, values)
@@ -172,7 +172,7 @@ func (w *batchSender) customers(ctx context.Context, c *messages.Checkpoint, ord
 		}
 	}
 	if len(deleted) > 0 {
-		w.queue(0, `DELETE FROM footfall_customers_v2 WHERE shard = $1 AND id = ANY($2::bytea[])`, c.Shard, deleted)
+		w.queue(0, `DELETE FROM footfall_customers WHERE shard = $1 AND id = ANY($2::bytea[])`, c.Shard, deleted)
 	}
 	return nil
 }

@@ -5,46 +5,28 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"footfall/messages"
 )
 
-// documentTable is the table of the documents of a kind, in the first database.
-type documentTable struct {
-	name string
-	// key is the column with the documents' names.
-	key string
-}
-
-func documentTableOf(kind messages.DocumentKind) (documentTable, error) {
-	switch kind {
-	case messages.RolloutDocument:
-		return documentTable{`footfall_rollouts`, "model"}, nil
-	case messages.AudienceDocument:
-		return documentTable{`footfall_audiences`, "name"}, nil
-	case messages.DestinationDocument:
-		return documentTable{`footfall_destinations`, "name"}, nil
-	case messages.TrainingDocument:
-		return documentTable{`footfall_trainings`, "name"}, nil
-	case messages.ClusterDocument:
-		return documentTable{`footfall_cluster`, "name"}, nil
-	case messages.TrackerDocument:
-		return documentTable{`footfall_trackers`, "name"}, nil
+func checkKind(kind messages.DocumentKind) error {
+	if !slices.Contains(messages.DocumentKinds(), kind) {
+		return fmt.Errorf("store documents: there is no kind %q", kind)
 	}
-	return documentTable{}, fmt.Errorf("store documents: there is no kind %q", kind)
+	return nil
 }
 
 // Documents implements store.CheckpointStore. The first database keeps all documents.
 func (s *Store) Documents(ctx context.Context, kind messages.DocumentKind) (out []messages.Document, err error) {
-	table, err := documentTableOf(kind)
-	if err != nil {
+	if err := checkKind(kind); err != nil {
 		return nil, err
 	}
 	db := s.databases[0]
 	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
-		rows, err := conn.Query(ctx, fmt.Sprintf(`SELECT %[2]s, generation, body FROM %[1]s ORDER BY %[2]s COLLATE "C"`, table.name, table.key))
+		rows, err := conn.Query(ctx, `SELECT name, generation, body FROM footfall_documents WHERE kind = $1 ORDER BY name COLLATE "C"`, string(kind))
 		if err != nil {
 			return err
 		}
@@ -60,8 +42,7 @@ func (s *Store) Documents(ctx context.Context, kind messages.DocumentKind) (out 
 
 // PutDocument implements store.CheckpointStore.
 func (s *Store) PutDocument(ctx context.Context, kind messages.DocumentKind, name string, generation uint64, body []byte) error {
-	table, err := documentTableOf(kind)
-	if err != nil {
+	if err := checkKind(kind); err != nil {
 		return err
 	}
 	db := s.databases[0]
@@ -70,17 +51,17 @@ func (s *Store) PutDocument(ctx context.Context, kind messages.DocumentKind, nam
 		body = []byte{} // the column allows no NULL
 	}
 	return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
-		sql := `UPDATE %[1]s SET generation = $2 + 1, write_id = $3, body = $4 WHERE %[2]s = $1 AND generation = $2`
+		sql := `UPDATE footfall_documents SET generation = $3 + 1, write_id = $4, body = $5 WHERE kind = $1 AND name = $2 AND generation = $3`
 		if generation == 0 {
-			sql = `INSERT INTO %[1]s (%[2]s, generation, write_id, body) VALUES ($1, $2 + 1, $3, $4) ON CONFLICT (%[2]s) DO NOTHING`
+			sql = `INSERT INTO footfall_documents (kind, name, generation, write_id, body) VALUES ($1, $2, $3 + 1, $4, $5) ON CONFLICT (kind, name) DO NOTHING`
 		}
-		done, err := conn.Exec(ctx, fmt.Sprintf(sql, table.name, table.key), name, int64(generation), id, body)
+		done, err := conn.Exec(ctx, sql, string(kind), name, int64(generation), id, body)
 		if err != nil || done.RowsAffected() > 0 {
 			return err
 		}
 		var have uint64
 		var wrote int64
-		err = conn.QueryRow(ctx, fmt.Sprintf(`SELECT generation, write_id FROM %s WHERE %s = $1`, table.name, table.key), name).Scan(&have, &wrote)
+		err = conn.QueryRow(ctx, `SELECT generation, write_id FROM footfall_documents WHERE kind = $1 AND name = $2`, string(kind), name).Scan(&have, &wrote)
 		switch {
 		case errors.Is(err, pgx.ErrNoRows):
 		case err != nil:

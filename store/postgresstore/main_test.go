@@ -90,7 +90,7 @@ func conformance(t *testing.T, databases int) {
 			Another: func(t *testing.T) store.CheckpointStore { return open(t, o, urls...) },
 			Corrupt: func(t *testing.T, shard int, id string) {
 				statement(t, urls[shard%databases], `
-					UPDATE footfall_customers_v2 SET value = set_byte(value, octet_length(value) - 1, get_byte(value, octet_length(value) - 1) # 1)
+					UPDATE footfall_customers SET value = set_byte(value, octet_length(value) - 1, get_byte(value, octet_length(value) - 1) # 1)
 					WHERE shard = $1 AND id = $2`, shard, []byte(id))
 			},
 		}

@@ -52,8 +52,8 @@ func migrations() []migration {
 }
 
 // migrate updates the tables. Each migration is a transaction that locks the row with the version.
-// migrate refuses tables with a newer version than the last migration, unless the tables allow
-// older programs.
+// migrate refuses tables that are older than the first migration, and tables that are newer than
+// the last one unless they allow older programs. It does not change tables that it refuses.
 func (db *database) migrate(ctx context.Context, all []migration) error {
 	newest := all[len(all)-1].version
 	for {
@@ -64,6 +64,12 @@ func (db *database) migrate(ctx context.Context, all []migration) error {
 		})
 		if err != nil {
 			return err
+		}
+		if tooOld(have, all) {
+			return &messages.UnavailableError{
+				What:   "store",
+				Reason: fmt.Sprintf("database %s: its tables have version %d, and this program needs version %d or later: run the version that created them, or use an empty database", db.name, have, all[0].version),
+			}
 		}
 		if have > newest {
 			from, err := db.usableFrom(ctx)
@@ -85,6 +91,9 @@ func (db *database) migrate(ctx context.Context, all []migration) error {
 		}
 	}
 }
+
+// tooOld reports whether no migration starts from a version. Version 0 is an empty database.
+func tooOld(version int, all []migration) bool { return version > 0 && version < all[0].version }
 
 // usableKey names the row of footfall_identity that says which older programs can use the tables:
 // those that know this version or a later one. Without the row, none can. A migration that does not
@@ -115,11 +124,11 @@ func (db *database) migrateOnce(ctx context.Context, conn *pgx.Conn, all []migra
 	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "42P01" || errors.Is(err, pgx.ErrNoRows) {
 		err = db.createVersion(ctx, conn)
 	}
-	if err != nil || version >= all[len(all)-1].version {
+	if err != nil || version >= all[len(all)-1].version || tooOld(version, all) {
 		return version, err
 	}
 	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		if err := tx.QueryRow(ctx, selectVersion+` FOR UPDATE`).Scan(&version); err != nil {
+		if err := tx.QueryRow(ctx, selectVersion+` FOR UPDATE`).Scan(&version); err != nil || tooOld(version, all) {
 			return err
 		}
 		for _, m := range all {

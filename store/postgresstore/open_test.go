@@ -49,34 +49,42 @@ func TestConcurrentOpen(t *testing.T) {
 	open(t, Options{}, urls...)
 }
 
-// A store of each older version is migrated and keeps its data.
-func TestUpgrade(t *testing.T) {
-	steps := migrations()
-	for n := range len(steps) - 1 {
-		addr := newDatabase(t)
-		s := newStore(Options{})
-		db, err := openDatabase(s, 0, addr)
-		require.NoError(t, err)
-		s.databases = append(s.databases, db)
-		require.NoError(t, db.migrate(t.Context(), steps[:n+1]))
-		require.NoError(t, s.Close())
-		value := withChecksum(customerKind, 1, []byte("c"), []byte("state"))
-		statement(t, addr, `INSERT INTO footfall_shards (shard, epoch, token, owner) VALUES (1, 7, 3, 'node-a')`)
-		statement(t, addr, `INSERT INTO footfall_customers (shard, id, value) VALUES (1, 'c', $1)`, value)
+// A later migration runs once, and keeps the data.
+func TestMigration(t *testing.T) {
+	addr := newDatabase(t)
+	s := open(t, Options{}, addr)
+	epoch, err := s.Acquire(t.Context(), 1, "node-a")
+	require.NoError(t, err)
+	all := migrations()
+	all = append(all, migration{all[len(all)-1].version + 1, `ALTER TABLE footfall_shards ADD COLUMN newer int`})
+	for range 2 {
+		require.NoError(t, s.databases[0].migrate(t.Context(), all))
+	}
+	statement(t, addr, `SELECT newer FROM footfall_shards`)
+	_, stored, err := s.Owner(t.Context(), 1)
+	require.NoError(t, err)
+	require.Equal(t, epoch, stored)
+}
 
-		s = open(t, Options{}, addr)
-		owner, epoch, err := s.Owner(t.Context(), 1)
+// Tables from before the first migration are refused, and not changed.
+func TestOlderTables(t *testing.T) {
+	for _, version := range []int{1, migrations()[0].version - 1} {
+		addr := newDatabase(t)
+		statement(t, addr, `
+			CREATE TABLE footfall_schema (one int PRIMARY KEY, version int NOT NULL);
+			INSERT INTO footfall_schema VALUES (1, `+strconv.Itoa(version)+`);
+			CREATE TABLE footfall_identity (name text PRIMARY KEY, value text NOT NULL)`)
+		_, err := Open(t.Context(), []string{addr}, Options{})
+		require.ErrorContains(t, err, "its tables have version "+strconv.Itoa(version)+", and this program needs version 10 or later")
+
+		conn, err := pgx.Connect(t.Context(), addr)
 		require.NoError(t, err)
-		require.Equal(t, "node-a", owner)
-		require.EqualValues(t, 7, epoch)
-		got, err := s.ScanOld(t.Context(), 1, "", 100)
-		require.NoError(t, err)
-		require.Equal(t, []messages.CustomerRecord{{ID: "c", Value: []byte("state")}}, got)
-		_, err = s.Renew(t.Context(), "node-b", "1", time.Minute)
-		require.NoError(t, err)
-		epoch, err = s.Acquire(t.Context(), 1, "node-b")
-		require.NoError(t, err)
-		require.EqualValues(t, 8, epoch)
+		var stored, tables, identities int
+		require.NoError(t, conn.QueryRow(t.Context(), `
+			SELECT version, (SELECT count(*) FROM pg_tables WHERE schemaname = current_schema()), (SELECT count(*) FROM footfall_identity)
+			FROM footfall_schema`).Scan(&stored, &tables, &identities))
+		require.Equal(t, []int{version, 2, 0}, []int{stored, tables, identities})
+		require.NoError(t, conn.Close(t.Context()))
 	}
 }
 
@@ -96,8 +104,8 @@ func TestNewerTables(t *testing.T) {
 	_, err = Open(t.Context(), []string{addr}, Options{})
 	require.ErrorContains(t, err, "its tables have version 999")
 	statement(t, addr, `UPDATE footfall_identity SET value = $2 WHERE name = $1`, usableKey, strconv.Itoa(newest))
-	statement(t, addr, `ALTER TABLE footfall_checkpoints_v2 ADD COLUMN newer text NOT NULL DEFAULT 'kept'`)
-	statement(t, addr, `ALTER TABLE footfall_customers_v2 ADD COLUMN newer text NOT NULL DEFAULT 'kept'`)
+	statement(t, addr, `ALTER TABLE footfall_checkpoints ADD COLUMN newer text NOT NULL DEFAULT 'kept'`)
+	statement(t, addr, `ALTER TABLE footfall_customers ADD COLUMN newer text NOT NULL DEFAULT 'kept'`)
 	s := open(t, Options{}, addr)
 	_, err = s.Renew(t.Context(), "n", "1", time.Minute)
 	require.NoError(t, err)
@@ -108,7 +116,7 @@ func TestNewerTables(t *testing.T) {
 		Customers: []messages.CustomerRecord{{ID: "c", Value: []byte("state")}},
 	}
 	require.NoError(t, s.Checkpoint(t.Context(), c))
-	statement(t, addr, `UPDATE footfall_customers_v2 SET newer = 'written'`)
+	statement(t, addr, `UPDATE footfall_customers SET newer = 'written'`)
 	require.NoError(t, s.Checkpoint(t.Context(), c))
 	got, err := s.Get(t.Context(), 1, epoch, []string{"c"})
 	require.NoError(t, err)
@@ -117,19 +125,18 @@ func TestNewerTables(t *testing.T) {
 	conn, err := pgx.Connect(t.Context(), addr)
 	require.NoError(t, err)
 	defer func() { _ = conn.Close(t.Context()) }()
-	require.NoError(t, conn.QueryRow(t.Context(), `SELECT newer FROM footfall_customers_v2`).Scan(&newer))
+	require.NoError(t, conn.QueryRow(t.Context(), `SELECT newer FROM footfall_customers`).Scan(&newer))
 	require.Equal(t, "written", newer, "a checkpoint keeps columns that it does not know")
 }
 
-// TestOldIdentity opens a store whose identity has a digest of other time zone data.
-func TestOldIdentity(t *testing.T) {
-	addr := newDatabase(t)
-	s := open(t, Options{}, addr)
-	statement(t, addr, `INSERT INTO footfall_identity (name, value) VALUES ('identity', '{"fold_version":1,"shards":8,"timezone":"UTC","timezone_sum":"0123","currency":"USD"}')`)
+// A store with state of another fold version is refused, and keeps its identity.
+func TestOtherFoldVersion(t *testing.T) {
+	s := open(t, Options{}, newDatabase(t))
 	require.NoError(t, s.CheckIdentity(identity))
 	other := identity
 	other.FoldVersion++
-	require.ErrorContains(t, s.CheckIdentity(other), "run 'footfall upgrade'")
+	require.ErrorContains(t, s.CheckIdentity(other), "use the older version of Footfall")
+	require.NoError(t, s.CheckIdentity(identity))
 }
 
 func TestListOfDatabases(t *testing.T) {
@@ -172,7 +179,7 @@ func TestSpread(t *testing.T) {
 		conn, err := pgx.Connect(t.Context(), addr)
 		require.NoError(t, err)
 		var shards []int
-		require.NoError(t, conn.QueryRow(t.Context(), `SELECT array_agg(shard ORDER BY shard) FROM footfall_checkpoints_v2`).Scan(&shards))
+		require.NoError(t, conn.QueryRow(t.Context(), `SELECT array_agg(shard ORDER BY shard) FROM footfall_checkpoints`).Scan(&shards))
 		require.Equal(t, []int{i, i + 2}, shards)
 		var members int
 		require.NoError(t, conn.QueryRow(t.Context(), `SELECT count(*) FROM footfall_leases`).Scan(&members))

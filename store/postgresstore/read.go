@@ -17,7 +17,7 @@ func (s *Store) Load(ctx context.Context, shard int, epoch uint64) (meta *footfa
 	var stored pgtype.DriverBytes
 	err = s.readFenced(ctx, shard, epoch, `
 		SELECT s.epoch, s.token, c.meta FROM footfall_shards s
-		LEFT JOIN footfall_checkpoints_v2 c ON c.shard = s.shard WHERE s.shard = $1`,
+		LEFT JOIN footfall_checkpoints c ON c.shard = s.shard WHERE s.shard = $1`,
 		nil, []any{&stored}, func() { meta = nil }, func() (err error) {
 			meta, err = decodeMeta(shard, stored, "checkpoint")
 			return err
@@ -60,7 +60,7 @@ func (s *Store) Get(ctx context.Context, shard int, epoch uint64, ids []string) 
 		SELECT s.epoch, s.token, c.id, c.value FROM footfall_shards s
 		LEFT JOIN LATERAL (
 			SELECT c.id, c.value FROM unnest($2::bytea[]) AS u(id)
-			JOIN footfall_customers_v2 c ON c.shard = s.shard AND c.id = u.id
+			JOIN footfall_customers c ON c.shard = s.shard AND c.id = u.id
 		) c ON true WHERE s.shard = $1`,
 		[]any{keys}, []any{&id, &stored}, func() { clear(out); hits = 0 }, func() error {
 			if id == nil {
@@ -109,7 +109,7 @@ func (s *Store) Scan(ctx context.Context, shard int, epoch uint64, after string,
 		return s.readFenced(ctx, shard, epoch, `
 			SELECT s.epoch, s.token, c.id, c.value FROM footfall_shards s
 			LEFT JOIN LATERAL (
-				SELECT id, value FROM footfall_customers_v2
+				SELECT id, value FROM footfall_customers
 				WHERE shard = s.shard AND id > $2 ORDER BY id LIMIT $3
 			) c ON true WHERE s.shard = $1`,
 			[]any{[]byte(p.after), p.rows}, []any{&p.id, &p.stored}, p.begin, p.each)

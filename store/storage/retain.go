@@ -54,7 +54,7 @@ func (s *Storage) trim(ctx context.Context, log *pebblelog.Log, shard int, epoch
 		return first - before, nil
 	}
 	// The retention has reached the base snapshot, or there is none.
-	if more, err := s.allowsMore(ctx, shard, limit, r, now); err != nil || !more {
+	if more, err := s.allowsMore(ctx, shard, r, now); err != nil || !more {
 		return first - before, err
 	}
 	if err := s.Store.SnapshotBase(ctx, shard, epoch); err != nil {
@@ -71,15 +71,14 @@ func (s *Storage) trim(ctx context.Context, log *pebblelog.Log, shard int, epoch
 
 // allowsMore reports whether the retention allows removing messages after the base snapshot: the
 // first of them is too old, or the retention bounds the size. In the latter case only the next trim
-// shows whether the log is too large. It is false where the state from before an upgrade needs the
-// messages from limit on, since a new base snapshot would not free them.
-func (s *Storage) allowsMore(ctx context.Context, shard int, limit uint64, r store.Retention, now time.Time) (bool, error) {
+// shows whether the log is too large.
+func (s *Storage) allowsMore(ctx context.Context, shard int, r store.Retention, now time.Time) (bool, error) {
 	_, base, err := s.Store.Base(ctx, shard)
 	if err != nil {
 		return false, err
 	}
 	_, next, err := s.Log.Bounds(ctx, shard)
-	if err != nil || base.GetNextOffset() >= next || base.GetNextOffset() > limit+1 {
+	if err != nil || base.GetNextOffset() >= next {
 		return false, err
 	}
 	if r.MaxBytes > 0 {
@@ -127,34 +126,4 @@ func (s *Storage) olderThan(ctx context.Context, shard int, at messages.LogPosit
 	}
 	written := batch.Records[0].Time
 	return written != 0 && time.UnixMilli(written).Before(limit), nil
-}
-
-// keepOldState is how long the state from before an upgrade is kept.
-const keepOldState = 7 * 24 * time.Hour
-
-// OldStateUntil returns when the state from before an upgrade will be deleted; the zero time without one.
-func (s *Storage) OldStateUntil(ctx context.Context) (time.Time, error) {
-	upgrades, ok := s.Store.(store.UpgradeStore)
-	if !ok {
-		return time.Time{}, nil
-	}
-	_, upgraded, err := upgrades.Identity(ctx)
-	if err != nil || upgraded.IsZero() {
-		return time.Time{}, err
-	}
-	return upgraded.Add(keepOldState), nil
-}
-
-// DeleteOldState deletes the state from before an upgrade if that was more than 7 days ago, and
-// reports whether it did.
-func (s *Storage) DeleteOldState(ctx context.Context, now time.Time) (bool, error) {
-	upgrades, ok := s.Store.(store.UpgradeStore)
-	if !ok {
-		return false, nil
-	}
-	_, upgraded, err := upgrades.Identity(ctx)
-	if err != nil || upgraded.IsZero() || now.Sub(upgraded) < keepOldState {
-		return false, err
-	}
-	return true, upgrades.DeleteOld(ctx)
 }

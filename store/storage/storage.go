@@ -114,15 +114,6 @@ func OpenStore(o Options) (store.CheckpointStore, error) {
 	return s, nil
 }
 
-// OpenForUpgrade opens only the checkpoint store, with state of any fold version.
-func OpenForUpgrade(o Options) (store.UpgradeStore, error) {
-	s, err := openStore(o)
-	if err != nil {
-		return nil, err
-	}
-	return s.(store.UpgradeStore), nil //nolint:forcetypeassert // see the end of this file
-}
-
 // openStore opens the store in o.StoreDir or in o.Databases.
 func openStore(o Options) (store.CheckpointStore, error) {
 	if o.StoreDir == "" {
@@ -184,8 +175,7 @@ func (s *Storage) LogErr(ctx context.Context) error {
 }
 
 var (
-	_ store.Log          = (*pebblelog.Log)(nil)
-	_ store.UpgradeStore = (*pebblestore.Store)(nil)
-	_ store.UpgradeStore = (*postgresstore.Store)(nil)
-	_ store.LeaseStore   = (*postgresstore.Store)(nil)
+	_ store.Log             = (*pebblelog.Log)(nil)
+	_ store.CheckpointStore = (*pebblestore.Store)(nil)
+	_ store.LeaseStore      = (*postgresstore.Store)(nil)
 )

@@ -204,12 +204,6 @@ func (db *DB) CheckWritable(n int) error {
 	return nil
 }
 
-// FreeBytes returns how much disk space is free.
-func (db *DB) FreeBytes() (uint64, error) {
-	u, err := db.guard.GetDiskUsage(db.dir)
-	return u.AvailBytes, err
-}
-
 // Write appends a batch to Pebble's log. The caller must call Wait next. Batches become durable in
 // the order of their Writes.
 func (db *DB) Write(b *pebble.Batch) error {

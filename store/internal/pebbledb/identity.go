@@ -12,9 +12,9 @@ import (
 	"footfall/store"
 )
 
-// IdentityKey is the key of the identity, as JSON. The keys of the database itself sort before all
+// identityKey is the key of the identity, as JSON. The keys of the database itself sort before all
 // keys that begin with a shard.
-var IdentityKey = []byte("\x00identity")
+var identityKey = []byte("\x00identity")
 
 var uuidKey = []byte("\x00uuid")
 
@@ -26,7 +26,7 @@ func (db *DB) CheckIdentity(want messages.Identity) error {
 		return err
 	}
 	defer leave()
-	b, err := db.GetCopy(IdentityKey)
+	b, err := db.GetCopy(identityKey)
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (db *DB) CheckIdentity(want messages.Identity) error {
 		if err != nil {
 			return err
 		}
-		return db.SetSync(IdentityKey, v)
+		return db.SetSync(identityKey, v)
 	}
 	var have messages.Identity
 	if err := json.Unmarshal(b, &have); err != nil {

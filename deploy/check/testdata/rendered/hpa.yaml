@@ -85,7 +85,7 @@ data:
     for i in "${!urls[@]}"; do
     	createdb "check$i"
     	restore "$BACKUPS/$name.part/$i.dump" "dbname=check$i"
-    	customers=$(psql --dbname="check$i" --tuples-only --no-align --command='SELECT count(*) FROM footfall_customers_v2')
+    	customers=$(psql --dbname="check$i" --tuples-only --no-align --command='SELECT count(*) FROM footfall_customers')
     	echo "database $i: $customers customers"
     done
     
