@@ -298,10 +298,7 @@ func (d *decisions) sourceOf(id string, v customerValue, at int64) *expression.S
 		if int(score.model) >= len(s.pipeline.models.refs) {
 			continue
 		}
-		d.source.Scores = append(d.source.Scores, expression.Score{Model: s.pipeline.models.refs[score.model].GetModel(), Value: float64(score.value)})
-		if segments := d.segments(score.model); segments != nil {
-			d.source.Segment = segments[int(score.value)]
-		}
+		d.source.AddScore(s.pipeline.models.refs[score.model].GetModel(), score.value, d.segments(score.model))
 	}
 	return &d.source
 }
@@ -309,13 +306,10 @@ func (d *decisions) sourceOf(id string, v customerValue, at int64) *expression.S
 // segments returns the names of the segments that a model version tells apart; nil for other models.
 func (d *decisions) segments(model uint16) map[int]string {
 	s := d.shard
-	if s.host.cfg.Meaning == nil {
-		return nil
-	}
 	if refs := s.pipeline.models.refs; len(d.meanings) != len(refs) || d.now-d.meaningsAt > 1000 {
 		d.meanings, d.meaningsAt = d.meanings[:0], d.now
 		for _, ref := range refs {
-			d.meanings = append(d.meanings, s.host.cfg.Meaning(ref.GetModel(), ref.GetVersion()).Segments)
+			d.meanings = append(d.meanings, s.host.segmentNames(ref.GetModel(), ref.GetVersion()))
 		}
 	}
 	return d.meanings[model]

@@ -78,12 +78,7 @@ func (h *Host) AudiencesAt(a *Answer, at int64) (out []audiences.Member) {
 	}
 	source := expression.Source{ID: a.CustomerID, Record: a.Record, Calendar: a.Calendar, At: at, Gaps: h.gaps.Load(), Value: h.value.Load()}
 	for _, s := range a.Scores {
-		source.Scores = append(source.Scores, expression.Score{Model: s.Model, Value: float64(s.Value)})
-		if h.cfg.Meaning != nil {
-			if segments := h.cfg.Meaning(s.Model, s.Version).Segments; segments != nil {
-				source.Segment = segments[int(s.Value)]
-			}
-		}
+		source.AddScore(s.Model, s.Value, h.segmentNames(s.Model, s.Version))
 	}
 	var facts expression.Facts
 	facts.Load(set.Needs(), &source)

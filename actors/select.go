@@ -265,13 +265,17 @@ func (s *shard) reader() reader {
 		r.set = &audiences.Set{}
 	}
 	for _, ref := range r.refs {
-		var segments map[int]string
-		if s.host.cfg.Meaning != nil {
-			segments = s.host.cfg.Meaning(ref.GetModel(), ref.GetVersion()).Segments
-		}
-		r.segments = append(r.segments, segments)
+		r.segments = append(r.segments, s.host.segmentNames(ref.GetModel(), ref.GetVersion()))
 	}
 	return r
+}
+
+// segmentNames returns the names of a model version's segments by ID; none for other kinds of model.
+func (h *Host) segmentNames(model, version string) map[int]string {
+	if h.cfg.Meaning == nil {
+		return nil
+	}
+	return h.cfg.Meaning(model, version).Segments
 }
 
 func (r *reader) forgets(id string, rec behavior.Record) bool { return r.fold.forgets(id, rec) }
@@ -287,10 +291,7 @@ func (r *reader) load(needs expression.Needs, id string, v customerValue) {
 		if int(score.model) >= len(r.refs) {
 			continue
 		}
-		s.Scores = append(s.Scores, expression.Score{Model: r.refs[score.model].GetModel(), Value: float64(score.value)})
-		if segments := r.segments[score.model]; segments != nil {
-			s.Segment = segments[int(score.value)]
-		}
+		s.AddScore(r.refs[score.model].GetModel(), score.value, r.segments[score.model])
 	}
 	if needs&expression.Audiences != 0 {
 		r.names = r.set.Names(v.state, r.names[:0])

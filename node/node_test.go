@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -497,6 +498,35 @@ func TestScoresAndSegments(t *testing.T) {
 	models, err := n.ListModels(t.Context(), &footfallv1.ListModelsRequest{})
 	require.NoError(t, err)
 	require.Len(t, models.GetModels(), 3)
+}
+
+// Lists and audience rules see a customer's segment, whichever models score the customer before or
+// after the segmentation model, and whatever the segment's ID.
+func TestSegmentInListsAndRules(t *testing.T) {
+	c := testConfig(t.TempDir())
+	c.Roles = config.Roles{config.RoleShards, config.RoleInference}
+	writeModel(t, c.ModelsDir, "churn_risk", "    kind: probability")
+	writeModel(t, c.ModelsDir, "customer_segmentation", "    kind: segment\nsegments:\n  - {id: 0, name: rare, description: x}\n  - {id: 40, name: lapsed, description: x}")
+	writeModel(t, c.ModelsDir, "purchase_prediction", "    kind: probability")
+	n := startNode(t, c, withRunner(fixedRunner{map[string]float32{"churn_risk": 0.1, "customer_segmentation": 40, "purchase_prediction": 0.2}}))
+	n.publish(t, purchase("1", "b", monday, "1"), purchase("2", "b", monday, "1"))
+	n.waitIdle(t)
+
+	var list struct{ Customers []struct{ Segment string } }
+	require.Equal(t, http.StatusOK, n.get(t, "/v1/customers?where="+url.QueryEscape(`segment == "lapsed"`), &list))
+	require.Len(t, list.Customers, 2)
+	require.Equal(t, "lapsed", list.Customers[0].Segment)
+
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://"+n.HTTPAddr()+"/v1/audiences/gone", strings.NewReader(`{"where":"segment == \"lapsed\""}`))
+	require.NoError(t, err)
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := http.DefaultClient.Do(req)
+	require.NoError(t, err)
+	require.NoError(t, resp.Body.Close())
+	require.Equal(t, http.StatusOK, resp.StatusCode)
+	require.Eventually(t, func() bool {
+		return n.get(t, "/v1/audiences/gone/customers", &list) == http.StatusOK && len(list.Customers) == 2
+	}, 30*time.Second, 20*time.Millisecond)
 }
 
 // TestNodeServesWithoutModels checks that a node without models is ready, notes that it has none, and

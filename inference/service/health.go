@@ -89,18 +89,13 @@ func (s *Service) Segment(model, version string, score float32) string {
 	return ""
 }
 
-// maxCountedSegments bounds the segment IDs with metrics.
-const maxCountedSegments = 32
-
 // Meaning returns the meaning of a version's scores: the names of segments by ID, or probabilities. Scores of an unknown version are
 // neither.
 func (s *Service) Meaning(model, version string) (segments map[int]string, probability bool) {
 	segments = map[int]string{}
 	if c := s.models.Registry().Contract(model, version); c != nil {
 		for _, segment := range c.Segments {
-			if segment.ID < maxCountedSegments {
-				segments[segment.ID] = segment.Name
-			}
+			segments[segment.ID] = segment.Name
 		}
 		return segments, c.Outputs[0].Kind == inference.Probability
 	}

@@ -40,6 +40,15 @@ type Source struct {
 	Value *value.Model
 }
 
+// AddScore adds a model's score. segments maps the model's outputs to segment names, and is empty
+// if the model does not assign segments.
+func (s *Source) AddScore(model string, score float32, segments map[int]string) {
+	s.Scores = append(s.Scores, Score{Model: model, Value: float64(score)})
+	if name, ok := segments[int(score)]; ok {
+		s.Segment = name
+	}
+}
+
 // Score is the score of a model.
 type Score struct {
 	Model string
