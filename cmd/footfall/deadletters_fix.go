@@ -82,12 +82,12 @@ func (a *app) readEvents(name string) ([]*footfallv1.Event, error) {
 		defer func() { _ = f.Close() }() // it was only read
 		in = f
 	}
-	body, err := io.ReadAll(io.LimitReader(in, maxLine+1))
+	body, err := io.ReadAll(io.LimitReader(in, maxFixFile+1))
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", name, err)
-	case len(body) > maxLine:
-		return nil, fmt.Errorf("%s is larger than %s; publish the events with 'footfall publish' and drop the dead letter", name, size(maxLine))
+	case len(body) > maxFixFile:
+		return nil, fmt.Errorf("%s is larger than %s; publish the events with 'footfall publish' and drop the dead letter", name, size(maxFixFile))
 	}
 	parts, err := messages.SplitJSONEvents(body)
 	if err != nil {
@@ -134,3 +134,6 @@ func editDeadLetter(ctx context.Context, c *client, id string, edits []edit) ([]
 	}
 	return []*footfallv1.Event{ev}, nil
 }
+
+// maxFixFile bounds the size of a file with corrected events, which is read into memory.
+const maxFixFile = 16 << 20

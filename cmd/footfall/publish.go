@@ -1,28 +1,21 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"maps"
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"footfall/behavior"
+	"footfall/internal/datasets/eventfile"
 	"footfall/internal/datasets/replay"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -37,7 +30,8 @@ func (a *app) publishCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "publish FILE|-",
 		Short: "Publish events from a file or standard input",
-		Long: `Publish events to a node. The input is JSON: one event per line (NDJSON), an array, or {"events": […]}.
+		Long: `Publish events to a node. The input is JSON: one event per line (NDJSON), a sequence of objects,
+an array, or {"events": […]}; it may be compressed with gzip or zstd.
 The command lists invalid events with their line and exits with 1; valid events are published anyway.
 
 Publishing the same file again changes nothing: events without a producer get one from the content of the
@@ -70,7 +64,7 @@ currency, then become dead letters (see 'footfall deadletters').`,
 				}
 				defer func() { _ = f.Close() }()
 				if in = f; isRegular(f) {
-					if producer, err = fileProducer(cmd.Context(), f); err != nil {
+					if producer, err = eventfile.Producer(f); err != nil {
 						return err
 					}
 				}
@@ -111,60 +105,6 @@ func (a *app) publishToNode(ctx context.Context, in io.Reader, producer string, 
 func isRegular(f *os.File) bool {
 	info, err := f.Stat()
 	return err == nil && info.Mode().IsRegular()
-}
-
-// fileProducer returns the producer for the events of a file, and rewinds the file. If the events are sorted by
-// time, it is the producer that 'footfall replay' uses, because both commands then number the events equally.
-// Otherwise it is another one: a replay sorts the events first, and the same producer and sequence would make
-// different events look like duplicates.
-func fileProducer(ctx context.Context, f *os.File) (string, error) {
-	const digits = 12
-	h := sha256.New()
-	if _, err := io.Copy(h, f); err != nil {
-		return "", err
-	}
-	producer := "file-" + hex.EncodeToString(h.Sum(nil))[:digits]
-	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return "", err
-	}
-	if !sortedByTime(ctx, f) {
-		producer += "-rows"
-	}
-	_, err := f.Seek(0, io.SeekStart)
-	return producer, err
-}
-
-// sortedByTime reports whether the events are sorted by time. It ignores events that cannot be decoded.
-func sortedByTime(ctx context.Context, in io.Reader) bool {
-	var latest time.Time
-	for part, err := range splitEvents(ctx, in, func() {}) {
-		if err != nil {
-			break // publish reads the file again and reports the error
-		}
-		var ev struct{ Time string }
-		if json.Unmarshal(part.raw, &ev) != nil {
-			continue // not an event
-		}
-		at, err := time.Parse(time.RFC3339Nano, ev.Time) // as lenient as the decoder of events
-		if err != nil {
-			continue
-		}
-		if at.Before(latest) {
-			return false
-		}
-		latest = at
-	}
-	return true
-}
-
-// validateIgnoringCurrency checks everything but the currency, which only the node knows. A replay numbers the
-// events that pass this check, so publish does the same.
-func validateIgnoringCurrency(ev *footfallv1.Event) *messages.FieldError {
-	currency := ev.GetRefund().GetCurrency()
-	if p := ev.GetPurchase(); p != nil {
-		currency = p.GetCurrency()
-	}
-	return messages.Validator{Currency: currency}.Validate(ev)
 }
 
 // published is the output of the command.
@@ -217,18 +157,18 @@ func (a *app) publish(ctx context.Context, to replay.Ingest, shards int, in io.R
 	var lineOf []int // of each event added to p
 	var row uint64   // counts the valid events
 	err := func() error {
-		for part, err := range splitEvents(ctx, in, p.Send) {
+		for part, err := range eventfile.Rows(eventfile.NotifyIdle(ctx, in, p.Send)) {
 			if err != nil {
 				return err
 			}
-			ev, fault := messages.DecodeJSONEvent(part.raw)
+			ev, fault := part.Decode()
 			if fault != nil {
-				id, _ := messages.PeekJSONEvent(part.raw)
-				result.reject(rejected{part.line, id, fault.Field, fault.Reason})
+				id, _ := messages.PeekJSONEvent(part.JSON)
+				result.reject(rejected{part.Line, id, fault.Field, fault.Reason})
 				continue
 			}
-			lineOf = append(lineOf, part.line)
-			if producer != "" && validateIgnoringCurrency(ev) == nil {
+			lineOf = append(lineOf, part.Line)
+			if producer != "" && eventfile.Validate(ev) == nil {
 				row++
 				if ev.GetProducer() == "" && ev.GetSequence() == 0 {
 					ev.Producer, ev.Sequence = producer, row
@@ -304,168 +244,4 @@ func (a *app) printPublished(p *published) error {
 		return errReported
 	}
 	return nil
-}
-
-// rawEvent is the JSON of one event and the line on which it begins.
-type rawEvent struct {
-	raw  []byte
-	line int
-}
-
-// Limits for what is read into memory at once.
-const (
-	maxLine = 16 << 20
-	maxBody = 256 << 20
-)
-
-// splitEvents splits the input into events. If the first line is complete JSON, it reads line by line, so the
-// input may have any size; otherwise it reads everything into memory. It calls idle whenever it has to wait for
-// input. It yields a malformed line unchanged, and the decoder reports the error.
-func splitEvents(ctx context.Context, in io.Reader, idle func()) iter.Seq2[rawEvent, error] {
-	return func(yield func(rawEvent, error) bool) {
-		r := bufio.NewReaderSize(in, 1<<20)
-		first, n, err := firstLine(r)
-		if err != nil {
-			yield(rawEvent{}, err)
-			return
-		}
-		if !json.Valid(first) {
-			splitBody(io.MultiReader(bytes.NewReader(first), r), n, yield)
-			return
-		}
-		for l := range lines(ctx, r, first, n, idle) {
-			if l.err != nil {
-				yield(rawEvent{}, l.err)
-				return
-			}
-			raw := bytes.TrimSpace(l.text)
-			if len(raw) == 0 {
-				continue
-			}
-			events, err := messages.SplitJSONEvents(raw)
-			if err != nil {
-				events = [][]byte{raw}
-			}
-			for _, ev := range events {
-				if !yield(rawEvent{ev, l.n}, nil) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// splitBody splits a JSON value that spans several lines and begins on the given line.
-func splitBody(r io.Reader, line int, yield func(rawEvent, error) bool) {
-	body, err := io.ReadAll(io.LimitReader(r, maxBody+1))
-	if err == nil && len(body) > maxBody {
-		err = fmt.Errorf("the JSON array is larger than %s; write one event per line instead (NDJSON)", size(maxBody))
-	}
-	var events [][]byte
-	if err == nil {
-		events, err = messages.SplitJSONEvents(body)
-		if framing := (*messages.FramingError)(nil); errors.As(err, &framing) {
-			framing.Line += line - 1
-		}
-	}
-	if err != nil {
-		yield(rawEvent{}, err)
-		return
-	}
-	rest := body
-	for _, ev := range events {
-		// Only spaces and commas separate events, so the next occurrence is this event.
-		i := bytes.Index(rest, ev)
-		line += bytes.Count(rest[:i], []byte{'\n'})
-		if !yield(rawEvent{ev, line}, nil) {
-			return
-		}
-		line += bytes.Count(ev, []byte{'\n'})
-		rest = rest[i+len(ev):]
-	}
-}
-
-// firstLine returns the first line that is not blank, and its number.
-func firstLine(r *bufio.Reader) (text []byte, n int, err error) {
-	for {
-		n++
-		text, err = readLine(r)
-		if text = bytes.TrimPrefix(text, []byte("\xef\xbb\xbf")); len(bytes.TrimSpace(text)) > 0 {
-			return text, n, nil
-		}
-		if errors.Is(err, io.EOF) {
-			return nil, n, errors.New("the input contains no events")
-		}
-		if err != nil {
-			return nil, n, err
-		}
-	}
-}
-
-func readLine(r *bufio.Reader) ([]byte, error) {
-	var line []byte
-	for {
-		piece, err := r.ReadSlice('\n')
-		line = append(line, piece...)
-		if len(line) > maxLine {
-			return nil, fmt.Errorf("a line is longer than %s", size(maxLine))
-		}
-		if !errors.Is(err, bufio.ErrBufferFull) {
-			return line, err
-		}
-	}
-}
-
-type line struct {
-	text []byte
-	n    int
-	err  error
-}
-
-// lines yields first, which is line n, and all lines after it. It reads ahead in a goroutine and calls idle
-// whenever it has to wait for input, so that the caller can send what it has.
-func lines(ctx context.Context, r *bufio.Reader, first []byte, n int, idle func()) iter.Seq[line] {
-	return func(yield func(line) bool) {
-		if !yield(line{first, n, nil}) {
-			return
-		}
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		next := make(chan line, 1024)
-		go func() { // ends with the input, or with the first line after ctx has ended
-			defer close(next)
-			for n := n + 1; ; n++ {
-				text, err := readLine(r)
-				l := line{text, n, err}
-				if errors.Is(err, io.EOF) {
-					l.err = nil
-				}
-				select {
-				case next <- l:
-				case <-ctx.Done():
-					return
-				}
-				if err != nil {
-					return
-				}
-			}
-		}()
-		for {
-			var l line
-			var ok bool
-			select {
-			case l, ok = <-next:
-			default:
-				idle()
-				select {
-				case l, ok = <-next:
-				case <-ctx.Done():
-					l, ok = line{err: context.Cause(ctx)}, true
-				}
-			}
-			if !ok || !yield(l) {
-				return
-			}
-		}
-	}
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"footfall/internal/datasets/eventfile"
 	"footfall/internal/rabbitmq"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -130,7 +131,7 @@ func (b *brokerIngest) Publish(ctx context.Context, batch *footfallv1.EventBatch
 	byKey := map[string]*footfallv1.EventBatch{}
 	var keys []string // in order of their first event
 	for i, ev := range batch.GetEvents() {
-		if fault := validateIgnoringCurrency(ev); fault != nil {
+		if fault := eventfile.Validate(ev); fault != nil {
 			answer.Rejected = append(answer.Rejected, &footfallv1.Rejection{Index: uint32(i), EventId: ev.GetEventId(), Field: fault.Field, Reason: fault.Reason})
 			continue
 		}

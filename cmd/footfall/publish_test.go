@@ -1,6 +1,7 @@
 package main
 
 import (
+	"compress/gzip"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -104,6 +105,10 @@ func TestPublishForms(t *testing.T) {
 	addr, _ := realNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
 	a, b := viewLine("a", "1", "2017-01-01T10:00:00Z"), viewLine("b", "1", "2017-01-01T10:00:00Z")
 	bad := `{"event_id":"c","customer_id":"1"}`
+	var compressed strings.Builder
+	z := gzip.NewWriter(&compressed)
+	fmt.Fprintf(z, "%s\n%s\n", a, b)
+	require.NoError(t, z.Close())
 	for name, tt := range map[string]struct {
 		body, out, err string
 		code           int
@@ -115,6 +120,8 @@ func TestPublishForms(t *testing.T) {
 		"a pretty batch":   {"\n{\n\"events\": [\n" + bad + "]}", "line 4 (c): time: is required\n0 accepted, 1 rejected\n", "", exitFailed},
 		"lines":            {"\n" + a + "\n" + b + "\n", "2 accepted, 0 rejected\n", "", exitOK},
 		"arrays in lines":  {"[" + a + "]\n[" + b + "," + bad + "]\n", "line 2 (c): time: is required\n2 accepted, 1 rejected\n", "", exitFailed},
+		"indented objects": {"{\n" + a[1:] + "\n{\n" + bad[1:], "line 3 (c): time: is required\n1 accepted, 1 rejected\n", "", exitFailed},
+		"gzip":             {compressed.String(), "2 accepted, 0 rejected\n", "", exitOK},
 		"nothing":          {"", "", "footfall: the input contains no events\n", exitFailed},
 		"no JSON":          {"hello\n", "", "footfall: line 1, byte 0: ", exitFailed},
 		"a truncated list": {"[\n" + a + ",\n", "", "footfall: line 3, byte ", exitFailed},

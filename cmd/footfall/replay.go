@@ -31,7 +31,7 @@ Histories:
   completejourney  one year of 2,469 households of a grocery chain (downloads 32 MB)
   cdnow            purchases of 23,570 customers of a record shop (downloads the data)
   synthetic        generated customers and events; the same seed gives the same history
-  FILE             events as JSON: one per line (NDJSON) or an array`,
+  FILE             events as JSON, in any form that 'footfall publish' reads`,
 		Example: `  footfall replay completejourney --shift-to now --then wall
   footfall replay completejourney --until 2017-06-30 --speed 86400      # one day per second
   footfall replay synthetic --customers 100000 --events 2000000 --seed 7`,

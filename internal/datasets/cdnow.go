@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/csv"
 	"fmt"
+	"io/fs"
 	"strconv"
 	"strings"
 	"time"
@@ -63,7 +64,7 @@ func cdnowMember(ctx context.Context, c *cache, opt Options, name string) ([]byt
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	defer func() { _ = wheel.Close() }()
-	return member(&wheel.Reader, cdnowData+name)
+	return fs.ReadFile(wheel, cdnowData+name)
 }
 
 // convertCDNOW converts lines of the form "customer date discs dollars". In the sample, the ID in the sample follows the

@@ -120,59 +120,44 @@ func (j *journeyConverter) convert() error {
 	return nil
 }
 
-func (j *journeyConverter) table(name string, columns ...string) (*table, error) {
-	if err := j.ctx.Err(); err != nil {
-		return nil, err
-	}
-	return openTable(j.wheel, completeJourneyData+name+".parquet", columns...)
+func (j *journeyConverter) readTable(name string, columns []string, each func(*tableRow) error) error {
+	return readWheelTable(j.ctx, j.wheel, completeJourneyData+name+".parquet", j.out.dir, columns, each)
 }
 
 func (j *journeyConverter) readProducts() error {
-	t, err := j.table("products", "product_id", "department", "product_type")
-	if err != nil {
-		return err
-	}
 	j.products = map[int64]product{}
 	names := map[string]string{}
-	for row, err := range t.rows() {
-		if err != nil {
-			return err
-		}
-		department, ok := names[string(row[1].ByteArray())]
+	return j.readTable("products", []string{"product_id", "department", "product_type"}, func(row *tableRow) error {
+		department, ok := names[row.text(1)]
 		if !ok {
-			department = text(row[1])
+			department = row.text(1)
 			names[department] = department
 		}
-		j.products[row[0].Int64()] = product{department, department == "FUEL" || strings.HasPrefix(string(row[2].ByteArray()), "GASOLINE")}
-	}
-	return nil
+		j.products[row.integer(0)] = product{department, department == "FUEL" || strings.HasPrefix(row.text(2), "GASOLINE")}
+		return nil
+	})
 }
 
 func (j *journeyConverter) readTransactions() error {
-	t, err := j.table("transactions", "household_id", "store_id", "basket_id", "product_id", "quantity",
-		"sales_value", "retail_disc", "coupon_disc", "coupon_match_disc", "transaction_timestamp")
-	if err != nil {
-		return err
-	}
 	// The lines of a basket are adjacent, and the baskets are sorted by time.
 	j.visits = map[int64][]visit{}
 	var household, basket int64
 	var bought *footfallv1.Purchase
 	var pending *footfallv1.Event
 	seen := map[int64]struct{}{}
-	for row, err := range t.rows() {
-		if err != nil {
-			return err
-		}
-		id := row[2].Int64()
+	err := j.readTable("transactions", []string{
+		"household_id", "store_id", "basket_id", "product_id", "quantity",
+		"sales_value", "retail_disc", "coupon_disc", "coupon_match_disc", "transaction_timestamp",
+	}, func(row *tableRow) error {
+		id := row.integer(2)
 		if bought == nil || id != basket {
 			if _, again := seen[id]; again {
 				return fmt.Errorf("the lines of basket %d are not adjacent", id)
 			}
 			seen[id] = struct{}{}
-			household, basket = row[0].Int64(), id
-			at := int96Time(row[9])
-			bought = &footfallv1.Purchase{BasketId: strconv.FormatInt(id, 10), Currency: "USD", StoreId: strconv.FormatInt(row[1].Int64(), 10)}
+			household, basket = row.integer(0), id
+			at := row.time(9)
+			bought = &footfallv1.Purchase{BasketId: strconv.FormatInt(id, 10), Currency: "USD", StoreId: strconv.FormatInt(row.integer(1), 10)}
 			if err := j.add(pending, purchaseRank); err != nil {
 				return err
 			}
@@ -186,25 +171,29 @@ func (j *journeyConverter) readTransactions() error {
 				j.begin = time.Date(local.Year(), local.Month(), local.Day(), 0, 0, 0, 0, j.loc)
 			}
 		}
-		if row[0].Int64() != household {
+		if row.integer(0) != household {
 			return fmt.Errorf("basket %d belongs to two households", id)
 		}
-		amount, off := cents(row[5].Double()), cents(row[6].Double())+cents(row[7].Double())+cents(row[8].Double())
+		amount, off := cents(row.float(5)), cents(row.float(6))+cents(row.float(7))+cents(row.float(8))
 		if amount < 0 || off < 0 {
 			return fmt.Errorf("basket %d has a negative amount or discount", id)
 		}
-		if row[7].Double() > 0 {
+		if row.float(7) > 0 {
 			j.visits[household][len(j.visits[household])-1].coupon = true
 		}
-		p := j.products[row[3].Int64()]
+		p := j.products[row.integer(3)]
 		line := &footfallv1.Line{
-			ProductId: strconv.FormatInt(row[3].Int64(), 10), Department: p.department,
+			ProductId: strconv.FormatInt(row.integer(3), 10), Department: p.department,
 			Amount: messages.FormatMoney(amount), Discount: messages.FormatMoney(off),
 		}
 		if !p.fuel {
-			line.Quantity = uint32(max(0, min(row[4].Int64(), messages.MaxQuantity)))
+			line.Quantity = uint32(max(0, min(row.integer(4), messages.MaxQuantity)))
 		}
 		bought.Lines = append(bought.Lines, line)
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	return j.add(pending, purchaseRank)
 }
@@ -225,26 +214,17 @@ func (j *journeyConverter) readCampaigns() error {
 		kind       string
 		start, end time.Time
 	}
-	t, err := j.table("campaign_descriptions", "campaign_id", "campaign_type", "start_date", "end_date")
+	campaigns := map[int64]campaign{}
+	err := j.readTable("campaign_descriptions", []string{"campaign_id", "campaign_type", "start_date", "end_date"}, func(row *tableRow) error {
+		campaigns[row.integer(0)] = campaign{row.text(1), j.localDay(row.time(2), 0), j.localDay(row.time(3), 1).Add(-time.Second)}
+		return nil
+	})
 	if err != nil {
 		return err
 	}
-	campaigns := map[int64]campaign{}
-	for row, err := range t.rows() {
-		if err != nil {
-			return err
-		}
-		campaigns[row[0].Int64()] = campaign{text(row[1]), j.localDay(int96Time(row[2]), 0), j.localDay(int96Time(row[3]), 1).Add(-time.Second)}
-	}
-	if t, err = j.table("campaigns", "campaign_id", "household_id"); err != nil {
-		return err
-	}
 	j.received = map[int64]time.Time{}
-	for row, err := range t.rows() {
-		if err != nil {
-			return err
-		}
-		id, household := row[0].Int64(), row[1].Int64()
+	return j.readTable("campaigns", []string{"campaign_id", "household_id"}, func(row *tableRow) error {
+		id, household := row.integer(0), row.integer(1)
 		c, ok := campaigns[id]
 		if !ok {
 			return fmt.Errorf("campaign %d is missing in campaign_descriptions", id)
@@ -256,16 +236,13 @@ func (j *journeyConverter) readCampaigns() error {
 		if first, ok := j.received[household]; !ok || at.Before(first) {
 			j.received[household] = at
 		}
-		if err := j.add(&footfallv1.Event{
+		return j.add(&footfallv1.Event{
 			EventId: "c-" + strconv.FormatInt(id, 10), CustomerId: strconv.FormatInt(household, 10), Time: timestamppb.New(at),
 			Kind: &footfallv1.Event_CampaignReceived{CampaignReceived: &footfallv1.CampaignReceived{
 				CampaignId: strconv.FormatInt(id, 10), CampaignType: c.kind, Ends: timestamppb.New(c.end),
 			}},
-		}, campaignRank); err != nil {
-			return err
-		}
-	}
-	return nil
+		}, campaignRank)
+	})
 }
 
 // localDay returns the start of the local day of a date, plus some days. The data store dates as midnight UTC.
@@ -274,32 +251,22 @@ func (j *journeyConverter) localDay(date time.Time, plusDays int) time.Time {
 }
 
 func (j *journeyConverter) readRedemptions() error {
-	t, err := j.table("coupon_redemptions", "household_id", "coupon_upc", "campaign_id", "redemption_date")
-	if err != nil {
-		return err
-	}
-	for row, err := range t.rows() {
-		if err != nil {
-			return err
-		}
-		household, date := row[0].Int64(), int96Time(row[3])
+	return j.readTable("coupon_redemptions", []string{"household_id", "coupon_upc", "campaign_id", "redemption_date"}, func(row *tableRow) error {
+		household, date := row.integer(0), row.time(3)
 		v, sure, ok := j.redeemedAt(household, date)
 		if !ok {
 			return fmt.Errorf("household %d redeemed a coupon on %s without a basket", household, date.Format(time.DateOnly))
 		}
-		redeemed := &footfallv1.CouponRedeemed{CouponId: strconv.FormatInt(row[1].Int64(), 10), CampaignId: strconv.FormatInt(row[2].Int64(), 10)}
+		redeemed := &footfallv1.CouponRedeemed{CouponId: strconv.FormatInt(row.integer(1), 10), CampaignId: strconv.FormatInt(row.integer(2), 10)}
 		if sure {
 			redeemed.BasketId = strconv.FormatInt(v.basket, 10)
 		}
-		if err := j.add(&footfallv1.Event{
+		return j.add(&footfallv1.Event{
 			EventId:    fmt.Sprintf("r-%s-%s-%s", redeemed.CouponId, redeemed.CampaignId, date.Format("20060102")),
 			CustomerId: strconv.FormatInt(household, 10), Time: timestamppb.New(v.time),
 			Kind: &footfallv1.Event_CouponRedeemed{CouponRedeemed: redeemed},
-		}, redemptionRank); err != nil {
-			return err
-		}
-	}
-	return nil
+		}, redemptionRank)
+	})
 }
 
 // redeemedAt returns the basket with which a coupon was redeemed on a local date. sure is false if it could also be
@@ -323,18 +290,11 @@ func (j *journeyConverter) redeemedAt(household int64, date time.Time) (v visit,
 
 func (j *journeyConverter) readDemographics() error {
 	attributes := []string{"age", "income", "home_ownership", "marital_status", "household_size", "household_comp", "kids_count"}
-	t, err := j.table("demographics", append([]string{"household_id"}, attributes...)...)
-	if err != nil {
-		return err
-	}
-	for row, err := range t.rows() {
-		if err != nil {
-			return err
-		}
-		household := row[0].Int64()
+	return j.readTable("demographics", append([]string{"household_id"}, attributes...), func(row *tableRow) error {
+		household := row.integer(0)
 		profile := &footfallv1.Profile{Attributes: map[string]string{}}
 		for i, name := range attributes {
-			if v := text(row[1+i]); v != "" {
+			if v := row.text(1 + i); v != "" {
 				profile.Attributes[name] = v
 			}
 		}
@@ -345,12 +305,9 @@ func (j *journeyConverter) readDemographics() error {
 		if !ok {
 			at = j.begin
 		}
-		if err := j.add(&footfallv1.Event{
+		return j.add(&footfallv1.Event{
 			EventId: "profile", CustomerId: strconv.FormatInt(household, 10), Time: timestamppb.New(at),
 			Kind: &footfallv1.Event_Profile{Profile: profile},
-		}, profileRank); err != nil {
-			return err
-		}
-	}
-	return nil
+		}, profileRank)
+	})
 }

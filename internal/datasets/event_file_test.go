@@ -21,6 +21,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 	"pgregory.net/rapid"
 
+	"footfall/internal/datasets/eventfile"
+	"footfall/internal/datasets/tables"
 	"footfall/messages"
 	pb "footfall/messages/footfallv1"
 )
@@ -63,6 +65,7 @@ func TestFileForms(t *testing.T) {
 		"array":          "[" + strings.Join(rows, ",\n") + "]\n",
 		"array, pretty":  pretty("[" + strings.Join(rows, ",") + "]"),
 		"objects":        pretty(rows[0]) + "\n" + pretty(rows[1]) + pretty(rows[2]),
+		"batch":          pretty(`{"events":[` + strings.Join(rows, ",") + "]}"),
 		"gzip":           gz.String(),
 		"zstd":           string(enc.EncodeAll([]byte(ndjson), nil)),
 	} {
@@ -120,12 +123,12 @@ func TestFileFaults(t *testing.T) {
 		{`{"a":1}`, "contains no valid events; invalid rows: 1, the first: row 1: a: no such field"},
 		{good[:len(good)-1] + strings.Repeat(" ", messages.MaxJSONEvent) + "}", "contains no valid events; invalid rows: 1, the first: row 1: the row is larger than 4194304 bytes"},
 		{"{}\n{" + strings.Repeat(" ", messages.MaxJSONEvent), "contains no valid events; invalid rows: 2"},
-		{"event_id,customer_id\n", "is neither NDJSON nor a JSON array"},
-		{"PAR1", "is neither NDJSON nor a JSON array"},
+		{"event_id,customer_id\n", "line 1, byte 0: expected an event as a JSON object or an array of events"},
+		{"PAR1", "line 1, byte 0: expected an event as a JSON object or an array of events"},
 		{"[" + good + ",", "truncated"},
 		{"[" + good, "truncated"},
-		{"[" + good + "," + `{"a":tru}]`, "row 2"},
-		{"[" + good + "] x", "unexpected data after the array"},
+		{"[" + good + "," + `{"a":tru]`, "truncated"},
+		{"[" + good + "] x", "expected an event as a JSON object or an array of events, not 'x'"},
 		{"{\n\"a\":", "truncated"},
 		{"\x1f\x8bxx", "unexpected EOF"},
 		{"\x28\xb5\x2f\xfdxxxx", ""},
@@ -238,14 +241,14 @@ func FuzzFile(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		in, done, err := decompress(bytes.NewReader(body))
+		in, done, err := tables.Decompress(bytes.NewReader(body))
 		if err != nil {
 			return
 		}
 		defer done()
 		w := newHistoryWriter(t.TempDir())
 		defer w.Close()
-		if err := convertRows(t.Context(), rows(io.LimitReader(in, 1<<20)), w); err != nil {
+		if err := convertRows(t.Context(), eventfile.Rows(io.LimitReader(in, 1<<20)), w); err != nil {
 			return
 		}
 		path := filepath.Join(t.TempDir(), "history")

@@ -41,7 +41,7 @@ func detect(path string, o Options) (files []File, skipped []string, err error) 
 		return nil, nil, err
 	}
 	f := File{Path: path, Size: size, Compression: compressionOf(magic[:n])}
-	raw, done, err := decompress(io.NewSectionReader(in, 0, size), f.Compression)
+	raw, done, err := Decompress(io.NewSectionReader(in, 0, size))
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", path, err)
 	}

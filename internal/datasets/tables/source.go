@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
@@ -58,8 +59,15 @@ func compressionOf(head []byte) string {
 	return ""
 }
 
-func decompress(in io.Reader, compression string) (io.Reader, func(), error) {
-	switch compression {
+// Decompress returns the uncompressed content of r, and a function that releases the decoder. It
+// detects gzip and zstd by their magic numbers, and passes other input through.
+func Decompress(r io.Reader) (io.Reader, func(), error) {
+	in := bufio.NewReader(r)
+	head, err := in.Peek(4)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, nil, err
+	}
+	switch compressionOf(head) {
 	case "gzip":
 		z, err := gzip.NewReader(in)
 		return z, func() {}, err
@@ -86,7 +94,7 @@ func (f *File) openText(read *atomic.Int64) (*textFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	in, done, err := decompress(file, f.Compression)
+	in, done, err := Decompress(file)
 	if err != nil {
 		_ = file.Close()
 		return nil, fmt.Errorf("%s: %w", f.Path, err)
