@@ -67,8 +67,8 @@ type SelectedCustomer struct {
 	Record    behavior.Record
 	Segment   string
 	Audiences []string
-	// Values are those that made the rule of Audience true, and those of the variables of Where and Order. Order is the value of Order, missing
-	// without one.
+	// Values are the current values of the variables of Where, Order and the rule of Audience. Order is
+	// the value of Order, NaN without one.
 	Values []expression.Value
 	Order  float64
 	// Spend84 is what the customer has spent in the last 84 days, in ten-thousandths.
@@ -208,6 +208,10 @@ func (p *picker) finish(r *reader) *Selected {
 	out := &Selected{Total: p.total, More: len(p.best) > p.sel.Limit}
 	slices.SortFunc(p.best, func(a, b pick) int { return a.Compare(b.Place) })
 	out.Customers = make([]SelectedCustomer, min(len(p.best), p.sel.Limit))
+	var rule *expression.Expression
+	if p.sel.Audience != "" {
+		rule = r.set.Rule(p.key)
+	}
 	for i := range out.Customers {
 		one, c := &p.best[i], &out.Customers[i]
 		v, err := splitParts(one.ID, one.value)
@@ -215,11 +219,9 @@ func (p *picker) finish(r *reader) *Selected {
 			panic(err) // it was copied from a valid one
 		}
 		c.Place, c.Record, c.Order = one.Place, v.record, math.NaN()
-		r.load(p.needs, one.ID, v)
-		for _, m := range r.set.Members(v.state) {
-			if m.Name == p.sel.Audience {
-				c.Values = m.Values // why the customer is in it
-			}
+		r.load(p.needs|needsOf(rule), one.ID, v)
+		if rule != nil {
+			c.Values = rule.Values(&r.facts, nil)
 		}
 		if p.sel.Where != nil {
 			c.Values = p.sel.Where.Values(&r.facts, c.Values)

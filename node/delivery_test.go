@@ -212,6 +212,16 @@ func TestTransitionFeed(t *testing.T) {
 	require.True(t, ok)
 	require.Equal(t, "left a", tr.Change+" "+tr.CustomerID)
 
+	// A new feed can begin with past transitions: the eight entries and the exit.
+	recent, past := n.watch(t, "?audiences=vips&recent=100", ""), map[string]bool{}
+	for range len(customers) + 1 {
+		tr, ok = recent.next(t)
+		require.True(t, ok)
+		past[tr.Change+" "+tr.CustomerID] = true
+	}
+	require.Len(t, past, len(customers)+1)
+	recent.cancel()
+
 	var answer struct{ Error struct{ Field string } }
 	require.Equal(t, http.StatusBadRequest, n.get(t, "/v1/transitions?after=x", &answer))
 	require.Equal(t, "after", answer.Error.Field)

@@ -517,16 +517,30 @@ func TestSegmentInListsAndRules(t *testing.T) {
 	require.Len(t, list.Customers, 2)
 	require.Equal(t, "lapsed", list.Customers[0].Segment)
 
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://"+n.HTTPAddr()+"/v1/audiences/gone", strings.NewReader(`{"where":"segment == \"lapsed\""}`))
+	_, err := footfallv1.NewAudienceServiceClient(n.conn).SaveAudience(t.Context(), &footfallv1.SaveAudienceRequest{Name: "gone", Where: `segment == "lapsed"`})
 	require.NoError(t, err)
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(req)
-	require.NoError(t, err)
-	require.NoError(t, resp.Body.Close())
-	require.Equal(t, http.StatusOK, resp.StatusCode)
+	list.Customers = nil
 	require.Eventually(t, func() bool {
 		return n.get(t, "/v1/audiences/gone/customers", &list) == http.StatusOK && len(list.Customers) == 2
 	}, 30*time.Second, 20*time.Millisecond)
+}
+
+// An audience lists its members with current values. Only the membership keeps the values at entry.
+func TestAudienceListsCurrentValues(t *testing.T) {
+	n := startNode(t, testConfig(t.TempDir()))
+	_, err := footfallv1.NewAudienceServiceClient(n.conn).SaveAudience(t.Context(), &footfallv1.SaveAudienceRequest{Name: "buyers", Where: "spend > 0"})
+	require.NoError(t, err)
+	var list struct {
+		Customers []struct{ Values map[string]float64 }
+	}
+	n.publish(t, purchase("1", "first", monday, "1"))
+	require.Eventually(t, func() bool {
+		return n.get(t, "/v1/audiences/buyers/customers", &list) == http.StatusOK && len(list.Customers) == 1
+	}, 30*time.Second, 20*time.Millisecond)
+	n.publish(t, purchase("1", "second", monday.Add(time.Hour), "2"))
+	n.waitIdle(t)
+	require.Equal(t, http.StatusOK, n.get(t, "/v1/audiences/buyers/customers", &list))
+	require.Equal(t, map[string]float64{"spend": 3}, list.Customers[0].Values)
 }
 
 // TestNodeServesWithoutModels checks that a node without models is ready, notes that it has none, and

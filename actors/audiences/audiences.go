@@ -248,6 +248,15 @@ func find(sorted []*Audience, key uint32) *Audience {
 	return sorted[i]
 }
 
+// Rule returns the condition under which customers enter an audience; nil if there is no such
+// audience or its rule is invalid.
+func (s *Set) Rule(key uint32) *expression.Expression {
+	if a := find(s.rules, key); a != nil {
+		return a.where
+	}
+	return nil
+}
+
 // Of returns the audience with a key; nil if the set does not know it.
 func (s *Set) Of(key uint32) *Audience {
 	if a := find(s.rules, key); a != nil {

@@ -389,7 +389,7 @@ func values(numbers map[string]float64, texts map[string]string) string {
 func (a *app) printMemberships(c *footfallv1.Customer, loc *time.Location) error {
 	if len(c.GetAudiences()) > 0 {
 		fmt.Fprintf(a.out, "\n%s\n", text.Bold.Sprint("Audiences"))
-		t := newTable("audience", "since", "because of", "values then")
+		t := newTable("audience", "since", "because of", "values at entry")
 		rhythm := false
 		for _, m := range c.GetAudiences() {
 			cause := reasons[m.GetCause()]

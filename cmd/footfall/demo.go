@@ -32,17 +32,21 @@ func (a *app) demoCommand() *cobra.Command {
 	var o importOptions
 	cmd := &cobra.Command{
 		Use:   "demo [FILE…]",
-		Short: "Try Footfall: start a node with a year of real retail data, or with your own orders",
-		Long: `Try Footfall. The demo starts a node, replays one year of 2,469 households of a grocery chain into it, and
-prints a summary with customers to look at. It moves the year so that it ends within the last seven days. It
-also saves the model scores of four weeks before the end, and shows how well they predicted what happened.
+		Short: "Try Footfall: start a node with real retail data, or with your own orders",
+		Long: `Try Footfall. The demo starts a node, replays 45 weeks of 2,469 households of a grocery chain into it, and
+prints a summary with customers to look at. It moves the data by whole weeks, so that they reach up to now. It
+also saves the model scores of a Sunday four weeks ago, and shows how well they predicted what happened.
+
+While the demo runs, the shop keeps selling the next five weeks of the data in real time, and then repeats them.
+These orders are spread evenly over each day, so that there are some at any hour.
 
 With files, it loads your own orders instead, as 'footfall import' does, and says who is about to leave. Orders
 of an old export move by whole weeks, too, as if it were from today. The node has its own folder for each
 content of the files, time zone and currency, and no models: those of the demonstration know only that grocery
 chain.
 
-Then the node keeps running until Ctrl-C. Start the demo again to continue with the same data at once.
+Then the node keeps running until Ctrl-C. Start the demo again to continue with the same data at once; the
+grocery chain then catches up on the orders that it has missed.
 
 All settings of 'footfall node' can be set in the environment, such as FOOTFALL_HTTP_LISTEN and
 FOOTFALL_GRPC_LISTEN.`,
@@ -156,7 +160,7 @@ func (d *demo) prepare(ctx context.Context) error {
 	if d.orders != nil {
 		args = append(args, d.ordersArgs()...)
 	} else {
-		args = append(args, "--clock", "driven", "--timezone", "America/New_York", "--currency", "USD")
+		args = append(args, "--clock", "driven", "--timezone", demoTimezone, "--currency", "USD")
 		if models := d.models(path); models != "" {
 			args = append(args, "--models-url", "file:"+models)
 		}
@@ -208,7 +212,7 @@ func checkFree(ctx context.Context, addr string) error {
 	return nil // the node reports other errors of the address
 }
 
-// present waits for the node, replays the history if necessary, and prints the summary.
+// present waits for the node, replays the history if necessary, prints the summary, and keeps selling.
 func (d *demo) present(ctx context.Context) error {
 	var err error
 	d.app.node = d.grpc
@@ -221,16 +225,16 @@ func (d *demo) present(ctx context.Context) error {
 	if d.orders != nil {
 		return d.presentOrders(ctx)
 	}
-	d.data, err = d.openDataset(ctx, "completejourney", "UTC", "USD", func(o *datasets.Options) {
-		if d.state.Digest == "" {
-			o.ShiftTo = d.now()
+	d.data, err = d.openDataset(ctx, "completejourney", demoTimezone, "USD", func(o *datasets.Options) {
+		if d.state.Digest == "" { // today falls into the first live week
+			o.ShiftTo = d.now().In(o.Location).AddDate(0, 0, reservedDays)
 		}
 		o.ShiftDays = d.state.Shift
 	})
 	if err != nil {
 		return err
 	}
-	if d.state.Digest != "" && d.state.Digest != d.data.Digest {
+	if d.state.Digest != "" && (d.state.Digest != d.data.Digest || d.state.Sunday != behavior.FormatDate(d.scoresDay())) {
 		return fmt.Errorf("%s contains another version of the data; delete the folder or choose another one with --data", d.dir)
 	}
 	if err := d.awaitActive(ctx); err != nil {
@@ -241,6 +245,63 @@ func (d *demo) present(ctx context.Context) error {
 			return err
 		}
 	} else if err := d.firstAnswer(ctx); err != nil {
+		return err
+	}
+	return d.sell(ctx)
+}
+
+const (
+	demoTimezone = "America/New_York"
+	// reservedDays is the end of the data that the demo does not replay as history. It begins on a
+	// Monday, four weeks after the first Sunday that the demo's models were not trained on.
+	reservedDays = 49
+	// liveWeeks is the part of the reserved days that the shop sells live. It ends before Christmas,
+	// when the shop was closed.
+	liveWeeks = 5
+)
+
+// firstLiveDay returns the first of the reserved days.
+func (d *demo) firstLiveDay() int32 { return d.data.LastDay - reservedDays + 1 }
+
+// scoresDay returns the Sunday whose scores the summary evaluates.
+func (d *demo) scoresDay() int32 { return d.firstLiveDay() - 1 - 28 }
+
+// sell publishes the orders since the end of the history, prints the summary, and then publishes
+// further orders as their time comes, unless the demo runs only once.
+func (d *demo) sell(ctx context.Context) error {
+	last, err := behavior.ParseDate(d.state.Replayed.Last)
+	if err != nil {
+		return fmt.Errorf("%s: last_day: %w", d.statePath(), err)
+	}
+	cluster, err := d.client.GetCluster(ctx, &footfallv1.GetClusterRequest{})
+	if err != nil {
+		return err
+	}
+	// A restart publishes all of these again, and the shards ignore the ones that they have.
+	since := behavior.NewCalendar(d.data.Location).EndOfDay(last)
+	events := func(yield func(*footfallv1.Event, error) bool) {
+		for ev, err := range d.data.Endless(ctx, d.firstLiveDay(), liveWeeks) {
+			if (err != nil || !ev.GetTime().AsTime().Before(since)) && !yield(ev, err) {
+				return
+			}
+		}
+	}
+	d.step("publishing the orders up to now")
+	presented := false
+	err = replay.Live(ctx, d.client, int(cluster.GetShards()), events, func() (bool, error) {
+		err := d.presentSummary(ctx)
+		presented = err == nil
+		return !d.once, err
+	})
+	if presented && ctx.Err() != nil {
+		return nil // Ctrl-C is the normal end
+	}
+	return err
+}
+
+func (d *demo) presentSummary(ctx context.Context) error {
+	d.step("waiting for the last model scores")
+	if err := d.waitIdle(ctx, d.client, true); err != nil {
 		return err
 	}
 	s, err := d.summarize(ctx)
@@ -264,18 +325,21 @@ func (d *demo) awaitActive(ctx context.Context) error {
 	})
 }
 
-// replayHistory replays the whole history and saves the scores at the end of the Sunday.
+// replayHistory replays the history up to yesterday and saves the scores at the end of the Sunday.
 func (d *demo) replayHistory(ctx context.Context) error {
-	sunday := d.data.LastDay - 28
+	sunday, yesterday := d.scoresDay(), behavior.NewCalendar(d.data.Location).DayOf(d.now())-1
 	if d.state.Digest == "" {
 		d.state = demoState{Digest: d.data.Digest, Shift: d.data.Shift, Sunday: behavior.FormatDate(sunday)}
 		if err := d.saveState(); err != nil {
 			return err
 		}
 	}
-	d.step("replaying %s of %s households, %s to %s", plural(int(d.data.Total), "event"), count(d.data.Customers),
-		behavior.FormatDate(d.data.FirstDay), behavior.FormatDate(d.data.LastDay))
-	report, err := d.replayInto(ctx, d.client, d.data, replay.Options{
+	d.step("replaying the orders of %s households, %s to %s", count(d.data.Customers), behavior.FormatDate(d.data.FirstDay), behavior.FormatDate(yesterday))
+	history, err := d.data.EndlessUntil(ctx, d.firstLiveDay(), liveWeeks, yesterday)
+	if err != nil {
+		return err
+	}
+	report, err := d.replayInto(ctx, d.client, history, replay.Options{
 		ClockAfter: footfallv1.ClockMode_CLOCK_MODE_WALL,
 		DayEnded: func(ctx context.Context, day int32) error {
 			if d.firstAnswerAfter == 0 {
@@ -294,10 +358,6 @@ func (d *demo) replayHistory(ctx context.Context) error {
 	}
 	if report.Rejected > 0 {
 		return fmt.Errorf("%s rejected, the first: %v", plural(int(report.Rejected), "event"), report.FirstRejected)
-	}
-	d.step("waiting for the last model scores")
-	if err := d.waitIdle(ctx, d.client, true); err != nil {
-		return err
 	}
 	seconds := max(report.Elapsed.Seconds(), 1e-9)
 	d.state.Replayed = &replayed{

@@ -279,8 +279,7 @@ func (d *demo) summarize(ctx context.Context) (*summary, error) {
 	if err != nil {
 		return nil, err
 	}
-	ids := labels.Customers()
-	customers, err := getCustomers(ctx, d.client, ids)
+	customers, err := getCustomers(ctx, d.client, labels.Customers())
 	if err != nil {
 		return nil, err
 	}
@@ -290,7 +289,7 @@ func (d *demo) summarize(ctx context.Context) (*summary, error) {
 		FirstAnswer: d.firstAnswerAfter.Seconds(), Queries: timedQueries, Sunday: d.state.Sunday,
 		Segments: segments(customers), Interesting: interestingOf(customers, d.data.Currency),
 	}
-	if s.P50, s.P99, err = d.timeQueries(ctx, ids); err != nil {
+	if s.P50, s.P99, err = d.timeQueries(ctx, customers); err != nil {
 		return nil, err
 	}
 	if s.Shop, err = d.shopSummary(ctx, d.client); err != nil {
@@ -320,10 +319,10 @@ func noQualityReason(state *demoState) string {
 }
 
 // timeQueries measures single queries and returns two quantiles of their latency in milliseconds.
-func (d *demo) timeQueries(ctx context.Context, ids []string) (p50, p99 float64, err error) {
+func (d *demo) timeQueries(ctx context.Context, customers []*footfallv1.Customer) (p50, p99 float64, err error) {
 	took := make([]float64, timedQueries)
 	for i := range took {
-		id := ids[i*7919%len(ids)] // a prime, so that the sample covers all shards
+		id := customers[i*7919%len(customers)].GetCustomerId() // a prime, so that the sample covers all shards
 		err := replay.Retry(ctx, replay.DefaultRetryTimeout, func(ctx context.Context) error {
 			began := d.now()
 			_, err := d.client.GetCustomer(ctx, &footfallv1.GetCustomerRequest{CustomerId: id})
@@ -340,7 +339,7 @@ func (d *demo) timeQueries(ctx context.Context, ids []string) (p50, p99 float64,
 
 func (d *demo) printSummary(s *summary) error {
 	bold := text.Bold.Sprint
-	fmt.Fprintf(d.out, "\n%s\n", bold("One year of retail"))
+	fmt.Fprintf(d.out, "\n%s\n", bold("The history of a grocery chain"))
 	fmt.Fprintf(d.out, "%s of %s, %s to %s, replayed in %s (%s events/s)\n",
 		plural(int(s.Events), "event"), plural(s.Customers, "customer"), s.First, s.Last, formatDuration(time.Duration(s.Seconds*float64(time.Second))), rate(s.Rate))
 	fmt.Fprintf(d.out, "first answer %.1f s after the start; query latency %.2f ms (p50), %.2f ms (p99 of %s)\n",
@@ -435,6 +434,10 @@ func (d *demo) printNextSteps(id string) error {
 	if err := d.printTable(t); err != nil {
 		return err
 	}
-	fmt.Fprintf(d.out, "\nThe node is running. Press Ctrl-C to stop it; its data stays in %s.\n", d.dir)
+	running := "The node is running"
+	if d.orders == nil {
+		running += ", and the shop gets an order every few minutes"
+	}
+	fmt.Fprintf(d.out, "\n%s. Press Ctrl-C to stop it; its data stays in %s.\n", running, d.dir)
 	return nil
 }

@@ -22,7 +22,7 @@ func (a *app) rootCommand() *cobra.Command {
 		Long: `Footfall keeps a live picture of every customer of a retailer. It reads the events of shops,
 computes how each customer behaves, scores that with models, and answers queries on any node.
 
-Try it: 'footfall demo' starts one node and replays a year of real retail data into it.`,
+Try it: 'footfall demo' starts one node and replays real retail data into it.`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Version:       version,

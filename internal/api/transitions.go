@@ -5,9 +5,11 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -40,6 +42,8 @@ type feed struct {
 	emit func(found []*footfallv1.Transition, position string) error
 	// only has the audiences of the feed; empty means all.
 	only []string
+	// recent is the number of past transitions of each shard with which a new feed begins.
+	recent uint64
 
 	results chan *feedRead
 	// reading has the call to each owner.
@@ -55,9 +59,19 @@ type feedRead struct {
 	replaced bool
 }
 
+// maxRecent bounds the past transitions of each shard with which a feed may begin.
+const maxRecent = 100
+
+// feedQuery holds the parameters of a feed: its position, and the fields of [feed] with these names.
+type feedQuery struct {
+	after  string
+	only   []string
+	recent uint64
+}
+
 // watch sends transitions after a position until ctx ends; without a position those from now on.
-func (s *Audiences) watch(ctx context.Context, after string, only []string, emit func([]*footfallv1.Transition, string) error) error {
-	at, err := s.parsePosition(after)
+func (s *Audiences) watch(ctx context.Context, q feedQuery, emit func([]*footfallv1.Transition, string) error) error {
+	at, err := s.parsePosition(q.after)
 	if err != nil {
 		return err
 	}
@@ -67,7 +81,7 @@ func (s *Audiences) watch(ctx context.Context, after string, only []string, emit
 	default:
 		return status.Error(codes.ResourceExhausted, "the node has too many live feeds: use another one")
 	}
-	f := &feed{s: s, at: at, emit: emit, only: only, results: make(chan *feedRead), reading: map[target]context.CancelFunc{}}
+	f := &feed{s: s, at: at, emit: emit, only: q.only, recent: q.recent, results: make(chan *feedRead), reading: map[target]context.CancelFunc{}}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	return f.run(ctx)
@@ -176,12 +190,16 @@ func (f *feed) read(ctx context.Context, shards []int) (unowned []int) {
 // take emits the transitions of a response. It returns the shards that the node owned.
 func (f *feed) take(r *feedRead) (answered map[int]bool, err error) {
 	answered = map[int]bool{}
+	found := r.response.GetTransitions()
 	for _, next := range r.response.GetNext() {
 		if shard := int(next.GetShard()); slices.Contains(r.shards, shard) {
+			if f.recent > 0 && f.at[shard].GetEnd() { // the shard's end is known now: rewind
+				next.Sequence -= min(f.recent, next.GetSequence())
+				found = slices.DeleteFunc(found, func(t *footfallv1.Transition) bool { return t.GetShard() == next.GetShard() })
+			}
 			f.at[shard], answered[shard] = next, true
 		}
 	}
-	found := r.response.GetTransitions()
 	if len(f.only) > 0 {
 		found = slices.DeleteFunc(found, func(t *footfallv1.Transition) bool { return !slices.Contains(f.only, t.GetAudience()) })
 	}
@@ -276,7 +294,7 @@ func (s *Audiences) parsePosition(text string) ([]*footfallv1.TransitionPosition
 
 // WatchTransitions implements the gRPC service.
 func (s *Audiences) WatchTransitions(r *footfallv1.WatchTransitionsRequest, stream footfallv1.AudienceService_WatchTransitionsServer) error {
-	return s.watch(stream.Context(), r.GetAfter(), r.GetAudiences(), func(found []*footfallv1.Transition, position string) error {
+	return s.watch(stream.Context(), feedQuery{after: r.GetAfter(), only: r.GetAudiences()}, func(found []*footfallv1.Transition, position string) error {
 		sent := make(chan error, 1)
 		go func() {
 			var err error
@@ -307,7 +325,7 @@ func (s *Audiences) WatchTransitions(r *footfallv1.WatchTransitionsRequest, stre
 
 // serveTransitions serves the transitions as server-sent events.
 func (s *Audiences) serveTransitions(i *interceptor, w http.ResponseWriter, r *http.Request) {
-	after, only, err := feedParameters(r)
+	q, err := feedParameters(r)
 	if err != nil {
 		writeError(w, statusOf(err))
 		return
@@ -323,7 +341,7 @@ func (s *Audiences) serveTransitions(i *interceptor, w http.ResponseWriter, r *h
 	}()
 	control := http.NewResponseController(w)
 	begun := false
-	err = s.watch(ctx, after, only, func(found []*footfallv1.Transition, position string) error {
+	err = s.watch(ctx, q, func(found []*footfallv1.Transition, position string) error {
 		// The server's limits are for short requests.
 		if err := errors.Join(control.SetReadDeadline(time.Time{}), control.SetWriteDeadline(time.Now().Add(slowReader))); err != nil {
 			return err
@@ -358,26 +376,30 @@ func (s *Audiences) serveTransitions(i *interceptor, w http.ResponseWriter, r *h
 	}
 }
 
-// feedParameters returns the position and the audiences of a request for server-sent events.
-func feedParameters(r *http.Request) (after string, only []string, err error) {
+// feedParameters returns the parameters of a request for server-sent events.
+func feedParameters(r *http.Request) (q feedQuery, err error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		return "", nil, &messages.FieldError{Reason: "the query is malformed"}
+		return q, &messages.FieldError{Reason: "the query is malformed"}
 	}
-	after = r.Header.Get("Last-Event-ID")
+	q.after = r.Header.Get("Last-Event-ID")
 	for name, values := range query {
 		switch name {
 		case "after":
-			if after == "" { // a client that connects again sends both
-				after = values[0]
+			if q.after == "" { // a client that connects again sends both
+				q.after = values[0]
 			}
 		case "audiences":
 			for _, v := range values {
-				only = append(only, strings.Split(v, ",")...)
+				q.only = append(q.only, strings.Split(v, ",")...)
+			}
+		case "recent":
+			if q.recent, err = strconv.ParseUint(values[0], 10, 64); err != nil || q.recent > maxRecent {
+				return q, &messages.FieldError{Field: name, Reason: fmt.Sprintf("%q is not a number from 0 to %d", values[0], maxRecent)}
 			}
 		default:
-			return "", nil, &messages.FieldError{Field: name, Reason: "no such parameter: the call takes after, audiences"}
+			return q, &messages.FieldError{Field: name, Reason: "no such parameter: the call takes after, audiences, recent"}
 		}
 	}
-	return after, only, nil
+	return q, nil
 }

@@ -40,6 +40,8 @@ func TestConsole(t *testing.T) {
 	b.do(t, chromedp.WaitVisible(`//a[.="See who, and why"]`))
 	publish(t, url, []event{purchase("back", regular, time.Now())})
 	b.do(t, chromedp.WaitVisible(fmt.Sprintf(`//ol[@role="log"]/li[contains(., "%s left About to leave")]`, regular)))
+	b.do(t, chromedp.Reload()) // the feed begins with the latest changes
+	b.do(t, chromedp.WaitVisible(fmt.Sprintf(`//ol[@role="log"]/li[contains(., "%s left About to leave")][contains(., "On leaving: ")]`, regular)))
 	b.picture(t, "today")
 
 	// From the start page, "who is about to leave, and why" takes two clicks.
@@ -50,6 +52,7 @@ func TestConsole(t *testing.T) {
 	b.click(t, `//tbody//a`)
 	b.sees(t, first)
 	require.Contains(t, b.text(t, "main"), "chance to buy within 4 weeks")
+	require.Contains(t, b.text(t, ".people"), "On entering: ")
 	b.picture(t, "customer")
 
 	// Each page has an address, so that a reload and the back button work.

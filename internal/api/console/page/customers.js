@@ -1,6 +1,6 @@
 // Customers: a list by rule, and everything about one customer.
 import {ago, call, chart, clock, day, el, meter, missing, money, number, path, plural, problem, repeat, share, shop, span, table, title, update} from './common.js';
-import {phrase, reasons, ruleField} from './rule.js';
+import {phrase, reasons, reasonsThen, ruleField} from './rule.js';
 
 export async function showCustomers({args: [id], query, signal}) {
   await shop();
@@ -113,7 +113,9 @@ function profile(c, titles, explanations) {
       ...c.next_year ? [['Next 12 months', money(c.next_year.revenue), `probably ${money(c.next_year.revenue_low)} to ${money(c.next_year.revenue_high)}`]] : [],
     ].map(([title, value, note]) => el('div', {}, el('dt', {}, title), el('dd', {}, value), el('dd', {className: 'note'}, note)))),
     el('div', {className: 'columns'}, c.scores.length ? el('div', {}, behaviour) : behaviour,
-      c.scores.length > 0 && el('section', {}, el('h2', {}, 'Forecasts'), c.scores.filter(s => s.model !== 'customer_segmentation').map(s => forecast(s, explanations.find(e => e?.model === s.model), c.features)))),
+      c.scores.length > 0 && el('section', {}, el('h2', {}, 'Forecasts'),
+        el('p', {className: 'soft'}, 'From models that learned from all customers. They can differ from the chances in audiences, which follow this customer’s own rhythm.'),
+        c.scores.filter(s => s.model !== 'customer_segmentation').map(s => forecast(s, explanations.find(e => e?.model === s.model), c.features)))),
     names.length > 0 && el('section', {}, el('h2', {}, 'Profile'), el('dl', {className: 'pairs'}, names.flatMap(([name, value]) => [el('dt', {}, name.replaceAll('_', ' ')), el('dd', {}, value)]))),
   ].filter(Boolean);
 }
@@ -126,8 +128,8 @@ function memberships(c, titles) {
   const next = c.next_evaluation && el('p', {className: 'soft'}, `If nothing happens, this can change on ${day(c.next_evaluation, {day: 'numeric', month: 'long', hour: '2-digit', minute: '2-digit'})}.`);
   if (!c.audiences.length) return el('div', {}, el('p', {className: 'empty'}, 'In no audience at the moment.'), next);
   return el('div', {}, el('ul', {className: 'people'}, c.audiences.map(m => el('li', {},
-    el('a', {href: `#/audiences/${m.audience}`}, titles[m.audience] ?? m.audience), el('span', {className: 'soft'}, `since ${day(m.since)}`),
-    el('span', {className: 'why'}, reasons(m), ` (${causes[m.cause] ?? m.cause})`)))), next);
+    el('a', {href: `#/audiences/${m.audience}`}, titles[m.audience] ?? m.audience), el('span', {className: 'soft'}, `since ${day(m.since)}, ${causes[m.cause] ?? m.cause}`),
+    el('span', {className: 'why'}, reasonsThen(m))))), next);
 }
 
 // latest has the inputs of models that read the latest shopping days one by one.
@@ -176,7 +178,7 @@ function timeline(c, entries, titles) {
       const [title, text] = kind ? kinds[kind](event[kind]) : ['Event', ''];
       return {time: event.time, title, text, note: notes[outcome] ?? `${outcome.replaceAll('_', ' ')}${reason ? `: ${reason}` : ''}`};
     }),
-    ...c.audiences.filter(m => !entries.length || m.since >= entries[0].event.time).map(m => ({time: m.since, title: 'Entered', text: titles[m.audience] ?? m.audience, note: reasons(m), audience: true})),
+    ...c.audiences.filter(m => !entries.length || m.since >= entries[0].event.time).map(m => ({time: m.since, title: 'Entered', text: titles[m.audience] ?? m.audience, note: reasonsThen(m), audience: true})),
   ].toSorted((a, b) => new Date(b.time) - new Date(a.time));
   const year = time => day(time, {year: 'numeric'});
   const byDay = Map.groupBy(items, item => day(item.time, {weekday: 'short', day: 'numeric', month: 'short', ...year(item.time) !== year(new Date()) && {year: 'numeric'}}));

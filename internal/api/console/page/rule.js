@@ -49,6 +49,12 @@ export function reasons({values = {}, texts = {}}, ...shown) {
   return [...Object.entries(texts), ...Object.entries(values)].filter(([name]) => !shown.includes(name)).map(([name, value]) => phrase(name, value)).filter(Boolean).join(' · ');
 }
 
+// reasonsThen labels the values that were stored when a customer entered or left an audience. They are not current.
+export function reasonsThen(stored, change = 'entered') {
+  const text = reasons(stored);
+  return text && `On ${change === 'entered' ? 'entering' : 'leaving'}: ${text}`;
+}
+
 // ruleField returns the elements of a field for a rule. complain marks the place of a fault in the text; without an error it clears the mark.
 export function ruleField({value = '', name = 'where', label, hint, oninput}) {
   const text = el('textarea', {

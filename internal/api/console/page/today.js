@@ -1,12 +1,12 @@
 // Today: orders and revenue, who is about to leave, and who enters and leaves audiences right now.
 import {call, chart, clock, day, el, follow, missing, money, number, plural, problem, repeat, shop, update} from './common.js';
-import {reasons} from './rule.js';
+import {reasons, reasonsThen} from './rule.js';
 
 const leaving = 'about_to_leave';
 const shownTransitions = 40;
 
 export async function showToday({signal}) {
-  await shop();
+  const {shards} = await shop();
   const figures = el('div'), sales = el('section'), leavers = el('section'), sizes = el('section');
   const feed = el('ol', {className: 'feed', role: 'log'});
   const titles = {};
@@ -26,14 +26,17 @@ export async function showToday({signal}) {
   await refresh();
   repeat(5, signal, refresh);
 
-  follow('v1/transitions', signal, event => {
+  // The feed begins with the latest changes. Some shards have more than their share of them.
+  follow(`v1/transitions?recent=${Math.min(shownTransitions, Math.ceil(4 * shownTransitions / shards))}`, signal, event => {
     const {id, customer_id: customer, audience, change, time, ...why} = event;
     if (document.getElementById(id)) return; // after an interruption, some come again
     quiet.hidden = true;
-    feed.prepend(el('li', {id}, el('time', {dateTime: time}, clock(time)), el('p', {},
+    const older = [...feed.children].find(item => new Date(item.firstChild.dateTime) <= new Date(time));
+    const when = day(time) === day(new Date()) ? clock(time) : day(time, {day: 'numeric', month: 'short'});
+    feed.insertBefore(el('li', {id}, el('time', {dateTime: time}, when), el('p', {},
       el('a', {href: `#/customers/${encodeURIComponent(customer)}`}, customer), change === 'entered' ? ' entered ' : ' left ',
       el('a', {href: `#/audiences/${audience}`, className: change}, titles[audience] ?? audience),
-      el('span', {className: 'why'}, reasons(why)))));
+      el('span', {className: 'why'}, reasonsThen(why, change)))), older ?? null);
     while (feed.children.length > shownTransitions) feed.lastChild.remove();
   }).catch(err => quiet.replaceWith(problem(err)));
 
