@@ -36,6 +36,8 @@ type decisions struct {
 	shard *shard
 	// set has the present rules. Without one nobody is decided.
 	set *audiences.Set
+	// purposes are those whose consents the memberships track, once no comparison is outstanding.
+	purposes []string
 	// audiences are those of the set, and those that still have members.
 	audiences map[uint32]*audienceMembers
 
@@ -324,18 +326,28 @@ func (d *decisions) draw(slot uint32, id string, changes []audiences.Change, cau
 	if rec := s.residents.at(slot).record(); rec.Known() {
 		identified = rec.KnownAs()
 	}
+	erasure := s.fold.erased.mark(id)
 	for _, change := range changes {
 		d.drawn++
 		a := change.Audience
 		t := &footfallv1.Transition{
 			Id: rand.Text(), Audience: a.Name, CustomerId: id, IdentifiedAs: identified, Change: audiences.Left, Cause: cause.String(),
-			Time: now, AsOf: asOf, Shard: uint32(s.id), Offset: int64(s.fold.next) - 1, Sequence: d.drawn,
+			Time: now, AsOf: asOf, Shard: uint32(s.id), Offset: int64(s.fold.next) - 1, Sequence: d.drawn, Routing: change.Routing,
 		}
 		if change.Entered {
 			t.Change = audiences.Entered
 		}
-		if a.Removed || renewed && d.of(a.Key, a.Name).digest != a.Digest {
+		switch {
+		case t.GetRouting().GetPurpose() != "":
+			if cause != audiences.Import || !change.Entered { // imported consents must not mail everybody
+				t.Cause = audiences.ConsentCause
+			}
+		case a.Removed || renewed && d.of(a.Key, a.Name).digest != a.Digest:
 			t.Cause = audiences.Rule.String()
+		}
+		if erasure != 0 {
+			t.Routing = cmp.Or(t.Routing, &footfallv1.TransitionRouting{})
+			t.Routing.Erasure = erasure
 		}
 		for _, v := range change.Values {
 			switch {
@@ -400,7 +412,9 @@ func (d *decisions) committed(err error) {
 	}
 	for _, one := range d.committing {
 		d.apply(one.slot, one.transition)
-		s.host.cfg.Metrics.transition(one.transition)
+		if one.transition.GetRouting().GetPurpose() == "" {
+			s.host.cfg.Metrics.transition(one.transition)
+		}
 	}
 	for _, one := range d.committing {
 		d.release(one.slot)
@@ -512,7 +526,7 @@ func (d *decisions) oldest() time.Duration {
 
 // meta stores the state of the decisions in a checkpoint. If too many customers are undecided, the next owner compares all.
 func (d *decisions) meta(m *footfallv1.CheckpointMeta) {
-	m.Transitions = d.applied
+	m.Transitions, m.Purposes = d.applied, d.purposes
 	for _, a := range d.audiences {
 		m.Evaluated = append(m.Evaluated, &footfallv1.EvaluatedAudience{Name: a.name, Digest: a.digest, Customers: a.customers})
 	}
@@ -567,7 +581,7 @@ func (d *decisions) meta(m *footfallv1.CheckpointMeta) {
 
 // restore continues from a checkpoint.
 func (d *decisions) restore(m *footfallv1.CheckpointMeta) {
-	d.applied, d.drawn = m.GetTransitions(), m.GetTransitions()
+	d.applied, d.drawn, d.purposes = m.GetTransitions(), m.GetTransitions(), m.GetPurposes()
 	for _, e := range m.GetEvaluated() {
 		a := d.of(audiences.KeyOf(e.GetName()), e.GetName())
 		a.digest, a.customers = e.GetDigest(), e.GetCustomers()

@@ -3,6 +3,7 @@ package actors
 import (
 	"iter"
 	"math/bits"
+	"slices"
 
 	"footfall/actors/audiences"
 )
@@ -54,7 +55,8 @@ func (d *decisions) setAudiences(set *audiences.Set) {
 	if set == nil {
 		return
 	}
-	changed := false
+	changed := !slices.Equal(d.purposes, set.Purposes())
+	d.purposes = set.Purposes()
 	for i := range set.Audiences() {
 		a := &set.Audiences()[i]
 		if a.Err != nil {

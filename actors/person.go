@@ -332,6 +332,15 @@ func (t *tombstones) until(id string, at int64) (ms int64, erased bool) {
 	return stone.until, known && at <= stone.until
 }
 
+// mark returns a number that changes with each erase of an ID; 0 if it was never erased.
+func (t *tombstones) mark(id string) uint64 {
+	if len(t.byID) == 0 {
+		return 0
+	}
+	stone := t.byID[t.hash(id)]
+	return stone.event + uint64(stone.until)
+}
+
 // by reports whether an event is the last one that has erased a customer.
 func (t *tombstones) by(id string, event uint64) bool {
 	stone, known := t.byID[t.hash(id)]

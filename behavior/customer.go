@@ -169,6 +169,17 @@ func (r Record) Consents() (out []Decision) {
 	return out
 }
 
+// Consent reports whether the customer consents to a purpose at a time, and until when; 0 means
+// without an end. Times are in Unix milliseconds. A missing decision means no.
+func (r Record) Consent(purpose string, at int64) (granted bool, until int64) {
+	for part := r.part(partConsents); len(part.b) > 0; {
+		if c := part.consent(); c.purpose == purpose && c.granted && (c.until == 0 || at < c.until) {
+			return true, c.until
+		}
+	}
+	return false, 0
+}
+
 // Day is a day whose orders were too many to keep one by one.
 type Day struct {
 	Day    int32

@@ -8,15 +8,19 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"footfall/actors/audiences"
 	"footfall/actors/audiences/registry"
 	"footfall/cluster"
+	"footfall/internal/delivery"
 	"footfall/messages/footfallv1"
 )
 
 // openAudiences opens the registry that gives the shards the rules of the audiences.
 func (n *Node) openAudiences(reg prometheus.Registerer) (err error) {
+	purposes := delivery.Purposes(n.cfg.Destinations)
+	set := func(s *audiences.Set) { n.host.SetAudiences(s.WithPurposes(purposes)) }
 	n.audiences, err = registry.New(registry.Config{
-		Store: n.storage.Store, File: n.cfg.AudiencesFile, Set: n.host.SetAudiences, Ready: n.allKeepAudiences,
+		Store: n.storage.Store, File: n.cfg.AudiencesFile, Set: set, Ready: n.allKeepAudiences,
 		Now: n.now, Registry: reg, Logger: n.logger,
 	})
 	return err

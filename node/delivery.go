@@ -13,6 +13,7 @@ func (n *Node) openDelivery(reg prometheus.Registerer) error {
 	o := delivery.Options{
 		Destinations: n.cfg.Destinations,
 		Store:        n.storage.Store,
+		Customers:    n.host,
 		Committed:    n.host.Committed,
 		Encode:       func(t *footfallv1.Transition) ([]byte, error) { return api.Marshaler{}.Marshal(t) },
 		Retention:    n.cfg.TransitionsAge,

@@ -27,7 +27,8 @@ type Set struct {
 	removed   []*Audience // audiences that no longer exist, in order of key; see With
 	needs     expression.Needs
 	daily     bool
-	complete  bool // nobody is in an audience that the set does not have
+	purposes  []string // see WithPurposes
+	complete  bool     // nobody is in an audience that the set does not have
 }
 
 // Audience is one compiled audience.
@@ -320,12 +321,14 @@ type Change struct {
 	Entered  bool
 	// Values are the variables of the rule and their values.
 	Values []expression.Value
+	// Routing is that of the transition; nil if all destinations may get it.
+	Routing *footfallv1.TransitionRouting
 }
 
 // Decide compares a customer with all audiences. It appends the changes to into, and returns the earliest moment at which time alone may change an
 // audience, in Unix milliseconds; 0 for none.
 func (s *Set) Decide(st State, f *expression.Facts, cal *behavior.Calendar, into []Change) (changes []Change, due int64) {
-	rest := st
+	rest, first := st, len(into)
 	e := rest.next()
 	for _, a := range s.rules {
 		for ; e.key < a.Key && e.exists(); e = rest.next() {
@@ -349,12 +352,15 @@ func (s *Set) Decide(st State, f *expression.Facts, cal *behavior.Calendar, into
 			into = append(into, Change{Audience: a, Entered: true, Values: a.where.Values(f, nil)})
 			_, next = a.stays(f)
 		}
-		if next > 0 && (due == 0 || next < due) {
-			due = next
-		}
+		due = earliest(due, max(next, 0))
 	}
 	for ; e.exists(); e = rest.next() {
 		into = s.leaveRemoved(e, into)
+	}
+	if len(s.purposes) > 0 {
+		var expires int64
+		into, expires = s.decideConsent(st, f, into, first)
+		due = earliest(due, expires)
 	}
 	return into, due
 }
@@ -369,11 +375,13 @@ func (s *Set) leaveRemoved(e entry, into []Change) []Change {
 
 // Leave appends changes by which a customer leaves all audiences, such as one who is erased or whose history another ID continues.
 func (s *Set) Leave(st State, into []Change) []Change {
+	first := len(into)
 	for e := range st.entries() {
 		if a := s.Of(e.key); e.member() && a != nil {
 			into = append(into, Change{Audience: a})
 		}
 	}
+	s.routeExits(st, into[first:])
 	return into
 }
 

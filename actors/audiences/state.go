@@ -17,7 +17,7 @@ import (
 // is stored beside the scores of the customer. nil is the state of a new customer.
 //
 // The bytes are canonical: they depend on the memberships and remembered entries only. Each entry has the key of its audience, the cause (0 for a
-// remembered entry), the length of the rest, the time of the entry and, for a membership, the offset and the values. Entries are in order of key.
+// remembered entry), the length of the rest, the time of the entry and, for a membership, the offset, the sequence of the entry, the purposes without consent and the values. Entries are in order of key.
 type State []byte
 
 const (
@@ -37,6 +37,10 @@ type Member struct {
 	Since  int64
 	Offset uint64
 	Cause  Cause
+	// Entry is the sequence of the transition that began the membership.
+	Entry uint64
+	// WithoutConsent are the tracked purposes to which the member does not consent, sorted.
+	WithoutConsent []string
 	// Values are in order of name.
 	Values []expression.Value
 }
@@ -46,12 +50,39 @@ type entry struct {
 	key   uint32
 	cause Cause
 	since int64
-	rest  []byte // offset and values
+	rest  []byte // see decode
 	whole []byte
 }
 
 func (e *entry) exists() bool { return e.whole != nil }
 func (e *entry) member() bool { return e.cause != NoCause }
+
+// decode returns the membership of an entry without its values, and the encoded values.
+func (e *entry) decode() (m Member, values []byte) {
+	b := e.rest
+	number := func() uint64 {
+		v, n := binary.Uvarint(b)
+		b = b[max(n, 0):]
+		return v
+	}
+	m = Member{Key: e.key, Since: e.since, Cause: e.cause, Offset: number(), Entry: number()}
+	for range min(number(), uint64(len(e.rest))) {
+		size := number()
+		size = min(size, uint64(len(b)))
+		m.WithoutConsent, b = append(m.WithoutConsent, string(b[:size])), b[size:]
+	}
+	return m, b
+}
+
+// appendHeader appends the fields that precede the values of a membership.
+func (m *Member) appendHeader(b []byte) []byte {
+	b = binary.AppendUvarint(binary.AppendUvarint(b, m.Offset), m.Entry)
+	b = binary.AppendUvarint(b, uint64(len(m.WithoutConsent)))
+	for _, purpose := range m.WithoutConsent {
+		b = appendText(b, purpose)
+	}
+	return b
+}
 
 // next removes the first entry. Without one, the result does not exist.
 func (st *State) next() (e entry) {
@@ -87,8 +118,8 @@ func (st State) Members(each func(*Member) bool) {
 		if !e.member() {
 			continue
 		}
-		offset, n := binary.Uvarint(e.rest)
-		m := Member{Key: e.key, Since: e.since, Offset: offset, Cause: e.cause, Values: readValues(e.rest[max(n, 0):])}
+		m, values := e.decode()
+		m.Values = readValues(values)
 		if !each(&m) {
 			return
 		}
@@ -108,6 +139,9 @@ func (st State) In(key uint32) bool {
 // Apply returns the state after a transition; st stays as it is. To apply a transition again changes nothing. The set decides how long the entry is
 // remembered after the customer has left; that of an audience which the set does not have stays.
 func (s *Set) Apply(st State, t *footfallv1.Transition, cal *behavior.Calendar) State {
+	if t.GetRouting().GetPurpose() != "" {
+		return applyConsent(st, t)
+	}
 	key, now, entered := KeyOf(t.GetAudience()), cmp.Or(t.GetAsOf(), t.GetTime()).AsTime().UnixMilli(), t.GetChange() == Entered
 	out := make(State, 0, len(st)+64)
 	remembered, oldest := 0, entry{since: math.MaxInt64}
@@ -169,8 +203,8 @@ func appendMember(b []byte, key uint32, since int64, t *footfallv1.Transition) [
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Text, b.Text))
 	})
 	cause := Cause(max(slices.Index(causes[:], t.GetCause()), int(Time)))
-	rest := binary.AppendUvarint(nil, uint64(t.GetOffset()))
-	return appendEntry(b, key, cause, since, appendValues(rest, values))
+	m := Member{Offset: uint64(t.GetOffset()), Entry: t.GetSequence(), WithoutConsent: t.GetRouting().GetWithoutConsent()}
+	return appendEntry(b, key, cause, since, appendValues(m.appendHeader(nil), values))
 }
 
 func appendEntry(b []byte, key uint32, cause Cause, since int64, rest []byte) []byte {

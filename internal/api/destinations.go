@@ -70,6 +70,9 @@ func addDestination(d, other *footfallv1.Destination) {
 	d.Delivered += other.GetDelivered()
 	d.Failed += other.GetFailed()
 	d.Lost += other.GetLost()
+	for reason, n := range other.GetSuppressed() {
+		d.Suppressed[reason] += n
+	}
 	d.Missing = missingInBoth(d.GetMissing(), other.GetMissing())
 	if d.GetState() == "running" {
 		d.State = other.GetState()

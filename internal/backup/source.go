@@ -294,8 +294,10 @@ func (h *transitionsOfHalf) deliveries(rows []messages.DeliveryRow) ([]messages.
 		d.Through = min(d.GetThrough(), h.last)
 		d.Waiting = slices.DeleteFunc(d.GetWaiting(), func(seq uint64) bool { return !h.kept[seq] })
 		d.SetAside = slices.DeleteFunc(d.GetSetAside(), func(s *footfallv1.SetAside) bool { return !h.kept[s.GetSequence()] })
+		d.Start, d.MaybeSent = min(d.GetStart(), h.last), min(d.GetMaybeSent(), h.last)
+		d.Suppressed = slices.DeleteFunc(d.GetSuppressed(), func(s *footfallv1.SuppressedEntry) bool { return !h.kept[s.GetSequence()] })
 		if h.shard >= h.shards/2 {
-			d.Delivered, d.Lost = 0, 0 // the lower half keeps the counts
+			d.Delivered, d.Lost, d.SuppressedCounts = 0, 0, nil // the lower half keeps the counts
 		}
 		body, err := d.MarshalVT()
 		if err != nil {

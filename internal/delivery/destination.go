@@ -10,9 +10,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"go.yaml.in/yaml/v3"
 
+	"footfall/actors/audiences"
+	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
@@ -26,6 +29,8 @@ type Destination struct {
 	SecretFile string `yaml:"secret_file,omitempty"`
 	// Insecure allows an http URL of another machine.
 	Insecure bool `yaml:"insecure,omitempty"`
+	// Purpose, if set, restricts entries to customers who consent to it.
+	Purpose string `yaml:"purpose,omitempty"`
 	// Audiences, Changes and Causes select transitions; empty means all, for Causes [DefaultCauses].
 	Audiences []string `yaml:"audiences,omitempty,flow"`
 	Changes   []string `yaml:"changes,omitempty,flow"`
@@ -52,7 +57,7 @@ func ParseDestinations(text string) ([]Destination, error) {
 	dec.KnownFields(true)
 	if err := dec.Decode(&all); err != nil && !errors.Is(err, io.EOF) {
 		if _, ok := errors.AsType[*yaml.TypeError](err); ok && strings.Contains(err.Error(), "not found in type") {
-			return nil, errors.New("has an unknown field: a destination has name, url, secret, secret_file, insecure, audiences, changes and causes")
+			return nil, errors.New("has an unknown field: a destination has name, url, secret, secret_file, insecure, purpose, audiences, changes and causes")
 		}
 		return nil, errors.New("must be a list of destinations, each with name, url and secret")
 	}
@@ -89,6 +94,16 @@ func FormatDestinations(all []Destination) string {
 	return string(text)
 }
 
+// Purposes returns the purposes that destinations name.
+func Purposes(all []Destination) (purposes []string) {
+	for i := range all {
+		if all[i].Purpose != "" {
+			purposes = append(purposes, all[i].Purpose)
+		}
+	}
+	return purposes
+}
+
 var nameForm = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,62}$`)
 
 // validate checks the fields, and sets the default causes.
@@ -105,6 +120,9 @@ func (d *Destination) validate() error {
 				return fmt.Errorf("%s: must be out of %s, not %q", l.field, strings.Join(l.known, ", "), v)
 			}
 		}
+	}
+	if p := d.Purpose; len(p) > messages.MaxPurpose || p != strings.TrimSpace(p) || strings.ContainsFunc(p, unicode.IsControl) {
+		return fmt.Errorf("purpose: must be that of consent events, such as email: at most %d bytes, without control characters or surrounding spaces", messages.MaxPurpose)
 	}
 	if len(d.Causes) == 0 {
 		d.Causes = DefaultCauses
@@ -172,9 +190,28 @@ func (d *Destination) shownURL() string {
 	return shown.String()
 }
 
-// wants reports whether a destination gets a transition.
-func (d *Destination) wants(t *footfallv1.Transition) bool {
-	return (len(d.Audiences) == 0 || slices.Contains(d.Audiences, t.GetAudience())) &&
-		(len(d.Changes) == 0 || slices.Contains(d.Changes, t.GetChange())) &&
-		slices.Contains(d.Causes, t.GetCause())
+// selects reports whether a transition passes the destination's filters. start is the sequence
+// after which the destination began.
+func (d *Destination) selects(t *footfallv1.Transition, start uint64) bool {
+	if len(d.Audiences) > 0 && !slices.Contains(d.Audiences, t.GetAudience()) || !d.selectsChange(t.GetChange()) {
+		return false
+	}
+	r := t.GetRouting()
+	if r.GetPurpose() == "" {
+		return slices.Contains(d.Causes, t.GetCause())
+	}
+	// A changed consent concerns the destination only if it has selected the member's entry.
+	return r.GetPurpose() == d.Purpose && r.GetEntry() > start && d.selectsChange(audiences.Entered) &&
+		slices.Contains(d.Causes, r.GetEntryCause()) &&
+		(t.GetCause() == audiences.ConsentCause || slices.Contains(d.Causes, t.GetCause()))
+}
+
+func (d *Destination) selectsChange(change string) bool {
+	return len(d.Changes) == 0 || slices.Contains(d.Changes, change)
+}
+
+// lacksConsent reports whether a transition was decided without the consent that the destination
+// needs.
+func (d *Destination) lacksConsent(t *footfallv1.Transition) bool {
+	return slices.Contains(t.GetRouting().GetWithoutConsent(), d.Purpose)
 }

@@ -3,16 +3,17 @@ package delivery
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/cenkalti/backoff/v5"
 )
 
 const (
 	// outageAfter is the number of consecutive failures after which a destination counts as failing.
 	outageAfter = 5
-	// maxPause bounds the pause between two attempts.
-	maxPause = 30 * time.Second
+	// maxBackoff bounds the backoff between two attempts.
+	maxBackoff = 30 * time.Second
 	// maxRetryAfter bounds the pause that a destination may ask for.
 	maxRetryAfter = time.Hour
 )
@@ -20,21 +21,26 @@ const (
 // gate limits the concurrent calls of a destination. While the destination fails, one call at a time finds out whether it accepts calls again.
 type gate struct {
 	now func() time.Time
-	// pause is the first pause between two attempts. It doubles with each.
-	pause   time.Duration
-	permits chan struct{}
-	probe   chan struct{}
+	// firstBackoff is the first backoff between two attempts. It doubles with each.
+	firstBackoff time.Duration
+	permits      chan struct{}
+	probe        chan struct{}
 
 	mu       sync.Mutex
-	failures int       // consecutive ones
-	probes   int       // failed probes since the outage began
-	until    time.Time // no call begins before
-	accepted uint64
-	lastErr  string
+	failures int // consecutive ones
+	// probeBackoff grows with each failed probe of an outage; probeDelay is its current value.
+	probeBackoff *backoff.ExponentialBackOff
+	probeDelay   time.Duration
+	until        time.Time // no call begins before
+	accepted     uint64
+	lastErr      string
 }
 
-func newGate(concurrent int, pause time.Duration, now func() time.Time) *gate {
-	return &gate{now: now, pause: pause, permits: make(chan struct{}, concurrent), probe: make(chan struct{}, 1)}
+func newGate(concurrent int, firstBackoff time.Duration, now func() time.Time) *gate {
+	return &gate{
+		now: now, firstBackoff: firstBackoff, probeBackoff: newBackoff(firstBackoff),
+		permits: make(chan struct{}, concurrent), probe: make(chan struct{}, 1),
+	}
 }
 
 // enter waits until a call may begin. The caller must call leave with its outcome. It returns false when ctx ends.
@@ -55,7 +61,9 @@ func (g *gate) enter(ctx context.Context) (leave func(error, time.Duration), ok 
 		if wait <= 0 {
 			break
 		}
-		if !sleep(ctx, wait) {
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
 			g.release(probing)
 			return nil, false
 		}
@@ -97,24 +105,27 @@ func (g *gate) report(err error, retryAfter time.Duration, probing bool) {
 	defer g.mu.Unlock()
 	switch {
 	case err == nil:
-		g.failures, g.probes = 0, 0
+		g.failures = 0
 		g.accepted++
 		return
-	case errors.Is(err, errEnded):
+	case errors.Is(err, errNoResult):
 		return
 	}
 	g.lastErr = err.Error()
 	if isRefusal(err) {
-		g.failures, g.probes = 0, 0
+		g.failures = 0
 		return
 	}
 	g.failures++
-	if probing {
-		g.probes++
+	if g.failures == outageAfter {
+		g.probeBackoff.Reset()
+	}
+	if g.failures == outageAfter || probing {
+		g.probeDelay = g.probeBackoff.NextBackOff()
 	}
 	wait := min(retryAfter, maxRetryAfter)
 	if g.failures >= outageAfter {
-		wait = max(wait, backoff(g.pause, g.probes))
+		wait = max(wait, g.probeDelay)
 	}
 	if until := g.now().Add(wait); wait > 0 && until.After(g.until) {
 		g.until = until
@@ -125,11 +136,11 @@ func (g *gate) report(err error, retryAfter time.Duration, probing bool) {
 func (g *gate) reset() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.failures, g.probes, g.until = 0, 0, time.Time{}
+	g.failures, g.until = 0, time.Time{}
 }
 
-// accepts returns how many calls the destination has accepted.
-func (g *gate) accepts() uint64 {
+// acceptedCalls returns how many calls the destination has accepted.
+func (g *gate) acceptedCalls() uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.accepted
@@ -142,20 +153,10 @@ func (g *gate) failing() (failing bool, lastErr string) {
 	return g.failures >= outageAfter, g.lastErr
 }
 
-// backoff returns the pause after a number of earlier pauses: twice as long each time, less a random part, so that calls do not come together.
-func backoff(first time.Duration, earlier int) time.Duration {
-	d := min(first<<min(earlier, 16), maxPause)
-	return d/2 + rand.N(d/2+1)
-}
-
-// sleep waits for d. It returns false when ctx ends.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
+// newBackoff returns an exponential backoff with jitter, so that retries do not come together. Each
+// delay is between half and all of its nominal value.
+func newBackoff(first time.Duration) *backoff.ExponentialBackOff {
+	return &backoff.ExponentialBackOff{
+		InitialInterval: first * 3 / 4, MaxInterval: maxBackoff * 3 / 4, Multiplier: 2, RandomizationFactor: 1. / 3,
 	}
 }

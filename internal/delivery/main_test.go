@@ -59,7 +59,8 @@ func own(t *testing.T, s store.CheckpointStore, shards int, change func(*Options
 	}
 	options := Options{
 		Destinations: destinations, Store: s, Committed: func(shard int) <-chan struct{} { return o.committed[shard] }, Encode: encode,
-		Retention: time.Hour, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(), Pause: time.Millisecond,
+		Retention: time.Hour, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(), Backoff: time.Millisecond,
+		Customers: neverErased{},
 	}
 	if change != nil {
 		change(&options)
@@ -81,6 +82,13 @@ func own(t *testing.T, s store.CheckpointStore, shards int, change func(*Options
 	}
 	require.Eventually(t, func() bool { return len(o.service.Shards()) == shards }, within, time.Millisecond) // new destinations begin at the end of the log
 	return o
+}
+
+// neverErased stands in for the shards. Package node tests erasure and consent with real ones.
+type neverErased struct{ Customers }
+
+func (neverErased) Erasures(_ int, ids []string) ([]uint64, error) {
+	return make([]uint64, len(ids)), nil
 }
 
 func encode(t *footfallv1.Transition) ([]byte, error) {

@@ -1,18 +1,19 @@
 package delivery
 
 import (
-	"errors"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 // metrics are the series of a service. Their label is the name of a destination.
 type metrics struct {
-	service  *Service
-	calls    *prometheus.CounterVec
-	duration *prometheus.HistogramVec
-	lost     *prometheus.CounterVec
+	service    *Service
+	calls      *prometheus.CounterVec
+	duration   *prometheus.HistogramVec
+	lost       *prometheus.CounterVec
+	suppressed *prometheus.CounterVec
 }
 
 var (
@@ -30,33 +31,37 @@ const (
 	failed   = "failed"
 )
 
-func newMetrics(s *Service) *metrics {
+func newMetrics(s *Service, reg prometheus.Registerer) *metrics {
+	with := promauto.With(reg)
 	return &metrics{
 		service: s,
-		calls: prometheus.NewCounterVec(prometheus.CounterOpts{
+		calls: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_destination_calls_total",
 			Help: "Calls to destinations: accepted, refused permanently, or failed and repeated.",
 		}, []string{"destination", "result"}),
-		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		duration: with.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "footfall_destination_call_duration_seconds",
 			Help:    "Duration of calls to destinations.",
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 15},
 		}, label),
-		lost: prometheus.NewCounterVec(prometheus.CounterOpts{
+		suppressed: with.NewCounterVec(prometheus.CounterOpts{
+			Name: "footfall_destination_suppressed_entries_total",
+			Help: "Entries that were not sent to a destination, by reason: no_consent, erased or merged.",
+		}, []string{"destination", "reason"}),
+		lost: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_destination_lost_transitions_total",
 			Help: "Transitions that were deleted after audiences.retention, before a destination had got them.",
 		}, label),
 	}
 }
 
-func (m *metrics) register(reg prometheus.Registerer) error {
-	return errors.Join(reg.Register(m.calls), reg.Register(m.duration), reg.Register(m.lost), reg.Register(m))
-}
-
 // init creates the series of a destination, so that they exist before the first call.
 func (m *metrics) init(destination string) {
 	for _, result := range []string{accepted, refused, failed} {
 		m.calls.WithLabelValues(destination, result)
+	}
+	for _, reason := range suppressions {
+		m.suppressed.WithLabelValues(destination, string(reason))
 	}
 	m.duration.WithLabelValues(destination)
 	m.lost.WithLabelValues(destination)

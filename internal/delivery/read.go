@@ -52,6 +52,11 @@ func (s *Service) Read(ctx context.Context, r *footfallv1.ReadTransitionsRequest
 			if len(found) > 0 {
 				next.Sequence = found[len(found)-1].GetSequence()
 			}
+			moved = moved || len(found) > 0 // the position has moved, even if none of them is shown
+			if found, err = screenFeed(s.o.Customers, t.shard, found); err != nil {
+				moved = true // the shard is leaving: the client reads it from the next owner
+				continue
+			}
 			out.Transitions, out.Next = append(out.Transitions, found...), append(out.Next, next)
 		}
 		if len(out.GetTransitions()) > 0 || moved || began {
@@ -83,10 +88,11 @@ func (s *Service) Destinations() []*footfallv1.Destination {
 	for i, d := range s.destinations {
 		out[i] = &footfallv1.Destination{
 			Name: d.Name, Kind: d.kind(), Url: d.shownURL(), Audiences: d.Audiences, Changes: d.Changes, Causes: d.Causes, State: "running",
+			Purpose: d.Purpose,
 		}
 		p := s.progress(d)
 		out[i].Waiting, out[i].Delivered, out[i].Failed, out[i].Lost = p.waiting, p.delivered, p.setAside, p.lost
-		out[i].OldestSeconds = s.age(p)
+		out[i].OldestSeconds, out[i].Suppressed = s.age(p), p.suppressed
 		var failing bool
 		failing, out[i].LastError = d.gate.failing()
 		switch {
@@ -101,12 +107,16 @@ func (s *Service) Destinations() []*footfallv1.Destination {
 
 // progress sums up the workers of a destination.
 func (s *Service) progress(d *destination) (sum progress) {
+	sum.suppressed = map[string]uint64{}
 	for _, w := range s.workers(d) {
 		p := w.progress()
 		sum.waiting += p.waiting
 		sum.delivered += p.delivered
 		sum.setAside += p.setAside
 		sum.lost += p.lost
+		for reason, n := range p.suppressed {
+			sum.suppressed[reason] += n
+		}
 		if !p.oldest.IsZero() && (sum.oldest.IsZero() || p.oldest.Before(sum.oldest)) {
 			sum.oldest = p.oldest
 		}
@@ -152,7 +162,13 @@ func (s *Service) Failed(ctx context.Context, name string, limit int) (calls []*
 			return nil, false, err
 		}
 		if len(found) == 1 && found[0].GetId() == r.GetId() {
-			call.Transition = found[0]
+			isErased, err := findErased(s.o.Customers, r.log.shard, found[0])
+			if err != nil {
+				continue // the shard is leaving
+			}
+			if call.Transition = publicForm(found[0], isErased[0]); isErased[0] {
+				call.Reason = "the customer was erased" // the receiver's response may quote personal values
+			}
 		}
 		calls = append(calls, call)
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"footfall/messages"
@@ -23,18 +24,19 @@ const (
 	expireEvery = time.Minute
 	// lastWrite bounds the last write of a shard's positions, which delays its release.
 	lastWrite = 2 * time.Second
-	// firstPause is the default pause before a failed call is repeated.
-	firstPause = 500 * time.Millisecond
-	// maxRefusals is the number of failed attempts after which a call is set aside.
-	maxRefusals = 10
+	// defaultBackoff is the first backoff before a failed call is retried.
+	defaultBackoff = 500 * time.Millisecond
+	// maxFailures is the number of failed attempts after which a call is set aside.
+	maxFailures = 10
 	// webhookCalls and brokerCalls bound the concurrent calls of a node to one destination.
 	webhookCalls, brokerCalls = 32, 256
 )
 
-// Options configure a [Service]. All fields but Broker and Pause are required.
+// Options configure a [Service]. All fields but Broker and Backoff are required.
 type Options struct {
 	Destinations []Destination
 	Store        store.CheckpointStore
+	Customers    Customers
 	// Committed returns a channel that receives a value after a shard has committed transitions. It has one reader: this service.
 	Committed func(shard int) <-chan struct{}
 	// Broker is that of the log; nil without one.
@@ -46,8 +48,8 @@ type Options struct {
 	Now       func() time.Time
 	Logger    *slog.Logger
 	Registry  prometheus.Registerer
-	// Pause is the first pause before a failed call is repeated; 0 is 500 ms.
-	Pause time.Duration
+	// Backoff is the first backoff before a failed call is retried; 0 is 500 ms.
+	Backoff time.Duration
 }
 
 // Service delivers the transitions of the shards that this node owns.
@@ -84,11 +86,11 @@ func (t *term) all() []*worker {
 
 // New returns a service. It fails if the configuration of a destination cannot work.
 func New(o Options) (*Service, error) {
-	if o.Pause == 0 {
-		o.Pause = firstPause
+	if o.Backoff == 0 {
+		o.Backoff = defaultBackoff
 	}
 	s := &Service{o: o, terms: map[int]*term{}, grown: make(chan struct{}), decided: make(chan struct{}), writing: make(chan struct{}, 1)}
-	s.metrics = newMetrics(s)
+	s.metrics = newMetrics(s, o.Registry)
 	for i := range o.Destinations {
 		d, err := s.open(&o.Destinations[i])
 		if err != nil {
@@ -96,21 +98,22 @@ func New(o Options) (*Service, error) {
 		}
 		s.destinations = append(s.destinations, d)
 	}
-	return s, s.metrics.register(o.Registry)
+	o.Registry.MustRegister(s.metrics)
+	return s, nil
 }
 
 func (s *Service) open(c *Destination) (*destination, error) {
-	d := &destination{Destination: c, metrics: s.metrics, state: &footfallv1.DestinationState{}}
+	d := &destination{Destination: c, customers: s.o.Customers, metrics: s.metrics, state: &footfallv1.DestinationState{}}
 	s.metrics.init(c.Name)
 	if c.URL == RabbitMQ {
 		if s.o.Broker == nil {
 			return nil, errors.New("url: rabbitmq needs a log.url on RabbitMQ")
 		}
-		d.gate, d.target = newGate(brokerCalls, s.o.Pause, s.o.Now), &queue{s.o.Broker, s.o.Encode}
+		d.gate, d.target = newGate(brokerCalls, s.o.Backoff, s.o.Now), &queue{s.o.Broker, s.o.Encode}
 		return d, nil
 	}
 	hook, err := newWebhook(c, webhookCalls, s.o.Encode, s.o.Now)
-	d.gate, d.target = newGate(webhookCalls, s.o.Pause, s.o.Now), hook
+	d.gate, d.target = newGate(webhookCalls, s.o.Backoff, s.o.Now), hook
 	return d, err
 }
 
@@ -155,27 +158,26 @@ func (s *Service) start(ctx context.Context, t *term) []*worker {
 	return workers
 }
 
-// positions returns the stored positions of all destinations. It tries until ctx ends.
+// positions returns the stored positions of all destinations. It retries until ctx ends.
 func (s *Service) positions(ctx context.Context, t *term) (map[string]*footfallv1.Delivery, error) {
-	for {
-		rows, err := s.o.Store.Deliveries(ctx, t.shard, t.epoch)
-		if err != nil {
-			if !sleep(ctx, readAgain) {
-				return nil, err
-			}
+	var rows []messages.DeliveryRow
+	err := retry(ctx, backoff.NewConstantBackOff(storeBackoff), func() (err error) {
+		rows, err = s.o.Store.Deliveries(ctx, t.shard, t.epoch)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	out := map[string]*footfallv1.Delivery{}
+	for _, row := range rows {
+		d := &footfallv1.Delivery{}
+		if err := d.UnmarshalVT(row.Body); err != nil {
+			s.o.Logger.Error("a position is damaged: the destination begins at the end of the log", "shard", t.shard, "destination", row.Destination, "error", err)
 			continue
 		}
-		out := map[string]*footfallv1.Delivery{}
-		for _, row := range rows {
-			d := &footfallv1.Delivery{}
-			if err := d.UnmarshalVT(row.Body); err != nil {
-				s.o.Logger.Error("a position is damaged: the destination begins at the end of the log", "shard", t.shard, "destination", row.Destination, "error", err)
-				continue
-			}
-			out[row.Destination] = d
-		}
-		return out, nil
+		out[row.Destination] = d
 	}
+	return out, nil
 }
 
 // follow notifies the readers of a shard of new transitions, and deletes old ones, until ctx ends.

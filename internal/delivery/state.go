@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -17,9 +16,10 @@ import (
 // destination is a configured destination and its connections, shared by the workers of all shards.
 type destination struct {
 	*Destination
-	target  target
-	gate    *gate
-	metrics *metrics
+	target    target
+	customers Customers
+	gate      *gate
+	metrics   *metrics
 
 	mu    sync.Mutex
 	state *footfallv1.DestinationState
@@ -41,41 +41,6 @@ func (d *destination) decide(state *footfallv1.DestinationState) bool {
 	}
 	d.state = state
 	return true
-}
-
-// errEnded is the error of a call that the node has ended.
-var errEnded = errors.New("the node has ended the call")
-
-// deliver calls the destination until it accepts a transition. It returns *refusal if the destination refuses it, or has failed [maxRefusals]
-// times while it accepted others: an outage sets nothing aside. The error is errEnded when ctx ends.
-func (d *destination) deliver(ctx context.Context, t *footfallv1.Transition) (attempts uint32, err error) {
-	refusals, accepted := 0, d.gate.accepts()
-	for attempts = 1; ; attempts++ {
-		leave, ok := d.gate.enter(ctx)
-		if !ok {
-			return attempts, errEnded
-		}
-		began := d.gate.now()
-		retryAfter, err := d.target.send(ctx, t)
-		if ctx.Err() != nil && err != nil {
-			leave(errEnded, 0)
-			return attempts, errEnded
-		}
-		leave(err, retryAfter)
-		d.metrics.observe(d.Name, err, d.gate.now().Sub(began))
-		if err == nil || isRefusal(err) {
-			return attempts, err
-		}
-		if others := d.gate.accepts(); others != accepted {
-			refusals, accepted = refusals+1, others
-		}
-		if refusals == maxRefusals {
-			return attempts, &refusal{err.Error()}
-		}
-		if !sleep(ctx, backoff(d.gate.pause, int(attempts)-1)) {
-			return attempts, errEnded
-		}
-	}
 }
 
 // find returns a destination by name.

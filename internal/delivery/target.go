@@ -25,6 +25,12 @@ func isRefusal(err error) bool {
 	return ok
 }
 
+// notReceivedError is a temporary failure after which the destination certainly does not have the
+// transition. After other failures, such as a timeout, it may.
+type notReceivedError struct{ reason string }
+
+func (e *notReceivedError) Error() string { return e.reason }
+
 // Broker publishes transitions on RabbitMQ.
 type Broker interface {
 	// PublishTransition returns nil once the broker has stored the message, or has no queue for it.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -107,6 +108,9 @@ func (w *webhook) send(ctx context.Context, t *footfallv1.Transition) (time.Dura
 		if e, ok := errors.AsType[*url.Error](err); ok {
 			err = e.Err // without the URL, which may have a secret
 		}
+		if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
+			return 0, &notReceivedError{readable(err.Error())}
+		}
 		return 0, errors.New(readable(err.Error()))
 	}
 	defer response.Body.Close()
@@ -153,7 +157,11 @@ func (w *webhook) outcome(r *http.Response, text []byte) (retryAfter time.Durati
 	if r.StatusCode/100 == 4 && r.StatusCode != http.StatusRequestTimeout && r.StatusCode != http.StatusTooManyRequests {
 		return 0, &refusal{reason}
 	}
-	return w.retryAfter(r.Header.Get("Retry-After")), errors.New(reason)
+	retryAfter = w.retryAfter(r.Header.Get("Retry-After"))
+	if r.StatusCode/100 == 5 && r.StatusCode != http.StatusServiceUnavailable { // it may have been processed
+		return retryAfter, errors.New(reason)
+	}
+	return retryAfter, &notReceivedError{reason}
 }
 
 // readable shortens a receiver's text and removes control characters, which would change the operator's terminal.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
 	"google.golang.org/protobuf/proto"
 
 	"footfall/messages"
@@ -20,8 +21,8 @@ const (
 	maxPending = 64
 	// maxSetAside bounds the calls of a shard that are set aside. Beyond it a refused call waits, and with it the queue.
 	maxSetAside = 100
-	// readAgain is the pause after an error of the store.
-	readAgain = time.Second
+	// storeBackoff is the backoff after an error of the store.
+	storeBackoff = time.Second
 )
 
 // worker delivers the transitions of one shard to one destination while this node owns the shard.
@@ -47,6 +48,10 @@ type worker struct {
 	next *footfallv1.Transition
 	// written: the store has the position. stored: it has one that is not before the last change by place.
 	written, stored bool
+	// located: the store has some position, so the next owner loses no transition.
+	located bool
+	// recovering: the previous owner may have made calls after it wrote the position.
+	recovering bool
 }
 
 // newWorker returns a worker that continues at a stored position. For a new destination it is nil: it begins at the end of the log.
@@ -54,6 +59,7 @@ func newWorker(d *destination, log *shardLog, stored *footfallv1.Delivery, write
 	w := &worker{
 		d: d, log: log, write: write, logger: logger.With("destination", d.Name, "shard", log.shard), restart: make(chan struct{}, 1),
 		position: stored, pending: map[uint64]*footfallv1.Transition{}, written: true, stored: stored != nil,
+		located: stored != nil, recovering: stored != nil && !stored.GetIdle(),
 	}
 	for _, sequence := range stored.GetWaiting() {
 		w.pending[sequence] = nil
@@ -67,13 +73,17 @@ func newWorker(d *destination, log *shardLog, stored *footfallv1.Delivery, write
 // run delivers until ctx ends.
 func (w *worker) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		if err := w.session(ctx); err != nil && ctx.Err() == nil {
-			if _, stale := errors.AsType[*messages.StaleEpochError](err); !stale {
-				w.logger.Warn("transitions cannot be read: the node tries again", "error", err)
+		_ = retry(ctx, backoff.NewConstantBackOff(storeBackoff), func() error { // fails only when ctx ends
+			err := w.session(ctx)
+			if _, stale := errors.AsType[*messages.StaleEpochError](err); err != nil && !stale && ctx.Err() == nil {
+				w.logger.Warn("transitions cannot be read: the node retries", "error", err)
 			}
-			sleep(ctx, readAgain)
-		}
+			return err
+		})
 	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.setIdle(!w.recovering)
 }
 
 // errRestart ends a session.
@@ -114,9 +124,10 @@ func (w *worker) session(ctx context.Context) error {
 			found = nil
 		}
 		for _, t := range found {
-			if !w.d.wants(t) {
-				w.leaveOut(t)
-			} else if err := w.add(ctx, t, room, &calls); err != nil {
+			if w.skip(t) {
+				continue
+			}
+			if err := w.add(ctx, t, room, &calls); err != nil {
 				return ended(err)
 			}
 		}
@@ -198,6 +209,17 @@ func (w *worker) locate(ctx context.Context, state *footfallv1.DestinationState)
 		}
 		w.place(through, state.GetReplay())
 	}
+	end, err := w.log.last(ctx)
+	if err != nil {
+		return err
+	}
+	w.mu.Lock()
+	if w.recovering {
+		w.markMaybeSent(end)
+		w.recovering = false
+	}
+	w.setIdle(state.GetPaused())
+	w.mu.Unlock()
 	return w.store(ctx)
 }
 
@@ -215,6 +237,7 @@ func (w *worker) store(ctx context.Context) error {
 	if w.stored = w.written; !w.stored {
 		return errors.New("the position could not be written")
 	}
+	w.located = true
 	return nil
 }
 
@@ -223,9 +246,11 @@ func (w *worker) place(through, replay uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.position == nil {
-		w.position = &footfallv1.Delivery{SinceMs: w.d.gate.now().UnixMilli()}
+		w.position = &footfallv1.Delivery{SinceMs: w.d.gate.now().UnixMilli(), Start: through}
 	}
 	p := w.position
+	w.markMaybeSent(p.GetThrough())
+	p.Start = min(p.GetStart(), through)
 	p.Through, p.Replay, w.written, w.stored = through, replay, false, false
 	maps.DeleteFunc(w.pending, func(sequence uint64, _ *footfallv1.Transition) bool { return sequence > through })
 	p.SetAside = slices.DeleteFunc(p.SetAside, func(s *footfallv1.SetAside) bool { return s.GetSequence() > through })
@@ -235,7 +260,7 @@ func (w *worker) place(through, replay uint64) {
 func (w *worker) placed() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.stored
+	return w.located
 }
 
 func (w *worker) through() uint64 {
@@ -253,10 +278,20 @@ func (w *worker) peek(found []*footfallv1.Transition) {
 	}
 }
 
-func (w *worker) leaveOut(t *footfallv1.Transition) {
+// skip moves the position past a transition that the destination does not select, or that was
+// decided without consent. It reports whether it did.
+func (w *worker) skip(t *footfallv1.Transition) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	selected := w.d.selects(t, w.position.GetStart())
+	if selected && !w.d.lacksConsent(t) {
+		return false
+	}
+	if selected && isEntry(t) {
+		w.countSuppressed(noConsent)
+	}
 	w.position.Through, w.written = max(w.position.Through, t.GetSequence()), false
+	return true
 }
 
 // add queues a transition behind the earlier ones of its customer, once there is room.
@@ -317,26 +352,7 @@ func (w *worker) missed(customer string) (ids []string) {
 	return ids
 }
 
-// deliver delivers a transition or sets it aside. It returns false when ctx ends before that.
-func (w *worker) deliver(ctx context.Context, t *footfallv1.Transition) bool {
-	for {
-		attempts, err := w.d.deliver(ctx, t)
-		switch {
-		case err == nil:
-			w.delivered(t)
-			return true
-		case !isRefusal(err):
-			return false
-		case w.setAside(t, attempts, err):
-			return true
-		}
-		if !sleep(ctx, backoff(w.d.gate.pause, 16)) {
-			return false
-		}
-	}
-}
-
-func (w *worker) delivered(t *footfallv1.Transition) {
+func (w *worker) markDelivered(t *footfallv1.Transition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.written = false
@@ -359,6 +375,7 @@ func (w *worker) setAside(t *footfallv1.Transition, attempts uint32, err error) 
 	w.logger.Warn("the destination refused a call: it is set aside", "transition", t.GetId(), "attempts", attempts, "reason", err)
 	w.written = false
 	delete(w.pending, t.GetSequence())
+	w.markMaybeSent(t.GetSequence()) // a retry comes out of order, so it must not suppress an exit
 	w.position.SetAside = append(w.position.SetAside, &footfallv1.SetAside{
 		Sequence: t.GetSequence(), Id: t.GetId(), CustomerId: t.GetCustomerId(), Reason: err.Error(), Attempts: attempts, TimeMs: w.d.gate.now().UnixMilli(),
 	})
@@ -404,12 +421,13 @@ func (w *worker) expire(expired []*footfallv1.Transition) (lost uint64) {
 	}
 	p := w.position
 	for _, t := range expired {
-		if _, waits := w.pending[t.GetSequence()]; waits || t.GetSequence() > p.Through && w.d.wants(t) {
+		if _, waits := w.pending[t.GetSequence()]; waits || t.GetSequence() > p.Through && w.d.selects(t, p.GetStart()) && !w.d.lacksConsent(t) {
 			lost++
 		}
 		delete(w.pending, t.GetSequence())
 	}
 	last := expired[len(expired)-1].GetSequence()
+	p.Suppressed = slices.DeleteFunc(p.Suppressed, func(s *footfallv1.SuppressedEntry) bool { return s.GetSequence() <= last })
 	aside := len(p.SetAside)
 	p.SetAside = slices.DeleteFunc(p.SetAside, func(s *footfallv1.SetAside) bool { return s.GetSequence() <= last })
 	lost += uint64(aside - len(p.SetAside))
@@ -450,6 +468,7 @@ type progress struct {
 	waiting                   uint64
 	oldest                    time.Time
 	delivered, setAside, lost uint64
+	suppressed                map[string]uint64
 }
 
 func (w *worker) progress() progress {
@@ -460,6 +479,7 @@ func (w *worker) progress() progress {
 	}
 	p := progress{
 		waiting: uint64(len(w.pending)), delivered: w.position.GetDelivered(), setAside: uint64(len(w.position.GetSetAside())), lost: w.position.GetLost(),
+		suppressed: maps.Clone(w.position.GetSuppressedCounts()),
 	}
 	if end := w.log.known.Load(); end > w.position.GetThrough() {
 		p.waiting += end - w.position.GetThrough()

@@ -28,7 +28,8 @@ func (g *group) readTransitions(ctx context.Context, c *chunk, shard int, epoch 
 			if err := t.UnmarshalVT(row.Body); err != nil {
 				return err
 			}
-			if t.GetCause() != audiences.Erase.String() { // it would keep the ID of the erased customer
+			// An erase would keep the customer's ID, and a changed consent changes no membership.
+			if t.GetCause() != audiences.Erase.String() && t.GetRouting().GetPurpose() == "" {
 				c.transitions = append(c.transitions, transitionRow(&t))
 			}
 		}

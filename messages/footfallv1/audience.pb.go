@@ -786,7 +786,11 @@ type Destination struct {
 	// Shards whose owner did not answer.
 	Missing []uint32 `protobuf:"varint,13,rep,packed,name=missing,proto3" json:"missing,omitempty"`
 	// Transitions that were deleted after audiences.retention, before the destination had them.
-	Lost          uint64 `protobuf:"varint,14,opt,name=lost,proto3" json:"lost,omitempty"`
+	Lost uint64 `protobuf:"varint,14,opt,name=lost,proto3" json:"lost,omitempty"`
+	// Entries are sent only if the customer consents to this purpose; empty means no condition.
+	Purpose string `protobuf:"bytes,15,opt,name=purpose,proto3" json:"purpose,omitempty"`
+	// Entries that were not sent, by reason: no_consent, erased or merged.
+	Suppressed    map[string]uint64 `protobuf:"bytes,16,rep,name=suppressed,proto3" json:"suppressed,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -917,6 +921,20 @@ func (x *Destination) GetLost() uint64 {
 		return x.Lost
 	}
 	return 0
+}
+
+func (x *Destination) GetPurpose() string {
+	if x != nil {
+		return x.Purpose
+	}
+	return ""
+}
+
+func (x *Destination) GetSuppressed() map[string]uint64 {
+	if x != nil {
+		return x.Suppressed
+	}
+	return nil
 }
 
 type ListDestinationsRequest struct {
@@ -1491,7 +1509,7 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\x04page\x18\x04 \x01(\tR\x04page\"M\n" +
 	"\x17WatchTransitionsRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\tR\x05after\x12\x1c\n" +
-	"\taudiences\x18\x02 \x03(\tR\taudiences\"\xf1\x02\n" +
+	"\taudiences\x18\x02 \x03(\tR\taudiences\"\x94\x04\n" +
 	"\vDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x10\n" +
@@ -1508,7 +1526,14 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\n" +
 	"last_error\x18\f \x01(\tR\tlastError\x12\x18\n" +
 	"\amissing\x18\r \x03(\rR\amissing\x12\x12\n" +
-	"\x04lost\x18\x0e \x01(\x04R\x04lost\"\x19\n" +
+	"\x04lost\x18\x0e \x01(\x04R\x04lost\x12\x18\n" +
+	"\apurpose\x18\x0f \x01(\tR\apurpose\x12H\n" +
+	"\n" +
+	"suppressed\x18\x10 \x03(\v2(.footfall.v1.Destination.SuppressedEntryR\n" +
+	"suppressed\x1a=\n" +
+	"\x0fSuppressedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x19\n" +
 	"\x17ListDestinationsRequest\"X\n" +
 	"\x18ListDestinationsResponse\x12<\n" +
 	"\fdestinations\x18\x01 \x03(\v2\x18.footfall.v1.DestinationR\fdestinations\"-\n" +
@@ -1567,7 +1592,7 @@ func file_footfall_v1_audience_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_audience_proto_rawDescData
 }
 
-var file_footfall_v1_audience_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_footfall_v1_audience_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_footfall_v1_audience_proto_goTypes = []any{
 	(*Audience)(nil),                     // 0: footfall.v1.Audience
 	(*ListAudiencesRequest)(nil),         // 1: footfall.v1.ListAudiencesRequest
@@ -1591,52 +1616,54 @@ var file_footfall_v1_audience_proto_goTypes = []any{
 	(*FailedCall)(nil),                   // 19: footfall.v1.FailedCall
 	(*RetryFailedCallsRequest)(nil),      // 20: footfall.v1.RetryFailedCallsRequest
 	(*RetryFailedCallsResponse)(nil),     // 21: footfall.v1.RetryFailedCallsResponse
-	(*timestamppb.Timestamp)(nil),        // 22: google.protobuf.Timestamp
-	(*ListedCustomer)(nil),               // 23: footfall.v1.ListedCustomer
-	(*Transition)(nil),                   // 24: footfall.v1.Transition
-	(*ListCustomersResponse)(nil),        // 25: footfall.v1.ListCustomersResponse
-	(*WatchTransitionsResponse)(nil),     // 26: footfall.v1.WatchTransitionsResponse
+	nil,                                  // 22: footfall.v1.Destination.SuppressedEntry
+	(*timestamppb.Timestamp)(nil),        // 23: google.protobuf.Timestamp
+	(*ListedCustomer)(nil),               // 24: footfall.v1.ListedCustomer
+	(*Transition)(nil),                   // 25: footfall.v1.Transition
+	(*ListCustomersResponse)(nil),        // 26: footfall.v1.ListCustomersResponse
+	(*WatchTransitionsResponse)(nil),     // 27: footfall.v1.WatchTransitionsResponse
 }
 var file_footfall_v1_audience_proto_depIdxs = []int32{
-	22, // 0: footfall.v1.Audience.changed:type_name -> google.protobuf.Timestamp
+	23, // 0: footfall.v1.Audience.changed:type_name -> google.protobuf.Timestamp
 	0,  // 1: footfall.v1.ListAudiencesResponse.audiences:type_name -> footfall.v1.Audience
-	23, // 2: footfall.v1.TestAudienceResponse.examples:type_name -> footfall.v1.ListedCustomer
-	11, // 3: footfall.v1.ListDestinationsResponse.destinations:type_name -> footfall.v1.Destination
-	22, // 4: footfall.v1.ReplayDestinationRequest.since:type_name -> google.protobuf.Timestamp
-	19, // 5: footfall.v1.ListFailedCallsResponse.calls:type_name -> footfall.v1.FailedCall
-	24, // 6: footfall.v1.FailedCall.transition:type_name -> footfall.v1.Transition
-	22, // 7: footfall.v1.FailedCall.time:type_name -> google.protobuf.Timestamp
-	1,  // 8: footfall.v1.AudienceService.ListAudiences:input_type -> footfall.v1.ListAudiencesRequest
-	3,  // 9: footfall.v1.AudienceService.GetAudience:input_type -> footfall.v1.GetAudienceRequest
-	4,  // 10: footfall.v1.AudienceService.SaveAudience:input_type -> footfall.v1.SaveAudienceRequest
-	5,  // 11: footfall.v1.AudienceService.DeleteAudience:input_type -> footfall.v1.DeleteAudienceRequest
-	7,  // 12: footfall.v1.AudienceService.TestAudience:input_type -> footfall.v1.TestAudienceRequest
-	9,  // 13: footfall.v1.AudienceService.ListAudienceCustomers:input_type -> footfall.v1.ListAudienceCustomersRequest
-	10, // 14: footfall.v1.AudienceService.WatchTransitions:input_type -> footfall.v1.WatchTransitionsRequest
-	12, // 15: footfall.v1.AudienceService.ListDestinations:input_type -> footfall.v1.ListDestinationsRequest
-	14, // 16: footfall.v1.AudienceService.PauseDestination:input_type -> footfall.v1.PauseDestinationRequest
-	15, // 17: footfall.v1.AudienceService.ResumeDestination:input_type -> footfall.v1.ResumeDestinationRequest
-	16, // 18: footfall.v1.AudienceService.ReplayDestination:input_type -> footfall.v1.ReplayDestinationRequest
-	17, // 19: footfall.v1.AudienceService.ListFailedCalls:input_type -> footfall.v1.ListFailedCallsRequest
-	20, // 20: footfall.v1.AudienceService.RetryFailedCalls:input_type -> footfall.v1.RetryFailedCallsRequest
-	2,  // 21: footfall.v1.AudienceService.ListAudiences:output_type -> footfall.v1.ListAudiencesResponse
-	0,  // 22: footfall.v1.AudienceService.GetAudience:output_type -> footfall.v1.Audience
-	0,  // 23: footfall.v1.AudienceService.SaveAudience:output_type -> footfall.v1.Audience
-	6,  // 24: footfall.v1.AudienceService.DeleteAudience:output_type -> footfall.v1.DeleteAudienceResponse
-	8,  // 25: footfall.v1.AudienceService.TestAudience:output_type -> footfall.v1.TestAudienceResponse
-	25, // 26: footfall.v1.AudienceService.ListAudienceCustomers:output_type -> footfall.v1.ListCustomersResponse
-	26, // 27: footfall.v1.AudienceService.WatchTransitions:output_type -> footfall.v1.WatchTransitionsResponse
-	13, // 28: footfall.v1.AudienceService.ListDestinations:output_type -> footfall.v1.ListDestinationsResponse
-	11, // 29: footfall.v1.AudienceService.PauseDestination:output_type -> footfall.v1.Destination
-	11, // 30: footfall.v1.AudienceService.ResumeDestination:output_type -> footfall.v1.Destination
-	11, // 31: footfall.v1.AudienceService.ReplayDestination:output_type -> footfall.v1.Destination
-	18, // 32: footfall.v1.AudienceService.ListFailedCalls:output_type -> footfall.v1.ListFailedCallsResponse
-	21, // 33: footfall.v1.AudienceService.RetryFailedCalls:output_type -> footfall.v1.RetryFailedCallsResponse
-	21, // [21:34] is the sub-list for method output_type
-	8,  // [8:21] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	24, // 2: footfall.v1.TestAudienceResponse.examples:type_name -> footfall.v1.ListedCustomer
+	22, // 3: footfall.v1.Destination.suppressed:type_name -> footfall.v1.Destination.SuppressedEntry
+	11, // 4: footfall.v1.ListDestinationsResponse.destinations:type_name -> footfall.v1.Destination
+	23, // 5: footfall.v1.ReplayDestinationRequest.since:type_name -> google.protobuf.Timestamp
+	19, // 6: footfall.v1.ListFailedCallsResponse.calls:type_name -> footfall.v1.FailedCall
+	25, // 7: footfall.v1.FailedCall.transition:type_name -> footfall.v1.Transition
+	23, // 8: footfall.v1.FailedCall.time:type_name -> google.protobuf.Timestamp
+	1,  // 9: footfall.v1.AudienceService.ListAudiences:input_type -> footfall.v1.ListAudiencesRequest
+	3,  // 10: footfall.v1.AudienceService.GetAudience:input_type -> footfall.v1.GetAudienceRequest
+	4,  // 11: footfall.v1.AudienceService.SaveAudience:input_type -> footfall.v1.SaveAudienceRequest
+	5,  // 12: footfall.v1.AudienceService.DeleteAudience:input_type -> footfall.v1.DeleteAudienceRequest
+	7,  // 13: footfall.v1.AudienceService.TestAudience:input_type -> footfall.v1.TestAudienceRequest
+	9,  // 14: footfall.v1.AudienceService.ListAudienceCustomers:input_type -> footfall.v1.ListAudienceCustomersRequest
+	10, // 15: footfall.v1.AudienceService.WatchTransitions:input_type -> footfall.v1.WatchTransitionsRequest
+	12, // 16: footfall.v1.AudienceService.ListDestinations:input_type -> footfall.v1.ListDestinationsRequest
+	14, // 17: footfall.v1.AudienceService.PauseDestination:input_type -> footfall.v1.PauseDestinationRequest
+	15, // 18: footfall.v1.AudienceService.ResumeDestination:input_type -> footfall.v1.ResumeDestinationRequest
+	16, // 19: footfall.v1.AudienceService.ReplayDestination:input_type -> footfall.v1.ReplayDestinationRequest
+	17, // 20: footfall.v1.AudienceService.ListFailedCalls:input_type -> footfall.v1.ListFailedCallsRequest
+	20, // 21: footfall.v1.AudienceService.RetryFailedCalls:input_type -> footfall.v1.RetryFailedCallsRequest
+	2,  // 22: footfall.v1.AudienceService.ListAudiences:output_type -> footfall.v1.ListAudiencesResponse
+	0,  // 23: footfall.v1.AudienceService.GetAudience:output_type -> footfall.v1.Audience
+	0,  // 24: footfall.v1.AudienceService.SaveAudience:output_type -> footfall.v1.Audience
+	6,  // 25: footfall.v1.AudienceService.DeleteAudience:output_type -> footfall.v1.DeleteAudienceResponse
+	8,  // 26: footfall.v1.AudienceService.TestAudience:output_type -> footfall.v1.TestAudienceResponse
+	26, // 27: footfall.v1.AudienceService.ListAudienceCustomers:output_type -> footfall.v1.ListCustomersResponse
+	27, // 28: footfall.v1.AudienceService.WatchTransitions:output_type -> footfall.v1.WatchTransitionsResponse
+	13, // 29: footfall.v1.AudienceService.ListDestinations:output_type -> footfall.v1.ListDestinationsResponse
+	11, // 30: footfall.v1.AudienceService.PauseDestination:output_type -> footfall.v1.Destination
+	11, // 31: footfall.v1.AudienceService.ResumeDestination:output_type -> footfall.v1.Destination
+	11, // 32: footfall.v1.AudienceService.ReplayDestination:output_type -> footfall.v1.Destination
+	18, // 33: footfall.v1.AudienceService.ListFailedCalls:output_type -> footfall.v1.ListFailedCallsResponse
+	21, // 34: footfall.v1.AudienceService.RetryFailedCalls:output_type -> footfall.v1.RetryFailedCallsResponse
+	22, // [22:35] is the sub-list for method output_type
+	9,  // [9:22] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_audience_proto_init() }
@@ -1653,7 +1680,7 @@ func file_footfall_v1_audience_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_audience_proto_rawDesc), len(file_footfall_v1_audience_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -89,6 +89,8 @@ type CheckpointMeta struct {
 	// they are from.
 	Gaps          []uint64 `protobuf:"varint,33,rep,packed,name=gaps,proto3" json:"gaps,omitempty"`
 	GapsCustomers uint64   `protobuf:"varint,34,opt,name=gaps_customers,json=gapsCustomers,proto3" json:"gaps_customers,omitempty"`
+	// The purposes of destinations whose consents the memberships track.
+	Purposes      []string `protobuf:"bytes,40,rep,name=purposes,proto3" json:"purposes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -361,6 +363,13 @@ func (x *CheckpointMeta) GetGapsCustomers() uint64 {
 	return 0
 }
 
+func (x *CheckpointMeta) GetPurposes() []string {
+	if x != nil {
+		return x.Purposes
+	}
+	return nil
+}
+
 type EvaluatedAudience struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -438,7 +447,17 @@ type Delivery struct {
 	Lost uint64 `protobuf:"varint,6,opt,name=lost,proto3" json:"lost,omitempty"`
 	// When the destination was new. It also keeps the encoded message from being empty, which would
 	// delete it.
-	SinceMs       int64 `protobuf:"varint,7,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
+	SinceMs int64 `protobuf:"varint,7,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
+	// The destination began after this sequence.
+	Start uint64 `protobuf:"varint,8,opt,name=start,proto3" json:"start,omitempty"`
+	// The number of suppressed entries by reason.
+	SuppressedCounts map[string]uint64 `protobuf:"bytes,9,rep,name=suppressed_counts,json=suppressedCounts,proto3" json:"suppressed_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Entries whose consent ended between their decision and their call. Their exits are not sent.
+	Suppressed []*SuppressedEntry `protobuf:"bytes,10,rep,name=suppressed,proto3" json:"suppressed,omitempty"`
+	// Transitions up to this sequence may have reached the destination even if they are not delivered.
+	MaybeSent uint64 `protobuf:"varint,11,opt,name=maybe_sent,json=maybeSent,proto3" json:"maybe_sent,omitempty"`
+	// No call has started since this position was written.
+	Idle          bool `protobuf:"varint,12,opt,name=idle,proto3" json:"idle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -522,6 +541,104 @@ func (x *Delivery) GetSinceMs() int64 {
 	return 0
 }
 
+func (x *Delivery) GetStart() uint64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *Delivery) GetSuppressedCounts() map[string]uint64 {
+	if x != nil {
+		return x.SuppressedCounts
+	}
+	return nil
+}
+
+func (x *Delivery) GetSuppressed() []*SuppressedEntry {
+	if x != nil {
+		return x.Suppressed
+	}
+	return nil
+}
+
+func (x *Delivery) GetMaybeSent() uint64 {
+	if x != nil {
+		return x.MaybeSent
+	}
+	return 0
+}
+
+func (x *Delivery) GetIdle() bool {
+	if x != nil {
+		return x.Idle
+	}
+	return false
+}
+
+// SuppressedEntry is an entry that a destination has never received.
+type SuppressedEntry struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Sequence uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// The sequence of the entry that began the membership.
+	Membership uint64 `protobuf:"varint,2,opt,name=membership,proto3" json:"membership,omitempty"`
+	// The sequence of the exit that was skipped with it; 0 before that.
+	Exit          uint64 `protobuf:"varint,3,opt,name=exit,proto3" json:"exit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SuppressedEntry) Reset() {
+	*x = SuppressedEntry{}
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SuppressedEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SuppressedEntry) ProtoMessage() {}
+
+func (x *SuppressedEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SuppressedEntry.ProtoReflect.Descriptor instead.
+func (*SuppressedEntry) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *SuppressedEntry) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *SuppressedEntry) GetMembership() uint64 {
+	if x != nil {
+		return x.Membership
+	}
+	return 0
+}
+
+func (x *SuppressedEntry) GetExit() uint64 {
+	if x != nil {
+		return x.Exit
+	}
+	return 0
+}
+
 // DestinationState is what operators have decided about a destination.
 type DestinationState struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -536,7 +653,7 @@ type DestinationState struct {
 
 func (x *DestinationState) Reset() {
 	*x = DestinationState{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[3]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -548,7 +665,7 @@ func (x *DestinationState) String() string {
 func (*DestinationState) ProtoMessage() {}
 
 func (x *DestinationState) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[3]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -561,7 +678,7 @@ func (x *DestinationState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestinationState.ProtoReflect.Descriptor instead.
 func (*DestinationState) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{3}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *DestinationState) GetPaused() bool {
@@ -602,7 +719,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[4]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -614,7 +731,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[4]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -627,7 +744,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{4}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SetAside) GetSequence() uint64 {
@@ -695,7 +812,7 @@ type EarlyEvent struct {
 
 func (x *EarlyEvent) Reset() {
 	*x = EarlyEvent{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[5]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -707,7 +824,7 @@ func (x *EarlyEvent) String() string {
 func (*EarlyEvent) ProtoMessage() {}
 
 func (x *EarlyEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[5]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -720,7 +837,7 @@ func (x *EarlyEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlyEvent.ProtoReflect.Descriptor instead.
 func (*EarlyEvent) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{5}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *EarlyEvent) GetOffset() uint64 {
@@ -786,7 +903,7 @@ type Outcomes struct {
 
 func (x *Outcomes) Reset() {
 	*x = Outcomes{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[6]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -798,7 +915,7 @@ func (x *Outcomes) String() string {
 func (*Outcomes) ProtoMessage() {}
 
 func (x *Outcomes) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[6]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -811,7 +928,7 @@ func (x *Outcomes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcomes.ProtoReflect.Descriptor instead.
 func (*Outcomes) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Outcomes) GetFirst() uint64 {
@@ -871,7 +988,7 @@ type Tombstone struct {
 
 func (x *Tombstone) Reset() {
 	*x = Tombstone{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[7]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -883,7 +1000,7 @@ func (x *Tombstone) String() string {
 func (*Tombstone) ProtoMessage() {}
 
 func (x *Tombstone) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[7]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -896,7 +1013,7 @@ func (x *Tombstone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tombstone.ProtoReflect.Descriptor instead.
 func (*Tombstone) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Tombstone) GetCustomer() uint64 {
@@ -930,7 +1047,7 @@ type RelayMark struct {
 
 func (x *RelayMark) Reset() {
 	*x = RelayMark{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[8]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -942,7 +1059,7 @@ func (x *RelayMark) String() string {
 func (*RelayMark) ProtoMessage() {}
 
 func (x *RelayMark) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[8]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -955,7 +1072,7 @@ func (x *RelayMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayMark.ProtoReflect.Descriptor instead.
 func (*RelayMark) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RelayMark) GetShard() uint32 {
@@ -982,7 +1099,7 @@ type PendingRelay struct {
 
 func (x *PendingRelay) Reset() {
 	*x = PendingRelay{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[9]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -994,7 +1111,7 @@ func (x *PendingRelay) String() string {
 func (*PendingRelay) ProtoMessage() {}
 
 func (x *PendingRelay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[9]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1007,7 +1124,7 @@ func (x *PendingRelay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingRelay.ProtoReflect.Descriptor instead.
 func (*PendingRelay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PendingRelay) GetShard() uint32 {
@@ -1038,7 +1155,7 @@ type ProducerMark struct {
 
 func (x *ProducerMark) Reset() {
 	*x = ProducerMark{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1050,7 +1167,7 @@ func (x *ProducerMark) String() string {
 func (*ProducerMark) ProtoMessage() {}
 
 func (x *ProducerMark) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1063,7 +1180,7 @@ func (x *ProducerMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerMark.ProtoReflect.Descriptor instead.
 func (*ProducerMark) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ProducerMark) GetProducer() string {
@@ -1097,7 +1214,7 @@ type ModelRef struct {
 
 func (x *ModelRef) Reset() {
 	*x = ModelRef{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1109,7 +1226,7 @@ func (x *ModelRef) String() string {
 func (*ModelRef) ProtoMessage() {}
 
 func (x *ModelRef) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1122,7 +1239,7 @@ func (x *ModelRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelRef.ProtoReflect.Descriptor instead.
 func (*ModelRef) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ModelRef) GetModel() string {
@@ -1143,7 +1260,8 @@ var File_footfall_v1_checkpoint_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1cfootfall/v1/checkpoint.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\"\xec\t\n" +
+	"\x1cfootfall/v1/checkpoint.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\"\x88\n" +
+	"\n" +
 	"\x0eCheckpointMeta\x12\x1f\n" +
 	"\vnext_offset\x18\x01 \x01(\x04R\n" +
 	"nextOffset\x12\x10\n" +
@@ -1183,11 +1301,12 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\fevaluate_all\x18\x1f \x01(\bR\vevaluateAll\x12#\n" +
 	"\rcount_members\x18  \x01(\bR\fcountMembers\x12\x12\n" +
 	"\x04gaps\x18! \x03(\x04R\x04gaps\x12%\n" +
-	"\x0egaps_customers\x18\" \x01(\x04R\rgapsCustomers\"]\n" +
+	"\x0egaps_customers\x18\" \x01(\x04R\rgapsCustomers\x12\x1a\n" +
+	"\bpurposes\x18( \x03(\tR\bpurposes\"]\n" +
 	"\x11EvaluatedAudience\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\x06R\x06digest\x12\x1c\n" +
-	"\tcustomers\x18\x03 \x01(\x04R\tcustomers\"\xd7\x01\n" +
+	"\tcustomers\x18\x03 \x01(\x04R\tcustomers\"\xfd\x03\n" +
 	"\bDelivery\x12\x18\n" +
 	"\athrough\x18\x01 \x01(\x04R\athrough\x122\n" +
 	"\tset_aside\x18\x02 \x03(\v2\x15.footfall.v1.SetAsideR\bsetAside\x12\x1c\n" +
@@ -1195,7 +1314,25 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\x06replay\x18\x04 \x01(\x04R\x06replay\x12\x18\n" +
 	"\awaiting\x18\x05 \x03(\x04R\awaiting\x12\x12\n" +
 	"\x04lost\x18\x06 \x01(\x04R\x04lost\x12\x19\n" +
-	"\bsince_ms\x18\a \x01(\x03R\asinceMs\"j\n" +
+	"\bsince_ms\x18\a \x01(\x03R\asinceMs\x12\x14\n" +
+	"\x05start\x18\b \x01(\x04R\x05start\x12X\n" +
+	"\x11suppressed_counts\x18\t \x03(\v2+.footfall.v1.Delivery.SuppressedCountsEntryR\x10suppressedCounts\x12<\n" +
+	"\n" +
+	"suppressed\x18\n" +
+	" \x03(\v2\x1c.footfall.v1.SuppressedEntryR\n" +
+	"suppressed\x12\x1d\n" +
+	"\n" +
+	"maybe_sent\x18\v \x01(\x04R\tmaybeSent\x12\x12\n" +
+	"\x04idle\x18\f \x01(\bR\x04idle\x1aC\n" +
+	"\x15SuppressedCountsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"a\n" +
+	"\x0fSuppressedEntry\x12\x1a\n" +
+	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x1e\n" +
+	"\n" +
+	"membership\x18\x02 \x01(\x04R\n" +
+	"membership\x12\x12\n" +
+	"\x04exit\x18\x03 \x01(\x04R\x04exit\"j\n" +
 	"\x10DestinationState\x12\x16\n" +
 	"\x06paused\x18\x01 \x01(\bR\x06paused\x12\x16\n" +
 	"\x06replay\x18\x02 \x01(\x04R\x06replay\x12&\n" +
@@ -1254,44 +1391,48 @@ func file_footfall_v1_checkpoint_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_checkpoint_proto_rawDescData
 }
 
-var file_footfall_v1_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_footfall_v1_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_footfall_v1_checkpoint_proto_goTypes = []any{
 	(*CheckpointMeta)(nil),    // 0: footfall.v1.CheckpointMeta
 	(*EvaluatedAudience)(nil), // 1: footfall.v1.EvaluatedAudience
 	(*Delivery)(nil),          // 2: footfall.v1.Delivery
-	(*DestinationState)(nil),  // 3: footfall.v1.DestinationState
-	(*SetAside)(nil),          // 4: footfall.v1.SetAside
-	(*EarlyEvent)(nil),        // 5: footfall.v1.EarlyEvent
-	(*Outcomes)(nil),          // 6: footfall.v1.Outcomes
-	(*Tombstone)(nil),         // 7: footfall.v1.Tombstone
-	(*RelayMark)(nil),         // 8: footfall.v1.RelayMark
-	(*PendingRelay)(nil),      // 9: footfall.v1.PendingRelay
-	(*ProducerMark)(nil),      // 10: footfall.v1.ProducerMark
-	(*ModelRef)(nil),          // 11: footfall.v1.ModelRef
-	(ClockMode)(0),            // 12: footfall.v1.ClockMode
-	(*Rules)(nil),             // 13: footfall.v1.Rules
-	(*Relay)(nil),             // 14: footfall.v1.Relay
+	(*SuppressedEntry)(nil),   // 3: footfall.v1.SuppressedEntry
+	(*DestinationState)(nil),  // 4: footfall.v1.DestinationState
+	(*SetAside)(nil),          // 5: footfall.v1.SetAside
+	(*EarlyEvent)(nil),        // 6: footfall.v1.EarlyEvent
+	(*Outcomes)(nil),          // 7: footfall.v1.Outcomes
+	(*Tombstone)(nil),         // 8: footfall.v1.Tombstone
+	(*RelayMark)(nil),         // 9: footfall.v1.RelayMark
+	(*PendingRelay)(nil),      // 10: footfall.v1.PendingRelay
+	(*ProducerMark)(nil),      // 11: footfall.v1.ProducerMark
+	(*ModelRef)(nil),          // 12: footfall.v1.ModelRef
+	nil,                       // 13: footfall.v1.Delivery.SuppressedCountsEntry
+	(ClockMode)(0),            // 14: footfall.v1.ClockMode
+	(*Rules)(nil),             // 15: footfall.v1.Rules
+	(*Relay)(nil),             // 16: footfall.v1.Relay
 }
 var file_footfall_v1_checkpoint_proto_depIdxs = []int32{
-	12, // 0: footfall.v1.CheckpointMeta.clock:type_name -> footfall.v1.ClockMode
-	10, // 1: footfall.v1.CheckpointMeta.producers:type_name -> footfall.v1.ProducerMark
-	11, // 2: footfall.v1.CheckpointMeta.models:type_name -> footfall.v1.ModelRef
-	11, // 3: footfall.v1.CheckpointMeta.serving:type_name -> footfall.v1.ModelRef
-	13, // 4: footfall.v1.CheckpointMeta.rules:type_name -> footfall.v1.Rules
-	5,  // 5: footfall.v1.CheckpointMeta.early:type_name -> footfall.v1.EarlyEvent
-	7,  // 6: footfall.v1.CheckpointMeta.tombstones:type_name -> footfall.v1.Tombstone
-	8,  // 7: footfall.v1.CheckpointMeta.relayed:type_name -> footfall.v1.RelayMark
-	8,  // 8: footfall.v1.CheckpointMeta.received:type_name -> footfall.v1.RelayMark
-	9,  // 9: footfall.v1.CheckpointMeta.pending:type_name -> footfall.v1.PendingRelay
+	14, // 0: footfall.v1.CheckpointMeta.clock:type_name -> footfall.v1.ClockMode
+	11, // 1: footfall.v1.CheckpointMeta.producers:type_name -> footfall.v1.ProducerMark
+	12, // 2: footfall.v1.CheckpointMeta.models:type_name -> footfall.v1.ModelRef
+	12, // 3: footfall.v1.CheckpointMeta.serving:type_name -> footfall.v1.ModelRef
+	15, // 4: footfall.v1.CheckpointMeta.rules:type_name -> footfall.v1.Rules
+	6,  // 5: footfall.v1.CheckpointMeta.early:type_name -> footfall.v1.EarlyEvent
+	8,  // 6: footfall.v1.CheckpointMeta.tombstones:type_name -> footfall.v1.Tombstone
+	9,  // 7: footfall.v1.CheckpointMeta.relayed:type_name -> footfall.v1.RelayMark
+	9,  // 8: footfall.v1.CheckpointMeta.received:type_name -> footfall.v1.RelayMark
+	10, // 9: footfall.v1.CheckpointMeta.pending:type_name -> footfall.v1.PendingRelay
 	1,  // 10: footfall.v1.CheckpointMeta.evaluated:type_name -> footfall.v1.EvaluatedAudience
-	4,  // 11: footfall.v1.Delivery.set_aside:type_name -> footfall.v1.SetAside
-	5,  // 12: footfall.v1.Outcomes.released:type_name -> footfall.v1.EarlyEvent
-	14, // 13: footfall.v1.PendingRelay.relay:type_name -> footfall.v1.Relay
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	5,  // 11: footfall.v1.Delivery.set_aside:type_name -> footfall.v1.SetAside
+	13, // 12: footfall.v1.Delivery.suppressed_counts:type_name -> footfall.v1.Delivery.SuppressedCountsEntry
+	3,  // 13: footfall.v1.Delivery.suppressed:type_name -> footfall.v1.SuppressedEntry
+	6,  // 14: footfall.v1.Outcomes.released:type_name -> footfall.v1.EarlyEvent
+	16, // 15: footfall.v1.PendingRelay.relay:type_name -> footfall.v1.Relay
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_checkpoint_proto_init() }
@@ -1306,7 +1447,7 @@ func file_footfall_v1_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_checkpoint_proto_rawDesc), len(file_footfall_v1_checkpoint_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -33,6 +33,7 @@ type Transition struct {
 	Change string `protobuf:"bytes,4,opt,name=change,proto3" json:"change,omitempty"`
 	// The trigger: event, time (time passing), rule (a changed rule), merge, correction, import or
 	// erase.
+	// Destinations with a purpose also get consent: a member has granted or withdrawn it.
 	Cause string `protobuf:"bytes,5,opt,name=cause,proto3" json:"cause,omitempty"`
 	// When the owner decided.
 	Time *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=time,proto3" json:"time,omitempty"`
@@ -52,7 +53,9 @@ type Transition struct {
 	AsOf *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
 	// The customer ID of the last identify event, by which answers and lists call the customer.
 	// customer_id is the same in all transitions of a customer.
-	IdentifiedAs  string `protobuf:"bytes,14,opt,name=identified_as,json=identifiedAs,proto3" json:"identified_as,omitempty"`
+	IdentifiedAs string `protobuf:"bytes,14,opt,name=identified_as,json=identifiedAs,proto3" json:"identified_as,omitempty"`
+	// Internal: stored with the transition, and never set in a response or a call.
+	Routing       *TransitionRouting `protobuf:"bytes,15,opt,name=routing,proto3" json:"routing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -185,6 +188,95 @@ func (x *Transition) GetIdentifiedAs() string {
 	return ""
 }
 
+func (x *Transition) GetRouting() *TransitionRouting {
+	if x != nil {
+		return x.Routing
+	}
+	return nil
+}
+
+// TransitionRouting is stored with a transition to decide which destinations get it.
+type TransitionRouting struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Identifies the last erase of the customer ID before the decision; 0 if there was none.
+	Erasure uint64 `protobuf:"fixed64,1,opt,name=erasure,proto3" json:"erasure,omitempty"`
+	// The purposes to which the member has not consented. Their destinations skip the transition.
+	WithoutConsent []string `protobuf:"bytes,2,rep,name=without_consent,json=withoutConsent,proto3" json:"without_consent,omitempty"`
+	// If set, the membership is unchanged: the member has granted (entered) or withdrawn (left) the
+	// consent to this purpose. Only destinations with the purpose get the transition.
+	Purpose string `protobuf:"bytes,3,opt,name=purpose,proto3" json:"purpose,omitempty"`
+	// The sequence and the cause of the entry that began the membership.
+	Entry         uint64 `protobuf:"varint,4,opt,name=entry,proto3" json:"entry,omitempty"`
+	EntryCause    string `protobuf:"bytes,5,opt,name=entry_cause,json=entryCause,proto3" json:"entry_cause,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TransitionRouting) Reset() {
+	*x = TransitionRouting{}
+	mi := &file_footfall_v1_transition_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransitionRouting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransitionRouting) ProtoMessage() {}
+
+func (x *TransitionRouting) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_transition_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransitionRouting.ProtoReflect.Descriptor instead.
+func (*TransitionRouting) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *TransitionRouting) GetErasure() uint64 {
+	if x != nil {
+		return x.Erasure
+	}
+	return 0
+}
+
+func (x *TransitionRouting) GetWithoutConsent() []string {
+	if x != nil {
+		return x.WithoutConsent
+	}
+	return nil
+}
+
+func (x *TransitionRouting) GetPurpose() string {
+	if x != nil {
+		return x.Purpose
+	}
+	return ""
+}
+
+func (x *TransitionRouting) GetEntry() uint64 {
+	if x != nil {
+		return x.Entry
+	}
+	return 0
+}
+
+func (x *TransitionRouting) GetEntryCause() string {
+	if x != nil {
+		return x.EntryCause
+	}
+	return ""
+}
+
 type WatchTransitionsResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Transition *Transition            `protobuf:"bytes,1,opt,name=transition,proto3" json:"transition,omitempty"`
@@ -196,7 +288,7 @@ type WatchTransitionsResponse struct {
 
 func (x *WatchTransitionsResponse) Reset() {
 	*x = WatchTransitionsResponse{}
-	mi := &file_footfall_v1_transition_proto_msgTypes[1]
+	mi := &file_footfall_v1_transition_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -208,7 +300,7 @@ func (x *WatchTransitionsResponse) String() string {
 func (*WatchTransitionsResponse) ProtoMessage() {}
 
 func (x *WatchTransitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_transition_proto_msgTypes[1]
+	mi := &file_footfall_v1_transition_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -221,7 +313,7 @@ func (x *WatchTransitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTransitionsResponse.ProtoReflect.Descriptor instead.
 func (*WatchTransitionsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{1}
+	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *WatchTransitionsResponse) GetTransition() *Transition {
@@ -252,7 +344,7 @@ type TransitionPosition struct {
 
 func (x *TransitionPosition) Reset() {
 	*x = TransitionPosition{}
-	mi := &file_footfall_v1_transition_proto_msgTypes[2]
+	mi := &file_footfall_v1_transition_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -264,7 +356,7 @@ func (x *TransitionPosition) String() string {
 func (*TransitionPosition) ProtoMessage() {}
 
 func (x *TransitionPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_transition_proto_msgTypes[2]
+	mi := &file_footfall_v1_transition_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -277,7 +369,7 @@ func (x *TransitionPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransitionPosition.ProtoReflect.Descriptor instead.
 func (*TransitionPosition) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{2}
+	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *TransitionPosition) GetShard() uint32 {
@@ -313,7 +405,7 @@ type ReadTransitionsResponse struct {
 
 func (x *ReadTransitionsResponse) Reset() {
 	*x = ReadTransitionsResponse{}
-	mi := &file_footfall_v1_transition_proto_msgTypes[3]
+	mi := &file_footfall_v1_transition_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -325,7 +417,7 @@ func (x *ReadTransitionsResponse) String() string {
 func (*ReadTransitionsResponse) ProtoMessage() {}
 
 func (x *ReadTransitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_transition_proto_msgTypes[3]
+	mi := &file_footfall_v1_transition_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -338,7 +430,7 @@ func (x *ReadTransitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTransitionsResponse.ProtoReflect.Descriptor instead.
 func (*ReadTransitionsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{3}
+	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ReadTransitionsResponse) GetTransitions() []*Transition {
@@ -359,7 +451,7 @@ var File_footfall_v1_transition_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_transition_proto_rawDesc = "" +
 	"\n" +
-	"\x1cfootfall/v1/transition.proto\x12\vfootfall.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdb\x04\n" +
+	"\x1cfootfall/v1/transition.proto\x12\vfootfall.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x95\x05\n" +
 	"\n" +
 	"Transition\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
@@ -377,14 +469,22 @@ const file_footfall_v1_transition_proto_rawDesc = "" +
 	"\bsequence\x18\v \x01(\x04R\bsequence\x12\x16\n" +
 	"\x06missed\x18\f \x03(\tR\x06missed\x12/\n" +
 	"\x05as_of\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\x12#\n" +
-	"\ridentified_as\x18\x0e \x01(\tR\fidentifiedAs\x1a9\n" +
+	"\ridentified_as\x18\x0e \x01(\tR\fidentifiedAs\x128\n" +
+	"\arouting\x18\x0f \x01(\v2\x1e.footfall.v1.TransitionRoutingR\arouting\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a8\n" +
 	"\n" +
 	"TextsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"o\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa7\x01\n" +
+	"\x11TransitionRouting\x12\x18\n" +
+	"\aerasure\x18\x01 \x01(\x06R\aerasure\x12'\n" +
+	"\x0fwithout_consent\x18\x02 \x03(\tR\x0ewithoutConsent\x12\x18\n" +
+	"\apurpose\x18\x03 \x01(\tR\apurpose\x12\x14\n" +
+	"\x05entry\x18\x04 \x01(\x04R\x05entry\x12\x1f\n" +
+	"\ventry_cause\x18\x05 \x01(\tR\n" +
+	"entryCause\"o\n" +
 	"\x18WatchTransitionsResponse\x127\n" +
 	"\n" +
 	"transition\x18\x01 \x01(\v2\x17.footfall.v1.TransitionR\n" +
@@ -410,29 +510,31 @@ func file_footfall_v1_transition_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_transition_proto_rawDescData
 }
 
-var file_footfall_v1_transition_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_footfall_v1_transition_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_footfall_v1_transition_proto_goTypes = []any{
 	(*Transition)(nil),               // 0: footfall.v1.Transition
-	(*WatchTransitionsResponse)(nil), // 1: footfall.v1.WatchTransitionsResponse
-	(*TransitionPosition)(nil),       // 2: footfall.v1.TransitionPosition
-	(*ReadTransitionsResponse)(nil),  // 3: footfall.v1.ReadTransitionsResponse
-	nil,                              // 4: footfall.v1.Transition.ValuesEntry
-	nil,                              // 5: footfall.v1.Transition.TextsEntry
-	(*timestamppb.Timestamp)(nil),    // 6: google.protobuf.Timestamp
+	(*TransitionRouting)(nil),        // 1: footfall.v1.TransitionRouting
+	(*WatchTransitionsResponse)(nil), // 2: footfall.v1.WatchTransitionsResponse
+	(*TransitionPosition)(nil),       // 3: footfall.v1.TransitionPosition
+	(*ReadTransitionsResponse)(nil),  // 4: footfall.v1.ReadTransitionsResponse
+	nil,                              // 5: footfall.v1.Transition.ValuesEntry
+	nil,                              // 6: footfall.v1.Transition.TextsEntry
+	(*timestamppb.Timestamp)(nil),    // 7: google.protobuf.Timestamp
 }
 var file_footfall_v1_transition_proto_depIdxs = []int32{
-	6, // 0: footfall.v1.Transition.time:type_name -> google.protobuf.Timestamp
-	4, // 1: footfall.v1.Transition.values:type_name -> footfall.v1.Transition.ValuesEntry
-	5, // 2: footfall.v1.Transition.texts:type_name -> footfall.v1.Transition.TextsEntry
-	6, // 3: footfall.v1.Transition.as_of:type_name -> google.protobuf.Timestamp
-	0, // 4: footfall.v1.WatchTransitionsResponse.transition:type_name -> footfall.v1.Transition
-	0, // 5: footfall.v1.ReadTransitionsResponse.transitions:type_name -> footfall.v1.Transition
-	2, // 6: footfall.v1.ReadTransitionsResponse.next:type_name -> footfall.v1.TransitionPosition
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	7, // 0: footfall.v1.Transition.time:type_name -> google.protobuf.Timestamp
+	5, // 1: footfall.v1.Transition.values:type_name -> footfall.v1.Transition.ValuesEntry
+	6, // 2: footfall.v1.Transition.texts:type_name -> footfall.v1.Transition.TextsEntry
+	7, // 3: footfall.v1.Transition.as_of:type_name -> google.protobuf.Timestamp
+	1, // 4: footfall.v1.Transition.routing:type_name -> footfall.v1.TransitionRouting
+	0, // 5: footfall.v1.WatchTransitionsResponse.transition:type_name -> footfall.v1.Transition
+	0, // 6: footfall.v1.ReadTransitionsResponse.transitions:type_name -> footfall.v1.Transition
+	3, // 7: footfall.v1.ReadTransitionsResponse.next:type_name -> footfall.v1.TransitionPosition
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_transition_proto_init() }
@@ -446,7 +548,7 @@ func file_footfall_v1_transition_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_transition_proto_rawDesc), len(file_footfall_v1_transition_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

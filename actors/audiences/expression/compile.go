@@ -16,6 +16,7 @@ import (
 	"cel.dev/cel-go/parser"
 
 	"footfall/behavior"
+	"footfall/messages"
 )
 
 // maxLength is the longest expression, in characters.
@@ -251,6 +252,8 @@ func (c *compiler) unknown(n *node) *Error {
 	switch n.name {
 	case "attributes":
 		return c.fault(n, "attributes needs the name of one, such as attributes.city")
+	case "consent":
+		return c.fault(n, `consent needs a purpose, such as consent("email")`)
 	case "audiences":
 		return c.fault(n, `audiences can only stand after "in", such as "first_order" in audiences`)
 	}
@@ -363,6 +366,10 @@ func (c *compiler) call(e ast.Expr) (*node, error) {
 		if !call.IsMemberFunction() {
 			return c.shoppingDaysIn(e, all)
 		}
+	case "consent":
+		if !call.IsMemberFunction() {
+			return c.consent(e, all)
+		}
 	case "double":
 		if !call.IsMemberFunction() && len(all) == 1 && all[0].typ == text {
 			return c.double(e, all[0]), nil
@@ -376,7 +383,7 @@ func (c *compiler) call(e ast.Expr) (*node, error) {
 	if symbol, ok := operators.FindReverse(name); ok && symbol != "" {
 		return nil, c.fault(n, "%s cannot be used here: there is no such operator for these values", n)
 	}
-	return nil, c.fault(n, "%s cannot be used here; the functions are since, days, hours, minutes, has, double, shopping_days_in, shopping_days_until, recency_on, and startsWith, endsWith and contains of texts", n)
+	return nil, c.fault(n, "%s cannot be used here; the functions are since, days, hours, minutes, has, double, consent, shopping_days_in, shopping_days_until, recency_on, and startsWith, endsWith and contains of texts", n)
 }
 
 // since compiles since(purchase).
@@ -399,6 +406,34 @@ func (c *compiler) since(e ast.Expr, args []ast.Expr) (*node, error) {
 		return n, nil
 	}
 	return nil, c.fault(n, "since() needs a kind of event: %s", strings.Join(names, ", "))
+}
+
+// consent compiles consent("email"). It is false, not missing, for a customer who has not decided.
+func (c *compiler) consent(e ast.Expr, args []*node) (*node, error) {
+	n := c.node(e, truth)
+	var purpose string
+	if len(args) == 1 && args[0].constant && args[0].typ == text {
+		purpose, _ = args[0].text(nil)
+	}
+	if purpose == "" || len(purpose) > messages.MaxPurpose {
+		return nil, c.fault(n, `consent() needs a purpose of 1 to %d bytes in quotes, such as consent("email")`, messages.MaxPurpose)
+	}
+	n.is = func(f *Facts) answer {
+		granted, _ := f.Consent(purpose)
+		return answerOf(granted)
+	}
+	now := func(f *Facts) float64 { return float64(f.At) }
+	expiry := func(f *Facts) float64 {
+		if _, until := f.Consent(purpose); until > 0 {
+			return float64(until)
+		}
+		return math.NaN()
+	}
+	c.moments = append(c.moments, moment{now, expiry, operators.Less, 1})
+	c.read(fmt.Sprintf("consent(%q)", purpose), 0, false, func(f *Facts) (Value, bool) {
+		return Value{Text: strconv.FormatBool(n.is(f) == yes)}, true
+	})
+	return n, nil
 }
 
 // shoppingDaysIn compiles shopping_days_in("DAIRY", 28) and shopping_days_in("DAIRY", "2026-11-02", "2026-11-29").

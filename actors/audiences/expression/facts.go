@@ -116,6 +116,11 @@ func (f *Facts) loadLifetime(v *behavior.View, cal *behavior.Calendar) {
 	f.latest = [...]int64{l.LastPurchase, l.LastPageView, l.LastCartAdd, l.LastCartRemove, l.LastCampaign, l.LastRedemption, l.LastEvent}
 }
 
+// Consent reports whether the customer consents to a purpose, and until when; 0 means without an end.
+func (f *Facts) Consent(purpose string) (granted bool, until int64) {
+	return f.source.Record.Consent(purpose, f.At)
+}
+
 // since returns the milliseconds since an event of sinces, infinite without one.
 func (f *Facts) since(event int) float64 {
 	if f.latest[event] == 0 {

@@ -169,6 +169,7 @@ func Names() (out []Name) {
 		Name{"shopping_days_in(\"NAME\", \"2026-11-02\", \"2026-11-29\")", "the same between two dates; missing if the customer's orders of that time are [too old](events.md#old-orders)", false},
 		Name{"shopping_days_until(\"2026-09-30\")", "shopping days up to the end of a day, however long ago", false},
 		Name{"recency_on(\"2026-09-30\")", "days since the last purchase at the end of a day; missing if there was none", false},
+		Name{"consent(\"email\")", "whether the customer consents to a purpose; false if the consent is missing, withdrawn or expired", false},
 		Name{"customer_id", "the ID; of joined customers, the one that sorts first", false},
 		Name{"segment", "the name of the segment", true},
 		Name{"attributes.NAME", "an attribute of the customer's profile, a text; `double(attributes.NAME)` is its number", false},
@@ -178,7 +179,7 @@ func Names() (out []Name) {
 
 // fixedNames returns the names of variables that are not scores.
 func fixedNames() []string {
-	names := []string{"customer_id", "segment", "attributes", "audiences"}
+	names := []string{"customer_id", "segment", "attributes", "audiences", "consent"}
 	for i := range known {
 		names = append(names, known[i].name)
 	}
