@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
+
+	"footfall/messages/redact"
 )
 
 // Registry lists the models of a location at one moment. It is immutable: refreshing returns another registry, in which an unchanged
@@ -89,7 +91,7 @@ func Directory(location string) (string, error) {
 		// In file://host/srv/models the host names another machine.
 		u, err := url.Parse(location)
 		if err != nil || u.Host != "" && u.Host != "localhost" {
-			return "", fmt.Errorf("models: %q names no directory of this machine: write file:./models or file:///srv/models", location)
+			return "", fmt.Errorf("models: %q names no directory of this machine: write file:./models or file:///srv/models", redact.URL(location))
 		}
 		rest = u.Path
 	}

@@ -193,9 +193,7 @@ func New(o Options) (_ *Node, err error) {
 	if err := n.openDelivery(reg); err != nil {
 		return nil, err
 	}
-	if err := n.openAudiences(reg); err != nil {
-		return nil, err
-	}
+	n.openAudiences(reg)
 	if err := n.openWarehouse(reg); err != nil {
 		return nil, err
 	}

@@ -25,6 +25,7 @@ import (
 
 	"footfall/inference"
 	"footfall/inference/tensorflow"
+	"footfall/messages/redact"
 	"footfall/node"
 	"footfall/node/config"
 	"footfall/node/tracing"
@@ -65,6 +66,9 @@ func run(ctx context.Context, args, environ []string, out, errs io.Writer) int {
 	if len(args) > 0 && args[0] == "gpu-check" {
 		return runGPUCheck(ctx, args[1:], out, errs)
 	}
+	report := func(format string, a ...any) {
+		fmt.Fprintln(errs, "footfall-node:", redact.Text(fmt.Sprintf(format, a...), redact.Arguments(args)...))
+	}
 	flags := pflag.NewFlagSet("footfall-node", pflag.ContinueOnError)
 	flags.SetOutput(out)
 	file := flags.String("config", "", "YAML configuration file (default "+config.DefaultFile+", if it exists)")
@@ -79,10 +83,10 @@ func run(ctx context.Context, args, environ []string, out, errs io.Writer) int {
 	case errors.Is(err, pflag.ErrHelp):
 		return exitOK
 	case err != nil:
-		fmt.Fprintf(errs, "footfall-node: %v (see footfall-node --help)\n", err)
+		report("%v (see footfall-node --help)", err)
 		return exitUsage
 	case flags.NArg() > 0:
-		fmt.Fprintf(errs, "footfall-node: unexpected argument %q (see footfall-node --help)\n", flags.Arg(0))
+		report("unexpected argument %q (see footfall-node --help)", flags.Arg(0))
 		return exitUsage
 	case *printVersion:
 		fmt.Fprintln(out, version)
@@ -90,12 +94,12 @@ func run(ctx context.Context, args, environ []string, out, errs io.Writer) int {
 	}
 	cfg, err := config.Load(config.Sources{File: *file, Environ: environ, Flags: flags})
 	if err != nil {
-		fmt.Fprintf(errs, "footfall-node: %v\n", err)
+		report("%v", err)
 		return exitUsage
 	}
 	if *printConfig {
 		if err := cfg.WriteYAML(out); err != nil {
-			fmt.Fprintf(errs, "footfall-node: %v\n", err)
+			report("%v", err)
 			return exitFailed
 		}
 		return exitOK
@@ -156,7 +160,7 @@ func newLogger(cfg *config.Config, w io.Writer) *slog.Logger {
 	if err := level.UnmarshalText([]byte(cfg.LogLevel)); err != nil {
 		level = slog.LevelInfo // unreachable: the configuration accepts only valid levels
 	}
-	o := &slog.HandlerOptions{Level: level}
+	o := &slog.HandlerOptions{Level: level, ReplaceAttr: redact.Attr}
 	if cfg.LogFormat == "json" {
 		// A collector has the lines of many nodes in one place.
 		return slog.New(tracing.LogHandler{Handler: slog.NewJSONHandler(w, o)}).With("cluster", cfg.ClusterName, "node", cfg.Name)

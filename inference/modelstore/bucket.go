@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"path"
 	"slices"
 	"strconv"
@@ -19,6 +18,7 @@ import (
 	"gocloud.dev/gcerrors"
 
 	"footfall/inference"
+	"footfall/messages/redact"
 )
 
 // claimFile reserves a version number for a publisher.
@@ -47,7 +47,7 @@ func newBucket(ctx context.Context, location string, o Options) (*bucket, error)
 	if b.Bucket == nil {
 		opened, err := blob.OpenBucket(ctx, location)
 		if err != nil {
-			return nil, fmt.Errorf("models: %s: %w", redacted(location), err)
+			return nil, fmt.Errorf("models: %s: %w", redact.URL(location), redact.Error(err, location))
 		}
 		b.Bucket = opened
 	}
@@ -56,16 +56,6 @@ func newBucket(ctx context.Context, location string, o Options) (*bucket, error)
 		return nil, errors.Join(err, b.Close())
 	}
 	return b, nil
-}
-
-// redacted returns a location without secrets.
-func redacted(location string) string {
-	u, err := url.Parse(location)
-	if err != nil {
-		return "models.url"
-	}
-	u.RawQuery = ""
-	return u.Redacted()
 }
 
 // listedVersion has the objects of a version.
@@ -87,7 +77,7 @@ type object struct {
 func (b *bucket) list(ctx context.Context, before *inference.Registry, keep func(model, version string) bool) (*inference.Registry, error) {
 	found, err := b.objects(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("models: %s: %w", redacted(b.location), err)
+		return nil, fmt.Errorf("models: %s: %w", redact.URL(b.location), redact.Error(err, b.location))
 	}
 	var models []inference.Model
 	for _, name := range sortedKeys(found) {
@@ -99,7 +89,7 @@ func (b *bucket) list(ctx context.Context, before *inference.Registry, keep func
 			}
 			v, err := b.version(ctx, before, name, l)
 			if err != nil {
-				return nil, fmt.Errorf("models: %s: %s %s: %w", redacted(b.location), name, l.name, err)
+				return nil, fmt.Errorf("models: %s: %s %s: %w", redact.URL(b.location), name, l.name, redact.Error(err, b.location))
 			}
 			if v != nil {
 				m.Versions = append(m.Versions, *v)

@@ -17,6 +17,7 @@ import (
 	"footfall/actors/audiences"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
+	"footfall/messages/redact"
 )
 
 // Destination is a place that transitions are sent to, as the configuration of a node defines it.
@@ -85,7 +86,7 @@ func FormatDestinations(all []Destination) string {
 		if shown[i].Secret != "" {
 			shown[i].Secret = "whsec_" + strings.Repeat("x", 32)
 		}
-		shown[i].URL = shown[i].shownURL()
+		shown[i].URL, shown[i].SecretFile = shown[i].shownURL(), redact.Text(shown[i].SecretFile)
 	}
 	text, err := yaml.Marshal(shown)
 	if err != nil {
@@ -139,6 +140,9 @@ func (d *Destination) validate() error {
 	if (d.Secret == "") == (d.SecretFile == "") {
 		return errors.New("secret: set either secret or secret_file; 'echo whsec_$(openssl rand -base64 32)' creates a secret")
 	}
+	if strings.HasPrefix(d.SecretFile, "whsec_") {
+		return errors.New("secret_file: must be the path of a file; put the secret itself into secret")
+	}
 	if d.Secret != "" {
 		return validateSecret(d.Secret)
 	}
@@ -177,18 +181,8 @@ func (d *Destination) kind() string {
 	return "webhook"
 }
 
-// shownURL returns the URL without what may be secret: many services have a token in the path.
-func (d *Destination) shownURL() string {
-	u, err := url.Parse(d.URL)
-	if err != nil || d.URL == RabbitMQ {
-		return d.URL
-	}
-	shown := url.URL{Scheme: u.Scheme, Host: u.Host}
-	if strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
-		shown.Path = "/xxxxx"
-	}
-	return shown.String()
-}
+// shownURL returns the URL without the parts that may be secret.
+func (d *Destination) shownURL() string { return redact.Origin(d.URL) }
 
 // selects reports whether a transition passes the destination's filters. start is the sequence
 // after which the destination began.

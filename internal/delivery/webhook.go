@@ -19,6 +19,7 @@ import (
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"footfall/messages/footfallv1"
+	"footfall/messages/redact"
 )
 
 const (
@@ -98,7 +99,7 @@ func (w *webhook) send(ctx context.Context, t *footfallv1.Transition) (time.Dura
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, w.d.URL, bytes.NewReader(body))
 	if err != nil {
-		return 0, err
+		return 0, errors.New(w.describe(err.Error()))
 	}
 	if err := w.sign(r, t.GetId(), body); err != nil {
 		return 0, err
@@ -109,9 +110,9 @@ func (w *webhook) send(ctx context.Context, t *footfallv1.Transition) (time.Dura
 			err = e.Err // without the URL, which may have a secret
 		}
 		if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
-			return 0, &notReceivedError{readable(err.Error())}
+			return 0, &notReceivedError{w.describe(err.Error())}
 		}
-		return 0, errors.New(readable(err.Error()))
+		return 0, errors.New(w.describe(err.Error()))
 	}
 	defer response.Body.Close()
 	text, _ := io.ReadAll(io.LimitReader(response.Body, maxResponse))
@@ -147,11 +148,11 @@ func (w *webhook) outcome(r *http.Response, text []byte) (retryAfter time.Durati
 	if r.StatusCode/100 == 2 {
 		return 0, nil
 	}
-	reason := "HTTP " + readable(r.Status)
+	reason := "HTTP " + w.describe(r.Status)
 	if r.StatusCode/100 == 3 {
 		reason += ": redirects are not followed; configure the URL that the receiver has now"
 	}
-	if said := readable(string(text)); said != "" {
+	if said := w.describe(string(text)); said != "" {
 		reason += ": " + said
 	}
 	if r.StatusCode/100 == 4 && r.StatusCode != http.StatusRequestTimeout && r.StatusCode != http.StatusTooManyRequests {
@@ -163,6 +164,9 @@ func (w *webhook) outcome(r *http.Response, text []byte) (retryAfter time.Durati
 	}
 	return retryAfter, &notReceivedError{reason}
 }
+
+// describe returns a receiver's text, or an error, without secrets and fit for display.
+func (w *webhook) describe(text string) string { return readable(redact.WebhookText(text, w.d.URL)) }
 
 // readable shortens a receiver's text and removes control characters, which would change the operator's terminal.
 func readable(text string) string {

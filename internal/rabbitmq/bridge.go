@@ -46,7 +46,7 @@ type BridgeOptions struct {
 //
 //	              attached            first message
 //	disconnected ───────────► standby ─────────────► active
-//	 ▲ pause                     │                     │
+//	 ▲ backoff                   │                     │
 //	 └───────────────────────────┴── the channel ends ─┘
 //
 // A bridge splits each message into batches of events, one or more for each shard, and dead
@@ -164,7 +164,7 @@ func (b *Bridge) Run(ctx context.Context) error {
 	measuring.Go(func() { b.measure(ctx) })
 	defer measuring.Wait()
 	defer cancel()
-	pause := minBackoff
+	delays := newBackoff(minBackoff, b.o.maxBackoff)
 	for {
 		before := b.messages.Load()
 		err := b.runOnce(ctx)
@@ -180,14 +180,13 @@ func (b *Bridge) Run(ctx context.Context) error {
 		b.o.Metrics.restarted()
 		b.log.Warn("bridge interrupted", "reason", err)
 		if b.messages.Load() != before {
-			pause = minBackoff
+			delays.Reset()
 		}
 		select {
-		case <-time.After(jitter(pause)):
+		case <-time.After(delays.NextBackOff()):
 		case <-ctx.Done():
 			return nil
 		}
-		pause = min(2*pause, b.o.maxBackoff)
 	}
 }
 

@@ -1,9 +1,8 @@
 package rabbitmq
 
 import (
-	"errors"
-
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 // BridgeMetrics are the metrics of a [Bridge]. A nil *BridgeMetrics counts nothing.
@@ -14,29 +13,26 @@ type BridgeMetrics struct {
 }
 
 // NewBridgeMetrics registers the metrics.
-func NewBridgeMetrics(reg prometheus.Registerer) (*BridgeMetrics, error) {
+func NewBridgeMetrics(reg prometheus.Registerer) *BridgeMetrics {
+	with := promauto.With(reg)
 	counter := func(name, help string) prometheus.Counter {
-		return prometheus.NewCounter(prometheus.CounterOpts{Name: "footfall_bridge_" + name, Help: help})
+		return with.NewCounter(prometheus.CounterOpts{Name: "footfall_bridge_" + name, Help: help})
 	}
 	m := &BridgeMetrics{
-		isActive: prometheus.NewGauge(prometheus.GaugeOpts{
+		isActive: with.NewGauge(prometheus.GaugeOpts{
 			Name: "footfall_bridge_active", Help: "1 while this node receives the messages of the unsharded queue.",
 		}),
 		messages: counter("messages_total", "Messages of the unsharded queue that were split and acked."),
 		events:   counter("events_total", "Events of these messages that were published to their shards."),
 		restarts: counter("restarts_total", "Failures that interrupted the bridge."),
 	}
-	rejected := prometheus.NewCounterVec(prometheus.CounterOpts{
+	rejected := with.NewCounterVec(prometheus.CounterOpts{
 		Name: "footfall_bridge_rejected_total", Help: "Events and whole messages of the unsharded queue that became dead letters.",
 	}, []string{"reason"})
 	for reason := range rejectReasons {
 		m.rejected[reason] = rejected.WithLabelValues(reason.String())
 	}
-	var errs []error
-	for _, c := range []prometheus.Collector{m.isActive, m.messages, m.events, m.restarts, rejected} {
-		errs = append(errs, reg.Register(c))
-	}
-	return m, errors.Join(errs...)
+	return m
 }
 
 func (m *BridgeMetrics) active(yes bool) {

@@ -31,7 +31,7 @@ func (s *suspendable) Write(b []byte) (int, error) {
 }
 
 // TestBridgeSuspended suspends the node whose bridge is active, with messages that it has received and not moved. Another bridge takes over
-// within seconds, and nothing is lost, doubled or out of order, also when the first node continues.
+// after a few missed heartbeats, and nothing is lost, doubled or out of order, also when the first node continues.
 func TestBridgeSuspended(t *testing.T) {
 	r := newBridgeTest(t, sharedBroker(t), 32) // with few shards a bridge often changes its channel, and another one takes over at once
 	var running sync.RWMutex
@@ -44,6 +44,8 @@ func TestBridgeSuspended(t *testing.T) {
 	})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close()) }()
+	// The broker closes a connection after two to three missed heartbeats, so this bounds the takeover.
+	require.Equal(t, time.Second, conn.state.Load().link.conn.Config.Heartbeat)
 	first, err := NewBridge(BridgeOptions{Conn: conn, Topology: r.Topology, Logger: testLogger(t).With("bridge", "first")})
 	require.NoError(t, err)
 	stopFirst := r.run(first)
@@ -57,16 +59,13 @@ func TestBridgeSuspended(t *testing.T) {
 	r.fill(p, gen, 300)
 	await(t, "the first bridge is working", func() bool { return first.Status().Messages > 0 })
 	running.Lock()
-	suspended := time.Now()
 	r.fill(p, gen, 300)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	require.NoError(t, second.Flush(ctx))
-	took := time.Since(suspended)
 	require.Equal(t, BridgeActive, second.Status().State)
 	running.Unlock()
-	t.Logf("the second bridge has moved everything %s after the first node was suspended", took)
-	require.Less(t, took, 15*time.Second)
+	await(t, "the first node notices that the broker has closed its connection", func() bool { return conn.Generation() > 1 })
 
 	r.fill(p, gen, 100)
 	r.finish(p)

@@ -282,8 +282,7 @@ func TestBridge(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	b := r.bridge("bridge")
 	var err error
-	b.o.Metrics, err = NewBridgeMetrics(reg)
-	require.NoError(t, err)
+	b.o.Metrics = NewBridgeMetrics(reg)
 	gen, p := &traffic{rng: rand.New(rand.NewPCG(1, 1)), customers: 100}, newPublished()
 	r.fill(p, gen, 1500)
 	require.Equal(t, BridgeDisconnected, b.Status().State)

@@ -2,14 +2,17 @@ package rabbitmq
 
 import (
 	"context"
+	"errors"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"footfall/messages/redact"
 )
 
 const (
@@ -120,8 +123,11 @@ type link struct {
 // Open connects to the broker. An error is a *ConnectError that says in one line what is wrong.
 // After Open has succeeded, the connection reconnects by itself until Close.
 func Open(ctx context.Context, o Options) (*Conn, error) {
+	if err := redact.CheckURL(o.URL); errors.Is(err, redact.ErrList) {
+		return nil, &ConnectError{Addr: "the broker", Reason: "the URL " + err.Error()}
+	}
 	uri, err := amqp.ParseURI(o.URL)
-	if err != nil {
+	if err != nil || redact.CheckURL(o.URL) != nil {
 		// The cause may contain parts of the password.
 		return nil, &ConnectError{Addr: "the broker", Reason: "the URL is not of the form amqp://user:password@host:port/vhost; " +
 			"special characters of user and password must be percent-encoded"}
@@ -256,9 +262,10 @@ func (l *link) drop() { l.dropped.Do(func() { l.raw.Close() }) }
 
 // redial dials until it is connected; nil after Close.
 func (c *Conn) redial() *link {
-	for pause := minBackoff; ; pause = min(2*pause, c.o.maxBackoff) {
-		select {
-		case <-time.After(jitter(pause)):
+	delays := newBackoff(minBackoff, c.o.maxBackoff)
+	for {
+		select { // also before the first attempt, so that the nodes do not reconnect together
+		case <-time.After(delays.NextBackOff()):
 		case <-c.ctx.Done():
 			return nil
 		}
@@ -275,15 +282,20 @@ func (c *Conn) redial() *link {
 			c.log.Info("broker connection restored")
 			return l
 		}
-		if was := c.Err(); was == nil || was.Error() != err.Error() {
+		if previous := c.Err(); previous == nil || previous.Error() != err.Error() {
 			c.log.Warn("cannot connect to the broker", "reason", err)
 		}
 		c.setDisconnected(err)
 	}
 }
 
-// jitter returns a random duration from half of a pause to all of it.
-func jitter(pause time.Duration) time.Duration { return pause/2 + rand.N(pause/2+1) }
+// newBackoff returns an exponential backoff with jitter. Each delay is between half and all of its
+// nominal value.
+func newBackoff(first, limit time.Duration) *backoff.ExponentialBackOff {
+	return &backoff.ExponentialBackOff{
+		InitialInterval: first * 3 / 4, MaxInterval: limit * 3 / 4, Multiplier: 2, RandomizationFactor: 1. / 3,
+	}
+}
 
 // dial makes one attempt to connect. An error is a *ConnectError.
 func (c *Conn) dial(ctx context.Context) (*link, error) {

@@ -155,8 +155,7 @@ func until(t testing.TB, c *Conn, ok func() bool) {
 func TestConnReconnects(t *testing.T) {
 	p := newProxy(t, sharedBroker(t).Address())
 	reg := prometheus.NewRegistry()
-	metrics, err := NewMetrics(reg)
-	require.NoError(t, err)
+	metrics := NewMetrics(reg)
 	c := openConn(t, Options{URL: p.url(sharedBroker(t)), Name: "cut", Metrics: metrics})
 	for range 3 {
 		gen := c.Generation()

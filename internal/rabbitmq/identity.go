@@ -24,8 +24,7 @@ import (
 // identityField is a setting with its value.
 type identityField struct{ field, value string }
 
-// identity returns the stored settings. The store keeps the fold version. Earlier versions of
-// Footfall also stored a digest of the time zone data, in timezone_sum; it does not matter any more.
+// identity returns the stored settings. The store keeps the fold version.
 func (t Topology) identity() []identityField {
 	return []identityField{
 		{"shards", strconv.Itoa(t.Identity.Shards)},

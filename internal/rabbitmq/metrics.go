@@ -1,6 +1,9 @@
 package rabbitmq
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
 
 // Metrics are the metrics of all connections and publishers of a process. Label values are the
 // names that the process gives them.
@@ -20,14 +23,15 @@ type Metrics struct {
 }
 
 // NewMetrics registers the metrics of this package; with a nil reg they are not exported.
-func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
+func NewMetrics(reg prometheus.Registerer) *Metrics {
+	with := promauto.With(reg)
 	counter := func(name, help, label string) *prometheus.CounterVec {
-		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "footfall_rabbitmq_" + name, Help: help}, []string{label})
+		return with.NewCounterVec(prometheus.CounterOpts{Name: "footfall_rabbitmq_" + name, Help: help}, []string{label})
 	}
 	gauge := func(name, help, label string) *prometheus.GaugeVec {
-		return prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "footfall_rabbitmq_" + name, Help: help}, []string{label})
+		return with.NewGaugeVec(prometheus.GaugeOpts{Name: "footfall_rabbitmq_" + name, Help: help}, []string{label})
 	}
-	m := &Metrics{
+	return &Metrics{
 		connected:   gauge("connected", "1 while the connection to the broker is up.", "connection"),
 		blocked:     gauge("blocked", "1 while the broker blocks publishers because of a memory or disk alarm.", "connection"),
 		reconnects:  counter("reconnects_total", "Reconnects after a lost connection.", "connection"),
@@ -36,7 +40,7 @@ func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
 		returned:    counter("returned_total", "Messages that the broker could not route.", "publisher"),
 		lost:        counter("lost_total", "Messages that were not sent or have an unknown outcome, because their channel was lost.", "publisher"),
 		unconfirmed: gauge("unconfirmed", "Messages that were sent and are not confirmed yet.", "publisher"),
-		confirm: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		confirm: with.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "footfall_rabbitmq_confirm_seconds",
 			Help:    "Time from sending a message to its confirm.",
 			Buckets: prometheus.ExponentialBuckets(250e-6, 2, 16),
@@ -45,24 +49,12 @@ func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
 		bytes:      counter("delivered_bytes_total", "Size of the message bodies that readers of the log received.", "connection"),
 		attached:   counter("attached_total", "Consumers that readers of the log opened on their streams.", "connection"),
 	}
-	if reg == nil {
-		return m, nil
-	}
-	for _, c := range []prometheus.Collector{
-		m.connected, m.blocked, m.reconnects, m.published, m.nacked, m.returned, m.lost, m.unconfirmed, m.confirm,
-		m.deliveries, m.bytes, m.attached,
-	} {
-		if err := reg.Register(c); err != nil {
-			return nil, err
-		}
-	}
-	return m, nil
 }
 
 // orNone returns m, or metrics that are not exported if m is nil.
 func (m *Metrics) orNone() *Metrics {
 	if m == nil {
-		m, _ = NewMetrics(nil) // cannot fail without a registerer
+		return NewMetrics(nil)
 	}
 	return m
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"footfall/messages"
@@ -297,23 +298,12 @@ func (p *Publisher) reopen() *amqp.Channel {
 	}
 }
 
-// openWithRetry opens a channel, with pauses between attempts. It returns nil when ctx ends.
+// openWithRetry opens a channel, with a backoff between attempts. It returns nil when ctx ends.
 func (p *Publisher) openWithRetry(ctx context.Context) *amqp.Channel {
-	for pause := minBackoff; ; pause = min(2*pause, p.conn.o.maxBackoff) {
-		ch, err := p.open(ctx)
-		if err == nil {
-			return ch
-		}
-		if ctx.Err() != nil {
-			return nil
-		}
-		p.log.Warn("cannot open a publishing channel", "reason", err)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return nil
-		}
-	}
+	ch, _ := backoff.Retry(ctx, func() (*amqp.Channel, error) { return p.open(ctx) }, // fails only when ctx ends
+		backoff.WithBackOff(newBackoff(minBackoff, p.conn.o.maxBackoff)), backoff.WithMaxElapsedTime(0),
+		backoff.WithNotify(func(err error, _ time.Duration) { p.log.Warn("cannot open a publishing channel", "reason", err) }))
+	return ch
 }
 
 func blockedError(reason string) error { return &messages.BlockedError{What: "log", Reason: reason} }

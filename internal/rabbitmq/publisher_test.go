@@ -26,8 +26,7 @@ type publisherTest struct {
 func newPublisherTest(t *testing.T, url string, o PublisherOptions) *publisherTest {
 	t.Helper()
 	r := &publisherTest{queue: newTopology(1).name(".queue"), reg: prometheus.NewRegistry()}
-	metrics, err := NewMetrics(r.reg)
-	require.NoError(t, err)
+	metrics := NewMetrics(r.reg)
 	o.Name, o.Metrics, o.Logger = "p", metrics, testLogger(t)
 	r.conn = openConn(t, Options{URL: url, Name: "c", Metrics: metrics})
 	ch, err := r.conn.Channel(t.Context())

@@ -103,7 +103,8 @@ func (l *Log) Open(ctx context.Context, shard int, at messages.LogPosition) (Rea
 // has refused for lagTimeout. A lost connection restarts that time.
 func (r *reader) attach(ctx context.Context) error {
 	timeout := time.After(r.log.o.lagTimeout)
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	delays := newBackoff(minBackoff, time.Second)
+	for {
 		gen := r.conn.Generation()
 		err := r.tryAttach(ctx)
 		if err == nil {
@@ -121,13 +122,13 @@ func (r *reader) attach(ctx context.Context) error {
 			return err // the log is long enough, so it is another one
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(delays.NextBackOff()):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-r.log.ctx.Done():
 			return errLogClosed()
 		}
-		// After the pause the connection has noticed a loss.
+		// After the backoff the connection has noticed a loss.
 		if r.conn.Err() != nil || r.conn.Generation() != gen {
 			timeout = time.After(r.log.o.lagTimeout)
 			continue

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"footfall/inference"
+	"footfall/messages/redact"
 )
 
 // Warehouse is the folder or object store with the files of all tables.
@@ -59,13 +60,13 @@ func Open(ctx context.Context, location string) (*Warehouse, error) {
 		return &Warehouse{folder(dir), dir}, err
 	}
 	u, err := url.Parse(location)
-	if err != nil {
+	if err != nil || redact.CheckURL(location) != nil {
 		return nil, errors.New("warehouse: warehouse.url is not a URL") // it may have secrets
 	}
 	shown := strings.TrimSuffix(u.Scheme+"://"+u.Host+"/"+u.Query().Get("prefix"), "/")
 	b, err := blob.OpenBucket(ctx, location)
 	if err != nil {
-		return nil, fmt.Errorf("warehouse: %s: %w", shown, err)
+		return nil, fmt.Errorf("warehouse: %s: %w", shown, redact.Error(err, location))
 	}
 	return &Warehouse{bucket{b}, shown}, nil
 }

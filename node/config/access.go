@@ -42,26 +42,26 @@ func (c *Config) missing(listener string) (keys []string) {
 }
 
 // validateAccess checks the keys for TLS and authentication.
-func (c *Config) validateAccess(fault func(key, reason string)) {
+func (c *Config) validateAccess(report func(key, reason string)) {
 	if !c.Insecure {
 		for _, e := range c.Exposed() {
-			fault(e.Key, e.Address+" can be reached from other machines without "+strings.Join(e.Missing, " and without ")+
+			report(e.Key, e.Address+" can be reached from other machines without "+strings.Join(e.Missing, " and without ")+
 				": set these (footfall certs, footfall token and footfall gossipkey create the files), listen on 127.0.0.1, or set insecure to true")
 		}
 	}
 	if (c.TLS.Cert == "") != (c.TLS.Key == "") {
-		fault("tls.cert_file", "tls.cert_file and tls.key_file must be set together")
+		report("tls.cert_file", "tls.cert_file and tls.key_file must be set together")
 	}
 	if c.TLS.CA != "" && c.TLS.Cert == "" {
-		fault("tls.ca_file", "needs tls.cert_file and tls.key_file: without them the connections of nodes are not encrypted")
+		report("tls.ca_file", "needs tls.cert_file and tls.key_file: without them the connections of nodes are not encrypted")
 	}
 	if !c.Clustered() {
 		return
 	}
 	switch {
 	case c.TLS.Cert != "" && c.TLS.CA == "":
-		fault("tls.cert_file", "needs tls.ca_file in a cluster: nodes authenticate each other by certificates of these CAs")
+		report("tls.cert_file", "needs tls.ca_file in a cluster: nodes authenticate each other by certificates of these CAs")
 	case c.TokensFile != "" && c.TLS.CA == "":
-		fault("auth.tokens_file", "needs tls.cert_file, tls.key_file and tls.ca_file in a cluster: nodes have no tokens, and authenticate by certificates")
+		report("auth.tokens_file", "needs tls.cert_file, tls.key_file and tls.ca_file in a cluster: nodes have no tokens, and authenticate by certificates")
 	}
 }

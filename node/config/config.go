@@ -221,16 +221,16 @@ func Default() *Config {
 	}
 }
 
-// Validate checks combinations of keys. The error is [Faults].
+// Validate checks combinations of keys. The error is [FieldErrors].
 func (c *Config) Validate() error {
-	var faults Faults
-	fault := func(key, reason string) {
-		faults = append(faults, Fault{Key: key, Source: c.sources[key], Reason: reason})
+	var errs FieldErrors
+	report := func(key, reason string) {
+		errs = append(errs, FieldError{Key: key, Source: c.sources[key], Reason: reason})
 	}
 	if !c.Roles.Has(RoleShards) && !c.Clustered() {
-		fault("node.roles", "needs shards: without a cluster no other node owns them")
+		report("node.roles", "needs shards: without a cluster no other node owns them")
 	}
-	c.validateAccess(fault)
+	c.validateAccess(report)
 	ls := c.listeners()
 	for i, a := range ls {
 		for _, b := range ls[:i] {
@@ -238,36 +238,36 @@ func (c *Config) Validate() error {
 				if c.sources[a.key] == "" && c.sources[b.key] != "" {
 					a, b = b, a // report the key that was set, not the default
 				}
-				fault(a.key, "is also the address of "+b.key+": each listener needs its own")
+				report(a.key, "is also the address of "+b.key+": each listener needs its own")
 			}
 		}
 	}
 	if c.LogDir != "" && filepath.Clean(c.LogDir) == filepath.Clean(c.StoreDir) {
-		fault("store.url", "is also the directory of log.url: each needs its own")
+		report("store.url", "is also the directory of log.url: each needs its own")
 	}
 	if len(c.StoreDatabases) > 0 && c.LogBroker == "" {
-		fault("store.url", "is shared by several nodes, but log.url is local to this node: use RabbitMQ for the log")
+		report("store.url", "is shared by several nodes, but log.url is local to this node: use RabbitMQ for the log")
 	}
 	if len(c.ClusterJoin) > 0 && !c.Clustered() {
-		fault("cluster.join", "needs a shared store, but store.url is local to this node: use PostgreSQL for the store and RabbitMQ for the log")
+		report("cluster.join", "needs a shared store, but store.url is local to this node: use PostgreSQL for the store and RabbitMQ for the log")
 	}
 	if (c.LogTLS.Cert == "") != (c.LogTLS.Key == "") {
-		fault("log.tls.cert", "log.tls.cert and log.tls.key must be set together")
+		report("log.tls.cert", "log.tls.cert and log.tls.key must be set together")
 	}
 	if c.LogTLS != (TLSFiles{}) && !strings.HasPrefix(c.LogBroker, "amqps:") {
-		fault("log.tls.ca", "needs a log.url that begins with amqps:")
+		report("log.tls.ca", "needs a log.url that begins with amqps:")
 	}
 	if c.LogBroker == "" && slices.ContainsFunc(c.Destinations, func(d delivery.Destination) bool { return d.URL == delivery.RabbitMQ }) {
-		fault("destinations", "a destination with the url rabbitmq needs a log.url that begins with amqp: or amqps:")
+		report("destinations", "a destination with the url rabbitmq needs a log.url that begins with amqp: or amqps:")
 	}
 	if c.DrainDelay > c.DrainTimeout/2 {
-		fault("drain.delay", "is more than half of drain.timeout: too little time would be left for calls in progress")
+		report("drain.delay", "is more than half of drain.timeout: too little time would be left for calls in progress")
 	}
 	if c.IngestBudget < c.MaxMessage {
-		fault("ingest.budget", "is below limits.max_message: no request of that size would be accepted")
+		report("ingest.budget", "is below limits.max_message: no request of that size would be accepted")
 	}
-	if len(faults) > 0 {
-		return faults
+	if len(errs) > 0 {
+		return errs
 	}
 	return nil
 }

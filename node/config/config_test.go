@@ -68,10 +68,10 @@ currency: [usd]
 shards: 16
 node: {name: {first: x}}
 `, []string{"FOOTFALL_CLOCK=sun", "FOOTFALL_TIMEZONE=Local"}, "--memory-budget=lots", "--checkpoint-interval=0s")
-	var faults Faults
-	require.ErrorAs(t, err, &faults)
+	var errs FieldErrors
+	require.ErrorAs(t, err, &errs)
 	got := map[string]string{}
-	for _, f := range faults {
+	for _, f := range errs {
 		got[f.Key] += f.Source[strings.LastIndexByte(f.Source, '/')+1:] + " " + f.Reason
 	}
 	require.Equal(t, map[string]string{
@@ -179,11 +179,11 @@ func TestValues(t *testing.T) {
 				require.NoError(t, err)
 				return
 			}
-			var faults Faults
-			require.ErrorAs(t, err, &faults)
-			require.Len(t, faults, 1)
-			require.Equal(t, tt.key, faults[0].Key)
-			require.Contains(t, faults[0].Reason, tt.reason)
+			var errs FieldErrors
+			require.ErrorAs(t, err, &errs)
+			require.Len(t, errs, 1)
+			require.Equal(t, tt.key, errs[0].Key)
+			require.Contains(t, errs[0].Reason, tt.reason)
 		})
 	}
 }
@@ -212,7 +212,7 @@ func TestFiles(t *testing.T) {
 	}
 	for _, text := range []string{"a: [", "- a", "text", "shards: 4\n---\nshards: 8", "\x00"} {
 		_, err := load(t, text, nil)
-		require.ErrorAs(t, err, new(Faults), text)
+		require.ErrorAs(t, err, new(FieldErrors), text)
 	}
 }
 
@@ -247,8 +247,8 @@ func TestListenersBeyondLoopbackNeedProtection(t *testing.T) {
 		shared = "\nlog: {url: \"amqp://broker\"}\nstore: {url: \"postgres://db/footfall\"}"
 	)
 	for _, tt := range []struct {
-		file   string
-		faults map[string]string // a part of each, by key
+		file string
+		errs map[string]string // a part of each, by key
 	}{
 		{"http.listen: :80" + tls, map[string]string{"http.listen": "auth.tokens_file"}},
 		{"http.listen: :80" + tokens, map[string]string{"http.listen": "tls.cert_file"}},
@@ -270,16 +270,16 @@ func TestListenersBeyondLoopbackNeedProtection(t *testing.T) {
 		{"tls.ca_file: ca.pem", map[string]string{"tls.ca_file": "tls.cert_file"}},
 	} {
 		_, err := load(t, tt.file, nil)
-		var faults Faults
-		if tt.faults == nil {
+		var errs FieldErrors
+		if tt.errs == nil {
 			require.NoError(t, err, tt.file)
 			continue
 		}
-		require.ErrorAs(t, err, &faults, tt.file)
-		require.Len(t, faults, len(tt.faults), tt.file)
-		for _, f := range faults {
-			require.Contains(t, f.Reason, tt.faults[f.Key], tt.file)
-			require.NotEmpty(t, tt.faults[f.Key], f.Key)
+		require.ErrorAs(t, err, &errs, tt.file)
+		require.Len(t, errs, len(tt.errs), tt.file)
+		for _, f := range errs {
+			require.Contains(t, f.Reason, tt.errs[f.Key], tt.file)
+			require.NotEmpty(t, tt.errs[f.Key], f.Key)
 		}
 	}
 }
@@ -341,7 +341,7 @@ func FuzzFile(f *testing.F) {
 			require.NoError(t, c.Validate())
 			return
 		}
-		require.ErrorAs(t, err, new(Faults))
+		require.ErrorAs(t, err, new(FieldErrors))
 	})
 }
 

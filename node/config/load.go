@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
+
+	"footfall/messages/redact"
 )
 
 const (
@@ -49,14 +51,14 @@ func AddFlags(flags *pflag.FlagSet) {
 
 func flagName(key string) string { return strings.NewReplacer(".", "-", "_", "-").Replace(key) }
 
-// flagValue keeps the text of a flag, so that Load reports its faults together with all others.
+// flagValue keeps the text of a flag, so that Load reports its errors together with all others.
 type flagValue struct{ text string }
 
 func (v *flagValue) Set(s string) error { v.text = s; return nil }
 func (v *flagValue) String() string     { return v.text }
 func (*flagValue) Type() string         { return "value" }
 
-// Load reads a configuration. The error is [Faults], or that of reading the file.
+// Load reads a configuration. The error is [FieldErrors], or that of reading the file.
 func Load(from Sources) (*Config, error) {
 	c := Default()
 	l := loader{config: c}
@@ -88,22 +90,22 @@ func Load(from Sources) (*Config, error) {
 		}
 	}
 
-	// An invalid key keeps its default, so faults of its combination with other keys would mislead.
-	faulty := map[string]bool{}
-	for _, f := range l.faults {
-		faulty[f.Key] = true
+	// An invalid key keeps its default, so errors of its combination with other keys would mislead.
+	invalid := map[string]bool{}
+	for _, f := range l.errs {
+		invalid[f.Key] = true
 	}
 	if err := c.Validate(); err != nil {
-		var more Faults
+		var more FieldErrors
 		errors.As(err, &more)
 		for _, f := range more {
-			if !faulty[f.Key] {
-				l.faults = append(l.faults, f)
+			if !invalid[f.Key] {
+				l.errs = append(l.errs, f)
 			}
 		}
 	}
-	if len(l.faults) > 0 {
-		return nil, l.faults
+	if len(l.errs) > 0 {
+		return nil, l.errs
 	}
 	return c, nil
 }
@@ -141,16 +143,16 @@ func unknown(env map[string]string) []string {
 
 type loader struct {
 	config *Config
-	faults Faults
+	errs   FieldErrors
 }
 
-func (l *loader) fault(key, source, format string, args ...any) {
-	l.faults = append(l.faults, Fault{Key: key, Source: source, Reason: fmt.Sprintf(format, args...)})
+func (l *loader) addError(key, source, format string, args ...any) {
+	l.errs = append(l.errs, FieldError{Key: redact.Text(key), Source: source, Reason: fmt.Sprintf(format, args...)})
 }
 
 func (l *loader) set(k Key, text, source string) {
 	if err := k.value(l.config).Set(text); err != nil {
-		l.fault(k.Name, source, "%s", err)
+		l.addError(k.Name, source, "%s", redact.Text(err.Error(), text))
 		return
 	}
 	l.config.sources[k.Name] = source
@@ -161,13 +163,13 @@ func (l *loader) file(name string, body []byte) {
 	var doc yaml.Node
 	if err := dec.Decode(&doc); err != nil {
 		if !errors.Is(err, io.EOF) {
-			l.fault(name, "", "is not YAML: %s", strings.TrimPrefix(err.Error(), "yaml: "))
+			l.addError(name, "", "is not YAML: %s", strings.TrimPrefix(err.Error(), "yaml: "))
 		}
 		return
 	}
 	var second yaml.Node
 	if err := dec.Decode(&second); !errors.Is(err, io.EOF) {
-		l.fault(name, "", "must hold one YAML document")
+		l.addError(name, "", "must hold one YAML document")
 		return
 	}
 	root := doc.Content[0]
@@ -175,7 +177,7 @@ func (l *loader) file(name string, body []byte) {
 		return
 	}
 	if root.Kind != yaml.MappingNode {
-		l.fault(name, "", "must hold keys like http.listen, as a mapping")
+		l.addError(name, "", "must hold keys like http.listen, as a mapping")
 		return
 	}
 	l.mapping(name, "", root, map[string]int{})
@@ -198,10 +200,10 @@ func (l *loader) mapping(file, path string, node *yaml.Node, seen map[string]int
 		case !known && isSection(key) && n.Tag == "!!null":
 			continue // a section without keys
 		case !known:
-			l.fault(key, source, "no such key%s", didYouMean(key))
+			l.addError(key, source, "no such key%s", didYouMean(key))
 			continue
 		case seen[key] > 0:
-			l.fault(key, source, "is set in line %d already", seen[key])
+			l.addError(key, source, "is set in line %d already", seen[key])
 			continue
 		}
 		seen[key] = name.Line
@@ -211,7 +213,7 @@ func (l *loader) mapping(file, path string, node *yaml.Node, seen map[string]int
 			text, ok = string(b), err == nil
 		}
 		if !ok {
-			l.fault(key, source, "must be one value, or a list of values")
+			l.addError(key, source, "must be one value, or a list of values")
 			continue
 		}
 		l.set(k, text, source)
@@ -258,7 +260,7 @@ func didYouMean(key string) string {
 	return ""
 }
 
-// WriteYAML writes the configuration as a file that Load accepts, without passwords. A comment
+// WriteYAML writes the configuration as a file that Load accepts, without secrets. A comment
 // after each key has its meaning and the source of its value.
 func (c *Config) WriteYAML(w io.Writer) error {
 	root := &yaml.Node{Kind: yaml.MappingNode}
@@ -289,6 +291,8 @@ func (c *Config) WriteYAML(w io.Writer) error {
 				return err
 			}
 			name.HeadComment, v = comment, list.Content[0]
+		case k.Name != "store.url": // a list, whose URLs are redacted one by one
+			v.Value = redact.Text(v.Value, v.Value)
 		}
 		parent.Content = append(parent.Content, name, v)
 	}

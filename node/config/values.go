@@ -18,6 +18,7 @@ import (
 	"footfall/internal/delivery"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
+	"footfall/messages/redact"
 )
 
 // value reads and writes a field of a Config as text. If Set returns an error, the field keeps its
@@ -147,9 +148,9 @@ func parseName(s string) (string, error) { return parseNameUpTo(s, 63) }
 // of a node.
 func parseClusterName(s string) (string, error) { return parseNameUpTo(s, 128) }
 
-func parseNameUpTo(s string, most int) (string, error) {
-	if s == "" || len(s) > most {
-		return "", fmt.Errorf("must have 1 to %d characters", most)
+func parseNameUpTo(s string, maxLength int) (string, error) {
+	if s == "" || len(s) > maxLength {
+		return "", fmt.Errorf("must have 1 to %d characters", maxLength)
 	}
 	for _, r := range s {
 		if !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.", r) {
@@ -169,7 +170,7 @@ func parseRole(s string) (string, error) {
 // parseListen parses the address of a listener, whose host may be empty and whose port may be 0.
 func parseListen(s string) (string, error) {
 	_, port, err := net.SplitHostPort(s)
-	if err != nil {
+	if err != nil || strings.ContainsAny(s, "@/") {
 		return "", fmt.Errorf("must be HOST:PORT, not %q", s)
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
@@ -182,6 +183,9 @@ func parseListen(s string) (string, error) {
 // parseAddress parses an address that others can connect to.
 func parseAddress(s string) (string, error) {
 	host, port, err := net.SplitHostPort(s)
+	if strings.ContainsAny(s, "@/?") { // it may contain a secret
+		return "", errors.New("must be HOST:PORT, without a scheme, credentials or a path")
+	}
 	if err != nil || host == "" {
 		return "", fmt.Errorf("must be HOST:PORT, not %q", s)
 	}
@@ -210,11 +214,11 @@ func boolean(p *bool) value {
 	}, strconv.FormatBool}
 }
 
-func number(p *int, least, most int) value {
+func number(p *int, lowest, highest int) value {
 	return field[int]{p, func(s string) (int, error) {
 		n, err := strconv.Atoi(s)
-		if err != nil || n < least || n > most {
-			return 0, fmt.Errorf("must be a whole number from %d to %d, not %q", least, most, s)
+		if err != nil || n < lowest || n > highest {
+			return 0, fmt.Errorf("must be a whole number from %d to %d, not %q", lowest, highest, s)
 		}
 		return n, nil
 	}, strconv.Itoa}
@@ -427,26 +431,6 @@ func parseDir(s, scheme string) (string, error) {
 	return dir, nil
 }
 
-// redact hides the password of a URL, and the query parameters whose names contain one of the
-// words.
-func redact(text string, words ...string) string {
-	u, err := url.Parse(text)
-	if err != nil {
-		return ""
-	}
-	q, hidden := u.Query(), false
-	for name := range q {
-		if slices.ContainsFunc(words, func(word string) bool { return strings.Contains(strings.ToLower(name), word) }) {
-			q.Set(name, "xxxxx")
-			hidden = true
-		}
-	}
-	if hidden {
-		u.RawQuery = q.Encode()
-	}
-	return u.Redacted()
-}
-
 // The errors of the types below never repeat the value, which may contain a password.
 
 // logValue is the location of the log: a directory for Pebble, or the URL of a broker.
@@ -462,6 +446,11 @@ func (v *logValue) Set(s string) error {
 		}
 		s = ""
 	case "amqp", "amqps":
+		if err := redact.CheckURL(s); errors.Is(err, redact.ErrList) {
+			return fmt.Errorf("%w: a node connects to one broker; name one, or a load balancer in front of several", err)
+		} else if err != nil {
+			return err
+		}
 		if _, err := amqp.ParseURI(s); err != nil {
 			return fmt.Errorf("is not the URL of a broker, such as %s://USER:PASSWORD@HOST:PORT/VHOST", scheme)
 		}
@@ -476,7 +465,7 @@ func (v *logValue) String() string {
 	if *v.broker == "" {
 		return "pebble:" + *v.dir
 	}
-	return redact(*v.broker)
+	return redact.URL(*v.broker)
 }
 
 // storeValue is the location of the store: a directory for Pebble, or the URLs of databases.
@@ -504,6 +493,11 @@ func (v *storeValue) Set(s string) error {
 		if u, err := url.Parse(text); err != nil || u.Host == "" && u.Query().Get("host") == "" {
 			return errors.New("contains an invalid URL: each must be like postgres://USER:PASSWORD@HOST:PORT/DATABASE")
 		}
+		if err := redact.CheckURL(text); errors.Is(err, redact.ErrList) {
+			return errors.New("must separate its URLs by commas")
+		} else if err != nil {
+			return err
+		}
 		if slices.Contains(databases, text) {
 			return errors.New("names a database twice")
 		}
@@ -519,7 +513,7 @@ func (v *storeValue) String() string {
 	}
 	var shown []string
 	for _, text := range *v.databases {
-		shown = append(shown, redact(text, "password"))
+		shown = append(shown, redact.URL(text))
 	}
 	return strings.Join(shown, ",")
 }
@@ -528,7 +522,7 @@ func (v *storeValue) String() string {
 type modelsValue struct{ dir, url *string }
 
 func (v *modelsValue) Set(s string) error {
-	dir, err := parsePlace(s, "models")
+	dir, err := parseLocation(s, "models")
 	if err != nil {
 		return err
 	}
@@ -539,30 +533,34 @@ func (v *modelsValue) Set(s string) error {
 	return nil
 }
 
-// parsePlace checks the location of files: it returns a directory, or "" for the URL of an object store. prefix is an example.
-func parsePlace(s, prefix string) (dir string, err error) {
+// parseLocation checks the location of files: it returns a directory, or "" for the URL of an object store. prefix is an example.
+func parseLocation(s, prefix string) (dir string, err error) {
 	switch scheme, _, _ := strings.Cut(s, ":"); scheme {
 	case "file":
 		return parseDir(s, scheme)
 	case "s3", "gs", "azblob":
-		if u, err := url.Parse(s); err != nil || u.Host == "" {
+		u, err := url.Parse(s)
+		if err != nil || u.Host == "" {
 			return "", fmt.Errorf("is not the URL of an object store, such as %s://BUCKET?prefix=%s/", scheme, prefix)
 		}
-		return "", nil
+		if u.User != nil || strings.Contains(u.Query().Get("endpoint"), "@") {
+			return "", errors.New("must not contain credentials: the object store's client reads them from the environment, such as AWS_SECRET_ACCESS_KEY")
+		}
+		return "", redact.CheckURL(s)
 	default:
 		return "", errors.New("must be file:DIR, or an object store like s3://BUCKET?region=REGION, gs://BUCKET or azblob://CONTAINER")
 	}
 }
 
 func warehouse(p *string) value {
-	return field[string]{p, optional(parseWarehouse), func(s string) string { return redact(s, "key", "token") }}
+	return text(p, optional(parseWarehouse))
 }
 
 func parseWarehouse(s string) (string, error) {
 	if s == WarehouseAuto {
 		return s, nil
 	}
-	_, err := parsePlace(s, "footfall")
+	_, err := parseLocation(s, "footfall")
 	return s, err
 }
 
@@ -570,7 +568,7 @@ func (v *modelsValue) String() string {
 	if *v.url == "" {
 		return "file:" + *v.dir
 	}
-	return redact(*v.url, "key", "token")
+	return redact.URL(*v.url)
 }
 
 // destinationsValue is a list of destinations, as YAML or JSON.

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"footfall/messages"
+	"footfall/messages/redact"
 )
 
 // leaseConns is the number of connections to each database that only leases use, so that a renewal
@@ -95,14 +96,10 @@ func describeParseError(text string, err error) string {
 	if parseErr != nil || u.Scheme == "" || u.Host == "" {
 		return "this one does not; in a password, write % as %25, / as %2F and @ as %40"
 	}
-	fault := err.Error()
-	if _, after, ok := strings.Cut(fault, "`: "); ok {
-		fault = after // the text before quotes the URL
+	if _, reason, ok := strings.Cut(err.Error(), "`: "); ok {
+		err = errors.New(reason) // the text before it quotes the URL
 	}
-	if password, _ := u.User.Password(); password != "" {
-		fault = strings.NewReplacer(text, "the URL", password, "…", url.QueryEscape(password), "…").Replace(fault)
-	}
-	return fault
+	return redact.Error(err, text).Error()
 }
 
 // plannerSettings make PostgreSQL read through indexes. All statements read a few rows in the order

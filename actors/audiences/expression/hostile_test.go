@@ -1,19 +1,18 @@
 package expression
 
 import (
+	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
-// Anybody who may read lists can send an expression. None takes long, and none ends the process.
-func TestHostileExpressions(t *testing.T) {
+func hostileExpressions() map[string]string {
 	repeat := func(part, between string) string {
 		return strings.TrimSuffix(strings.Repeat(part+between, maxLength/len(part+between)), between)
 	}
-	for name, text := range map[string]string{
+	return map[string]string{
 		"brackets":         strings.Repeat("(", 5000) + "true" + strings.Repeat(")", 4000),
 		"few brackets":     strings.Repeat("(", 90) + "spend > 1" + strings.Repeat(")", 90),
 		"negations":        strings.Repeat("!", 9000) + "true",
@@ -35,18 +34,37 @@ func TestHostileExpressions(t *testing.T) {
 		"infinity":         "spend / 0 > 1e308 * 1e308",
 		"too long":         strings.Repeat("spend > 1 && ", 100_000) + "true",
 		"mixed nesting":    strings.Repeat("(spend>1||visit_days_28<3&&", 350) + "true" + strings.Repeat(")", 350),
-	} {
+	}
+}
+
+// Anybody who may read lists can send an expression. None causes much work, and none ends the
+// process. Parser and compiler allocate at every step, so allocations measure their work.
+func TestHostileExpressions(t *testing.T) {
+	const maxAllocations = 200 * maxLength
+	for name, text := range hostileExpressions() {
 		t.Run(name, func(t *testing.T) {
-			began := time.Now()
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
 			e, err := Condition(text, AnyModel)
-			took := time.Since(began)
 			if err == nil {
 				var f Facts
 				_, _, _ = e.True(&f), e.Next(&f), e.Values(&f, nil)
 			} else {
 				require.Less(t, len(err.Error()), 1000)
 			}
-			require.Less(t, took, 5*time.Second)
+			runtime.ReadMemStats(&after)
+			t.Log(after.Mallocs-before.Mallocs, "allocations")
+			require.Less(t, after.Mallocs-before.Mallocs, uint64(maxAllocations))
+		})
+	}
+}
+
+func BenchmarkHostileExpressions(b *testing.B) {
+	for name, text := range hostileExpressions() {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				_, _ = Condition(text, AnyModel)
+			}
 		})
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/agnivade/levenshtein"
+
 	"footfall/behavior"
 	"footfall/behavior/value"
 )
@@ -188,7 +190,9 @@ func fixedNames() []string {
 
 // mistyped reports whether an unknown name is rather a mistake than the name of a model.
 func mistyped(name string) bool {
-	return slices.ContainsFunc(fixedNames(), func(n string) bool { return distance(strings.ToLower(name), n) <= max(1, len(name)/4) }) ||
+	return slices.ContainsFunc(fixedNames(), func(n string) bool {
+		return levenshtein.ComputeDistance(strings.ToLower(name), n) <= max(1, len(name)/4)
+	}) ||
 		slices.ContainsFunc(sinces[:], func(s sinceName) bool { return s.name == name })
 }
 
@@ -200,16 +204,13 @@ func nearest(name string, all []string) string {
 	}
 	var best []candidate
 	for _, n := range all {
-		d := distance(strings.ToLower(name), n)
+		d := levenshtein.ComputeDistance(strings.ToLower(name), n)
 		if d > max(1, len(name)/3) && (len(name) < 4 || !strings.Contains(n, strings.ToLower(name))) {
 			continue
 		}
-		i := len(best)
-		for i > 0 && best[i-1].distance > d {
-			i--
-		}
-		best = append(best[:i], append([]candidate{{n, d}}, best[i:]...)...)
+		best = append(best, candidate{n, d})
 	}
+	slices.SortStableFunc(best, func(a, b candidate) int { return cmp.Compare(a.distance, b.distance) })
 	names := make([]string, 0, 3)
 	for _, c := range best[:min(len(best), 3)] {
 		names = append(names, c.name)
@@ -222,25 +223,4 @@ func nearest(name string, all []string) string {
 	default:
 		return "; did you mean " + strings.Join(names[:len(names)-1], ", ") + " or " + names[len(names)-1] + "?"
 	}
-}
-
-// distance returns how many bytes have to be inserted, deleted or replaced to make b of a.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for k := range row {
-		row[k] = k
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for k := range len(b) {
-			cost := diagonal
-			if a[i] != b[k] {
-				cost++
-			}
-			diagonal = row[k+1]
-			row[k+1] = min(cost, diagonal+1, row[k]+1)
-		}
-	}
-	return row[len(b)]
 }

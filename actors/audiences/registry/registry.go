@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -54,10 +55,9 @@ type Config struct {
 	Store Store
 	// File is the path of a YAML file with audiences; empty for none.
 	File string
-	// Set receives the compiled audiences after each change, once Ready returns true.
-	Set   func(*audiences.Set)
-	Ready func(context.Context) bool
-	Now   func() time.Time
+	// Set receives the compiled audiences after each change.
+	Set func(*audiences.Set)
+	Now func() time.Time
 	// Registry exports metrics.
 	Registry prometheus.Registerer
 	Logger   *slog.Logger
@@ -76,8 +76,7 @@ type Registry struct {
 	content string     // of the file
 	file    []*footfallv1.Audience
 	saved   []messages.Document
-	inputs  string // tells whether something has changed since the last update
-	ready   bool
+	inputs  string                          // tells whether something has changed since the last update
 	rules   string                          // the rules that Set has received
 	good    map[string]*footfallv1.Audience // the last valid definition of each name
 	logged  map[string]string               // the last logged error of each source and name
@@ -87,17 +86,17 @@ type Registry struct {
 }
 
 // New returns a registry that has read nothing yet: see Sync.
-func New(c Config) (*Registry, error) {
+func New(c Config) *Registry {
 	r := &Registry{
 		Config: c, good: map[string]*footfallv1.Audience{}, logged: map[string]string{},
-		invalid: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		invalid: promauto.With(c.Registry).NewGaugeVec(prometheus.GaugeOpts{
 			Name: "footfall_audiences_invalid",
 			Help: "Definitions of audiences with an error, by source: file or saved. A file that cannot be read counts as one.",
 		}, []string{"source"}),
 	}
 	r.invalid.WithLabelValues(File)
 	r.invalid.WithLabelValues(Saved)
-	return r, c.Registry.Register(r.invalid)
+	return r
 }
 
 // Run reads file and store every second until ctx ends.
@@ -140,9 +139,8 @@ func (r *Registry) sync(ctx context.Context) (unread, err error) {
 	if !errors.Is(err, context.Canceled) {
 		r.report(Saved, err)
 	}
-	r.ready = r.ready || r.Ready(ctx)
 	var all strings.Builder
-	fmt.Fprint(&all, r.content, unread != nil, r.ready)
+	fmt.Fprint(&all, r.content, unread != nil)
 	for i := range r.saved {
 		fmt.Fprintf(&all, "\n%s %d", r.saved[i].Name, r.saved[i].Generation)
 	}
@@ -264,7 +262,7 @@ func (r *Registry) update(fileUnread bool) {
 	r.mu.Lock()
 	r.list = list
 	r.mu.Unlock()
-	if rules := all.String(); r.ready && r.rules != rules {
+	if rules := all.String(); r.rules != rules {
 		r.rules = rules
 		r.Logger.Info("audiences have changed", "audiences", len(list), "errors", len(errs))
 		r.Set(set)

@@ -28,8 +28,6 @@ type node struct {
 	set  *audiences.Set
 	sets int
 	reg  *prometheus.Registry
-	// upgrading: other members do not know audiences.
-	upgrading bool
 }
 
 // flaky is a store that cannot be read for a while.
@@ -47,12 +45,10 @@ func (f *flaky) Documents(ctx context.Context, kind messages.DocumentKind) ([]me
 
 func start(t *testing.T, store registry.Store, file string) *node {
 	n := &node{reg: prometheus.NewRegistry()}
-	var err error
-	n.Registry, err = registry.New(registry.Config{
+	n.Registry = registry.New(registry.Config{
 		Store: store, File: file, Now: func() time.Time { return time.Unix(1, 0) }, Registry: n.reg, Logger: slog.New(slog.DiscardHandler),
-		Set: func(s *audiences.Set) { n.set, n.sets = s, n.sets+1 }, Ready: func(context.Context) bool { return !n.upgrading },
+		Set: func(s *audiences.Set) { n.set, n.sets = s, n.sets+1 },
 	})
-	require.NoError(t, err)
 	return n
 }
 
@@ -178,21 +174,6 @@ func TestStoreIsAway(t *testing.T) {
 	away.err = errors.New("connection refused")
 	require.Error(t, n.Sync(t.Context()))
 	require.NotNil(t, n.Get("a"))
-}
-
-// TestUpgrade checks that the rules wait until all members of the cluster know audiences.
-func TestUpgrade(t *testing.T) {
-	n := start(t, openStore(t), "")
-	n.upgrading = true
-	require.NoError(t, n.Sync(t.Context()))
-	require.NotEmpty(t, n.List())
-	require.Nil(t, n.set)
-	n.upgrading = false
-	require.NoError(t, n.Sync(t.Context()))
-	require.NotNil(t, n.set)
-	n.upgrading = true
-	require.NoError(t, n.Delete(t.Context(), "overdue"))
-	require.Nil(t, n.set.Of(audiences.KeyOf("overdue")))
 }
 
 func TestTooManyAudiences(t *testing.T) {

@@ -9,7 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"footfall/internal/rabbitmq"
@@ -60,21 +62,12 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 			err = errors.Join(err, b.Close())
 		}
 	}()
-	metrics, err := rabbitmq.NewMetrics(o.Registry)
-	if err != nil {
-		return nil, err
-	}
-	bridgeMetrics, err := rabbitmq.NewBridgeMetrics(o.Registry)
-	if err != nil {
-		return nil, err
-	}
-	b.moved = prometheus.NewCounter(prometheus.CounterOpts{
+	with := promauto.With(o.Registry)
+	metrics, bridgeMetrics := rabbitmq.NewMetrics(o.Registry), rabbitmq.NewBridgeMetrics(o.Registry)
+	b.moved = with.NewCounter(prometheus.CounterOpts{
 		Name: "footfall_dead_letters_moved_total",
 		Help: "Dead letters of shards that were moved from the store to the queue.",
 	})
-	if err := o.Registry.Register(b.moved); err != nil {
-		return nil, err
-	}
 	topology := rabbitmq.Topology{Identity: o.Identity, Retention: o.Retention}
 	connection := rabbitmq.Options{URL: o.URL, Files: o.Files, Client: "footfall " + o.Node, Logger: o.Logger, Metrics: metrics}
 	b.log, err = retryWhileStarting(ctx, o.Logger, func() (*rabbitmq.Log, error) {
@@ -98,19 +91,19 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 	if b.bridge, err = rabbitmq.NewBridge(rabbitmq.BridgeOptions{Conn: b.conn, Topology: topology, Logger: o.Logger, Metrics: bridgeMetrics}); err != nil {
 		return nil, err
 	}
-	return b, errors.Join(
-		o.Registry.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "footfall_bridge_waiting_messages", Help: "Messages of the unsharded queue that no node has received yet.",
-		}, func() float64 {
-			waiting, _ := b.bridge.Backlog()
-			return float64(waiting)
-		})),
-		o.Registry.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "footfall_bridge_oldest_seconds", Help: "How long the oldest message of the unsharded queue has waited to be moved, whatever node has received it.",
-		}, func() float64 {
-			_, oldest := b.bridge.Backlog()
-			return oldest.Seconds()
-		})))
+	with.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "footfall_bridge_waiting_messages", Help: "Messages of the unsharded queue that no node has received yet.",
+	}, func() float64 {
+		waiting, _ := b.bridge.Backlog()
+		return float64(waiting)
+	})
+	with.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "footfall_bridge_oldest_seconds", Help: "How long the oldest message of the unsharded queue has waited to be moved, whatever node has received it.",
+	}, func() float64 {
+		_, oldest := b.bridge.Backlog()
+		return oldest.Seconds()
+	})
+	return b, nil
 }
 
 // bridgeHeartbeat lets another node take over the unsharded queue within four to six seconds after this one was suspended or cut off.
@@ -122,22 +115,23 @@ const startRetryPause = 500 * time.Millisecond
 // retryWhileStarting calls open until the broker has started or ctx ends. It returns all other
 // errors at once.
 func retryWhileStarting[T any](ctx context.Context, logger *slog.Logger, open func() (T, error)) (T, error) {
-	t := time.NewTicker(startRetryPause)
-	defer t.Stop()
-	for first := true; ; first = false {
+	var lastErr error
+	opened, err := backoff.Retry(ctx, func() (T, error) {
 		opened, err := open()
-		if !isStarting(err) {
-			return opened, err
+		if err != nil && !isStarting(err) {
+			lastErr = err
+			return opened, backoff.Permanent(err)
 		}
-		if first {
+		if err != nil && lastErr == nil {
 			logger.Warn("waiting for the broker", "reason", err)
 		}
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return opened, err
-		}
+		lastErr = err
+		return opened, err
+	}, backoff.WithBackOff(backoff.NewConstantBackOff(startRetryPause)), backoff.WithMaxElapsedTime(0))
+	if err != nil {
+		return opened, lastErr // it says more than the end of ctx
 	}
+	return opened, nil
 }
 
 // isStarting reports whether an error is typical of a broker that starts or stops: it does not

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Fault is an error in the value of one key.
-type Fault struct {
+// FieldError is an error in the value of one key.
+type FieldError struct {
 	// Key is the key's name in the file: "http.listen".
 	Key string
 	// Source is where the value is set: "footfall.yaml:3", "FOOTFALL_HTTP_LISTEN" or
@@ -15,25 +15,25 @@ type Fault struct {
 	Reason string
 }
 
-func (f Fault) String() string {
+func (f FieldError) String() string {
 	if f.Source == "" {
 		return f.Key + ": " + f.Reason
 	}
 	return fmt.Sprintf("%s (%s): %s", f.Key, f.Source, f.Reason)
 }
 
-// Faults is the error of an invalid configuration. It has at least one Fault.
-type Faults []Fault
+// FieldErrors is the error of an invalid configuration. It has at least one FieldError.
+type FieldErrors []FieldError
 
-func (f Faults) Error() string {
+func (f FieldErrors) Error() string {
 	if len(f) == 1 {
 		return "configuration: " + f[0].String()
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "configuration has %d faults:", len(f))
-	for _, fault := range f {
+	fmt.Fprintf(&b, "configuration has %d errors:", len(f))
+	for _, e := range f {
 		b.WriteString("\n  ")
-		b.WriteString(fault.String())
+		b.WriteString(e.String())
 	}
 	return b.String()
 }
