@@ -281,7 +281,6 @@ func TestBridge(t *testing.T) {
 	r := newBridgeTest(t, sharedBroker(t), 16)
 	reg := prometheus.NewRegistry()
 	b := r.bridge("bridge")
-	var err error
 	b.o.Metrics = NewBridgeMetrics(reg)
 	gen, p := &traffic{rng: rand.New(rand.NewPCG(1, 1)), customers: 100}, newPublished()
 	r.fill(p, gen, 1500)

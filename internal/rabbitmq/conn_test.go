@@ -176,7 +176,7 @@ func TestConnReconnects(t *testing.T) {
 	until(t, c, func() bool { return c.Err() != nil })
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err = c.Channel(ctx)
+	_, err := c.Channel(ctx)
 	require.ErrorIs(t, err, context.Canceled, "a channel waits while there is no connection")
 	waiting := make(chan error, 1)
 	go func() {
