@@ -16,7 +16,7 @@ plugins:
   - local: [go, tool, protoc-gen-openapiv2]
     out: messages
     strategy: all
-    exclude_types: [footfall.v1.NodeService, footfall.v1.FineTuneService]
+    exclude_types: [footfall.v1.NodeService]
     opt:
       - grpc_api_configuration=messages/http.yaml
       - allow_merge=true

@@ -36,7 +36,6 @@ stages:
         - training/segments.py
         - training/splits.py
         - training/table.py
-        - training/trainable.py
       params:
         - training/config.yaml: ["models.${key}", rows, seed, splits]
       outs:

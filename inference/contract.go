@@ -49,8 +49,6 @@ type Contract struct {
 	Evaluation  map[string]float64
 	TrainedWith TrainedWith
 	Created     time.Time
-	// Parent is the version from which this one was fine-tuned; 0 if there is none.
-	Parent int
 	// Files is the digest of the version's other files, "sha256:…"; it may be empty.
 	Files string
 }

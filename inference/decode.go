@@ -143,9 +143,6 @@ func (d *decoder) contract(n *yaml.Node) *Contract {
 		t.checkUnknown()
 	}
 	c.Created = m.time("created")
-	if m.has("parent") {
-		c.Parent = m.integer("parent", 1, math.MaxInt32)
-	}
 	if m.has("files") {
 		if c.Files = m.text("files"); c.Files != "" && !filesForm.MatchString(c.Files) {
 			m.fault("files", "%q is not a digest: write sha256: and 64 hexadecimal digits", c.Files)

@@ -2,7 +2,6 @@ package inference
 
 import (
 	"context"
-	"fmt"
 	"slices"
 )
 
@@ -25,30 +24,6 @@ type BackgroundLoader interface {
 type AcceleratorLister interface {
 	// Accelerators returns the names of devices that are faster than the processor: "GPU:0".
 	Accelerators(ctx context.Context) ([]string, error)
-}
-
-// Trainer is a session for training, with variables of its own: a serving session of the same version does not change. It belongs to one
-// goroutine.
-type Trainer interface {
-	// Session.Run uses the current variables.
-	Session
-	// Step takes one training step on rows with their labels, 0 or 1. It returns the mean log-loss of the rows before the step.
-	Step(in Batch, labels []float32, rate float32) (loss float32, err error)
-	// Save writes the model with the current variables into an empty directory: all files but model.yaml.
-	Save(dir string) error
-}
-
-// TrainerRunner is a [Runner] that can train models.
-type TrainerRunner interface {
-	// Trainer opens a version for training. It returns a [*NotTrainableError] if the model has no signatures for that.
-	Trainer(ctx context.Context, dir string, contract *Contract, device string) (Trainer, error)
-}
-
-// NotTrainableError reports a model that can't be fine-tuned.
-type NotTrainableError struct{ Model, Version, Reason string }
-
-func (e *NotTrainableError) Error() string {
-	return fmt.Sprintf("%s %s can't be fine-tuned: %s", e.Model, e.Version, e.Reason)
 }
 
 // Devices resolves the configured device names: "auto" or nothing means every accelerator, or [DefaultDevice] if there is none.

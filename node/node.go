@@ -273,7 +273,7 @@ func New(o Options) (_ *Node, err error) {
 	if err != nil {
 		return n, err
 	}
-	return n, errors.Join(n.registerFineTuning(o.Runner, reg), reg.Register(readiness{n}))
+	return n, reg.Register(readiness{n})
 }
 
 // lastSpans bounds the time in which a stopping node sends its remaining spans.

@@ -11,9 +11,7 @@ import (
 	"footfall/cluster"
 	"footfall/inference"
 	"footfall/inference/service"
-	"footfall/internal/learning/finetune"
 	"footfall/messages"
-	"footfall/messages/footfallv1"
 	"footfall/node/config"
 )
 
@@ -96,23 +94,4 @@ func (n *Node) meaning(model, version string) (m telemetry.Meaning) {
 		m.Segments, m.Probability = n.scoring.Meaning(model, version)
 	}
 	return m
-}
-
-// registerFineTuning serves fine-tuning on a node with devices.
-func (n *Node) registerFineTuning(runner inference.Runner, reg prometheus.Registerer) error {
-	if n.scoring == nil || !n.cfg.Roles.Has(config.RoleInference) {
-		return nil
-	}
-	m, err := finetune.NewMetrics(reg)
-	if err != nil {
-		return err
-	}
-	footfallv1.RegisterFineTuneServiceServer(n.api.GRPC, &finetune.Service{
-		Node: n.cfg.Name, Runner: runner, Publisher: n.scoring, QueuedRows: n.scoring.QueuedRows, Log: n.logger, Metrics: m,
-		Parent: func(ctx context.Context, model string) (p finetune.Parent, err error) {
-			p.Contract, p.Dir, p.Device, err = n.scoring.Champion(ctx, model)
-			return p, err
-		},
-	})
-	return nil
 }

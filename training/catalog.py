@@ -13,7 +13,6 @@ from sklearn.metrics import adjusted_rand_score, silhouette_score
 from training import measures, networks, segments, store
 from training.config import Model
 from training.table import Table, TableError
-from training.trainable import Trainable
 
 # The number of further clusterings, which show how much the segments depend on the seed.
 OTHER_SEEDS = 3
@@ -60,11 +59,8 @@ def fit(model: Model, train: Table, validate: Table, folder: Path, seed: int) ->
         if AWAY in model.inputs:
             features = [name for name in model.inputs if name != "sequence"]
             network = networks.extrapolate(network, features.index(AWAY), train.columns((AWAY,))[:, 0], labels)
-        logits, network = network, networks.probabilities(network)
-    if model.trainable:
-        Trainable(logits, "features").write(folder)
-    else:
-        store.export(network, folder)
+        network = networks.probabilities(network)
+    store.export(network, folder)
     store.check_export(folder, network, held_out)
     return facts
 

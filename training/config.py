@@ -51,7 +51,6 @@ class Model(_Section):
         inputs: `sequence` for the last ten shopping days, names of features, patterns such as `visit_rate_*`, and names
             with a leading `!` to leave out. By default all features.
         schedule: how the network is fitted.
-        trainable: whether nodes can fine-tune the model (see :mod:`training.trainable`).
         segments: number of segments.
     """
 
@@ -61,7 +60,6 @@ class Model(_Section):
     label: str = Field(pattern=r"_\d+d$")
     inputs: tuple[str, ...] = Field(("*",), min_length=1)
     schedule: Schedule = Schedule()
-    trainable: bool = False
     segments: int = Field(5, ge=2)
 
 

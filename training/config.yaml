@@ -26,7 +26,6 @@ models:
     label: purchase_7d
     inputs: ["*", "!campaign*", "!redemption*"]
     schedule: {epochs: 12, rate: 0.002, decay: 0.05}
-    trainable: true
 
   purchase_sequence:
     description: Probability that a customer buys within the seven days that follow, from the last ten shopping days.
@@ -39,13 +38,11 @@ models:
     label: churn_28d
     inputs: ["*", "!campaign*", "!redemption*"]
     schedule: {epochs: 12, rate: 0.002, decay: 0.05}
-    trainable: true
 
   redemption:
     description: Probability that a customer for whom a campaign runs redeems a coupon within the 28 days that follow.
     label: redeem_28d
     schedule: {epochs: 15, rate: 0.001, decay: 0.2, batch: 128}
-    trainable: true
 
   next_order_value:
     description: What a customer pays for the next order, if it comes within 28 days. Half of these orders cost more.

@@ -178,7 +178,7 @@ def _figure(value: float) -> float | int:
 
 def _code() -> str:
     """Returns the version of this code: that of the checkout, or of the program that has started the training."""
-    script = Path(__file__).parents[1] / "scripts" / "version.sh"
+    script = Path(__file__).parents[1] / "tools" / "scripts" / "version.sh"
     if version := os.environ.get("FOOTFALL_VERSION"):
         return version
     return (

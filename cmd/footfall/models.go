@@ -46,7 +46,7 @@ func (a *app) modelsCommand() *cobra.Command {
 		},
 	}
 	cmd.AddCommand(a.rollouts()...)
-	cmd.AddCommand(a.fineTuneCommand(), a.publishModelsCommand(), a.downloadModelCommand(), a.retrainCommand(), a.historyOfModelCommand())
+	cmd.AddCommand(a.publishModelsCommand(), a.downloadModelCommand(), a.retrainCommand(), a.historyOfModelCommand())
 	return cmd
 }
 

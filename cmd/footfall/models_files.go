@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -175,4 +176,25 @@ func (a *app) dialDevices(ctx context.Context) (*client, error) {
 	}
 	a.node = sameScheme(a.node, members[i].GetGrpcAddress())
 	return a.dial()
+}
+
+// trafficOf returns the share of the customers that a version serves. Nodes start canaries
+// themselves if they are configured to.
+func trafficOf(models []*footfallv1.Model, model, version string) float64 {
+	for _, m := range models {
+		for _, v := range m.GetVersions() {
+			if m.GetName() == model && v.GetVersion() == version {
+				return v.GetTraffic()
+			}
+		}
+	}
+	return 0
+}
+
+// sameScheme adds the scheme of node, http:// or https://, to the address of another node.
+func sameScheme(node, address string) string {
+	if i := strings.Index(node, "://"); i >= 0 {
+		return node[:i+3] + address
+	}
+	return address
 }

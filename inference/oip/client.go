@@ -43,9 +43,6 @@ type metadata struct {
 	versions []string
 }
 
-// firstFeatures is the number of features that nodes of earlier versions know. Their models read these in order, and name none.
-const firstFeatures = 10
-
 // maxRowsSent bounds the rows of a call: within the limits of every server, and enough for a batch.
 const maxRowsSent = 1024
 
@@ -138,7 +135,7 @@ func (c *Client) model(ctx context.Context, name, version string) (*metadata, er
 		return nil, fromStatus(err, name, version)
 	}
 	m = &metadata{versions: meta.GetVersions()}
-	features := inference.Columns(inference.Features)[:firstFeatures]
+	features := inference.Columns(inference.Features) // the default for a model that names none
 	if names := meta.GetProperties()[inference.Features]; names != "" {
 		features = strings.Split(names, ",")
 		if version == "" && len(m.versions) > 0 {

@@ -3,6 +3,7 @@ package oip
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"math"
 	"sync"
 	"testing"
@@ -149,9 +150,10 @@ func TestClientOfOtherServers(t *testing.T) {
 	f := &foreign{}
 	conn := dial(t, f)
 	c := NewClient(conn)
+	width := inference.Width(inference.Features) // a model that names no features reads all
 	meta := func() *pb.ModelMetadataResponse {
 		return &pb.ModelMetadataResponse{
-			Name: "m", Versions: []string{"7"}, Inputs: []*pb.ModelMetadataResponse_TensorMetadata{tensorOf("features", "FP32", -1, 10)},
+			Name: "m", Versions: []string{"7"}, Inputs: []*pb.ModelMetadataResponse_TensorMetadata{tensorOf("features", "FP32", -1, int64(width))},
 			Outputs: []*pb.ModelMetadataResponse_TensorMetadata{tensorOf("y", "FP64", -1)},
 		}
 	}
@@ -206,10 +208,10 @@ func TestClientOfOtherServers(t *testing.T) {
 	}
 
 	for want, change := range map[string]func(*pb.ModelMetadataResponse){
-		`its input is "images", but rows have features and sequence`: func(m *pb.ModelMetadataResponse) { m.Inputs[0].Name = "images" },
-		`its features is FP16 [-1 10], but rows are FP32 [-1 10]`:    func(m *pb.ModelMetadataResponse) { m.Inputs[0].Datatype = "FP16" },
-		`its features is FP32 [-1 9], but rows are FP32 [-1 10]`:     func(m *pb.ModelMetadataResponse) { m.Inputs[0].Shape[1] = 9 },
-		`it has 0 inputs and 1 outputs`:                              func(m *pb.ModelMetadataResponse) { m.Inputs = nil },
+		`its input is "images", but rows have features and sequence`:                     func(m *pb.ModelMetadataResponse) { m.Inputs[0].Name = "images" },
+		fmt.Sprintf("its features is FP16 [-1 %d], but rows are FP32 [-1 %[1]d]", width): func(m *pb.ModelMetadataResponse) { m.Inputs[0].Datatype = "FP16" },
+		fmt.Sprintf("its features is FP32 [-1 9], but rows are FP32 [-1 %d]", width):     func(m *pb.ModelMetadataResponse) { m.Inputs[0].Shape[1] = 9 },
+		`it has 0 inputs and 1 outputs`:                                                  func(m *pb.ModelMetadataResponse) { m.Inputs = nil },
 		`it has 1 inputs and 2 outputs`: func(m *pb.ModelMetadataResponse) {
 			m.Outputs = append(m.Outputs, m.Outputs[0])
 		},
@@ -222,7 +224,7 @@ func TestClientOfOtherServers(t *testing.T) {
 	}
 }
 
-// A model may read any features. Servers of earlier versions name none: their models read the first ten.
+// A model may read any features.
 func TestClientPicksFeatures(t *testing.T) {
 	other := contract("dense", 4, inference.Probability, inference.Features)
 	other.Inputs[0].Shape, other.Inputs[0].Features = []int{-1, 3}, []string{"log_away", "recency_days", "overdue"}

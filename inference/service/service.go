@@ -10,7 +10,6 @@
 package service
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -393,33 +392,4 @@ func (s *Service) Files(ctx context.Context, model, version string) (dir string,
 		return "", &rollout.UnknownError{Model: model, Version: version}
 	}
 	return s.models.Fetch(ctx, model, v)
-}
-
-// Champion returns the serving version of a model with its local directory, and the least loaded device. The error is a
-// [*inference.NotServingError] if there is none.
-func (s *Service) Champion(ctx context.Context, model string) (c *inference.Contract, dir, device string, err error) {
-	none := &inference.NotServingError{Model: model}
-	p := s.pool.Load()
-	if p == nil {
-		return nil, "", "", none
-	}
-	v, ok := s.models.Registry().Version(model, p.Champion(model))
-	devices := slices.DeleteFunc(p.Status(), func(d inference.DeviceStatus) bool { return d.State != inference.DeviceServing })
-	if !ok || len(devices) == 0 {
-		return nil, "", "", none
-	}
-	if dir, err = s.models.Fetch(ctx, model, v); err != nil {
-		return nil, "", "", err
-	}
-	return v.Contract, dir, slices.MinFunc(devices, func(a, b inference.DeviceStatus) int { return cmp.Compare(a.Load, b.Load) }).Name, nil
-}
-
-// QueuedRows returns the number of rows that wait or run on the devices of this node.
-func (s *Service) QueuedRows() (rows int) {
-	if p := s.pool.Load(); p != nil {
-		for _, d := range p.Status() {
-			rows += d.Load
-		}
-	}
-	return rows
 }

@@ -62,9 +62,12 @@ func TestLoadAside(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-// prune removes training and saving, and keeps the operations for scores and variables.
+// prune removes other signatures and saving, and keeps the operations for scores and variables. This
+// test model also has the signatures train and save.
 func TestPrune(t *testing.T) {
-	dir, c := served(t, "purchase_prediction")
+	dir := filepath.Join("..", "testdata", "models", "purchase_prediction", "1")
+	c, err := inference.ReadContract(dir)
+	require.NoError(t, err)
 	_, g, err := readSavedModel(dir)
 	require.NoError(t, err)
 	s, err := bind(g, c)

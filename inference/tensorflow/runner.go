@@ -24,7 +24,7 @@ func (r *Runner) Version() string { return "TensorFlow " + tf.Version() }
 
 // Load implements [inference.Runner]. Devices are "CPU:0" and so on.
 func (r *Runner) Load(ctx context.Context, dir string, c *inference.Contract, device string) (inference.Session, error) {
-	s, err := r.load(ctx, dir, c, device, false, nil)
+	s, err := r.load(ctx, dir, c, device, false)
 	if err != nil {
 		return nil, fmt.Errorf("tensorflow: %w", err)
 	}
@@ -33,17 +33,15 @@ func (r *Runner) Load(ctx context.Context, dir string, c *inference.Contract, de
 
 // LoadInBackground implements [inference.BackgroundLoader].
 func (r *Runner) LoadInBackground(ctx context.Context, dir string, c *inference.Contract, device string) (inference.Session, func(serving bool), error) {
-	s, err := r.load(ctx, dir, c, device, true, nil)
+	s, err := r.load(ctx, dir, c, device, true)
 	if err != nil {
 		return nil, nil, fmt.Errorf("tensorflow: %w", err)
 	}
 	return s, func(serving bool) { s.background.Store(!serving) }, nil
 }
 
-// load opens a session. bindMore, if set, finds further tensors in the graph.
-func (r *Runner) load(ctx context.Context, dir string, c *inference.Contract, device string, background bool,
-	bindMore func(*pb.MetaGraphDef, *inference.Contract, *session) error,
-) (*session, error) {
+// load opens a session.
+func (r *Runner) load(ctx context.Context, dir string, c *inference.Contract, device string, background bool) (*session, error) {
 	config, err := r.config(device)
 	if err != nil {
 		return nil, err
@@ -59,11 +57,7 @@ func (r *Runner) load(ctx context.Context, dir string, c *inference.Contract, de
 	if err != nil {
 		return nil, err
 	}
-	if bindMore == nil {
-		prune(graph, s)
-	} else if err := bindMore(graph, c, s); err != nil {
-		return nil, err
-	}
+	prune(graph, s)
 	s.background.Store(background)
 	pin(graph, "/device:"+device)
 

@@ -90,9 +90,6 @@ trained_with:
 # UTC, RFC 3339.
 created: 2026-01-31T12:00:00Z
 
-# Optional: the version from which this one was fine-tuned. Then data and evaluation describe the fine-tuning.
-# parent: 1
-
 # Optional in a directory, required in an object store: the digest of all other files, so that incomplete versions are not loaded. It is
 # sha256: with the output of this command in the directory of the version:
 #   find . -type f ! -name model.yaml ! -path '*/.*' -printf '%P\n' | LC_ALL=C sort | xargs sha256sum | sha256sum

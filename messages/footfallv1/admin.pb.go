@@ -4180,7 +4180,10 @@ type ListWarehouseFilesResponse struct {
 	// In order of path.
 	Files []*WarehouseFile `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
 	// Shards whose owner did not answer: their rows may be missing.
-	Missing       []uint32 `protobuf:"varint,3,rep,packed,name=missing,proto3" json:"missing,omitempty"`
+	Missing []uint32 `protobuf:"varint,3,rep,packed,name=missing,proto3" json:"missing,omitempty"`
+	// The URL that opens the warehouse, with options such as endpoint and region but without
+	// credentials. It is empty if the warehouse is a directory.
+	Url           string `protobuf:"bytes,4,opt,name=url,proto3" json:"url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4234,6 +4237,13 @@ func (x *ListWarehouseFilesResponse) GetMissing() []uint32 {
 		return x.Missing
 	}
 	return nil
+}
+
+func (x *ListWarehouseFilesResponse) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
 }
 
 // WarehouseFile is a committed file of the warehouse.
@@ -4910,11 +4920,12 @@ const file_footfall_v1_admin_proto_rawDesc = "" +
 	"\x06result\x18\x01 \x01(\v2\x1b.footfall.v1.TrainingResultR\x06result\"\x18\n" +
 	"\x16ReportTrainingResponse\"1\n" +
 	"\x19ListWarehouseFilesRequest\x12\x14\n" +
-	"\x05table\x18\x01 \x01(\tR\x05table\"\x84\x01\n" +
+	"\x05table\x18\x01 \x01(\tR\x05table\"\x96\x01\n" +
 	"\x1aListWarehouseFilesResponse\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x120\n" +
 	"\x05files\x18\x02 \x03(\v2\x1a.footfall.v1.WarehouseFileR\x05files\x12\x18\n" +
-	"\amissing\x18\x03 \x03(\rR\amissing\"y\n" +
+	"\amissing\x18\x03 \x03(\rR\amissing\x12\x10\n" +
+	"\x03url\x18\x04 \x01(\tR\x03url\"y\n" +
 	"\rWarehouseFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12\x14\n" +

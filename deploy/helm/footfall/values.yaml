@@ -147,7 +147,7 @@ training:
   extraVolumeMounts: []
 
 # Size limits of a pod's temporary volumes. Kubernetes evicts a pod that exceeds them. data caches models of an object
-# store, up to models.cache_size (4GiB); tmp is for fine-tuning.
+# store, up to models.cache_size (4GiB); tmp holds models while they are uploaded or loaded.
 scratch:
   data: 6Gi
   tmp: 2Gi

@@ -62,8 +62,6 @@ var methods = map[string]Role{
 	"/footfall.v1.AdminService/FixDeadLetter":      Operate,
 	"/footfall.v1.AdminService/DropDeadLetters":    Operate,
 
-	"/footfall.v1.FineTuneService/FineTune": Operate,
-
 	"/footfall.v1.NodeService/NoteRejected":    Node,
 	"/footfall.v1.NodeService/GetLogRules":     Node,
 	"/footfall.v1.NodeService/PrepareShard":    Node,

@@ -3,8 +3,7 @@
 //
 // [Features] exports a [History] such as a data set or a warehouse. It uses
 // [behavior.Apply], the code that serves customers, so that models are trained on the features that they see in
-// production. [Summaries] returns the lifetime totals for models of customer lifetime value, and [Reader] reads
-// exported rows for fine-tuning.
+// production. [Summaries] returns the lifetime totals for models of customer lifetime value.
 //
 // The features of a day are those of its last millisecond. One millisecond later it is the next day, and all
 // windows of calendar days would have moved.

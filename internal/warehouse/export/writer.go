@@ -128,8 +128,12 @@ func field(v parquet.Value) string {
 		return string(v.ByteArray())
 	case v.Kind() == parquet.Float:
 		return strconv.FormatFloat(float64(v.Float()), 'g', -1, 32)
-	default:
-		return number(numberOf(v))
+	case v.Kind() == parquet.Double:
+		return number(v.Double())
+	case v.Kind() == parquet.Int32:
+		return number(float64(v.Int32()))
+	default: // Int64, or Boolean as 0 or 1
+		return number(float64(v.Int64()))
 	}
 }
 

@@ -135,4 +135,4 @@ trained_with:
   tensorflow: 2.21.0
   seed: 7
 created: 2026-12-24T12:35:26Z
-files: sha256:816fc5807df7d25aa8f98b62397e8ad9ec92ec32961e370cd3d0f7f61acd09d0
+files: sha256:6ddffe6725b9bc97249e4798a3247deda8a1a2e9e89503711e7fa1539cc4ea56
