@@ -52,6 +52,8 @@ type warehouseFiles struct{ *warehouse.Writer }
 
 func (w warehouseFiles) Location() string { return w.Warehouse.Location() }
 
+func (w warehouseFiles) URL() string { return w.Warehouse.URL() }
+
 func (w warehouseFiles) Files() (out []*footfallv1.WarehouseFile, shards []int) {
 	files, shards := w.Writer.Files()
 	for _, f := range files {

@@ -43,8 +43,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         description="Export features from a warehouse with Spark. Other options go to 'footfall features'."
     )
-    parser.add_argument("warehouse", help="folder of the warehouse, as all executors see it")
-    parser.add_argument("out", help="folder for the features, likewise; one file for each part")
+    parser.add_argument("warehouse", help="URL of the warehouse, or its folder as all executors see it")
+    parser.add_argument("out", help="shared folder for the features; one file for each part")
     parser.add_argument(
         "--parts",
         type=int,

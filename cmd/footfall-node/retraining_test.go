@@ -52,7 +52,7 @@ type trainedShop struct {
 
 const trainedModel = "purchase_prediction"
 
-func openShop(t *testing.T, customers func(id string) bool) *trainedShop {
+func openShop(t *testing.T, customers func(id string) bool, configure ...func(*config.Config)) *trainedShop {
 	t.Helper()
 	d := datasetstest.Open(t, "completejourney")
 	s := &trainedShop{t: t, calendar: behavior.NewCalendar(d.Location), timezone: d.Location.String(), dir: t.TempDir()}
@@ -73,6 +73,9 @@ func openShop(t *testing.T, customers func(id string) bool) *trainedShop {
 	c.HTTPListen, c.GRPCListen = "127.0.0.1:0", "127.0.0.1:0"
 	c.LogDir, c.LogBroker, c.StoreDir, c.ModelsDir = "", broker.URL(), filepath.Join(s.dir, "store"), filepath.Join(s.dir, "models")
 	c.ModelsWatch, c.WarehouseInterval = 100*time.Millisecond, 100*time.Millisecond
+	for _, change := range configure {
+		change(c)
+	}
 	runner, err := tensorflow.New(tensorflow.Options{})
 	require.NoError(t, err)
 	n, err := node.New(node.Options{

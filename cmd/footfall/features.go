@@ -1,11 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"strconv"
 	"strings"
@@ -176,15 +176,9 @@ func (a *app) featuresOfNode(ctx context.Context, c *client, f *featuresFlags) e
 	if err != nil {
 		return err
 	}
-	location := list.GetLocation()
-	if u, err := url.Parse(location); err == nil && u.Host != "" {
-		// The node does not send its credentials and options: this machine needs its own.
-		prefix := strings.TrimPrefix(u.Path, "/")
-		if u.Path = ""; prefix != "" {
-			u.RawQuery = url.Values{"prefix": {prefix + "/"}}.Encode()
-		}
-		location = u.String()
-	} else if info, err := os.Stat(location); err != nil || !info.IsDir() {
+	// The node sends the options of an object store, but no credentials: this machine needs its own.
+	location := cmp.Or(list.GetUrl(), list.GetLocation())
+	if info, err := os.Stat(location); list.GetUrl() == "" && (err != nil || !info.IsDir()) {
 		return fmt.Errorf("the warehouse of the node at %s is its folder %s, which this machine does not have: run the command there, or name a copy as the source", a.node, location)
 	}
 	f.timezone, f.currency = cluster.GetTimezone(), cluster.GetCurrency()

@@ -14,11 +14,10 @@ import (
 	"time"
 
 	"gocloud.dev/blob"
-	_ "gocloud.dev/blob/memblob" // for tests
 	"gocloud.dev/gcerrors"
 
 	"footfall/inference"
-	"footfall/messages/redact"
+	"footfall/store/objectstore"
 )
 
 // claimFile reserves a version number for a publisher.
@@ -34,7 +33,7 @@ const (
 // bucket is the source of an object store.
 type bucket struct {
 	*blob.Bucket
-	location string
+	location string // for error messages
 	versions int
 	cache    *cache
 }
@@ -45,11 +44,14 @@ func newBucket(ctx context.Context, location string, o Options) (*bucket, error)
 	}
 	b := &bucket{Bucket: o.Bucket, location: location, versions: o.Versions}
 	if b.Bucket == nil {
-		opened, err := blob.OpenBucket(ctx, location)
+		u, err := objectstore.Parse(location)
 		if err != nil {
-			return nil, fmt.Errorf("models: %s: %w", redact.URL(location), redact.Error(err, location))
+			return nil, fmt.Errorf("models: %w", err)
 		}
-		b.Bucket = opened
+		if b.Bucket, err = u.Open(ctx); err != nil {
+			return nil, fmt.Errorf("models: %w", err)
+		}
+		b.location = u.String()
 	}
 	var err error
 	if b.cache, err = newCache(o.Cache, o.CacheBytes); err != nil {
@@ -77,7 +79,7 @@ type object struct {
 func (b *bucket) list(ctx context.Context, before *inference.Registry, keep func(model, version string) bool) (*inference.Registry, error) {
 	found, err := b.objects(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("models: %s: %w", redact.URL(b.location), redact.Error(err, b.location))
+		return nil, fmt.Errorf("models: %s: %w", b.location, err)
 	}
 	var models []inference.Model
 	for _, name := range sortedKeys(found) {
@@ -89,7 +91,7 @@ func (b *bucket) list(ctx context.Context, before *inference.Registry, keep func
 			}
 			v, err := b.version(ctx, before, name, l)
 			if err != nil {
-				return nil, fmt.Errorf("models: %s: %s %s: %w", redact.URL(b.location), name, l.name, redact.Error(err, b.location))
+				return nil, fmt.Errorf("models: %s: %s %s: %w", b.location, name, l.name, err)
 			}
 			if v != nil {
 				m.Versions = append(m.Versions, *v)

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 
 	"gocloud.dev/blob"
 
 	"footfall/inference"
+	"footfall/store/objectstore"
 )
 
 // Options configure a store. All have defaults.
@@ -50,12 +50,12 @@ type Store struct {
 	err      error
 }
 
-// Open prepares a store: a directory ("file:./models", or a path) or an object store ("s3://bucket?region=…", "gs://bucket",
-// "azblob://container", optionally with "prefix=models/"). It reads nothing yet: see Refresh.
+// Open prepares a store: a directory ("file:./models", or a path) or the URL of an object store
+// (see [objectstore.Parse]). It reads nothing yet: see Refresh.
 func Open(ctx context.Context, location string, o Options) (*Store, error) {
 	o.complete()
 	s := &Store{registry: inference.NewRegistry(nil), keep: func(string, string) bool { return false }}
-	if scheme, _, found := strings.Cut(location, ":"); o.Bucket == nil && (!found || scheme == "file") {
+	if o.Bucket == nil && !objectstore.IsURL(location) {
 		dir, err := inference.Directory(location)
 		if err != nil {
 			return nil, err

@@ -18,6 +18,8 @@ type Warehouse interface {
 	Files() (files []*footfallv1.WarehouseFile, shards []int)
 	// Location is a directory or the URL of an object store.
 	Location() string
+	// URL opens the object store from another machine; it is empty for a directory.
+	URL() string
 }
 
 // ListWarehouseFiles implements the gRPC service.
@@ -26,7 +28,7 @@ func (s *Admin) ListWarehouseFiles(ctx context.Context, r *footfallv1.ListWareho
 		return nil, status.Error(codes.FailedPrecondition, "there is no warehouse: warehouse.url is empty")
 	}
 	files, shards := s.warehouse.Files()
-	out := &footfallv1.ListWarehouseFilesResponse{Location: s.warehouse.Location(), Files: files}
+	out := &footfallv1.ListWarehouseFilesResponse{Location: s.warehouse.Location(), Url: s.warehouse.URL(), Files: files}
 	for shard := range uint32(s.id.Shards) {
 		if !slices.Contains(shards, int(shard)) {
 			out.Missing = append(out.Missing, shard)

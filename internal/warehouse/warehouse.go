@@ -8,24 +8,23 @@ import (
 	"io"
 	"io/fs"
 	"math"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"gocloud.dev/blob"
 	"gocloud.dev/gcerrors"
 	"golang.org/x/sys/unix"
 
 	"footfall/inference"
-	"footfall/messages/redact"
+	"footfall/store/objectstore"
 )
 
 // Warehouse is the folder or object store with the files of all tables.
 type Warehouse struct {
 	files    files
 	location string
+	url string
 }
 
 // files is a folder or an object store. Paths have slashes.
@@ -48,31 +47,33 @@ type content interface {
 	io.Closer
 }
 
-// Open opens a warehouse: a directory ("file:./data/warehouse", or a path), which is created if it is missing, or an object store
-// ("s3://bucket?region=…&prefix=footfall/", "gs://bucket", "azblob://container").
+// Open opens a warehouse: a directory ("file:./data/warehouse", or a path), which is created if it
+// is missing, or the URL of an object store (see [objectstore.Parse]).
 func Open(ctx context.Context, location string) (*Warehouse, error) {
-	if scheme, _, found := strings.Cut(location, ":"); !found || scheme == "file" {
+	if !objectstore.IsURL(location) {
 		dir, err := inference.Directory(location)
 		if err != nil {
 			return nil, err
 		}
 		dir, err = filepath.Abs(dir)
-		return &Warehouse{folder(dir), dir}, err
+		return &Warehouse{files: folder(dir), location: dir}, err
 	}
-	u, err := url.Parse(location)
-	if err != nil || redact.CheckURL(location) != nil {
-		return nil, errors.New("warehouse: warehouse.url is not a URL") // it may have secrets
-	}
-	shown := strings.TrimSuffix(u.Scheme+"://"+u.Host+"/"+u.Query().Get("prefix"), "/")
-	b, err := blob.OpenBucket(ctx, location)
+	u, err := objectstore.Parse(location)
 	if err != nil {
-		return nil, fmt.Errorf("warehouse: %s: %w", shown, redact.Error(err, location))
+		return nil, fmt.Errorf("warehouse: %w", err)
 	}
-	return &Warehouse{bucket{b}, shown}, nil
+	b, err := u.Open(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("warehouse: %w", err)
+	}
+	return &Warehouse{files: bucket{b}, location: u.String(), url: u.Portable()}, nil
 }
 
-// Location is what stands before the paths of files: a directory, or the URL of an object store with its prefix.
+// Location returns the base of all file paths: a directory, or an object store's URL without options.
 func (w *Warehouse) Location() string { return w.location }
+
+// URL returns the URL with which another machine opens the warehouse, or "" for a directory.
+func (w *Warehouse) URL() string { return w.url }
 
 // Close closes the connections.
 func (w *Warehouse) Close() error { return w.files.Close() }

@@ -50,7 +50,7 @@ run_suite() {
 	cluster) go_test -skip TestLeasesOnBusyMachine $(column 2 cluster) ;;
 	leases) go_test -run TestLeasesOnBusyMachine $(column 2 cluster) ;;
 	chaos) FOOTFALL_CHAOS_ROUNDS=20 go_test $(column 2 chaos) ;;
-	models) make oip-client && go_test $(column 2 models) ;;
+	models) make oip-client && tools/scripts/seaweedfs.sh && go_test $(column 2 models) ;;
 	training) make lab test-python ;;
 	commands) make spark && go_test $(column 2 commands) ;;
 	trackers) make tracker-sdks-all && go_test $(column 2 trackers) ;;

@@ -700,6 +700,8 @@ spec:
     metadata:
       labels: *labels
     spec:
+      # The nodes' account, so that a workload identity for the object store also applies to workers.
+      serviceAccountName: shop-footfall
       automountServiceAccountToken: false
       enableServiceLinks: false
       imagePullSecrets: 

@@ -18,6 +18,8 @@ spec:
     metadata:
       labels: *labels
     spec:
+      # The nodes' account, so that a workload identity for the object store also applies to workers.
+      serviceAccountName: {{ include "footfall.fullname" . }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       {{- with .Values.imagePullSecrets }}
