@@ -31,48 +31,48 @@ const (
 
 // Contract describes a version of a model: model.yaml.
 type Contract struct {
-	Name        string
-	Version     int
-	Description string
+	Name        string `yaml:"name"`
+	Version     int    `yaml:"version"`
+	Description string `yaml:"description"`
 	// Signature is the signature of the SavedModel to run.
-	Signature string
-	Inputs    []Input
+	Signature string  `yaml:"signature"`
+	Inputs    []Input `yaml:"inputs"`
 	// Outputs has one element.
-	Outputs []Output
+	Outputs []Output `yaml:"outputs"`
 	// Segments is set if the output is a segment.
-	Segments []Segment
+	Segments []Segment `yaml:"segments"`
 	// Bins has the distribution of the training rows, for some or all features.
-	Bins []Bins
+	Bins []Bins `yaml:"-"`
 	// Baseline overrides the medians of Bins in explanations: see [Contract.BaselineOf].
-	Baseline    map[string]float32
-	Data        Data
-	Evaluation  map[string]float64
-	TrainedWith TrainedWith
-	Created     time.Time
+	Baseline    map[string]float32 `yaml:"baseline"`
+	Data        Data               `yaml:"data"`
+	Evaluation  map[string]float64 `yaml:"evaluation"`
+	TrainedWith TrainedWith        `yaml:"trained_with"`
+	Created     time.Time          `yaml:"created"`
 	// Files is the digest of the version's other files, "sha256:…"; it may be empty.
-	Files string
+	Files string `yaml:"files"`
 }
 
 // Input is an input matrix of a model.
 type Input struct {
 	// Name is [Features] or [Sequence].
-	Name string
+	Name string `yaml:"name"`
 	// Tensor is the key of the input in the signature.
-	Tensor string
+	Tensor string `yaml:"tensor"`
 	// Shape begins with -1 for the rows.
-	Shape []int
+	Shape []int `yaml:"shape"`
 	// Features names the last dimension, in order.
-	Features []string
+	Features []string `yaml:"features"`
 }
 
 // Output is the output of a model: one value for each row.
 type Output struct {
-	Name string
+	Name string `yaml:"name"`
 	// Tensor is the key of the output in the signature.
-	Tensor string
+	Tensor string `yaml:"tensor"`
 	// Shape is [-1] or [-1, 1].
-	Shape []int
-	Kind  Kind
+	Shape []int `yaml:"shape"`
+	Kind  Kind  `yaml:"kind"`
 }
 
 var horizonForm = regexp.MustCompile(`_([0-9]{1,3})d$`)
@@ -89,37 +89,38 @@ func (o *Output) Horizon() int32 {
 
 // Segment is a group of customers in a segmentation.
 type Segment struct {
-	ID          int
-	Name        string
-	Description string
+	ID          int    `yaml:"id"`
+	Name        string `yaml:"name"`
+	Description string `yaml:"description"`
 }
 
 // Bins is the distribution of one feature over the training rows. Bin i has the values v with Edges[i-1] < v ≤ Edges[i]; the first bin has
 // no lower bound, the last no upper one.
 type Bins struct {
-	Feature string
+	Feature string `yaml:"-"`
 	// Edges are strictly increasing.
-	Edges []float32
+	Edges []float32 `yaml:"edges"`
 	// Shares has the share of rows in each bin; they add up to 1.
-	Shares []float64
+	Shares []float64 `yaml:"shares"`
 }
 
 // Data identifies the training data of a model.
 type Data struct {
-	Source string
+	Source string `yaml:"source"`
 	// Digest is the digest of the training rows: "sha256:…".
-	Digest string
-	Rows   int
+	Digest string `yaml:"digest"`
+	Rows   int    `yaml:"rows"`
 	// Days are the first and last day of the training rows.
-	Days [2]int
+	Days [2]int `yaml:"days"`
 }
 
 // TrainedWith names the tools that made a model.
 type TrainedWith struct {
-	Keras, TensorFlow string
-	Seed              int
+	Keras      string `yaml:"keras"`
+	TensorFlow string `yaml:"tensorflow"`
+	Seed       int    `yaml:"seed"`
 	// Code is the version of Footfall whose package training made the model. It may be empty.
-	Code string
+	Code string `yaml:"code"`
 }
 
 // Segment returns the segment of a score.
@@ -135,16 +136,16 @@ func (c *Contract) Segment(value float32) (Segment, bool) {
 // VersionString returns the version as in scores and metrics.
 func (c *Contract) VersionString() string { return strconv.Itoa(c.Version) }
 
-// Fault is one error in a contract.
-type Fault struct {
+// FieldError is one validation error in a contract.
+type FieldError struct {
 	// Key is the path of the key: "inputs[0].shape"; empty for the whole document.
 	Key string
-	// Line is the line of the key, 0 if it is missing.
+	// Line is the line of the key in model.yaml, or 0 if it is unknown.
 	Line   int
 	Reason string
 }
 
-func (f Fault) String() string {
+func (f FieldError) String() string {
 	s := f.Reason
 	if f.Key != "" {
 		s = f.Key + ": " + s
@@ -155,12 +156,12 @@ func (f Fault) String() string {
 	return s
 }
 
-// ContractError lists all faults of a contract.
-type ContractError struct{ Faults []Fault }
+// ContractError lists all validation errors of a contract.
+type ContractError struct{ Fields []FieldError }
 
 func (e *ContractError) Error() string {
-	lines := make([]string, len(e.Faults))
-	for i, f := range e.Faults {
+	lines := make([]string, len(e.Fields))
+	for i, f := range e.Fields {
 		lines[i] = f.String()
 	}
 	return "model.yaml: " + strings.Join(lines, "; ")

@@ -12,7 +12,7 @@
 //	                        model.yaml
 //
 // model.yaml is a [Contract]: the inputs and their order, the output, the distribution of the training data, and the quality of the model.
-// It is read strictly, and every fault is reported with its key; testdata/model.yaml explains all keys. A [Registry] lists the versions of a
+// It is validated against model.schema.json, and every error is reported with its key; testdata/model.yaml explains all keys. A [Registry] lists the versions of a
 // directory. Package rollout decides which of them serve, by default the highest version that loads. A version that does not load is
 // reported as failed and does not affect others.
 //

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -74,6 +75,9 @@ func (r *Registry) Refresh() (*Registry, error) {
 	}
 	return next, nil
 }
+
+// nameForm is the schema's pattern for names, which become directories and metric labels.
+var nameForm = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
 
 // ValidName reports whether a model may have a name.
 func ValidName(name string) bool { return nameForm.MatchString(name) }
@@ -218,7 +222,7 @@ func ReadContract(dir string) (*Contract, error) {
 	case err != nil:
 		return nil, err
 	case info.Size() > maxContract:
-		return nil, &ContractError{Faults: []Fault{{Reason: fmt.Sprintf("is longer than %d bytes", maxContract)}}}
+		return nil, &ContractError{Fields: []FieldError{{Reason: fmt.Sprintf("is longer than %d bytes", maxContract)}}}
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {

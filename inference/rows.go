@@ -77,26 +77,26 @@ func (p Picker) Place(values []float32) []float32 {
 
 // Check compares a contract with its place in the models directory, and with the rows of customers. Errors are of type [*ContractError].
 func (c *Contract) Check(name string, version int) error {
-	var faults []Fault
+	var errs []FieldError
 	if c.Name != name {
-		faults = append(faults, Fault{Key: "name", Reason: fmt.Sprintf("is %q, but the folder is %q", c.Name, name)})
+		errs = append(errs, FieldError{Key: "name", Reason: fmt.Sprintf("is %q, but the folder is %q", c.Name, name)})
 	}
 	if c.Version != version {
-		faults = append(faults, Fault{Key: "version", Reason: fmt.Sprintf("is %d, but the folder is %d", c.Version, version)})
+		errs = append(errs, FieldError{Key: "version", Reason: fmt.Sprintf("is %d, but the folder is %d", c.Version, version)})
 	}
-	if faults = append(faults, c.checkInputs()...); len(faults) > 0 {
-		return &ContractError{Faults: faults}
+	if errs = append(errs, c.checkInputs()...); len(errs) > 0 {
+		return &ContractError{Fields: errs}
 	}
 	return nil
 }
 
-// checkInputs returns a fault for every input that rows of customers do not have.
-func (c *Contract) checkInputs() (faults []Fault) {
+// checkInputs returns an error for every input that rows of customers do not have.
+func (c *Contract) checkInputs() (errs []FieldError) {
 	for i, in := range c.Inputs {
 		key := fmt.Sprintf("inputs[%d]", i)
 		columns := behavior.SequenceNames[:]
 		if in.Name == Sequence && !slices.Equal(in.Shape, []int{-1, SequenceDays, len(columns)}) {
-			faults = append(faults, Fault{Key: key + ".shape", Reason: fmt.Sprintf("is %v, but a sequence is [-1 %d %d]", in.Shape, SequenceDays, len(columns))})
+			errs = append(errs, FieldError{Key: key + ".shape", Reason: fmt.Sprintf("is %v, but a sequence is [-1 %d %d]", in.Shape, SequenceDays, len(columns))})
 			continue
 		}
 		for j, name := range in.Features {
@@ -109,9 +109,9 @@ func (c *Contract) checkInputs() (faults []Fault) {
 				}
 			}
 			if reason != "" {
-				faults = append(faults, Fault{Key: fmt.Sprintf("%s.features[%d]", key, j), Reason: reason})
+				errs = append(errs, FieldError{Key: fmt.Sprintf("%s.features[%d]", key, j), Reason: reason})
 			}
 		}
 	}
-	return faults
+	return errs
 }

@@ -1,5 +1,5 @@
 # The contract of a model: models/<name>/<version>/model.yaml, beside saved_model.pb and variables/.
-# Keys are required unless their comment says optional. Unknown keys are errors.
+# Keys are required unless their comment says optional. Unknown keys are errors. The schema is ../model.schema.json.
 
 # Equal to the names of the two parent directories. Versions are whole numbers from 1.
 name: purchase_prediction
