@@ -135,11 +135,12 @@ func (c *Config) complete() error {
 	check(c.QueueRows >= c.MaxRows, "queue rows %d is below max rows %d", c.QueueRows, c.MaxRows)
 	check(c.RunTimeout >= 0, "run timeout %v is below 0", c.RunTimeout)
 	check(c.InFlight >= 1 && c.InFlight <= maxInFlight, "batches in flight %d is not from 1 to %d", c.InFlight, maxInFlight)
-	return errors.Join(append(faults, c.completeShared())...)
+	c.completeShared()
+	return errors.Join(faults...)
 }
 
 // completeShared sets the defaults that a pool without devices needs, too.
-func (c *Config) completeShared() (err error) {
+func (c *Config) completeShared() {
 	if c.shared == nil {
 		c.shared = &shared{trials: map[string]*trial{}}
 	}
@@ -147,9 +148,8 @@ func (c *Config) completeShared() (err error) {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	if c.Metrics == nil {
-		c.Metrics, err = NewMetrics(nil)
+		c.Metrics = NewMetrics(nil)
 	}
-	return err
 }
 
 // maxInFlight bounds the concurrent batches.

@@ -110,8 +110,7 @@ func start(tb testing.TB, dir string, runner *fakeRunner, change func(*Config)) 
 	registry, err := OpenRegistry(dir)
 	require.NoError(tb, err)
 	f := &fixture{runner: runner, reg: prometheus.NewPedanticRegistry(), log: new(bytes.Buffer)}
-	metrics, err := NewMetrics(f.reg)
-	require.NoError(tb, err)
+	metrics := NewMetrics(f.reg)
 	config := Config{
 		System: newSystem(), Registry: registry, Runner: runner, Metrics: metrics,
 		MaxRows: 8, MaxDelay: 2 * time.Millisecond, QueueRows: 32,

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"footfall/messages"
 )
@@ -28,72 +29,64 @@ type Metrics struct {
 }
 
 // NewMetrics registers the metrics of this package. With a nil reg they are not exported.
-func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
-	m := &Metrics{
-		rows: prometheus.NewCounterVec(prometheus.CounterOpts{
+func NewMetrics(reg prometheus.Registerer) *Metrics {
+	factory := promauto.With(reg)
+	return &Metrics{
+		rows: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_inference_rows_total",
 			Help: "Rows that a model has scored.",
 		}, []string{"model", "version", "device"}),
-		batchRows: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		batchRows: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "footfall_inference_batch_rows",
 			Help:    "Rows in each run of a model.",
 			Buckets: prometheus.ExponentialBuckets(1, 2, 13),
 		}, []string{"model", "device"}),
-		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		seconds: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "footfall_inference_seconds",
 			Help:    "Duration of each run of a model.",
 			Buckets: prometheus.ExponentialBuckets(50e-6, 2, 16),
 		}, []string{"model", "device"}),
-		queueRows: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		queueRows: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "footfall_inference_queue_rows",
 			Help: "Rows that wait for a batch.",
 		}, []string{"device"}),
-		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
+		refused: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_inference_refused_rows_total",
 			Help: "Rows that were refused because the queue was full. Shards offer them again.",
 		}, []string{"device"}),
-		errors: prometheus.NewCounterVec(prometheus.CounterOpts{
+		errors: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_inference_errors_total",
 			Help: "Requests without usable scores of a model, by reason.",
 		}, []string{"model", "version", "device", "reason"}),
-		input: prometheus.NewCounterVec(prometheus.CounterOpts{
+		input: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_model_input_total",
 			Help: "Input values of a model, by the bins of its training data.",
 		}, []string{"model", "feature", "bin"}),
-		quality: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		quality: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "footfall_model_quality",
 			Help: "Quality of a model on its test data, by measure.",
 		}, []string{"model", "version", "measure"}),
-		up: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		up: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "footfall_inference_device_up",
 			Help: "1 if the device is in service, 0 if it is loading or out of service.",
 		}, []string{"device"}),
-		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
+		failures: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_inference_device_failures_total",
 			Help: "Times that a device went out of service, by reason.",
 		}, []string{"device", "reason"}),
-		retried: prometheus.NewCounterVec(prometheus.CounterOpts{
+		retried: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_inference_retried_rows_total",
 			Help: "Rows that moved to another device after this one had failed.",
 		}, []string{"device"}),
-		remote: prometheus.NewCounterVec(prometheus.CounterOpts{
+		remote: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_inference_remote_rows_total",
 			Help: "Rows that another member or a configured server has scored for this node.",
 		}, []string{"device"}),
-		loads: prometheus.NewCounterVec(prometheus.CounterOpts{
+		loads: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_model_load_failures_total",
 			Help: "Times that a model version could not be loaded, or failed its warm-up.",
 		}, []string{"model"}),
 	}
-	if reg == nil {
-		return m, nil
-	}
-	for _, c := range []prometheus.Collector{m.rows, m.batchRows, m.seconds, m.queueRows, m.refused, m.errors, m.input, m.quality, m.up, m.failures, m.retried, m.remote, m.loads} {
-		if err := reg.Register(c); err != nil {
-			return nil, err
-		}
-	}
-	return m, nil
 }
 
 func (m *Metrics) loadFailed(model string) { m.loads.WithLabelValues(model).Inc() }

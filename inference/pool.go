@@ -49,7 +49,8 @@ const (
 
 func (c *PoolConfig) complete() error {
 	if c.Runner == nil && len(c.Devices) == 0 {
-		return c.completeShared()
+		c.completeShared()
+		return nil
 	}
 	if len(c.Devices) == 0 {
 		c.Devices = []string{DefaultDevice}

@@ -105,8 +105,7 @@ func startPool(tb testing.TB, dir string, m *machine, change func(*PoolConfig)) 
 	registry, err := OpenRegistry(dir)
 	require.NoError(tb, err)
 	p := &pooled{machine: m, reg: prometheus.NewPedanticRegistry()}
-	metrics, err := NewMetrics(p.reg)
-	require.NoError(tb, err)
+	metrics := NewMetrics(p.reg)
 	config := PoolConfig{
 		Config: Config{
 			System: newSystem(), Registry: registry, Runner: m, Metrics: metrics,

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
+
 	"footfall/messages"
 )
 
@@ -109,7 +111,7 @@ func (s *supervisor) set(status DeviceStatus) {
 // run starts the device again and again until the pool closes. It calls started once, after the first start.
 func (s *supervisor) run(started func(serves bool)) {
 	p := s.pool
-	backOff := minBackOff
+	retry := &backoff.ExponentialBackOff{InitialInterval: minBackOff, Multiplier: 2, MaxInterval: maxBackOff}
 	for p.ctx.Err() == nil {
 		s.set(DeviceStatus{State: DeviceLoading})
 		in, fault := s.start()
@@ -126,12 +128,14 @@ func (s *supervisor) run(started func(serves bool)) {
 			}
 			s.serving.CompareAndSwap(in, nil)
 			if time.Since(began) >= maxBackOff {
-				backOff = minBackOff
+				retry.Reset()
 			}
 		}
+		var delay time.Duration
 		if fault != nil {
+			delay = retry.NextBackOff()
 			s.series.failures[fault.Reason].Inc()
-			p.Log.Error("device is out of service", "device", s.name, "reason", fault.Reason, "error", fault, "back_off", backOff)
+			p.Log.Error("device is out of service", "device", s.name, "reason", fault.Reason, "error", fault, "backoff", delay)
 			s.set(DeviceStatus{State: DeviceOut, Err: fault})
 			started(false)
 			started = func(bool) {}
@@ -144,12 +148,11 @@ func (s *supervisor) run(started func(serves bool)) {
 			}
 		}
 		if fault != nil {
-			s.set(DeviceStatus{State: DeviceOut, Err: fault, Retry: time.Now().Add(backOff)})
+			s.set(DeviceStatus{State: DeviceOut, Err: fault, Retry: time.Now().Add(delay)})
 			select {
-			case <-time.After(backOff):
+			case <-time.After(delay):
 			case <-p.ctx.Done():
 			}
-			backOff = min(2*backOff, maxBackOff)
 		}
 	}
 }

@@ -201,10 +201,7 @@ func New(o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	trainings, err := n.openRetraining(reg)
-	if err != nil {
-		return nil, err
-	}
+	trainings := n.openRetraining(reg)
 	if err := n.join(o.Version, reg, apiMetrics); err != nil {
 		return nil, err
 	}

@@ -24,9 +24,7 @@ func (n *Node) openReports(reg prometheus.Registerer) (api.Reports, error) {
 		return nil, nil //nolint:nilnil // the interface must be nil
 	}
 	gauges := &reports.Gauges{}
-	if err := n.monitor.Register(reg); err != nil {
-		return nil, err
-	}
+	n.monitor.Register(reg)
 	n.host.WhileOwned(func(ctx context.Context, shard int, _ uint64) {
 		if shard == 0 { // one node of the cluster does it
 			n.exportReports(ctx, gauges)

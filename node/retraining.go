@@ -15,7 +15,7 @@ import (
 )
 
 // openRetraining makes the owner of shard 0 keep the models up to date.
-func (n *Node) openRetraining(reg prometheus.Registerer) (*retraining.Service, error) {
+func (n *Node) openRetraining(reg prometheus.Registerer) *retraining.Service {
 	s := &retraining.Service{
 		Node: n.cfg.Name, Host: n.host, Store: n.storage.Store, Promote: n.cfg.ModelsPromote, Logger: n.logger, Now: n.now, Interval: n.cfg.ModelsWatch,
 		Findings: n.monitor.Findings,
@@ -33,7 +33,8 @@ func (n *Node) openRetraining(reg prometheus.Registerer) (*retraining.Service, e
 		s.Outcomes = n.outcomes
 	}
 	n.host.WhileOwned(s.Own)
-	return s, s.Register(reg)
+	s.Register(reg)
+	return s
 }
 
 // judgedCustomers is about the number of customers whose outcomes decide about a canary.

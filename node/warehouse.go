@@ -20,7 +20,7 @@ func (n *Node) openWarehouse(reg prometheus.Registerer) error {
 	if err != nil {
 		return err
 	}
-	n.warehouse, err = warehouse.NewWriter(warehouse.Options{
+	n.warehouse = warehouse.NewWriter(warehouse.Options{
 		Warehouse: w,
 		Shards:    n.host,
 		Store:     n.storage.Store,
@@ -40,9 +40,6 @@ func (n *Node) openWarehouse(reg prometheus.Registerer) error {
 		Logger:    n.logger,
 		Registry:  reg,
 	})
-	if err != nil {
-		return err
-	}
 	n.host.WhileOwned(n.warehouse.Own)
 	return nil
 }

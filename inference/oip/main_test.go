@@ -145,8 +145,7 @@ type served struct {
 func serve(tb testing.TB, m *models) *served {
 	tb.Helper()
 	reg := prometheus.NewPedanticRegistry()
-	metrics, err := NewMetrics(reg)
-	require.NoError(tb, err)
+	metrics := NewMetrics(reg)
 	s := &Server{Backend: m, Version: "v-test", Timeout: time.Minute, Metrics: metrics}
 	h := &Handler{Server: s, Log: slog.New(slog.DiscardHandler), Body: func(w http.ResponseWriter, r *http.Request) ([]byte, func(), error) {
 		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 4<<20))

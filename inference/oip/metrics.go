@@ -1,10 +1,10 @@
 package oip
 
 import (
-	"errors"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	"google.golang.org/grpc/status"
 )
 
@@ -28,13 +28,14 @@ type Metrics struct {
 }
 
 // NewMetrics registers the metrics of this package. With a nil reg they are not exported.
-func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
+func NewMetrics(reg prometheus.Registerer) *Metrics {
+	factory := promauto.With(reg)
 	m := &Metrics{
-		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
+		requests: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_oip_requests_total",
 			Help: "Calls of the Open Inference Protocol, by result.",
 		}, []string{"call", "transport", "code"}),
-		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		seconds: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "footfall_oip_infer_seconds",
 			Help:    "Duration of model_infer, including the encoding.",
 			Buckets: prometheus.ExponentialBuckets(250e-6, 2, 14),
@@ -44,10 +45,7 @@ func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
 		m.requests.WithLabelValues(callInfer, transport, "OK")
 		m.seconds.WithLabelValues(transport)
 	}
-	if reg == nil {
-		return m, nil
-	}
-	return m, errors.Join(reg.Register(m.requests), reg.Register(m.seconds))
+	return m
 }
 
 // observed counts and times a call.

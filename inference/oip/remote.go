@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -156,13 +157,14 @@ const (
 
 // scoreModel repeats a request while the server is busy.
 func (r *remote) scoreModel(ctx context.Context, q messages.ScoreRequest) (messages.ModelScores, error) {
-	for pause := minBusyPause; ; pause = min(2*pause, maxBusyPause) {
+	retry := backoff.ExponentialBackOff{InitialInterval: minBusyPause, Multiplier: 2, MaxInterval: maxBusyPause}
+	for {
 		scores, err := r.client.Load().Score(ctx, q)
 		if !errors.Is(err, inference.ErrBusy) {
 			return scores, err
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(retry.NextBackOff()):
 		case <-ctx.Done():
 			return scores, err
 		}

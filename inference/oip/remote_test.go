@@ -32,8 +32,8 @@ type fleet struct {
 func newFleet(t *testing.T, change func(*RemotesConfig)) *fleet {
 	t.Helper()
 	f := &fleet{reg: prometheus.NewPedanticRegistry(), conns: map[string]grpc.ClientConnInterface{}}
-	metrics, err := inference.NewMetrics(f.reg)
-	require.NoError(t, err)
+	metrics := inference.NewMetrics(f.reg)
+	var err error
 	f.pool, err = inference.StartPool(t.Context(), inference.PoolConfig{Config: inference.Config{Metrics: metrics}})
 	require.NoError(t, err)
 	c := RemotesConfig{

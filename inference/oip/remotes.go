@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
 	"google.golang.org/grpc"
 
 	"footfall/inference"
@@ -104,11 +105,7 @@ func NewRemotes(c RemotesConfig) (*Remotes, error) {
 	c.ProbeInterval = cmp.Or(c.ProbeInterval, 5*time.Second)
 	c.BackOff = cmp.Or(c.BackOff, 250*time.Millisecond)
 	if c.Metrics == nil {
-		m, err := inference.NewMetrics(nil)
-		if err != nil {
-			return nil, err
-		}
-		c.Metrics = m
+		c.Metrics = inference.NewMetrics(nil)
 	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
@@ -186,7 +183,8 @@ func (r *Remotes) setStatus(s *server, status inference.DeviceStatus) {
 // supervise probes a server until ctx ends.
 func (r *Remotes) supervise(ctx context.Context, s *server) {
 	log := r.Log.With("server", s.remote.endpoint.Name, "address", s.remote.endpoint.Address)
-	backOff, logged := r.BackOff, ""
+	retry := backoff.ExponentialBackOff{InitialInterval: r.BackOff, Multiplier: 2, MaxInterval: maxBackOff}
+	logged := ""
 	for ctx.Err() == nil {
 		err := s.remote.probe(ctx)
 		for err == nil && ctx.Err() == nil {
@@ -196,7 +194,7 @@ func (r *Remotes) supervise(ctx context.Context, s *server) {
 				logged = ""
 			}
 			if err = r.waitForProbe(ctx, s.remote); err == nil {
-				backOff = r.BackOff
+				retry.Reset()
 				err = s.remote.probe(ctx)
 			}
 		}
@@ -210,12 +208,12 @@ func (r *Remotes) supervise(ctx context.Context, s *server) {
 			logged = err.Error()
 			log.Warn("inference server is out of service: it is probed again", "error", err)
 		}
-		r.setStatus(s, inference.DeviceStatus{State: inference.DeviceOut, Err: err, Retry: time.Now().Add(backOff)})
+		delay := retry.NextBackOff()
+		r.setStatus(s, inference.DeviceStatus{State: inference.DeviceOut, Err: err, Retry: time.Now().Add(delay)})
 		select {
-		case <-time.After(backOff):
+		case <-time.After(delay):
 		case <-ctx.Done():
 		}
-		backOff = min(2*backOff, maxBackOff)
 	}
 }
 

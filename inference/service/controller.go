@@ -87,11 +87,7 @@ func NewController(c ControllerConfig) (*Controller, error) {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	m, err := newMetrics(c.Registry)
-	if err != nil {
-		return nil, err
-	}
-	return &Controller{ControllerConfig: c, metrics: m, plan: rollout.Plan{}}, nil
+	return &Controller{ControllerConfig: c, metrics: newMetrics(c.Registry), plan: rollout.Plan{}}, nil
 }
 
 // Plan reads versions and decisions and returns them for the start of the pool. Errors are about the versions: without decisions the highest

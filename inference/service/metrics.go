@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"footfall/inference"
 	"footfall/inference/rollout"
@@ -23,21 +24,22 @@ type metrics struct {
 }
 
 // newMetrics registers the metrics. With a nil reg they are not exported.
-func newMetrics(reg prometheus.Registerer) (*metrics, error) {
+func newMetrics(reg prometheus.Registerer) *metrics {
+	factory := promauto.With(reg)
 	m := &metrics{
-		share: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		share: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "footfall_model_rollout_share",
 			Help: "Share of the customers that a version scores, by its part: champion, canary or shadow.",
 		}, []string{"model", "version", "part"}),
-		trial: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		trial: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "footfall_model_trial",
 			Help: "Comparison of a version on trial with the champion on this node, by measure.",
 		}, []string{"model", "version", "measure"}),
-		rollbacks: prometheus.NewCounterVec(prometheus.CounterOpts{
+		rollbacks: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_model_rollbacks_total",
 			Help: "Versions that this node has rolled back, by reason; asked means by an operator.",
 		}, []string{"model", "reason"}),
-		errors: prometheus.NewCounterVec(prometheus.CounterOpts{
+		errors: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_models_watch_errors_total",
 			Help: "Failed reads of the versions of models (registry) or of roll-out decisions (store).",
 		}, []string{"what"}),
@@ -46,15 +48,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	for _, what := range []string{"registry", "store"} {
 		m.errors.WithLabelValues(what)
 	}
-	if reg == nil {
-		return m, nil
-	}
-	for _, c := range []prometheus.Collector{m.share, m.trial, m.rollbacks, m.errors} {
-		if err := reg.Register(c); err != nil {
-			return nil, err
-		}
-	}
-	return m, nil
+	return m
 }
 
 // failed counts a failed read. It reports whether the last one succeeded.

@@ -99,10 +99,7 @@ func New(c Config) (_ *Service, err error) {
 			err = errors.Join(err, s.Close())
 		}
 	}()
-	m, err := inference.NewMetrics(c.Registry)
-	if err != nil {
-		return nil, err
-	}
+	m := inference.NewMetrics(c.Registry)
 	s.poolConfig.Metrics, s.poolConfig.Log = m, c.Log
 	if s.models, err = modelstore.Open(context.Background(), c.Models, modelstore.Options{Cache: c.Cache, CacheBytes: c.CacheBytes}); err != nil {
 		return nil, err
@@ -167,7 +164,8 @@ func (s *Service) prepareDevices(queueRows int) (err error) {
 			s.cfg.Log.Warn("crashes while loading a model will not be noticed", "error", err)
 		}
 	}
-	return s.cfg.Registry.Register(inputShares{s.Serving})
+	s.cfg.Registry.MustRegister(inputShares{s.Serving})
+	return nil
 }
 
 // Load loads the models and returns the names of the devices. From then on the service accepts rows.

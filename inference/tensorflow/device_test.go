@@ -42,8 +42,7 @@ func startDevice(tb testing.TB, inFlight int, names ...string) *inference.Device
 	tb.Helper()
 	registry, err := inference.OpenRegistry(modelsDir(tb, names...))
 	require.NoError(tb, err)
-	metrics, err := inference.NewMetrics(prometheus.NewRegistry())
-	require.NoError(tb, err)
+	metrics := inference.NewMetrics(prometheus.NewRegistry())
 	quiet := slog.New(slog.DiscardHandler)
 	d, err := inference.Start(tb.Context(), inference.Config{
 		System:   actor.NewActorSystem(actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return quiet })),

@@ -46,8 +46,7 @@ func checkoutWith(tb testing.TB, models string) *checkout {
 	tb.Helper()
 	registry, err := inference.OpenRegistry(models)
 	require.NoError(tb, err)
-	metrics, err := inference.NewMetrics(prometheus.NewRegistry())
-	require.NoError(tb, err)
+	metrics := inference.NewMetrics(prometheus.NewRegistry())
 	quiet := slog.New(slog.DiscardHandler)
 	d, err := inference.Start(tb.Context(), inference.Config{
 		System:   actor.NewActorSystem(actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return quiet })),
@@ -194,8 +193,7 @@ func report(b *testing.B, waits []time.Duration) {
 // BenchmarkProtocol compares calls of the device with calls by gRPC over loopback.
 func BenchmarkProtocol(b *testing.B) {
 	c := startCheckout(b)
-	metrics, err := oip.NewMetrics(nil)
-	require.NoError(b, err)
+	metrics := oip.NewMetrics(nil)
 	server := grpc.NewServer()
 	inferencev2.RegisterGRPCInferenceServiceServer(server, &oip.Server{Backend: c, Metrics: metrics})
 	l, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // listens at once

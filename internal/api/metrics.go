@@ -69,9 +69,7 @@ func NewMetrics(reg prometheus.Registerer, version string) (*Metrics, error) {
 	})
 	info.Set(1)
 	var errs []error
-	var err error
-	m.oip, err = oip.NewMetrics(reg)
-	errs = append(errs, err)
+	m.oip = oip.NewMetrics(reg)
 	for _, c := range []prometheus.Collector{m.query, m.rejections, m.unnotified, m.panics, m.trackers, info} {
 		errs = append(errs, reg.Register(c))
 	}

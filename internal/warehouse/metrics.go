@@ -1,10 +1,10 @@
 package warehouse
 
 import (
-	"errors"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 // metrics are the series of a writer.
@@ -21,18 +21,19 @@ var (
 	sizeDesc  = prometheus.NewDesc("footfall_warehouse_size_bytes", "Size of these files.", nil, nil)
 )
 
-func newMetrics(w *Writer) *metrics {
+func newMetrics(w *Writer, reg prometheus.Registerer) *metrics {
+	factory := promauto.With(reg)
 	m := &metrics{
 		writer: w,
-		rows: prometheus.NewCounterVec(prometheus.CounterOpts{
+		rows: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_warehouse_written_rows_total",
 			Help: "Rows written into the warehouse, also into files that replace others.",
 		}, []string{"table"}),
-		bytes: prometheus.NewCounter(prometheus.CounterOpts{
+		bytes: factory.NewCounter(prometheus.CounterOpts{
 			Name: "footfall_warehouse_written_bytes_total",
 			Help: "Bytes written into the warehouse.",
 		}),
-		errors: prometheus.NewCounter(prometheus.CounterOpts{
+		errors: factory.NewCounter(prometheus.CounterOpts{
 			Name: "footfall_warehouse_errors_total",
 			Help: "Failed attempts to write into the warehouse; the node tries again.",
 		}),
@@ -40,11 +41,10 @@ func newMetrics(w *Writer) *metrics {
 	for table := range layouts {
 		m.rows.WithLabelValues(table)
 	}
+	if reg != nil {
+		reg.MustRegister(m)
+	}
 	return m
-}
-
-func (m *metrics) register(reg prometheus.Registerer) error {
-	return errors.Join(reg.Register(m.rows), reg.Register(m.bytes), reg.Register(m.errors), reg.Register(m))
 }
 
 // Describe implements prometheus.Collector.

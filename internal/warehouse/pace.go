@@ -32,7 +32,10 @@ func (p *pace) rest(ctx context.Context) error {
 		return nil
 	}
 	if worked < time.Second && p.busy() { // longer ones were not only work
-		sleep(ctx, restPerWork*worked)
+		select {
+		case <-time.After(restPerWork * worked):
+		case <-ctx.Done():
+		}
 	}
 	p.began = time.Now()
 	return ctx.Err()

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/google/renameio/v2"
 	"gocloud.dev/blob"
 	"gocloud.dev/gcerrors"
 	"golang.org/x/sys/unix"
@@ -108,7 +109,7 @@ type folder string
 // incoming is where files are written. Readers of a table fail if they find a file there that is not complete, whatever its name.
 const incoming = ".incoming"
 
-func (d folder) write(_ context.Context, path string, body []byte) (err error) {
+func (d folder) write(_ context.Context, path string, body []byte) error {
 	place := filepath.Join(string(d), filepath.FromSlash(path))
 	if err := errors.Join(os.MkdirAll(filepath.Dir(place), 0o755), os.MkdirAll(filepath.Join(string(d), incoming), 0o755)); err != nil {
 		return err
@@ -116,23 +117,8 @@ func (d folder) write(_ context.Context, path string, body []byte) (err error) {
 	if _, err := os.Stat(place); err == nil {
 		return fmt.Errorf("%s: %w", place, fs.ErrExist)
 	}
-	f, err := os.CreateTemp(filepath.Join(string(d), incoming), "*")
+	err := renameio.WriteFile(place, body, 0o644, renameio.IgnoreUmask(), renameio.WithTempDir(filepath.Join(string(d), incoming)))
 	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			_ = os.Remove(f.Name())
-		}
-	}()
-	_, err = f.Write(body)
-	if err == nil {
-		err = errors.Join(f.Chmod(0o644), f.Sync())
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err = os.Rename(f.Name(), place); err != nil {
 		return err
 	}
 	return syncFolder(filepath.Dir(place))

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"footfall/actors"
@@ -78,14 +79,14 @@ type Writer struct {
 }
 
 // NewWriter returns a writer that works once [Writer.Own] is called.
-func NewWriter(o Options) (*Writer, error) {
+func NewWriter(o Options) *Writer {
 	w := &Writer{
 		Options: o, log: fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(o.Log))),
 		writing: make(chan struct{}, 1), epochs: map[int]uint64{}, groups: map[int]*group{},
 	}
 	w.pace.busy = w.busy
-	w.metrics = newMetrics(w)
-	return w, w.metrics.register(o.Registry)
+	w.metrics = newMetrics(w, o.Registry)
+	return w
 }
 
 // Own writes a shard until ctx ends. It is work for [actors.Host.WhileOwned].
@@ -190,35 +191,21 @@ type group struct {
 const (
 	// checkEvery is how often a group looks for something to write.
 	checkEvery = 5 * time.Second
-	// retryAfter is the first pause after an error, retryMost the longest.
-	retryAfter = 5 * time.Second
-	retryMost  = 5 * time.Minute
+	// minBackoff and maxBackoff limit the delay between retries after an error.
+	minBackoff = 5 * time.Second
+	maxBackoff = 5 * time.Minute
 )
 
-// run writes until ctx ends. After an error it begins with what the store has: a commit may have succeeded nevertheless.
+// run writes until ctx ends. After an error it reloads the catalog, because a failed commit may have
+// been applied.
 func (g *group) run(ctx context.Context) {
-	for pause := retryAfter; ; pause = min(2*pause, retryMost) {
-		err := g.term(ctx, func() { pause = retryAfter })
-		if ctx.Err() != nil {
-			return
-		}
+	retry := &backoff.ExponentialBackOff{InitialInterval: minBackoff, Multiplier: 2, MaxInterval: maxBackoff}
+	write := func() (struct{}, error) { return struct{}{}, g.term(ctx, retry.Reset) }
+	report := func(err error, delay time.Duration) {
 		g.metrics.errors.Inc()
-		g.logger.Error("the warehouse could not be written; trying again", "warehouse", g.Warehouse.Location(), "error", err, "in", pause)
-		if !sleep(ctx, pause) {
-			return
-		}
+		g.logger.Error("the warehouse could not be written; trying again", "warehouse", g.Warehouse.Location(), "error", err, "in", delay)
 	}
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	_, _ = backoff.Retry(ctx, write, backoff.WithBackOff(retry), backoff.WithMaxElapsedTime(0), backoff.WithNotify(report)) // the error is ctx's
 }
 
 // begin loads the state, and deletes what an earlier owner has left.
@@ -269,7 +256,9 @@ func (g *group) term(ctx context.Context, succeeded func()) error {
 			}
 			succeeded()
 		}
-		if !sleep(ctx, min(checkEvery, g.Interval)) {
+		select {
+		case <-time.After(min(checkEvery, g.Interval)):
+		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}

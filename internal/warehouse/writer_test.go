@@ -126,11 +126,10 @@ func TestExactlyOnce(t *testing.T) {
 		log, now := make(shards, parts), time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
 		var g *group
 		start := func() {
-			w, err := NewWriter(Options{
+			w := NewWriter(Options{
 				Warehouse: house, Shards: log, Store: faultyStore{kept, f}, Log: "log", Together: true, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
 				Now: func() time.Time { return now }, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 			})
-			require.NoError(t, err)
 			for shard := range parts {
 				w.epochs[shard], err = kept.Acquire(t.Context(), shard, "a")
 				require.NoError(t, err)
@@ -238,11 +237,10 @@ func ownerOf(t *testing.T, house *Warehouse, log shards, now func() time.Time) *
 	kept, err := pebblestore.Open(t.TempDir(), pebblestore.Options{})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, errors.Join(kept.Close(), house.Close())) })
-	w, err := NewWriter(Options{
+	w := NewWriter(Options{
 		Warehouse: house, Shards: log, Store: kept, Log: "log", Together: true, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
 		Now: now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	})
-	require.NoError(t, err)
 	w.epochs[0], err = kept.Acquire(t.Context(), 0, "a")
 	require.NoError(t, err)
 	g := &group{Writer: w, epoch: w.epochs[0], logger: w.Logger}
@@ -332,11 +330,10 @@ func TestOtherData(t *testing.T) {
 		kept, err := pebblestore.Open(t.TempDir(), pebblestore.Options{})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, kept.Close()) }()
-		w, err := NewWriter(Options{
+		w := NewWriter(Options{
 			Warehouse: house, Shards: shards{{purchaseOf("anna")}, {purchaseOf("anna")}}, Store: kept, Log: log, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
 			Now: time.Now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 		})
-		require.NoError(t, err)
 		epoch, err := kept.Acquire(t.Context(), shard, "a")
 		require.NoError(t, err)
 		g := &group{Writer: w, shard: shard, epoch: epoch, logger: w.Logger}

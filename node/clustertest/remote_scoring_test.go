@@ -167,8 +167,7 @@ func TestOutsideServersScore(t *testing.T) {
 	models := modelDir(t)
 	contract, err := inference.ReadContract(filepath.Join(models, "churn_risk", "1"))
 	require.NoError(t, err)
-	metrics, err := oip.NewMetrics(prometheus.NewRegistry())
-	require.NoError(t, err)
+	metrics := oip.NewMetrics(prometheus.NewRegistry())
 	server := grpc.NewServer()
 	inferencev2.RegisterGRPCInferenceServiceServer(server,
 		&oip.Server{Backend: constantBackend{[]*inference.Contract{contract}}, Version: "v", Timeout: time.Minute, Metrics: metrics})

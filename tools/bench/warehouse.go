@@ -70,14 +70,11 @@ func (s *Suite) openHistory(ctx context.Context, dir string, with bool) (r histo
 		if err != nil {
 			return r, err
 		}
-		r.writer, err = warehouse.NewWriter(warehouse.Options{
+		r.writer = warehouse.NewWriter(warehouse.Options{
 			Warehouse: w, Shards: r.host, Store: r.storage.Store, Log: r.storage.Log.UUID(), Together: true, Interval: time.Second, Calendar: behavior.NewCalendar(time.UTC),
 			Predicts: func(string, string) string { return "" },
 			Now:      time.Now, Logger: s.Logger, Registry: prometheus.NewRegistry(),
 		})
-		if err != nil {
-			return r, err
-		}
 		r.host.WhileOwned(r.writer.Own)
 	}
 	return r, r.host.Start(ctx)

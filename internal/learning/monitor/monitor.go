@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"footfall/inference"
 	"footfall/messages"
@@ -59,11 +60,10 @@ type Service struct {
 const document = "findings"
 
 // Register registers the metrics.
-func (s *Service) Register(reg prometheus.Registerer) error {
-	s.findings = prometheus.NewGaugeVec(prometheus.GaugeOpts{
+func (s *Service) Register(reg prometheus.Registerer) {
+	s.findings = promauto.With(reg).NewGaugeVec(prometheus.GaugeOpts{
 		Name: "footfall_model_findings", Help: "1 for each way in which a serving model no longer fits: drift, quality or feed. One node of a cluster exports it.",
 	}, []string{"model", "version", "kind", "feature"})
-	return reg.Register(s.findings)
 }
 
 // Clear removes the metrics, when another node exports them.

@@ -32,7 +32,7 @@ func TestFindings(t *testing.T) {
 		return []*inference.Contract{{Name: "churn_risk", Version: 2, Inputs: inputs}, {Name: "churn_risk", Version: 3, Inputs: inputs}} // a champion and a canary
 	}}
 	reg := prometheus.NewRegistry()
-	require.NoError(t, s.Register(reg))
+	s.Register(reg)
 	none, err := s.Findings(t.Context())
 	require.NoError(t, err)
 	require.Empty(t, none)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -78,8 +79,8 @@ const (
 )
 
 // Register registers the metrics.
-func (s *Service) Register(reg prometheus.Registerer) error {
-	return reg.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+func (s *Service) Register(reg prometheus.Registerer) {
+	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "footfall_training_waiting_seconds",
 		Help: "How long the oldest request to train models has had no result; 0 if there is none. The owner of shard 0 exports it.",
 	}, func() float64 {
@@ -87,7 +88,7 @@ func (s *Service) Register(reg prometheus.Registerer) error {
 			return s.Now().Sub(*since).Seconds()
 		}
 		return 0
-	}))
+	})
 }
 
 // watch notes since when a request waits for a worker. Without a broker there are none.
