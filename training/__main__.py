@@ -27,7 +27,7 @@ def arguments(argv: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument("stage", nargs="?", choices=STAGES, default="all", help="stage to run (default: %(default)s)")
     parser.add_argument("models", nargs="*", metavar="model", help="models to train (default: all)")
     parser.add_argument("--config", type=Path, default=config.DEFAULT, help="configuration (default: %(default)s)")
-    parser.add_argument("--source", help="what to learn from, instead of the configured source")
+    parser.add_argument("--source", help="training data, instead of the configured source")
     parser.add_argument(
         "--set", action="append", default=[], metavar="KEY=VALUE", help="replace a value of the configuration"
     )
@@ -46,12 +46,12 @@ def arguments(argv: list[str] | None = None) -> argparse.Namespace:
         default=Path("build/training"),
         help="folder for files between the stages (default: %(default)s)",
     )
-    parser.add_argument("--results", type=Path, help="file for what became of each model, as JSON")
+    parser.add_argument("--results", type=Path, help="file for the result of each model, as JSON")
     args = parser.parse_args(argv)
     if args.version is not None and args.version < 1:
         parser.error(f"--version: {args.version} is below 1")
-    if faulty := [text for text in args.set if "=" not in text]:
-        parser.error(f"--set {faulty[0]}: write KEY=VALUE")
+    if invalid := [text for text in args.set if "=" not in text]:
+        parser.error(f"--set {invalid[0]}: write KEY=VALUE")
     return args
 
 
@@ -68,7 +68,7 @@ def newest(models: Path | None) -> dict[str, Path]:
 
 
 def stage(args: argparse.Namespace, settings: config.Config) -> Iterator[Result]:
-    """Runs one stage, or all, and yields what became of each model."""
+    """Runs one stage, or all, and yields the result of each model."""
     champions = newest(args.champions)
     if args.stage == "all":
         yield from pipeline.run(settings, args.models, champions, args.out, say, args.work, args.version)

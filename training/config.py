@@ -69,27 +69,27 @@ class Splits(_Section):
     Attributes:
         through: the last day of the history to use, to train as of a past day; by default all of it.
         test_weeks: number of the newest weeks with known outcomes on which models are compared.
-        least_customers: fewest customers to learn from.
-        least_outcomes: fewest rows with, and without, the event that a model predicts, in training and test.
+        min_customers: minimum number of training customers.
+        min_outcomes: minimum number of positive and of negative rows, in the training and the test set.
     """
 
     through: datetime.date | None = None
     test_weeks: int = Field(4, ge=1)
-    least_customers: int = Field(100, ge=2)
-    least_outcomes: int = Field(50, ge=1)
+    min_customers: int = Field(100, ge=2)
+    min_outcomes: int = Field(50, ge=1)
 
 
 class Gate(_Section):
     """When a new version is better than the serving one; see :mod:`training.gate`.
 
     Attributes:
-        draws: how often the customers of the test weeks are drawn anew.
-        least: the least improvement that is worth a new version, as a share of the old error. Some weeks more of the
-            same history improve a model, too, by a tenth of a percent.
+        draws: number of bootstrap samples of the test customers.
+        min_gain: minimum improvement that justifies a new version, as a share of the old error. A few more weeks of the
+            same history already improve a model by a tenth of a percent.
     """
 
     draws: int = Field(200, ge=20)
-    least: float = Field(0.005, ge=0, lt=1)
+    min_gain: float = Field(0.005, ge=0, lt=1)
 
 
 class MLflow(_Section):
@@ -108,12 +108,12 @@ class Config(_Section):
     """The whole configuration.
 
     Attributes:
-        source: what to learn from: a source of `footfall features`, such as `node`, or a table that it has written: a
+        source: the training data: a source of `footfall features`, such as `node`, or a table that it has written: a
             file (.parquet), or a folder with its parts.
         timezone: time zone of a file or a warehouse, by default UTC.
         currency: currency of a file or a warehouse, by default USD.
-        footfall: path of the command line, which exports the features.
-        rows: about the number of rows to learn from at most; of larger shops, only some customers are used.
+        footfall: path of the footfall binary, which exports the features.
+        rows: approximate maximum number of rows; of larger shops, only some customers are used.
         seed: seed of all random numbers.
         splits: how the history is split.
         gate: when a new version is accepted.
@@ -158,7 +158,7 @@ def load(path: Path = DEFAULT, changes: Mapping[str, Any] | None = None) -> Conf
 
     Args:
         path: the file.
-        changes: values that replace those of the file, by dotted key, such as `splits.test_weeks`.
+        changes: values that override the file, by dotted key, such as `splits.test_weeks`.
 
     Raises:
         ConfigError: if the file cannot be read, or a key or a value is wrong.
@@ -176,7 +176,7 @@ def load(path: Path = DEFAULT, changes: Mapping[str, Any] | None = None) -> Conf
     try:
         return Config.model_validate(values)
     except ValidationError as error:
-        raise ConfigError(f"{path}: {'; '.join(_fault(fault) for fault in error.errors())}") from None
+        raise ConfigError(f"{path}: {'; '.join(_describe(detail) for detail in error.errors())}") from None
 
 
 def _set(values: dict[str, Any], key: str, value: Any) -> None:  # noqa: ANN401 - any value of YAML
@@ -188,11 +188,11 @@ def _set(values: dict[str, Any], key: str, value: Any) -> None:  # noqa: ANN401 
     values[last] = value
 
 
-def _fault(fault: Mapping[str, Any]) -> str:
-    key = ".".join(str(part) for part in fault["loc"])
-    if fault["type"] == "extra_forbidden":
+def _describe(error: Mapping[str, Any]) -> str:
+    key = ".".join(str(part) for part in error["loc"])
+    if error["type"] == "extra_forbidden":
         return f"{key} is not a key of the configuration"
-    if fault["type"] == "missing":
+    if error["type"] == "missing":
         return f"{key} is missing"
-    reason = fault["msg"].removeprefix("Input ").removeprefix("Value error, ")
-    return f"{key}: {fault['input']!r} {reason}"
+    reason = error["msg"].removeprefix("Input ").removeprefix("Value error, ")
+    return f"{key}: {error['input']!r} {reason}"

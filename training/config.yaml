@@ -1,4 +1,4 @@
-# What to train, and from what. Options of `python -m training` and of `footfall train` replace single values:
+# The models to train, and their data. Options of `python -m training` and of `footfall train` replace single values:
 # --set splits.test_weeks=8. README.md explains the keys; unknown keys are errors.
 
 # A source of `footfall features`: a data set, a file of events, a warehouse, node for that of the running node; or a table
@@ -9,12 +9,12 @@ seed: 7
 
 splits:
   test_weeks: 4         # the newest weeks with known outcomes, on which old and new models are compared
-  least_customers: 100
-  least_outcomes: 50    # rows with, and without, the event
+  min_customers: 100
+  min_outcomes: 50      # rows with, and without, the event
 
 gate:
-  draws: 200            # customers are drawn anew this often; the improvement's 95% interval must be above 0
-  least: 0.005          # and its mean at least this share of the old error
+  draws: 200            # bootstrap samples of the customers; the improvement's 95% interval must be above 0
+  min_gain: 0.005       # and its mean must be at least this share of the old error
 
 mlflow:
   tracking_uri: sqlite:///data/mlflow.db   # or the address of a server, such as http://mlflow:5000; empty: no records

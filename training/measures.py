@@ -67,7 +67,7 @@ def losses(kind: str, outcomes: NDArray[np.floating], predicted: NDArray[np.floa
 def interval(
     customers: NDArray[np.int32], values: NDArray[np.float64], draws: int = 200, seed: int = 0
 ) -> tuple[float, float, float]:
-    """Returns the mean of the values [n], and its 95% interval when customers, not rows, are drawn anew."""
+    """Returns the mean of the values [n], and its 95% interval from a bootstrap over customers, not rows."""
     means = [weights @ values / weights.sum() for weights in _draw(customers, draws, seed)]
     return float(values.mean()), *_interval(means)
 
@@ -92,7 +92,7 @@ def auc_difference(
 ) -> tuple[float, float, float]:
     """Returns by how much the AUC of new predictions [n] is above that of old ones, and its 95% interval.
 
-    Customers are drawn anew as in :func:`interval`.
+    Customers are resampled as in :func:`interval`.
     """
     ranks = [np.unique(predicted, return_inverse=True)[1] for predicted in (new, old)]
 
@@ -105,10 +105,10 @@ def auc_difference(
 
 def _draw(customers: NDArray[np.int32], draws: int, seed: int) -> Iterator[NDArray[np.float64]]:
     """Yields how often each row is drawn, [n], if as many customers as there are are drawn with replacement."""
-    present, customers = np.unique(customers, return_inverse=True)
+    unique, customers = np.unique(customers, return_inverse=True)
     random = np.random.default_rng(seed)
     for _ in range(draws):
-        drawn = np.bincount(random.integers(len(present), size=len(present)), minlength=len(present))
+        drawn = np.bincount(random.integers(len(unique), size=len(unique)), minlength=len(unique))
         yield drawn[customers].astype(np.float64)
 
 

@@ -165,7 +165,7 @@ def answer(network: keras.Model, tensors: Tensors, batch: int = 8192) -> NDArray
 
 
 def _inputs(tensors: Tensors) -> object:
-    """Returns what Keras takes: the array itself if there is only one."""
+    """Returns the inputs in Keras's form: the array itself if there is only one."""
     return tensors if len(tensors) > 1 else next(iter(tensors.values()))
 
 

@@ -33,7 +33,7 @@ from training.table import Table, TableError
 
 @dataclass(frozen=True)
 class Result:
-    """What became of a model.
+    """The result of training a model.
 
     Attributes:
         model: name of the model.
@@ -168,7 +168,7 @@ def package(result: Result, work: Path, out: Path, version: int | None = None) -
 
 
 def evaluated(work: Path, model: str) -> Result:
-    """Reads what :func:`save` has written.
+    """Reads the result that :func:`save` has written.
 
     Raises:
         TableError: if the model was not evaluated.
@@ -189,7 +189,7 @@ def run(
     work: Path | None = None,
     version: int | None = None,
 ) -> Iterator[Result]:
-    """Runs all stages, and yields what became of each model; one that cannot be trained does not stop the others.
+    """Runs all stages, and yields the result of each model; one that cannot be trained does not stop the others.
 
     Args:
         config: the configuration.

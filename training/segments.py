@@ -43,7 +43,7 @@ RULES = (
     ("rare shoppers", lambda f: True, "Come now and then."),
 )
 
-# Two segments with the same name get the adjectives of that feature in which they differ most.
+# Two segments with the same name get the adjectives of the feature in which they differ most.
 CONTRASTS = (
     ("log_spend_84", "high-spending", "low-spending"),
     ("discount_share_84", "bargain-seeking", "full-price"),

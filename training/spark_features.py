@@ -1,6 +1,6 @@
 r"""Exports the features of past days from a warehouse with Spark, for histories that one machine cannot fold.
 
-Each task runs ``footfall features`` for one part of the customers, so its files equal those of a local run::
+Each task runs ``footfall features`` for one part of the customers, so the result equals a local run::
 
     spark-submit training/spark_features.py /mnt/warehouse /mnt/features --parts 256 --footfall bin/footfall \
         --timezone Europe/Berlin --currency EUR

@@ -1,7 +1,7 @@
 """Splits of a history for training and for comparing models, and refusals of histories that are too short or too small.
 
 The newest weeks with known outcomes are the test: on them a new version is compared with the serving one. Models learn
-from all weeks before, except for those whose outcomes reach into the test. A tenth of the customers is held out to
+from all weeks before, except the weeks whose outcomes overlap the test. A tenth of the customers is held out to
 choose the epoch and to calibrate, so that no week is lost for that.
 """
 
@@ -14,11 +14,11 @@ import numpy as np
 from training.config import Model, Splits
 from training.table import Table, TableError, draw, horizon
 
-# The first rows know too little of their customers. To leave out the 84 days that many features cover makes models
+# The first rows have too little history. Dropping all 84 days that many features cover makes models
 # worse: by .002 of log-loss for churn with 240 days of Complete Journey, and by .03 with 150.
 WARM_UP = 28
-# The fewest weeks to learn from.
-LEAST_WEEKS = 4
+# The minimum number of training weeks.
+MIN_WEEKS = 4
 # The share of the customers that is held out.
 HELD_OUT = 0.1
 
@@ -29,7 +29,7 @@ COMPLETE_JOURNEY = (288, 351)
 
 @dataclass(frozen=True)
 class Split:
-    """The rows to learn from, those of the held-out customers in the same weeks, and those of the newest weeks."""
+    """Training rows, validation rows (held-out customers in the same weeks), and test rows (the newest weeks)."""
 
     train: Table
     validate: Table
@@ -40,10 +40,10 @@ def split(table: Table, model: Model, options: Splits) -> Split:
     """Splits the rows whose label is known.
 
     Raises:
-        TableError: if the history is too short, or has too few customers or outcomes. It says what is missing.
+        TableError: if the history is too short, or has too few customers or outcomes. It names the requirement.
     """
     if model.label not in table.labels:
-        raise TableError(f"the table has no label {model.label}: export it anew with footfall features")
+        raise TableError(f"the table has no label {model.label}: export it again with footfall features")
     days = horizon(model.label)
     known = ~np.isnan(table.labels[model.label])
     end = table.days
@@ -60,8 +60,8 @@ def split(table: Table, model: Model, options: Splits) -> Split:
         last = int(table.day[known].max(initial=0))
         first = last - 7 * (options.test_weeks - 1)
     earlier = known & (table.day > WARM_UP) & (table.day <= first - days)
-    if len(np.unique(table.day[earlier] // 7)) < LEAST_WEEKS:
-        needed = WARM_UP + 7 * LEAST_WEEKS + days + 7 * options.test_weeks + days
+    if len(np.unique(table.day[earlier] // 7)) < MIN_WEEKS:
+        needed = WARM_UP + 7 * MIN_WEEKS + days + 7 * options.test_weeks + days
         raise TableError(
             f"{end} days are too few for {model.label}, which is known after {days} days: "
             f"training needs {needed} days of history"
@@ -79,21 +79,21 @@ def split(table: Table, model: Model, options: Splits) -> Split:
 
 def _check(result: Split, model: Model, options: Splits) -> None:
     customers = len(np.unique(result.train.customer))
-    if customers < options.least_customers:
+    if customers < options.min_customers:
         raise TableError(
-            f"{customers} customers are too few to learn {model.label} from: training needs {options.least_customers}"
+            f"{customers} customers are too few to learn {model.label} from: training needs {options.min_customers}"
         )
-    for rows, least, purpose in (
-        (result.train, options.least_outcomes, "learn from"),
+    for rows, minimum, purpose in (
+        (result.train, options.min_outcomes, "learn from"),
         (result.validate, 1, "calibrate with"),
-        (result.test, options.least_outcomes, "compare models on"),
+        (result.test, options.min_outcomes, "compare models on"),
     ):
         outcomes = rows.labels[model.label]
         counts = [("known", len(rows))]
         if model.kind != "amount":
             counts = [("true", np.count_nonzero(outcomes == 1)), ("false", np.count_nonzero(outcomes == 0))]
         for value, count in counts:
-            if count < least:
+            if count < minimum:
                 raise TableError(
-                    f"{model.label} is {value} in {count} of the {len(rows):,} rows to {purpose}: it takes {least}"
+                    f"{model.label} is {value} in {count} of the {len(rows):,} rows to {purpose}: it takes {minimum}"
                 )

@@ -107,7 +107,7 @@ class Table:
         """
         missing = [name for name in names if name not in self.names]
         if missing:
-            raise TableError(f"the table has no feature {', '.join(missing)}: export it anew with footfall features")
+            raise TableError(f"the table has no feature {', '.join(missing)}: export it again with footfall features")
         return self.features if names == self.names else self.features[:, [self.names.index(name) for name in names]]
 
     def tensors(self, inputs: tuple[str, ...]) -> dict[str, NDArray[np.float32]]:
@@ -130,12 +130,12 @@ class Table:
         It hashes the names of the columns, the IDs, and the little-endian bytes of each array, sorted by customer and
         day, with -0 as 0.
         """
-        present, customer = np.unique(self.customer, return_inverse=True)
+        unique, customer = np.unique(self.customer, return_inverse=True)
         order = np.lexsort((self.day, customer))
         digest = hashlib.sha256()
         columns = ("customer_id", "day", *self.names, "sequence", *sorted(self.labels))
         # IDs have no control characters, so a line feed separates them unambiguously.
-        digest.update("\n".join((*columns, "", *self.ids[present], "")).encode())
+        digest.update("\n".join((*columns, "", *self.ids[unique], "")).encode())
         digest.update(customer[order].astype("<i4").tobytes())
         digest.update(self.day[order].astype("<i4").tobytes())
         for values in (self.features, self.sequence, *(self.labels[name] for name in sorted(self.labels))):
@@ -154,19 +154,19 @@ def files(source: Path) -> list[Path]:
     return [source] if source.suffix == ".parquet" else sorted(source.glob("*.parquet"))
 
 
-def read(source: Path, most: int | None = None) -> Table:
-    """Reads what ``footfall features`` has written.
+def read(source: Path, max_rows: int | None = None) -> Table:
+    """Reads an export of ``footfall features``.
 
     Args:
         source: the file, or a folder with its parts.
-        most: about the number of rows to read at most. If there are more, only some of the customers are read.
+        max_rows: approximate maximum number of rows to read. If there are more, only some of the customers are read.
 
     Raises:
         TableError: if a file cannot be read, lacks a column, or has an invalid value.
     """
     try:
         parts = [pq.ParquetFile(path) for path in files(source)]
-        share = most / max(1, sum(part.metadata.num_rows for part in parts)) if most else 1
+        share = max_rows / max(1, sum(part.metadata.num_rows for part in parts)) if max_rows else 1
         return of_arrow(pa.concat_tables([part.read() if share >= 1 else _sample(part, share) for part in parts]))
     except FileNotFoundError:
         raise TableError(f"{source}: there is no such file") from None
@@ -197,7 +197,7 @@ def of_arrow(file: pa.Table) -> Table:
     missing = [c for c in ("customer_id", "day", "date", *names, "sequence") if c not in file.column_names]
     if missing or not names:
         raise TableError(
-            f"column {', '.join(missing) or 'of features'} is missing: export it anew with footfall features"
+            f"column {', '.join(missing) or 'of features'} is missing: export it again with footfall features"
         )
     if file.num_rows == 0:
         raise TableError("the table has no rows: a customer has one for each Sunday after the first purchase")
@@ -226,7 +226,7 @@ def of_arrow(file: pa.Table) -> Table:
 
 
 def _features(file: pa.Table, metadata: dict[bytes, bytes]) -> tuple[str, ...]:
-    """Returns the names of the features. Exports of older versions don't say them, but have them before `sequence`."""
+    """Returns the names of the features. Without metadata, they are the columns between `date` and `sequence`."""
     if names := metadata.get(b"footfall.features"):
         return tuple(names.decode().split(","))
     columns = file.column_names

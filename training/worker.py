@@ -1,7 +1,7 @@
 """Trains models when a cluster asks for it: ``python -m training.worker AMQP_URL --node HOST:PORT``.
 
 Start any number of workers, on any machines. They take requests from one queue of RabbitMQ, one at a time, and run
-``footfall train`` for each. A request is acknowledged at the end, so another worker gets that of one that has died.
+``footfall train`` for each. A request is acknowledged at the end, so the broker redelivers it if its worker dies.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from pika.exceptions import AMQPError, ChannelClosed, ChannelClosedByBroker
 QUEUE = "footfall.training"
 # Seconds until broker and worker notice that the other one is gone.
 HEARTBEAT = 20
-# A request that has failed this often is given up: `footfall models` still shows it.
+# A request is abandoned after this many failed attempts: `footfall models` still shows it.
 ATTEMPTS = 5
 
 # Seconds that a training has to end after a signal.
@@ -37,9 +37,9 @@ def arguments(argv: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument("url", nargs="?", help="the broker of the nodes, amqp://USER:PASSWORD@HOST (FOOTFALL_LOG_URL)")
     parser.add_argument("--node", help="gRPC address of a node (FOOTFALL_NODE)")
     parser.add_argument("--config", help="configuration of the training (default: that of the package)")
-    parser.add_argument("--footfall", default="footfall", help="path of the command line (default: %(default)s)")
+    parser.add_argument("--footfall", default="footfall", help="path of the footfall binary (default: %(default)s)")
     parser.add_argument(
-        "--pause", type=float, default=10, help="seconds before something that has failed is tried again (%(default)s)"
+        "--backoff", type=float, default=10, help="seconds to wait before a retry (default: %(default)s)"
     )
     args = parser.parse_args(argv)
     args.url = args.url or os.environ.get("FOOTFALL_LOG_URL")
@@ -59,10 +59,10 @@ class Worker:
     Everything that belongs to a request ends with the connection: then the broker gives the request to another worker.
     """
 
-    def __init__(self, connection: BlockingConnection, command: list[str], pause: float) -> None:
+    def __init__(self, connection: BlockingConnection, command: list[str], backoff: float) -> None:
         self.connection = connection
         self.command = command
-        self.pause = pause
+        self.backoff = backoff
 
     def run(self) -> None:
         """Handles requests until the connection fails."""
@@ -75,7 +75,7 @@ class Worker:
                 request = json.loads(body)
                 name, models = str(request["id"]), [str(model) for model in request.get("models", [])]
             except (ValueError, KeyError, TypeError) as error:
-                say(f"a message that is no request is dropped: {error!r}")
+                say(f"dropping a message that is not a request: {error!r}")
                 channel.basic_ack(method.delivery_tag)
                 continue
             attempt = 1 + int((properties.headers or {}).get("x-delivery-count", 0))
@@ -83,17 +83,17 @@ class Worker:
                 done = self.handle(channel, name, models, attempt)
                 lock.close()
                 if not done:
-                    self.connection.sleep(self.pause)
+                    self.connection.sleep(self.backoff)
                     channel.basic_nack(method.delivery_tag)  # it becomes the next request again
                     continue
             else:
-                # Another worker trains it: the message came twice. Or that one has just died: so it comes again later.
-                self.connection.sleep(self.pause)
+                # A duplicate that another worker holds. That worker may have just died, so requeue the message.
+                self.connection.sleep(self.backoff)
                 channel.basic_publish("", QUEUE, body, properties)
             channel.basic_ack(method.delivery_tag)
 
     def handle(self, channel: BlockingChannel, name: str, models: list[str], attempt: int) -> bool:
-        """Trains what a request asks for. Returns whether it is done, or given up."""
+        """Runs the training for a request. Returns whether the request is finished or abandoned."""
         say(f"{name}: training {', '.join(models) or 'all models'}")
         code = self.train(channel, [*self.command, f"--request={name}", "--", *models])
         if code == 0:
@@ -163,11 +163,11 @@ def main(argv: list[str] | None = None) -> int:
     while True:
         try:
             with pika.BlockingConnection(parameters) as connection:
-                Worker(connection, command, args.pause).run()
+                Worker(connection, command, args.backoff).run()
         except AMQPError as error:
             # pika's errors often have no text.
             say(f"the broker is not available, trying again: {error or type(error).__name__}")
-            time.sleep(args.pause)
+            time.sleep(args.backoff)
 
 
 if __name__ == "__main__":

@@ -25,7 +25,7 @@ import (
 type Warehouse struct {
 	files    files
 	location string
-	url string
+	url      string
 }
 
 // files is a folder or an object store. Paths have slashes.

@@ -42,7 +42,7 @@ class Shop:
         return done.stdout
 
     def sql(self, query: str) -> pd.DataFrame:
-        """Asks the warehouse. Tables and views are those of docs/analysis.md."""
+        """Queries the warehouse. The documentation of the tables lists all views."""
         return self._warehouse.sql(query).df()
 
     def report(self, name: str, **parameters: object) -> pd.DataFrame:

@@ -74,7 +74,7 @@ def rows(export: pa.Table) -> Table:
 
 
 # The artificial table is small.
-SPLITS = config.Splits(least_customers=20, least_outcomes=5)
+SPLITS = config.Splits(min_customers=20, min_outcomes=5)
 
 
 @pytest.fixture(scope="session")

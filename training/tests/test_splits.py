@@ -87,7 +87,7 @@ def test_few_customers_and_outcomes_are_refused() -> None:
     never = dataclasses.replace(rows, labels={"churn_28d": np.full(len(rows), np.nan)})
     with pytest.raises(TableError, match=r"churn_28d is unknown for all customers in 400 days"):
         split(never, MODELS["churn_risk"], Splits())
-    with pytest.raises(TableError, match="the table has no label purchase_7d: export it anew"):
+    with pytest.raises(TableError, match="the table has no label purchase_7d: export it again"):
         split(rare, MODELS["purchase_prediction"], Splits())
 
 

@@ -41,21 +41,21 @@ def test_the_file_names_the_features(export: pa.Table) -> None:
 def test_of_a_large_file_some_customers_are_read(export: pa.Table, rows: Table, tmp_path: Path) -> None:
     path = tmp_path / "features.parquet"
     pq.write_table(export, path, row_group_size=100)
-    some = read(path, most=len(rows) // 2)
+    some = read(path, max_rows=len(rows) // 2)
     assert 0 < len(some) < len(rows)
     chosen = set(some.ids)
     assert chosen == {name for name, number in zip(rows.ids, draw(rows.ids, "sample"), strict=True) if number < 0.5}
     # All rows of a customer are read.
     whole = rows.take(np.isin(rows.ids[rows.customer], list(chosen)))
     assert some.fingerprint() == whole.fingerprint()
-    assert read(path, most=len(rows)).fingerprint() == rows.fingerprint()
+    assert read(path, max_rows=len(rows)).fingerprint() == rows.fingerprint()
 
 
 def test_parts_in_a_folder_are_one_table(export: pa.Table, rows: Table, tmp_path: Path) -> None:
     for i, part in enumerate((export.slice(0, 1000), export.slice(1000))):
         pq.write_table(part, tmp_path / f"{i}.parquet")
     assert read(tmp_path).fingerprint() == rows.fingerprint()
-    assert len(read(tmp_path, most=len(rows) // 2)) < len(rows)
+    assert len(read(tmp_path, max_rows=len(rows) // 2)) < len(rows)
 
 
 def test_inputs_are_names_and_patterns(rows: Table) -> None:
@@ -67,7 +67,7 @@ def test_inputs_are_names_and_patterns(rows: Table) -> None:
     assert tensors["sequence"].shape == (len(rows), 10, 5)
     with pytest.raises(TableError, match="no feature is named visits_\\*: the table has recency_days"):
         rows.resolve(("visits_*",))
-    with pytest.raises(TableError, match="the table has no feature campaigns: export it anew"):
+    with pytest.raises(TableError, match="the table has no feature campaigns: export it again"):
         rows.tensors(("overdue", "campaigns"))
 
 

@@ -16,8 +16,8 @@ from training.table import Table
 
 # Few epochs, and limits that fit the small table.
 QUICK = {
-    "splits.least_customers": 20,
-    "splits.least_outcomes": 5,
+    "splits.min_customers": 20,
+    "splits.min_outcomes": 5,
     **{f"models.{name}.schedule": {"epochs": 2, "rate": 1e-2, "batch": 128} for name in config.load().models},
 }
 
