@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"footfall/actors/audiences"
+	"footfall/actors/audiences/expression"
 	"footfall/messages"
 )
 
@@ -48,3 +49,22 @@ func (h *Host) Transitions(ctx context.Context, shard int, after uint64, limit i
 
 // prompt reports whether one more customer may be decided right after a change.
 func (h *Host) prompt() bool { return h.prompted.Add(1) <= promptDecisions }
+
+// AudiencesAt returns the audiences to which a customer with a state and scores would belong at a time, Unix milliseconds, by the present rules.
+func (h *Host) AudiencesAt(a *Answer, at int64) (out []audiences.Member) {
+	set := h.audiences.Load()
+	if set == nil {
+		return nil
+	}
+	source := expression.Source{ID: a.CustomerID, Record: a.Record, Calendar: a.Calendar, At: at, Gaps: h.gaps.Load(), Value: h.value.Load()}
+	for _, s := range a.Scores {
+		source.AddScore(s.Model, s.Value, h.segmentNames(s.Model, s.Version))
+	}
+	var facts expression.Facts
+	facts.Load(set.Needs(), &source)
+	changes, _ := set.Decide(nil, &facts, a.Calendar, nil)
+	for _, c := range changes {
+		out = append(out, audiences.Member{Name: c.Audience.Name, Key: c.Audience.Key, Since: at, Cause: audiences.Rule, Values: c.Values})
+	}
+	return out
+}

@@ -3,6 +3,7 @@ package actors
 import (
 	"context"
 
+	"footfall/actors/fold"
 	"footfall/behavior"
 )
 
@@ -26,30 +27,31 @@ func (h *Host) Feed(shard int, events []FeedEvent, done chan<- []FeedEvent) {
 }
 
 func (s *shard) feed(events []FeedEvent) {
-	ev := &s.fold.event
+	ev := s.fold.Event()
 	*ev = behavior.Event{Kind: behavior.Purchase, Revision: 1, Departments: ev.Departments}
 	for i := range events {
 		e := &events[i]
 		if i == 0 {
 			s.prefetchFed(events, 0)
 		}
-		if i%prefetchEvents == 0 {
-			s.prefetchFed(events, i+prefetchEvents)
+		if i%fold.PrefetchGroup == 0 {
+			s.prefetchFed(events, i+fold.PrefetchGroup)
 		}
 		ev.ID, ev.Time, ev.Spend, ev.Discount = e.ID, e.Time, e.Spend, e.Discount
 		ev.Departments = append(ev.Departments[:0], e.Departments[:]...)
-		s.fold.count(s.apply(bytesString(e.Customer[:]), ev, i%prefetchPlaces))
+		s.fold.Count(s.Apply(bytesString(e.Customer[:]), ev, i%fold.PrefetchWindow))
 	}
-	s.residents.compactBusy()
+	s.residents.Compact()
 }
 
 // prefetchFed prefetches the customers of the events from an index on, as eachEvent does.
 func (s *shard) prefetchFed(events []FeedEvent, from int) {
-	n := max(0, min(prefetchEvents, len(events)-from))
+	var ids [fold.PrefetchGroup]string
+	n := max(0, min(fold.PrefetchGroup, len(events)-from))
 	for i := range n {
-		s.fold.ids[i] = bytesString(events[from+i].Customer[:])
+		ids[i] = bytesString(events[from+i].Customer[:])
 	}
-	s.prefetch(from%prefetchPlaces, s.fold.ids[:n])
+	s.Prefetch(from%fold.PrefetchWindow, ids[:n])
 }
 
 // Visit calls do with every resident customer of a shard, in the goroutine of the shard; it must keep neither argument. For benchmarks.
@@ -57,11 +59,8 @@ func (h *Host) Visit(ctx context.Context, shard int, do func(id []byte, rec beha
 	s, done := h.shards[shard], make(chan error, 1)
 	s.post(func() {
 		defer close(done)
-		for slot := range s.residents.slots {
-			if s.residents.inUse(uint32(slot)) {
-				c := s.residents.at(uint32(slot))
-				do(c.id(), c.record())
-			}
+		for c := range s.residents.All {
+			do(c.ID(), c.Record())
 		}
 	})
 	return await(ctx, done)

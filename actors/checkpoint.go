@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"footfall/actors/residents"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -70,11 +71,11 @@ func (c *checkpointer) fail(err error) {
 }
 
 // add adds a changed customer to the next checkpoint.
-func (c *checkpointer) add(slot uint32, customer cell) {
-	if customer.has(flagChanged) {
+func (c *checkpointer) add(slot uint32, customer residents.Cell) {
+	if customer.Has(residents.Changed) {
 		return
 	}
-	customer.set(flagChanged)
+	customer.Set(residents.Changed)
 	c.changed = append(c.changed, slot)
 	c.changedBytes += int64(len(customer))
 }
@@ -110,7 +111,7 @@ func (c *checkpointer) isDue(now time.Time, requested bool) bool {
 	if c.due.IsZero() { // spread the first checkpoints of the shards over the interval
 		c.due = now.Add(s.host.cfg.CheckpointEvery * time.Duration(s.id+1) / time.Duration(s.host.cfg.Shards))
 	}
-	switch unchanged := len(c.changed) == 0 && len(c.dead) == 0 && s.fold.next == c.saved.Next && !s.decisions.due.changed(); {
+	switch unchanged := len(c.changed) == 0 && len(c.dead) == 0 && s.fold.Next == c.saved.Next && !s.decisions.due.changed(); {
 	case s.state == messages.ShardDraining:
 		return true
 	case now.Before(c.retryAt) && len(c.requested) == 0:
@@ -120,8 +121,8 @@ func (c *checkpointer) isDue(now time.Time, requested bool) bool {
 	case unchanged:
 		return false
 	default:
-		return c.changedBytes+int64(s.fold.outcomes.size()) >= s.host.cfg.CheckpointBytes || !now.Before(c.due) ||
-			s.residents.size() > s.loader.budget() && len(c.changed) > 0
+		return c.changedBytes+int64(s.fold.Outcomes.Size()) >= s.host.cfg.CheckpointBytes || !now.Before(c.due) ||
+			s.residents.Size() > s.loader.budget() && len(c.changed) > 0
 	}
 }
 
@@ -150,7 +151,7 @@ func (c *checkpointer) permitted(requested bool) bool {
 // write gathers a checkpoint and writes it beside the mailbox.
 func (c *checkpointer) write(now time.Time) {
 	s := c.shard
-	at := messages.LogPosition{Next: s.fold.next, Sum: s.fold.sum}
+	at := s.fold.LogPosition()
 	copies := customerCopiesPool.Get().(*customerCopies)
 	c.copyCustomers(copies)
 	cp := &messages.Checkpoint{
@@ -158,7 +159,7 @@ func (c *checkpointer) write(now time.Time) {
 		Meta:      c.meta(),
 		Customers: copies.records,
 		Dead:      c.dead,
-		Values:    append(c.values, s.fold.outcomes.take(at)...),
+		Values:    append(c.values, s.fold.Outcomes.Take(at)...),
 		Release:   s.state == messages.ShardDraining,
 	}
 	cp.Due, cp.DueThrough = s.decisions.due.take()
@@ -183,8 +184,8 @@ func (c *checkpointer) write(now time.Time) {
 
 func (c *checkpointer) meta() *footfallv1.CheckpointMeta {
 	s := c.shard
-	m := &footfallv1.CheckpointMeta{Customers: s.residents.customers}
-	s.fold.meta(m)
+	m := &footfallv1.CheckpointMeta{Customers: s.residents.Customers}
+	s.fold.Save(m)
 	s.pipeline.meta(m)
 	s.decisions.meta(m)
 	m.Pending = slices.Clone(s.relays.pending)
@@ -204,14 +205,14 @@ var customerCopiesPool = sync.Pool{New: func() any { return new(customerCopies) 
 func (c *checkpointer) copyCustomers(into *customerCopies) {
 	out, bytes := slices.Grow(into.records[:0], len(c.changed)), slices.Grow(into.bytes[:0], int(c.changedBytes+c.changedBytes/8))
 	for _, slot := range c.changed {
-		customer := c.shard.residents.at(slot)
-		customer.unset(flagChanged)
-		customer.set(flagInCheckpoint)
+		customer := c.shard.residents.At(slot)
+		customer.Unset(residents.Changed)
+		customer.Set(residents.InCheckpoint)
 		start := len(bytes)
-		bytes = append(bytes, customer.id()...)
+		bytes = append(bytes, customer.ID()...)
 		at := len(bytes)
-		if v := customer.value(); !v.empty() { // an empty one is deleted
-			bytes = v.append(bytes)
+		if v := customer.Value(); !v.Empty() { // an empty one is deleted
+			bytes = v.Append(bytes)
 		}
 		out = append(out, messages.CustomerRecord{ID: bytesString(bytes[start:at]), Value: bytes[at:len(bytes):len(bytes)]})
 	}
@@ -227,8 +228,8 @@ func (c *checkpointer) written(cp *messages.Checkpoint, at messages.LogPosition,
 	}
 	c.waiting = nil
 	for _, slot := range c.writing {
-		cell := s.residents.at(slot)
-		cell.unset(flagInCheckpoint)
+		cell := s.residents.At(slot)
+		cell.Unset(residents.InCheckpoint)
 		if err != nil {
 			c.add(slot, cell)
 		}

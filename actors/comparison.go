@@ -6,6 +6,8 @@ import (
 
 	"footfall/actors/audiences"
 	"footfall/actors/audiences/expression"
+	"footfall/actors/fold"
+	"footfall/actors/residents"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -77,16 +79,13 @@ func (d *decisions) dayEnded() {
 
 // begin starts from the beginning.
 func (d *decisions) begin(cause audiences.Cause) {
-	r := d.shard.residents
 	d.comparison = comparison{
 		sweep: sweep{running: true, run: d.comparison.run + 1}, cause: cause, moments: d.moments, gaps: new(expression.Gaps),
 		counting: d.comparison.counting, counted: d.comparison.counted, grown: d.comparison.grown, imports: d.comparison.imports,
 	}
 	d.moments = false
-	for slot := range r.slots {
-		if r.inUse(uint32(slot)) {
-			r.at(uint32(slot)).unset(flagCompared)
-		}
+	for c := range d.shard.residents.All {
+		c.Unset(residents.Compared)
 	}
 	if d.comparison.counting {
 		for _, a := range d.audiences {
@@ -105,7 +104,7 @@ func (d *decisions) beginComparison() {
 		i.due--
 		// The cause is the import, also if midnight has passed since: otherwise destinations would get every imported customer.
 		d.moments, d.missed = true, audiences.Import
-	case i.due == 0 && d.set.Daily() && d.shard.residents.customers > 2*d.comparison.grown+minGrown: // the gaps of the few first customers say little
+	case i.due == 0 && d.set.Daily() && d.shard.residents.Customers > 2*d.comparison.grown+minGrown: // the gaps of the few first customers say little
 		d.compareAll(audiences.Import)
 	}
 	if d.missed != audiences.NoCause {
@@ -120,7 +119,7 @@ func (d *decisions) compareSome(began time.Time) (finished bool) {
 	if !p.running {
 		return true
 	}
-	for n := 0; p.next < uint32(len(s.residents.slots)); n++ {
+	for n := 0; p.next < s.residents.Slots(); n++ {
 		if d.full() {
 			return true
 		}
@@ -130,7 +129,7 @@ func (d *decisions) compareSome(began time.Time) (finished bool) {
 		d.compare(p.next)
 		p.next++
 	}
-	if s.residents.complete || p.scanned {
+	if s.residents.Complete || p.scanned {
 		d.finishComparison()
 	}
 	return true
@@ -141,57 +140,57 @@ const minGrown = 32
 
 func (d *decisions) compare(slot uint32) {
 	r, p := d.shard.residents, &d.comparison
-	if !r.inUse(slot) {
+	if !r.InUse(slot) {
 		return
 	}
-	c := r.at(slot)
-	if isCustomer(bytesString(c.id()), c.record()) {
-		d.count(c.value())
-	} else if c.stateLen() == 0 {
-		c.set(flagCompared)
+	c := r.At(slot)
+	if fold.IsCustomer(bytesString(c.ID()), c.Record()) {
+		d.count(c.Value())
+	} else if c.MembershipsLen() == 0 {
+		c.Set(residents.Compared)
 		return
 	}
-	if c.has(flagCompared) {
+	if c.Has(residents.Compared) {
 		return
 	}
 	if p.imports.due > 0 {
-		c.set(flagCompared)
+		c.Set(residents.Compared)
 		return
 	}
-	if c.has(flagDeciding) {
+	if c.Has(residents.Deciding) {
 		p.again = append(p.again, slot)
 	}
 	d.decide(slot, p.cause)
 }
 
-func (d *decisions) count(v customerValue) {
-	fold := d.shard.fold
+func (d *decisions) count(v fold.Value) {
+	f := d.shard.fold
 	d.comparison.customers++
-	d.comparison.gaps.Add(v.record, fold.calendar.Day(fold.asOf(v.record.LastEvent(), d.shard.host.cfg.Now().UnixMilli())))
+	d.comparison.gaps.Add(v.Record, f.Calendar.Day(f.AsOf(v.Record.LastEvent(), d.shard.host.cfg.Now().UnixMilli())))
 }
 
 // needsScan reports whether the comparison waits for customers that are not resident.
 func (d *decisions) needsScan() bool {
 	s, p := d.shard, &d.comparison
-	return p.running && s.state == messages.ShardActive && !s.residents.complete && !p.scanned && p.next >= uint32(len(s.residents.slots)) &&
+	return p.running && s.state == messages.ShardActive && !s.residents.Complete && !p.scanned && p.next >= s.residents.Slots() &&
 		!d.full() && !s.loader.overBudget()
 }
 
 // compareStored compares a customer that the scan of the store has found. It reports whether the shard still works.
 func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 	s, p := d.shard, &d.comparison
-	if slot, ok := s.residents.find(found.ID); ok {
-		if !s.residents.at(slot).has(flagCompared) {
+	if slot, ok := s.residents.Find(found.ID); ok {
+		if !s.residents.At(slot).Has(residents.Compared) {
 			d.compare(slot)
 		}
 		return true
 	}
-	v, err := splitValue(found.ID, found.Value)
+	v, err := fold.ParseValue(found.ID, found.Value)
 	if err != nil {
 		s.fail(err)
 		return false
 	}
-	if !isCustomer(found.ID, v.record) && len(v.state) == 0 {
+	if !fold.IsCustomer(found.ID, v.Record) && len(v.Memberships) == 0 {
 		return true
 	}
 	d.count(v)
@@ -200,7 +199,7 @@ func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 	}
 	if changes, due := d.evaluate(found.ID, v, audiences.NoCause); len(changes) == 0 {
 		if p.counting {
-			d.eachMember(v.state, func(a *audienceMembers) { a.customers++ })
+			d.eachMember(v.Memberships, func(a *audienceMembers) { a.customers++ })
 		}
 		if p.moments {
 			d.due.add(due, found.ID)
@@ -210,7 +209,7 @@ func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 	if !s.loader.add(found.ID, found.Value, false) {
 		return false
 	}
-	slot, _ := s.residents.find(found.ID)
+	slot, _ := s.residents.Find(found.ID)
 	d.decide(slot, p.cause)
 	return true
 }
@@ -218,7 +217,9 @@ func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 // finishComparison ends the comparison once its transitions are committed. From then on the present rules are those that everybody was compared with.
 func (d *decisions) finishComparison() {
 	s, p := d.shard, &d.comparison
-	p.again = slices.DeleteFunc(p.again, func(slot uint32) bool { return !s.residents.inUse(slot) || s.residents.at(slot).has(flagCompared) })
+	p.again = slices.DeleteFunc(p.again, func(slot uint32) bool {
+		return !s.residents.InUse(slot) || s.residents.At(slot).Has(residents.Compared)
+	})
 	if len(p.again) > 0 {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"footfall/actors/fold"
 	"footfall/actors/telemetry"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -91,4 +92,8 @@ func (c *Config) validate() error {
 	check(c.Location != nil, "Location is nil")
 	check(c.Now != nil, "Now is nil")
 	return errors.Join(faults...)
+}
+
+func (c *Config) foldConfig() fold.Config {
+	return fold.Config{Shards: c.Shards, Location: c.Location, Currency: c.Currency, Clock: c.Clock}
 }

@@ -13,6 +13,8 @@ import (
 
 	"footfall/actors/audiences"
 	"footfall/actors/audiences/expression"
+	"footfall/actors/fold"
+	"footfall/actors/residents"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -112,7 +114,7 @@ func (d *decisions) off() bool { return d.set == nil || len(d.audiences) == 0 }
 func (d *decisions) full() bool { return len(d.decided)+len(d.committing) >= maxDecided }
 
 // changed has a customer decided soon, or after the import that has changed it.
-func (d *decisions) changed(slot uint32, c cell, cause audiences.Cause) {
+func (d *decisions) changed(slot uint32, c residents.Cell, cause audiences.Cause) {
 	if d.off() {
 		if d.set == nil {
 			d.miss(cause)
@@ -125,12 +127,12 @@ func (d *decisions) changed(slot uint32, c cell, cause audiences.Cause) {
 }
 
 // enqueue queues a customer, unless it waits already. The strongest cause counts.
-func (d *decisions) enqueue(slot uint32, c cell, cause audiences.Cause) {
-	had := c.cause()
+func (d *decisions) enqueue(slot uint32, c residents.Cell, cause audiences.Cause) {
+	had := c.Cause()
 	if cause <= had {
 		return
 	}
-	c.setCause(cause)
+	c.SetCause(cause)
 	if had == audiences.NoCause {
 		d.queue = append(d.queue, undecided{slot, d.now})
 	}
@@ -152,18 +154,18 @@ func (d *decisions) compareAll(cause audiences.Cause) {
 
 // scored decides a customer whose scores have come.
 func (d *decisions) scored(slot uint32) {
-	c := d.shard.residents.at(slot)
-	if d.off() || c.has(flagUnscored) || !isCustomer(bytesString(c.id()), c.record()) {
+	c := d.shard.residents.At(slot)
+	if d.off() || c.Has(residents.Unscored) || !fold.IsCustomer(bytesString(c.ID()), c.Record()) {
 		return
 	}
 	if d.comparison.imports.due == 0 { // else all are decided after the import
-		d.enqueue(slot, c, max(c.former(), audiences.Time))
+		d.enqueue(slot, c, max(c.PreviousCause(), audiences.Time))
 	}
-	if c.has(flagDeciding) {
+	if c.Has(residents.Deciding) {
 		return
 	}
-	c.setFormer(audiences.NoCause)
-	if c.cause() != audiences.NoCause && d.decides() && d.shard.host.prompt() {
+	c.SetPreviousCause(audiences.NoCause)
+	if c.Cause() != audiences.NoCause && d.decides() && d.shard.host.prompt() {
 		d.decide(slot, audiences.NoCause)
 	}
 }
@@ -203,7 +205,7 @@ func (d *decisions) decideQueue(began time.Time) (finished bool) {
 	r := s.residents
 	for n := 0; d.head < len(d.queue) && !d.full(); n++ {
 		next := d.queue[d.head]
-		waits := r.inUse(next.slot) && r.at(next.slot).cause() != audiences.NoCause && !r.at(next.slot).has(flagDeciding)
+		waits := r.InUse(next.slot) && r.At(next.slot).Cause() != audiences.NoCause && !r.At(next.slot).Has(residents.Deciding)
 		if waits {
 			if young := d.now-next.since < uint32(decideWithin/time.Millisecond); young && (s.pipeline.enabled() || !s.host.prompt()) {
 				break
@@ -225,59 +227,59 @@ func (d *decisions) decideQueue(began time.Time) (finished bool) {
 // decide compares a resident customer with the audiences. cause counts beside that of what has changed.
 func (d *decisions) decide(slot uint32, cause audiences.Cause) {
 	s := d.shard
-	c := s.residents.at(slot)
-	if cause = max(cause, c.cause()); c.has(flagDeciding) { // it is decided after the commit
+	c := s.residents.At(slot)
+	if cause = max(cause, c.Cause()); c.Has(residents.Deciding) { // it is decided after the commit
 		d.enqueue(slot, c, cause)
 		return
 	}
-	renewed := !c.has(flagCompared)
+	renewed := !c.Has(residents.Compared)
 	if renewed && d.comparison.counting {
-		d.eachMember(c.state(), func(a *audienceMembers) { a.customers++ })
+		d.eachMember(c.Memberships(), func(a *audienceMembers) { a.customers++ })
 	}
-	c.set(flagCompared)
-	c.setCause(audiences.NoCause)
-	c.setFormer(audiences.NoCause)
-	if c.has(flagUnscored|flagScoring) && cause > audiences.Time {
-		c.setFormer(cause) // the new scores are an effect of the same change
+	c.Set(residents.Compared)
+	c.SetCause(audiences.NoCause)
+	c.SetPreviousCause(audiences.NoCause)
+	if c.Has(residents.Unscored|residents.Scoring) && cause > audiences.Time {
+		c.SetPreviousCause(cause) // the new scores are an effect of the same change
 	}
-	changes, due := d.evaluate(bytesString(c.id()), c.value(), cause)
-	if len(changes) == 0 && (cause == audiences.Erase || !c.record().Exists()) {
-		if c.stateLen() > 0 {
+	changes, due := d.evaluate(bytesString(c.ID()), c.Value(), cause)
+	if len(changes) == 0 && (cause == audiences.Erase || !c.Record().Exists()) {
+		if c.MembershipsLen() > 0 {
 			c = d.forget(slot)
 		}
 		cause = audiences.Event // the ID may have been used again
-		changes, due = d.evaluate(bytesString(c.id()), c.value(), cause)
+		changes, due = d.evaluate(bytesString(c.ID()), c.Value(), cause)
 	}
 	d.remind(c, due)
 	if len(changes) == 0 {
 		return
 	}
-	switch rec := c.record(); {
+	switch rec := c.Record(); {
 	case cause == audiences.Erase || len(rec) == 0:
 		cause, renewed = audiences.Erase, false
 	case !rec.Exists():
 		cause, renewed = audiences.Merge, false
 	}
-	c.set(flagDeciding)
-	c.setFormer(cause)
-	d.draw(slot, string(c.id()), changes, max(cause, audiences.Time), renewed)
+	c.Set(residents.Deciding)
+	c.SetPreviousCause(cause)
+	d.draw(slot, string(c.ID()), changes, max(cause, audiences.Time), renewed)
 }
 
 // forget drops the entries that a customer who was erased or joined has left in the memberships.
-func (d *decisions) forget(slot uint32) cell {
+func (d *decisions) forget(slot uint32) residents.Cell {
 	s := d.shard
-	s.residents.storeState(slot, nil)
-	c := s.residents.at(slot)
+	s.residents.SetMemberships(slot, nil)
+	c := s.residents.At(slot)
 	s.checkpoints.add(slot, c)
 	return c
 }
 
 // evaluate returns which audiences a customer enters and leaves, and when time alone may change that. The changes are valid until the next call.
-func (d *decisions) evaluate(id string, v customerValue, cause audiences.Cause) (changes []audiences.Change, due int64) {
+func (d *decisions) evaluate(id string, v fold.Value, cause audiences.Cause) (changes []audiences.Change, due int64) {
 	s := d.shard
-	d.facts.At = s.fold.asOf(v.record.LastEvent(), s.host.cfg.Now().UnixMilli())
-	if !isCustomer(id, v.record) || cause == audiences.Erase {
-		d.changes = d.set.Leave(v.state, d.changes[:0])
+	d.facts.At = s.fold.AsOf(v.Record.LastEvent(), s.host.cfg.Now().UnixMilli())
+	if !fold.IsCustomer(id, v.Record) || cause == audiences.Erase {
+		d.changes = d.set.Leave(v.Memberships, d.changes[:0])
 		return d.changes, 0
 	}
 	defer func() { // a rule must not take the shard down with it
@@ -287,20 +289,20 @@ func (d *decisions) evaluate(id string, v customerValue, cause audiences.Cause) 
 		}
 	}()
 	d.facts.Load(d.set.Needs(), d.sourceOf(id, v, d.facts.At))
-	d.changes, due = d.set.Decide(v.state, &d.facts, s.fold.calendar, d.changes[:0])
+	d.changes, due = d.set.Decide(v.Memberships, &d.facts, s.fold.Calendar, d.changes[:0])
 	return d.changes, due
 }
 
 // sourceOf returns where the facts of a customer at a time come from. It is valid until the next call.
-func (d *decisions) sourceOf(id string, v customerValue, at int64) *expression.Source {
+func (d *decisions) sourceOf(id string, v fold.Value, at int64) *expression.Source {
 	s := d.shard
-	d.source = expression.Source{ID: id, Record: v.record, Calendar: s.fold.calendar, At: at, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Scores: d.source.Scores[:0]}
-	for scores := v.scores; len(scores) > 0; scores = scores[scoreBytes:] {
-		score := getScore(scores)
-		if int(score.model) >= len(s.pipeline.models.refs) {
+	d.source = expression.Source{ID: id, Record: v.Record, Calendar: s.fold.Calendar, At: at, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Scores: d.source.Scores[:0]}
+	for scores := v.Scores; len(scores) > 0; scores = scores[fold.ScoreBytes:] {
+		score := fold.ReadScore(scores)
+		if int(score.Model) >= len(s.pipeline.models.Refs) {
 			continue
 		}
-		d.source.AddScore(s.pipeline.models.refs[score.model].GetModel(), score.value, d.segments(score.model))
+		d.source.AddScore(s.pipeline.models.Refs[score.Model].GetModel(), score.Value, d.segments(score.Model))
 	}
 	return &d.source
 }
@@ -308,7 +310,7 @@ func (d *decisions) sourceOf(id string, v customerValue, at int64) *expression.S
 // segments returns the names of the segments that a model version tells apart; nil for other models.
 func (d *decisions) segments(model uint16) map[int]string {
 	s := d.shard
-	if refs := s.pipeline.models.refs; len(d.meanings) != len(refs) || d.now-d.meaningsAt > 1000 {
+	if refs := s.pipeline.models.Refs; len(d.meanings) != len(refs) || d.now-d.meaningsAt > 1000 {
 		d.meanings, d.meaningsAt = d.meanings[:0], d.now
 		for _, ref := range refs {
 			d.meanings = append(d.meanings, s.host.segmentNames(ref.GetModel(), ref.GetVersion()))
@@ -323,16 +325,16 @@ func (d *decisions) draw(slot uint32, id string, changes []audiences.Change, cau
 	s := d.shard
 	now, asOf := timestamppb.New(s.host.cfg.Now()), timestamppb.New(time.UnixMilli(d.facts.At))
 	identified := ""
-	if rec := s.residents.at(slot).record(); rec.Known() {
+	if rec := s.residents.At(slot).Record(); rec.Known() {
 		identified = rec.KnownAs()
 	}
-	erasure := s.fold.erased.mark(id)
+	erasure := s.fold.ErasureMark(id)
 	for _, change := range changes {
 		d.drawn++
 		a := change.Audience
 		t := &footfallv1.Transition{
 			Id: rand.Text(), Audience: a.Name, CustomerId: id, IdentifiedAs: identified, Change: audiences.Left, Cause: cause.String(),
-			Time: now, AsOf: asOf, Shard: uint32(s.id), Offset: int64(s.fold.next) - 1, Sequence: d.drawn, Routing: change.Routing,
+			Time: now, AsOf: asOf, Shard: uint32(s.id), Offset: int64(s.fold.Next) - 1, Sequence: d.drawn, Routing: change.Routing,
 		}
 		if change.Entered {
 			t.Change = audiences.Entered
@@ -431,22 +433,22 @@ func (d *decisions) committed(err error) {
 // release lets a customer be decided again after its transitions were committed.
 func (d *decisions) release(slot uint32) {
 	s := d.shard
-	c := s.residents.at(slot)
-	if !c.has(flagDeciding) { // it had several
+	c := s.residents.At(slot)
+	if !c.Has(residents.Deciding) { // it had several
 		return
 	}
-	c.unset(flagDeciding)
-	erased := c.former() == audiences.Erase
-	if !c.has(flagUnscored | flagScoring) {
-		c.setFormer(audiences.NoCause)
+	c.Unset(residents.Deciding)
+	erased := c.PreviousCause() == audiences.Erase
+	if !c.Has(residents.Unscored | residents.Scoring) {
+		c.SetPreviousCause(audiences.NoCause)
 	}
 	// An erased customer, and one whose history another ID has now, may have entered an audience with this commit, and leaves no trace in the end.
 	if erased {
-		c.setCause(audiences.Erase)
-	} else if !c.record().Exists() {
-		c.setCause(max(c.cause(), audiences.Merge))
+		c.SetCause(audiences.Erase)
+	} else if !c.Record().Exists() {
+		c.SetCause(max(c.Cause(), audiences.Merge))
 	}
-	if c.cause() != audiences.NoCause {
+	if c.Cause() != audiences.NoCause {
 		d.queue = append(d.queue, undecided{slot, d.now})
 	}
 }
@@ -454,14 +456,14 @@ func (d *decisions) release(slot uint32) {
 // apply changes the memberships of a resident customer by a committed transition.
 func (d *decisions) apply(slot uint32, t *footfallv1.Transition) {
 	s := d.shard
-	c := s.residents.at(slot)
+	c := s.residents.At(slot)
 	a := d.of(audiences.KeyOf(t.GetAudience()), t.GetAudience())
-	before := c.state().In(a.key)
-	s.residents.storeState(slot, d.rules().Apply(c.state(), t, s.fold.calendar))
-	c = s.residents.at(slot)
-	if after := c.state().In(a.key); after != before {
-		a.members.set(slot, after)
-		if !d.comparison.counting || c.has(flagCompared) {
+	before := c.Memberships().In(a.key)
+	s.residents.SetMemberships(slot, d.rules().Apply(c.Memberships(), t, s.fold.Calendar))
+	c = s.residents.At(slot)
+	if after := c.Memberships().In(a.key); after != before {
+		a.members.Set(slot, after)
+		if !d.comparison.counting || c.Has(residents.Compared) {
 			a.count(after)
 		}
 	}
@@ -480,26 +482,26 @@ func (d *decisions) rules() *audiences.Set {
 
 // loaded is called for each customer that becomes resident.
 func (d *decisions) loaded(slot uint32) {
-	c := d.shard.residents.at(slot)
-	d.eachMember(c.state(), func(a *audienceMembers) { a.members.set(slot, true) })
-	if !d.comparison.running || d.comparison.passed(bytesString(c.id())) {
-		c.set(flagCompared)
+	c := d.shard.residents.At(slot)
+	d.eachMember(c.Memberships(), func(a *audienceMembers) { a.members.Set(slot, true) })
+	if !d.comparison.running || d.comparison.passed(bytesString(c.ID())) {
+		c.Set(residents.Compared)
 	}
 }
 
 // evicts is called before a customer leaves the memory. It reports whether the customer may.
 func (d *decisions) evicts(slot uint32) bool {
 	s := d.shard
-	c := s.residents.at(slot)
-	if cause := c.cause(); cause != audiences.NoCause {
+	c := s.residents.At(slot)
+	if cause := c.Cause(); cause != audiences.NoCause {
 		if s.state == messages.ShardActive && !d.full() || !s.loader.overBudget() {
 			return false // it is decided soon
 		}
 		d.miss(cause)
 	}
-	counted := d.comparison.counting && c.has(flagCompared) && !d.comparison.passed(bytesString(c.id()))
-	d.eachMember(c.state(), func(a *audienceMembers) {
-		a.members.set(slot, false)
+	counted := d.comparison.counting && c.Has(residents.Compared) && !d.comparison.passed(bytesString(c.ID()))
+	d.eachMember(c.Memberships(), func(a *audienceMembers) {
+		a.members.Set(slot, false)
 		if counted { // the scan of the store will count it again
 			a.customers--
 		}
@@ -541,20 +543,20 @@ func (d *decisions) meta(m *footfallv1.CheckpointMeta) {
 	}
 	waiting, least := maps.Clone(d.recovered), audiences.Erase
 	add := func(slot uint32) {
-		if !d.shard.residents.inUse(slot) {
+		if !d.shard.residents.InUse(slot) {
 			return
 		}
-		c := d.shard.residents.at(slot)
-		cause := c.cause()
-		if c.has(flagDeciding) {
-			cause = max(cause, c.former())
+		c := d.shard.residents.At(slot)
+		cause := c.Cause()
+		if c.Has(residents.Deciding) {
+			cause = max(cause, c.PreviousCause())
 		}
 		if cause == audiences.NoCause {
 			return
 		}
 		least = min(least, cause)
 		if len(waiting) <= maxUndecidedIDs {
-			waiting[string(c.id())] = cause
+			waiting[string(c.ID())] = cause
 		}
 	}
 	for _, all := range [][]decidedTransition{d.decided, d.committing} {
@@ -615,8 +617,8 @@ func (d *decisions) requeue(id string) {
 		return
 	}
 	delete(d.recovered, id)
-	if slot, ok := d.shard.residents.find(id); ok {
-		d.changed(slot, d.shard.residents.at(slot), cause)
+	if slot, ok := d.shard.residents.Find(id); ok {
+		d.changed(slot, d.shard.residents.At(slot), cause)
 	}
 }
 
@@ -660,7 +662,7 @@ func (d *decisions) recover() {
 				s.fail(&messages.CorruptError{What: "stored transition", Reason: err.Error()})
 				return
 			}
-			if _, ok := s.residents.find(transitions[i].GetCustomerId()); !ok && !s.residents.complete && !t.loaded {
+			if _, ok := s.residents.Find(transitions[i].GetCustomerId()); !ok && !s.residents.Complete && !t.loaded {
 				s.loader.want(transitions[i].GetCustomerId(), nil)
 				missing = true
 			}
@@ -681,12 +683,12 @@ func (d *decisions) recover() {
 
 func (d *decisions) recoverOne(t *footfallv1.Transition) {
 	r := d.shard.residents
-	slot, ok := r.find(t.GetCustomerId())
+	slot, ok := r.Find(t.GetCustomerId())
 	if !ok { // the log has the customer, and the checkpoint not yet
-		slot = r.add(strings.Clone(t.GetCustomerId()), customerValue{})
+		slot = r.Add(strings.Clone(t.GetCustomerId()), fold.Value{})
 	}
 	d.apply(slot, t)
-	d.changed(slot, r.at(slot), audiences.Time)
+	d.changed(slot, r.At(slot), audiences.Time)
 }
 
 // readStored reads the next transitions, beside the mailbox.

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/actors/audiences"
+	"footfall/actors/fold"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/store"
@@ -275,7 +276,7 @@ func TestCauses(t *testing.T) {
 		expect("anna entered big: event")
 
 		imported := purchase("ben", "1", day1, "40.00")
-		imported.Producer, imported.Sequence = ImportProducer+"orders.csv", 1
+		imported.Producer, imported.Sequence = fold.ImportProducer+"orders.csv", 1
 		n.publish(imported)
 		expect("ben entered big: import")
 
@@ -328,7 +329,7 @@ func TestChancesAfterImport(t *testing.T) {
 					continue
 				}
 				order := purchase(fmt.Sprint("c", i), fmt.Sprint(week), clock.now().AddDate(0, 0, 7*(week-52)), "10.00")
-				order.Producer, order.Sequence = ImportProducer+"x", uint64(100*week+i+1)
+				order.Producer, order.Sequence = fold.ImportProducer+"x", uint64(100*week+i+1)
 				n.publish(order)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"footfall/actors/audiences"
+	"footfall/actors/residents"
 	"footfall/messages"
 )
 
@@ -49,15 +50,15 @@ func (q *dueMoments) add(at int64, id string) {
 func (q *dueMoments) changed() bool { return len(q.unsaved) > 0 || q.through > q.deleted }
 
 // remind has the store name a resident customer when time alone may change something.
-func (d *decisions) remind(c cell, due int64) {
+func (d *decisions) remind(c residents.Cell, due int64) {
 	if due == 0 {
 		return
 	}
 	seconds := uint32((due + 999) / 1000)
 	// The known moment is rounded up: it may have come up to a second before.
-	if known := c.due(); known == 0 || int64(known-1)*1000 < d.facts.At || seconds < known {
-		c.setDue(seconds)
-		d.due.add(due, string(c.id()))
+	if known := c.Due(); known == 0 || int64(known-1)*1000 < d.facts.At || seconds < known {
+		c.SetDue(seconds)
+		d.due.add(due, string(c.ID()))
 	}
 }
 
@@ -67,7 +68,7 @@ func (d *decisions) readDue(now time.Time) {
 	if wait := q.readAt.Sub(now); q.reading || wait > 0 && wait <= dueEvery || d.full() {
 		return
 	}
-	until := s.fold.asOf(0, now.UnixMilli())
+	until := s.fold.AsOf(0, now.UnixMilli())
 	if until < q.until-clockBack {
 		d.clockWentBack()
 	}
@@ -90,11 +91,8 @@ func (d *decisions) readDue(now time.Time) {
 
 // clockWentBack has all customers compared again: what was due is not due any more, and its moments were deleted.
 func (d *decisions) clockWentBack() {
-	r := d.shard.residents
-	for slot := range r.slots {
-		if r.inUse(uint32(slot)) {
-			r.at(uint32(slot)).setDue(0)
-		}
+	for c := range d.shard.residents.All {
+		c.SetDue(0)
 	}
 	d.due.after = messages.DueCustomer{}
 	d.miss(audiences.Time)
@@ -128,11 +126,11 @@ func (d *decisions) dueRead(rows []messages.DueCustomer, err error) {
 func (d *decisions) decideDue(due messages.DueCustomer) {
 	s, q := d.shard, &d.due
 	q.lag = max(q.lag, q.until-due.At)
-	if slot, ok := s.residents.find(due.ID); ok {
+	if slot, ok := s.residents.Find(due.ID); ok {
 		d.decide(slot, audiences.Time)
 		return
 	}
-	if s.residents.complete {
+	if s.residents.Complete {
 		return
 	}
 	q.waiting++
@@ -141,8 +139,8 @@ func (d *decisions) decideDue(due messages.DueCustomer) {
 		if t != s.term {
 			return
 		}
-		if slot, ok := s.residents.find(due.ID); ok && s.state == messages.ShardActive {
-			s.residents.at(slot).unset(flagUsed)
+		if slot, ok := s.residents.Find(due.ID); ok && s.state == messages.ShardActive {
+			s.residents.At(slot).Unset(residents.Used)
 			d.decide(slot, audiences.Time)
 		}
 		d.dueDecided()

@@ -17,7 +17,7 @@ func (h *Host) Erasures(shard int, ids []string) ([]uint64, error) {
 	}
 	marks := make([]uint64, len(ids))
 	for i, id := range ids {
-		marks[i] = s.fold.erased.mark(id)
+		marks[i] = s.fold.ErasureMark(id)
 	}
 	return marks, nil
 }

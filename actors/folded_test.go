@@ -12,6 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/actors/fold"
+	"footfall/actors/logscan"
 	"footfall/deploy/local"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -35,7 +37,7 @@ func (r *foldedReader) read(shard, limit int) {
 	epoch := h.ShardStatus(shard).Epoch
 	last := messages.Position{}
 	for r.at[shard].Next < h.Checkpointed(shard).Next {
-		next, err := h.ReadFolded(t.Context(), shard, epoch, r.at[shard], limit, func(ev *LogEvent) error {
+		next, err := h.ReadFolded(t.Context(), shard, epoch, r.at[shard], limit, func(ev *logscan.Event) error {
 			require.Equal(t, ev.Record.Offset, ev.Position.Offset)
 			require.True(t, last == messages.Position{} || last.Before(ev.Position), "%v after %v", ev.Position, last)
 			last = ev.Position
@@ -81,7 +83,7 @@ func testReadFolded(t *testing.T, rnd *rand.Rand) {
 	r := &foldedReader{node: n, relayed: map[string]string{}}
 	var published [4][]string
 	relayed := map[string]string{}
-	text := func(r *Result) string {
+	text := func(r *fold.Result) string {
 		if r.Fault != nil {
 			return r.Outcome.String() + ": " + r.Fault.Error()
 		}
@@ -146,7 +148,7 @@ func testReadFolded(t *testing.T, rnd *rand.Rand) {
 		r.read(shard, 7)
 		require.Equal(t, published[shard], r.published[shard])
 		epoch := n.host.ShardStatus(shard).Epoch
-		left, err := n.durable.Values(t.Context(), shard, epoch, outcomesPrefix, "", 10)
+		left, err := n.durable.Values(t.Context(), shard, epoch, fold.OutcomesPrefix, "", 10)
 		require.NoError(t, err)
 		require.Empty(t, left, "all was dropped")
 		again.read(shard, math.MaxInt)
@@ -167,7 +169,7 @@ func TestReadFoldedPanic(t *testing.T) {
 		shard := messages.ShardOf("900", 4)
 		n.publish(purchase("900", "b-1", day1, "1.00"))
 		require.NoError(t, n.host.WaitIdle(t.Context(), false))
-		n.host.shards[shard].post(func() { n.host.shards[shard].fold.calendar = nil })
+		n.host.shards[shard].post(func() { n.host.shards[shard].fold.Calendar = nil })
 		n.publish(purchase("900", "b-2", day1, "1.00"))
 		<-time.After(2 * retryAfter)
 		n.publish(purchase("900", "b-3", day1, "1.00"), purchase("900", "b-1", day1, "1.00"))
@@ -218,7 +220,7 @@ func TestReadFoldedTrimmed(t *testing.T) {
 		require.NoError(t, err)
 		require.LessOrEqual(t, retain(epoch, unread), unread)
 		var got []string
-		next, err := h.ReadFolded(t.Context(), 0, epoch, messages.LogPosition{}, math.MaxInt, func(ev *LogEvent) error {
+		next, err := h.ReadFolded(t.Context(), 0, epoch, messages.LogPosition{}, math.MaxInt, func(ev *logscan.Event) error {
 			if ev.Event != nil {
 				got = append(got, ev.Event.GetEventId()+" "+ev.Outcome)
 			}
@@ -232,23 +234,4 @@ func TestReadFoldedTrimmed(t *testing.T) {
 		require.NoError(t, data.Store.PutValues(t.Context(), 0, epoch, drop))
 		require.Greater(t, retain(epoch, math.MaxUint64), unread)
 	}, purchase("anna", "b-3", day1, "1.00"))
-}
-
-// TestOutcomesStaySmall repeats an import: what checkpoints keep of it does not grow with the number of events.
-func TestOutcomesStaySmall(t *testing.T) {
-	o := &outcomes{}
-	r := Result{Outcome: 2}
-	for i := range uint64(1_000_000) {
-		o.add(messages.Position{Offset: i / 1000, Index: uint32(i % 1000)}, &r)
-	}
-	part := o.take(messages.LogPosition{Next: 1000})
-	require.Len(t, part, 1)
-	require.Less(t, len(part[0].Body), 20)
-	p, err := parseOutcomes(0, part[0])
-	require.NoError(t, err)
-	outcome, _ := p.at(messages.Position{Offset: 999, Index: 999})
-	require.Equal(t, "repeated", outcome)
-	_, err = parseOutcomes(0, messages.ShardValue{Body: []byte("x")})
-	var corrupt *messages.CorruptError
-	require.ErrorAs(t, err, &corrupt)
 }

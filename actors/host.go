@@ -16,6 +16,8 @@ import (
 
 	"footfall/actors/audiences"
 	"footfall/actors/audiences/expression"
+	"footfall/actors/logscan"
+	"footfall/actors/residents"
 	"footfall/behavior"
 	"footfall/behavior/value"
 	"footfall/messages"
@@ -59,11 +61,8 @@ type Host struct {
 	// prompted counts the customers that were decided right after a change, since the last maintenance.
 	prompted atomic.Int64
 
-	shards []*shard
-	// replays has a lock for each shard: replaying its log holds it for reading, trimming for writing.
-	replays []sync.RWMutex
-	// recovering is held by a replay that recovers outcomes.
-	recovering chan struct{}
+	shards  []*shard
+	scanner *logscan.Scanner
 
 	// ctx is that of all calls to log and store beside the mailboxes. It ends when Stop has no time left.
 	ctx    context.Context //nolint:containedctx // it ends with the host
@@ -84,7 +83,7 @@ func NewHost(cfg Config, log store.Log, store store.CheckpointStore, scorer Scor
 	calendar := behavior.NewCalendar(cfg.Location)
 	h := &Host{
 		cfg: cfg, log: log, store: store, scorer: scorer, calendar: calendar,
-		limiter: newCheckpointLimiter(cfg.Databases), replays: make([]sync.RWMutex, cfg.Shards), recovering: make(chan struct{}, 1),
+		limiter: newCheckpointLimiter(cfg.Databases), scanner: logscan.New(cfg.foldConfig(), log, store, cfg.Logger),
 		committers: make([]committer, max(cfg.Databases, 1)), shardGaps: make([]*expression.Gaps, cfg.Shards),
 	}
 	for i := range h.committers {
@@ -96,7 +95,7 @@ func NewHost(cfg Config, log store.Log, store store.CheckpointStore, scorer Scor
 	for id := range cfg.Shards {
 		s := &shard{
 			id: id, host: h, logger: cfg.Logger.With("shard", id),
-			poison: map[messages.Position]string{}, deadLetters: make(chan struct{}, 1), committed: make(chan struct{}, 1), residents: newResidents(), sales: newSales(), status: Status{Shard: id},
+			poison: map[messages.Position]string{}, deadLetters: make(chan struct{}, 1), committed: make(chan struct{}, 1), residents: residents.New(), sales: newSales(), status: Status{Shard: id},
 		}
 		s.checkpoints.shard, s.loader.shard, s.relays.shard = s, s, s
 		s.pid = h.system.Root.Spawn(actor.PropsFromProducer(func() actor.Actor { return s }, mailboxes))
@@ -373,16 +372,6 @@ func (h *Host) CheckpointShard(ctx context.Context, shard int) error {
 		}
 	})
 	return await(ctx, reply)
-}
-
-// Trim calls trim, which removes the beginning of a shard's log, unless the log is being replayed: a replay that loses records half-way
-// would fail. It reports whether it did.
-func (h *Host) Trim(shard int, trim func() error) (trimmed bool, err error) {
-	if !h.replays[shard].TryLock() {
-		return false, nil
-	}
-	defer h.replays[shard].Unlock()
-	return true, trim()
 }
 
 // DeadLetters returns a channel that receives a value after a checkpoint of a shard wrote dead letters to the store.

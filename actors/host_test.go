@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/actors/audiences"
+	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -479,7 +480,7 @@ func TestHistory(t *testing.T) {
 		n.publish(again, again, purchase("900", "b-0", day1, "10.00"))
 		require.NoError(t, n.host.WaitIdle(t.Context(), false))
 		var got []string
-		truncated, err := n.host.History(t.Context(), "900", 4, func(e HistoryEntry) error {
+		truncated, err := n.host.History(t.Context(), "900", 4, func(e logscan.HistoryEntry) error {
 			got = append(got, fmt.Sprintf("%s %s %d", e.Event.GetEventId(), e.Outcome, e.Record.Lifetime().Purchases))
 			return nil
 		})

@@ -6,9 +6,10 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
+	"footfall/actors/fold"
+	"footfall/actors/residents"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -102,7 +103,7 @@ func (s *shard) foldSome() {
 		return
 	}
 	began := s.host.cfg.Now()
-	before := s.fold.events + s.fold.duplicates
+	before := s.fold.Processed()
 	for len(b.queue) > 0 && !s.checkpoints.blocksFold() && !s.relays.full() {
 		batch := b.queue[0]
 		if b.next == len(batch.Records) {
@@ -113,7 +114,7 @@ func (s *shard) foldSome() {
 			continue
 		}
 		rec := &batch.Records[b.next]
-		if !s.residents.complete {
+		if !s.residents.Complete {
 			if b.checked = true; s.loadCustomersOf(rec) { // checked: nothing is evicted until the record is folded
 				b.loading = true
 				break
@@ -134,7 +135,7 @@ func (s *shard) foldSome() {
 		}
 		b.next++
 		s.work.Bytes += uint64(len(rec.Body))
-		if events := s.fold.events + s.fold.duplicates; events-before >= foldEvents {
+		if events := s.fold.Processed(); events-before >= foldEvents {
 			before = events
 			if s.host.cfg.Now().Sub(began) > foldSlice {
 				b.resuming = true
@@ -143,7 +144,7 @@ func (s *shard) foldSome() {
 			}
 		}
 	}
-	s.residents.compactBusy()
+	s.residents.Compact()
 	if m := s.host.cfg.Metrics; m != nil {
 		took := s.host.cfg.Now().Sub(began)
 		s.work.Busy += took
@@ -157,17 +158,17 @@ func (s *shard) foldSome() {
 func (s *shard) loadCustomersOf(rec *messages.Record) bool {
 	missing, paged := 0, false
 	want := func(id string) {
-		if _, ok := s.residents.find(id); !ok && !s.inbox.absent[id] {
+		if _, ok := s.residents.Find(id); !ok && !s.inbox.absent[id] {
 			s.loader.want(id, nil)
 			missing++
 		}
 	}
-	s.fold.eachCustomer(rec, func(id string) {
+	s.fold.EachCustomer(rec, func(id string) {
 		want(id)
-		paged = paged || s.record(id).Paged()
+		paged = paged || s.Record(id).Paged()
 	})
 	if missing == 0 && paged {
-		s.fold.eachPage(rec, s, want)
+		s.fold.EachPage(rec, s, want)
 	}
 	if missing > 0 {
 		ids := slices.Collect(maps.Keys(s.loader.wanted))
@@ -186,27 +187,27 @@ func (s *shard) loadCustomersOf(rec *messages.Record) bool {
 
 // The methods below implement customers: the fold keeps its state in the residents.
 
-func (s *shard) prefetch(first int, ids []string) { s.residents.prefetch(first, ids) }
+func (s *shard) Prefetch(first int, ids []string) { s.residents.Prefetch(first, ids) }
 
-func (s *shard) apply(id string, ev *behavior.Event, place int) behavior.Outcome {
+func (s *shard) Apply(id string, ev *behavior.Event, place int) behavior.Outcome {
 	r := s.residents
-	slot, known := r.findPrefetched(place, id)
+	slot, known := r.FindPrefetched(place, id)
 	if !known {
-		rec, out := behavior.Apply(r.scratch[:0], ev, s.fold.calendar)
-		r.scratch = rec[:0]
-		slot = r.add(id, customerValue{record: rec})
-		c := r.at(slot)
-		c.set(flagCompared)
+		rec, out := behavior.Apply(s.scratch[:0], ev, s.fold.Calendar)
+		s.scratch = rec[:0]
+		slot = r.Add(id, fold.Value{Record: rec})
+		c := r.At(slot)
+		c.Set(residents.Compared)
 		s.countCustomer(id, rec, 1)
 		s.changed(slot, c, id, out)
 		s.computeFeatures(c, ev.Time)
 		return out
 	}
-	c := r.roomFor(slot)
-	existed := c.recordLen() > 0
-	rec, out, changed := behavior.ApplyPaged(c.record(), ev, s.fold.calendar, s.pagesOf(id))
+	c := r.Reserve(slot)
+	existed := c.RecordLen() > 0
+	rec, out, changed := behavior.ApplyPaged(c.Record(), ev, s.fold.Calendar, s.Pages(id))
 	if changed {
-		c = r.store(slot, c, rec)
+		c = r.SetRecord(slot, c, rec)
 		if !existed {
 			s.countCustomer(id, rec, 1)
 		}
@@ -217,26 +218,21 @@ func (s *shard) apply(id string, ev *behavior.Event, place int) behavior.Outcome
 }
 
 // changed hands a customer whose record has changed to the next checkpoint, to the pipeline and to the decisions.
-func (s *shard) changed(slot uint32, c cell, id string, out behavior.Outcome) {
-	c.set(flagUsed)
+func (s *shard) changed(slot uint32, c residents.Cell, id string, out behavior.Outcome) {
+	c.Set(residents.Used)
 	s.checkpoints.add(slot, c)
-	customer := isCustomer(id, c.record())
+	customer := fold.IsCustomer(id, c.Record())
 	if customer {
 		s.pipeline.changed(slot, c)
 	}
-	if customer || c.stateLen() > 0 {
-		s.decisions.changed(slot, c, s.fold.cause(out))
+	if customer || c.MembershipsLen() > 0 {
+		s.decisions.changed(slot, c, s.fold.Cause(out))
 	}
 }
 
-// isCustomer reports whether a record is that of a customer: not of a guest, and not of another ID of a customer.
-func isCustomer(id string, rec behavior.Record) bool {
-	return rec.Exists() && !strings.HasPrefix(id, messages.GuestPrefix)
-}
-
 func (s *shard) countCustomer(id string, rec behavior.Record, by int) {
-	if isCustomer(id, rec) {
-		s.residents.customers += uint64(by)
+	if fold.IsCustomer(id, rec) {
+		s.residents.Customers += uint64(by)
 	}
 }
 
@@ -246,65 +242,65 @@ type pages struct {
 	customer string
 }
 
-func (p *pages) Page(n int) behavior.Record { return p.shard.record(behavior.PageID(p.customer, n)) }
+func (p *pages) Page(n int) behavior.Record { return p.shard.Record(behavior.PageID(p.customer, n)) }
 
 func (p *pages) ChangePage(n int, do func(behavior.Record) behavior.Record) {
-	p.shard.change(behavior.PageID(p.customer, n), do)
+	p.shard.Update(behavior.PageID(p.customer, n), do)
 }
 
-func (s *shard) pagesOf(id string) behavior.Pages {
+func (s *shard) Pages(id string) behavior.Pages {
 	s.pages = pages{s, id}
 	return &s.pages
 }
 
-func (s *shard) record(id string) behavior.Record {
-	slot, ok := s.residents.find(id)
+func (s *shard) Record(id string) behavior.Record {
+	slot, ok := s.residents.Find(id)
 	if !ok {
 		return nil
 	}
-	return s.residents.at(slot).record()
+	return s.residents.At(slot).Record()
 }
 
-func (s *shard) change(id string, do func(behavior.Record) behavior.Record) {
+func (s *shard) Update(id string, do func(behavior.Record) behavior.Record) {
 	r := s.residents
-	slot, ok := r.find(id)
+	slot, ok := r.Find(id)
 	if !ok {
-		rec := do(r.scratch[:0])
-		if len(rec) == 0 && r.complete {
+		rec := do(s.scratch[:0])
+		if len(rec) == 0 && r.Complete {
 			return
 		}
-		slot = r.add(id, customerValue{record: rec})
-		c := r.at(slot)
-		c.set(flagCompared)
+		slot = r.Add(id, fold.Value{Record: rec})
+		c := r.At(slot)
+		c.Set(residents.Compared)
 		s.countCustomer(id, rec, 1)
 		s.changed(slot, c, id, behavior.Joined)
 		return
 	}
-	s.countCustomer(id, r.at(slot).record(), -1)
-	rec := do(r.at(slot).record())
+	s.countCustomer(id, r.At(slot).Record(), -1)
+	rec := do(r.At(slot).Record())
 	if !rec.Exists() {
-		r.storeScores(slot, nil)
+		r.SetScores(slot, nil)
 		s.pipeline.forget(slot)
 	}
-	c := r.store(slot, r.at(slot), rec)
-	s.countCustomer(id, c.record(), 1)
+	c := r.SetRecord(slot, r.At(slot), rec)
+	s.countCustomer(id, c.Record(), 1)
 	s.changed(slot, c, id, behavior.Joined)
 }
 
 // computeFeatures computes the features and drops them, if the configuration asks for that.
-func (s *shard) computeFeatures(c cell, at int64) {
+func (s *shard) computeFeatures(c residents.Cell, at int64) {
 	if s.host.cfg.FeaturesAlways {
 		f := &s.pipeline.snapshot
-		f.Load(c.record(), at, s.fold.calendar)
+		f.Load(c.Record(), at, s.fold.Calendar)
 		for i := range behavior.DiscountShare84 + 1 { // the other program of the comparison computes the first ten
-			s.residents.sink += math.Float64bits(f.Feature(i))
+			s.sink += math.Float64bits(f.Feature(i))
 		}
 		f.Close()
 	}
 }
 
-func (s *shard) folded(customer, event string, r *Result) {
-	s.waiters.results.add(r, s.fold.relay)
+func (s *shard) EventFolded(customer, event string, r *fold.Result) {
+	s.waiters.results.add(r, s.fold.Relay())
 	switch r.Outcome {
 	case behavior.Refused:
 		s.waiters.rejected(customer, event, *r.Fault)
@@ -312,36 +308,36 @@ func (s *shard) folded(customer, event string, r *Result) {
 		s.waiters.rejected(customer, event, messages.FieldError{Field: "time", Reason: "lies too far ahead: the event counts once its day has come"})
 	default:
 		if len(s.waiters.events) > 0 {
-			s.waiters.applied(customer, s.fold.event.ID)
+			s.waiters.applied(customer, s.fold.Event().ID)
 		}
 		if r.Outcome == behavior.Joined {
-			s.waiters.joined(customer, s.record(customer))
+			s.waiters.joined(customer, s.Record(customer))
 		}
 	}
 }
 
-func (s *shard) pass(shard int, r *footfallv1.Relay) { s.relays.add(shard, r) }
+func (s *shard) SendRelay(shard int, r *footfallv1.Relay) { s.relays.add(shard, r) }
 
-func (s *shard) reject(d messages.DeadLetter) {
-	if !s.fold.forgot(&d) {
+func (s *shard) AddDeadLetter(d messages.DeadLetter) {
+	if !s.fold.IsErased(&d) {
 		s.checkpoints.dead = append(s.checkpoints.dead, d)
 	}
 }
 
-func (s *shard) unreject(customer string) {
+func (s *shard) DropDeadLetters(customer string) {
 	s.checkpoints.dead = slices.DeleteFunc(s.checkpoints.dead, func(d messages.DeadLetter) bool { return d.CustomerID == customer })
 }
 
-func (s *shard) dayEnded(day int32) {
+func (s *shard) DayEnded(day int32) {
 	s.lastTick.advance(day)
 	s.pipeline.startSweep()
 	s.decisions.dayEnded()
 }
 
-// epochBegan is called for the epoch record of an owner. The shard's own one, known by its token, activates the shard. After that, a
+// EpochBegan is called for the epoch record of an owner. The shard's own one, known by its token, activates the shard. After that, a
 // higher epoch belongs to a newer owner. Records before it are of former owners, whatever their epochs: a store that was lost
 // begins again at one.
-func (s *shard) epochBegan(epoch, token uint64) {
+func (s *shard) EpochBegan(epoch, token uint64) {
 	switch {
 	case s.state == messages.ShardRecovering && epoch == s.epoch && token == s.term.token:
 		s.activate()

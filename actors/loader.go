@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"footfall/actors/fold"
+	"footfall/actors/residents"
 	"footfall/messages"
 )
 
@@ -24,6 +26,8 @@ type loader struct {
 	evicted bool
 	// moved counts the customers that were loaded or evicted.
 	moved uint64
+	// hand is the slot at which the eviction clock stands.
+	hand uint32
 }
 
 // scanBytes bounds what one scan of the store returns.
@@ -89,7 +93,7 @@ func (l *loader) load() {
 		next.scan, next.sweep = true, &s.decisions.comparison.sweep
 	case s.pipeline.needsScan():
 		next.scan, next.sweep = true, &s.pipeline.sweep
-	case l.preload && s.state == messages.ShardActive && s.residents.size() < l.budget()*3/4:
+	case l.preload && s.state == messages.ShardActive && s.residents.Size() < l.budget()*3/4:
 		next.scan, next.after = true, l.after
 	default:
 		return
@@ -142,7 +146,7 @@ func (l *loader) loaded(t *term, read *loading, err error) {
 		if !l.add(c.ID, c.Value, false) {
 			return
 		}
-		if slot, ok := s.residents.find(c.ID); ok && read.sweep != nil {
+		if slot, ok := s.residents.Find(c.ID); ok && read.sweep != nil {
 			s.pipeline.sweepCustomer(slot)
 		}
 	}
@@ -158,19 +162,19 @@ func (l *loader) loaded(t *term, read *loading, err error) {
 // add makes a customer from the store resident unless it is. It fails the shard if the value is corrupt.
 func (l *loader) add(id string, value []byte, used bool) bool {
 	s := l.shard
-	if _, ok := s.residents.find(id); ok {
+	if _, ok := s.residents.Find(id); ok {
 		return true
 	}
-	v, err := splitValue(id, value)
+	v, err := fold.ParseValue(id, value)
 	if err != nil {
 		s.fail(err)
 		return false
 	}
-	slot := s.residents.add(id, v)
+	slot := s.residents.Add(id, v)
 	l.moved++
 	s.decisions.loaded(slot)
 	if !used {
-		s.residents.at(slot).unset(flagUsed)
+		s.residents.At(slot).Unset(residents.Used)
 	}
 	return true
 }
@@ -188,7 +192,7 @@ func (l *loader) scanned(read *loading) {
 		read.sweep.scanned = true
 	default:
 		l.preload = false
-		s.residents.complete = !l.evicted
+		s.residents.Complete = !l.evicted
 	}
 }
 
@@ -199,12 +203,12 @@ const minBudget = 64 << 10
 // would end.
 func (l *loader) budget() int64 {
 	cfg := &l.shard.host.cfg
-	return max(cfg.MemoryBudget/int64(cfg.Shards), minBudget, 4*l.shard.residents.largest)
+	return max(cfg.MemoryBudget/int64(cfg.Shards), minBudget, 4*l.shard.residents.Largest())
 }
 
 // overBudget reports whether folding has to wait for checkpoints, and customers that wait for scores may be evicted: the next sweep finds
 // them again.
-func (l *loader) overBudget() bool { return l.shard.residents.size() > l.budget()*5/4 }
+func (l *loader) overBudget() bool { return l.shard.residents.Size() > l.budget()*5/4 }
 
 // evictSteps bounds how many slots evict visits at once.
 const evictSteps = 8192
@@ -214,36 +218,36 @@ const evictSteps = 8192
 // customers nothing is evicted, since some of them are resident already.
 func (l *loader) evict() {
 	s, r := l.shard, l.shard.residents
-	if l.reading || s.inbox.loading || s.inbox.checked || r.size() <= l.budget() {
+	if l.reading || s.inbox.loading || s.inbox.checked || r.Size() <= l.budget() {
 		return
 	}
-	for range min(2*len(r.slots), evictSteps) {
-		if r.size() <= l.budget()*7/8 {
+	for range min(2*r.Slots(), evictSteps) {
+		if r.Size() <= l.budget()*7/8 {
 			break
 		}
-		r.hand = (r.hand + 1) % len(r.slots)
-		slot := uint32(r.hand)
-		if !r.inUse(slot) {
+		l.hand = (l.hand + 1) % r.Slots()
+		slot := l.hand
+		if !r.InUse(slot) {
 			continue
 		}
-		c := r.at(slot)
-		if c.has(flagUsed) {
-			c.unset(flagUsed)
+		c := r.At(slot)
+		if c.Has(residents.Used) {
+			c.Unset(residents.Used)
 			continue
 		}
-		if c.has(flagsPinned) {
+		if c.Has(residents.Pinned) {
 			continue
 		}
-		if c.has(flagUnscored) && !l.overBudget() || !s.decisions.evicts(slot) {
+		if c.Has(residents.Unscored) && !l.overBudget() || !s.decisions.evicts(slot) {
 			continue
 		}
-		if c.has(flagUnscored) {
+		if c.Has(residents.Unscored) {
 			s.pipeline.sweep.missed = true
 		}
-		s.sales.evicted(r.hash(bytesString(c.id())), c.record())
-		r.evict(slot)
+		s.sales.evicted(residents.Hash(bytesString(c.ID())), c.Record())
+		r.Evict(slot)
 		l.moved++
-		r.complete, l.evicted, l.preload = false, true, false
+		r.Complete, l.evicted, l.preload = false, true, false
 	}
-	r.compactBusy()
+	r.Compact()
 }

@@ -1,11 +1,10 @@
 package actors
 
 import (
-	"iter"
-	"math/bits"
 	"slices"
 
 	"footfall/actors/audiences"
+	"footfall/actors/residents"
 )
 
 // audienceMembers is what a shard knows of an audience.
@@ -16,7 +15,7 @@ type audienceMembers struct {
 	digest uint64
 	// customers is the number of members, passivated ones included. slots are those of the resident ones.
 	customers uint64
-	members   slotSet
+	members   residents.SlotSet
 }
 
 func (a *audienceMembers) count(entered bool) {
@@ -106,46 +105,4 @@ func (d *decisions) publish() {
 		sizes.evaluating = sizes.evaluating || now == nil || now.Removed || now.Err == nil && now.Digest != a.digest
 	}
 	d.shard.sizes.Store(sizes)
-}
-
-// slotSet is a set of slots.
-type slotSet []uint64
-
-func (b *slotSet) set(slot uint32, in bool) {
-	at := int(slot / 64)
-	if at >= len(*b) {
-		if !in {
-			return
-		}
-		*b = append(*b, make([]uint64, at+1-len(*b))...)
-	}
-	if in {
-		(*b)[at] |= 1 << (slot % 64)
-	} else {
-		(*b)[at] &^= 1 << (slot % 64)
-	}
-}
-
-func (b slotSet) len() (n int) {
-	for _, word := range b {
-		n += bits.OnesCount64(word)
-	}
-	return n
-}
-
-// from yields the slots from one on, in order.
-func (b slotSet) from(slot uint32) iter.Seq[uint32] {
-	return func(yield func(uint32) bool) {
-		for at := int(slot / 64); at < len(b); at++ {
-			word := b[at]
-			if at == int(slot/64) {
-				word &= ^uint64(0) << (slot % 64)
-			}
-			for ; word != 0; word &= word - 1 {
-				if !yield(uint32(at*64 + bits.TrailingZeros64(word))) {
-					return
-				}
-			}
-		}
-	}
 }

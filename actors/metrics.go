@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"footfall/actors/fold"
 	"footfall/actors/telemetry"
 	"footfall/behavior"
 	"footfall/messages"
@@ -50,43 +52,40 @@ var (
 )
 
 // NewMetrics registers the series. They are empty until a host is created with them.
-func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
+func NewMetrics(reg prometheus.Registerer) *Metrics {
+	factory := promauto.With(reg)
 	m := &Metrics{
-		apply: prometheus.NewHistogram(prometheus.HistogramOpts{
+		apply: factory.NewHistogram(prometheus.HistogramOpts{
 			Name: "footfall_apply_seconds", Help: "How long a shard folded before it handled other messages.",
 			Buckets: prometheus.ExponentialBuckets(10e-6, 4, 8),
 		}),
-		append: prometheus.NewHistogram(prometheus.HistogramOpts{
+		append: factory.NewHistogram(prometheus.HistogramOpts{
 			Name: "footfall_append_seconds", Help: "Time until events that came to this node were durable in a shard's log.",
 			Buckets: prometheus.ExponentialBuckets(250e-6, 2, 14),
 		}),
-		handoff: prometheus.NewHistogram(prometheus.HistogramOpts{
+		handoff: factory.NewHistogram(prometheus.HistogramOpts{
 			Name: "footfall_handoff_seconds", Help: "Time from the beginning of the acquisition of a shard until it was active.",
 			Buckets: prometheus.ExponentialBuckets(1e-3, 4, 8),
 		}),
-		commits: prometheus.NewHistogram(prometheus.HistogramOpts{
+		commits: factory.NewHistogram(prometheus.HistogramOpts{
 			Name: "footfall_transitions_commit_seconds", Help: "How long the store took to write the transitions of a node's shards.",
 			Buckets: prometheus.ExponentialBuckets(250e-6, 2, 14),
 		}),
-		transitions: prometheus.NewCounterVec(prometheus.CounterOpts{
+		transitions: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_audience_transitions_total", Help: "Customers that entered or left an audience, by what made the owner decide.",
 		}, []string{"audience", "change", "cause"}),
-		results: prometheus.NewCounterVec(prometheus.CounterOpts{
+		results: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_event_results_total", Help: "Events that this process has folded, by what became of them; erased: refused, because the customer was erased.",
 		}, []string{"result"}),
-		newer: prometheus.NewCounter(prometheus.CounterOpts{
+		newer: factory.NewCounter(prometheus.CounterOpts{
 			Name: "footfall_newer_records_total", Help: "Control records that this process skipped because only newer versions know their kind.",
 		}),
 	}
-	for _, r := range (tally{}).byResult() {
+	for _, r := range byResult(fold.Counts{}) {
 		m.results.WithLabelValues(r.name) // so that rates are right from the first event on
 	}
-	for _, c := range []prometheus.Collector{m.apply, m.append, m.handoff, m.commits, m.transitions, m.newer, m.results, m} {
-		if err := reg.Register(c); err != nil {
-			return nil, err
-		}
-	}
-	return m, nil
+	reg.MustRegister(m)
+	return m
 }
 
 // observe returns the observer of a shard; m may be nil.
@@ -129,9 +128,9 @@ func (st *Status) collect(out chan<- prometheus.Metric) {
 	counter := func(d *prometheus.Desc, v float64) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, v, shard)
 	}
-	counter(eventsDesc, float64(st.counted.events))
-	counter(deadDesc, float64(st.counted.rejected))
-	counter(lateDesc, float64(st.counted.tooLate))
+	counter(eventsDesc, float64(st.counted.Events))
+	counter(deadDesc, float64(st.counted.Rejected))
+	counter(lateDesc, float64(st.counted.TooLate))
 	counter(foldedDesc, float64(st.work.Bytes))
 	counter(queriesDesc, float64(st.work.Queries))
 	counter(busyDesc, st.work.Busy.Seconds())
@@ -193,34 +192,34 @@ func (m *Metrics) committed(took time.Duration) {
 // processCounter counts what this process has folded of a shard. The sums of a fold move with the shard, and fall when a crash undoes some of
 // them; these never do.
 type processCounter struct {
-	total tally
+	total fold.Counts
 	// counted is the part of the present fold that is in total.
-	counted tally
+	counted fold.Counts
 }
 
 // begin ignores what a fold has counted before this term.
-func (c *processCounter) begin(f *fold) { c.counted = f.tally() }
+func (c *processCounter) begin(f *fold.Fold) { c.counted = f.Counts }
 
 // count adds what the shard has folded since the last call.
 func (c *processCounter) count(s *shard) {
 	if s.fold == nil {
 		return
 	}
-	now, last := s.fold.tally(), c.counted
+	now, last := s.fold.Counts, c.counted
 	if now == last {
 		return
 	}
 	c.counted = now
-	if now.newer > 0 && last.newer == 0 {
-		s.logger.Warn("skipping control records of a newer version: they stay in the log for nodes that know them", "next", s.fold.next)
+	if now.UnknownControls > 0 && last.UnknownControls == 0 {
+		s.logger.Warn("skipping control records of a newer version: they stay in the log for nodes that know them", "next", s.fold.Next)
 	}
-	c.total.events += now.events - last.events
-	c.total.rejected += now.rejected - last.rejected
-	c.total.tooLate += now.tooLate - last.tooLate
+	c.total.Events += now.Events - last.Events
+	c.total.Rejected += now.Rejected - last.Rejected
+	c.total.TooLate += now.TooLate - last.TooLate
 	if m := s.host.cfg.Metrics; m != nil {
-		m.newer.Add(float64(now.newer - last.newer))
-		before := last.byResult()
-		for i, r := range now.byResult() {
+		m.newer.Add(float64(now.UnknownControls - last.UnknownControls))
+		before := byResult(last)
+		for i, r := range byResult(now) {
 			if n := r.events - before[i].events; n > 0 {
 				m.results.WithLabelValues(r.name).Add(float64(n))
 			}
@@ -235,21 +234,21 @@ type resultCount struct {
 }
 
 // byResult returns what the fold has counted by the results of events.
-func (t tally) byResult() [7]resultCount {
+func byResult(t fold.Counts) [7]resultCount {
 	return [...]resultCount{
-		{"applied", t.events - t.corrected - t.held - t.tooLate},
-		{"repeated", t.duplicates},
-		{"corrected", t.corrected},
-		{"held", t.held},
-		{"too_late", t.tooLate},
-		{"refused", t.rejected},
-		{"erased", t.forgotten},
+		{"applied", t.Events - t.Corrected - t.Held - t.TooLate},
+		{"repeated", t.Repeated},
+		{"corrected", t.Corrected},
+		{"held", t.Held},
+		{"too_late", t.TooLate},
+		{"refused", t.Rejected},
+		{"erased", t.Erased},
 	}
 }
 
 // observe lets the observer do its periodic work.
 func (s *shard) observe(now time.Time) {
-	s.work.Events = s.fold.events
+	s.work.Events = s.fold.Events
 	if s.state == messages.ShardActive {
 		s.observer.Step(now, s.work, residentsView{s, now.UnixMilli()})
 	} else {
@@ -263,29 +262,29 @@ type residentsView struct {
 	now int64
 }
 
-func (v residentsView) Slots() uint32 { return uint32(len(v.residents.slots)) }
+func (v residentsView) Slots() uint32 { return v.residents.Slots() }
 
-func (v residentsView) Now() int64 { return v.fold.asOf(0, v.now) }
+func (v residentsView) Now() int64 { return v.fold.AsOf(0, v.now) }
 
 func (v residentsView) Visit(slot uint32, score func(model uint16, value float32)) behavior.Record {
-	if !v.residents.inUse(slot) {
+	if !v.residents.InUse(slot) {
 		return nil
 	}
-	cell := v.residents.at(slot)
-	rec := cell.record()
-	if !isCustomer(string(cell.id()), rec) {
+	cell := v.residents.At(slot)
+	rec := cell.Record()
+	if !fold.IsCustomer(string(cell.ID()), rec) {
 		return nil
 	}
-	for scores := cell.scores(); len(scores) > 0; scores = scores[scoreBytes:] {
-		s := getScore(scores)
-		score(s.model, s.value)
+	for scores := cell.Scores(); len(scores) > 0; scores = scores[fold.ScoreBytes:] {
+		s := fold.ReadScore(scores)
+		score(s.Model, s.Value)
 	}
 	return rec
 }
 
 func (v residentsView) Models() []telemetry.ModelVersion {
-	out := make([]telemetry.ModelVersion, len(v.pipeline.models.refs))
-	for i, r := range v.pipeline.models.refs {
+	out := make([]telemetry.ModelVersion, len(v.pipeline.models.Refs))
+	for i, r := range v.pipeline.models.Refs {
 		out[i] = telemetry.ModelVersion{Model: r.GetModel(), Version: r.GetVersion()}
 	}
 	return out

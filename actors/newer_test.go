@@ -36,7 +36,7 @@ func TestRecordsOfNewerNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
 		reg := prometheus.NewRegistry()
-		n.cfg.Metrics = testMetrics(t, reg)
+		n.cfg.Metrics = NewMetrics(reg)
 		n.start()
 		const id = "900"
 		shard := messages.ShardOf(id, n.cfg.Shards)
@@ -97,7 +97,7 @@ func TestCountersSurviveHandOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
 		reg := prometheus.NewRegistry()
-		n.cfg.Metrics = testMetrics(t, reg)
+		n.cfg.Metrics = NewMetrics(reg)
 		n.start()
 		defer n.stop()
 		const id, name = "900", `footfall_event_results_total{result="repeated"}`

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"footfall/actors/fold"
+	"footfall/actors/residents"
 	"footfall/actors/telemetry"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -105,7 +107,7 @@ func (s *shard) open() {
 		// The shard is active once it reads this record back.
 		begin := &footfallv1.EpochBegin{Epoch: a.epoch, Token: a.token}
 		if a.meta.GetRules() == nil {
-			begin.Rules = DefaultRules(s.host.cfg.Location)
+			begin.Rules = fold.DefaultRules(s.host.cfg.Location)
 		}
 		if err := s.appendControl(ctx, &footfallv1.Control{Node: s.host.cfg.Node, Kind: &footfallv1.Control_Epoch{Epoch: begin}}); err != nil && ctx.Err() == nil {
 			s.postTerm(t, func() { s.fail(err) })
@@ -180,17 +182,17 @@ func (s *shard) acquired(t *term, a acquisition, err error) {
 	}
 	t.token = a.token
 	s.lastTick.reset() // a tick that could not be appended is due again
-	s.fold = newFold(s.id, &s.host.cfg, s.host.calendar)
+	s.fold = fold.New(s.id, s.host.cfg.foldConfig(), s.host.calendar)
 	s.counter.begin(s.fold)
-	s.fold.poison = s.poison
+	s.fold.Poison = s.poison
 	if s.host.cfg.KeepOutcomes {
-		s.fold.outcomes = &outcomes{}
+		s.fold.Outcomes = &fold.Outcomes{}
 	}
 	s.observer, s.work = s.host.cfg.Metrics.observe(t.began), telemetry.Work{}
 	if s.host.cfg.Metrics != nil {
-		s.fold.observer = s.observer
+		s.fold.Observer = s.observer
 	}
-	s.residents = newResidents()
+	s.residents = residents.New()
 	s.checkpoints.reset()
 	s.pipeline.reset(s)
 	s.relays.reset()
@@ -209,20 +211,20 @@ func (s *shard) acquired(t *term, a acquisition, err error) {
 	s.state, t.running = messages.ShardRecovering, true
 	s.notifyState()
 	s.inbox.begin(s, a.reader)
-	s.loader.preload = !s.residents.complete
+	s.loader.preload = !s.residents.Complete
 }
 
 // restore continues from a checkpoint.
 func (s *shard) restore(m *footfallv1.CheckpointMeta) error {
-	if err := s.fold.restore(m); err != nil {
+	if err := s.fold.Restore(m); err != nil {
 		return err
 	}
 	s.checkpoints.restore(m)
-	s.residents.customers = m.GetCustomers()
-	s.residents.complete = false
+	s.residents.Customers = m.GetCustomers()
+	s.residents.Complete = false
 	s.relays.restore(m.GetPending())
-	if s.fold.ticked {
-		s.lastTick.advance(s.fold.lastTick)
+	if s.fold.Ticked {
+		s.lastTick.advance(s.fold.LastTick)
 	}
 	s.pipeline.restore(m)
 	s.decisions.restore(m)
@@ -387,9 +389,9 @@ func (s *shard) endTerm() {
 	s.pipeline.reset(s)
 	s.decisions.reset(s)
 	s.relays.reset()
-	customers := s.residents.customers
-	s.residents = newResidents()
-	s.residents.customers = customers // for the status of a failed shard
+	customers := s.residents.Customers
+	s.residents = residents.New()
+	s.residents.Customers = customers // for the status of a failed shard
 }
 
 func (s *shard) answerReleasing(err error) {

@@ -301,6 +301,6 @@ func TestCountersAfterCorruptCheckpoint(t *testing.T) {
 		n.store.metas[shard].LastTick = "yesterday"
 		n.host.Acquire(shard, changes.notify)
 		require.Contains(t, changes.next()[0], "failed 2 corrupt")
-		require.EqualValues(t, 1, n.host.Status()[shard].counted.events)
+		require.EqualValues(t, 1, n.host.Status()[shard].counted.Events)
 	})
 }

@@ -11,6 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/actors/fold"
+	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/behavior/behaviortest"
 	"footfall/messages"
@@ -69,7 +71,7 @@ func peopleDifference(t *testing.T, events []*footfallv1.Event, ids []string, pa
 	defer n.stop()
 	host := n.host
 	people := behaviortest.NewPeople(newYork)
-	memory, err := NewMemoryFold(newYork, "USD")
+	memory, err := fold.NewMemory(newYork, "USD")
 	require.NoError(t, err)
 	now := time.Time{} // an erase is newer than all that happened
 	for i, ev := range events {
@@ -141,16 +143,16 @@ func peopleDifference(t *testing.T, events []*footfallv1.Event, ids []string, pa
 
 // disagreement compares what a node knows of a customer with the end of the customer's history, and with the fold of the same events in memory, which
 // exports use.
-func disagreement(t *testing.T, host *Host, memory *MemoryFold, a *Answer) string {
+func disagreement(t *testing.T, host *Host, memory *fold.Memory, a *Answer) string {
 	t.Helper()
 	if a == nil {
 		return ""
 	}
-	if exported := memory.record(a.CustomerID); !bytes.Equal(exported, a.Record) {
+	if exported := memory.Record(a.CustomerID); !bytes.Equal(exported, a.Record) {
 		return fmt.Sprintf("the node has %+v, an export %+v", a.Record.Lifetime(), exported.Lifetime())
 	}
 	var end behavior.Record
-	_, err := host.History(t.Context(), a.CustomerID, 10_000, func(e HistoryEntry) error {
+	_, err := host.History(t.Context(), a.CustomerID, 10_000, func(e logscan.HistoryEntry) error {
 		end = e.Record
 		return nil
 	})

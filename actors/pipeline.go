@@ -6,6 +6,8 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"footfall/actors/fold"
+	"footfall/actors/residents"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -31,8 +33,8 @@ type pipeline struct {
 	// recovered are customers that the checkpoint lists as unscored.
 	recovered []string
 
-	models  modelTable
-	serving servingVersions
+	models  fold.ModelTable
+	serving fold.ServingVersions
 	// sweptAt is when a replaced version last started a sweep.
 	sweptAt time.Time
 
@@ -86,20 +88,20 @@ func (p *pipeline) reset(s *shard) { *p = pipeline{shard: s} }
 func (p *pipeline) enabled() bool { return p.shard != nil && p.shard.host.scorer != nil }
 
 // changed queues a customer whose newest state is not scored.
-func (p *pipeline) changed(slot uint32, c cell) {
-	if !p.enabled() || c.has(flagUnscored) {
+func (p *pipeline) changed(slot uint32, c residents.Cell) {
+	if !p.enabled() || c.Has(residents.Unscored) {
 		return
 	}
-	c.set(flagUnscored)
+	c.Set(residents.Unscored)
 	p.queue = append(p.queue, slot)
 	p.queued++
 }
 
 // forget drops the queued and running scoring of a customer whose record was removed. A later customer in the same slot is scored anew.
 func (p *pipeline) forget(slot uint32) {
-	c := p.shard.residents.at(slot)
-	c.unset(flagUnscored)
-	if c.has(flagScoring) {
+	c := p.shard.residents.At(slot)
+	c.Unset(residents.Unscored)
+	if c.Has(residents.Scoring) {
 		if p.forgotten == nil {
 			p.forgotten = map[uint32]bool{}
 		}
@@ -109,7 +111,7 @@ func (p *pipeline) forget(slot uint32) {
 
 // returned notes that a customer is not at the scorer any more, and reports whether it was forgotten meanwhile.
 func (p *pipeline) returned(slot uint32) (forgotten bool) {
-	p.shard.residents.at(slot).unset(flagScoring)
+	p.shard.residents.At(slot).Unset(residents.Scoring)
 	forgotten = p.forgotten[slot]
 	delete(p.forgotten, slot)
 	return forgotten
@@ -136,20 +138,20 @@ func (p *pipeline) startSweep() {
 // sweepCustomer queues a customer unless all its scores are from after the end of the last day and of versions that serve. It removes
 // guests that are forgotten by now.
 func (p *pipeline) sweepCustomer(slot uint32) {
-	cell := p.shard.residents.at(slot)
-	id := string(cell.id())
-	if p.shard.fold.forgets(id, cell.record()) {
-		p.shard.change(id, forget)
+	cell := p.shard.residents.At(slot)
+	id := string(cell.ID())
+	if p.shard.fold.Expired(id, cell.Record()) {
+		p.shard.Update(id, fold.Clear)
 		return
 	}
-	if !p.enabled() || !isCustomer(id, cell.record()) {
+	if !p.enabled() || !fold.IsCustomer(id, cell.Record()) {
 		return
 	}
-	scores := cell.scores()
+	scores := cell.Scores()
 	fresh := len(scores) > 0 && !p.sweep.all
-	for at := 0; at < len(scores); at += scoreBytes {
-		score := getScore(scores[at:])
-		fresh = fresh && score.time >= p.shard.fold.dayEnd && !p.serving.replaced(p.models, score.model)
+	for at := 0; at < len(scores); at += fold.ScoreBytes {
+		score := fold.ReadScore(scores[at:])
+		fresh = fresh && score.Time >= p.shard.fold.DayEnd && !p.serving.Replaced(p.models, score.Model)
 	}
 	if !fresh {
 		p.changed(slot, cell)
@@ -160,8 +162,8 @@ func (p *pipeline) sweepCustomer(slot uint32) {
 func (p *pipeline) queueRecovered() {
 	r := p.shard.residents
 	for _, id := range p.recovered {
-		if slot, ok := r.find(id); ok {
-			p.changed(slot, r.at(slot))
+		if slot, ok := r.Find(id); ok {
+			p.changed(slot, r.At(slot))
 		}
 	}
 	p.recovered = nil
@@ -171,8 +173,8 @@ func (p *pipeline) queueRecovered() {
 // are scored, and may be evicted at once.
 func (p *pipeline) needsScan() bool {
 	s := p.shard
-	return p.sweep.running && !s.residents.complete && !p.sweep.scanned && p.sweep.next >= uint32(len(s.residents.slots)) &&
-		p.waiting() == 0 && s.residents.size() <= s.loader.budget()
+	return p.sweep.running && !s.residents.Complete && !p.sweep.scanned && p.sweep.next >= s.residents.Slots() &&
+		p.waiting() == 0 && s.residents.Size() <= s.loader.budget()
 }
 
 // score sends customers to the scorer while it takes them.
@@ -219,7 +221,7 @@ func (p *pipeline) nextJob() *scoringJob {
 	}
 	job := &scoringJob{
 		term: s.term, slots: slots, times: make([]int64, n),
-		position: messages.Position{Offset: max(s.fold.next, 1) - 1}, // the whole record before the next one
+		position: messages.Position{Offset: max(s.fold.Next, 1) - 1}, // the whole record before the next one
 	}
 	job.request = messages.ScoreRequest{
 		Rows:      n,
@@ -234,12 +236,12 @@ func (p *pipeline) nextJob() *scoringJob {
 	now := s.host.cfg.Now().UnixMilli()
 	defer p.snapshot.Close()
 	for i, slot := range slots {
-		cell := s.residents.at(slot)
-		cell.set(flagScoring)
-		job.request.Customers[i] = messages.CustomerHash(cell.id())
-		rec := cell.record()
-		job.times[i] = s.fold.asOf(rec.LastEvent(), now)
-		p.snapshot.Load(rec, job.times[i], s.fold.calendar)
+		cell := s.residents.At(slot)
+		cell.Set(residents.Scoring)
+		job.request.Customers[i] = messages.CustomerHash(cell.ID())
+		rec := cell.Record()
+		job.times[i] = s.fold.AsOf(rec.LastEvent(), now)
+		p.snapshot.Load(rec, job.times[i], s.fold.Calendar)
 		p.snapshot.Row(job.request.Features[i*featureCount:], job.request.Sequences[i*sequenceCount:])
 	}
 	return job
@@ -253,15 +255,15 @@ func (p *pipeline) take() []uint32 {
 	n := 0
 	for ; n < len(waiting) && len(slots) < ScoreRows; n++ {
 		slot := waiting[n]
-		if !r.inUse(slot) || !r.at(slot).has(flagUnscored) {
+		if !r.InUse(slot) || !r.At(slot).Has(residents.Unscored) {
 			continue
 		}
-		if r.at(slot).has(flagScoring) {
+		if r.At(slot).Has(residents.Scoring) {
 			p.queue = append(p.queue, slot)
 			p.queued++
 			continue
 		}
-		r.at(slot).unset(flagUnscored)
+		r.At(slot).Unset(residents.Unscored)
 		slots = append(slots, slot)
 	}
 	p.head += n
@@ -279,13 +281,13 @@ func (p *pipeline) advanceSweep() {
 		return
 	}
 	r := p.shard.residents
-	for len(p.queue)-p.head < ScoreRows && p.sweep.next < uint32(len(r.slots)) {
-		if r.inUse(p.sweep.next) {
+	for len(p.queue)-p.head < ScoreRows && p.sweep.next < r.Slots() {
+		if r.InUse(p.sweep.next) {
 			p.sweepCustomer(p.sweep.next)
 		}
 		p.sweep.next++
 	}
-	if p.sweep.next >= uint32(len(r.slots)) && (r.complete || p.sweep.scanned) && p.waiting() == 0 {
+	if p.sweep.next >= r.Slots() && (r.Complete || p.sweep.scanned) && p.waiting() == 0 {
 		p.sweep.running, p.sweep.all = false, false
 	}
 }
@@ -303,7 +305,7 @@ func (p *pipeline) scored(job *scoringJob, reply *messages.ScoreReply) {
 		p.retryAt = s.host.cfg.Now().Add(time.Second)
 		for _, slot := range job.slots {
 			if !p.returned(slot) {
-				p.changed(slot, s.residents.at(slot))
+				p.changed(slot, s.residents.At(slot))
 			}
 		}
 		return
@@ -312,10 +314,10 @@ func (p *pipeline) scored(job *scoringJob, reply *messages.ScoreReply) {
 	if reply.Whole {
 		p.setServing(reply.Models)
 	}
-	var scratch [8 * scoreBytes]byte
+	var scratch [8 * fold.ScoreBytes]byte
 	numbers := make([]uint16, len(reply.Models))
 	for j, model := range reply.Models {
-		numbers[j] = p.models.number(model.Model, model.Version)
+		numbers[j] = p.models.Number(model.Model, model.Version)
 	}
 	for i, slot := range job.slots {
 		if p.returned(slot) {
@@ -325,7 +327,7 @@ func (p *pipeline) scored(job *scoringJob, reply *messages.ScoreReply) {
 			s.decisions.scored(slot)
 			continue
 		}
-		scores := append(scratch[:0], s.residents.at(slot).scores()...)
+		scores := append(scratch[:0], s.residents.At(slot).Scores()...)
 		for j := range reply.Models {
 			model := &reply.Models[j]
 			value := i
@@ -335,13 +337,13 @@ func (p *pipeline) scored(job *scoringJob, reply *messages.ScoreReply) {
 					continue
 				}
 			}
-			scores = p.models.merge(scores, packedScore{
-				model: numbers[j], value: model.Values[value], epoch: uint32(s.epoch),
-				position: job.position, time: job.times[i],
+			scores = p.models.Merge(scores, fold.PackedScore{
+				Model: numbers[j], Value: model.Values[value], Epoch: uint32(s.epoch),
+				Position: job.position, Time: job.times[i],
 			})
 		}
-		s.residents.storeScores(slot, scores)
-		s.checkpoints.add(slot, s.residents.at(slot))
+		s.residents.SetScores(slot, scores)
+		s.checkpoints.add(slot, s.residents.At(slot))
 		s.decisions.scored(slot)
 	}
 }
@@ -349,12 +351,12 @@ func (p *pipeline) scored(job *scoringJob, reply *messages.ScoreReply) {
 // setServing records which versions serve the models that are named. If one of the former versions does not serve any more, a sweep
 // replaces its scores.
 func (p *pipeline) setServing(models []messages.ModelScores) {
-	now := servingOf(models)
-	gone := p.serving.lacks(now)
+	now := fold.ServingOf(models)
+	gone := p.serving.AnyReplacedBy(now)
 	if gone && p.shard.host.cfg.Now().Before(p.sweptAt.Add(sweepEvery)) {
 		return // the old versions stay, so that the next reply starts the sweep
 	}
-	p.serving = p.serving.with(now)
+	p.serving = p.serving.With(now)
 	if gone {
 		p.sweptAt = p.shard.host.cfg.Now()
 		p.startSweep()
@@ -364,7 +366,7 @@ func (p *pipeline) setServing(models []messages.ModelScores) {
 // meta stores the state of the pipeline in a checkpoint: model versions and the customers that wait for scores. If these are too many, or
 // a sweep is under way, recovery sweeps all customers.
 func (p *pipeline) meta(m *footfallv1.CheckpointMeta) {
-	m.Models, m.Serving = slices.Clone(p.models.refs), p.serving.refs()
+	m.Models, m.Serving = slices.Clone(p.models.Refs), p.serving.Refs()
 	if !p.enabled() {
 		return
 	}
@@ -377,21 +379,17 @@ func (p *pipeline) meta(m *footfallv1.CheckpointMeta) {
 		return
 	}
 	m.Unscored = slices.Clone(p.recovered)
-	r := p.shard.residents
-	for slot := range r.slots {
-		if !r.inUse(uint32(slot)) {
-			continue
-		}
-		if cell := r.at(uint32(slot)); cell.has(flagUnscored | flagScoring) {
-			m.Unscored = append(m.Unscored, string(cell.id()))
+	for cell := range p.shard.residents.All {
+		if cell.Has(residents.Unscored | residents.Scoring) {
+			m.Unscored = append(m.Unscored, string(cell.ID()))
 		}
 	}
 }
 
 // restore continues from a checkpoint.
 func (p *pipeline) restore(m *footfallv1.CheckpointMeta) {
-	p.models.refs = m.GetModels()
-	p.serving = servingOfRefs(m.GetServing())
+	p.models.Refs = m.GetModels()
+	p.serving = fold.ServingOfRefs(m.GetServing())
 	if !p.enabled() {
 		return
 	}
@@ -402,5 +400,17 @@ func (p *pipeline) restore(m *footfallv1.CheckpointMeta) {
 	if m.GetSweeping() {
 		p.sweep.missed = true
 		p.startSweep()
+	}
+}
+
+// Serving reports to the shards which versions serve the models that are named. Replies of the scorer do the same, but a shard whose
+// customers do not change gets none.
+func (h *Host) Serving(models []messages.ModelScores) {
+	for _, s := range h.shards {
+		s.post(func() {
+			if s.state == messages.ShardActive && s.pipeline.enabled() {
+				s.pipeline.setServing(models)
+			}
+		})
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"footfall/actors/audiences"
+	"footfall/actors/fold"
+	"footfall/actors/residents"
 	"footfall/behavior"
 	"footfall/messages"
 )
@@ -48,7 +50,7 @@ func (q *query) runBetween() (answered bool) {
 	}
 	defer s.handling.Unlock()
 	defer s.recoverPanic()
-	if s.state != messages.ShardActive || !s.residents.complete && slices.ContainsFunc(q.ids, s.notResident) {
+	if s.state != messages.ShardActive || !s.residents.Complete && slices.ContainsFunc(q.ids, s.notResident) {
 		return false
 	}
 	q.answer()
@@ -56,7 +58,7 @@ func (q *query) runBetween() (answered bool) {
 }
 
 func (s *shard) notResident(id string) bool {
-	_, ok := s.residents.find(id)
+	_, ok := s.residents.Find(id)
 	return !ok
 }
 
@@ -70,12 +72,12 @@ func (q *query) run() {
 	}
 	missing, t := 0, s.term
 	for _, id := range q.ids {
-		if _, ok := s.residents.find(id); ok || s.residents.complete || q.absent[id] {
+		if _, ok := s.residents.Find(id); ok || s.residents.Complete || q.absent[id] {
 			continue
 		}
 		missing++
 		s.loader.want(id, func() {
-			if _, ok := s.residents.find(id); !ok && t == s.term { // a later term has to read it itself
+			if _, ok := s.residents.Find(id); !ok && t == s.term { // a later term has to read it itself
 				if q.absent == nil {
 					q.absent = map[string]bool{}
 				}
@@ -97,32 +99,32 @@ func (q *query) answer() {
 	now := s.host.cfg.Now().UnixMilli()
 	q.answers = make([]*Answer, len(q.ids))
 	for i, id := range q.ids {
-		slot, ok := s.residents.find(id)
+		slot, ok := s.residents.Find(id)
 		if !ok {
 			continue
 		}
-		cell := s.residents.at(slot)
-		cell.set(flagUsed)
-		if s.fold.forgets(id, cell.record()) {
+		cell := s.residents.At(slot)
+		cell.Set(residents.Used)
+		if s.fold.Expired(id, cell.Record()) {
 			continue
 		}
-		if other := cell.record().Redirect(); other != "" {
+		if other := cell.Record().Redirect(); other != "" {
 			q.answers[i] = &Answer{CustomerID: id, Shard: s.id, Epoch: s.epoch, Redirect: other}
 			continue
 		}
-		if !cell.record().Exists() {
+		if !cell.Record().Exists() {
 			continue
 		}
-		scores := s.pipeline.models.decode(cell.scores())
-		slices.SortFunc(scores, func(a, b Score) int { return strings.Compare(a.Model, b.Model) })
-		rec := behavior.Record(slices.Clone(cell.record()))
+		scores := s.pipeline.models.Decode(cell.Scores())
+		slices.SortFunc(scores, func(a, b fold.Score) int { return strings.Compare(a.Model, b.Model) })
+		rec := behavior.Record(slices.Clone(cell.Record()))
 		q.answers[i] = &Answer{
-			CustomerID: id, Shard: s.id, Epoch: s.epoch, Record: rec, Scores: scores, Calendar: s.fold.calendar,
-			AsOf: s.fold.asOf(rec.LastEvent(), now), Next: s.fold.next,
+			CustomerID: id, Shard: s.id, Epoch: s.epoch, Record: rec, Scores: scores, Calendar: s.fold.Calendar,
+			AsOf: s.fold.AsOf(rec.LastEvent(), now), Next: s.fold.Next,
 		}
 		if d := &s.decisions; !d.off() {
-			q.answers[i].Audiences = d.set.Members(cell.state())
-			_, q.answers[i].Due = d.evaluate(id, cell.value(), audiences.NoCause)
+			q.answers[i].Audiences = d.set.Members(cell.Memberships())
+			_, q.answers[i].Due = d.evaluate(id, cell.Value(), audiences.NoCause)
 		}
 	}
 	q.reply <- nil

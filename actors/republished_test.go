@@ -1,45 +1,17 @@
 package actors
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
-	"pgregory.net/rapid"
 
+	"footfall/actors/logscan"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
-
-// TestRepublishedAgainstList compares the bounded memory of message IDs with a list of all IDs.
-func TestRepublishedAgainstList(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		var o republished
-		var fresh []messages.MessageID // IDs that were unknown when they arrived
-		require.False(t, o.seen(messages.MessageID{}))
-		for _, n := range rapid.SliceOfN(rapid.IntRange(1, 100), 0, 300).Draw(t, "ids") {
-			id := messages.MessageID(sha256.New().Sum(fmt.Appendf(nil, "%016d", n))[:16])
-			want := false
-			for _, f := range fresh[max(0, len(fresh)-maxRepublished):] {
-				want = want || f == id
-			}
-			require.Equal(t, want, o.seen(id))
-			if !want {
-				fresh = append(fresh, id)
-			}
-			var again republished
-			require.NoError(t, again.restore(o.bytes()))
-			require.Equal(t, o.bytes(), again.bytes())
-			o = again
-		}
-	})
-	var o republished
-	require.Error(t, o.restore(make([]byte, 17)))
-	require.Error(t, o.restore(make([]byte, 65*16)))
-}
 
 // TestRepublishedMessagesAreFoldedOnce checks that a message that a node has republished twice is folded
 // once, even with more events of a customer than its record remembers. Message IDs from other publishers
@@ -101,7 +73,7 @@ func TestJSONRecords(t *testing.T) {
 		require.NoError(t, n.log.Append(t.Context(), messages.ShardOf("900", n.cfg.Shards), records))
 		require.NoError(t, n.host.WaitIdle(t.Context(), false))
 		var got []string
-		_, err := n.host.History(t.Context(), "900", 10, func(e HistoryEntry) error {
+		_, err := n.host.History(t.Context(), "900", 10, func(e logscan.HistoryEntry) error {
 			got = append(got, fmt.Sprintf("%s %s %s %d/%d", e.Event.GetEventId(), e.Outcome, e.Reason, e.Position.Offset, e.Position.Index))
 			return nil
 		})

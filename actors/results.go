@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"footfall/actors/fold"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -16,7 +17,7 @@ type results struct {
 	// current is the waiter for the record that is being folded.
 	current *recordWaiter
 	// relays are callers that wait for a relay; last are the results of the latest relays, so that callers that come late are answered, too.
-	relays map[relayKey][]chan<- Result
+	relays map[relayKey][]chan<- fold.Result
 	last   [maxRelayResults]relayResult
 	oldest int
 }
@@ -27,7 +28,7 @@ type bodyKey struct {
 }
 
 type recordWaiter struct {
-	results []Result
+	results []fold.Result
 	reply   chan error
 }
 
@@ -38,7 +39,7 @@ type relayKey struct {
 
 type relayResult struct {
 	key    relayKey
-	result Result
+	result fold.Result
 }
 
 const maxRelayResults = 1024
@@ -58,7 +59,7 @@ func (r *results) begin(rec *messages.Record) {
 }
 
 // add records the result of an event. relay is what brought it, nil for an event that was published to the shard.
-func (r *results) add(result *Result, relay *footfallv1.Relay) {
+func (r *results) add(result *fold.Result, relay *footfallv1.Relay) {
 	if r.current != nil {
 		r.current.results = append(r.current.results, *result)
 	}
@@ -117,7 +118,7 @@ func (e *UnknownResultError) Unwrap() error { return e.Err }
 
 // AppendApplied is Append, but returns when the events are folded, with the result of each. Only the owner of the shard can call it: other
 // nodes get *NotActiveError. With *UnknownResultError the log has all events, and the results are those of the first ones.
-func (h *Host) AppendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]Result, error) {
+func (h *Host) AppendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]fold.Result, error) {
 	s := h.shards[shard]
 	records, err := h.encode(events)
 	if err != nil {
@@ -148,7 +149,7 @@ func (h *Host) AppendApplied(ctx context.Context, shard int, events []*footfallv
 		forget()
 		return nil, err
 	}
-	out := make([]Result, 0, len(events))
+	out := make([]fold.Result, 0, len(events))
 	for _, w := range waiters {
 		if err := await(ctx, w.reply); err != nil {
 			forget()
@@ -169,9 +170,9 @@ func (r *results) forget(waiters []*recordWaiter) {
 }
 
 // AwaitRelay returns what became of the event of a relay once this shard has folded it. *UnknownResultError: it did so too long ago.
-func (h *Host) AwaitRelay(ctx context.Context, shard, source int, sequence uint64) (Result, error) {
+func (h *Host) AwaitRelay(ctx context.Context, shard, source int, sequence uint64) (fold.Result, error) {
 	s, key := h.shards[shard], relayKey{uint32(source), sequence}
-	reply, failed := make(chan Result, 1), make(chan error, 1)
+	reply, failed := make(chan fold.Result, 1), make(chan error, 1)
 	s.post(func() {
 		r := &s.waiters.results
 		if s.state != messages.ShardActive {
@@ -184,24 +185,24 @@ func (h *Host) AwaitRelay(ctx context.Context, shard, source int, sequence uint6
 				return
 			}
 		}
-		if sequence <= s.fold.received[uint32(source)] {
+		if sequence <= s.fold.LastReceived(source) {
 			failed <- &UnknownResultError{Shard: shard}
 			return
 		}
 		if r.relays == nil {
-			r.relays = map[relayKey][]chan<- Result{}
+			r.relays = map[relayKey][]chan<- fold.Result{}
 		}
 		r.relays[key] = append(r.relays[key], reply)
 	})
 	select {
 	case result, ok := <-reply:
 		if !ok {
-			return Result{}, &NotActiveError{Shard: shard, State: messages.ShardFailed}
+			return fold.Result{}, &NotActiveError{Shard: shard, State: messages.ShardFailed}
 		}
 		return result, nil
 	case err := <-failed:
-		return Result{}, err
+		return fold.Result{}, err
 	case <-ctx.Done():
-		return Result{}, ctx.Err()
+		return fold.Result{}, ctx.Err()
 	}
 }

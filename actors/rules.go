@@ -2,26 +2,11 @@ package actors
 
 import (
 	"context"
-	"crypto/rand"
-	"time"
 
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
-
-// eraseKeyBytes is the length of the key of the hashes that remain of erased customers.
-const eraseKeyBytes = 16
-
-// DefaultRules returns the rules for a log that has none: the offsets of a time zone by this
-// machine's time zone data, and a new erase key.
-func DefaultRules(loc *time.Location) *footfallv1.Rules {
-	r := messages.DefaultRules()
-	r.ZoneStarts, r.ZoneOffsets = behavior.NewCalendar(loc).Offsets()
-	r.EraseKey = make([]byte, eraseKeyBytes)
-	_, _ = rand.Read(r.EraseKey) // never fails
-	return r
-}
 
 // SetRules appends rules to the log of every shard. They apply to the events after them.
 func (h *Host) SetRules(ctx context.Context, rules *footfallv1.Rules) error {
@@ -43,7 +28,7 @@ func (h *Host) Rules(ctx context.Context, shard int) (*footfallv1.LogRules, erro
 			reply <- s.notActive()
 			return
 		}
-		s.fold.meta(&meta)
+		s.fold.Save(&meta)
 		reply <- nil
 	})
 	if err := await(ctx, reply); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"footfall/actors/fold"
 	"footfall/behavior"
 	"footfall/messages"
 )
@@ -21,7 +22,7 @@ func TestRules(t *testing.T) {
 		first, err := n.host.Rules(t.Context(), 0)
 		require.NoError(t, err)
 		require.Equal(t, messages.DefaultRules().GetEarliestDate(), first.GetRules().GetEarliestDate())
-		require.Len(t, first.GetRules().GetEraseKey(), eraseKeyBytes)
+		require.Len(t, first.GetRules().GetEraseKey(), 16)
 		old, err := behavior.CalendarOf(first.GetRules())
 		require.NoError(t, err)
 		require.Equal(t, behavior.NewCalendar(newYork), old)
@@ -33,7 +34,7 @@ func TestRules(t *testing.T) {
 		n.publish(purchase("900", "b-2", late, "10.00"), purchase("900", "b-3", late.AddDate(0, 0, 1), "10.00"))
 		require.NoError(t, n.host.WaitIdle(t.Context(), false))
 
-		changed := DefaultRules(time.FixedZone("Alaska", -9*3600))
+		changed := fold.DefaultRules(time.FixedZone("Alaska", -9*3600))
 		changed.EarliestDate = "2000-01-01"
 		require.NoError(t, n.host.SetRules(t.Context(), changed))
 		require.NoError(t, n.host.WaitIdle(t.Context(), false))

@@ -8,6 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"footfall/actors/fold"
+	"footfall/actors/listing"
+	"footfall/actors/residents"
 	"footfall/behavior"
 	"footfall/messages"
 )
@@ -134,7 +137,7 @@ func (s *shard) present(ctx context.Context) (t *term, today int32, err error) {
 			reply <- s.notActive()
 			return
 		}
-		t, today = s.term, s.fold.calendar.Day(s.fold.asOf(s.fold.newest, s.host.cfg.Now().UnixMilli()))
+		t, today = s.term, s.fold.Calendar.Day(s.fold.AsOf(s.fold.Newest, s.host.cfg.Now().UnixMilli()))
 		reply <- nil
 	})
 	if err := await(ctx, reply); err != nil {
@@ -172,10 +175,10 @@ func (s *sales) sum() DaySales {
 func (s *sales) readAll(ctx context.Context, h *Host, shard int) error {
 	began := h.cfg.Now()
 	w := &walk{}
-	w.visit = func(_ *reader, id string, v customerValue) {
+	w.visit = func(_ *listing.Reader, id string, v fold.Value) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		eachSale(v.record, s.today-SalesDays, func(d DaySales) {
+		eachSale(v.Record, s.today-SalesDays, func(d DaySales) {
 			if d.Day < s.today {
 				sum := s.days[d.Day]
 				sum.Day = d.Day
@@ -183,8 +186,8 @@ func (s *sales) readAll(ctx context.Context, h *Host, shard int) error {
 				s.days[d.Day] = sum
 			}
 		})
-		if s.concerns(v.record) {
-			s.note(h.shards[shard].residents.hash(id), v.record, w.inStore)
+		if s.concerns(v.Record) {
+			s.note(residents.Hash(id), v.Record, w.inStore)
 		}
 	}
 	err := h.walk(ctx, shard, w)
@@ -200,13 +203,13 @@ func (s *sales) readAll(ctx context.Context, h *Host, shard int) error {
 // readToday looks at the residents.
 func (s *sales) readToday(ctx context.Context, h *Host, shard int) error {
 	w := &walk{residentsOnly: true}
-	w.visit = func(_ *reader, id string, v customerValue) {
-		if !s.concerns(v.record) { // only the holder of the turn changes today
+	w.visit = func(_ *listing.Reader, id string, v fold.Value) {
+		if !s.concerns(v.Record) { // only the holder of the turn changes today
 			return
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.note(h.shards[shard].residents.hash(id), v.record, false)
+		s.note(residents.Hash(id), v.Record, false)
 	}
 	err := h.walk(ctx, shard, w)
 	s.mu.Lock()

@@ -1,273 +1,45 @@
 package actors
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"iter"
-	"math"
-	"slices"
-	"strings"
 	"time"
 
 	"footfall/actors/audiences"
-	"footfall/actors/audiences/expression"
-	"footfall/behavior"
-	"footfall/behavior/value"
+	"footfall/actors/fold"
+	"footfall/actors/listing"
+	"footfall/actors/residents"
 	"footfall/messages"
-	"footfall/messages/footfallv1"
 )
-
-// Selection asks a shard for some of its customers.
-type Selection struct {
-	// Where is a condition; nil for all customers.
-	Where *expression.Expression
-	// Order is a number: the customers with the highest come first, with Ascending the lowest. Without it customers are in order of ID.
-	Order     *expression.Expression
-	Ascending bool
-	// Unsorted computes Order, but returns the customers in order of ID.
-	Unsorted bool
-	// Audience leaves out customers who are not in this audience; "" for none.
-	Audience string
-	// Guests includes guests.
-	Guests bool
-	// Limit is the maximum number of customers, above 0.
-	Limit int
-	// After continues after a customer of an earlier answer.
-	After *Place
-	// Count also counts all customers for whom Where is true.
-	Count bool
-}
-
-// Place is the place of a customer in a list.
-type Place struct {
-	// Rank sorts customers, the highest first. It is 0 in lists in order of ID, and negative infinity without a value.
-	Rank float64
-	ID   string
-}
-
-// Compare returns a negative number if p comes first. Equal ranks are in order of ID.
-func (p Place) Compare(b Place) int {
-	return cmp.Or(cmp.Compare(b.Rank, p.Rank), strings.Compare(p.ID, b.ID))
-}
-
-// Selected is the answer to a [Selection].
-type Selected struct {
-	Customers []SelectedCustomer
-	// More says that more customers follow.
-	More bool
-	// Total is the number of customers for whom Where is true, if the selection has Count.
-	Total uint64
-}
-
-// SelectedCustomer is a customer in a list.
-type SelectedCustomer struct {
-	Place Place
-	// Record is the folded state, for Lifetime and KnownAs.
-	Record    behavior.Record
-	Segment   string
-	Audiences []string
-	// Values are the current values of the variables of Where, Order and the rule of Audience. Order is
-	// the value of Order, NaN without one.
-	Values []expression.Value
-	Order  float64
-	// Spend84 is what the customer has spent in the last 84 days, in ten-thousandths.
-	Spend84 int64
-}
 
 // maxSelections bounds the selections that a shard works on.
 const maxSelections = 16
 
 // Select returns customers of a shard: residents and those that only the store has, each once. Errors: *BusyError, *NotActiveError, or that of ctx.
-func (h *Host) Select(ctx context.Context, shard int, sel *Selection) (*Selected, error) {
-	p := &picker{sel: sel}
-	p.needs |= needsOf(sel.Where) | needsOf(sel.Order)
-	if sel.Audience != "" {
-		p.key = audiences.KeyOf(sel.Audience)
-	}
-	if sel.After != nil {
-		p.after = *sel.After
-	}
-	w := &walk{members: p.key, visit: p.visit}
-	if p.byID() && !sel.Count {
-		w.after, w.ended = p.after.ID, p.full
+func (h *Host) Select(ctx context.Context, shard int, sel *listing.Request) (*listing.Page, error) {
+	p := listing.NewPicker(sel)
+	w := &walk{members: p.AudienceKey(), visit: p.Visit}
+	if after, ok := p.InIDOrder(); ok {
+		w.after, w.ended = after, p.Full
 	}
 	if err := h.walk(ctx, shard, w); err != nil {
 		return nil, err
 	}
-	return p.finish(&w.reader), nil
-}
-
-func needsOf(e *expression.Expression) expression.Needs {
-	if e == nil {
-		return 0
-	}
-	return e.Needs()
-}
-
-// picker keeps the first customers of a selection.
-type picker struct {
-	sel   *Selection
-	key   uint32 // of the audience
-	after Place
-	needs expression.Needs
-	// best has one more than the limit, so that more customers show. Once it is full, it is a heap with the last one first.
-	best  places
-	total uint64
-}
-
-// pick is a customer that may be in the answer. The value is a copy.
-type pick struct {
-	Place
-	value []byte
-}
-
-type places []pick
-
-// sink restores the order of the heap after the pick at i has changed.
-func (p places) sink(i int) {
-	for {
-		next := 2*i + 1
-		if next+1 < len(p) && p[next+1].Compare(p[next].Place) > 0 {
-			next++
-		}
-		if next >= len(p) || p[i].Compare(p[next].Place) >= 0 {
-			return
-		}
-		p[i], p[next] = p[next], p[i]
-		i = next
-	}
-}
-
-// byID reports whether the list is in order of ID.
-func (p *picker) byID() bool { return p.sel.Order == nil || p.sel.Unsorted }
-
-// full reports whether customers with an ID above one cannot get into a list in order of ID any more.
-func (p *picker) full(id string) bool { return len(p.best) > p.sel.Limit && id > p.best[0].ID }
-
-// wanted reports whether a place is behind the last page and before the last one that is kept.
-func (p *picker) wanted(at Place) bool {
-	return (p.sel.After == nil || p.after.Compare(at) < 0) && (len(p.best) <= p.sel.Limit || at.Compare(p.best[0].Place) < 0)
-}
-
-func (p *picker) visit(r *reader, id string, v customerValue) {
-	if !v.record.Exists() || !p.sel.Guests && strings.HasPrefix(id, messages.GuestPrefix) || r.forgets(id, v.record) {
-		return
-	}
-	if p.key != 0 && !v.state.In(p.key) {
-		return
-	}
-	at := Place{ID: id}
-	if p.byID() && !p.sel.Count && !p.wanted(at) {
-		return
-	}
-	if p.needs != 0 || p.sel.Where != nil || p.sel.Order != nil {
-		r.load(p.needs, id, v)
-		if p.sel.Where != nil && !p.sel.Where.True(&r.facts) {
-			return
-		}
-	}
-	p.total++
-	if !p.byID() {
-		at.Rank = rank(p.sel, &r.facts)
-	}
-	if !p.wanted(at) {
-		return
-	}
-	at.ID = strings.Clone(id)
-	one := pick{Place: at}
-	if len(p.best) <= p.sel.Limit {
-		one.value = v.append(nil)
-		if p.best = append(p.best, one); len(p.best) > p.sel.Limit {
-			for i := len(p.best)/2 - 1; i >= 0; i-- {
-				p.best.sink(i)
-			}
-		}
-		return
-	}
-	one.value = v.append(p.best[0].value[:0])
-	p.best[0] = one
-	p.best.sink(0)
-}
-
-// rank returns the rank of a customer by the order of a selection. A missing value comes last.
-func rank(sel *Selection, f *expression.Facts) float64 {
-	v, ok := sel.Order.Value(f)
-	switch {
-	case !ok:
-		return math.Inf(-1)
-	case sel.Ascending:
-		return -v
-	default:
-		return v
-	}
-}
-
-// finish describes the customers of the answer.
-func (p *picker) finish(r *reader) *Selected {
-	out := &Selected{Total: p.total, More: len(p.best) > p.sel.Limit}
-	slices.SortFunc(p.best, func(a, b pick) int { return a.Compare(b.Place) })
-	out.Customers = make([]SelectedCustomer, min(len(p.best), p.sel.Limit))
-	var rule *expression.Expression
-	if p.sel.Audience != "" {
-		rule = r.set.Rule(p.key)
-	}
-	for i := range out.Customers {
-		one, c := &p.best[i], &out.Customers[i]
-		v, err := splitParts(one.ID, one.value)
-		if err != nil {
-			panic(err) // it was copied from a valid one
-		}
-		c.Place, c.Record, c.Order = one.Place, v.record, math.NaN()
-		r.load(p.needs|needsOf(rule), one.ID, v)
-		if rule != nil {
-			c.Values = rule.Values(&r.facts, nil)
-		}
-		if p.sel.Where != nil {
-			c.Values = p.sel.Where.Values(&r.facts, c.Values)
-		}
-		if p.sel.Order != nil {
-			c.Values = p.sel.Order.Values(&r.facts, c.Values)
-			if n, ok := p.sel.Order.Value(&r.facts); ok {
-				c.Order = n
-			}
-		}
-		c.Segment, c.Audiences = r.source.Segment, r.set.Names(v.state, nil)
-		var view behavior.Snapshot
-		view.Load(v.record, r.facts.At, r.fold.calendar)
-		_, c.Spend84 = view.Spend()
-		view.Close()
-	}
-	return out
-}
-
-// reader reads customers as of a moment of their shard. Only one goroutine may use it at a time.
-type reader struct {
-	// fold has only what the methods below need.
-	fold     fold
-	now      int64
-	refs     []*footfallv1.ModelRef
-	segments []map[int]string
-	gaps     *expression.Gaps
-	value    *value.Model
-	set      *audiences.Set
-
-	facts  expression.Facts
-	source expression.Source
-	names  []string
+	return p.Page(&w.reader), nil
 }
 
 // reader returns one for the present moment. It does not change with the shard.
-func (s *shard) reader() reader {
-	r := reader{
-		fold: fold{calendar: s.fold.calendar, clock: s.fold.clock, ticked: s.fold.ticked, dayEnd: s.fold.dayEnd, lastTick: s.fold.lastTick},
-		now:  s.host.cfg.Now().UnixMilli(), refs: s.pipeline.models.refs, gaps: s.host.gaps.Load(), value: s.host.value.Load(), set: s.decisions.set,
+func (s *shard) reader() listing.Reader {
+	r := listing.Reader{
+		Timeline: s.fold.Timeline,
+		Now:      s.host.cfg.Now().UnixMilli(), Models: s.pipeline.models.Refs, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Audiences: s.decisions.set,
 	}
-	if r.set == nil {
-		r.set = &audiences.Set{}
+	if r.Audiences == nil {
+		r.Audiences = &audiences.Set{}
 	}
-	for _, ref := range r.refs {
-		r.segments = append(r.segments, s.host.segmentNames(ref.GetModel(), ref.GetVersion()))
+	for _, ref := range r.Models {
+		r.Segments = append(r.Segments, s.host.segmentNames(ref.GetModel(), ref.GetVersion()))
 	}
 	return r
 }
@@ -278,28 +50,6 @@ func (h *Host) segmentNames(model, version string) map[int]string {
 		return nil
 	}
 	return h.cfg.Meaning(model, version).Segments
-}
-
-func (r *reader) forgets(id string, rec behavior.Record) bool { return r.fold.forgets(id, rec) }
-
-// load computes the facts of a customer.
-func (r *reader) load(needs expression.Needs, id string, v customerValue) {
-	s := &r.source
-	*s = expression.Source{
-		ID: id, Record: v.record, Calendar: r.fold.calendar, At: r.fold.asOf(v.record.LastEvent(), r.now), Gaps: r.gaps, Value: r.value, Scores: s.Scores[:0],
-	}
-	for scores := v.scores; len(scores) > 0; scores = scores[scoreBytes:] {
-		score := getScore(scores)
-		if int(score.model) >= len(r.refs) {
-			continue
-		}
-		s.AddScore(r.refs[score.model].GetModel(), score.value, r.segments[score.model])
-	}
-	if needs&expression.Audiences != 0 {
-		r.names = r.set.Names(v.state, r.names[:0])
-		s.Audiences = r.names
-	}
-	r.facts.Load(needs, s)
 }
 
 // walk visits each customer of a shard once, although customers are loaded and evicted meanwhile: first the residents, in short steps of the
@@ -315,9 +65,9 @@ type walk struct {
 	after         string
 	ended         func(id string) bool
 	// visit is called for one customer at a time. It must not keep the arguments.
-	visit func(r *reader, id string, v customerValue)
+	visit func(r *listing.Reader, id string, v fold.Value)
 
-	reader reader
+	reader listing.Reader
 	ctx    context.Context //nolint:containedctx // that of the call
 	shard  *shard
 	term   *term
@@ -359,9 +109,9 @@ func (h *Host) walk(ctx context.Context, shard int, w *walk) error {
 			return
 		}
 		w.reader, w.term, w.epoch = s.reader(), s.term, s.epoch
-		w.complete, w.moved = s.residents.complete, s.loader.moved
+		w.complete, w.moved = s.residents.Complete, s.loader.moved
 		if a := s.decisions.audiences[w.members]; w.members != 0 {
-			w.indexed = a == nil || uint64(a.members.len()) == a.customers
+			w.indexed = a == nil || uint64(a.members.Len()) == a.customers
 			w.complete = w.complete || w.indexed
 		}
 		w.step()
@@ -385,9 +135,9 @@ func (w *walk) step() {
 	}
 	began, n := s.host.cfg.Now(), 0
 	for slot := range w.slots() {
-		if s.residents.inUse(slot) {
-			c := s.residents.at(slot)
-			w.visitResident(bytesString(c.id()), c.value())
+		if s.residents.InUse(slot) {
+			c := s.residents.At(slot)
+			w.visitResident(bytesString(c.ID()), c.Value())
 		}
 		w.next = slot + 1
 		if n++; n%32 == 0 && s.host.cfg.Now().Sub(began) > walkSlice {
@@ -409,12 +159,12 @@ func (w *walk) slots() iter.Seq[uint32] {
 	s := w.shard
 	if w.indexed {
 		if a := s.decisions.audiences[w.members]; a != nil {
-			return a.members.from(w.next)
+			return a.members.From(w.next)
 		}
 		return func(func(uint32) bool) {}
 	}
 	return func(yield func(uint32) bool) {
-		for slot := w.next; slot < uint32(len(s.residents.slots)); slot++ {
+		for slot := w.next; slot < s.residents.Slots(); slot++ {
 			if !yield(slot) {
 				return
 			}
@@ -423,12 +173,12 @@ func (w *walk) slots() iter.Seq[uint32] {
 }
 
 // visitResident visits a resident unless it was visited in another slot.
-func (w *walk) visitResident(id string, v customerValue) {
+func (w *walk) visitResident(id string, v fold.Value) {
 	if w.residentsOnly {
 		w.visit(&w.reader, id, v)
 		return
 	}
-	hash := w.shard.residents.hash(id)
+	hash := residents.Hash(id)
 	if w.seen == nil && w.moved != w.shard.loader.moved {
 		w.setSeen()
 	}
@@ -471,10 +221,10 @@ func (w *walk) readStore() error {
 			if w.ended != nil && w.ended(c.ID) {
 				return nil
 			}
-			if _, again := w.seen[s.residents.hash(c.ID)]; again {
+			if _, again := w.seen[residents.Hash(c.ID)]; again {
 				continue
 			}
-			v, err := splitValue(c.ID, c.Value)
+			v, err := fold.ParseValue(c.ID, c.Value)
 			if err != nil {
 				return fmt.Errorf("shard %d: %w", s.id, err)
 			}

@@ -12,13 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/actors/audiences/expression"
+	"footfall/actors/listing"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
 // selectAll returns all customers of a selection, page by page.
-func selectAll(t *testing.T, h *Host, shard int, sel Selection) (out []SelectedCustomer) {
+func selectAll(t *testing.T, h *Host, shard int, sel listing.Request) (out []listing.Customer) {
 	t.Helper()
 	for {
 		page, err := h.Select(t.Context(), shard, &sel)
@@ -89,17 +90,17 @@ func TestSelectDuringEvictions(t *testing.T) {
 	for round := range 12 {
 		var ids []string
 		for shard := range n.cfg.Shards {
-			sel := Selection{Limit: 1 + rand.IntN(400), Count: round%2 == 0}
+			sel := listing.Request{Limit: 1 + rand.IntN(400), Count: round%2 == 0}
 			if round%3 == 0 {
 				sel.Order = number(t, "spend")
 				sel.Limit = 400
 			}
 			all := selectAll(t, n.host, shard, sel)
-			require.True(t, slices.IsSortedFunc(all, func(a, b SelectedCustomer) int { return a.Place.Compare(b.Place) }))
+			require.True(t, slices.IsSortedFunc(all, func(a, b listing.Customer) int { return a.Place.Compare(b.Place) }))
 			for _, c := range all {
 				ids = append(ids, c.Place.ID)
 			}
-			counted, err := n.host.Select(t.Context(), shard, &Selection{Limit: 1, Count: true, Where: condition(t, "purchases > 0 && spend < 1000000")})
+			counted, err := n.host.Select(t.Context(), shard, &listing.Request{Limit: 1, Count: true, Where: condition(t, "purchases > 0 && spend < 1000000")})
 			require.NoError(t, err)
 			require.Len(t, all, int(counted.Total))
 			resident += int(n.host.ShardStatus(shard).Resident)
@@ -132,20 +133,20 @@ func TestSelectEqualsAnswers(t *testing.T) {
 		require.NotEmpty(t, want, where)
 		got, total := 0, 0
 		for shard := range n.cfg.Shards {
-			for _, c := range selectAll(t, n.host, shard, Selection{Where: rule, Limit: 100}) {
+			for _, c := range selectAll(t, n.host, shard, listing.Request{Where: rule, Limit: 100}) {
 				require.True(t, want[c.Place.ID], "%s: %s", where, c.Place.ID)
 				got++
 			}
-			counted, err := n.host.Select(t.Context(), shard, &Selection{Where: rule, Limit: 1, Count: true})
+			counted, err := n.host.Select(t.Context(), shard, &listing.Request{Where: rule, Limit: 1, Count: true})
 			require.NoError(t, err)
 			total += int(counted.Total)
 		}
 		require.Equal(t, len(want), got, where)
 		require.Equal(t, len(want), total, where)
 	}
-	lowest, err := n.host.Select(t.Context(), 0, &Selection{Order: number(t, "spend"), Ascending: true, Limit: 3})
+	lowest, err := n.host.Select(t.Context(), 0, &listing.Request{Order: number(t, "spend"), Ascending: true, Limit: 3})
 	require.NoError(t, err)
-	highest, err := n.host.Select(t.Context(), 0, &Selection{Order: number(t, "spend"), Limit: 3})
+	highest, err := n.host.Select(t.Context(), 0, &listing.Request{Order: number(t, "spend"), Limit: 3})
 	require.NoError(t, err)
 	require.Less(t, lowest.Customers[2].Order, highest.Customers[2].Order)
 	require.Equal(t, highest.Customers[0].Order, highest.Customers[0].Values[0].Number)

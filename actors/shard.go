@@ -8,9 +8,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unsafe"
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"footfall/actors/fold"
+	"footfall/actors/residents"
 	"footfall/actors/telemetry"
 	"footfall/messages"
 )
@@ -58,15 +61,17 @@ type shard struct {
 	// poison are positions of events at which the fold panicked: they are dead letters.
 	poison map[messages.Position]string
 
-	fold        *fold
-	residents   *residents
+	fold        *fold.Fold
+	residents   *residents.Table
 	inbox       inbox
 	loader      loader
 	checkpoints checkpointer
 	pipeline    pipeline
 	decisions   decisions
 	relays      relays
-	pages       pages // of the customer that is being folded
+	pages       pages  // of the customer that is being folded
+	scratch     []byte // buffer for the records of new customers
+	sink        uint64 // keeps the compiler from optimising computeFeatures away
 	waiters     waiters
 	observer    *telemetry.Observer
 	work        telemetry.Work
@@ -140,7 +145,7 @@ func (s *shard) recoverPanic() {
 	}
 	s.logger.Error("shard panicked", "panic", p, "stack", string(debug.Stack()))
 	if s.inbox.folding {
-		s.poison[s.fold.at] = fmt.Sprintf("the fold panicked: %v", p)
+		s.fold.MarkPoison(p)
 	}
 	s.fail(fmt.Errorf("panic: %v", p))
 	s.publish()
@@ -150,9 +155,8 @@ const (
 	// maintainEvery is how often shards check the clock.
 	maintainEvery = 100 * time.Millisecond
 	// idleAfter is how long a shard has folded nothing before it compacts its memory as far as possible: the next event of each customer has to
-	// move the record again. idleSegments is how many segments it compacts at a time.
-	idleAfter    = time.Second
-	idleSegments = 32
+	// move the record again.
+	idleAfter = time.Second
 )
 
 // maintain runs every maintainEvery.
@@ -165,10 +169,10 @@ func (s *shard) maintain(now time.Time) {
 		return
 	case messages.ShardActive:
 		s.endDayByWallClock(now)
-		if events := s.fold.events + s.fold.duplicates; events != s.inbox.seen {
+		if events := s.fold.Processed(); events != s.inbox.seen {
 			s.inbox.seen, s.inbox.changed = events, now
 		} else if now.Sub(s.inbox.changed) > idleAfter {
-			s.residents.compact(wasteIdle, spareIdle, idleSegments)
+			s.residents.CompactIdle()
 		}
 	default:
 	}
@@ -197,10 +201,10 @@ func (s *shard) publish() {
 	}
 	st.InactiveSince = s.inactiveSince
 	if f := s.fold; f != nil {
-		st.Next, st.Clock, st.lastTick, st.ticked = f.next, f.clock, f.lastTick, f.ticked
-		st.Events, st.Duplicates, st.Rejected, st.TooLate = f.events, f.duplicates, f.rejected, f.tooLate
-		st.Customers, st.Resident, st.ResidentBytes = s.residents.customers, uint64(s.residents.len()), s.residents.bytes()
-		st.Early, st.PendingRelays = uint64(len(f.early.events)), uint64(len(s.relays.pending))
+		st.Next, st.Clock, st.lastTick, st.ticked = f.Next, f.Clock, f.LastTick, f.Ticked
+		st.Events, st.Repeated, st.Rejected, st.TooLate = f.Events, f.Repeated, f.Rejected, f.TooLate
+		st.Customers, st.Resident, st.ResidentBytes = s.residents.Customers, uint64(s.residents.Len()), s.residents.Allocated()
+		st.Early, st.PendingRelays = uint64(f.EarlyEvents()), uint64(len(s.relays.pending))
 		st.Undecided, st.OldestUndecided, st.DueLag = uint64(s.decisions.waiting()), s.decisions.oldest(), time.Duration(s.decisions.due.lag)*time.Millisecond
 		st.Unscored, st.Sweeping = uint64(s.pipeline.waiting()), s.pipeline.sweep.running
 	}
@@ -208,7 +212,7 @@ func (s *shard) publish() {
 		st.work, st.Rates, st.histogram = s.work, s.observer.Rates(), s.observer.Histogram()
 	}
 	if s.state == messages.ShardActive {
-		st.rules = s.fold.validator.Rules
+		st.rules = s.fold.EventRules()
 		if st.rules != s.status.rules { // only this goroutine writes the status
 			s.host.rules.Store(st.rules)
 		}
@@ -248,3 +252,6 @@ func await(ctx context.Context, reply <-chan error) error {
 		return ctx.Err()
 	}
 }
+
+// bytesString returns b as a string without copying it. The string must not outlive b.
+func bytesString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"footfall/actors/audiences/expression"
+	"footfall/actors/fold"
+	"footfall/actors/listing"
 	"footfall/behavior"
 )
 
@@ -11,7 +13,7 @@ import (
 type State struct {
 	CustomerID string
 	Record     behavior.Record
-	Scores     []Score
+	Scores     []fold.Score
 	Audiences  []string
 	// At is the instant for which features are to be computed, Unix milliseconds. Calendar has the days.
 	At       int64
@@ -21,17 +23,17 @@ type State struct {
 // States calls each with the customers of a shard for whom wanted is true, without guests, in no order. Both must be quick: they hold up the shard.
 func (h *Host) States(ctx context.Context, shard int, wanted func(id string) bool, each func(*State)) error {
 	var s State
-	return h.walk(ctx, shard, &walk{visit: func(r *reader, id string, v customerValue) {
-		if !isCustomer(id, v.record) || r.forgets(id, v.record) || !wanted(id) {
+	return h.walk(ctx, shard, &walk{visit: func(r *listing.Reader, id string, v fold.Value) {
+		if !fold.IsCustomer(id, v.Record) || r.Expired(id, v.Record) || !wanted(id) {
 			return
 		}
-		r.load(expression.Audiences, id, v)
-		s = State{CustomerID: id, Record: v.record, Scores: s.Scores[:0], Audiences: r.source.Audiences, At: r.source.At, Calendar: r.fold.calendar}
-		for scores := v.scores; len(scores) > 0; scores = scores[scoreBytes:] {
-			if score := getScore(scores); int(score.model) < len(r.refs) {
-				ref := r.refs[score.model]
-				s.Scores = append(s.Scores, Score{
-					Model: ref.GetModel(), Version: ref.GetVersion(), Value: score.value, Epoch: uint64(score.epoch), Position: score.position, Time: score.time,
+		r.Load(expression.Audiences, id, v)
+		s = State{CustomerID: id, Record: v.Record, Scores: s.Scores[:0], Audiences: r.Source.Audiences, At: r.Source.At, Calendar: r.Calendar}
+		for scores := v.Scores; len(scores) > 0; scores = scores[fold.ScoreBytes:] {
+			if score := fold.ReadScore(scores); int(score.Model) < len(r.Models) {
+				ref := r.Models[score.Model]
+				s.Scores = append(s.Scores, fold.Score{
+					Model: ref.GetModel(), Version: ref.GetVersion(), Value: score.Value, Epoch: uint64(score.Epoch), Position: score.Position, Time: score.Time,
 				})
 			}
 		}

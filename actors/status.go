@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"footfall/actors/audiences"
+	"footfall/actors/fold"
 	"footfall/actors/telemetry"
 	"footfall/behavior"
 	"footfall/messages"
@@ -25,7 +26,7 @@ type Status struct {
 	Customers, Resident uint64
 	ResidentBytes       int64
 	// Events, Duplicates, Rejected and TooLate are the sums of the fold since the beginning of the log.
-	Events, Duplicates, Rejected, TooLate uint64
+	Events, Repeated, Rejected, TooLate uint64
 	// Early is the number of events that wait for their day, PendingRelays that of relays that are not in the log of the other shard yet.
 	Early, PendingRelays uint64
 	// Unscored is the number of customers whose newest state waits to be scored; Sweeping: all customers are being scored.
@@ -52,7 +53,7 @@ type Status struct {
 	work      telemetry.Work
 	histogram *telemetry.Histogram
 	// counted is what this process has folded of the shard, in all terms.
-	counted tally
+	counted fold.Counts
 
 	// Status formats the day only when it is asked.
 	lastTick int32
@@ -70,7 +71,7 @@ type Answer struct {
 	Redirect string
 	// Record is the folded state, Scores the derived state, in the order of the models' names.
 	Record behavior.Record
-	Scores []Score
+	Scores []fold.Score
 	// Audiences are the customer's memberships, in order of name. Due is when time alone will next change one of them, if nothing happens until then,
 	// Unix milliseconds; 0 for never.
 	Audiences []audiences.Member
@@ -81,17 +82,6 @@ type Answer struct {
 	AsOf int64
 	// Next is the first offset that the answer does not contain.
 	Next uint64
-}
-
-// Score is the value that a model version gave a customer.
-type Score struct {
-	Model, Version string
-	Value          float32
-	// Epoch and Position are those of the state that was scored.
-	Epoch    uint64
-	Position messages.Position
-	// Time is the instant for which the features were computed, Unix milliseconds.
-	Time int64
 }
 
 // NotFoundError reports that there is no state of a customer: no event arrived, or the latest one erased the customer.

@@ -18,6 +18,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/actors/fold"
 	"footfall/actors/telemetry"
 	"footfall/behavior"
 	"footfall/messages"
@@ -63,19 +64,11 @@ func shardsIn(series map[string]float64) []int {
 	return slices.Sorted(maps.Keys(found))
 }
 
-// testMetrics registers the metrics of a host.
-func testMetrics(t *testing.T, reg prometheus.Registerer) *Metrics {
-	t.Helper()
-	m, err := NewMetrics(reg)
-	require.NoError(t, err)
-	return m
-}
-
 func TestEventMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reg := prometheus.NewPedanticRegistry()
 		n := newTestNode(t, &echoScorer{})
-		n.cfg.Metrics = testMetrics(t, reg)
+		n.cfg.Metrics = NewMetrics(reg)
 		n.cfg.Meaning = func(model, _ string) telemetry.Meaning {
 			if model == "churn_risk" {
 				return telemetry.Meaning{Segments: map[int]string{1: "loyal", 2: "new"}}
@@ -153,7 +146,7 @@ func TestSeriesDisappearWithTheirShards(t *testing.T) {
 		for i := range hosts {
 			regs[i] = prometheus.NewRegistry()
 			n := newTestNode(t, nil)
-			n.cfg.Shards, n.cfg.Metrics, n.cfg.Node = shards, testMetrics(t, regs[i]), fmt.Sprintf("n%d", i)
+			n.cfg.Shards, n.cfg.Metrics, n.cfg.Node = shards, NewMetrics(regs[i]), fmt.Sprintf("n%d", i)
 			var err error
 			hosts[i], err = NewHost(n.cfg, log, store, nil)
 			require.NoError(t, err)
@@ -217,7 +210,7 @@ func TestShardCountersNeverDecrease(t *testing.T) {
 		n.cfg.Shards = 1
 		process := func() *prometheus.Registry {
 			reg := prometheus.NewRegistry()
-			n.cfg.Metrics = testMetrics(t, reg)
+			n.cfg.Metrics = NewMetrics(reg)
 			n.start()
 			return reg
 		}
@@ -260,7 +253,7 @@ func TestShardCountersNeverDecrease(t *testing.T) {
 func TestHeavyHitters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
-		n.cfg.Metrics = testMetrics(t, prometheus.NewRegistry())
+		n.cfg.Metrics = NewMetrics(prometheus.NewRegistry())
 		n.start()
 		defer n.stop()
 		shard := messages.ShardOf("900", n.cfg.Shards)
@@ -301,7 +294,7 @@ func TestTraceFromCallToScore(t *testing.T) {
 			n.log.dropsTraces = !carries
 			n.cfg.Tracer = tracers.Tracer("test")
 			reg := prometheus.NewRegistry()
-			n.cfg.Metrics = testMetrics(t, reg)
+			n.cfg.Metrics = NewMetrics(reg)
 			n.start()
 			defer n.stop()
 
@@ -370,11 +363,11 @@ func TestPendingTracesAreBounded(t *testing.T) {
 }
 
 // noCustomers accepts every event and keeps nothing.
-type noCustomers struct{ customers }
+type noCustomers struct{ fold.Customers }
 
-func (noCustomers) prefetch(int, []string)         {}
-func (noCustomers) folded(string, string, *Result) {}
-func (noCustomers) apply(string, *behavior.Event, int) behavior.Outcome {
+func (noCustomers) Prefetch(int, []string)                   {}
+func (noCustomers) EventFolded(string, string, *fold.Result) {}
+func (noCustomers) Apply(string, *behavior.Event, int) behavior.Outcome {
 	return behavior.Applied
 }
 
@@ -392,15 +385,15 @@ func TestTelemetryDoesNotAllocate(t *testing.T) {
 	allocations := func(o *telemetry.Observer, tracer trace.Tracer) float64 {
 		cfg := cfg
 		cfg.Tracer = tracer
-		s := &shard{host: &Host{cfg: cfg}, fold: newFold(0, &cfg, behavior.NewCalendar(time.UTC))}
-		require.NoError(t, s.fold.setRules(DefaultRules(time.UTC)))
-		s.fold.observer = o
+		s := &shard{host: &Host{cfg: cfg}, fold: fold.New(0, cfg.foldConfig(), behavior.NewCalendar(time.UTC))}
+		require.NoError(t, s.fold.SetRules(fold.DefaultRules(time.UTC)))
+		s.fold.Observer = o
 		rec := messages.Record{Type: messages.BatchRecord, FromNode: true, Body: body, Sum: 1}
 		to := noCustomers{}
 		return testing.AllocsPerRun(200, func() {
-			rec.Offset = s.fold.next
+			rec.Offset = s.fold.Next
 			require.Empty(t, s.host.traces.take(0, rec.Sum))
-			require.NoError(t, s.fold.record(&rec, to))
+			require.NoError(t, s.fold.Apply(&rec, to))
 		})
 	}
 	plain := allocations(nil, nil)

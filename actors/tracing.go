@@ -115,25 +115,25 @@ const maxTraced = 16
 // foldTraced folds a record, in a span if it is traced.
 func (s *shard) foldTraced(rec *messages.Record) error {
 	if s.host.cfg.Tracer == nil {
-		return s.fold.record(rec, s)
+		return s.fold.Apply(rec, s)
 	}
 	parent := s.host.traces.take(s.id, rec.Sum)
 	if rec.TraceParent != "" {
 		parent = rec.TraceParent
 	}
 	if parent == "" {
-		return s.fold.record(rec, s)
+		return s.fold.Apply(rec, s)
 	}
 	sc, ok := messages.ParseTraceParent(parent)
 	if !ok || !sc.IsSampled() {
-		return s.fold.record(rec, s)
+		return s.fold.Apply(rec, s)
 	}
-	before := s.fold.events + s.fold.duplicates
+	before := s.fold.Processed()
 	_, span := s.host.cfg.Tracer.Start(trace.ContextWithRemoteSpanContext(context.Background(), sc), "fold",
 		trace.WithSpanKind(trace.SpanKindConsumer),
 		trace.WithAttributes(attribute.Int("shard", s.id), attribute.Int64("epoch", int64(s.epoch)), attribute.Int64("offset", int64(rec.Offset))))
-	err := s.fold.record(rec, s)
-	span.SetAttributes(attribute.Int64("events", int64(s.fold.events+s.fold.duplicates-before)))
+	err := s.fold.Apply(rec, s)
+	span.SetAttributes(attribute.Int64("events", int64(s.fold.Processed()-before)))
 	endSpan(span, err)
 	if of := span.SpanContext(); of.IsSampled() {
 		s.inbox.exemplar = of.TraceID().String()

@@ -3,6 +3,9 @@ package actors
 import (
 	"context"
 
+	"footfall/actors/fold"
+	"footfall/actors/listing"
+	"footfall/actors/residents"
 	"footfall/behavior/value"
 )
 
@@ -23,17 +26,17 @@ func (h *Host) Buyers(ctx context.Context, shard int) (out []value.Buyer, tried 
 		return nil, nil, err
 	}
 	every := 1 + s.read().Customers/maxTried
-	w := &walk{visit: func(_ *reader, id string, v customerValue) {
-		if !isCustomer(id, v.record) {
+	w := &walk{visit: func(_ *listing.Reader, id string, v fold.Value) {
+		if !fold.IsCustomer(id, v.Record) {
 			return
 		}
-		view := v.record.View()
+		view := v.Record.View()
 		defer view.Close()
 		l := view.Lifetime()
 		if b, ok := value.BuyerOf(&l, today); ok {
 			out = append(out, b)
 		}
-		if s.residents.hash(id)%every == 0 {
+		if residents.Hash(id)%every == 0 {
 			if t, ok := value.TriedOf(&view, &l, today); ok {
 				tried = append(tried, t)
 			}

@@ -81,9 +81,9 @@ func (s *shard) waitFor(w *eventWaiter) {
 			s.waitFor(w)
 			return
 		}
-		if slot, ok := s.residents.find(w.customer); ok {
+		if slot, ok := s.residents.Find(w.customer); ok {
 			// The shard of the other ID knows the events of a customer that redirects there.
-			if rec := s.residents.at(slot).record(); rec.HasEvent(w.id) || rec.Redirect() != "" {
+			if rec := s.residents.At(slot).Record(); rec.HasEvent(w.id) || rec.Redirect() != "" {
 				w.reply <- nil
 				return
 			}
@@ -99,7 +99,7 @@ func (s *shard) waitFor(w *eventWaiter) {
 		}
 		s.waiters.events[w.customer] = append(s.waiters.events[w.customer], w)
 	}
-	if _, ok := s.residents.find(w.customer); ok || s.residents.complete {
+	if _, ok := s.residents.Find(w.customer); ok || s.residents.Complete {
 		check()
 		return
 	}
@@ -198,7 +198,7 @@ func (s *shard) resolveIdle() {
 	}
 	derived := s.pipeline.idle() && s.decisions.idle()
 	for i := range s.waiters.idle {
-		if w := &s.waiters.idle[i]; !w.folded && s.fold.next >= w.next {
+		if w := &s.waiters.idle[i]; !w.folded && s.fold.Next >= w.next {
 			w.folded, w.relays = true, s.relays.delivered+uint64(len(s.relays.pending))
 		}
 	}

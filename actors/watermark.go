@@ -14,18 +14,6 @@ import (
 // Days end in the log: a tick record ends one in each shard. Under the wall clock the owner of a shard appends it after local midnight,
 // under a driven clock a replay does.
 
-// asOf returns the instant for which a customer's features are computed: now under the wall clock; otherwise the end of the last day or the
-// customer's latest event, whichever is later. All are Unix milliseconds.
-func (f *fold) asOf(lastEvent, now int64) int64 {
-	if f.clock == footfallv1.ClockMode_CLOCK_MODE_WALL {
-		return now
-	}
-	if f.ticked {
-		return max(f.dayEnd, lastEvent)
-	}
-	return lastEvent
-}
-
 // lastTick is the latest day of a tick. Any goroutine may call it. The zero value has none.
 type lastTick struct{ v atomic.Int64 }
 
@@ -101,10 +89,10 @@ func (h *Host) Clock() footfallv1.ClockMode {
 // endDayByWallClock appends the tick of yesterday once yesterday has ended, if the clock mode is wall. While the log refuses it, the shard
 // goes on answering queries.
 func (s *shard) endDayByWallClock(now time.Time) {
-	if s.fold.clock != footfallv1.ClockMode_CLOCK_MODE_WALL {
+	if s.fold.Clock != footfallv1.ClockMode_CLOCK_MODE_WALL {
 		return
 	}
-	yesterday := s.fold.calendar.DayOf(now) - 1
+	yesterday := s.fold.Calendar.DayOf(now) - 1
 	t := s.term
 	if day, ok := s.lastTick.get(); ok && day >= yesterday || now.Before(t.tickAt) {
 		return

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"footfall/actors"
+	"footfall/actors/logscan"
 	"footfall/deploy/local"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -113,7 +113,7 @@ func (n *testNode) appliedIDs(t *testing.T, customers []string) map[string]map[s
 		work.Go(func() {
 			defer func() { <-permits }()
 			got := map[string][]string{}
-			truncated, err := n.host.History(t.Context(), id, 1<<30, func(e actors.HistoryEntry) error {
+			truncated, err := n.host.History(t.Context(), id, 1<<30, func(e logscan.HistoryEntry) error {
 				if e.Outcome == "applied" {
 					publisher, _, _ := strings.Cut(e.Event.GetEventId(), "/")
 					got[publisher] = append(got[publisher], e.Event.GetEventId())

@@ -67,7 +67,7 @@ func testDuplicates(t *testing.T, b *local.Broker, vhost string) {
 	require.EqualValues(t, sent+cfg.Shards, n.replayAll(t))
 	duplicates := 0
 	for _, st := range n.host.Status() {
-		duplicates += int(st.Duplicates)
+		duplicates += int(st.Repeated)
 	}
 	require.Equal(t, 3*sent, duplicates)
 	require.Empty(t, n.listDeadLetters(t))

@@ -142,10 +142,7 @@ func New(o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	shardMetrics, err := actors.NewMetrics(reg)
-	if err != nil {
-		return nil, err
-	}
+	shardMetrics := actors.NewMetrics(reg)
 	if n.metrics, err = newMetrics(reg, apiMetrics); err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
-	"footfall/actors"
+	"footfall/actors/fold"
 	"footfall/internal/backup"
 	"footfall/internal/rabbitmq"
 	"footfall/internal/rabbitmq/broker"
@@ -173,8 +173,8 @@ func (a *app) openConfigured(ctx context.Context, cfg *config.Config, id message
 func discardLogs() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // offlineConfig returns the settings that a shard needs to fold the log of these data.
-func offlineConfig(id messages.Identity, loc *time.Location) actors.Config {
-	return actors.Config{Node: "offline", Shards: id.Shards, Location: loc, Currency: id.Currency, Now: time.Now}
+func offlineConfig(id messages.Identity, loc *time.Location) fold.Config {
+	return fold.Config{Shards: id.Shards, Location: loc, Currency: id.Currency}
 }
 
 // openFolder opens the log and the store in the data folder of a stopped node, and returns the identity with

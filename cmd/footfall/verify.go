@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"footfall/actors"
+	"footfall/actors/logscan"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/store/storage"
@@ -170,13 +170,13 @@ func verifyFolder(ctx context.Context, dir string, shards []uint32, report func(
 }
 
 // verifyShard folds the log of one shard again and compares the result with its checkpoint.
-func verifyShard(ctx context.Context, data *storage.Storage, id messages.Identity, shard int) (*actors.Verified, error) {
+func verifyShard(ctx context.Context, data *storage.Storage, id messages.Identity, shard int) (*logscan.Verification, error) {
 	_, epoch, err := data.Store.Owner(ctx, shard)
 	if err != nil {
 		return nil, err
 	}
 	if epoch == 0 { // the shard never had an owner, so it has no state
-		return &actors.Verified{Shard: shard}, nil
+		return &logscan.Verification{Shard: shard}, nil
 	}
 	meta, err := data.Store.Load(ctx, shard, epoch)
 	if err != nil {
@@ -188,5 +188,5 @@ func verifyShard(ctx context.Context, data *storage.Storage, id messages.Identit
 	}
 	config := offlineConfig(id, loc)
 	config.Clock = meta.GetClock()
-	return actors.VerifyShard(ctx, config, shard, epoch, data.Log, data.Store)
+	return logscan.Verify(ctx, config, shard, epoch, data.Log, data.Store)
 }

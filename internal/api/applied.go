@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"footfall/actors"
+	"footfall/actors/fold"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -76,7 +77,7 @@ func earlier(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // lastResult returns what became of an event in the end. The shard of an ID passes the events of a customer who is known under another ID on to the
 // shard of that one, perhaps several times.
-func (g *Ingest) lastResult(ctx context.Context, shard int, first *actors.Result) *footfallv1.EventResult {
+func (g *Ingest) lastResult(ctx context.Context, shard int, first *fold.Result) *footfallv1.EventResult {
 	ctx = newCall(ctx)
 	r := relayResult(first)
 	for r.GetNextSequence() > 0 {
@@ -106,7 +107,7 @@ func (g *Ingest) awaitRelay(ctx context.Context, r *footfallv1.AwaitRelayRequest
 		})
 }
 
-func relayResult(r *actors.Result) *footfallv1.AwaitRelayResponse {
+func relayResult(r *fold.Result) *footfallv1.AwaitRelayResponse {
 	out := &footfallv1.AwaitRelayResponse{Outcome: r.Outcome.String(), NextShard: uint32(r.Shard), NextSequence: r.Sequence}
 	if r.Outcome == behavior.Joined || r.Outcome == behavior.Redirected {
 		out.Outcome = behavior.Applied.String()

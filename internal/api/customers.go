@@ -17,6 +17,7 @@ import (
 	"footfall/actors"
 	"footfall/actors/audiences"
 	"footfall/actors/audiences/expression"
+	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/behavior/value"
 	"footfall/messages"
@@ -250,7 +251,7 @@ func (s *Customers) history(ctx context.Context, id string, limit int) (*footfal
 	}
 	out := &footfallv1.GetHistoryResponse{}
 	var err error
-	out.Truncated, err = s.host.History(ctx, id, limit, func(e actors.HistoryEntry) error {
+	out.Truncated, err = s.host.History(ctx, id, limit, func(e logscan.HistoryEntry) error {
 		entry := &footfallv1.HistoryEntry{
 			Offset:  int64(e.Position.Offset),
 			Index:   e.Position.Index,

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/actors"
+	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -124,7 +124,7 @@ func idsOf(id string, c *footfallv1.Customer) []string {
 
 // stored counts what log and base snapshots have of a person. Reading a large log must not keep a customer
 // from being erased: it gets half of the time.
-func (s *Customers) stored(ctx context.Context, ids []string) (out actors.Stored, counted bool) {
+func (s *Customers) stored(ctx context.Context, ids []string) (out logscan.Stored, counted bool) {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
@@ -193,7 +193,7 @@ func (s *Customers) erase(ctx context.Context, ev *footfallv1.Event, ids []strin
 
 const unlimited = "The log keeps its messages without a limit of time. Set log.retention.age."
 
-func logPlace(keeps Keeps, stored actors.Stored, counted bool, cal *behavior.Calendar, now time.Time) *footfallv1.DataLocation {
+func logPlace(keeps Keeps, stored logscan.Stored, counted bool, cal *behavior.Calendar, now time.Time) *footfallv1.DataLocation {
 	p := &footfallv1.DataLocation{Name: "log", Contents: "the events as they were published", Count: stored.Events}
 	if !counted {
 		p.Contents += ", which were too many to count"
@@ -210,7 +210,7 @@ func logPlace(keeps Keeps, stored actors.Stored, counted bool, cal *behavior.Cal
 	return p
 }
 
-func snapshotPlace(keeps Keeps, stored actors.Stored, counted bool, cal *behavior.Calendar, now time.Time) *footfallv1.DataLocation {
+func snapshotPlace(keeps Keeps, stored logscan.Stored, counted bool, cal *behavior.Calendar, now time.Time) *footfallv1.DataLocation {
 	p := &footfallv1.DataLocation{Name: "base_snapshot", Contents: "the state at the beginning of the log", Count: stored.Snapshots}
 	switch {
 	case counted && stored.Snapshots == 0:

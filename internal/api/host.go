@@ -6,6 +6,9 @@ import (
 
 	"footfall/actors"
 	"footfall/actors/audiences"
+	"footfall/actors/fold"
+	"footfall/actors/listing"
+	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/behavior/value"
 	"footfall/inference"
@@ -22,24 +25,24 @@ type Host interface {
 	AppendAll(ctx context.Context, byShard map[int][]*footfallv1.Event) (failed map[int]error)
 	// AppendRefused writes refused events to the log, so that they become dead letters.
 	AppendRefused(ctx context.Context, shard int, events []*footfallv1.RefusedEvent) error
-	AppendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]actors.Result, error)
-	AwaitRelay(ctx context.Context, shard, source int, sequence uint64) (actors.Result, error)
+	AppendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]fold.Result, error)
+	AwaitRelay(ctx context.Context, shard, source int, sequence uint64) (fold.Result, error)
 	NoteRejected(customerID, eventID string, f messages.FieldError)
 
 	Ask(ctx context.Context, customerID string) (*actors.Answer, error)
 	AskMany(ctx context.Context, ids []string) ([]*actors.Answer, error)
 	// Select returns customers of a shard, Sales its orders by day.
-	Select(ctx context.Context, shard int, sel *actors.Selection) (*actors.Selected, error)
+	Select(ctx context.Context, shard int, sel *listing.Request) (*listing.Page, error)
 	Sales(ctx context.Context, shard int) (days []actors.DaySales, today int32, err error)
 	// Value has the parameters of forecasts, nil as long as there are none.
 	Value() *value.Model
 	// AudiencesAt returns the audiences to which a customer would belong at a time by the present rules.
 	AudiencesAt(a *actors.Answer, at int64) []audiences.Member
 	WaitFor(ctx context.Context, customerID, eventID string) error
-	History(ctx context.Context, customerID string, limit int, each func(actors.HistoryEntry) error) (truncated bool, err error)
+	History(ctx context.Context, customerID string, limit int, each func(logscan.HistoryEntry) error) (truncated bool, err error)
 
 	// Stored counts what logs and base snapshots have of customers.
-	Stored(ctx context.Context, ids []string) (actors.Stored, error)
+	Stored(ctx context.Context, ids []string) (logscan.Stored, error)
 
 	Tick(ctx context.Context, date string) (appended bool, err error)
 	SetClock(ctx context.Context, mode footfallv1.ClockMode) error
@@ -53,7 +56,7 @@ type Host interface {
 	WaitShardIdle(ctx context.Context, shard int, scored bool) error
 	Status() []actors.Status
 	HeavyHitters(ctx context.Context, shard, limit int) (actors.HeavyHitters, error)
-	Verify(ctx context.Context, shard int) (*actors.Verified, error)
+	Verify(ctx context.Context, shard int) (*logscan.Verification, error)
 	// AudienceSizes returns the numbers of members in a shard by audience, and whether its customers are still being compared with changed rules.
 	AudienceSizes(shard int) (sizes map[string]uint64, evaluating bool, err error)
 }

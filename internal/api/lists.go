@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/actors"
 	"footfall/actors/audiences/expression"
+	"footfall/actors/listing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -62,8 +62,8 @@ func (s *Customers) list(ctx context.Context, r *footfallv1.ListCustomersRequest
 }
 
 // selection compiles the expressions of a request.
-func (s *Customers) selection(ctx context.Context, r *footfallv1.ListCustomersRequest) (sel *actors.Selection, err error) {
-	sel = &actors.Selection{Limit: int(r.GetLimit()), Count: r.GetCount(), Guests: r.GetGuests(), Unsorted: r.GetUnsorted()}
+func (s *Customers) selection(ctx context.Context, r *footfallv1.ListCustomersRequest) (sel *listing.Request, err error) {
+	sel = &listing.Request{Limit: int(r.GetLimit()), Count: r.GetCount(), Guests: r.GetGuests(), Unsorted: r.GetUnsorted()}
 	if r.GetWhere() != "" {
 		if sel.Where, err = s.compile(ctx, "where", r.GetWhere(), expression.Condition); err != nil {
 			return nil, err
@@ -213,7 +213,7 @@ func (l *lister) sorted(ctx context.Context) {
 	limit := int(l.request.GetLimit())
 	l.ask(ctx, 0, l.customers.id.Shards, limit)
 	type entry struct {
-		place actors.Place
+		place listing.Cursor
 		c     *footfallv1.ListedCustomer
 	}
 	var all []entry
@@ -300,8 +300,8 @@ func patient(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, time.Duration(shardPatience*float64(time.Until(deadline))))
 }
 
-func placeOf(p *footfallv1.ListCursor) actors.Place {
-	return actors.Place{Rank: p.GetRank(), ID: p.GetCustomerId()}
+func placeOf(p *footfallv1.ListCursor) listing.Cursor {
+	return listing.Cursor{Rank: p.GetRank(), ID: p.GetCustomerId()}
 }
 
 // selectCustomers returns customers of a shard from its owner.
@@ -339,7 +339,7 @@ func (s *Customers) selectLocal(ctx context.Context, r *footfallv1.SelectCustome
 	return out, nil
 }
 
-func listed(c *actors.SelectedCustomer) *footfallv1.ListedCustomer {
+func listed(c *listing.Customer) *footfallv1.ListedCustomer {
 	total := c.Record.Lifetime()
 	out := &footfallv1.ListedCustomer{
 		CustomerId: c.Place.ID, Purchases: total.Purchases, Spend: messages.FormatMoney(total.Spend), Spend_84: messages.FormatMoney(c.Spend84),

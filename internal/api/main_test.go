@@ -26,6 +26,9 @@ import (
 
 	"footfall/actors"
 	"footfall/actors/audiences"
+	"footfall/actors/fold"
+	"footfall/actors/listing"
+	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/behavior/value"
 	"footfall/deploy/local"
@@ -74,7 +77,7 @@ type scripted struct {
 	answer    *actors.Answer
 	statuses  []actors.Status
 	hot       map[int]actors.HeavyHitters
-	verified  *actors.Verified
+	verified  *logscan.Verification
 	sizes     map[int]map[string]uint64
 	rules     *footfallv1.LogRules
 	panics    bool
@@ -152,19 +155,19 @@ func (h *scripted) Value() *value.Model { return nil }
 
 func (h *scripted) AudiencesAt(*actors.Answer, int64) []audiences.Member { return nil }
 
-func (h *scripted) AppendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]actors.Result, error) {
+func (h *scripted) AppendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]fold.Result, error) {
 	if err := h.Append(ctx, shard, events); err != nil {
 		return nil, err
 	}
-	results := make([]actors.Result, len(events))
+	results := make([]fold.Result, len(events))
 	for i := range results {
 		results[i].Outcome = behavior.Applied
 	}
 	return results, nil
 }
 
-func (h *scripted) AwaitRelay(context.Context, int, int, uint64) (actors.Result, error) {
-	return actors.Result{Outcome: behavior.Applied}, nil
+func (h *scripted) AwaitRelay(context.Context, int, int, uint64) (fold.Result, error) {
+	return fold.Result{Outcome: behavior.Applied}, nil
 }
 
 func (h *scripted) NoteRejected(customerID, eventID string, f messages.FieldError) {
@@ -176,8 +179,8 @@ func (h *scripted) NoteRejected(customerID, eventID string, f messages.FieldErro
 	h.rejected[customerID+" "+eventID] = f
 }
 
-func (h *scripted) Select(context.Context, int, *actors.Selection) (*actors.Selected, error) {
-	return &actors.Selected{}, h.askErr
+func (h *scripted) Select(context.Context, int, *listing.Request) (*listing.Page, error) {
+	return &listing.Page{}, h.askErr
 }
 
 func (h *scripted) Sales(context.Context, int) ([]actors.DaySales, int32, error) {
@@ -216,12 +219,12 @@ func (h *scripted) WaitFor(ctx context.Context, _, eventID string) error {
 	return h.waitErr
 }
 
-func (h *scripted) History(context.Context, string, int, func(actors.HistoryEntry) error) (bool, error) {
+func (h *scripted) History(context.Context, string, int, func(logscan.HistoryEntry) error) (bool, error) {
 	return false, h.askErr
 }
 
-func (h *scripted) Stored(context.Context, []string) (actors.Stored, error) {
-	return actors.Stored{}, nil
+func (h *scripted) Stored(context.Context, []string) (logscan.Stored, error) {
+	return logscan.Stored{}, nil
 }
 func (h *scripted) Tick(context.Context, string) (bool, error)           { return true, h.tickErr }
 func (h *scripted) SetClock(context.Context, footfallv1.ClockMode) error { return nil }
@@ -258,7 +261,9 @@ func (h *scripted) AudienceSizes(shard int) (sizes map[string]uint64, evaluating
 	}
 	return sizes, shard == 2, nil
 }
-func (h *scripted) Verify(context.Context, int) (*actors.Verified, error) { return h.verified, nil }
+func (h *scripted) Verify(context.Context, int) (*logscan.Verification, error) {
+	return h.verified, nil
+}
 
 // served is a running API with clients.
 type served struct {

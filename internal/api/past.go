@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/actors"
+	"footfall/actors/fold"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -47,7 +48,7 @@ func (s *Customers) getPast(ctx context.Context, r *footfallv1.GetCustomerReques
 		}
 	}
 	for _, score := range c.GetScores() {
-		then.Scores = append(then.Scores, actors.Score{Model: score.GetModel(), Version: score.GetVersion(), Value: float32(score.GetValue())})
+		then.Scores = append(then.Scores, fold.Score{Model: score.GetModel(), Version: score.GetVersion(), Value: float32(score.GetValue())})
 	}
 	s.explainScores(c)
 	c.Audiences = s.membersAt(today, then, members)

@@ -28,6 +28,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/actors"
+	"footfall/actors/fold"
+	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -55,7 +57,7 @@ func customer(t *testing.T, id string) *actors.Answer {
 	return &actors.Answer{
 		CustomerID: id, Shard: messages.ShardOf(id, shardsOfTest), Epoch: 1, Record: rec, Calendar: cal, Next: 42,
 		AsOf: time.Date(2017, 1, 10, 0, 0, 0, 0, time.UTC).UnixMilli(),
-		Scores: []actors.Score{
+		Scores: []fold.Score{
 			{Model: "churn_risk", Version: "1", Value: 0.1, Epoch: 1, Position: messages.Position{Offset: 41}, Time: 1484000000000},
 			{Model: "customer_segmentation", Version: "2", Value: 3, Epoch: 1, Position: messages.Position{Offset: 41}, Time: 1484000000000},
 		},
@@ -362,8 +364,8 @@ func TestPublishByGRPC(t *testing.T) {
 }
 
 func TestVerifyStreams(t *testing.T) {
-	differences := make([]actors.Difference, maxDifferences+3)
-	h := &scripted{verified: &actors.Verified{Events: 5, Customers: 2, Next: 9, Differences: differences}}
+	differences := make([]logscan.Difference, maxDifferences+3)
+	h := &scripted{verified: &logscan.Verification{Events: 5, Customers: 2, Next: 9, Differences: differences}}
 	s := serve(t, h)
 	stream, err := s.Verify(t.Context(), &footfallv1.VerifyRequest{Shards: []uint32{3, 1, 3}})
 	require.NoError(t, err)

@@ -9,14 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/actors"
+	"footfall/actors/fold"
 	"footfall/behavior"
 	"footfall/messages/footfallv1"
 )
 
 func TestRules(t *testing.T) {
 	// The log has the offsets of a zone that is an hour ahead of this node's.
-	h := &scripted{rules: &footfallv1.LogRules{Rules: actors.DefaultRules(time.FixedZone("", 3600)), LastTick: "2026-02-27"}}
+	h := &scripted{rules: &footfallv1.LogRules{Rules: fold.DefaultRules(time.FixedZone("", 3600)), LastTick: "2026-02-27"}}
 	s := serve(t, h)
 	get := func() string {
 		t.Helper()

@@ -47,7 +47,7 @@ func (s *Admin) localShards() *footfallv1.ListShardsResponse {
 			BytesRate:       st.Rates.Bytes,
 			QueryRate:       st.Rates.Queries,
 			Events:          st.Events,
-			Repeated:        st.Duplicates,
+			Repeated:        st.Repeated,
 			Rejected:        st.Rejected,
 			Unscored:        st.Unscored,
 			Sweeping:        st.Sweeping,

@@ -14,7 +14,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"google.golang.org/protobuf/proto"
 
-	"footfall/actors"
+	"footfall/actors/fold"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -154,7 +154,7 @@ func writeFrames(ctx context.Context, from Source, w io.Writer, h Header, progre
 				for _, c := range chunk {
 					out.customer(c)
 				}
-				n, err := actors.CountCustomers(chunk)
+				n, err := fold.CountCustomers(chunk)
 				customers += n
 				return errors.Join(err, out.err, ctx.Err())
 			},

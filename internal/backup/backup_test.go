@@ -21,7 +21,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	"footfall/actors"
+	"footfall/actors/fold"
+	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -226,7 +227,7 @@ func verifyAll(t *testing.T, s *storage.Storage, shards int) (customers uint64) 
 	for shard := range shards {
 		_, epoch, err := s.Store.Owner(t.Context(), shard)
 		require.NoError(t, err)
-		v, err := actors.VerifyShard(t.Context(), actors.Config{Node: "t", Shards: shards, Location: time.UTC, Currency: "USD", Now: time.Now}, shard, epoch, s.Log, s.Store)
+		v, err := logscan.Verify(t.Context(), fold.Config{Shards: shards, Location: time.UTC, Currency: "USD"}, shard, epoch, s.Log, s.Store)
 		require.NoError(t, err)
 		require.Empty(t, v.Differences)
 		customers += v.Customers

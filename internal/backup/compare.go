@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"footfall/actors"
+	"footfall/actors/fold"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/store"
@@ -58,7 +58,7 @@ func compareShard(ctx context.Context, from Source, to *storage.Storage, shard i
 	sink.Meta = func(m *footfallv1.CheckpointMeta) error { want = m; return nil }
 	sink.Customers = func(chunk []messages.CustomerRecord) error {
 		for _, c := range chunk {
-			expected, err := actors.Rebased(c)
+			expected, err := fold.Rebased(c)
 			if err != nil {
 				return err
 			}
@@ -74,7 +74,7 @@ func compareShard(ctx context.Context, from Source, to *storage.Storage, shard i
 				return differ(c.ID, "is different")
 			}
 		}
-		n, err := actors.CountCustomers(chunk)
+		n, err := fold.CountCustomers(chunk)
 		customers += n
 		return err
 	}
@@ -111,7 +111,7 @@ func compareShard(ctx context.Context, from Source, to *storage.Storage, shard i
 	if want == nil {
 		want = &footfallv1.CheckpointMeta{}
 	}
-	want = actors.RebasedMeta(want, messages.LogPosition{Next: 1, Sum: messages.RecordSum(first.Type, first.Body)})
+	want = fold.RebasedMeta(want, messages.LogPosition{Next: 1, Sum: messages.RecordSum(first.Type, first.Body)})
 	if !proto.Equal(want, meta) {
 		return 0, differ("", "its checkpoint is %v instead of %v", meta, want)
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"footfall/actors"
+	"footfall/actors/fold"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -212,7 +212,7 @@ func (s Split) Read(ctx context.Context, shard int, into Sink) error {
 	var count uint64
 	counting := discard
 	counting.Customers = func(chunk []messages.CustomerRecord) error {
-		n, err := actors.CountCustomers(keep(chunk))
+		n, err := fold.CountCustomers(keep(chunk))
 		count += n
 		return err
 	}
@@ -226,7 +226,7 @@ func (s Split) Read(ctx context.Context, shard int, into Sink) error {
 				return into.Meta(nil)
 			}
 			half.last = m.GetTransitions()
-			return into.Meta(actors.SplitMeta(m, shard, 2*before, count))
+			return into.Meta(fold.SplitMeta(m, shard, 2*before, count))
 		},
 		Customers: func(chunk []messages.CustomerRecord) error { return into.Customers(keep(chunk)) },
 		DeadLetters: func(chunk []messages.DeadLetter) error {

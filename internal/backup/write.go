@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"footfall/actors"
+	"footfall/actors/fold"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/store"
@@ -177,18 +177,18 @@ func (w *writer) shard(ctx context.Context, from Source, shard int) error {
 			if m == nil {
 				m = &footfallv1.CheckpointMeta{}
 			}
-			meta = actors.RebasedMeta(m, at)
+			meta = fold.RebasedMeta(m, at)
 			return err
 		},
 		Customers: func(chunk []messages.CustomerRecord) error {
 			c := &messages.Checkpoint{Meta: incomplete(), Customers: make([]messages.CustomerRecord, len(chunk))}
 			for i := range chunk {
 				var err error
-				if c.Customers[i], err = actors.Rebased(chunk[i]); err != nil {
+				if c.Customers[i], err = fold.Rebased(chunk[i]); err != nil {
 					return err
 				}
 			}
-			n, err := actors.CountCustomers(chunk)
+			n, err := fold.CountCustomers(chunk)
 			if err != nil {
 				return err
 			}

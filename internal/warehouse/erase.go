@@ -9,7 +9,7 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
-	"footfall/actors"
+	"footfall/actors/fold"
 )
 
 // applied is the result of an event that counts.
@@ -105,7 +105,7 @@ func (g *group) erase(ctx context.Context) error {
 func (g *group) tombstone(ctx context.Context, e *erasure) (Tombstone, error) {
 	_, epochs := g.owned()
 	meta, err := g.Store.Load(ctx, int(e.Shard), epochs[int(e.Shard)])
-	hash := actors.HashErased(meta.GetRules().GetEraseKey(), e.Customer)
+	hash := fold.HashErased(meta.GetRules().GetEraseKey(), e.Customer)
 	return Tombstone{Customer: fmt.Sprintf("%016x", hash), Time: e.Since, Shard: e.Shard, LogOffset: e.Offset}, err
 }
 

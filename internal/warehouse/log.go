@@ -10,14 +10,15 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/actors"
+	"footfall/actors/fold"
+	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
 // LogEvent is an event as the shards have folded it.
-type LogEvent = actors.LogEvent
+type LogEvent = logscan.Event
 
 // Rows are rows of the tables events and order_lines.
 type Rows struct {
@@ -26,9 +27,9 @@ type Rows struct {
 }
 
 // Add adds the rows of an event of a shard's log.
-func (r *Rows) Add(shard int, e *actors.LogEvent) {
-	if strings.HasPrefix(e.Reason, actors.ErasedReason) { // nothing of the customer may come back
-		e = &actors.LogEvent{Position: e.Position, Record: e.Record, Outcome: e.Outcome, Reason: e.Reason}
+func (r *Rows) Add(shard int, e *logscan.Event) {
+	if strings.HasPrefix(e.Reason, fold.ErasedReason) { // nothing of the customer may come back
+		e = &logscan.Event{Position: e.Position, Record: e.Record, Outcome: e.Outcome, Reason: e.Reason}
 	}
 	ev := e.Event
 	row := Event{

@@ -15,6 +15,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/actors"
+	"footfall/actors/fold"
+	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -25,7 +27,7 @@ type Past struct {
 	*Writer
 	// Host reads what is not in files yet.
 	Host interface {
-		ReadKept(ctx context.Context, shard int, from messages.LogPosition, customers map[string]bool, each func(*actors.LogEvent) error) error
+		ReadKept(ctx context.Context, shard int, from messages.LogPosition, customers map[string]bool, each func(*logscan.Event) error) error
 	}
 	// ShardCount is that of the cluster.
 	ShardCount int
@@ -51,7 +53,7 @@ const attempts = 5
 func (p *Past) CustomerAt(ctx context.Context, today *actors.Answer, at int64) (rec behavior.Record, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, err error) {
 	for try := 1; ; try++ {
 		rec, scores, members, err = p.customerAt(ctx, today, at)
-		switch again := errors.Is(err, actors.ErrDropped) || errors.Is(err, fs.ErrNotExist); {
+		switch again := errors.Is(err, logscan.ErrDropped) || errors.Is(err, fs.ErrNotExist); {
 		case !again:
 			return rec, scores, members, err
 		case try == attempts: // as after an upgrade or a restore, until the shard's log was replayed
@@ -78,7 +80,7 @@ func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (
 		return nil, nil, nil, err
 	}
 	events := valid(all, at)
-	if rec, err = actors.FoldCustomer(today.CustomerID, today.Calendar, events); err != nil || len(rec) == 0 {
+	if rec, err = fold.RecordOf(today.CustomerID, today.Calendar, events); err != nil || len(rec) == 0 {
 		return nil, nil, nil, err
 	}
 	name := cmp.Or(today.Record.KnownAs(), today.CustomerID) // under which the tables have the customer
@@ -91,7 +93,7 @@ func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (
 
 // checkWhole fails with *messages.FieldError if the warehouse lacks purchases that the present state has: it may be younger than the customer.
 func checkWhole(today *actors.Answer, events []*footfallv1.Event) error {
-	rec, err := actors.FoldCustomer(today.CustomerID, today.Calendar, events)
+	rec, err := fold.RecordOf(today.CustomerID, today.Calendar, events)
 	if err != nil {
 		return err
 	}
@@ -131,7 +133,7 @@ func (p *person) readLog(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		err = p.Host.ReadKept(ctx, shard, at.Log, ids, func(ev *actors.LogEvent) error {
+		err = p.Host.ReadKept(ctx, shard, at.Log, ids, func(ev *logscan.Event) error {
 			p.add(pastEvent{
 				log: p.log, at: ev.Position, written: time.UnixMilli(ev.Record.Time), customer: ev.CustomerID,
 				from: ev.Control.GetRelay().GetFrom(), outcome: ev.Outcome, event: ev.Event,

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/actors"
+	"footfall/actors/logscan"
 	"footfall/behavior/behaviortest"
 	"footfall/internal/warehouse"
 	"footfall/messages"
@@ -19,7 +19,7 @@ import (
 )
 
 // logOf returns events as a log has them, in batches.
-func logOf(t *testing.T, events []*footfallv1.Event) (out []actors.LogEvent) {
+func logOf(t *testing.T, events []*footfallv1.Event) (out []logscan.Event) {
 	t.Helper()
 	for offset := uint64(0); len(events) > 0; offset++ {
 		batch := events[:min(len(events), 10)]
@@ -30,7 +30,7 @@ func logOf(t *testing.T, events []*footfallv1.Event) (out []actors.LogEvent) {
 		for i, ev := range batch {
 			raw, err := ev.MarshalVT()
 			require.NoError(t, err)
-			out = append(out, actors.LogEvent{
+			out = append(out, logscan.Event{
 				Position: messages.Position{Offset: offset, Index: uint32(i)}, Record: rec, CustomerID: ev.GetCustomerId(), Event: ev, Raw: raw, Type: messages.EventRecord, Outcome: "applied",
 			})
 		}

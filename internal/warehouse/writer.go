@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"footfall/actors"
+	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/store"
@@ -25,7 +26,7 @@ import (
 type Shards interface {
 	// ReadFolded calls each with what a shard has folded from a log position on, in order, up to its last checkpoint or about limit events. It
 	// returns where to continue.
-	ReadFolded(ctx context.Context, shard int, epoch uint64, from messages.LogPosition, limit int, each func(*actors.LogEvent) error) (next messages.LogPosition, err error)
+	ReadFolded(ctx context.Context, shard int, epoch uint64, from messages.LogPosition, limit int, each func(*logscan.Event) error) (next messages.LogPosition, err error)
 	// DropFolded returns changes of the shard's values that drop what ReadFolded needs before a log position.
 	DropFolded(ctx context.Context, shard int, epoch uint64, before messages.LogPosition) (drop []messages.ShardValue, err error)
 	// States calls each with the customers of a shard for whom wanted is true, without guests.
@@ -377,7 +378,7 @@ func (g *group) read(ctx context.Context, c *chunk, shard int, epoch uint64) err
 	for {
 		before := at.Log
 		events, lines, erasures := len(c.Events), len(c.Lines), len(c.erasures)
-		next, err := g.Shards.ReadFolded(ctx, shard, epoch, at.Log, 1<<12, func(e *actors.LogEvent) error {
+		next, err := g.Shards.ReadFolded(ctx, shard, epoch, at.Log, 1<<12, func(e *logscan.Event) error {
 			c.Add(shard, e)
 			if day := e.Control.GetTick().GetDate(); day > at.Day {
 				at.Day = day

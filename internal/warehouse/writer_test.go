@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/actors"
+	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/deploy/local"
 	"footfall/messages"
@@ -30,10 +31,10 @@ import (
 // shards have logs in memory, with one event in each message.
 type shards [][]*footfallv1.Event
 
-func (s shards) ReadFolded(_ context.Context, shard int, _ uint64, from messages.LogPosition, limit int, each func(*actors.LogEvent) error) (messages.LogPosition, error) {
+func (s shards) ReadFolded(_ context.Context, shard int, _ uint64, from messages.LogPosition, limit int, each func(*logscan.Event) error) (messages.LogPosition, error) {
 	for ; from.Next < uint64(len(s[shard])) && limit > 0; limit-- {
 		ev := s[shard][from.Next]
-		e := &actors.LogEvent{
+		e := &logscan.Event{
 			Position: messages.Position{Offset: from.Next}, Record: &messages.Record{Offset: from.Next, Type: messages.EventRecord}, CustomerID: ev.GetCustomerId(), Event: ev, Outcome: applied,
 		}
 		if err := each(e); err != nil {

@@ -12,6 +12,7 @@ import (
 	"footfall/actors"
 	"footfall/actors/audiences"
 	"footfall/actors/audiences/expression"
+	"footfall/actors/listing"
 	"footfall/messages/footfallv1"
 )
 
@@ -51,7 +52,7 @@ func (s *Suite) lists(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, r.close(ctx)) }()
 	u, listed := measure(), 0
 	err = eachShard(ctx, func(ctx context.Context, shard int) (int, error) {
-		sel, total := actors.Selection{Limit: 2000}, 0
+		sel, total := listing.Request{Limit: 2000}, 0
 		for {
 			page, err := r.host.Select(ctx, shard, &sel)
 			if err != nil || !page.More {
@@ -99,7 +100,7 @@ func (s *Suite) listResident(ctx context.Context, h *actors.Host) error {
 		began := time.Now()
 		found = 0
 		err := eachShard(ctx, func(ctx context.Context, shard int) (int, error) {
-			got, err := h.Select(ctx, shard, &actors.Selection{Where: rule, Limit: 1, Count: true})
+			got, err := h.Select(ctx, shard, &listing.Request{Where: rule, Limit: 1, Count: true})
 			if err != nil {
 				return 0, err
 			}
@@ -163,7 +164,7 @@ func (s *Suite) listMembers(ctx context.Context, h *actors.Host, where string) e
 	seconds, err := median(5, func() (float64, error) {
 		began, left := time.Now(), 1000
 		for shard := 0; shard < shards && left > 0; shard++ {
-			got, err := h.Select(ctx, shard, &actors.Selection{Audience: "active", Limit: left})
+			got, err := h.Select(ctx, shard, &listing.Request{Audience: "active", Limit: left})
 			if err != nil {
 				return 0, err
 			}

@@ -63,9 +63,7 @@ func (s *Suite) observed(ctx context.Context, msgs []shardMessage, n int, with b
 	defer remove()
 	cfg := s.hostConfig()
 	if with {
-		if cfg.Metrics, err = actors.NewMetrics(prometheus.NewRegistry()); err != nil {
-			return 0, err
-		}
+		cfg.Metrics = actors.NewMetrics(prometheus.NewRegistry())
 		cfg.Tracer = sdktrace.NewTracerProvider().Tracer("bench")
 	}
 	r, err := s.openWith(ctx, dir, cfg, nil)

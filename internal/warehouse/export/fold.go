@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"footfall/actors"
+	"footfall/actors/fold"
 	"footfall/behavior"
 	"footfall/messages/footfallv1"
 )
@@ -28,7 +28,7 @@ type History struct {
 // Fold has the customers of a history, as a node would have them.
 type Fold struct {
 	calendar *behavior.Calendar
-	events   *actors.MemoryFold
+	events   *fold.Memory
 	rows     uint64
 }
 
@@ -84,7 +84,7 @@ func isSunday(day int32) bool { return day%7 == 3 }
 // FoldHistory applies all events of h. At the end of each selected day it calls dayEnded, which may be nil; first is
 // the day of the first event. An event of a day that has already ended is an error.
 func FoldHistory(ctx context.Context, h History, days Days, dayEnded func(f *Fold, first, day int32) error) (*Fold, error) {
-	events, err := actors.NewMemoryFold(h.Location, h.Currency)
+	events, err := fold.NewMemory(h.Location, h.Currency)
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"footfall/actors"
+	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/behavior/behaviortest"
 	"footfall/internal/warehouse"
@@ -41,7 +41,7 @@ func TestHistory(t *testing.T) {
 			records[id], out = behavior.Apply(records[id], &flat, o.Calendar)
 			body, err := ev.MarshalVT()
 			require.NoError(t, err)
-			rows[shard].Add(shard, &actors.LogEvent{
+			rows[shard].Add(shard, &logscan.Event{
 				Position: messages.Position{Offset: offset[shard]}, CustomerID: id, Event: ev, Raw: body, Type: messages.EventRecord, Outcome: out.String(),
 				Record: &messages.Record{Offset: offset[shard], Type: messages.EventRecord, Body: body, Time: int64(offset[shard])},
 			})

@@ -1,0 +1,558 @@
+package fold
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"footfall/actors/audiences"
+	"footfall/actors/telemetry"
+	"footfall/behavior"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// Fold is the deterministic part of a shard: it takes the records of the log one by one and applies their events to customers. The
+// shard runs it over its residents, replay over a map. Both get the same bytes, since nothing but the records enters.
+//
+// Each checkpoint stores what it keeps (see meta and restore). It belongs to one goroutine.
+type Fold struct {
+	// Poison has the positions of events at which the fold has panicked, with the reason. These events become dead letters.
+	Poison map[messages.Position]string
+	// Outcomes records the outcome of every event. It may be nil.
+	Outcomes *Outcomes
+	// Observer is notified of every applied event. It may be nil.
+	Observer *telemetry.Observer
+
+	// The following exported fields are the fold's state. Callers only read them.
+	Timeline
+	Counts
+	Next   uint64 // offset of the next record
+	Sum    uint32 // checksum of the previous record
+	Newest int64  // time of the newest event, in Unix milliseconds
+
+	shard     int
+	validator messages.Validator
+	// rules are the current rules of the log, nil until the first owner has written them.
+	rules      *footfallv1.Rules
+	epochRead  uint64
+	producers  producers
+	messages   republished
+	early      earlyEvents
+	tombstones tombstones
+	// sent and received have the last sequences of the relays to and from other shards.
+	sent, received relayMarks
+
+	// The event that is being folded: its position, its bytes, the type of its record, and its index in the prefetch window.
+	at    messages.Position
+	raw   []byte
+	kind  messages.RecordType
+	place int
+	// fromNode is set if a node wrote the record, and did not only move it from the queue of unsharded events.
+	fromNode bool
+	// republished is set if the same message was folded from an earlier record.
+	republished bool
+	// imported is set if the event comes from an import of the shop's history.
+	imported bool
+	// relay is the relay that carried the event, nil if the event was published to this shard.
+	relay *footfallv1.Relay
+
+	decoder decoder
+	event   behavior.Event
+	result  Result
+	// raws are the events in the prefetch window, ids the customers of one group of them.
+	raws [PrefetchWindow][]byte
+	ids  [PrefetchGroup]string
+}
+
+// Result says what became of an event.
+type Result struct {
+	Outcome behavior.Outcome
+	// Fault says why an event was refused, nil for all others.
+	Fault *messages.FieldError
+	// Erased: it was refused because its customer was erased after it had happened.
+	Erased bool
+	// Shard and Sequence name the relay that passed the event on to another shard; Sequence is 0 without one.
+	Shard    int
+	Sequence uint64
+}
+
+// Customers holds the state of the customers for a [Fold], and receives the fold's effects.
+type Customers interface {
+	// Prefetch announces the customers of the next events, at most [PrefetchGroup]. first is the index of the first event in the prefetch window. An empty ID is unknown.
+	Prefetch(first int, ids []string)
+	// Apply folds an event into a customer. place is the event's index in the prefetch window, or [NotPrefetched].
+	Apply(id string, ev *behavior.Event, place int) behavior.Outcome
+	// Record returns the state of a customer. It is valid until the next call.
+	Record(id string) behavior.Record
+	// Update replaces the state of a customer by the result of update, which owns its argument. An empty record removes the customer.
+	Update(id string, update func(behavior.Record) behavior.Record)
+	// Pages returns the pages of a customer. They are valid until the next call.
+	Pages(id string) behavior.Pages
+
+	// EventFolded reports the result of an event.
+	EventFolded(customer, event string, r *Result)
+	// AddDeadLetter keeps an event that cannot be folded.
+	AddDeadLetter(d messages.DeadLetter)
+	// DropDeadLetters drops an erased customer's dead letters that are not in the store yet.
+	DropDeadLetters(customer string)
+	// SendRelay sends a relay to another shard.
+	SendRelay(shard int, r *footfallv1.Relay)
+	// DayEnded reports the end of a day.
+	DayEnded(day int32)
+	// EpochBegan reports the epoch record of an owner, with the owner's random token.
+	EpochBegan(epoch, token uint64)
+}
+
+// Config has the settings of the cluster that a fold depends on.
+type Config struct {
+	Shards   int
+	Location *time.Location
+	Currency string
+	// Clock is the clock mode until the log sets one. The default is the wall clock.
+	Clock footfallv1.ClockMode
+}
+
+// New returns the fold of a shard at the start of its log. cal is the calendar until the log has rules.
+func New(shard int, cfg Config, cal *behavior.Calendar) *Fold {
+	return &Fold{
+		Timeline:  Timeline{Calendar: cal, Clock: cmp.Or(cfg.Clock, footfallv1.ClockMode_CLOCK_MODE_WALL)},
+		shard:     shard,
+		validator: messages.Validator{Shards: cfg.Shards, Currency: cfg.Currency},
+		producers: newProducers(),
+		sent:      relayMarks{},
+		received:  relayMarks{},
+	}
+}
+
+// LogPosition returns the position up to which the log is folded.
+func (f *Fold) LogPosition() messages.LogPosition {
+	return messages.LogPosition{Next: f.Next, Sum: f.Sum}
+}
+
+// Event returns the event that is being folded. The next event overwrites it.
+func (f *Fold) Event() *behavior.Event { return &f.event }
+
+// EventPosition returns the position of the event that is being folded.
+func (f *Fold) EventPosition() messages.Position { return f.at }
+
+// Relay returns the relay that carried the event that is being folded, or nil if the event was published to this shard.
+func (f *Fold) Relay() *footfallv1.Relay { return f.relay }
+
+// LastReceived returns the sequence of the last relay that was received from a shard.
+func (f *Fold) LastReceived(source int) uint64 { return f.received[uint32(source)] }
+
+// EarlyEvents returns the number of events that wait for their day.
+func (f *Fold) EarlyEvents() int { return len(f.early.events) }
+
+// EventRules returns the rules by which the fold validates events.
+func (f *Fold) EventRules() *messages.Rules { return f.validator.Rules }
+
+// MarkPoison adds the event that is being folded to Poison, after the fold has panicked with a value. A new fold with the same map makes the event a dead letter.
+func (f *Fold) MarkPoison(panicked any) {
+	f.Poison[f.at] = fmt.Sprintf("the fold panicked: %v", panicked)
+}
+
+// EachCustomer calls want with the customers that folding a record needs, without decoding the rest. It skips what it cannot read:
+// record reports that.
+func (f *Fold) EachCustomer(rec *messages.Record, want func(id string)) {
+	if rec.Type == messages.ControlRecord {
+		f.eachOfControl(rec, want)
+		return
+	}
+	prefetch := func(_ int, raws [][]byte) {
+		for _, raw := range raws {
+			if id, ok := customerOf(rec.Type, raw, false); ok {
+				want(id)
+			}
+		}
+	}
+	_ = eachEventPrefetched(rec, &f.raws, prefetch, func(uint32, int, []byte) {}) // record reports the error
+}
+
+// EachPage calls want with the pages that a record needs of customers with pages.
+func (f *Fold) EachPage(rec *messages.Record, from Customers, want func(id string)) {
+	if rec.Type == messages.ControlRecord {
+		f.eachPageOfControl(rec, from, want)
+		return
+	}
+	var ev behavior.Event
+	prefetch := func(int, [][]byte) {}
+	_ = eachEventPrefetched(rec, &f.raws, prefetch, func(_ uint32, _ int, raw []byte) { // record reports the error
+		id, _ := customerOf(rec.Type, raw, false)
+		if !from.Record(id).Paged() {
+			return
+		}
+		if _, fault := f.decoder.decode(rec.Type, raw, f.shard, &f.validator, &ev); fault == nil {
+			wantPages(id, &ev, want)
+		}
+	})
+}
+
+// wantPages calls want with the pages that an event of a customer needs.
+func wantPages(id string, ev *behavior.Event, want func(id string)) {
+	first, second := behavior.PagesOf(ev)
+	want(behavior.PageID(id, first))
+	want(behavior.PageID(id, second))
+}
+
+func (f *Fold) eachPageOfControl(rec *messages.Record, from Customers, want func(id string)) {
+	var c footfallv1.Control
+	if err := c.UnmarshalVT(rec.Body); err != nil {
+		return
+	}
+	if c.GetRefused() != nil {
+		return
+	}
+	if r := c.GetRelay(); r != nil {
+		var ev behavior.Event
+		switch id := r.GetCustomerId(); {
+		case !from.Record(id).Paged():
+		case r.MergeState != nil:
+			for n := range behavior.PageCount {
+				want(behavior.PageID(id, n))
+			}
+		case behavior.Flatten(r.GetEvent(), &ev) == nil:
+			wantPages(id, &ev, want)
+		}
+		return
+	}
+	for _, e := range f.early.events {
+		f.EachPage(&messages.Record{Type: messages.RecordType(e.GetType()), Body: e.GetBody()}, from, want)
+	}
+}
+
+func (f *Fold) eachOfControl(rec *messages.Record, want func(id string)) {
+	var c footfallv1.Control
+	if err := c.UnmarshalVT(rec.Body); err != nil {
+		return
+	}
+	switch k := c.GetKind().(type) {
+	case *footfallv1.Control_Relay:
+		want(k.Relay.GetCustomerId())
+		return
+	case *footfallv1.Control_Refused:
+		return
+	}
+	for _, e := range f.early.events { // the record may let them go
+		if e.GetType() == uint32(messages.ControlRecord) {
+			f.eachOfControl(&messages.Record{Body: e.GetBody()}, want)
+		} else if id, ok := customerOf(messages.RecordType(e.GetType()), e.GetBody(), false); ok {
+			want(id)
+		}
+	}
+}
+
+// Apply folds one record. Events that cannot be folded become dead letters. The only error is an offset that does not follow the one
+// before: then the log has a gap.
+func (f *Fold) Apply(rec *messages.Record, to Customers) error {
+	if rec.Offset != f.Next {
+		return &messages.LogGapError{Shard: f.shard, Want: f.Next, First: rec.Offset}
+	}
+	f.fromNode = rec.FromNode && rec.MessageID == messages.MessageID{}
+	if rec.Type == messages.ControlRecord {
+		f.control(rec, messages.Position{Offset: rec.Offset}, to)
+	} else {
+		f.kind, f.republished = rec.Type, rec.FromNode && f.messages.seen(rec.MessageID)
+		prefetch := func(first int, raws [][]byte) {
+			for i, raw := range raws {
+				f.ids[i], _ = customerOf(rec.Type, raw, true)
+			}
+			to.Prefetch(first, f.ids[:len(raws)])
+		}
+		err := eachEventPrefetched(rec, &f.raws, prefetch, func(index uint32, place int, raw []byte) {
+			f.place = place
+			f.one(messages.Position{Offset: rec.Offset, Index: index}, raw, to)
+		})
+		if err != nil {
+			f.reject(rec.Type, messages.Position{Offset: rec.Offset}, header{}, &messages.FieldError{Reason: err.Error()}, rec.Body, to)
+		}
+	}
+	f.Next, f.Sum = rec.Offset+1, rec.Sum
+	return nil
+}
+
+// maxEventBytes is far more than an event without unknown fields can have. A larger one would not fit into the record that passes it on to another
+// shard.
+const maxEventBytes = 8 << 20
+
+// one folds one encoded event.
+func (f *Fold) one(at messages.Position, raw []byte, to Customers) {
+	f.at, f.raw = at, raw
+	if reason, ok := f.Poison[at]; ok {
+		f.reject(f.eventKind(), at, header{}, &messages.FieldError{Reason: reason}, raw, to)
+		return
+	}
+	if len(raw) > maxEventBytes {
+		f.reject(f.eventKind(), at, header{}, &messages.FieldError{Reason: fmt.Sprintf("has %d bytes, and an event at most %d", len(raw), maxEventBytes)}, raw, to)
+		return
+	}
+	if f.rules == nil { // published before the first owner has written the rules
+		f.wait(header{}, 0, to)
+		return
+	}
+	ev, fault := f.decoder.decode(f.kind, raw, f.shard, &f.validator, &f.event)
+	f.imported = strings.HasPrefix(ev.producer, ImportProducer)
+	switch {
+	case fault != nil:
+		f.reject(f.eventKind(), at, ev, fault, raw, to)
+	case f.republished:
+		f.repeated(ev, to)
+	case f.Ticked && f.event.Time >= f.limit():
+		f.wait(ev, f.event.Time, to)
+	case ev.producer != "" && f.sentBefore(ev):
+		f.repeated(ev, to)
+	default:
+		f.apply(ev.customer, ev.event, to)
+	}
+}
+
+// sentBefore reports whether the producer has sent the event before. An order, refund or void whose sequence is too old to tell counts as new: the
+// customer's record knows those by their IDs.
+func (f *Fold) sentBefore(ev header) bool {
+	switch f.producers.arrive(ev.producer, ev.sequence) {
+	case arrivedNew:
+		return false
+	case arrivedLate:
+		return f.event.Kind != behavior.Purchase && f.event.Kind != behavior.Refund && f.event.Kind != behavior.Void
+	default:
+		return true
+	}
+}
+
+func (f *Fold) repeated(ev header, to Customers) {
+	f.Repeated++
+	f.result = Result{Outcome: behavior.Repeated}
+	f.report(f.at, ev.customer, ev.event, to)
+}
+
+// report passes on what became of the event at a position.
+func (f *Fold) report(at messages.Position, customer, event string, to Customers) {
+	f.Outcomes.add(at, &f.result)
+	to.EventFolded(customer, event, &f.result)
+}
+
+// apply folds the decoded event into a customer.
+func (f *Fold) apply(customer, event string, to Customers) {
+	ev := &f.event
+	f.Newest = max(f.Newest, ev.Time)
+	f.result = Result{}
+	if until, erased := f.tombstones.until(customer, ev.Time); erased && ev.Kind != behavior.Erase {
+		f.Erased++
+		f.refuseErased(until)
+		f.report(f.at, customer, event, to)
+		return
+	}
+	if strings.HasPrefix(customer, messages.GuestPrefix) && f.Expired(customer, to.Record(customer)) {
+		to.Update(customer, Clear)
+	}
+	switch {
+	case ev.Kind == behavior.Identify && f.relay == nil:
+		f.identify(customer, to)
+	case ev.Kind == behavior.Erase:
+		f.erase(customer, to)
+	default:
+		f.result.Outcome = to.Apply(customer, ev, f.place)
+		if f.result.Outcome == behavior.Redirected {
+			from := customer
+			if f.relay != nil {
+				from = f.relay.GetFrom()
+			}
+			f.pass(to.Record(customer).Redirect(), &footfallv1.Relay{From: from}, to)
+		}
+	}
+	f.Count(f.result.Outcome)
+	if f.Observer != nil && f.result.Outcome == behavior.Applied {
+		late := int64(-1)
+		if f.Ticked {
+			late = f.DayEnd - ev.Time
+		}
+		f.Observer.Folded(customer, ev, late)
+	}
+	f.report(f.at, customer, event, to)
+}
+
+// ImportProducer begins the producers of imports.
+const ImportProducer = "import-"
+
+// Cause returns what the event that is being folded means for the audiences of its customer.
+func (f *Fold) Cause(out behavior.Outcome) audiences.Cause {
+	switch {
+	case f.event.Kind == behavior.Erase:
+		return audiences.Erase
+	case f.imported:
+		return audiences.Import
+	case f.event.Kind == behavior.Identify:
+		return audiences.Merge
+	case out == behavior.Corrected || f.event.Kind == behavior.Void:
+		return audiences.Correction
+	default:
+		return audiences.Event
+	}
+}
+
+// ErasedReason begins the reason of events that are refused because their customer was erased after they had happened.
+const ErasedReason = "time: the customer was erased"
+
+func (f *Fold) refuseErased(until int64) {
+	f.refuse("time", fmt.Sprintf("the customer was erased: events up to %s are refused", time.UnixMilli(until).UTC().Format(time.RFC3339)))
+	f.result.Erased = true
+}
+
+func (f *Fold) refuse(field, reason string) {
+	f.result = Result{Outcome: behavior.Refused, Fault: &messages.FieldError{Field: field, Reason: reason}}
+}
+
+// Clear empties a record.
+func Clear(rec behavior.Record) behavior.Record {
+	clear(rec[:cap(rec)])
+	return rec[:0]
+}
+
+// eventKind is the record type of a single event of the record that is being folded.
+func (f *Fold) eventKind() messages.RecordType {
+	if f.kind == messages.JSONRecord {
+		return messages.JSONRecord
+	}
+	return messages.EventRecord
+}
+
+func (f *Fold) reject(kind messages.RecordType, at messages.Position, ev header, fault *messages.FieldError, body []byte, to Customers) {
+	f.Rejected++
+	to.AddDeadLetter(messages.DeadLetter{
+		Position: at, Field: fault.Field, Reason: fault.Reason,
+		EventID: strings.Clone(ev.event), CustomerID: strings.Clone(ev.customer), Type: kind, Body: append([]byte(nil), body...),
+	})
+	f.result = Result{Outcome: behavior.Refused, Fault: fault}
+	f.report(at, ev.customer, ev.event, to)
+}
+
+// control folds a control record, which stands at a position. One that no node has written is a dead letter.
+func (f *Fold) control(rec *messages.Record, at messages.Position, to Customers) {
+	f.at, f.raw, f.kind, f.place = at, rec.Body, messages.EventRecord, NotPrefetched
+	var c footfallv1.Control
+	err := func() error {
+		if !rec.FromNode {
+			return &messages.FieldError{Reason: "a control record that is not from a node"}
+		}
+		if err := c.UnmarshalVT(rec.Body); err != nil {
+			return &messages.FieldError{Reason: "unreadable control record: " + err.Error()}
+		}
+		return f.controlled(&c, to)
+	}()
+	if err != nil {
+		fault, ok := err.(*messages.FieldError) //nolint:errorlint // all are faults
+		if !ok {
+			fault = &messages.FieldError{Reason: err.Error()}
+		}
+		f.reject(rec.Type, at, header{}, fault, rec.Body, to)
+	}
+}
+
+func (f *Fold) controlled(c *footfallv1.Control, to Customers) error {
+	if c.GetRelay() == nil && c.GetRefused() == nil {
+		f.Outcomes.add(f.at, &Result{Outcome: behavior.Applied})
+	}
+	switch k := c.GetKind().(type) {
+	case *footfallv1.Control_Refused:
+		f.raw, f.kind = k.Refused.GetBody(), messages.JSONRecord
+		f.reject(f.kind, f.at, header{event: k.Refused.GetEventId(), customer: k.Refused.GetCustomerId()},
+			&messages.FieldError{Field: k.Refused.GetField(), Reason: k.Refused.GetReason()}, f.raw, to)
+	case *footfallv1.Control_Epoch:
+		if f.rules == nil && k.Epoch.GetRules() != nil {
+			if err := f.SetRules(k.Epoch.GetRules()); err != nil {
+				return err
+			}
+			f.release(to)
+		}
+		f.epochRead = max(f.epochRead, k.Epoch.GetEpoch())
+		to.EpochBegan(k.Epoch.GetEpoch(), k.Epoch.GetToken())
+	case *footfallv1.Control_Tick:
+		day, err := behavior.ParseDate(k.Tick.GetDate())
+		if err != nil {
+			return &messages.FieldError{Field: "tick.date", Reason: err.Error()}
+		}
+		if f.Ticked && day <= f.LastTick {
+			return nil
+		}
+		f.endDay(day)
+		f.release(to)
+		to.DayEnded(day)
+	case *footfallv1.Control_Clock:
+		f.Clock = k.Clock.GetMode()
+	case *footfallv1.Control_Rules:
+		if err := f.SetRules(k.Rules); err != nil {
+			return err
+		}
+		f.release(to)
+	case *footfallv1.Control_Relay:
+		if f.rules == nil { // another shard was faster than the first owner of this one
+			f.early.add(&footfallv1.EarlyEvent{Offset: f.at.Offset, Type: uint32(messages.ControlRecord), Body: bytes.Clone(f.raw), FromNode: true})
+			f.Outcomes.add(f.at, &Result{Outcome: behavior.Early})
+			return nil
+		}
+		return f.receive(k.Relay, to)
+	default:
+		f.UnknownControls++ // the log keeps it for nodes that know it
+	}
+	return nil
+}
+
+func (f *Fold) endDay(day int32) {
+	f.LastTick, f.Ticked = day, true
+	f.DayEnd = f.Calendar.LastMilli(day)
+}
+
+// Save stores the state of the fold in m.
+func (f *Fold) Save(m *footfallv1.CheckpointMeta) {
+	m.NextOffset, m.Sum = f.Next, f.Sum
+	m.Clock, m.EpochRead = f.Clock, f.epochRead
+	if f.Ticked {
+		m.LastTick = behavior.FormatDate(f.LastTick)
+	}
+	m.Producers, m.Origins = f.producers.marks(), f.messages.bytes()
+	m.Rules, m.NewestEvent = f.rules, f.Newest
+	m.Early, m.Tombstones = slices.Clone(f.early.events), f.tombstones.list()
+	m.Relayed, m.Received = f.sent.list(), f.received.list()
+	m.Events, m.Repeated, m.Rejected, m.TooLate = f.Events, f.Repeated, f.Rejected, f.TooLate
+	m.Corrected, m.Held, m.Forgotten = f.Corrected, f.Held, f.Erased
+}
+
+// Restore continues from what meta stored.
+func (f *Fold) Restore(m *footfallv1.CheckpointMeta) error {
+	corrupt := func(err error) error {
+		return &messages.CorruptError{What: fmt.Sprintf("checkpoint of shard %d", f.shard), Reason: err.Error()}
+	}
+	f.Next, f.Sum = m.GetNextOffset(), m.GetSum()
+	if f.Outcomes != nil {
+		f.Outcomes.first = messages.LogPosition{Next: f.Next, Sum: f.Sum}
+	}
+	f.Clock, f.epochRead = m.GetClock(), m.GetEpochRead()
+	if m.GetRules() != nil {
+		if err := f.SetRules(m.GetRules()); err != nil {
+			return corrupt(err)
+		}
+	}
+	if m.GetLastTick() != "" {
+		day, err := behavior.ParseDate(m.GetLastTick())
+		if err != nil {
+			return corrupt(err)
+		}
+		f.endDay(day)
+	}
+	f.Newest = m.GetNewestEvent()
+	f.early.restore(m.GetEarly())
+	f.tombstones.restore(m.GetTombstones())
+	f.sent.restore(m.GetRelayed())
+	f.received.restore(m.GetReceived())
+	f.producers = restoreProducers(m.GetProducers())
+	if err := f.messages.restore(m.GetOrigins()); err != nil {
+		return corrupt(err)
+	}
+	f.Events, f.Repeated, f.Rejected, f.TooLate = m.GetEvents(), m.GetRepeated(), m.GetRejected(), m.GetTooLate()
+	f.Corrected, f.Held, f.Erased = m.GetCorrected(), m.GetHeld(), m.GetForgotten()
+	return nil
+}

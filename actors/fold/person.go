@@ -1,0 +1,379 @@
+package fold
+
+import (
+	"cmp"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"footfall/behavior"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// A person may have several IDs: those of guests, and of customers that turn out to be one. The ID that sorts first has the history, guests
+// after all others. The record of each other ID only redirects to it. So no circle can arise, whatever the order in which shards hear of it.
+// The shard of a redirecting ID passes its state, and every later event, on to the log of the other shard, in relays. A relay's sequence identifies
+// repeated ones.
+
+// sortsFirst reports whether a keeps the history if a and b are one person.
+func sortsFirst(a, b string) bool {
+	guestA, guestB := strings.HasPrefix(a, messages.GuestPrefix), strings.HasPrefix(b, messages.GuestPrefix)
+	if guestA != guestB {
+		return guestB
+	}
+	return a < b
+}
+
+// pass sends a relay to the shard of a customer. It completes the relay, also with the event that is being folded.
+func (f *Fold) pass(customer string, r *footfallv1.Relay, to Customers) {
+	shard := messages.ShardOf(customer, f.validator.Shards)
+	r.Source, r.Sequence, r.CustomerId = uint32(f.shard), f.sent.next(shard), strings.Clone(customer)
+	r.From = strings.Clone(r.GetFrom())
+	if r.Event == nil {
+		r.Event = f.Message()
+	}
+	f.result.Shard, f.result.Sequence = shard, r.GetSequence()
+	to.SendRelay(shard, r)
+}
+
+// Message returns the event that is being folded.
+func (f *Fold) Message() *footfallv1.Event {
+	if f.relay != nil {
+		return f.relay.GetEvent()
+	}
+	if f.kind == messages.JSONRecord {
+		ev, _ := messages.DecodeJSONEvent(f.raw) // it was decoded before
+		return ev
+	}
+	ev := &footfallv1.Event{}
+	_ = ev.UnmarshalVT(f.raw) // it was decoded before
+	return ev
+}
+
+// identify folds an event that says that a customer is known under another ID.
+func (f *Fold) identify(id string, to Customers) {
+	rec, as := to.Record(id), strings.Clone(f.event.Name)
+	guest := strings.HasPrefix(id, messages.GuestPrefix)
+	merge := f.fromNode && f.Message().GetIdentify().GetMerge() // the API has checked the publisher's role
+	switch main := rec.Redirect(); {
+	case main == as && f.event.Revision == 0: // trackers say it with every page view
+		f.result.Outcome = behavior.Repeated
+	case main == as:
+		f.result.Outcome = behavior.Redirected
+		f.pass(main, &footfallv1.Relay{From: id}, to)
+	case main != "" && guest:
+		// Another person uses the device now. What the guest did before stays with the first customer.
+		if f.event.Time < rec.RedirectedAt() {
+			f.result.Outcome = behavior.Repeated
+			return
+		}
+		to.Update(id, func(behavior.Record) behavior.Record { return behavior.RedirectTo(as, f.event.Time, f.Calendar) })
+		f.result.Outcome = behavior.Redirected
+		f.pass(as, &footfallv1.Relay{From: id}, to)
+	case main != "" && merge:
+		f.result.Outcome = behavior.Redirected
+		f.pass(main, &footfallv1.Relay{From: as, Link: true}, to)
+	case main != "": // the shard of that customer knows whether the other ID is the same person's
+		f.result.Outcome = behavior.Redirected
+		f.pass(main, &footfallv1.Relay{From: id}, to)
+	case !guest && !merge && rec.Known() && !isPerson(id, rec, as):
+		f.refuse("identify.known_as", fmt.Sprintf("%q is a known customer: only a publisher with the role merge can join it with %q", id, as))
+	case rec.Paged() || rec.Busy():
+		f.refuse("customer_id", fmt.Sprintf("%q had hundreds of orders on one day, so it stands for many people and can't be joined with %q", id, as))
+	default:
+		f.unite(id, as, to)
+	}
+}
+
+// isPerson reports whether an ID is one of those of the customer with a record.
+func isPerson(id string, rec behavior.Record, other string) bool {
+	return other == id || rec.KnownAs() == other || slices.Contains(rec.Aliases(), other)
+}
+
+// unite makes a customer of this shard one person with another ID.
+func (f *Fold) unite(id, other string, to Customers) {
+	rec := to.Record(id)
+	switch main := rec.Redirect(); {
+	case id == other, main == other:
+		f.result.Outcome = behavior.Repeated
+	case main != "":
+		f.result.Outcome = behavior.Redirected
+		f.pass(main, &footfallv1.Relay{From: other, Link: true}, to)
+	case slices.Contains(rec.Aliases(), other):
+		f.result.Outcome = to.Apply(id, &f.event, f.place) // the name of the last identify
+	case sortsFirst(id, other):
+		f.result.Outcome = to.Apply(id, &f.event, f.place)
+		f.pass(other, &footfallv1.Relay{From: id, Link: true}, to)
+	case rec.Paged():
+		f.refuse("customer_id", fmt.Sprintf("%q has thousands of orders, so it stands for many people and can't be joined with %q", id, other))
+	default:
+		state := append([]byte{}, rec...)
+		to.Update(id, func(behavior.Record) behavior.Record { return behavior.RedirectTo(other, f.event.Time, f.Calendar) })
+		f.result.Outcome = behavior.Redirected
+		f.pass(other, &footfallv1.Relay{From: id, MergeState: state}, to)
+	}
+}
+
+// receive folds a relay from another shard.
+func (f *Fold) receive(r *footfallv1.Relay, to Customers) error {
+	if !f.received.advance(r.GetSource(), r.GetSequence()) {
+		f.Repeated++
+		f.Outcomes.add(f.at, &Result{Outcome: behavior.Repeated})
+		return nil
+	}
+	if err := behavior.Flatten(r.GetEvent(), &f.event); err != nil {
+		return err
+	}
+	f.relay = r
+	f.imported = strings.HasPrefix(r.GetEvent().GetProducer(), ImportProducer)
+	defer func() { f.relay = nil }()
+	f.place = NotPrefetched
+	id, event := r.GetCustomerId(), r.GetEvent().GetEventId()
+	switch {
+	case len(r.GetErased()) > 0:
+		f.result = Result{Outcome: behavior.Applied}
+		if slices.Contains(r.GetErased(), to.Record(id).Redirect()) {
+			f.bury(id, f.event.Time, to)
+		}
+	case r.GetLink():
+		f.result = Result{}
+		if until, erased := f.tombstones.until(id, f.event.Time); erased { // the other ID stays a customer of its own
+			f.refuseErased(until)
+		} else {
+			f.unite(id, r.GetFrom(), to)
+		}
+	case r.MergeState != nil:
+		f.result = Result{}
+		if err := f.join(id, r, to); err != nil {
+			return err
+		}
+	default:
+		rec := to.Record(id)
+		_, erased := f.tombstones.until(id, f.event.Time)
+		own := f.event.Kind == behavior.Identify && !erased && rec.Redirect() == ""
+		if !own || isPerson(id, rec, f.event.Name) {
+			if own {
+				to.Update(id, func(rec behavior.Record) behavior.Record { return behavior.Merge(rec, nil, r.GetFrom()) })
+			}
+			f.apply(id, event, to)
+			return nil
+		}
+		f.refuse("identify.known_as", fmt.Sprintf("%q is already customer %q, and can't also be %q: a publisher with the role merge can join the two customers",
+			r.GetFrom(), id, f.event.Name))
+	}
+	f.Count(f.result.Outcome)
+	f.report(f.at, id, event, to)
+	return nil
+}
+
+// join adds the state of another ID to a customer.
+func (f *Fold) join(id string, r *footfallv1.Relay, to Customers) error {
+	if main := to.Record(id).Redirect(); main != "" {
+		f.result.Outcome = behavior.Redirected
+		f.pass(main, &footfallv1.Relay{From: r.GetFrom(), MergeState: r.GetMergeState()}, to)
+		return nil
+	}
+	var state behavior.Record
+	if len(r.GetMergeState()) > 0 {
+		var err error
+		if state, err = behavior.Load(r.GetMergeState()); err != nil {
+			return err
+		}
+	}
+	until, erased := f.tombstones.until(id, f.event.Time)
+	if erased { // the other ID belonged to the erased person; only what is newer remains
+		others := append(state.Aliases(), r.GetFrom())
+		if state = behavior.Forget(state, until); len(state) == 0 {
+			f.Erased++
+			f.eraseAliases(others, id, until, to)
+			f.refuseErased(until)
+			return nil
+		}
+	}
+	to.Update(id, func(rec behavior.Record) behavior.Record {
+		return behavior.MergePaged(rec, state, r.GetFrom(), to.Pages(id))
+	})
+	if !erased {
+		to.Apply(id, &f.event, f.place) // the name of the last identify
+	}
+	f.result.Outcome = behavior.Joined
+	return nil
+}
+
+// erase forgets a person under all IDs. The same event again does not forget what has come since.
+func (f *Fold) erase(id string, to Customers) {
+	if f.tombstones.by(id, f.event.ID) {
+		f.result.Outcome = behavior.Repeated
+		return
+	}
+	rec := to.Record(id)
+	if main := rec.Redirect(); main != "" {
+		f.result.Outcome = behavior.Redirected
+		f.pass(main, &footfallv1.Relay{From: id}, to)
+		return
+	}
+	if rec.Paged() {
+		for n := range behavior.PageCount {
+			to.Update(behavior.PageID(id, n), Clear)
+		}
+		rec = to.Record(id)
+	}
+	until := max(f.event.Time, rec.LastEvent())
+	aliases := rec.Aliases()
+	f.bury(id, until, to)
+	f.eraseAliases(aliases, id, until, to)
+	f.result = Result{Outcome: behavior.Applied}
+}
+
+// eraseAliases ends the redirects of the other IDs of an erased person.
+func (f *Fold) eraseAliases(aliases []string, id string, until int64, to Customers) {
+	all := append(slices.Clone(aliases), strings.Clone(id))
+	for _, alias := range aliases {
+		f.pass(alias, &footfallv1.Relay{From: id, Erased: all, Event: &footfallv1.Event{
+			EventId: f.Message().GetEventId(), CustomerId: alias, Time: timestamppb.New(time.UnixMilli(until)),
+			Kind: &footfallv1.Event_Erase{Erase: &footfallv1.Erase{}},
+		}}, to)
+	}
+}
+
+// bury forgets an ID of an erased person, with the events that wait for their day. Events up to a time are refused from now on.
+func (f *Fold) bury(id string, until int64, to Customers) {
+	to.Update(id, Clear)
+	f.tombstones.add(id, until, f.event.ID)
+	f.early.remove(id)
+	to.DropDeadLetters(id)
+	if f.Observer != nil {
+		f.Observer.Forget(id)
+	}
+}
+
+// IsErased reports whether an event that cannot be folded is from before the erase of its customer. Then nothing of it may stay. One whose time
+// cannot be read may be that of a new customer with the ID.
+func (f *Fold) IsErased(d *messages.DeadLetter) bool {
+	if len(f.tombstones.byID) == 0 {
+		return false
+	}
+	events, err := messages.DecodeEvents(d.Type, d.Body)
+	if err != nil || len(events) != 1 || events[0].Event.GetTime() == nil {
+		return false
+	}
+	_, erased := f.tombstones.until(d.CustomerID, events[0].Event.GetTime().AsTime().UnixMilli())
+	return erased
+}
+
+// ErasureMark returns a number that changes with each erasure of an ID, or 0 if the ID was never erased.
+func (f *Fold) ErasureMark(id string) uint64 { return f.tombstones.mark(id) }
+
+// relayMarks are the last sequences of relays, by shard.
+type relayMarks map[uint32]uint64
+
+func (m relayMarks) next(shard int) uint64 {
+	m[uint32(shard)]++
+	return m[uint32(shard)]
+}
+
+// advance reports whether a sequence is new, and records it then.
+func (m relayMarks) advance(shard uint32, sequence uint64) bool {
+	if sequence <= m[shard] {
+		return false
+	}
+	m[shard] = sequence
+	return true
+}
+
+func (m relayMarks) list() (out []*footfallv1.RelayMark) {
+	for _, shard := range slices.Sorted(maps.Keys(m)) {
+		out = append(out, &footfallv1.RelayMark{Shard: shard, Sequence: m[shard]})
+	}
+	return out
+}
+
+func (m relayMarks) restore(marks []*footfallv1.RelayMark) {
+	clear(m)
+	for _, mark := range marks {
+		m[mark.GetShard()] = mark.GetSequence()
+	}
+}
+
+// tombstones are what remains of erased customers, by the keyed hashes of their IDs.
+type tombstones struct {
+	key  []byte
+	byID map[uint64]tombstone
+	// latest is the latest time of all: most events are newer and need no look-up.
+	latest int64
+}
+
+// tombstone has the time up to which events are refused, and the last erase event.
+type tombstone struct {
+	until int64
+	event uint64
+}
+
+func (t *tombstones) hash(id string) uint64 { return HashErased(t.key, id) }
+
+// HashErased returns what remains of the ID of an erased customer. The key is that of the log's rules.
+func HashErased(key []byte, id string) uint64 {
+	h := hmac.New(sha256.New, key)
+	_, _ = h.Write([]byte(id)) // never fails
+	return binary.LittleEndian.Uint64(h.Sum(nil))
+}
+
+// until returns the time up to which the events of a customer are refused, if that concerns an event.
+func (t *tombstones) until(id string, at int64) (ms int64, erased bool) {
+	if at > t.latest || len(t.byID) == 0 {
+		return 0, false
+	}
+	stone, known := t.byID[t.hash(id)]
+	return stone.until, known && at <= stone.until
+}
+
+// mark returns a number that changes with each erase of an ID; 0 if it was never erased.
+func (t *tombstones) mark(id string) uint64 {
+	if len(t.byID) == 0 {
+		return 0
+	}
+	stone := t.byID[t.hash(id)]
+	return stone.event + uint64(stone.until)
+}
+
+// by reports whether an event is the last one that has erased a customer.
+func (t *tombstones) by(id string, event uint64) bool {
+	stone, known := t.byID[t.hash(id)]
+	return known && stone.event == event
+}
+
+func (t *tombstones) add(id string, until int64, event uint64) {
+	h := t.hash(id)
+	t.put(h, tombstone{max(t.byID[h].until, until), event})
+}
+
+func (t *tombstones) put(hash uint64, stone tombstone) {
+	if t.byID == nil {
+		t.byID = map[uint64]tombstone{}
+	}
+	t.byID[hash] = stone
+	t.latest = max(t.latest, stone.until)
+}
+
+func (t *tombstones) list() (out []*footfallv1.Tombstone) {
+	for h, stone := range t.byID {
+		out = append(out, &footfallv1.Tombstone{Customer: h, Until: stone.until, Event: stone.event})
+	}
+	slices.SortFunc(out, func(a, b *footfallv1.Tombstone) int { return cmp.Compare(a.GetCustomer(), b.GetCustomer()) })
+	return out
+}
+
+func (t *tombstones) restore(list []*footfallv1.Tombstone) {
+	t.byID, t.latest = nil, 0
+	for _, s := range list {
+		t.put(s.GetCustomer(), tombstone{s.GetUntil(), s.GetEvent()})
+	}
+}

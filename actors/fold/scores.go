@@ -1,0 +1,127 @@
+package fold
+
+import (
+	"encoding/binary"
+	"math"
+
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// Score is the value that a model version gave a customer.
+type Score struct {
+	Model, Version string
+	Value          float32
+	// Epoch and Position are those of the state that was scored.
+	Epoch    uint64
+	Position messages.Position
+	// Time is the instant for which the features were computed, Unix milliseconds.
+	Time int64
+}
+
+// ScoreBytes is the size of an encoded score:
+//
+//	model u16 │ 2 spare │ value f32 │ epoch u32 │ index u32 │ offset u64 │ time i64
+//
+// model is an index into the shard's list of model versions.
+const ScoreBytes = 32
+
+// maxScores bounds the scores of a customer.
+const maxScores = 64
+
+type PackedScore struct {
+	Model    uint16
+	Value    float32
+	Epoch    uint32
+	Position messages.Position
+	Time     int64
+}
+
+func (s PackedScore) put(b []byte) {
+	binary.LittleEndian.PutUint16(b, s.Model)
+	binary.LittleEndian.PutUint16(b[2:], 0)
+	binary.LittleEndian.PutUint32(b[4:], math.Float32bits(s.Value))
+	binary.LittleEndian.PutUint32(b[8:], s.Epoch)
+	binary.LittleEndian.PutUint32(b[12:], s.Position.Index)
+	binary.LittleEndian.PutUint64(b[16:], s.Position.Offset)
+	binary.LittleEndian.PutUint64(b[24:], uint64(s.Time))
+}
+
+func ReadScore(b []byte) PackedScore {
+	return PackedScore{
+		Model: binary.LittleEndian.Uint16(b),
+		Value: math.Float32frombits(binary.LittleEndian.Uint32(b[4:])),
+		Epoch: binary.LittleEndian.Uint32(b[8:]),
+		Position: messages.Position{
+			Index:  binary.LittleEndian.Uint32(b[12:]),
+			Offset: binary.LittleEndian.Uint64(b[16:]),
+		},
+		Time: int64(binary.LittleEndian.Uint64(b[24:])),
+	}
+}
+
+// newer reports whether s may replace t: log positions decide, then the time of the features.
+func (s PackedScore) newer(t PackedScore) bool {
+	if s.Position != t.Position {
+		return t.Position.Before(s.Position)
+	}
+	return s.Time >= t.Time
+}
+
+// ModelTable numbers the model versions that the scores of a shard refer to. A number is never used again, so that old scores keep their
+// meaning.
+type ModelTable struct {
+	Refs []*footfallv1.ModelRef
+}
+
+func (t *ModelTable) Number(model, version string) uint16 {
+	for i, r := range t.Refs {
+		if r.GetModel() == model && r.GetVersion() == version {
+			return uint16(i)
+		}
+	}
+	t.Refs = append(t.Refs, &footfallv1.ModelRef{Model: model, Version: version})
+	return uint16(len(t.Refs) - 1)
+}
+
+// sameModel reports whether two numbers are versions of the same model.
+func (t *ModelTable) sameModel(a, b uint16) bool {
+	return a == b || t.Refs[a].GetModel() == t.Refs[b].GetModel()
+}
+
+// Merge adds s to the encoded scores of a customer. It replaces an older score of the same model; an older s changes nothing.
+func (t *ModelTable) Merge(scores []byte, s PackedScore) []byte {
+	for at := 0; at < len(scores); at += ScoreBytes {
+		old := ReadScore(scores[at:])
+		if !t.sameModel(old.Model, s.Model) {
+			continue
+		}
+		if s.newer(old) {
+			s.put(scores[at:])
+		}
+		return scores
+	}
+	if len(scores) >= maxScores*ScoreBytes {
+		return scores
+	}
+	var b [ScoreBytes]byte
+	s.put(b[:])
+	return append(scores, b[:]...)
+}
+
+// Decode returns the scores with the names of their models.
+func (t *ModelTable) Decode(scores []byte) []Score {
+	out := make([]Score, 0, len(scores)/ScoreBytes)
+	for at := 0; at < len(scores); at += ScoreBytes {
+		s := ReadScore(scores[at:])
+		if int(s.Model) >= len(t.Refs) {
+			continue
+		}
+		ref := t.Refs[s.Model]
+		out = append(out, Score{
+			Model: ref.GetModel(), Version: ref.GetVersion(), Value: s.Value,
+			Epoch: uint64(s.Epoch), Position: s.Position, Time: s.Time,
+		})
+	}
+	return out
+}

@@ -1,0 +1,74 @@
+package fold
+
+import (
+	"maps"
+	"slices"
+
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// ServingVersions are the versions whose scores customers are to have, by model.
+type ServingVersions map[string][]string
+
+func ServingOf(models []messages.ModelScores) ServingVersions {
+	v := make(ServingVersions, len(models))
+	for _, m := range models {
+		v[m.Model] = append(v[m.Model], m.Version)
+	}
+	return v
+}
+
+func ServingOfRefs(refs []*footfallv1.ModelRef) ServingVersions {
+	if len(refs) == 0 {
+		return nil
+	}
+	v := make(ServingVersions)
+	for _, r := range refs {
+		v[r.GetModel()] = append(v[r.GetModel()], r.GetVersion())
+	}
+	return v
+}
+
+// Refs returns the versions for a checkpoint.
+func (v ServingVersions) Refs() []*footfallv1.ModelRef {
+	var out []*footfallv1.ModelRef
+	for _, model := range slices.Sorted(maps.Keys(v)) {
+		for _, version := range v[model] {
+			out = append(out, &footfallv1.ModelRef{Model: model, Version: version})
+		}
+	}
+	return out
+}
+
+// Replaced reports whether a score is of a version that does not serve any more.
+func (v ServingVersions) Replaced(t ModelTable, number uint16) bool {
+	if int(number) >= len(t.Refs) {
+		return false
+	}
+	ref := t.Refs[number]
+	serving, known := v[ref.GetModel()]
+	return known && !slices.Contains(serving, ref.GetVersion())
+}
+
+// AnyReplacedBy reports whether one of the versions is not among the newer ones of its model.
+func (v ServingVersions) AnyReplacedBy(newer ServingVersions) bool {
+	for model, serving := range newer {
+		for _, version := range v[model] {
+			if !slices.Contains(serving, version) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// With returns the versions with those of newer in place of the older ones.
+func (v ServingVersions) With(newer ServingVersions) ServingVersions {
+	out := maps.Clone(v)
+	if out == nil {
+		out = make(ServingVersions, len(newer))
+	}
+	maps.Copy(out, newer)
+	return out
+}

@@ -1,0 +1,41 @@
+package fold
+
+import (
+	"strings"
+
+	"footfall/behavior"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// Timeline is the time of a shard as its log defines it. A copy is a snapshot that does not change with the fold.
+type Timeline struct {
+	// Calendar maps instants to days, by the time zone offsets in the log's rules.
+	Calendar *behavior.Calendar
+	Clock    footfallv1.ClockMode
+	// Ticked is set once a day has ended. Then LastTick is the last ended day and DayEnd its last instant, in Unix milliseconds.
+	Ticked   bool
+	LastTick int32
+	DayEnd   int64
+}
+
+// AsOf returns the instant for which a customer's features are computed: now under the wall clock; otherwise the end of the last day or the
+// customer's latest event, whichever is later. All are Unix milliseconds.
+func (t *Timeline) AsOf(lastEvent, now int64) int64 {
+	if t.Clock == footfallv1.ClockMode_CLOCK_MODE_WALL {
+		return now
+	}
+	if t.Ticked {
+		return max(t.DayEnd, lastEvent)
+	}
+	return lastEvent
+}
+
+// guestDays is how long a guest without an order is remembered after the last event.
+const guestDays = 35
+
+// Expired reports whether a customer is a guest without an order whose last event is too long ago. Such a record counts as absent,
+// whether or not it was removed already.
+func (t *Timeline) Expired(id string, rec behavior.Record) bool {
+	return t.Ticked && len(rec) > 0 && !rec.IsPage() && strings.HasPrefix(id, messages.GuestPrefix) && !rec.HasOrders() && rec.NewestDay()+guestDays <= t.LastTick
+}

@@ -1,0 +1,44 @@
+package listing
+
+import (
+	"footfall/actors/audiences"
+	"footfall/actors/audiences/expression"
+	"footfall/actors/fold"
+	"footfall/behavior/value"
+	"footfall/messages/footfallv1"
+)
+
+// Reader reads customers as of a moment of their shard. Only one goroutine may use it at a time.
+type Reader struct {
+	fold.Timeline
+	Now       int64
+	Models    []*footfallv1.ModelRef
+	Segments  []map[int]string
+	Gaps      *expression.Gaps
+	Value     *value.Model
+	Audiences *audiences.Set
+
+	facts  expression.Facts
+	Source expression.Source
+	names  []string
+}
+
+// Load computes the facts of a customer.
+func (r *Reader) Load(needs expression.Needs, id string, v fold.Value) {
+	s := &r.Source
+	*s = expression.Source{
+		ID: id, Record: v.Record, Calendar: r.Calendar, At: r.AsOf(v.Record.LastEvent(), r.Now), Gaps: r.Gaps, Value: r.Value, Scores: s.Scores[:0],
+	}
+	for scores := v.Scores; len(scores) > 0; scores = scores[fold.ScoreBytes:] {
+		score := fold.ReadScore(scores)
+		if int(score.Model) >= len(r.Models) {
+			continue
+		}
+		s.AddScore(r.Models[score.Model].GetModel(), score.Value, r.Segments[score.Model])
+	}
+	if needs&expression.Audiences != 0 {
+		r.names = r.Audiences.Names(v.Memberships, r.names[:0])
+		s.Audiences = r.names
+	}
+	r.facts.Load(needs, s)
+}

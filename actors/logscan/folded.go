@@ -1,0 +1,278 @@
+package logscan
+
+import (
+	"context"
+	"errors"
+	"math"
+
+	"footfall/actors/fold"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// Event is an event of the log, or a control record, with what became of it.
+type Event struct {
+	// Position is unique in the shard. An event that was too early comes again, with the position of the control record that ended its wait.
+	Position messages.Position
+	// Record is the message that has the position.
+	Record *messages.Record
+	// CustomerID is the ID under which the shard has folded the event, as far as it can be read.
+	CustomerID string
+	// Event is nil if the event cannot be read, and for control records that bring none.
+	Event *footfallv1.Event
+	// Control is nil for published events.
+	Control *footfallv1.Control
+	// Raw has the event's own bytes. Type says how to read them.
+	Raw  []byte
+	Type messages.RecordType
+	// Outcome is the name of a behavior.Outcome, Reason why the event was refused. A redirected event comes again in the log of the other ID's
+	// shard, in a relay.
+	Outcome, Reason string
+}
+
+// ReadFolded calls each with the events that a shard has folded from a log position on, in order, up to its last checkpoint or about limit events.
+// It returns where to continue. The shard must run under epoch, and Config.KeepOutcomes must be set. each must not keep the LogEvent, but may
+// keep what it points to.
+//
+// If a part of the log was folded without KeepOutcomes, ReadFolded first replays the shard. It passes over what can't be found out any more because
+// the log has been trimmed, and logs an error.
+func (s *Scanner) ReadFolded(ctx context.Context, shard int, epoch uint64, from, until messages.LogPosition, limit int, each func(*Event) error) (next messages.LogPosition, err error) {
+	for next = from; next.Next < until.Next; {
+		parts, err := s.outcomesAfter(ctx, shard, epoch, next.Next)
+		if err != nil {
+			return next, err
+		}
+		if len(parts) == 0 || parts[0].GetFirst() > next.Next {
+			missing := until
+			if len(parts) > 0 {
+				missing = parts[0].Start()
+			}
+			if next, err = s.recoverOutcomes(ctx, shard, epoch, next, missing); err != nil {
+				return next, err
+			}
+			continue
+		}
+		read, err := s.readParts(ctx, shard, next, parts, limit, each)
+		if _, trimmed := errors.AsType[*messages.LogGapError](err); trimmed && read == next {
+			if next, err = s.passOver(ctx, shard, epoch, next, until); err != nil {
+				return next, err
+			}
+			continue
+		}
+		return read, err
+	}
+	return next, nil
+}
+
+// partsAtOnce is how many parts ReadFolded reads at once.
+const partsAtOnce = 16
+
+// outcomesAfter returns the next parts that end after an offset.
+func (s *Scanner) outcomesAfter(ctx context.Context, shard int, epoch, offset uint64) ([]*fold.OutcomesPart, error) {
+	values, err := s.store.Values(ctx, shard, epoch, fold.OutcomesPrefix, fold.OutcomesName(offset), partsAtOnce)
+	if err != nil {
+		return nil, err
+	}
+	parts := make([]*fold.OutcomesPart, len(values))
+	for i, v := range values {
+		if parts[i], err = fold.ParseOutcomes(shard, v); err != nil {
+			return nil, err
+		}
+	}
+	return parts, nil
+}
+
+// readParts reads the log from a position in the first part on, through all parts that follow without a gap.
+func (s *Scanner) readParts(ctx context.Context, shard int, next messages.LogPosition, parts []*fold.OutcomesPart, limit int, each func(*Event) error) (messages.LogPosition, error) {
+	count, last := 0, 0
+	counted := func(ev *Event) error {
+		count++
+		return each(ev)
+	}
+	for last+1 < len(parts) && parts[last+1].GetFirst() == parts[last].GetEnd() {
+		last++
+	}
+	for rec, err := range records(ctx, s.log, logRange{shard: shard, from: next, until: parts[last].GetEnd(), retain: true}) {
+		if err != nil || count >= limit {
+			return next, err
+		}
+		if next.Next == parts[0].GetEnd() {
+			parts = parts[1:]
+		}
+		if err := eachEvent(parts[0], rec, counted); err != nil {
+			return next, err
+		}
+		next = messages.LogPosition{Next: rec.Offset + 1, Sum: rec.Sum}
+	}
+	return next, nil
+}
+
+// eachEvent calls do with the events of a record, in the order in which they were folded.
+func eachEvent(p *fold.OutcomesPart, rec *messages.Record, do func(*Event) error) (err error) {
+	one := func(index uint32, kind messages.RecordType, raw []byte) {
+		if err == nil {
+			ev := Event{Position: messages.Position{Offset: rec.Offset, Index: index}, Record: rec, Raw: raw, Type: kind}
+			ev.decode()
+			ev.Outcome, ev.Reason = p.At(ev.Position)
+			err = do(&ev)
+		}
+	}
+	if rec.Type == messages.ControlRecord {
+		one(0, rec.Type, rec.Body)
+		for len(p.Released) > 0 && p.Released[0].GetOffset() <= rec.Offset {
+			e := p.Released[0]
+			p.Released = p.Released[1:]
+			if e.GetOffset() == rec.Offset {
+				one(e.GetIndex(), messages.RecordType(e.GetType()), e.GetBody())
+			}
+		}
+		return err
+	}
+	kind := messages.EventRecord
+	if rec.Type == messages.JSONRecord {
+		kind = rec.Type
+	}
+	unreadable := fold.EachEvent(rec, func(index uint32, raw []byte) { one(index, kind, raw) })
+	if unreadable != nil {
+		one(0, rec.Type, rec.Body) // it was refused as a whole
+	}
+	return err
+}
+
+// decode reads the bytes of the event.
+func (e *Event) decode() {
+	switch e.Type {
+	case messages.ControlRecord:
+		c := &footfallv1.Control{}
+		if c.UnmarshalVTUnsafe(e.Raw) != nil {
+			return
+		}
+		if r := c.GetRefused(); r != nil { // as if its sender had written it to the log
+			e.Type, e.Raw = messages.JSONRecord, r.GetBody()
+			e.decode()
+			return
+		}
+		e.Control, e.Event, e.CustomerID = c, c.GetRelay().GetEvent(), c.GetRelay().GetCustomerId()
+	case messages.JSONRecord:
+		ev, fault := messages.DecodeJSONEvent(e.Raw)
+		if fault != nil {
+			_, e.CustomerID = messages.PeekJSONEvent(e.Raw)
+			return
+		}
+		e.Event, e.CustomerID = ev, ev.GetCustomerId()
+	case messages.EventRecord:
+		ev := &footfallv1.Event{}
+		if ev.UnmarshalVTUnsafe(e.Raw) != nil {
+			e.CustomerID = fold.CustomerID(e.Type, e.Raw)
+			return
+		}
+		e.Event, e.CustomerID = ev, ev.GetCustomerId()
+	default: // a message that no version can read
+	}
+}
+
+// recoverOutcomes replays a shard to find out what became of the events between two log positions, and stores it as checkpoints do. It returns where
+// reading continues: at from, or later if the state before from is lost.
+func (s *Scanner) recoverOutcomes(ctx context.Context, shard int, epoch uint64, from, until messages.LogPosition) (next messages.LogPosition, err error) {
+	select { // one shard after the other, since each replay has all customers in memory
+	case s.recovering <- struct{}{}:
+		defer func() { <-s.recovering }()
+	case <-ctx.Done():
+		return from, ctx.Err()
+	}
+	defer s.BlockTrim(shard)()
+	first, _, err := s.log.Bounds(ctx, shard)
+	if err != nil {
+		return from, err
+	}
+	_, base, err := s.store.Base(ctx, shard)
+	if err != nil {
+		return from, err
+	}
+	re := replay{shard: shard, keepOutcomes: true}
+	if base == nil || base.GetNextOffset() < first || base.GetNextOffset() > from.Next {
+		if first > 0 {
+			return s.passOver(ctx, shard, epoch, from, until)
+		}
+		re.skipBase = true
+		if base != nil && base.GetNextOffset() < until.Next {
+			until.Next = base.GetNextOffset() // the rest follows from the base snapshot
+		}
+	}
+	if err := s.run(ctx, &re, until.Next); err != nil {
+		return from, err
+	}
+	for _, part := range re.parts {
+		if err := s.store.PutValues(ctx, shard, epoch, []messages.ShardValue{part}); err != nil {
+			return from, err
+		}
+	}
+	return from, nil
+}
+
+// passOver returns the first log position after from at which reading can continue: that of the base snapshot or of a stored part, else until.
+func (s *Scanner) passOver(ctx context.Context, shard int, epoch uint64, from, until messages.LogPosition) (next messages.LogPosition, err error) {
+	first, _, err := s.log.Bounds(ctx, shard)
+	if err != nil {
+		return from, err
+	}
+	next = until
+	for after := from.Next; ; {
+		parts, err := s.outcomesAfter(ctx, shard, epoch, after)
+		if err != nil {
+			return from, err
+		}
+		if len(parts) == 0 {
+			break
+		}
+		if last := parts[len(parts)-1]; last.GetFirst() < first {
+			after = last.GetEnd()
+			continue
+		}
+		for _, p := range parts {
+			if p.GetFirst() >= first && p.GetFirst() > from.Next {
+				next = p.Start()
+				break
+			}
+		}
+		break
+	}
+	_, base, err := s.store.Base(ctx, shard)
+	if err != nil {
+		return from, err
+	}
+	if at := base.GetNextOffset(); at >= first && at > from.Next && at < next.Next {
+		next = messages.LogPosition{Next: at, Sum: base.GetSum()}
+	}
+	s.logger.Error("the warehouse lacks a part of the log: the state in which it was folded is gone", "shard", shard, "from", from.Next, "until", next.Next)
+	return next, nil
+}
+
+// DropFolded returns changes of the shard's values that drop what ReadFolded needs before a log position. Write them once that position is stored.
+func (s *Scanner) DropFolded(ctx context.Context, shard int, epoch uint64, before messages.LogPosition) (drop []messages.ShardValue, err error) {
+	for after := ""; ; {
+		values, err := s.store.Values(ctx, shard, epoch, fold.OutcomesPrefix, after, partsAtOnce)
+		if err != nil {
+			return nil, err
+		}
+		for _, v := range values {
+			if v.Name > fold.OutcomesName(before.Next) {
+				return drop, nil
+			}
+			drop = append(drop, messages.ShardValue{Name: v.Name})
+			after = v.Name
+		}
+		if len(values) < partsAtOnce {
+			return drop, nil
+		}
+	}
+}
+
+// NotDropped returns the first log offset that ReadFolded still needs: the log must not be trimmed past it.
+func (s *Scanner) NotDropped(ctx context.Context, shard int, epoch uint64) (uint64, error) {
+	parts, err := s.outcomesAfter(ctx, shard, epoch, 0)
+	if err != nil || len(parts) == 0 {
+		return math.MaxUint64, err
+	}
+	return parts[0].GetFirst(), nil
+}

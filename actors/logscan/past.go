@@ -1,0 +1,50 @@
+package logscan
+
+import (
+	"context"
+	"errors"
+	"math"
+
+	"footfall/messages"
+)
+
+// ErrDropped reports that another reader does not need a part of the log any more: it has got further.
+var ErrDropped = errors.New("the outcomes of the events were dropped")
+
+// ReadKept calls each with the events of some customers that a shard has folded from a log position on. The shard may be on another node: then the
+// events since its last checkpoint are missing. The error is [ErrDropped] if DropFolded has dropped a part of them.
+func (s *Scanner) ReadKept(ctx context.Context, shard int, owned bool, from messages.LogPosition, customers map[string]bool, each func(*Event) error) error {
+	_, epoch, err := s.store.Owner(ctx, shard)
+	if err != nil || epoch == 0 {
+		return err
+	}
+	meta, err := s.store.Load(ctx, shard, epoch)
+	if err != nil {
+		return err
+	}
+	for from.Next < meta.GetNextOffset() {
+		parts, err := s.outcomesAfter(ctx, shard, epoch, from.Next)
+		if err != nil {
+			return err
+		}
+		if len(parts) == 0 || parts[0].GetFirst() > from.Next {
+			if from.Next > 0 || len(parts) == 0 || !owned {
+				return ErrDropped
+			}
+			// The log begins with messages from before KeepOutcomes, or from a restore.
+			if from, err = s.recoverOutcomes(ctx, shard, epoch, from, parts[0].Start()); err != nil {
+				return err
+			}
+			continue
+		}
+		if from, err = s.readParts(ctx, shard, from, parts, math.MaxInt, func(ev *Event) error {
+			if !customers[ev.CustomerID] {
+				return nil
+			}
+			return each(ev)
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

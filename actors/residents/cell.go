@@ -1,0 +1,93 @@
+package residents
+
+import (
+	"encoding/binary"
+
+	"footfall/actors/audiences"
+	"footfall/actors/fold"
+	"footfall/behavior"
+)
+
+// Cell holds the bytes of one customer; see residents.
+type Cell []byte
+
+const cellHeader = 24
+
+// Flags are the flags of a cell.
+type Flags byte
+
+// The flags of a cell.
+const (
+	flagLive Flags = 1 << iota
+	// Used: used since the eviction clock passed.
+	Used
+	// Changed: changed since the last checkpoint began.
+	Changed
+	// InCheckpoint: in the checkpoint that is being written.
+	InCheckpoint
+	// Unscored: the newest state waits to be scored.
+	Unscored
+	// Scoring: a request with its features is at the scorer.
+	Scoring
+	// Deciding: its transitions are being committed.
+	Deciding
+	// Compared: compared with the present rules of the audiences since they changed.
+	Compared
+)
+
+// Pinned keep a customer resident.
+const Pinned = Changed | InCheckpoint | Scoring | Deciding
+
+func (c Cell) capacity() int        { return int(binary.LittleEndian.Uint32(c)) }
+func (c Cell) idLen() int           { return int(binary.LittleEndian.Uint16(c[4:])) }
+func (c Cell) scoreCount() int      { return int(c[7]) }
+func (c Cell) RecordLen() int       { return int(binary.LittleEndian.Uint32(c[8:])) }
+func (c Cell) slot() uint32         { return binary.LittleEndian.Uint32(c[12:]) }
+func (c Cell) Has(flags Flags) bool { return Flags(c[6])&flags != 0 }
+func (c Cell) Set(flags Flags)      { c[6] |= byte(flags) }
+func (c Cell) Unset(flags Flags)    { c[6] &^= byte(flags) }
+
+// ID returns the customer's ID, as a part of the cell.
+func (c Cell) ID() []byte { return c[cellHeader : cellHeader+c.idLen()] }
+
+// Scores returns the encoded scores, as a part of the cell.
+func (c Cell) Scores() []byte {
+	at := cellHeader + c.idLen()
+	return c[at : at+c.scoreCount()*fold.ScoreBytes]
+}
+
+// Memberships returns the packed memberships, as a part of the cell.
+func (c Cell) Memberships() audiences.State {
+	at := cellHeader + c.idLen() + c.scoreCount()*fold.ScoreBytes
+	return audiences.State(c[at : at+c.MembershipsLen()])
+}
+
+func (c Cell) MembershipsLen() int { return int(c[16]) | int(c[17])<<8 | int(c[18])<<16 }
+
+// Cause returns why the customer waits for a decision; [audiences.NoCause] if it does not.
+func (c Cell) Cause() audiences.Cause     { return audiences.Cause(c[19] & 7) }
+func (c Cell) SetCause(v audiences.Cause) { c[19] = c[19]&^7 | byte(v) }
+
+// PreviousCause returns the cause of the last decision, if its transitions are being committed or if newer scores are still to come.
+func (c Cell) PreviousCause() audiences.Cause     { return audiences.Cause(c[19] >> 3 & 7) }
+func (c Cell) SetPreviousCause(v audiences.Cause) { c[19] = c[19]&7 | byte(v)<<3 }
+
+// Due returns the earliest moment at which the shard will look at the customer without an event, in seconds; 0 if none is known.
+func (c Cell) Due() uint32     { return binary.LittleEndian.Uint32(c[20:]) }
+func (c Cell) SetDue(v uint32) { binary.LittleEndian.PutUint32(c[20:], v) }
+
+// need returns the cell's size without its spare bytes.
+func (c Cell) need() int { return c.recordStart() + c.RecordLen() }
+
+func (c Cell) recordStart() int {
+	return cellHeader + c.idLen() + c.scoreCount()*fold.ScoreBytes + c.MembershipsLen()
+}
+
+// Record returns the folded state; the spare bytes of the cell are its capacity.
+func (c Cell) Record() behavior.Record {
+	at := c.recordStart()
+	return behavior.Record(c[at : at+c.RecordLen() : c.capacity()])
+}
+
+// Value returns the customer's value, in the memory of the cell.
+func (c Cell) Value() fold.Value { return fold.Value{c.Scores(), c.Memberships(), c.Record()} }

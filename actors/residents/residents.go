@@ -1,0 +1,403 @@
+package residents
+
+import (
+	"encoding/binary"
+
+	"github.com/cespare/xxhash/v2"
+
+	"footfall/actors/audiences"
+	"footfall/actors/fold"
+	"footfall/behavior"
+)
+
+// Table holds the customers of one shard that are in memory, packed into segments without pointers: a garbage collection would have
+// to mark a million records that were objects of their own.
+//
+//	index     hash of the customer ID ─► slot; the cell's ID confirms the match
+//	slots     slot ─► ref (segment and offset); stable while the customer is resident
+//	segments  cells one after another:
+//
+//	0        4       6       7       8        12      16         19     20    24
+//	┌────────┬───────┬───────┬───────┬────────┬───────┬──────────┬──────┬─────┬────┬────────┬─────────────┬────────┬───────┐
+//	│capacity│ID len │ flags │scores │rec len │ slot  │member len│causes│ due │ ID │ scores │ memberships │ record │ spare │
+//	└────────┴───────┴───────┴───────┴────────┴───────┴──────────┴──────┴─────┴────┴────────┴─────────────┴────────┴───────┘
+//
+// A record changes in place while it fits its cell; one that outgrows it moves to the end of the last segment and leaves a hole. Once
+// holes and spare bytes are more than a third of the memory, compaction moves the customers of the emptiest segments into the last one,
+// as log-structured memory does. An idle shard compacts until they are a twentieth, and leaves moved customers few spare bytes.
+//
+// Invariants:
+//  1. index and slots name exactly the live cells, each once.
+//  2. live is what the cells of a segment need, and at most its used bytes.
+//  3. A slot does not change while its customer is resident; a freed one is used again.
+//
+// It belongs to the goroutine of its shard.
+type Table struct {
+	index     index
+	slots     []ref
+	freeSlots []uint32
+
+	segments     []segment
+	freeSegments []uint32
+	head         uint32
+	spare        []byte
+
+	// used are the allocated bytes of all segments, live the bytes that customers need: the rest is holes and spare bytes.
+	// allocated is the size of the segments, largest that of the largest cell since the shard was acquired.
+	used, live, allocated, largest int64
+
+	// Customers is the number of customers of the shard, passivated ones included. complete: all of them are resident, so that a
+	// customer that is not found is new.
+	Customers uint64
+	Complete  bool
+
+	// prefetched are the probable slots of the customers of the next events, noSlot if unknown.
+	prefetched [fold.PrefetchWindow]uint32
+	// sink keeps reads from being optimised away.
+	sink uint64
+
+	hash func(string) uint64
+}
+
+// ref locates a cell: the number of its segment above 13 bits of offset in units of 8 bytes.
+type ref uint32
+
+const (
+	segmentBytes = 64 << 10
+	refBits      = 13
+	noRef        = ref(1<<32 - 1)
+)
+
+func makeRef(seg uint32, off int) ref { return ref(seg<<refBits | uint32(off)/8) }
+
+func (r ref) segment() uint32 { return uint32(r) >> refBits }
+func (r ref) offset() int     { return int(r&(1<<refBits-1)) * 8 }
+
+type segment struct {
+	buf        []byte
+	used, live int
+}
+
+func New() *Table {
+	return &Table{index: newIndex(), Complete: true, hash: xxhash.Sum64String}
+}
+
+// Hash returns the hash by which a table indexes a customer ID.
+func Hash(id string) uint64 { return xxhash.Sum64String(id) }
+
+// Slots returns the number of slots, including free ones.
+func (r *Table) Slots() uint32 { return uint32(len(r.slots)) }
+
+// All yields the cell of every resident customer.
+func (r *Table) All(yield func(Cell) bool) {
+	for slot := range r.Slots() {
+		if r.InUse(slot) && !yield(r.At(slot)) {
+			return
+		}
+	}
+}
+
+// Largest returns the size of the largest cell that the table has ever held.
+func (r *Table) Largest() int64 { return r.largest }
+
+func (r *Table) Len() int { return len(r.slots) - len(r.freeSlots) }
+
+// Allocated returns the memory of all segments and of the index.
+func (r *Table) Allocated() int64 {
+	return r.allocated + int64(r.Len())*indexBytes
+}
+
+// Size returns the memory that the customers need, without holes. The budget bounds it; holes are at most a third more, and two segments.
+func (r *Table) Size() int64 { return r.live + int64(r.Len())*indexBytes }
+
+// indexBytes is about how much index and slots take per customer.
+const indexBytes = 18
+
+func (r *Table) At(slot uint32) Cell {
+	p := r.slots[slot]
+	b := r.segments[p.segment()].buf[p.offset():]
+	return Cell(b[:binary.LittleEndian.Uint32(b)])
+}
+
+// InUse reports whether a slot holds a customer.
+func (r *Table) InUse(slot uint32) bool { return r.slots[slot] != noRef }
+
+// Find returns the slot of a resident customer.
+func (r *Table) Find(id string) (slot uint32, ok bool) {
+	return r.index.find(r.hash(id), func(slot uint32) bool { return string(r.At(slot).ID()) == id })
+}
+
+// Add makes a customer resident. It copies all parts of the value.
+func (r *Table) Add(id string, v fold.Value) uint32 {
+	var slot uint32
+	if n := len(r.freeSlots); n > 0 {
+		slot = r.freeSlots[n-1]
+		r.freeSlots = r.freeSlots[:n-1]
+	} else {
+		slot = uint32(len(r.slots))
+		r.slots = append(r.slots, noRef)
+	}
+	r.index.add(r.hash(id), slot)
+	var header [cellHeader]byte
+	header[6] = byte(flagLive | Used)
+	r.place(slot, header[:], []byte(id), v)
+	return slot
+}
+
+// Prefetch finds the slots of the customers of the next events, whose first place is given, and fetches their memory, so that cache misses of
+// several customers overlap: each step is taken for all of them before the next one.
+func (r *Table) Prefetch(first int, ids []string) {
+	var hashes [fold.PrefetchGroup]uint64
+	slots := r.prefetched[first:][:len(ids)]
+	for i, id := range ids {
+		hashes[i] = r.hash(id)
+		r.sink += r.index.peek(hashes[i])
+	}
+	for i := range ids {
+		slots[i] = noSlot
+		if slot, ok := r.index.first(hashes[i]); ok {
+			slots[i] = slot
+			r.sink += uint64(r.slots[slot])
+		}
+	}
+	for _, slot := range slots {
+		if slot != noSlot {
+			p := r.slots[slot]
+			prefetchLines(r.segments[p.segment()].buf[p.offset():][:1]) // has the cell's length
+		}
+	}
+	for _, slot := range slots {
+		if slot != noSlot {
+			c := r.At(slot)
+			prefetchLines(c[:min(c.need(), prefetchBytes)])
+		}
+	}
+}
+
+const (
+	prefetchBytes = 2048 // of a customer, at most
+	noSlot        = 1<<32 - 1
+)
+
+// FindPrefetched is find for the customer at a place among the prefetched ones; notPrefetched means that it is not among them.
+func (r *Table) FindPrefetched(place int, id string) (uint32, bool) {
+	if place == fold.NotPrefetched {
+		return r.Find(id)
+	}
+	if slot := r.prefetched[place]; slot != noSlot && r.slots[slot] != noRef && string(r.At(slot).ID()) == id {
+		return slot, true
+	}
+	return r.Find(id)
+}
+
+// place writes a new cell for a slot into the head segment. header is that of the cell before.
+func (r *Table) place(slot uint32, header, id []byte, v fold.Value) Cell {
+	need := cellHeader + len(id) + len(v.Scores) + len(v.Memberships) + len(v.Record)
+	capacity := (need + max(spareBusy, need/16) + 7) &^ 7
+	p, c := r.alloc(capacity, need)
+	copy(c[4:cellHeader], header[4:])
+	binary.LittleEndian.PutUint16(c[4:], uint16(len(id)))
+	c[7] = byte(len(v.Scores) / fold.ScoreBytes)
+	binary.LittleEndian.PutUint32(c[8:], uint32(len(v.Record)))
+	binary.LittleEndian.PutUint32(c[12:], slot)
+	c[16], c[17], c[18] = byte(len(v.Memberships)), byte(len(v.Memberships)>>8), byte(len(v.Memberships)>>16)
+	n := cellHeader
+	for _, part := range [...][]byte{id, v.Scores, v.Memberships, v.Record} {
+		n += copy(c[n:], part)
+	}
+	r.slots[slot] = p
+	return c
+}
+
+// alloc allocates capacity bytes in the head segment, need of which are live. A cell that is too large for that gets a segment of its own.
+func (r *Table) alloc(capacity, need int) (ref, Cell) {
+	at := r.head
+	r.largest = max(r.largest, int64(capacity))
+	switch {
+	case capacity > segmentBytes:
+		at = r.grow(capacity)
+	case len(r.segments) == 0 || len(r.segments[at].buf)-r.segments[at].used < capacity:
+		at = r.grow(segmentBytes)
+		r.head = at
+	}
+	s := &r.segments[at]
+	off := s.used
+	s.used += capacity
+	s.live += need
+	r.used += int64(capacity)
+	r.live += int64(need)
+	c := Cell(s.buf[off:s.used])
+	binary.LittleEndian.PutUint32(c, uint32(capacity))
+	return makeRef(at, off), c
+}
+
+// grow adds a segment of a size.
+func (r *Table) grow(size int) uint32 {
+	var s segment
+	if size == segmentBytes {
+		s.buf, r.spare = r.spare, nil
+	}
+	if s.buf == nil {
+		s.buf = make([]byte, size)
+	}
+	r.allocated += int64(size)
+	if n := len(r.freeSegments); n > 0 {
+		at := r.freeSegments[n-1]
+		r.freeSegments = r.freeSegments[:n-1]
+		r.segments[at] = s
+		return at
+	}
+	r.segments = append(r.segments, s)
+	return uint32(len(r.segments) - 1)
+}
+
+// free turns the cell of a slot into a hole.
+func (r *Table) free(slot uint32) {
+	r.vacate(r.slots[slot], r.At(slot))
+	r.slots[slot] = noRef
+}
+
+// vacate turns the cell at p into a hole.
+func (r *Table) vacate(p ref, c Cell) {
+	c.Unset(flagLive)
+	r.grew(p, -c.need())
+}
+
+// grew records that the cell at p needs more bytes, or fewer.
+func (r *Table) grew(p ref, by int) {
+	r.segments[p.segment()].live += by
+	r.live += int64(by)
+}
+
+// usualEvent is how many bytes a usual event adds to a record, at most.
+const usualEvent = 48
+
+// Reserve returns the cell of a slot, whose record has room for a usual event. Without that, behavior.Apply would allocate memory for the larger
+// record, and store would copy it once more.
+func (r *Table) Reserve(slot uint32) Cell {
+	c := r.At(slot)
+	if need := c.need(); len(c)-need < usualEvent {
+		from := r.slots[slot]
+		to := r.copyCell(c, need+max(spareBusy, need/16))
+		r.vacate(from, c)
+		return to
+	}
+	return c
+}
+
+// copyCell copies a cell to the end of the head segment. The caller removes the old one.
+func (r *Table) copyCell(c Cell, capacity int) Cell {
+	need := c.need()
+	p, to := r.alloc((capacity+7)&^7, need)
+	copy(to[4:], c[4:need])
+	r.slots[c.slot()] = p
+	return to
+}
+
+// SetRecord sets the record of a slot, whose cell is given, and returns its new cell. rec is what behavior.Apply made of the present record:
+// the same memory if it fitted, else new memory.
+func (r *Table) SetRecord(slot uint32, c Cell, rec behavior.Record) Cell {
+	at, size := c.recordStart(), c.RecordLen()
+	if len(rec) > len(c)-at {
+		return r.move(slot, c, fold.Value{c.Scores(), c.Memberships(), rec})
+	}
+	if len(rec) > 0 && &rec[0] != &c[at] {
+		copy(c[at:], rec)
+	}
+	if len(rec) != size {
+		r.grew(r.slots[slot], len(rec)-size)
+		binary.LittleEndian.PutUint32(c[8:], uint32(len(rec)))
+	}
+	return c
+}
+
+// SetScores sets the scores of a slot.
+func (r *Table) SetScores(slot uint32, scores []byte) {
+	c := r.At(slot)
+	if len(scores) == len(c.Scores()) {
+		copy(c.Scores(), scores)
+		return
+	}
+	r.move(slot, c, fold.Value{scores, c.Memberships(), c.Record()})
+}
+
+// SetMemberships sets the memberships of a slot.
+func (r *Table) SetMemberships(slot uint32, state audiences.State) {
+	c := r.At(slot)
+	if len(state) == c.MembershipsLen() {
+		copy(c.Memberships(), state)
+		return
+	}
+	r.move(slot, c, fold.Value{c.Scores(), state, c.Record()})
+}
+
+// move writes the cell of a slot anew and returns it.
+func (r *Table) move(slot uint32, c Cell, v fold.Value) Cell {
+	from := r.slots[slot]
+	to := r.place(slot, c[:cellHeader], c.ID(), v)
+	r.vacate(from, c)
+	return to
+}
+
+// Evict removes the customer of a slot from memory.
+func (r *Table) Evict(slot uint32) {
+	r.index.remove(r.hash(string(r.At(slot).ID())), slot)
+	r.free(slot)
+	r.freeSlots = append(r.freeSlots, slot)
+}
+
+// waste is the share of holes and spare bytes, 1/n, at which compaction starts, spare how many spare bytes a moved customer keeps.
+const (
+	wasteBusy, spareBusy = 3, 96
+	wasteIdle, spareIdle = 20, 8
+)
+
+// Compact compacts as far as a busy shard should.
+func (r *Table) Compact() { r.compact(wasteBusy, spareBusy, len(r.segments)) }
+
+// idleSegments is the maximum number of segments that one call of CompactIdle empties.
+const idleSegments = 32
+
+// CompactIdle takes one step towards the smallest size. The next event of a customer then has to move the record again, so only idle shards call it.
+func (r *Table) CompactIdle() { r.compact(wasteIdle, spareIdle, idleSegments) }
+
+// compact empties segments until holes and spare bytes are less than one nth of the memory, at most the given number at a time.
+func (r *Table) compact(nth int64, spare, most int) {
+	for range most {
+		if r.used-r.live <= r.used/nth+segmentBytes {
+			return
+		}
+		victim, least := -1, 0
+		for i := range r.segments {
+			s := &r.segments[i]
+			if s.buf != nil && uint32(i) != r.head && (victim < 0 || s.used-s.live > least) {
+				victim, least = i, s.used-s.live
+			}
+		}
+		if victim < 0 {
+			return
+		}
+		r.empty(uint32(victim), spare)
+	}
+}
+
+func (r *Table) empty(victim uint32, spare int) {
+	s := r.segments[victim]
+	for off := 0; off < s.used; {
+		c := Cell(s.buf[off:])
+		c = c[:c.capacity()]
+		if c.Has(flagLive) {
+			need := c.need()
+			r.copyCell(c, min(need+spare, len(c)))
+			r.live -= int64(need)
+		}
+		off += len(c)
+	}
+	r.used -= int64(s.used)
+	r.allocated -= int64(len(s.buf))
+	r.segments[victim] = segment{}
+	r.freeSegments = append(r.freeSegments, victim)
+	if r.spare == nil && len(s.buf) == segmentBytes {
+		r.spare = s.buf
+	}
+}
