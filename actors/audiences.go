@@ -13,11 +13,7 @@ import (
 func (h *Host) SetAudiences(set *audiences.Set) {
 	h.audiences.Store(set)
 	for _, s := range h.shards {
-		s.post(func() {
-			if s.term != nil && s.term.running {
-				s.decisions.setAudiences(set)
-			}
-		})
+		s.send(setAudiences{set: set})
 	}
 }
 

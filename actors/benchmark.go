@@ -19,11 +19,7 @@ type FeedEvent struct {
 // Feed folds events that are in no log into a shard of customers, and returns the batch through done. The shard must not write checkpoints.
 // For benchmarks.
 func (h *Host) Feed(shard int, events []FeedEvent, done chan<- []FeedEvent) {
-	s := h.shards[shard]
-	s.post(func() {
-		s.feed(events)
-		done <- events
-	})
+	h.shards[shard].send(feedEvents{events: events, done: done})
 }
 
 func (s *shard) feed(events []FeedEvent) {
@@ -57,11 +53,13 @@ func (s *shard) prefetchFed(events []FeedEvent, from int) {
 // Visit calls do with every resident customer of a shard, in the goroutine of the shard; it must keep neither argument. For benchmarks.
 func (h *Host) Visit(ctx context.Context, shard int, do func(id []byte, rec behavior.Record)) error {
 	s, done := h.shards[shard], make(chan error, 1)
-	s.post(func() {
-		defer close(done)
-		for c := range s.residents.All {
-			do(c.ID(), c.Record())
-		}
-	})
+	s.send(visitResidents{visit: do, reply: done})
 	return await(ctx, done)
+}
+
+func (s *shard) visitResidents(visit func(id []byte, rec behavior.Record), done chan<- error) {
+	defer close(done) // also after a panic
+	for c := range s.residents.All {
+		visit(c.ID(), c.Record())
+	}
 }

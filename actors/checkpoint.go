@@ -86,6 +86,15 @@ func (c *checkpointer) blocksFold() bool {
 	return c.shard.loader.overBudget() && (c.inProgress || len(c.changed) > 0 || len(c.writing) > 0)
 }
 
+// request registers a caller that waits for the next checkpoint.
+func (c *checkpointer) request(reply chan<- error) {
+	if !c.shard.folding() {
+		reply <- c.shard.notActive()
+		return
+	}
+	c.requested = append(c.requested, reply)
+}
+
 // save begins a checkpoint if one is due and permitted. The last checkpoint of a shard that is draining also releases it; it waits for the
 // work that ends with the ownership.
 func (c *checkpointer) save() {
@@ -131,13 +140,9 @@ func (c *checkpointer) permitted(requested bool) bool {
 	s, limiter := c.shard, c.shard.host.limiter
 	switch {
 	case c.permit == nil:
-		p := &permit{database: s.id % len(limiter.queues), requested: requested}
+		p, t := &permit{database: s.id % len(limiter.queues), requested: requested}, s.term
 		p.notify = func() {
-			s.post(func() {
-				if c.permit == p { // otherwise it was released meanwhile
-					c.granted = true
-				}
-			})
+			s.send(checkpointPermitted{inTerm{t}, p})
 		}
 		c.permit = p
 		c.granted, c.expedited = limiter.acquire(p), requested
@@ -146,6 +151,13 @@ func (c *checkpointer) permitted(requested bool) bool {
 		c.granted = limiter.expedite(c.permit)
 	}
 	return c.granted
+}
+
+// onPermit handles a permit that the limiter has granted after a wait.
+func (c *checkpointer) onPermit(p *permit) {
+	if c.permit == p { // otherwise it was released meanwhile
+		c.granted = true
+	}
 }
 
 // write gathers a checkpoint and writes it beside the mailbox.
@@ -178,7 +190,7 @@ func (c *checkpointer) write(now time.Time) {
 		cp.Customers = nil
 		customerCopiesPool.Put(copies)
 		s.host.limiter.release(p)
-		s.postTerm(t, func() { c.written(cp, at, pin, err) })
+		s.send(checkpointWritten{inTerm{t}, cp, at, pin, err})
 	})
 }
 
@@ -272,7 +284,7 @@ func (c *checkpointer) answerPin(reply chan<- pinned, err error) {
 	c.pinned = true
 	s, t := c.shard, c.shard.term
 	reply <- pinned{epoch: s.epoch, owned: t.owned, release: func() {
-		s.postTerm(t, func() { c.pin, c.pinned = nil, false })
+		s.send(unpinCheckpoint{inTerm{t}})
 	}}
 }
 
@@ -284,3 +296,5 @@ func (c *checkpointer) pinNext(reply chan<- pinned) {
 	}
 	c.pin = reply
 }
+
+func (c *checkpointer) unpin() { c.pin, c.pinned = nil, false }

@@ -185,7 +185,7 @@ func (d *decisions) step() {
 		finished := d.decideQueue(began) && d.compareSome(began)
 		if !finished {
 			d.resuming = true
-			s.post(func() { d.resuming = false })
+			s.send(resumeDeciding{inTerm{s.term}})
 		}
 	}
 	if s.state == messages.ShardActive && !d.off() {
@@ -392,7 +392,7 @@ func (d *decisions) commit(now time.Time) {
 	t := s.term
 	s.host.committerOf(s.id).add(commit{
 		messages.ShardTransitions{Shard: s.id, Epoch: s.epoch, Rows: rows},
-		func(err error) { s.postTerm(t, func() { d.committed(err) }) },
+		func(err error) { s.send(transitionsCommitted{inTerm{t}, err}) },
 	})
 }
 
@@ -698,14 +698,18 @@ func (d *decisions) readStored() {
 	term, epoch, after := s.term, s.epoch, d.applied
 	s.background.Go(func() {
 		rows, err := s.host.store.Transitions(s.host.ctx, s.id, epoch, after, storedAtOnce)
-		s.postTerm(term, func() {
-			if err != nil {
-				s.fail(err)
-				return
-			}
-			t.busy, t.rows, t.more = false, rows, len(rows) == storedAtOnce
-		})
+		s.send(transitionsRead{inTerm{term}, rows, err})
 	})
+}
+
+// onStoredRead handles the result of readStored.
+func (d *decisions) onStoredRead(rows []messages.TransitionRow, err error) {
+	if err != nil {
+		d.shard.fail(err)
+		return
+	}
+	t := &d.stored
+	t.busy, t.rows, t.more = false, rows, len(rows) == storedAtOnce
 }
 
 // storedAtOnce bounds the transitions of one read.

@@ -85,7 +85,7 @@ func (d *decisions) readDue(now time.Time) {
 	t, epoch, after := s.term, s.epoch, q.after
 	s.background.Go(func() {
 		rows, err := s.host.store.Due(s.host.ctx, s.id, epoch, until, after, dueAtOnce)
-		s.postTerm(t, func() { d.dueRead(rows, err) })
+		s.send(dueRead{inTerm{t}, rows, err})
 	})
 }
 

@@ -261,3 +261,16 @@ func (e *echoScorer) Score(r *messages.ScoreRequest) bool {
 	}()
 	return true
 }
+
+// injected is a message that runs a function in the shard's goroutine, to force a fault.
+type injected struct {
+	command
+	run func()
+}
+
+func (m injected) validIn(*term) bool {
+	m.run()
+	return false
+}
+
+func (s *shard) inject(run func()) { s.send(injected{run: run}) }

@@ -169,7 +169,7 @@ func TestReadFoldedPanic(t *testing.T) {
 		shard := messages.ShardOf("900", 4)
 		n.publish(purchase("900", "b-1", day1, "1.00"))
 		require.NoError(t, n.host.WaitIdle(t.Context(), false))
-		n.host.shards[shard].post(func() { n.host.shards[shard].fold.Calendar = nil })
+		n.host.shards[shard].inject(func() { n.host.shards[shard].fold.Calendar = nil })
 		n.publish(purchase("900", "b-2", day1, "1.00"))
 		<-time.After(2 * retryAfter)
 		n.publish(purchase("900", "b-3", day1, "1.00"), purchase("900", "b-1", day1, "1.00"))

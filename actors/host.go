@@ -121,7 +121,7 @@ func (h *Host) Begin() {
 				h.prompted.Store(0)
 				now := h.cfg.Now()
 				for _, s := range h.shards {
-					s.post(func() { s.maintain(now) })
+					s.send(maintain{now: now})
 				}
 			case <-ctx.Done():
 				return
@@ -136,10 +136,7 @@ func (h *Host) Start(ctx context.Context) error {
 	replies := make([]chan error, len(h.shards))
 	for i, s := range h.shards {
 		replies[i] = make(chan error, 1)
-		s.post(func() {
-			s.acquire(nil)
-			s.waiters.active = append(s.waiters.active, replies[i])
-		})
+		s.send(acquireShard{active: replies[i]})
 	}
 	var failed []error
 	for _, reply := range replies {
@@ -169,10 +166,7 @@ func (h *Host) stop(ctx context.Context) error {
 	replies := make([]chan error, len(h.shards))
 	for i, s := range h.shards {
 		replies[i] = make(chan error, 1)
-		s.post(func() {
-			s.releasing = append(s.releasing, replies[i])
-			s.drain(0, false)
-		})
+		s.send(shutDown{reply: replies[i]})
 	}
 	var errs []error
 	for i, reply := range replies {
@@ -366,11 +360,7 @@ func (h *Host) Checkpoint(ctx context.Context) error {
 // CheckpointShard is Checkpoint for one shard.
 func (h *Host) CheckpointShard(ctx context.Context, shard int) error {
 	s, reply := h.shards[shard], make(chan error, 1)
-	s.post(func() {
-		if s.runs(reply) {
-			s.checkpoints.requested = append(s.checkpoints.requested, reply)
-		}
-	})
+	s.send(writeCheckpoint{reply: reply})
 	return await(ctx, reply)
 }
 

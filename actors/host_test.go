@@ -106,7 +106,7 @@ func (n *testNode) publish(events ...*footfallv1.Event) {
 // panicIn makes a shard panic.
 func (n *testNode) panicIn(shard int) {
 	done := make(chan struct{})
-	n.host.shards[shard].post(func() {
+	n.host.shards[shard].inject(func() {
 		defer close(done)
 		panic("a bug")
 	})

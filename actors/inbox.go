@@ -68,15 +68,11 @@ func (s *shard) pull(ctx context.Context, r store.Reader, t *term, free <-chan *
 		case batch := <-free:
 			if err := r.Next(ctx, batch); err != nil {
 				if ctx.Err() == nil && !errors.Is(err, context.Canceled) {
-					s.postTerm(t, func() { s.fail(err) })
+					s.send(logFailed{inTerm{t}, err})
 				}
 				return
 			}
-			s.postTerm(t, func() {
-				if s.state != messages.ShardDraining {
-					s.inbox.queue = append(s.inbox.queue, batch)
-				}
-			})
+			s.send(batchRead{inTerm{t}, batch})
 		case <-ctx.Done():
 			return
 		}
@@ -139,7 +135,7 @@ func (s *shard) foldSome() {
 			before = events
 			if s.host.cfg.Now().Sub(began) > foldSlice {
 				b.resuming = true
-				s.post(func() { s.inbox.resuming = false })
+				s.send(resumeFolding{inTerm{s.term}})
 				break
 			}
 		}

@@ -110,7 +110,7 @@ func (l *loader) load() {
 		} else {
 			next.values, err = s.host.store.Get(s.host.ctx, s.id, epoch, next.ids)
 		}
-		s.post(func() { l.loaded(t, next, err) })
+		s.send(customersLoaded{term: t, read: next, err: err})
 	})
 }
 

@@ -301,17 +301,13 @@ type HeavyHitters struct {
 
 // HeavyHitters returns up to limit of the customers that most events of a shard come from. Errors: *NotActiveError, or that of ctx.
 func (h *Host) HeavyHitters(ctx context.Context, shard, limit int) (HeavyHitters, error) {
-	s, reply, out := h.shards[shard], make(chan error, 1), HeavyHitters{Shard: shard}
-	s.post(func() {
-		if s.state != messages.ShardActive {
-			reply <- s.notActive()
-			return
-		}
-		out.Customers, out.Window = s.observer.HeavyHitters(limit, h.cfg.Now())
-		reply <- nil
-	})
-	if err := await(ctx, reply); err != nil {
-		return HeavyHitters{}, err
-	}
-	return out, nil
+	reply := make(chan response[HeavyHitters], 1)
+	h.shards[shard].send(getHeavyHitters{limit: limit, reply: reply})
+	return awaitResponse(ctx, reply)
+}
+
+func (s *shard) heavyHitters(limit int) HeavyHitters {
+	out := HeavyHitters{Shard: s.id}
+	out.Customers, out.Window = s.observer.HeavyHitters(limit, s.host.cfg.Now())
+	return out
 }

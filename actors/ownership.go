@@ -52,30 +52,19 @@ const retryAfter = 2 * time.Second
 // Acquire acquires and recovers a shard that does not run here. notify is called with every state transition until the next
 // command. It runs in the goroutine of the shard and must not block.
 func (h *Host) Acquire(shard int, notify func(messages.ShardChange)) {
-	s := h.shards[shard]
-	s.post(func() { s.acquire(notify) })
+	h.shards[shard].send(acquireShard{notify: notify})
 }
 
 // Drain stops reading a shard, writes its last checkpoint and releases it, in whatever state it is. epoch is the one under which
 // this node has the shard; with 0, when that is not known, the store is asked. notify replaces the one of Acquire; it is called
 // with ShardIdle, or with ShardFailed if the store may still have the shard for this node.
 func (h *Host) Drain(shard int, epoch uint64, notify func(messages.ShardChange)) {
-	s := h.shards[shard]
-	s.post(func() {
-		s.notify = notify
-		s.drain(epoch, epoch == 0)
-	})
+	h.shards[shard].send(releaseShard{epoch: epoch, notify: notify})
 }
 
 // Drop ends a shard without notifying anyone: another node has it.
 func (h *Host) Drop(shard int) {
-	s := h.shards[shard]
-	s.post(func() {
-		s.notify = nil
-		if s.state != messages.ShardIdle {
-			s.idle(nil)
-		}
-	})
+	h.shards[shard].send(dropShard{})
 }
 
 // WhileOwned registers work that lasts as long as the ownership of a shard: it starts when a shard becomes active, and ends,
@@ -100,7 +89,7 @@ func (s *shard) open() {
 	s.term, s.state, s.err = t, messages.ShardAcquiring, nil
 	s.background.Go(func() {
 		a, err := s.take(ctx)
-		s.post(func() { s.acquired(t, a, err) })
+		s.send(acquired{term: t, acquisition: a, err: err})
 		if err != nil {
 			return
 		}
@@ -110,7 +99,7 @@ func (s *shard) open() {
 			begin.Rules = fold.DefaultRules(s.host.cfg.Location)
 		}
 		if err := s.appendControl(ctx, &footfallv1.Control{Node: s.host.cfg.Node, Kind: &footfallv1.Control_Epoch{Epoch: begin}}); err != nil && ctx.Err() == nil {
-			s.postTerm(t, func() { s.fail(err) })
+			s.send(logFailed{inTerm{t}, err})
 		}
 	})
 }
@@ -250,7 +239,7 @@ func (s *shard) startWork() {
 		s.background.Go(func() {
 			work(ctx, s.id, epoch)
 			<-ctx.Done()
-			s.postTerm(t, func() { t.working-- })
+			s.send(ownedWorkEnded{inTerm{t}})
 		})
 	}
 }
@@ -289,6 +278,14 @@ func (s *shard) drain(epoch uint64, unsure bool) {
 	}
 }
 
+// drop ends the term without a checkpoint and without notifying anyone.
+func (s *shard) drop() {
+	s.notify = nil
+	if s.state != messages.ShardIdle {
+		s.idle(nil)
+	}
+}
+
 // undoAcquisition ends a term that was drained before it had acquired the shard.
 func (s *shard) undoAcquisition(epoch uint64, err error) {
 	var held *messages.HeldError
@@ -322,7 +319,7 @@ func (s *shard) release(do func(context.Context) error) {
 	t := s.term
 	s.background.Go(func() {
 		err := do(s.host.ctx)
-		s.postTerm(t, func() { s.idle(err) })
+		s.send(released{inTerm{t}, err})
 	})
 }
 

@@ -228,7 +228,7 @@ func (p *pipeline) nextJob() *scoringJob {
 		Features:  make([]float32, n*featureCount),
 		Sequences: make([]float32, n*sequenceCount),
 		Customers: make([]uint64, n),
-		Reply:     func(r messages.ScoreReply) { s.post(func() { p.scored(job, &r) }) },
+		Reply:     func(r messages.ScoreReply) { s.send(scoresComputed{job: job, reply: &r}) },
 	}
 	if len(p.traced) > 0 {
 		p.startSpans(job)
@@ -407,10 +407,6 @@ func (p *pipeline) restore(m *footfallv1.CheckpointMeta) {
 // customers do not change gets none.
 func (h *Host) Serving(models []messages.ModelScores) {
 	for _, s := range h.shards {
-		s.post(func() {
-			if s.state == messages.ShardActive && s.pipeline.enabled() {
-				s.pipeline.setServing(models)
-			}
-		})
+		s.send(setServing{models: models})
 	}
 }

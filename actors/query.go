@@ -22,7 +22,7 @@ func (s *shard) query(ctx context.Context, ids []string) ([]*Answer, error) {
 	span := s.startQuerySpan(ctx, len(ids))
 	q := &query{shard: s, ids: ids, reply: make(chan error, 1)}
 	if !q.runBetween() {
-		s.post(q.run)
+		s.send(queryCustomers{query: q})
 	}
 	err := await(ctx, q.reply)
 	endSpan(span, err)

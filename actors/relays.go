@@ -53,23 +53,27 @@ func (q *relays) send() {
 	t, batch := s.term, q.pending[:min(len(q.pending), relaysAtOnce)]
 	s.background.Go(func() {
 		err := s.deliver(s.host.ctx, batch)
-		s.postTerm(t, func() {
-			q.sending = false
-			if err != nil {
-				s.logger.Warn("events of customers with several IDs could not be passed on; trying again", "error", err)
-				q.retryAt = s.host.cfg.Now().Add(retryAfter)
-				return
-			}
-			for _, p := range batch {
-				q.bytes -= p.SizeVT()
-			}
-			q.pending = q.pending[len(batch):]
-			q.delivered += uint64(len(batch))
-			if len(q.pending) == 0 {
-				q.pending = nil
-			}
-		})
+		s.send(relaysSent{inTerm{t}, len(batch), err})
 	})
+}
+
+// onSent removes the oldest relays once they are in their logs, or schedules a retry.
+func (q *relays) onSent(count int, err error) {
+	s := q.shard
+	q.sending = false
+	if err != nil {
+		s.logger.Warn("events of customers with several IDs could not be passed on; trying again", "error", err)
+		q.retryAt = s.host.cfg.Now().Add(retryAfter)
+		return
+	}
+	for _, p := range q.pending[:count] {
+		q.bytes -= p.SizeVT()
+	}
+	q.pending = q.pending[count:]
+	q.delivered += uint64(count)
+	if len(q.pending) == 0 {
+		q.pending = nil
+	}
 }
 
 // deliver appends relays to the logs of their shards. Those for one shard keep their order.

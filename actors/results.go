@@ -17,7 +17,7 @@ type results struct {
 	// current is the waiter for the record that is being folded.
 	current *recordWaiter
 	// relays are callers that wait for a relay; last are the results of the latest relays, so that callers that come late are answered, too.
-	relays map[relayKey][]chan<- fold.Result
+	relays map[relayKey][]chan<- response[fold.Result]
 	last   [maxRelayResults]relayResult
 	oldest int
 }
@@ -28,6 +28,7 @@ type bodyKey struct {
 }
 
 type recordWaiter struct {
+	key     bodyKey
 	results []fold.Result
 	reply   chan error
 }
@@ -68,7 +69,7 @@ func (r *results) add(result *fold.Result, relay *footfallv1.Relay) {
 		r.last[r.oldest] = relayResult{key, *result}
 		r.oldest = (r.oldest + 1) % len(r.last)
 		for _, reply := range r.relays[key] {
-			reply <- *result
+			reply <- response[fold.Result]{value: *result}
 		}
 		delete(r.relays, key)
 	}
@@ -93,7 +94,7 @@ func (r *results) fail(err error) {
 	}
 	for _, all := range r.relays {
 		for _, reply := range all {
-			close(reply)
+			reply <- response[fold.Result]{err: err}
 		}
 	}
 	*r = results{}
@@ -125,26 +126,15 @@ func (h *Host) AppendApplied(ctx context.Context, shard int, events []*footfallv
 		return nil, err
 	}
 	waiters := make([]*recordWaiter, len(records))
+	for i, rec := range records {
+		waiters[i] = &recordWaiter{key: bodyKey{messages.RecordSum(rec.Type, rec.Body), len(rec.Body)}, reply: make(chan error, 1)}
+	}
 	registered := make(chan error, 1)
-	s.post(func() {
-		if s.state != messages.ShardActive {
-			registered <- s.notActive()
-			return
-		}
-		for i, rec := range records {
-			waiters[i] = &recordWaiter{reply: make(chan error, 1)}
-			if s.waiters.results.waiting == nil {
-				s.waiters.results.waiting = map[bodyKey][]*recordWaiter{}
-			}
-			key := bodyKey{messages.RecordSum(rec.Type, rec.Body), len(rec.Body)}
-			s.waiters.results.waiting[key] = append(s.waiters.results.waiting[key], waiters[i])
-		}
-		registered <- nil
-	})
+	s.send(awaitRecords{waiters: waiters, reply: registered})
 	if err := await(ctx, registered); err != nil {
 		return nil, err
 	}
-	forget := func() { s.post(func() { s.waiters.results.forget(waiters) }) }
+	forget := func() { s.send(cancelAwaitRecords{waiters: waiters}) }
 	if err := h.appendTo(ctx, shard, len(events), records); err != nil {
 		forget()
 		return nil, err
@@ -160,6 +150,20 @@ func (h *Host) AppendApplied(ctx context.Context, shard int, events []*footfallv
 	return out, nil
 }
 
+func (s *shard) awaitRecords(waiters []*recordWaiter) error {
+	if s.state != messages.ShardActive {
+		return s.notActive()
+	}
+	r := &s.waiters.results
+	if r.waiting == nil {
+		r.waiting = map[bodyKey][]*recordWaiter{}
+	}
+	for _, w := range waiters {
+		r.waiting[w.key] = append(r.waiting[w.key], w)
+	}
+	return nil
+}
+
 // forget removes waiters whose callers have gone.
 func (r *results) forget(waiters []*recordWaiter) {
 	for key, all := range r.waiting {
@@ -171,38 +175,29 @@ func (r *results) forget(waiters []*recordWaiter) {
 
 // AwaitRelay returns what became of the event of a relay once this shard has folded it. *UnknownResultError: it did so too long ago.
 func (h *Host) AwaitRelay(ctx context.Context, shard, source int, sequence uint64) (fold.Result, error) {
-	s, key := h.shards[shard], relayKey{uint32(source), sequence}
-	reply, failed := make(chan fold.Result, 1), make(chan error, 1)
-	s.post(func() {
-		r := &s.waiters.results
-		if s.state != messages.ShardActive {
-			failed <- s.notActive()
-			return
-		}
-		for _, done := range r.last {
-			if done.key == key {
-				reply <- done.result
-				return
-			}
-		}
-		if sequence <= s.fold.LastReceived(source) {
-			failed <- &UnknownResultError{Shard: shard}
-			return
-		}
-		if r.relays == nil {
-			r.relays = map[relayKey][]chan<- fold.Result{}
-		}
-		r.relays[key] = append(r.relays[key], reply)
-	})
-	select {
-	case result, ok := <-reply:
-		if !ok {
-			return fold.Result{}, &NotActiveError{Shard: shard, State: messages.ShardFailed}
-		}
-		return result, nil
-	case err := <-failed:
-		return fold.Result{}, err
-	case <-ctx.Done():
-		return fold.Result{}, ctx.Err()
+	reply := make(chan response[fold.Result], 1)
+	h.shards[shard].send(awaitRelay{key: relayKey{uint32(source), sequence}, reply: reply})
+	return awaitResponse(ctx, reply)
+}
+
+func (s *shard) awaitRelay(key relayKey, reply chan<- response[fold.Result]) {
+	r := &s.waiters.results
+	if s.state != messages.ShardActive {
+		reply <- response[fold.Result]{err: s.notActive()}
+		return
 	}
+	for _, done := range r.last {
+		if done.key == key {
+			reply <- response[fold.Result]{value: done.result}
+			return
+		}
+	}
+	if key.sequence <= s.fold.LastReceived(int(key.source)) {
+		reply <- response[fold.Result]{err: &UnknownResultError{Shard: s.id}}
+		return
+	}
+	if r.relays == nil {
+		r.relays = map[relayKey][]chan<- response[fold.Result]{}
+	}
+	r.relays[key] = append(r.relays[key], reply)
 }

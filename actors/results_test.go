@@ -118,7 +118,7 @@ func TestResultsOfLostShards(t *testing.T) {
 		}
 		n.log.onAppend = func(_ int, records []messages.Record) (int, error) {
 			n.log.onAppend = nil
-			n.host.shards[shard].post(func() {
+			n.host.shards[shard].inject(func() {
 				close(held)
 				<-hold
 				panic("a bug")
@@ -138,7 +138,7 @@ func TestResultsOfLostShards(t *testing.T) {
 		hold, held = make(chan struct{}), make(chan struct{})
 		n.log.onAppend = func(_ int, records []messages.Record) (int, error) {
 			n.log.onAppend = nil
-			n.host.shards[shard].post(func() {
+			n.host.shards[shard].inject(func() {
 				close(held)
 				<-hold
 			})

@@ -21,20 +21,15 @@ func (h *Host) SetRules(ctx context.Context, rules *footfallv1.Rules) error {
 // Rules returns the rules that a shard of this node has folded last. Errors: *NotActiveError, or that
 // of ctx.
 func (h *Host) Rules(ctx context.Context, shard int) (*footfallv1.LogRules, error) {
-	s, reply := h.shards[shard], make(chan error, 1)
+	reply := make(chan response[*footfallv1.LogRules], 1)
+	h.shards[shard].send(getRules{reply: reply})
+	return awaitResponse(ctx, reply)
+}
+
+func (s *shard) rules() *footfallv1.LogRules {
 	var meta footfallv1.CheckpointMeta
-	s.post(func() {
-		if s.state != messages.ShardActive {
-			reply <- s.notActive()
-			return
-		}
-		s.fold.Save(&meta)
-		reply <- nil
-	})
-	if err := await(ctx, reply); err != nil {
-		return nil, err
-	}
-	return &footfallv1.LogRules{Rules: meta.GetRules(), LastTick: meta.GetLastTick()}, nil
+	s.fold.Save(&meta)
+	return &footfallv1.LogRules{Rules: meta.GetRules(), LastTick: meta.GetLastTick()}
 }
 
 // EventRules returns the rules by which endpoints refuse events: the rules that a shard of this node has

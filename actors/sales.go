@@ -12,7 +12,6 @@ import (
 	"footfall/actors/listing"
 	"footfall/actors/residents"
 	"footfall/behavior"
-	"footfall/messages"
 )
 
 // DaySales are the orders of a day, as the customers' records have them now: corrected, and without what was repaid.
@@ -107,7 +106,7 @@ func (h *Host) Sales(ctx context.Context, shard int) (days []DaySales, today int
 		return nil, 0, ctx.Err()
 	}
 	defer func() { s.sales.turn <- struct{}{} }()
-	t, today, err := s.present(ctx)
+	t, today, err := s.askToday(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -125,25 +124,27 @@ func (h *Host) Sales(ctx context.Context, shard int) (days []DaySales, today int
 
 // Today returns the present day of an active shard.
 func (h *Host) Today(ctx context.Context, shard int) (int32, error) {
-	_, today, err := h.shards[shard].present(ctx)
+	_, today, err := h.shards[shard].askToday(ctx)
 	return today, err
 }
 
-// present returns the term and the present day of an active shard: the day of the newest event, unless the clock of the log is the wall clock.
-func (s *shard) present(ctx context.Context) (t *term, today int32, err error) {
-	reply := make(chan error, 1)
-	s.post(func() {
-		if s.state != messages.ShardActive {
-			reply <- s.notActive()
-			return
-		}
-		t, today = s.term, s.fold.Calendar.Day(s.fold.AsOf(s.fold.Newest, s.host.cfg.Now().UnixMilli()))
-		reply <- nil
-	})
-	if err := await(ctx, reply); err != nil {
-		return nil, 0, err
-	}
-	return t, today, nil
+// askToday returns the term and the current day of an active shard. Any goroutine may call it.
+func (s *shard) askToday(ctx context.Context) (t *term, today int32, err error) {
+	reply := make(chan response[shardDay], 1)
+	s.send(getToday{reply: reply})
+	d, err := awaitResponse(ctx, reply)
+	return d.term, d.day, err
+}
+
+// shardDay is the current day of a shard in a term.
+type shardDay struct {
+	term *term
+	day  int32
+}
+
+// today returns the day of the wall clock or, under a driven clock, the day of the newest event.
+func (s *shard) today() shardDay {
+	return shardDay{s.term, s.fold.Calendar.Day(s.fold.AsOf(s.fold.Newest, s.host.cfg.Now().UnixMilli()))}
 }
 
 // begin reports whether all customers have to be read. It begins a new day.

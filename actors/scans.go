@@ -15,7 +15,7 @@ import (
 func (h *Host) Verify(ctx context.Context, shard int) (*logscan.Verification, error) {
 	defer h.scanner.BlockTrim(shard)()
 	s, reply := h.shards[shard], make(chan pinned, 1)
-	s.post(func() { s.checkpoints.pinNext(reply) })
+	s.send(pinCheckpoint{reply: reply})
 	select {
 	case checkpoint := <-reply:
 		if checkpoint.err != nil {

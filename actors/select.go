@@ -103,23 +103,27 @@ func (h *Host) walk(ctx context.Context, shard int, w *walk) error {
 	}
 	defer s.selections.Add(-1)
 	w.ctx, w.shard, w.reply = ctx, s, make(chan error, 1)
-	s.post(func() {
-		if s.state != messages.ShardActive {
-			w.reply <- s.notActive()
-			return
-		}
-		w.reader, w.term, w.epoch = s.reader(), s.term, s.epoch
-		w.complete, w.moved = s.residents.Complete, s.loader.moved
-		if a := s.decisions.audiences[w.members]; w.members != 0 {
-			w.indexed = a == nil || uint64(a.members.Len()) == a.customers
-			w.complete = w.complete || w.indexed
-		}
-		w.step()
-	})
+	s.send(startWalk{walk: w})
 	if err := await(ctx, w.reply); err != nil || w.complete || w.residentsOnly {
 		return err
 	}
 	return w.readStore()
+}
+
+// start takes a snapshot of the shard's time and rules, and visits the first residents.
+func (w *walk) start() {
+	s := w.shard
+	if s.state != messages.ShardActive {
+		w.reply <- s.notActive()
+		return
+	}
+	w.reader, w.term, w.epoch = s.reader(), s.term, s.epoch
+	w.complete, w.moved = s.residents.Complete, s.loader.moved
+	if a := s.decisions.audiences[w.members]; w.members != 0 {
+		w.indexed = a == nil || uint64(a.members.Len()) == a.customers
+		w.complete = w.complete || w.indexed
+	}
+	w.step()
 }
 
 // step visits some residents, and posts itself until it has come to the end.
@@ -141,14 +145,14 @@ func (w *walk) step() {
 		}
 		w.next = slot + 1
 		if n++; n%32 == 0 && s.host.cfg.Now().Sub(began) > walkSlice {
-			s.post(w.step)
+			s.send(continueWalk{walk: w})
 			return
 		}
 	}
 	w.complete = w.complete && w.moved == s.loader.moved
 	if w.indexed && !w.complete { // the walk through the store has to know all residents
 		w.indexed, w.next = false, 0
-		s.post(w.step)
+		s.send(continueWalk{walk: w})
 		return
 	}
 	w.reply <- nil

@@ -1,7 +1,6 @@
 package actors
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
@@ -94,42 +93,9 @@ type shard struct {
 	status Status
 }
 
-// envelope is a message to a shard: a function that its goroutine runs.
-type envelope struct{ run func() }
-
-// IgnoreDeadLetterLogging keeps the actor system from logging messages that arrive after the shard has stopped.
-func (envelope) IgnoreDeadLetterLogging() {}
-
-// post runs a function in the goroutine of the shard. Any goroutine may call it.
-func (s *shard) post(run func()) { s.host.system.Root.Send(s.pid, envelope{run}) }
-
-// postTerm is post for the result of something that began in a term; it is dropped if the term has ended.
-func (s *shard) postTerm(t *term, run func()) {
-	s.post(func() {
-		if t == s.term {
-			run()
-		}
-	})
-}
-
-// Receive handles one message, and then does all that has become possible.
-func (s *shard) Receive(ctx actor.Context) {
-	m, ok := ctx.Message().(envelope)
-	if !ok {
-		return // from the actor system
-	}
-	s.handling.Lock()
-	defer s.handling.Unlock()
-	defer s.recoverPanic()
-	m.run()
-	s.proceed()
-	s.publish()
-	s.resolveIdle() // last, so that callers find the status up to date
-}
-
 func (s *shard) proceed() {
 	for _, step := range [...]func(){s.decisions.recover, s.foldSome, s.decisions.step, s.loader.evict, s.pipeline.score, s.relays.send, s.loader.load, s.checkpoints.save} {
-		if s.term == nil || !s.term.running {
+		if !s.running() {
 			return
 		}
 		step()
@@ -234,24 +200,13 @@ func (s *shard) notActive() error {
 	return &NotActiveError{Shard: s.id, State: s.state, Err: s.err}
 }
 
-// runs reports whether the shard folds events; otherwise it answers reply with the reason.
-func (s *shard) runs(reply chan<- error) bool {
-	if s.state == messages.ShardRecovering || s.state == messages.ShardActive {
-		return true
-	}
-	reply <- s.notActive()
-	return false
-}
-
-// await waits for an answer, or until ctx ends.
-func await(ctx context.Context, reply <-chan error) error {
-	select {
-	case err := <-reply:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // bytesString returns b as a string without copying it. The string must not outlive b.
 func bytesString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+
+// running reports whether the shard is acquired and has not failed or been released since.
+func (s *shard) running() bool { return s.term != nil && s.term.running }
+
+// folding reports whether the shard reads and folds its log.
+func (s *shard) folding() bool {
+	return s.state == messages.ShardRecovering || s.state == messages.ShardActive
+}

@@ -21,7 +21,7 @@ const maxTried = 1000
 // Buyers returns what is known of each customer of a shard who has bought something, as of the present day, and trials of some. Guests are left out.
 func (h *Host) Buyers(ctx context.Context, shard int) (out []value.Buyer, tried []value.Tried, err error) {
 	s := h.shards[shard]
-	_, today, err := s.present(ctx)
+	_, today, err := s.askToday(ctx)
 	if err != nil {
 		return nil, nil, err
 	}

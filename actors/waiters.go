@@ -54,10 +54,10 @@ func (h *Host) WaitFor(ctx context.Context, customerID, eventID string) error {
 	}
 	defer s.queries.Add(-1)
 	w := &eventWaiter{customer: customerID, event: eventID, id: behavior.EventID(eventID), reply: make(chan error, 1)}
-	s.post(func() { s.waitFor(w) })
+	s.send(awaitEvent{waiter: w})
 	err := await(ctx, w.reply)
 	if ctx.Err() != nil {
-		s.post(func() { s.waiters.remove(w) })
+		s.send(cancelAwaitEvent{waiter: w})
 	}
 	return err
 }
@@ -65,8 +65,7 @@ func (h *Host) WaitFor(ctx context.Context, customerID, eventID string) error {
 // NoteRejected records an event that was rejected before it reached the log, so that WaitFor can report it.
 func (h *Host) NoteRejected(customerID, eventID string, fault messages.FieldError) {
 	if customerID != "" && eventID != "" {
-		s := h.shardOf(customerID)
-		s.post(func() { s.waiters.rejected(customerID, eventID, fault) })
+		h.shardOf(customerID).send(recordRejection{rejection: rejection{customerID, eventID, fault}})
 	}
 }
 
@@ -193,7 +192,7 @@ func (w *waiters) resolveActive(s *shard) {
 
 // resolveIdle answers the callers that wait until the shard has folded everything, and decided what follows.
 func (s *shard) resolveIdle() {
-	if len(s.waiters.idle) == 0 || s.term == nil || !s.term.running {
+	if len(s.waiters.idle) == 0 || !s.running() {
 		return
 	}
 	derived := s.pipeline.idle() && s.decisions.idle()
@@ -229,10 +228,14 @@ func (h *Host) WaitShardIdle(ctx context.Context, shard int, derived bool) error
 		return err
 	}
 	s, reply := h.shards[shard], make(chan error, 1)
-	s.post(func() {
-		if s.state == messages.ShardAcquiring || s.runs(reply) {
-			s.waiters.idle = append(s.waiters.idle, idleWaiter{next: next, derived: derived, reply: reply})
-		}
-	})
+	s.send(awaitIdle{waiter: idleWaiter{next: next, derived: derived, reply: reply}})
 	return await(ctx, reply)
+}
+
+func (s *shard) awaitIdle(w idleWaiter) {
+	if s.state != messages.ShardAcquiring && !s.folding() {
+		w.reply <- s.notActive()
+		return
+	}
+	s.waiters.idle = append(s.waiters.idle, w)
 }

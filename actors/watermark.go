@@ -100,15 +100,18 @@ func (s *shard) endDayByWallClock(now time.Time) {
 	s.lastTick.advance(yesterday)
 	s.background.Go(func() {
 		if err := s.appendTick(s.host.ctx, yesterday); err != nil {
-			s.postTerm(t, func() {
-				if t.tickAt.IsZero() {
-					s.logger.Warn("the end of a day could not be written to the log; trying again", "error", err)
-				}
-				t.tickAt = s.host.cfg.Now().Add(retryAfter)
-				s.lastTick.reset() // so that it is due again
-			})
+			s.send(tickFailed{inTerm{t}, err})
 		}
 	})
+}
+
+// onTickFailed schedules a retry of the tick.
+func (s *shard) onTickFailed(err error) {
+	if s.term.tickAt.IsZero() {
+		s.logger.Warn("the end of a day could not be written to the log; trying again", "error", err)
+	}
+	s.term.tickAt = s.host.cfg.Now().Add(retryAfter)
+	s.lastTick.reset() // so that it is due again
 }
 
 func (s *shard) appendTick(ctx context.Context, day int32) error {
