@@ -52,6 +52,11 @@ linters:
           files: ["${config-path}/behavior/**"]
           deny: *ours
           allow: [footfall/behavior, footfall/messages]
+        client:
+          list-mode: lax
+          files: ["${config-path}/client/**", "!$test"]
+          deny: *ours
+          allow: [footfall/client, footfall/messages]
         trackers:
           list-mode: lax
           files: ["${config-path}/internal/trackers/**", "!$test"]
@@ -91,12 +96,12 @@ linters:
           list-mode: lax
           files: ["${config-path}/internal/datasets/**", "!$test"]
           deny: *ours
-          allow: [footfall/internal/datasets, footfall/behavior, footfall/messages]
+          allow: [footfall/internal/datasets, footfall/client, footfall/behavior, footfall/messages]
         datasets-tests:
           list-mode: lax
           files: ["${config-path}/internal/datasets/**_test.go"]
           deny: *ours
-          allow: [footfall/internal/datasets, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
+          allow: [footfall/internal/datasets, footfall/client, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
         inference:
           list-mode: lax
           files: ["${config-path}/inference/**", "!$test"]
@@ -156,7 +161,7 @@ linters:
           list-mode: lax
           files: ["${config-path}/deploy/local/**"]
           deny: *ours
-          allow: [footfall/deploy/local, footfall/messages]
+          allow: [footfall/deploy/local, footfall/client, footfall/messages]
         node:
           list-mode: lax
           files: ["${config-path}/node/**", "!$test"]

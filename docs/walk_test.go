@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"footfall/client"
 	"footfall/deploy/local"
 	"footfall/messages/footfallv1"
 	"footfall/node/config"
@@ -190,7 +191,7 @@ func (w *walk) settle(t *testing.T, members int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	_, err := local.NewClient(w.dial(t, "n1")).AwaitBalance(ctx, members)
+	_, err := local.AwaitBalance(ctx, client.New(w.dial(t, "n1")), members)
 	require.NoError(t, err)
 }
 

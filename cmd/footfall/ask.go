@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/messages/footfallv1"
 )
 
@@ -66,7 +67,7 @@ func (c *confirmation) confirm(ctx context.Context, question string) error {
 }
 
 // confirmIn adds the name of the cluster to the question, since people may have chosen the wrong one.
-func (c *confirmation) confirmIn(ctx context.Context, node *client, question string) error {
+func (c *confirmation) confirmIn(ctx context.Context, node *client.Client, question string) error {
 	if c.yes || !c.app.asks(c.app.err) {
 		return nil
 	}

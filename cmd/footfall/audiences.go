@@ -15,6 +15,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/actors/audiences"
 	"footfall/messages/footfallv1"
 )
@@ -263,7 +264,7 @@ use the rule within a second, and then compare all customers with it.`,
 }
 
 // keepUnset sets the fields whose flags are not set to those of the present audience.
-func keepUnset(cmd *cobra.Command, c *client, r *footfallv1.SaveAudienceRequest) error {
+func keepUnset(cmd *cobra.Command, c *client.Client, r *footfallv1.SaveAudienceRequest) error {
 	list, err := c.ListAudiences(cmd.Context(), &footfallv1.ListAudiencesRequest{})
 	if err != nil {
 		return err
@@ -290,7 +291,7 @@ func keepUnset(cmd *cobra.Command, c *client, r *footfallv1.SaveAudienceRequest)
 	return nil
 }
 
-func (a *app) saveFile(ctx context.Context, c *client, path string) error {
+func (a *app) saveFile(ctx context.Context, c *client.Client, path string) error {
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -314,7 +315,7 @@ func (a *app) saveFile(ctx context.Context, c *client, path string) error {
 	return nil
 }
 
-func (a *app) saveAudience(ctx context.Context, c *client, r *footfallv1.SaveAudienceRequest) error {
+func (a *app) saveAudience(ctx context.Context, c *client.Client, r *footfallv1.SaveAudienceRequest) error {
 	saved, err := c.SaveAudience(ctx, r)
 	if err != nil {
 		return err
@@ -356,7 +357,7 @@ func (a *app) deleteAudienceCommand() *cobra.Command {
 }
 
 // printListed prints customers of a list.
-func (a *app) printListed(ctx context.Context, c *client, q customerQuery, list []*footfallv1.ListedCustomer) error {
+func (a *app) printListed(ctx context.Context, c *client.Client, q customerQuery, list []*footfallv1.ListedCustomer) error {
 	if len(list) == 0 {
 		return nil
 	}

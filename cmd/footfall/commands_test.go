@@ -336,7 +336,7 @@ func TestErrors(t *testing.T) {
 
 func TestNodeNotAvailable(t *testing.T) {
 	for _, node := range []string{"", "shop", "https://shop/"} {
-		require.Equal(t, result{exitUsage, "", "footfall: --node " + strconv.Quote(node) + " is not an address; write HOST:PORT, for example 127.0.0.1:8081 (see 'footfall shards --help')\n"},
+		require.Equal(t, result{exitUsage, "", "footfall: --node: " + strconv.Quote(node) + " is not an address; write HOST:PORT, for example 127.0.0.1:8081 (see 'footfall shards --help')\n"},
 			footfall(t, "", "shards", "--node", node))
 	}
 	r := footfall(t, "", "shards", "--node", "127.0.0.1:1")

@@ -17,6 +17,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/actors/audiences/expression"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -79,7 +80,7 @@ func missingShards(missing []uint32) error {
 }
 
 // listCustomers prints some customers as a table.
-func (a *app) listCustomers(ctx context.Context, c *client, q *customerQuery) error {
+func (a *app) listCustomers(ctx context.Context, c *client.Client, q *customerQuery) error {
 	r := q.request()
 	r.Limit, r.Count = uint32(min(cmp.Or(q.limit, 20), customersPage)), true
 	list, err := c.ListCustomers(ctx, r)
@@ -161,7 +162,7 @@ func variable(c *footfallv1.ListedCustomer, name string) string {
 }
 
 // exportCustomers writes all customers to a file. The file gets its name once it is complete.
-func (a *app) exportCustomers(ctx context.Context, c *client, q *customerQuery) (err error) {
+func (a *app) exportCustomers(ctx context.Context, c *client.Client, q *customerQuery) (err error) {
 	var format func(io.Writer, []string) customerWriter
 	switch filepath.Ext(q.out) {
 	case ".csv":
@@ -209,7 +210,7 @@ func (a *app) exportCustomers(ctx context.Context, c *client, q *customerQuery) 
 }
 
 // each calls do with every customer in order, and progress with the number of those that were read.
-func (q *customerQuery) each(ctx context.Context, c *client, do func(*footfallv1.ListedCustomer) error, progress func(int)) (missing []uint32, err error) {
+func (q *customerQuery) each(ctx context.Context, c *client.Client, do func(*footfallv1.ListedCustomer) error, progress func(int)) (missing []uint32, err error) {
 	r := q.request()
 	// A node would read all customers for each page of a long sorted list.
 	sorts := q.order != "" && (q.limit == 0 || q.limit > customersPage)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"footfall/client"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -111,7 +112,7 @@ func (a *app) readEvents(name string) ([]*footfallv1.Event, error) {
 }
 
 // editDeadLetter returns the event of a dead letter with the corrections applied.
-func editDeadLetter(ctx context.Context, c *client, id string, edits []edit) ([]*footfallv1.Event, error) {
+func editDeadLetter(ctx context.Context, c *client.Client, id string, edits []edit) ([]*footfallv1.Event, error) {
 	letter, err := c.GetDeadLetter(ctx, &footfallv1.GetDeadLetterRequest{Id: id})
 	if err != nil {
 		return nil, deadLetterError(id, err)

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"footfall/client"
 	"footfall/behavior"
 	"footfall/deploy/local"
 	"footfall/internal/datasets"
@@ -99,7 +100,7 @@ type demo struct {
 
 	http, grpc string
 	node       *local.Process
-	client     *client
+	client     *client.Client
 	data       *datasets.Dataset
 	// orders is the import of the user's own files; nil for the demonstration data.
 	orders           *importer
@@ -316,7 +317,7 @@ func (d *demo) presentSummary(ctx context.Context) error {
 
 // awaitActive waits until every shard is active.
 func (d *demo) awaitActive(ctx context.Context) error {
-	return replay.Retry(ctx, replay.DefaultRetryTimeout, func(ctx context.Context) error {
+	return client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) error {
 		cluster, err := d.client.GetCluster(ctx, &footfallv1.GetClusterRequest{})
 		if err == nil && (len(cluster.GetMembers()) == 0 || cluster.GetMembers()[0].GetState() != "active") {
 			return status.Error(codes.Unavailable, "the node is starting")
@@ -378,7 +379,7 @@ func (d *demo) firstAnswer(ctx context.Context) error {
 		id = ev.GetCustomerId()
 		break
 	}
-	err := replay.Retry(ctx, replay.DefaultRetryTimeout, func(ctx context.Context) error {
+	err := client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) error {
 		_, err := d.client.GetCustomer(ctx, &footfallv1.GetCustomerRequest{CustomerId: id})
 		if status.Code(err) == codes.NotFound { // its first event is in the log, but not applied yet
 			return status.Error(codes.Unavailable, err.Error())
@@ -431,12 +432,12 @@ func (d *demo) captureScores(ctx context.Context) error {
 }
 
 // getCustomers returns those of the customers that exist, in batches.
-func getCustomers(ctx context.Context, c *client, ids []string) ([]*footfallv1.Customer, error) {
+func getCustomers(ctx context.Context, c *client.Client, ids []string) ([]*footfallv1.Customer, error) {
 	const most = 1_000
 	var all []*footfallv1.Customer
 	for len(ids) > 0 {
 		n := min(len(ids), most)
-		err := replay.Retry(ctx, replay.DefaultRetryTimeout, func(ctx context.Context) error {
+		err := client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) error {
 			batch, err := c.BatchGetCustomers(ctx, &footfallv1.BatchGetCustomersRequest{CustomerIds: ids[:n]})
 			if err == nil {
 				all = append(all, batch.GetCustomers()...)

@@ -13,9 +13,9 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
+	"footfall/client"
 	"footfall/behavior"
 	"footfall/internal/datasets"
-	"footfall/internal/datasets/replay"
 	"footfall/internal/learning/quality"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -323,7 +323,7 @@ func (d *demo) timeQueries(ctx context.Context, customers []*footfallv1.Customer
 	took := make([]float64, timedQueries)
 	for i := range took {
 		id := customers[i*7919%len(customers)].GetCustomerId() // a prime, so that the sample covers all shards
-		err := replay.Retry(ctx, replay.DefaultRetryTimeout, func(ctx context.Context) error {
+		err := client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) error {
 			began := d.now()
 			_, err := d.client.GetCustomer(ctx, &footfallv1.GetCustomerRequest{CustomerId: id})
 			took[i] = float64(d.now().Sub(began).Nanoseconds()) / 1e6

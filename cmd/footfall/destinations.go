@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/client"
 	"footfall/messages/footfallv1"
 )
 
@@ -30,11 +31,11 @@ each one has got. The key destinations of the nodes' configuration defines them.
 		Args: subcommands(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.listDestinations(cmd.Context()) },
 	}
-	change := func(use, short string, do func(context.Context, *client, string) (*footfallv1.Destination, error)) *cobra.Command {
+	change := func(use, short string, do func(context.Context, *client.Client, string) (*footfallv1.Destination, error)) *cobra.Command {
 		return &cobra.Command{
 			Use: use + " NAME", Short: short, Example: "  footfall destinations " + use + " crm", Args: exactArgs("NAME"),
 			RunE: func(cmd *cobra.Command, args []string) error {
-				return a.changeDestination(cmd.Context(), func(ctx context.Context, c *client) (*footfallv1.Destination, error) { return do(ctx, c, args[0]) })
+				return a.changeDestination(cmd.Context(), func(ctx context.Context, c *client.Client) (*footfallv1.Destination, error) { return do(ctx, c, args[0]) })
 			},
 		}
 	}
@@ -43,10 +44,10 @@ each one has got. The key destinations of the nodes' configuration defines them.
 			Use: "list", Short: "List destinations with state, lag and last error", Example: "  footfall destinations list --output json", Args: exactArgs(),
 			RunE: func(cmd *cobra.Command, _ []string) error { return a.listDestinations(cmd.Context()) },
 		},
-		change("pause", "Stop the calls to a destination; its transitions wait", func(ctx context.Context, c *client, name string) (*footfallv1.Destination, error) {
+		change("pause", "Stop the calls to a destination; its transitions wait", func(ctx context.Context, c *client.Client, name string) (*footfallv1.Destination, error) {
 			return c.PauseDestination(ctx, &footfallv1.PauseDestinationRequest{Name: name})
 		}),
-		change("resume", "End a pause", func(ctx context.Context, c *client, name string) (*footfallv1.Destination, error) {
+		change("resume", "End a pause", func(ctx context.Context, c *client.Client, name string) (*footfallv1.Destination, error) {
 			return c.ResumeDestination(ctx, &footfallv1.ResumeDestinationRequest{Name: name})
 		}),
 		a.replayDestinationCommand(), a.failedCallsCommand(), a.retryCallsCommand(),
@@ -54,7 +55,7 @@ each one has got. The key destinations of the nodes' configuration defines them.
 	return cmd
 }
 
-func (a *app) changeDestination(ctx context.Context, change func(context.Context, *client) (*footfallv1.Destination, error)) error {
+func (a *app) changeDestination(ctx context.Context, change func(context.Context, *client.Client) (*footfallv1.Destination, error)) error {
 	c, err := a.dial()
 	if err != nil {
 		return err
@@ -138,7 +139,7 @@ audiences.retention, which is 7 days by default.`,
 			if err != nil {
 				return err
 			}
-			return a.changeDestination(cmd.Context(), func(ctx context.Context, c *client) (*footfallv1.Destination, error) {
+			return a.changeDestination(cmd.Context(), func(ctx context.Context, c *client.Client) (*footfallv1.Destination, error) {
 				if err := sure.confirmIn(ctx, c, fmt.Sprintf("send all transitions since %s to %s again?", at.Local().Format(time.DateTime), args[0])); err != nil {
 					return nil, err
 				}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/messages/footfallv1"
 )
 
@@ -126,7 +127,7 @@ func (d *drain) String() string {
 }
 
 // forecastDrain records which shards the members own. It returns a warning if the others lack the memory for them.
-func (a *app) forecastDrain(ctx context.Context, c *client, d *drain) (warning string, err error) {
+func (a *app) forecastDrain(ctx context.Context, c *client.Client, d *drain) (warning string, err error) {
 	members, err := c.GetCluster(ctx, &footfallv1.GetClusterRequest{})
 	if err != nil {
 		return "", err
@@ -150,7 +151,7 @@ func (a *app) forecastDrain(ctx context.Context, c *client, d *drain) (warning s
 }
 
 // check counts the shards that are active on other members.
-func (d *drain) check(ctx context.Context, c *client) (handed int, err error) {
+func (d *drain) check(ctx context.Context, c *client.Client) (handed int, err error) {
 	list, err := c.ListShards(ctx, &footfallv1.ListShardsRequest{})
 	for _, s := range list.GetShards() {
 		if slices.Contains(d.shards, s.GetShard()) && !slices.Contains(d.Members, s.GetOwner()) && s.GetState() == "active" {
@@ -161,7 +162,7 @@ func (d *drain) check(ctx context.Context, c *client) (handed int, err error) {
 }
 
 // watchDrain waits until the shards are active on other members.
-func (a *app) watchDrain(ctx context.Context, c *client, d *drain, timeout time.Duration) error {
+func (a *app) watchDrain(ctx context.Context, c *client.Client, d *drain, timeout time.Duration) error {
 	progress := a.newProgress("shards handed over", int64(d.Shards))
 	defer progress.end()
 	handed := 0

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/behavior"
 	"footfall/internal/datasets"
 	"footfall/internal/warehouse"
@@ -164,7 +165,7 @@ func (a *app) features(ctx context.Context, name string, f *featuresFlags) error
 }
 
 // featuresOfNode exports features from the warehouse of a running node.
-func (a *app) featuresOfNode(ctx context.Context, c *client, f *featuresFlags) error {
+func (a *app) featuresOfNode(ctx context.Context, c *client.Client, f *featuresFlags) error {
 	cluster, err := c.GetCluster(ctx, &footfallv1.GetClusterRequest{})
 	if err != nil {
 		return err

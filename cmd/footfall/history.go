@@ -11,6 +11,7 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
+	"footfall/client"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -65,7 +66,7 @@ func describeCart(c *footfallv1.CartChange) string {
 	return strconv.FormatFloat(quantity, 'f', -1, 64) + " × " + c.GetProductId()
 }
 
-func (a *app) history(ctx context.Context, c *client, id string, limit uint32, loc *time.Location) error {
+func (a *app) history(ctx context.Context, c *client.Client, id string, limit uint32, loc *time.Location) error {
 	h, err := c.GetHistory(ctx, &footfallv1.GetHistoryRequest{CustomerId: id, Limit: limit})
 	if err != nil {
 		return err

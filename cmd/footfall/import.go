@@ -17,8 +17,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"footfall/client"
 	"footfall/internal/datasets/orders"
-	"footfall/internal/datasets/replay"
 	"footfall/internal/datasets/tables"
 	"footfall/internal/warehouse/export"
 	"footfall/messages/footfallv1"
@@ -76,7 +76,7 @@ func (o *importOptions) add(cmd *cobra.Command) {
 type importer struct {
 	*app
 	*importOptions
-	client   *client
+	client   *client.Client
 	cluster  *footfallv1.Cluster
 	location *time.Location
 	table    *tables.Table
@@ -147,7 +147,7 @@ func (i *importer) open(ctx context.Context) (err error) {
 
 // readCluster gets the time zone, the currency and the number of shards. A token for ingest alone may not read them.
 func (i *importer) readCluster(ctx context.Context) error {
-	err := replay.Retry(ctx, replay.DefaultRetryTimeout, func(ctx context.Context) (err error) {
+	err := client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) (err error) {
 		i.cluster, err = i.client.GetCluster(ctx, &footfallv1.GetClusterRequest{})
 		return err
 	})
@@ -233,12 +233,15 @@ func (i *importer) publish(ctx context.Context) (*imported, error) {
 	bar := i.newProgress("import", i.history.Total())
 	defer bar.end()
 	refused := map[string]int64{}
-	p := replay.NewPublisher(ctx, replay.Applying{IngestServiceClient: i.client}, replay.PublisherOptions{
+	p, err := i.client.NewPublisher(ctx, client.PublisherOptions{
 		Shards:   int(i.cluster.GetShards()),
-		Rejected: func(r replay.Rejection) { refused[cmp.Or(r.Field, "event")+": "+r.Reason]++ },
-		Result:   func(r replay.Result) { result.Outcomes[r.GetOutcome()]++ },
+		OnRejected: func(r client.Rejection) { refused[cmp.Or(r.Field, "event")+": "+r.Reason]++ },
+		OnResult: func(r client.Result) { result.Outcomes[r.GetOutcome()]++ },
 	})
-	err := func() error {
+	if err != nil {
+		return nil, err
+	}
+	err = func() error {
 		sequence := uint64(0)
 		for ev, err := range i.history.Events(ctx, i.shift) {
 			if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/inference"
 	"footfall/inference/modelstore"
 	"footfall/messages/footfallv1"
@@ -69,7 +70,7 @@ A folder has saved_model.pb and model.yaml, which names the model.`,
 }
 
 // publishModel sends the version in a folder to a node.
-func publishModel(ctx context.Context, c *client, folder string) (p storedVersion, err error) {
+func publishModel(ctx context.Context, c *client.Client, folder string) (p storedVersion, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends an incomplete call
 	stream, err := c.PublishModel(ctx)
@@ -124,7 +125,7 @@ func (a *app) downloadModelCommand() *cobra.Command {
 }
 
 // downloadModel writes a version to a new folder, completely or not at all.
-func downloadModel(ctx context.Context, c *client, r *footfallv1.DownloadModelRequest, out string) (*inference.Contract, error) {
+func downloadModel(ctx context.Context, c *client.Client, r *footfallv1.DownloadModelRequest, out string) (*inference.Contract, error) {
 	if files, err := os.ReadDir(out); err == nil && len(files) > 0 {
 		return nil, usagef("--out %s: the folder has files; name a new one", out)
 	}
@@ -154,7 +155,7 @@ func downloadModel(ctx context.Context, c *client, r *footfallv1.DownloadModelRe
 }
 
 // dialDevices connects to the node of --node, or, if some members run no models, to one that does.
-func (a *app) dialDevices(ctx context.Context) (*client, error) {
+func (a *app) dialDevices(ctx context.Context) (*client.Client, error) {
 	c, err := a.dial()
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/messages/footfallv1"
 )
 
@@ -94,7 +95,7 @@ the version.`
 			if len(args) > 1 {
 				version = args[1]
 			}
-			return a.changeModel(cmd.Context(), func(ctx context.Context, c *client) (*footfallv1.Model, error) {
+			return a.changeModel(cmd.Context(), func(ctx context.Context, c *client.Client) (*footfallv1.Model, error) {
 				if action == "shadow" {
 					return c.ShadowModel(ctx, &footfallv1.ShadowModelRequest{Name: name, Version: version, Share: part, Limits: limits.proto()})
 				}
@@ -118,7 +119,7 @@ func (a *app) promoteCommand() *cobra.Command {
 			if len(args) > 1 {
 				r.Version = args[1]
 			}
-			return a.changeModel(cmd.Context(), func(ctx context.Context, c *client) (*footfallv1.Model, error) { return c.PromoteModel(ctx, r) })
+			return a.changeModel(cmd.Context(), func(ctx context.Context, c *client.Client) (*footfallv1.Model, error) { return c.PromoteModel(ctx, r) })
 		},
 	}
 }
@@ -132,7 +133,7 @@ func (a *app) rollbackCommand() *cobra.Command {
 		Args:    exactArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Name = args[0]
-			return a.changeModel(cmd.Context(), func(ctx context.Context, c *client) (*footfallv1.Model, error) { return c.RollbackModel(ctx, r) })
+			return a.changeModel(cmd.Context(), func(ctx context.Context, c *client.Client) (*footfallv1.Model, error) { return c.RollbackModel(ctx, r) })
 		},
 	}
 	cmd.Flags().StringVar(&r.Reason, "reason", "", "reason, for the history of decisions")
@@ -140,7 +141,7 @@ func (a *app) rollbackCommand() *cobra.Command {
 }
 
 // changeModel changes the rollout of a model and prints the model.
-func (a *app) changeModel(ctx context.Context, change func(context.Context, *client) (*footfallv1.Model, error)) error {
+func (a *app) changeModel(ctx context.Context, change func(context.Context, *client.Client) (*footfallv1.Model, error)) error {
 	c, err := a.dial()
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/internal/learning/retraining"
 	"footfall/messages/footfallv1"
 )
@@ -94,7 +95,7 @@ type modelStep struct {
 }
 
 // historyOf returns the requests, trainings and roll-out decisions of a model in order of time.
-func historyOf(ctx context.Context, c *client, model string) (steps []modelStep, err error) {
+func historyOf(ctx context.Context, c *client.Client, model string) (steps []modelStep, err error) {
 	trainings, err := c.ListTrainings(ctx, &footfallv1.ListTrainingsRequest{})
 	if err != nil {
 		return nil, err
@@ -144,7 +145,7 @@ func historyOf(ctx context.Context, c *client, model string) (steps []modelStep,
 }
 
 // isAnswered reports whether a request has a result already.
-func isAnswered(ctx context.Context, c *client, request string) (bool, error) {
+func isAnswered(ctx context.Context, c *client.Client, request string) (bool, error) {
 	if request == "" {
 		return false, nil
 	}
@@ -153,7 +154,7 @@ func isAnswered(ctx context.Context, c *client, request string) (bool, error) {
 }
 
 // reportTraining reports to the nodes what became of a model.
-func reportTraining(ctx context.Context, c *client, request string, t *trained) error {
+func reportTraining(ctx context.Context, c *client.Client, request string, t *trained) error {
 	r := &footfallv1.TrainingResult{
 		Id: request, Model: t.Model, Version: t.Version, Parent: t.Parent, Reasons: t.Reasons, Evaluation: t.Evaluation, Champion: t.Champion, Data: map[string]string{},
 	}
@@ -165,7 +166,7 @@ func reportTraining(ctx context.Context, c *client, request string, t *trained) 
 }
 
 // printOpenTrainings says which trainings wait, and what to do if there is no worker.
-func (a *app) printOpenTrainings(ctx context.Context, c *client) error {
+func (a *app) printOpenTrainings(ctx context.Context, c *client.Client) error {
 	t, err := c.ListTrainings(ctx, &footfallv1.ListTrainingsRequest{})
 	if err != nil {
 		return nil //nolint:nilerr // an older node, which knows no trainings

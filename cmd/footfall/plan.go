@@ -16,6 +16,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/cluster"
 	"footfall/messages/footfallv1"
 )
@@ -138,7 +139,7 @@ later --compare FILE does it without waiting.`,
 }
 
 // plan computes the forecast from the current members, shards and load.
-func (a *app) plan(ctx context.Context, c *client, members int, with, without []string) (*scalePlan, error) {
+func (a *app) plan(ctx context.Context, c *client.Client, members int, with, without []string) (*scalePlan, error) {
 	now, err := c.GetCluster(ctx, &footfallv1.GetClusterRequest{})
 	if err != nil {
 		return nil, err

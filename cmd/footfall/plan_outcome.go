@@ -12,6 +12,7 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
+	"footfall/client"
 	"footfall/cluster"
 	"footfall/messages/footfallv1"
 )
@@ -37,7 +38,7 @@ type outcomeShare struct {
 }
 
 // comparePlan compares a plan with the cluster. With wait it first waits until the cluster matches the plan.
-func (a *app) comparePlan(ctx context.Context, c *client, p *scalePlan, wait bool, timeout time.Duration) error {
+func (a *app) comparePlan(ctx context.Context, c *client.Client, p *scalePlan, wait bool, timeout time.Duration) error {
 	var (
 		first, last time.Time
 		o           *planOutcome

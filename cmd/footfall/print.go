@@ -13,7 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/internal/api"
+	"footfall/behavior"
+	"footfall/messages"
 )
 
 // printJSON prints v as indented JSON.
@@ -32,7 +33,9 @@ func (a *app) printJSON(v any) error {
 }
 
 // messageJSON encodes a message as the HTTP API does.
-func messageJSON(m proto.Message) (json.RawMessage, error) { return api.Marshaler{}.Marshal(m) }
+func messageJSON(m proto.Message) (json.RawMessage, error) {
+	return messages.Marshaler{FeatureIndex: behavior.FeatureIndex}.Marshal(m)
+}
 
 // newTable creates a table in the style of all commands. A leading ">" in a column name aligns the column
 // to the right.

@@ -11,12 +11,10 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
+	"footfall/client"
 	"footfall/behavior"
 	"footfall/internal/datasets/eventfile"
-	"footfall/internal/datasets/replay"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -86,19 +84,12 @@ func (a *app) publishToNode(ctx context.Context, in io.Reader, producer string, 
 	if err != nil {
 		return err
 	}
-	var cluster *footfallv1.Cluster
-	err = replay.Retry(ctx, replay.DefaultRetryTimeout, func(ctx context.Context) (err error) {
-		cluster, err = c.GetCluster(ctx, &footfallv1.GetClusterRequest{})
-		return err
+	return a.publish(ctx, in, producer, func(o client.PublisherOptions) (*client.Publisher, error) {
+		if !wait {
+			o.OnResult = nil
+		}
+		return c.NewPublisher(ctx, o)
 	})
-	// A token for ingest alone may not query the number of shards. Publishing works without it, only slower.
-	if err != nil && status.Code(err) != codes.PermissionDenied {
-		return err
-	}
-	if wait {
-		return a.publish(ctx, replay.Applying{IngestServiceClient: c}, int(cluster.GetShards()), in, producer)
-	}
-	return a.publish(ctx, c, int(cluster.GetShards()), in, producer)
 }
 
 // isRegular reports whether f can be read twice, unlike a pipe.
@@ -139,24 +130,26 @@ func (p *published) reject(r rejected) {
 	p.Rejected = append(p.Rejected, r)
 }
 
-func (a *app) publish(ctx context.Context, to replay.Ingest, shards int, in io.Reader, producer string) error {
+func (a *app) publish(ctx context.Context, in io.Reader, producer string, newPublisher func(client.PublisherOptions) (*client.Publisher, error)) error {
 	result := published{Rejected: []rejected{}}
-	var refused []replay.Rejection // by the node; complete after p.Close
-	var others []replay.Result     // the same
+	var refused []client.Rejection // by the node; complete after p.Close
+	var others []client.Result     // the same
 	outcomes := map[string]int{}
-	p := replay.NewPublisher(ctx, to, replay.PublisherOptions{
-		Shards:   shards,
-		Rejected: func(r replay.Rejection) { refused = append(refused, r) },
-		Result: func(r replay.Result) {
+	p, err := newPublisher(client.PublisherOptions{
+		OnRejected: func(r client.Rejection) { refused = append(refused, r) },
+		OnResult: func(r client.Result) {
 			outcomes[r.GetOutcome()]++
 			if r.GetOutcome() != behavior.Applied.String() && len(others) < maxShown {
 				others = append(others, r)
 			}
 		},
 	})
+	if err != nil {
+		return err
+	}
 	var lineOf []int // of each event added to p
 	var row uint64   // counts the valid events
-	err := func() error {
+	err = func() error {
 		for part, err := range eventfile.Rows(eventfile.NotifyIdle(ctx, in, p.Send)) {
 			if err != nil {
 				return err
@@ -191,7 +184,7 @@ func (a *app) publish(ctx context.Context, to replay.Ingest, shards int, in io.R
 		result.Outcomes = outcomes
 	}
 	for _, r := range others {
-		if !slices.ContainsFunc(refused, func(f replay.Rejection) bool { return f.Row == r.Row }) {
+		if !slices.ContainsFunc(refused, func(f client.Rejection) bool { return f.Row == r.Row }) {
 			result.Others = append(result.Others, other{rejected{lineOf[r.Row-1], r.GetEventId(), r.GetField(), r.GetReason()}, r.GetOutcome()})
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"footfall/internal/datasets/eventfile"
+	"footfall/client"
 	"footfall/internal/rabbitmq"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -55,10 +56,13 @@ func (a *app) publishToBroker(ctx context.Context, f *brokerFlags, in io.Reader,
 		return err
 	}
 	defer func() { err = errors.Join(err, b.Close()) }()
-	return a.publish(ctx, b, max(b.shards, 1), in, producer)
+	return a.publish(ctx, in, producer, func(o client.PublisherOptions) (*client.Publisher, error) {
+		o.Shards = b.shards
+		return client.NewPublisher(ctx, b, o), nil
+	})
 }
 
-// brokerIngest implements replay.Ingest on a broker. It validates events as a node does,
+// brokerIngest implements client.Ingest on a broker. It validates events as a node does,
 // except for rules that need the node's settings: an event with another currency, or too far in the future,
 // later becomes a dead letter.
 type brokerIngest struct {
@@ -172,7 +176,7 @@ func (b *brokerIngest) Publish(ctx context.Context, batch *footfallv1.EventBatch
 	return answer, nil
 }
 
-// grpcError converts an error to the gRPC status that a node would return, so that replay.Retry knows whether to
+// grpcError converts an error to the gRPC status that a node would return, so that client.Retry knows whether to
 // try again.
 func grpcError(err error) error {
 	var returned *rabbitmq.ReturnedError

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/behavior"
 	"footfall/internal/datasets"
 	"footfall/internal/datasets/replay"
@@ -204,7 +205,7 @@ func resumeHint(data *datasets.Dataset) string {
 }
 
 // replayInto replays a data set and reports the progress.
-func (a *app) replayInto(ctx context.Context, c *client, data *datasets.Dataset, o replay.Options) (*replay.Report, error) {
+func (a *app) replayInto(ctx context.Context, c *client.Client, data *datasets.Dataset, o replay.Options) (*replay.Report, error) {
 	p := a.newProgress("replay", data.Total)
 	defer p.end()
 	o.Progress = func(at replay.Progress) { p.update(int64(at.Rows), behavior.FormatDate(at.Day)) }
@@ -229,9 +230,9 @@ func (a *app) printReplayed(r *replayed) error {
 }
 
 // countRepeated returns how many repeated events the shards have recognised so far.
-func countRepeated(ctx context.Context, c *client) (n uint64, err error) {
+func countRepeated(ctx context.Context, c *client.Client) (n uint64, err error) {
 	var list *footfallv1.ListShardsResponse
-	err = replay.Retry(ctx, replay.DefaultRetryTimeout, func(ctx context.Context) (err error) {
+	err = client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) (err error) {
 		list, err = c.ListShards(ctx, &footfallv1.ListShardsRequest{})
 		return err
 	})
@@ -243,8 +244,8 @@ func countRepeated(ctx context.Context, c *client) (n uint64, err error) {
 
 // waitIdle waits until the shards have applied all events in the log and, with scored, until the models have scored
 // the changed customers.
-func (a *app) waitIdle(ctx context.Context, c *client, scored bool) error {
-	return replay.Retry(ctx, 2*replay.DefaultRetryTimeout, func(ctx context.Context) error {
+func (a *app) waitIdle(ctx context.Context, c *client.Client, scored bool) error {
+	return client.Retry(ctx, 2*client.DefaultRetryTimeout, func(ctx context.Context) error {
 		_, err := c.WaitIdle(ctx, &footfallv1.WaitIdleRequest{Scored: scored})
 		return err
 	})

@@ -21,7 +21,7 @@ func TestTokensAreNotSentUnencrypted(t *testing.T) {
 	}{
 		{[]string{"--node", "192.0.2.1:8081"}, "refusing to send a token unencrypted to 192.0.2.1:8081; use https://192.0.2.1:8081"},
 		{[]string{"--node", "http://shop.example:8081"}, "refusing to send a token unencrypted to shop.example:8081"},
-		{[]string{"--node", "http://127.0.0.1:1", "--ca", "ca.pem"}, "--ca needs https://"},
+		{[]string{"--node", "http://127.0.0.1:1", "--ca", "ca.pem"}, "--ca: a CA needs https://"},
 		{[]string{"--node", "https://127.0.0.1:1", "--ca", "none.pem"}, "--ca: open none.pem: no such file"},
 		{[]string{"--node", "127.0.0.1:1", "--token", "@none"}, "--token: open none: no such file"},
 	} {

@@ -9,6 +9,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/messages/footfallv1"
 )
 
@@ -80,7 +81,7 @@ func (a *app) printOutages(shards int, outages []*footfallv1.Outage, unsharded *
 const normalWait = time.Second
 
 // hotCustomers lists the customers with the most events.
-func (a *app) hotCustomers(ctx context.Context, c *client, limit uint32) error {
+func (a *app) hotCustomers(ctx context.Context, c *client.Client, limit uint32) error {
 	if limit == 0 {
 		return usagef("--limit must be 1 or more")
 	}

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"footfall/internal/datasets/replay"
+	"footfall/client"
 	"footfall/messages/footfallv1"
 )
 
@@ -43,11 +43,11 @@ const (
 )
 
 // shopSummary asks a node who is about to leave. It returns nil if the token may not ask, or if the shop has removed the audience.
-func (a *app) shopSummary(ctx context.Context, c *client) (*shopSummary, error) {
+func (a *app) shopSummary(ctx context.Context, c *client.Client) (*shopSummary, error) {
 	var list *footfallv1.ListCustomersResponse
 	err := a.waitIdle(ctx, c, true) // until the shards have decided about all customers
 	if err == nil {
-		err = replay.Retry(ctx, replay.DefaultRetryTimeout, func(ctx context.Context) (err error) {
+		err = client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) (err error) {
 			list, err = c.ListCustomers(ctx, &footfallv1.ListCustomersRequest{
 				Where: whereLeaving + " && " + withValues, Order: atStake, Limit: maxLeaving, Count: true,
 			})

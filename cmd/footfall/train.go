@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/messages/footfallv1"
 )
 
@@ -87,7 +88,7 @@ func (a *app) train(ctx context.Context, models []string, f *trainFlags) (err er
 
 	out, champions := f.out, f.out
 	parents := map[string]string{}
-	var node *client
+	var node *client.Client
 	if out == "" {
 		out, champions = filepath.Join(dir, "models"), filepath.Join(dir, "champions")
 		if node, err = a.dialDevices(ctx); err != nil {
@@ -184,7 +185,7 @@ func (a *app) printTrained(all []*trained) error {
 }
 
 // champions downloads the serving versions of models, of all if there are no names, to dir/<name>/<version>. It returns the versions.
-func (a *app) champions(ctx context.Context, c *client, names []string, dir string) (map[string]string, error) {
+func (a *app) champions(ctx context.Context, c *client.Client, names []string, dir string) (map[string]string, error) {
 	list, err := c.ListModels(ctx, &footfallv1.ListModelsRequest{})
 	if err != nil {
 		return nil, err

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"footfall/client"
 )
 
 // NodeOptions configure a node of Footfall.
@@ -33,17 +35,17 @@ type NodeOptions struct {
 	// Started, if not nil, is called with the ID of each new process, before that process connects
 	// to anything.
 	Started func(pid int)
-	// Dial are the options of the node's [Client]; by default it connects without TLS.
+	// Dial are the options of the node's client; by default it connects without TLS.
 	Dial []grpc.DialOption
 }
 
 // Node is a node of Footfall: a child process with a configuration file, at addresses that stay the
 // same over restarts.
 //
-// The embedded [Client] calls the node, also after a restart. Methods may be called by several
+// The embedded client calls the node, also after a restart. Methods may be called by several
 // goroutines; Settings may change only while none of them starts the node.
 type Node struct {
-	*Client
+	*client.Client
 	Name string
 	// HTTP, GRPC and Gossip are the addresses that the node listens on.
 	HTTP, GRPC, Gossip string
@@ -169,7 +171,7 @@ func (n *Node) Start(ctx context.Context) error {
 	defer cancel()
 	ctx, stop := p.Watch(ctx)
 	defer stop(nil)
-	if err := n.connect(ctx); err != nil {
+	if err := awaitConnection(ctx, n.Conn); err != nil {
 		return errors.Join(err, p.Kill())
 	}
 	n.process, n.running = p, true

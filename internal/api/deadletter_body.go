@@ -105,7 +105,7 @@ func deadLetterJSON(l *footfallv1.DeadLetter) (string, error) {
 		case ev.FieldError != nil:
 			return "", errors.New("the body " + ev.FieldError.Reason)
 		default:
-			lines.Write(appendMessage(lines.AvailableBuffer(), ev.Event.ProtoReflect(), true))
+			lines.Write(marshaler.Append(lines.AvailableBuffer(), ev.Event))
 		}
 		lines.WriteByte('\n')
 	}

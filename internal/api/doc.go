@@ -13,5 +13,5 @@
 //  3. Services return typed errors. statusOf maps each to a gRPC code, writeError to an HTTP
 //     response.
 //
-// [Marshaler] writes JSON: snake_case names, numbers as numbers, lists always present.
+// [messages.Marshaler] writes JSON: snake_case names, numbers as numbers, lists always present.
 package api

@@ -94,7 +94,7 @@ func waitsForResults(r *http.Request) (bool, *messages.FieldError) {
 }
 
 func writePublishResponse(w http.ResponseWriter, response *footfallv1.PublishResponse) {
-	body := appendMessage(nil, response.ProtoReflect(), false)
+	body := marshaler.Append(nil, response)
 	if without, ok := bytes.CutSuffix(body, []byte(`,"results":[]}`)); ok {
 		body = append(without, '}') // the client does not wait for results
 	}
@@ -109,10 +109,10 @@ func writePublishResponse(w http.ResponseWriter, response *footfallv1.PublishRes
 		}
 		// The response has the list and, like every other response but 2xx, an error.
 		body = append(body[:len(body)-1], `,"error":{"code":"`+codeWord(codes.InvalidArgument)+`","message":`...)
-		body = appendString(body, message)
+		body = messages.AppendJSONString(body, message)
 		if f.Field != "" {
 			body = append(body, `,"field":`...)
-			body = appendString(body, f.Field)
+			body = messages.AppendJSONString(body, f.Field)
 		}
 		body = append(body, "}}"...)
 	}

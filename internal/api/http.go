@@ -31,8 +31,8 @@ import (
 // newGateway returns the REST endpoints, which are generated from the gRPC services.
 func newGateway(conn *inProcess) (*runtime.ServeMux, error) {
 	mux := runtime.NewServeMux(
-		runtime.WithMarshalerOption(runtime.MIMEWildcard, Marshaler{}),
-		runtime.WithMarshalerOption(typeCSV, reportCSV{}),
+		runtime.WithMarshalerOption(runtime.MIMEWildcard, marshaler),
+		runtime.WithMarshalerOption(typeCSV, reportCSV{marshaler}),
 		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, _ *http.Request, err error) {
 			writeError(w, statusOf(err))
 		}),
@@ -150,7 +150,7 @@ func knownParameters(fields protoreflect.FieldDescriptors, filter *utilities.Dou
 
 func describeType(fd protoreflect.FieldDescriptor) string {
 	switch {
-	case fd.Kind() == protoreflect.MessageKind && fd.Message().FullName() == timeName:
+	case fd.Kind() == protoreflect.MessageKind && fd.Message().FullName() == "google.protobuf.Timestamp":
 		return `a time such as "2017-01-01T11:53:26Z"`
 	case fd.Kind() == protoreflect.Uint32Kind || fd.Kind() == protoreflect.Uint64Kind:
 		return "a whole number, 0 or more"

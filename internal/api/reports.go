@@ -192,7 +192,7 @@ const (
 )
 
 // reportCSV answers with a report as CSV, and with everything else as JSON.
-type reportCSV struct{ Marshaler }
+type reportCSV struct{ messages.Marshaler }
 
 // ContentType implements runtime.Marshaler.
 func (m reportCSV) ContentType(v any) string {

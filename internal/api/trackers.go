@@ -222,7 +222,7 @@ func (g *Ingest) keepRefused(ctx context.Context, path string, events []messages
 		}
 		refused := &footfallv1.RefusedEvent{CustomerId: clip(ev.CustomerID), EventId: clip(ev.EventID), Field: ev.FieldError.Field, Reason: ev.FieldError.Reason}
 		if ev.Event != nil {
-			refused.Body = appendMessage(nil, ev.Event.ProtoReflect(), true)
+			refused.Body = marshaler.Append(nil, ev.Event)
 		}
 		if ev.Event == nil || len(refused.Body) > maxRefusedBody {
 			// With the first line it is no JSON, so a replay cannot publish what an attacker has sent.

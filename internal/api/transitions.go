@@ -357,7 +357,7 @@ func (s *Audiences) serveTransitions(i *interceptor, w http.ResponseWriter, r *h
 			if i == len(found)-1 {
 				b = append(append(append(b, "id: "...), position...), '\n')
 			}
-			b = append(appendMessage(append(b, "data: "...), t.ProtoReflect(), false), "\n\n"...)
+			b = append(marshaler.Append(append(b, "data: "...), t), "\n\n"...)
 		}
 		if len(found) == 0 { // an event without data only sets the position
 			b = append(append(append(b, ":\nid: "...), position...), "\n\n"...)

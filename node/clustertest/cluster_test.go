@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/client"
 	"footfall/deploy/local"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -96,7 +97,7 @@ func awaitBalance(t *testing.T, members ...*member) (owners []string) {
 		for _, m := range members {
 			before := owners
 			var err error
-			if owners, err = m.Owners(ctx, len(members)); err != nil {
+			if owners, err = local.Owners(ctx, m.Client, len(members)); err != nil {
 				return fmt.Errorf("%s: %w", m.Name, err)
 			}
 			if !slices.Equal(before, owners) || !settled(t, m.HTTP) {
@@ -193,7 +194,7 @@ func (c *cluster) behindBalancer(t *testing.T, l *load, nodes ...*member) {
 	require.NoError(t, b.Await(ctx))
 	conn, err := grpc.NewClient("passthrough:///balancer", grpc.WithContextDialer(b.DialGRPC), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDisableRetry())
 	require.NoError(t, err)
-	l.also(c, &member{Node: &local.Node{Name: "behind the balancer", Client: local.NewClient(conn)}})
+	l.also(c, &member{Node: &local.Node{Name: "behind the balancer", Client: client.New(conn)}})
 	for i := range 8 {
 		l.done.Go(func() {
 			client := &local.HTTPClient{Balancer: b}

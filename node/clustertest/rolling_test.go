@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/resolver/manual"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"footfall/client"
 	"footfall/deploy/local"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -35,7 +36,7 @@ func balancedClient(t *testing.T, nodes ...*member) *member {
 		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig":[{"round_robin":{}}],"healthCheckConfig":{"serviceName":""}}`))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, conn.Close()) })
-	return &member{Node: &local.Node{Name: "load balancer", Client: local.NewClient(conn)}}
+	return &member{Node: &local.Node{Name: "load balancer", Client: client.New(conn)}}
 }
 
 // epochs returns the epoch of each shard: it grows by one with each new owner.

@@ -14,11 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/deploy/local"
+	"footfall/client"
 	"footfall/internal/delivery"
 	"footfall/messages/footfallv1"
 	"footfall/node/config"
@@ -56,23 +54,22 @@ func (s *Suite) delivery(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, end()) }()
-	conn, err := grpc.NewClient(n.GRPCAddr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	c, err := client.Dial(n.GRPCAddr(), client.Options{})
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	client := local.NewClient(conn)
-	load := &load{client: client, customers: s.size(100_000)}
+	defer c.Conn.Close()
+	load := &load{client: c, customers: s.size(100_000)}
 	if err := load.make(s.size(400_000)); err != nil {
 		return err
 	}
-	if err := client.AwaitReady(ctx); err != nil {
+	if err := c.AwaitReady(ctx); err != nil {
 		return err
 	}
 	if err := load.once(ctx); err != nil {
 		return err
 	}
-	if _, err := client.WaitIdle(ctx, &footfallv1.WaitIdleRequest{}); err != nil {
+	if _, err := c.WaitIdle(ctx, &footfallv1.WaitIdleRequest{}); err != nil {
 		return err
 	}
 	during, cancel := context.WithCancel(ctx)
@@ -83,7 +80,7 @@ func (s *Suite) delivery(ctx context.Context) (err error) {
 		rate, err = load.run(during, deliveryRate, time.Hour)
 		loaded <- err
 	}()
-	took, err := r.measure(ctx, client, s.size(4000))
+	took, err := r.measure(ctx, c, s.size(4000))
 	cancel()
 	if err := errors.Join(err, <-loaded); err != nil {
 		return err

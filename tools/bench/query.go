@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"footfall/deploy/local"
+	"footfall/client"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/node"
@@ -45,7 +45,7 @@ func (s *Suite) query(ctx context.Context) (err error) {
 	if err := load.make(s.size(400_000)); err != nil {
 		return err
 	}
-	if err := local.NewClient(conn).AwaitReady(ctx); err != nil {
+	if err := client.New(conn).AwaitReady(ctx); err != nil {
 		return err
 	}
 	if err := load.once(ctx); err != nil {
@@ -80,7 +80,7 @@ func (s *Suite) query(ctx context.Context) (err error) {
 // also waits for sleeping threads.
 func measureQueries(ctx context.Context, conn *grpc.ClientConn, known []string, n int) (queries, empties []time.Duration, err error) {
 	rnd := rand.New(rand.NewPCG(2, 2))
-	client, health := footfallv1.NewCustomerServiceClient(conn), healthpb.NewHealthClient(conn)
+	customers, health := footfallv1.NewCustomerServiceClient(conn), healthpb.NewHealthClient(conn)
 	pace := time.NewTicker(time.Millisecond)
 	defer pace.Stop()
 	for i := range 2 * n {
@@ -89,7 +89,7 @@ func measureQueries(ctx context.Context, conn *grpc.ClientConn, known []string, 
 		}
 		began := time.Now()
 		if query := (i+i/2)%2 == 0; query {
-			_, err = client.GetCustomer(ctx, &footfallv1.GetCustomerRequest{CustomerId: known[rnd.IntN(len(known))]})
+			_, err = customers.GetCustomer(ctx, &footfallv1.GetCustomerRequest{CustomerId: known[rnd.IntN(len(known))]})
 			queries = append(queries, time.Since(began))
 		} else {
 			_, err = health.Check(ctx, &healthpb.HealthCheckRequest{})

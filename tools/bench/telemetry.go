@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"footfall/client"
 	"footfall/actors"
-	"footfall/deploy/local"
 	"footfall/messages/footfallv1"
 )
 
@@ -96,7 +96,7 @@ func (s *Suite) scrape(ctx context.Context) (err error) {
 	if err := load.make(s.size(20_000)); err != nil {
 		return err
 	}
-	if err := local.NewClient(conn).AwaitReady(ctx); err != nil {
+	if err := client.New(conn).AwaitReady(ctx); err != nil {
 		return err
 	}
 	if err := load.once(ctx); err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/grpc"
 
+	footfall "footfall/client"
 	"footfall/deploy/local"
 )
 
@@ -224,7 +225,7 @@ func (c client) load(ctx context.Context, out io.Writer) error {
 			return err
 		}
 	}
-	var nodes []*local.Client
+	var nodes []*footfall.Client
 	for _, address := range found.Addresses {
 		n, err := local.Dial(address, options...)
 		if err != nil {

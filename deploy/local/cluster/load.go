@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	footfall "footfall/client"
 	"footfall/deploy/local"
 	"footfall/messages/footfallv1"
 )
@@ -39,7 +40,7 @@ const (
 // stays with a node until a call fails, and then repeats the call on the next node.
 type load struct {
 	out             io.Writer
-	nodes           []*local.Client
+	nodes           []*footfall.Client
 	run             string
 	orders, queries *calls
 
@@ -64,7 +65,7 @@ type calls struct {
 	waiting          bool
 }
 
-func newLoad(out io.Writer, nodes []*local.Client) *load {
+func newLoad(out io.Writer, nodes []*footfall.Client) *load {
 	return &load{
 		out: out, nodes: nodes, run: strconv.FormatUint(rand.Uint64()>>32, 36), confirmed: map[string]int{},
 		orders:  &calls{name: "orders", again: "accepted", begun: map[int]time.Time{}},
@@ -119,7 +120,7 @@ func (l *load) sendOrders(ctx, finish context.Context, client int) {
 			EventId: id, CustomerId: customer, Time: timestamppb.New(first.AddDate(0, 0, n%ordersPerCustomer)),
 			Kind: &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{BasketId: id, Lines: []*footfallv1.Line{{Amount: "1.00"}}}},
 		}}}
-		ok := l.orders.try(finish, client, &node, l.nodes, func(ctx context.Context, to *local.Client) error {
+		ok := l.orders.try(finish, client, &node, l.nodes, func(ctx context.Context, to *footfall.Client) error {
 			r, err := to.Publish(ctx, order)
 			if err == nil && r.GetAccepted() != 1 {
 				err = fmt.Errorf("rejected: %v", r.GetRejected())
@@ -149,7 +150,7 @@ func (l *load) ask(ctx context.Context, client int) {
 		}
 		about := l.newest[rand.IntN(len(l.newest))]
 		l.mu.Unlock()
-		l.queries.try(ctx, client, &node, l.nodes, func(ctx context.Context, to *local.Client) error {
+		l.queries.try(ctx, client, &node, l.nodes, func(ctx context.Context, to *footfall.Client) error {
 			_, err := to.GetCustomer(ctx, &footfallv1.GetCustomerRequest{CustomerId: about.customer, WaitFor: about.order})
 			return err
 		})
@@ -158,7 +159,7 @@ func (l *load) ask(ctx context.Context, client int) {
 
 // try repeats a call on one node after the other until it succeeds, and reports whether it has
 // before ctx ended.
-func (c *calls) try(ctx context.Context, client int, node *int, nodes []*local.Client, call func(context.Context, *local.Client) error) bool {
+func (c *calls) try(ctx context.Context, client int, node *int, nodes []*footfall.Client, call func(context.Context, *footfall.Client) error) bool {
 	began := time.Now()
 	c.mu.Lock()
 	c.begun[client] = began
@@ -244,7 +245,7 @@ func (l *load) compare(ctx context.Context) error {
 	for ids := range slices.Chunk(slices.Collect(maps.Keys(l.confirmed)), batch) {
 		var answer *footfallv1.BatchGetCustomersResponse
 		node := 0
-		if !l.queries.try(ctx, 0, &node, l.nodes, func(ctx context.Context, to *local.Client) (err error) {
+		if !l.queries.try(ctx, 0, &node, l.nodes, func(ctx context.Context, to *footfall.Client) (err error) {
 			answer, err = to.BatchGetCustomers(ctx, &footfallv1.BatchGetCustomersRequest{CustomerIds: ids})
 			return err
 		}) {

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"time"
 
+	"footfall/client"
 	"footfall/behavior"
 	"footfall/messages/footfallv1"
 )
@@ -22,7 +23,7 @@ type History struct {
 
 // Node is the part of the gRPC API that Run needs.
 type Node interface {
-	Ingest
+	client.Ingest
 	footfallv1.AdminServiceClient
 }
 
@@ -34,7 +35,7 @@ type Options struct {
 	Until int32
 	// ClockAfter is the clock mode to set after the replay; unspecified does not change it.
 	ClockAfter footfallv1.ClockMode
-	// RetryTimeout is how long the node may be unavailable; 0 means DefaultRetryTimeout.
+	// RetryTimeout is how long the node may be unavailable; 0 means client.DefaultRetryTimeout.
 	RetryTimeout time.Duration
 
 	// Progress receives the progress every few hundred events, in the goroutine of Run.
@@ -48,12 +49,12 @@ type Progress struct {
 	// Rows counts the events so far, and Day is the day of the last one.
 	Rows uint64
 	Day  int32
-	Counts
+	client.Counts
 }
 
 // Report is the result of a replay. Run returns it with an error, too.
 type Report struct {
-	Counts
+	client.Counts
 	// First and Last are the first and last day replayed, days since 1970-01-01.
 	First, Last int32
 	// DaysEnded counts the days that this replay has ended on the node.
@@ -64,7 +65,7 @@ type Report struct {
 	// Reasons counts the rejected events by field and reason; beyond maxReasons they count as "other". FirstRejected is
 	// the rejected event with the lowest row.
 	Reasons       map[string]uint64
-	FirstRejected *Rejection
+	FirstRejected *client.Rejection
 }
 
 // maxReasons bounds Report.Reasons.
@@ -77,7 +78,7 @@ const progressEvery = 256
 func Run(ctx context.Context, node Node, h History, o Options) (*Report, error) {
 	r := &run{node: node, history: h, o: o, report: &Report{Reasons: make(map[string]uint64)}}
 	if r.o.RetryTimeout <= 0 {
-		r.o.RetryTimeout = DefaultRetryTimeout
+		r.o.RetryTimeout = client.DefaultRetryTimeout
 	}
 	began := time.Now()
 	err := r.all(ctx)
@@ -94,7 +95,7 @@ type run struct {
 	history   History
 	o         Options
 	report    *Report
-	publisher *Publisher
+	publisher *client.Publisher
 	cal       *behavior.Calendar
 	driven    bool
 	// lastEnded is the last day that has ended on the node; anyEnded is false if none has.
@@ -107,7 +108,7 @@ func (r *run) all(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.publisher = NewPublisher(ctx, r.node, PublisherOptions{Shards: shards, RetryTimeout: r.o.RetryTimeout, Rejected: r.rejected})
+	r.publisher = client.NewPublisher(ctx, r.node, client.PublisherOptions{Shards: shards, RetryTimeout: r.o.RetryTimeout, OnRejected: r.rejected})
 
 	// day is the current day, last the last day to end after all events.
 	var day, last int32
@@ -163,7 +164,7 @@ func (r *run) all(ctx context.Context) error {
 // begin waits for the node and reads its clock, time zone and number of shards.
 func (r *run) begin(ctx context.Context) (shards int, err error) {
 	var cluster *footfallv1.Cluster
-	err = Retry(ctx, r.o.RetryTimeout, func(ctx context.Context) (err error) {
+	err = client.Retry(ctx, r.o.RetryTimeout, func(ctx context.Context) (err error) {
 		cluster, err = r.node.GetCluster(ctx, &footfallv1.GetClusterRequest{})
 		return err
 	})
@@ -217,7 +218,7 @@ func (r *run) endDay(ctx context.Context, day int32) error {
 
 func (r *run) endDayOnNode(ctx context.Context, day int32) error {
 	date := behavior.FormatDate(day)
-	err := Retry(ctx, r.o.RetryTimeout, func(ctx context.Context) error {
+	err := client.Retry(ctx, r.o.RetryTimeout, func(ctx context.Context) error {
 		_, err := r.node.Tick(ctx, &footfallv1.TickRequest{Date: date})
 		return err
 	})
@@ -232,7 +233,7 @@ func (r *run) setClock(ctx context.Context) error {
 	if r.o.ClockAfter == footfallv1.ClockMode_CLOCK_MODE_UNSPECIFIED {
 		return nil
 	}
-	return Retry(ctx, r.o.RetryTimeout, func(ctx context.Context) error {
+	return client.Retry(ctx, r.o.RetryTimeout, func(ctx context.Context) error {
 		_, err := r.node.SetClock(ctx, &footfallv1.SetClockRequest{Mode: r.o.ClockAfter})
 		return err
 	})
@@ -244,7 +245,7 @@ func (r *run) progress(day int32) {
 	}
 }
 
-func (r *run) rejected(x Rejection) {
+func (r *run) rejected(x client.Rejection) {
 	if r.report.FirstRejected == nil || x.Row < r.report.FirstRejected.Row {
 		r.report.FirstRejected = &x
 	}

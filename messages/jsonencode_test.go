@@ -1,8 +1,9 @@
-package api
+package messages
 
 import (
 	"encoding/json"
 	"math"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -10,7 +11,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 	"pgregory.net/rapid"
 
-	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
@@ -39,7 +39,7 @@ func TestEventJSONRoundTrip(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, fault := messages.DecodeJSONEvent(b)
+		again, fault := DecodeJSONEvent(b)
 		if fault != nil {
 			t.Fatalf("%s: %v", b, fault)
 		}
@@ -50,6 +50,7 @@ func TestEventJSONRoundTrip(t *testing.T) {
 }
 
 func TestJSONNumbersAndWords(t *testing.T) {
+	featureIndex := func(name string) int { return slices.Index([]string{"recency_days", "overdue"}, name) }
 	for _, tt := range []struct {
 		m    proto.Message
 		want string
@@ -57,7 +58,7 @@ func TestJSONNumbersAndWords(t *testing.T) {
 		{&footfallv1.Score{Value: math.NaN(), Offset: -1 << 63}, `{"model":"","version":"","value":null,"offset":-9223372036854775808}`},
 		{&footfallv1.Score{Value: 1e-7, Offset: 1}, `{"model":"","version":"","value":1e-07,"offset":1}`},
 		{&footfallv1.Score{Value: 1e21}, `{"model":"","version":"","value":1e+21,"offset":0}`},
-		{&footfallv1.Score{Value: shortFloat(0.1)}, `{"model":"","version":"","value":0.1,"offset":0}`},
+		{&footfallv1.Score{Value: 0.1}, `{"model":"","version":"","value":0.1,"offset":0}`},
 		{&footfallv1.SetClockRequest{Mode: footfallv1.ClockMode_CLOCK_MODE_DRIVEN}, `{"mode":"driven"}`},
 		{&footfallv1.SetClockRequest{}, `{"mode":"unspecified"}`},
 		{&footfallv1.SetClockRequest{Mode: 17}, `{"mode":"17"}`},
@@ -68,7 +69,7 @@ func TestJSONNumbersAndWords(t *testing.T) {
 		{&footfallv1.Event{Kind: &footfallv1.Event_CartAdd{CartAdd: &footfallv1.CartChange{Quantity: 100}}}, `{"cart_add":{"quantity":100}}`},
 		{&footfallv1.HistoryEntry{Event: &footfallv1.Event{EventId: "e", Kind: &footfallv1.Event_Erase{Erase: &footfallv1.Erase{}}}}, `{"offset":0,"index":0,"event":{"event_id":"e","erase":{}},"outcome":"","reason":""}`},
 	} {
-		got, err := Marshaler{}.Marshal(tt.m)
+		got, err := Marshaler{FeatureIndex: featureIndex}.Marshal(tt.m)
 		require.NoError(t, err)
 		require.Equal(t, tt.want+"\n", string(got))
 		require.True(t, json.Valid(got))
@@ -81,8 +82,8 @@ func FuzzUnmarshal(f *testing.F) {
 	f.Add([]byte(`{"mode":["wall"]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		m := new(footfallv1.SetClockRequest)
-		if err := unmarshal(body, m); err != nil {
-			var fault *messages.FieldError
+		if err := unmarshalBody(body, m); err != nil {
+			var fault *FieldError
 			require.ErrorAs(t, err, &fault)
 			return
 		}

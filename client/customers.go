@@ -1,0 +1,63 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"footfall/messages/footfallv1"
+)
+
+// Customer returns the current profile of a customer, and retries while the customer's shard is
+// unavailable. An unknown ID is an error with the code NotFound. GetCustomer has more options, such
+// as waiting for an event.
+func (c *Client) Customer(ctx context.Context, id string) (customer *footfallv1.Customer, err error) {
+	err = Retry(ctx, DefaultRetryTimeout, func(ctx context.Context) (err error) {
+		customer, err = c.GetCustomer(ctx, &footfallv1.GetCustomerRequest{CustomerId: id})
+		return err
+	})
+	return customer, err
+}
+
+// IncompleteError reports that a list lacks the customers of shards whose owner did not answer.
+type IncompleteError struct {
+	Shards []uint32
+}
+
+func (e *IncompleteError) Error() string {
+	return fmt.Sprintf("the customers of shards %v are missing, because their owner did not answer; try again", e.Shards)
+}
+
+// Customers iterates over all customers that match a request, and fetches pages as needed. The
+// request's Limit is the page size. An error ends the iteration. If some shards did not answer, the
+// customers of the others come first, and then an [*IncompleteError].
+func (c *Client) Customers(ctx context.Context, request *footfallv1.ListCustomersRequest) iter.Seq2[*footfallv1.ListedCustomer, error] {
+	return func(yield func(*footfallv1.ListedCustomer, error) bool) {
+		next := &footfallv1.ListCustomersRequest{}
+		proto.Merge(next, request)
+		var missing []uint32
+		for {
+			page, err := c.ListCustomers(ctx, next)
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			missing = append(missing, page.GetMissing()...)
+			for _, customer := range page.GetCustomers() {
+				if !yield(customer, nil) {
+					return
+				}
+			}
+			if next.Page = page.GetNextPage(); next.GetPage() == "" {
+				break
+			}
+		}
+		if len(missing) > 0 {
+			slices.Sort(missing)
+			yield(nil, &IncompleteError{slices.Compact(missing)})
+		}
+	}
+}
