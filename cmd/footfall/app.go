@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -123,7 +122,7 @@ func (a *app) errorText(ctx context.Context, err error) string {
 		}
 		return fmt.Sprintf("no node is available at %s (%s); start one with 'footfall node' or choose another with --node", a.node, dialCause(oneLine(s.Message())))
 	case codes.DeadlineExceeded:
-		return fmt.Sprintf("the node at %s did not answer in time; check 'footfall shards' and try again", a.node)
+		return fmt.Sprintf("the node at %s did not answer in time; check 'footfall cluster shards' and try again", a.node)
 	case codes.Unimplemented:
 		return fmt.Sprintf("the node at %s does not support this command (%s); use footfall and footfall-node of the same version", a.node, oneLine(s.Message()))
 	case codes.ResourceExhausted:
@@ -203,17 +202,13 @@ func optionalArg(names ...string) cobra.PositionalArgs {
 	}
 }
 
-// subcommands rejects arguments of a command that only has subcommands: cobra has already matched the
-// known ones. planned lists subcommands that this version does not have yet.
-func subcommands(planned ...string) cobra.PositionalArgs {
+// subcommands rejects the arguments of a command that only has subcommands: cobra has already
+// matched the known ones.
+func subcommands() cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		switch {
-		case len(args) == 0:
-			return nil
-		case slices.Contains(planned, args[0]):
-			return usagef("'%s %s' is not available in this version", cmd.CommandPath(), args[0])
-		default:
+		if len(args) > 0 {
 			return usagef("unknown command '%s %s'", cmd.CommandPath(), args[0])
 		}
+		return nil
 	}
 }

@@ -86,7 +86,7 @@ func (a *app) printIncomplete(evaluating int, missing []uint32) {
 		fmt.Fprintf(a.out, "%s still comparing all customers with a new rule; ask again in a few seconds.\n", isOrAre(evaluating, "shard"))
 	}
 	if len(missing) > 0 {
-		fmt.Fprintf(a.out, "The customers of %s are missing, because the owner did not answer; 'footfall shards' shows the state.\n", plural(len(missing), "shard"))
+		fmt.Fprintf(a.out, "The customers of %s are missing, because the owner did not answer; 'footfall cluster shards' shows the state.\n", plural(len(missing), "shard"))
 	}
 }
 

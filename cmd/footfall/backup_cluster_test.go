@@ -71,7 +71,7 @@ func TestBackupOfCluster(t *testing.T) {
 	require.Contains(t, footfall(t, "", "restore", second, "--config", a).err, "the target already has data")
 
 	d := dataLocation("d", 8)
-	require.Contains(t, must("reshard", "--config", a, "--into-config", d), "8 shards, 40 customers in ")
+	require.Contains(t, must("cluster", "reshard", "--config", a, "--into-config", d), "8 shards, 40 customers in ")
 	addr, _ = clusterNode(t, d)
 	require.Equal(t, "8 shards, 40 customers, 201 events: equal\n", must("verify", "--node", addr))
 }

@@ -86,14 +86,14 @@ func TestBackupRestoreReshard(t *testing.T) {
 	require.Equal(t, copyResult{Shards: 4, Customers: 23, Seconds: sum.Seconds}, sum)
 	continues("restored", 4)
 
-	r = footfall(t, "", "reshard", "--data", old, "--into", filepath.Join(dir, "doubled"))
+	r = footfall(t, "", "cluster", "reshard", "--data", old, "--into", filepath.Join(dir, "doubled"))
 	require.Equal(t, exitOK, r.code, r.err)
 	require.Contains(t, r.out, "verified against the old 4 shards; now set shards: 8 in the configuration")
 	continues("doubled", 8)
 	require.Contains(t, footfall(t, "", "verify", "--data", old).out, "4 shards, 23 customers, ", "the old data is unchanged")
 
 	// Reshard the resharded data again.
-	r = footfall(t, "", "reshard", "--data", filepath.Join(dir, "doubled"), "--into", filepath.Join(dir, "again"))
+	r = footfall(t, "", "cluster", "reshard", "--data", filepath.Join(dir, "doubled"), "--into", filepath.Join(dir, "again"))
 	require.Equal(t, exitOK, r.code, r.err)
 	require.Equal(t, "16 shards, 23 customers, 271 events: equal\n", footfall(t, "", "verify", "--data", filepath.Join(dir, "again")).out)
 }

@@ -33,8 +33,8 @@ yet, the command creates one. Use it if you have no CA of your own. NODE is the 
   DIR/ca-key.pem    none: it signs certificates, so do not copy it to the nodes
 
 Run the command again to renew the certificates; running nodes load the new files within seconds.`,
-		Example: `  footfall certs n1 n2 n3
-  footfall certs --dir /etc/footfall --host n1.shop.example,192.0.2.7 n1`,
+		Example: `  footfall auth certs n1 n2 n3
+  footfall auth certs --dir /etc/footfall --host n1.shop.example,192.0.2.7 n1`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return usagef("NODE is missing")

@@ -13,8 +13,9 @@ import (
 func (a *app) clusterCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "cluster",
-		Short:   "List the members of the cluster and its fixed settings",
-		Example: "  footfall cluster\n  footfall cluster drain n3\n  footfall cluster admit n3",
+		Short:   "List the members and shards of the cluster, scale it and change its rules",
+		Long: "Without a subcommand, list the members of the cluster and its fixed settings.",
+		Example: "  footfall cluster\n  footfall cluster shards\n  footfall cluster plan --members 5\n  footfall cluster drain n3",
 		Args:    subcommands(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.dial()
@@ -31,7 +32,7 @@ func (a *app) clusterCommand() *cobra.Command {
 			return a.printCluster(cluster)
 		},
 	}
-	cmd.AddCommand(a.drainCommand(), a.admitCommand())
+	cmd.AddCommand(a.shardsCommand(), a.planCommand(), a.drainCommand(), a.admitCommand(), a.rulesCommand(), a.reshardCommand())
 	return cmd
 }
 

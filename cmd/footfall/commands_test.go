@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/structpb"
@@ -155,14 +156,14 @@ func exampleReport() *footfallv1.Report {
 func TestOutput(t *testing.T) {
 	addr := serve(t, example())
 	for name, args := range map[string]string{
-		"shards": "shards", "shards-json": "shards -o json",
-		"hot": "shards --hot", "hot-json": "shards --hot --limit 2 -o json",
+		"shards": "cluster shards", "shards-json": "cluster shards -o json",
+		"hot": "cluster shards --hot", "hot-json": "cluster shards --hot --limit 2 -o json",
 		"trackers": "trackers", "trackers-json": "trackers -o json",
 		"models": "models", "models-json": "models -o json",
 		"cluster": "cluster", "cluster-json": "cluster -o json",
 		"deadletters": "deadletters list", "deadletters-json": "deadletters list -o json",
-		"report": "report rfm --where", "report-grid": "report rfm --by cell", "report-csv": "report rfm -o csv", "report-json": "report rfm -o json",
-		"rules": "rules", "rules-json": "rules -o json",
+		"report": "report rfm --show-rules", "report-grid": "report rfm --by cell", "report-csv": "report rfm -o csv", "report-json": "report rfm -o json",
+		"rules": "cluster rules", "rules-json": "cluster rules -o json",
 		"customer": "customer 900", "customer-json": "customer 900 -o json",
 		"history": "customer 900 --history", "history-json": "customer 900 --history -o json",
 		"explain": "customer 900 --explain churn_risk", "explain-json": "customer 900 --explain churn_risk -o json",
@@ -192,7 +193,7 @@ func TestNoTrackers(t *testing.T) {
 }
 
 func TestNoHotCustomers(t *testing.T) {
-	r := footfall(t, "", "shards", "--hot", "--node", serve(t, &fake{hot: &footfallv1.ListHotCustomersResponse{}}))
+	r := footfall(t, "", "cluster", "shards", "--hot", "--node", serve(t, &fake{hot: &footfallv1.ListHotCustomersResponse{}}))
 	require.Equal(t, result{exitOK, "No customer had many events in the last two minutes.\n", ""}, r)
 }
 
@@ -227,7 +228,7 @@ func TestSetRules(t *testing.T) {
 		"--missing-ids=":             {SetMissingIds: true},
 		"--update-timezone":          {UpdateTimezone: true},
 	} {
-		require.Equal(t, exitOK, footfall(t, "", append(strings.Fields("rules "+args), "--node", addr)...).code)
+		require.Equal(t, exitOK, footfall(t, "", append(strings.Fields("cluster rules "+args), "--node", addr)...).code)
 		require.True(t, proto.Equal(want, f.setRules), "%s: %v", args, f.setRules)
 	}
 }
@@ -251,8 +252,8 @@ n1 accepts no events: no connection
 events of publishers that name no shard wait: 1,234 messages, the oldest for 23 s
 
 `
-	for _, command := range []string{"cluster", "shards"} {
-		out := footfall(t, "", command, "--node", addr)
+	for _, command := range []string{"cluster", "cluster shards"} {
+		out := footfall(t, "", append(strings.Fields(command), "--node", addr)...)
 		require.Equal(t, exitOK, out.code, out.err)
 		require.True(t, strings.HasPrefix(out.out, want), out.out)
 	}
@@ -276,7 +277,7 @@ func TestErrors(t *testing.T) {
 		want string
 	}{
 		{"bogus", 2, "footfall: unknown command 'footfall bogus' (see 'footfall --help')\n"},
-		{"drift gone", 2, "footfall: 'footfall drift' is not available in this version (see 'footfall --help')\n"},
+		{"drift", 2, "footfall: unknown command 'footfall drift' (see 'footfall --help')\n"},
 		{"cluster drain", 2, "footfall: MEMBER is missing (see 'footfall cluster drain --help')\n"},
 		{"cluster drain n1", 1, "footfall: there is no member n1: 'footfall cluster' lists the members\n"},
 		{"cluster bogus", 2, "footfall: unknown command 'footfall cluster bogus' (see 'footfall cluster --help')\n"},
@@ -297,15 +298,15 @@ func TestErrors(t *testing.T) {
 		{"deadletters fix 1-2-3 --set lines[=1", 2, "footfall: --set lines[=1: write a number or a name in the brackets, such as lines[0] (see 'footfall deadletters fix --help')\n"},
 		{"deadletters fix 1-2-3 --unset a..b", 2, "footfall: --unset a..b: a field name is missing after the dot (see 'footfall deadletters fix --help')\n"},
 		{"verify --shard x", 2, "footfall: invalid argument \"x\" for \"--shard\" (see 'footfall verify --help')\n"},
-		{"reshard", 2, "footfall: set either --data or --config; set either --into or --into-config (see 'footfall reshard --help')\n"},
-		{"plan", 2, "footfall: set --members, --with or --without (see 'footfall plan --help')\n"},
-		{"plan --members 2 --compare x", 2, "footfall: --compare reads the plan from its file; leave out --members, --with, --without and --save (see 'footfall plan --help')\n"},
-		{"plan --compare no/such", 1, "footfall: open no/such: no such file or directory\n"},
-		{"shards --bogus", 2, "footfall: unknown flag: --bogus (see 'footfall shards --help')\n"},
-		{"shards --limit 3", 2, "footfall: --limit needs --hot (see 'footfall shards --help')\n"},
-		{"shards --hot --limit 0", 2, "footfall: --limit must be 1 or more (see 'footfall shards --help')\n"},
-		{"shards extra", 2, "footfall: unexpected argument \"extra\" (see 'footfall shards --help')\n"},
-		{"shards -o xml", 2, "footfall: --output xml: use table or json (see 'footfall shards --help')\n"},
+		{"cluster reshard", 2, "footfall: set either --data or --config; set either --into or --into-config (see 'footfall cluster reshard --help')\n"},
+		{"cluster plan", 2, "footfall: set --members, --with or --without (see 'footfall cluster plan --help')\n"},
+		{"cluster plan --members 2 --compare x", 2, "footfall: --compare reads the plan from its file; leave out --members, --with, --without and --save (see 'footfall cluster plan --help')\n"},
+		{"cluster plan --compare no/such", 1, "footfall: open no/such: no such file or directory\n"},
+		{"cluster shards --bogus", 2, "footfall: unknown flag: --bogus (see 'footfall cluster shards --help')\n"},
+		{"cluster shards --limit 3", 2, "footfall: --limit needs --hot (see 'footfall cluster shards --help')\n"},
+		{"cluster shards --hot --limit 0", 2, "footfall: --limit must be 1 or more (see 'footfall cluster shards --help')\n"},
+		{"cluster shards extra", 2, "footfall: unexpected argument \"extra\" (see 'footfall cluster shards --help')\n"},
+		{"cluster shards -o xml", 2, "footfall: --output xml: use table or json (see 'footfall cluster shards --help')\n"},
 		{"customer", 2, "footfall: the customer ID is missing (see 'footfall customer --help')\n"},
 		{"customer 1 --at noon", 2, "footfall: --at noon: write a time such as 2017-12-31T18:00:00Z or a date such as 2017-12-31 (see 'footfall customer --help')\n"},
 		{"customer 1 --history --at 2017-01-01", 2, "footfall: --history cannot be combined with --at, --wait-for, --explain or --allow-stale (see 'footfall customer --help')\n"},
@@ -318,7 +319,7 @@ func TestErrors(t *testing.T) {
 		{"replay no/such/file", 1, "footfall: no/such/file is neither a file nor one of completejourney, cdnow, cdnow-sample, synthetic\n"},
 		{"publish no/such/file", 1, "footfall: open no/such/file: no such file or directory\n"},
 		{"verify --data no/such", 1, "footfall: no/such is not the data folder of a node: no/such/log does not exist\n"},
-		{"customer 1 --wait-for never", 1, "footfall: event \"never\" of customer \"1\" was not applied in time; check both IDs, and the lag in 'footfall shards'\n"},
+		{"customer 1 --wait-for never", 1, "footfall: event \"never\" of customer \"1\" was not applied in time; check both IDs, and the lag in 'footfall cluster shards'\n"},
 		{"customer 1 --wait-for e", 1, "footfall: there is no customer \"1\"\n"},
 	} {
 		t.Run(tt.args, func(t *testing.T) {
@@ -336,10 +337,10 @@ func TestErrors(t *testing.T) {
 
 func TestNodeNotAvailable(t *testing.T) {
 	for _, node := range []string{"", "shop", "https://shop/"} {
-		require.Equal(t, result{exitUsage, "", "footfall: --node: " + strconv.Quote(node) + " is not an address; write HOST:PORT, for example 127.0.0.1:8081 (see 'footfall shards --help')\n"},
-			footfall(t, "", "shards", "--node", node))
+		require.Equal(t, result{exitUsage, "", "footfall: --node: " + strconv.Quote(node) + " is not an address; write HOST:PORT, for example 127.0.0.1:8081 (see 'footfall cluster shards --help')\n"},
+			footfall(t, "", "cluster", "shards", "--node", node))
 	}
-	r := footfall(t, "", "shards", "--node", "127.0.0.1:1")
+	r := footfall(t, "", "cluster", "shards", "--node", "127.0.0.1:1")
 	require.Equal(t, exitFailed, r.code)
 	require.Contains(t, r.err, "footfall: no node is available at 127.0.0.1:1 (connection refused); start one with")
 	require.Contains(t, r.err, "); start one with 'footfall node' or choose another with --node\n")
@@ -354,6 +355,7 @@ func TestHelp(t *testing.T) {
 			require.NotEmpty(t, c.Short, c.CommandPath())
 			require.NotEmpty(t, c.Example, c.CommandPath())
 		}
+		c.Flags().VisitAll(func(f *pflag.Flag) { require.NotContains(t, f.Name, "_", c.CommandPath()) })
 		for _, sub := range c.Commands() {
 			walk(sub)
 		}

@@ -62,7 +62,7 @@ func (a *app) customerCommand() *cobra.Command {
 			}
 			customer, err := c.GetCustomer(cmd.Context(), req)
 			if waitFor != "" && status.Code(err) == codes.DeadlineExceeded {
-				return fmt.Errorf("event %q of customer %q was not applied in time; check both IDs, and the lag in 'footfall shards'", waitFor, args[0])
+				return fmt.Errorf("event %q of customer %q was not applied in time; check both IDs, and the lag in 'footfall cluster shards'", waitFor, args[0])
 			}
 			if err != nil {
 				return err

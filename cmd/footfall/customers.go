@@ -76,7 +76,7 @@ func missingShards(missing []uint32) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the customers of %s are missing, because no node answered for them: see 'footfall shards'", plural(len(missing), "shard"))
+	return fmt.Errorf("the customers of %s are missing, because no node answered for them: see 'footfall cluster shards'", plural(len(missing), "shard"))
 }
 
 // listCustomers prints some customers as a table.

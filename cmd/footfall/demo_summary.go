@@ -418,7 +418,7 @@ func (d *demo) printNextSteps(id string) error {
 		{"bin/footfall report rfm" + node, "who the best customers are, and who is about to leave; docs/reports.md has more reports"},
 		{"http://" + d.http + "/v1/customers/" + url.PathEscape(id), "a customer as JSON"},
 		{"http://" + d.http + "/metrics", "the metrics for Prometheus"},
-		{"bin/footfall shards" + node, "all shards with owner, state and load"},
+		{"bin/footfall cluster shards" + node, "all shards with owner, state and load"},
 		{"bin/footfall customer " + id + " --history" + node, "every event of a customer, and the state after it"},
 		{"bin/footfall verify" + node, "a proof that every state matches the log"},
 	}

@@ -118,7 +118,7 @@ func (a *app) printMissing(shards int) error {
 	if shards == 0 {
 		return nil
 	}
-	_, err := fmt.Fprintf(a.out, "No data from %s; 'footfall shards' shows their state.\n", plural(shards, "shard"))
+	_, err := fmt.Fprintf(a.out, "No data from %s; 'footfall cluster shards' shows their state.\n", plural(shards, "shard"))
 	return err
 }
 

@@ -69,7 +69,7 @@ back after the restart.`,
 	f := cmd.Flags()
 	f.BoolVar(&watch, "watch", true, "wait until the shards are active on other members")
 	f.BoolVar(&force, "force", false, "drain them even if no other member can take their shards")
-	f.DurationVar(&timeout, "patience", 2*time.Minute, "how long --watch waits")
+	f.DurationVar(&timeout, "timeout", 2*time.Minute, "how long --watch waits")
 	return cmd
 }
 
@@ -178,7 +178,7 @@ func (a *app) watchDrain(ctx context.Context, c *client.Client, d *drain, timeou
 	case err != nil:
 		return err
 	case !inTime:
-		return fmt.Errorf("after %s, %d of %s are active on other members; the drain goes on: see 'footfall shards'", timeout, handed, plural(d.Shards, "shard"))
+		return fmt.Errorf("after %s, %d of %s are active on other members; the drain goes on: see 'footfall cluster shards'", timeout, handed, plural(d.Shards, "shard"))
 	}
 	return nil
 }

@@ -54,9 +54,9 @@ func TestDrain(t *testing.T) {
 func TestDrainTakesTooLong(t *testing.T) {
 	f := clusterToDrain()
 	addr := serve(t, f)
-	r := footfall(t, "", "cluster", "drain", "n2", "--patience", "200ms", "--node", addr)
+	r := footfall(t, "", "cluster", "drain", "n2", "--timeout", "200ms", "--node", addr)
 	require.Equal(t, exitFailed, r.code)
-	require.Contains(t, r.err, "after 200ms, 0 of 2 shards are active on other members; the drain goes on: see 'footfall shards'\n")
+	require.Contains(t, r.err, "after 200ms, 0 of 2 shards are active on other members; the drain goes on: see 'footfall cluster shards'\n")
 	r = footfall(t, "", "cluster", "drain", "n2", "--watch=false", "--node", addr)
 	require.Equal(t, exitOK, r.code)
 	require.Equal(t, "cluster shop, n2: the other members take over 2 shards; 'footfall cluster' shows when it is done. No shard returns until 'footfall cluster admit n2'\n", r.out)

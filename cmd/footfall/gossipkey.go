@@ -20,11 +20,11 @@ Nodes encrypt with the first key and accept all of them.
 
 To rotate the key without downtime, take these steps. Finish each on every node before the next:
 
-  1. footfall gossipkey FILE          add a new key; then copy the file to the other nodes
-  2. footfall gossipkey FILE --use    encrypt with the new key
-  3. footfall gossipkey FILE --prune  remove the old keys`,
-		Example: `  footfall gossipkey gossip.keys
-  footfall gossipkey gossip.keys --use`,
+  1. footfall auth gossipkey FILE          add a new key; then copy the file to the other nodes
+  2. footfall auth gossipkey FILE --use    encrypt with the new key
+  3. footfall auth gossipkey FILE --prune  remove the old keys`,
+		Example: `  footfall auth gossipkey gossip.keys
+  footfall auth gossipkey gossip.keys --use`,
 		Args: exactArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			var (
@@ -45,7 +45,7 @@ To rotate the key without downtime, take these steps. Finish each on every node 
 				keys, err = access.AddGossipKey(args[0])
 			}
 			if errors.Is(err, os.ErrNotExist) {
-				return fmt.Errorf("%s does not exist; create it with 'footfall gossipkey %s'", args[0], args[0])
+				return fmt.Errorf("%s does not exist; create it with 'footfall auth gossipkey %s'", args[0], args[0])
 			}
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)

@@ -21,7 +21,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// scalePlan is the forecast that 'footfall plan' prints, and saves for --compare.
+// scalePlan is the forecast that 'footfall cluster plan' prints, and saves for --compare.
 type scalePlan struct {
 	Made    time.Time `json:"made"`
 	Members []string  `json:"members"`
@@ -85,10 +85,10 @@ same shards move whether a member is stopped or drained ('footfall cluster drain
 
 After you have scaled, compare the result with the forecast: --watch waits for it, and --save FILE with a
 later --compare FILE does it without waiting.`,
-		Example: `  footfall plan --members 5
-  footfall plan --members 5 --watch
-  footfall plan --members 2 --without n1 --save plan.json
-  footfall plan --compare plan.json`,
+		Example: `  footfall cluster plan --members 5
+  footfall cluster plan --members 5 --watch
+  footfall cluster plan --members 2 --without n1 --save plan.json
+  footfall cluster plan --compare plan.json`,
 		Args: exactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.dial()
@@ -134,7 +134,7 @@ later --compare FILE does it without waiting.`,
 	f.StringVar(&save, "save", "", "save the plan to this file")
 	f.StringVar(&compare, "compare", "", "compare the cluster with the plan in this file")
 	f.BoolVar(&watch, "watch", false, "wait until the cluster matches the plan, then compare")
-	f.DurationVar(&timeout, "patience", 10*time.Minute, "how long --watch waits")
+	f.DurationVar(&timeout, "timeout", 10*time.Minute, "how long --watch waits")
 	return cmd
 }
 
@@ -152,7 +152,7 @@ func (a *app) plan(ctx context.Context, c *client.Client, members int, with, wit
 	p := &scalePlan{Made: a.now().UTC()}
 	fits := func(members int) error {
 		if n := len(list.GetShards()); members > n {
-			return fmt.Errorf("%d members are too many for %d shards: some would own none; 'footfall reshard' doubles the shards", members, n)
+			return fmt.Errorf("%d members are too many for %d shards: some would own none; 'footfall cluster reshard' doubles the shards", members, n)
 		}
 		return nil
 	}

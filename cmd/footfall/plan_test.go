@@ -33,11 +33,11 @@ func TestPlan(t *testing.T) {
 	f := planned()
 	addr := serve(t, f)
 	file := filepath.Join(t.TempDir(), "plan.json")
-	r := footfall(t, "", "plan", "--members", "4", "--save", file, "--node", addr)
+	r := footfall(t, "", "cluster", "plan", "--members", "4", "--save", file, "--node", addr)
 	require.Equal(t, exitOK, r.code, r.err)
 	golden(t, "plan", r.out)
 
-	r = footfall(t, "", "plan", "--compare", file, "--node", addr)
+	r = footfall(t, "", "cluster", "plan", "--compare", file, "--node", addr)
 	require.Equal(t, exitOK, r.code, r.err)
 	require.Contains(t, r.out, "the cluster does not match the plan: ")
 
@@ -48,14 +48,14 @@ func TestPlan(t *testing.T) {
 			shard.Epoch++
 		}
 	}
-	r = footfall(t, "", "plan", "--compare", file, "--node", addr)
+	r = footfall(t, "", "cluster", "plan", "--compare", file, "--node", addr)
 	require.Equal(t, exitOK, r.code, r.err)
 	golden(t, "plan-outcome", r.out)
-	r = footfall(t, "", "plan", "--members", "4", "--with", "n4", "--watch", "--node", addr)
+	r = footfall(t, "", "cluster", "plan", "--members", "4", "--with", "n4", "--watch", "--node", addr)
 	require.Equal(t, exitOK, r.code, r.err)
 	require.Contains(t, r.out, "the cluster matches the plan: 0 hand-overs for 0 planned moves")
 
-	r = footfall(t, "", "plan", "--members", "5", "--watch", "--patience", "1ms", "--node", addr)
+	r = footfall(t, "", "cluster", "plan", "--members", "5", "--watch", "--timeout", "1ms", "--node", addr)
 	require.Equal(t, exitFailed, r.code)
 	require.Contains(t, r.err, "the cluster does not match the plan after 1ms")
 }
@@ -63,10 +63,10 @@ func TestPlan(t *testing.T) {
 // More members than shards are rejected at once.
 func TestPlanOfTooManyMembers(t *testing.T) {
 	addr := serve(t, planned())
-	r := footfall(t, "", "plan", "--members", "2000000000", "--node", addr)
-	require.Equal(t, result{exitFailed, "", "footfall: 2000000000 members are too many for 16 shards: some would own none; 'footfall reshard' doubles the shards\n"}, r)
-	r = footfall(t, "", "plan", "--members", "-1", "--node", addr)
-	require.Equal(t, result{exitUsage, "", "footfall: --members -1: use 1 or more (see 'footfall plan --help')\n"}, r)
+	r := footfall(t, "", "cluster", "plan", "--members", "2000000000", "--node", addr)
+	require.Equal(t, result{exitFailed, "", "footfall: 2000000000 members are too many for 16 shards: some would own none; 'footfall cluster reshard' doubles the shards\n"}, r)
+	r = footfall(t, "", "cluster", "plan", "--members", "-1", "--node", addr)
+	require.Equal(t, result{exitUsage, "", "footfall: --members -1: use 1 or more (see 'footfall cluster plan --help')\n"}, r)
 }
 
 // New names continue the numbering, and members with the highest numbers leave first.

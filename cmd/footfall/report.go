@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
@@ -38,7 +39,7 @@ const reportExamples = `  footfall report rfm                       # who are th
 
 // oneReport returns the command of a report, with its parameters as flags.
 func (a *app) oneReport(r *reports.Report) *cobra.Command {
-	where := false
+	showRules := false
 	cmd := &cobra.Command{
 		Use:     r.Name,
 		Short:   r.Title,
@@ -48,7 +49,7 @@ func (a *app) oneReport(r *reports.Report) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			request := &footfallv1.GetReportRequest{Name: r.Name, Parameters: map[string]string{}}
 			for _, p := range r.Parameters {
-				if f := cmd.Flags().Lookup(p.Name); f.Changed {
+				if f := cmd.Flags().Lookup(flagName(p.Name)); f.Changed {
 					request.Parameters[p.Name] = f.Value.String()
 				}
 			}
@@ -60,7 +61,7 @@ func (a *app) oneReport(r *reports.Report) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return errors.Join(a.printReport(report, where), missingShards(report.GetMissing()))
+			return errors.Join(a.printReport(report, showRules), missingShards(report.GetMissing()))
 		},
 	}
 	for _, p := range r.Parameters {
@@ -68,13 +69,16 @@ func (a *app) oneReport(r *reports.Report) *cobra.Command {
 		if p.Otherwise != "" {
 			text += " (" + p.Otherwise + ")"
 		}
-		cmd.Flags().String(p.Name, "", text)
+		cmd.Flags().String(flagName(p.Name), "", text)
 	}
-	cmd.Flags().BoolVar(&where, "where", false, "also print an expression for the customers of each row, for 'footfall customers --where' and audiences")
+	cmd.Flags().BoolVar(&showRules, "show-rules", false, "also print the rule that selects the customers of each row, for 'footfall customers --where' and audiences")
 	return cmd
 }
 
-func (a *app) printReport(r *footfallv1.Report, where bool) error {
+// flagName returns the flag of a report parameter: --year-ago for year_ago.
+func flagName(parameter string) string { return strings.ReplaceAll(parameter, "_", "-") }
+
+func (a *app) printReport(r *footfallv1.Report, showRules bool) error {
 	switch a.output {
 	case "json":
 		return a.printJSON(r)
@@ -87,8 +91,8 @@ func (a *app) printReport(r *footfallv1.Report, where bool) error {
 	}
 	fmt.Fprintf(a.out, "%s, %s\n", r.GetTitle(), r.GetAsOf())
 	if len(r.GetRows()) > 0 {
-		t := reportTable(r, where)
-		grid := r.GetGrid() != nil && !where
+		t := reportTable(r, showRules)
+		grid := r.GetGrid() != nil && !showRules
 		if grid {
 			t = reportGrid(r)
 		}
@@ -106,9 +110,9 @@ func (a *app) printReport(r *footfallv1.Report, where bool) error {
 }
 
 // reportTable returns a table with the rows of a report.
-func reportTable(r *footfallv1.Report, where bool) table.Writer {
+func reportTable(r *footfallv1.Report, showRules bool) table.Writer {
 	columns := slices.DeleteFunc(slices.Clone(r.GetColumns()), func(c *footfallv1.ReportColumn) bool {
-		return c.GetType() == string(reports.Where) && !where
+		return c.GetType() == string(reports.Where) && !showRules
 	})
 	titles := make([]string, len(columns))
 	for i, c := range columns {

@@ -25,8 +25,8 @@ with the old state byte for byte. If the command is interrupted, run it again to
 
 Each new log begins with a base snapshot. Customer histories and feature exports start there, so keep the
 old data for as long as you need earlier ones.`,
-		Example: `  footfall reshard --data ./data --into ./data-128
-  footfall reshard --config footfall.yaml --into-config footfall-128.yaml`,
+		Example: `  footfall cluster reshard --data ./data --into ./data-128
+  footfall cluster reshard --config footfall.yaml --into-config footfall-128.yaml`,
 		Args: exactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := errors.Join(from.check(), into.check()); err != nil {

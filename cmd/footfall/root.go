@@ -39,7 +39,7 @@ Try it: 'footfall demo' starts one node and replays real retail data into it.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-		Args: subcommands("drift", "insights"),
+		Args: subcommands(),
 	}
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
 	node := "127.0.0.1:8081"
@@ -70,7 +70,7 @@ Try it: 'footfall demo' starts one node and replays real retail data into it.`,
 	add(groupStart, a.demoCommand(), a.nodeCommand())
 	add(groupSend, a.importCommand(), a.trackersCommand(), a.publishCommand(), a.replayCommand())
 	add(groupQuery, a.customerCommand(), a.customersCommand(), a.audiencesCommand(), a.reportCommand(), a.featuresCommand(), a.trainCommand(), a.modelsCommand())
-	add(groupOperate, a.clusterCommand(), a.shardsCommand(), a.planCommand(), a.rulesCommand(), a.healthCommand(), a.deadlettersCommand(), a.destinationsCommand(), a.warehouseCommand(), a.eraseCommand(), a.verifyCommand(), a.backupCommand(), a.restoreCommand(), a.reshardCommand(), a.tokenCommand(), a.certsCommand(), a.gossipKeyCommand(), a.versionCommand())
+	add(groupOperate, a.clusterCommand(), a.healthCommand(), a.deadlettersCommand(), a.destinationsCommand(), a.warehouseCommand(), a.eraseCommand(), a.verifyCommand(), a.backupCommand(), a.restoreCommand(), a.authCommand(), a.versionCommand())
 	return root
 }
 

@@ -25,9 +25,9 @@ of the log: a change applies to the events after it, on all nodes. Days that hav
 Governments change time zones, and system updates bring the new offsets to a machine. Footfall does not use
 them by itself, because nodes could disagree. The command shows the first day on which the offsets of the
 node differ from the rules. --update-timezone changes the rules to the node's offsets.`,
-		Example: `  footfall rules
-  footfall rules --update-timezone
-  footfall rules --earliest-date 2005-01-01 --missing-ids nan,none,unknown`,
+		Example: `  footfall cluster rules
+  footfall cluster rules --update-timezone
+  footfall cluster rules --earliest-date 2005-01-01 --missing-ids nan,none,unknown`,
 		Args: exactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.dial()

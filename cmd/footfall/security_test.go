@@ -51,7 +51,7 @@ func TestPublishNeedsOnlyIngest(t *testing.T) {
 
 func TestTokenCommand(t *testing.T) {
 	t.Chdir(t.TempDir())
-	r := footfall(t, "", "token", "shop", "--roles", "ingest,read", "--expires", "24h", "--file", "tokens.yaml")
+	r := footfall(t, "", "auth", "token", "shop", "--roles", "ingest,read", "--expires", "24h", "--file", "tokens.yaml")
 	require.Equal(t, exitOK, r.code, r.err)
 	secret, rest, _ := strings.Cut(r.out, "\n")
 	require.True(t, strings.HasPrefix(secret, "footfall_"))
@@ -59,7 +59,7 @@ func TestTokenCommand(t *testing.T) {
 	text, err := os.ReadFile("tokens.yaml")
 	require.NoError(t, err)
 	require.NotContains(t, string(text), secret)
-	r = footfall(t, "", "token", "ops", "--roles", "operate", "-o", "json")
+	r = footfall(t, "", "auth", "token", "ops", "--roles", "operate", "-o", "json")
 	require.Equal(t, exitOK, r.code, r.err)
 	var made struct {
 		Name, Token, SHA256 string
@@ -71,19 +71,19 @@ func TestTokenCommand(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, tokens, 1)
 	require.Equal(t, now.AddDate(0, 0, 1), tokens[0].Expires)
-	r = footfall(t, "", "token", "web", "--origins", "https://www.shop.example,https://*.shop.example", "--rate", "100", "--file", "web.yaml")
+	r = footfall(t, "", "auth", "token", "web", "--origins", "https://www.shop.example,https://*.shop.example", "--rate", "100", "--file", "web.yaml")
 	require.Equal(t, exitOK, r.code, r.err)
 	text, err = os.ReadFile("web.yaml")
 	require.NoError(t, err)
 	require.Contains(t, string(text), `origins: ["https://www.shop.example", "https://*.shop.example"], rate: 100}`)
 	for _, more := range [][]string{{"--origins", "www.shop.example"}, {"--origins", "*", "--roles", "read"}, {"--rate", "5", "--roles", "ingest"}} {
-		require.Equal(t, exitUsage, footfall(t, "", append([]string{"token", "web"}, more...)...).code, more)
+		require.Equal(t, exitUsage, footfall(t, "", append([]string{"auth", "token", "web"}, more...)...).code, more)
 	}
 	for _, args := range [][]string{{"shop"}, {"shop", "--roles", "all"}, {"a b", "--roles", "read"}, {"--roles", "read"}, {"shop", "--roles", "read", "--expires", "-1h"}} {
-		require.Equal(t, exitUsage, footfall(t, "", append([]string{"token"}, args...)...).code, args)
+		require.Equal(t, exitUsage, footfall(t, "", append([]string{"auth", "token"}, args...)...).code, args)
 	}
 	require.NoError(t, os.WriteFile("bad.yaml", []byte("- x"), 0o600))
-	r = footfall(t, "", "token", "shop", "--roles", "read", "--file", "bad.yaml")
+	r = footfall(t, "", "auth", "token", "shop", "--roles", "read", "--file", "bad.yaml")
 	require.Equal(t, exitFailed, r.code)
 	require.Contains(t, r.err, "bad.yaml: line 1: must have name, roles and sha256")
 	require.Empty(t, r.out)
@@ -92,7 +92,7 @@ func TestTokenCommand(t *testing.T) {
 func TestCertsCommand(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for i := range 2 {
-		r := footfall(t, "", "certs", "n1", "n2", "--host", "n1.shop.example", "-o", "json")
+		r := footfall(t, "", "auth", "certs", "n1", "n2", "--host", "n1.shop.example", "-o", "json")
 		require.Equal(t, exitOK, r.code, r.err)
 		var made struct {
 			Made  bool `json:"ca_made"`
@@ -103,17 +103,17 @@ func TestCertsCommand(t *testing.T) {
 		require.Len(t, made.Nodes, 2)
 		require.Equal(t, filepath.Join("certs", "n2-key.pem"), made.Nodes[1].Key)
 	}
-	require.Equal(t, exitUsage, footfall(t, "", "certs").code)
-	require.Equal(t, exitUsage, footfall(t, "", "certs", "n1", "--days", "0").code)
-	require.Equal(t, exitFailed, footfall(t, "", "certs", "a/b").code)
+	require.Equal(t, exitUsage, footfall(t, "", "auth", "certs").code)
+	require.Equal(t, exitUsage, footfall(t, "", "auth", "certs", "n1", "--days", "0").code)
+	require.Equal(t, exitFailed, footfall(t, "", "auth", "certs", "a/b").code)
 	for _, args := range [][]string{{}, {"--use", "--prune"}} {
-		require.Equal(t, exitUsage, footfall(t, "", append([]string{"gossipkey"}, args...)...).code)
+		require.Equal(t, exitUsage, footfall(t, "", append([]string{"auth", "gossipkey"}, args...)...).code)
 	}
-	r := footfall(t, "", "gossipkey", "keys", "--use")
+	r := footfall(t, "", "auth", "gossipkey", "keys", "--use")
 	require.Equal(t, exitFailed, r.code)
-	require.Contains(t, r.err, "keys does not exist; create it with 'footfall gossipkey keys'")
+	require.Contains(t, r.err, "keys does not exist; create it with 'footfall auth gossipkey keys'")
 	for _, step := range []struct{ flag, says string }{{"", "now has 1 key"}, {"", "now has 2 keys"}, {"--use", "has 2 keys"}, {"--prune", "now has 1 key"}} {
-		args := []string{"gossipkey", "keys"}
+		args := []string{"auth", "gossipkey", "keys"}
 		if step.flag != "" {
 			args = append(args, step.flag)
 		}

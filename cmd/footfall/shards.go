@@ -21,7 +21,7 @@ func (a *app) shardsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "shards",
 		Short:   "List all shards with owner, state, lag and load",
-		Example: "  footfall shards\n  footfall shards --hot             # the customers with the most events\n  footfall shards --output json",
+		Example: "  footfall cluster shards\n  footfall cluster shards --hot             # the customers with the most events\n  footfall cluster shards --output json",
 		Args:    exactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("limit") && !hot {
@@ -104,7 +104,7 @@ func (a *app) hotCustomers(ctx context.Context, c *client.Client, limit uint32) 
 		return err
 	}
 	if n := len(list.GetMissing()); n > 0 {
-		_, err = fmt.Fprintf(a.out, "No data from %s; 'footfall shards' shows their state.\n", plural(n, "shard"))
+		_, err = fmt.Fprintf(a.out, "No data from %s; 'footfall cluster shards' shows their state.\n", plural(n, "shard"))
 	}
 	return err
 }

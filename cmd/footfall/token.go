@@ -34,9 +34,9 @@ Roles (none includes another):
 
 With --origins the token is a write key for the trackers in web pages and apps. Everybody can read it there, so
 it only adds events and identifies guests. Only pages of these origins may use it; "*" allows every page and app.`,
-		Example: `  footfall token shop --roles ingest --file tokens.yaml
-  footfall token grafana --roles read --expires 2160h
-  footfall token web --origins https://www.shop.example --rate 100 --file tokens.yaml`,
+		Example: `  footfall auth token shop --roles ingest --file tokens.yaml
+  footfall auth token grafana --roles read --expires 2160h
+  footfall auth token web --origins https://www.shop.example --rate 100 --file tokens.yaml`,
 		Args: exactArgs("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(origins) > 0 && len(roles) == 0 {

@@ -63,7 +63,7 @@ rows twice for some seconds; this list never does.`,
 // complete returns an error if files are missing in a list.
 func complete(list *footfallv1.ListWarehouseFilesResponse) error {
 	if missing := len(list.GetMissing()); missing > 0 {
-		return fmt.Errorf("the list is not complete: the owners of %s did not answer; 'footfall shards' shows why", plural(missing, "shard"))
+		return fmt.Errorf("the list is not complete: the owners of %s did not answer; 'footfall cluster shards' shows why", plural(missing, "shard"))
 	}
 	return nil
 }

@@ -40,11 +40,11 @@ func createSecrets(ctx context.Context, footfall, dir string, nodes int) (*secre
 		cmd.Stderr = os.Stderr
 		out, err := cmd.Output()
 		if err != nil {
-			err = fmt.Errorf("footfall %s: %w", args[0], err)
+			err = fmt.Errorf("footfall %s %s: %w", args[0], args[1], err)
 		}
 		return out, err
 	}
-	args := []string{"certs", "--dir", dir}
+	args := []string{"auth", "certs", "--dir", dir}
 	for i := range nodes {
 		args = append(args, "n"+strconv.Itoa(i+1))
 	}
@@ -52,7 +52,7 @@ func createSecrets(ctx context.Context, footfall, dir string, nodes int) (*secre
 		return nil, err
 	}
 	if !exists(s.file("gossip.keys")) {
-		if _, err := run("gossipkey", s.file("gossip.keys")); err != nil {
+		if _, err := run("auth", "gossipkey", s.file("gossip.keys")); err != nil {
 			return nil, err
 		}
 	}
@@ -63,7 +63,7 @@ func createSecrets(ctx context.Context, footfall, dir string, nodes int) (*secre
 		if exists(t.file) {
 			continue
 		}
-		out, err := run("token", t.name, "--roles", t.roles, "--file", s.file("tokens.yaml"), "--output", "json")
+		out, err := run("auth", "token", t.name, "--roles", t.roles, "--file", s.file("tokens.yaml"), "--output", "json")
 		if err != nil {
 			return nil, err
 		}
