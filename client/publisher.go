@@ -73,10 +73,10 @@ type Publisher struct {
 	onRejected   func(Rejection)
 	onResult     func(Result)
 
-	rows   uint64
-	queues [queueCount]queue
+	rows     uint64
+	queues   [queueCount]queue
 	inFlight sync.WaitGroup // unacknowledged batches
-	running sync.WaitGroup // goroutines of the queues
+	running  sync.WaitGroup // goroutines of the queues
 
 	mu     sync.Mutex // guards counts, and serializes the callbacks
 	counts Counts

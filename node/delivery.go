@@ -3,8 +3,9 @@ package node
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"footfall/internal/api"
+	"footfall/behavior"
 	"footfall/internal/delivery"
+	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
@@ -15,11 +16,13 @@ func (n *Node) openDelivery(reg prometheus.Registerer) error {
 		Store:        n.storage.Store,
 		Customers:    n.host,
 		Committed:    n.host.Committed,
-		Encode:       func(t *footfallv1.Transition) ([]byte, error) { return api.Marshaler{}.Marshal(t) },
-		Retention:    n.cfg.TransitionsAge,
-		Now:          n.now,
-		Logger:       n.logger,
-		Registry:     reg,
+		Encode: func(t *footfallv1.Transition) ([]byte, error) {
+			return messages.Marshaler{FeatureIndex: behavior.FeatureIndex}.Marshal(t)
+		},
+		Retention: n.cfg.TransitionsAge,
+		Now:       n.now,
+		Logger:    n.logger,
+		Registry:  reg,
 	}
 	if n.broker != nil { // otherwise the interface must be nil
 		o.Broker = n.broker

@@ -15,8 +15,8 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 	"github.com/spf13/cobra"
 
-	"footfall/client"
 	"footfall/actors/audiences"
+	"footfall/client"
 	"footfall/messages/footfallv1"
 )
 

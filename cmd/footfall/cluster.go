@@ -14,7 +14,7 @@ func (a *app) clusterCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "cluster",
 		Short:   "List the members and shards of the cluster, scale it and change its rules",
-		Long: "Without a subcommand, list the members of the cluster and its fixed settings.",
+		Long:    "Without a subcommand, list the members of the cluster and its fixed settings.",
 		Example: "  footfall cluster\n  footfall cluster shards\n  footfall cluster plan --members 5\n  footfall cluster drain n3",
 		Args:    subcommands(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

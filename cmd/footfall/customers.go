@@ -17,8 +17,8 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
-	"footfall/client"
 	"footfall/actors/audiences/expression"
+	"footfall/client"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )

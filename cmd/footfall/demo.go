@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"footfall/client"
 	"footfall/behavior"
+	"footfall/client"
 	"footfall/deploy/local"
 	"footfall/internal/datasets"
 	"footfall/internal/datasets/replay"

@@ -13,8 +13,8 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
-	"footfall/client"
 	"footfall/behavior"
+	"footfall/client"
 	"footfall/internal/datasets"
 	"footfall/internal/learning/quality"
 	"footfall/messages"

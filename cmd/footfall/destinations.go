@@ -35,7 +35,9 @@ each one has got. The key destinations of the nodes' configuration defines them.
 		return &cobra.Command{
 			Use: use + " NAME", Short: short, Example: "  footfall destinations " + use + " crm", Args: exactArgs("NAME"),
 			RunE: func(cmd *cobra.Command, args []string) error {
-				return a.changeDestination(cmd.Context(), func(ctx context.Context, c *client.Client) (*footfallv1.Destination, error) { return do(ctx, c, args[0]) })
+				return a.changeDestination(cmd.Context(), func(ctx context.Context, c *client.Client) (*footfallv1.Destination, error) {
+					return do(ctx, c, args[0])
+				})
 			},
 		}
 	}

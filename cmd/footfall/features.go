@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"footfall/client"
 	"footfall/behavior"
+	"footfall/client"
 	"footfall/internal/datasets"
 	"footfall/internal/warehouse"
 	"footfall/internal/warehouse/export"

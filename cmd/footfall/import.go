@@ -234,9 +234,9 @@ func (i *importer) publish(ctx context.Context) (*imported, error) {
 	defer bar.end()
 	refused := map[string]int64{}
 	p, err := i.client.NewPublisher(ctx, client.PublisherOptions{
-		Shards:   int(i.cluster.GetShards()),
+		Shards:     int(i.cluster.GetShards()),
 		OnRejected: func(r client.Rejection) { refused[cmp.Or(r.Field, "event")+": "+r.Reason]++ },
-		OnResult: func(r client.Result) { result.Outcomes[r.GetOutcome()]++ },
+		OnResult:   func(r client.Result) { result.Outcomes[r.GetOutcome()]++ },
 	})
 	if err != nil {
 		return nil, err

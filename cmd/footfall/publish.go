@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"footfall/client"
 	"footfall/behavior"
 	"footfall/internal/datasets/eventfile"
+	"footfall/client"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )

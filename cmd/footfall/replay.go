@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"footfall/client"
 	"footfall/behavior"
+	"footfall/client"
 	"footfall/internal/datasets"
 	"footfall/internal/datasets/replay"
 	"footfall/messages/footfallv1"

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"footfall/client"
 	"footfall/actors"
+	"footfall/client"
 	"footfall/messages/footfallv1"
 )
 

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"time"
 
+	"footfall/client"
 	"footfall/messages/footfallv1"
 )
 
@@ -17,8 +18,8 @@ const maxLiveWait = 10 * time.Second
 //
 // When the node has acknowledged all past events, Live calls caughtUp once, and returns if the result
 // is false or an error. As with [Run], publishing the same events again changes nothing.
-func Live(ctx context.Context, node Ingest, shards int, events iter.Seq2[*footfallv1.Event, error], caughtUp func() (bool, error)) error {
-	p := NewPublisher(ctx, node, PublisherOptions{Shards: shards})
+func Live(ctx context.Context, node client.Ingest, shards int, events iter.Seq2[*footfallv1.Event, error], caughtUp func() (bool, error)) error {
+	p := client.NewPublisher(ctx, node, client.PublisherOptions{Shards: shards})
 	defer p.Close()
 	for ev, err := range events {
 		if err != nil {

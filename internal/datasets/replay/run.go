@@ -7,8 +7,8 @@ import (
 	"iter"
 	"time"
 
-	"footfall/client"
 	"footfall/behavior"
+	"footfall/client"
 	"footfall/messages/footfallv1"
 )
 
