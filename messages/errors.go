@@ -68,7 +68,7 @@ func (e *IdentityError) Error() string {
 	text := fmt.Sprintf("%s is fixed at creation: stored %s, configured %s", e.Field, e.Have, e.Want)
 	switch e.Field {
 	case "shards":
-		text += fmt.Sprintf("; set shards: %s, or double them with 'footfall reshard'", e.Have)
+		text += fmt.Sprintf("; set shards: %s, or double them with 'footfall cluster reshard'", e.Have)
 	case "timezone", "currency":
 		text += fmt.Sprintf("; set %s: %s, or start with an empty log and store", e.Field, e.Have)
 	}

@@ -8,7 +8,7 @@ import (
 
 func TestIdentityErrorSaysWhatToDo(t *testing.T) {
 	require.EqualError(t, &IdentityError{Field: "shards", Have: "8", Want: "16"},
-		"shards is fixed at creation: stored 8, configured 16; set shards: 8, or double them with 'footfall reshard'")
+		"shards is fixed at creation: stored 8, configured 16; set shards: 8, or double them with 'footfall cluster reshard'")
 	require.EqualError(t, &IdentityError{Field: "currency", Have: "USD", Want: "EUR"},
 		"currency is fixed at creation: stored USD, configured EUR; set currency: USD, or start with an empty log and store")
 	require.EqualError(t, &IdentityError{Field: FoldVersionField, Have: "1", Want: "2"},

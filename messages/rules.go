@@ -142,6 +142,6 @@ func (r *Rules) time(seconds int64) string {
 	if seconds >= r.earliest {
 		return ""
 	}
-	return fmt.Sprintf("%s is before %s, the earliest time that the rules of the log allow: correct it, or change the rules with 'footfall rules'",
+	return fmt.Sprintf("%s is before %s, the earliest time that the rules of the log allow: correct it, or change the rules with 'footfall cluster rules'",
 		time.Unix(seconds, 0).UTC().Format(time.RFC3339), time.Unix(r.earliest, 0).UTC().Format(time.RFC3339))
 }

@@ -76,7 +76,7 @@ node: {name: {first: x}}
 	}
 	require.Equal(t, map[string]string{
 		"htpp":                "node.yaml:2 no such key",
-		"http.listen":         "node.yaml:3 0.0.0.0:8080 can be reached from other machines without tls.cert_file and tls.key_file (traffic is not encrypted) and without auth.tokens_file (callers need no token): set these (footfall certs, footfall token and footfall gossipkey create the files), listen on 127.0.0.1, or set insecure to true",
+		"http.listen":         "node.yaml:3 0.0.0.0:8080 can be reached from other machines without tls.cert_file and tls.key_file (traffic is not encrypted) and without auth.tokens_file (callers need no token): set these (footfall auth certs, footfall auth token and footfall auth gossipkey create the files), listen on 127.0.0.1, or set insecure to true",
 		"http.listen_address": "node.yaml:3 no such key",
 		"shards":              `node.yaml:4 must be a power of two from 1 to 16384, not "12"node.yaml:9 is set in line 4 already`,
 		"tls.cert":            "node.yaml:5 no such key: did you mean log.tls.cert?",

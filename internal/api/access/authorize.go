@@ -141,7 +141,7 @@ func (a *Access) authorize(c *call) (caller string, refusal *Refusal) {
 	case c.role == Tracker && isLocalOrigin(c.origin):
 		c.token = localPage
 	case c.role == Tracker && c.origin != "":
-		refusal = &Refusal{Reason: ReasonOrigin, Message: "this node has no write keys, so it accepts only web pages on localhost: set auth.tokens_file, and create a key with 'footfall token web --origins " + c.origin + "'"}
+		refusal = &Refusal{Reason: ReasonOrigin, Message: "this node has no write keys, so it accepts only web pages on localhost: set auth.tokens_file, and create a key with 'footfall auth token web --origins " + c.origin + "'"}
 	}
 	// Without tokens, programs on the same machine are not limited.
 	if tokens == nil && !c.proxied && isLocal(c.remote) {
@@ -225,7 +225,7 @@ func (a *Access) checkToken(tokens []Token, c *call, presented string) (caller s
 		}
 		return t.Name, &Refusal{Reason: ReasonOrigin, Message: message}
 	case c.role == Tracker && c.origin != "" && !t.public():
-		return t.Name, &Refusal{Reason: ReasonOrigin, Message: "everybody can read the token " + t.Name + " in this web page: delete it, and create a write key with 'footfall token web --origins " + c.origin + "'"}
+		return t.Name, &Refusal{Reason: ReasonOrigin, Message: "everybody can read the token " + t.Name + " in this web page: delete it, and create a write key with 'footfall auth token web --origins " + c.origin + "'"}
 	}
 	c.token = t
 	return t.Name, nil
@@ -338,7 +338,7 @@ func (a *Access) CheckKey(r *http.Request, key string) (context.Context, error) 
 		return r.Context(), nil
 	}
 	c := a.httpCall(r)
-	caller, refusal := "", &Refusal{Reason: ReasonMissing, Message: "a write key is needed: see 'footfall token'"}
+	caller, refusal := "", &Refusal{Reason: ReasonMissing, Message: "a write key is needed: see 'footfall auth token'"}
 	if key != "" {
 		caller, refusal = a.checkToken(*tokens, c, key)
 	}

@@ -81,8 +81,8 @@ const inPages = ({place}) => place === 'web pages' || place === 'script tag';
 
 function makeKey(sdk) {
   return el('details', {}, el('summary', {}, 'How to make a key'), el('pre', {}, el('code', {}, inPages(sdk)
-    ? 'footfall token web --origins https://www.shop.example --rate 100 --file tokens.yaml'
-    : 'footfall token shop --roles ingest --file tokens.yaml')),
+    ? 'footfall auth token web --origins https://www.shop.example --rate 100 --file tokens.yaml'
+    : 'footfall auth token shop --roles ingest --file tokens.yaml')),
   el('p', {className: 'soft'}, inPages(sdk)
     ? marked('`--origins` is the address of your shop. Everybody can read this key in its pages, so it only adds events. `tokens.yaml` is the file of `auth.tokens_file`.')
     : marked('Keep it as secret as a password. `tokens.yaml` is the file of `auth.tokens_file`.')));
