@@ -46,7 +46,7 @@ func (c *Config) validateAccess(report func(key, reason string)) {
 	if !c.Insecure {
 		for _, e := range c.Exposed() {
 			report(e.Key, e.Address+" can be reached from other machines without "+strings.Join(e.Missing, " and without ")+
-				": set these (footfall certs, footfall token and footfall gossipkey create the files), listen on 127.0.0.1, or set insecure to true")
+				": set these (footfall auth certs, footfall auth token and footfall auth gossipkey create the files), listen on 127.0.0.1, or set insecure to true")
 		}
 	}
 	if (c.TLS.Cert == "") != (c.TLS.Key == "") {
