@@ -16,7 +16,6 @@ import (
 	"footfall/internal/datasets/eventfile"
 	"footfall/client"
 	"footfall/messages"
-	"footfall/messages/footfallv1"
 )
 
 // maxShown bounds the list of rejected events.
