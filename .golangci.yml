@@ -30,7 +30,7 @@ linters:
     - usetesting
 
   settings:
-    # Imports go one way (docs/architecture.md). `allow` is all that a package and its sub-packages may import of ours; the longer
+    # Imports go one way (docs/design/architecture.md). `allow` is all that a package and its sub-packages may import of ours; the longer
     # of two matching paths decides. Tests may also use the real stores and the real servers of deploy/local.
     #
     #	cmd, bench, node                               join the parts
@@ -45,7 +45,7 @@ linters:
           list-mode: lax
           files: ["${config-path}/messages/**"]
           deny: &ours
-            - {pkg: footfall, desc: "imports go one way: see docs/architecture.md"}
+            - {pkg: footfall, desc: "imports go one way: see docs/design/architecture.md"}
           allow: [footfall/messages]
         behavior:
           list-mode: lax

@@ -24,9 +24,10 @@ func (c Connection) With(address, key string) string {
 
 var connection = regexp.MustCompile("(?m)^### (.+)\n```([a-z]+)\n((?:.*\n)*?)```\n(?:Before the program ends: `([^`]+)`)?")
 
-// Connections returns the SDKs in trackers.md. The console offers the lines to copy, and tests run them.
+// Connections returns the SDKs in start/connect-a-shop.md. The console offers their snippets for
+// copying, and tests run them.
 func Connections() []Connection {
-	text, err := Pages.ReadFile("trackers.md")
+	text, err := Pages.ReadFile("start/connect-a-shop.md")
 	if err != nil {
 		panic(err) // the program contains the file
 	}

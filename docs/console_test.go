@@ -24,21 +24,37 @@ import (
 	"footfall/node/config"
 )
 
-// TestConsole runs every console block of a page in order, in one folder, and compares the output. One node serves all
-// blocks, with the guide's configuration but without models and on free ports.
+// TestConsole runs every console block of a sequence of pages in one folder, and compares the
+// output. One node serves them, configured as in guides/run-a-node.md but without models and on
+// free ports.
 //
 // A command begins with "$ ", its continuation with "> ". The lines after it are the expected output on both streams. …
 // matches anything, and white space is ignored. The comment <!-- node: stop --> stops the node.
 func TestConsole(t *testing.T) {
-	configuration := blocks(read(t, "guide.md"), "yaml")[0]
-	for page, atLeast := range map[string]int{"guide.md": 15, "events.md": 10, "import.md": 6, "trackers.md": 2} {
-		t.Run(page, func(t *testing.T) {
-			text, bin := read(t, page), build(t)
+	configuration := blocks(read(t, "guides/run-a-node.md"), "yaml")[0]
+	for _, c := range []struct {
+		pages       []string
+		minCommands int
+	}{
+		{[]string{
+			"guides/run-a-node.md", "guides/publish-events.md", "guides/query-customers.md",
+			"guides/end-days.md", "guides/replay-and-verify.md", "guides/export-features.md",
+		}, 15},
+		{[]string{"reference/events.md"}, 10},
+		{[]string{"start/import-orders.md"}, 6},
+		{[]string{"start/connect-a-shop.md"}, 2},
+	} {
+		t.Run(filepath.Base(c.pages[0]), func(t *testing.T) {
+			var text strings.Builder
+			for _, page := range c.pages {
+				text.WriteString(read(t, page))
+			}
+			bin := build(t)
 			t.Chdir(t.TempDir())
 			n := startNode(t, configuration)
 			t.Setenv("FOOTFALL_NODE", n.GRPCAddr())
 			t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
-			require.GreaterOrEqual(t, n.runBlocks(t, text), atLeast)
+			require.GreaterOrEqual(t, n.runBlocks(t, text.String()), c.minCommands)
 		})
 	}
 }

@@ -1,9 +1,9 @@
-// Package docs contains the documentation, for the nodes that serve it to browsers.
+// Package docs embeds the documentation, which nodes serve to browsers.
 package docs
 
 import "embed"
 
 // Pages are the documents, in Markdown.
 //
-//go:embed *.md runbooks/*.md
+//go:embed README.md start guides operate reference design
 var Pages embed.FS

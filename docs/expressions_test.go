@@ -12,7 +12,7 @@ import (
 
 // TestExpressions compares the names in expressions.md with the code, and compiles the examples.
 func TestExpressions(t *testing.T) {
-	page := read(t, "expressions.md")
+	page := read(t, "reference/expressions.md")
 	var table strings.Builder
 	table.WriteString("| name | value | changes with |\n|---|---|---|\n")
 	for _, n := range expression.Names() {
@@ -33,7 +33,7 @@ func TestExpressions(t *testing.T) {
 		}
 	}
 	require.Greater(t, examples, 5)
-	for _, m := range code.FindAllStringSubmatch(section(t, page, "## Missing values")+section(t, page, "## Texts"), -1) {
+	for _, m := range code.FindAllStringSubmatch(section(t, page, "## Missing values")+section(t, page, "## Strings"), -1) {
 		if strings.Contains(m[1], "\"") && !strings.HasPrefix(m[1], `attributes["`) {
 			_, err := expression.Condition(m[1], nil)
 			require.NoError(t, err, m[1])

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"unicode"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -17,7 +18,7 @@ var (
 	link    = regexp.MustCompile(`\[([^\]]*)\]\(([^)\s]+)\)`)
 	heading = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	// inCheckout matches paths that start with a top folder of the checkout, and some files at its top.
-	inCheckout = regexp.MustCompile(`^(actors|api|backup|behavior|bench|cluster|cmd|datasets|deploy|docs|inference|learning|messages|models|node|rabbitmq|scripts|store|training|warehouse)/[\w./-]*$|^(Makefile|go\.mod|\.golangci\.yml)$`)
+	inCheckout = regexp.MustCompile(`^(actors|behavior|client|cluster|cmd|deploy|docs|findings|inference|internal|messages|models|node|store|tools|training)/[\w./-]*$|^(Makefile|go\.mod|\.golangci\.yml)$`)
 )
 
 // TestLinksAndPaths checks that linked files, anchors and tests exist, and so do paths in backticks.
@@ -33,10 +34,12 @@ func TestLinksAndPaths(t *testing.T) {
 			if file != "" {
 				target = filepath.Join(filepath.Dir(doc), file)
 				_, err := os.Stat(target)
-				require.NoError(t, err, "%s links to %s", doc, m[2])
+				if !assert.NoError(t, err, "%s links to %s", doc, m[2]) {
+					continue
+				}
 			}
 			if anchor != "" {
-				require.Contains(t, anchors(read(t, target)), anchor, "%s links to %s", doc, m[2])
+				assert.Contains(t, anchors(read(t, target)), anchor, "%s links to %s", doc, m[2])
 			}
 			// A link whose text is the name of a test leads to the file that contains the test.
 			if strings.HasPrefix(strings.Trim(m[1], "`"), "Test") {
@@ -48,7 +51,7 @@ func TestLinksAndPaths(t *testing.T) {
 		for _, m := range code.FindAllStringSubmatch(prose(text), -1) {
 			if inCheckout.MatchString(m[1]) {
 				_, err := os.Stat(filepath.Join(root, m[1]))
-				require.NoError(t, err, "%s names %s", doc, m[1])
+				assert.NoError(t, err, "%s names %s", doc, m[1])
 			}
 		}
 	}
@@ -108,8 +111,8 @@ func TestCommands(t *testing.T) {
 			for _, m := range call.FindAllStringSubmatch("\n"+text, -1) {
 				words := strings.Fields(m[1])
 				name := words[0]
-				groups := []string{"audiences", "deadletters", "destinations", "models", "report", "warehouse"}
-				if len(words) > 1 && (slices.Contains(groups, name) && words[1][0] != '-' || name == "customer" && words[1] == "export" || name == "cluster" && words[1] == "drain") {
+				groups := []string{"audiences", "auth", "cluster", "deadletters", "destinations", "models", "report", "warehouse"}
+				if len(words) > 1 && (slices.Contains(groups, name) && words[1][0] != '-' || name == "customer" && words[1] == "export") {
 					name += " " + words[1]
 				}
 				if name == "node" { // takes the flags of the configuration
@@ -142,27 +145,24 @@ func TestDashboardTitles(t *testing.T) {
 		}
 	}
 	named := regexp.MustCompile(`(?:^|[\s(])\*([A-Z][^*]+)\*`)
-	for _, page := range glob(t, "runbooks/Footfall*.md") {
+	for _, page := range glob(t, "operate/runbooks/Footfall*.md") {
 		for _, m := range named.FindAllStringSubmatch(prose(read(t, page)), -1) {
 			require.True(t, titles[strings.Join(strings.Fields(m[1]), " ")], "%s names %q", page, m[1])
 		}
 	}
 }
 
-// TestQuotedMessages checks that the log lines and errors quoted in the runbooks and in operations.md exist in the code.
+// TestQuotedMessages checks that the log lines and errors quoted in the runbooks and in troubleshoot.md exist in the code.
 func TestQuotedMessages(t *testing.T) {
 	var quoted []string
-	for _, page := range glob(t, "runbooks/Footfall*.md") {
+	for _, page := range glob(t, "operate/runbooks/Footfall*.md") {
 		for _, m := range regexp.MustCompile("Find\\s+`([^`]+)`").FindAllStringSubmatch(read(t, page), -1) {
 			quoted = append(quoted, m[1])
 		}
 	}
-	operations := read(t, "operations.md")
-	for _, heading := range []string{"## Troubleshooting", "## Logs"} {
-		for _, m := range code.FindAllStringSubmatch(prose(section(t, operations, heading)), -1) {
-			if strings.Contains(m[1], " ") && !strings.HasPrefix(m[1], "footfall ") {
-				quoted = append(quoted, m[1])
-			}
+	for _, m := range code.FindAllStringSubmatch(prose(read(t, "operate/troubleshoot.md")), -1) {
+		if strings.Contains(m[1], " ") && !strings.HasPrefix(m[1], "footfall ") {
+			quoted = append(quoted, m[1])
 		}
 	}
 	require.Greater(t, len(quoted), 10)
@@ -175,8 +175,28 @@ func TestQuotedMessages(t *testing.T) {
 	for _, message := range quoted {
 		for part := range strings.SplitSeq(message, "…") { // stands for a value
 			part = strings.Join(strings.Fields(strings.Trim(part, " ,")), " ")
-			require.True(t, strings.Contains(source.String(), part), "no Go file contains %q, which the documents quote", part) //nolint:testifylint // Contains would print all sources
+			assert.True(t, strings.Contains(source.String(), part), "no Go file contains %q, which the documents quote", part) //nolint:testifylint // Contains would print all sources
 		}
+	}
+}
+
+// TestGuidesAreShort checks that each guide stays within the size of one task.
+func TestGuidesAreShort(t *testing.T) {
+	const maxWords = 1200
+	for _, page := range glob(t, "guides/*.md") {
+		assert.LessOrEqual(t, len(strings.Fields(read(t, page))), maxWords, "%s has too many words: split it", page)
+	}
+}
+
+// TestIndex checks that README.md links to every page. Runbooks and decisions have their own index.
+func TestIndex(t *testing.T) {
+	index := read(t, "README.md")
+	for _, page := range glob(t, "*/*.md") {
+		assert.True(t, strings.Contains(index, "]("+page+")"), "README.md does not link to %s", page) //nolint:testifylint // Contains would print the index
+	}
+	decisions := read(t, "design/decisions/README.md")
+	for _, page := range glob(t, "design/decisions/[a-z]*.md") {
+		assert.Contains(t, decisions, "]("+filepath.Base(page)+")")
 	}
 }
 

@@ -29,10 +29,10 @@ import (
 	"footfall/node/config"
 )
 
-// TestScalingTables compares the tables of scaling.md with the results of the tests of package cluster.
+// TestScalingTables compares the tables of scale.md with the results of the tests of package cluster.
 func TestScalingTables(t *testing.T) {
 	computed := read(t, filepath.Join(root, "cluster", "testdata", "table.txt")) + "\n" + read(t, filepath.Join(root, "cluster", "testdata", "autoscaling.txt"))
-	text := read(t, "scaling.md")
+	text := read(t, "operate/scale.md")
 	found := 0
 	for _, m := range regexp.MustCompile("(?s)<!-- table: ([^\\n]+) -->\n```text\n(.*?)```").FindAllStringSubmatch(text, -1) {
 		_, want, ok := strings.Cut(computed, "\n"+m[1]+"\n----\n")
@@ -69,10 +69,10 @@ func serve(args []string) int {
 	return 0
 }
 
-// TestScalingWalk runs the walk-through of scaling.md step by step, with real processes and under load.
+// TestScalingWalk runs the walk-through of scale.md step by step, with real processes and under load.
 func TestScalingWalk(t *testing.T) {
 	local.SkipUnlessHeavy(t)
-	steps := walked(section(t, read(t, "scaling.md"), "## Walk-through"))
+	steps := walked(section(t, read(t, "operate/scale.md"), "## Walk-through"))
 	require.Len(t, steps, 7)
 	w := newWalk(t, 1)
 	l := newLoad(t)

@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSecurity runs every console block of security.md in order, in one folder: first the blocks that create files, then,
+// TestSecurity runs every console block of secure.md in order, in one folder: first the blocks that create files, then,
 // with a node that uses them, the others.
 func TestSecurity(t *testing.T) {
-	text := read(t, "security.md")
+	text := read(t, "operate/secure.md")
 	bin := build(t)
 	t.Chdir(t.TempDir())
 	t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
@@ -31,7 +31,7 @@ func TestSecurity(t *testing.T) {
 				require.True(t, err == nil || errors.As(err, &exit), "%s: %v", c.text, err)
 				got := fromNode.Replace(string(out))
 				want := c.output
-				if strings.HasPrefix(c.text, "footfall token") && want != "" {
+				if strings.HasPrefix(c.text, "footfall auth token") && want != "" {
 					want += "…"
 				}
 				require.Regexp(t, pattern(want), squeeze(got), "$ %s\nprinted\n%s", c.text, got)

@@ -24,7 +24,8 @@ import (
 
 // TestConfigurationTable compares keys and defaults in operations.md with the code.
 func TestConfigurationTable(t *testing.T) {
-	table := section(t, read(t, "operations.md"), "## Configuration")
+	table := read(t, "reference/configuration.md")
+	table, _, _ = strings.Cut(table, "\n## ")
 	var keys []string
 	for _, k := range config.Keys() {
 		keys = append(keys, k.Name)
@@ -82,7 +83,7 @@ func TestMetricsTable(t *testing.T) {
 			return err
 		}))
 	}
-	inTable := firstColumn(section(t, read(t, "operations.md"), "## Metrics"))
+	inTable := firstColumn(read(t, "reference/metrics.md"))
 	for i, m := range inTable {
 		inTable[i], _, _ = strings.Cut(m, "{")
 	}
@@ -92,7 +93,7 @@ func TestMetricsTable(t *testing.T) {
 
 // TestCallsTable compares the calls in api.md with the calls that a node serves.
 func TestCallsTable(t *testing.T) {
-	text := read(t, "api.md")
+	text := read(t, "reference/api.md")
 	calls, _, _ := strings.Cut(text, "\n## ")
 	t.Chdir(t.TempDir())
 	n := startNode(t, "shards: 1\nnode: {name: docs}\n")
@@ -122,14 +123,14 @@ func TestCallsTable(t *testing.T) {
 	}
 }
 
-// TestKindsTable compares the kinds of events in guide.md with the protobuf.
+// TestKindsTable compares the kinds of events in events.md with the protobuf.
 func TestKindsTable(t *testing.T) {
 	fields := (*footfallv1.Event)(nil).ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields()
 	var kinds []string
 	for i := range fields.Len() {
 		kinds = append(kinds, string(fields.Get(i).Name()))
 	}
-	require.Equal(t, kinds, firstColumn(section(t, read(t, "guide.md"), "### Kinds of events")))
+	require.Equal(t, kinds, firstColumn(section(t, read(t, "reference/events.md"), "## Kinds of events")))
 }
 
 // TestOutcomesTable compares the outcomes in events.md with those of package behavior. Only endpoints say accepted.
@@ -138,12 +139,12 @@ func TestOutcomesTable(t *testing.T) {
 	for o := behavior.Applied; o.String() != "unknown"; o++ {
 		outcomes = append(outcomes, o.String())
 	}
-	require.ElementsMatch(t, outcomes, firstColumn(section(t, read(t, "events.md"), "## Outcomes")))
+	require.ElementsMatch(t, outcomes, firstColumn(section(t, read(t, "reference/events.md"), "## Outcomes")))
 }
 
 // TestFeaturesTable compares the features in models.md with those of package behavior.
 func TestFeaturesTable(t *testing.T) {
-	fed := section(t, read(t, "models.md"), "## What models are fed")
+	fed := section(t, read(t, "reference/models.md"), "## Features")
 	require.Equal(t, slices.Concat(behavior.FeatureNames, behavior.SequenceNames[:]), firstColumn(fed))
 }
 
@@ -151,7 +152,7 @@ func TestFeaturesTable(t *testing.T) {
 func TestEvaluationTable(t *testing.T) {
 	number := regexp.MustCompile(`\.\d{3}`)
 	models := 0
-	for line := range strings.Lines(section(t, read(t, "models.md"), "## How good they are")) {
+	for line := range strings.Lines(section(t, read(t, "reference/models.md"), "## Quality")) {
 		cells := strings.Split(line, "|")
 		if !strings.HasPrefix(line, "| `") {
 			continue
@@ -168,9 +169,9 @@ func TestEvaluationTable(t *testing.T) {
 	require.Equal(t, 4, models)
 }
 
-// TestShippedAudiencesTable compares the table in audiences.md with the shipped audiences.
+// TestShippedAudiencesTable compares the table in build-audiences.md with the shipped audiences.
 func TestShippedAudiencesTable(t *testing.T) {
-	text := read(t, "audiences.md")
+	text := read(t, "guides/build-audiences.md")
 	for _, a := range audiences.Shipped() {
 		require.Contains(t, text, "| `"+a.GetName()+"` | "+a.GetDescription()+" |\n")
 	}

@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// documents returns the paths of the Markdown files in docs and at the top of the checkout.
+// documents returns the paths of the Markdown files in docs and elsewhere in the checkout.
 func documents(t *testing.T) []string {
 	t.Helper()
 	var all []string
-	for _, pattern := range []string{"*.md", "decisions/*.md", "runbooks/*.md", root + "/*.md"} {
+	for _, pattern := range []string{"*.md", "*/*.md", "design/decisions/*.md", "operate/runbooks/*.md", root + "/*.md", root + "/training/*.md", root + "/deploy/helm/footfall/*.md"} {
 		all = append(all, glob(t, pattern)...)
 	}
 	return all

@@ -159,7 +159,7 @@ func (w *walk) run(t *testing.T, s step) {
 }
 
 // looks matches commands that change nothing.
-var looks = regexp.MustCompile(`(?m)^(build/cluster (status|alerts)|footfall (cluster|shards|health|deadletters list|customer \S+)($| [|>-]))`)
+var looks = regexp.MustCompile(`(?m)^(build/cluster (status|alerts)|footfall (cluster|cluster shards|health|deadletters list|customer \S+)($| [|>-]))`)
 
 // runCommand runs a command and compares its output. If the command only looks, it is repeated until the output matches: an
 // alert needs a minute.
@@ -227,7 +227,7 @@ func (w *walk) awaitPeace(t *testing.T) {
 // TestGameDay plays all outages of game-day.md under load: no confirmed order is lost.
 func TestGameDay(t *testing.T) {
 	local.SkipUnlessHeavy(t)
-	text := read(t, "game-day.md")
+	text := read(t, "operate/game-day.md")
 	w := newWalk(t, 3)
 	load := w.load(t)
 	nights := 0

@@ -110,7 +110,7 @@ func TestRegistryFaults(t *testing.T) {
 		"faulty 2":  "model.yaml is missing",
 		"faulty 3":  "saved_model.pb is missing",
 		"faulty 4":  `name: is "other", but the folder is "faulty"; version: is 5, but the folder is 4`,
-		"faulty 6":  `inputs[0].features[6]: "height" is not a feature of this version: docs/models.md lists them`,
+		"faulty 6":  `inputs[0].features[6]: "height" is not a feature of this version: docs/reference/models.md lists them`,
 		"faulty 7":  "inputs[0].shape: is [-1 9 5], but a sequence is [-1 10 5]",
 		"faulty 8":  "is longer than",
 		"faulty 9":  "saved_model.pb is not a file",

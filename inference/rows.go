@@ -44,7 +44,7 @@ func NewPicker(features []string) (Picker, error) {
 	p := make(Picker, len(features))
 	for i, name := range features {
 		if p[i] = behavior.FeatureIndex(name); p[i] < 0 {
-			return nil, fmt.Errorf("%q is not a feature of this version: docs/models.md lists them", name)
+			return nil, fmt.Errorf("%q is not a feature of this version: docs/reference/models.md lists them", name)
 		}
 	}
 	return p, nil

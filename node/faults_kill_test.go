@@ -54,7 +54,7 @@ func (v *killTest) killNodeAndBroker() {
 }
 
 // TestKillOnBroker kills the node and the broker with kill -9 in every order, under load, and checks
-// guarantees 2 to 4 of docs/architecture.md.
+// guarantees 2 to 4 of docs/design/guarantees.md.
 func TestKillOnBroker(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	seed := rand.Uint64()

@@ -31,7 +31,7 @@ const (
 	retryEvery   = 50 * time.Millisecond
 )
 
-// load runs publishers of every kind. They follow the rules of docs/guide.md: they send unconfirmed events
+// load runs publishers of every kind. They follow the rules of docs/guides/publish-events.md: they send unconfirmed events
 // again, in order, and those without a sequence never have more than 32 unconfirmed events of a customer.
 //
 //	start ─► faults, with awaitBatches in between ─► finish ─► check
@@ -336,7 +336,7 @@ type amqpTransport struct {
 	pending []*pendingMessage
 
 	conn *amqp.Connection
-	// channels has a channel for each routing key, which keeps the order: see docs/publishers.md.
+	// channels has a channel for each routing key, which keeps the order: see docs/guides/publish-to-rabbitmq.md.
 	channels map[string]*confirmChannel
 
 	mu     sync.Mutex

@@ -5,7 +5,7 @@ Each task runs ``footfall features`` for one part of the customers, so the resul
     spark-submit training/spark_features.py /mnt/warehouse /mnt/features --parts 256 --footfall bin/footfall \
         --timezone Europe/Berlin --currency EUR
 
-Every executor must see both folders. docs/analysis.md has more.
+Every executor must see both folders. docs/guides/export-features.md has more.
 """
 
 from __future__ import annotations

@@ -39,7 +39,7 @@ func blocks(t *testing.T, page, language string) (out []string) {
 }
 
 // TestAnalysis publishes random histories to a node: repeats, corrections, voids, refunds and guests who log in. The orders in the warehouse must
-// be those that the node says. Then it runs what docs/analysis.md has to paste.
+// be those that the node says. Then it runs what docs/guides/query-the-warehouse.md has to paste.
 func TestAnalysis(t *testing.T) {
 	dir := t.TempDir()
 	c := nodeConfig(dir, footfallv1.ClockMode_CLOCK_MODE_WALL)
@@ -92,7 +92,7 @@ func TestAnalysis(t *testing.T) {
 			FROM valid_orders GROUP BY 1 ORDER BY 1`)[0])
 	}, time.Minute, 100*time.Millisecond)
 
-	queries := blocks(t, "analysis.md", "sql")
+	queries := blocks(t, "guides/query-the-warehouse.md", "sql")
 	query(t, queries...) // also before each table has rows
 	later := rowsOfLater(t)
 	extra, _, _ = strings.Cut(warehouse.Views(later, "UTC"), "\n\n")
@@ -101,7 +101,7 @@ func TestAnalysis(t *testing.T) {
 	}
 	t.Chdir(dir) // the folder warehouse is here
 	require.NoError(t, os.WriteFile("warehouse.sql", []byte(views), 0o600))
-	for _, code := range blocks(t, "analysis.md", "python") {
+	for _, code := range blocks(t, "guides/use-python-and-spark.md", "python") {
 		if !strings.Contains(code, "spark") {
 			_, err := warehousetest.Python(t, nil, "-c", code)
 			require.NoError(t, err)

@@ -185,7 +185,7 @@ func (a *app) testAudienceCommand() *cobra.Command {
 		Use:   "test EXPRESSION",
 		Short: "Count the customers of a rule and show some of them, without saving it",
 		Long: `Count the customers of a rule and show some of them, without saving it. All names that a rule can use are in
-docs/expressions.md.`,
+docs/reference/expressions.md.`,
 		Example: `  footfall audiences test 'since(purchase) > days(60) && spend > 500'
   footfall audiences test 'attributes.city == "Bonn" && visit_days_28 >= 3' --limit 50`,
 		Args: exactArgs("a rule in quotes"),

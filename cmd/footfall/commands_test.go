@@ -189,7 +189,7 @@ func TestVerifyFailsIfStatesDiffer(t *testing.T) {
 
 func TestNoTrackers(t *testing.T) {
 	r := footfall(t, "", "trackers", "--node", serve(t, &fake{trackers: &footfallv1.ListTrackersResponse{}}))
-	require.Equal(t, result{exitOK, "No tracker has sent events in the last seven days. docs/trackers.md shows how to connect one.\n", ""}, r)
+	require.Equal(t, result{exitOK, "No tracker has sent events in the last seven days. docs/start/connect-a-shop.md shows how to connect one.\n", ""}, r)
 }
 
 func TestNoHotCustomers(t *testing.T) {

@@ -39,7 +39,7 @@ func (a *app) customersCommand() *cobra.Command {
 		Use:   "customers",
 		Short: "List the customers for whom an expression is true",
 		Long: `List the customers for whom an expression is true, on all nodes. An expression may use features, totals,
-attributes, scores, the segment and audiences; see docs/expressions.md for all names.`,
+attributes, scores, the segment and audiences; see docs/reference/expressions.md for all names.`,
 		Example: `  footfall customers --where 'spend_84 > 200 && since(purchase) > days(30)'
   footfall customers --where 'churn_risk > 0.7' --order spend_84        # the highest spend first
   footfall customers --where '"first_order" in audiences' --out new.csv # all of them, into a file

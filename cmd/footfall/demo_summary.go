@@ -415,7 +415,7 @@ func (d *demo) printNextSteps(id string) error {
 	t := newTable("open or run", "to see")
 	steps := []table.Row{
 		{"http://" + d.http + "/", "the console of this node"},
-		{"bin/footfall report rfm" + node, "who the best customers are, and who is about to leave; docs/reports.md has more reports"},
+		{"bin/footfall report rfm" + node, "who the best customers are, and who is about to leave; docs/guides/customer-reports.md has more reports"},
 		{"http://" + d.http + "/v1/customers/" + url.PathEscape(id), "a customer as JSON"},
 		{"http://" + d.http + "/metrics", "the metrics for Prometheus"},
 		{"bin/footfall cluster shards" + node, "all shards with owner, state and load"},
@@ -427,7 +427,7 @@ func (d *demo) printNextSteps(id string) error {
 			steps[0], steps[1],
 			{"bin/footfall customer " + id + node, "one customer, and why they are in an audience"},
 			{"bin/footfall audiences" + node, "first orders, big spenders who are back, and other audiences"},
-			{"bin/footfall customers --where 'spend > 500 && since(purchase) > days(60)'" + node, "the customers you describe; docs/expressions.md has all names"},
+			{"bin/footfall customers --where 'spend > 500 && since(purchase) > days(60)'" + node, "the customers you describe; docs/reference/expressions.md has all names"},
 		}
 	}
 	t.AppendRows(steps)

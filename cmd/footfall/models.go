@@ -33,7 +33,7 @@ func (a *app) modelsCommand() *cobra.Command {
 				return a.printJSON(list)
 			}
 			if len(list.GetModels()) == 0 {
-				if _, err := fmt.Fprintf(a.out, "The node at %s has no models. Train some with 'footfall train' (see docs/models.md).\n", a.node); err != nil {
+				if _, err := fmt.Fprintf(a.out, "The node at %s has no models. Train some with 'footfall train' (see docs/guides/train-models.md).\n", a.node); err != nil {
 					return err
 				}
 			} else if err := a.printModels(list.GetModels()); err != nil {

@@ -39,7 +39,7 @@ against duplicates.
 With --wait the node answers once it has counted the events, and the command lists all that are not simply
 applied: repeated (it was there), corrected (it replaces an earlier version), held (its order has not come
 yet), too_late (its order is too old to change), early (its day has not come yet), refused, or accepted (the
-result was not known in time). The guide has all outcomes: docs/events.md.
+result was not known in time). The guide has all outcomes: docs/reference/events.md.
 
 With --broker the command publishes to RabbitMQ, without a node. Set --shards to write to the stream of each
 event's shard; otherwise the nodes route the events. Errors that only a node can find, such as the wrong

@@ -22,7 +22,7 @@ func (a *app) reportCommand() *cobra.Command {
 		Use:   "report",
 		Short: "Print a report about all customers",
 		Long: `Print a report about all customers, computed from their whole history. With --help, each report lists its parameters.
-docs/reports.md explains the numbers.`,
+docs/guides/customer-reports.md explains the numbers.`,
 		Example: reportExamples,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		Args:    subcommands(),

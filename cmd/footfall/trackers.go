@@ -19,7 +19,7 @@ func (a *app) trackersCommand() *cobra.Command {
 makes of them; calls without a meaning for Footfall are counted, but not used. Requests that were refused follow, with the
 reason.
 
-docs/trackers.md shows how to connect a tracker; so does the page "Connect your shop" of any node.`,
+docs/start/connect-a-shop.md shows how to connect a tracker; so does the page "Connect your shop" of any node.`,
 		Example: "  footfall trackers\n  footfall trackers --output json",
 		Args:    exactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -41,7 +41,7 @@ docs/trackers.md shows how to connect a tracker; so does the page "Connect your 
 
 func (a *app) printTrackers(list *footfallv1.ListTrackersResponse) error {
 	if len(list.GetCalls()) == 0 {
-		fmt.Fprintln(a.out, "No tracker has sent events in the last seven days. docs/trackers.md shows how to connect one.")
+		fmt.Fprintln(a.out, "No tracker has sent events in the last seven days. docs/start/connect-a-shop.md shows how to connect one.")
 	} else {
 		t := newTable("call", "becomes", ">this week", ">refused", "last", "SDK", "key")
 		var refused uint64

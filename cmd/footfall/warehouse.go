@@ -74,7 +74,7 @@ func (a *app) warehouseViewsCommand() *cobra.Command {
 		Use:   "views",
 		Short: "Print SQL that opens the warehouse in DuckDB or Spark",
 		Long: `Print SQL that defines the tables of the warehouse, from exactly the valid files, and views such as valid_orders.
-docs/analysis.md has queries for them.`,
+docs/guides/query-the-warehouse.md has queries for them.`,
 		Example: `  footfall warehouse views > warehouse.sql && duckdb -init warehouse.sql
   footfall warehouse views --spark > spark.sql`,
 		Args: cobra.NoArgs,

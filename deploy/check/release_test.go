@@ -85,7 +85,7 @@ func TestRelease(t *testing.T) {
 	release := filepath.Join(checkout, "build/release/9.8.7")
 
 	t.Run("signature", func(t *testing.T) {
-		// As docs/releases.md says.
+		// As docs/operate/install.md says.
 		must(release, nil, `openssl dgst -sha256 -verify release.pub -signature SHA256SUMS.sig SHA256SUMS; sha256sum --check --strict SHA256SUMS`)
 		notes, err := os.ReadFile(filepath.Join(release, "NOTES.md"))
 		require.NoError(t, err)

@@ -1,5 +1,5 @@
 # Image that trains models. Its command is a worker, which trains whenever the nodes of a cluster ask for it: see
-# docs/models.md. `footfall train` is in it, too. Build it in the root of the checkout:
+# docs/guides/train-models.md. `footfall train` is in it, too. Build it in the root of the checkout:
 #
 #	docker build -f deploy/docker/training.Dockerfile --build-arg VERSION=$(tools/scripts/version.sh) -t footfall:training .
 #

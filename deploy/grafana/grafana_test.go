@@ -170,7 +170,7 @@ func TestPanelsAreDescribed(t *testing.T) {
 			require.NotEmpty(t, p.Targets, name)
 			for _, l := range p.Links {
 				page := strings.TrimPrefix(*l.Url, "${runbooks}/") + ".md"
-				require.FileExists(t, filepath.Join("../../docs/runbooks", page), name)
+				require.FileExists(t, filepath.Join("../../docs/operate/runbooks", page), name)
 			}
 		}
 	}
@@ -197,7 +197,7 @@ func TestPanelsFit(t *testing.T) {
 // Queries use series that nodes have or rules record, and variables of their dashboard.
 func TestQueriesUseExistingSeries(t *testing.T) {
 	known := map[string]bool{}
-	for _, m := range regexp.MustCompile("`(footfall_[a-z0-9_]+)").FindAllStringSubmatch(read(t, "../../docs/operations.md"), -1) {
+	for _, m := range regexp.MustCompile("`(footfall_[a-z0-9_]+)").FindAllStringSubmatch(read(t, "../../docs/reference/metrics.md"), -1) {
 		known[m[1]] = true
 	}
 	for _, m := range regexp.MustCompile(`record: (\S+)`).FindAllStringSubmatch(read(t, "../prometheus/rules/recording.yml"), -1) {

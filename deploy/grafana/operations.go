@@ -190,7 +190,7 @@ func nodesRow() row {
 
 func logsRow() row {
 	return folded("Logs",
-		messages("Errors and warnings of all nodes", "Log lines of the chosen nodes, newest first. An error needs a person. This needs a collector: see Logs in docs/operations.md.",
+		messages("Errors and warnings of all nodes", "Log lines of the chosen nodes, newest first. An error needs a person. This needs a collector: see Logs in docs/operate/troubleshoot.md.",
 			"* | unpack_json | filter cluster:=\"$cluster\" node:~\"^${node:regex}$\" level:in(WARN, ERROR)"),
 	)
 }

@@ -73,7 +73,7 @@ func TestAlerts(t *testing.T) {
 		}
 	}
 	pages := map[string]bool{"README.md": true}
-	index := string(read(t, "../../docs/runbooks/README.md"))
+	index := string(read(t, "../../docs/operate/runbooks/README.md"))
 	for _, r := range rules(t) {
 		if r.Alert == "" {
 			continue
@@ -83,32 +83,32 @@ func TestAlerts(t *testing.T) {
 		require.NotEmpty(t, r.Annotations["description"], r.Alert)
 		require.Regexp(t, `^\{\{ \$labels\.(cluster|namespace) \}\}: `, r.Annotations["summary"], r.Alert)
 		require.Equal(t, "http://127.0.0.1:8080/runbooks/"+r.Alert, r.Annotations["runbook_url"])
-		page := string(read(t, "../../docs/runbooks/"+r.Alert+".md"))
+		page := string(read(t, "../../docs/operate/runbooks/"+r.Alert+".md"))
 		require.True(t, strings.HasPrefix(page, "# "+r.Alert+"\nSeverity: "+r.Labels["severity"]+"."), r.Alert)
-		require.Contains(t, page, "\n## Look\n", r.Alert)
-		require.Contains(t, page, "\n## Do\n", r.Alert)
-		require.Contains(t, page, "\n**Users notice:** ", r.Alert)
+		require.Contains(t, page, "\n## Diagnose\n", r.Alert)
+		require.Contains(t, page, "\n## Fix\n", r.Alert)
+		require.Contains(t, page, "\n**Impact:** ", r.Alert)
 		require.Equal(t, r.Labels["severity"] == "critical", strings.Contains(page, "\n## Escalate\n"), r.Alert)
 		for _, command := range regexp.MustCompile("(?m)^footfall .*|`footfall [^`]*`").FindAllString(page, -1) {
 			require.Regexp(t, "--(node|data) ", command, "%s: in the night, nobody knows the default", r.Alert)
 		}
-		require.Contains(t, index, "["+r.Alert+"]("+r.Alert+".md) | "+r.Labels["severity"]+" |", "docs/runbooks/README.md")
+		require.Contains(t, index, "["+r.Alert+"]("+r.Alert+".md) | "+r.Labels["severity"]+" |", "docs/operate/runbooks/README.md")
 		require.True(t, fires[r.Alert], "%s: tests/alerts.yml has no test in which it fires", r.Alert)
 		require.True(t, waits[r.Alert], "%s: tests/alerts.yml does not check that it waits before it fires", r.Alert)
 		pages[r.Alert+".md"] = true
 	}
-	entries, err := os.ReadDir("../../docs/runbooks")
+	entries, err := os.ReadDir("../../docs/operate/runbooks")
 	require.NoError(t, err)
 	for _, e := range entries {
-		require.True(t, pages[e.Name()], "docs/runbooks/%s belongs to no alert", e.Name())
+		require.True(t, pages[e.Name()], "docs/operate/runbooks/%s belongs to no alert", e.Name())
 	}
 }
 
-// Rules use only series that exist: metrics of docs/operations.md, and series that other rules
+// Rules use only series that exist: metrics of docs/reference/metrics.md, and series that other rules
 // record.
 func TestRulesUseExistingSeries(t *testing.T) {
 	known := map[string]bool{}
-	for _, m := range regexp.MustCompile("`(footfall_[a-z0-9_]+)").FindAllStringSubmatch(string(read(t, "../../docs/operations.md")), -1) {
+	for _, m := range regexp.MustCompile("`(footfall_[a-z0-9_]+)").FindAllStringSubmatch(string(read(t, "../../docs/reference/metrics.md")), -1) {
 		known[m[1]] = true
 	}
 	all := rules(t)

@@ -67,7 +67,7 @@ func (h *Handler) Mux() http.Handler {
 		route("POST", model+"/infer", callInfer, h.infer)
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		writeJSON(w, http.StatusNotFound, problem{"there is nothing at " + r.URL.Path + ": docs/api.md lists the calls of the Open Inference Protocol"})
+		writeJSON(w, http.StatusNotFound, problem{"there is nothing at " + r.URL.Path + ": docs/guides/call-models.md lists the calls of the Open Inference Protocol"})
 	})
 	return mux
 }

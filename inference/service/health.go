@@ -14,7 +14,7 @@ import (
 )
 
 // noModels explains how a new cluster gets scores.
-const noModels = "there are no models yet, so customers get no scores; train your own with footfall train (docs/models.md)"
+const noModels = "there are no models yet, so customers get no scores; train your own with footfall train (docs/guides/train-models.md)"
 
 // Health returns the reasons why the node is not ready, and notes about reduced service.
 func (s *Service) Health() (reasons, notes []string) {

@@ -11,7 +11,7 @@ signature: serve
 
 # The inputs.
 inputs:
-  # features: any features of docs/models.md in any order; or sequence: the last ten shopping days.
+  # features: any features of docs/reference/models.md in any order; or sequence: the last ten shopping days.
   - name: features
     # The key of the input in the signature.
     tensor: features

@@ -14,9 +14,9 @@ import (
 	"footfall/messages"
 )
 
-// TestDocumentedUses sends each call in the table of docs/trackers.md, and compares what becomes of it. No other call is used.
+// TestDocumentedUses sends each call in the table of docs/start/connect-a-shop.md, and compares what becomes of it. No other call is used.
 func TestDocumentedUses(t *testing.T) {
-	page, err := os.ReadFile("../../docs/trackers.md")
+	page, err := os.ReadFile("../../docs/start/connect-a-shop.md")
 	require.NoError(t, err)
 	_, table, found := strings.Cut(string(page), "## What becomes of each event\n")
 	require.True(t, found)

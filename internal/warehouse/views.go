@@ -17,7 +17,7 @@ var views string
 //go:embed views_spark.sql
 var lists string
 
-// Views returns SQL that defines the tables and views of docs/analysis.md for DuckDB. files are paths, patterns or URLs, by table. Days begin at
+// Views returns SQL that defines the tables and views of docs/reference/tables.md for DuckDB. files are paths, patterns or URLs, by table. Days begin at
 // midnight in the time zone.
 func Views(files map[string][]string, timezone string) string {
 	var out strings.Builder

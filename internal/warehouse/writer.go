@@ -233,7 +233,7 @@ func (g *group) checkNew(ctx context.Context) error {
 	}
 	for _, f := range files {
 		if f.Log != g.log || f.Shard == g.shard || f.Shard == AllShards {
-			return fmt.Errorf("%s has the history of other data, such as %s: set warehouse.url to an empty place (docs/backup.md)", g.Warehouse.Location(), f)
+			return fmt.Errorf("%s has the history of other data, such as %s: set warehouse.url to an empty place (docs/operate/back-up.md)", g.Warehouse.Location(), f)
 		}
 	}
 	return nil

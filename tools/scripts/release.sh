@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds everything that users install into build/release/VERSION, with checksums, and signs these with KEY, a private key
-# in PEM format. docs/releases.md shows how to make a key, and how to verify a release.
+# in PEM format. docs/operate/install.md shows how to make a key, and how to verify a release.
 #
 # PLATFORMS are the systems for which it builds the command line alone.
 set -euo pipefail
@@ -29,7 +29,7 @@ have openssl || apt_install openssl || die "openssl is missing, which signs the 
 key=
 [ -z "${KEY:-}" ] || key=$(signing_key "$work")
 [ -z "$key" ] || openssl pkey -in "$key" -pubout -out "$work/release.pub" 2>/dev/null ||
-	die "KEY names no private key in PEM format: docs/releases.md shows how to make one"
+	die "KEY names no private key in PEM format: docs/operate/install.md shows how to make one"
 
 rm -rf "$out"
 mkdir -p "$out"

@@ -39,7 +39,7 @@ type variable struct {
 	whole bool
 	// date: the value is a day, and expressions see it as a text such as 2017-12-31.
 	date bool
-	// meaning is its description in docs/expressions.md.
+	// meaning is its description in docs/reference/expressions.md.
 	meaning string
 }
 
@@ -217,7 +217,7 @@ func nearest(name string, all []string) string {
 	}
 	switch len(names) {
 	case 0:
-		return "; the names are in docs/expressions.md"
+		return "; the names are in docs/reference/expressions.md"
 	case 1:
 		return "; did you mean " + names[0] + "?"
 	default:

@@ -21,7 +21,7 @@ cluster:
   currency: USD
   clock: wall
 
-# Further keys of the nodes' configuration (docs/operations.md), such as {"memory.budget": 4GiB}.
+# Further keys of the nodes' configuration (docs/reference/configuration.md), such as {"memory.budget": 4GiB}.
 config: {}
 
 # The chart does not install RabbitMQ and PostgreSQL. Put their URLs into a secret, since they contain passwords.
@@ -122,7 +122,7 @@ inference:
   extraVolumes: []
   extraVolumeMounts: []
 
-# Workers that train models on the shop's own history whenever the nodes ask for it (docs/models.md). They read the
+# Workers that train models on the shop's own history whenever the nodes ask for it (docs/guides/train-models.md). They read the
 # warehouse, so config must set warehouse.url to an object store, and models.url, too.
 training:
   enabled: false
@@ -189,7 +189,7 @@ route:
     caConfigMapName: ""
 
 # Scheduled backups: pg_dump of all databases while nodes run, each restored into an empty server as a check
-# (docs/backup.md).
+# (docs/operate/back-up.md).
 backup:
   enabled: false
   # Cron format, in the time zone of the cluster.
@@ -216,7 +216,7 @@ autoscaling:
   minReplicas: 3
   # At most shards / 8, so that each node has at least eight shards.
   maxReplicas: 8
-  # Target in percent of the requested CPU. docs/scaling.md shows how these settings follow the load of a day.
+  # Target in percent of the requested CPU. docs/operate/scale.md shows how these settings follow the load of a day.
   cpu: 60
   # Target for unfolded messages per shard. With hpa, prometheus-adapter needs the rule in README.md.
   lagPerShard: 20000

@@ -142,7 +142,7 @@ type options struct {
 const (
 	// spareNodes get a configuration file but are not started, so that you can add them later.
 	spareNodes = 2
-	// minNodes is the least number of configuration files: docs/scaling.md grows a cluster from one
+	// minNodes is the least number of configuration files: docs/operate/scale.md grows a cluster from one
 	// node to five.
 	minNodes = 5
 	// defaultPort and gossipPort are the first node's, and the defaults of a node.
@@ -418,7 +418,7 @@ Break it:     build/cluster kill %[1]s         or stop, start, restart, freeze, 
 Add a node:   build/cluster start %[2]s
 Remove one:   bin/footfall cluster drain %[1]s
 
-docs/game-day.md has ten outages to practise.
+docs/operate/game-day.md has ten outages to practise.
 `, last, next)
 }
 

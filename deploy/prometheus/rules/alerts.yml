@@ -1,4 +1,4 @@
-# Each alert has a runbook in docs/runbooks. Severity: critical needs a person at once, warning during working hours,
+# Each alert has a runbook in docs/operate/runbooks. Severity: critical needs a person at once, warning during working hours,
 # info is only shown. The tests in tests/ check that each alert fires in time, and that none fires on a healthy cluster.
 groups:
   - name: footfall-nodes

@@ -1,4 +1,4 @@
-// Package publisher_test runs the recipes against a real broker, with the users and permissions of docs/publishers.md.
+// Package publisher_test runs the recipes against a real broker, with the users and permissions of docs/guides/publish-to-rabbitmq.md.
 package publisher_test
 
 import (
@@ -57,7 +57,7 @@ var recipes = []recipe{
 
 const recipeShards = 8
 
-// TestPublisherRecipes publishes with every recipe, as the user in publishers.md, and checks where each event arrives.
+// TestPublisherRecipes publishes with every recipe, as the user in publish-to-rabbitmq.md, and checks where each event arrives.
 func TestPublisherRecipes(t *testing.T) {
 	tracer := local.User{Name: "tracer", Password: "secret", Configure: ".*", Write: ".*", Read: ".*"}
 	b := local.TestBroker(t, local.BrokerOptions{Users: append(documentedUsers(t), tracer)})
@@ -132,7 +132,7 @@ func TestPublisherRecipes(t *testing.T) {
 	require.Equal(t, unsharded, queued)
 }
 
-// TestPublisherMayOnlyPublish checks that the permissions in publishers.md allow publishing events and nothing else.
+// TestPublisherMayOnlyPublish checks that the permissions in publish-to-rabbitmq.md allow publishing events and nothing else.
 func TestPublisherMayOnlyPublish(t *testing.T) {
 	b := local.TestBroker(t, local.BrokerOptions{Users: documentedUsers(t)})
 	topology := declareTopology(t, b.URL())
@@ -194,11 +194,11 @@ func requireChannelForEachStream(t *testing.T, traces <-chan amqp.Delivery, n in
 	require.Len(t, keys, recipeShards)
 }
 
-// documentedUsers returns the users in publishers.md, the nodes' user first.
+// documentedUsers returns the users in publish-to-rabbitmq.md, the nodes' user first.
 func documentedUsers(t *testing.T) []local.User {
 	t.Helper()
 	var users []local.User
-	for _, m := range regexp.MustCompile(`(?m)^rabbitmqctl set_permissions (\S+) '(.*)' '(.*)' '(.*)'$`).FindAllStringSubmatch(read(t, filepath.Join("..", "..", "publishers.md")), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^rabbitmqctl set_permissions (\S+) '(.*)' '(.*)' '(.*)'$`).FindAllStringSubmatch(read(t, filepath.Join("..", "..", "guides", "publish-to-rabbitmq.md")), -1) {
 		users = append(users, local.User{Name: m[1], Password: "secret", Configure: m[2], Write: m[3], Read: m[4]})
 	}
 	require.Len(t, users, 2)

@@ -1,4 +1,4 @@
-// Package webhook_test calls the receivers of docs/destinations.md.
+// Package webhook_test calls the receivers of docs/guides/send-to-destinations.md.
 package webhook_test
 
 import (

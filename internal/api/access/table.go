@@ -97,7 +97,8 @@ var routes = []route{
 	// Documentation is public. Alerts link to the runbooks.
 	{http.MethodGet, "/runbooks", Open},
 	{http.MethodGet, "/runbooks/{name}", Open},
-	{http.MethodGet, "/docs/{name}", Open},
+	{http.MethodGet, "/docs", Open},
+	{http.MethodGet, "/docs/{page...}", Open},
 	{http.MethodGet, "/metrics", Read},
 	{http.MethodGet, "/openapi.json", Read},
 

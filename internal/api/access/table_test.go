@@ -59,7 +59,7 @@ func TestProxiesPassTrackers(t *testing.T) {
 		require.NoError(t, err)
 		return string(b)
 	}
-	nginx := regexp.MustCompile(regexp.MustCompile(`location ~ (\S+) {`).FindStringSubmatch(read("../../../docs/security.md"))[1])
+	nginx := regexp.MustCompile(regexp.MustCompile(`location ~ (\S+) {`).FindStringSubmatch(read("../../../docs/operate/secure.md"))[1])
 	chart := strings.Fields(read("../../../deploy/helm/footfall/files/tracker-paths.txt"))
 	passes := func(path string) bool {
 		return slices.ContainsFunc(chart, func(prefix string) bool { return path == prefix || strings.HasPrefix(path, prefix+"/") })

@@ -30,13 +30,13 @@ var document = template.Must(template.New("").Parse(`<!doctype html>
 <title>{{.Title}}</title>
 <link rel="icon" href="/console/icon.svg">
 <link rel="stylesheet" href="/console/style.css">
-<header><a class="brand" href="/">Footfall</a><nav><a href="/runbooks">Runbooks</a></nav></header>
+<header><a class="brand" href="/">Footfall</a><nav><a href="/docs">Documentation</a><a href="/runbooks">Runbooks</a></nav></header>
 <main class="document">
 {{.Body}}</main>
 `))
 
-// registerDocs adds the runbooks at /runbooks/NAME, so that alerts can link to them, and the documents that
-// they refer to at /docs/NAME.
+// registerDocs adds the runbooks at /runbooks/NAME, so that alerts can link to them, and all other
+// pages at /docs/PATH.
 func registerDocs(handle func(pattern string, f func(http.ResponseWriter, *http.Request))) error {
 	return fs.WalkDir(docs.Pages, ".", func(file string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
@@ -56,11 +56,9 @@ func registerDocs(handle func(pattern string, f func(http.ResponseWriter, *http.
 
 // address returns the path of a document on the node.
 func address(file string) string {
-	name := strings.TrimSuffix(file, ".md")
-	if path.Dir(file) == "." {
-		name = "docs/" + name
-	}
-	return "/" + strings.TrimSuffix(name, "/README")
+	name := "/docs/" + strings.TrimSuffix(file, ".md")
+	name = strings.Replace(name, "/docs/operate/runbooks/", "/runbooks/", 1)
+	return strings.TrimSuffix(name, "/README")
 }
 
 // page converts a document to HTML.

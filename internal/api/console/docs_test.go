@@ -52,6 +52,6 @@ func TestDocuments(t *testing.T) {
 	}
 	follow("", "/runbooks")
 	require.Contains(t, pages["/runbooks/FootfallNodeDown"], "<h1 id=\"footfallnodedown\">FootfallNodeDown</h1>")
-	require.Contains(t, pages, "/docs/operations")
+	require.Contains(t, pages, "/docs/operate/troubleshoot")
 	require.Greater(t, len(pages), 50)
 }

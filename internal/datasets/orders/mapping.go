@@ -257,7 +257,7 @@ func Parse(text []byte) (*Mapping, error) {
 // YAML returns the mapping in the form that [Parse] reads.
 func (m *Mapping) YAML() []byte {
 	var b bytes.Buffer
-	b.WriteString("# What the columns of a table of orders mean: see docs/import.md\n")
+	b.WriteString("# What the columns of a table of orders mean: see docs/start/import-orders.md\n")
 	e := yaml.NewEncoder(&b)
 	e.SetIndent(2)
 	if err := errors.Join(e.Encode(m), e.Close()); err != nil {

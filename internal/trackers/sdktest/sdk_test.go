@@ -28,7 +28,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// programs are those of shops, by the title of their SDK in docs/trackers.md.
+// programs are those of shops, by the title of their SDK in docs/start/connect-a-shop.md.
 var programs = map[string]string{
 	"Segment for web pages":         "browser/calls.mjs",
 	"Segment with a script tag":     "browser/calls.mjs",

@@ -46,7 +46,7 @@ func (p *place) compare(other *place) int {
 	return cmp.Or(cmp.Compare(p.written, other.written), cmp.Compare(p.offset, other.offset), cmp.Compare(p.index, other.index))
 }
 
-// settle appends the orders of a person that count to a list, the oldest first. The rules are those of docs/events.md, but for changes that came too
+// settle appends the orders of a person that count to a list, the oldest first. The rules are those of docs/reference/events.md, but for changes that came too
 // late for the customer's record: they do not count there. It changes the claims.
 func settle(claims []claim, cal *behavior.Calendar, to []Order) []Order {
 	orders, refunds := latest(claims)

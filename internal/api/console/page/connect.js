@@ -14,7 +14,7 @@ export async function showConnect({args: [wanted], signal}) {
   const lines = el('div'), howTo = el('div');
   function draw() {
     const to = address.value.trim().replace(/\/$/, ''), doubt = unreachable(sdk, to);
-    update(lines, code(sdk, to || node, key.value.trim()), sdk.end && el('p', {}, 'Before the program ends: ', el('code', {}, sdk.end)), doubt && el('p', {className: 'remark'}, doubt, ' ', el('a', {href: 'docs/security#trackers-on-the-internet'}, 'How to make one')));
+    update(lines, code(sdk, to || node, key.value.trim()), sdk.end && el('p', {}, 'Before the program ends: ', el('code', {}, sdk.end)), doubt && el('p', {className: 'remark'}, doubt, ' ', el('a', {href: 'docs/operate/secure#trackers-on-the-internet'}, 'How to make one')));
     update(howTo, open ? el('p', {className: 'soft'}, `This node has no tokens, so any text is a key${inPages(sdk) ? ', but only pages on localhost may send. For a shop that is online, set auth.tokens_file' : ''}.`) : makeKey(sdk));
   }
 
@@ -47,10 +47,10 @@ export async function showConnect({args: [wanted], signal}) {
   return [
     el('div', {className: 'title'}, el('h1', {}, 'Connect your shop'), el('p', {className: 'soft'}, 'Your shop already has a tracker? Change its host name, and its events arrive here.')),
     el('section', {className: 'step'}, el('h2', {}, 'Choose your tracker'), choices,
-      el('p', {className: 'soft'}, 'Another one? ', el('a', {href: 'docs/trackers#other-trackers'}, 'Google Analytics, and code of your own'))),
+      el('p', {className: 'soft'}, 'Another one? ', el('a', {href: 'docs/start/connect-a-shop#other-trackers'}, 'Google Analytics, and code of your own'))),
     el('section', {className: 'step'}, el('h2', {}, 'Copy these lines'), el('p', {}, 'They replace the lines that start the tracker in your shop now.'), el('div', {className: 'fields'}, el('label', {}, 'Address of this node for your shop', address), el('label', {}, 'Key', key)), howTo, lines),
     el('section', {className: 'step'}, el('h2', {}, 'See the first event'), received, trouble,
-      el('details', {}, el('summary', {}, 'Nothing arrives?'), el('ul', {className: 'checks'}, checks.map(check => el('li', {}, marked(check)))), el('p', {}, el('a', {href: 'docs/trackers#nothing-arrives'}, 'More')))),
+      el('details', {}, el('summary', {}, 'Nothing arrives?'), el('ul', {className: 'checks'}, checks.map(check => el('li', {}, marked(check)))), el('p', {}, el('a', {href: 'docs/start/connect-a-shop#nothing-arrives'}, 'More')))),
   ];
 }
 
