@@ -1,0 +1,193 @@
+package examples_test
+
+import (
+	"encoding/csv"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/reflection/grpc_reflection_v1"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"footfall/messages/footfallv1"
+)
+
+var (
+	httpAddress = regexp.MustCompile(`^(?:https?://)?(?:127\.0\.0\.1|localhost|NODE):8080`)
+	grpcAddress = regexp.MustCompile(`^(?:127\.0\.0\.1|localhost|NODE):808\d$`)
+)
+
+// checkCommands runs every example of curl and grpcurl, and of the commands that answer questions
+// about customers.
+func (d *demo) checkCommands(t *testing.T, e *examples) {
+	for _, command := range slices.Sorted(maps.Keys(e.commands)) {
+		t.Run(e.commands[command], func(t *testing.T) {
+			args := strings.Split(command, "\x00")
+			t.Log(strings.Join(args, " "))
+			switch args[0] {
+			case "curl":
+				d.checkCurl(t, args[1:])
+			case "grpcurl":
+				d.checkGRPCurl(t, args[1:])
+			default:
+				d.checkFootfall(t, args[1:])
+			}
+		})
+	}
+}
+
+// flagValue returns the argument after a flag; "" without the flag.
+func flagValue(args []string, flag string) string {
+	if i := slices.Index(args, flag); i >= 0 {
+		return args[i+1]
+	}
+	return ""
+}
+
+func (d *demo) checkFootfall(t *testing.T, args []string) {
+	for i, arg := range args {
+		args[i] = grpcAddress.ReplaceAllString(arg, d.grpc)
+	}
+	cmd := exec.CommandContext(t.Context(), d.program, args...)
+	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "FOOTFALL_NODE="+d.grpc)
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	if file := flagValue(args, "--out"); file != "" {
+		out, err = os.ReadFile(filepath.Join(cmd.Dir, file))
+		require.NoError(t, err)
+	}
+	if !slices.Contains(args, "save") && !slices.Contains(args, "delete") {
+		require.Regexp(t, `\n.*\d`, string(out), "the answer has no data")
+	}
+}
+
+func (d *demo) checkCurl(t *testing.T, args []string) {
+	i := slices.IndexFunc(args, httpAddress.MatchString)
+	require.GreaterOrEqual(t, i, 0, "the example has no address of a node")
+	address, err := url.Parse(httpAddress.ReplaceAllString(args[i], "http://"+d.http))
+	require.NoError(t, err)
+	call := func(c require.TestingT) string {
+		return request(t.Context(), c, address.String(), flagValue(args, "-d"))
+	}
+	switch path := address.Path; {
+	case path == "/readyz":
+		require.Contains(t, call(t), `"ready":true`)
+	case path == "/healthz":
+		require.NotEmpty(t, call(t))
+	case path == "/metrics":
+		require.Contains(t, call(t), "footfall_events_applied_total")
+	case path == "/v1/transitions":
+		d.checkLiveFeed(t, address.String())
+	case path == "/v1/reports/rfm":
+		eventually(t, func(c *assert.CollectT) { d.checkRFM(c, call(c)) })
+	case strings.HasPrefix(path, "/v1/customers/"):
+		at := time.Now()
+		if date := address.Query().Get("at"); date != "" {
+			at = d.calendar.EndOfDay(parseDate(t, date))
+		}
+		var got struct{ Lifetime struct{ Purchases int } }
+		require.NoError(t, json.Unmarshal([]byte(call(t)), &got))
+		require.Len(t, d.customersAt(at)[strings.TrimPrefix(path, "/v1/customers/")].orders, got.Lifetime.Purchases)
+	case path == "/v2/models/churn_risk/infer":
+		var got struct{ Outputs []struct{ Data []float64 } }
+		require.NoError(t, json.Unmarshal([]byte(call(t)), &got))
+		require.Len(t, got.Outputs[0].Data, 1)
+		require.InDelta(t, .12, got.Outputs[0].Data[0], .1, "a weekly customer who is two weeks away mostly returns")
+	default:
+		t.Fatalf("add a check of the answer of %s to this test", path)
+	}
+}
+
+// checkLiveFeed lets a customer who is about to leave buy again, and waits for the exit.
+func (d *demo) checkLiveFeed(t *testing.T, address string) {
+	next := d.openFeed(t, address)
+	var list customerList
+	d.getJSON(t.Context(), t, "/v1/audiences/about_to_leave/customers?limit=1", &list)
+	id := list.Customers[0].ID
+	d.publish(t, fmt.Sprintf(`{"event_id":"back","customer_id":%q,"time":%q,"purchase":{"lines":[{"amount":"5.00"}]}}`, id, time.Now().Format(time.RFC3339)))
+	for next() != (transition{id, "about_to_leave", "left"}) {
+		continue
+	}
+}
+
+// checkRFM checks that the report's cells have everybody who has bought up to yesterday.
+func (d *demo) checkRFM(t require.TestingT, report string) {
+	rows, err := csv.NewReader(strings.NewReader(report)).ReadAll()
+	require.NoError(t, err)
+	column, got, want := slices.Index(rows[0], "customers"), 0, 0
+	for _, row := range rows[1:] {
+		n, err := strconv.Atoi(row[column])
+		require.NoError(t, err)
+		got += n
+	}
+	for _, c := range d.customersAt(time.Now()) {
+		want += min(1, len(c.shoppingDays(0, c.today-1, "")))
+	}
+	// The warehouse may not have the customers of webShopEvents yet.
+	require.InDelta(t, want, got, 2)
+}
+
+func (d *demo) checkGRPCurl(t *testing.T, args []string) {
+	switch method := args[len(args)-1]; method {
+	case "list":
+		stream, err := grpc_reflection_v1.NewServerReflectionClient(d.conn).ServerReflectionInfo(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, stream.Send(&grpc_reflection_v1.ServerReflectionRequest{MessageRequest: &grpc_reflection_v1.ServerReflectionRequest_ListServices{}}))
+		answer, err := stream.Recv()
+		require.NoError(t, err)
+		require.Contains(t, answer.String(), "footfall.v1.IngestService")
+	case "footfall.v1.IngestService/Publish":
+		var batch footfallv1.EventBatch
+		require.NoError(t, protojson.Unmarshal([]byte(flagValue(args, "-d")), &batch))
+		var answer footfallv1.PublishResponse
+		require.NoError(t, d.conn.Invoke(t.Context(), "/"+method, &batch, &answer))
+		require.Empty(t, answer.GetRejected())
+		require.Len(t, batch.GetEvents(), int(answer.GetAccepted()))
+	default:
+		t.Fatalf("add a check of the answer of %s to this test", method)
+	}
+}
+
+// placeholders fills in the paths of routes.
+var placeholders = strings.NewReplacer(
+	"/customers/{customer_id}", "/customers/900", "/customers/{id}", "/customers/900", "/customers:get", "/customers:get?id=900",
+	"/reports/{name}", "/reports/rfm", "/audiences/{name}", "/audiences/about_to_leave",
+	"{model}", "churn_risk", "MODEL", "churn_risk", "{version}", "1", "[", "", "]", "",
+)
+
+// emptyRoutes matches the routes for which the demo has nothing to list. /v1/transitions never ends.
+var emptyRoutes = regexp.MustCompile(`^/v1/(destinations|deadletters|trackers|trainings|customers:hot|transitions)`)
+
+// checkRoutes calls every GET route that a page names, and checks that its answer has data.
+func (d *demo) checkRoutes(t *testing.T, e *examples) {
+	for route, page := range e.routes {
+		path := placeholders.Replace(route)
+		if emptyRoutes.MatchString(path) && (strings.Contains(path, "{") || strings.HasPrefix(path, "/v1/transitions")) {
+			continue
+		}
+		t.Run(page, func(t *testing.T) {
+			if !strings.HasPrefix(path, "/v") {
+				require.NotEmpty(t, request(t.Context(), t, "http://"+d.http+path, ""))
+				return
+			}
+			var answer map[string]any
+			d.getJSON(t.Context(), t, path, &answer)
+			hasData := slices.ContainsFunc(slices.Collect(maps.Values(answer)), func(value any) bool {
+				return !slices.Contains([]string{"", "[]", "map[]", "false", "0"}, fmt.Sprint(value))
+			})
+			require.True(t, hasData || emptyRoutes.MatchString(path), "%s: %v", path, answer)
+		})
+	}
+}
