@@ -75,14 +75,15 @@ FOOTFALL_GRPC_LISTEN.`,
 	return cmd
 }
 
-// demoState is the content of DIR/demo.json. It lets an interrupted demo continue, and keeps the scores of one
-// Sunday for the summary, because nodes store only the latest scores.
+// demoState is the content of DIR/demo.json. It lets an interrupted demo continue, and keeps the
+// scores of one Sunday for the summary, because nodes store only the latest scores.
 type demoState struct {
 	Digest string `json:"digest"`
-	// Shift is the number of days by which the history is moved. A demo that continues next week needs the same.
+	// Shift is the number of days by which the history is moved. A demo that continues next week
+	// needs the same.
 	Shift int `json:"shift_days"`
-	// Sunday is the day at whose end Scores were saved, by model and customer. Scores is empty if the node had no
-	// models, and null if the demo could not save them.
+	// Sunday is the day at whose end Scores were saved, by model and customer. Scores is empty if
+	// the node had no models, and null if the demo could not save them.
 	Sunday string                        `json:"sunday"`
 	Scores map[string]map[string]float64 `json:"scores"`
 	// Replayed is set once the whole history has been replayed.
@@ -102,7 +103,7 @@ type demo struct {
 	node       *local.Process
 	client     *client.Client
 	data       *datasets.Dataset
-	// orders is the import of the user's own files; nil for the demonstration data.
+	// orders imports the user's files; nil for the demo data.
 	orders           *importer
 	digest           string // of the files and the mapping
 	state            demoState
@@ -187,8 +188,9 @@ func stopNode(node *local.Process) error {
 	return node.Ended()
 }
 
-// models returns the directory of the demonstration models, from the working directory or next to the binaries. It
-// returns "" if there is none or if the environment names other models. Only the demo uses these models.
+// models returns the directory of the demo models, from the working directory or next to the
+// binaries. It returns "" if there is none or if the environment names other models. Only the demo
+// uses these models.
 func (d *demo) models(node string) string {
 	if d.getenv("FOOTFALL_MODELS_URL") != "" {
 		return ""
@@ -213,7 +215,8 @@ func checkFree(ctx context.Context, addr string) error {
 	return nil // the node reports other errors of the address
 }
 
-// present waits for the node, replays the history if necessary, prints the summary, and keeps selling.
+// present waits for the node, replays the history if necessary, prints the summary, and keeps
+// selling.
 func (d *demo) present(ctx context.Context) error {
 	var err error
 	d.app.node = d.grpc
@@ -256,8 +259,8 @@ const (
 	// reservedDays is the end of the data that the demo does not replay as history. It begins on a
 	// Monday, four weeks after the first Sunday that the demo's models were not trained on.
 	reservedDays = 49
-	// liveWeeks is the part of the reserved days that the shop sells live. It ends before Christmas,
-	// when the shop was closed.
+	// liveWeeks is the part of the reserved days that the shop sells live. It ends before
+	// Christmas, when the shop was closed.
 	liveWeeks = 5
 )
 
@@ -369,7 +372,8 @@ func (d *demo) replayHistory(ctx context.Context) error {
 	return d.saveState()
 }
 
-// firstAnswer queries the first customer until there is an answer, and records the time since the start.
+// firstAnswer queries the first customer until there is an answer, and records the time since the
+// start.
 func (d *demo) firstAnswer(ctx context.Context) error {
 	id := ""
 	for ev, err := range d.data.Events(ctx) {
@@ -390,13 +394,14 @@ func (d *demo) firstAnswer(ctx context.Context) error {
 	return err
 }
 
-// captureScores saves the model scores at the end of the Sunday. If an earlier run of the demo has already passed
-// that day, it keeps the saved scores or none.
+// captureScores saves the model scores at the end of the Sunday. If an earlier run of the demo has
+// already passed that day, it keeps the saved scores or none.
 func (d *demo) captureScores(ctx context.Context) error {
 	if d.state.Scores != nil {
 		return nil
 	}
-	// The log has the end of the Sunday, but GetCluster reports only the days that the shards have processed.
+	// The log has the end of the Sunday, but GetCluster reports only the days that the shards have
+	// processed.
 	if err := d.waitIdle(ctx, d.client, false); err != nil {
 		return err
 	}
@@ -431,12 +436,12 @@ func (d *demo) captureScores(ctx context.Context) error {
 	return d.saveState()
 }
 
-// getCustomers returns those of the customers that exist, in batches.
+// getCustomers fetches customers in batches, and omits unknown IDs.
 func getCustomers(ctx context.Context, c *client.Client, ids []string) ([]*footfallv1.Customer, error) {
-	const most = 1_000
+	const batchSize = 1_000
 	var all []*footfallv1.Customer
 	for len(ids) > 0 {
-		n := min(len(ids), most)
+		n := min(len(ids), batchSize)
 		err := client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) error {
 			batch, err := c.BatchGetCustomers(ctx, &footfallv1.BatchGetCustomersRequest{CustomerIds: ids[:n]})
 			if err == nil {

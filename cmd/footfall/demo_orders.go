@@ -16,8 +16,9 @@ import (
 	"footfall/internal/datasets"
 )
 
-// openOrders opens the user's own files, and chooses the folder for the node's data unless the user has: one for each content of the
-// files, mapping, time zone and currency, so that a new export or a corrected setting starts with an empty node.
+// openOrders opens the user's files. Unless --data is set, it derives the data directory from their
+// content, the mapping, the time zone and the currency, so that a new export or a corrected setting
+// starts with an empty node.
 func (d *demo) openOrders(ctx context.Context, chosen bool) error {
 	i := d.orders
 	if err := i.open(ctx); err != nil {
@@ -53,8 +54,9 @@ func copyFile(to io.Writer, path string) error {
 	return errors.Join(err, f.Close())
 }
 
-// ordersArgs returns the settings of a node for the user's own orders. It looks for models in the node's own folder, whatever the
-// environment says: those of the demonstration must not score customers of another shop.
+// ordersArgs returns the settings of a node for the user's own orders. The node looks for models in
+// its own directory, regardless of the environment: the demo's models must not score customers of
+// another shop.
 func (d *demo) ordersArgs() []string {
 	args := []string{"--clock", "wall", "--models-url", "file:" + filepath.Join(d.dir, "models")}
 	currency := d.orders.mapping.CurrencyOf(d.orders.table, d.orders.sample)
@@ -74,7 +76,7 @@ func (d *demo) ordersArgs() []string {
 	return args
 }
 
-// presentOrders imports the user's own orders, unless the node has them, and prints what they say.
+// presentOrders imports the user's own orders, unless the node has them, and prints a summary.
 func (d *demo) presentOrders(ctx context.Context) error {
 	if d.state.Digest != "" && d.state.Digest != d.digest {
 		return fmt.Errorf("%s contains other orders, or has another time zone or currency; delete the folder or choose another one with --data", d.dir)

@@ -15,7 +15,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// The demonstration moves old orders to the present. Started again, it has them and says the same.
+// The demo shifts old orders to the current date. After a restart it prints the same summary.
 func TestDemoWithOrders(t *testing.T) {
 	addr, _ := realNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_WALL)
 	path := writeFile(t, "old.csv", `order,customer,date,amount
@@ -52,7 +52,8 @@ func TestDemoWithOrders(t *testing.T) {
 	require.ErrorContains(t, d.presentOrders(t.Context()), "contains other orders")
 }
 
-// The models of the demonstration never score customers of another shop, even if the environment names them.
+// The models of the demonstration never score customers of another shop, even if the environment
+// names them.
 func TestDemoWithOrdersHasNoModels(t *testing.T) {
 	env := map[string]string{"FOOTFALL_MODELS_URL": "file:models", "FOOTFALL_CURRENCY": "CHF"}
 	a := newApp(nil, io.Discard, io.Discard, func(name string) string { return env[name] })
@@ -61,14 +62,15 @@ func TestDemoWithOrdersHasNoModels(t *testing.T) {
 	require.Regexp(t, `^data/orders-[0-9a-f]{8}$`, d.dir)
 	require.Equal(t, []string{"--clock", "wall", "--models-url", "file:" + d.dir + "/models", "--timezone", "UTC"}, d.ordersArgs())
 
-	// A node keeps the time zone of its first start, so another one needs another folder.
+	// A node keeps the time zone of its first start, so another one needs another directory.
 	first := d.dir
 	env["FOOTFALL_TIMEZONE"] = "Europe/Berlin"
 	require.NoError(t, d.openOrders(t.Context(), false))
 	require.NotEqual(t, first, d.dir)
 }
 
-// Somebody who came every week and then stayed away is about to leave, for the demonstration and for each later import.
+// Somebody who came every week and then stayed away is about to leave, for the demonstration and
+// for each later import.
 func TestWhoIsAboutToLeave(t *testing.T) {
 	addr, _ := realNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_WALL)
 	var orders strings.Builder

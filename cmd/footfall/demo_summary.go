@@ -29,8 +29,8 @@ type summary struct {
 	Last      string  `json:"last_day"`
 	Seconds   float64 `json:"replay_seconds"`
 	Rate      float64 `json:"events_per_second"`
-	// FirstAnswer is the time from the start of the command to the first answered query. P50 and P99 are latencies
-	// of single queries after the replay.
+	// FirstAnswer is the time from the start of the command to the first answered query. P50 and
+	// P99 are latencies of single queries after the replay.
 	FirstAnswer float64 `json:"first_answer_seconds"`
 	Queries     int     `json:"queries"`
 	P50         float64 `json:"query_p50_ms"`
@@ -46,14 +46,14 @@ type summary struct {
 	Shop        *shopSummary  `json:"shop,omitempty"`
 }
 
-// modelCheck measures how well the scores of a model predicted what happened.
+// modelCheck measures how well the scores of a model predicted the outcomes.
 type modelCheck struct {
 	Model   string `json:"model"`
 	Outcome string `json:"outcome"`
 	quality.Measures
 }
 
-// outcomes defines what each model predicts.
+// outcomes defines the outcome that each model predicts.
 var outcomes = []struct {
 	model, outcome string
 	happened       func(datasets.Label) (happened, known bool)
@@ -65,8 +65,8 @@ var outcomes = []struct {
 
 const churnModel = "churn_risk"
 
-// checkModels evaluates the scores of the time at against what happened afterwards. It considers only customers
-// with a purchase before at.
+// checkModels evaluates the scores of the time at against the later outcomes. It considers only
+// customers with a purchase before at.
 func checkModels(scores map[string]map[string]float64, labels *datasets.Labels, at time.Time) ([]modelCheck, error) {
 	checks := []modelCheck{}
 	for _, o := range outcomes {
@@ -182,7 +182,8 @@ type interesting struct {
 	Why        string `json:"why"`
 }
 
-// interestingRules select one customer each: the one with the highest value among the customers that qualify.
+// interestingRules select one customer each: the one with the highest value among the customers
+// that qualify.
 var interestingRules = []struct {
 	value func(c *footfallv1.Customer) (value float64, qualifies bool)
 	why   func(c *footfallv1.Customer, currency string) string
@@ -265,7 +266,8 @@ func spent(c *footfallv1.Customer) float64 {
 	return float64(v) / 10_000
 }
 
-// trend returns the spend in four weeks: now in the last four, before as the mean of the eight weeks before them.
+// trend returns the spend in four weeks: now in the last four, before as the mean of the eight
+// weeks before them.
 func trend(c *footfallv1.Customer) (before, now float64) {
 	now = math.Expm1(c.GetFeatures()["log_spend_28"])
 	return (math.Expm1(c.GetFeatures()["log_spend_84"]) - now) / 2, now
@@ -400,7 +402,7 @@ func (a *app) nodeFlag() string {
 	return " --node " + a.node
 }
 
-// printNextSteps says what to do with the running node. id is a customer to look at.
+// printNextSteps suggests commands for the running node. id is a customer to look at.
 func (d *demo) printNextSteps(id string) error {
 	d.heading("Next steps")
 	if d.once {

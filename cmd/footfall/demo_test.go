@@ -24,8 +24,8 @@ func demoAt(t *testing.T, f *fake, state demoState) *demo {
 	return d
 }
 
-// The demo waits for shards that lag behind the log: they report the previous day until they have processed the end of the
-// Sunday.
+// The demo waits for shards that lag behind the log: they report the previous day until they have
+// processed the end of the Sunday.
 func TestCaptureScoresWaitsForTheEndOfTheDay(t *testing.T) {
 	f := example()
 	f.cluster.LastTick = "2016-12-31"

@@ -271,7 +271,7 @@ func (i *importer) publish(ctx context.Context) (*imported, error) {
 		result.Faults += n
 	}
 	for _, s := range i.history.Skipped {
-		if s.Fault {
+		if s.Invalid {
 			result.Faults += s.Rows
 		}
 	}

@@ -200,7 +200,7 @@ func (i *importer) printSkipped(p *preview) error {
 	t := newTable(">skipped rows", "reason", "the first one")
 	for _, s := range p.Skipped {
 		reason := s.Reason
-		if s.Fault {
+		if s.Invalid {
 			reason += " (fault)"
 		}
 		t.AppendRow(table.Row{count(s.Rows), reason, fmt.Sprintf("%s:%d", s.File, s.Line)})

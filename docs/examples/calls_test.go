@@ -167,7 +167,8 @@ var placeholders = strings.NewReplacer(
 	"{model}", "churn_risk", "MODEL", "churn_risk", "{version}", "1", "[", "", "]", "",
 )
 
-// emptyRoutes matches the routes for which the demo has nothing to list. /v1/transitions never ends.
+// emptyRoutes matches the routes for which the demo has nothing to list. /v1/transitions never
+// ends.
 var emptyRoutes = regexp.MustCompile(`^/v1/(destinations|deadletters|trackers|trainings|customers:hot|transitions)`)
 
 // checkRoutes calls every GET route that a page names, and checks that its answer has data.

@@ -54,14 +54,15 @@ type demo struct {
 	program, http, grpc string
 	conn                *grpc.ClientConn
 	calendar            *behavior.Calendar
-	// events has the events of the demo, also of the next hours, and those that the test has published.
+	// events has the events of the demo, also of the next hours, and those that the test has
+	// published.
 	events []*footfallv1.Event
 	// amounts has the total of each order among them, in ten-thousandths.
 	amounts map[*footfallv1.Event]int64
 }
 
-// startDemo runs the demo with --once, and then starts it again on the same data. So all checks also
-// show that a restart counts nothing twice.
+// startDemo runs the demo with --once, and then starts it again on the same data. So all checks
+// also show that a restart counts nothing twice.
 func startDemo(t *testing.T) *demo {
 	t.Helper()
 	local.Binary(t, "footfall-node")
@@ -137,8 +138,8 @@ func parseDate(t require.TestingT, date string) int32 {
 	return day
 }
 
-// eventually repeats a comparison until it holds. The shop keeps selling and time passes, so the node
-// and the test may briefly disagree.
+// eventually repeats a comparison until it holds. The shop keeps selling and time passes, so the
+// node and the test may briefly disagree.
 func eventually(t *testing.T, compare func(*assert.CollectT)) {
 	t.Helper()
 	require.EventuallyWithT(t, compare, time.Minute, time.Second)
@@ -173,7 +174,8 @@ func (d *demo) checkFeedHasRecentTransitions(t *testing.T) {
 	require.NotEmpty(t, d.openFeed(t, "http://"+d.http+"/v1/transitions?recent=3")().CustomerID)
 }
 
-// An audience lists its members with the days since their last order as of now, not as of their entry.
+// An audience lists its members with the days since their last order as of now, not as of their
+// entry.
 func (d *demo) checkCurrentValues(t *testing.T) {
 	eventually(t, func(c *assert.CollectT) {
 		var list customerList

@@ -85,7 +85,8 @@ func (d *demo) list(ctx context.Context, t require.TestingT, query url.Values) m
 	}
 }
 
-// profiles returns the customers as queries for single customers do, which share no code with lists.
+// profiles returns the customers as queries for single customers do, which share no code with
+// lists.
 func (d *demo) profiles(ctx context.Context, t require.TestingT, customers map[string]*customer) map[string]*footfallv1.Customer {
 	all := map[string]*footfallv1.Customer{}
 	for ids := range slices.Chunk(slices.Collect(maps.Keys(customers)), 500) {
@@ -191,8 +192,8 @@ func (c *customer) spend(from int32) float64 {
 	return float64(sum) / messages.MoneyScale
 }
 
-// evaluator is a second, plain implementation of expressions. Values are float64 (durations in days),
-// string or bool, and nil if they are missing.
+// evaluator is a second, plain implementation of expressions. Values are float64 (durations in
+// days), string or bool, and nil if they are missing.
 type evaluator struct {
 	ctx       context.Context
 	t         require.TestingT

@@ -127,7 +127,8 @@ func (e *examples) addExpression(page, text string) {
 	}
 }
 
-// addCommand lets the shell split a command into its arguments, and adds the expressions among them.
+// addCommand lets the shell split a command into its arguments, and adds the expressions among
+// them.
 func (e *examples) addCommand(t *testing.T, page, line string) {
 	t.Helper()
 	// File descriptor 3 bypasses the pipes and redirections of the example.

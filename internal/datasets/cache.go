@@ -14,16 +14,18 @@ import (
 	"time"
 )
 
-// defaultCache is the cache folder unless FOOTFALL_CACHE is set.
+// defaultCache is the cache directory unless FOOTFALL_CACHE is set.
 const defaultCache = ".cache"
 
-// cache is a folder of downloads and history files. Any file in it can be deleted at any time; the next Open creates it
-// again. Several processes may share the folder: files appear atomically under their names.
+// cache is a directory of downloads and history files. Any file in it can be deleted at any time;
+// the next Open creates it again. Several processes may share the directory: files appear
+// atomically under their names.
 type cache struct {
 	dir string
 }
 
-// openCache creates the folder if necessary, and deletes temporary folders of interrupted processes.
+// openCache creates the directory if necessary, and deletes temporary directories of interrupted
+// processes.
 func openCache(root string) (*cache, error) {
 	if root == "" {
 		root = os.Getenv("FOOTFALL_CACHE")
@@ -33,13 +35,13 @@ func openCache(root string) (*cache, error) {
 	}
 	c := &cache{dir: filepath.Join(root, "datasets")}
 	if err := os.MkdirAll(c.dir, 0o777); err != nil {
-		return nil, fmt.Errorf("cannot create the cache for data sets; set FOOTFALL_CACHE to another folder: %w", err)
+		return nil, fmt.Errorf("cannot create the cache for data sets; set FOOTFALL_CACHE to another directory: %w", err)
 	}
 	removeOld(filepath.Join(c.dir, "tmp-*"))
 	return c, nil
 }
 
-// removeOld deletes the folders with a pattern of names that nobody has changed for a day.
+// removeOld deletes the directories that match a pattern and have not been modified for a day.
 func removeOld(pattern string) {
 	left, _ := filepath.Glob(pattern)
 	for _, path := range left {
@@ -49,7 +51,8 @@ func removeOld(pattern string) {
 	}
 }
 
-// temp creates a temporary folder in the same file system as the cache, so that finished files can be renamed.
+// temp creates a temporary directory in the same file system as the cache, so that finished files
+// can be renamed.
 func (c *cache) temp() (dir string, remove func(), err error) {
 	dir, err = os.MkdirTemp(c.dir, "tmp-*")
 	if err != nil {
@@ -58,7 +61,8 @@ func (c *cache) temp() (dir string, remove func(), err error) {
 	return dir, func() { _ = os.RemoveAll(dir) }, nil
 }
 
-// history opens the history file of a source. If there is none, or it is damaged, convert creates it first.
+// history opens the history file of a source. If there is none, or it is damaged, convert creates
+// it first.
 func (c *cache) history(ctx context.Context, name, digest string, version int, convert func(w *historyWriter) error) (*history, error) {
 	path := filepath.Join(c.dir, fmt.Sprintf("%s-%s-v%d.history", name, digest[:digestLen], version))
 	h, err := openHistory(path)
@@ -186,7 +190,7 @@ func pipDownload(ctx context.Context, spec, dir, python string, progress io.Writ
 	return tried
 }
 
-// tail keeps the last 8 KiB of the output of a program.
+// tail buffers the last 8 KiB of the output of a program.
 type tail struct{ buf []byte }
 
 func (t *tail) Write(b []byte) (int, error) {

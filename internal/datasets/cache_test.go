@@ -17,8 +17,8 @@ import (
 	"footfall/messages"
 )
 
-// fakePython returns a shell script that replaces the interpreter. It has pip, and runs download with the target folder in
-// $dest.
+// fakePython returns a shell script that replaces the interpreter. It has pip, and runs download
+// with the target directory in $dest.
 func fakePython(t *testing.T, download string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "python")
@@ -136,7 +136,8 @@ func TestCacheDeletesOldTemporaryFolders(t *testing.T) {
 	require.ErrorContains(t, err, "FOOTFALL_CACHE")
 }
 
-// Any change or truncation of a history file is detected, either when it is opened or when it is read.
+// Any change or truncation of a history file is detected, either when it is opened or when it is
+// read.
 func TestHistoryIsDamaged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.jsonl")
 	require.NoError(t, os.WriteFile(path, []byte(strings.Repeat(row(1, "a", "2024-01-01T00:00:00Z")+"\n", 50)), 0o600))

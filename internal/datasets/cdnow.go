@@ -24,14 +24,14 @@ var lifetimes = pythonPackage{
 }
 
 const (
-	// cdnowVersion must increase whenever the conversion produces other events.
+	// cdnowVersion must increase whenever the conversion produces different events.
 	cdnowVersion    = 1
 	cdnowData       = "lifetimes/datasets/"
 	cdnowDepartment = "MUSIC"
 )
 
-// openCDNOW opens all customers (cdnow), or the published sample of 2,357 customers with the IDs of the sample
-// (cdnow-sample). Purchases have only a date, so they get the time 12:00 UTC.
+// openCDNOW opens all customers (cdnow), or the published sample of 2,357 customers with the IDs of
+// the sample (cdnow-sample). Purchases have only a date, so they get the time 12:00 UTC.
 func openCDNOW(ctx context.Context, name string, opt Options) (*Dataset, error) {
 	c, err := openCache(opt.Cache)
 	if err != nil {
@@ -67,8 +67,8 @@ func cdnowMember(ctx context.Context, c *cache, opt Options, name string) ([]byt
 	return fs.ReadFile(wheel, cdnowData+name)
 }
 
-// convertCDNOW converts lines of the form "customer date discs dollars". In the sample, the ID in the sample follows the
-// customer.
+// convertCDNOW converts lines of the form "customer date discs dollars". In the sample, the ID in
+// the sample follows the customer.
 func convertCDNOW(body string, sample bool, w *historyWriter) error {
 	row := 0
 	for line := range strings.Lines(body) {
@@ -112,15 +112,16 @@ func convertCDNOW(body string, sample bool, w *historyWriter) error {
 type CDNOWSummary struct {
 	// ID is the customer_id in cdnow-sample.
 	ID string
-	// Frequency is the number of days with a purchase after the first one. Recency is the time from the first to the last
-	// purchase, and T from the first one to 1997-09-30, both in weeks.
+	// Frequency is the number of days with a purchase after the first one. Recency is the time from
+	// the first to the last purchase, and T from the first one to 1997-09-30, both in weeks.
 	Frequency  int
 	Recency, T float64
 	// Monetary is the mean spend per day after the first; 0 without such days.
 	Monetary float64
 }
 
-// ReadCDNOWSummary reads the published summary of cdnow-sample up to 1997-09-30. Tests compare their results with it.
+// ReadCDNOWSummary reads the published summary of cdnow-sample up to 1997-09-30. Tests compare
+// their results with it.
 func ReadCDNOWSummary(ctx context.Context, opt Options) ([]CDNOWSummary, error) {
 	c, err := openCache(opt.Cache)
 	if err != nil {

@@ -28,8 +28,8 @@ func collect(t *testing.T, d *datasets.Dataset) []*pb.Event {
 	return all
 }
 
-// requireStream checks the properties of every data set: its description is correct, all events are valid and sorted by
-// time, sequences count from 1, and event IDs are unique per customer.
+// requireStream checks the properties of every data set: its description is correct, all events are
+// valid and sorted by time, sequences count from 1, and event IDs are unique per customer.
 func requireStream(t *testing.T, d *datasets.Dataset, events []*pb.Event) {
 	t.Helper()
 	require.Len(t, events, int(d.Total))
@@ -130,8 +130,8 @@ func TestCompleteJourney(t *testing.T) {
 	require.NotContains(t, days, "2017-12-25")
 	require.InDelta(t, .18333, float64(misplaced)/155_848, 1e-5)
 
-	// Redemptions have local dates: the household always has a basket on that local day, but only in nine of ten cases on
-	// the same UTC day.
+	// Redemptions have local dates: the household always has a basket on that local day, but only
+	// in nine of ten cases on the same UTC day.
 	redeemed, onLocal, onUTC := 0, 0, 0
 	begun := map[string]bool{}
 	for _, ev := range events {
@@ -212,8 +212,8 @@ func TestShift(t *testing.T) {
 	require.ErrorContains(t, err, "use whole weeks")
 }
 
-// Another program has computed the same base rates: over the Sundays 287 to 350 days after the first day, and customers
-// with an earlier purchase.
+// Another program has computed the same base rates: over the Sundays 287 to 350 days after the
+// first day, and customers with an earlier purchase.
 func TestLabels(t *testing.T) {
 	d := datasetstest.Open(t, "completejourney")
 	l, err := datasets.NewLabels(t.Context(), d)

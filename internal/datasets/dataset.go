@@ -17,23 +17,24 @@ import (
 
 // Options configure Open. The zero value is valid.
 type Options struct {
-	// Cache is the folder for downloads and converted files. The default is $FOOTFALL_CACHE, then .cache in the working
-	// directory.
+	// Cache is the directory for downloads and converted files. The default is $FOOTFALL_CACHE,
+	// then .cache in the working directory.
 	Cache string
-	// Python is the interpreter that runs pip for downloads. The default is the first one with pip among
-	// $FOOTFALL_PYTHON, .venv in the working directory, and PATH.
+	// Python is the interpreter that runs pip for downloads. The default is the first one with pip
+	// among $FOOTFALL_PYTHON, .venv in the working directory, and PATH.
 	Python string
 	// Progress receives the output of pip; nil discards it.
 	Progress io.Writer
 
-	// ShiftTo moves the history by whole weeks, so that it ends within the seven days before ShiftTo. Zero does not move
-	// it.
+	// ShiftTo moves the history by whole weeks, so that it ends within the seven days before
+	// ShiftTo. Zero does not move it.
 	ShiftTo time.Time
-	// ShiftDays moves the history by this number of days, a multiple of 7, if ShiftTo is zero. Set it to Dataset.Shift of
-	// an earlier reading to continue that one.
+	// ShiftDays moves the history by this number of days, a multiple of 7, if ShiftTo is zero. Set
+	// it to Dataset.Shift of an earlier pass to resume it.
 	ShiftDays int
 
-	// Location is the time zone of a file or of synthetic events; nil means UTC. The real data sets have their own.
+	// Location is the time zone of a file or of synthetic events; nil means UTC. The real data sets
+	// have their own.
 	Location *time.Location
 	// Currency is the currency of a file or of synthetic events; empty means USD.
 	Currency string
@@ -43,24 +44,27 @@ type Options struct {
 type Dataset struct {
 	// Name is completejourney, cdnow, cdnow-sample, synthetic, or the path of a file.
 	Name string
-	// Digest identifies the data: the SHA-256, in hex, of the source file or of the parameters of synthetic events.
+	// Digest identifies the data: the SHA-256, in hex, of the source file or of the parameters of
+	// synthetic events.
 	Digest string
-	// Producer is set on every event that has no producer of its own. Its sequence is then its position in the stream,
-	// from 1.
+	// Producer is set on every event that has no producer of its own. Its sequence is then its
+	// position in the stream, from 1.
 	Producer string
 	// Location and Currency are the time zone and the currency of the retailer.
 	Location *time.Location
 	Currency string
-	// FirstDay and LastDay are the local days of the first and the last event after shifting, as days since 1970-01-01.
+	// FirstDay and LastDay are the local days of the first and the last event after shifting, as
+	// days since 1970-01-01.
 	FirstDay, LastDay int32
 	// Shift is the number of days by which the history is moved.
 	//
-	// All moved histories have the same Producer, whatever their Shift. So if a system that already has the history reads
-	// it again in another week, all events are duplicates, and customers do not get a second set of events. To continue an
-	// interrupted reading in another week, set Options.ShiftDays to the old Shift.
+	// All shifted histories have the same Producer, whatever their Shift. So if a system that
+	// already has the history reads it again in another week, all events are duplicates, and
+	// customers do not get a second set of events. To resume an interrupted replay in another week,
+	// set Options.ShiftDays to the old Shift.
 	Shift int
-	// Total is the number of events, Customers that of customers (0 if unknown), and Kinds the number of events by kind
-	// (nil if unknown).
+	// Total is the number of events, Customers the number of customers (0 if unknown), and Kinds
+	// the number of events by kind (nil if unknown).
 	Total     int64
 	Customers int64
 	Kinds     map[string]int64
@@ -89,8 +93,9 @@ func (e *RowError) Error() string {
 // ErrUnknown means that a name is neither a data set nor a file.
 var ErrUnknown = errors.New("is neither a file nor one of completejourney, cdnow, cdnow-sample, synthetic")
 
-// Open opens a data set by name, or an event file by path. It downloads and converts data that are not in the cache.
-// Synthetic events can have parameters, such as "synthetic?customers=1000&events=100000"; see [Synthetic].
+// Open opens a data set by name, or an event file by path. It downloads and converts data that are
+// not in the cache. Synthetic events can have parameters, such as
+// "synthetic?customers=1000&events=100000"; see [Synthetic].
 func Open(ctx context.Context, name string, opt Options) (*Dataset, error) {
 	if opt.ShiftDays%7 != 0 {
 		return nil, fmt.Errorf("cannot shift by %d days; use whole weeks, a multiple of 7", opt.ShiftDays)
@@ -151,14 +156,14 @@ func datasetOf(h *history, loc *time.Location) *Dataset {
 	}
 }
 
-// Of returns a data set whose events come from elsewhere, sorted by time.
+// Of returns a data set that reads its events from a function. They must be sorted by time.
 func Of(d Dataset, events func(ctx context.Context) iter.Seq2[*footfallv1.Event, error]) *Dataset {
 	d.events = events
 	return &d
 }
 
-// Events yields all events sorted by time. The caller may keep and change them. The stream ends after an error: the
-// cache is damaged, or ctx has ended.
+// Events yields all events sorted by time. The caller may keep and change them. The stream ends
+// after an error: the cache is damaged, or ctx has ended.
 func (d *Dataset) Events(ctx context.Context) iter.Seq2[*footfallv1.Event, error] {
 	return func(yield func(*footfallv1.Event, error) bool) {
 		shift := shifter{loc: d.Location, days: d.Shift}

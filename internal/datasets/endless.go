@@ -13,12 +13,12 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Endless yields the events of a shop that never closes, for the demo. Every reading yields the same
-// events with the same sequence numbers.
+// Endless yields the events of a shop that never closes, for the demo. Every reading yields the
+// same events with the same sequence numbers.
 //
 // Events before firstDay are those of [Dataset.Events]. From firstDay on, each day's orders are
-// spread evenly over the whole day, the first at midnight, so that the shop sells at any hour. After
-// the given number of weeks, the orders of those weeks repeat forever under new IDs.
+// spread evenly over the whole day, the first at midnight, so that the shop sells at any hour.
+// After the given number of weeks, the orders of those weeks repeat forever under new IDs.
 func (d *Dataset) Endless(ctx context.Context, firstDay int32, weeks int) iter.Seq2[*footfallv1.Event, error] {
 	return func(yield func(*footfallv1.Event, error) bool) {
 		cal := behavior.NewCalendar(d.Location)
@@ -60,7 +60,8 @@ func (d *Dataset) Endless(ctx context.Context, firstDay int32, weeks int) iter.S
 	}
 }
 
-// copyForRound copies a day's events. After round 0 it copies only the orders, and gives them new IDs.
+// copyForRound copies a day's events. After round 0 it copies only the orders, and gives them new
+// IDs.
 func copyForRound(events []*footfallv1.Event, round int) (copies []*footfallv1.Event) {
 	for _, ev := range events {
 		if round > 0 && ev.GetPurchase() == nil {

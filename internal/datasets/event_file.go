@@ -15,7 +15,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// fileVersion must increase whenever the conversion produces other events.
+// fileVersion must increase whenever the conversion produces different events.
 const fileVersion = 2
 
 // openFile opens a file of events in any form that [eventfile.Rows] reads. The events need not be
@@ -72,7 +72,7 @@ type chunk struct {
 	first  int64
 	rows   []eventfile.Row
 	events []*footfallv1.Event
-	faults []*messages.FieldError
+	errs   []*messages.FieldError
 	err    error
 	done   chan struct{}
 }
@@ -133,7 +133,7 @@ func convertRows(ctx context.Context, rows iter.Seq2[eventfile.Row, error], w *h
 			return ctx.Err()
 		}
 		for i, ev := range c.events {
-			if f := c.faults[i]; f != nil {
+			if f := c.errs[i]; f != nil {
 				w.Reject(&RowError{Row: c.first + int64(i), Field: f.Field, Reason: f.Reason})
 				continue
 			}
@@ -149,13 +149,13 @@ func convertRows(ctx context.Context, rows iter.Seq2[eventfile.Row, error], w *h
 }
 
 func (c *chunk) decode() {
-	c.events, c.faults = make([]*footfallv1.Event, len(c.rows)), make([]*messages.FieldError, len(c.rows))
+	c.events, c.errs = make([]*footfallv1.Event, len(c.rows)), make([]*messages.FieldError, len(c.rows))
 	for i, row := range c.rows {
 		ev, f := row.Decode()
 		if f == nil {
 			ev.Producer, ev.Sequence = "", 0
 			f = eventfile.Validate(ev)
 		}
-		c.events[i], c.faults[i] = ev, f
+		c.events[i], c.errs[i] = ev, f
 	}
 }

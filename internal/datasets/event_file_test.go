@@ -115,7 +115,7 @@ func TestFileRejectsRows(t *testing.T) {
 	}
 }
 
-func TestFileFaults(t *testing.T) {
+func TestFileErrors(t *testing.T) {
 	good := row(1, "a", "2024-01-01T00:00:00Z")
 	for _, c := range []struct{ body, want string }{
 		{"", "contains no valid events"},
@@ -234,7 +234,8 @@ func TestHistorySpillsWhenFull(t *testing.T) {
 	require.Len(t, left, 1)
 }
 
-// Any input gives events, invalid rows or an error, and the history file returns the same number of events.
+// Any input gives events, invalid rows or an error, and the history file returns the same number of
+// events.
 func FuzzFile(f *testing.F) {
 	good := row(1, "a", "2024-01-01T00:00:00Z")
 	for _, s := range []string{good, "[" + good + "]", good + "\n" + good, "{\n}", "[", "\x1f\x8b", "\x28\xb5\x2f\xfd", "\xef\xbb\xbf{}", `{"a":1}{"b":2}`, "{}\n\n\n{", "[1,2]x"} {

@@ -35,8 +35,10 @@ import (
 //
 // Lengths and CRC-32C are four bytes little-endian. Invariants:
 //
-//  1. A file under its final name is complete: the writer syncs it under a temporary name and renames it.
-//  2. Events with the same time are sorted by rank, and those with the same rank by the order of Add.
+//  1. A file under its final name is complete: the writer syncs it under a temporary name and
+//     renames it.
+//  2. Events with the same time are sorted by rank, and events with the same rank in the order of
+//     Add.
 //  3. The writer and the reader hold at most a few blocks and one run of events in memory.
 const (
 	historyMagic = "footfall history 1\n"
@@ -64,18 +66,19 @@ type historyMeta struct {
 	Rejects  []*RowError `json:"rejects,omitempty"`
 }
 
-// historyWriter sorts events into a history file with an external merge sort: Add writes sorted runs to temporary files,
-// and Finish merges them.
+// historyWriter sorts events into a history file with an external merge sort: Add writes sorted
+// runs to temporary files, and Finish merges them.
 type historyWriter struct {
 	dir  string
 	buf  []byte
 	run  []runEntry
 	runs []*os.File
 	meta historyMeta
-	// seen has the hashes of customers, and withdrawn of others who have only voids so far.
+	// seen has the hashes of customer IDs. withdrawn has the hashes of customers with only voids so
+	// far.
 	seen, withdrawn map[uint64]struct{}
-	// fail is the error of reading a run.
-	fail error
+	// readErr is the first error from reading a run.
+	readErr error
 }
 
 // runEntry is one event of the run in memory: buf[from:to].
@@ -95,7 +98,7 @@ func (w *historyWriter) Add(ev *footfallv1.Event, rank byte) error {
 	return w.addAt(ev, nanos(ev.Time), rank)
 }
 
-// addAt is Add with another time to sort by.
+// addAt is like Add, but sorts by the given time.
 func (w *historyWriter) addAt(ev *footfallv1.Event, at int64, rank byte) error {
 	size := ev.SizeVT()
 	if len(w.buf)+size > runSize && len(w.run) > 0 {
@@ -206,8 +209,8 @@ func (w *historyWriter) Finish(ctx context.Context, path string) (err error) {
 			return err
 		}
 	}
-	if w.fail != nil {
-		return w.fail
+	if w.readErr != nil {
+		return w.readErr
 	}
 	if w.meta.Events > 0 {
 		w.meta.First, w.meta.Last = time.Unix(0, first).UTC(), time.Unix(0, last).UTC()
@@ -235,12 +238,13 @@ func (w *historyWriter) Close() error {
 	return err
 }
 
-// merged yields the time and the encoding of all events, sorted. On an error it stops and sets fail.
+// merged yields the time and the encoding of all events, sorted. On an error it stops and sets
+// readErr.
 func (w *historyWriter) merged() iter.Seq2[int64, []byte] {
 	return func(yield func(int64, []byte) bool) {
 		h := &runHeap{}
 		for i, f := range w.runs {
-			if _, w.fail = f.Seek(0, io.SeekStart); w.fail != nil {
+			if _, w.readErr = f.Seek(0, io.SeekStart); w.readErr != nil {
 				return
 			}
 			in := bufio.NewReaderSize(f, blockSize)
@@ -271,7 +275,7 @@ func (w *historyWriter) merged() iter.Seq2[int64, []byte] {
 		for h.Len() > 0 {
 			top := h.runs[0]
 			if top.err != nil {
-				w.fail = top.err
+				w.readErr = top.err
 				return
 			}
 			if !yield(top.time, top.body) {
@@ -299,8 +303,8 @@ type openRun struct {
 	err  error
 }
 
-// advance reads the next event. It returns false at the end of the run. After an error it sorts the run first, so that
-// merged reports the error.
+// advance reads the next event. It returns false at the end of the run. After an error it sorts the
+// run first, so that merged reports the error.
 func (r *openRun) advance() bool {
 	if r.err = r.next(r); errors.Is(r.err, io.EOF) {
 		return false
@@ -403,8 +407,8 @@ type history struct {
 	end int64
 }
 
-// openHistory opens a history file and reads its description. The error is fs.ErrNotExist if there is no file, and
-// *messages.CorruptError if it is damaged.
+// openHistory opens a history file and reads its description. The error is fs.ErrNotExist if there
+// is no file, and *messages.CorruptError if it is damaged.
 func openHistory(path string) (*history, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -12,15 +12,15 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Labels says what customers did after a point in time. Models are trained and evaluated with it. It is immutable and
-// safe for concurrent use.
+// Labels holds each customer's outcomes after any point in time, for training and evaluating
+// models. It is immutable and safe for concurrent use.
 type Labels struct {
 	loc       *time.Location
 	end       time.Time
 	customers map[string]*activity
 }
 
-// activity has the times of what a customer did, in Unix milliseconds, sorted.
+// activity holds the times of a customer's events, in Unix milliseconds, sorted.
 type activity struct {
 	purchases, redemptions []int64
 	// paid is the amount of each purchase, in ten-thousandths.
@@ -30,20 +30,22 @@ type activity struct {
 
 type campaignTime struct{ received, ends int64 }
 
-// Label says what one customer did after a time t. Days are local calendar days: t+7d is the same time of day one week
-// later.
+// Label holds one customer's outcomes after a time t. Days are local calendar days: t+7d is the
+// same time of day one week later.
 type Label struct {
 	// Purchase7d is set if there is a purchase in (t, t+7d].
 	Purchase7d bool
 	// Churn28d is set if there is no purchase in (t, t+28d].
 	Churn28d bool
-	// Redeem28d is set if the customer redeems a coupon in (t, t+28d]. It is meaningful only with CampaignActive: at t the
-	// customer had received a campaign that had not ended.
+	// Redeem28d is set if the customer redeems a coupon in (t, t+28d]. It is meaningful only with
+	// CampaignActive: at t the customer had received a campaign that had not ended.
 	Redeem28d      bool
 	CampaignActive bool
-	// NextOrder28d is what the customer pays for the first order in (t, t+28d], in ten-thousandths. It is meaningful only without Churn28d.
+	// NextOrder28d is the value of the customer's first order in (t, t+28d], in ten-thousandths. It
+	// is meaningful only without Churn28d.
 	NextOrder28d int64
-	// Covered7d and Covered28d are set if the data cover the 7 or 28 days after t. Otherwise the labels are unknown.
+	// Covered7d and Covered28d are set if the data cover the 7 or 28 days after t. Otherwise the
+	// labels are unknown.
 	Covered7d, Covered28d bool
 }
 

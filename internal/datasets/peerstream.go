@@ -6,10 +6,10 @@ import (
 	"unsafe"
 )
 
-// PeerStream is a deterministic benchmark workload that other stream processors have been measured with as well: N
-// purchases of C customers in the year 2024. Every thousandth event is an exact duplicate of a recent one, and the most
-// active customer has 1/√C of the events. Event i depends only on N, C and i, so goroutines can generate parts
-// independently.
+// PeerStream is a deterministic benchmark workload that other stream processors have been measured
+// with as well: N purchases of C customers in the year 2024. Every thousandth event is an exact
+// duplicate of a recent one, and the most active customer has 1/√C of the events. Event i depends
+// only on N, C and i, so goroutines can generate parts independently.
 type PeerStream struct {
 	// N is the number of events, C the number of customers, at most 10,000,000.
 	N, C uint64
@@ -80,8 +80,8 @@ func (p PeerStream) At(i uint64, into *PeerEvent) {
 	into.id = peerID(customer)
 }
 
-// peerID returns "C" and seven decimal digits. It computes all digits at once in parts of one 64-bit word: two parts with
-// four digits, then four with two, then eight with one.
+// peerID returns "C" and seven decimal digits. It computes all digits at once in parts of one
+// 64-bit word: two parts with four digits, then four with two, then eight with one.
 func peerID(customer uint32) (id [8]byte) {
 	v := uint64(customer/10_000) | uint64(customer%10_000)<<32
 	hundreds := v * 10_486 >> 20 & 0x0000007F_0000007F
@@ -95,8 +95,8 @@ func peerID(customer uint32) (id [8]byte) {
 // CustomerID returns "C" and seven digits. The string points into the event and changes with it.
 func (e *PeerEvent) CustomerID() string { return unsafe.String(&e.id[0], len(e.id)) }
 
-// Check hashes the number of accepted events of every customer, in order of their indexes, each as eight bytes
-// little-endian, with FNV-1a 64. These are the correct results:
+// Check hashes the number of accepted events of every customer, in order of their indexes, each as
+// eight bytes little-endian, with FNV-1a 64. These are the correct results:
 //
 //	N =  1,000,000, C =   100,000: b2e8122606b84eea (1,000 duplicates, 99,838 customers)
 //	N =  2,000,000, C =   100,000: bb48231b7ea6bdd0

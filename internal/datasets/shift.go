@@ -8,8 +8,9 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// shiftDays returns by how many days, a multiple of seven, a history must move to end within the seven days before today.
-// It ends yesterday at the latest, because today's events could be in the future.
+// shiftDays returns by how many days, a multiple of seven, a history must move to end within the
+// seven days before today. It ends yesterday at the latest, because today's events could be in the
+// future.
 func shiftDays(last, today int32) int {
 	days := int(today) - 1 - int(last)
 	if days < 0 {
@@ -18,8 +19,8 @@ func shiftDays(last, today int32) int {
 	return days / 7 * 7
 }
 
-// ShiftTo returns by how many days, a multiple of seven, orders must move so that the last of them falls into the seven days before today.
-// Both are local days since 1970-01-01.
+// ShiftTo returns by how many days, a multiple of seven, orders must move so that the last of them
+// falls into the seven days before today. Both are local days since 1970-01-01.
 func ShiftTo(last, today int32) int { return shiftDays(last, today) }
 
 // Shift moves a time by whole days in local time.
@@ -28,8 +29,9 @@ func Shift(t *timestamppb.Timestamp, days int, loc *time.Location) *timestamppb.
 	return timestamppb.New(s.move(t))
 }
 
-// shifter moves times by whole days in local time. If daylight saving skips the hour on the new day, the time moves on by
-// one hour. If the clock goes back there, times stand still until it catches up, which keeps the order of events.
+// shifter moves times by whole days in local time. If daylight saving skips the hour on the new
+// day, the time moves on by one hour. If the clock goes back there, times stand still until it
+// catches up, which keeps the order of events.
 type shifter struct {
 	loc    *time.Location
 	days   int

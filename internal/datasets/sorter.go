@@ -14,15 +14,16 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Sorter sorts any number of events by time. It keeps up to 64 MiB of them in memory and the rest in temporary files.
+// Sorter sorts any number of events by time. It keeps up to 64 MiB of them in memory and the rest
+// in temporary files.
 type Sorter struct {
 	dir   string
 	w     *historyWriter
 	total int64
 }
 
-// NewSorter returns an empty Sorter with its files in a new folder below dir; empty means the system's folder for temporary files.
-// The caller must Close it.
+// NewSorter returns an empty Sorter with its files in a new subdirectory of dir; empty means
+// os.TempDir. The caller must Close it.
 func NewSorter(dir string) (*Sorter, error) {
 	if dir == "" {
 		dir = os.TempDir()
@@ -35,14 +36,15 @@ func NewSorter(dir string) (*Sorter, error) {
 	return &Sorter{dir: dir, w: newHistoryWriter(dir)}, nil
 }
 
-// Add adds an event to be read at a time, which may be another than its own. Events with the same time are sorted by rank.
+// Add adds an event that is sorted by the time at, which may differ from the event's own time.
+// Events with the same time are sorted by rank.
 func (s *Sorter) Add(ev *footfallv1.Event, at time.Time, rank byte) error {
 	s.total++
 	return s.w.addAt(ev, nanos(timestamppb.New(at)), rank)
 }
 
-// Events yields the sorted events. The caller may keep and change them. The stream ends after an error. No event can be added afterwards, and only
-// one goroutine may read at a time.
+// Events yields the sorted events. The caller may keep and change them. The stream ends after an
+// error. No event can be added afterwards, and only one goroutine may read at a time.
 func (s *Sorter) Events(ctx context.Context) iter.Seq2[*footfallv1.Event, error] {
 	return func(yield func(*footfallv1.Event, error) bool) {
 		s.w.sort()
@@ -59,8 +61,8 @@ func (s *Sorter) Events(ctx context.Context) iter.Seq2[*footfallv1.Event, error]
 				return
 			}
 		}
-		if s.w.fail != nil {
-			yield(nil, s.w.fail)
+		if s.w.readErr != nil {
+			yield(nil, s.w.readErr)
 		}
 	}
 }
@@ -68,7 +70,8 @@ func (s *Sorter) Events(ctx context.Context) iter.Seq2[*footfallv1.Event, error]
 // Total returns the number of events.
 func (s *Sorter) Total() int64 { return s.total }
 
-// Customers returns the number of customers, and how many of them have only voids. Both are 0 if there are more than four million customers.
+// Customers returns the number of customers, and how many of them have only voids. Both are 0 if
+// there are more than four million customers.
 func (s *Sorter) Customers() (all, withdrawn int64) {
 	return int64(len(s.w.seen) + len(s.w.withdrawn)), int64(len(s.w.withdrawn))
 }

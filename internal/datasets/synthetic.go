@@ -19,15 +19,17 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Synthetic generates customers and their events. Every event depends only on the parameters and its number, so the
-// generator needs no state, and 100 million events take no more memory than a hundred.
+// Synthetic generates customers and their events. Every event depends only on the parameters and
+// its number, so the generator needs no state, and 100 million events take no more memory than a
+// hundred.
 //
-//   - Time: the events follow the rhythm of the day, the week (Saturdays have twice as many as Tuesdays) and the year
-//     (December has half as many again).
-//   - Customers: the most active 1 % have a tenth of the events. Three in ten customers join during the history, and two in
-//     three leave before its end.
-//   - Kinds: 62 % purchases, 20 % page views and 10 % cart changes, most of them of products that the customer buys soon
-//     after. Also refunds of earlier purchases, a campaign every four weeks, coupons that its receivers redeem, and profiles.
+//   - Time: the events follow the rhythm of the day, the week (Saturdays have twice as many as
+//     Tuesdays) and the year (December has 50 % more).
+//   - Customers: the most active 1 % have a tenth of the events. Three in ten customers join during
+//     the history, and two in three leave before its end.
+//   - Kinds: 62 % purchases, 20 % page views and 10 % cart changes, most of them of products that
+//     the customer buys soon after. Also refunds of earlier purchases, a campaign every four weeks,
+//     coupons that its receivers redeem, and profiles.
 //   - Each customer prefers some departments and has an individual affinity to discounts.
 //
 // The parameters are part of the name. The defaults are
@@ -42,7 +44,7 @@ type Synthetic struct {
 	Currency string
 }
 
-// syntheticVersion must increase whenever the generator produces other events.
+// syntheticVersion must increase whenever the generator produces different events.
 const syntheticVersion = 1
 
 func openSynthetic(name string, opt Options) (*Dataset, error) {
@@ -74,10 +76,10 @@ func parseSynthetic(name string) (*Synthetic, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	number := func(text string, least, most uint64) (uint64, error) {
+	number := func(text string, minimum, maximum uint64) (uint64, error) {
 		n, err := strconv.ParseUint(text, 10, 64)
-		if err != nil || n < least || n > most {
-			return 0, fmt.Errorf("must be a whole number from %d to %d, not %q", least, most, text)
+		if err != nil || n < minimum || n > maximum {
+			return 0, fmt.Errorf("must be a whole number from %d to %d, not %q", minimum, maximum, text)
 		}
 		return n, nil
 	}
@@ -125,8 +127,8 @@ type generator struct {
 	*Synthetic
 	// starts has the start of each day, and of the day after the last, in Unix milliseconds.
 	starts []int64
-	// days has the share of all events before each day, and hours the share of a day's events before each hour. Both end
-	// with 1.
+	// days has the share of all events before each day, and hours the share of a day's events
+	// before each hour. Both end with 1.
 	days  []float64
 	hours [25]float64
 }
@@ -180,7 +182,8 @@ const (
 	forProfile
 )
 
-// random returns 64 random bits for a purpose, a subject such as an event or a customer, and an index.
+// random returns 64 random bits for a purpose, a subject such as an event or a customer, and an
+// index.
 func (m *generator) random(purpose, subject, index uint64) uint64 {
 	return peerMix(peerMix(m.Seed*peerGamma+purpose) + subject*peerGamma2 + index*peerGamma)
 }
@@ -260,7 +263,8 @@ func (m *generator) customer(j uint64) uint64 {
 	return c
 }
 
-// earlier finds an event of a kind before j. It starts up to reach events back and searches backwards.
+// earlier finds an event of a kind before j. It starts up to reach events back and searches
+// backwards.
 func (m *generator) earlier(j, reach uint64, kind syntheticKind) (uint64, bool) {
 	back := 1 + m.random(forRelated, j, 0)%min(max(reach, 1), max(j, 1))
 	for range 400 {
@@ -283,7 +287,8 @@ func (m *generator) event(j uint64) *footfallv1.Event {
 	ev := &footfallv1.Event{EventId: "s-" + strconv.FormatUint(j, 10), Time: timestamppb.New(time.UnixMilli(m.time(m.share(j))))}
 	kind := m.kind(j)
 	customer := m.customer(j)
-	// other is the related event: the purchase that this one leads to or refunds, or the campaign of a coupon.
+	// other is the related event: the purchase that this one leads to or refunds, or the campaign
+	// of a coupon.
 	other := j
 	switch kind {
 	case makePageView, makeCartAdd, makeCartRemove:
@@ -340,7 +345,8 @@ func (m *generator) event(j uint64) *footfallv1.Event {
 	return ev
 }
 
-// campaign returns the campaign at the time of event j, and its end. A new one starts every four weeks.
+// campaign returns the campaign at the time of event j, and its end. A new one starts every four
+// weeks.
 func (m *generator) campaign(j uint64) (id string, ends int64) {
 	day := sort.Search(len(m.starts), func(d int) bool { return m.starts[d] > m.time(m.share(j)) }) - 1
 	n := day / 28
@@ -348,7 +354,8 @@ func (m *generator) campaign(j uint64) (id string, ends int64) {
 	return "k" + strconv.Itoa(n+1), m.starts[end] + 14*86_400_000 - 1000
 }
 
-// product chooses the product of a line. Three in four are from the four departments that the customer prefers.
+// product chooses the product of a line. Three in four are from the four departments that the
+// customer prefers.
 func (m *generator) product(j, customer, line uint64) (department, product string) {
 	r := m.random(forLines, j, line)
 	d := r >> 8 % uint64(len(departments))

@@ -16,8 +16,8 @@ import (
 	"footfall/internal/datasets/tables"
 )
 
-// readWheelTable calls each for every row of a table in a wheel, which is a zip archive. It extracts
-// the table into dir first. A row has the given columns in the given order.
+// readWheelTable calls each for every row of a table in a wheel, which is a zip archive. It
+// extracts the table into dir first. A row has the given columns in the given order.
 func readWheelTable(ctx context.Context, wheel *zip.Reader, name, dir string, columns []string, each func(*tableRow) error) error {
 	body, err := fs.ReadFile(wheel, name)
 	if err != nil {
@@ -40,8 +40,8 @@ func readWheelTable(ctx context.Context, wheel *zip.Reader, name, dir string, co
 		row.columns = append(row.columns, i)
 	}
 	return table.Rows(ctx, func(r *tables.Row) error {
-		if r.Fault != "" {
-			return fmt.Errorf("%s: row %d %s", name, r.Line, r.Fault)
+		if r.Error != "" {
+			return fmt.Errorf("%s: row %d %s", name, r.Line, r.Error)
 		}
 		row.fields = r.Fields
 		err := each(&row)

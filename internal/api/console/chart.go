@@ -29,11 +29,11 @@ func theme(bars charts.Color) charts.ColorPalette {
 	return charts.MakeTheme(charts.ThemeOption{BackgroundColor: charts.ColorTransparent, SeriesColors: []charts.Color{bars}})
 }
 
-// serveChart draws the numbers in its address as bars:
+// serveChart draws the numbers in the query string as a bar chart:
 //
 //	/console/chart.svg?theme=dark&values=3,1.5,4
 //
-// Each bar takes the same share of the width, so that the page can write under each bar, and show the value of the one under the pointer.
+// Each bar takes the same share of the width, so that the page can place labels and tooltips.
 func serveChart(w http.ResponseWriter, r *http.Request) {
 	svg, err := chart(r.URL.Query())
 	if err != nil {

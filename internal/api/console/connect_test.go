@@ -35,7 +35,7 @@ func TestConnect(t *testing.T) {
 	track(t, url, "", http.StatusOK, `{"type":"track","event":"Wishlist Viewed","messageId":"m2","userId":"7","context":{"library":{"name":"analytics-python","version":"2.4.0"}}}`)
 	b.becomes(t, `document.querySelector('.feed li:first-child b').textContent`, "Wishlist Viewed")
 	require.Contains(t, b.text(t, ".feed"), "Wishlist Viewed is counted, but not used")
-	b.picture(t, "connect")
+	b.screenshot(t, "connect")
 
 	for i := range 8 {
 		track(t, url, "", http.StatusOK, fmt.Sprintf(`{"type":"track","event":"Quiz %d","messageId":"q%d","userId":"7"}`, i, i))

@@ -1,5 +1,5 @@
-// Package console serves the pages at / for people: static files without data, charts, and the documentation. The pages call the public API of the node with the token
-// that the user enters.
+// Package console serves the web console at /: static files, charts and the documentation. The
+// pages call the public API of the node with the token that the user enters.
 package console
 
 import (
@@ -18,10 +18,11 @@ import (
 //go:embed page
 var files embed.FS
 
-// policy allows the files and calls of this node only, and no script or style inside the page.
+// policy is the content security policy: only this node's files and API, and no inline scripts or
+// styles.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// Register adds the console's endpoints. All of them are open: none has data.
+// Register adds the console's endpoints. They need no token, because they serve no data.
 func Register(mux interface {
 	HandleFunc(pattern string, f func(http.ResponseWriter, *http.Request))
 },
@@ -52,7 +53,8 @@ func Register(mux interface {
 	return registerDocs(mux.HandleFunc)
 }
 
-// serve answers with a file. Browsers ask each time whether it has changed, so that the files of a page always fit together.
+// serve returns a handler for a static file. Browsers revalidate it on every use, so that a page
+// never mixes versions.
 func serve(body []byte, contentType string) func(http.ResponseWriter, *http.Request) {
 	sum := sha256.Sum256(body)
 	tag := `"` + base64.RawURLEncoding.EncodeToString(sum[:12]) + `"`

@@ -22,11 +22,12 @@ import (
 )
 
 var (
-	rewrite   = flag.Bool("rewrite", false, "write the pictures of the documentation again")
+	rewrite   = flag.Bool("rewrite", false, "write the screenshots of the documentation again")
 	images, _ = filepath.Abs("../../../docs/images") // the test changes the working directory
 )
 
-// TestConsole uses the console as people do, in Chromium: by mouse, by keyboard and on a phone, in both colour schemes.
+// TestConsole uses the console as people do, in Chromium: by mouse, by keyboard and on a phone, in
+// both colour schemes.
 func TestConsole(t *testing.T) {
 	url := startShop(t)
 	b := open(t, url+"/")
@@ -42,7 +43,7 @@ func TestConsole(t *testing.T) {
 	b.do(t, chromedp.WaitVisible(fmt.Sprintf(`//ol[@role="log"]/li[contains(., "%s left About to leave")]`, regular)))
 	b.do(t, chromedp.Reload()) // the feed begins with the latest changes
 	b.do(t, chromedp.WaitVisible(fmt.Sprintf(`//ol[@role="log"]/li[contains(., "%s left About to leave")][contains(., "On leaving: ")]`, regular)))
-	b.picture(t, "today")
+	b.screenshot(t, "today")
 
 	// From the start page, "who is about to leave, and why" takes two clicks.
 	b.click(t, `//a[.="See who, and why"]`)
@@ -53,7 +54,7 @@ func TestConsole(t *testing.T) {
 	b.sees(t, first)
 	require.Contains(t, b.text(t, "main"), "chance to buy within 4 weeks")
 	require.Contains(t, b.text(t, ".people"), "On entering: ")
-	b.picture(t, "customer")
+	b.screenshot(t, "customer")
 
 	// Each page has an address, so that a reload and the back button work.
 	require.Equal(t, "#/customers/"+first, eval[string](t, b, `location.hash`))
@@ -72,7 +73,7 @@ func TestConsole(t *testing.T) {
 	b.do(t, chromedp.KeyEvent(kb.Tab), chromedp.KeyEvent(kb.Enter))
 	b.sees(t, "About to leave")
 
-	// A new audience: the editor marks a fault where it is, and counts when it is corrected.
+	// A new audience: the editor marks the position of an error, and counts when it is corrected.
 	b.visit(t, "#/audiences/new-audience")
 	b.do(t, chromedp.SendKeys("input[name=title]", "Wine lovers, 2nd try"), chromedp.SendKeys("textarea[name=where]", "purchases > 3 && spent_84 > 100"))
 	b.becomes(t, `document.querySelector('.editor mark')?.textContent`, "spent_84")
@@ -82,7 +83,8 @@ func TestConsole(t *testing.T) {
 	b.sees(t, "Wine lovers, 2nd try")
 	require.Equal(t, "#/audiences/wine_lovers_2nd_try", eval[string](t, b, `location.hash`))
 
-	// Reports: a cell leads to its customers, and a group can become an audience that stays current.
+	// Reports: a cell leads to its customers, and a group can become an audience that stays
+	// current.
 	publish(t, url, pastYear(time.Now()))
 	const complete = `() => Promise.all(['customers?where=shopping_days%20%3E%200&count=true', 'reports/rfm'].map(path => fetch('v1/' + path).then(r => r.json()))).then(([list, report]) =>
 		list.total > 500 && report.rows?.reduce((sum, row) => sum + row.customers, 0) > .95 * list.total)`
@@ -90,7 +92,7 @@ func TestConsole(t *testing.T) {
 	b.visit(t, "#/reports/rfm")
 	b.sees(t, "RFM groups")
 	b.do(t, chromedp.EmulateViewport(1200, 1480))
-	b.picture(t, "reports")
+	b.screenshot(t, "reports")
 	b.do(t, chromedp.EmulateViewport(1200, 860))
 	cell := eval[string](t, b, `[...document.querySelectorAll('.grid td a[href]')].map(a => a.firstChild.textContent).find(n => n > 1)`)
 	b.click(t, fmt.Sprintf(`//div[@class="grid"]//td/a[text()=%q]`, cell))
@@ -120,7 +122,8 @@ func TestConsole(t *testing.T) {
 	}
 }
 
-// TestToken enters a wrong token, and then the right one, into the console of a node that requires tokens.
+// TestToken enters a wrong token, and then the right one, into the console of a node that requires
+// tokens.
 func TestToken(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "tokens.yaml")
 	secret, token, err := access.NewToken("marketing", access.RolesOf(access.Read), time.Time{})
@@ -134,7 +137,8 @@ func TestToken(t *testing.T) {
 	require.Contains(t, b.text(t, "main"), "16 active")
 }
 
-// faint returns the texts whose contrast to their background is below 4.5, the minimum of WCAG 2 AA.
+// faint returns the texts whose contrast to their background is below 4.5, the minimum of WCAG 2
+// AA.
 const faint = `(() => {
 	const canvas = new OffscreenCanvas(1, 1).getContext('2d', {willReadFrequently: true});
 	const light = color => {
@@ -162,7 +166,8 @@ type browser struct {
 	ctx context.Context
 
 	mu sync.Mutex
-	// complaints are errors in the console of the browser, such as exceptions and violations of the content security policy.
+	// complaints are errors in the console of the browser, such as exceptions and violations of the
+	// content security policy.
 	complaints []string
 }
 
@@ -262,8 +267,8 @@ func (b *browser) scheme(name string) chromedp.Action[chromedp.Void] {
 	})
 }
 
-// picture writes what the browser shows into the documentation, with -rewrite.
-func (b *browser) picture(t *testing.T, name string) {
+// screenshot saves a screenshot for the documentation, if -rewrite is set.
+func (b *browser) screenshot(t *testing.T, name string) {
 	t.Helper()
 	if !*rewrite {
 		return

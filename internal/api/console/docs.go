@@ -17,7 +17,7 @@ import (
 	"footfall/docs"
 )
 
-// markdown converts the documentation. The policy of the pages allows no attribute style.
+// markdown converts the documentation. The content security policy forbids style attributes.
 var markdown = goldmark.New(
 	goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
 	goldmark.WithParserOptions(parser.WithAutoHeadingID()),
@@ -83,8 +83,8 @@ func page(file string) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// relink has links between documents lead to the node's pages. Of links to other files of the checkout, and of
-// images, only the text stays.
+// relink rewrites links between documents to the node's URLs. It replaces images and links to other
+// files by their text.
 func relink(root ast.Node, dir string) error {
 	var elsewhere []ast.Node
 	err := ast.Walk(root, func(n ast.Node, entering bool) (ast.WalkStatus, error) {

@@ -14,8 +14,8 @@ import (
 	"footfall/internal/api/console"
 )
 
-// TestDocuments follows all links from the list of runbooks: each leads to a page that is open to everybody, and to
-// a heading that exists.
+// TestDocuments follows all links from the list of runbooks: each leads to a page that is open to
+// everybody, and to a heading that exists.
 func TestDocuments(t *testing.T) {
 	mux := http.NewServeMux()
 	require.NoError(t, console.Register(mux))

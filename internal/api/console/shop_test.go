@@ -88,7 +88,8 @@ func purchase(id, customer string, at time.Time, lines ...*footfallv1.Line) even
 	return event{"event_id": id, "customer_id": customer, "time": at.UTC().Format(time.RFC3339), "purchase": map[string]any{"lines": lines}}
 }
 
-// pastYear returns the orders of customers who began at any time of the last year. Some have stopped again.
+// pastYear returns the orders of customers who began at any time of the last year. Some have
+// stopped again.
 func pastYear(now time.Time) (events []event) {
 	random := rand.New(rand.NewPCG(3, 4))
 	for i := range 400 {
@@ -104,7 +105,8 @@ func pastYear(now time.Time) (events []event) {
 	return events
 }
 
-// history returns the events of regular customers, of whom every sixth has not bought for three weeks and more.
+// history returns the events of regular customers, of whom every sixth has not bought for three
+// weeks and more.
 func history(now time.Time) (events []event) {
 	random := rand.New(rand.NewPCG(1, 2))
 	departments := []string{"Bakery", "Produce", "Dairy", "Meat", "Household", "Wine"}

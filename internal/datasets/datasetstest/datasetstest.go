@@ -1,5 +1,5 @@
-// Package datasetstest opens data sets in tests. All packages of the checkout share one cache, so that each data set is
-// downloaded once.
+// Package datasetstest opens data sets in tests. All packages of the checkout share one cache, so
+// that each data set is downloaded once.
 package datasetstest
 
 import (
@@ -10,8 +10,8 @@ import (
 	"footfall/internal/datasets"
 )
 
-// Options returns options with the cache and the Python of the checkout. $FOOTFALL_CACHE and $FOOTFALL_PYTHON override
-// them.
+// Options returns options with the cache and the Python of the checkout. $FOOTFALL_CACHE and
+// $FOOTFALL_PYTHON override them.
 func Options(t testing.TB) datasets.Options {
 	t.Helper()
 	root := root(t)
@@ -37,7 +37,7 @@ func Open(t testing.TB, name string) *datasets.Dataset {
 	return d
 }
 
-// root returns the folder with go.mod.
+// root returns the directory with go.mod.
 func root(t testing.TB) string {
 	dir, err := os.Getwd()
 	if err != nil {

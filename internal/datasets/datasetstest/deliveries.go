@@ -15,9 +15,10 @@ import (
 // fortnight is the time between two deliveries.
 const fortnight = 14 * 24 * time.Hour
 
-// Deliveries returns a history in which half of the customers have their shopping delivered from a time on: what they would have bought in two
-// weeks comes as one order, each on a day of their own. They buy as much as before, but a purchase yesterday now means that none comes this week.
-// events are sorted by time, and so is the result. Events other than purchases are as before.
+// Deliveries returns a history in which half of the customers have their shopping delivered from a
+// time on: their purchases of two weeks come as one order, each on a day of their own. They buy as
+// much as before, but a purchase yesterday now means that none comes this week. events are sorted
+// by time, and so is the result. Events other than purchases are as before.
 func Deliveries(events []*footfallv1.Event, from time.Time) []*footfallv1.Event {
 	orders := map[string]*footfallv1.Event{}
 	var out []*footfallv1.Event

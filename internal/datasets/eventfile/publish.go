@@ -9,11 +9,12 @@ import (
 	"time"
 )
 
-// ProducerOf returns the producer under which a replay publishes the file with this SHA-256, in hex.
+// ProducerOf returns the producer under which a replay publishes the file with this SHA-256, in
+// hex.
 func ProducerOf(digest string) string { return "file-" + digest[:12] }
 
-// Producer returns the producer for publishing a file's events in the order of the file, and rewinds
-// the file.
+// Producer returns the producer for publishing a file's events in the order of the file, and
+// rewinds the file.
 //
 // If the events are sorted by time, it is the producer of a replay, because both then number the
 // events alike. Otherwise it is another one: a replay sorts the events first, and the same producer
@@ -60,8 +61,9 @@ func sortedByTime(in io.Reader) bool {
 // idleInterval is how often a reader of NotifyIdle calls back while it waits.
 const idleInterval = 10 * time.Millisecond
 
-// NotifyIdle wraps a reader that may block, such as a pipe. While Read waits for input, it calls idle
-// regularly, so that the caller can send the events that it has buffered. Read fails once ctx ends.
+// NotifyIdle wraps a reader that may block, such as a pipe. While Read waits for input, it calls
+// idle regularly, so that the caller can send the events that it has buffered. Read fails once ctx
+// ends.
 func NotifyIdle(ctx context.Context, r io.Reader, idle func()) io.Reader {
 	return &idleReader{ctx: ctx, in: r, idle: idle, ticks: time.Tick(idleInterval), buf: make([]byte, bufferSize)}
 }

@@ -1,8 +1,8 @@
 // Package eventfile reads files of JSON events, for both 'footfall publish' and 'footfall replay'.
 //
 // A file contains one event per line (NDJSON), a sequence of indented objects, an array, or a batch
-// {"events": […]}. It may be compressed with gzip or zstd. All forms are streamed, so memory use does
-// not depend on the size of the file.
+// {"events": […]}. It may be compressed with gzip or zstd. All forms are streamed, so memory use
+// does not depend on the size of the file.
 package eventfile
 
 import (
@@ -71,8 +71,8 @@ var errStopped = errors.New("stopped")
 // batchStart matches a batch up to the bracket that opens its events.
 var batchStart = regexp.MustCompile(`^\{\s*"events"\s*:\s*\[`)
 
-// splitter finds the ends of events. It interprets only strings and brackets, and never reads beyond
-// the end of an event before it yields it, because the input may be a pipe.
+// splitter finds the ends of events. It interprets only strings and brackets, and never reads
+// beyond the end of an event before it yields it, because the input may be a pipe.
 type splitter struct {
 	in           *bufio.Reader
 	line, offset int
@@ -238,7 +238,8 @@ func (s *splitter) splitLines() error {
 	}
 }
 
-// readLine reads a line without its line break, and keeps only the beginning of one that is too long.
+// readLine reads a line without its line break, and keeps only the beginning of one that is too
+// long.
 func (s *splitter) readLine() (text []byte, err error) {
 	for {
 		part, err := s.in.ReadSlice('\n')

@@ -21,12 +21,12 @@ import (
 
 // Options configure [Convert].
 type Options struct {
-	// Location and Currency are those of the cluster. The mapping may name others.
+	// Location and Currency are the cluster's settings. The mapping may override them.
 	Location *time.Location
 	Currency string
-	// Now is the present: orders more than a day later are not imported.
+	// Now is the current time: orders more than a day later are not imported.
 	Now time.Time
-	// Dir is the folder for temporary files; empty means that of the system.
+	// Dir is the directory for temporary files; empty means os.TempDir.
 	Dir string
 	// Progress is called every few thousand rows with their number so far.
 	Progress func(rows int64)
@@ -41,14 +41,14 @@ type History struct {
 	Rows int64
 	// Orders, Refunds and Cancelled count the events.
 	Orders, Refunds, Cancelled int64
-	// Customers counts those with an order or a refund, and OnlyCancelled others, all of whose orders were cancelled. Both are 0 if there are more
-	// than four million.
+	// Customers counts the customers with an order or a refund, and OnlyCancelled the customers
+	// whose orders were all cancelled. Both are 0 if there are more than four million.
 	Customers, OnlyCancelled int64
 	// First and Last are the times of the first and the last event.
 	First, Last time.Time
 	// Months has the revenue, oldest first.
 	Months []Month
-	// Skipped says which rows are left out, faults first, then by number.
+	// Skipped counts the skipped rows by reason: invalid rows first, then by count.
 	Skipped []Skip
 	// Examples are up to ten orders, the newest ones and some with refunds or cancelled.
 	Examples []Example
@@ -62,17 +62,17 @@ type History struct {
 type Month struct {
 	// Month is in ISO 8601: 2026-03.
 	Month string
-	// Revenue is what the customers of Orders paid, Refunded what was paid back in this month.
+	// Revenue is the total of Orders, and Refunded the total of the month's refunds.
 	Orders            int64
 	Revenue, Refunded int64
-	// NoCustomer is the revenue of orders that were skipped because nobody knows their customer.
+	// NoCustomer is the revenue of orders that were skipped because they have no customer.
 	NoCustomer int64
 }
 
 // Example is a converted order.
 type Example struct {
 	Event *footfallv1.Event
-	// Paid is the amount of the order, Refunded what was paid back of it, both in ten-thousandths.
+	// Paid is the order's total and Refunded the refunded part, both in ten-thousandths.
 	Paid, Refunded int64
 	Cancelled      bool
 }
@@ -88,20 +88,21 @@ type converter struct {
 	months    map[int]*Month
 	examples  []Example
 
-	inFaulty, noCustomer, noValue, future, otherCurrency, repeated reason
+	inInvalidOrder, noCustomer, noValue, future, otherCurrency, repeated reason
 
-	// The following memory is used again for each order.
+	// These buffers are reused for each order.
 	lines    []line
 	purchase []*footfallv1.Line
 	list     []*footfallv1.Line
 	amounts  []byte
 }
 
-// errWrongOrder says that dates have another order of day and month than guessed.
+// errWrongOrder means that the guessed order of day and month is wrong.
 var errWrongOrder = errors.New("dates have another order of day and month")
 
-// Convert converts all rows of a table. It reads the files once, keeps few rows in memory, and publishes nothing. If the mapping had to
-// guess the order of day and month, and a date shows that it was wrong, Convert corrects the mapping and begins again.
+// Convert converts all rows of a table. It reads the files once, keeps few rows in memory, and
+// publishes nothing. If the mapping had to guess the order of day and month, and a date shows that
+// it was wrong, Convert corrects the mapping and begins again.
 func Convert(ctx context.Context, t *tables.Table, m *Mapping, o Options) (*History, error) {
 	h, err := convertOnce(ctx, t, m, o)
 	if errors.Is(err, errWrongOrder) {
@@ -130,13 +131,13 @@ func convertOnce(ctx context.Context, t *tables.Table, m *Mapping, o Options) (_
 		return nil, err
 	}
 	c.latest = o.Now.Add(24 * time.Hour).UnixMilli()
-	c.inFaulty = reasons.fault("another row of the order cannot be read")
-	c.future = reasons.fault("the order is dated in the future")
-	c.noValue = reasons.fault("the order has no amount")
-	c.noCustomer = reasons.choice("the order has no customer")
-	c.repeated = reasons.choice("the row repeats an order")
+	c.inInvalidOrder = reasons.invalid("another row of the order cannot be read")
+	c.future = reasons.invalid("the order is dated in the future")
+	c.noValue = reasons.invalid("the order has no amount")
+	c.noCustomer = reasons.excluded("the order has no customer")
+	c.repeated = reasons.excluded("the row repeats an order")
 	if h.Currency != "" {
-		c.otherCurrency = reasons.choice("the order is not in %s, the currency of the cluster", h.Currency)
+		c.otherCurrency = reasons.excluded("the order is not in %s, the currency of the cluster", h.Currency)
 	}
 	if h.sorter, err = datasets.NewSorter(o.Dir); err != nil {
 		return nil, err
@@ -158,7 +159,7 @@ func convertOnce(ctx context.Context, t *tables.Table, m *Mapping, o Options) (_
 func (c *converter) convert(ctx context.Context, t *tables.Table) (err error) {
 	groups := tables.NewGroups(tables.GroupOptions{Dir: c.Dir})
 	defer func() { err = errors.Join(err, groups.Close()) }()
-	unreadable := map[tables.Fault]reason{}
+	unreadable := map[tables.RowError]reason{}
 	var l line
 	var buf []byte
 	err = t.Rows(ctx, func(row *tables.Row) error {
@@ -168,12 +169,12 @@ func (c *converter) convert(ctx context.Context, t *tables.Table) (err error) {
 		if c.history.Rows%4096 == 0 && c.Progress != nil {
 			c.Progress(c.history.Rows)
 		}
-		if row.Fault != "" {
-			why, known := unreadable[row.Fault]
+		if row.Error != "" {
+			why, known := unreadable[row.Error]
 			if !known {
-				why = c.reasons.fault("the row %s", row.Fault)
+				why = c.reasons.invalid("the row %s", row.Error)
 				c.reasons.list[why].damaged = true
-				unreadable[row.Fault] = why
+				unreadable[row.Error] = why
 			}
 			c.reasons.skip(row.File, row.Line, why)
 			return nil
@@ -214,7 +215,8 @@ func (c *converter) convert(ctx context.Context, t *tables.Table) (err error) {
 // guestKey begins the key of the orders of one browser. No number begins with it.
 const guestKey = 0
 
-// identify joins a guest who has ordered with the customers that have ordered in the same browser. The lines are those orders.
+// identify joins a guest who has ordered with the customers that have ordered in the same browser.
+// The lines are those orders.
 func (c *converter) identify(guest string, lines []line) error {
 	if !slices.ContainsFunc(lines, func(l line) bool { return string(l.customer) == guest }) {
 		return nil
@@ -242,8 +244,9 @@ func (c *converter) identify(guest string, lines []line) error {
 	return nil
 }
 
-// numbered converts the lines with one order number. If they name several customers, such as the receipts of two tills, these are
-// several orders. A line without a customer belongs to the one before it. The lines are in the order of the files.
+// numbered converts the lines with one order number. If they name several customers, such as the
+// receipts of two tills, these are several orders. A line without a customer belongs to the one
+// before it. The lines are in the order of the files.
 func (c *converter) numbered(number string, lines []line) error {
 	if len(c.reader.guest) > 0 {
 		adopt(lines)
@@ -282,7 +285,8 @@ func (c *converter) numbered(number string, lines []line) error {
 	return nil
 }
 
-// adopt gives the lines of a guest to the customer with the same order: a page was loaded again after the login.
+// adopt gives the lines of a guest to the customer with the same order: a page was loaded again
+// after the login.
 func adopt(lines []line) {
 	known := slices.IndexFunc(lines, func(l line) bool { return !isGuest(l.customer) })
 	for i := range lines {
@@ -296,9 +300,11 @@ func isGuest(customer []byte) bool {
 	return len(customer) == 0 || bytes.HasPrefix(customer, []byte(messages.GuestPrefix))
 }
 
-// once leaves out what repeats a whole order: the earliest report of a purchase counts, of equally early ones the last, and each refund
-// once. An export may overlap with an older one, and a browser reports an order again if its page is loaded again. A refund becomes one line with its amount; without one, all is paid back.
-func (c *converter) once(lines []line) []line {
+// deduplicate drops repeated reports of an order: the earliest report of a purchase counts, of
+// equally early ones the last, and each refund once. An export may overlap with an older one, and a
+// browser reports an order again if its page is loaded again. A refund becomes one line with its
+// amount; without one, all is paid back.
+func (c *converter) deduplicate(lines []line) []line {
 	type record struct {
 		file int
 		row  int64
@@ -311,7 +317,7 @@ func (c *converter) once(lines []line) []line {
 		if _, known := refunds[l.at]; l.refund != 0 && !known {
 			refunds[l.at] = of(l)
 		}
-		if l.refund == 0 && (purchase < 0 || l.fault == 0 && (lines[purchase].fault != 0 || l.at <= lines[purchase].at)) {
+		if l.refund == 0 && (purchase < 0 || l.invalid == 0 && (lines[purchase].invalid != 0 || l.at <= lines[purchase].at)) {
 			purchase = i
 		}
 	}
@@ -340,21 +346,22 @@ func (c *converter) once(lines []line) []line {
 	return kept
 }
 
-// sameBasket is how far apart the times of one basket's lines may be. A line below zero that comes later is a refund.
+// sameBasket is how far apart the times of one basket's lines may be. A line below zero that comes
+// later is a refund.
 const sameBasket = 12 * time.Hour
 
 // order converts the lines of an order.
 func (c *converter) order(number string, customer []byte, lines []line) error {
 	if c.reader.whole[lines[0].file] {
-		lines = c.once(lines)
+		lines = c.deduplicate(lines)
 	}
 	o := order{number: number, customer: string(customer), refundAt: -1}
 	if why := o.describe(lines); why != 0 {
 		for i := range lines {
-			if lines[i].fault != 0 {
-				why = lines[i].fault
+			if lines[i].invalid != 0 {
+				why = lines[i].invalid
 			} else {
-				why = c.inFaulty
+				why = c.inInvalidOrder
 			}
 			c.skip(&lines[i], why)
 		}
@@ -382,7 +389,7 @@ func (c *converter) order(number string, customer []byte, lines []line) error {
 	return c.sum(&o, lines)
 }
 
-// order is what the lines of an order say together.
+// order holds the values that apply to a whole order.
 type order struct {
 	number, customer, currency     string
 	at                             int64
@@ -393,12 +400,13 @@ type order struct {
 	refundAt int64
 }
 
-// describe takes the values of the whole order from the first line that has them. It returns a fault if a line has one.
+// describe takes the values of the whole order from the first line that has them. It returns the
+// error of the first invalid line.
 func (o *order) describe(lines []line) reason {
 	for i := range lines {
 		l := &lines[i]
-		if l.fault != 0 {
-			return l.fault
+		if l.invalid != 0 {
+			return l.invalid
 		}
 		if l.has&hasTime != 0 && (o.has&hasTime == 0 || l.at < o.at) {
 			o.at = l.at
@@ -419,7 +427,8 @@ func (o *order) describe(lines []line) reason {
 	return 0
 }
 
-// choose applies the rules of the mapping. It returns the lines that remain, or all lines of a cancelled order.
+// choose applies the rules of the mapping. It returns the lines that remain, or all lines of a
+// cancelled order.
 func (c *converter) choose(o *order, lines []line) []line {
 	var refund, cancelled, skip uint32
 	for i := range lines {
@@ -437,7 +446,7 @@ func (c *converter) choose(o *order, lines []line) []line {
 		case l.cancelled != 0:
 			withdrawn++
 		case l.skip != 0:
-			c.skip(l, c.left(c.reader.skip, l.skip))
+			c.skip(l, c.skipReason(c.reader.skip, l.skip))
 			left++
 		case l.refund != 0:
 			l.amount = min(l.amount, -l.amount)
@@ -460,15 +469,15 @@ func (c *converter) choose(o *order, lines []line) []line {
 	}
 	for i := range lines {
 		if lines[i].cancelled != 0 {
-			c.skip(&lines[i], c.left(c.reader.cancelled, lines[i].cancelled))
+			c.skip(&lines[i], c.skipReason(c.reader.cancelled, lines[i].cancelled))
 		}
 	}
 	return kept
 }
 
-// left returns the reason why rules leave a row out.
-func (c *converter) left(rules ruleSet, matched uint32) reason {
-	return c.reasons.choice("%s", rules[bits.TrailingZeros32(matched)].text)
+// skipReason returns the reason for a row that the rules exclude.
+func (c *converter) skipReason(rules ruleSet, matched uint32) reason {
+	return c.reasons.excluded("%s", rules[bits.TrailingZeros32(matched)].text)
 }
 
 // cancel withdraws an order, which may have come live or with an earlier export.
@@ -482,7 +491,7 @@ func (c *converter) cancel(o *order, lines []line) error {
 		Kind: &footfallv1.Event_Void{Void: &footfallv1.Void{}},
 	}
 	if f := c.validator.Validate(ev); f != nil {
-		c.skipAll(lines, c.reasons.fault("not a valid order: %s", faultText(f)))
+		c.skipAll(lines, c.reasons.invalid("not a valid order: %s", errorText(f)))
 		return nil
 	}
 	c.history.Cancelled++
@@ -560,7 +569,7 @@ func (c *converter) sum(o *order, lines []line) error {
 		EventId: o.number, CustomerId: o.customer, Time: timestamppb.New(time.UnixMilli(o.at)), Kind: &footfallv1.Event_Purchase{Purchase: p},
 	}
 	if f := c.validator.Validate(ev); f != nil {
-		c.skipAll(lines, c.reasons.fault("not a valid order: %s", faultText(f)))
+		c.skipAll(lines, c.reasons.invalid("not a valid order: %s", errorText(f)))
 		return nil
 	}
 	if returned += o.refunded; all {
@@ -570,7 +579,8 @@ func (c *converter) sum(o *order, lines []line) error {
 		if o.refundAt < 0 {
 			o.refundAt = o.at
 		}
-		// The refund comes first. So the order counts without that amount from the beginning, however old it is.
+		// The refund comes first. So the order counts without that amount from the beginning,
+		// however old it is.
 		if err := c.refund(o, lines, o.number, returned, o.at, beforeOrder); err != nil {
 			return err
 		}
@@ -582,7 +592,8 @@ func (c *converter) sum(o *order, lines []line) error {
 	return c.add(ev, o.at, isOrder)
 }
 
-// purchaseLine returns the i-th line of the current event. All events share their lines: they are encoded at once.
+// purchaseLine returns the i-th line of the current event. All events share their lines: they are
+// encoded at once.
 func (c *converter) purchaseLine(i int) *footfallv1.Line {
 	if i == len(c.purchase) {
 		c.purchase = append(c.purchase, new(footfallv1.Line))
@@ -590,14 +601,15 @@ func (c *converter) purchaseLine(i int) *footfallv1.Line {
 	return c.purchase[i]
 }
 
-// money is [messages.FormatMoney] with memory that the next order uses again.
+// money is [messages.FormatMoney] with a buffer that the next order reuses.
 func (c *converter) money(v int64) string {
 	from := len(c.amounts)
 	c.amounts = messages.AppendMoney(c.amounts, v)
 	return stringOf(c.amounts[from:])
 }
 
-// refundAlone adds a refund whose order is not known: the customer's record finds the newest one that is large enough.
+// refundAlone adds a refund whose order is not known: the customer's record finds the newest one
+// that is large enough.
 func (c *converter) refundAlone(o *order, lines []line, amount int64) error {
 	if amount == 0 {
 		c.skipAll(lines, c.noValue)
@@ -619,7 +631,7 @@ func (c *converter) refund(o *order, lines []line, of string, amount, sortedAt i
 		Kind: &footfallv1.Event_Refund{Refund: &footfallv1.Refund{BasketId: of, Amount: messages.FormatMoney(amount)}},
 	}
 	if f := c.validator.Validate(ev); f != nil {
-		c.skipAll(lines, c.reasons.fault("not a valid order: %s", faultText(f)))
+		c.skipAll(lines, c.reasons.invalid("not a valid order: %s", errorText(f)))
 		return nil
 	}
 	c.history.Refunds++
@@ -671,16 +683,16 @@ func (c *converter) example(e Example) {
 		return cmp.Or(b.Event.Time.AsTime().Compare(a.Event.Time.AsTime()), cmp.Compare(a.Event.EventId, b.Event.EventId),
 			cmp.Compare(a.Event.CustomerId, b.Event.CustomerId))
 	}
-	most, n, last := maxExamples, 0, -1
+	limit, n, last := maxExamples, 0, -1
 	if special(e) {
-		most = maxSpecial
+		limit = maxSpecial
 	}
 	for i := range c.examples {
 		if special(c.examples[i]) == special(e) {
 			n, last = n+1, i
 		}
 	}
-	if n == most {
+	if n == limit {
 		if newest(e, c.examples[last]) > 0 {
 			return
 		}
@@ -695,7 +707,7 @@ func (c *converter) example(e Example) {
 	c.examples = slices.Insert(c.examples, i, e)
 }
 
-// finish sorts what was counted.
+// finish sorts the statistics.
 func (c *converter) finish() {
 	h := c.history
 	for len(c.examples) > maxExamples { // the oldest usual order leaves
@@ -714,12 +726,12 @@ func (c *converter) finish() {
 	slices.SortFunc(h.Months, func(a, b Month) int { return cmp.Compare(a.Month, b.Month) })
 	for _, r := range c.reasons.list {
 		if r.rows > 0 {
-			h.Skipped = append(h.Skipped, Skip{Reason: r.text, Rows: r.rows, Fault: r.fault, File: h.table.Files[r.first.file].Path, Line: r.first.row})
+			h.Skipped = append(h.Skipped, Skip{Reason: r.text, Rows: r.rows, Invalid: r.invalid, File: h.table.Files[r.first.file].Path, Line: r.first.row})
 		}
 	}
 	slices.SortFunc(h.Skipped, func(a, b Skip) int {
-		if a.Fault != b.Fault {
-			if a.Fault {
+		if a.Invalid != b.Invalid {
+			if a.Invalid {
 				return -1
 			}
 			return 1

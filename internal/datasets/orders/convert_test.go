@@ -100,7 +100,7 @@ func months(h *History) []string {
 func skipped(h *History) []string {
 	var all []string
 	for _, s := range h.Skipped {
-		all = append(all, fmt.Sprintf("%d %s (line %d, fault %t)", s.Rows, s.Reason, s.Line, s.Fault))
+		all = append(all, fmt.Sprintf("%d %s (line %d, invalid %t)", s.Rows, s.Reason, s.Line, s.Invalid))
 	}
 	return all
 }
@@ -119,7 +119,7 @@ func TestShopify(t *testing.T) {
 		"2026-03: 2 orders, 109.90, refunded 20.00, without customer 0.00",
 		"2026-04: 1 orders, 12.00, refunded 0.00, without customer 8.00",
 	}, months(h))
-	require.Equal(t, []string{"2 Financial Status is pending or expired (line 8, fault false)", "1 the order has no customer (line 7, fault false)"}, skipped(h))
+	require.Equal(t, []string{"2 Financial Status is pending or expired (line 8, invalid false)", "1 the order has no customer (line 7, invalid false)"}, skipped(h))
 	require.EqualValues(t, 1, h.Cancelled)
 }
 
@@ -133,7 +133,7 @@ func TestWooCommerce(t *testing.T) {
 		"bob@example.com: 1 purchases, 1 refunds, spent 11.90, repaid 11.90, saved 5.00 from 2026-03-09 to 2026-03-09",
 	}, s.customers())
 	require.Equal(t, []string{"2026-03: 2 orders, 89.25, refunded 11.90, without customer 0.00"}, months(h))
-	require.Equal(t, []string{"1 status is pending, on-hold or checkout-draft (line 6, fault false)"}, skipped(h))
+	require.Equal(t, []string{"1 status is pending, on-hold or checkout-draft (line 6, invalid false)"}, skipped(h))
 }
 
 func TestUCIOnlineRetail(t *testing.T) {
@@ -151,7 +151,7 @@ func TestUCIOnlineRetail(t *testing.T) {
 		"2010-12: 2 orders, 63.00, refunded 10.00, without customer 0.00",
 		"2011-01: 2 orders, 13.00, refunded 9.50, without customer 12.00",
 	}, months(h))
-	require.Equal(t, []string{"2 the order has no customer (line 7, fault false)", "1 StockCode is AMAZONFEE, BANK CHARGES, CRUK or one of 4 others (line 11, fault false)"}, skipped(h))
+	require.Equal(t, []string{"2 the order has no customer (line 7, invalid false)", "1 StockCode is AMAZONFEE, BANK CHARGES, CRUK or one of 4 others (line 11, invalid false)"}, skipped(h))
 }
 
 func TestGA4(t *testing.T) {
@@ -179,8 +179,8 @@ func TestGA4(t *testing.T) {
 			require.Equal(t, []string{"2026-03: 4 orders, 155.00, refunded 42.50, without customer 0.00", "2026-04: 2 orders, 19.80, refunded 0.00, without customer 12.50"}, months(h))
 			if name == "JSON" {
 				require.Equal(t, []string{
-					"2 the row repeats an order (line 4, fault false)", "1 the order has no customer (line 12, fault false)",
-					"1 the order is not in EUR, the currency of the cluster (line 13, fault false)",
+					"2 the row repeats an order (line 4, invalid false)", "1 the order has no customer (line 12, invalid false)",
+					"1 the order is not in EUR, the currency of the cluster (line 13, invalid false)",
 				}, skipped(h))
 			}
 			var joined []string
@@ -202,10 +202,11 @@ func TestOverlappingExports(t *testing.T) {
 	s := shop{}
 	s.add(t, h)
 	require.Equal(t, []string{"ann@example.com: 1 purchases, 0 refunds, spent 27.00, repaid 0.00, saved 0.00 from 2026-03-02 to 2026-03-02"}, s.customers())
-	require.Equal(t, []string{"2 the row repeats an order (line 1, fault false)"}, skipped(h))
+	require.Equal(t, []string{"2 the row repeats an order (line 1, invalid false)"}, skipped(h))
 }
 
-// Google Analytics and the tracker of a shop report the same orders. They count once, whichever comes first.
+// Google Analytics and the tracker of a shop report the same orders. They count once, whichever
+// comes first.
 func TestGA4AndTracker(t *testing.T) {
 	reported, err := messages.DecodeEvents(messages.JSONRecord, []byte(`{"event_id":"1003","customer_id":"bob","time":"2026-03-19T20:15:02Z","purchase":{"lines":[`+
 		`{"product_id":"P-7","quantity":1,"amount":"30.00"},{"product_id":"T-1","quantity":2,"amount":"25.00"},{"product_id":"gift","quantity":1,"amount":"2.50"}]}}`))
@@ -251,7 +252,8 @@ func TestShuffledLines(t *testing.T) {
 	}
 }
 
-// Events and examples keep their texts, although the converter uses the memory of their lines again.
+// Events and examples keep their texts, although the converter uses the memory of their lines
+// again.
 func TestTextsStay(t *testing.T) {
 	const orders = 5000
 	var rows []string
@@ -290,7 +292,8 @@ func TestTextsStay(t *testing.T) {
 	}
 }
 
-// Importing an export twice, and then a longer one in which orders have changed, is the same as importing only the longer one.
+// Importing an export twice, and then a longer one in which orders have changed, is the same as
+// importing only the longer one.
 func TestLongerExport(t *testing.T) {
 	before := `order_id;customer;date;product;quantity;price;status
 1;ann;02.03.2026 10:00;tea;2;10,00;paid
@@ -336,7 +339,8 @@ func TestDatesThatDecideLate(t *testing.T) {
 	}
 }
 
-// Spreadsheets show long numbers as 1.23E+12, so that different orders and customers would become one.
+// Spreadsheets show long numbers as 1.23E+12, so that different orders and customers would become
+// one.
 func TestRoundedNumbers(t *testing.T) {
 	_, h := convert(t, "EUR", write(t, `order,customer,date,amount
 1.23E+12,ann,2026-03-02,3.00
@@ -349,7 +353,7 @@ func TestRoundedNumbers(t *testing.T) {
 `))
 	require.EqualValues(t, 3, h.Orders)
 	const rounded = " was rounded by a spreadsheet, such as 1.23E+12: export it again, and do not save it with the spreadsheet"
-	require.Equal(t, []string{"2 customer" + rounded + " (line 4, fault true)", "2 order" + rounded + " (line 2, fault true)"}, skipped(h))
+	require.Equal(t, []string{"2 customer" + rounded + " (line 4, invalid true)", "2 order" + rounded + " (line 2, invalid true)"}, skipped(h))
 
 	for text, rounded := range map[string]bool{"1,23E+12": true, "1.2e+16": true, "1.E+12": false, "E+12": false, "12E+12": false, "1.23E+1": false, "": false} {
 		require.Equal(t, rounded, isRounded([]byte(text)), text)

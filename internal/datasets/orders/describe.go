@@ -12,7 +12,7 @@ import (
 	"footfall/messages"
 )
 
-// Use is what a column of a table is used for.
+// Use describes how the mapping uses a column.
 type Use struct {
 	Column string `json:"column"`
 	// As is empty if the column is not used.
@@ -27,7 +27,7 @@ var roleTexts = map[string]string{
 	"quantity": "quantity", "price": "price of one piece", "amount": "amount of the line", "discount": "discount on the line",
 }
 
-// Uses says what the columns of a table are used for, in their order.
+// Uses describes the use of each column, in column order.
 func (m *Mapping) Uses(t *tables.Table, sample []tables.Row) []Use {
 	var all []Use
 	for i, column := range t.Columns {
@@ -55,14 +55,14 @@ func (m *Mapping) Uses(t *tables.Table, sample []tables.Row) []Use {
 	return all
 }
 
-func shorten(s string, most int) string {
-	if r := []rune(s); len(r) > most {
-		return string(r[:most-1]) + "…"
+func shorten(s string, maxLen int) string {
+	if r := []rune(s); len(r) > maxLen {
+		return string(r[:maxLen-1]) + "…"
 	}
 	return s
 }
 
-// Decisions says in sentences how the mapping reads a table: everything that could also be meant otherwise.
+// Decisions describes in sentences how the mapping resolves each ambiguity of a table.
 func (m *Mapping) Decisions(t *tables.Table, sample []tables.Row, loc *time.Location, currency string) []string {
 	var list []string
 	say := func(format string, args ...any) { list = append(list, fmt.Sprintf(format, args...)) }
@@ -154,7 +154,7 @@ func (m *Mapping) describeTimes(t *tables.Table, sample []tables.Row, loc *time.
 	}
 }
 
-// describeDecimals says how amounts are read, if a value could be read in two ways.
+// describeDecimals describes how amounts are parsed, if a value is ambiguous.
 func (m *Mapping) describeDecimals(t *tables.Table, sample []tables.Row, say func(string, ...any)) {
 	for f, file := range t.Files {
 		comma := file.DecimalComma

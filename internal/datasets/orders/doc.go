@@ -1,13 +1,14 @@
 // Package orders converts tables of orders, such as the export of a shop, into events.
 //
-// A [Mapping] says what each column means. [Propose] derives one from the names and the values of the columns; the ready ones are in
-// the folder mappings. [Convert] gathers the rows of each order, wherever they stand, and returns a [History]: the events sorted by
-// time, and what became of every row.
+// A [Mapping] assigns a meaning to each column. [Propose] derives one from the names and the values
+// of the columns; the built-in mappings are in the directory mappings. [Convert] groups the rows of
+// each order, wherever they are in the files, and returns a [History]: the events sorted by time,
+// and the outcome of every row.
 //
 // # Events
 //
-// Every event gets the number of its order as event_id. So an order that is imported again is a repeat, and one that has changed in
-// a newer export is a correction.
+// Every event gets the number of its order as event_id. So an order that is imported again is a
+// repeat, and one that has changed in a newer export is a correction.
 //
 //	order                                          event
 //	with lines of 0 or more in total               purchase

@@ -9,7 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// ga4Event has some columns of the tables events_… of Google Analytics, with the types that BigQuery gives them.
+// ga4Event has some columns of the tables events_… of Google Analytics, with the types that
+// BigQuery gives them.
 type ga4Event struct {
 	Date      *string    `json:"event_date" parquet:"event_date,optional"`
 	Timestamp *int64     `json:"event_timestamp,string" parquet:"event_timestamp,optional"`

@@ -18,53 +18,58 @@ import (
 	"footfall/internal/datasets/tables"
 )
 
-// Mapping says what the columns of a table of orders mean.
+// Mapping assigns meanings to the columns of a table of orders.
 type Mapping struct {
-	// Name is that of a ready mapping; others have none.
+	// Name is set only for built-in mappings.
 	Name string `yaml:"name,omitempty" json:"name,omitempty"`
 	// Source is the page on which the vendor describes the columns.
 	Source string `yaml:"source,omitempty" json:"source,omitempty"`
-	// Has and Lines describe a JSON or Parquet export in which a row is a whole order: see [tables.Layout].
+	// Has and Lines describe a JSON or Parquet export in which a row is a whole order: see
+	// [tables.Layout].
 	Has     Names   `yaml:"has,omitempty" json:"has,omitempty"`
 	Lines   string  `yaml:"lines,omitempty" json:"lines,omitempty"`
 	Columns Columns `yaml:"columns" json:"columns"`
 
 	// Only selects the rows that are read at all. Without it, these are all rows.
 	Only Rules `yaml:"only,omitempty" json:"only,omitempty"`
-	// Refunds are rows with what was paid back, Cancelled those that no longer count, and Skip those that are no orders.
+	// Refunds selects refund rows, Cancelled the rows of cancelled orders, and Skip rows that are
+	// not orders.
 	Refunds   Rules `yaml:"refunds,omitempty" json:"refunds,omitempty"`
 	Cancelled Rules `yaml:"cancelled,omitempty" json:"cancelled,omitempty"`
 	Skip      Rules `yaml:"skip,omitempty" json:"skip,omitempty"`
 
 	// Dates says how to read 03/04/2026. Other dates need no setting.
 	Dates DateOrder `yaml:"dates,omitempty" json:"dates,omitempty"`
-	// guessed says that the sample allowed both orders.
+	// guessed is set if the sample allowed both orders.
 	guessed bool
-	// DecimalComma says whether 1,50 is one and a half. Not given, each file is examined.
+	// DecimalComma reports whether 1,50 is one and a half. Not given, each file is examined.
 	DecimalComma *bool `yaml:"decimal_comma,omitempty" json:"decimal_comma,omitempty"`
-	// Timezone applies to times without one; empty means that of the cluster.
+	// Timezone applies to times without one; the default is the cluster's.
 	Timezone string `yaml:"timezone,omitempty" json:"timezone,omitempty"`
-	// Currency is that of all orders without a column for it; empty means that of the cluster.
+	// Currency applies to orders without a currency column; the default is the cluster's.
 	Currency string `yaml:"currency,omitempty" json:"currency,omitempty"`
-	// Guests keeps orders without a customer, each as that of another guest. Otherwise they are skipped.
+	// Guests keeps orders without a customer, each under a new guest ID. Otherwise they are
+	// skipped.
 	Guests bool `yaml:"guests,omitempty" json:"guests,omitempty"`
 }
 
 // Columns has the names of the columns for each meaning.
 //
-// The values of several columns for Order or Time belong together, such as a date and a time of day. For all others, the first column
-// with a value counts.
+// The values of several columns for Order or Time belong together, such as a date and a time of
+// day. For all others, the first column with a value counts.
 type Columns struct {
-	// The following columns describe the whole order. A row without a value has that of the order's other rows.
+	// The following columns describe the whole order. A row without a value has that of the order's
+	// other rows.
 
 	Order    Names `yaml:"order,omitempty" json:"order,omitempty"`
 	Customer Names `yaml:"customer,omitempty" json:"customer,omitempty"`
-	// Guest is the ID of a browser. Orders without a customer belong to this guest, who joins the customer that later orders there.
+	// Guest is the ID of a browser. Orders without a customer belong to this guest, who joins the
+	// customer that later orders there.
 	Guest    Names `yaml:"guest,omitempty" json:"guest,omitempty"`
 	Time     Names `yaml:"time,omitempty" json:"time,omitempty"`
 	Currency Names `yaml:"currency,omitempty" json:"currency,omitempty"`
-	// Total is what the customer paid, with shipping and taxes. OrderDiscount is a discount on the whole order, which the lines do not
-	// have, and Refunded what was paid back so far.
+	// Total is the amount paid, including shipping and taxes. OrderDiscount is a discount on the
+	// whole order, which the lines do not have, and Refunded the amount refunded so far.
 	Total         Names `yaml:"total,omitempty" json:"total,omitempty"`
 	OrderDiscount Names `yaml:"order_discount,omitempty" json:"order_discount,omitempty"`
 	Refunded      Names `yaml:"refunded,omitempty" json:"refunded,omitempty"`
@@ -74,7 +79,8 @@ type Columns struct {
 	Product    Names `yaml:"product,omitempty" json:"product,omitempty"`
 	Department Names `yaml:"department,omitempty" json:"department,omitempty"`
 	Quantity   Names `yaml:"quantity,omitempty" json:"quantity,omitempty"`
-	// Price is that of one piece before the discount, Amount what was paid for the whole line. One of them is enough, or Total.
+	// Price is the unit price before discounts, and Amount the amount paid for the line item. One
+	// of them is enough, or Total.
 	Price    Names `yaml:"price,omitempty" json:"price,omitempty"`
 	Amount   Names `yaml:"amount,omitempty" json:"amount,omitempty"`
 	Discount Names `yaml:"discount,omitempty" json:"discount,omitempty"`
@@ -124,8 +130,8 @@ func (n Names) MarshalYAML() (any, error) {
 	return []string(n), nil
 }
 
-// Rules select rows: by column, the texts of which the row has one. A text may have * for any characters; "*" alone is any value at
-// all. Case does not matter.
+// Rules select rows: by column, the texts of which the row has one. A text may have * for any
+// characters; "*" alone is any value at all. Case does not matter.
 type Rules map[string]Names
 
 // DateOrder is the order of day and month in dates such as 03/04/2026.
@@ -148,7 +154,8 @@ func (d DateOrder) other() DateOrder {
 //go:embed mappings/*.yaml
 var ready embed.FS
 
-// Layouts returns the layouts of the ready mappings and, before them, that of m, which may be nil.
+// Layouts returns the layouts of the built-in mappings preceded by the layout of m, which may be
+// nil.
 func Layouts(m *Mapping) (all []tables.Layout) {
 	if m != nil && len(m.Has) > 0 {
 		all = append(all, m.layout())
@@ -191,7 +198,7 @@ func (m *Mapping) ruleKinds() []ruleKind {
 	return []ruleKind{{"only", "rows to read", m.Only}, {"refunds", "refunds", m.Refunds}, {"cancelled", "cancelled orders", m.Cancelled}, {"skip", "rows to skip", m.Skip}}
 }
 
-// Ready returns the names of the ready mappings.
+// Ready returns the names of the built-in mappings.
 func Ready() []string {
 	files, err := fs.Glob(ready, "mappings/*.yaml")
 	if err != nil {
@@ -203,7 +210,7 @@ func Ready() []string {
 	return files
 }
 
-// Load returns a ready mapping by its name, or reads one from a file.
+// Load returns a built-in mapping by its name, or reads one from a file.
 func Load(name string) (*Mapping, error) {
 	if slices.Contains(Ready(), name) {
 		return loadReady(name), nil
@@ -278,7 +285,8 @@ func (m *Mapping) location(cluster *time.Location) (*time.Location, error) {
 	return loc, nil
 }
 
-// limitTo drops the names of columns that a table does not have. Ready mappings know more columns than each version of an export has.
+// limitTo drops the names of columns that a table does not have. Built-in mappings know more
+// columns than each version of an export has.
 func (m *Mapping) limitTo(columns []string) {
 	missing := func(name string) bool { return !slices.Contains(columns, name) }
 	for _, r := range roles {
@@ -328,10 +336,10 @@ func (m *Mapping) check(columns []string) error {
 }
 
 func quoted(names []string) string {
-	const most = 40
-	list := make([]string, 0, min(len(names), most)+1)
+	const maxShown = 40
+	list := make([]string, 0, min(len(names), maxShown)+1)
 	for i, n := range names {
-		if i == most {
+		if i == maxShown {
 			list = append(list, fmt.Sprintf("and %d more", len(names)-i))
 			break
 		}

@@ -15,8 +15,9 @@ import (
 // SampleRows is a good number of rows for [Propose].
 const SampleRows = 10_000
 
-// Propose derives a mapping from the names of the columns and from sample rows. It takes a ready mapping if its columns are there. The
-// caller should show the result: a column may be missing, and [Convert] then says which.
+// Propose derives a mapping from the names of the columns and from sample rows. It takes a built-in
+// mapping if its columns are there. The caller should show the result: a column may be missing, and
+// [Convert] then says which.
 func Propose(t *tables.Table, sample []tables.Row) *Mapping {
 	for _, name := range Ready() {
 		m := loadReady(name)
@@ -35,7 +36,7 @@ func Propose(t *tables.Table, sample []tables.Row) *Mapping {
 	return p.m
 }
 
-// Complete fills in what a mapping leaves open and the rows can tell: the order of day and month.
+// Complete infers the order of day and month from the rows, if the mapping does not set it.
 func (m *Mapping) Complete(t *tables.Table, sample []tables.Row) {
 	if m.Name != "" {
 		m.limitTo(t.Columns)
@@ -135,7 +136,7 @@ func (p *proposal) assign() {
 	}
 }
 
-// nameScore says how well the name of a column fits a meaning; 0 is not at all.
+// nameScore rates how well the name of a column fits a meaning; 0 is not at all.
 func (p *proposal) nameScore(role, column string) int {
 	name := normalize(strings.TrimPrefix(column, p.table.Files[0].Lines+"."))
 	best := 0
@@ -188,8 +189,9 @@ func (p *proposal) timeOfDay() {
 	}
 }
 
-// guessDates finds out whether 03/04/2026 is in March or in April. If the dates allow both, it takes the order in which they span less
-// time: in most files, days change more often than months. [Convert] corrects a wrong guess.
+// guessDates finds out whether 03/04/2026 is in March or in April. If the dates allow both, it
+// takes the order in which they span less time: in most files, days change more often than months.
+// [Convert] corrects a wrong guess.
 func (m *Mapping) guessDates(t *tables.Table, sample []tables.Row) {
 	r, err := newReader(m, t, time.UTC, new(reasons))
 	if err != nil || len(r.at) == 0 {
@@ -230,7 +232,8 @@ func (m *Mapping) guessDates(t *tables.Table, sample []tables.Row) {
 	}
 }
 
-// amounts decides whether a price is that of one piece, and whether an amount is that of a line or of the whole order.
+// amounts decides whether a price is a unit price, and whether an amount is a line total or an
+// order total.
 func (p *proposal) amounts() {
 	c := &p.m.Columns
 	if len(c.Quantity) > 0 && len(c.Price)+len(c.Amount) == 1 {
@@ -243,12 +246,12 @@ func (p *proposal) amounts() {
 		}
 	}
 	if len(c.Price) > 0 && len(c.Amount) > 0 {
-		c.Price = nil // the amount is what was paid
+		c.Price = nil // the amount is the line total
 	}
 	if len(c.Total) == 0 || len(c.Order) == 0 {
 		return
 	}
-	// A total that differs between the rows of an order is that of a line.
+	// A total that differs between the rows of an order is a line total.
 	totals, rows, differs := map[string]string{}, 0, 0
 	order := slices.Index(p.table.Columns, c.Order[0])
 	for row, v := range p.values(c.Total[0]) {
@@ -268,8 +271,8 @@ func (p *proposal) amounts() {
 	}
 }
 
-// votes looks for products that were bought in different quantities. If the value stays the same, it is the price of one piece; if it
-// grows with the quantity, it is that of the line.
+// votes looks for products that were bought in different quantities. If the value stays the same,
+// it is a unit price; if it grows with the quantity, it is a line total.
 func (p *proposal) votes(column string) (piece, line int) {
 	c := &p.m.Columns
 	if len(c.Product) == 0 {
@@ -305,7 +308,8 @@ func (p *proposal) votes(column string) (piece, line int) {
 	return piece, line
 }
 
-// rules finds rows that are refunds, cancelled or not paid yet, by the words in their status and type.
+// rules finds rows that are refunds, cancelled or not paid yet, by the words in their status and
+// type.
 func (p *proposal) rules() {
 	m := p.m
 	if column := p.named("cancelled at"); column != "" {

@@ -6,21 +6,21 @@ import (
 	"slices"
 )
 
-// reason is why a row is not imported: a place in [reasons], 0 for none.
+// reason identifies why a row is not imported: an index into [reasons], 0 for none.
 type reason uint8
 
 // Skip counts the rows that were left out for one reason.
 type Skip struct {
 	Reason string `json:"reason"`
 	Rows   int64  `json:"rows"`
-	// Fault says that the rows cannot be read. Others are left out as the mapping wants it.
-	Fault bool `json:"fault"`
-	// File and Line are those of the first such row.
+	// Invalid is set if the rows cannot be read. Otherwise the mapping excludes them.
+	Invalid bool `json:"invalid"`
+	// File and Line locate the first such row.
 	File string `json:"file"`
 	Line int64  `json:"line"`
 }
 
-// skippedRow is the place of a row that is not imported.
+// skippedRow is the position of a row that is not imported.
 type skippedRow struct {
 	row    int64
 	file   uint32
@@ -31,26 +31,26 @@ func (s skippedRow) compare(other skippedRow) int {
 	return cmp.Or(cmp.Compare(s.file, other.file), cmp.Compare(s.row, other.row))
 }
 
-// maxSkipped bounds the rows that are remembered, and so the file with them; all are counted.
+// maxSkipped bounds the recorded rows, and so the size of their file; all are counted.
 const maxSkipped = 1_000_000
 
-// reasons counts why rows are not imported. There are at most 255 reasons, because none has a value of a row in it; the last one
-// stands for all others.
+// reasons counts why rows are not imported. There are at most 255 reasons, because none has a value
+// of a row in it; the last one stands for all others.
 type reasons struct {
 	list []count
 	rows []skippedRow
 }
 
 type count struct {
-	text  string
-	fault bool
-	// damaged says that the rows have no columns, only a text.
+	text    string
+	invalid bool
+	// damaged is set if the rows have no columns, only a text.
 	damaged bool
 	rows    int64
 	first   skippedRow
 }
 
-func (r *reasons) add(text string, fault bool) reason {
+func (r *reasons) add(text string, invalid bool) reason {
 	if len(r.list) == 0 {
 		r.list = append(r.list, count{})
 	}
@@ -58,21 +58,21 @@ func (r *reasons) add(text string, fault bool) reason {
 		return reason(i)
 	}
 	if len(r.list) == 255 {
-		text, fault = "another fault", true
+		text, invalid = "another error", true
 	} else if len(r.list) > 255 {
 		return 255
 	}
-	r.list = append(r.list, count{text: text, fault: fault})
+	r.list = append(r.list, count{text: text, invalid: invalid})
 	return reason(len(r.list) - 1)
 }
 
-// fault returns the reason for rows that cannot be used.
-func (r *reasons) fault(format string, args ...any) reason {
+// invalid returns a reason for invalid rows.
+func (r *reasons) invalid(format string, args ...any) reason {
 	return r.add(fmt.Sprintf(format, args...), true)
 }
 
-// choice returns the reason for rows that the mapping leaves out.
-func (r *reasons) choice(format string, args ...any) reason {
+// excluded returns a reason for rows that the mapping excludes.
+func (r *reasons) excluded(format string, args ...any) reason {
 	return r.add(fmt.Sprintf(format, args...), false)
 }
 

@@ -12,14 +12,16 @@ import (
 	"footfall/messages"
 )
 
-// line is what one row says. It is encoded while it waits for the other rows of its order.
+// line holds the parsed values of one row. It is encoded while it waits for the other rows of its
+// order.
 type line struct {
 	file int
 	row  int64
-	// fault is the reason why the row cannot be read, 0 for none.
-	fault reason
+	// invalid is the reason why the row cannot be read, 0 for none.
+	invalid reason
 
-	// refund, cancelled and skip have a bit for each matching rule, the others a bit for each rule without a value.
+	// refund, cancelled and skip have a bit for each matching rule, the others a bit for each rule
+	// without a value.
 	refund, cancelled, skip                uint32
 	refundBlank, cancelledBlank, skipBlank uint32
 
@@ -49,7 +51,7 @@ const (
 func (l *line) encode(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(l.file))
 	b = binary.AppendUvarint(b, uint64(l.row))
-	b = append(b, byte(l.fault), byte(l.has), 0, 0)
+	b = append(b, byte(l.invalid), byte(l.has), 0, 0)
 	at, present := len(b)-2, uint16(0)
 	for i, v := range [...]int64{
 		int64(l.refund), int64(l.cancelled), int64(l.skip), int64(l.refundBlank), int64(l.cancelledBlank), int64(l.skipBlank),
@@ -76,7 +78,7 @@ func (l *line) decode(b []byte) {
 		return v
 	}
 	l.file, l.row = int(unsigned()), int64(unsigned())
-	l.fault, l.has = reason(b[0]), values(b[1])
+	l.invalid, l.has = reason(b[0]), values(b[1])
 	present := binary.LittleEndian.Uint16(b[2:])
 	b = b[4:]
 	var v [13]int64
@@ -107,11 +109,11 @@ type reader struct {
 	noOrder, noTime, badTime, badTotal, badRefunded, badQuantity, badSum reason
 	noAmount, roundedOrder, roundedCustomer                              reason
 
-	// guessed says that dates may have another order of day and month than the mapping has: no row was certain so far.
+	// guessed is set while no row has confirmed the mapping's order of day and month.
 	guessed bool
-	// wrongOrder says that a date has shown the guess to be wrong.
+	// wrongOrder is set once a date has shown the guess to be wrong.
 	wrongOrder bool
-	// lastTime is the last text of a time, and lastAt what it means: the rows of an order mostly have the same.
+	// lastTime and lastAt cache the last parsed time, which the rows of an order usually share.
 	lastTime []byte
 	lastAt   int64
 	buf      []byte
@@ -163,18 +165,18 @@ func newReader(m *Mapping, t *tables.Table, loc *time.Location, reasons *reasons
 			return nil, fmt.Errorf("the mapping has rules for %d columns, more than %d", len(set), maxRules)
 		}
 	}
-	r.noOrder = reasons.fault("%s is empty", strings.Join(c.Order, " and "))
+	r.noOrder = reasons.invalid("%s is empty", strings.Join(c.Order, " and "))
 	const rounded = "%s was rounded by a spreadsheet, such as 1.23E+12: export it again, and do not save it with the spreadsheet"
-	r.roundedOrder = reasons.fault(rounded, strings.Join(c.Order, " or "))
-	r.roundedCustomer = reasons.fault(rounded, strings.Join(c.Customer, " or "))
-	r.noTime = reasons.fault("%s is empty", strings.Join(c.Time, " and "))
-	r.badTime = reasons.fault("%s is not a time", strings.Join(c.Time, " and "))
-	r.badTotal = reasons.fault("%s is not an amount", strings.Join(append(append(Names{}, c.Total...), c.OrderDiscount...), " or "))
-	r.badRefunded = reasons.fault("%s is not an amount", strings.Join(c.Refunded, " or "))
-	r.badQuantity = reasons.fault("%s is not a number", strings.Join(c.Quantity, " or "))
+	r.roundedOrder = reasons.invalid(rounded, strings.Join(c.Order, " or "))
+	r.roundedCustomer = reasons.invalid(rounded, strings.Join(c.Customer, " or "))
+	r.noTime = reasons.invalid("%s is empty", strings.Join(c.Time, " and "))
+	r.badTime = reasons.invalid("%s is not a time", strings.Join(c.Time, " and "))
+	r.badTotal = reasons.invalid("%s is not an amount", strings.Join(append(append(Names{}, c.Total...), c.OrderDiscount...), " or "))
+	r.badRefunded = reasons.invalid("%s is not an amount", strings.Join(c.Refunded, " or "))
+	r.badQuantity = reasons.invalid("%s is not a number", strings.Join(c.Quantity, " or "))
 	paid := append(append(append(Names{}, c.Price...), c.Amount...), c.Discount...)
-	r.badSum = reasons.fault("%s is not an amount", strings.Join(paid, " or "))
-	r.noAmount = reasons.fault("%s is empty", strings.Join(paid, " and "))
+	r.badSum = reasons.invalid("%s is not an amount", strings.Join(paid, " or "))
+	r.noAmount = reasons.invalid("%s is empty", strings.Join(paid, " and "))
 	return r, nil
 }
 
@@ -188,7 +190,8 @@ func first(row *tables.Row, columns []int) []byte {
 	return nil
 }
 
-// joined returns the values of some columns, with a separator between them. The result is valid until the next call.
+// joined returns the values of some columns, with a separator between them. The result is valid
+// until the next call.
 func (r *reader) joined(row *tables.Row, columns []int, separator byte, clean func([]byte) []byte) []byte {
 	if len(columns) == 1 {
 		return clean(row.Fields[columns[0]])
@@ -207,8 +210,9 @@ func (r *reader) joined(row *tables.Row, columns []int, separator byte, clean fu
 	return r.buf
 }
 
-// read reads a row into l, and returns the number of its order. Without one, fault says why.
-func (r *reader) read(row *tables.Row, l *line) (number []byte, fault reason) {
+// read reads a row into l, and returns the number of its order. Without a number, invalid has the
+// reason.
+func (r *reader) read(row *tables.Row, l *line) (number []byte, invalid reason) {
 	*l = line{file: row.File, row: row.Line}
 	l.refund, l.refundBlank = r.refunds.match(row)
 	l.cancelled, l.cancelledBlank = r.cancelled.match(row)
@@ -235,19 +239,19 @@ func (r *reader) read(row *tables.Row, l *line) (number []byte, fault reason) {
 				r.checkOrder(text, m, ok)
 			}
 			if !ok {
-				l.fault = r.badTime
+				l.invalid = r.badTime
 			} else {
 				r.lastTime, r.lastAt = append(r.lastTime[:0], text...), m.in(r.loc).UnixMilli()
 			}
 		}
-		if l.fault == 0 {
+		if l.invalid == 0 {
 			l.at = r.lastAt
 			l.has |= hasTime
 		}
 	}
 	r.readAmounts(row, l)
 	if isRounded(l.customer) {
-		l.fault = r.roundedCustomer
+		l.invalid = r.roundedCustomer
 	}
 
 	if len(r.order) > 0 {
@@ -263,9 +267,9 @@ func (r *reader) read(row *tables.Row, l *line) (number []byte, fault reason) {
 			return nil, r.noOrder
 		}
 	}
-	// Without a number, what a customer buys at one time is an order.
-	if l.fault != 0 {
-		return nil, l.fault
+	// Without an order number, a customer's rows with the same time form an order.
+	if l.invalid != 0 {
+		return nil, l.invalid
 	}
 	if l.has&hasTime == 0 {
 		return nil, r.noTime
@@ -276,7 +280,7 @@ func (r *reader) read(row *tables.Row, l *line) (number []byte, fault reason) {
 }
 
 // checkOrder compares the guessed order of day and month with a date that allows only one of them.
-func (r *reader) checkOrder(text []byte, m moment, ok bool) {
+func (r *reader) checkOrder(text []byte, m timestamp, ok bool) {
 	if ok {
 		r.guessed = !m.ordered || m.day == m.month
 		return
@@ -287,14 +291,14 @@ func (r *reader) checkOrder(text []byte, m moment, ok bool) {
 // readAmounts reads the numbers of a row.
 func (r *reader) readAmounts(row *tables.Row, l *line) {
 	comma := r.comma[row.File]
-	number := func(columns []int, to *int64, has values, fault reason) bool {
+	number := func(columns []int, to *int64, has values, invalid reason) bool {
 		text := first(row, columns)
 		if len(text) == 0 {
 			return false
 		}
 		v, ok := messages.ParseMoneyText(text, comma)
 		if !ok {
-			l.fault = fault
+			l.invalid = invalid
 			return false
 		}
 		*to = v
@@ -316,7 +320,7 @@ func (r *reader) readAmounts(row *tables.Row, l *line) {
 	if price := int64(0); number(r.price, &price, hasAmount, r.badSum) {
 		amount, ok := messages.MultiplyMoney(price, quantity)
 		if !ok {
-			l.fault = r.badSum
+			l.invalid = r.badSum
 		}
 		if l.amount = amount - l.discount; amount < 0 {
 			l.amount = amount + l.discount // a returned product

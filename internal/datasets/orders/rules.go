@@ -11,7 +11,7 @@ import (
 	"footfall/internal/datasets/tables"
 )
 
-// rule is what the rules of a mapping say about one column.
+// rule holds a mapping's patterns for one column.
 type rule struct {
 	column   int
 	patterns []string // in lower case
@@ -19,8 +19,9 @@ type rule struct {
 	text string
 }
 
-// ruleSet is the rules of one kind. A row is selected if one of them matches it. Many exports give the values of an order only in its
-// first row, so a rule that matches a row also selects the other rows of the order that have no value in the rule's column.
+// ruleSet is the rules of one kind. A row is selected if one of them matches it. Many exports give
+// the values of an order only in its first row, so a rule that matches a row also selects the other
+// rows of the order that have no value in the rule's column.
 type ruleSet []rule
 
 // maxRules bounds the columns with rules: a row has a bit for each.
@@ -40,12 +41,12 @@ func compileRules(r Rules, columns []string) ruleSet {
 
 // oneOf lists patterns: "cancelled, failed or trash".
 func oneOf(patterns []string) string {
-	const most = 4
+	const maxShown = 4
 	if slices.Equal(patterns, []string{"*"}) {
 		return "given"
 	}
-	if n := len(patterns); n > most {
-		return strings.Join(patterns[:most-1], ", ") + fmt.Sprintf(" or one of %d others", n-most+1)
+	if n := len(patterns); n > maxShown {
+		return strings.Join(patterns[:maxShown-1], ", ") + fmt.Sprintf(" or one of %d others", n-maxShown+1)
 	}
 	if n := len(patterns); n > 1 {
 		return strings.Join(patterns[:n-1], ", ") + " or " + patterns[n-1]
@@ -53,7 +54,8 @@ func oneOf(patterns []string) string {
 	return strings.Join(patterns, "")
 }
 
-// match returns a bit for each rule that matches a row, and one for each whose column has no value there.
+// match returns a bit for each rule that matches a row, and one for each whose column has no value
+// there.
 func (s ruleSet) match(row *tables.Row) (matched, blank uint32) {
 	for i := range s {
 		value := bytes.TrimSpace(row.Fields[s[i].column])

@@ -11,11 +11,11 @@ import (
 	"footfall/internal/datasets/tables"
 )
 
-// errEnough ends the reading of a table.
+// errEnough stops reading a table early.
 var errEnough = errors.New("enough rows")
 
-// WriteSkipped reads the files again, and writes the rows that were left out as CSV: file, line and reason, then the columns of the
-// table. It has at most the first million of them.
+// WriteSkipped reads the files again, and writes the rows that were left out as CSV: file, line and
+// reason, then the columns of the table. It has at most the first million of them.
 func (h *History) WriteSkipped(ctx context.Context, to io.Writer) error {
 	rows := h.reasons.rows
 	slices.SortFunc(rows, skippedRow.compare)

@@ -15,8 +15,8 @@ func equalFold(a, b string) bool { return strings.EqualFold(strings.TrimSpace(a)
 // stringOf returns a text that shares the memory of b, and so changes with it.
 func stringOf(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// text returns the name of a product or department as events may have it: without control characters, and not too long. It may share the
-// memory of b.
+// text returns the name of a product or department as events may have it: without control
+// characters, and not too long. It may share the memory of b.
 func text(b []byte) string {
 	s := stringOf(b)
 	if len(s) <= messages.MaxName && !strings.ContainsFunc(s, unicode.IsControl) {
@@ -34,7 +34,8 @@ func text(b []byte) string {
 
 var quotedValue = regexp.MustCompile(`"[^"]*"|-?[0-9][0-9.,T:Z-]*|\[[0-9]+\]`)
 
-// faultText describes a fault without the value, so that equal faults are counted together.
-func faultText(f *messages.FieldError) string {
+// errorText describes a validation error without the value, so that equal errors are counted
+// together.
+func errorText(f *messages.FieldError) string {
 	return strings.Join(strings.Fields(quotedValue.ReplaceAllString(f.Field+" "+f.Reason, "…")), " ")
 }

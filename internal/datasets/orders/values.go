@@ -8,7 +8,8 @@ import (
 	"footfall/messages"
 )
 
-// trim returns a value without blanks, and nothing for "(not set)", which Google Analytics writes for a missing value.
+// trim returns a value without blanks, and nothing for "(not set)", which Google Analytics writes
+// for a missing value.
 func trim(b []byte) []byte {
 	if b = bytes.TrimSpace(b); string(b) == "(not set)" {
 		return nil
@@ -16,13 +17,14 @@ func trim(b []byte) []byte {
 	return b
 }
 
-// parseID returns an ID without the traces of spreadsheets: blanks, the apostrophe that makes a number text, and the decimals that
-// pandas gives to numbers with gaps.
+// parseID returns an ID without the traces of spreadsheets: blanks, the apostrophe that makes a
+// number text, and the decimals that pandas gives to numbers with gaps.
 func parseID(b []byte) []byte {
 	return messages.TrimFloatSuffix(bytes.TrimPrefix(trim(b), []byte("'")))
 }
 
-// isRounded reports whether a spreadsheet has shown a long number as 1.23E+12. Different numbers look the same then.
+// isRounded reports whether a spreadsheet has shown a long number as 1.23E+12. Different numbers
+// look the same then.
 func isRounded(id []byte) bool {
 	end := len(id) - len("E+12")
 	if end < 1 || id[end+1] != '+' || id[end]|0x20 != 'e' || !onlyDigits(id[end+2:]) {
@@ -58,20 +60,22 @@ func isMissing(id []byte) bool {
 	return false
 }
 
-// moment is a date and a time of day as a table has them.
-type moment struct {
+// timestamp is a date and time of day as written in a table.
+type timestamp struct {
 	year, month, day, hour, minute, second, nanos int
 	// offset is the time zone in seconds east of UTC, if zoned.
 	offset int
 	zoned  bool
 	// hasTime is false for a date alone.
 	hasTime bool
-	// ordered says that the order of day and month decided how the date was read, and ambiguous that the other order is possible, too.
+	// ordered is set if the order of day and month determined the date, and ambiguous if the other
+	// order is valid too.
 	ordered, ambiguous bool
 }
 
-// in returns the moment as an instant. A date alone becomes noon, so that no time zone moves it to another day.
-func (m *moment) in(loc *time.Location) time.Time {
+// in converts the timestamp to a time. A date alone becomes noon, so that no time zone moves it to
+// another day.
+func (m *timestamp) in(loc *time.Location) time.Time {
 	if !m.hasTime {
 		return time.Date(m.year, time.Month(m.month), m.day, 12, 0, 0, 0, loc)
 	}
@@ -81,9 +85,10 @@ func (m *moment) in(loc *time.Location) time.Time {
 	return time.Date(m.year, time.Month(m.month), m.day, m.hour, m.minute, m.second, m.nanos, loc)
 }
 
-// parseTime reads a date, perhaps with a time and a zone: 2026-03-04T15:00:00Z, 2026-03-04 15:00 +0100, 04.03.2026, 3/4/26 3:00 PM,
-// 4-Mar-2026, 20260304, or seconds, milliseconds or microseconds since 1970. order decides about 03/04/2026.
-func parseTime(b []byte, order DateOrder) (m moment, ok bool) {
+// parseTime reads a date, perhaps with a time and a zone: 2026-03-04T15:00:00Z, 2026-03-04 15:00
+// +0100, 04.03.2026, 3/4/26 3:00 PM, 4-Mar-2026, 20260304, or seconds, milliseconds or microseconds
+// since 1970. order decides about 03/04/2026.
+func parseTime(b []byte, order DateOrder) (m timestamp, ok bool) {
 	b = bytes.TrimSpace(b)
 	s := scanner{b: b}
 	var parts [3]int
@@ -144,7 +149,7 @@ func validDate(year, month, day int) bool {
 }
 
 // compactTime reads 20260304, and numbers of seconds, milliseconds or microseconds since 1970.
-func compactTime(b []byte, v, n int) (m moment, ok bool) {
+func compactTime(b []byte, v, n int) (m timestamp, ok bool) {
 	if n != len(b) && (n+2 != len(b) || !bytes.HasSuffix(b, []byte(".0"))) {
 		return m, false
 	}
@@ -161,7 +166,7 @@ func compactTime(b []byte, v, n int) (m moment, ok bool) {
 		return m, false
 	}
 	t := time.UnixMilli(int64(v)).UTC()
-	m = moment{
+	m = timestamp{
 		year: t.Year(), month: int(t.Month()), day: t.Day(), hour: t.Hour(), minute: t.Minute(), second: t.Second(), nanos: t.Nanosecond(),
 		zoned: true, hasTime: true,
 	}
@@ -191,7 +196,8 @@ func (s *scanner) skip(chars string) (skipped int) {
 	return skipped
 }
 
-// monthNames has the first letters of the monthNames in English, German, French, Spanish, Italian, Portuguese and Dutch.
+// monthNames has the first letters of the month names in English, German, French, Spanish, Italian,
+// Portuguese and Dutch.
 var monthNames = [...]string{
 	"jan gen ene", "feb fév fev", "mar mär mrt mrz", "apr avr abr", "may mai mag mei", "jun juin giu", "jul juil lug", "aug aoû aou ago", "sep set",
 	"oct okt ott out", "nov", "dec dez déc dic",
@@ -223,7 +229,7 @@ func (s *scanner) month() int {
 }
 
 // timeOfDay reads what follows a date: nothing, or a time with or without a zone.
-func (s *scanner) timeOfDay(m *moment) bool {
+func (s *scanner) timeOfDay(m *timestamp) bool {
 	s.skip("T ,")
 	if s.at == len(s.b) {
 		return true
@@ -236,7 +242,7 @@ func (s *scanner) timeOfDay(m *moment) bool {
 	for i, to := range []*int{&m.minute, &m.second} {
 		if s.skip(":.h") == 0 {
 			if i == 0 {
-				return s.half(m) && s.zone(m)
+				return s.meridiem(m) && s.zone(m)
 			}
 			break
 		}
@@ -255,11 +261,11 @@ func (s *scanner) timeOfDay(m *moment) bool {
 		}
 		m.nanos = v
 	}
-	return m.minute < 60 && m.second <= 60 && s.half(m) && s.zone(m)
+	return m.minute < 60 && m.second <= 60 && s.meridiem(m) && s.zone(m)
 }
 
-// half reads AM or PM.
-func (s *scanner) half(m *moment) bool {
+// meridiem reads AM or PM.
+func (s *scanner) meridiem(m *timestamp) bool {
 	s.skip(" \u00a0")
 	rest := s.b[s.at:]
 	if len(rest) >= 2 && (rest[0]|0x20 == 'a' || rest[0]|0x20 == 'p') && rest[1]|0x20 == 'm' {
@@ -275,7 +281,7 @@ func (s *scanner) half(m *moment) bool {
 }
 
 // zone reads Z, UTC, GMT, +01, +0100 or +01:00 at the end.
-func (s *scanner) zone(m *moment) bool {
+func (s *scanner) zone(m *timestamp) bool {
 	s.skip(" ")
 	rest := string(s.b[s.at:])
 	for _, name := range []string{"UTC", "GMT", "Z"} {

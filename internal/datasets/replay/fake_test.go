@@ -21,8 +21,8 @@ import (
 
 const fakeShards = 16
 
-// fakeNode applies events as shards do: only sequences above the highest one that the shard has seen from the producer. It
-// can lose requests and answers.
+// fakeNode applies events as shards do: only sequences above the highest one that the shard has
+// seen from the producer. It can lose requests and answers.
 type fakeNode struct {
 	footfallv1.AdminServiceClient
 
@@ -55,7 +55,8 @@ func newFakeNode(clock footfallv1.ClockMode) *fakeNode {
 
 var errLost = status.Error(codes.Unavailable, "connection reset")
 
-// lost waits for a random time and then fails with the probability lose. Calls use it before and after their work.
+// lost waits for a random time and then fails with the probability lose. Calls use it before and
+// after their work.
 func (n *fakeNode) lost(ctx context.Context) error {
 	n.mu.Lock()
 	wait, lost := time.Duration(n.random.IntN(20))*time.Millisecond, n.down || n.random.IntN(100) < n.lose

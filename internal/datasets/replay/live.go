@@ -16,8 +16,8 @@ const maxLiveWait = 10 * time.Second
 // Live publishes each event once the wall clock reaches its time; past events at once. The events
 // must be sorted by time. It returns when they or ctx end.
 //
-// When the node has acknowledged all past events, Live calls caughtUp once, and returns if the result
-// is false or an error. As with [Run], publishing the same events again changes nothing.
+// When the node has acknowledged all past events, Live calls caughtUp once, and returns if the
+// result is false or an error. As with [Run], publishing the same events again changes nothing.
 func Live(ctx context.Context, node client.Ingest, shards int, events iter.Seq2[*footfallv1.Event, error], caughtUp func() (bool, error)) error {
 	p := client.NewPublisher(ctx, node, client.PublisherOptions{Shards: shards})
 	defer p.Close()

@@ -16,8 +16,8 @@ import (
 type History struct {
 	// Location is the time zone of the events. The time zone of the cluster overrides it.
 	Location *time.Location
-	// Events are sorted by day and end after an error. Each has a producer and an increasing sequence, the same at every
-	// reading, so that shards recognize duplicates.
+	// Events are sorted by day and end after an error. Each has a producer and an increasing
+	// sequence, the same in every pass, so that shards recognize repeated events.
 	Events iter.Seq2[*footfallv1.Event, error]
 }
 
@@ -27,11 +27,13 @@ type Node interface {
 	footfallv1.AdminServiceClient
 }
 
-// Options configure [Run]. The zero value replays everything as fast as possible and does not change the clock mode.
+// Options configure [Run]. The zero value replays everything as fast as possible and does not
+// change the clock mode.
 type Options struct {
 	// Speed is the factor compared to real time; 0 means as fast as possible.
 	Speed float64
-	// Until is the last day to replay, as days since 1970-01-01; 0 means the last one of the history.
+	// Until is the last day to replay, as days since 1970-01-01; 0 means the last one of the
+	// history.
 	Until int32
 	// ClockAfter is the clock mode to set after the replay; unspecified does not change it.
 	ClockAfter footfallv1.ClockMode
@@ -40,7 +42,8 @@ type Options struct {
 
 	// Progress receives the progress every few hundred events, in the goroutine of Run.
 	Progress func(Progress)
-	// DayEnded is called after all events of a day are acknowledged and the day has ended on the node.
+	// DayEnded is called after all events of a day are acknowledged and the day has ended on the
+	// node.
 	DayEnded func(ctx context.Context, day int32) error
 }
 
@@ -62,8 +65,8 @@ type Report struct {
 	// Clock is the clock mode at the start. With a wall clock the node ends days itself.
 	Clock   footfallv1.ClockMode
 	Elapsed time.Duration
-	// Reasons counts the rejected events by field and reason; beyond maxReasons they count as "other". FirstRejected is
-	// the rejected event with the lowest row.
+	// Reasons counts the rejected events by field and reason; beyond maxReasons they count as
+	// "other". FirstRejected is the rejected event with the lowest row.
 	Reasons       map[string]uint64
 	FirstRejected *client.Rejection
 }
@@ -179,7 +182,7 @@ func (r *run) begin(ctx context.Context) (shards int, err error) {
 		}
 		r.anyEnded = true
 	}
-	// The days of the replay must be those of the cluster, which ends them.
+	// The replay must use the cluster's time zone, because the cluster ends the days.
 	loc := r.history.Location
 	if name := cluster.GetTimezone(); name != "" && name != loc.String() {
 		if loc, err = time.LoadLocation(name); err != nil {
@@ -190,8 +193,8 @@ func (r *run) begin(ctx context.Context) (shards int, err error) {
 	return int(cluster.GetShards()), nil
 }
 
-// catchUp ends all days before the history at once, if the node has already ended an earlier one. Otherwise the node
-// would reject the events as too far in the future.
+// catchUp ends all days before the history at once, if the node has already ended an earlier one.
+// Otherwise the node would reject the events as too far in the future.
 func (r *run) catchUp(ctx context.Context, day int32) error {
 	if !r.driven || !r.anyEnded || r.lastEnded >= day {
 		return nil

@@ -136,7 +136,8 @@ func TestRunDoesNotEndDaysOfAWallClock(t *testing.T) {
 	})
 }
 
-// Without that, a node that has ended an earlier day would reject the first events as too far in the future.
+// Without that, a node that has ended an earlier day would reject the first events as too far in
+// the future.
 func TestRunFirstEndsTheDaysBeforeTheHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node := newFakeNode(driven)

@@ -2,21 +2,23 @@ package tables
 
 import "bytes"
 
-// splitter splits CSV text into rows. It differs from encoding/csv in what it does with damaged text: one bad row costs no other row,
-// and a quote that has no second one, as in `"27 monitor`, is a character like any other.
+// splitter splits CSV text into rows. Unlike encoding/csv it tolerates malformed text: a bad row
+// does not affect other rows, and an unmatched quote, as in `"27 monitor`, is an ordinary
+// character.
 type splitter struct {
 	delimiter byte
 	// width is the number of fields that a row must have; 0: any.
 	width int
-	// places is the index in a row's fields for each cell.
-	places []int
-	// cells are the fields of the last row. They point into the text or, where they differ from it, into the batch.
+	// positions maps each cell to its index in a row's fields.
+	positions []int
+	// cells are the fields of the last row. They point into the text or, where they differ from it,
+	// into the batch.
 	cells [][]byte
 }
 
-// next splits the first row of text into s.cells. It returns the row's size with the line end, or 0 if the row does not end in text.
-// last says that no more text follows.
-func (s *splitter) next(b *batch, text []byte, last bool) (size int, fault Fault) {
+// next splits the first row of text into s.cells. It returns the row's size with the line end, or 0
+// if the row does not end in text. last is set if no more text follows.
+func (s *splitter) next(b *batch, text []byte, last bool) (size int, rowErr RowError) {
 	end := bytes.IndexByte(text, '\n')
 	size = end + 1
 	if end < 0 {
@@ -38,11 +40,12 @@ func (s *splitter) next(b *batch, text []byte, last bool) (size int, fault Fault
 		return 0, ""
 	}
 	if n > 0 {
-		if fault = s.checkWidth(); fault == "" || strict && n <= size {
-			return n, fault
+		if rowErr = s.checkWidth(); rowErr == "" || strict && n <= size {
+			return n, rowErr
 		}
 	}
-	// The quotes contradict each other. Either they are characters like others, or the row is damaged.
+	// The quotes contradict each other. Either they are ordinary characters, or the row is
+	// malformed.
 	s.splitPlain(line)
 	if s.width == 0 || s.checkWidth() != "" {
 		return size, OpenQuote
@@ -50,7 +53,7 @@ func (s *splitter) next(b *batch, text []byte, last bool) (size int, fault Fault
 	return size, ""
 }
 
-func (s *splitter) checkWidth() Fault {
+func (s *splitter) checkWidth() RowError {
 	switch n := len(s.cells); {
 	case s.width == 0 || n == s.width:
 		return ""
@@ -80,8 +83,9 @@ func (s *splitter) splitPlain(line []byte) {
 	}
 }
 
-// splitQuoted splits a row with quoted fields, which may contain delimiters and line ends. It returns its size: 0 if it does not end in
-// text, negative if a quote closes a field of a later row. strict says that quotes inside of fields are doubled, as they must be.
+// splitQuoted splits a row with quoted fields, which may contain delimiters and line ends. It
+// returns its size: 0 if it does not end in text, negative if a quote closes a field of a later
+// row. strict reports whether quotes inside fields are properly doubled.
 func (s *splitter) splitQuoted(b *batch, text []byte, last bool) (size int, strict bool) {
 	s.cells = s.cells[:0]
 	strict = true
@@ -165,6 +169,6 @@ func (s *splitter) put(b *batch, fields [][]byte, valid bool) {
 		if !valid {
 			c = b.windows1252(c)
 		}
-		fields[s.places[i]] = c
+		fields[s.positions[i]] = c
 	}
 }

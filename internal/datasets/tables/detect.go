@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// headSize is how much text of a file Open looks at.
+	// headSize is the number of bytes that Open inspects in each file.
 	headSize = 256 << 10
-	// headRows is how many rows it looks at.
+	// headRows is the max number of rows that it inspects.
 	headRows = 500
-	// headerRows is how many rows may stand above the names of the columns.
+	// headerRows is the max number of rows above the header.
 	headerRows = 30
 )
 
@@ -81,7 +81,7 @@ func detect(path string, o Options) (files []File, skipped []string, err error) 
 	return []File{f}, nil, nil
 }
 
-// detectText finds out everything about a CSV or NDJSON file from its beginning.
+// detectText detects the encoding, format and columns of a text file from its first bytes.
 func (f *File) detectText(head []byte, whole bool, o Options) error {
 	if err := f.detectEncoding(head, o.Encoding); err != nil {
 		return err
@@ -171,7 +171,8 @@ func (f *File) detectCSV(text []byte, whole bool, delimiter byte) {
 				same++
 			}
 		}
-		// The right delimiter gives the same number of fields in most rows, and as many in the header.
+		// The right delimiter gives the same number of fields in most rows, and as many in the
+		// header.
 		score := float64(same) / float64(len(rows)+1) * (1 - 1/float64(h.width))
 		if !h.named {
 			score /= 2
@@ -186,7 +187,8 @@ func (f *File) detectCSV(text []byte, whole bool, delimiter byte) {
 	}
 }
 
-// splitHead splits the beginning of a file into rows, and returns the number of lines up to the end of the row before each.
+// splitHead splits the beginning of a file into rows, and returns the number of lines up to the end
+// of the row before each.
 func splitHead(text []byte, delimiter byte, whole bool) (rows [][]string, lines []int64) {
 	s := splitter{delimiter: delimiter}
 	var b batch
@@ -214,14 +216,14 @@ func splitHead(text []byte, delimiter byte, whole bool) (rows [][]string, lines 
 // header is where a table begins.
 type header struct {
 	names []string
-	// named is false if the table has no header; the names are then made up.
+	// named is false if the table has no header; the names are then generated.
 	named bool
 	// first is the index of the first row of data.
 	first, width int
 }
 
-// findHeader finds the row with the names of the columns. It skips titles, and takes a name that is missing from the row above,
-// where merged cells have theirs.
+// findHeader finds the row with the names of the columns. It skips titles, and takes a name that is
+// missing from the row above, where merged cells have theirs.
 func findHeader(rows [][]string) header {
 	widths := map[int]int{}
 	width := 1
@@ -261,7 +263,8 @@ func findHeader(rows [][]string) header {
 	return header{names: columnNames(make([]string, width)), first: 0, width: width}
 }
 
-// isValue says whether a cell is rather a value, such as a number, a date or an ID, than the name of a column.
+// isValue reports whether a cell looks like a value, such as a number, a date or an ID, rather than
+// a column name.
 func isValue(cell string) bool {
 	digits, letters := 0, 0
 	for _, c := range cell {
@@ -294,7 +297,8 @@ func columnNames(names []string) []string {
 	return out
 }
 
-// decimalComma says whether more numbers have a decimal comma than a decimal point. It ignores 1,234 and 1.234, which may be either.
+// decimalComma reports whether more numbers have a decimal comma than a decimal point. It ignores
+// 1,234 and 1.234, which may be either.
 func decimalComma(rows [][]string) bool {
 	commas := 0
 	for _, row := range rows {

@@ -16,9 +16,10 @@ import (
 
 // GroupOptions limit the resources of Groups.
 type GroupOptions struct {
-	// Memory is how many bytes Groups uses, by default 256 MiB. What does not fit goes to a temporary file.
+	// Memory is how many bytes Groups uses, by default 256 MiB. The excess spills to a temporary
+	// file.
 	Memory int64
-	// Dir is the folder of the temporary file, by default os.TempDir.
+	// Dir is the directory of the temporary file, by default os.TempDir.
 	Dir string
 }
 
@@ -28,8 +29,9 @@ const (
 	maxLevel      = 3
 )
 
-// Groups gathers lines by key, in bounded memory. Add distributes the lines to partitions by the hash of their keys; Each reads one
-// partition after the other. A partition is a list of chunks, in memory or in the temporary file.
+// Groups collects lines by key, in bounded memory. Add distributes the lines to partitions by the
+// hash of their keys; Each reads one partition after the other. A partition is a list of chunks, in
+// memory or in the temporary file.
 type Groups struct {
 	options    GroupOptions
 	level      int // of a partition of a partition that does not fit into memory
@@ -93,7 +95,8 @@ func appendLine(b, key, line []byte) []byte {
 	return append(append(b, key...), line...)
 }
 
-// newChunk gives a partition an empty last chunk. If the chunks use half of the memory, it writes the full ones to the file.
+// newChunk gives a partition an empty last chunk. If the chunks use half of the memory, it writes
+// the full ones to the file.
 func (g *Groups) newChunk(p *partition) error {
 	if len(p.last) > 0 {
 		p.chunks = append(p.chunks, chunk{data: p.last, size: len(p.last)})
@@ -120,7 +123,7 @@ func (g *Groups) spill() error {
 			return err
 		}
 		g.file = f
-		// Without a name, the file disappears with the process, however that ends.
+		// An unlinked file disappears with the process, even after a crash.
 		if err := os.Remove(f.Name()); err != nil {
 			return err
 		}
@@ -141,8 +144,9 @@ func (g *Groups) spill() error {
 	return nil
 }
 
-// Each calls each once for every key, with all its lines in the order of Add. The order of the keys depends only on the lines. Key and
-// lines are valid until each returns. Call it once, after the last Add.
+// Each calls each once for every key, with all its lines in the order of Add. The order of the keys
+// depends only on the lines. Key and lines are valid until each returns. Call it once, after the
+// last Add.
 func (g *Groups) Each(ctx context.Context, each func(key []byte, lines [][]byte) error) error {
 	var ix index
 	for i := range g.partitions {
@@ -248,7 +252,7 @@ func (g *Groups) Close() error {
 	return file.Close()
 }
 
-// index finds the lines of each key of a partition. It keeps its memory for the next one.
+// index finds the lines of each key of a partition. It reuses its buffers for the next partition.
 type index struct {
 	text  []byte
 	lines []indexLine

@@ -13,21 +13,22 @@ import (
 
 // objects finds JSON objects in text and keeps the last one.
 type objects struct {
-	// lines says that each object has a line of its own, so that a damaged one costs no other.
+	// lines is set if each object is on its own line, so that a malformed one does not affect the
+	// others.
 	lines bool
-	// places is the index in a row's fields for each name.
-	places map[string]int
+	// positions maps each name to its index in a row's fields.
+	positions map[string]int
 	// list is the name of the list whose objects have a row each.
 	list   string
 	parser fastjson.Parser
 	last   *fastjson.Object
-	name   []byte // memory for names
+	name   []byte // buffer for names
 }
 
-// separators stand between the objects of an array.
+// separators may occur between the objects of an array.
 const separators = " \t\r\n,[]"
 
-func (o *objects) next(b *batch, text []byte, last bool) (size int, fault Fault) {
+func (o *objects) next(b *batch, text []byte, last bool) (size int, rowErr RowError) {
 	o.last = nil
 	if o.lines {
 		size = bytes.IndexByte(text, '\n') + 1
@@ -39,9 +40,9 @@ func (o *objects) next(b *batch, text []byte, last bool) (size int, fault Fault)
 			fallthrough
 		case from > 0:
 			if len(bytes.Trim(text[:from], separators)) > 0 {
-				fault = NotJSON
+				rowErr = NotJSON
 			}
-			return from, fault
+			return from, rowErr
 		case from == 0:
 			size = objectSize(text)
 		}
@@ -71,8 +72,8 @@ func (o *objects) next(b *batch, text []byte, last bool) (size int, fault Fault)
 	return size, ""
 }
 
-// objectSize returns the size of the object at the beginning of text, with the rest of its line if nothing else is there; 0 if the object
-// does not end in text.
+// objectSize returns the size of the object at the beginning of text, with the rest of its line if
+// nothing else is there; 0 if the object does not end in text.
 func objectSize(text []byte) int {
 	depth, quoted := 0, false
 	for i := 0; i < len(text); i++ {
@@ -98,14 +99,14 @@ func (o *objects) put(b *batch, fields [][]byte, _ bool) {
 		return
 	}
 	set := func(fields [][]byte, name []byte, v *fastjson.Value) {
-		place, known := o.places[string(name)]
+		position, known := o.positions[string(name)]
 		if !known {
 			return
 		}
 		from := len(b.extra)
 		b.extra = appendJSON(b.extra, v)
 		if len(b.extra) > from {
-			fields[place] = b.extra[from:len(b.extra):len(b.extra)]
+			fields[position] = b.extra[from:len(b.extra):len(b.extra)]
 		}
 	}
 	var parts []*fastjson.Value
@@ -182,7 +183,8 @@ func (f *File) detectJSON(text []byte, whole bool) error {
 	return nil
 }
 
-// chooseLines takes the list with the most columns as that of the lines: an order's products have more to say than its taxes.
+// chooseLines takes the list with the most columns as the line items: an order's products have more
+// fields than its taxes.
 func (f *File) chooseLines(lists map[string][]string) {
 	for i, column := range f.Columns {
 		if len(lists[column]) > len(lists[f.Lines]) {
@@ -196,8 +198,8 @@ func (f *File) chooseLines(lists map[string][]string) {
 
 var errColumnwise = errors.New(`is not a list of JSON objects: with pandas, write it by to_json(FILE, orient="records", lines=True)`)
 
-// visit calls each for every value of an object. name is what stands before the names: "customer." for the value "customer.id". The names are
-// valid until each returns.
+// visit calls each for every value of an object. name is the prefix of the names: "customer." for
+// the value "customer.id". The names are valid until each returns.
 func visit(o *fastjson.Object, name []byte, each func(name []byte, v *fastjson.Value)) {
 	o.Visit(func(key []byte, v *fastjson.Value) { visitValue(v, append(name, key...), each) })
 }
@@ -226,7 +228,8 @@ func visitValue(v *fastjson.Value, name []byte, each func(name []byte, v *fastjs
 	each(name, v)
 }
 
-// appendJSON appends strings without quotes and escapes, nothing for null, and all else as it is in the file.
+// appendJSON appends strings without quotes and escapes, nothing for null, and all else as it is in
+// the file.
 func appendJSON(b []byte, v *fastjson.Value) []byte {
 	switch v.Type() {
 	case fastjson.TypeNull:

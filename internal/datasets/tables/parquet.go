@@ -16,7 +16,7 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// batchRows is how many rows a batch has, if the format does not read text.
+// batchRows is the number of rows in a batch of a binary format.
 const batchRows = 1024
 
 func openParquet(in io.ReaderAt, size int64) (f *parquet.File, err error) {
@@ -24,7 +24,8 @@ func openParquet(in io.ReaderAt, size int64) (f *parquet.File, err error) {
 	return parquet.OpenFile(in, size, parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true))
 }
 
-// recoverDamage turns a panic into an error: the library trusts some of the numbers in a file.
+// recoverDamage turns a panic into an error: the libraries do not validate all sizes and offsets in
+// a file.
 func recoverDamage(err *error) {
 	if r := recover(); r != nil {
 		*err = fmt.Errorf("the file is damaged: %v", r)
@@ -70,7 +71,8 @@ func describeParquet(f File, in *os.File) (files []File, skipped []string, err e
 // parquetLeaf is a column of a Parquet file.
 type parquetLeaf struct {
 	*parquet.Column
-	// name is as in JSON: customer.id. The values in a list of keys and values have the name of the list, and after what their key adds.
+	// name is as in JSON: customer.id. In a list of keys and values, name is the list's name, and
+	// after is the suffix that follows the key.
 	name, after string
 	// list is the name of the list that the column is in.
 	list string
@@ -86,7 +88,8 @@ func leavesOf(file *parquet.File) (all []parquetLeaf) {
 			if l.list != "" {
 				return
 			}
-			// A list has one repeated column, which mostly has one column with the element: items.list.element.
+			// A list has one repeated column, which mostly has one column with the element:
+			// items.list.element.
 			l.list = l.name
 			if !c.Repeated() {
 				c = c.Columns()[0]
@@ -131,9 +134,10 @@ type parquetReader struct {
 // parquetColumn reads the values of a column.
 type parquetColumn struct {
 	parquetValues
-	place  int // in the fields of a row
-	append func([]byte, parquet.Value) []byte
-	// repeated says that a row may have several values. They are its parts if the column is in the list of the lines; else the first counts.
+	position int // in the fields of a row
+	append   func([]byte, parquet.Value) []byte
+	// repeated is set if a row may have several values. They are its parts if the column is in the
+	// list of the lines; else the first counts.
 	repeated, parts bool
 	// Of a list of keys and values, the column has the value of one key.
 	keys *parquetValues
@@ -150,7 +154,7 @@ func newParquetReader(f *File, in io.ReaderAt) (*parquetReader, error) {
 	for i, name := range f.Columns {
 		for _, leaf := range leaves {
 			c := parquetColumn{
-				parquetValues: parquetValues{index: leaf.Index()}, place: f.places[i], append: formatter(leaf.Type()),
+				parquetValues: parquetValues{index: leaf.Index()}, position: f.positions[i], append: formatter(leaf.Type()),
 				repeated: leaf.list != "", parts: leaf.list != "" && leaf.list == f.Lines,
 			}
 			if leaf.keys != nil {
@@ -197,9 +201,10 @@ func (r *parquetReader) read(b *batch) error {
 		r.line++
 		b.add(r.line)
 		if err := r.readRow(b, first); err != nil {
-			// Pages of different columns are damaged at different rows, so what comes after this row is unknown.
+			// Pages of different columns are damaged at different rows, so the following rows
+			// cannot be trusted.
 			b.rows = b.rows[:first]
-			b.fault(r.line, FileDamaged, []byte(err.Error()))
+			b.addInvalid(r.line, FileDamaged, []byte(err.Error()))
 			r.left, r.groups = 0, nil
 			return nil
 		}
@@ -208,7 +213,7 @@ func (r *parquetReader) read(b *batch) error {
 	return nil
 }
 
-// readRow reads the values of one row of the file, first the ones that are no lists.
+// readRow reads the values of one row of the file, the scalar columns first.
 func (r *parquetReader) readRow(b *batch, first int) (err error) {
 	defer recoverDamage(&err)
 	for _, parts := range []bool{false, true} {
@@ -249,7 +254,7 @@ func (c *parquetColumn) read(b *batch, first int, whole [][]byte) error {
 			b.addParts(first, part+1, whole)
 			row += part
 		}
-		if field := &b.rows[row].Fields[c.place]; wanted && !v.IsNull() && *field == nil {
+		if field := &b.rows[row].Fields[c.position]; wanted && !v.IsNull() && *field == nil {
 			from := len(b.extra)
 			if b.extra = c.append(b.extra, *v); len(b.extra) > from {
 				*field = b.extra[from:len(b.extra):len(b.extra)]

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// batch is some rows of a file, and the memory that their fields point to.
+// batch holds consecutive rows of a file, and the buffers that their fields point into.
 type batch struct {
 	file, width int
 	rows        []Row
@@ -15,8 +15,8 @@ type batch struct {
 	text, extra []byte
 }
 
-// rowReader reads one file. read fills an empty batch and returns io.EOF when there are no more rows. Damage is a row with a fault, not
-// an error.
+// rowReader reads one file. read fills an empty batch and returns io.EOF when there are no more
+// rows. It reports malformed input as an invalid row, not as an error.
 type rowReader interface {
 	read(b *batch) error
 }
@@ -34,7 +34,8 @@ func (b *batch) add(line int64) [][]byte {
 	return fields
 }
 
-// addParts adds rows until there are n from the first on, one for each part of the list [File].Lines. whole has the values that they share.
+// addParts adds rows until there are n from the first on, one for each part of the list
+// [File].Lines. whole has the values that they share.
 func (b *batch) addParts(first, n int, whole [][]byte) {
 	for i := len(b.rows) - first; i < n; i++ {
 		copy(b.add(b.rows[first].Line), whole)
@@ -42,15 +43,15 @@ func (b *batch) addParts(first, n int, whole [][]byte) {
 	}
 }
 
-// fault appends a row that cannot be used. text must stay unchanged while the batch is used.
-func (b *batch) fault(line int64, fault Fault, text []byte) {
+// addInvalid appends an invalid row. text must stay unchanged while the batch is used.
+func (b *batch) addInvalid(line int64, rowErr RowError, text []byte) {
 	clear(b.add(line))
 	row := &b.rows[len(b.rows)-1]
-	row.Fault, row.Text = fault, text[:min(len(text), maxText)]
+	row.Error, row.Text = rowErr, text[:min(len(text), maxText)]
 }
 
-// Rows calls each with every row, in the order of files and lines, also with rows that have a fault. It leaves out rows without any
-// value. Row and its fields are valid until each returns. It reads ahead while each works.
+// Rows calls each with every row, in the order of files and lines, including invalid rows. It skips
+// empty rows. Row and its fields are valid until each returns. It reads ahead while each works.
 func (t *Table) Rows(ctx context.Context, each func(*Row) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	full, free := make(chan *batch, ahead), make(chan *batch, ahead)
@@ -75,7 +76,7 @@ func (t *Table) Rows(ctx context.Context, each func(*Row) error) error {
 	for b := range full {
 		for i := range b.rows {
 			row := &b.rows[i]
-			if row.Fault == "" && row.empty() {
+			if row.Error == "" && row.empty() {
 				continue
 			}
 			if err := each(row); err != nil {
@@ -87,7 +88,7 @@ func (t *Table) Rows(ctx context.Context, each func(*Row) error) error {
 	return failed
 }
 
-// ahead is how many batches there are.
+// ahead is the number of batches in the read-ahead pipeline.
 const ahead = 3
 
 // readFile sends the rows of a file in batches.

@@ -8,8 +8,9 @@ import (
 	"slices"
 )
 
-// Sample returns up to n rows without faults. They come from all files, and there from the beginning, the middle and the end if the
-// file can be read from any place; a compressed file cannot. Rows that follow each other in the sample mostly do so in the file.
+// Sample returns up to n valid rows. It takes them from all files: from the beginning, middle and
+// end of a seekable file, and from the beginning of a compressed one. Adjacent rows of the sample
+// are usually adjacent in the file.
 func (t *Table) Sample(ctx context.Context, n int) ([]Row, error) {
 	var out []Row
 	for i := range t.Files {
@@ -38,7 +39,7 @@ func (t *Table) sampleFile(file, n int) ([]Row, error) {
 	if t.Files[file].Size < 4*blockSize {
 		want = math.MaxInt
 	}
-	rows, err := t.readSome(r, file, want)
+	rows, err := t.readValid(r, file, want)
 	if err != nil || want != n || len(rows) < n {
 		return thirds(rows, n), err
 	}
@@ -48,19 +49,19 @@ func (t *Table) sampleFile(file, n int) ([]Row, error) {
 		return rows, nil
 	}
 	third := n / 3
-	middle, err := t.readSome(r, file, third)
+	middle, err := t.readValid(r, file, third)
 	if err != nil {
 		return nil, err
 	}
 	s.seek(1)
-	end, err := t.readSome(r, file, third)
+	end, err := t.readValid(r, file, third)
 	if err != nil {
 		return nil, err
 	}
 	return slices.Concat(rows[:n-2*third], middle[:min(len(middle), third)], end[max(len(end)-third, 0):]), nil
 }
 
-// thirds returns n rows: the first, those in the middle, and the last.
+// thirds returns n rows: a third each from the beginning, the middle and the end.
 func thirds(rows []Row, n int) []Row {
 	if len(rows) <= n {
 		return rows
@@ -70,8 +71,8 @@ func thirds(rows []Row, n int) []Row {
 	return slices.Concat(rows[:n-2*third], rows[max(middle, n-2*third):][:third], rows[len(rows)-third:])
 }
 
-// readSome returns at least n good rows, unless the file ends before.
-func (t *Table) readSome(r rowReader, file, n int) (rows []Row, err error) {
+// readValid returns at least n valid rows, unless the file ends first.
+func (t *Table) readValid(r rowReader, file, n int) (rows []Row, err error) {
 	for {
 		b := &batch{file: file, width: len(t.Columns)}
 		if err := r.read(b); errors.Is(err, io.EOF) {
@@ -80,7 +81,7 @@ func (t *Table) readSome(r rowReader, file, n int) (rows []Row, err error) {
 			return nil, err
 		}
 		for _, row := range b.rows {
-			if row.Fault == "" && !row.empty() {
+			if row.Error == "" && !row.empty() {
 				rows = append(rows, row) // the batch is not used again
 			}
 		}

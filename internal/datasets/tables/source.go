@@ -81,7 +81,8 @@ func Decompress(r io.Reader) (io.Reader, func(), error) {
 	return in, func() {}, nil
 }
 
-// textFile is the text of a file in UTF-8, except for single rows in windows-1252, with \n or \r\n at the end of each line.
+// textFile is the text of a file in UTF-8, except for single rows in windows-1252, with \n or \r\n
+// at the end of each line.
 type textFile struct {
 	io.Reader
 	of   *File
@@ -107,8 +108,8 @@ func (t *textFile) close() {
 	_ = t.file.Close()
 }
 
-// seek continues in the middle of the file (share .5) or shortly before its end (share 1), mostly within a line. It returns false if
-// that is not possible.
+// seek continues in the middle of the file (share .5) or shortly before its end (share 1), mostly
+// within a line. It returns false if that is not possible.
 func (t *textFile) seek(share float64) bool {
 	if t.of.Compression != "" || t.of.encoding != nil {
 		return false
@@ -141,7 +142,7 @@ func (r oldMacReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// bomReader leaves out a byte order mark.
+// bomReader strips a byte order mark.
 type bomReader struct {
 	in    io.Reader
 	begun bool

@@ -1,23 +1,26 @@
-// Package tables reads the exports of shops: CSV, Parquet, XLSX and NDJSON files, plain or compressed. [Open] detects what
-// each file is, and [Table.Rows] streams the rows of all files in bounded memory. [Groups] gathers the lines of an order,
-// wherever they stand.
+// Package tables reads the exports of shops: CSV, Parquet, XLSX and NDJSON files, plain or
+// compressed. [Open] detects the format of each file, and [Table.Rows] streams the rows of all
+// files in bounded memory. [Groups] collects the line items of an order, wherever they are in the
+// files.
 //
 // # Values
 //
-// A field is the text of the file, in UTF-8, and nil where the file has no value. CSV and JSON are not interpreted: a
-// decimal comma stays (see [File].DecimalComma), and dates that pandas wrote as milliseconds stay numbers. Parquet and XLSX
-// store numbers and times in binary form. Rows write
+// A field is the text of the file, in UTF-8, and nil where the file has no value. CSV and JSON are
+// not interpreted: a decimal comma stays (see [File].DecimalComma), and dates that pandas wrote as
+// milliseconds stay numbers. Parquet and XLSX store numbers and times in binary form. Rows write
 //
 //   - numbers in the shortest decimal notation without exponent: 536365, 2.55;
-//   - times as 2010-12-01T08:26:00, with fractions of a second if there are any, and a Z if the file says that they are UTC;
+//   - times as 2010-12-01T08:26:00, with fractions of a second if there are any, and a Z if the
+//     file says that they are UTC;
 //   - dates without a time as 2010-12-01;
 //   - booleans as true and false.
 //
 // # Nested values
 //
-// In JSON and Parquet, the value id of the object customer is the column customer.id. In a list of objects with a key and a value,
-// each key is a column: params.color. Of other lists with objects, one has a row for each object, with the other values repeated, as CSV
-// files have them: see [File].Lines.
+// In JSON and Parquet, the value id of the object customer is the column customer.id. In a list of
+// objects with a key and a value, each key is a column: params.color. Of other lists with objects,
+// one has a row for each object, with the other values repeated, as CSV files have them: see
+// [File].Lines.
 package tables
 
 import (
@@ -50,30 +53,33 @@ type File struct {
 	Sheet string
 	// Compression is gzip, zstd or empty.
 	Compression string
-	// Encoding is utf-8, utf-16le, utf-16be or windows-1252. Single rows in windows-1252 in a file of UTF-8 are converted, too.
+	// Encoding is utf-8, utf-16le, utf-16be or windows-1252. Single rows in windows-1252 in a file
+	// of UTF-8 are converted, too.
 	Encoding string
 	// Delimiter separates the fields of a CSV file.
 	Delimiter byte
-	// DecimalComma says that numbers in the file look like 1.234,56.
+	// DecimalComma is set if numbers in the file look like 1.234,56.
 	DecimalComma bool
 	// Columns are the columns of this file in its order.
 	Columns []string
-	// Lines is the list, such as line_items, whose objects have a row each. All rows of such an object of the file have the same Line.
+	// Lines is the list, such as line_items, whose objects have a row each. All rows of such an
+	// object of the file have the same Line.
 	Lines string
 	// Size is the number of bytes on disk. Only the first sheet of an XLSX file has it.
 	Size int64
 
-	encoding encoding.Encoding // of a text file that must be converted
-	oldMac   bool              // lines end in \r
-	lines    bool              // each JSON object has a line
-	named    bool              // the file has a header
-	skip     int64             // lines or rows before the first row of data
-	places   []int             // the index in Table.Columns for each of Columns
+	encoding  encoding.Encoding // of a text file that must be converted
+	oldMac    bool              // lines end in \r
+	lines     bool              // each JSON object has a line
+	named     bool              // the file has a header
+	skip      int64             // lines or rows before the first row of data
+	positions []int             // the index in Table.Columns for each of Columns
 }
 
-// Options change what Open detects.
+// Options override the detection of Open.
 type Options struct {
-	// Encoding is a name from the WHATWG standard, such as iso-8859-2 or shift_jis; empty: detected.
+	// Encoding is a name from the WHATWG standard, such as iso-8859-2 or shift_jis; empty:
+	// detected.
 	Encoding string
 	// Delimiter separates the fields of CSV files; 0: detected.
 	Delimiter byte
@@ -81,7 +87,8 @@ type Options struct {
 	Layouts []Layout
 }
 
-// Layout has the columns of a known JSON or Parquet export. Without it, columns are missing that the first rows of a file do not have.
+// Layout has the columns of a known JSON or Parquet export. Without it, columns are missing that
+// the first rows of a file do not have.
 type Layout struct {
 	// Has names columns by which a file is recognized.
 	Has []string
@@ -106,47 +113,52 @@ func (o *Options) apply(f *File) {
 // Table is the rows of one or more files.
 type Table struct {
 	Files []File
-	// Columns are the columns of all files, in the order of the first file; other files may have them in another order. A
-	// column that a file lacks is nil in its rows. A name that a file has twice gets a number: "price", "price (2)".
+	// Columns are the columns of all files, in the order of the first file; other files may have
+	// them in another order. A column that a file lacks is nil in its rows. A name that a file has
+	// twice gets a number: "price", "price (2)".
 	Columns []string
-	// Skipped says which sheets are not read, and why.
+	// Skipped lists the sheets and columns that are not read, with the reasons.
 	Skipped []string
 
 	read atomic.Int64 // bytes
 }
 
-// Fault says why a row cannot be used. There are few of them, so that they can be counted.
-type Fault string
+// RowError is the reason why a row is invalid. The set of reasons is small, so that they can be
+// counted.
+type RowError string
 
-// The faults.
+// The reasons why a row is invalid.
 const (
-	TooFewFields  Fault = "has fewer fields than the header"
-	TooManyFields Fault = "has more fields than the header"
-	OpenQuote     Fault = "has a quote that is not closed"
-	NULBytes      Fault = "contains NUL bytes"
-	TooLong       Fault = "is longer than 1 MiB"
-	NotJSON       Fault = "is not a JSON object"
-	// FileDamaged is the last row of a file that cannot be read to its end, such as a truncated one. All later rows are missing.
-	FileDamaged Fault = "is where the file is damaged: the rows after it are missing"
+	TooFewFields  RowError = "has fewer fields than the header"
+	TooManyFields RowError = "has more fields than the header"
+	OpenQuote     RowError = "has a quote that is not closed"
+	NULBytes      RowError = "contains NUL bytes"
+	TooLong       RowError = "is longer than 1 MiB"
+	NotJSON       RowError = "is not a JSON object"
+	// FileDamaged is the last row of a file that cannot be read to its end, such as a truncated
+	// one. All later rows are missing.
+	FileDamaged RowError = "is where the file is damaged: the rows after it are missing"
 )
 
 // Row is one row.
 type Row struct {
 	// File is the row's index in Table.Files.
 	File int
-	// Line is the line of the file, or the row of the sheet, at which the row begins, counted from 1. In Parquet files it is the
-	// number of the row. 0 means unknown, in samples.
+	// Line is the line of the file, or the row of the sheet, at which the row begins, counted from
+	// 1. In Parquet files it is the number of the row. 0 means unknown, in samples.
 	Line int64
 	// Part is the index in the list [File].Lines.
 	Part int
 	// Fields has a value for each of Table.Columns; nil is missing.
 	Fields [][]byte
-	// Fault is empty if the row can be used. Otherwise all Fields are nil, and Text is what the file has there, at most 64 KiB.
-	Fault Fault
+	// Error is empty if the row is valid. Otherwise all Fields are nil, and Text is the raw row, at
+	// most 64 KiB.
+	Error RowError
 	Text  []byte
 }
 
-// Open detects format, compression, encoding, delimiter and columns of files. It reads only their beginnings.
+// Open detects format, compression, encoding, delimiter and columns of files. It reads only their
+// beginnings.
 func Open(ctx context.Context, paths []string, o Options) (*Table, error) {
 	if len(paths) == 0 {
 		return nil, errors.New("there is no file to read")
@@ -163,7 +175,7 @@ func Open(ctx context.Context, paths []string, o Options) (*Table, error) {
 		t.Files = append(t.Files, files...)
 		t.Skipped = append(t.Skipped, skipped...)
 	}
-	places := map[string]int{}
+	positions := map[string]int{}
 	for i := range t.Files {
 		f := &t.Files[i]
 		o.apply(f)
@@ -173,13 +185,13 @@ func Open(ctx context.Context, paths []string, o Options) (*Table, error) {
 		}
 		for _, name := range f.Columns {
 			key := strings.ToLower(name)
-			place, known := places[key]
+			position, known := positions[key]
 			if !known {
-				place = len(t.Columns)
-				places[key] = place
+				position = len(t.Columns)
+				positions[key] = position
 				t.Columns = append(t.Columns, name)
 			}
-			f.places = append(f.places, place)
+			f.positions = append(f.positions, position)
 		}
 	}
 	return t, nil
@@ -214,13 +226,13 @@ func (t *Table) open(file int) (rowReader, func(), error) {
 	}
 	r := &textReader{in: in, skip: f.skip}
 	if f.Format == NDJSON {
-		places := map[string]int{}
+		positions := map[string]int{}
 		for i, name := range f.Columns {
-			places[name] = f.places[i]
+			positions[name] = f.positions[i]
 		}
-		r.format = &objects{lines: f.lines, places: places, list: f.Lines}
+		r.format = &objects{lines: f.lines, positions: positions, list: f.Lines}
 	} else {
-		r.format = &splitter{delimiter: f.Delimiter, width: len(f.Columns), places: f.places}
+		r.format = &splitter{delimiter: f.Delimiter, width: len(f.Columns), positions: f.positions}
 	}
 	return r, in.close, nil
 }

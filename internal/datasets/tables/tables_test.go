@@ -29,7 +29,7 @@ func write(t testing.TB, name, text string) string {
 	return path
 }
 
-// read returns the rows of files as lines such as `3: a|b|-`, and faults as `4! reason`.
+// read returns the rows of files as lines such as `3: a|b|-`, and invalid rows as `4! reason`.
 func read(t testing.TB, o Options, paths ...string) (*Table, []string) {
 	table, err := Open(t.Context(), paths, o)
 	require.NoError(t, err)
@@ -39,8 +39,8 @@ func read(t testing.TB, o Options, paths ...string) (*Table, []string) {
 func rowsOf(t testing.TB, table *Table) []string {
 	var out []string
 	require.NoError(t, table.Rows(t.Context(), func(r *Row) error {
-		if r.Fault != "" {
-			out = append(out, fmt.Sprintf("%d! %s", r.Line, r.Fault))
+		if r.Error != "" {
+			out = append(out, fmt.Sprintf("%d! %s", r.Line, r.Error))
 			return nil
 		}
 		out = append(out, fmt.Sprintf("%d: %s", r.Line, rowText(r.Fields)))
@@ -261,16 +261,16 @@ func TestFormats(t *testing.T) {
 			table, err := Open(t.Context(), []string{write(t, name, text)}, Options{})
 			require.NoError(t, err)
 			var rows []string
-			place := map[string]int{}
+			position := map[string]int{}
 			for i, c := range table.Columns {
-				place[c] = i
+				position[c] = i
 			}
-			require.Len(t, place, 5)
+			require.Len(t, position, 5)
 			require.NoError(t, table.Rows(t.Context(), func(r *Row) error {
-				require.Empty(t, r.Fault)
+				require.Empty(t, r.Error)
 				var fields [][]byte
 				for _, c := range []string{"order", "date", "name", "price", "customer"} {
-					fields = append(fields, r.Fields[place[c]])
+					fields = append(fields, r.Fields[position[c]])
 				}
 				rows = append(rows, rowText(fields))
 				return nil
@@ -286,7 +286,8 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// FuzzOpen reads damaged files. Whatever is in a file, the table reads to its end, or Open returns an error.
+// FuzzOpen reads damaged files. Whatever is in a file, the table reads to its end, or Open returns
+// an error.
 func FuzzOpen(f *testing.F) {
 	for _, text := range formats(f) {
 		f.Add([]byte(text))
@@ -307,7 +308,7 @@ func FuzzOpen(f *testing.F) {
 			line = r.Line
 			require.Len(t, r.Fields, len(table.Columns))
 			for _, f := range r.Fields {
-				require.True(t, f == nil || r.Fault == "" && len(f) > 0)
+				require.True(t, f == nil || r.Error == "" && len(f) > 0)
 				require.True(t, utf8.Valid(f))
 			}
 			return nil
@@ -317,7 +318,8 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// TestSheets reads a workbook that was split into sheets, with a title, a header in two rows, a formula, and sheets with other things.
+// TestSheets reads a workbook that was split into sheets, with a title, a header in two rows, a
+// formula, and sheets with other things.
 func TestSheets(t *testing.T) {
 	book := excelize.NewFile()
 	require.NoError(t, book.SetSheetName("Sheet1", "Read me"))
@@ -343,7 +345,8 @@ func TestSheets(t *testing.T) {
 	require.Len(t, table.Skipped, 2)
 }
 
-// TestShuffledLinesGiveTheSameGroups gathers the lines of two files, in order and shuffled over both.
+// TestShuffledLinesGiveTheSameGroups gathers the lines of two files, in order and shuffled over
+// both.
 func TestShuffledLinesGiveTheSameGroups(t *testing.T) {
 	var lines []string
 	for order := range 500 {

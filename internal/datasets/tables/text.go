@@ -11,19 +11,20 @@ import (
 )
 
 const (
-	// blockSize is how much text a batch has, so that it stays in the processor's cache.
+	// blockSize is the size of a batch's text, small enough to stay in the CPU cache.
 	blockSize = 256 << 10
-	// maxRow bounds a row, so that a quote that is never closed costs one row and not the rest of the file.
+	// maxRow bounds a row, so that a quote that is never closed costs one row and not the rest of
+	// the file.
 	maxRow = 1 << 20
-	// maxText bounds the text that a faulty row reports.
+	// maxText bounds the text that an invalid row reports.
 	maxText = 64 << 10
 )
 
 // textFormat finds rows in text.
 type textFormat interface {
-	// next finds the first row of text and keeps its fields. It returns the row's size with the line end, or 0 if the row does not end in
-	// text. last says that no more text follows.
-	next(b *batch, text []byte, last bool) (size int, fault Fault)
+	// next finds the first row of text and keeps its fields. It returns the row's size with the
+	// line end, or 0 if the row does not end in text. last is set if no more text follows.
+	next(b *batch, text []byte, last bool) (size int, rowErr RowError)
 	// put writes the fields of that row. valid is false if the row is not UTF-8.
 	put(b *batch, fields [][]byte, valid bool)
 }
@@ -34,9 +35,10 @@ type textReader struct {
 	format textFormat
 	skip   int64 // lines before the first row
 	line   int64 // lines read
-	// unknown says that line does not count from the beginning of the file.
+	// unknown is set after a seek, when line no longer counts from the beginning of the file.
 	unknown bool
-	// rest is the beginning of a row whose end was not in the last block. If drop is set, the row is too long and skipped.
+	// rest is the beginning of a row whose end was not in the last block. If drop is set, the row
+	// is too long and skipped.
 	rest  []byte
 	drop  bool
 	ended error
@@ -69,24 +71,25 @@ func (r *textReader) read(b *batch) error {
 			r.drop = false
 			continue
 		}
-		size, fault := r.format.next(b, text, whole || len(text) > maxRow)
+		size, rowErr := r.format.next(b, text, whole || len(text) > maxRow)
 		if size == 0 {
 			break
 		}
 		if size > maxRow {
-			fault, r.drop = TooLong, text[size-1] != '\n'
+			rowErr, r.drop = TooLong, text[size-1] != '\n'
 		}
-		r.add(b, text[:size], fault)
+		r.add(b, text[:size], rowErr)
 		text = text[size:]
 	}
 	r.rest = append(r.rest[:0], text...)
 	if r.ended != nil && !whole {
-		b.fault(r.line+1, FileDamaged, r.rest)
+		b.addInvalid(r.line+1, FileDamaged, r.rest)
 	}
 	return nil
 }
 
-// seek continues in the middle of the file (share .5) or shortly before its end (share 1). It returns false if that is not possible.
+// seek continues in the middle of the file (share .5) or shortly before its end (share 1). It
+// returns false if that is not possible.
 func (r *textReader) seek(share float64) bool {
 	if !r.in.seek(share) {
 		return false
@@ -96,19 +99,19 @@ func (r *textReader) seek(share float64) bool {
 }
 
 // add appends a row to the batch.
-func (r *textReader) add(b *batch, row []byte, fault Fault) {
+func (r *textReader) add(b *batch, row []byte, rowErr RowError) {
 	line := r.line + 1
 	if r.unknown {
 		line = 0
 	}
 	r.line += int64(bytes.Count(row, []byte{'\n'}))
 	if bytes.IndexByte(row, 0) >= 0 {
-		fault = NULBytes
+		rowErr = NULBytes
 	}
-	if fault == "" {
+	if rowErr == "" {
 		r.format.put(b, b.add(line), utf8.Valid(row))
 	} else if len(bytes.TrimSpace(row)) > 0 {
-		b.fault(line, fault, row)
+		b.addInvalid(line, rowErr, row)
 	}
 }
 

@@ -32,14 +32,16 @@ func openWorkbook(in io.Reader) (_ *excelize.File, err error) {
 	return book, nil
 }
 
-// dateMark and timeMark end the text of a cell with a date, or with a date and a time, before appendCell converts it.
+// dateMark and timeMark end the text of a cell with a date, or with a date and a time, before
+// appendCell converts it.
 const (
 	dateMark = "\ue000"
 	timeMark = "\ue001"
 )
 
-// canonicalStyles replaces the number formats of a workbook. Only the format tells a date from a number, so dates get one that marks them,
-// and other numbers none. The library's own conversion of dates takes ten times as long.
+// canonicalStyles replaces the number formats of a workbook. Only the format tells a date from a
+// number, so dates get one that marks them, and other numbers none. The library's own conversion of
+// dates takes ten times as long.
 func canonicalStyles(book *excelize.File) error {
 	var ids [2]int
 	for i, mark := range []string{dateMark, timeMark} {
@@ -74,10 +76,11 @@ func canonicalStyles(book *excelize.File) error {
 	return nil
 }
 
-// literal is what a number format prints as it is, and colors and currencies in brackets.
+// literal matches the literal text of a number format, and colors and currencies in brackets.
 var literal = regexp.MustCompile(`"[^"]*"|\\.|\[[^\]]*\]|_.|\*.`)
 
-// dateFormat says whether a number format shows a date, and whether a time. Formats without a code are built in.
+// dateFormat reports whether a number format shows a date, and whether a time. Formats without a
+// code are built in.
 func dateFormat(id int, code string) (days, hours bool) {
 	if code != "" && !strings.EqualFold(code, "General") {
 		code = literal.ReplaceAllString(code, "")
@@ -151,7 +154,8 @@ func sortedNames(columns []string) []string {
 	})
 }
 
-// sheetHead returns the first rows that have cells, without empty cells at their ends, and the number of rows up to the row before each.
+// sheetHead returns the first rows that have cells, without empty cells at their ends, and the
+// number of rows up to the row before each.
 func sheetHead(book *excelize.File, sheet string) (rows [][]string, lines []int64, err error) {
 	defer recoverDamage(&err)
 	in, err := book.Rows(sheet)
@@ -180,7 +184,7 @@ type sheetReader struct {
 	file *File
 	book *excelize.File
 	rows *excelize.Rows
-	// from1904 says that the workbook counts days from 1904, as Excel for Mac did.
+	// from1904 is set if the workbook counts days from 1904, as Excel for Mac did.
 	from1904 bool
 	line     int64
 	done     bool
@@ -218,7 +222,7 @@ func (r *sheetReader) read(b *batch) error {
 		cells, err := r.next()
 		if err != nil {
 			if r.done = true; !errors.Is(err, io.EOF) {
-				b.fault(r.line, FileDamaged, []byte(err.Error()))
+				b.addInvalid(r.line, FileDamaged, []byte(err.Error()))
 			}
 			return nil
 		}
@@ -230,14 +234,14 @@ func (r *sheetReader) read(b *batch) error {
 			if cell == "" {
 				continue
 			}
-			if i >= len(r.file.places) {
+			if i >= len(r.file.positions) {
 				b.rows = b.rows[:len(b.rows)-1]
-				b.fault(r.line, TooManyFields, []byte(strings.Join(cells, "\t")))
+				b.addInvalid(r.line, TooManyFields, []byte(strings.Join(cells, "\t")))
 				break
 			}
 			from := len(b.extra)
 			b.extra = r.appendCell(b.extra, cell)
-			fields[r.file.places[i]] = b.extra[from:len(b.extra):len(b.extra)]
+			fields[r.file.positions[i]] = b.extra[from:len(b.extra):len(b.extra)]
 		}
 	}
 	return nil

@@ -15,7 +15,7 @@ async function all(signal) {
     update(list, audiences.length ? table('Audiences', [
       ['Audience', a => [el('a', {href: `#/audiences/${a.name}`}, a.title || a.name), el('span', {className: 'why'}, a.description)]],
       ['Customers', a => number(a.customers) + (a.evaluating.length ? ' …' : ''), 'n'],
-    ], audiences) : el('p', {className: 'empty'}, 'No audiences yet. An audience is a rule; Footfall notices at once when a customer begins or ceases to match it.'));
+    ], audiences) : el('p', {className: 'empty'}, 'No audiences yet. An audience is a rule; Footfall notices at once when a customer starts or stops matching it.'));
   }
   await refresh();
   repeat(3, signal, refresh);
@@ -29,7 +29,7 @@ async function one(name, query, signal) {
 
   const people = el('section', {ariaLive: 'polite'}), status = el('p', {role: 'status', className: 'soft'});
   const where = ruleField({value: query.get('where') ?? saved.where, label: 'Customers enter when', oninput: changed});
-  const stay = ruleField({value: saved.stay, name: 'stay', label: 'and stay while also (optional)', oninput: changed});
+  const stay = ruleField({value: saved.stay, name: 'stay', label: 'and also stay while (optional)', oninput: changed});
   const save = el('button', {}, 'Save');
   const remove = el('button', {type: 'button', className: 'quiet', hidden: saved.source !== 'saved', onclick: drop}, 'Delete');
   const titleField = field('Title', 'title', '', {required: true, placeholder: 'Regulars who went quiet', maxLength: 100});
@@ -48,7 +48,7 @@ async function one(name, query, signal) {
   });
   const edited = () => Object.entries(entered()).some(([key, value]) => value !== saved[key]);
 
-  // show lists the members of the saved rule, or whom the edited rule would have.
+  // show lists the members of the saved rule, or the customers who match the edited rule.
   let latest = 0;
   async function show() {
     const asked = ++latest, rule = where.text.value.trim(), asSaved = !isNew && rule === saved.where;
@@ -59,18 +59,18 @@ async function one(name, query, signal) {
         ? await Promise.all([call(`v1/${path('audiences', name)}`, {signal}), call(`v1/${path('audiences', name, 'customers')}?limit=20&order=spend_84`, {signal})])
         : [null, await call('v1/audiences:test', {method: 'POST', body: {where: rule, limit: 20}, signal})];
       if (asked !== latest) return;
-      where.complain(null);
+      where.showError(null);
       const customers = audience ? answer.customers : answer.examples, count = (audience ?? answer).customers;
       update(people, el('h2', {}, plural(count, 'customer'), el('small', {}, asSaved ? ' now' : ` would be in, ${share(answer.total ? count / answer.total : 0)} of all`)),
-        el('p', {className: 'soft'}, speed((audience ?? answer).precision), basis[audience?.basis], audience?.evaluating.length > 0 && ` Still comparing all customers: ${plural(audience.evaluating.length, 'shard')} to go.`),
+        el('p', {className: 'soft'}, speed((audience ?? answer).precision), basis[audience?.basis], audience?.evaluating.length > 0 && ` Still evaluating customers: ${plural(audience.evaluating.length, 'shard')} to go.`),
         audience?.error && problem(new Error(audience.error)), missing((audience ?? answer).missing), customers.length ? customerTable('Customers', customers) : el('p', {className: 'empty'}, 'Nobody at the moment.'));
     } catch (err) {
       if (asked !== latest || signal.aborted) return;
-      if (err.field === 'where') where.complain(err);
+      if (err.field === 'where') where.showError(err);
       else update(people, problem(err));
     }
   }
-  const speed = precision => precision === 'minute' ? 'Customers enter and leave within a minute, also when only time passes.' : 'Customers enter and leave when something happens, and at the end of each day.';
+  const speed = precision => precision === 'minute' ? 'Customers enter and leave within a minute, also when only time passes.' : 'Customers enter and leave after each event, and at the end of each day.';
   const basis = {own_rhythm: ' Chances follow from each customer’s own rhythm, not from a model.', model: ' The rule reads the score of a model.'};
 
   let timer;
@@ -97,12 +97,12 @@ async function one(name, query, signal) {
       await show();
     } catch (err) {
       save.disabled = false;
-      ({where, stay})[err.field]?.complain(err);
+      ({where, stay})[err.field]?.showError(err);
       if (!['where', 'stay'].includes(err.field)) status.textContent = err.message;
     }
   }
   async function drop() {
-    if (!confirm(`Delete “${saved.title || name}”? Its customers leave it, unless a shipped audience has the same name.`)) return;
+    if (!confirm(`Delete “${saved.title || name}”? Its customers leave it, unless a built-in audience has the same name.`)) return;
     try {
       await call(`v1/${path('audiences', name)}`, {method: 'DELETE', signal});
       location.hash = '#/audiences';

@@ -1,4 +1,4 @@
-// What all pages use: elements, calls of the API, formats, charts.
+// Helpers for all pages: elements, API calls, formats, charts.
 
 // el creates an element. Children are nodes or text; text is never read as markup.
 export function el(name, properties = {}, ...children) {
@@ -7,7 +7,7 @@ export function el(name, properties = {}, ...children) {
   return element;
 }
 
-// update gives an element new content. What has not changed stays, with its focus, selection and scroll position.
+// update gives an element new content. Unchanged nodes stay, with their focus, selection and scroll position.
 export function update(element, ...children) { merge(element, el('div', {}, ...children)) }
 
 function merge(old, next) {
@@ -23,14 +23,14 @@ function merge(old, next) {
   while (old.childNodes.length > nodes.length) old.lastChild.remove();
 }
 
-// problem is what a page shows instead of data that it did not get.
+// problem renders an error in place of the data that could not be loaded.
 export function problem(err) {
   return el('p', {className: 'problem', role: 'alert'}, err.message);
 }
 
-// missing says that an answer is incomplete.
+// missing warns that an answer is incomplete.
 export function missing(shards) {
-  return shards?.length ? el('p', {className: 'problem'}, `Without the customers of ${plural(shards.length, 'shard')} that did not answer: ${shards.join(', ')}.`) : '';
+  return shards?.length ? el('p', {className: 'problem'}, `Some customers are missing from these numbers: ${plural(shards.length, 'shard')} did not answer (${shards.join(', ')}).`) : '';
 }
 
 // --- Calls --------------------------------------------------------------------------------------------------------------
@@ -65,7 +65,7 @@ export async function call(path, options) {
   return (await request(path, options)).json();
 }
 
-// download saves what the API answers as a file.
+// download saves an API response as a file.
 export async function download(path, name) {
   const link = el('a', {href: URL.createObjectURL(await (await request(path)).blob()), download: name});
   link.click();
@@ -95,11 +95,11 @@ export async function follow(path, signal, each) {
     } catch (err) {
       if (err.code) throw err;
     }
-    await pause(2, signal);
+    await sleep(2, signal);
   }
 }
 
-function pause(seconds, signal) {
+function sleep(seconds, signal) {
   return new Promise(resolve => {
     const timer = setTimeout(resolve, seconds * 1000);
     signal.addEventListener('abort', () => { clearTimeout(timer); resolve() }, {once: true});
@@ -109,10 +109,10 @@ function pause(seconds, signal) {
 // repeat calls refresh every few seconds until the page is left, but not while the tab is hidden.
 export async function repeat(seconds, signal, refresh) {
   for (;;) {
-    await pause(seconds, signal);
+    await sleep(seconds, signal);
     if (signal.aborted) return;
     if (document.hidden) continue;
-    try { await refresh() } catch { /* the page shows that the node does not answer, and keeps what it has */ }
+    try { await refresh() } catch { /* the page shows that the node does not answer, and keeps its data */ }
   }
 }
 
@@ -153,8 +153,8 @@ export const ago = time => time ? `${span((Date.now() - new Date(time)) / 1000)}
 
 // --- Charts and tables --------------------------------------------------------------------------------------------------
 
-// chart draws one bar for each item {label, value, text}, the last one and some before with their labels. The node draws the picture. Above
-// it stands the text of the item under the pointer, or the summary; a list has all texts for everybody who does not see or point.
+// chart draws one bar for each item {label, value, text}, the last one and some before with their labels. The node renders the image. The
+// caption is the text of the item under the pointer, or the summary; a list has all texts for screen readers and keyboards.
 export function chart(summary, items, labelled) {
   const source = theme => `console/chart.svg?${new URLSearchParams({theme, values: items.map(item => item.value)})}`;
   const point = (item, i) => {

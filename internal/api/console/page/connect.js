@@ -88,7 +88,7 @@ function makeKey(sdk) {
     : marked('Keep it as secret as a password. `tokens.yaml` is the file of `auth.tokens_file`.')));
 }
 
-// unreachable says why a tracker may not reach an address.
+// unreachable explains why a tracker may not reach an address.
 function unreachable(sdk, address) {
   if (/^https?:\/\/(localhost|127\.|\[::1\])/.test(address)) return 'Only programs and pages on this computer reach this address. Your shop needs one that its visitors can reach.';
   return address.startsWith('http:') && inPages(sdk) ? 'Pages with https:// can only send to an address with https://.' : '';
@@ -118,19 +118,19 @@ function meaning({kinds, refused}) {
   return refused ? el('span', {className: 'less'}, 'was refused') : el('span', {className: 'soft'}, 'is counted, but not used');
 }
 
-// refused says what did not get in lately, and why.
+// refused lists recently rejected requests and events, with the reasons.
 function refused(calls, refusals) {
-  const faulty = calls.filter(c => c.refused);
+  const withErrors = calls.filter(c => c.refused);
   return [
     ...refusals.filter(r => Date.now() - new Date(r.last_time) < hour).slice(0, 3).map(r => el('p', {className: 'problem'}, `${plural(r.count, 'request')} from ${r.from || 'a program'} refused, ${ago(r.last_time)}: ${r.reason}`)),
-    faulty.length > 0 && el('p', {className: 'problem'}, `${plural(faulty.reduce((sum, c) => sum + c.refused, 0), 'event')} refused${faulty[0].refused_field ? `, for example because of ${faulty[0].refused_field}` : ''}. `,
+    withErrors.length > 0 && el('p', {className: 'problem'}, `${plural(withErrors.reduce((sum, c) => sum + c.refused, 0), 'event')} refused${withErrors[0].refused_field ? `, for example because of ${withErrors[0].refused_field}` : ''}. `,
       el('code', {}, 'footfall deadletters list'), ' has the reasons, and lets you repair them.'),
   ].filter(Boolean);
 }
 
 const checks = [
   'Does your shop reach this node? Where the tracker runs, `curl ADDRESS/v1/projects/shop/settings` must print JSON.',
-  'In web pages: does the browser report an error of CORS? Then something between your shop and this node answers, such as a load balancer. It must pass on `OPTIONS` requests.',
+  'In web pages: does the browser report a CORS error? Then something between your shop and this node answers, such as a load balancer. It must pass on `OPTIONS` requests.',
   'In programs: does it end before the tracker has sent its events? It must close or flush the tracker first.',
-  'Does a blocker of advertisements run in your browser? Try without it.',
+  'Does an ad blocker run in your browser? Try without it.',
 ];

@@ -13,10 +13,10 @@ export function customerTable(caption, customers) {
   const why = c => reasons(c, 'since(purchase)', 'recency_days', 'purchases', 'shopping_days', 'spend', 'spend_84');
   return table(caption, [
     ['Customer', c => [el('a', {href: `#/customers/${encodeURIComponent(c.customer_id)}`}, c.customer_id), el('span', {className: 'why narrow'}, why(c))]],
-    ['Last purchase', c => ago(c.last_purchase), 'n'],
+    ['Last order', c => ago(c.last_purchase), 'n'],
     ['Orders', c => number(c.purchases), 'n wide'],
-    ['12 weeks', c => money(c.spend_84), 'n'],
-    ['In all', c => money(c.spend), 'n wide'],
+    ['Spend, 12 weeks', c => money(c.spend_84), 'n'],
+    ['Lifetime spend', c => money(c.spend), 'n wide'],
     ...some('segment') ? [['Segment', c => c.segment, 'wide']] : [],
     ...customers.some(why) ? [['Why', why, 'why']] : [],
   ], customers);
@@ -25,7 +25,7 @@ export function customerTable(caption, customers) {
 // --- The list -----------------------------------------------------------------------------------------------------------
 
 const orders = {
-  spend_84: 'Spent most in 12 weeks', spend: 'Spent most in all', purchases: 'Most orders', overdue: 'Longest overdue', 'recency_days asc': 'Bought most recently', '': 'No order (fastest)',
+  spend_84: 'Highest spend in 12 weeks', spend: 'Highest lifetime spend', purchases: 'Most orders', overdue: 'Longest overdue', 'recency_days asc': 'Bought most recently', '': 'Unsorted (fastest)',
 };
 const examples = [
   ['Everybody', ''], ['Good customers, quiet for a month', 'spend_84 > 200 && since(purchase) > days(30)'],
@@ -54,13 +54,13 @@ async function list(query, signal) {
     results.total = total;
     results.replaceChildren(
       el('div', {className: 'title'}, el('h2', {}, plural(total ?? found.length, 'customer')),
-        el('p', {className: 'buttons'}, where && el('a', {href: `#/audiences/new-audience?${new URLSearchParams({where})}`}, 'Make it an audience'), el('label', {}, 'Order ', select))),
+        el('p', {className: 'buttons'}, where && el('a', {href: `#/audiences/new-audience?${new URLSearchParams({where})}`}, 'Make it an audience'), el('label', {}, 'Sort by ', select))),
       missing(answer.missing),
-      found.length ? customerTable('Customers', found) : el('p', {className: 'empty'}, where ? 'The rule holds for nobody. Try a lower threshold.' : 'No customers yet. They appear with their first event.'),
+      found.length ? customerTable('Customers', found) : el('p', {className: 'empty'}, where ? 'No customer matches this rule. Try a lower threshold.' : 'No customers yet. They appear with their first event.'),
       answer.next_page ? el('p', {className: 'buttons'}, el('button', {className: 'quiet', onclick: () => more(answer.next_page)}, 'Show more')) : '');
   }
   try { await more() } catch (err) {
-    if (err.field === 'where') rule.complain(err);
+    if (err.field === 'where') rule.showError(err);
     else results.replaceChildren(problem(err));
   }
   return [el('h1', {}, 'Customers'), form, results];
@@ -80,12 +80,12 @@ async function customer(id, signal) {
     const explanations = await Promise.allSettled(explained.map(({model}) => call(`${address}?explain=${model}`, {signal})));
     const titles = Object.fromEntries(audiences.map(({name, title}) => [name, title || name]));
     update(about, ...profile(c, titles, explanations.map(({value}) => value?.explanation)));
-    update(history, el('h2', {}, 'What happened'), timeline(c, entries, titles),
+    update(history, el('h2', {}, 'Activity'), timeline(c, entries, titles),
       truncated && entries.length >= limit && el('p', {className: 'buttons'}, el('button', {className: 'quiet', onclick: event => { limit *= 4; event.target.blur(); refresh() }}, 'Show older events')));
   }
   try { await refresh() } catch (err) {
     if (err.code !== 'not_found') throw err;
-    return [el('h1', {}, id), el('p', {className: 'empty'}, 'There are no events of this customer. Check the ID: upper and lower case differ.')];
+    return [el('h1', {}, id), el('p', {className: 'empty'}, 'There is no customer with this ID. IDs are case-sensitive.')];
   }
   repeat(3, signal, refresh);
   return [about, history];
@@ -107,9 +107,9 @@ function profile(c, titles, explanations) {
       c.segment, total.first_shopping_day && `customer since ${day(total.first_shopping_day, {month: 'long', year: 'numeric'})}`,
       c.also_known_as.length > 0 && `also ${c.also_known_as.join(', ')}`].filter(Boolean).join(' · '))),
     el('dl', {className: 'figures'}, [
-      ['Last purchase', total.last_shopping_day ? c.features.recency_days < 84 ? `${span(c.features.recency_days * 86400)} ago` : ago(total.last_shopping_day) : 'never', total.purchases > 1 ? phrase('gap_ewma', c.features.gap_ewma) : ''],
-      ['12 weeks', money(Math.expm1(c.features.log_spend_84)), phrase('visit_days_84', c.features.visit_days_84).replace(/ in .*/, '')],
-      ['In all', money(total.spend), plural(total.purchases, 'order')],
+      ['Last order', total.last_shopping_day ? c.features.recency_days < 84 ? `${span(c.features.recency_days * 86400)} ago` : ago(total.last_shopping_day) : 'never', total.purchases > 1 ? phrase('gap_ewma', c.features.gap_ewma) : ''],
+      ['Spend, 12 weeks', money(Math.expm1(c.features.log_spend_84)), phrase('visit_days_84', c.features.visit_days_84).replace(/ in .*/, '')],
+      ['Lifetime spend', money(total.spend), plural(total.purchases, 'order')],
       ...c.next_year ? [['Next 12 months', money(c.next_year.revenue), `probably ${money(c.next_year.revenue_low)} to ${money(c.next_year.revenue_high)}`]] : [],
     ].map(([title, value, note]) => el('div', {}, el('dt', {}, title), el('dd', {}, value), el('dd', {className: 'note'}, note)))),
     el('div', {className: 'columns'}, c.scores.length ? el('div', {}, behaviour) : behaviour,
@@ -121,7 +121,7 @@ function profile(c, titles, explanations) {
 }
 
 const causes = {
-  event: 'after an event', time: 'because time passed', rule: 'when the rule changed', merge: 'when two IDs became one person', correction: 'after a correction', import: 'with an import',
+  event: 'after an event', time: 'because time passed', rule: 'when the rule changed', merge: 'when two IDs were merged', correction: 'after a correction', import: 'with an import',
 };
 
 function memberships(c, titles) {
@@ -133,33 +133,33 @@ function memberships(c, titles) {
 }
 
 // latest has the inputs of models that read the latest shopping days one by one.
-const latest = {age_days: 'when the latest purchases were', gap_days: 'gaps between them', log_spend: 'their amounts', departments: 'their departments', discount_share: 'their discounts'};
+const latest = {age_days: 'dates of the latest orders', gap_days: 'gaps between them', log_spend: 'their amounts', departments: 'their departments', discount_share: 'their discounts'};
 
 // forecast shows a score, and how much each feature adds to it or takes from it.
 function forecast({model, value, version, kind}, explanation, features) {
   const amount = kind === 'amount', shown = amount ? money : share;
   const strongest = Object.entries(explanation?.contributions ?? {}).toSorted(([, a], [, b]) => Math.abs(b) - Math.abs(a)).filter(([, part]) => Math.abs(part) >= .005).slice(0, 5);
-  const most = Math.max(...strongest.map(([, part]) => Math.abs(part)));
+  const max = Math.max(...strongest.map(([, part]) => Math.abs(part)));
   const points = part => `${part < 0 ? '−' : '+'}${amount ? money(Math.abs(part)) : Math.round(Math.abs(part) * 100)}`;
   return el('div', {className: 'forecast'},
     el('h3', {title: `Version ${version}`}, title(model), el('b', {}, shown(value))), !amount && meter(value),
     strongest.length > 0 && el('table', {}, el('caption', {}, `Why ${shown(value)}, ${amount ? '' : 'in points '}above or below ${shown(explanation.baseline_value)}`),
       el('tbody', {}, strongest.map(([name, part]) => el('tr', {},
-        el('th', {scope: 'row'}, name in features && phrase(name, features[name]) || latest[name] || title(name)), el('td', {}, meter(Math.abs(part) / most, part < 0 ? 'less' : '')), el('td', {className: 'n'}, points(part)))))));
+        el('th', {scope: 'row'}, name in features && phrase(name, features[name]) || latest[name] || title(name)), el('td', {}, meter(Math.abs(part) / max, part < 0 ? 'less' : '')), el('td', {className: 'n'}, points(part)))))));
 }
 
 const kinds = {
-  purchase: ({lines = []}) => ['Bought', `${money(lines.reduce((sum, l) => sum + Number(l.amount ?? 0), 0))} for ${departments(lines)}`],
+  purchase: ({lines = []}) => ['Order', `${money(lines.reduce((sum, l) => sum + Number(l.amount ?? 0), 0))} for ${departments(lines)}`],
   refund: r => ['Refund', money(r.amount)],
-  page_view: v => ['Looked at', v.url || v.product_id || v.department || 'a page'],
-  cart_add: c => ['Into the cart', `${c.quantity ?? 1} × ${c.product_id ?? 'a product'}`],
-  cart_remove: c => ['Out of the cart', `${c.quantity ?? 1} × ${c.product_id ?? 'a product'}`],
+  page_view: v => ['Viewed', v.url || v.product_id || v.department || 'a page'],
+  cart_add: c => ['Added to cart', `${c.quantity ?? 1} × ${c.product_id ?? 'a product'}`],
+  cart_remove: c => ['Removed from cart', `${c.quantity ?? 1} × ${c.product_id ?? 'a product'}`],
   campaign_received: c => ['Campaign', c.campaign_id ?? ''],
   coupon_redeemed: c => ['Coupon', c.coupon_id ?? ''],
   profile: p => ['Profile', Object.keys(p.attributes ?? {}).join(', ')],
   identify: i => ['Known as', i.known_as],
   void: () => ['Withdrawn', 'an earlier event'],
-  consent: c => [c.granted ? 'Agreed to' : 'Refused', c.purpose],
+  consent: c => [c.granted ? 'Opted in' : 'Opted out', c.purpose],
 };
 
 function departments(lines) {
@@ -167,7 +167,7 @@ function departments(lines) {
   return names.length ? names.slice(0, 3).join(', ') + (names.length > 3 ? ` and ${names.length - 3} more` : '') : plural(lines.length, 'product');
 }
 
-// notes say what became of an event, where the name of the outcome does not.
+// notes explain the outcomes whose names are not self-explanatory.
 const notes = {applied: '', held: 'reported before its order'};
 
 // timeline lists events and entries into audiences, the newest first.

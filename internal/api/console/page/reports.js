@@ -7,13 +7,13 @@ export async function showReports({args: [name = 'rfm'], query, signal}) {
   const about = reports.find(r => r.name === name);
   if (!about) throw new Error(`There is no report “${name}”.`);
   const load = more => call(address(name, query, more), {signal});
-  let answers = [], fault = null;
+  let answers = [], error = null;
   try {
     // The groups and their grid belong together.
     answers = await Promise.all(name === 'rfm' ? [load({by: 'group'}), load({by: 'cell'})] : [load()]);
   } catch (err) {
     if (!err.field) throw err;
-    fault = err;
+    error = err;
   }
   const parameters = about.parameters.filter(p => name !== 'rfm' || p.name !== 'by');
   return [
@@ -21,7 +21,7 @@ export async function showReports({args: [name = 'rfm'], query, signal}) {
     el('p', {className: 'chips'}, reports.map(r => el('a', {href: `#/reports/${r.name}`, ariaCurrent: r === about ? 'true' : null}, r.title))),
     el('p', {className: 'soft lead'}, about.description.replaceAll('\n', ' ').replaceAll('`', '')),
     ...parameters.length ? [form(name, parameters, query, answers[0]?.parameters ?? {})] : [],
-    ...fault ? [problem(fault)] : [],
+    ...error ? [problem(error)] : [],
     ...answers.flatMap(answer => [
       ...answer.notes.map(note => el('p', {className: 'remark'}, note)), missing(answer.missing),
       answer.rows.length ? el('section', {className: 'report'}, answer.grid ? grid(answer) : plain(answer)) : el('p', {className: 'empty'}, 'There is nothing to show yet. Reports need the orders of past days.'),
@@ -84,7 +84,7 @@ function grid({title: caption, columns, rows, grid: {rows: down, columns: across
   const place = el('div');
   const select = el('select', {ariaLabel: 'What the cells show', onchange: draw}, choices.map(c => el('option', {value: c.name}, c.title)));
   function draw() {
-    const chosen = column(select.value), most = Math.max(...rows.map(row => Number(row[chosen.name])));
+    const chosen = column(select.value), max = Math.max(...rows.map(row => Number(row[chosen.name])));
     place.replaceChildren(table(caption, [
       [[el('div', {}, `${column(across).title} →`), el('div', {}, `${column(down).title} ↓`)], value => shown(column(down), value)],
       ...values(across).map(value => [shown(column(across), value), line => {
@@ -93,7 +93,7 @@ function grid({title: caption, columns, rows, grid: {rows: down, columns: across
         const heat = el('a', {...Number(row[chosen.name]) && {href: customers(row[where.name])}, title: columns.filter(c => c.type !== 'where').map(c => `${c.title}: ${shown(c, row[c.name])}`).join('\n')},
           shown(chosen, row[chosen.name]), names.map(c => el('span', {className: 'why'}, row[c.name])));
         // Roots make small values visible beside large ones.
-        heat.style.setProperty('--heat', `${most > 0 ? Math.round(45 * Math.sqrt(Math.max(0, Number(row[chosen.name])) / most)) : 0}%`);
+        heat.style.setProperty('--heat', `${max > 0 ? Math.round(45 * Math.sqrt(Math.max(0, Number(row[chosen.name])) / max)) : 0}%`);
         return heat;
       }]),
     ], values(down)));

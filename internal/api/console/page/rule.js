@@ -4,15 +4,18 @@ import {call, el, money, number, plural, share, span} from './common.js';
 const windows = {7: '7 days', 28: '4 weeks', 84: '12 weeks'};
 const spent = (weeks, read = v => v) => v => `${money(read(v))} in ${weeks}`;
 const days = window => v => `${plural(v, 'shopping day')} in ${windows[window]}`;
+const rate = period => v => `about ${plural(v * 7, 'shopping day')} a week in the last ${period}`;
+const returned = window => v => `came back within ${window} after ${share(v)} of such breaks`;
+const lately = event => v => v < 84 ? `last ${event} ${span(v * 86400)} ago` : `no ${event} in 12 weeks`;
 
-// phrases say what the values of variables mean.
+// phrases describe the values of variables in a marketer's words.
 const phrases = {
-  recency_days: v => `last purchase ${span(v * 86400)} ago`,
+  recency_days: v => v < 84 ? `last order ${span(v * 86400)} ago` : 'no order in 12 weeks',
   visit_days_7: days(7), visit_days_28: days(28), visit_days_84: days(84),
   spend_28: spent(windows[28]), spend_84: spent(windows[84]), log_spend_28: spent(windows[28], Math.expm1), log_spend_84: spent(windows[84], Math.expm1),
-  spend: v => `${money(v)} in all`,
+  spend: v => `${money(v)} lifetime spend`,
   gap_ewma: v => `usually buys every ${plural(Math.max(1, Math.round(v)), 'day')}`,
-  overdue: v => v >= 1 ? `${number(v)} times the usual gap since the last purchase` : '',
+  overdue: v => v >= 1 ? `${number(v)} times the usual gap since the last order` : '',
   departments_28: v => `${plural(v, 'department')} in 4 weeks`,
   discount_share_84: v => `${share(v)} discount in 12 weeks`,
   return_7: v => `${share(v)} chance to buy within 7 days`,
@@ -20,15 +23,30 @@ const phrases = {
   purchases: v => plural(v, 'order'),
   shopping_days: v => plural(v, 'shopping day'),
   last_basket: v => `last order ${money(v)}`,
-  usual_basket: v => `usual order ${money(v)}`,
-  gap_before_last: v => `${plural(v, 'day')} between the last two purchases`,
+  usual_basket: v => `average order ${money(v)}`,
+  gap_before_last: v => `${plural(v, 'day')} between the last two orders`,
   new_departments: v => plural(v, 'new department'),
+  // Inputs of models, which appear in the reasons for a forecast.
+  log_away: v => `last order ${span(Math.expm1(v) * 86400)} ago`,
+  log_known: v => `customer for ${span(Math.expm1(v) * 86400)}`,
+  log_shopping_days: v => `${plural(Math.round(Math.expm1(v)), 'shopping day')} so far`,
+  visit_rate_3: rate('days'), visit_rate_7: rate('week'), visit_rate_14: rate('2 weeks'), visit_rate_28: rate('month'), visit_rate_56: rate('2 months'), visit_rate_112: rate('4 months'),
+  gap_ends_7: returned('a week'), gap_ends_28: returned('4 weeks'),
+  campaigns: v => plural(v, 'running campaign'),
+  campaigns_received: v => `${plural(v, 'campaign')} received`,
+  campaign_days_left: v => `${plural(v, 'day')} until the last campaign ends`,
+  campaign_days_left_28: v => `${plural(v, 'campaign day')} in the next 4 weeks`,
+  campaign_age: lately('campaign'), redemption_age: lately('coupon redeemed'),
+  redemptions: v => `${plural(v, 'coupon')} redeemed`,
+  redemptions_84: v => `${plural(v, 'coupon')} redeemed in 12 weeks`,
+  redemption_days_84: v => `coupons redeemed on ${plural(v, 'day')} in 12 weeks`,
+  redemption_rate: v => `${plural(v, 'coupon')} redeemed per campaign`,
 };
 const events = {
-  purchase: 'purchase', page_view: 'page view', cart_add: 'product put into the cart', campaign_received: 'campaign', coupon_redeemed: 'coupon redeemed', event: 'event',
+  purchase: 'order', page_view: 'page view', cart_add: 'add to cart', campaign_received: 'campaign', coupon_redeemed: 'coupon redeemed', event: 'event',
 };
 
-// phrase says what the value of a variable means. Other numbers from 0 to 1 are scores of models.
+// phrase describes the value of a variable. Other numbers from 0 to 1 are scores of models.
 export function phrase(name, value) {
   if (Object.hasOwn(phrases, name)) return phrases[name](value);
   const event = events[name.match(/^since\((\w+)\)$/)?.[1]];
@@ -39,12 +57,12 @@ export function phrase(name, value) {
     return `${plural(value, 'shopping day')} in ${title} ${window ? `in ${window} days` : `from ${from} to ${to}`}`;
   }
   const past = name.match(/^(recency_on|shopping_days_until)\("(.+)"\)$/);
-  if (past) return past[1] === 'recency_on' ? `last purchase ${plural(value, 'day')} before ${past[2]}` : `${plural(value, 'shopping day')} until ${past[2]}`;
+  if (past) return past[1] === 'recency_on' ? `last order ${plural(value, 'day')} before ${past[2]}` : `${plural(value, 'shopping day')} until ${past[2]}`;
   const title = name.replace(/^attributes\./, '').replaceAll('_', ' ');
   return `${title} ${typeof value !== 'number' ? value : value > 0 && value < 1 ? share(value) : number(value)}`;
 }
 
-// reasons says why a rule is true for a customer: the values of its variables, without those that the page shows anyway.
+// reasons describes the values of a rule's variables, except the ones that the page already shows.
 export function reasons({values = {}, texts = {}}, ...shown) {
   return [...Object.entries(texts), ...Object.entries(values)].filter(([name]) => !shown.includes(name)).map(([name, value]) => phrase(name, value)).filter(Boolean).join(' · ');
 }
@@ -55,28 +73,28 @@ export function reasonsThen(stored, change = 'entered') {
   return text && `On ${change === 'entered' ? 'entering' : 'leaving'}: ${text}`;
 }
 
-// ruleField returns the elements of a field for a rule. complain marks the place of a fault in the text; without an error it clears the mark.
+// ruleField returns the elements of a field for a rule. showError marks the place of an error in the text; without an error it clears the mark.
 export function ruleField({value = '', name = 'where', label, hint, oninput}) {
   const text = el('textarea', {
     name, value, rows: 1, maxLength: 4000, spellcheck: false, autocapitalize: 'off', autocomplete: 'off', placeholder: 'spend_84 > 200',
   });
   const copy = el('pre', {ariaHidden: 'true'});
-  const fault = el('p', {className: 'fault', id: `${name}-fault`, role: 'status'});
-  text.setAttribute('aria-describedby', fault.id);
+  const error = el('p', {className: 'error', id: `${name}-error`, role: 'status'});
+  text.setAttribute('aria-describedby', error.id);
 
-  function complain(err) {
+  function showError(err) {
     const [, line, column] = err?.message.match(/line (\d+), column (\d+)/) ?? [];
     text.ariaInvalid = err ? 'true' : null;
-    fault.textContent = err ? err.message.replace(/^\w+: /, '').replace(/^line \d+, column \d+: /, '') : '';
+    error.textContent = err ? err.message.replace(/^\w+: /, '').replace(/^line \d+, column \d+: /, '') : '';
     // The copy behind the text has the same size, and gives the field its height.
     const before = line ? text.value.split('\n').slice(0, line - 1).join('\n').length + (line > 1) + [...text.value.split('\n')[line - 1] ?? ''].slice(0, column - 1).join('').length : text.value.length;
     const wrong = line ? text.value.slice(before).match(/^[\w.]+|^\s*\S?/u)[0] || ' ' : '';
     copy.replaceChildren(text.value.slice(0, before), ...wrong ? [el('mark', {}, wrong)] : [], text.value.slice(before + wrong.length), '\n');
   }
-  text.oninput = () => { complain(null); oninput?.() };
-  complain(null);
+  text.oninput = () => { showError(null); oninput?.() };
+  showError(null);
 
-  const names = el('details', {className: 'names'}, el('summary', {}, 'Names you can use'));
+  const names = el('details', {className: 'names'}, el('summary', {}, 'Fields you can use'));
   names.ontoggle = async () => {
     if (names.children.length > 1) return;
     const all = await call('console/names.json');
@@ -84,5 +102,5 @@ export function ruleField({value = '', name = 'where', label, hint, oninput}) {
       type: 'button', className: 'name', onclick: () => { text.focus(); text.setRangeText(name, text.selectionStart, text.selectionEnd, 'end'); text.oninput() },
     }, name), ' ', meaning.replaceAll('`', '')))));
   };
-  return {text, complain, element: el('div', {className: 'rule'}, el('label', {}, label, el('span', {className: 'editor'}, copy, text)), el('div', {className: 'under'}, names, fault), hint)};
+  return {text, showError, element: el('div', {className: 'rule'}, el('label', {}, label, el('span', {className: 'editor'}, copy, text)), el('div', {className: 'under'}, names, error), hint)};
 }

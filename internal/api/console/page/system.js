@@ -1,9 +1,9 @@
-// Models and Cluster: what operators watch.
+// Models and Cluster: the pages for operators.
 import {ago, call, clock, day, el, number, plural, problem, repeat, share, table, title, update} from './common.js';
 
 // --- Models -------------------------------------------------------------------------------------------------------------
 
-const actions = {first: 'began to serve', canary: 'serves a share of the customers', shadow: 'is compared without serving', promote: 'became the champion', rollback: 'was taken back', refuse: 'was refused'};
+const actions = {first: 'started serving', canary: 'serves a share of the customers', shadow: 'is compared without serving', promote: 'became the champion', rollback: 'was rolled back', refuse: 'was rejected'};
 const quality = ({evaluation: e}) => 'auc' in e ? e.auc.toFixed(3) : '';
 
 export async function showModels({signal}) {
@@ -56,7 +56,7 @@ function overview({members, clock: mode, last_tick: lastDay, timezone, outages},
       ['Shards', number(shards.length), `${number(shards.filter(s => s.state === 'active').length)} active`],
       ['Customers', number(sum('customers')), `${number(sum('resident'))} in memory`],
       ['Events', number(sum('events')), `${number(sum('rate'))} per second`],
-      ['Not read yet', number(sum('lag')), 'messages in the log'],
+      ['Lag', number(sum('lag')), 'messages in the log'],
     ].map(([title, value, note]) => el('div', {}, el('dt', {}, title), el('dd', {}, value), el('dd', {className: 'note'}, note)))),
     ready instanceof Error && problem(ready),
     ...ready.notes?.map(note => el('p', {className: 'problem'}, note)) ?? [],
