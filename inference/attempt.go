@@ -9,10 +9,11 @@ import (
 )
 
 const (
-	// fullPause is how long a request of a failed device waits when all other devices are full.
-	fullPause = 5 * time.Millisecond
-	// noRetryPause is how long requests are not moved for single failed models, after that has failed on all devices.
-	noRetryPause = 10 * time.Second
+	// fullRetryDelay is how long a failed device's request waits while all other devices are full.
+	fullRetryDelay = 5 * time.Millisecond
+	// retryCooldown is how long retries for single failed models are suspended after a retry has
+	// failed on every device.
+	retryCooldown = 10 * time.Second
 )
 
 // offerResult is the result of [attempt.offer].
@@ -33,11 +34,12 @@ const (
 //	  │          ▼
 //	  └──── another device, until the deadline ──none left, or too late──► the best reply so far
 //
-// It belongs to the goroutine that offers the request, then to the device that has taken it, until that replies.
+// It belongs to the goroutine that offers the request, then to the device that has taken it, until
+// that replies.
 type attempt struct {
 	pool    *Pool
 	request *messages.ScoreRequest
-	// copy is the request that devices get, with a Reply of the attempt.
+	// copy is the request that devices receive; its Reply calls the attempt.
 	copy     messages.ScoreRequest
 	deadline time.Time
 
@@ -52,9 +54,9 @@ type attempt struct {
 
 // partialReply is the number of models that a device ran before it failed.
 type partialReply struct {
-	instance *instance
-	models   int
-	fault    *messages.DeviceError
+	instance  *instance
+	models    int
+	deviceErr *messages.DeviceError
 }
 
 func newAttempt(p *Pool, r *messages.ScoreRequest) *attempt {
@@ -97,7 +99,7 @@ func (a *attempt) replied(r messages.ScoreReply) {
 		}
 		for _, p := range a.partial {
 			if len(r.Models) > p.models { // the earlier device was the cause, not the models
-				p.instance.runFailed(p.fault)
+				p.instance.runFailed(p.deviceErr)
 			}
 		}
 		a.request.Reply(r)
@@ -143,9 +145,9 @@ func (a *attempt) retry() {
 			remote.Retried(a.request.Rows)
 		}
 	case offerFull:
-		p.pausing.Add(1)
-		time.AfterFunc(fullPause, func() {
-			defer p.pausing.Done()
+		p.delayed.Add(1)
+		time.AfterFunc(fullRetryDelay, func() {
+			defer p.delayed.Done()
 			a.retry()
 		})
 	case offerNone:
@@ -157,7 +159,7 @@ func (a *attempt) retry() {
 func (a *attempt) giveUp(triedAll bool) {
 	r := a.best
 	if triedAll && len(a.partial) > 1 {
-		a.pool.noRetryUntil.Store(time.Now().Add(noRetryPause).UnixNano())
+		a.pool.noRetryUntil.Store(time.Now().Add(retryCooldown).UnixNano())
 	}
 	if errors.Is(r.Err, ErrClosed) && !a.pool.closed.Load() {
 		r.Err = fmt.Errorf("%w: %w", ErrNoDevice, r.Err)

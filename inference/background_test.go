@@ -23,7 +23,8 @@ type backgroundRunner struct {
 type backgroundSession struct {
 	Session
 	serving atomic.Bool
-	// idleRuns and idleCloses count calls while the session does not serve, runs those while it serves.
+	// idleRuns and idleCloses count calls while the session does not serve, runs those while it
+	// serves.
 	idleRuns, runs, idleCloses atomic.Int64
 }
 
@@ -53,7 +54,8 @@ func (s *backgroundSession) Close() error {
 	return s.Session.Close()
 }
 
-// The first versions are loaded with normal priority. Later ones are loaded, warmed up and closed in the background.
+// The first versions are loaded with normal priority. Later ones are loaded, warmed up and closed
+// in the background.
 func TestLoadInBackground(t *testing.T) {
 	dir := versionsDir(t, 2)
 	synctest.Test(t, func(t *testing.T) {

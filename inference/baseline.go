@@ -6,12 +6,12 @@ import (
 	"footfall/behavior"
 )
 
-// The columns of a sequence that tell its days apart: in the baseline each day is older than the next by the gap between shopping days,
-// up to the oldest day that rows ever have.
+// The columns that distinguish the days of a sequence. In the baseline, each day is one gap older
+// than the next, up to maxAgeDays.
 const (
-	ageColumn = "age_days"
-	gapColumn = "gap_days"
-	oldest    = 84
+	ageColumn  = "age_days"
+	gapColumn  = "gap_days"
+	maxAgeDays = 84
 )
 
 // BaselineError reports a feature without a baseline value, which explanations need.
@@ -21,8 +21,9 @@ func (e *BaselineError) Error() string {
 	return fmt.Sprintf("inference: %s %s has no baseline for %s: its model.yaml needs bins or a baseline for it", e.Model, e.Version, e.Feature)
 }
 
-// BaselineOf returns the value of a feature, or of the newest day of a sequence, with which explanations compare a customer: the baseline
-// of the contract, else the median of the training rows according to its bins.
+// BaselineOf returns the value of a feature, or of the newest day of a sequence, with which
+// explanations compare a customer: the baseline of the contract, else the median of the training
+// rows according to its bins.
 func (c *Contract) BaselineOf(feature string) (float32, bool) {
 	if v, ok := c.Baseline[feature]; ok {
 		return v, true
@@ -35,8 +36,8 @@ func (c *Contract) BaselineOf(feature string) (float32, bool) {
 	return 0, false
 }
 
-// median returns the upper edge of the bin with the median. That is exact if a bin is one whole number, or if the edges are deciles.
-// Beyond the last edge it returns that edge.
+// median returns the upper edge of the bin with the median. That is exact if a bin is one whole
+// number, or if the edges are deciles. Beyond the last edge it returns that edge.
 func (b Bins) median() float32 {
 	// Shares are rounded: the sum of five tenths must reach the half.
 	const half = .5 - 1e-4
@@ -49,9 +50,9 @@ func (b Bins) median() float32 {
 	return b.Edges[len(b.Edges)-1]
 }
 
-// baseline returns the baseline row of an input, as rows of customers are: the values of [Contract.BaselineOf], 0 for features that the model does not
-// read. A sequence repeats the same shopping day, one gap
-// apart, the newest last.
+// baseline returns the baseline row of an input, as rows of customers are: the values of
+// [Contract.BaselineOf], 0 for features that the model does not read. A sequence repeats the same
+// shopping day, one gap apart, the newest last.
 func (c *Contract) baseline(in Input) ([]float32, error) {
 	row := make([]float32, Width(in.Name))
 	columns := len(in.Features)
@@ -85,7 +86,7 @@ func (c *Contract) baseline(in Input) ([]float32, error) {
 		at := row[day*columns : (day+1)*columns]
 		copy(at, newest)
 		if ageAt >= 0 {
-			age = min(age+gap, oldest)
+			age = min(age+gap, maxAgeDays)
 			at[ageAt] = age
 		}
 	}

@@ -9,29 +9,32 @@ import (
 	"footfall/messages"
 )
 
-// batch has requests that run together. It belongs to the actor until a worker gets it, and again after the worker has returned it;
-// both use the atomic fields meanwhile.
+// batch holds requests that run together. The actor owns it except while a worker runs it; during
+// the run they share only the atomic fields.
 type batch struct {
 	device   *Device
 	set      *versionSet
 	requests []*messages.ScoreRequest
 	rows     int
-	// input is the part that runs now, picked are its features in the order of the model. scores, failed, faulty and seconds are by version. Their memory is used again, except for the
-	// scores themselves, which belong to the replies.
+	// input is the current part, and picked holds its features in the model's order. scores,
+	// failed, broken and seconds are indexed by version. All buffers are reused except the scores,
+	// which the replies retain.
 	input  Batch
 	picked []float32
 	scores [][]float32
 	failed []error
-	// faulty versions fail whatever the rows.
-	faulty  []bool
+	// broken marks the versions that fail on any rows.
+	broken  []bool
 	seconds []float64
-	// challenged is by challenger.
+	// challenged is indexed by challenger.
 	challenged []challengedRows
 
-	// weight is how often the rows count as inputs; 0 if another batch counts for them.
+	// weight is the sampling weight of the rows in the input metrics, or 0 if the batch is not
+	// sampled.
 	weight int
 
-	// since is the start of the current run in Unix nanoseconds, 0 between runs. trial is set while a challenger runs.
+	// since is the start of the current run in Unix nanoseconds, 0 between runs. trial is set while
+	// a challenger runs.
 	since atomic.Int64
 	trial atomic.Pointer[trial]
 	// claimed is set by whichever of worker and actor answers the requests.
@@ -47,7 +50,7 @@ func (b *batch) reset() {
 	clear(b.requests)
 	clear(b.scores)
 	clear(b.failed)
-	clear(b.faulty)
+	clear(b.broken)
 	clear(b.challenged)
 	b.requests, b.rows, b.set = b.requests[:0], 0, nil
 	b.claimed.Store(false)
@@ -62,19 +65,19 @@ func (b *batch) replyAll(reply messages.ScoreReply) {
 	}
 }
 
-// run scores the batch with every version and answers its requests. The number of allocations depends on versions and requests, not on
-// rows.
+// run scores the batch with every version and answers its requests. The number of allocations
+// depends on versions and requests, not on rows.
 func (b *batch) run() {
-	b.scores, b.failed, b.faulty, b.seconds = b.scores[:0], b.failed[:0], b.faulty[:0], b.seconds[:0]
+	b.scores, b.failed, b.broken, b.seconds = b.scores[:0], b.failed[:0], b.broken[:0], b.seconds[:0]
 	for i, v := range b.set.versions {
-		scored := func(r *messages.ScoreRequest) bool { return b.set.asksFor(r, v) && v.missingInput(r) == nil }
+		scored := func(r *messages.ScoreRequest) bool { return b.set.isRequested(r, v) && v.missingInput(r) == nil }
 		rows := 0
 		for _, r := range b.requests {
 			if scored(r) {
 				rows += r.Rows
 			}
 		}
-		b.scores, b.failed, b.faulty = append(b.scores, make([]float32, rows)), append(b.failed, nil), append(b.faulty, false)
+		b.scores, b.failed, b.broken = append(b.scores, make([]float32, rows)), append(b.failed, nil), append(b.broken, false)
 		began := time.Now()
 		b.eachPart(scored, v.features, func(in Batch, first int) {
 			if b.failed[i] == nil && !b.claimed.Load() {
@@ -85,12 +88,12 @@ func (b *batch) run() {
 	}
 	b.chooseRows()
 	b.runChallengers(false)
-	fault := b.findFault()
+	deviceErr := b.diagnoseFailure()
 	if !b.claim() {
 		return // it took too long: the actor has answered
 	}
 	b.countInputs()
-	b.answer(fault)
+	b.answer(deviceErr)
 	b.runChallengers(true)
 	for i, v := range b.set.versions {
 		v.logRun(b.failed[i])
@@ -104,10 +107,11 @@ func (b *batch) timed(run func() error) error {
 	return run()
 }
 
-// findFault tells failures of the device from invalid rows: a session that still runs the warm-up rows works. If a session does not,
-// versions without rows in this batch are tested, too, to tell a broken model from a broken device.
-func (b *batch) findFault() *messages.DeviceError {
-	var faults []error
+// diagnoseFailure distinguishes a device failure from invalid rows: a session that can still run
+// the warm-up rows is healthy. If a session cannot, the versions without rows in this batch are
+// tested too, to distinguish a broken model from a broken device.
+func (b *batch) diagnoseFailure() *messages.DeviceError {
+	var errs []error
 	works := func(v *loadedVersion) bool {
 		return b.timed(func() error { return v.warmUp(1) }) == nil
 	}
@@ -120,11 +124,11 @@ func (b *batch) findFault() *messages.DeviceError {
 		case works(v):
 			whole = false
 		default:
-			b.faulty[i] = true
-			faults = append(faults, fmt.Errorf("%s %s: %w", v.contract.Name, v.version, b.failed[i]))
+			b.broken[i] = true
+			errs = append(errs, fmt.Errorf("%s %s: %w", v.contract.Name, v.version, b.failed[i]))
 		}
 	}
-	if len(faults) == 0 {
+	if len(errs) == 0 {
 		return nil
 	}
 	for i, v := range b.set.versions {
@@ -132,7 +136,7 @@ func (b *batch) findFault() *messages.DeviceError {
 			whole = !works(v)
 		}
 	}
-	return &messages.DeviceError{Device: b.device.Device, Reason: messages.DeviceRunFailed, Whole: whole, Err: errors.Join(faults...)}
+	return &messages.DeviceError{Device: b.device.Device, Reason: messages.DeviceRunFailed, Whole: whole, Err: errors.Join(errs...)}
 }
 
 // countInputs adds the rows to the metrics of model inputs. Rows for all models are read once.
@@ -148,7 +152,7 @@ func (b *batch) countInputs() {
 	})
 	for _, v := range b.set.versions {
 		forOne := func(r *messages.ScoreRequest) bool {
-			return r.Model != "" && !r.Synthetic && b.set.asksFor(r, v) && v.missingInput(r) == nil
+			return r.Model != "" && !r.Synthetic && b.set.isRequested(r, v) && v.missingInput(r) == nil
 		}
 		b.eachPart(forOne, nil, func(in Batch, _ int) {
 			for i := range b.set.inputs {
@@ -159,7 +163,7 @@ func (b *batch) countInputs() {
 }
 
 // answer replies to each request with its scores, or the reason why there are none.
-func (b *batch) answer(fault *messages.DeviceError) {
+func (b *batch) answer(deviceErr *messages.DeviceError) {
 	versions := b.set.versions
 	// The lists of all replies share one allocation.
 	models := make([]messages.ModelScores, 0, len(b.requests)*len(versions))
@@ -167,7 +171,7 @@ func (b *batch) answer(fault *messages.DeviceError) {
 		reply := messages.ScoreReply{Models: models[len(models) : len(models) : len(models)+len(versions)], Whole: r.Model == ""}
 		models = models[:len(models)+len(versions)]
 		for j, v := range versions {
-			if !b.set.asksFor(r, v) {
+			if !b.set.isRequested(r, v) {
 				continue
 			}
 			if err := v.missingInput(r); err != nil {
@@ -176,8 +180,8 @@ func (b *batch) answer(fault *messages.DeviceError) {
 			}
 			own := b.scores[j][:r.Rows:r.Rows]
 			b.scores[j] = b.scores[j][r.Rows:]
-			if b.faulty[j] {
-				reply.DeviceErr = fault
+			if b.broken[j] {
+				reply.DeviceErr = deviceErr
 			}
 			if err := v.check(own, b.failed[j]); err != nil {
 				reply.Err = errors.Join(reply.Err, err)
@@ -207,8 +211,9 @@ func (b *batch) answer(fault *messages.DeviceError) {
 	}
 }
 
-// eachPart calls f with the rows of the selected requests in order, at most MaxRows at a time: one part, unless a single request is
-// larger. first is the number of rows in earlier parts. The rows have the features that a model reads; without a picker they have all.
+// eachPart calls f with the rows of the selected requests in order, at most MaxRows at a time: one
+// part, unless a single request is larger. first is the number of rows in earlier parts. The rows
+// have the features that a model reads; without a picker they have all.
 func (b *batch) eachPart(selected func(*messages.ScoreRequest) bool, features Picker, f func(in Batch, first int)) {
 	p := parts{batch: b, features: features, f: f}
 	for _, r := range b.requests {
@@ -224,7 +229,8 @@ func (b *batch) eachPart(selected func(*messages.ScoreRequest) bool, features Pi
 	p.flush()
 }
 
-// parts collects rows of requests in the input of a batch, and calls f at every MaxRows rows and at the end.
+// parts collects rows of requests in the input of a batch, and calls f at every MaxRows rows and at
+// the end.
 type parts struct {
 	batch    *batch
 	features Picker

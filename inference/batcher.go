@@ -11,7 +11,7 @@ import (
 	"footfall/messages"
 )
 
-// The messages of the actor, beside requests.
+// The actor's messages, in addition to score requests.
 type (
 	// invalidRequest is answered without a run.
 	invalidRequest struct {
@@ -33,23 +33,25 @@ type (
 	closing struct{}
 )
 
-// Counting the inputs of every row may cost as much as a small model. So at most maxCountedRows per second, and as many at once, are
-// counted one by one; beyond that, one batch in sampleEvery counts for all.
+// Counting the inputs of every row can cost as much as running a small model. A token bucket
+// therefore counts up to maxCountedRows rows per second exactly; above that rate, one batch in
+// sampleEvery is sampled.
 const (
 	maxCountedRows = 10_000
 	sampleEvery    = 64
 )
 
-// batcher is the device's actor. It collects requests into batches and passes them to workers. It computes nothing itself, so that it
-// goes on while batches run.
+// batcher is the device's actor. It collects requests into batches and passes them to workers. It
+// runs no model itself, so it stays responsive while batches run.
 //
-// It makes a batch when a worker is free and either MaxRows rows wait or the oldest request has waited for MaxDelay. A batch has whole
-// requests in order of arrival, of at most MaxRows rows together; a larger request is a batch of its own, which the worker runs in parts.
-// While all workers run, it makes one more full batch for each: a worker then goes on at once, and does not wait until the actor and the
-// worker itself have been woken.
+// It starts a batch when a worker is free and either MaxRows rows are queued or the oldest request
+// has waited for MaxDelay. A batch holds whole requests in arrival order, up to MaxRows rows; a
+// larger request forms its own batch, which the worker runs in parts. While all workers are busy,
+// the actor queues one more full batch per worker, so that a worker continues without waiting to be
+// scheduled.
 //
-// A hanging run can't be stopped. So the actor checks the running batches, and answers the requests of a batch whose run exceeds
-// RunTimeout.
+// A hanging run can't be stopped. So the actor checks the running batches, and answers the requests
+// of a batch whose run exceeds RunTimeout.
 type batcher struct {
 	device *Device
 	// set has the versions of the next batch; retired are older sets that batches still use.
@@ -58,20 +60,21 @@ type batcher struct {
 
 	waiting []waitingRequest
 	rows    int
-	// dueSet is true while the timer of the oldest request runs or its message is under way.
-	dueSet  bool
-	stopDue func()
+	// batchTimerSet is true while the oldest request's timer runs or its message is in flight.
+	batchTimerSet bool
+	stopDue       func()
 
-	// running are the batches of the workers, also the next ones; spare are batches to use again.
+	// running holds the batches that run or are queued for a worker; spare holds batches for reuse.
 	running []*batch
 	spare   []*batch
-	// credit is how many rows may still be counted one by one, as of credited; sampled numbers the batches beyond.
+	// credit is the token bucket's balance as of credited; sampled counts the batches that exceeded
+	// it.
 	credit   float64
 	credited time.Time
 	sampled  int
-	// checkSet is true while the timer of checkRuns runs or its message is under way.
-	checkSet  bool
-	stopCheck func()
+	// checkTimerSet is true while the timer for checkRuns runs or its message is in flight.
+	checkTimerSet bool
+	stopCheck     func()
 
 	closing bool
 }
@@ -96,10 +99,10 @@ func (b *batcher) Receive(ctx actor.Context) {
 		b.rows += m.Rows
 		b.startBatches()
 	case batchDue:
-		b.dueSet = false
+		b.batchTimerSet = false
 		b.startBatches()
 	case checkRuns:
-		b.checkSet = false
+		b.checkTimerSet = false
 		b.checkRuns()
 	case batchDone:
 		b.device.load.Add(-int64(m.batch.rows))
@@ -132,13 +135,13 @@ func (b *batcher) startBatches() {
 	d := b.device
 	for len(b.waiting) > 0 && (len(b.running) < d.InFlight || b.rows >= d.MaxRows && len(b.running) < 2*d.InFlight) {
 		if wait := d.MaxDelay - time.Since(b.waiting[0].since); wait > 0 && b.rows < d.MaxRows {
-			b.setDue(wait)
+			b.scheduleBatch(wait)
 			break
 		}
 		next := b.nextBatch()
 		b.running = append(b.running, next)
 		d.work <- next
-		b.setCheck(d.RunTimeout)
+		b.scheduleHangCheck(d.RunTimeout)
 	}
 	d.series.queueRows.Set(float64(d.queued.Load()))
 }
@@ -163,7 +166,7 @@ func (b *batcher) nextBatch() *batch {
 	return next
 }
 
-// weight returns how often the rows of a batch count as inputs: once, while there is credit.
+// weight returns the sampling weight of a batch's rows: 1 while there is credit.
 func (b *batcher) weight(rows int) int {
 	now := time.Now()
 	if !b.credited.IsZero() {
@@ -186,23 +189,23 @@ func (b *batcher) removeWaiting(n, rows int) {
 	b.rows -= rows
 }
 
-// setDue starts the timer of the oldest request, unless one runs. A timer that was started for a request which has left is early; then
-// it is started again.
-func (b *batcher) setDue(wait time.Duration) {
-	if b.dueSet {
+// scheduleBatch starts the timer for the oldest request, unless one is running. A timer left over
+// from an earlier request fires early and is then restarted.
+func (b *batcher) scheduleBatch(wait time.Duration) {
+	if b.batchTimerSet {
 		return
 	}
-	b.dueSet = true
+	b.batchTimerSet = true
 	t := time.AfterFunc(wait, func() { b.device.post(batchDue{}) })
 	b.stopDue = func() { t.Stop() }
 }
 
-// setCheck starts the timer of checkRuns, unless it runs.
-func (b *batcher) setCheck(wait time.Duration) {
-	if b.checkSet {
+// scheduleHangCheck starts the timer of checkRuns, unless it runs.
+func (b *batcher) scheduleHangCheck(wait time.Duration) {
+	if b.checkTimerSet {
 		return
 	}
-	b.checkSet = true
+	b.checkTimerSet = true
 	d := b.device
 	t := time.AfterFunc(wait, func() {
 		if !d.stopped.Load() {
@@ -251,12 +254,12 @@ func (b *batcher) checkRuns() {
 		b.answerWaiting(messages.ScoreReply{Err: hang, DeviceErr: hang})
 	}
 	if len(b.running) > 0 {
-		b.setCheck(wait)
+		b.scheduleHangCheck(wait)
 	}
 }
 
-// swap replaces the set of versions for the next batches. Versions that are only in older sets are unloaded when the last batch with
-// them has ended.
+// swap replaces the set of versions for the next batches. Versions that are only in older sets are
+// unloaded when the last batch with them has ended.
 func (b *batcher) swap(set *versionSet) {
 	for _, v := range set.versions {
 		v.sets++

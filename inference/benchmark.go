@@ -6,29 +6,30 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// InputCounts counts rows by the bins of training data, as devices do for the metrics of a model's inputs. For benchmarks.
+// InputCounts counts rows by the bins of the training data, as devices do for the input metrics.
+// Benchmarks use it.
 type InputCounts struct {
 	bins     []Bins
 	counters []inputCounter
-	tallies  [][]*tally
+	tallies  [][]*readableCounter
 }
 
-// tally is a counter that can be read.
-type tally struct {
+// readableCounter is a counter that can be read.
+type readableCounter struct {
 	prometheus.Counter
 	n float64
 }
 
-func (t *tally) Add(n float64) { t.n += n }
+func (t *readableCounter) Add(n float64) { t.n += n }
 
 // NewInputCounts returns counts of rows whose columns have these bins, in order.
 func NewInputCounts(columns []Bins) *InputCounts {
 	c := &InputCounts{bins: columns}
 	for i, b := range columns {
-		counter, tallies := newInputCounter(Features, len(columns), i, b.Edges), make([]*tally, len(b.Edges)+1)
+		counter, tallies := newInputCounter(Features, len(columns), i, b.Edges), make([]*readableCounter, len(b.Edges)+1)
 		counters := make([]prometheus.Counter, len(tallies))
 		for bin := range tallies {
-			tallies[bin] = &tally{}
+			tallies[bin] = &readableCounter{}
 			counters[bin] = tallies[bin]
 		}
 		counter.models, counter.counters = []string{""}, [][]prometheus.Counter{counters}
@@ -56,7 +57,8 @@ func (c *InputCounts) Shares(column int) []float64 {
 	return shares
 }
 
-// Stability returns the population stability index of each column, as the recording rules compute it.
+// Stability returns the population stability index of each column, as the recording rules compute
+// it.
 func (c *InputCounts) Stability() []float64 {
 	out := make([]float64, len(c.bins))
 	for column, b := range c.bins {
@@ -68,7 +70,8 @@ func (c *InputCounts) Stability() []float64 {
 	return out
 }
 
-// CountedShare returns the share of the rows that a device counts when it scores so many a second.
+// CountedShare returns the share of rows that a device samples at the given rate in rows per
+// second.
 func CountedShare(rate float64) float64 {
 	if rate <= maxCountedRows {
 		return 1

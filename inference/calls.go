@@ -8,21 +8,22 @@ import (
 	"footfall/messages"
 )
 
-// CallScorer scores rows for API calls, which wait for the answer. It limits their rows so that they leave room for the shards, which
-// use the same devices; calls beyond the limit fail at once.
+// CallScorer scores rows for API calls, which wait for the answer. It limits their rows so that
+// they leave room for the shards, which use the same devices; calls beyond the limit fail at once.
 //
-// Invariant: the rows between offer and reply never exceed Limit, including those of callers that have gone.
+// Invariant: the rows between offer and reply never exceed Limit, including those of callers that
+// have gone.
 type CallScorer struct {
 	// Offer passes a request on; it returns false if the queue is full: [Pool.Score].
 	Offer func(*messages.ScoreRequest) bool
-	// Limit bounds the rows of all calls, MaxRows those of one call.
+	// Limit is the maximum number of rows in all calls, MaxRows the maximum in one call.
 	Limit, MaxRows int
 
 	rows atomic.Int64
 }
 
-// Score returns the scores of the model that the request names. It ignores Reply. The matrices must not be written afterwards, even if
-// ctx ended first.
+// Score returns the scores of the model that the request names. It ignores Reply. The matrices must
+// not be written afterwards, even if ctx ended first.
 //
 // Errors: [*RequestError], [*NotServingError], [ErrBusy], [*ScoreError], [ErrClosed], and ctx's.
 func (s *CallScorer) Score(ctx context.Context, r messages.ScoreRequest) (messages.ModelScores, error) {

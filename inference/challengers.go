@@ -9,12 +9,12 @@ import (
 	"footfall/messages"
 )
 
-// challengedRows are the rows of a batch that a challenger scores. The champion scores them like all other rows, so every row has a
-// score even if the challenger fails.
+// challengedRows are the rows of a batch that a challenger scores. The champion scores them like
+// all other rows, so every row has a score even if the challenger fails.
 //
 // A canary runs before the batch is answered, a shadow afterwards.
 type challengedRows struct {
-	// rows are by request, total is their number.
+	// rows is indexed by request; total is the number of rows.
 	rows  [][]uint32
 	total int
 	// scores and championScores are in the order of rows. ok is set once the challenger has run.
@@ -23,7 +23,7 @@ type challengedRows struct {
 	ok                     bool
 }
 
-// chooseRows selects the rows of each challenger by their customers.
+// chooseRows selects each challenger's rows by customer hash.
 func (b *batch) chooseRows() {
 	if n := len(b.set.challengers); cap(b.challenged) < n {
 		b.challenged = make([]challengedRows, n)
@@ -35,7 +35,7 @@ func (b *batch) chooseRows() {
 		chosen := challengedRows{rows: make([][]uint32, len(b.requests)), championSeconds: b.seconds[champion]}
 		offset := 0 // in the champion's scores
 		for j, r := range b.requests {
-			if !b.set.asksFor(r, c.champion) || c.champion.missingInput(r) != nil {
+			if !b.set.isRequested(r, c.champion) || c.champion.missingInput(r) != nil {
 				continue
 			}
 			if r.Model == "" && !r.Synthetic && b.failed[champion] == nil && c.missingInput(r) == nil {
@@ -53,7 +53,8 @@ func (b *batch) chooseRows() {
 	}
 }
 
-// runChallengers runs either the canaries or the shadows, and compares their scores with the champion's.
+// runChallengers runs either the canaries or the shadows, and compares their scores with the
+// champion's.
 func (b *batch) runChallengers(shadows bool) {
 	for i, c := range b.set.challengers {
 		chosen := &b.challenged[i]
@@ -132,8 +133,8 @@ func (c *challenger) compare(chosen *challengedRows, seconds float64) {
 	})
 }
 
-// appendCanary appends a canary's scores for request i. They may be empty, but the version must be in the reply: shards learn from it
-// which versions customers see.
+// appendCanary appends a canary's scores for request i. They may be empty, but the version must be
+// in the reply: shards learn from it which versions customers see.
 func (b *batch) appendCanary(models []messages.ModelScores, champion *loadedVersion, i int) []messages.ModelScores {
 	for j, c := range b.set.challengers {
 		if c.champion != champion || c.shadow {

@@ -84,7 +84,7 @@ func trialOf(version string, mode rollout.VersionState, share float64) rollout.P
 
 // figures returns the comparison of the challenger in the fixture's plan.
 func (f *fixture) figures() rollout.Figures {
-	return f.shared.trial("dense", f.Plan["dense"].Challenger).Figures()
+	return f.stats.trial("dense", f.Plan["dense"].Challenger).Figures()
 }
 
 func TestCanaryAndShadow(t *testing.T) {
@@ -129,7 +129,8 @@ func TestCanaryAndShadow(t *testing.T) {
 				require.InDelta(t, .1*float64(len(rows)), figures.Difference, 1e-5)
 				require.Zero(t, figures.Errors)
 
-				// Requests for one model get the named version or the champion, and do not count for the trial.
+				// Requests for one model get the named version or the champion, and do not count
+				// for the trial.
 				for version, want := range map[string]float32{"": .5, "1": .5, "2": .6} {
 					r := request(a.reply, .5)
 					r.Model, r.Version = "dense", version
@@ -223,7 +224,8 @@ func TestBrokenCanary(t *testing.T) {
 	}
 }
 
-// Versions change between batches: each reply comes from one set, none is lost, and unused versions are closed once.
+// Versions change between batches: each reply comes from one set, none is lost, and unused versions
+// are closed once.
 func TestApplySwapsBetweenBatches(t *testing.T) {
 	dir := versionsDir(t, 4)
 	runner := &fakeRunner{run: byVersion}
@@ -269,7 +271,7 @@ func TestApplySwapsBetweenBatches(t *testing.T) {
 	require.Equal(t, runner.opened.Load(), runner.closed.Load())
 }
 
-// A version that can't serve replaces nothing, whatever the fault.
+// A version that can't serve replaces nothing, whatever the error.
 func TestBrokenVersionReplacesNothing(t *testing.T) {
 	other := []string{"kind: probability", "kind: segment\nsegments:\n  - {id: 0, name: none, description: x}"}
 	for name, c := range map[string]struct {
@@ -285,7 +287,7 @@ func TestBrokenVersionReplacesNothing(t *testing.T) {
 		"invalid score of real rows": {run: func(out []float32) error {
 			out[4] = 7
 			return nil
-		}, probe: true, want: "probe with rows like those of training"},
+		}, probe: true, want: "probe with rows like the training rows"},
 		"other kind of output": {replace: other, want: "its output is a segment, but the output of version 1 is a probability"},
 	} {
 		for _, part := range []string{"champion", "challenger"} {

@@ -75,11 +75,12 @@ type Output struct {
 	Kind  Kind  `yaml:"kind"`
 }
 
-var horizonForm = regexp.MustCompile(`_([0-9]{1,3})d$`)
+var horizonPattern = regexp.MustCompile(`_([0-9]{1,3})d$`)
 
-// Horizon returns how many days the output looks ahead, by its name: 28 for churn_28d; 0 for segments and names without days.
+// Horizon returns the prediction horizon in days, taken from the output's name: 28 for churn_28d.
+// It is 0 for segments and for names without a number of days.
 func (o *Output) Horizon() int32 {
-	m := horizonForm.FindStringSubmatch(o.Name)
+	m := horizonPattern.FindStringSubmatch(o.Name)
 	if m == nil || o.Kind == SegmentID {
 		return 0
 	}
@@ -94,8 +95,8 @@ type Segment struct {
 	Description string `yaml:"description"`
 }
 
-// Bins is the distribution of one feature over the training rows. Bin i has the values v with Edges[i-1] < v ≤ Edges[i]; the first bin has
-// no lower bound, the last no upper one.
+// Bins is the distribution of one feature over the training rows. Bin i has the values v with
+// Edges[i-1] < v ≤ Edges[i]; the first bin has no lower bound, the last no upper one.
 type Bins struct {
 	Feature string `yaml:"-"`
 	// Edges are strictly increasing.
@@ -114,7 +115,7 @@ type Data struct {
 	Days [2]int `yaml:"days"`
 }
 
-// TrainedWith names the tools that made a model.
+// TrainedWith records the versions of the tools that trained a model.
 type TrainedWith struct {
 	Keras      string `yaml:"keras"`
 	TensorFlow string `yaml:"tensorflow"`

@@ -173,7 +173,7 @@ func FuzzParseContract(f *testing.F) {
 			require.NotEmpty(t, invalid.Fields)
 			return
 		}
-		require.Regexp(t, nameForm, c.Name)
+		require.Regexp(t, namePattern, c.Name)
 		require.Positive(t, c.Version)
 		require.Len(t, c.Outputs, 1)
 		require.NotEmpty(t, c.Inputs)

@@ -18,7 +18,7 @@ import (
 	"footfall/messages"
 )
 
-// DefaultDevice is the device where none is configured.
+// DefaultDevice is used if no device is configured.
 const DefaultDevice = "CPU:0"
 
 // Cores is the number of cores that this process may use. GOMAXPROCS may be raised after the start.
@@ -35,38 +35,44 @@ type Config struct {
 	// Device is the name of the device, [DefaultDevice] by default.
 	Device string
 
-	// MaxRows bounds the rows of a run: 1,024 by default.
+	// MaxRows limits the rows of a run: 1,024 by default.
 	MaxRows int
-	// MaxDelay bounds how long a request waits for others to join its batch while the device is free: 2 ms by default.
+	// MaxDelay limits howlong a request waits for others to join its batch while the device is
+	// free: 2 ms by default.
 	MaxDelay time.Duration
-	// QueueRows bounds the waiting rows: 16 × MaxRows by default.
+	// QueueRows limits the waiting rows: 16 × MaxRows by default.
 	QueueRows int
-	// InFlight is the number of concurrent batches. The default is 2, so that one is prepared and answered while another computes. On
-	// the processor, where a run of a small model uses one core, it is the number of cores less one, if that is more.
+	// InFlight is the number of concurrent batches. The default is 2, so that one batch is prepared
+	// or answered while another computes. On the CPU, where a small model uses one core per run,
+	// the default is the number of cores minus one if that is larger.
 	InFlight int
 	// RunTimeout is the duration after which a run counts as hanging: 10 s by default.
 	RunTimeout time.Duration
-	// Failed, if set, is called once when the device hangs. From then on only Close is useful. It must not block.
+	// Failed, if set, is called once when the device hangs. From then on only Close is useful. It
+	// must not block.
 	Failed func(*messages.DeviceError)
 
-	// Fetch returns the local directory of a version; by default Version.Dir. A [*FetchError] is transient, other errors are permanent.
+	// Fetch returns the local directory of a version; by default Version.Dir. A [*FetchError] is
+	// transient, other errors are permanent.
 	Fetch func(ctx context.Context, model string, v Version) (dir string, err error)
-	// Loading, if set, is called before a version is loaded, and done afterwards, unless the process ends meanwhile.
+	// Loading, if set, is called before a version is loaded, and done afterwards, unless the
+	// process ends meanwhile.
 	Loading func(model string, v Version) (done func(), err error)
-	// Probe makes every version score rows like those of its training before it serves.
+	// Probe makes every version score rows that resemble its training rows before it serves.
 	Probe bool
 
-	// Metrics are registered nowhere by default.
+	// Metrics are unregistered by default.
 	Metrics *Metrics
 	// Log is discarded by default.
 	Log *slog.Logger
 
-	// shared is common to the devices of a pool.
-	shared *shared
+	// stats is shared by the devices of a pool.
+	stats *sharedStats
 }
 
-// shared has the statistics of versions that outlive a device: their rows, and the comparisons of challengers.
-type shared struct {
+// sharedStats holds the statistics that outlive a device: row counts of versions, and comparisons
+// of challengers.
+type sharedStats struct {
 	scored sync.Map // *atomic.Uint64 by *Contract
 
 	mu     sync.Mutex // guards trials
@@ -80,8 +86,9 @@ type trial struct {
 	rollout.Comparison
 }
 
-// trial returns the comparison for a model's challenger. A new challenger, or another mode, starts a new one.
-func (s *shared) trial(model string, c *rollout.Challenger) *trial {
+// trial returns the comparison for a model's challenger. A new challenger, or another mode, starts
+// a new one.
+func (s *sharedStats) trial(model string, c *rollout.Challenger) *trial {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.trials[model]
@@ -93,15 +100,15 @@ func (s *shared) trial(model string, c *rollout.Challenger) *trial {
 }
 
 // rows returns the counter of rows that a version has scored.
-func (s *shared) rows(c *Contract) *atomic.Uint64 {
+func (s *sharedStats) rows(c *Contract) *atomic.Uint64 {
 	rows, _ := s.scored.LoadOrStore(c, new(atomic.Uint64))
 	return rows.(*atomic.Uint64)
 }
 
-var deviceForm = regexp.MustCompile(`^(CPU|GPU):[0-9]{1,3}$`)
+var devicePattern = regexp.MustCompile(`^(CPU|GPU):[0-9]{1,3}$`)
 
-// complete sets defaults and reports every invalid value.
-func (c *Config) complete() error {
+// applyDefaults sets defaults and reports every invalid value.
+func (c *Config) applyDefaults() error {
 	if c.Device == "" {
 		c.Device = DefaultDevice
 	}
@@ -120,29 +127,29 @@ func (c *Config) complete() error {
 	if c.RunTimeout == 0 {
 		c.RunTimeout = 10 * time.Second
 	}
-	var faults []error
+	var errs []error
 	check := func(valid bool, format string, args ...any) {
 		if !valid {
-			faults = append(faults, fmt.Errorf("inference: "+format, args...))
+			errs = append(errs, fmt.Errorf("inference: "+format, args...))
 		}
 	}
 	check(c.System != nil, "an actor system is needed")
 	check(c.Registry != nil, "a registry of models is needed")
 	check(c.Runner != nil, "a runner is needed")
-	check(deviceForm.MatchString(c.Device), "device %q is not like CPU:0 or GPU:1", c.Device)
+	check(devicePattern.MatchString(c.Device), "device %q is not like CPU:0 or GPU:1", c.Device)
 	check(c.MaxRows >= 1 && c.MaxRows <= 1<<20, "max rows %d is not from 1 to %d", c.MaxRows, 1<<20)
 	check(c.MaxDelay >= 0, "max delay %v is below 0", c.MaxDelay)
 	check(c.QueueRows >= c.MaxRows, "queue rows %d is below max rows %d", c.QueueRows, c.MaxRows)
 	check(c.RunTimeout >= 0, "run timeout %v is below 0", c.RunTimeout)
 	check(c.InFlight >= 1 && c.InFlight <= maxInFlight, "batches in flight %d is not from 1 to %d", c.InFlight, maxInFlight)
-	c.completeShared()
-	return errors.Join(faults...)
+	c.applySharedDefaults()
+	return errors.Join(errs...)
 }
 
-// completeShared sets the defaults that a pool without devices needs, too.
-func (c *Config) completeShared() {
-	if c.shared == nil {
-		c.shared = &shared{trials: map[string]*trial{}}
+// applySharedDefaults sets the defaults that a pool without devices needs, too.
+func (c *Config) applySharedDefaults() {
+	if c.stats == nil {
+		c.stats = &sharedStats{trials: map[string]*trial{}}
 	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
@@ -152,7 +159,7 @@ func (c *Config) completeShared() {
 	}
 }
 
-// maxInFlight bounds the concurrent batches.
+// maxInFlight limits the concurrent batches.
 const maxInFlight = 64
 
 func inFlight(device string, cores int) int {
@@ -178,10 +185,13 @@ func inFlight(device string, cores int) int {
 //
 // Invariants:
 //
-//  1. queued is the number of rows between Score and the start of their batch. It never exceeds QueueRows.
-//  2. Once closed is set, only workers and the watchdog send to the actor, and the actor stops after the last of them has reported.
+//  1. queued is the number of rows between Score and the start of their batch. It never exceeds
+//     QueueRows.
+//  2. Once closed is set, only workers and the watchdog send to the actor, and the actor stops
+//     after the last of them has reported.
 //  3. At most InFlight batches run, and as many are ready.
-//  4. A batch's requests are answered either by its worker or, if its run hangs, by the actor: by the first that claims it.
+//  4. A batch's requests are answered either by its worker or, if its run hangs, by the actor: by
+//     the first that claims it.
 type Device struct {
 	Config
 	series deviceSeries
@@ -190,7 +200,8 @@ type Device struct {
 	queued atomic.Int64
 	// load is the number of rows between Score and the end of their batch.
 	load atomic.Int64
-	// hang is set by the actor when the device hangs, and never reset; stopped when the actor stops.
+	// hang is set by the actor when the device hangs, and never reset; stopped when the actor
+	// stops.
 	hang    atomic.Pointer[messages.DeviceError]
 	stopped atomic.Bool
 
@@ -200,7 +211,7 @@ type Device struct {
 	// ended is closed when the actor has stopped.
 	ended chan struct{}
 
-	// gate is held for reading while a message is sent, so that Close comes after it.
+	// gate is read-locked while a message is sent, so that Close is ordered after the send.
 	gate   sync.RWMutex
 	closed bool
 
@@ -215,14 +226,14 @@ type Device struct {
 
 	// applying is held while the versions are changed.
 	applying sync.Mutex
-	// failures has the error of each version that could not be loaded here, by contract.
+	// failures maps the contract of each version that failed to load on this device to its error.
 	failures sync.Map
 }
 
-// Start loads the models onto the device and opens it. A model that can't be loaded is logged and left out; Models shows it as failed.
-// Errors are about the configuration or ctx.
+// Start loads the models onto the device and opens it. A model that can't be loaded is logged and
+// left out; Models shows it as failed. Errors are about the configuration or ctx.
 func Start(ctx context.Context, config Config) (*Device, error) {
-	if err := config.complete(); err != nil {
+	if err := config.applyDefaults(); err != nil {
 		return nil, err
 	}
 	d := &Device{
@@ -245,7 +256,8 @@ func Start(ctx context.Context, config Config) (*Device, error) {
 			}
 		})
 	}
-	// After a panic the actor must keep its state, which is the only reference to the waiting requests.
+	// After a panic the actor must keep its state, which is the only reference to the waiting
+	// requests.
 	b := &batcher{device: d, credit: maxCountedRows}
 	b.swap(set)
 	d.pid = d.System.Root.SpawnPrefix(
@@ -260,8 +272,9 @@ func (d *Device) Name() string { return d.Device }
 // Load returns the number of rows that wait or run.
 func (d *Device) Load() int { return int(d.load.Load()) }
 
-// Score offers a request and never blocks. It returns false if the queue is full, or the device closed or hanging, and then drops the
-// request. Otherwise the device calls Reply, also for an invalid request.
+// Score offers a request and never blocks. It returns false if the queue is full, or the device
+// closed or hanging, and then drops the request. Otherwise the device calls Reply, also for an
+// invalid request.
 func (d *Device) Score(r *messages.ScoreRequest) bool {
 	if d.hang.Load() != nil {
 		return false
@@ -306,8 +319,8 @@ func (d *Device) post(message any) bool {
 	return true
 }
 
-// Close answers waiting requests with [ErrClosed], waits for running batches, and unloads the models. Further calls wait for the first
-// one and return the same error.
+// Close answers waiting requests with [ErrClosed], waits for running batches, and unloads the
+// models. Further calls wait for the first one and return the same error.
 func (d *Device) Close() error {
 	d.gate.Lock()
 	first := !d.closed
@@ -338,8 +351,8 @@ func (d *Device) unload() error {
 	return errors.Join(errs...)
 }
 
-// Serving returns the contracts of the versions that serve on the device, in order of name, the champion before its challenger. The
-// caller must not change them.
+// Serving returns the contracts of the versions that serve on the device, in order of name, the
+// champion before its challenger. The caller must not change them.
 func (d *Device) Serving() []*Contract {
 	set := d.loaded.Load()
 	all := make([]*Contract, len(set.versions))

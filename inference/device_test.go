@@ -220,9 +220,9 @@ func TestBatches(t *testing.T) {
 	dir := modelsDir(t)
 	rows := func(n int) []float32 { return make([]float32, n) }
 	for name, test := range map[string]struct {
-		// requests are their rows; pause follows each.
+		// requests are their rows; delay follows each.
 		requests []int
-		pause    time.Duration
+		delay    time.Duration
 		want     []int
 	}{
 		"full at once":                  {requests: []int{8}, want: []int{8}},
@@ -231,8 +231,8 @@ func TestBatches(t *testing.T) {
 		"remaining rows wait":           {requests: []int{8, 1}, want: []int{8, 1}},
 		"a large request in parts":      {requests: []int{19}, want: []int{8, 8, 3}},
 		"a large request after another": {requests: []int{2, 9}, want: []int{2, 8, 1}},
-		"delay counts from the oldest":  {requests: []int{1, 1, 1, 1}, pause: 900 * time.Microsecond, want: []int{3, 1}},
-		"separate requests":             {requests: []int{1, 1}, pause: 3 * time.Millisecond, want: []int{1, 1}},
+		"delay counts from the oldest":  {requests: []int{1, 1, 1, 1}, delay: 900 * time.Microsecond, want: []int{3, 1}},
+		"separate requests":             {requests: []int{1, 1}, delay: 3 * time.Millisecond, want: []int{1, 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -244,7 +244,7 @@ func TestBatches(t *testing.T) {
 				var a asked
 				for _, n := range test.requests {
 					require.True(t, f.Score(live(request(a.reply, rows(n)...))))
-					pass(test.pause)
+					pass(test.delay)
 				}
 				pass(10 * time.Millisecond)
 				require.Len(t, a.take(), len(test.requests))
@@ -693,7 +693,7 @@ func TestDeviceProperty(t *testing.T) {
 		require.NoError(t, err)
 
 		var wg sync.WaitGroup
-		faults := make(chan string, 1000)
+		errs := make(chan string, 1000)
 		for shard, requests := range shards {
 			wg.Go(func() {
 				for i, n := range requests {
@@ -715,7 +715,7 @@ func TestDeviceProperty(t *testing.T) {
 					}
 					want := wantScores(values...)
 					if reply.Err != nil || fmt.Sprint(reply.Models) != fmt.Sprint(want.Models) || len(replies) > 0 {
-						faults <- fmt.Sprintf("shard %d request %d: %v", shard, i, reply)
+						errs <- fmt.Sprintf("shard %d request %d: %v", shard, i, reply)
 						return
 					}
 				}
@@ -726,8 +726,8 @@ func TestDeviceProperty(t *testing.T) {
 		}
 		wg.Wait()
 		require.NoError(t, d.Close())
-		close(faults)
-		for f := range faults {
+		close(errs)
+		for f := range errs {
 			t.Fatal(f)
 		}
 		require.Zero(t, d.queued.Load())

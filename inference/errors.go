@@ -11,11 +11,12 @@ var (
 	ErrClosed = errors.New("inference: the device is closed")
 	// ErrNoDevice answers requests while no device is in service.
 	ErrNoDevice = errors.New("inference: no device is in service")
-	// ErrBusy answers a caller while the limit of [CallScorer] is reached. A later attempt may succeed.
-	ErrBusy = errors.New("inference: the limit of rows in scoring is reached: try again")
+	// ErrBusy is returned while the limit of [CallScorer] is reached. A retry may succeed.
+	ErrBusy = errors.New("inference: too many rows are being scored: retry later")
 )
 
-// NotServingError reports a request for a model, or a version of it, that does not serve on the device.
+// NotServingError reports a request for a model, or a version of it, that does not serve on the
+// device.
 type NotServingError struct{ Model, Version string }
 
 func (e *NotServingError) Error() string {
@@ -55,7 +56,8 @@ func (e *ScoreError) Error() string {
 
 func (e *ScoreError) Unwrap() error { return e.Err }
 
-// LoadError reports why a version can't serve: it does not load, does not run the warm-up rows, or gives them invalid scores.
+// LoadError reports why a version can't serve: it does not load, does not run the warm-up rows, or
+// gives them invalid scores.
 type LoadError struct {
 	Model, Version string
 	Err            error
@@ -64,13 +66,14 @@ type LoadError struct {
 func (e *LoadError) Error() string { return e.Err.Error() }
 func (e *LoadError) Unwrap() error { return e.Err }
 
-// FetchError reports that the files of a version are not available at the moment. Loading is tried again.
+// FetchError reports that the files of a version are temporarily unavailable. The load is retried.
 type FetchError struct{ Err error }
 
 func (e *FetchError) Error() string { return e.Err.Error() }
 func (e *FetchError) Unwrap() error { return e.Err }
 
-// IsTransient reports whether a failure to load has causes outside of the version, so that another attempt may succeed.
+// IsTransient reports whether a load failed for a reason outside the version, so that a retry may
+// succeed.
 func IsTransient(err error) bool {
 	_, fetch := errors.AsType[*FetchError](err)
 	return fetch || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)

@@ -10,11 +10,12 @@ import (
 	"footfall/messages"
 )
 
-// maxPlayers bounds the features that an explanation distinguishes: n features need 2^n rows.
+// maxPlayers limits the features that an explanation distinguishes: n features need 2^n rows.
 const maxPlayers = 12
 
-// Explanation has the contribution of each feature to a customer's score, as Shapley values: the change of the score when the customer's
-// value replaces the baseline's, averaged over all orders of replacing the features.
+// Explanation has the contribution of each feature to a customer's score, as Shapley values: the
+// change of the score when the customer's value replaces the baseline's, averaged over all orders
+// of replacing the features.
 //
 // The values are exact, over all subsets of the features. Hence
 //
@@ -23,9 +24,11 @@ const maxPlayers = 12
 //  3. two features with the same effect contribute the same.
 type Explanation struct {
 	Model, Version string
-	// Value is the customer's score, Baseline the score of the baseline row: see [Contract.BaselineOf].
+	// Value is the customer's score, Baseline the score of the baseline row: see
+	// [Contract.BaselineOf].
 	Value, Baseline float64
-	// Contributions are in the order of the contract's features. A model with more than ten has one for each group of [behavior.FeatureTable].
+	// Contributions are in the order of the contract's features. A model with more than ten has one
+	// for each group of [behavior.FeatureTable].
 	Contributions []Contribution
 }
 
@@ -42,7 +45,8 @@ func (e *ExplainError) Error() string {
 	return fmt.Sprintf("inference: %s %s can't be explained: %s", e.Model, e.Version, e.Reason)
 }
 
-// player is a unit of contribution: columns of a row that have either the customer's values or the baseline's.
+// player is a unit of contribution: columns of a row that have either the customer's values or the
+// baseline's.
 type player struct {
 	name    string
 	input   string
@@ -52,8 +56,9 @@ type player struct {
 // maxFeatures is the number of features up to which each has its own contribution.
 const maxFeatures = 10
 
-// players returns the players of a contract: its features, or their groups if there are many. Of a sequence, a player is one column over all days. In a
-// model that also has features, the whole sequence is one player, to keep their number small.
+// players returns the players of a contract: its features, or their groups if there are many. Of a
+// sequence, a player is one column over all days. In a model that also has features, the whole
+// sequence is one player, to keep their number small.
 func players(c *Contract) []player {
 	var all []player
 	for _, in := range c.Inputs {
@@ -84,7 +89,8 @@ func players(c *Contract) []player {
 	return all
 }
 
-// Explain explains the score of one customer, given the customer's rows. score runs the contract's version: [CallScorer.Score].
+// Explain explains the score of one customer, given the customer's rows. score runs the contract's
+// version: [CallScorer.Score].
 //
 // Errors: [*ExplainError], [*BaselineError], and those of score.
 func Explain(ctx context.Context, c *Contract, features, sequence []float32, score func(context.Context, messages.ScoreRequest) (messages.ModelScores, error)) (*Explanation, error) {
@@ -105,26 +111,26 @@ func Explain(ctx context.Context, c *Contract, features, sequence []float32, sco
 	}
 	e := &Explanation{Model: c.Name, Version: c.VersionString()}
 	// Players that equal the baseline contribute exactly 0 and need no rows.
-	var playing []player
+	var active []player
 	var index []int
 	for _, p := range players(c) {
 		e.Contributions = append(e.Contributions, Contribution{Feature: p.name})
 		for _, at := range p.columns {
 			if customer[p.input][at] != rows[p.input][at] {
-				playing = append(playing, p)
+				active = append(active, p)
 				index = append(index, len(e.Contributions)-1)
 				break
 			}
 		}
 	}
-	if len(playing) > maxPlayers {
-		return nil, &ExplainError{c.Name, c.VersionString(), fmt.Sprintf("the customer differs from the baseline in %d features; at most %d are possible", len(playing), maxPlayers)}
+	if len(active) > maxPlayers {
+		return nil, &ExplainError{c.Name, c.VersionString(), fmt.Sprintf("the customer differs from the baseline in %d features; at most %d are possible", len(active), maxPlayers)}
 	}
 	for input, base := range rows {
-		rows[input] = coalitions(base, customer[input], input, playing)
+		rows[input] = coalitions(base, customer[input], input, active)
 	}
 	scores, err := score(ctx, messages.ScoreRequest{
-		Rows: 1 << len(playing), Features: rows[Features], Sequences: rows[Sequence],
+		Rows: 1 << len(active), Features: rows[Features], Sequences: rows[Sequence],
 		Model: c.Name, Version: c.VersionString(), Synthetic: true,
 	})
 	if err != nil {
@@ -138,13 +144,13 @@ func Explain(ctx context.Context, c *Contract, features, sequence []float32, sco
 	return e, nil
 }
 
-// coalitions returns a row for each subset of the players. In row s the players whose bit is set in s have the customer's values, the
-// others the baseline's.
-func coalitions(base, own []float32, input string, playing []player) []float32 {
+// coalitions returns a row for each subset of the players. In row s the players whose bit is set in
+// s have the customer's values, the others the baseline's.
+func coalitions(base, own []float32, input string, active []player) []float32 {
 	width := len(base)
-	rows := make([]float32, width<<len(playing))
+	rows := make([]float32, width<<len(active))
 	copy(rows, base)
-	for i, p := range playing {
+	for i, p := range active {
 		// The rows with this player are copies of those without it.
 		with := rows[width<<i : width<<(i+1)]
 		copy(with, rows)
@@ -160,11 +166,13 @@ func coalitions(base, own []float32, input string, playing []player) []float32 {
 	return rows
 }
 
-// shapley returns the Shapley values of a game with 2^n coalitions. v has the value of each coalition, by the bits of its players.
+// shapley returns the Shapley values of a game with 2^n coalitions. v has the value of each
+// coalition, by the bits of its players.
 func shapley(v []float32) []float64 {
 	n := bits.Len(uint(len(v))) - 1
 	phi := make([]float64, n)
-	// share[k] is the share of orders in which k given players come before a player and the rest after it: k!·(n−1−k)!/n!.
+	// share[k] is the share of orders in which k given players come before a player and the rest
+	// after it: k!·(n−1−k)!/n!.
 	share := make([]float64, n)
 	for k := range share {
 		if k == 0 {

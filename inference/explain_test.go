@@ -31,7 +31,8 @@ func shapleyByOrders(v []float32, n int) []float64 {
 		}
 	}
 	walk(0)
-	// A step occurs in as many orders as there are orders of the players before it times those after it.
+	// A step occurs in as many orders as there are orders of the players before it times those
+	// after it.
 	factorial := func(k int) float64 {
 		f := 1.0
 		for ; k > 1; k-- {
@@ -109,8 +110,8 @@ func model(width int, rows func(messages.ScoreRequest) []float32, f func(row []f
 func features(r messages.ScoreRequest) []float32  { return r.Features }
 func sequences(r messages.ScoreRequest) []float32 { return r.Sequences }
 
-// In a linear model the contribution is the weight times the difference from the baseline. Interacting features share their effect; ignored
-// ones contribute nothing.
+// In a linear model the contribution is the weight times the difference from the baseline.
+// Interacting features share their effect; ignored ones contribute nothing.
 func TestExplainFeatures(t *testing.T) {
 	c := withBaseline(exampleContract(t), 1)
 	row := make([]float32, Width(Features))

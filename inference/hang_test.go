@@ -11,7 +11,8 @@ import (
 	"footfall/messages"
 )
 
-// When a run hangs, running, ready and waiting requests get an error, and the device refuses new ones. The late result of the run is dropped.
+// When a run hangs, running, ready and waiting requests get an error, and the device refuses new
+// ones. The late result of the run is dropped.
 func TestDeviceHangs(t *testing.T) {
 	dir := modelsDir(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -98,7 +99,7 @@ func TestDeviceHangsWhileClosing(t *testing.T) {
 	})
 }
 
-// Rows that make a model fail are not a fault of the device.
+// Rows that make a model fail are not a failure of the device.
 func TestInvalidRowsAreNoDeviceFault(t *testing.T) {
 	dir := modelsDir(t)
 	synctest.Test(t, func(t *testing.T) {

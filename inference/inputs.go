@@ -9,8 +9,8 @@ import (
 	"footfall/behavior"
 )
 
-// inputCounter counts the values of one column of an input by the bins of the training data. Models that were trained on the same rows
-// have the same edges and share one.
+// inputCounter counts the values of one column of an input by the bins of the training data. Models
+// that were trained on the same rows have the same edges and share one.
 type inputCounter struct {
 	input string
 	// width is the number of values in a row, column the one to count.
@@ -66,13 +66,14 @@ func newInputCounter(input string, width, column int, edges []float32) inputCoun
 	return c
 }
 
-// key maps numbers to integers in the same order; -0 is equal to 0, NaN has no place.
+// key maps floats to integers in the same order. -0 equals 0; the result for NaN is undefined.
 func key(v float32) int32 {
 	b := int32(math.Float32bits(v + 0))
 	return b ^ b>>31&math.MaxInt32
 }
 
-// count adds the rows, each weight times, to the counters of one model, or of all models if model is empty.
+// count adds the rows, each weight times, to the counters of one model, or of all models if model
+// is empty.
 func (c *inputCounter) count(b Batch, model string, weight int) {
 	if model != "" && !slices.Contains(c.models, model) {
 		return
@@ -95,8 +96,8 @@ func (c *inputCounter) count(b Batch, model string, weight int) {
 	}
 }
 
-// bin returns the number of edges below the value, 0 for NaN. The search has no branches, which would be mispredicted: 6 ns instead of
-// 20 for values in random order.
+// bin returns the number of edges below the value, 0 for NaN. The search has no branches, which
+// would be mispredicted: 6 ns instead of 20 for values in random order.
 func (c *inputCounter) bin(value float32) int {
 	if value != value {
 		return 0

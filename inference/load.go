@@ -11,8 +11,9 @@ import (
 	"footfall/inference/rollout"
 )
 
-// Apply makes the versions of a plan serve. New versions are loaded and warmed up beside the serving ones, which they replace between two
-// batches. Running batches finish with the old versions.
+// Apply makes the versions of a plan serve. New versions are loaded and warmed up beside the
+// serving ones, which they replace between two batches. Running batches finish with the old
+// versions.
 func (d *Device) Apply(ctx context.Context, r *Registry, plan rollout.Plan) error {
 	d.applying.Lock()
 	defer d.applying.Unlock()
@@ -23,8 +24,9 @@ func (d *Device) Apply(ctx context.Context, r *Registry, plan rollout.Plan) erro
 	return d.install(set)
 }
 
-// prepare returns the set of versions for a plan. It keeps versions that serve already, and loads and warms up the others. If no champion
-// can be loaded, the model keeps its versions. Errors are ctx's.
+// prepare returns the set of versions for a plan. It keeps versions that serve already, and loads
+// and warms up the others. If no champion can be loaded, the model keeps its versions. Errors are
+// ctx's.
 func (d *Device) prepare(ctx context.Context, r *Registry, plan rollout.Plan) (*versionSet, error) {
 	var (
 		champions   []*loadedVersion
@@ -79,15 +81,16 @@ func (d *Device) prepare(ctx context.Context, r *Registry, plan rollout.Plan) (*
 	return set, nil
 }
 
-// chooseChampion returns the champion of a model: the version that its state names, else the one that serves now, else the first
-// candidate that loads; nil if there is none.
+// chooseChampion returns the champion of a model: the version that its state names, else the one
+// that serves now, else the first candidate that loads; nil if there is none.
 func (d *Device) chooseChampion(ctx context.Context, r *Registry, m Model, state rollout.State, current *loadedVersion, get func(Version, string) *loadedVersion) *loadedVersion {
-	// A registry may lack the named version, for example while a file is copied: that must not replace a serving version.
+	// A registry may lack the named version, for example while a file is copied: that must not
+	// replace a serving version.
 	_, listed := r.Version(m.Name, state.Champion)
 	if current != nil && (len(m.Versions) == 0 || state.Champion != "" && !listed) {
 		return current
 	}
-	for _, v := range candidates(m, state) {
+	for _, v := range championCandidates(m, state) {
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -98,8 +101,9 @@ func (d *Device) chooseChampion(ctx context.Context, r *Registry, m Model, state
 	return nil
 }
 
-// candidates returns the versions that may become champion, in the order in which they are tried.
-func candidates(m Model, state rollout.State) []Version {
+// championCandidates returns the versions that may become champion, in the order in which they are
+// tried.
+func championCandidates(m Model, state rollout.State) []Version {
 	order := func(v Version) int {
 		switch v.Name {
 		case state.Champion:
@@ -130,13 +134,13 @@ func (d *Device) loadChallenger(r *Registry, model string, c *rollout.Challenger
 	if loaded == nil {
 		return nil
 	}
-	if err := loaded.comparable(champion); err != nil {
+	if err := loaded.checkComparable(champion); err != nil {
 		d.failures.Store(v.Contract, &LoadError{Model: model, Version: v.Name, Err: err})
 		return nil
 	}
 	return &challenger{
 		loadedVersion: loaded, champion: champion, shadow: c.Mode == rollout.Shadow, share: c.Share, limit: shareLimit(c.Share),
-		model: ModelHash(model), trial: d.shared.trial(model, c),
+		model: ModelHash(model), trial: d.stats.trial(model, c),
 	}
 }
 
@@ -171,8 +175,8 @@ func (d *Device) failure(c *Contract) error {
 	return nil
 }
 
-// loadVersion loads a version and runs it with the smallest and the largest batch. So the first customers do not wait for the library's
-// optimizations, and a version that can't run never serves.
+// loadVersion loads a version and runs it with the smallest and the largest batch, so that the
+// first customers do not wait for graph optimization and a version that cannot run never serves.
 func (d *Device) loadVersion(ctx context.Context, model string, v Version) (_ *loadedVersion, err error) {
 	dir := v.Dir
 	if d.Fetch != nil {
@@ -200,7 +204,7 @@ func (d *Device) loadVersion(ctx context.Context, model string, v Version) (_ *l
 	}
 	if d.Probe {
 		if err := loaded.probe(); err != nil {
-			return nil, errors.Join(fmt.Errorf("%s: probe with rows like those of training: %w", dir, err), session.Close())
+			return nil, errors.Join(fmt.Errorf("%s: probe with rows like the training rows: %w", dir, err), session.Close())
 		}
 	}
 	loaded.series = d.Metrics.model(v.Contract, d.Device)
@@ -208,7 +212,8 @@ func (d *Device) loadVersion(ctx context.Context, model string, v Version) (_ *l
 	return loaded, nil
 }
 
-// loadSession loads a version in the background if other versions serve, so that it does not slow them down.
+// loadSession loads a version in the background if other versions serve, so that it does not slow
+// them down.
 func (d *Device) loadSession(ctx context.Context, dir string, c *Contract) (Session, func(bool), error) {
 	set := d.loaded.Load()
 	if background, ok := d.Runner.(BackgroundLoader); ok && set != nil && len(set.versions) > 0 {
@@ -218,7 +223,8 @@ func (d *Device) loadSession(ctx context.Context, dir string, c *Contract) (Sess
 	return session, func(bool) {}, err
 }
 
-// install makes a set serve that the last call of prepare returned. It returns once the next batch will use it.
+// install activates the set that prepare last returned. It returns once the next batch will use the
+// set.
 func (d *Device) install(set *versionSet) error {
 	done := make(chan struct{})
 	if d.post(swapVersions{set, done}) {

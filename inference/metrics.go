@@ -9,7 +9,8 @@ import (
 	"footfall/messages"
 )
 
-// Metrics has the series of all devices of a process. Their labels are bounded by models, versions, devices, features and bins.
+// Metrics holds the series of all devices in a process. Label cardinality is bounded by models,
+// versions, devices, features and bins.
 type Metrics struct {
 	rows      *prometheus.CounterVec
 	batchRows *prometheus.HistogramVec
@@ -185,7 +186,8 @@ func (m *Metrics) inputs(model string, b Bins) []prometheus.Counter {
 	return counters
 }
 
-// RemoteSeries has the series of a remote device: its state and failures beside those of the process's own devices, under its name.
+// RemoteSeries holds the series of a remote device. It uses the same state and failure metrics as
+// local devices.
 type RemoteSeries struct {
 	supervisedSeries
 	metrics *Metrics

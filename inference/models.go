@@ -10,13 +10,14 @@ import (
 // Models returns every model and version of the registry with its state on this device.
 func (d *Device) Models() []*footfallv1.Model { return describe(d.Registry.Models(), d.describe) }
 
-// Models returns every model and version of the registry with its state: serving if any device serves it.
+// Models returns every model and version of the registry with its state: serving if any device
+// serves it.
 func (p *Pool) Models() []*footfallv1.Model {
 	if len(p.Devices) == 0 {
 		return nil
 	}
 	instances := p.inService()
-	return describe(p.desired.Load().registry.Models(), func(v Version) *footfallv1.ModelVersion { return describeOn(instances, v) })
+	return describe(p.desired.Load().registry.Models(), func(v Version) *footfallv1.ModelVersion { return describeOnDevices(instances, v) })
 }
 
 func describe(models []Model, version func(Version) *footfallv1.ModelVersion) []*footfallv1.Model {
@@ -43,7 +44,7 @@ func (d *Device) describe(v Version) *footfallv1.ModelVersion {
 		}
 		return out
 	}
-	out.Description, out.Evaluation, out.Rows = v.Contract.Description, v.Contract.Evaluation, d.shared.rows(v.Contract).Load()
+	out.Description, out.Evaluation, out.Rows = v.Contract.Description, v.Contract.Evaluation, d.stats.rows(v.Contract).Load()
 	set := d.loaded.Load()
 	canaries := 0.0 // the share of its canary
 	for _, c := range set.challengers {
@@ -70,8 +71,8 @@ func (d *Device) describe(v Version) *footfallv1.ModelVersion {
 	return out
 }
 
-// describeOn merges the states of a version on several devices.
-func describeOn(instances []*instance, v Version) *footfallv1.ModelVersion {
+// describeOnDevices merges the states of a version on several devices.
+func describeOnDevices(instances []*instance, v Version) *footfallv1.ModelVersion {
 	var out *footfallv1.ModelVersion
 	var devices []string
 	for _, in := range instances {

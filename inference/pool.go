@@ -19,7 +19,8 @@ type Target interface {
 	Name() string
 	// Load is the number of rows that wait or run there.
 	Load() int
-	// Score works like [Device.Score]: it must not block. Fault in a reply means that another device may succeed.
+	// Score works like [Device.Score]: it must not block. DeviceErr in a reply means that another
+	// device may succeed.
 	Score(*messages.ScoreRequest) bool
 }
 
@@ -27,40 +28,40 @@ var _ Target = (*Device)(nil)
 
 // PoolConfig configures a pool.
 type PoolConfig struct {
-	// Config applies to each device; the pool sets Device and Failed. Without a Runner the pool has no devices of its own: it uses
-	// only remote ones, and ignores the registry.
+	// Config applies to each device; the pool sets Device and Failed. Without a Runner the pool has
+	// no devices of its own: it uses only remote ones, and ignores the registry.
 	Config
 	// Devices are the names of the devices, [DefaultDevice] by default.
 	Devices []string
 }
 
 const (
-	// defaultDeadline is how long requests without a deadline are tried.
+	// defaultDeadline is how long requests without a deadline are retried.
 	defaultDeadline = 30 * time.Second
 	// maxFailures is the number of consecutive failed runs that take a device out of service.
 	maxFailures = 3
-	// minBackOff is the first pause before a failed device is started again. Each further failure doubles it up to maxBackOff; a device
-	// that serves for maxBackOff starts over.
-	minBackOff = time.Second
-	maxBackOff = time.Minute
-	// closeTimeout bounds how long Close waits for hanging runs.
+	// minBackoff is the initial delay before a failed device is restarted. It doubles with each
+	// failure up to maxBackoff, and resets after the device has served for maxBackoff.
+	minBackoff = time.Second
+	maxBackoff = time.Minute
+	// closeTimeout limits howlong Close waits for hanging runs.
 	closeTimeout = 10 * time.Second
 )
 
-func (c *PoolConfig) complete() error {
+func (c *PoolConfig) applyDefaults() error {
 	if c.Runner == nil && len(c.Devices) == 0 {
-		c.completeShared()
+		c.applySharedDefaults()
 		return nil
 	}
 	if len(c.Devices) == 0 {
 		c.Devices = []string{DefaultDevice}
 	}
 	inFlight := c.InFlight
-	err := c.Config.complete()
+	err := c.Config.applyDefaults()
 	c.InFlight = inFlight // the default depends on the device
 	for i, name := range c.Devices {
 		switch {
-		case !deviceForm.MatchString(name):
+		case !devicePattern.MatchString(name):
 			err = errors.Join(err, fmt.Errorf("inference: device %q is not like CPU:0 or GPU:1", name))
 		case slices.Index(c.Devices, name) < i:
 			err = errors.Join(err, fmt.Errorf("inference: device %s is named twice", name))
@@ -69,14 +70,16 @@ func (c *PoolConfig) complete() error {
 	return err
 }
 
-// Pool spreads requests over devices. It sends each request to the least loaded device of this process, or to a remote one if none of
-// this process has room. A supervisor for each device restarts it after failures; an [attempt] moves requests of a failed device to others.
+// Pool spreads requests over devices. It sends each request to the least loaded device of this
+// process, or to a remote one if none of this process has room. A supervisor for each device
+// restarts it after failures; an [attempt] moves requests of a failed device to others.
 //
 // Invariants:
 //
 //  1. Every accepted request is answered exactly once, also when the pool closes.
 //  2. A request is on one device at a time, and never twice on the same device.
-//  3. All devices in service have the same versions: a device that has fewer or older ones is out of service.
+//  3. All devices in service have the same versions: a device that has fewer or older ones is out
+//     of service.
 //  4. A model that fails on all devices takes none of them out of service.
 type Pool struct {
 	PoolConfig
@@ -85,19 +88,20 @@ type Pool struct {
 	remote  atomic.Pointer[[]*instance]
 	setting sync.Mutex
 
-	// desired is what the devices should serve; applying is held while it changes.
+	// desired holds the versions that the devices should serve; applying is held while it changes.
 	desired  atomic.Pointer[desired]
 	applying sync.Mutex
 	// entering is held while a device enters service.
 	entering sync.Mutex
-	// noRetryUntil suspends, in Unix nanoseconds, attempts on other devices for single failed models: the last one failed everywhere.
+	// noRetryUntil is the time, in Unix nanoseconds, until which single failed models are not
+	// retried on other devices, because the last such retry failed everywhere.
 	noRetryUntil atomic.Int64
 
 	ctx     context.Context //nolint:containedctx // ends the supervisors, which outlive StartPool
 	stop    context.CancelFunc
 	running sync.WaitGroup
-	// pausing counts attempts that wait for room.
-	pausing sync.WaitGroup
+	// delayed counts attempts that wait for room.
+	delayed sync.WaitGroup
 
 	closing  sync.Once
 	closed   atomic.Bool
@@ -110,10 +114,10 @@ type desired struct {
 	plan     rollout.Plan
 }
 
-// StartPool loads the models onto all devices in parallel. It returns when one device serves, or when all have failed. Errors are about
-// the configuration or ctx.
+// StartPool loads the models onto all devices in parallel. It returns when one device serves, or
+// when all have failed. Errors are about the configuration or ctx.
 func StartPool(ctx context.Context, config PoolConfig) (*Pool, error) {
-	if err := config.complete(); err != nil {
+	if err := config.applyDefaults(); err != nil {
 		return nil, err
 	}
 	p := &Pool{PoolConfig: config}
@@ -159,8 +163,9 @@ func (p *Pool) SetRemote(targets []Target) {
 	p.remote.Store(&instances)
 }
 
-// Score offers a request, like [Device.Score]: false means that no device has room. If none is in service, the reply is [ErrNoDevice];
-// but a pool without devices of its own returns false then, since remote ones come and go.
+// Score offers a request, like [Device.Score]: false means that no device has room. If none is in
+// service, the reply is [ErrNoDevice]; but a pool without devices of its own returns false then,
+// since remote ones come and go.
 func (p *Pool) Score(r *messages.ScoreRequest) bool {
 	if p.closed.Load() {
 		return false
@@ -179,7 +184,8 @@ func (p *Pool) Score(r *messages.ScoreRequest) bool {
 	}
 }
 
-// leastLoaded returns the least loaded device that is in neither list, preferably of this process; nil if there is none.
+// leastLoaded returns the least loaded device that is in neither list, preferably of this process;
+// nil if there is none.
 func (p *Pool) leastLoaded(local bool, failed, full []*instance) *instance {
 	var best *instance
 	load := 0
@@ -202,8 +208,9 @@ func (p *Pool) leastLoaded(local bool, failed, full []*instance) *instance {
 	return best
 }
 
-// Close takes all devices out of service, answers waiting requests with [ErrClosed], and unloads the models. It waits a limited time for
-// hanging runs. Further calls wait for the first one and return the same error.
+// Close takes all devices out of service, answers waiting requests with [ErrClosed], and unloads
+// the models. It waits a limited time for hanging runs. Further calls wait for the first one and
+// return the same error.
 func (p *Pool) Close() error {
 	p.closing.Do(func() {
 		p.closed.Store(true)
@@ -211,7 +218,7 @@ func (p *Pool) Close() error {
 		done := make(chan struct{})
 		go func() {
 			p.running.Wait()
-			p.pausing.Wait()
+			p.delayed.Wait()
 			close(done)
 		}()
 		late := time.NewTimer(closeTimeout)
@@ -262,8 +269,8 @@ func (p *Pool) bestSet() *versionSet {
 	return best
 }
 
-// Serving returns the contracts of the serving versions, in order of name, each champion before its challenger. The caller must not
-// change them.
+// Serving returns the contracts of the serving versions, in order of name, each champion before its
+// challenger. The caller must not change them.
 func (p *Pool) Serving() []*Contract {
 	var all []*Contract
 	if set := p.bestSet(); set != nil {
@@ -274,7 +281,8 @@ func (p *Pool) Serving() []*Contract {
 	return all
 }
 
-// Champion returns the version that serves a model, except for a canary's customers; "" if none does.
+// Champion returns the version that serves a model, except for a canary's customers; "" if none
+// does.
 func (p *Pool) Champion(model string) string {
 	if v := p.bestSet().champion(model); v != nil {
 		return v.version
@@ -302,11 +310,11 @@ func (p *Pool) Visible() []messages.ModelScores {
 
 // Figures returns the figures of a model's challenger on this node.
 func (p *Pool) Figures(model string, c *rollout.Challenger) rollout.Figures {
-	return p.shared.trial(model, c).Figures()
+	return p.stats.trial(model, c).Figures()
 }
 
-// LoadFailure returns why a version can't be loaded: a [*LoadError], if it failed on every device in service. Transient failures, for
-// which [IsTransient] is true, are tried again by the next Apply.
+// LoadFailure returns why a version can't be loaded: a [*LoadError], if it failed on every device
+// in service. Transient failures, for which [IsTransient] is true, are retried by the next Apply.
 func (p *Pool) LoadFailure(model, version string) error {
 	v, ok := p.desired.Load().registry.Version(model, version)
 	if !ok {
@@ -326,11 +334,13 @@ func (p *Pool) LoadFailure(model, version string) error {
 	return failed
 }
 
-// Apply makes the versions of a plan serve on all devices. One device after the other loads and warms up new versions beside the serving
-// ones, to limit the impact on running requests. Then all devices swap between two batches. A device that can't load a version that
-// another one can load is taken out of service.
+// Apply makes the versions of a plan serve on all devices. One device after the other loads and
+// warms up new versions beside the serving ones, to limit the impact on running requests. Then all
+// devices swap between two batches. A device that can't load a version that another one can load is
+// taken out of service.
 //
-// A version that no device can load replaces nothing: see [Pool.LoadFailure]. Errors are ctx's; then nothing has changed.
+// A version that no device can load replaces nothing: see [Pool.LoadFailure]. Errors are ctx's;
+// then nothing has changed.
 func (p *Pool) Apply(ctx context.Context, r *Registry, plan rollout.Plan) error {
 	p.applying.Lock()
 	defer p.applying.Unlock()
@@ -369,8 +379,9 @@ func (p *Pool) Apply(ctx context.Context, r *Registry, plan rollout.Plan) error 
 	return nil
 }
 
-// enterService makes a device serve. Of two devices with different versions the lesser one fails: a customer's scores must not depend on
-// the device. The error is that of the new device.
+// enterService puts a device into service. If two devices have different versions, the one with
+// fewer or older versions fails, because a customer's scores must not depend on the device. It
+// returns the new device's error.
 func (p *Pool) enterService(in *instance) *messages.DeviceError {
 	p.entering.Lock()
 	defer p.entering.Unlock()

@@ -196,7 +196,7 @@ func TestPoolFailingDevice(t *testing.T) {
 		require.InDelta(t, 3, testutil.ToFloat64(s.retried), 0)
 		require.InDelta(t, 0, testutil.ToFloat64(s.up), 0)
 
-		// Warm-up fails, too: it stays out of service, with growing back-off.
+		// Warm-up fails, too: it stays out of service, with growing backoff.
 		pass(time.Second)
 		require.Equal(t, "CPU:0 (out)", p.states()[0])
 		require.ErrorContains(t, p.Status()[0].Err, "it lacks dense 1, which CPU:1 serves")
@@ -295,7 +295,8 @@ func TestPoolWithoutDevices(t *testing.T) {
 	})
 }
 
-// A model that fails on all devices takes none of them out of service; one that fails on a single device does.
+// A model that fails on all devices takes none of them out of service; one that fails on a single
+// device does.
 func TestPoolFailingModel(t *testing.T) {
 	dir := modelsDir(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -313,7 +314,7 @@ func TestPoolFailingModel(t *testing.T) {
 		require.InDelta(t, 1, testutil.ToFloat64(p.supervisors[0].series.retried), 0, "the second device failed, too: no further attempts for a while")
 
 		m.breaks("CPU:1", nil, "dense")
-		pass(noRetryPause)
+		pass(retryCooldown)
 		for _, r := range p.ask(t, .1, .2, .3) {
 			require.Len(t, r.Models, 2)
 		}
@@ -539,7 +540,8 @@ func TestPoolConfigFaults(t *testing.T) {
 	}
 }
 
-// Under any failures every accepted request is answered once, with its own scores or an error, and all devices recover.
+// Under any failures every accepted request is answered once, with its own scores or an error, and
+// all devices recover.
 func TestPoolProperty(t *testing.T) {
 	dir := modelsDir(t)
 	rapid.Check(t, func(rt *rapid.T) {

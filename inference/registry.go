@@ -18,8 +18,8 @@ import (
 	"footfall/messages/redact"
 )
 
-// Registry lists the models of a location at one moment. It is immutable: refreshing returns another registry, in which an unchanged
-// version has the same *Contract.
+// Registry lists the models of a location at one moment. It is immutable: refreshing returns
+// another registry, in which an unchanged version has the same *Contract.
 type Registry struct {
 	dir    string
 	models []Model
@@ -47,11 +47,12 @@ type Version struct {
 	Stamp string
 }
 
-// NewRegistry returns a registry of models that the caller has listed, in order of name, with versions in descending order.
+// NewRegistry returns a registry of models that the caller has listed, in order of name, with
+// versions in descending order.
 func NewRegistry(models []Model) *Registry { return &Registry{models: models} }
 
-// OpenRegistry lists the models in a directory: "file:./models" or a path. Errors are about the directory as a whole; a model or version
-// has its own Err.
+// OpenRegistry lists the models in a directory: "file:./models" or a path. Errors are about the
+// directory as a whole; a model or version has its own Err.
 func OpenRegistry(location string) (*Registry, error) {
 	dir, err := Directory(location)
 	if err != nil {
@@ -76,11 +77,11 @@ func (r *Registry) Refresh() (*Registry, error) {
 	return next, nil
 }
 
-// nameForm is the schema's pattern for names, which become directories and metric labels.
-var nameForm = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
+// namePattern is the schema's pattern for names, which become directories and metric labels.
+var namePattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
 
 // ValidName reports whether a model may have a name.
-func ValidName(name string) bool { return nameForm.MatchString(name) }
+func ValidName(name string) bool { return namePattern.MatchString(name) }
 
 // Directory returns the path of a location.
 func Directory(location string) (string, error) {
@@ -105,8 +106,8 @@ func Directory(location string) (string, error) {
 	return filepath.Clean(rest), nil
 }
 
-// directories returns the names of the directories among entries, including links to directories. It leaves out hidden ones, where tools
-// keep their files.
+// directories returns the names of the directories among entries, including links to directories.
+// It leaves out hidden ones, where tools keep their files.
 func directories(dir string, entries []fs.DirEntry) []string {
 	var names []string
 	for _, e := range entries {
@@ -123,7 +124,7 @@ func directories(dir string, entries []fs.DirEntry) []string {
 func (r *Registry) readModel(name string) Model {
 	m := Model{Name: name}
 	dir := filepath.Join(r.dir, name)
-	if !nameForm.MatchString(name) {
+	if !namePattern.MatchString(name) {
 		m.Err = fmt.Errorf("%s: %q is not a valid model name: use lower-case letters, digits and _, starting with a letter", dir, name)
 		return m
 	}

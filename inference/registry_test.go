@@ -11,7 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// writeModel makes a version in dir: the contract of the example after replacements (pairs of old and new text), and an empty SavedModel.
+// writeModel makes a version in dir: the contract of the example after replacements (pairs of old
+// and new text), and an empty SavedModel.
 func writeModel(tb testing.TB, dir, name, version string, replace ...string) {
 	tb.Helper()
 	text := strings.Replace(example(tb), "name: purchase_prediction\nversion: 1\n", "name: "+name+"\nversion: "+version+"\n", 1)

@@ -6,7 +6,7 @@ import (
 	"footfall/messages"
 )
 
-// checkRequest reports what is wrong with the shape of a request.
+// checkRequest validates the shape of a request.
 func checkRequest(r *messages.ScoreRequest, maxRows int) error {
 	switch {
 	case r.Rows < 1:

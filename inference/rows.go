@@ -10,8 +10,8 @@ import (
 // SequenceDays is the number of shopping days in a sequence.
 const SequenceDays = 10
 
-// Columns returns the names of the last dimension of an input in the rows of customers, as package behavior computes them. A model reads all columns
-// of a sequence, and any features in any order.
+// Columns returns the names of the last dimension of an input in the rows of customers, as package
+// behavior computes them. A model reads all columns of a sequence, and any features in any order.
 func Columns(input string) []string {
 	if input == Sequence {
 		return behavior.SequenceNames[:]
@@ -36,10 +36,11 @@ func (in *Input) Width() int {
 	return n
 }
 
-// Picker copies the features that a model reads from the rows of customers. It has their places in a row.
+// Picker copies the features that a model reads from customer rows. It lists their column indexes.
 type Picker []int
 
-// NewPicker returns the picker for some features, or an error that names the one that rows do not have.
+// NewPicker returns the picker for some features, or an error that names the one that rows do not
+// have.
 func NewPicker(features []string) (Picker, error) {
 	p := make(Picker, len(features))
 	for i, name := range features {
@@ -65,7 +66,8 @@ func (p Picker) Pick(to, rows []float32) []float32 {
 	return to
 }
 
-// Place returns rows of customers with the features of a model. The other features are 0.
+// Place is the inverse of Pick: it expands a model's features to full customer rows, with 0 for the
+// other features.
 func (p Picker) Place(values []float32) []float32 {
 	const width = len(behavior.FeatureTable)
 	rows := make([]float32, len(values)/len(p)*width)
@@ -75,7 +77,8 @@ func (p Picker) Place(values []float32) []float32 {
 	return rows
 }
 
-// Check compares a contract with its place in the models directory, and with the rows of customers. Errors are of type [*ContractError].
+// Check validates a contract against its path in the models directory and against the available
+// features. Errors are of type [*ContractError].
 func (c *Contract) Check(name string, version int) error {
 	var errs []FieldError
 	if c.Name != name {

@@ -68,7 +68,8 @@ func TestPicker(t *testing.T) {
 	require.ErrorContains(t, err, `"height" is not a feature of this version`)
 }
 
-// A model with more than ten features has one contribution for each group, so that their number stays small.
+// A model with more than ten features has one contribution for each group, so that their number
+// stays small.
 func TestExplainGroups(t *testing.T) {
 	c := exampleContract(t)
 	c.Inputs[0].Features, c.Inputs[0].Shape = behavior.FeatureNames, []int{-1, Width(Features)}

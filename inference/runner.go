@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// Runner loads models onto devices. It may be used from any goroutine.
+// Runner loads models onto devices. It is safe for concurrent use.
 type Runner interface {
-	// Load opens a session of the SavedModel in dir and places its operations on the device ("CPU:0"). Errors have one line.
+	// Load opens a session of the SavedModel in dir and places its operations on the device
+	// ("CPU:0"). Errors have one line.
 	Load(ctx context.Context, dir string, contract *Contract, device string) (Session, error)
 	// Version names the library that runs the models.
 	Version() string
@@ -15,18 +16,19 @@ type Runner interface {
 
 // BackgroundLoader is a [Runner] that can load a model without slowing down the serving ones.
 type BackgroundLoader interface {
-	// LoadInBackground is Load on threads of low priority. Runs of the session and Close have low priority, too, except while the model
-	// serves, which the caller reports by setServing.
+	// LoadInBackground is Load on threads of low priority. Runs of the session and Close have low
+	// priority, too, except while the model serves, which the caller reports by setServing.
 	LoadInBackground(ctx context.Context, dir string, contract *Contract, device string) (s Session, setServing func(bool), err error)
 }
 
 // AcceleratorLister is a [Runner] that can list the machine's accelerators.
 type AcceleratorLister interface {
-	// Accelerators returns the names of devices that are faster than the processor: "GPU:0".
+	// Accelerators returns the names of the devices that are faster than the CPU, such as "GPU:0".
 	Accelerators(ctx context.Context) ([]string, error)
 }
 
-// Devices resolves the configured device names: "auto" or nothing means every accelerator, or [DefaultDevice] if there is none.
+// Devices resolves the configured device names: "auto" or nothing means every accelerator, or
+// [DefaultDevice] if there is none.
 func Devices(ctx context.Context, runner Runner, names []string) ([]string, error) {
 	if len(names) > 0 && !slices.Equal(names, []string{"auto"}) {
 		return names, nil
@@ -42,13 +44,15 @@ func Devices(ctx context.Context, runner Runner, names []string) ([]string, erro
 
 // Session is a loaded model version.
 type Session interface {
-	// Run writes one score for each row of the batch to scores, which has that length. It may be called concurrently.
+	// Run writes one score for each row of the batch to scores, which has that length. It may be
+	// called concurrently.
 	Run(in Batch, scores []float32) error
 	// Close waits for active runs and frees the model's memory.
 	Close() error
 }
 
-// Batch has the rows of one run. The matrices are row-major and split into pieces, as the requests brought them; a piece has whole rows.
+// Batch holds the rows of one run. The matrices are row-major and split into pieces, one for each
+// request; a piece holds whole rows.
 type Batch struct {
 	Rows      int
 	Features  [][]float32

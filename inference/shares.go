@@ -7,8 +7,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Chosen reports whether a customer is in a share of all customers. Larger shares contain smaller ones, and each model chooses
-// independently. The hashes are [messages.CustomerHash] and [ModelHash].
+// Chosen reports whether a customer is in a share of all customers. Larger shares contain smaller
+// ones, and each model chooses independently. The hashes are [messages.CustomerHash] and
+// [ModelHash].
 func Chosen(customer, model uint64, share float64) bool {
 	return position(customer, model) < shareLimit(share)
 }
@@ -16,7 +17,8 @@ func Chosen(customer, model uint64, share float64) bool {
 // ModelHash returns the hash of a model's name for [Chosen].
 func ModelHash(name string) uint64 { return xxhash.Sum64String(name) }
 
-// position maps a customer to a uniform number of 63 bits. All bits of both hashes influence all bits of the result.
+// position maps a customer to a uniform number of 63 bits. All bits of both hashes influence all
+// bits of the result.
 func position(customer, model uint64) uint64 {
 	x := customer ^ bits.RotateLeft64(model, 31)
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9

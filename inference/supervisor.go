@@ -26,7 +26,8 @@ const (
 type DeviceStatus struct {
 	Name  string
 	State DeviceState
-	// Since is the start of the state. Retry is the time of the next start of a failed device; zero while a run still hangs there.
+	// Since is the start of the state. Retry is the time of the next start of a failed device; zero
+	// while a run still hangs there.
 	Since, Retry time.Time
 	// Err is why the device is out of service.
 	Err error
@@ -42,19 +43,21 @@ func (s DeviceStatus) String() string {
 	return fmt.Sprintf("%s (%s)", s.Name, s.State)
 }
 
-// supervisor restarts a device of a pool with exponential back-off. Each start makes a new [Device] with its own sessions.
+// supervisor restarts a device of a pool with exponential backoff. Each start creates a new
+// [Device] with its own sessions.
 //
 //	loading ──► serving ──fails──► out
-//	   ▲  │                         │ runs have ended, and the back-off is over
+//	   ▲  │                         │ runs have ended, and the backoff is over
 //	   │  └───can't load───────────►│
 //	   └────────────────────────────┘
 //
-// A device fails after maxFailures consecutive runs that fail whatever the rows, after one hanging run, or when it lacks a version that
-// another device serves.
+// A device fails after maxFailures consecutive runs that fail on any rows, after one hanging run,
+// or when it lacks a version that another device serves.
 //
 // Invariants:
 //
-//  1. At most one instance exists. The next one starts after the last one has closed, so that hanging runs do not accumulate.
+//  1. At most one instance exists. The next one starts after the last one has closed, so that
+//     hanging runs do not accumulate.
 //  2. Several failures of one instance take it out of service once.
 type supervisor struct {
 	pool   *Pool
@@ -108,35 +111,36 @@ func (s *supervisor) set(status DeviceStatus) {
 	s.status = status
 }
 
-// run starts the device again and again until the pool closes. It calls started once, after the first start.
+// run starts and restarts the device until the pool closes. It calls started once, after the first
+// start.
 func (s *supervisor) run(started func(serves bool)) {
 	p := s.pool
-	retry := &backoff.ExponentialBackOff{InitialInterval: minBackOff, Multiplier: 2, MaxInterval: maxBackOff}
+	retry := &backoff.ExponentialBackOff{InitialInterval: minBackoff, Multiplier: 2, MaxInterval: maxBackoff}
 	for p.ctx.Err() == nil {
 		s.set(DeviceStatus{State: DeviceLoading})
-		in, fault := s.start()
+		in, deviceErr := s.start()
 		if p.ctx.Err() != nil {
-			fault = nil // the pool closes: that is the cause
-		} else if fault == nil {
+			deviceErr = nil // the pool closes: that is the cause
+		} else if deviceErr == nil {
 			began := time.Now()
 			s.set(DeviceStatus{State: DeviceServing})
 			started(true)
 			started = func(bool) {}
 			select {
-			case fault = <-in.failed:
+			case deviceErr = <-in.failed:
 			case <-p.ctx.Done():
 			}
 			s.serving.CompareAndSwap(in, nil)
-			if time.Since(began) >= maxBackOff {
+			if time.Since(began) >= maxBackoff {
 				retry.Reset()
 			}
 		}
 		var delay time.Duration
-		if fault != nil {
+		if deviceErr != nil {
 			delay = retry.NextBackOff()
-			s.series.failures[fault.Reason].Inc()
-			p.Log.Error("device is out of service", "device", s.name, "reason", fault.Reason, "error", fault, "backoff", delay)
-			s.set(DeviceStatus{State: DeviceOut, Err: fault})
+			s.series.failures[deviceErr.Reason].Inc()
+			p.Log.Error("device is out of service", "device", s.name, "reason", deviceErr.Reason, "error", deviceErr, "backoff", delay)
+			s.set(DeviceStatus{State: DeviceOut, Err: deviceErr})
 			started(false)
 			started = func(bool) {}
 		}
@@ -147,8 +151,8 @@ func (s *supervisor) run(started func(serves bool)) {
 				p.Log.Warn("device could not be closed", "device", s.name, "error", err)
 			}
 		}
-		if fault != nil {
-			s.set(DeviceStatus{State: DeviceOut, Err: fault, Retry: time.Now().Add(delay)})
+		if deviceErr != nil {
+			s.set(DeviceStatus{State: DeviceOut, Err: deviceErr, Retry: time.Now().Add(delay)})
 			select {
 			case <-time.After(delay):
 			case <-p.ctx.Done():
@@ -157,7 +161,8 @@ func (s *supervisor) run(started func(serves bool)) {
 	}
 }
 
-// start makes an instance and puts it into service. The caller closes its device, if there is one, also after an error.
+// start makes an instance and puts it into service. The caller closes its device, if there is one,
+// also after an error.
 func (s *supervisor) start() (*instance, *messages.DeviceError) {
 	p := s.pool
 	in := &instance{supervisor: s, failed: make(chan *messages.DeviceError, 1)}

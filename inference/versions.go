@@ -13,8 +13,8 @@ import (
 	"footfall/messages"
 )
 
-// versionSet has the versions that a batch runs. Only users changes once a batch has it: the number of those batches, which the actor
-// counts.
+// versionSet holds the versions that a batch runs. It is immutable except for users, the actor's
+// count of the batches that use it.
 type versionSet struct {
 	// champions are in order of name. They answer requests that name no version.
 	champions   []*loadedVersion
@@ -68,16 +68,17 @@ func (s *versionSet) champion(model string) *loadedVersion {
 	return nil
 }
 
-// asksFor reports whether a request asks for a version. A request that names no version asks for the champion only: the challenger
-// gets its rows by their customers.
-func (s *versionSet) asksFor(r *messages.ScoreRequest, v *loadedVersion) bool {
+// isRequested reports whether a request asks for a version. A request that names no version asks
+// for the champion only: the challenger gets its rows by their customers.
+func (s *versionSet) isRequested(r *messages.ScoreRequest, v *loadedVersion) bool {
 	if r.Version == "" && s.isChallenger(v) {
 		return false
 	}
 	return r.Model == "" || r.Model == v.contract.Name && (r.Version == "" || r.Version == v.version)
 }
 
-// compare orders sets by number of models, then by the version of the first model that differs, then by number of challengers.
+// compare orders sets by number of models, then by the version of the first model that differs,
+// then by number of challengers.
 func (s *versionSet) compare(t *versionSet) int {
 	if c := cmp.Compare(len(s.champions), len(t.champions)); c != 0 {
 		return c
@@ -95,23 +96,24 @@ type loadedVersion struct {
 	session  Session
 	// features picks the features that the model reads; nil if it reads none.
 	features Picker
-	// setServing is the runner's: see [BackgroundLoader].
+	// setServing tells the runner whether the version serves: see [BackgroundLoader].
 	setServing func(bool)
 	device     *Device
 	series     modelSeries
 	rows       *atomic.Uint64
-	// failing is set from a failed run to the next successful one, so that the log has each of these changes once.
+	// failing is set from a failed run to the next successful one, so that the log has each of
+	// these changes once.
 	failing atomic.Bool
 	// unusable is set by the first unusable score.
 	unusable atomic.Bool
 	// segments are the valid scores; nil for other outputs.
 	segments map[float32]bool
-	// sets counts the sets with this version that batches use or may get. The actor counts them.
+	// sets is the actor's count of the live sets that contain this version.
 	sets int
 }
 
 func newLoadedVersion(c *Contract, session Session, d *Device) *loadedVersion {
-	v := &loadedVersion{contract: c, version: c.VersionString(), session: session, device: d, rows: d.shared.rows(c)}
+	v := &loadedVersion{contract: c, version: c.VersionString(), session: session, device: d, rows: d.stats.rows(c)}
 	for _, in := range c.Inputs {
 		if in.Name == Features {
 			v.features, _ = NewPicker(in.Features) // Check has found all of them
@@ -138,7 +140,7 @@ func (v *loadedVersion) score(in Batch, scores []float32) error {
 }
 
 // warmUp runs the model over rows of zeros. The library optimizes a model in its first run.
-func (v *loadedVersion) warmUp(rows int) error { return v.try(v.emptyBatch(rows)) }
+func (v *loadedVersion) warmUp(rows int) error { return v.runTestRows(v.emptyBatch(rows)) }
 
 func (v *loadedVersion) emptyBatch(rows int) Batch {
 	b := Batch{Rows: rows}
@@ -156,8 +158,8 @@ func (v *loadedVersion) emptyBatch(rows int) Batch {
 // probeRows is the number of rows of a probe.
 const probeRows = 64
 
-// probe runs the model over rows that visit the bins of the training data, feature by feature: a model that scores zeros correctly may
-// still fail on real customers.
+// probe runs the model over rows that visit the bins of the training data, feature by feature: a
+// model that scores zeros correctly may still fail on real customers.
 func (v *loadedVersion) probe() error {
 	b := v.emptyBatch(min(probeRows, v.device.MaxRows))
 	for _, in := range v.contract.Inputs {
@@ -173,11 +175,11 @@ func (v *loadedVersion) probe() error {
 			values[i] = edges[(row*(2*column+1)+column)%len(edges)]
 		}
 	}
-	return v.try(b)
+	return v.runTestRows(b)
 }
 
-// try runs the model over rows of no customer and checks the scores.
-func (v *loadedVersion) try(b Batch) error {
+// runTestRows runs the model on synthetic rows and validates the scores.
+func (v *loadedVersion) runTestRows(b Batch) error {
 	scores := make([]float32, b.Rows)
 	if err := v.session.Run(b, scores); err != nil {
 		return err
@@ -234,8 +236,8 @@ func (v *loadedVersion) check(scores []float32, runErr error) error {
 	return nil
 }
 
-// comparable reports why the scores of two versions can't be compared.
-func (v *loadedVersion) comparable(other *loadedVersion) error {
+// checkComparable returns an error if the scores of two versions cannot be compared.
+func (v *loadedVersion) checkComparable(other *loadedVersion) error {
 	own, others := v.contract.Outputs[0], other.contract.Outputs[0]
 	if own.Kind != others.Kind {
 		return fmt.Errorf("its output is a %s, but the output of version %s is a %s", own.Kind, other.version, others.Kind)

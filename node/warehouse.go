@@ -21,11 +21,11 @@ func (n *Node) openWarehouse(reg prometheus.Registerer) error {
 		return err
 	}
 	n.warehouse = warehouse.NewWriter(warehouse.Options{
-		Warehouse: w,
-		Shards:    n.host,
-		Store:     n.storage.Store,
-		Log:       n.storage.Log.UUID(),
-		Together:  !n.cfg.Clustered(),
+		Warehouse:  w,
+		Shards:     n.host,
+		Store:      n.storage.Store,
+		Log:        n.storage.Log.UUID(),
+		SingleNode: !n.cfg.Clustered(),
 		Predicts: func(model, version string) string {
 			if n.scoring == nil {
 				return ""

@@ -22,22 +22,22 @@ import (
 )
 
 const (
-	// checkedRows is the number of rows that both devices score. No layer of a model has as many units, so
-	// that a trace shows which operations compute rows.
+	// checkedRows is the number of rows that both devices score. No layer of a model has as many
+	// units, so that a trace shows which operations compute rows.
 	checkedRows = 1021
 	// maxDifference is the largest allowed difference between the scores of two devices.
 	maxDifference = 1e-5
 )
 
-// runGPUCheck is `footfall-node gpu-check`, which `make gpu-check` runs: it proves that every model runs on
-// every GPU with the processor's scores, and measures the throughput.
+// runGPUCheck is `footfall-node gpu-check`, which `make gpu-check` runs: it proves that every model
+// runs on every GPU with the CPU's scores, and measures the throughput.
 func runGPUCheck(ctx context.Context, args []string, out, errs io.Writer) int {
 	flags := pflag.NewFlagSet("footfall-node gpu-check", pflag.ContinueOnError)
 	flags.SetOutput(out)
 	models := flags.String("models", "models", "folder with the models")
 	devices := flags.StringSlice("device", nil, "devices to check, such as GPU:1 or CPU:1 (default: every GPU)")
 	flags.Usage = func() {
-		fmt.Fprintf(out, `Check that every model runs on the GPUs, with the same scores as on the processor.
+		fmt.Fprintf(out, `Check that every model runs on the GPUs, with the same scores as on the CPU.
 
 Usage: footfall-node gpu-check [flags]
 
@@ -55,7 +55,7 @@ Exit codes: 0 all is well, 1 a check failed, 2 wrong arguments, 3 there is no GP
 	runner, err := tensorflow.New(tensorflow.Options{IntraOp: config.Default().InferenceThreads})
 	if err == nil && len(*devices) == 0 {
 		if *devices, err = runner.Accelerators(ctx); err == nil && len(*devices) == 0 {
-			fmt.Fprintln(errs, "footfall-node: no GPU:", noGPU(runner.Version()))
+			fmt.Fprintln(errs, "footfall-node: no GPU:", explainMissingGPU(runner.Version()))
 			return exitNoGPU
 		}
 	}
@@ -109,8 +109,8 @@ func gpuNames() string {
 	return strings.Join(names, ", ")
 }
 
-// noGPU says why there is none, and what to do.
-func noGPU(library string) string {
+// explainMissingGPU explains why no GPU is available and how to fix that.
+func explainMissingGPU(library string) string {
 	if gpuNames() == "" {
 		return "there is no NVIDIA driver (/proc/driver/nvidia/gpus is missing or empty). Install the driver of your GPU, " +
 			"or pass the GPU to the container (docker run --gpus all). Then run: TENSORFLOW=gpu make gpu-check"
@@ -119,8 +119,8 @@ func noGPU(library string) string {
 		gpuNames(), library)
 }
 
-// checked is the result for a model on a device.
-type checked struct {
+// checkResult is the result for a model on a device.
+type checkResult struct {
 	// placed of the operations that compute rows ran on the device.
 	placed, operations int
 	difference         float64
@@ -128,8 +128,8 @@ type checked struct {
 	rate, cpuRate float64
 }
 
-// checkModel compares the newest version of a model on a device with the same one on the processor.
-func checkModel(ctx context.Context, runner *tensorflow.Runner, model inference.Model, device string) (r checked, err error) {
+// checkModel compares the newest version of a model on a device with the same one on the CPU.
+func checkModel(ctx context.Context, runner *tensorflow.Runner, model inference.Model, device string) (r checkResult, err error) {
 	if model.Err != nil {
 		return r, model.Err
 	}
@@ -145,7 +145,7 @@ func checkModel(ctx context.Context, runner *tensorflow.Runner, model inference.
 		defer func() { err = errors.Join(err, sessions[i].Close()) }()
 	}
 	rows := randomRows(v.Contract)
-	if err := r.place(sessions[1], rows, device); err != nil {
+	if err := r.checkPlacement(sessions[1], rows, device); err != nil {
 		return r, err
 	}
 	var scores [2][]float32
@@ -159,7 +159,7 @@ func checkModel(ctx context.Context, runner *tensorflow.Runner, model inference.
 		r.difference = max(r.difference, math.Abs(float64(scores[1][i]-want)))
 	}
 	if !(r.difference <= maxDifference) { // also if it is no number
-		return r, fmt.Errorf("scores differ from those of the processor by %g, more than %g", r.difference, maxDifference)
+		return r, fmt.Errorf("scores differ from the CPU's by %g, more than %g", r.difference, maxDifference)
 	}
 	if r.cpuRate, err = measureRate(sessions[0], rows); err != nil {
 		return r, err
@@ -198,8 +198,9 @@ func measureRate(s inference.Session, batch inference.Batch) (float64, error) {
 	return float64(rows) / time.Since(start).Seconds(), nil
 }
 
-// place counts the operations that compute rows, and returns an error unless all of them run on the device.
-func (r *checked) place(s inference.Session, rows inference.Batch, device string) error {
+// checkPlacement counts the operations that compute rows, and returns an error unless all of them
+// run on the device.
+func (r *checkResult) checkPlacement(s inference.Session, rows inference.Batch, device string) error {
 	ran, err := tensorflow.Trace(s, rows)
 	if err != nil {
 		return err

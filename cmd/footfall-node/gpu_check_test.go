@@ -12,7 +12,7 @@ import (
 	"footfall/inference/tensorflow"
 )
 
-// Machines without a GPU run the check with a second device of the processor.
+// Machines without a GPU run the check with a second device of the CPU.
 func TestGPUCheck(t *testing.T) {
 	const model = "purchase_prediction"
 	models := t.TempDir()
@@ -37,7 +37,7 @@ func TestGPUCheck(t *testing.T) {
 	s, err := runner.Load(t.Context(), v.Dir, v.Contract, "CPU:0")
 	require.NoError(t, err)
 	defer func() { require.NoError(t, s.Close()) }()
-	var r checked
-	require.ErrorContains(t, r.place(s, randomRows(v.Contract), "CPU:1"), "operations ran elsewhere, such as")
+	var r checkResult
+	require.ErrorContains(t, r.checkPlacement(s, randomRows(v.Contract), "CPU:1"), "operations ran elsewhere, such as")
 	require.Zero(t, r.placed)
 }

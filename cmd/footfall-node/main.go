@@ -1,11 +1,12 @@
-// Footfall-node runs one node of Footfall. It accepts events, computes the behaviour of every customer, scores it with
-// TensorFlow models, and answers over HTTP and gRPC.
+// Footfall-node runs one node of Footfall. It accepts events, computes the behaviour of every
+// customer, scores it with TensorFlow models, and answers over HTTP and gRPC.
 //
-// Its configuration is a YAML file; environment variables override the file, and flags override both. --help lists all
-// keys, and --print-config prints the result.
+// Its configuration is a YAML file; environment variables override the file, and flags override
+// both. --help lists all keys, and --print-config prints the result.
 //
-// SIGINT or SIGTERM stops the node gracefully, a second one immediately. SIGHUP reloads tokens and certificates. The exit
-// codes are 0 after a graceful stop, 1 after a failure or an immediate stop, and 2 for a wrong flag or configuration.
+// SIGINT or SIGTERM shuts the node down gracefully; a second signal stops it immediately. SIGHUP
+// reloads tokens and certificates. The exit codes are 0 after a graceful shutdown, 1 after a
+// failure or an immediate stop, and 2 for a wrong flag or configuration.
 package main
 
 import (
@@ -42,8 +43,9 @@ const (
 	exitNoGPU
 )
 
-// spareProcessors is by how much GOMAXPROCS exceeds the number of cores. A goroutine that waits for the disk keeps its processor of the Go
-// scheduler for up to 10 ms. On two cores, two such goroutines would stop the whole node for that long.
+// spareProcessors is by how much GOMAXPROCS exceeds the number of cores. A goroutine that waits for
+// the disk keeps its processor of the Go scheduler for up to 10 ms. On two cores, two such
+// goroutines would stop the whole node for that long.
 const spareProcessors = 2
 
 func main() {
@@ -147,7 +149,8 @@ func serve(ctx context.Context, cfg *config.Config, logger *slog.Logger) error {
 	return n.Run(ctx)
 }
 
-// gpuShare converts a percentage to the option of TensorFlow, where 0 means the default: all memory.
+// gpuShare converts a percentage to the option of TensorFlow, where 0 means the default: all
+// memory.
 func gpuShare(percent int) float64 {
 	if percent == 100 {
 		return 0

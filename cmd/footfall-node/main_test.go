@@ -151,7 +151,8 @@ func TestHangUpReloadsTokens(t *testing.T) {
 
 func TestSecondSignalStopsImmediately(t *testing.T) {
 	cmd, addr, lines := process(t, "--query-timeout=1h", "--drain-timeout=1h")
-	// An open request keeps the node from stopping after the first signal: the server waits for a body that never comes.
+	// An open request keeps the node from stopping after the first signal: the server waits for a
+	// body that never comes.
 	body, end := io.Pipe()
 	waiting := make(chan struct{})
 	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{Got100Continue: func() { close(waiting) }})

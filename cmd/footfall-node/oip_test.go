@@ -22,8 +22,8 @@ import (
 	"footfall/messages"
 )
 
-// tritonclient, an independent client of the Open Inference Protocol, gets the same scores over HTTP and gRPC as the models
-// return in this process.
+// tritonclient, an independent client of the Open Inference Protocol, gets the same scores over
+// HTTP and gRPC as the models return in this process.
 func TestInferenceProtocolWithTritonClient(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	python := os.Getenv("FOOTFALL_OIP_PYTHON")

@@ -37,7 +37,8 @@ models:
     schedule: {epochs: 6, rate: 0.002, decay: 0.02}
 `
 
-// trainedShop is a node with a broker and a worker, to which a test publishes the history of a shop.
+// trainedShop is a node with a broker and a worker, to which a test publishes the history of a
+// shop.
 type trainedShop struct {
 	t *testing.T
 	footfallv1.IngestServiceClient
@@ -106,7 +107,7 @@ func openShop(t *testing.T, customers func(id string) bool, configure ...func(*c
 	return s
 }
 
-// enoughWeeks are those before the first training.
+// enoughWeeks is the number of weeks before the first training.
 const enoughWeeks = 13
 
 // week publishes the events up to the next Sunday, ends each day, and waits for trainings.
@@ -176,8 +177,9 @@ func (s *trainedShop) run(name string, args ...string) string {
 	return string(out)
 }
 
-// TestNewShopIsTrained publishes the first months of a new shop. Without a person, a worker trains a first model, and the nodes know what became of it.
-// The few customers of this quick test may not suffice for a model that is better than a single feature.
+// TestNewShopIsTrained publishes the first months of a new shop. Without a person, a worker trains
+// a first model, and the nodes know what became of it. The few customers of this quick test may not
+// suffice for a model that is better than a single feature.
 func TestNewShopIsTrained(t *testing.T) {
 	s := openShop(t, func(id string) bool { return strings.HasSuffix(id, "7") })
 	for range enoughWeeks {
@@ -190,8 +192,9 @@ func TestNewShopIsTrained(t *testing.T) {
 	require.Regexp(t, `(published|rejected).*log-loss .* the best single feature .*trained on [0-9]+ rows`, history)
 }
 
-// TestModelsFollowCustomers publishes a year in which half of the customers begin to have their shopping delivered every other week. Without a person,
-// the shop gets a model that knows them, and which predicts the next four weeks better than the one before.
+// TestModelsFollowCustomers publishes a year in which half of the customers begin to have their
+// shopping delivered every other week. Without a person, the shop gets a model that knows them, and
+// which predicts the next four weeks better than the one before.
 func TestModelsFollowCustomers(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	s := openShop(t, func(id string) bool { return behavior.EventID(id)%3 == 0 })

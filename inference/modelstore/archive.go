@@ -19,10 +19,11 @@ const (
 	maxArchiveFiles = 1000
 )
 
-// partBytes is the size of the parts of an archive: requests are limited.
-const partBytes = 256 << 10
+// chunkBytes is the size of an archive's chunks, which must fit into a request.
+const chunkBytes = 256 << 10
 
-// Pack sends a version in parts: a tar archive of its files, and last model.yaml with their digest.
+// Pack sends a version in chunks, as a tar archive of its files. The last file is model.yaml, with
+// the digest of the others.
 func Pack(dir string, send func(part []byte) error) error {
 	c, err := inference.ReadContract(dir)
 	if err != nil {
@@ -32,14 +33,14 @@ func Pack(dir string, send func(part []byte) error) error {
 	if err != nil {
 		return err
 	}
-	buffer := bufio.NewWriterSize(sender(send), partBytes)
+	buffer := bufio.NewWriterSize(chunkWriter(send), chunkBytes)
 	out := tar.NewWriter(buffer)
 	err = d.copy(func(path string) (io.WriteCloser, error) {
 		info, err := os.Stat(filepath.Join(dir, filepath.FromSlash(path)))
 		if err != nil {
 			return nil, err
 		}
-		return archived{out}, out.WriteHeader(&tar.Header{Name: path, Mode: 0o644, Size: info.Size()})
+		return archiveEntry{out}, out.WriteHeader(&tar.Header{Name: path, Mode: 0o644, Size: info.Size()})
 	})
 	if err != nil {
 		return err
@@ -57,16 +58,16 @@ func Pack(dir string, send func(part []byte) error) error {
 	return errors.Join(out.Close(), buffer.Flush())
 }
 
-// archived is a file of an archive. The next file or the archive's end closes it.
-type archived struct{ io.Writer }
+// archiveEntry is a file of an archive. The next file or the archive's end closes it.
+type archiveEntry struct{ io.Writer }
 
-func (archived) Close() error { return nil }
+func (archiveEntry) Close() error { return nil }
 
-// sender sends what is written. The receiver may keep a part.
-type sender func(part []byte) error
+// chunkWriter passes each write to a callback, which may retain the chunk.
+type chunkWriter func(part []byte) error
 
-func (s sender) Write(p []byte) (int, error) {
-	for part := range slices.Chunk(p, partBytes) {
+func (s chunkWriter) Write(p []byte) (int, error) {
+	for part := range slices.Chunk(p, chunkBytes) {
 		if err := s(slices.Clone(part)); err != nil {
 			return 0, err
 		}
@@ -74,22 +75,25 @@ func (s sender) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// ArchiveError reports an archive that is no complete version.
+// ArchiveError reports an archive that is not a complete version.
 type ArchiveError struct{ Err error }
 
-func (e *ArchiveError) Error() string { return "the archive is no complete version: " + e.Err.Error() }
+func (e *ArchiveError) Error() string {
+	return "the archive is not a complete version: " + e.Err.Error()
+}
 
 func (e *ArchiveError) Unwrap() error { return e.Err }
 
-// Unpack writes the version that Pack has sent to an empty directory, and verifies its digest. next returns the next part, and io.EOF after
-// the last. After an error the directory may have some of the files.
+// Unpack writes the version that Pack has sent to an empty directory, and verifies its digest. next
+// returns the next part, and io.EOF after the last. After an error the directory may have some of
+// the files.
 //
-// Errors: [*ArchiveError], those of next, and those of the directory.
+// It returns a [*ArchiveError], an error of next, or a file system error.
 func Unpack(dir string, next func() ([]byte, error)) (*inference.Contract, error) {
-	r := &receiver{next: next}
+	r := &chunkReader{next: next}
 	c, err := unpack(dir, tar.NewReader(r))
 	if err == nil {
-		_, err = io.Copy(io.Discard, io.LimitReader(r, partBytes)) // the sender's end: an error of its own comes here
+		_, err = io.Copy(io.Discard, io.LimitReader(r, chunkBytes)) // the sender's end: an error of its own comes here
 	}
 	if r.err != nil && !errors.Is(r.err, io.EOF) {
 		return nil, r.err
@@ -109,8 +113,8 @@ func unpack(dir string, in *tar.Reader) (*inference.Contract, error) {
 		}
 		switch {
 		case err != nil:
-		case h.Typeflag != tar.TypeReg || hidden(h.Name) || !filepath.IsLocal(filepath.FromSlash(h.Name)):
-			err = fmt.Errorf("%q is no regular file of a version", h.Name)
+		case h.Typeflag != tar.TypeReg || isHidden(h.Name) || !filepath.IsLocal(filepath.FromSlash(h.Name)):
+			err = fmt.Errorf("%q is not a regular file of a version", h.Name)
 		case h.Size > MaxArchiveBytes-total || n == maxArchiveFiles:
 			err = fmt.Errorf("it has more than %d MiB or %d files", MaxArchiveBytes>>20, maxArchiveFiles)
 		}
@@ -143,14 +147,14 @@ func unpack(dir string, in *tar.Reader) (*inference.Contract, error) {
 	return c, nil
 }
 
-// receiver reads parts.
-type receiver struct {
+// chunkReader reads the chunks that a callback returns.
+type chunkReader struct {
 	next func() ([]byte, error)
 	part []byte
 	err  error
 }
 
-func (r *receiver) Read(p []byte) (int, error) {
+func (r *chunkReader) Read(p []byte) (int, error) {
 	for len(r.part) == 0 && r.err == nil {
 		r.part, r.err = r.next()
 	}

@@ -20,17 +20,17 @@ import (
 	"footfall/store/objectstore"
 )
 
-// claimFile reserves a version number for a publisher.
-const claimFile = ".claim"
+// reservationFile reserves a version number for a publisher.
+const reservationFile = ".claim"
 
 const (
-	// maxObjects bounds a listing.
+	// maxObjects limits alisting.
 	maxObjects = 1 << 18
-	// maxContractBytes bounds the size of model.yaml.
+	// maxContractBytes limits the size of model.yaml.
 	maxContractBytes = 1 << 20
 )
 
-// bucket is the source of an object store.
+// bucket is a source backed by an object store.
 type bucket struct {
 	*blob.Bucket
 	location string // for error messages
@@ -140,14 +140,14 @@ func (b *bucket) objects(ctx context.Context) (map[string]map[string]*listedVers
 		f := object{parts[2], o.Size, fmt.Sprintf("%x %d %d", o.MD5, o.Size, o.ModTime.UnixNano())}
 		if f.path == contractFile {
 			l.contract = &f
-		} else if !hidden(f.path) {
+		} else if !isHidden(f.path) {
 			l.files = append(l.files, f)
 		}
 	}
 }
 
-// hidden reports whether a path is not a file of the version: see [Digest].
-func hidden(p string) bool {
+// isHidden reports whether a path is not a file of the version: see [Digest].
+func isHidden(p string) bool {
 	return strings.HasSuffix(p, "/") || slices.ContainsFunc(strings.Split(p, "/"), func(part string) bool { return strings.HasPrefix(part, ".") })
 }
 
@@ -198,7 +198,7 @@ func (b *bucket) fetch(ctx context.Context, model string, v inference.Version) (
 				return "", err
 			}
 			name := strings.TrimPrefix(o.Key, prefix)
-			if hidden(name) {
+			if isHidden(name) {
 				continue
 			}
 			e, err := b.download(ctx, o.Key, part, name)
@@ -233,7 +233,7 @@ func (b *bucket) publish(ctx context.Context, name, dir string) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	n, err := b.claim(ctx, name)
+	n, err := b.reserveVersion(ctx, name)
 	if err != nil {
 		return "", err
 	}
@@ -264,8 +264,8 @@ func (b *bucket) put(ctx context.Context, key string, text []byte) error {
 	return errors.Join(err, w.Close())
 }
 
-// claim reserves the next version number of a model permanently.
-func (b *bucket) claim(ctx context.Context, name string) (int, error) {
+// reserveVersion reserves the next version number of a model permanently.
+func (b *bucket) reserveVersion(ctx context.Context, name string) (int, error) {
 	n := 0
 	it := b.List(&blob.ListOptions{Prefix: name + "/", Delimiter: "/"})
 	for {
@@ -280,7 +280,7 @@ func (b *bucket) claim(ctx context.Context, name string) (int, error) {
 	}
 	for {
 		n++
-		err := b.put(ctx, path.Join(name, strconv.Itoa(n), claimFile), []byte(time.Now().UTC().Format(time.RFC3339)+"\n"))
+		err := b.put(ctx, path.Join(name, strconv.Itoa(n), reservationFile), []byte(time.Now().UTC().Format(time.RFC3339)+"\n"))
 		if err == nil {
 			return n, nil
 		}

@@ -30,8 +30,8 @@ type cache struct {
 	checked map[string]bool
 }
 
-// partAge is the age after which a part can't be a download of another process.
-const partAge = time.Hour
+// staleDownloadAge is the age after which a partial download is assumed to be abandoned.
+const staleDownloadAge = time.Hour
 
 func newCache(dir string, bytes int64) (*cache, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -43,7 +43,7 @@ func newCache(dir string, bytes int64) (*cache, error) {
 		return nil, err
 	}
 	for _, p := range parts {
-		if info, err := os.Stat(p); err == nil && time.Since(info.ModTime()) > partAge {
+		if info, err := os.Stat(p); err == nil && time.Since(info.ModTime()) > staleDownloadAge {
 			err = errors.Join(err, os.RemoveAll(p))
 			if err != nil {
 				return nil, fmt.Errorf("models: %w", err)
@@ -53,22 +53,22 @@ func newCache(dir string, bytes int64) (*cache, error) {
 	return c, nil
 }
 
-// get returns the directory of a version. If it is missing or damaged, fill copies the version into a directory and returns the digest of
-// the copied files.
+// get returns the directory of a version. If it is missing or damaged, fill copies the version into
+// a directory and returns the digest of the copied files.
 func (c *cache) get(model, version, want string, fill func(part string) (string, error)) (string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, hex, _ := strings.Cut(want, ":")
-	place := filepath.Join(c.dir, fmt.Sprintf("%s-%s-%s", model, version, hex))
-	if _, err := os.Stat(place); err == nil {
-		if c.checked[place] {
-			return place, touch(place)
+	target := filepath.Join(c.dir, fmt.Sprintf("%s-%s-%s", model, version, hex))
+	if _, err := os.Stat(target); err == nil {
+		if c.checked[target] {
+			return target, touch(target)
 		}
-		if have, err := Digest(place); err == nil && have == want {
-			c.checked[place] = true
-			return place, touch(place)
+		if have, err := Digest(target); err == nil && have == want {
+			c.checked[target] = true
+			return target, touch(target)
 		}
-		if err := os.RemoveAll(place); err != nil {
+		if err := os.RemoveAll(target); err != nil {
 			return "", err
 		}
 	}
@@ -84,31 +84,32 @@ func (c *cache) get(model, version, want string, fill func(part string) (string,
 	if have != want {
 		return "", &DigestError{Model: model, Version: version, Want: want, Have: have}
 	}
-	if err := os.Rename(part, place); err != nil {
-		if _, there := os.Stat(place); there != nil {
+	if err := os.Rename(part, target); err != nil {
+		if _, there := os.Stat(target); there != nil {
 			return "", err
 		}
 		// Another process has made the same copy.
 	}
-	c.checked[place] = true
-	c.clean(place)
-	return place, nil
+	c.checked[target] = true
+	c.evict(target)
+	return target, nil
 }
 
 // touch records a use in the modification time.
-func touch(place string) error {
+func touch(target string) error {
 	now := time.Now()
-	return os.Chtimes(place, now, now)
+	return os.Chtimes(target, now, now)
 }
 
-// clean removes the least recently used copies until the rest is within the bound. Loaded models do not need their copies.
-func (c *cache) clean(keep string) {
-	type copied struct {
+// evict removes the least recently used copies until the cache is within its limit. Loaded models
+// do not need their copies.
+func (c *cache) evict(keep string) {
+	type cachedCopy struct {
 		path  string
 		bytes int64
 		used  time.Time
 	}
-	var all []copied
+	var all []cachedCopy
 	var total int64
 	entries, err := os.ReadDir(c.dir)
 	if err != nil {
@@ -119,11 +120,11 @@ func (c *cache) clean(keep string) {
 		if err != nil || !e.IsDir() || strings.HasPrefix(e.Name(), ".") {
 			continue
 		}
-		one := copied{filepath.Join(c.dir, e.Name()), size(filepath.Join(c.dir, e.Name())), info.ModTime()}
+		one := cachedCopy{filepath.Join(c.dir, e.Name()), size(filepath.Join(c.dir, e.Name())), info.ModTime()}
 		total += one.bytes
 		all = append(all, one)
 	}
-	slices.SortFunc(all, func(a, b copied) int { return cmp.Or(a.used.Compare(b.used), strings.Compare(a.path, b.path)) })
+	slices.SortFunc(all, func(a, b cachedCopy) int { return cmp.Or(a.used.Compare(b.used), strings.Compare(a.path, b.path)) })
 	for _, one := range all {
 		if total <= c.bytes {
 			return

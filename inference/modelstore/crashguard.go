@@ -16,9 +16,9 @@ import (
 // maxCrashes is the number of crashes after which a version is not loaded any more.
 const maxCrashes = 2
 
-// CrashGuard stops a crash loop: a model may crash the process that loads it, and again after every restart. It notes in files which
-// versions are being loaded; a file that is left at the next start counts a crash. [CrashGuard.Loading] is an [inference.Config.Loading].
-// Each node needs its own directory.
+// CrashGuard breaks the crash loop of a model that crashes the process that loads it. It writes a
+// marker file during each load; a marker that survives a restart counts as one crash.
+// [CrashGuard.Loading] is an [inference.Config.Loading]. Each node needs its own directory.
 type CrashGuard struct {
 	dir string
 
@@ -35,7 +35,8 @@ func NewCrashGuard(dir string) (*CrashGuard, error) {
 	return &CrashGuard{dir: dir, loading: make(map[string]int)}, nil
 }
 
-// Loading notes that a version is being loaded, until done. It fails for a version that has crashed too often.
+// Loading notes that a version is being loaded, until done. It fails for a version that has crashed
+// too often.
 func (g *CrashGuard) Loading(model string, v inference.Version) (done func(), err error) {
 	path := filepath.Join(g.dir, fmt.Sprintf("%s-%s-%s", model, v.Name, strings.NewReplacer("/", "", " ", "-").Replace(v.Stamp)))
 	g.mu.Lock()

@@ -31,8 +31,8 @@ func digest(entries []entry) string {
 	return "sha256:" + hex.EncodeToString(h.Sum(nil))
 }
 
-// Digest returns the digest of a version's files for the key files of model.yaml. It leaves out model.yaml and hidden files and directories.
-// The result is equal to that of
+// Digest returns the digest of a version's files for the key files of model.yaml. It leaves out
+// model.yaml and hidden files and directories. The result is equal to that of
 //
 //	find . -type f ! -name model.yaml ! -path '*/.*' -printf '%P\n' | LC_ALL=C sort | xargs sha256sum | sha256sum
 //

@@ -1,4 +1,5 @@
-// Package modelstore stores the versions of models in a directory or an object store. Its main type is [Store]:
+// Package modelstore stores the versions of models in a directory or an object store. Its main type
+// is [Store]:
 //
 //	<name>/<version>/saved_model.pb
 //	                 variables/…
@@ -6,12 +7,13 @@
 //
 // Guarantees:
 //
-//  1. In an object store a version exists once it has a model.yaml, which names the digest of its files. It is loaded only if the
-//     downloaded files have that digest. So an incomplete version is never loaded.
-//  2. [Store.Publish] adds the next version completely or not at all. Concurrent publishers get different versions.
+//  1. In an object store a version exists once it has a model.yaml, which names the digest of its
+//     files. It is loaded only if the downloaded files have that digest. So an incomplete version
+//     is never loaded.
+//  2. [Store.Publish] adds the next version completely or not at all. Concurrent publishers get
+//     different versions.
 //  3. The size of local copies is bounded. A damaged copy is fetched again.
 //  4. Versions are immutable: an unchanged version keeps its *Contract when it is listed again.
 //
-// Files in a directory (file:) are used in place. Programs that import package clouds also support the object stores of clouds; mem: is
-// for tests.
+// Files in a directory (file:) are used in place. Package objectstore opens all other locations.
 package modelstore

@@ -67,7 +67,8 @@ var (
 	filesLine   = regexp.MustCompile(`(?m)^files:[^\n]*\n`)
 )
 
-// contract returns model.yaml with the version number and the digest. The rest of its text does not change.
+// contract returns model.yaml with the version number and the digest. The rest of its text does not
+// change.
 func (d *draft) contract(number int) ([]byte, error) {
 	text := filesLine.ReplaceAll(d.text, nil)
 	text = versionLine.ReplaceAll(text, []byte("version: "+strconv.Itoa(number)+"\nfiles: "+d.files))

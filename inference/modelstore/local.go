@@ -13,7 +13,7 @@ import (
 	"footfall/inference"
 )
 
-// local is the source of a directory. Its versions are loaded in place.
+// local is a source backed by a directory. Its versions are loaded in place.
 type local struct{ dir string }
 
 func (l *local) list(_ context.Context, before *inference.Registry, _ func(model, version string) bool) (*inference.Registry, error) {
@@ -38,17 +38,18 @@ func (l *local) fetch(_ context.Context, model string, v inference.Version) (str
 	return v.Dir, nil
 }
 
-// publish copies the files to a hidden directory, then renames it. That fails if another publisher has taken the number.
+// publish copies the files to a hidden directory, then renames it. That fails if another publisher
+// has taken the number.
 func (l *local) publish(_ context.Context, name, dir string) (string, error) {
 	d, err := newDraft(name, dir)
 	if err != nil {
 		return "", err
 	}
-	home := filepath.Join(l.dir, name)
-	if err := os.MkdirAll(home, 0o755); err != nil {
+	modelDir := filepath.Join(l.dir, name)
+	if err := os.MkdirAll(modelDir, 0o755); err != nil {
 		return "", err
 	}
-	part, err := os.MkdirTemp(home, ".draft-")
+	part, err := os.MkdirTemp(modelDir, ".draft-")
 	if err != nil {
 		return "", err
 	}
@@ -59,7 +60,7 @@ func (l *local) publish(_ context.Context, name, dir string) (string, error) {
 	if err := d.copy(func(path string) (io.WriteCloser, error) { return create(part, path) }); err != nil {
 		return "", err
 	}
-	for n := highest(home) + 1; ; n++ {
+	for n := maxVersion(modelDir) + 1; ; n++ {
 		text, err := d.contract(n)
 		if err != nil {
 			return "", err
@@ -74,24 +75,24 @@ func (l *local) publish(_ context.Context, name, dir string) (string, error) {
 		if err := f.Close(); err != nil {
 			return "", err
 		}
-		place := filepath.Join(home, strconv.Itoa(n))
-		if _, err := os.Lstat(place); err == nil {
+		target := filepath.Join(modelDir, strconv.Itoa(n))
+		if _, err := os.Lstat(target); err == nil {
 			continue
 		}
-		err = os.Rename(part, place)
+		err = os.Rename(part, target)
 		if errors.Is(err, fs.ErrExist) {
 			continue
 		}
 		if err != nil {
 			return "", err
 		}
-		return strconv.Itoa(n), syncDir(home)
+		return strconv.Itoa(n), syncDir(modelDir)
 	}
 }
 
-// highest returns the highest version number in a directory, 0 if there is none.
-func highest(home string) int {
-	entries, err := os.ReadDir(home)
+// maxVersion returns the highest version number in a directory, 0 if there is none.
+func maxVersion(modelDir string) int {
+	entries, err := os.ReadDir(modelDir)
 	if err != nil {
 		return 0
 	}
@@ -107,7 +108,7 @@ func highest(home string) int {
 func (l *local) close() error { return nil }
 
 // create creates a file and its parent directories in dir. Closing it makes it durable.
-func create(dir, path string) (*durable, error) {
+func create(dir, path string) (*syncedFile, error) {
 	if !filepath.IsLocal(filepath.FromSlash(path)) {
 		return nil, fmt.Errorf("%q is not a relative path in a version", path)
 	}
@@ -119,13 +120,13 @@ func create(dir, path string) (*durable, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &durable{f}, nil
+	return &syncedFile{f}, nil
 }
 
-// durable is a file that Close syncs.
-type durable struct{ *os.File }
+// syncedFile is a file that Close syncs.
+type syncedFile struct{ *os.File }
 
-func (d *durable) Close() error { return errors.Join(d.Sync(), d.File.Close()) }
+func (d *syncedFile) Close() error { return errors.Join(d.Sync(), d.File.Close()) }
 
 func syncDir(dir string) error {
 	f, err := os.Open(dir)

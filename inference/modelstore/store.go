@@ -17,15 +17,16 @@ import (
 type Options struct {
 	// Cache is the directory for local copies. Only object stores need it.
 	Cache string
-	// CacheBytes bounds the size of the copies, except for the last one: 4 GiB by default.
+	// CacheBytes limits the size of the copies, except for the last one: 4 GiB by default.
 	CacheBytes int64
-	// Versions bounds the listed versions of each model, beside those of Keep: the 32 highest by default.
+	// Versions is the maximum number of listed versions per model, 32 by default. The highest are
+	// listed, and the versions that Keep selects.
 	Versions int
 	// Bucket, if set, replaces the object store of the location. It is closed with the store.
 	Bucket *blob.Bucket
 }
 
-func (o *Options) complete() {
+func (o *Options) applyDefaults() {
 	o.CacheBytes = cmp.Or(o.CacheBytes, 4<<30)
 	o.Versions = cmp.Or(o.Versions, 32)
 }
@@ -40,7 +41,7 @@ type source interface {
 	close() error
 }
 
-// Store has the versions of models. Its methods may be called from any goroutine.
+// Store has the versions of models. It is safe for concurrent use.
 type Store struct {
 	source source
 	keep   func(model, version string) bool
@@ -53,7 +54,7 @@ type Store struct {
 // Open prepares a store: a directory ("file:./models", or a path) or the URL of an object store
 // (see [objectstore.Parse]). It reads nothing yet: see Refresh.
 func Open(ctx context.Context, location string, o Options) (*Store, error) {
-	o.complete()
+	o.applyDefaults()
 	s := &Store{registry: inference.NewRegistry(nil), keep: func(string, string) bool { return false }}
 	if o.Bucket == nil && !objectstore.IsURL(location) {
 		dir, err := inference.Directory(location)
@@ -71,10 +72,12 @@ func Open(ctx context.Context, location string, o Options) (*Store, error) {
 	return s, nil
 }
 
-// Keep sets which versions stay listed, however many higher ones there are. Call it before the first Refresh.
+// Keep sets which versions stay listed, however many higher ones there are. Call it before the
+// first Refresh.
 func (s *Store) Keep(keep func(model, version string) bool) { s.keep = keep }
 
-// Refresh lists the current versions and reports whether they have changed. After an error the last list stays valid.
+// Refresh lists the current versions and reports whether they have changed. After an error the last
+// list stays valid.
 func (s *Store) Refresh(ctx context.Context) (r *inference.Registry, changed bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -83,15 +86,15 @@ func (s *Store) Refresh(ctx context.Context) (r *inference.Registry, changed boo
 	if err != nil {
 		return s.registry, false, err
 	}
-	if same(r, s.registry) {
+	if sameVersions(r, s.registry) {
 		return s.registry, false, nil
 	}
 	s.registry = r
 	return r, true, nil
 }
 
-// same reports whether two lists are of the same versions.
-func same(a, b *inference.Registry) bool {
+// sameVersions reports whether two lists are of the same versions.
+func sameVersions(a, b *inference.Registry) bool {
 	text := func(err error) string {
 		if err == nil {
 			return ""
@@ -130,8 +133,8 @@ func (s *Store) Err() error {
 	return s.err
 }
 
-// Fetch returns a local directory with the files of a version. If they do not match the digest of the contract, it returns a
-// [*DigestError]. Other errors are transient: [*inference.FetchError].
+// Fetch returns a local directory with the files of a version. If they do not match the digest of
+// the contract, it returns a [*DigestError]. Other errors are transient: [*inference.FetchError].
 func (s *Store) Fetch(ctx context.Context, model string, v inference.Version) (dir string, err error) {
 	if v.Contract == nil {
 		return "", v.Err
@@ -143,10 +146,12 @@ func (s *Store) Fetch(ctx context.Context, model string, v inference.Version) (d
 	return dir, err
 }
 
-// Publish adds a directory as the next version of a model and returns its number. The directory has the files of an exported model and a
-// model.yaml; the copy of model.yaml gets a new version and digest. After an error the version does not exist, but its number may be lost.
+// Publish adds a directory as the next version of a model and returns its number. The directory has
+// the files of an exported model and a model.yaml; the copy of model.yaml gets a new version and
+// digest. After an error the version does not exist, but its number may be lost.
 //
-// Errors: [*inference.ContractError] if model.yaml is invalid or describes another model; else those of the store.
+// It returns a [*inference.ContractError] if model.yaml is invalid or describes another model, or
+// else the store's error.
 func (s *Store) Publish(ctx context.Context, name, dir string) (version string, err error) {
 	return s.source.publish(ctx, name, dir)
 }

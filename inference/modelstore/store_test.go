@@ -354,13 +354,13 @@ func TestArchive(t *testing.T) {
 		return out.Bytes()
 	}
 	for want, archive := range map[string][]byte{
-		"its files have the digest":                  changed,
-		"unexpected EOF":                             sent[:len(sent)/2],
-		"model.yaml is missing":                      nil,
-		`"../x" is no regular file of a version`:     archive("../x", tar.TypeReg, 0),
-		`"link" is no regular file of a version`:     archive("link", tar.TypeSymlink, 0),
-		`"a/.ssh/x" is no regular file of a version`: archive("a/.ssh/x", tar.TypeReg, 0),
-		"it has more than 1024 MiB or 1000 files":    archive("saved_model.pb", tar.TypeReg, MaxArchiveBytes+1),
+		"its files have the digest":                     changed,
+		"unexpected EOF":                                sent[:len(sent)/2],
+		"model.yaml is missing":                         nil,
+		`"../x" is not a regular file of a version`:     archive("../x", tar.TypeReg, 0),
+		`"link" is not a regular file of a version`:     archive("link", tar.TypeSymlink, 0),
+		`"a/.ssh/x" is not a regular file of a version`: archive("a/.ssh/x", tar.TypeReg, 0),
+		"it has more than 1024 MiB or 1000 files":       archive("saved_model.pb", tar.TypeReg, MaxArchiveBytes+1),
 	} {
 		_, err := unpacked(archive, io.EOF)
 		var incomplete *ArchiveError

@@ -19,11 +19,11 @@ import (
 	pb "footfall/messages/inferencev2"
 )
 
-// Client scores rows on an inference server: another node, or any server whose models have the same names and inputs. It may be used from
-// several goroutines.
+// Client scores rows on an inference server: another node, or any server whose models have the same
+// names and inputs. It may be used from several goroutines.
 //
-// The client reads the metadata of a model once and compares them with the rows of customers. It reads them again after the server has
-// refused a request that matched them.
+// The client reads the metadata of a model once and compares them with the rows of customers. It
+// reads them again after the server has refused a request that matched them.
 type Client struct {
 	conn grpc.ClientConnInterface
 	stub pb.GRPCInferenceServiceClient
@@ -37,13 +37,14 @@ type metadata struct {
 	inputs []string
 	// features picks the features that the model reads.
 	features inference.Picker
-	// version is that with these features. Requests name it, since the next version may read others.
+	// version is the version that reads these features. Requests name it, because the next version
+	// may read other features.
 	version  string
 	output   string
 	versions []string
 }
 
-// maxRowsSent bounds the rows of a call: within the limits of every server, and enough for a batch.
+// maxRowsSent limits the rows of a call: within the limits of every server, and enough for a batch.
 const maxRowsSent = 1024
 
 // NewClient returns a client for a connection, which the caller closes.
@@ -57,17 +58,19 @@ func (c *Client) Ready(ctx context.Context) (bool, error) {
 	return r.GetReady(), fromStatus(err, "", "")
 }
 
-// Score returns the scores of the model that the request names, all from the version in the result. It ignores Reply.
+// Score returns the scores of the model that the request names, all from the version in the result.
+// It ignores Reply.
 //
-// Errors: [*inference.RequestError], [*inference.NotServingError], [inference.ErrBusy], [*ServerError] for an invalid response, and other
-// statuses as they are.
+// It returns a [*inference.RequestError], a [*inference.NotServingError], [inference.ErrBusy], a
+// [*ServerError] for an invalid response, or another gRPC status unchanged.
 func (c *Client) Score(ctx context.Context, r messages.ScoreRequest) (messages.ModelScores, error) {
 	if r.Model == "" || r.Rows < 1 {
 		return messages.ModelScores{}, &inference.RequestError{Field: "model, rows", Reason: "a model and at least one row are needed"}
 	}
 	scores, err := c.score(ctx, r)
 	if isNotServing(err) && r.Version == "" {
-		// The version that scored the first rows was replaced meanwhile, or the model is new: use the version that serves now.
+		// The version that scored the first rows was replaced meanwhile, or the model is new: use
+		// the version that serves now.
 		return c.score(ctx, r)
 	}
 	return scores, err
@@ -89,7 +92,7 @@ func (c *Client) score(ctx context.Context, r messages.ScoreRequest) (messages.M
 		to := min(from+maxRowsSent, r.Rows)
 		response, err := c.stub.ModelInfer(ctx, c.request(m, r, cmp.Or(scores.Version, m.version), from, to))
 		if err != nil {
-			c.forget(r.Model, r.Version, err)
+			c.invalidate(r.Model, r.Version, err)
 			return messages.ModelScores{}, fromStatus(err, r.Model, scores.Version)
 		}
 		if err := m.read(response, to-from, &scores); err != nil {
@@ -121,7 +124,7 @@ func (m *metadata) shape(input string, rows int) []int64 {
 	return []int64{int64(rows), inference.SequenceDays, int64(len(inference.Columns(input)))}
 }
 
-// model returns the metadata of a model.
+// model returns the metadata of a model, from the cache if possible.
 func (c *Client) model(ctx context.Context, name, version string) (*metadata, error) {
 	key := [2]string{name, version}
 	c.mu.Lock()
@@ -151,7 +154,7 @@ func (c *Client) model(ctx context.Context, name, version string) (*metadata, er
 			return nil, &ServerError{name, fmt.Sprintf("its input is %.80q, but rows have %s and %s", input, inference.Features, inference.Sequence)}
 		}
 		if want := m.shape(input, -1); in.GetDatatype() != fp32 || !slices.Equal(in.GetShape(), want) {
-			return nil, &ServerError{name, fmt.Sprintf("its %s is %.20s %s, but rows are %s %v", input, in.GetDatatype(), brief(in.GetShape()), fp32, want)}
+			return nil, &ServerError{name, fmt.Sprintf("its %s is %.20s %s, but rows are %s %v", input, in.GetDatatype(), formatShape(in.GetShape()), fp32, want)}
 		}
 		m.inputs = append(m.inputs, input)
 	}
@@ -169,8 +172,8 @@ func (c *Client) model(ctx context.Context, name, version string) (*metadata, er
 	return m, nil
 }
 
-// forget drops the metadata of a model after an error that suggests that they have changed.
-func (c *Client) forget(name, version string, err error) {
+// invalidate drops the metadata of a model after an error that suggests that they have changed.
+func (c *Client) invalidate(name, version string, err error) {
 	switch status.Code(err) {
 	case codes.NotFound, codes.InvalidArgument:
 		c.mu.Lock()
@@ -180,7 +183,8 @@ func (c *Client) forget(name, version string, err error) {
 	}
 }
 
-// request makes the request for some of the rows. Once a version has scored some, it must score the rest.
+// request makes the request for some of the rows. Once a version has scored some, it must score the
+// rest.
 func (c *Client) request(m *metadata, r messages.ScoreRequest, version string, from, to int) *pb.ModelInferRequest {
 	q := &pb.ModelInferRequest{ModelName: r.Model, ModelVersion: version}
 	for _, in := range m.inputs {
@@ -214,7 +218,7 @@ func (m *metadata) read(r *pb.ModelInferResponse, rows int, into *messages.Model
 	}
 	out := r.GetOutputs()[i]
 	if s := out.GetShape(); len(s) == 0 || s[0] != int64(rows) || len(s) > 2 || len(s) == 2 && s[1] != 1 {
-		return fmt.Errorf("its output has shape %s, but needs one value for each of %d rows", brief(s), rows)
+		return fmt.Errorf("its output has shape %s, but needs one value for each of %d rows", formatShape(s), rows)
 	}
 	values, err := elements(out, r.GetRawOutputContents(), i, rows)
 	if err != nil {

@@ -24,7 +24,7 @@ func withDeadline(r *http.Request) (context.Context, context.CancelFunc, error) 
 	unit := timeoutUnits[text[len(text)-1]]
 	n, err := strconv.ParseUint(text[:len(text)-1], 10, 27) // eight digits
 	if err != nil || unit == 0 {
-		return nil, nil, fault(timeoutHeader, "is %.40q: write a number and a unit (H, M, S, m, u, n)", text)
+		return nil, nil, invalidArgument(timeoutHeader, "is %.40q: write a number and a unit (H, M, S, m, u, n)", text)
 	}
 	// 99999999H exceeds the range of a Duration.
 	ctx, cancel := context.WithTimeout(r.Context(), min(time.Duration(n), math.MaxInt64/unit)*unit)

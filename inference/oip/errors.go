@@ -16,13 +16,14 @@ import (
 	"footfall/inference"
 )
 
-// retryAfter is the pause that refused clients should make: much longer than scoring takes.
+// retryAfter is the retry delay suggested to rejected clients. It is much longer than scoring
+// takes.
 const retryAfter = time.Second
 
-// fault returns INVALID_ARGUMENT with the field.
-func fault(field, format string, args ...any) error {
+// invalidArgument returns INVALID_ARGUMENT with the field.
+func invalidArgument(field, format string, args ...any) error {
 	reason := fmt.Sprintf(format, args...)
-	return detailed(codes.InvalidArgument, field+": "+reason, &errdetails.BadRequest{
+	return statusWithDetail(codes.InvalidArgument, field+": "+reason, &errdetails.BadRequest{
 		FieldViolations: []*errdetails.BadRequest_FieldViolation{{Field: field, Description: reason}},
 	})
 }
@@ -31,13 +32,15 @@ func notFound(format string, args ...any) error {
 	return status.Errorf(codes.NotFound, format, args...)
 }
 
-func unavailable(message string) error { return detailed(codes.Unavailable, message, retry()) }
+func unavailable(message string) error {
+	return statusWithDetail(codes.Unavailable, message, retryInfo())
+}
 
-func retry() *errdetails.RetryInfo {
+func retryInfo() *errdetails.RetryInfo {
 	return &errdetails.RetryInfo{RetryDelay: durationpb.New(retryAfter)}
 }
 
-func detailed(code codes.Code, message string, detail protoadapt.MessageV1) error {
+func statusWithDetail(code codes.Code, message string, detail protoadapt.MessageV1) error {
 	s := status.New(code, message)
 	if with, err := s.WithDetails(detail); err == nil {
 		s = with
@@ -60,9 +63,9 @@ func statusOf(err error) error {
 	case errors.As(err, &notServing):
 		return status.Error(codes.NotFound, err.Error())
 	case errors.As(err, &request):
-		return fault(request.Field, "%s", request.Reason)
+		return invalidArgument(request.Field, "%s", request.Reason)
 	case errors.Is(err, inference.ErrBusy):
-		return detailed(codes.ResourceExhausted, err.Error(), retry())
+		return statusWithDetail(codes.ResourceExhausted, err.Error(), retryInfo())
 	case errors.Is(err, inference.ErrClosed), errors.Is(err, inference.ErrNoDevice):
 		return unavailable(err.Error())
 	case errors.Is(err, context.DeadlineExceeded):

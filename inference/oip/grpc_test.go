@@ -132,7 +132,7 @@ func TestInferRefuses(t *testing.T) {
 		"no rows":        {"dense", []*tensorIn{in("features", nil, 0, 10)}, nil, "inputs[0].shape", "has 0 rows: 1 to 2000 are possible"},
 		"negative rows":  {"dense", []*tensorIn{in("features", nil, -1, 10)}, nil, "inputs[0].shape", "has -1 rows"},
 		"too many rows":  {"dense", []*tensorIn{in("features", nil, 2001, 10)}, nil, "inputs[0].shape", "has 2001 rows: 1 to 2000 are possible"},
-		"most rows ever": {"dense", []*tensorIn{in("features", nil, math.MaxInt64, 10)}, nil, "inputs[0].shape", "has 9223372036854775807 rows"},
+		"max rows":       {"dense", []*tensorIn{in("features", nil, math.MaxInt64, 10)}, nil, "inputs[0].shape", "has 9223372036854775807 rows"},
 		"rows differ":    {"both", []*tensorIn{in("features", row, 1, 10), in("sequence", make([]float32, 100), 2, 10, 5)}, nil, "inputs[1].shape", "has 2 rows, but features has 1"},
 		"elements":       {"dense", []*tensorIn{in("features", row[:9], 1, 10)}, nil, "inputs[0].data", "has 9 elements in fp32_contents, but the shape needs 10"},
 		"other contents": {"dense", []*tensorIn{{Name: "features", Datatype: fp32, Shape: []int64{1, 10}, Contents: &pb.InferTensorContents{Fp64Contents: make([]float64, 10)}}}, nil, "inputs[0].data", "has 0 elements in fp32_contents"},
@@ -213,7 +213,8 @@ func (b backend) Infer(ctx context.Context, r messages.ScoreRequest) (messages.M
 	return b.score(ctx, r)
 }
 
-// If a version is replaced during a request, the new one scores it, unless the request names the old one.
+// If a version is replaced during a request, the new one scores it, unless the request names the
+// old one.
 func TestInferWhileVersionsChange(t *testing.T) {
 	s := serve(t, someModels())
 	swap := func(messages.ScoreRequest) error {

@@ -37,7 +37,7 @@ func (h *Handler) Mux() http.Handler {
 	mux := http.NewServeMux()
 	route := func(method, pattern, call string, f func(w http.ResponseWriter, r *http.Request) error) {
 		mux.HandleFunc(method+" "+pattern, func(w http.ResponseWriter, r *http.Request) {
-			_, err := observed(h.Server, call, transportHTTP, func() (struct{}, error) { return struct{}{}, f(w, r) })
+			_, err := observeCall(h.Server, call, transportHTTP, func() (struct{}, error) { return struct{}{}, f(w, r) })
 			if err != nil {
 				h.fail(w, r, err)
 			}
@@ -168,9 +168,9 @@ func bodyError(err error) error {
 	case status.Code(err) != codes.Unknown:
 		return err
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return fault("body", "is incomplete")
+		return invalidArgument("body", "is incomplete")
 	default:
-		return fault("body", "%s", err)
+		return invalidArgument("body", "%s", err)
 	}
 }
 
@@ -222,13 +222,14 @@ type encoding struct {
 	binary bool
 }
 
-// fromHTTP decodes a body. length is the header with the length of its JSON; without the header all of it is JSON.
+// fromHTTP decodes a body. length is the header with the length of its JSON; without the header all
+// of it is JSON.
 func fromHTTP(body []byte, length string) (*inferRequest, encoding, error) {
 	rest := []byte(nil)
 	if length != "" {
 		n, err := strconv.ParseUint(length, 10, 63)
 		if err != nil || n > uint64(len(body)) {
-			return nil, encoding{}, fault(jsonLength, "is %.40q, but the body has %d bytes", length, len(body))
+			return nil, encoding{}, invalidArgument(jsonLength, "is %.40q, but the body has %d bytes", length, len(body))
 		}
 		body, rest = body[:n], body[n:]
 	}
@@ -236,7 +237,7 @@ func fromHTTP(body []byte, length string) (*inferRequest, encoding, error) {
 	if err := decodeJSON(body, &r); err != nil {
 		return nil, encoding{}, err
 	}
-	if err := refuse("parameters", keys(r.Parameters)); err != nil {
+	if err := rejectUnsupported("parameters", keys(r.Parameters)); err != nil {
 		return nil, encoding{}, err
 	}
 	f := encoding{id: r.ID}
@@ -246,7 +247,7 @@ func fromHTTP(body []byte, length string) (*inferRequest, encoding, error) {
 	q := &inferRequest{}
 	for i, in := range r.Inputs {
 		field := "inputs[" + strconv.Itoa(i) + "]"
-		if err := refuse(field+".parameters", keys(in.Parameters)); err != nil {
+		if err := rejectUnsupported(field+".parameters", keys(in.Parameters)); err != nil {
 			return nil, encoding{}, err
 		}
 		t := tensor{name: in.Name, datatype: in.Datatype, shape: in.Shape}
@@ -254,13 +255,13 @@ func fromHTTP(body []byte, length string) (*inferRequest, encoding, error) {
 			n, ok := size.(float64)
 			switch {
 			case !ok || n < 0 || n != float64(int64(n)):
-				return nil, encoding{}, fault(field+".parameters.binary_data_size", "must be a number of bytes")
+				return nil, encoding{}, invalidArgument(field+".parameters.binary_data_size", "must be a number of bytes")
 			case length == "":
-				return nil, encoding{}, fault(field+".parameters.binary_data_size", "needs the header %s", jsonLength)
+				return nil, encoding{}, invalidArgument(field+".parameters.binary_data_size", "needs the header %s", jsonLength)
 			case in.Data != nil:
-				return nil, encoding{}, fault(field+".data", "is set beside binary_data_size")
+				return nil, encoding{}, invalidArgument(field+".data", "is set beside binary_data_size")
 			case n > float64(len(rest)):
-				return nil, encoding{}, fault(field+".parameters.binary_data_size", "is %.0f, but only %d bytes are left in the body", n, len(rest))
+				return nil, encoding{}, invalidArgument(field+".parameters.binary_data_size", "is %.0f, but only %d bytes are left in the body", n, len(rest))
 			}
 			raw := rest[:int(n)]
 			rest = rest[int(n):]
@@ -271,11 +272,11 @@ func fromHTTP(body []byte, length string) (*inferRequest, encoding, error) {
 		q.inputs = append(q.inputs, t)
 	}
 	if len(rest) > 0 {
-		return nil, encoding{}, fault("body", "has %d bytes after the JSON that belong to no input", len(rest))
+		return nil, encoding{}, invalidArgument("body", "has %d bytes after the JSON that belong to no input", len(rest))
 	}
 	for i, out := range r.Outputs {
 		field := "outputs[" + strconv.Itoa(i) + "].parameters"
-		if err := refuse(field, keys(out.Parameters)); err != nil {
+		if err := rejectUnsupported(field, keys(out.Parameters)); err != nil {
 			return nil, encoding{}, err
 		}
 		if err := flag(out.Parameters, "binary_data", field, &f.binary); err != nil {
@@ -293,7 +294,7 @@ func flag(parameters map[string]any, name, field string, into *bool) error {
 		return nil
 	}
 	if *into, ok = v.(bool); !ok {
-		return fault(field+"."+name, "must be true or false")
+		return invalidArgument(field+"."+name, "must be true or false")
 	}
 	return nil
 }
@@ -309,13 +310,13 @@ func decodeJSON(body []byte, into any) error {
 	case err == nil:
 		return nil
 	case len(bytes.TrimSpace(body)) == 0:
-		return fault("body", "is empty")
+		return invalidArgument("body", "is empty")
 	case errors.As(err, &kind) && kind.Field != "":
-		return fault(kind.Field, "must not be a %s", kind.Value)
+		return invalidArgument(kind.Field, "must not be a %s", kind.Value)
 	case errors.As(err, &syntax):
-		return fault("body", "is not valid JSON: %s, at byte %d", syntax, syntax.Offset)
+		return invalidArgument("body", "is not valid JSON: %s, at byte %d", syntax, syntax.Offset)
 	default:
-		return fault("body", "is not an inference request: %s", err)
+		return invalidArgument("body", "is not an inference request: %s", err)
 	}
 }
 

@@ -7,12 +7,14 @@ import (
 	"strings"
 )
 
-// fromJSON reads count numbers from a list, either flat or nested like the shape. data must be valid JSON.
+// fromJSON reads count numbers from a list, either flat or nested like the shape. data must be
+// valid JSON.
 func fromJSON(data []byte, shape []int64, count int) ([]float32, error) {
 	if len(data) == 0 {
 		return nil, errors.New("is missing")
 	}
-	// Each number has at least two bytes. So a shape can't allocate more memory than the client has sent.
+	// Each number has at least two bytes. So a shape can't allocate more memory than the client has
+	// sent.
 	if count > len(data)/2 {
 		return nil, fmt.Errorf("has fewer than %d elements, which the shape needs", count)
 	}

@@ -26,7 +26,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// models is a backend that scores a row with a hundredth of the sum of its first values; a segment is the sum itself.
+// models is a backend that scores a row with a hundredth of the sum of its first values; a segment
+// is the sum itself.
 type models struct {
 	mu      sync.Mutex
 	loading bool

@@ -21,7 +21,8 @@ const (
 	transportHTTP = "http"
 )
 
-// Metrics has the series of a server. Their labels are bounded by calls, transports and the codes of gRPC.
+// Metrics has the series of a server. Their labels are bounded by calls, transports and the codes
+// of gRPC.
 type Metrics struct {
 	requests *prometheus.CounterVec
 	seconds  *prometheus.HistogramVec
@@ -48,8 +49,8 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	return m
 }
 
-// observed counts and times a call.
-func observed[T any](s *Server, call, transport string, f func() (T, error)) (T, error) {
+// observeCall counts and times a call.
+func observeCall[T any](s *Server, call, transport string, f func() (T, error)) (T, error) {
 	start := time.Now()
 	v, err := f()
 	s.Metrics.requests.WithLabelValues(call, transport, status.Code(err).String()).Inc()

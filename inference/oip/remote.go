@@ -16,12 +16,15 @@ import (
 	"footfall/messages"
 )
 
-// remote is an inference server in the role of a device: an [inference.Target]. It has no queue, only a bounded number of calls.
+// remote is an inference server in the role of a device: an [inference.Target]. It has no queue,
+// only a bounded number of calls.
 //
 // Invariants:
 //
-//  1. Score never blocks. An accepted request is answered once, within its deadline or the timeout of [Remotes], whichever is earlier.
-//  2. At most MaxCalls requests are active. A request that the server refuses as busy keeps its slot, so that further ones are refused here.
+//  1. Score never blocks. An accepted request is answered once, within its deadline or the timeout
+//     of [Remotes], whichever is earlier.
+//  2. At most MaxCalls requests are active. A request that the server refuses as busy keeps its
+//     slot, so that further ones are refused here.
 //  3. A server's error for one model does not affect other models.
 type remote struct {
 	remotes  *Remotes
@@ -41,7 +44,8 @@ type remote struct {
 	probes chan probeRequest
 }
 
-// probeRequest has the error that took the server out of service. Without one, the server's models may have changed.
+// probeRequest has the error that took the server out of service. Without one, the server's models
+// may have changed.
 type probeRequest struct{ failure error }
 
 var _ inference.Target = (*remote)(nil)
@@ -94,7 +98,8 @@ type modelRequest struct {
 	rows []uint32
 }
 
-// split returns one request for the model that q names, or one for each model and one for each canary.
+// split returns one request for the model that q names, or one for each model and one for each
+// canary.
 func (r *remote) split(q *messages.ScoreRequest) (all []modelRequest) {
 	if q.Model != "" {
 		return []modelRequest{{ScoreRequest: *q}}
@@ -149,15 +154,15 @@ func (r *remote) scoreAll(ctx context.Context, requests []modelRequest) ([]messa
 	return scores, errs
 }
 
-// The back-off for a busy server.
+// The backoff for a busy server.
 const (
-	minBusyPause = 5 * time.Millisecond
-	maxBusyPause = 250 * time.Millisecond
+	minBusyBackoff = 5 * time.Millisecond
+	maxBusyBackoff = 250 * time.Millisecond
 )
 
-// scoreModel repeats a request while the server is busy.
+// scoreModel retries a request while the server is busy.
 func (r *remote) scoreModel(ctx context.Context, q messages.ScoreRequest) (messages.ModelScores, error) {
-	retry := backoff.ExponentialBackOff{InitialInterval: minBusyPause, Multiplier: 2, MaxInterval: maxBusyPause}
+	retry := backoff.ExponentialBackOff{InitialInterval: minBusyBackoff, Multiplier: 2, MaxInterval: maxBusyBackoff}
 	for {
 		scores, err := r.client.Load().Score(ctx, q)
 		if !errors.Is(err, inference.ErrBusy) {
@@ -188,7 +193,7 @@ func (r *remote) reply(ctx context.Context, scores []messages.ModelScores, errs 
 			changed = true
 		case errors.As(err, &serverError):
 			invalid = true
-		case isServerFault(err):
+		case isServerError(err):
 			unavailable = err
 		}
 	}
@@ -225,8 +230,9 @@ func (r *remote) reply(ctx context.Context, scores []messages.ModelScores, errs 
 	return reply
 }
 
-// isServerFault tells errors of the server as a whole from errors about a request or a model's scores.
-func isServerFault(err error) bool {
+// isServerError distinguishes a failure of the whole server from an error about one request or
+// model.
+func isServerError(err error) bool {
 	switch status.Code(err) {
 	case codes.InvalidArgument, codes.NotFound, codes.Internal, codes.FailedPrecondition, codes.OutOfRange:
 		return false

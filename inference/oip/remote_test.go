@@ -37,7 +37,7 @@ func newFleet(t *testing.T, change func(*RemotesConfig)) *fleet {
 	f.pool, err = inference.StartPool(t.Context(), inference.PoolConfig{Config: inference.Config{Metrics: metrics}})
 	require.NoError(t, err)
 	c := RemotesConfig{
-		Changed: f.pool.SetRemote, Metrics: metrics, BackOff: time.Millisecond, ProbeInterval: 10 * time.Millisecond,
+		Changed: f.pool.SetRemote, Metrics: metrics, Backoff: time.Millisecond, ProbeInterval: 10 * time.Millisecond,
 		Dial: func(address string) (grpc.ClientConnInterface, error) {
 			f.mu.Lock()
 			defer f.mu.Unlock()
@@ -272,7 +272,8 @@ func TestRemotesThatHang(t *testing.T) {
 	require.False(t, g.pool.Score(&r))
 }
 
-// A server that is unreachable, not ready or without known models gets no rows, and is probed again.
+// A server that is unreachable, not ready or without known models gets no rows, and is probed
+// again.
 func TestRemotesThatDoNotServe(t *testing.T) {
 	f := newFleet(t, nil)
 	s := serve(t, &models{loading: true})

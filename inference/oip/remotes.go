@@ -31,49 +31,53 @@ type Endpoint struct {
 // Model is a model of an inference server.
 type Model struct {
 	Name string
-	// Canary, if set, is the version whose scores a share of the customers gets: see [inference.Chosen].
+	// Canary, if set, is the version whose scores a share of the customers gets: see
+	// [inference.Chosen].
 	Canary string
 	Share  float64
 }
 
 // RemotesConfig configures [Remotes].
 type RemotesConfig struct {
-	// Dial returns the connection to an address without waiting for it. It is called before each probe. The caller of NewRemotes closes
-	// the connections.
+	// Dial returns the connection to an address without waiting for it. It is called before each
+	// probe. The caller of NewRemotes closes the connections.
 	Dial func(address string) (grpc.ClientConnInterface, error)
 	// Changed gets the servers in service, by name, after every change. It must not block.
 	Changed func([]inference.Target)
-	// Timeout bounds a request: 10 s by default.
+	// Timeout limits a request: 10 s by default.
 	Timeout time.Duration
-	// MaxCalls bounds the active requests of each server: 16 by default.
+	// MaxCalls limits the active requests of each server: 16 by default.
 	MaxCalls int
-	// MaxFailures is the number of consecutive failed requests that take a server out of service: 3 by default. One failed connection is
-	// enough.
+	// MaxFailures is the number of consecutive failed requests that take a server out of service: 3
+	// by default. One failed connection is enough.
 	MaxFailures int
 	// ProbeInterval is the time between probes of a server in service: 5 s by default.
 	ProbeInterval time.Duration
-	// BackOff is the first pause after a failed probe: 250 ms by default. It doubles up to maxBackOff.
-	BackOff time.Duration
-	// Metrics are registered nowhere by default.
+	// Backoff is the initial delay after a failed probe: 250 ms by default. It doubles up to
+	// maxBackoff.
+	Backoff time.Duration
+	// Metrics are unregistered by default.
 	Metrics *inference.Metrics
 	Log     *slog.Logger
 }
 
 const (
 	probeTimeout = 2 * time.Second
-	maxBackOff   = 10 * time.Second
+	maxBackoff   = 10 * time.Second
 )
 
-// Remotes supervises inference servers and reports those in service, for [inference.Pool.SetRemote]. Each server has a supervisor:
+// Remotes supervises inference servers and reports those in service, for
+// [inference.Pool.SetRemote]. Each server has a supervisor:
 //
 //	loading ──ready, and has models──► serving ──fails, or not ready──► out
-//	  ▲                                   │ probed every ProbeInterval    │ back-off
+//	  ▲                                   │ probed every ProbeInterval    │ backoff
 //	  └───────────────────────────────────┴───────────────────────────────┘
 //
 // Invariants:
 //
 //  1. Calls of Changed have the order of the changes.
-//  2. A removed server, or one whose address has changed, gets no new requests; active ones end normally.
+//  2. A removed server, or one whose address has changed, gets no new requests; active ones end
+//     normally.
 //  3. After Close no goroutine is left, and every request is answered.
 type Remotes struct {
 	RemotesConfig
@@ -103,7 +107,7 @@ func NewRemotes(c RemotesConfig) (*Remotes, error) {
 	c.MaxCalls = cmp.Or(c.MaxCalls, 16)
 	c.MaxFailures = cmp.Or(c.MaxFailures, 3)
 	c.ProbeInterval = cmp.Or(c.ProbeInterval, 5*time.Second)
-	c.BackOff = cmp.Or(c.BackOff, 250*time.Millisecond)
+	c.Backoff = cmp.Or(c.Backoff, 250*time.Millisecond)
 	if c.Metrics == nil {
 		c.Metrics = inference.NewMetrics(nil)
 	}
@@ -146,7 +150,7 @@ func (r *Remotes) Set(endpoints []Endpoint) {
 	r.reportChange()
 }
 
-// remove is called with the lock.
+// remove stops supervising a server. The caller must hold the lock.
 func (r *Remotes) remove(s *server) {
 	s.remote.up.Store(false)
 	s.stop()
@@ -154,7 +158,7 @@ func (r *Remotes) remove(s *server) {
 	s.remote.series.Drop()
 }
 
-// reportChange is called with the lock.
+// reportChange passes the servers in service to Changed. The caller must hold the lock.
 func (r *Remotes) reportChange() {
 	var up []inference.Target
 	for _, name := range slices.Sorted(maps.Keys(r.servers)) {
@@ -183,7 +187,7 @@ func (r *Remotes) setStatus(s *server, status inference.DeviceStatus) {
 // supervise probes a server until ctx ends.
 func (r *Remotes) supervise(ctx context.Context, s *server) {
 	log := r.Log.With("server", s.remote.endpoint.Name, "address", s.remote.endpoint.Address)
-	retry := backoff.ExponentialBackOff{InitialInterval: r.BackOff, Multiplier: 2, MaxInterval: maxBackOff}
+	retry := backoff.ExponentialBackOff{InitialInterval: r.Backoff, Multiplier: 2, MaxInterval: maxBackoff}
 	logged := ""
 	for ctx.Err() == nil {
 		err := s.remote.probe(ctx)
@@ -202,7 +206,7 @@ func (r *Remotes) supervise(ctx context.Context, s *server) {
 			return
 		}
 		if s.status.State == inference.DeviceServing {
-			s.remote.series.Failed(faultOf(err))
+			s.remote.series.Failed(failureReason(err))
 		}
 		if err.Error() != logged {
 			logged = err.Error()
@@ -217,9 +221,9 @@ func (r *Remotes) supervise(ctx context.Context, s *server) {
 	}
 }
 
-func faultOf(err error) messages.DeviceFailure {
-	if fault, ok := errors.AsType[*messages.DeviceError](err); ok {
-		return fault.Reason
+func failureReason(err error) messages.DeviceFailure {
+	if deviceErr, ok := errors.AsType[*messages.DeviceError](err); ok {
+		return deviceErr.Reason
 	}
 	return messages.DeviceRunFailed
 }
@@ -259,7 +263,8 @@ func (r *Remotes) Status() []inference.DeviceStatus {
 	return all
 }
 
-// Close ends active requests with [inference.ErrClosed] and stops the supervisors. It is idempotent.
+// Close ends active requests with [inference.ErrClosed] and stops the supervisors. It is
+// idempotent.
 func (r *Remotes) Close() {
 	r.mu.Lock()
 	r.closed = true
@@ -273,7 +278,8 @@ func (r *Remotes) Close() {
 	r.running.Wait()
 }
 
-// ReadyModels returns [Endpoint.Models] for a server that can't list its models: those of the names that are ready.
+// ReadyModels returns [Endpoint.Models] for a server that cannot list its models. It checks each
+// name for readiness.
 func ReadyModels(names func() []string) func(context.Context, grpc.ClientConnInterface) ([]Model, error) {
 	return func(ctx context.Context, conn grpc.ClientConnInterface) (ready []Model, err error) {
 		stub := pb.NewGRPCInferenceServiceClient(conn)

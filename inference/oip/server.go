@@ -22,12 +22,13 @@ const (
 type Backend interface {
 	// Ready reports whether the models are loaded.
 	Ready() bool
-	// Serving returns the contracts of the serving versions in order of name, the default version of a model first. It is empty until
-	// Ready.
+	// Serving returns the contracts of the serving versions in order of name, the default version
+	// of a model first. It is empty until Ready.
 	Serving() []*inference.Contract
-	// Infer returns the scores of the model that the request names, like [inference.CallScorer.Score].
+	// Infer returns the scores of the model that the request names, like
+	// [inference.CallScorer.Score].
 	Infer(ctx context.Context, r messages.ScoreRequest) (messages.ModelScores, error)
-	// MaxRows bounds the rows of one request.
+	// MaxRows limits the rows of one request.
 	MaxRows() int
 }
 
@@ -47,21 +48,21 @@ type Server struct {
 
 // ServerLive implements the gRPC service.
 func (s *Server) ServerLive(context.Context, *pb.ServerLiveRequest) (*pb.ServerLiveResponse, error) {
-	return observed(s, callLive, transportGRPC, func() (*pb.ServerLiveResponse, error) {
+	return observeCall(s, callLive, transportGRPC, func() (*pb.ServerLiveResponse, error) {
 		return &pb.ServerLiveResponse{Live: true}, nil
 	})
 }
 
 // ServerReady implements the gRPC service.
 func (s *Server) ServerReady(context.Context, *pb.ServerReadyRequest) (*pb.ServerReadyResponse, error) {
-	return observed(s, callReady, transportGRPC, func() (*pb.ServerReadyResponse, error) {
+	return observeCall(s, callReady, transportGRPC, func() (*pb.ServerReadyResponse, error) {
 		return &pb.ServerReadyResponse{Ready: s.ready()}, nil
 	})
 }
 
 // ModelReady implements the gRPC service. An unknown model is not ready.
 func (s *Server) ModelReady(_ context.Context, r *pb.ModelReadyRequest) (*pb.ModelReadyResponse, error) {
-	return observed(s, callModelReady, transportGRPC, func() (*pb.ModelReadyResponse, error) {
+	return observeCall(s, callModelReady, transportGRPC, func() (*pb.ModelReadyResponse, error) {
 		_, err := s.contract(r.GetName(), r.GetVersion())
 		return &pb.ModelReadyResponse{Ready: err == nil && s.ready()}, nil
 	})
@@ -69,19 +70,19 @@ func (s *Server) ModelReady(_ context.Context, r *pb.ModelReadyRequest) (*pb.Mod
 
 // ServerMetadata implements the gRPC service.
 func (s *Server) ServerMetadata(context.Context, *pb.ServerMetadataRequest) (*pb.ServerMetadataResponse, error) {
-	return observed(s, callMetadata, transportGRPC, func() (*pb.ServerMetadataResponse, error) { return s.metadata(), nil })
+	return observeCall(s, callMetadata, transportGRPC, func() (*pb.ServerMetadataResponse, error) { return s.metadata(), nil })
 }
 
 // ModelMetadata implements the gRPC service.
 func (s *Server) ModelMetadata(_ context.Context, r *pb.ModelMetadataRequest) (*pb.ModelMetadataResponse, error) {
-	return observed(s, callModelMetadata, transportGRPC, func() (*pb.ModelMetadataResponse, error) {
+	return observeCall(s, callModelMetadata, transportGRPC, func() (*pb.ModelMetadataResponse, error) {
 		return s.modelMetadata(r.GetName(), r.GetVersion())
 	})
 }
 
 // ModelInfer implements the gRPC service.
 func (s *Server) ModelInfer(ctx context.Context, r *pb.ModelInferRequest) (*pb.ModelInferResponse, error) {
-	return observed(s, callInfer, transportGRPC, func() (*pb.ModelInferResponse, error) {
+	return observeCall(s, callInfer, transportGRPC, func() (*pb.ModelInferResponse, error) {
 		q, err := fromGRPC(r)
 		if err != nil {
 			return nil, err

@@ -10,7 +10,8 @@ import (
 	pb "footfall/messages/inferencev2"
 )
 
-// The supported datatypes. The server reads FP32 and writes FP32 and INT32; the client reads all of them.
+// The supported datatypes. The server reads FP32 and writes FP32 and INT32; the client reads all of
+// them.
 const (
 	fp32 = "FP32"
 	fp64 = "FP64"
@@ -58,34 +59,34 @@ func (q *inferRequest) bind(c *inference.Contract, maxRows int) (*messages.Score
 		field := fmt.Sprintf("inputs[%d]", i)
 		want := input(c, in.name)
 		if want == nil {
-			return nil, fault(field+".name", "%s has no input %.80q; it has %s", c.Name, in.name, list(names(c)))
+			return nil, invalidArgument(field+".name", "%s has no input %.80q; it has %s", c.Name, in.name, list(names(c)))
 		}
 		if taken[in.name] {
-			return nil, fault(field+".name", "%q is a duplicate", in.name)
+			return nil, invalidArgument(field+".name", "%q is a duplicate", in.name)
 		}
 		taken[in.name] = true
 		if in.datatype != fp32 {
-			return nil, fault(field+".datatype", "is %.80q, but %s of %s is %s", in.datatype, in.name, c.Name, fp32)
+			return nil, invalidArgument(field+".datatype", "is %.80q, but %s of %s is %s", in.datatype, in.name, c.Name, fp32)
 		}
-		if !fits(in.shape, want.Shape) {
-			return nil, fault(field+".shape", "is %v, but %s of %s is %v", brief(in.shape), in.name, c.Name, want.Shape)
+		if !shapeMatches(in.shape, want.Shape) {
+			return nil, invalidArgument(field+".shape", "is %v, but %s of %s is %v", formatShape(in.shape), in.name, c.Name, want.Shape)
 		}
 		switch rows := in.shape[0]; {
 		case rows < 1 || rows > int64(maxRows):
-			return nil, fault(field+".shape", "has %d rows: 1 to %d are possible", rows, maxRows)
+			return nil, invalidArgument(field+".shape", "has %d rows: 1 to %d are possible", rows, maxRows)
 		case r.Rows != 0 && rows != int64(r.Rows):
-			return nil, fault(field+".shape", "has %d rows, but %s has %d", rows, q.inputs[0].name, r.Rows)
+			return nil, invalidArgument(field+".shape", "has %d rows, but %s has %d", rows, q.inputs[0].name, r.Rows)
 		default:
 			r.Rows = int(rows)
 		}
 		width := want.Width()
 		values, err := in.values(r.Rows * width)
 		if err != nil {
-			return nil, fault(field+".data", "%s", err)
+			return nil, invalidArgument(field+".data", "%s", err)
 		}
 		for j, v := range values {
 			if d := float64(v); math.IsNaN(d) || math.IsInf(d, 0) {
-				return nil, fault(field+".data", "row %d: %s is %v, not a finite number", j/width, want.Features[j%len(want.Features)], v)
+				return nil, invalidArgument(field+".data", "row %d: %s is %v, not a finite number", j/width, want.Features[j%len(want.Features)], v)
 			}
 		}
 		if in.name == inference.Sequence {
@@ -93,22 +94,22 @@ func (q *inferRequest) bind(c *inference.Contract, maxRows int) (*messages.Score
 		} else {
 			features, err := inference.NewPicker(want.Features)
 			if err != nil {
-				return nil, fault(field, "%s", err)
+				return nil, invalidArgument(field, "%s", err)
 			}
 			r.Features = features.Place(values)
 		}
 	}
 	for _, in := range c.Inputs {
 		if !taken[in.Name] {
-			return nil, fault("inputs", "%s is missing, but %s reads it", in.Name, c.Name)
+			return nil, invalidArgument("inputs", "%s is missing, but %s reads it", in.Name, c.Name)
 		}
 	}
 	for i, name := range q.outputs {
 		if name != c.Outputs[0].Name {
-			return nil, fault(fmt.Sprintf("outputs[%d].name", i), "%s has no output %.80q; it has %s", c.Name, name, c.Outputs[0].Name)
+			return nil, invalidArgument(fmt.Sprintf("outputs[%d].name", i), "%s has no output %.80q; it has %s", c.Name, name, c.Outputs[0].Name)
 		}
 		if i > 0 {
-			return nil, fault(fmt.Sprintf("outputs[%d].name", i), "%q is a duplicate", name)
+			return nil, invalidArgument(fmt.Sprintf("outputs[%d].name", i), "%q is a duplicate", name)
 		}
 	}
 	return r, nil
@@ -131,8 +132,8 @@ func names(c *inference.Contract) []string {
 	return all
 }
 
-// fits reports whether a shape is the shape of the contract, except for the rows.
-func fits(shape []int64, want []int) bool {
+// shapeMatches reports whether a shape is the shape of the contract, except for the rows.
+func shapeMatches(shape []int64, want []int) bool {
 	if len(shape) != len(want) {
 		return false
 	}
@@ -144,8 +145,8 @@ func fits(shape []int64, want []int) bool {
 	return true
 }
 
-// brief formats a shape for errors; clients may send shapes of any length.
-func brief(shape []int64) string {
+// formatShape formats a shape for errors; clients may send shapes of any length.
+func formatShape(shape []int64) string {
 	if len(shape) > 8 {
 		return fmt.Sprintf("of %d dimensions", len(shape))
 	}
@@ -202,20 +203,20 @@ func fromGRPC(r *pb.ModelInferRequest) (*inferRequest, error) {
 	q := &inferRequest{model: r.GetModelName(), version: r.GetModelVersion()}
 	raw := r.GetRawInputContents()
 	if len(raw) > 0 && len(raw) != len(r.GetInputs()) {
-		return nil, fault("raw_input_contents", "has %d elements, but inputs has %d: either all inputs are raw, or none", len(raw), len(r.GetInputs()))
+		return nil, invalidArgument("raw_input_contents", "has %d elements, but inputs has %d: either all inputs are raw, or none", len(raw), len(r.GetInputs()))
 	}
-	if err := refuse("parameters", keys(r.GetParameters())); err != nil {
+	if err := rejectUnsupported("parameters", keys(r.GetParameters())); err != nil {
 		return nil, err
 	}
 	for i, in := range r.GetInputs() {
-		if err := refuse(fmt.Sprintf("inputs[%d].parameters", i), keys(in.GetParameters())); err != nil {
+		if err := rejectUnsupported(fmt.Sprintf("inputs[%d].parameters", i), keys(in.GetParameters())); err != nil {
 			return nil, err
 		}
 		t := tensor{name: in.GetName(), datatype: in.GetDatatype(), shape: in.GetShape()}
 		contents := in.GetContents().GetFp32Contents()
 		if len(raw) > 0 {
 			if in.GetContents() != nil {
-				return nil, fault(fmt.Sprintf("inputs[%d].contents", i), "is set beside raw_input_contents")
+				return nil, invalidArgument(fmt.Sprintf("inputs[%d].contents", i), "is set beside raw_input_contents")
 			}
 			t.values = func(count int) ([]float32, error) { return fromRaw(raw[i], count) }
 		} else {
@@ -229,7 +230,7 @@ func fromGRPC(r *pb.ModelInferRequest) (*inferRequest, error) {
 		q.inputs = append(q.inputs, t)
 	}
 	for i, out := range r.GetOutputs() {
-		if err := refuse(fmt.Sprintf("outputs[%d].parameters", i), keys(out.GetParameters())); err != nil {
+		if err := rejectUnsupported(fmt.Sprintf("outputs[%d].parameters", i), keys(out.GetParameters())); err != nil {
 			return nil, err
 		}
 		q.outputs = append(q.outputs, out.GetName())
@@ -247,12 +248,13 @@ func keys[V any](parameters map[string]V) func(yield func(string) bool) {
 	}
 }
 
-// refuse reports unsupported parameters that would change the meaning of a response. A server may ignore all others.
-func refuse(field string, parameters func(yield func(string) bool)) error {
+// rejectUnsupported reports unsupported parameters that would change the meaning of a response. A
+// server may ignore all others.
+func rejectUnsupported(field string, parameters func(yield func(string) bool)) error {
 	for key := range parameters {
 		switch key {
 		case "classification", "shared_memory_region", "sequence_id":
-			return fault(field+"."+key, "is not supported")
+			return invalidArgument(field+"."+key, "is not supported")
 		}
 	}
 	return nil

@@ -5,29 +5,31 @@ import (
 	"sync"
 )
 
-// ScoreBins is the number of bins in [Figures]: equally wide bins of probabilities, one for each segment ID modulo their number, or
-// amounts of which each is about 1.6 times the one before.
+// ScoreBins is the number of bins in [Figures]: equally wide bins of probabilities, one for each
+// segment ID modulo their number, or amounts of which each is about 1.6 times the one before.
 const ScoreBins = 20
 
 // Figures compare the scores that challenger and champion gave to the same rows.
 type Figures struct {
 	// Rows have scores of both. Errors are rows that only the champion scored.
 	Rows, Errors uint64
-	// Runs counts the challenger's successful runs. Seconds is their total duration, ChampionSeconds that of the champion's runs in
-	// the same batches, which had at least as many rows.
+	// Runs counts the challenger's successful runs. Seconds is their total duration,
+	// ChampionSeconds the duration of the champion's runs in the same batches, which had at least
+	// as many rows.
 	Runs                     uint64
 	Seconds, ChampionSeconds float64
 	// Hangs counts runs of the challenger that exceeded the run timeout.
 	Hangs uint64
-	// Difference is the sum of challenger minus champion, Absolute the sum of the absolute differences. For segments Absolute
-	// counts the rows whose segments differ.
+	// Difference is the sum of challenger minus champion, Absolute the sum of the absolute
+	// differences. For segments Absolute counts the rows whose segments differ.
 	Difference, Absolute float64
 	// Bins and ChampionBins count the scores by value.
 	Bins, ChampionBins [ScoreBins]uint64
 }
 
-// Shift returns the population stability index of the challenger's scores against the champion's: 0 for equal distributions; .25 is
-// much. Half a row is added to each bin, so that empty bins are finite.
+// Shift returns the population stability index of the challenger's scores against the champion's: 0
+// means equal distributions, and 0.25 is a large shift. Half a row is added to each bin so that
+// empty bins stay finite.
 func (f *Figures) Shift() float64 {
 	if f.Rows == 0 {
 		return 0
@@ -56,7 +58,7 @@ func (f *Figures) MeanSeconds() (challenger, champion float64) {
 	return f.Seconds / float64(f.Runs), f.ChampionSeconds / float64(f.Runs)
 }
 
-// Comparison collects [Figures] from several devices. It may be used from any goroutine.
+// Comparison collects [Figures] from several devices. It is safe for concurrent use.
 type Comparison struct {
 	mu sync.Mutex
 	f  Figures

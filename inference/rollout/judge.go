@@ -22,13 +22,14 @@ const (
 	minSlowdown = 2e-3
 )
 
-// Verdict says why a challenger must be rolled back; the zero value means that it may go on.
+// Verdict says why a challenger must be rolled back; the zero value means that it may continue.
 type Verdict struct {
 	// Reason is one of the constants, Detail an explanation with figures.
 	Reason, Detail string
 }
 
-// Judge compares figures with limits. Invalid rows from clients do not count: figures only cover rows that the champion scores.
+// Judge compares figures with limits. Invalid rows from clients do not count: figures only cover
+// rows that the champion scores.
 func Judge(f Figures, l Limits) Verdict {
 	l = l.Or(Defaults)
 	if f.Hangs > 0 {

@@ -23,7 +23,8 @@ func (m *Memory) Documents(context.Context, messages.DocumentKind) ([]messages.D
 	return slices.SortedFunc(maps.Values(m.all), func(a, b messages.Document) int { return strings.Compare(a.Name, b.Name) }), nil
 }
 
-// PutDocument replaces a generation of a state by the next one, else it returns a [*messages.GenerationError].
+// PutDocument replaces a generation of a state by the next one, else it returns a
+// [*messages.GenerationError].
 func (m *Memory) PutDocument(_ context.Context, kind messages.DocumentKind, model string, generation uint64, body []byte) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -1,5 +1,6 @@
-// Package rollout decides which versions of a model serve. Its main type is [State], the decisions about one model: pure functions lead
-// from one state to the next. Nodes share the states through their store, and inference.Pool serves them.
+// Package rollout decides which versions of a model serve. Its main type is [State], the decisions
+// about one model: pure functions lead from one state to the next. Nodes share the states through
+// their store, and inference.Pool serves them.
 //
 //	                   ┌──── canary, shadow: another share or mode ────┐
 //	                   ▼                                               │
@@ -11,7 +12,8 @@
 // Invariants:
 //
 //  1. A change replaces the generation that it started from, so of several nodes only one succeeds.
-//  2. A version that was rolled back or refused never enters by itself again; an operator can still try it by name.
+//  2. A version that was rolled back or refused never starts a canary automatically again; an
+//     operator can still try it by name.
 //  3. The history of a state is bounded.
 //  4. Invalid transitions return a [StateError] that describes the current state.
 package rollout
@@ -58,22 +60,25 @@ const format = 1
 // maxEvents and maxRefusals bound the history of a state.
 const maxEvents, maxRefusals = 20, 50
 
-// Plan has the state of each model by name. Of a model without a state the highest version that loads serves.
+// Plan has the state of each model by name. Of a model without a state the highest version that
+// loads serves.
 type Plan map[string]State
 
-// State is what has been decided about the versions of one model.
+// State holds the rollout decisions for one model.
 type State struct {
 	Format int    `json:"format"`
 	Model  string `json:"-"`
 	// Generation counts the changes; 0 before the state is stored.
 	Generation uint64 `json:"-"`
 
-	// Champion is the version whose scores customers see; Previous served before it and is what a rollback returns to.
+	// Champion is the version whose scores customers see. Previous served before it and is the
+	// target of a rollback.
 	Champion string `json:"champion"`
 	Previous string `json:"previous,omitempty"`
 	// Challenger is tried beside the champion; nil if there is none.
 	Challenger *Challenger `json:"challenger,omitempty"`
-	// Entered is the highest version number that was ever tried or served: only higher numbers enter by themselves.
+	// Entered is the highest version number that was ever tried or served. Only higher versions
+	// start a canary automatically.
 	Entered int `json:"entered"`
 	// Refused are versions that were rolled back or could not be loaded, newest first.
 	Refused []Refusal `json:"refused,omitempty"`
@@ -248,8 +253,8 @@ func (s State) Try(version string, mode VersionState, share float64, limits Limi
 	return s, nil
 }
 
-// Enter starts the canary of a new version without an operator: its number must be higher than all that were ever tried, and no other
-// version may be on trial.
+// Enter starts the canary of a new version without an operator: its number must be higher than all
+// that were ever tried, and no other version may be on trial.
 func (s State) Enter(version int, share float64, limits Limits, by By) (State, error) {
 	switch {
 	case version <= s.Entered:
@@ -305,7 +310,8 @@ func (s State) Rollback(by By) (State, error) {
 	return next, nil
 }
 
-// Refuse rolls a version back that can't be loaded: the challenger, or a champion that has a previous version.
+// Refuse rolls a version back that can't be loaded: the challenger, or a champion that has a
+// previous version.
 func (s State) Refuse(version string, by By) (State, error) {
 	if c := s.Challenger; c != nil && c.Version == version || version == s.Champion && s.Previous != "" && s.Challenger == nil {
 		return s.Rollback(by)
@@ -328,7 +334,7 @@ type Limits struct {
 // Defaults are the default limits.
 var Defaults = Limits{MinRows: 1000, ErrorShare: .01, Slowdown: 3, Shift: .25}
 
-// Or replaces zero values by those of other limits.
+// Or fills zero values from other limits.
 func (l Limits) Or(others Limits) Limits {
 	if l.MinRows == 0 {
 		l.MinRows = others.MinRows
@@ -346,15 +352,15 @@ func (l Limits) Or(others Limits) Limits {
 
 // Validate reports values out of range.
 func (l Limits) Validate() error {
-	var faults []error
+	var errs []error
 	if !(l.ErrorShare >= 0 && l.ErrorShare <= 1) {
-		faults = append(faults, fmt.Errorf("limits.error_share %g is not from 0 to 1", l.ErrorShare))
+		errs = append(errs, fmt.Errorf("limits.error_share %g is not from 0 to 1", l.ErrorShare))
 	}
 	if !(l.Slowdown == 0 || l.Slowdown >= 1) {
-		faults = append(faults, fmt.Errorf("limits.slowdown %g is below 1", l.Slowdown))
+		errs = append(errs, fmt.Errorf("limits.slowdown %g is below 1", l.Slowdown))
 	}
 	if !(l.Shift >= 0) {
-		faults = append(faults, fmt.Errorf("limits.shift %g is below 0", l.Shift))
+		errs = append(errs, fmt.Errorf("limits.shift %g is below 0", l.Shift))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }

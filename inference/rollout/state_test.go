@@ -17,7 +17,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var day = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// step applies one line of a scenario: "canary 2 .1", "shadow 2 1", "enter 3", "promote", "promote 2", "rollback", "refuse 2".
+// step applies one line of a scenario: "canary 2 .1", "shadow 2 1", "enter 3", "promote", "promote
+// 2", "rollback", "refuse 2".
 func step(s State, line string) (State, error) {
 	f := append(strings.Fields(line), "", "")
 	by := By{Node: "n", At: day, Reason: f[0]}

@@ -19,12 +19,13 @@ import (
 	"footfall/messages"
 )
 
-// States stores the roll-out states of all models, for all nodes, as documents of kind [messages.RolloutDocument].
+// States stores the roll-out states of all models, for all nodes, as documents of kind
+// [messages.RolloutDocument].
 type States interface {
 	// Documents returns the state of every model, in order of model name.
 	Documents(ctx context.Context, kind messages.DocumentKind) ([]messages.Document, error)
-	// PutDocument replaces generation of a model's state by the next one; the first replaces generation 0. It fails with
-	// *messages.GenerationError if the store has another generation.
+	// PutDocument replaces generation of a model's state by the next one; the first replaces
+	// generation 0. It fails with *messages.GenerationError if the store has another generation.
 	PutDocument(ctx context.Context, kind messages.DocumentKind, model string, generation uint64, body []byte) error
 }
 
@@ -43,11 +44,14 @@ type ControllerConfig struct {
 	Models *modelstore.Store
 	// Node names this node in decisions.
 	Node string
-	// Interval is the time between calls of Sync in Run, with a jitter of a quarter: 5 s by default.
+	// Interval is the time between calls of Sync in Run, with a jitter of a quarter: 5 s by
+	// default.
 	Interval time.Duration
-	// NewVersionShare is the share of the customers that a new version gets automatically, as a canary; with 0 it waits for an operator.
+	// NewVersionShare is the share of the customers that a new version gets automatically, as a
+	// canary; with 0 it waits for an operator.
 	NewVersionShare float64
-	// Visible, if set, gets the versions whose scores customers see, after every Sync. It must not block.
+	// Visible, if set, gets the versions whose scores customers see, after every Sync. It must not
+	// block.
 	Visible func([]messages.ModelScores)
 	// Registry exports metrics, unless it is nil.
 	Registry prometheus.Registerer
@@ -55,10 +59,12 @@ type ControllerConfig struct {
 	Log *slog.Logger
 }
 
-// Controller makes the pool of a node serve what all nodes have decided. Its methods may be called from any goroutine.
+// Controller applies the cluster's rollout decisions to a node's pool. It is safe for concurrent
+// use.
 //
-// Sync reads the available versions and the decisions of other nodes, takes decisions that are due, and applies the result to the pool. If
-// a read fails, the last known values stay valid, and the error is counted.
+// Sync reads the available versions and the decisions of other nodes, takes decisions that are due,
+// and applies the result to the pool. If a read fails, the last known values stay valid, and the
+// error is counted.
 type Controller struct {
 	ControllerConfig
 	metrics *metrics
@@ -66,8 +72,9 @@ type Controller struct {
 	// syncing is held during Sync and Change.
 	syncing sync.Mutex
 	pool    Pool
-	// applied and registry are what the pool serves: the generation of each state, and the versions. It must be applied again if retry is
-	// set: some version was temporarily unavailable.
+	// applied and registry describe the plan that the pool serves: the generation of each state,
+	// and the versions. retry is set if a version was temporarily unavailable, so that the plan
+	// must be applied again.
 	applied  map[string]uint64
 	registry *inference.Registry
 	retry    bool
@@ -90,8 +97,8 @@ func NewController(c ControllerConfig) (*Controller, error) {
 	return &Controller{ControllerConfig: c, metrics: newMetrics(c.Registry), plan: rollout.Plan{}}, nil
 }
 
-// Plan reads versions and decisions and returns them for the start of the pool. Errors are about the versions: without decisions the highest
-// versions serve.
+// Plan reads versions and decisions and returns them for the start of the pool. Errors are about
+// the versions: without decisions the highest versions serve.
 func (c *Controller) Plan(ctx context.Context) (*inference.Registry, rollout.Plan, error) {
 	c.syncing.Lock()
 	defer c.syncing.Unlock()
@@ -125,7 +132,8 @@ func (c *Controller) Run(ctx context.Context) {
 	}
 }
 
-// Sync reads versions and decisions, decides, and applies the result. Errors are about the last step.
+// Sync reads versions and decisions, decides, and applies the result. Errors are about the last
+// step.
 func (c *Controller) Sync(ctx context.Context) error {
 	c.syncing.Lock()
 	defer c.syncing.Unlock()
@@ -177,9 +185,9 @@ func (c *Controller) readStates(ctx context.Context) {
 }
 
 // readFailed counts a failed read, and logs the first one.
-func (c *Controller) readFailed(what string, err error) {
-	if c.metrics.failed(what) {
-		c.Log.Warn("versions or roll-out decisions can't be read: the last known ones stay valid", "what", what, "error", err)
+func (c *Controller) readFailed(source string, err error) {
+	if c.metrics.failed(source) {
+		c.Log.Warn("versions or roll-out decisions can't be read: the last known ones stay valid", "what", source, "error", err)
 	}
 }
 
@@ -203,7 +211,8 @@ func (c *Controller) currentPlan() rollout.Plan {
 	return maps.Clone(c.plan)
 }
 
-// Keep reports whether a version must stay listed, because it serves, is on trial, or is the target of a rollback.
+// Keep reports whether a version must stay listed, because it serves, is on trial, or is the target
+// of a rollback.
 func (c *Controller) Keep(model, version string) bool {
 	s, ok := c.State(model)
 	return ok && (s.Champion == version || s.Previous == version || s.Challenger != nil && s.Challenger.Version == version)
@@ -215,7 +224,7 @@ func (c *Controller) decide(ctx context.Context) (changed bool) {
 		return false
 	}
 	for _, m := range c.Models.Registry().Models() {
-		next, rollback, ok := c.due(m)
+		next, rollback, ok := c.dueDecision(m)
 		if !ok {
 			continue
 		}
@@ -237,8 +246,9 @@ func (c *Controller) decide(ctx context.Context) (changed bool) {
 	return changed
 }
 
-// due returns the next state of a model, if a decision is due, and the reason of a rollback.
-func (c *Controller) due(m inference.Model) (next rollout.State, rollback string, ok bool) {
+// dueDecision returns the next state of a model, if a decision is due, and the reason of a
+// rollback.
+func (c *Controller) dueDecision(m inference.Model) (next rollout.State, rollback string, ok bool) {
 	s, known := c.State(m.Name)
 	by := rollout.By{Node: c.Node, At: time.Now()}
 	if !known {
@@ -248,7 +258,7 @@ func (c *Controller) due(m inference.Model) (next rollout.State, rollback string
 	var err error
 	if ch := s.Challenger; ch != nil {
 		v := rollout.Judge(c.pool.Figures(m.Name, ch), ch.Limits)
-		if why := c.broken(m.Name, ch.Version); why != nil {
+		if why := c.permanentLoadError(m.Name, ch.Version); why != nil {
 			v = rollout.Verdict{Reason: rollout.ReasonLoad, Detail: why.Error()}
 		}
 		if v.Reason == "" {
@@ -258,7 +268,7 @@ func (c *Controller) due(m inference.Model) (next rollout.State, rollback string
 		next, err = s.Refuse(ch.Version, by)
 		return next, v.Reason, err == nil
 	}
-	if why := c.broken(m.Name, s.Champion); why != nil && s.Previous != "" {
+	if why := c.permanentLoadError(m.Name, s.Champion); why != nil && s.Previous != "" {
 		by.Reason = why.Error()
 		next, err = s.Refuse(s.Champion, by)
 		return next, rollout.ReasonLoad, err == nil
@@ -276,8 +286,9 @@ func (c *Controller) due(m inference.Model) (next rollout.State, rollback string
 	return s, "", false
 }
 
-// withExpectedShift raises the limit of the shift, unless an operator has set it, by twice the one that the training has measured between the
-// version and its champion. After a change of behavior other scores are wanted, and by now more customers may have changed.
+// withExpectedShift raises the default shift limit by twice the shift that training measured
+// between the version and its champion. After customer behavior has changed, different scores are
+// intended, and more customers may have changed since the training.
 func withExpectedShift(l rollout.Limits, v inference.Version) rollout.Limits {
 	if l.Shift != 0 || v.Contract == nil {
 		return l
@@ -288,8 +299,8 @@ func withExpectedShift(l rollout.Limits, v inference.Version) rollout.Limits {
 	return l
 }
 
-// broken returns the permanent error of a version that can't be loaded.
-func (c *Controller) broken(model, version string) error {
+// permanentLoadError returns the permanent error of a version that can't be loaded.
+func (c *Controller) permanentLoadError(model, version string) error {
 	if err := c.pool.LoadFailure(model, version); err != nil && !inference.IsTransient(err) {
 		return err
 	}
@@ -345,10 +356,11 @@ func (c *Controller) apply(ctx context.Context) error {
 	return nil
 }
 
-// Change decides what an operator asks for, and makes this node serve it; other nodes follow. A version that this node can't load changes
-// nothing.
+// Change stores an operator's decision and applies it on this node; other nodes follow. If this
+// node cannot load the version, nothing changes.
 //
-// Errors: [*rollout.UnknownError], [*rollout.StateError], [*inference.LoadError], and those of the store.
+// Errors: [*rollout.UnknownError], [*rollout.StateError], [*inference.LoadError], and the store's
+// errors.
 func (c *Controller) Change(ctx context.Context, change rollout.Change) error {
 	c.syncing.Lock()
 	defer c.syncing.Unlock()
@@ -358,7 +370,7 @@ func (c *Controller) Change(ctx context.Context, change rollout.Change) error {
 		if _, known := c.State(change.Model); !known {
 			c.decide(ctx) // without Run, the first state may not exist yet
 		}
-		next, err := c.next(ctx, change)
+		next, err := c.nextState(ctx, change)
 		if err != nil {
 			return err
 		}
@@ -377,8 +389,8 @@ func (c *Controller) Change(ctx context.Context, change rollout.Change) error {
 	}
 }
 
-// next returns the state after a change.
-func (c *Controller) next(ctx context.Context, change rollout.Change) (rollout.State, error) {
+// nextState returns the state after a change.
+func (c *Controller) nextState(ctx context.Context, change rollout.Change) (rollout.State, error) {
 	models := c.Models.Registry().Models()
 	i := slices.IndexFunc(models, func(m inference.Model) bool { return m.Name == change.Model })
 	if i < 0 {
@@ -417,7 +429,8 @@ func (c *Controller) next(ctx context.Context, change rollout.Change) (rollout.S
 	return s, &rollout.StateError{Model: change.Model, Reason: fmt.Sprintf("there is no action %q", change.Action)}
 }
 
-// tryLoad loads a version beside the serving ones, as a shadow without customers, so that a broken version is noticed before the decision.
+// tryLoad loads a version beside the serving ones, as a shadow without customers, so that a broken
+// version is noticed before the decision.
 func (c *Controller) tryLoad(ctx context.Context, m inference.Model, s rollout.State, version string) error {
 	i := slices.IndexFunc(m.Versions, func(v inference.Version) bool { return v.Name == version })
 	if i < 0 {

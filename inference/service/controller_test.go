@@ -94,7 +94,8 @@ func addVersion(t *testing.T, dir, version string) {
 	require.NoError(t, os.WriteFile(filepath.Join(place, "model.yaml"), []byte(yaml), 0o600))
 }
 
-// Nodes with a common store take each decision once, serve the same versions, and continue with them after a crash.
+// Nodes with a common store take each decision once, serve the same versions, and continue with
+// them after a crash.
 func TestNodesAgree(t *testing.T) {
 	dir, store := t.TempDir(), new(rollout.Memory)
 	addVersion(t, dir, "1")

@@ -89,8 +89,8 @@ func (s *Service) Segment(model, version string, score float32) string {
 	return ""
 }
 
-// Meaning returns the meaning of a version's scores: the names of segments by ID, or probabilities. Scores of an unknown version are
-// neither.
+// Meaning returns the meaning of a version's scores: the names of segments by ID, or probabilities.
+// Scores of an unknown version are neither.
 func (s *Service) Meaning(model, version string) (segments map[int]string, probability bool) {
 	segments = map[int]string{}
 	if c := s.models.Registry().Contract(model, version); c != nil {
@@ -110,7 +110,8 @@ func (s *Service) Contract(model, version string) *inference.Contract {
 	return s.models.Registry().Contract(model, version)
 }
 
-// Predicts returns the name of a version's output, such as churn_28d; "" if this node can't read its contract, or if it has segments.
+// Predicts returns the name of a version's output, such as churn_28d; "" if this node can't read
+// its contract, or if it has segments.
 func (s *Service) Predicts(model, version string) string {
 	if c := s.models.Registry().Contract(model, version); c != nil && c.Outputs[0].Kind != inference.SegmentID {
 		return c.Outputs[0].Name
@@ -118,7 +119,8 @@ func (s *Service) Predicts(model, version string) string {
 	return ""
 }
 
-// membersServe handles a report of the versions that members serve. A service with devices follows its own.
+// membersServe handles a report of the versions that members serve. A service with devices follows
+// its own.
 func (s *Service) membersServe(ctx context.Context, visible []messages.ModelScores) {
 	if s.hasDevices() {
 		return

@@ -11,7 +11,8 @@ import (
 	"footfall/inference/rollout"
 )
 
-// metrics has the series of a [Controller]. Their labels are bounded by models with two versions each, and reasons.
+// metrics has the series of a [Controller]. Their labels are bounded by models with two versions
+// each, and reasons.
 type metrics struct {
 	share     *prometheus.GaugeVec
 	trial     *prometheus.GaugeVec
@@ -45,26 +46,26 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		}, []string{"what"}),
 		failing: make(map[string]bool),
 	}
-	for _, what := range []string{"registry", "store"} {
-		m.errors.WithLabelValues(what)
+	for _, source := range []string{"registry", "store"} {
+		m.errors.WithLabelValues(source)
 	}
 	return m
 }
 
 // failed counts a failed read. It reports whether the last one succeeded.
-func (m *metrics) failed(what string) bool {
-	m.errors.WithLabelValues(what).Inc()
+func (m *metrics) failed(source string) bool {
+	m.errors.WithLabelValues(source).Inc()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	first := !m.failing[what]
-	m.failing[what] = true
+	first := !m.failing[source]
+	m.failing[source] = true
 	return first
 }
 
-func (m *metrics) succeeded(what string) {
+func (m *metrics) succeeded(source string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.failing[what] = false
+	m.failing[source] = false
 }
 
 func (m *metrics) rolledBack(model, reason string) { m.rollbacks.WithLabelValues(model, reason).Inc() }
@@ -94,7 +95,8 @@ func (m *metrics) update(plan rollout.Plan, figures func(model string, c *rollou
 	}
 }
 
-// inputShares exports the distribution of each serving model's training rows, for comparison with its current inputs.
+// inputShares exports the distribution of each serving model's training rows, for comparison with
+// its current inputs.
 type inputShares struct{ serving func() []*inference.Contract }
 
 var inputShareDesc = prometheus.NewDesc("footfall_model_input_share", "Share of a model's training rows in a bin of a feature.", []string{"model", "feature", "bin"}, nil)

@@ -23,7 +23,8 @@ import (
 // Member is another node with devices.
 type Member struct{ Name, Address string }
 
-// remoteDevices are the devices of other members and of the configured servers. They are used by the Open Inference Protocol.
+// remoteDevices are the devices of other members and of the configured servers. They are used by
+// the Open Inference Protocol.
 type remoteDevices struct {
 	*oip.Remotes
 	service *Service
@@ -104,7 +105,7 @@ func (r *remoteDevices) setMembers(members []Member) {
 	}
 	for _, m := range members {
 		if r.servers[m.Address] == nil {
-			endpoints = append(endpoints, oip.Endpoint{Name: m.Name, Address: m.Address, Models: r.modelsOf(m.Name)})
+			endpoints = append(endpoints, oip.Endpoint{Name: m.Name, Address: m.Address, Models: r.memberModelLister(m.Name)})
 		}
 	}
 	maps.DeleteFunc(r.reports, func(name string, _ []*footfallv1.Model) bool {
@@ -124,8 +125,8 @@ func (r *remoteDevices) modelNames() (names []string) {
 	return names
 }
 
-// modelsOf returns the function that reads the models of a member.
-func (r *remoteDevices) modelsOf(member string) func(context.Context, grpc.ClientConnInterface) ([]oip.Model, error) {
+// memberModelLister returns the function that reads the models of a member.
+func (r *remoteDevices) memberModelLister(member string) func(context.Context, grpc.ClientConnInterface) ([]oip.Model, error) {
 	return func(ctx context.Context, conn grpc.ClientConnInterface) (models []oip.Model, err error) {
 		response, err := footfallv1.NewAdminServiceClient(conn).ListModels(r.service.cfg.MemberContext(ctx), &footfallv1.ListModelsRequest{})
 		if err != nil {
@@ -155,8 +156,8 @@ func (r *remoteDevices) modelsOf(member string) func(context.Context, grpc.Clien
 	}
 }
 
-// visible returns the versions whose scores customers get from any member. While members apply a roll-out decision one by one, it has the
-// old and the new version. It is called with the lock.
+// visible returns the versions whose scores customers get from any member. While members apply a
+// roll-out decision one by one, it has the old and the new version. The caller must hold the lock.
 func (r *remoteDevices) visible() (all []messages.ModelScores) {
 	for _, member := range slices.Sorted(maps.Keys(r.reports)) {
 		for _, m := range r.reports[member] {

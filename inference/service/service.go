@@ -1,12 +1,12 @@
-// Package service is the scoring service of a node. Its main type is [Service]: shards and API calls get scores from it, wherever the models
-// run.
+// Package service is the scoring service of a node. Its main type is [Service]: shards and API
+// calls get scores from it, wherever the models run.
 //
 //	shards, API ──► Service ──► Pool ──► devices of this node
 //	                  │           └────► devices of other members, configured servers
 //	                  └─ Controller: which versions serve (package rollout), from which files (package modelstore)
 //
-// A service without devices of its own sends all rows to remote ones. Until models are loaded, or while no remote device is in service, it
-// refuses rows, and shards offer them again.
+// A service without devices of its own sends all rows to remote ones. Until models are loaded, or
+// while no remote device is in service, it refuses rows, and shards offer them again.
 package service
 
 import (
@@ -43,31 +43,36 @@ type Config struct {
 	// Cache is the directory for copies from an object store, of at most CacheBytes.
 	Cache      string
 	CacheBytes int64
-	// Watch is the interval of looking for new versions and decisions; with 0 only changes on this node count.
+	// Watch is the polling interval for new versions and decisions. With 0, only changes made on
+	// this node apply.
 	Watch time.Duration
-	// NewVersionShare is the share of the customers that a new version gets automatically; with 0 it waits for an operator.
+	// NewVersionShare is the share of the customers that a new version gets automatically; with 0
+	// it waits for an operator.
 	NewVersionShare float64
 	// States stores roll-out decisions.
 	States States
 
 	// Runner runs models on the devices of this node. Without it the service has none.
 	Runner inference.Runner
-	// Devices are the names of the devices; by default every accelerator, or one device of the processor.
+	// Devices are the names of the devices; by default every accelerator, or one device of the CPU.
 	Devices []string
-	// MaxRows and MaxDelay bound a batch. RunTimeout bounds a run, and a request to a remote device.
+	// MaxRows and MaxDelay bound a batch. RunTimeout bounds a run, and a request to a remote
+	// device.
 	MaxRows    int
 	MaxDelay   time.Duration
 	RunTimeout time.Duration
-	// ShardRows is the largest request of a shard. The queue has room for 16 of them, whatever MaxRows is.
+	// ShardRows is the largest request of a shard. The queue has room for 16 of them, whatever
+	// MaxRows is.
 	ShardRows int
 
 	// Servers are the addresses of inference servers that are not members.
 	Servers []string
-	// DialMember returns the connection to a member's address, MemberContext the context for a call to a member. They are not needed
-	// without members.
+	// DialMember returns the connection to a member's address, MemberContext the context for a call
+	// to a member. They are not needed without members.
 	DialMember    func(address string) (grpc.ClientConnInterface, error)
 	MemberContext func(ctx context.Context) context.Context
-	// Visible, if set, gets the versions whose scores customers see, after every change and from time to time. It must not block.
+	// Visible, if set, gets the versions whose scores customers see, after every change and from
+	// time to time. It must not block.
 	Visible func([]messages.ModelScores)
 
 	Registry prometheus.Registerer
@@ -120,7 +125,8 @@ func New(c Config) (_ *Service, err error) {
 	return s, nil
 }
 
-// Open serves the models in a directory without a node, for benchmarks and tests. Without devices it uses the default ones.
+// Open serves the models in a directory without a node, for benchmarks and tests. Without devices
+// it uses the default ones.
 func Open(ctx context.Context, dir string, runner inference.Runner, devices ...string) (*Service, error) {
 	s, err := New(Config{
 		Models: "file:" + dir, Runner: runner, Devices: devices, States: new(rollout.Memory), MaxRows: 1024,
@@ -141,7 +147,8 @@ func Open(ctx context.Context, dir string, runner inference.Runner, devices ...s
 func (s *Service) hasDevices() bool { return s.cfg.Runner != nil }
 
 func (s *Service) prepareDevices(queueRows int) (err error) {
-	// A new cluster has no models yet: a missing directory is created, and models that appear there later serve without a restart.
+	// A new cluster has no models yet: a missing directory is created, and models that appear there
+	// later serve without a restart.
 	if dir, err := inference.Directory(s.cfg.Models); err == nil {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			s.cfg.Log.Warn("the directory of models can't be created", "error", err)
@@ -168,7 +175,8 @@ func (s *Service) prepareDevices(queueRows int) (err error) {
 	return nil
 }
 
-// Load loads the models and returns the names of the devices. From then on the service accepts rows.
+// Load loads the models and returns the names of the devices. From then on the service accepts
+// rows.
 func (s *Service) Load(ctx context.Context) (devices []string, err error) {
 	if s.hasDevices() {
 		if s.poolConfig.Devices, err = inference.Devices(ctx, s.cfg.Runner, s.cfg.Devices); err != nil {
@@ -206,7 +214,8 @@ func (s *Service) Load(ctx context.Context) (devices []string, err error) {
 // SetMembers replaces the other members with devices. It does not block.
 func (s *Service) SetMembers(members []Member) { s.remote.setMembers(members) }
 
-// CloseRemote ends requests to remote devices. It must come before their connections are closed, and is idempotent.
+// CloseRemote ends requests to remote devices. It must come before their connections are closed,
+// and is idempotent.
 func (s *Service) CloseRemote() { s.remote.Remotes.Close() }
 
 // Close unloads the models. Shards must not offer rows any more.
@@ -229,13 +238,15 @@ func (s *Service) Close() error {
 	return errors.Join(errs...)
 }
 
-// Score offers rows to the devices. It returns false if there is no room, or no models are loaded yet.
+// Score offers rows to the devices. It returns false if there is no room, or no models are loaded
+// yet.
 func (s *Service) Score(r *messages.ScoreRequest) bool {
 	p := s.pool.Load()
 	return p != nil && p.Score(r)
 }
 
-// Infer returns the scores of one model for an API call. Rows that have come from another node stay on the devices of this one.
+// Infer returns the scores of one model for an API call. Rows that have come from another node stay
+// on the devices of this one.
 func (s *Service) Infer(ctx context.Context, r messages.ScoreRequest) (messages.ModelScores, error) {
 	r.Local = s.hasDevices()
 	return s.calls.Score(ctx, r)
@@ -252,8 +263,9 @@ func (s *Service) Ready() bool {
 	return s.pool.Load() != nil
 }
 
-// Serving returns the contracts of the serving versions, in order of name, the champion of each model first. A service without devices
-// returns the models that another member reports and whose contracts it can read.
+// Serving returns the contracts of the serving versions, in order of name, the champion of each
+// model first. A service without devices returns the models that another member reports and whose
+// contracts it can read.
 func (s *Service) Serving() (all []*inference.Contract) {
 	if s.hasDevices() {
 		if p := s.pool.Load(); p != nil {
@@ -271,7 +283,8 @@ func (s *Service) Serving() (all []*inference.Contract) {
 	return all
 }
 
-// Explain returns how much each feature contributes to a customer's score of a model, given the customer's rows.
+// Explain returns how much each feature contributes to a customer's score of a model, given the
+// customer's rows.
 func (s *Service) Explain(ctx context.Context, model string, features, sequence []float32) (*inference.Explanation, error) {
 	for retried := false; ; retried = true {
 		serving := s.Serving()
@@ -347,7 +360,8 @@ func (s *Service) loaded(model string) error {
 	return nil
 }
 
-// Change applies a roll-out decision on all nodes and returns the model. Errors are those of [Controller.Change].
+// Change applies a roll-out decision on all nodes and returns the model. It returns the errors of
+// [Controller.Change].
 func (s *Service) Change(ctx context.Context, c rollout.Change) (*footfallv1.Model, error) {
 	if err := s.loaded(c.Model); err != nil {
 		return nil, err

@@ -27,12 +27,13 @@ import (
 	"footfall/inference"
 )
 
-// lowPriority is how long a call runs at low priority. Even on a busy machine it must end some time, and release its locks.
+// lowPriority limits how long a call runs at low priority, so that it finishes and releases its
+// locks even on a busy machine.
 const lowPriority = 500 * time.Millisecond
 
-// call is a call of the library, either on the current thread or in the background: on a C thread of low priority. The Go runtime does not
-// know that thread and waits for it like for a file. So a thread that gets no processor time neither holds a lock of the runtime nor blocks
-// another goroutine.
+// call is a library call, made on the current thread or on a low-priority C thread. The Go runtime
+// does not manage that thread and waits for it on a pipe, so a starved thread neither holds a
+// runtime lock nor blocks a goroutine.
 type call struct {
 	*cCall
 	// owned is memory that free releases.
@@ -148,7 +149,8 @@ func openModel(folder string, config []byte, background bool) (*tg.Model, error)
 	return model, nil
 }
 
-// closeModel frees a model's memory. The garbage collector does not know its size, and would free it late.
+// closeModel frees a model's memory. The garbage collector does not know its size, and would free
+// it late.
 func closeModel(m *tg.Model, background bool) error {
 	saved := (*tf.SavedModel)(savedHandle.of(unsafe.Pointer(m)))
 	session, graph := sessionHandle.at(unsafe.Pointer(saved.Session)), graphHandle.at(unsafe.Pointer(saved.Graph))

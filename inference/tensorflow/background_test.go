@@ -12,7 +12,8 @@ import (
 	"footfall/inference"
 )
 
-// A model that is loaded in the background gives the same scores and errors, before, while and after it serves, and leaves no files.
+// A model that is loaded in the background gives the same scores and errors, before, while and
+// after it serves, and leaves no files.
 func TestLoadAside(t *testing.T) {
 	files := func() int {
 		open, err := os.ReadDir("/proc/self/fd")
@@ -62,8 +63,8 @@ func TestLoadAside(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-// prune removes other signatures and saving, and keeps the operations for scores and variables. This
-// test model also has the signatures train and save.
+// prune removes other signatures and saving, and keeps the operations for scores and variables.
+// This test model also has the signatures train and save.
 func TestPrune(t *testing.T) {
 	dir := filepath.Join("..", "testdata", "models", "purchase_prediction", "1")
 	c, err := inference.ReadContract(dir)

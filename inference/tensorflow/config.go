@@ -19,34 +19,38 @@ import (
 	"footfall/inference"
 )
 
-// Options configure the library's thread pools and its use of GPUs. Each pool exists once in a process; the first loaded model sets its
-// size.
+// Options configure the library's thread pools and its use of GPUs. Each pool exists once in a
+// process; the first loaded model sets its size.
 type Options struct {
-	// IntraOp is the number of threads that share an operation. By default one core is left for the rest of the process: heartbeats must
-	// not wait for models.
+	// IntraOp is the number of threads that share an operation. By default one core is left for the
+	// rest of the process: heartbeats must not wait for models.
 	IntraOp int
-	// InterOp is the number of threads for concurrent operations. Below 0, the default, each run stays on the calling thread: for small
-	// models a switch of threads costs as much as the run, and concurrent batches use the cores.
+	// InterOp is the number of threads for concurrent operations. Below 0, the default, each run
+	// stays on the calling thread: for small models a switch of threads costs as much as the run,
+	// and concurrent batches use the cores.
 	InterOp int
 	GPU     GPU
 }
 
 // GPU configures the use of GPUs.
 type GPU struct {
-	// Visible lists the numbers of the visible GPUs: with "1,3" they become GPU:0 and GPU:1. Empty means all.
+	// Visible lists the numbers of the visible GPUs: with "1,3" they become GPU:0 and GPU:1. Empty
+	// means all.
 	Visible string
-	// Memory is the usable share of each GPU's memory, up to 1. With 0 the library uses all but a reserve for the system.
+	// Memory is the usable share of each GPU's memory, up to 1. With 0 the library uses all but a
+	// reserve for the system.
 	Memory float64
 	// Reserve allocates this memory at the start, so that no other process can.
 	Reserve bool
 }
 
-// fullPrecision is a variable for NVIDIA's libraries: with 0 they never use TF32, whatever TensorFlow asks for.
+// fullPrecision is a variable for NVIDIA's libraries: with 0 they never use TF32, whatever
+// TensorFlow asks for.
 const fullPrecision = "NVIDIA_TF32_OVERRIDE"
 
 var visibleForm = regexp.MustCompile(`^([0-9]{1,3}(,[0-9]{1,3})*)?$`)
 
-// Runner loads models. It may be used from any goroutine.
+// Runner loads models. It is safe for concurrent use.
 type Runner struct {
 	options Options
 	// gpus lists the GPUs, once.
@@ -70,7 +74,8 @@ func New(o Options) (*Runner, error) {
 	case !visibleForm.MatchString(o.GPU.Visible):
 		return nil, fmt.Errorf("tensorflow: visible gpus: %q is not a list of numbers", o.GPU.Visible)
 	}
-	// From Ampere on, GPUs multiply matrices with ten bits of precision by default (TF32): scores would differ from those of other devices.
+	// From Ampere on, GPUs multiply matrices with ten bits of precision by default (TF32): scores
+	// would differ from those of other devices.
 	if _, set := os.LookupEnv(fullPrecision); !set {
 		if err := os.Setenv(fullPrecision, "0"); err != nil {
 			return nil, err
@@ -81,11 +86,13 @@ func New(o Options) (*Runner, error) {
 	return r, nil
 }
 
-// withoutTFG sets RewriterConfig.disable_tfg_optimizer, which the binding does not know yet. This optimizer and a second iteration of all
-// passes find nothing in models with one function, but take half of the time of a load.
+// withoutTFG sets RewriterConfig.disable_tfg_optimizer, which the binding does not know yet. This
+// optimizer and a second iteration of all passes find nothing in models with one function, but take
+// half of the time of a load.
 var withoutTFG = protowire.AppendVarint(protowire.AppendTag(nil, 32, protowire.VarintType), 1)
 
-// base returns the common configuration of all sessions: the library refuses sessions with different GPU options.
+// base returns the common configuration of all sessions: the library refuses sessions with
+// different GPU options.
 func (r *Runner) base() *pb.ConfigProto {
 	optimise := &pb.RewriterConfig{MetaOptimizerIterations: pb.RewriterConfig_ONE}
 	optimise.ProtoReflect().SetUnknown(withoutTFG)
@@ -110,18 +117,19 @@ func (r *Runner) config(device string) ([]byte, error) {
 	}
 	c := r.base()
 	if kind == "CPU" {
-		// The library creates this many CPU devices, and the model runs on the last. Without soft placement another device is an error.
+		// The library creates this many CPU devices, and the model runs on the last. Without soft
+		// placement another device is an error.
 		c.DeviceCount = map[string]int32{"CPU": int32(n) + 1, "GPU": 0}
 		c.AllowSoftPlacement = false
 	} else {
-		// With soft placement, a model for a missing GPU would silently run on the processor.
+		// With soft placement, a model for a missing GPU would silently run on the CPU.
 		switch found, err := r.gpus(); {
 		case err != nil:
 			return nil, err
 		case !slices.Contains(found, device):
 			return nil, fmt.Errorf("device %s does not exist: this process sees %d GPUs", device, len(found))
 		}
-		// Operations without GPU code, such as reading variables, run on the processor.
+		// Operations without GPU code, such as reading variables, run on the CPU.
 		c.DeviceCount = map[string]int32{"CPU": 1}
 		c.AllowSoftPlacement = true
 	}

@@ -94,8 +94,9 @@ func TestDeviceScoresEqualKeras(t *testing.T) {
 	wg.Wait()
 }
 
-// BenchmarkDevice measures the throughput of 64 shards with requests of 64 rows, for several numbers of concurrent batches. The upper limit
-// is BenchmarkSession of the same model with 1,024 rows.
+// BenchmarkDevice measures the throughput of 64 shards with requests of 64 rows, for several
+// numbers of concurrent batches. The upper limit is BenchmarkSession of the same model with 1,024
+// rows.
 func BenchmarkDevice(b *testing.B) {
 	for i := range 6 {
 		model, inFlight := []string{"dense", "lstm"}[i/3], i%3+1

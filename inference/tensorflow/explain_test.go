@@ -68,7 +68,8 @@ func (c *checkout) contract(tb testing.TB, model string) *inference.Contract {
 	return nil
 }
 
-// aCustomer is a frequent customer who is two weeks late, and differs from the baseline in all features.
+// aCustomer is a frequent customer who is two weeks late, and differs from the baseline in all
+// features.
 func aCustomer() (features, sequence []float32) {
 	features = customers([]float32{14.5, 0, 3, 15, 4.6, 6.1, 4.7, 3.085, 7, .21})
 	for day := range 10 {
@@ -77,7 +78,8 @@ func aCustomer() (features, sequence []float32) {
 	return features, sequence
 }
 
-// With models of ten features, contributions add up and have the right sign: being late raises the risk of churn.
+// With models of ten features, contributions add up and have the right sign: being late raises the
+// risk of churn.
 func TestExplainRealModels(t *testing.T) {
 	c := startCheckout(t)
 	features, sequence := aCustomer()

@@ -23,8 +23,9 @@ const (
 	manyVersions = 5
 )
 
-// original returns the model of the repository that a version copies. The versions of a model differ, so that the test notices scores of the
-// wrong one; but champion and challenger must have the same kind of output.
+// original returns the model of the repository that a version copies. The versions of a model
+// differ, so that the test notices scores of the wrong one; but champion and challenger must have
+// the same kind of output.
 func original(model, version int) string {
 	if model%4 == 3 {
 		return "customer_segmentation"
@@ -51,7 +52,8 @@ func manyDir(t *testing.T) string {
 	return dir
 }
 
-// One device serves 16 models with two of their five versions each. Requests for a version get its scores.
+// One device serves 16 models with two of their five versions each. Requests for a version get its
+// scores.
 func TestManyModels(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	rows := readCases(t, "dense")

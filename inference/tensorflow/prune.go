@@ -16,8 +16,9 @@ const (
 	assetsCollection = "saved_model_assets"
 )
 
-// prune removes the parts of a graph that neither a run nor reading the variables needs: training, saving, other signatures. Otherwise the
-// library would check and optimize them twice in each load, which is most of its time.
+// prune removes the parts of a graph that neither a run nor reading the variables needs: training,
+// saving, other signatures. Otherwise the library would check and optimize them twice in each load,
+// which is most of its time.
 func prune(g *pb.MetaGraphDef, s *session) {
 	if _, first := g.GetCollectionDef()[assetsCollection]; first {
 		return
@@ -75,14 +76,16 @@ func (p *pruner) index(nodes []*nodepb.NodeDef, l *funcpb.FunctionDefLibrary) {
 		p.gradients[g.GetFunctionName()] = g.GetGradientFunc()
 	}
 	for name, f := range p.functions {
-		// The library chooses among several implementations of an interface, without a reference in the graph.
+		// The library chooses among several implementations of an interface, without a reference in
+		// the graph.
 		if _, chosen := f.GetAttr()["api_implements"]; chosen {
 			p.function(name)
 		}
 	}
 }
 
-// node keeps a node and its dependencies. The name has the form of an input: "name", "name:1" or "^name".
+// node keeps a node and its dependencies. The name has the form of an input: "name", "name:1" or
+// "^name".
 func (p *pruner) node(name string) {
 	pending := []string{name}
 	for len(pending) > 0 {

@@ -99,7 +99,8 @@ func (r *deployment) score(tb testing.TB) (values []float32, versions []string) 
 	return values, versions
 }
 
-// A version that fails for real customers, is slow, or scores differently is rolled back automatically. Meanwhile every customer has a score.
+// A version that fails for real customers, is slow, or scores differently is rolled back
+// automatically. Meanwhile every customer has a score.
 func TestABadVersionIsRolledBack(t *testing.T) {
 	for how, reason := range map[string]string{
 		"odd": rollout.ReasonErrors, "slow": rollout.ReasonLatency, "shifted": rollout.ReasonShift, "wrong": rollout.ReasonLoad, "alike": "",

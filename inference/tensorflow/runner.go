@@ -83,7 +83,7 @@ func (s *session) open(folder string, config []byte) (err error) {
 	if s.model, err = openModel(folder, config, s.background.Load()); err != nil {
 		return err
 	}
-	err = caught(func() {
+	err = recoverError(func() {
 		for i, in := range s.inputs {
 			s.inputs[i].tensor = s.model.Op(in.operation, in.index)
 		}
@@ -95,8 +95,9 @@ func (s *session) open(folder string, config []byte) (err error) {
 	return nil
 }
 
-// caught runs f and turns a panic into an error of one line: tfgo panics on errors of the library. Panics of the Go runtime stay panics.
-func caught(f func()) (err error) {
+// recoverError runs f and turns a panic into an error of one line: tfgo panics on errors of the
+// library. Panics of the Go runtime stay panics.
+func recoverError(f func()) (err error) {
 	defer func() {
 		switch p := recover().(type) {
 		case nil:
@@ -115,9 +116,9 @@ func caught(f func()) (err error) {
 // oneLine shortens a message of the library, which may have pages of internals, to one line.
 func oneLine(s string) string {
 	s, _, _ = strings.Cut(strings.TrimSpace(s), "\n")
-	const most = 400
-	if len(s) > most {
-		s = strings.ToValidUTF8(s[:most], "") + "…"
+	const maxLength = 400
+	if len(s) > maxLength {
+		s = strings.ToValidUTF8(s[:maxLength], "") + "…"
 	}
 	return strings.ToValidUTF8(s, "?")
 }

@@ -19,7 +19,7 @@ var errClosed = errors.New("tensorflow: the session is closed")
 // input is an input tensor of a model.
 type input struct {
 	name string
-	place
+	tensorRef
 	tensor tf.Output
 	// shape is the shape of a row, width the number of its values.
 	shape []int
@@ -30,7 +30,7 @@ type input struct {
 type session struct {
 	name    string
 	inputs  []input
-	output  place
+	output  tensorRef
 	fetches []tf.Output
 
 	// background is set while runs and Close have low priority.
@@ -75,7 +75,7 @@ func (s *session) run(in inference.Batch, out []float32) error {
 		feeds[p.tensor] = t
 	}
 	var results []*tf.Tensor
-	if err := caught(func() { results = s.model.Exec(s.fetches, feeds) }); err != nil {
+	if err := recoverError(func() { results = s.model.Exec(s.fetches, feeds) }); err != nil {
 		return err
 	}
 	defer free(results[0])

@@ -99,8 +99,8 @@ func TestCloseWhileRunning(t *testing.T) {
 	require.ErrorIs(t, s.Run(c.batch(0, 1, 1), make([]float32, 1)), errClosed)
 }
 
-// allocated returns the memory that the process has allocated in MiB, after a garbage collection. Pages of files are not in it: the system drops and
-// reads them as it likes.
+// allocated returns the memory that the process has allocated in MiB, after a garbage collection.
+// Pages of files are not in it: the system drops and reads them as it likes.
 func allocated(t *testing.T) int {
 	t.Helper()
 	debug.FreeOSMemory()
@@ -184,13 +184,13 @@ func TestPieceReader(t *testing.T) {
 
 // Errors of the library have one line. Panics of the Go runtime are not caught.
 func TestCaught(t *testing.T) {
-	require.NoError(t, caught(func() {}))
-	require.EqualError(t, caught(func() { panic("first line\n\tand its trace") }), "first line")
-	long := caught(func() { panic(strings.Repeat("é", 1000)) }).Error()
+	require.NoError(t, recoverError(func() {}))
+	require.EqualError(t, recoverError(func() { panic("first line\n\tand its trace") }), "first line")
+	long := recoverError(func() { panic(strings.Repeat("é", 1000)) }).Error()
 	require.Less(t, len(long), 500)
 	require.True(t, strings.HasSuffix(long, "é…"))
 	require.Panics(t, func() {
-		_ = caught(func() {
+		_ = recoverError(func() {
 			pieces := make([]int, 1)
 			pieces[len(t.Name())]++
 		})
@@ -222,8 +222,8 @@ func BenchmarkSession(b *testing.B) {
 	}
 }
 
-// BenchmarkSizes compares batches of random sizes with batches of one size and with padding to powers of two. Padding would only help if the
-// library did something once per size.
+// BenchmarkSizes compares batches of random sizes with batches of one size and with padding to
+// powers of two. Padding would only help if the library did something once per size.
 func BenchmarkSizes(b *testing.B) {
 	rnd := rand.New(rand.NewPCG(1, 1))
 	var sizes []int
@@ -259,7 +259,8 @@ func BenchmarkSizes(b *testing.B) {
 	}
 }
 
-// cpuTime returns the processor time of the process, which depends less on other load than the clock.
+// cpuTime returns the processor time of the process, which depends less on other load than the
+// clock.
 func cpuTime() time.Duration {
 	var r syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &r) // it can't fail for this process

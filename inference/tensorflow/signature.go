@@ -14,8 +14,8 @@ import (
 	"footfall/inference"
 )
 
-// place identifies a tensor: an output of an operation.
-type place struct {
+// tensorRef identifies a tensor: an output of an operation.
+type tensorRef struct {
 	operation string
 	index     int
 }
@@ -37,7 +37,7 @@ func bind(g *pb.MetaGraphDef, c *inference.Contract) (*session, error) {
 		if info.GetDtype() != types_go_proto.DataType_DT_FLOAT {
 			return nil, fmt.Errorf("%s: the model needs %s, not float32", key, typeName(info.GetDtype()))
 		}
-		p, err := find(key, info, in.Shape)
+		p, err := findTensor(key, info, in.Shape)
 		if err != nil {
 			return nil, err
 		}
@@ -45,7 +45,7 @@ func bind(g *pb.MetaGraphDef, c *inference.Contract) (*session, error) {
 		for _, n := range in.Shape[1:] {
 			width *= n
 		}
-		s.inputs = append(s.inputs, input{name: in.Name, place: p, shape: in.Shape[1:], width: width})
+		s.inputs = append(s.inputs, input{name: in.Name, tensorRef: p, shape: in.Shape[1:], width: width})
 		fed[in.Tensor] = true
 	}
 	for _, name := range slices.Sorted(maps.Keys(sig.GetInputs())) {
@@ -65,22 +65,22 @@ func bind(g *pb.MetaGraphDef, c *inference.Contract) (*session, error) {
 	default:
 		return nil, fmt.Errorf("outputs[0]: the model returns %s, which can't be a %s", typeName(t), out.Kind)
 	}
-	p, err := find("outputs[0]", info, out.Shape)
+	p, err := findTensor("outputs[0]", info, out.Shape)
 	s.output = p
 	return s, err
 }
 
-// find returns the place of a tensor, if its shape is as expected.
-func find(key string, info *pb.TensorInfo, want []int) (place, error) {
+// findTensor returns a reference to a tensor, if its shape is as expected.
+func findTensor(key string, info *pb.TensorInfo, want []int) (tensorRef, error) {
 	if have := info.GetTensorShape(); !matches(have, want) {
-		return place{}, fmt.Errorf("%s.shape: is %v, but the model has %v", key, want, sizes(have))
+		return tensorRef{}, fmt.Errorf("%s.shape: is %v, but the model has %v", key, want, sizes(have))
 	}
 	operation, index, found := strings.Cut(info.GetName(), ":")
 	i, err := strconv.ParseUint(index, 10, 16)
 	if !found || err != nil {
-		return place{}, fmt.Errorf("%s: the model names an invalid tensor %q", key, info.GetName())
+		return tensorRef{}, fmt.Errorf("%s: the model names an invalid tensor %q", key, info.GetName())
 	}
-	return place{operation: operation, index: int(i)}, nil
+	return tensorRef{operation: operation, index: int(i)}, nil
 }
 
 // matches reports whether a tensor can have the shape; -1 in the model means any size.

@@ -18,8 +18,9 @@ import (
 	tf "github.com/galeone/tensorflow/tensorflow/go"
 )
 
-// tensorHandle finds the C pointer in a tensor of the binding. The binding frees tensors in finalizers. But the garbage collector does not
-// know their size, so gigabytes could accumulate before a collection. This package frees them itself.
+// tensorHandle finds the C pointer in a tensor of the binding. The binding frees tensors in
+// finalizers. But the garbage collector does not know their size, so gigabytes could accumulate
+// before a collection. This package frees them itself.
 var tensorHandle = findHandle[tf.Tensor]("c")
 
 // handle is the offset of an unexported pointer in a type of the binding.

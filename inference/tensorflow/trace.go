@@ -46,12 +46,14 @@ var (
 // Operation is an operation of a model that has run.
 type Operation struct {
 	Name, Device string
-	// Rows says that it has computed numbers for the rows of the batch. Others prepare parameters and shapes.
+	// Rows says that it has computed numbers for the rows of the batch. Others prepare parameters
+	// and shapes.
 	Rows bool
 }
 
-// Trace runs a session of this package once and returns its operations, according to the library. It leaves out the inputs and outputs of
-// the session, which are always on the first device. Rows is reliable if no layer has as many units as the batch has rows.
+// Trace runs a session of this package once and returns its operations, according to the library.
+// It leaves out the inputs and outputs of the session, which are always on the first device. Rows
+// is reliable if no layer has as many units as the batch has rows.
 func Trace(s inference.Session, in inference.Batch) ([]Operation, error) {
 	own, ok := s.(*session)
 	if !ok {
@@ -100,13 +102,14 @@ func (s *session) trace(in inference.Batch) ([]Operation, error) {
 	}
 	var ran []Operation
 	for _, d := range noted.GetStepStats().GetDevStats() {
-		// A GPU has further entries, "/device:GPU:0/stream:1": the same operations once more, as the driver saw them.
+		// A GPU has further entries, "/device:GPU:0/stream:1": the same operations once more, as
+		// the driver saw them.
 		_, device, _ := strings.Cut(d.GetDevice(), "/device:")
 		if strings.Contains(device, "/") {
 			continue
 		}
 		for _, n := range d.GetNodeStats() {
-			if !isEdge(n.GetNodeName()) {
+			if !isFeedOrFetch(n.GetNodeName()) {
 				ran = append(ran, Operation{n.GetNodeName(), device, computesRows(n, int64(in.Rows))})
 			}
 		}
@@ -114,8 +117,8 @@ func (s *session) trace(in inference.Batch) ([]Operation, error) {
 	return ran, nil
 }
 
-// isEdge reports whether an operation is an input or output that the library has added.
-func isEdge(operation string) bool {
+// isFeedOrFetch reports whether an operation is an input or output that the library has added.
+func isFeedOrFetch(operation string) bool {
 	return operation == "_SOURCE" || strings.HasPrefix(operation, "_arg_") || strings.HasPrefix(operation, "_retval_")
 }
 

@@ -40,12 +40,13 @@ type FileInfo struct {
 	Bytes int64 `json:"bytes"`
 }
 
-// position is how far a shard is written.
+// position records how far a shard has been written.
 type position struct {
 	Log messages.LogPosition `json:"log"`
-	// Transitions is the sequence of the last one.
+	// Transitions is the sequence number of the last written transition.
 	Transitions uint64 `json:"transitions,omitempty"`
-	// Day is the last day that has ended in the log up to here, such as 2026-12-24. Customers is the last one with rows of customers.
+	// Day is the last day that has ended in the log up to here, such as 2026-12-24. Customers is
+	// the last one with rows of customers.
 	Day       string `json:"day,omitempty"`
 	Customers string `json:"customers,omitempty"`
 }
@@ -78,7 +79,7 @@ func loadCatalog(ctx context.Context, from store.CheckpointStore, shard int, epo
 	}
 }
 
-// set takes a value of the store; an empty one is deleted.
+// set applies a stored value; an empty value deletes its entry.
 func (c *catalog) set(v messages.ShardValue) error {
 	switch {
 	case strings.HasPrefix(v.Name, filePrefix):
@@ -86,7 +87,7 @@ func (c *catalog) set(v messages.ShardValue) error {
 		return setEntry(c.files, path, v.Body, func(info *FileInfo) error {
 			var ok bool
 			if info.File, ok = ParseFile(path); !ok {
-				return fmt.Errorf("%q is no file of a warehouse", path)
+				return fmt.Errorf("%q is not a warehouse file", path)
 			}
 			return nil
 		})
@@ -153,7 +154,8 @@ func (c *change) position(shard int, at position) {
 	c.put(fmt.Sprintf("%s%04d", positionPrefix, shard), at)
 }
 
-// commit writes a change. After an error it is not known whether it was written: load the catalog again.
+// commit writes a change. After an error it is not known whether it was written: load the catalog
+// again.
 func (c *catalog) commit(ctx context.Context, ch *change) error {
 	if ch.err != nil || len(ch.values) == 0 {
 		return ch.err

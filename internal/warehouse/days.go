@@ -13,7 +13,8 @@ import (
 	"footfall/behavior"
 )
 
-// horizons are the predictions whose outcomes follow from a customer's record, and how many days after the score these are known.
+// horizons maps each label whose outcome follows from a customer's record to the number of days
+// until it is known.
 var horizons = map[string]int32{"purchase_7d": 7, "churn_28d": 28, "redeem_28d": 28, nextOrder: 28}
 
 // Horizon returns after how many days the outcome of a prediction is known.
@@ -22,20 +23,20 @@ func Horizon(label string) int32 { return horizons[label] }
 // nextOrder predicts an amount, the others probabilities.
 const nextOrder = "next_order_28d"
 
-// longest is the longest horizon, in days.
-const longest = 28
+// maxHorizon is the longest horizon, in days.
+const maxHorizon = 28
 
-// change notes that a customer has an event.
-func (g *group) change(customer string) {
+// markChanged records that a customer has an event since the last snapshot.
+func (g *group) markChanged(customer string) {
 	if g.changed != nil {
 		g.changed[xxhash.Sum64String(customer)] = struct{}{}
 	}
 }
 
-// endDays writes the customers at the end of the last day, their scores, and what became of earlier scores. It waits until the day has ended in all
-// shards and the customers are scored.
+// endDays writes customer snapshots and scores for the last completed day, and the outcomes of
+// earlier scores. It waits until the day has ended in all shards and all customers are scored.
 func (g *group) endDays(ctx context.Context) error {
-	shards, _ := g.owned()
+	shards, _ := g.ownedShards()
 	var due []int
 	last := ""
 	for _, shard := range shards {
@@ -62,14 +63,14 @@ func (g *group) endDays(ctx context.Context) error {
 		}
 		at.Customers = last
 		ch.position(shard, at)
-		if len(d.customers)+len(d.scores)+len(d.outcomes) < rowsAtOnce && i < len(due)-1 {
+		if len(d.customers)+len(d.scores)+len(d.outcomes) < maxBufferedRows && i < len(due)-1 {
 			continue
 		}
-		of := g.name(0, 0)
+		of := g.nextFile(0, 0)
 		files := slices.Concat(
-			Customers.divide(of, d.customers), Scores.divide(of, d.scores), Outcomes.divide(of, d.outcomes),
-			QualityOfModels.divide(of, g.quality(d.scores, d.outcomes)), Distributions.divide(of, d.counts.Rows()))
-		if err := g.add(ctx, files, &ch); err != nil {
+			Customers.splitByMonth(of, d.customers), Scores.splitByMonth(of, d.scores), Outcomes.splitByMonth(of, d.outcomes),
+			QualityOfModels.splitByMonth(of, g.quality(d.scores, d.outcomes)), Distributions.splitByMonth(of, d.counts.Rows()))
+		if err := g.commitFiles(ctx, files, &ch); err != nil {
 			return err
 		}
 		ch, d.customers, d.scores, d.outcomes, d.counts = change{}, nil, nil, nil, Counts{}
@@ -89,7 +90,8 @@ type days struct {
 	earlier map[string][]Score
 }
 
-// endDay adds the customers of a shard who have events since the last written day, and at the beginning of a month all of them.
+// endDay adds the customers of a shard who have events since the last written day, and at the
+// beginning of a month all of them.
 func (g *group) endDay(ctx context.Context, d *days, shard int, at position) error {
 	day, err := behavior.ParseDate(at.Day)
 	if err != nil {
@@ -134,8 +136,8 @@ func (g *group) endDay(ctx context.Context, d *days, shard int, at position) err
 	})
 }
 
-// isScored reports whether a customer's day of the week comes after one day and up to another. A hash of the ID decides it: if the customers with
-// events were chosen, their outcomes would say little about the others.
+// isScored reports whether a customer's sampling weekday lies in (after, through]. The weekday
+// comes from a hash of the ID, because sampling only active customers would bias the outcomes.
 func isScored(hash uint64, after, through int32) bool {
 	first := int64(hash % 7)
 	return (int64(through)+first)/7 > (int64(after)+first)/7
@@ -161,10 +163,11 @@ func customerRow(s *actors.State, view *behavior.Snapshot, shard int, day int32,
 	return c
 }
 
-// scoresDue returns the scores whose outcomes became known after one day and up to another, by customer.
+// scoresDue returns the scores whose outcomes became known after one day and up to another, by
+// customer.
 func (g *group) scoresDue(ctx context.Context, after, through int32) (map[string][]Score, error) {
 	out := map[string][]Score{}
-	first, last := monthOfDay(after+1-longest).String(), monthOfDay(through).String()
+	first, last := monthOfDay(after+1-maxHorizon).String(), monthOfDay(through).String()
 	for _, f := range g.catalog.list() {
 		if f.Table != Scores.Name || f.Month < first || f.Month > last {
 			continue
@@ -176,7 +179,7 @@ func (g *group) scoresDue(ctx context.Context, after, through int32) (map[string
 					out[r.CustomerID] = append(out[r.CustomerID], r)
 				}
 			}
-			return g.pace.rest(ctx)
+			return g.throttle.yield(ctx)
 		})
 		if err != nil {
 			return nil, err
@@ -185,7 +188,8 @@ func (g *group) scoresDue(ctx context.Context, after, through int32) (map[string
 	return out, nil
 }
 
-// outcome returns what became of a score that is due. ok is false if the prediction did not apply to the customer.
+// outcome returns the outcome of a score that is due. ok is false if the prediction did not apply
+// to the customer.
 func (g *group) outcome(s *actors.State, view *behavior.View, score *Score) (o Outcome, ok bool) {
 	o = Outcome{
 		CustomerID: score.CustomerID, Day: score.Day, Model: score.Model, Version: score.Version, Label: g.Predicts(score.Model, score.Version),
@@ -216,7 +220,7 @@ func (g *group) outcome(s *actors.State, view *behavior.View, score *Score) (o O
 // campaigns is the feature that counts the running campaigns.
 var campaigns = behavior.FeatureIndex("campaigns")
 
-// quality adds up scores and outcomes by version, day, shard and part of the range of scores.
+// quality aggregates scores and outcomes by version, day, shard and score bin.
 func (g *group) quality(scores []Score, outcomes []Outcome) (out []Quality) {
 	index := map[Quality]int{}
 	sums := func(day int32, model, version, label string, shard int32, score float64) *Quality {
@@ -234,11 +238,11 @@ func (g *group) quality(scores []Score, outcomes []Outcome) (out []Quality) {
 	}
 	for _, s := range scores {
 		if label := g.Predicts(s.Model, s.Version); horizons[label] > 0 {
-			sums(s.Day, s.Model, s.Version, label, s.Shard, clipped(label, s.Score)).Scored++
+			sums(s.Day, s.Model, s.Version, label, s.Shard, clipScore(label, s.Score)).Scored++
 		}
 	}
 	for _, o := range outcomes {
-		p := clipped(o.Label, o.Score)
+		p := clipScore(o.Label, o.Score)
 		q := sums(o.Day, o.Model, o.Version, o.Label, o.Shard, p)
 		switch {
 		case o.Paid != nil:
@@ -259,8 +263,8 @@ func (g *group) quality(scores []Score, outcomes []Outcome) (out []Quality) {
 	return out
 }
 
-// clipped returns a probability without 0 and 1, whose logarithms are infinite, or an amount.
-func clipped(label string, score float32) float64 {
+// clipScore returns a probability without 0 and 1, whose logarithms are infinite, or an amount.
+func clipScore(label string, score float32) float64 {
 	if label == nextOrder {
 		return max(float64(score), 0)
 	}

@@ -12,7 +12,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestOutcomes checks what becomes of a score of 2026-03-01 for customers who do something on some days of March.
+// TestOutcomes checks what becomes of a score of 2026-03-01 for customers who do something on some
+// days of March.
 func TestOutcomes(t *testing.T) {
 	cal := behavior.NewCalendar(time.UTC)
 	day := cal.DayOf(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
@@ -86,7 +87,8 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-// TestOneScoreAWeek checks that each customer has one score in any seven days, also if some of these days were written together.
+// TestOneScoreAWeek checks that each customer has one score in any seven days, also if some of
+// these days were written together.
 func TestOneScoreAWeek(t *testing.T) {
 	for hash := range uint64(20) {
 		for _, step := range []int32{1, 2, 3, 7} {

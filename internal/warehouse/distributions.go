@@ -7,30 +7,34 @@ import (
 	"footfall/behavior"
 )
 
-// The features of the table distributions. What customers buy is counted at the end of each day; the values are ranges of equal width, by number.
+// The features of the table distributions. Purchases are counted at the end of each day; a value is
+// the number of an equal-width bin.
 const (
-	// Visits counts the customers with a shopping day in the 28 days before the last week: "1" if they have one on the day itself, else "0".
+	// Visits counts the customers with a shopping day in the 28 days before the last week: "1" if
+	// they have one on the day itself, else "0".
 	Visits = "visits"
-	// Spend, Discounts and DepartmentCount count shopping days. Spend is compared with the customer's own shopping days of the eight weeks before the
-	// last one: ln(spend/usual) in fifths. So a change by a quarter stands out from the differences between customers.
+	// Spend, Discounts and DepartmentCount count shopping days. Spend is compared with the
+	// customer's own shopping days of the eight weeks before the last one: ln(spend/usual) in
+	// fifths. So a change by a quarter stands out from the differences between customers.
 	Spend           = "spend"
 	Discounts       = "discounts"   // the discount's share of the price, in fortieths
 	DepartmentCount = "departments" // how many departments
 
-	// The others count events, or order lines, by what publishers say.
+	// The other features count events or order lines by the values that publishers sent.
 	Kind       = "kind"
 	Publisher  = "publisher"
 	Department = "department"
 )
 
 const (
-	// regularDays and habitDays are the days before the last week in which customers must have come, and to which their spend is compared.
+	// regularDays and habitDays are the days before the last week in which customers must have
+	// come, and to which their spend is compared.
 	regularDays, habitDays = 28, 56
-	// daysBack is how many days back distributions can be counted from the customers' records, which have the last 84 days. The first of these days are
-	// compared to four weeks.
+	// daysBack is how many days back distributions can be counted from the customers' records,
+	// which have the last 84 days. The first of these days are compared to four weeks.
 	daysBack = behavior.KeptDays - regularDays - 7
-	// leastHabit is the number of shopping days that make a habit.
-	leastHabit = 2
+	// minHabitDays is the number of shopping days that make a habit.
+	minHabitDays = 2
 )
 
 // Counts adds up the table distributions. The keys have no Count.
@@ -40,7 +44,7 @@ func (c Counts) add(day int32, feature, value string) {
 	c[Distribution{Day: day, Feature: feature, Value: value}]++
 }
 
-// Customer adds what a customer did on the days after one, up to another.
+// Customer adds a customer's activity on the days in (after, through].
 func (c Counts) Customer(v *behavior.View, after, through int32) {
 	after = max(after, through-daysBack)
 	type shoppingDay struct {
@@ -77,7 +81,7 @@ func (c Counts) Customer(v *behavior.View, after, through int32) {
 		switch {
 		case d.logSpend == 0:
 			c.add(d.day, Spend, "")
-		case n >= leastHabit:
+		case n >= minHabitDays:
 			c.add(d.day, Spend, strconv.Itoa(int(math.Floor(5*min(max(d.logSpend-usual/float64(n), -3), 3)))))
 		}
 	}
@@ -103,7 +107,7 @@ func number(n float64) string {
 	return strconv.Itoa(int(n))
 }
 
-// Events adds what publishers sent.
+// Events adds the kinds, publishers and departments of applied events.
 func (c Counts) Events(rows *Rows, cal *behavior.Calendar) {
 	for i := range rows.Events {
 		e := &rows.Events[i]

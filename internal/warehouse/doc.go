@@ -1,9 +1,10 @@
-// Package warehouse keeps the history of all customers as plain Parquet files, which every common engine reads.
+// Package warehouse keeps the history of all customers as plain Parquet files, which every common
+// engine reads.
 //
 //	log and outcomes ─► events, order_lines, distributions
 //	transitions ──────► transitions
 //	end of a day ─────► customers, scores, outcomes, quality, distributions
 //
-// Money is DECIMAL(18, 4), an instant a timestamp in UTC with microseconds, a day a date. Each file has the rows of one table, month and shard,
-// sorted by customer: see [File].
+// Money is DECIMAL(18, 4), an instant a timestamp in UTC with microseconds, a day a date. Each file
+// has the rows of one table, month and shard, sorted by customer: see [File].
 package warehouse

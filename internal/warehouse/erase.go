@@ -15,7 +15,7 @@ import (
 // applied is the result of an event that counts.
 const applied = "applied"
 
-// erasure is a customer whose rows up to the erase event have to leave the files.
+// erasure is a pending deletion of a customer's rows up to the erase event.
 type erasure struct {
 	Customer string `json:"customer"`
 	Shard    int32  `json:"shard"`
@@ -25,22 +25,23 @@ type erasure struct {
 	Since time.Time `json:"since"`
 }
 
-// name returns the name of the value that keeps it until then.
+// name returns the name of the stored value that records the pending erasure.
 func (e *erasure) name() string {
 	return fmt.Sprintf("%s%04d-%012d-%d", erasePrefix, e.Shard, e.Offset, e.Index)
 }
 
-// covers reports whether a row has to go. Rows after the erase event belong to a new customer.
+// covers reports whether a row must be deleted. Rows after the erase event belong to a new
+// customer.
 func (e *erasure) covers(customer string, shard int32, offset int64, index int32) bool {
 	return customer == e.Customer && shard == e.Shard && (offset < e.Offset || offset == e.Offset && index <= e.Index)
 }
 
-// eraseKind is the kind of erase events. Their own rows stay until all files are written again: by them, queries leave out the rows of the customer
-// that other files still have.
+// eraseKind is the kind of erase events. Their rows stay until all files are rewritten, because
+// queries use them to hide the customer's remaining rows.
 const eraseKind = "erase"
 
-// forget drops the rows of erased customers from a chunk.
-func (g *group) forget(c *chunk) {
+// dropErasedRows drops the rows of erased customers from a chunk.
+func (g *group) dropErasedRows(c *chunk) {
 	all := c.erasures
 	for _, e := range g.catalog.erasures {
 		all = append(all, e)
@@ -56,11 +57,11 @@ func (g *group) forget(c *chunk) {
 	c.transitions = slices.DeleteFunc(c.transitions, func(r Transition) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, 0) })
 }
 
-// ErasedWithin is the time in which the rows of erased customers leave all files. The writer begins after half of it: writing the files again for
-// many customers costs as much as for one.
+// ErasedWithin is the deadline for deleting an erased customer's rows from all files. The writer
+// starts after half of it, because rewriting files for many customers costs as much as for one.
 const ErasedWithin = 24 * time.Hour
 
-func (g *group) eraseDue(now time.Time) bool {
+func (g *group) erasureDue(now time.Time) bool {
 	for _, e := range g.catalog.erasures {
 		if now.Sub(e.Since) >= ErasedWithin/2 {
 			return true
@@ -69,23 +70,23 @@ func (g *group) eraseDue(now time.Time) bool {
 	return false
 }
 
-// erase writes the files with rows of erased customers again, without these, and leaves tombstones.
+// erase rewrites the files that hold rows of erased customers, and writes tombstones.
 func (g *group) erase(ctx context.Context) error {
-	if !g.eraseDue(g.Now()) {
+	if !g.erasureDue(g.Now()) {
 		return nil
 	}
 	var (
-		customers []string
-		stones    []Tombstone
-		ch        change
+		customers  []string
+		tombstones []Tombstone
+		ch         change
 	)
 	for _, e := range g.catalog.erasures {
 		customers = append(customers, e.Customer)
-		stone, err := g.tombstone(ctx, &e)
+		tombstone, err := g.tombstone(ctx, &e)
 		if err != nil {
 			return err
 		}
-		stones = append(stones, stone)
+		tombstones = append(tombstones, tombstone)
 		ch.remove(e.name())
 	}
 	for _, f := range g.catalog.list() {
@@ -99,11 +100,11 @@ func (g *group) erase(ctx context.Context) error {
 			}
 		}
 	}
-	return g.add(ctx, Tombstones.divide(g.name(0, 0), stones), &ch)
+	return g.commitFiles(ctx, Tombstones.splitByMonth(g.nextFile(0, 0), tombstones), &ch)
 }
 
 func (g *group) tombstone(ctx context.Context, e *erasure) (Tombstone, error) {
-	_, epochs := g.owned()
+	_, epochs := g.ownedShards()
 	meta, err := g.Store.Load(ctx, int(e.Shard), epochs[int(e.Shard)])
 	hash := fold.HashErased(meta.GetRules().GetEraseKey(), e.Customer)
 	return Tombstone{Customer: fmt.Sprintf("%016x", hash), Time: e.Since, Shard: e.Shard, LogOffset: e.Offset}, err
@@ -133,8 +134,9 @@ func (w *Warehouse) has(ctx context.Context, f File, customers []string) (bool, 
 	return false, nil
 }
 
-// dropErased returns which rows of a table have to go; nil for none. finally also drops erase events.
-func (g *group) dropErased(table string, finally bool) func(parquet.Row) bool {
+// dropErased returns a filter for the rows to delete from a table, or nil if there are none. With
+// dropEraseEvents it also matches erase events.
+func (g *group) dropErased(table string, dropEraseEvents bool) func(parquet.Row) bool {
 	schema := layouts[table].schema
 	if len(g.catalog.erasures) == 0 || !hasCustomers(schema) {
 		return nil
@@ -154,7 +156,7 @@ func (g *group) dropErased(table string, finally bool) func(parquet.Row) bool {
 		for _, v := range row {
 			switch v.Column() {
 			case kind:
-				if !finally && string(v.ByteArray()) == eraseKind {
+				if !dropEraseEvents && string(v.ByteArray()) == eraseKind {
 					return false
 				}
 			case customer:

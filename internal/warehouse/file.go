@@ -8,20 +8,22 @@ import (
 	"strconv"
 )
 
-// File names a file of the warehouse. Names are unique and files never change: new content comes in new files.
+// File names a file of the warehouse. Names are unique and files never change: new content comes in
+// new files.
 type File struct {
 	Table string
-	// Month is that of the rows in UTC, such as 2026-12.
+	// Month is the rows' month in UTC, such as 2026-12.
 	Month string
-	// Log identifies the shard's log: a new cluster, or one that was restored, continues beside the files of the old one.
+	// Log identifies the shard's log: a new cluster, or one that was restored, continues beside the
+	// files of the old one.
 	Log string
 	// Shard is [AllShards] for a file with rows of all shards.
 	Shard int
-	// Epoch is that of the owner who wrote the file; Number counts the owner's files.
+	// Epoch is the writer's ownership epoch; Number counts the files written in it.
 	Epoch  uint64
 	Number int
-	// From and Next are the offsets of the first message that the file may have rows of, and of the first one after it; for several shards, the
-	// sums of these offsets.
+	// From and Next are the offsets of the first message that the file may have rows of, and of the
+	// first one after it; for several shards, the sums of these offsets.
 	From, Next uint64
 }
 
@@ -39,11 +41,11 @@ func (f File) Path() string {
 
 func (f File) String() string { return f.Path() }
 
-var fileForm = regexp.MustCompile(`^([a-z_]+)/month=([0-9]{4}-[0-9]{2})/([0-9a-z]+)-shard-([0-9]+|all)-epoch-([0-9]+)-([0-9]+)-([0-9]+)-([0-9]+)\.parquet$`)
+var filePattern = regexp.MustCompile(`^([a-z_]+)/month=([0-9]{4}-[0-9]{2})/([0-9a-z]+)-shard-([0-9]+|all)-epoch-([0-9]+)-([0-9]+)-([0-9]+)-([0-9]+)\.parquet$`)
 
-// ParseFile is the reverse of [File.Path]. It reports whether the path is that of a file of a warehouse.
+// ParseFile is the inverse of [File.Path]. It reports whether the path names a warehouse file.
 func ParseFile(p string) (f File, ok bool) {
-	m := fileForm.FindStringSubmatch(path.Clean(p))
+	m := filePattern.FindStringSubmatch(path.Clean(p))
 	if m == nil {
 		return File{}, false
 	}

@@ -33,13 +33,13 @@ func (r *Rows) Add(shard int, e *logscan.Event) {
 	}
 	ev := e.Event
 	row := Event{
-		CustomerID: cmp.Or(e.CustomerID, ev.GetCustomerId()), EventID: ev.GetEventId(), Kind: messages.KindName(ev), Result: e.Outcome, Reason: given(e.Reason),
-		Producer: given(ev.GetProducer()),
+		CustomerID: cmp.Or(e.CustomerID, ev.GetCustomerId()), EventID: ev.GetEventId(), Kind: messages.KindName(ev), Result: e.Outcome, Reason: nullIfEmpty(e.Reason),
+		Producer: nullIfEmpty(ev.GetProducer()),
 		Shard:    int32(shard), LogOffset: int64(e.Position.Offset), LogIndex: int32(e.Position.Index),
 		Written: time.UnixMilli(e.Record.Time).UTC(), FromNode: e.Record.FromNode,
 	}
 	if id := e.Record.MessageID; id != (messages.MessageID{}) {
-		row.MessageID = given(hex.EncodeToString(id[:]))
+		row.MessageID = nullIfEmpty(hex.EncodeToString(id[:]))
 	}
 	c := columns{row: &row, exact: ev != nil && len(ev.ProtoReflect().GetUnknown()) == 0}
 	if ev.GetTime().CheckValid() == nil {
@@ -56,7 +56,7 @@ func (r *Rows) Add(shard int, e *logscan.Event) {
 		c.exact = c.exact && ev.GetRevision() <= math.MaxInt32
 	}
 	if relay := e.Control.GetRelay(); relay != nil {
-		row.FromID = given(relay.GetFrom())
+		row.FromID = nullIfEmpty(relay.GetFrom())
 	} else if e.Control != nil {
 		row.Kind = controlKind(e.Control)
 	}
@@ -88,19 +88,21 @@ func controlKind(c *footfallv1.Control) string {
 type columns struct {
 	row   *Event
 	lines []OrderLine
-	// exact: the event can be made again from its columns. All others keep their bytes, too.
+	// exact means that the event can be rebuilt from its columns. Otherwise the row also stores the
+	// raw bytes.
 	exact bool
 }
 
-// given returns nil for "".
-func given(s string) *string {
+// nullIfEmpty returns nil for "".
+func nullIfEmpty(s string) *string {
 	if s == "" {
 		return nil
 	}
 	return &s
 }
 
-// money converts an amount. It rounds more than four places, as the fold does; one that is not a number is 0.
+// money converts an amount. It rounds more than four places, as the fold does; one that is not a
+// number is 0.
 func (c *columns) money(s string) int64 {
 	if s == "" {
 		return 0
@@ -123,32 +125,32 @@ func (c *columns) kind(ev *footfallv1.Event) {
 	case *footfallv1.Event_Purchase:
 		c.purchase(k.Purchase)
 	case *footfallv1.Event_Refund:
-		row.OrderID, row.Currency = given(k.Refund.GetBasketId()), given(k.Refund.GetCurrency())
+		row.OrderID, row.Currency = nullIfEmpty(k.Refund.GetBasketId()), nullIfEmpty(k.Refund.GetCurrency())
 		row.Amount = new(c.money(k.Refund.GetAmount()))
 		c.exact = c.exact && k.Refund.GetReason() == ""
 	case *footfallv1.Event_PageView:
-		row.URL, row.ProductID, row.Department = given(k.PageView.GetUrl()), given(k.PageView.GetProductId()), given(k.PageView.GetDepartment())
+		row.URL, row.ProductID, row.Department = nullIfEmpty(k.PageView.GetUrl()), nullIfEmpty(k.PageView.GetProductId()), nullIfEmpty(k.PageView.GetDepartment())
 	case *footfallv1.Event_CartAdd:
 		c.cart(k.CartAdd)
 	case *footfallv1.Event_CartRemove:
 		c.cart(k.CartRemove)
 	case *footfallv1.Event_CampaignReceived:
-		row.CampaignID, row.CampaignType = given(k.CampaignReceived.GetCampaignId()), given(k.CampaignReceived.GetCampaignType())
+		row.CampaignID, row.CampaignType = nullIfEmpty(k.CampaignReceived.GetCampaignId()), nullIfEmpty(k.CampaignReceived.GetCampaignType())
 		c.until(k.CampaignReceived.GetEnds())
 	case *footfallv1.Event_CouponRedeemed:
-		row.CouponID, row.CampaignID = given(k.CouponRedeemed.GetCouponId()), given(k.CouponRedeemed.GetCampaignId())
-		row.OrderID = given(k.CouponRedeemed.GetBasketId())
+		row.CouponID, row.CampaignID = nullIfEmpty(k.CouponRedeemed.GetCouponId()), nullIfEmpty(k.CouponRedeemed.GetCampaignId())
+		row.OrderID = nullIfEmpty(k.CouponRedeemed.GetBasketId())
 	case *footfallv1.Event_Profile:
 		row.Attributes = k.Profile.GetAttributes()
 	case *footfallv1.Event_Identify:
-		row.KnownAs = given(k.Identify.GetKnownAs())
+		row.KnownAs = nullIfEmpty(k.Identify.GetKnownAs())
 		c.exact = c.exact && !k.Identify.GetMerge()
 	case *footfallv1.Event_Erase:
 		c.exact = c.exact && k.Erase.GetReason() == ""
 	case *footfallv1.Event_Void:
-		row.VoidKind = given(k.Void.GetKind())
+		row.VoidKind = nullIfEmpty(k.Void.GetKind())
 	case *footfallv1.Event_Consent:
-		row.Purpose, row.Granted = given(k.Consent.GetPurpose()), k.Consent.Granted
+		row.Purpose, row.Granted = nullIfEmpty(k.Consent.GetPurpose()), k.Consent.Granted
 		c.until(k.Consent.GetUntil())
 	default:
 		c.exact = false
@@ -166,7 +168,7 @@ func (c *columns) until(t *timestamppb.Timestamp) {
 }
 
 func (c *columns) cart(k *footfallv1.CartChange) {
-	c.row.ProductID, c.row.Department = given(k.GetProductId()), given(k.GetDepartment())
+	c.row.ProductID, c.row.Department = nullIfEmpty(k.GetProductId()), nullIfEmpty(k.GetDepartment())
 	c.row.Quantity = new(quantity(k.GetQuantity(), k.GetQuantityThousandths()))
 	c.exact = c.exact && k.GetQuantityThousandths() < 1000
 }
@@ -174,9 +176,9 @@ func (c *columns) cart(k *footfallv1.CartChange) {
 func (c *columns) purchase(p *footfallv1.Purchase) {
 	row := c.row
 	if p.GetBasketId() != row.EventID {
-		row.OrderID = given(p.GetBasketId())
+		row.OrderID = nullIfEmpty(p.GetBasketId())
 	}
-	row.Currency, row.StoreID = given(p.GetCurrency()), given(p.GetStoreId())
+	row.Currency, row.StoreID = nullIfEmpty(p.GetCurrency()), nullIfEmpty(p.GetStoreId())
 	if !row.counted() {
 		c.exact = false // the lines are in the bytes only
 		return
@@ -199,8 +201,8 @@ func (c *columns) purchase(p *footfallv1.Purchase) {
 // counted reports whether the event was folded. Others have no order lines.
 func (r *Event) counted() bool { return r.Result != "refused" && r.Result != "early" }
 
-// month is that of the event, or for one that was not folded the month in which it was written: such events may have any date, and a wrong
-// file must not make hundreds of months.
+// month returns the event's month, or the month in which it was written if it was not folded. Such
+// events may have any date, and one bad import must not create hundreds of partitions.
 func (r *Event) month() Month {
 	if r.counted() {
 		return monthOf(r.Time)
@@ -208,8 +210,8 @@ func (r *Event) month() Month {
 	return monthOf(r.Written)
 }
 
-// Message returns the event as it was published, for events that the log has no control record of. lines are the rows of its order lines, in
-// order.
+// Message returns the event as it was published, for events that the log has no control record of.
+// lines are the rows of its order lines, in order.
 func (r *Event) Message(lines []OrderLine) (*footfallv1.Event, error) {
 	if r.RawType != nil {
 		decoded, err := messages.DecodeEvents(messages.RecordType(*r.RawType), r.Raw)
@@ -299,7 +301,7 @@ func (r *Event) setKind(ev *footfallv1.Event, lines []OrderLine) error {
 			Purpose: text(r.Purpose), Granted: r.Granted, Until: instant(r.Until),
 		}}
 	default:
-		return fmt.Errorf("the row at %d.%d is no event but %q", r.LogOffset, r.LogIndex, r.Kind)
+		return fmt.Errorf("the row at %d.%d is not an event but %q", r.LogOffset, r.LogIndex, r.Kind)
 	}
 	return nil
 }
@@ -311,7 +313,8 @@ func (r *Event) cartChange() *footfallv1.CartChange {
 	}
 }
 
-// BroughtOrders reports whether an ID that joined a customer had orders. raw is that of the row with the result joined.
+// BroughtOrders reports whether a merged ID had orders. raw is the column raw of the row with the
+// result "joined".
 func BroughtOrders(raw []byte) bool {
 	var c footfallv1.Control
 	if err := c.UnmarshalVT(raw); err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/parquet-go/parquet-go/compress/zstd"
 )
 
-// layout is what merging files needs to know of a table.
+// layout describes a table's schema and sort order, for merging.
 type layout struct {
 	schema *parquet.Schema
 	// order has the columns by which the rows of a file are sorted.
@@ -30,8 +30,9 @@ var layouts = map[string]layout{
 	Transitions.Name:     {parquet.SchemaOf(new(Transition)), []string{customerColumn, "shard", "sequence"}},
 }
 
-// merge returns a file with the rows of several files of a table, still in order, and their number. It leaves out the rows for which drop is true.
-func (w *Warehouse) merge(ctx context.Context, files []File, drop func(parquet.Row) bool, rest rest) (body []byte, rows int64, err error) {
+// merge returns a file with the rows of several files of a table, still in order, and their number.
+// It leaves out the rows for which drop is true.
+func (w *Warehouse) merge(ctx context.Context, files []File, drop func(parquet.Row) bool, yield yieldFunc) (body []byte, rows int64, err error) {
 	table := layouts[files[0].Table]
 	var groups []parquet.RowGroup
 	for _, f := range files {
@@ -67,10 +68,11 @@ func (w *Warehouse) merge(ctx context.Context, files []File, drop func(parquet.R
 	defer func() { err = errors.Join(err, from.Close()) }()
 	var out bytes.Buffer
 	to := parquet.NewWriter(&out, append(writerOptions(table.schema, zstd.SpeedBetterCompression), table.schema)...)
-	// The reader keeps the memory of the rows in buffer, so the remaining rows need a list of their own.
+	// The reader keeps the memory of the rows in buffer, so the remaining rows need a list of their
+	// own.
 	buffer, kept := make([]parquet.Row, 256), make([]parquet.Row, 0, 256)
 	for {
-		if err := rest(); err != nil {
+		if err := yield(); err != nil {
 			return nil, 0, err
 		}
 		n, err := from.ReadRows(buffer)

@@ -63,7 +63,7 @@ func (m *metrics) Collect(to chan<- prometheus.Metric) {
 	m.writer.mu.Lock()
 	now := m.writer.Now()
 	for _, g := range m.writer.groups {
-		late = max(late, g.late(now))
+		late = max(late, g.overdue(now))
 		for _, f := range g.valid {
 			files, bytes = files+1, bytes+float64(f.Bytes)
 		}

@@ -39,17 +39,19 @@ type pastEvent struct {
 	at       messages.Position
 	written  time.Time
 	customer string
-	// from is the other ID of a relayed event or joined history.
+	// from is the other ID of a relayed event or merged history.
 	from, outcome string
 	event         *footfallv1.Event
 }
 
-// attempts is how often a reader begins again because files were merged, or written from the log, meanwhile.
+// attempts is how often a reader begins again because files were merged, or written from the log,
+// meanwhile.
 const attempts = 5
 
-// CustomerAt returns the state that a customer had at a time, Unix milliseconds: from all events dated up to then, as they are known today, under all
-// IDs of the person. today is the present answer. scores and members are what was stored at that time; members has nil for audiences that the customer
-// was not in. Any node can ask for any customer.
+// CustomerAt returns the state that a customer had at a time, Unix milliseconds: from all events
+// dated up to then, as they are known today, under all IDs of the person. today is the current
+// answer. scores and members are what was stored at that time; members has nil for audiences that
+// the customer was not in. Any node can ask for any customer.
 func (p *Past) CustomerAt(ctx context.Context, today *actors.Answer, at int64) (rec behavior.Record, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, err error) {
 	for try := 1; ; try++ {
 		rec, scores, members, err = p.customerAt(ctx, today, at)
@@ -76,10 +78,10 @@ func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (
 		return nil, nil, nil, err
 	}
 	all := person.join(nil, today.CustomerID)
-	if err := checkWhole(today, valid(all, math.MaxInt64)); err != nil {
+	if err := checkWhole(today, effectiveEvents(all, math.MaxInt64)); err != nil {
 		return nil, nil, nil, err
 	}
-	events := valid(all, at)
+	events := effectiveEvents(all, at)
 	if rec, err = fold.RecordOf(today.CustomerID, today.Calendar, events); err != nil || len(rec) == 0 {
 		return nil, nil, nil, err
 	}
@@ -91,7 +93,8 @@ func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (
 	return rec, scores, members, err
 }
 
-// checkWhole fails with *messages.FieldError if the warehouse lacks purchases that the present state has: it may be younger than the customer.
+// checkWhole fails with *messages.FieldError if the warehouse lacks purchases that the present
+// state has: it may be younger than the customer.
 func checkWhole(today *actors.Answer, events []*footfallv1.Event) error {
 	rec, err := fold.RecordOf(today.CustomerID, today.Calendar, events)
 	if err != nil {
@@ -150,7 +153,7 @@ func (p *person) readLog(ctx context.Context) error {
 // position returns how far a shard is written, by whatever node.
 func (w *Writer) position(ctx context.Context, shard int) (at position, err error) {
 	group := shard
-	if w.Together {
+	if w.SingleNode {
 		group = 0
 	}
 	_, epoch, err := w.Store.Owner(ctx, group)
@@ -165,24 +168,25 @@ func (w *Writer) position(ctx context.Context, shard int) (at position, err erro
 	return at, json.Unmarshal(values[0].Body, &at)
 }
 
-// place names a row of the log.
-type place struct {
+// logPosition identifies a row by its position in the log.
+type logPosition struct {
 	log    string
 	shard  int32
 	offset int64
 	index  int32
 }
 
-// readFiles reads the rows of the person. Files that were merged may still be there, so a row may come twice.
+// readFiles reads the rows of the person. Files that were merged may still be there, so a row may
+// come twice.
 func (p *person) readFiles(ctx context.Context) error {
-	lines := map[place]map[int32]OrderLine{}
+	lines := map[logPosition]map[int32]OrderLine{}
 	for _, f := range p.files {
 		if f.Table != OrderLines.Name {
 			continue
 		}
 		err := Read(ctx, p.Warehouse, f, p.ids, func(rows []OrderLine) error {
 			for _, r := range rows {
-				at := place{f.Log, r.Shard, r.LogOffset, r.LogIndex}
+				at := logPosition{f.Log, r.Shard, r.LogOffset, r.LogIndex}
 				if lines[at] == nil {
 					lines[at] = map[int32]OrderLine{}
 				}
@@ -202,7 +206,7 @@ func (p *person) readFiles(ctx context.Context) error {
 			for i := range rows {
 				r := &rows[i]
 				var own []OrderLine
-				for _, line := range lines[place{f.Log, r.Shard, r.LogOffset, r.LogIndex}] {
+				for _, line := range lines[logPosition{f.Log, r.Shard, r.LogOffset, r.LogIndex}] {
 					own = append(own, line)
 				}
 				slices.SortFunc(own, func(a, b OrderLine) int { return cmp.Compare(a.Line, b.Line) })
@@ -244,7 +248,7 @@ func (p *person) addRow(log string, r *Event, lines []OrderLine) error {
 	return nil
 }
 
-// join appends the events of an ID, and before each join the events of the ID that joined it.
+// join appends the events of an ID, and before each join the events of the merged ID.
 func (p *person) join(to []pastEvent, id string) []pastEvent {
 	own := p.byID[id]
 	delete(p.byID, id)
@@ -269,8 +273,9 @@ func (p *person) join(to []pastEvent, id string) []pastEvent {
 	return to
 }
 
-// valid returns the events that count today and are dated up to a time, in order of time: the last version of each, unless it was withdrawn.
-func valid(all []pastEvent, until int64) []*footfallv1.Event {
+// effectiveEvents returns the events that count today and are dated up to a time, in order of time:
+// the last version of each, unless it was withdrawn.
+func effectiveEvents(all []pastEvent, until int64) []*footfallv1.Event {
 	type key struct{ kind, id string }
 	last := map[key]*footfallv1.Event{}
 	for _, e := range all {
@@ -285,7 +290,7 @@ func valid(all []pastEvent, until int64) []*footfallv1.Event {
 			if e.outcome == applied {
 				delete(last, key{cmp.Or(e.event.GetVoid().GetKind(), "purchase"), of.id})
 			}
-		case "identify", "erase": // names come from the present record
+		case "identify", "erase": // names come from the current record
 		default:
 			last[of] = e.event
 		}
@@ -330,7 +335,8 @@ func (p *person) scores(ctx context.Context, id string, at int64, cal *behavior.
 	return out, nil
 }
 
-// members returns what the transitions say about the audiences of a customer at a time: the last one before, or else the reverse of the first one after.
+// members returns what the transitions say about the audiences of a customer at a time: the last
+// one before, or else the reverse of the first one after.
 func (p *person) members(ctx context.Context, id string, at int64) (map[string]*footfallv1.Membership, error) {
 	var all []Transition
 	for _, f := range p.files {

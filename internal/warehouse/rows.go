@@ -20,7 +20,7 @@ import (
 // Table is a table whose rows have the type R.
 type Table[R any] struct {
 	Name string
-	// customer and month return what files are sorted and divided by.
+	// customer and month return a row's sort key and partition.
 	customer func(*R) string
 	month    func(*R) Month
 	// compare sorts the rows of one customer.
@@ -92,22 +92,23 @@ func monthOfDay(day int32) Month { return monthOf(time.Unix(int64(day)*86_400, 0
 // String returns a month as 2026-12.
 func (m Month) String() string { return fmt.Sprintf("%04d-%02d", m/12, m%12+1) }
 
-// rowsPerGroup bounds the rows that a reader who looks for one customer has to read.
+// rowsPerGroup limits therows that a reader who looks for one customer has to read.
 const rowsPerGroup = 128 << 10
 
 // newFile is a file that is not written yet. encode returns its content and the number of rows.
 type newFile struct {
 	File
-	encode func(rest rest) (body []byte, rows int64, err error)
+	encode func(yield yieldFunc) (body []byte, rows int64, err error)
 }
 
-// rest is called between short pieces of work. An error ends the work.
-type rest func() error
+// yieldFunc is called between short units of work. An error aborts the work.
+type yieldFunc func() error
 
-// Write writes rows of any months into new files, one for each month, sorted by customer. in names the files, but for Table and Month.
+// Write writes rows of any months into new files, one for each month, sorted by customer. in names
+// the files, but for Table and Month.
 func (t Table[R]) Write(ctx context.Context, w *Warehouse, in File, rows []R) ([]File, error) {
 	var out []File
-	for _, f := range t.divide(in, rows) {
+	for _, f := range t.splitByMonth(in, rows) {
 		body, _, err := f.encode(ctx.Err)
 		if err == nil {
 			err = w.files.write(ctx, f.Path(), body)
@@ -120,8 +121,8 @@ func (t Table[R]) Write(ctx context.Context, w *Warehouse, in File, rows []R) ([
 	return out, nil
 }
 
-// divide returns the files that rows belong into, in order.
-func (t Table[R]) divide(in File, rows []R) (out []newFile) {
+// splitByMonth partitions rows into one new file per month, in order.
+func (t Table[R]) splitByMonth(in File, rows []R) (out []newFile) {
 	in.Table = t.Name
 	months := map[Month][]int32{}
 	for i := range rows {
@@ -130,8 +131,8 @@ func (t Table[R]) divide(in File, rows []R) (out []newFile) {
 	}
 	for _, month := range slices.Sorted(maps.Keys(months)) {
 		in.Month = month.String()
-		out = append(out, newFile{in, func(rest rest) ([]byte, int64, error) {
-			body, err := t.encode(rows, months[month], rest)
+		out = append(out, newFile{in, func(yield yieldFunc) ([]byte, int64, error) {
+			body, err := t.encode(rows, months[month], yield)
 			return body, int64(len(months[month])), err
 		}})
 	}
@@ -139,7 +140,7 @@ func (t Table[R]) divide(in File, rows []R) (out []newFile) {
 }
 
 // encode returns a Parquet file with the rows that have the given indexes.
-func (t Table[R]) encode(rows []R, order []int32, rest rest) ([]byte, error) {
+func (t Table[R]) encode(rows []R, order []int32, yield yieldFunc) ([]byte, error) {
 	order = t.sort(rows, order)
 	var body bytes.Buffer
 	to := parquet.NewGenericWriter[R](&body, writerOptions(parquet.SchemaOf(new(R)), zstd.SpeedDefault)...)
@@ -153,7 +154,7 @@ func (t Table[R]) encode(rows []R, order []int32, rest rest) ([]byte, error) {
 		if _, err := to.Write(next); err != nil {
 			return nil, err
 		}
-		if err := rest(); err != nil {
+		if err := yield(); err != nil {
 			return nil, err
 		}
 	}
@@ -163,8 +164,9 @@ func (t Table[R]) encode(rows []R, order []int32, rest rest) ([]byte, error) {
 	return body.Bytes(), nil
 }
 
-// sort returns indexes of rows by customer, then in the order of the table. Most rows follow one of the same customer, and those of a customer are
-// mostly in order, so this is much faster than comparing all rows.
+// sort returns indexes of rows by customer, then in the order of the table. Most rows follow one of
+// the same customer, and those of a customer are mostly in order, so this is much faster than
+// comparing all rows.
 func (t Table[R]) sort(rows []R, order []int32) []int32 {
 	byCustomer := map[string]*[]int32{}
 	var (
@@ -211,7 +213,8 @@ func hasCustomers(s *parquet.Schema) bool {
 	return ok
 }
 
-// Retry reads again if a file has gone meanwhile: others with the same rows have replaced it. So read must list the files anew.
+// Retry repeats read if a file has vanished because compaction replaced it. read must list the
+// files again.
 func Retry(read func() error) (err error) {
 	for range 5 {
 		if err = read(); !errors.Is(err, fs.ErrNotExist) {
@@ -221,8 +224,9 @@ func Retry(read func() error) (err error) {
 	return err
 }
 
-// Read calls each with the rows of a file, in order. R may have fewer columns than the table; only these columns are read. With customers it reads only
-// their rows, in the order of the given IDs. The rows are valid until each returns; the strings in them stay valid.
+// Read calls each with the rows of a file, in order. R may have fewer columns than the table; only
+// these columns are read. With customers it reads only their rows, in the order of the given IDs.
+// The rows are valid until each returns; the strings in them stay valid.
 func Read[R any](ctx context.Context, w *Warehouse, f File, customers []string, each func([]R) error) error {
 	if err := read(ctx, w, f, customers, each); err != nil {
 		return fmt.Errorf("warehouse: %s: %w", f, err)
@@ -288,7 +292,8 @@ func readGroup[R any](ctx context.Context, group parquet.RowGroup, from, to int6
 	return nil
 }
 
-// rowsOf returns the range of rows of one customer in a group. Bloom filter and page index save it from reading most of the others.
+// rowsOf returns the range of rows of one customer in a group. Bloom filter and page index save it
+// from reading most of the others.
 func rowsOf(group parquet.RowGroup, customer string) (from, to int64, err error) {
 	column, ok := group.Schema().Lookup(customerColumn)
 	if !ok {

@@ -9,11 +9,13 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// Scanner is a row that takes its values itself. [Read] fills such rows several times as fast as others, since it needs no reflection.
+// Scanner is a row that decodes its own values. [Read] fills such rows several times faster,
+// without reflection.
 type Scanner interface {
 	// Columns names the columns that the row needs.
 	Columns() []string
-	// Scan takes the value of one of them, which is null where the row has none. Its bytes are valid until Scan returns.
+	// Scan takes the value of one of them, which is null where the row has none. Its bytes are
+	// valid until Scan returns.
 	Scan(column int, v parquet.Value)
 }
 

@@ -2,22 +2,27 @@ package warehouse
 
 import "time"
 
-// The rows of the tables. Engines read every column the same way: see the package comment for the types. A column that does not
-// belong to a row's kind is NULL, or "" and 0 in columns that are never NULL.
+// The rows of the tables. Engines read every column the same way: see the package comment for the
+// types. A column that does not belong to a row's kind is NULL, or "" and 0 in columns that are
+// never NULL.
 //
-// The columns shard, log_offset and log_index name the message of the log, and the event in it, that a row comes from.
+// The columns shard, log_offset and log_index name the message of the log, and the event in it,
+// that a row comes from.
 
-// Event is a row of the table events: what one event of the log meant. Each event has one row, also a repeated or refused one, and so has
-// each control record. An event that was dated too far ahead has a second row once it counts.
+// Event is a row of the table events: one event of the log and its outcome. Every event has a row,
+// even a repeated or refused one, and so has every control record. An event that was dated too far
+// ahead gets a second row once it counts.
 type Event struct {
-	// CustomerID is the ID under which the shard has folded the event; "" for control records that concern no customer.
+	// CustomerID is the ID under which the shard has folded the event; "" for control records that
+	// concern no customer.
 	CustomerID string    `parquet:"customer_id,dict"`
 	Time       time.Time `parquet:"time,delta,timestamp(microsecond)"`
-	// Kind is purchase, refund, page_view … (messages.KindName). Control records that bring no event are epoch, tick, clock, rules and relay;
-	// "" if the event could not be read.
+	// Kind is purchase, refund, page_view … (messages.KindName). Control records that bring no
+	// event are epoch, tick, clock, rules and relay; "" if the event could not be read.
 	Kind    string `parquet:"kind,dict"`
 	EventID string `parquet:"event_id"`
-	// Result is the outcome, such as applied, repeated or corrected. Reason says why an event was refused.
+	// Result is the outcome, such as applied, repeated or corrected. Reason says why an event was
+	// refused.
 	Result string  `parquet:"result,dict"`
 	Reason *string `parquet:"reason,optional,dict"`
 	// Revision is NULL where the publisher gave none, which means 1.
@@ -25,11 +30,13 @@ type Event struct {
 	Producer *string `parquet:"producer,optional,dict"`
 	Sequence *int64  `parquet:"sequence,optional"`
 
-	// OrderID is the order's number: of a purchase whose number is not its event_id, and of a refund or redemption that names its order.
+	// OrderID is the order's number: of a purchase whose number is not its event_id, and of a
+	// refund or redemption that names its order.
 	OrderID  *string `parquet:"order_id,optional"`
 	Currency *string `parquet:"currency,optional,dict"`
 	StoreID  *string `parquet:"store_id,optional,dict"`
-	// Amount is what was paid for a purchase, or repaid by a refund. Discount is what the purchase saved. Lines counts its order lines.
+	// Amount is what was paid for a purchase, or repaid by a refund. Discount is what the purchase
+	// saved. Lines counts its order lines.
 	Amount   *int64 `parquet:"amount,optional,decimal(4:18)"`
 	Discount *int64 `parquet:"discount,optional,dict,decimal(4:18)"`
 	Lines    *int32 `parquet:"lines,optional,dict"`
@@ -43,7 +50,8 @@ type Event struct {
 	CampaignType *string    `parquet:"campaign_type,optional,dict"`
 	CouponID     *string    `parquet:"coupon_id,optional,dict"`
 	Until        *time.Time `parquet:"until,optional,timestamp(microsecond)"`
-	// KnownAs is the customer as whom an identify event identifies this one, FromID the other ID of a relayed event or joined history.
+	// KnownAs is the customer as whom an identify event identifies this one, FromID the other ID of
+	// a relayed event or merged history.
 	KnownAs *string `parquet:"known_as,optional"`
 	FromID  *string `parquet:"from_id,optional"`
 	// VoidKind is the kind of the event that a void withdraws.
@@ -57,17 +65,18 @@ type Event struct {
 	LogIndex  int32 `parquet:"log_index,dict"`
 	// Written is when the message was appended to the log.
 	Written time.Time `parquet:"written,timestamp(microsecond)"`
-	// FromNode: a node has written the message. MessageID identifies a message that a node has moved from the queue of unsharded events.
+	// FromNode: a node has written the message. MessageID identifies a message that a node has
+	// moved from the queue of unsharded events.
 	FromNode  bool    `parquet:"from_node"`
 	MessageID *string `parquet:"message_id,optional"`
-	// Raw has the bytes of control records, and of events that the other columns do not hold completely, such as unreadable ones. RawType is the
-	// messages.RecordType of these bytes.
+	// Raw has the bytes of control records, and of events that the other columns do not hold
+	// completely, such as unreadable ones. RawType is the messages.RecordType of these bytes.
 	Raw     []byte `parquet:"raw,optional"`
 	RawType *int32 `parquet:"raw_type,optional"`
 }
 
-// OrderLine is a row of the table order_lines: one product of a purchase, also of a repeated one. Refused and early purchases have none: their
-// bytes are in the column raw of the table events.
+// OrderLine is a row of the table order_lines: one product of a purchase, also of a repeated one.
+// Refused and early purchases have none: their bytes are in the column raw of the table events.
 type OrderLine struct {
 	CustomerID string    `parquet:"customer_id,dict"`
 	Time       time.Time `parquet:"time,timestamp(microsecond)"`
@@ -85,8 +94,9 @@ type OrderLine struct {
 	LogIndex   int32  `parquet:"log_index"`
 }
 
-// Customer is a row of the table customers: a customer, but no guest, soon after the end of a day. A day has the customers with events since the
-// last one, and all if it is the first day of a month or of the node's run.
+// Customer is a row of the table customers: a customer, but no guest, soon after the end of a day.
+// A day has the customers with events since the last one, and all if it is the first day of a month
+// or of the node's run.
 type Customer struct {
 	CustomerID string `parquet:"customer_id,dict"`
 	// Day counts from 1970-01-01.
@@ -105,12 +115,13 @@ type Customer struct {
 	Audiences        []string          `parquet:"audiences,list"`
 	Attributes       map[string]string `parquet:"attributes"`
 	Shard            int32             `parquet:"shard"`
-	// LogOffset is the offset up to which the row contains all messages of the log. It may contain some later ones.
+	// LogOffset is the offset up to which the row contains all messages of the log. It may contain
+	// some later ones.
 	LogOffset int64 `parquet:"log_offset,delta"`
 }
 
-// Score is a row of the table scores: the score of a customer at the end of a day. Each customer has one a week, on the same day of the week, so the
-// rows of a week are those of all customers.
+// Score is a row of the table scores: the score of a customer at the end of a day. Each customer
+// has one a week, on the same day of the week, so the rows of a week are those of all customers.
 type Score struct {
 	CustomerID string    `parquet:"customer_id,dict"`
 	Day        int32     `parquet:"day,date"`
@@ -137,17 +148,20 @@ type Outcome struct {
 	Shard int32  `parquet:"shard"`
 }
 
-// Quality is a row of the table quality: the scores of a model version on one day in one part of their range, and their outcomes. Its sums can be
-// added, over shards and days. The outcomes come in rows of their own, once they are known.
+// Quality is a row of the table quality: the scores of a model version on one day in one part of
+// their range, and their outcomes. Its sums can be added, over shards and days. The outcomes come
+// in rows of their own, once they are known.
 type Quality struct {
 	// Day is the day of the scores.
 	Day     int32  `parquet:"day,date"`
 	Model   string `parquet:"model,dict"`
 	Version string `parquet:"version,dict"`
 	Label   string `parquet:"label,dict"`
-	// Bin is the part of the range: scores whose logit, times 4 and rounded down, is Bin. For an amount it is ln(1 + amount) instead of the logit.
+	// Bin is the part of the range: scores whose logit, times 4 and rounded down, is Bin. For an
+	// amount it is ln(1 + amount) instead of the logit.
 	Bin int32 `parquet:"bin"`
-	// Scored counts the scores, Customers those with a known outcome. The columns below are sums over these customers.
+	// Scored counts the scores, Customers those with a known outcome. The columns below are sums
+	// over these customers.
 	Scored    int64   `parquet:"scored"`
 	Customers int64   `parquet:"customers"`
 	Happened  int64   `parquet:"happened"`
@@ -157,18 +171,19 @@ type Quality struct {
 	Shard int32   `parquet:"shard"`
 }
 
-// Distribution is a row of the table distributions: how often something that customers did on a day had a value. Its counts can be added; there may
-// be several rows of a day and a value.
+// Distribution is a row of the table distributions: how often something that customers did on a day
+// had a value. Its counts can be added; there may be several rows of a day and a value.
 type Distribution struct {
 	Day int32 `parquet:"day,date"`
-	// Feature is one of the features below, and Value one of its values or ranges; "" if the value is missing.
+	// Feature is one of the features below, and Value one of its values or ranges; "" if the value
+	// is missing.
 	Feature string `parquet:"feature,dict"`
 	Value   string `parquet:"value,dict"`
 	Count   int64  `parquet:"count"`
 }
 
-// Transition is a row of the table transitions: a customer has entered or left an audience. The columns are the fields of
-// footfallv1.Transition.
+// Transition is a row of the table transitions: a customer has entered or left an audience. The
+// columns are the fields of footfallv1.Transition.
 type Transition struct {
 	ID           string             `parquet:"id"`
 	Audience     string             `parquet:"audience,dict"`
@@ -185,10 +200,11 @@ type Transition struct {
 	Sequence     int64              `parquet:"sequence,delta"`
 }
 
-// Tombstone is a row of the table tombstones: what remains of an erased customer. With it, owners of copies of older files can
-// find the customer's rows.
+// Tombstone is a row of the table tombstones: the hashed ID of an erased customer. It lets owners
+// of copies of older files find that customer's rows.
 type Tombstone struct {
-	// Customer is the hash of the ID that the log's tombstones have, too: the first 8 bytes of HMAC-SHA-256, in hexadecimal. Its key is in the log.
+	// Customer is the hash of the ID that the log's tombstones have, too: the first 8 bytes of
+	// HMAC-SHA-256, in hexadecimal. Its key is in the log.
 	Customer string `parquet:"customer"`
 	// Time is when the writer read the erase event.
 	Time      time.Time `parquet:"time,timestamp(microsecond)"`

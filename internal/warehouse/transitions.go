@@ -16,7 +16,7 @@ func (g *group) readTransitions(ctx context.Context, c *chunk, shard int, epoch 
 	before := at.Transitions
 	for {
 		page, err := g.Store.Transitions(ctx, shard, epoch, at.Transitions, 1000)
-		if g.lost(err, epoch, shard) {
+		if g.lostShard(err, epoch, shard) {
 			return nil
 		}
 		if err != nil {
@@ -45,7 +45,7 @@ func (g *group) readTransitions(ctx context.Context, c *chunk, shard int, epoch 
 
 func transitionRow(t *footfallv1.Transition) Transition {
 	return Transition{
-		ID: t.GetId(), Audience: t.GetAudience(), CustomerID: t.GetCustomerId(), IdentifiedAs: given(t.GetIdentifiedAs()),
+		ID: t.GetId(), Audience: t.GetAudience(), CustomerID: t.GetCustomerId(), IdentifiedAs: nullIfEmpty(t.GetIdentifiedAs()),
 		Change: t.GetChange(), Cause: t.GetCause(), Time: t.GetTime().AsTime(), AsOf: t.GetAsOf().AsTime(),
 		Numbers: t.GetValues(), Texts: t.GetTexts(),
 		Shard: int32(t.GetShard()), LogOffset: t.GetOffset(), Sequence: int64(t.GetSequence()),

@@ -17,8 +17,8 @@ var views string
 //go:embed views_spark.sql
 var lists string
 
-// Views returns SQL that defines the tables and views of docs/reference/tables.md for DuckDB. files are paths, patterns or URLs, by table. Days begin at
-// midnight in the time zone.
+// Views returns SQL that defines the tables and views of docs/reference/tables.md for DuckDB. files
+// are paths, patterns or URLs, by table. Days begin at midnight in the time zone.
 func Views(files map[string][]string, timezone string) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "SET TimeZone = %s;\n", quote(timezone))
@@ -28,12 +28,14 @@ func Views(files map[string][]string, timezone string) string {
 	return out.String() + "\n" + withoutRows(files) + views
 }
 
-// SparkViews returns the same for Spark. The files must be in a folder for each month, in one for each table.
+// SparkViews returns the same for Spark. The files must be in a folder for each month, in one for
+// each table.
 func SparkViews(files map[string][]string, timezone string) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "SET TIME ZONE %s;\n", quote(timezone))
 	for _, table := range slices.Sorted(maps.Keys(files)) {
-		// Spark takes one pattern, so this lists the alternatives. With basePath, it knows the month from the folder.
+		// Spark takes one pattern, so this lists the alternatives. With basePath, it knows the
+		// month from the folder.
 		base, _, _ := strings.Cut(files[table][0], "/month=")
 		var names []string
 		for _, f := range files[table] {
@@ -47,7 +49,8 @@ func SparkViews(files map[string][]string, timezone string) string {
 	return out.String() + "\n" + sparkTypes.Replace(withoutRows(files)) + before + lists + "all_orders AS (" + after
 }
 
-// withoutRows defines the tables that have no file yet, so that queries for them work from the first day.
+// withoutRows defines the tables that have no file yet, so that queries for them work from the
+// first day.
 func withoutRows(files map[string][]string) string {
 	var out strings.Builder
 	for _, table := range slices.Sorted(maps.Keys(layouts)) {
@@ -63,7 +66,8 @@ func withoutRows(files map[string][]string) string {
 	return out.String()
 }
 
-// types maps types of Parquet and Go to the names that DuckDB uses. sparkTypes replaces the names that Spark writes differently.
+// types maps types of Parquet and Go to the names that DuckDB uses. sparkTypes replaces the names
+// that Spark writes differently.
 var (
 	types = map[string]string{
 		"INT(32,true)": "INTEGER", "INT(64,true)": "BIGINT", "BYTE_ARRAY": "BINARY", "TIMESTAMP(isAdjustedToUTC=true,unit=MICROS)": "TIMESTAMPTZ",

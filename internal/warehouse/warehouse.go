@@ -70,7 +70,8 @@ func Open(ctx context.Context, location string) (*Warehouse, error) {
 	return &Warehouse{files: bucket{b}, location: u.String(), url: u.Portable()}, nil
 }
 
-// Location returns the base of all file paths: a directory, or an object store's URL without options.
+// Location returns the base of all file paths: a directory, or an object store's URL without
+// options.
 func (w *Warehouse) Location() string { return w.location }
 
 // URL returns the URL with which another machine opens the warehouse, or "" for a directory.
@@ -79,8 +80,8 @@ func (w *Warehouse) URL() string { return w.url }
 // Close closes the connections.
 func (w *Warehouse) Close() error { return w.files.Close() }
 
-// List lists the files of a table, or of all for "". These may include some that a crash has left, or that others have replaced: owners know the
-// valid ones.
+// List lists the files of a table, or of all tables for "". The result may include replaced files
+// and leftovers of a crash; only the shard owners know which files are valid.
 func (w *Warehouse) List(ctx context.Context, table string) ([]File, error) {
 	var out []File
 	err := w.files.list(ctx, table, func(path string) {
@@ -106,22 +107,23 @@ func (w *Warehouse) Remove(ctx context.Context, f File) error {
 // folder is a directory.
 type folder string
 
-// incoming is where files are written. Readers of a table fail if they find a file there that is not complete, whatever its name.
+// incoming is the directory for temporary files. Readers fail on an incomplete file in a table's
+// directory, whatever its name.
 const incoming = ".incoming"
 
 func (d folder) write(_ context.Context, path string, body []byte) error {
-	place := filepath.Join(string(d), filepath.FromSlash(path))
-	if err := errors.Join(os.MkdirAll(filepath.Dir(place), 0o755), os.MkdirAll(filepath.Join(string(d), incoming), 0o755)); err != nil {
+	target := filepath.Join(string(d), filepath.FromSlash(path))
+	if err := errors.Join(os.MkdirAll(filepath.Dir(target), 0o755), os.MkdirAll(filepath.Join(string(d), incoming), 0o755)); err != nil {
 		return err
 	}
-	if _, err := os.Stat(place); err == nil {
-		return fmt.Errorf("%s: %w", place, fs.ErrExist)
+	if _, err := os.Stat(target); err == nil {
+		return fmt.Errorf("%s: %w", target, fs.ErrExist)
 	}
-	err := renameio.WriteFile(place, body, 0o644, renameio.IgnoreUmask(), renameio.WithTempDir(filepath.Join(string(d), incoming)))
+	err := renameio.WriteFile(target, body, 0o644, renameio.IgnoreUmask(), renameio.WithTempDir(filepath.Join(string(d), incoming)))
 	if err != nil {
 		return err
 	}
-	return syncFolder(filepath.Dir(place))
+	return syncFolder(filepath.Dir(target))
 }
 
 // syncFolder makes the names in a directory durable.
@@ -146,7 +148,7 @@ func (d folder) open(_ context.Context, path string) (content, int64, error) {
 }
 
 func (d folder) list(ctx context.Context, below string, each func(string)) error {
-	return filepath.WalkDir(filepath.Join(string(d), filepath.FromSlash(below)), func(place string, e fs.DirEntry, err error) error {
+	return filepath.WalkDir(filepath.Join(string(d), filepath.FromSlash(below)), func(target string, e fs.DirEntry, err error) error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // removed meanwhile, or a table without files
 			return nil
@@ -155,7 +157,7 @@ func (d folder) list(ctx context.Context, below string, each func(string)) error
 		case e.IsDir():
 			return ctx.Err()
 		}
-		path, err := filepath.Rel(string(d), place)
+		path, err := filepath.Rel(string(d), target)
 		if err != nil {
 			return err
 		}

@@ -38,7 +38,8 @@ func logOf(t *testing.T, events []*footfallv1.Event) (out []logscan.Event) {
 	return out
 }
 
-// TestRowsKeepEvents checks that the events of a log can be made again from the rows of the tables events and order_lines in files.
+// TestRowsKeepEvents checks that the events of a log can be made again from the rows of the tables
+// events and order_lines in files.
 func TestRowsKeepEvents(t *testing.T) {
 	g := behaviortest.Generator{Rand: rand.New(rand.NewPCG(1, 2)), Zone: time.UTC, Customers: []string{"kim", "lee", "guest:1"}}
 	events := g.Events(3000)
@@ -134,7 +135,8 @@ func readAll[R any](t *testing.T, w *warehouse.Warehouse, table string) (out []R
 	return out
 }
 
-// TestReadCustomers reads a few columns of single customers from a file with several groups of rows.
+// TestReadCustomers reads a few columns of single customers from a file with several groups of
+// rows.
 func TestReadCustomers(t *testing.T) {
 	var rows []warehouse.OrderLine
 	at := time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)

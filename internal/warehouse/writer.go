@@ -24,10 +24,12 @@ import (
 
 // Shards are the shards of a node. *actors.Host implements it.
 type Shards interface {
-	// ReadFolded calls each with what a shard has folded from a log position on, in order, up to its last checkpoint or about limit events. It
-	// returns where to continue.
+	// ReadFolded calls each for the events that a shard has folded, in order, from a log position
+	// up to its last checkpoint or about limit events. It returns the position at which to
+	// continue.
 	ReadFolded(ctx context.Context, shard int, epoch uint64, from messages.LogPosition, limit int, each func(*logscan.Event) error) (next messages.LogPosition, err error)
-	// DropFolded returns changes of the shard's values that drop what ReadFolded needs before a log position.
+	// DropFolded returns the changes to the shard's values that delete the data kept for ReadFolded
+	// before a log position.
 	DropFolded(ctx context.Context, shard int, epoch uint64, before messages.LogPosition) (drop []messages.ShardValue, err error)
 	// States calls each with the customers of a shard for whom wanted is true, without guests.
 	States(ctx context.Context, shard int, wanted func(id string) bool, each func(*actors.State)) error
@@ -41,14 +43,17 @@ type Options struct {
 	Store     store.CheckpointStore
 	// Log is the UUID of the log.
 	Log string
-	// Together: this node always has all shards, so one file may have rows of all of them.
-	Together bool
-	// Predicts returns what a model version predicts, such as churn_28d; "" if that is not known.
+	// SingleNode means that this node always owns all shards, so one file may hold rows of all of
+	// them.
+	SingleNode bool
+	// Predicts returns the label that a model version predicts, such as churn_28d, or "" if it is
+	// unknown.
 	Predicts func(model, version string) string
 	Calendar *behavior.Calendar
-	// Interval is how long few events may wait until they are written.
+	// Interval is the maximum time that a small number of events waits to be written.
 	Interval time.Duration
-	// Reserve is the free space that writing leaves, in bytes: log and store may be on the same disk.
+	// Reserve is the disk space in bytes that the writer leaves free, because log and store may
+	// share the disk.
 	Reserve int64
 	// Retention is how long months are kept; 0 is forever.
 	Retention time.Duration
@@ -57,21 +62,25 @@ type Options struct {
 	Registry  prometheus.Registerer
 }
 
-// Writer writes what the shards of this node have folded into a warehouse. Shards that are written together are a group.
+// Writer writes the events that this node's shards have folded to a warehouse. Shards that are
+// written together form a group.
 //
 //	read log and outcomes ─► write files ─► commit ─► merge small files ─► commit
 //
 // Invariants:
-//  1. A row is in one valid file: the store lists the valid files, and changes the list and the positions of the shards in one transaction.
-//  2. Every file that is there is in the store, as valid or as garbage. The owner deletes garbage.
+//  1. A row is in one valid file: the store lists the valid files, and changes the list and the
+//     positions of the shards in one transaction.
+//  2. Every existing file is listed in the store, as valid or as garbage. The owner deletes
+//     garbage.
 type Writer struct {
 	Options
 	log     string
 	metrics *metrics
-	// writing holds the one group that reads and writes: its rows are in memory.
-	writing chan struct{}
-	pace    pace
-	// folded is the sum of the shards' log offsets when pace last asked.
+	// writing is a semaphore that admits one group at a time, because a group buffers its rows in
+	// memory.
+	writing  chan struct{}
+	throttle throttle
+	// folded is the sum of the shards' log offsets at the last call of busy.
 	folded uint64
 
 	mu     sync.Mutex
@@ -85,12 +94,12 @@ func NewWriter(o Options) *Writer {
 		Options: o, log: fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(o.Log))),
 		writing: make(chan struct{}, 1), epochs: map[int]uint64{}, groups: map[int]*group{},
 	}
-	w.pace.busy = w.busy
+	w.throttle.busy = w.busy
 	w.metrics = newMetrics(w, o.Registry)
 	return w
 }
 
-// Own writes a shard until ctx ends. It is work for [actors.Host.WhileOwned].
+// Own writes a shard until ctx ends. Pass it to [actors.Host.WhileOwned].
 func (w *Writer) Own(ctx context.Context, shard int, epoch uint64) {
 	w.mu.Lock()
 	w.epochs[shard] = epoch
@@ -100,12 +109,12 @@ func (w *Writer) Own(ctx context.Context, shard int, epoch uint64) {
 		delete(w.epochs, shard)
 		w.mu.Unlock()
 	}()
-	if w.Together && shard != 0 {
+	if w.SingleNode && shard != 0 {
 		<-ctx.Done() // the group of shard 0 writes it
 		return
 	}
 	g := &group{Writer: w, shard: shard, epoch: epoch, logger: w.Logger.With("shard", shard)}
-	if w.Together {
+	if w.SingleNode {
 		g.logger = w.Logger
 	}
 	w.mu.Lock()
@@ -119,7 +128,8 @@ func (w *Writer) Own(ctx context.Context, shard int, epoch uint64) {
 	g.run(ctx)
 }
 
-// Files returns the valid files with rows of this node's shards, in order, and these shards. It leaves out shards whose files are not known yet.
+// Files returns the valid files with rows of this node's shards, in order, and these shards. It
+// leaves out shards whose files are not known yet.
 func (w *Writer) Files() (files []FileInfo, shards []int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -127,7 +137,7 @@ func (w *Writer) Files() (files []FileInfo, shards []int) {
 		files = append(files, g.valid...)
 		switch {
 		case !g.loaded:
-		case w.Together:
+		case w.SingleNode:
 			shards = slices.Collect(maps.Keys(w.epochs))
 		default:
 			shards = append(shards, g.shard)
@@ -138,7 +148,8 @@ func (w *Writer) Files() (files []FileInfo, shards []int) {
 	return files, shards
 }
 
-// Incomplete reports whether so many events are not in the files yet that numbers from them mislead, such as those of an import.
+// Incomplete reports whether so many events are unwritten that reports would be misleading, as
+// during an import.
 func (w *Writer) Incomplete() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -160,20 +171,21 @@ func (w *Writer) LastDay(shard int) string {
 	return ""
 }
 
-// group writes the shards whose rows come into the same files.
+// group writes the shards whose rows share files.
 type group struct {
 	*Writer
 	shard   int
 	epoch   uint64
 	logger  *slog.Logger
 	catalog *catalog
-	// number counts the files of this term.
+	// number counts the files written in this epoch.
 	number int
-	// wrote is when everything was last written.
+	// wrote is the start time of the last complete round.
 	wrote time.Time
 	// before is how many messages the shards had folded when isDue was last called.
 	before uint64
-	// changed are hashes of the customers with events since their last snapshot; nil if these are not known, as after a restart.
+	// changed holds hashes of the customers with events since their last snapshot. It is nil if
+	// they are unknown, as after a restart.
 	changed map[uint64]struct{}
 
 	// The fields below are guarded by Writer.mu.
@@ -183,25 +195,25 @@ type group struct {
 	loaded bool
 	// day is the last day whose end is written.
 	day string
-	// due is since when there is something to be written; zero if there is not.
+	// due is the time at which a write became due, or zero.
 	due time.Time
 	// incomplete: see Writer.Incomplete.
 	incomplete bool
 }
 
 const (
-	// checkEvery is how often a group looks for something to write.
-	checkEvery = 5 * time.Second
+	// pollInterval is how often a group checks for unwritten events.
+	pollInterval = 5 * time.Second
 	// minBackoff and maxBackoff limit the delay between retries after an error.
 	minBackoff = 5 * time.Second
 	maxBackoff = 5 * time.Minute
 )
 
-// run writes until ctx ends. After an error it reloads the catalog, because a failed commit may have
-// been applied.
+// run writes until ctx ends. After an error it reloads the catalog, because a failed commit may
+// have been applied.
 func (g *group) run(ctx context.Context) {
 	retry := &backoff.ExponentialBackOff{InitialInterval: minBackoff, Multiplier: 2, MaxInterval: maxBackoff}
-	write := func() (struct{}, error) { return struct{}{}, g.term(ctx, retry.Reset) }
+	write := func() (struct{}, error) { return struct{}{}, g.writeLoop(ctx, retry.Reset) }
 	report := func(err error, delay time.Duration) {
 		g.metrics.errors.Inc()
 		g.logger.Error("the warehouse could not be written; trying again", "warehouse", g.Warehouse.Location(), "error", err, "in", delay)
@@ -209,21 +221,22 @@ func (g *group) run(ctx context.Context) {
 	_, _ = backoff.Retry(ctx, write, backoff.WithBackOff(retry), backoff.WithMaxElapsedTime(0), backoff.WithNotify(report)) // the error is ctx's
 }
 
-// begin loads the state, and deletes what an earlier owner has left.
-func (g *group) begin(ctx context.Context) (err error) {
+// loadState loads the catalog and deletes the garbage of previous owners.
+func (g *group) loadState(ctx context.Context) (err error) {
 	if g.catalog, err = loadCatalog(ctx, g.Store, g.shard, g.epoch); err != nil {
 		return err
 	}
-	if err := g.checkNew(ctx); err != nil {
+	if err := g.checkUnused(ctx); err != nil {
 		return err
 	}
-	g.show()
-	return g.collect(ctx)
+	g.publishFiles()
+	return g.deleteGarbage(ctx)
 }
 
-// checkNew fails if the store knows nothing of the warehouse although there are files: it was restored, divided into more shards, or lost. To write
-// beside these files would count events twice, and nobody would erase customers in them.
-func (g *group) checkNew(ctx context.Context) error {
+// checkUnused fails if the warehouse has files but the store has no catalog, as after a restore, a
+// reshard or the loss of the store. Writing next to those files would count events twice, and
+// erasures would never reach them.
+func (g *group) checkUnused(ctx context.Context) error {
 	if c := g.catalog; len(c.files)+len(c.garbage)+len(c.positions) > 0 {
 		return nil
 	}
@@ -233,14 +246,14 @@ func (g *group) checkNew(ctx context.Context) error {
 	}
 	for _, f := range files {
 		if f.Log != g.log || f.Shard == g.shard || f.Shard == AllShards {
-			return fmt.Errorf("%s has the history of other data, such as %s: set warehouse.url to an empty place (docs/operate/back-up.md)", g.Warehouse.Location(), f)
+			return fmt.Errorf("%s has the history of other data, such as %s: set warehouse.url to an empty location (docs/operate/back-up.md)", g.Warehouse.Location(), f)
 		}
 	}
 	return nil
 }
 
-func (g *group) term(ctx context.Context, succeeded func()) error {
-	if err := g.begin(ctx); err != nil {
+func (g *group) writeLoop(ctx context.Context, succeeded func()) error {
+	if err := g.loadState(ctx); err != nil {
 		return err
 	}
 	for {
@@ -250,7 +263,7 @@ func (g *group) term(ctx context.Context, succeeded func()) error {
 			case <-ctx.Done():
 				return ctx.Err()
 			}
-			err := g.round(ctx)
+			err := g.writeRound(ctx)
 			<-g.writing
 			if err != nil {
 				return err
@@ -258,24 +271,24 @@ func (g *group) term(ctx context.Context, succeeded func()) error {
 			succeeded()
 		}
 		select {
-		case <-time.After(min(checkEvery, g.Interval)):
+		case <-time.After(min(pollInterval, g.Interval)):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// show publishes the valid files.
-func (g *group) show() {
+// publishFiles makes the catalog's valid files visible to other goroutines.
+func (g *group) publishFiles() {
 	files := g.catalog.list()
 	g.mu.Lock()
 	g.valid, g.loaded, g.day = files, true, g.catalog.positions[g.shard].Customers
 	g.mu.Unlock()
 }
 
-// owned returns the shards of the group that the node owns now, in order, with their epochs.
-func (g *group) owned() (shards []int, epochs map[int]uint64) {
-	if !g.Together {
+// ownedShards returns the shards of the group that the node owns now, in order, with their epochs.
+func (g *group) ownedShards() (shards []int, epochs map[int]uint64) {
+	if !g.SingleNode {
 		return []int{g.shard}, map[int]uint64{g.shard: g.epoch}
 	}
 	g.mu.Lock()
@@ -284,13 +297,14 @@ func (g *group) owned() (shards []int, epochs map[int]uint64) {
 	return slices.Sorted(maps.Keys(epochs)), epochs
 }
 
-// isDue reports whether there is enough to be written. Few events wait for the end of the day or for the interval; at the beginning of a
-// warehouse, and after an import, a good part of all events is new and does not wait. A smaller part waits until no more events come.
+// isDue reports whether enough events are waiting to start a round. A few events wait for the end
+// of the day or for the interval. A large share of all events, as in a new warehouse or after an
+// import, is written at once; a smaller share is written when events stop arriving.
 func (g *group) isDue() bool {
 	now := g.Now()
 	var waiting, written, folded uint64
 	dayEnded := false
-	shards, _ := g.owned()
+	shards, _ := g.ownedShards()
 	for _, shard := range shards {
 		at, st := g.catalog.positions[shard], g.Shards.ShardStatus(shard)
 		each := max(1, st.Events/max(1, st.Next)) // a message of an import has hundreds of events
@@ -302,7 +316,7 @@ func (g *group) isDue() bool {
 	const few, some = 64, 1000
 	misleading, quiet := waiting > some+written/50, folded == g.before
 	g.before = folded
-	due := waiting > 0 && (now.Sub(g.wrote) >= g.Interval || waiting >= few+written/8) || quiet && waiting >= few+written/50 || dayEnded || g.eraseDue(now)
+	due := waiting > 0 && (now.Sub(g.wrote) >= g.Interval || waiting >= few+written/8) || quiet && waiting >= few+written/50 || dayEnded || g.erasureDue(now)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.incomplete = dayEnded || misleading
@@ -315,21 +329,21 @@ func (g *group) isDue() bool {
 	return due
 }
 
-// late returns how long something has waited to be written although it was due.
-func (g *group) late(now time.Time) time.Duration {
+// overdue returns how long a write has been due.
+func (g *group) overdue(now time.Time) time.Duration {
 	if g.due.IsZero() {
 		return 0
 	}
 	return now.Sub(g.due)
 }
 
-// round writes everything that the checkpoints have, then merges files and deletes old ones.
-func (g *group) round(ctx context.Context) error {
+// writeRound writes all checkpointed events, then compacts files and deletes expired ones.
+func (g *group) writeRound(ctx context.Context) error {
 	began := g.Now()
-	if err := g.collect(ctx); err != nil {
+	if err := g.deleteGarbage(ctx); err != nil {
 		return err
 	}
-	shards, epochs := g.owned()
+	shards, epochs := g.ownedShards()
 	c := g.newChunk()
 	for _, shard := range shards {
 		if err := g.read(ctx, c, shard, epochs[shard]); err != nil {
@@ -352,11 +366,12 @@ func (g *group) round(ctx context.Context) error {
 		return err
 	}
 	g.wrote = began
-	return g.collect(ctx)
+	return g.deleteGarbage(ctx)
 }
 
-// rowsAtOnce bounds the rows in memory, and so the rows that a write adds to the files of a month.
-const rowsAtOnce = 400_000
+// maxBufferedRows limits the rows in memory, and so the rows that one write adds to a month's
+// files.
+const maxBufferedRows = 400_000
 
 // chunk has rows for one commit.
 type chunk struct {
@@ -372,9 +387,10 @@ func (g *group) newChunk() *chunk { return &chunk{positions: map[int]position{}}
 
 func (c *chunk) rows() int { return len(c.Events) + len(c.Lines) + len(c.transitions) }
 
-// read adds what a shard has folded since the last commit. It writes the chunk whenever that is full.
+// read adds the events that a shard has folded since the last commit. It writes the chunk whenever
+// it is full.
 func (g *group) read(ctx context.Context, c *chunk, shard int, epoch uint64) error {
-	at, rest := g.catalog.positions[shard], g.rest(ctx)
+	at, yield := g.catalog.positions[shard], g.yield(ctx)
 	for {
 		before := at.Log
 		events, lines, erasures := len(c.Events), len(c.Lines), len(c.erasures)
@@ -383,13 +399,13 @@ func (g *group) read(ctx context.Context, c *chunk, shard int, epoch uint64) err
 			if day := e.Control.GetTick().GetDate(); day > at.Day {
 				at.Day = day
 			}
-			g.change(e.CustomerID)
+			g.markChanged(e.CustomerID)
 			if row := &c.Events[len(c.Events)-1]; row.Kind == eraseKind && row.Result == applied {
 				c.erasures = append(c.erasures, erasure{row.CustomerID, row.Shard, row.LogOffset, row.LogIndex, g.Now()})
 			}
-			return rest()
+			return yield()
 		})
-		if g.lost(err, epoch, shard) {
+		if g.lostShard(err, epoch, shard) {
 			c.Events, c.Lines, c.erasures = c.Events[:events], c.Lines[:lines], c.erasures[:erasures]
 			return nil // another owner continues
 		}
@@ -402,7 +418,7 @@ func (g *group) read(ctx context.Context, c *chunk, shard int, epoch uint64) err
 		at.Log = next
 		c.positions[shard] = at
 		c.from, c.next = c.from+before.Next, c.next+next.Next
-		if c.rows() >= rowsAtOnce {
+		if c.rows() >= maxBufferedRows {
 			if err := g.write(ctx, c); err != nil {
 				return err
 			}
@@ -412,24 +428,26 @@ func (g *group) read(ctx context.Context, c *chunk, shard int, epoch uint64) err
 	return g.readTransitions(ctx, c, shard, epoch)
 }
 
-// lost reports whether a shard of the group, but not the group itself, has got another owner or failed.
-func (g *group) lost(err error, epoch uint64, shard int) bool {
-	if err == nil || !g.Together || shard == g.shard {
+// lostShard reports whether a shard other than the group's first has failed or moved to another
+// owner.
+func (g *group) lostShard(err error, epoch uint64, shard int) bool {
+	if err == nil || !g.SingleNode || shard == g.shard {
 		return false
 	}
 	var (
 		stale    *messages.StaleEpochError
 		inactive *actors.NotActiveError
 	)
-	_, epochs := g.owned()
+	_, epochs := g.ownedShards()
 	return errors.As(err, &stale) || errors.As(err, &inactive) || epochs[shard] != epoch
 }
 
-// name returns the name for new files with rows of a range, but for table and month.
-func (g *group) name(from, next uint64) File {
+// nextFile returns the name for new files that cover an offset range. The caller sets table and
+// month.
+func (g *group) nextFile(from, next uint64) File {
 	g.number++
 	f := File{Log: g.log, Shard: g.shard, Epoch: g.epoch, Number: g.number, From: from, Next: next}
-	if g.Together {
+	if g.SingleNode {
 		f.Shard = AllShards
 	}
 	return f
@@ -440,12 +458,12 @@ func (g *group) write(ctx context.Context, c *chunk) error {
 	if len(c.positions) == 0 {
 		return nil
 	}
-	g.forget(c)
-	of := g.name(c.from, c.next)
+	g.dropErasedRows(c)
+	of := g.nextFile(c.from, c.next)
 	sent := Counts{}
 	sent.Events(&c.Rows, g.Calendar)
-	files := slices.Concat( // lines first: who reads meanwhile finds those of each order
-		OrderLines.divide(of, c.Lines), Events.divide(of, c.Events), Transitions.divide(of, c.transitions), Distributions.divide(of, sent.Rows()))
+	files := slices.Concat( // lines first, so that a concurrent reader finds every order's lines
+		OrderLines.splitByMonth(of, c.Lines), Events.splitByMonth(of, c.Events), Transitions.splitByMonth(of, c.transitions), Distributions.splitByMonth(of, sent.Rows()))
 	var ch change
 	for shard, at := range c.positions {
 		ch.position(shard, at)
@@ -453,30 +471,30 @@ func (g *group) write(ctx context.Context, c *chunk) error {
 	for _, e := range c.erasures {
 		ch.put(e.name(), e)
 	}
-	if err := g.add(ctx, files, &ch); err != nil {
+	if err := g.commitFiles(ctx, files, &ch); err != nil {
 		return err
 	}
-	return g.drop(ctx, c)
+	return g.dropFolded(ctx, c)
 }
 
-// drop deletes what the shards kept for reading the part of the log that a chunk has.
-func (g *group) drop(ctx context.Context, c *chunk) error {
-	_, epochs := g.owned()
+// dropFolded deletes the data that the shards kept for reading a chunk's part of the log.
+func (g *group) dropFolded(ctx context.Context, c *chunk) error {
+	_, epochs := g.ownedShards()
 	for shard, at := range c.positions {
 		values, err := g.Shards.DropFolded(ctx, shard, epochs[shard], at.Log)
 		if err == nil && len(values) > 0 {
 			err = g.Store.PutValues(ctx, shard, epochs[shard], values)
 		}
-		if err != nil && !g.lost(err, epochs[shard], shard) {
+		if err != nil && !g.lostShard(err, epochs[shard], shard) {
 			return err
 		}
 	}
 	return nil
 }
 
-// add writes files and commits them together with a change. Before that it notes them as garbage, so that they are deleted if this owner does not
-// get to the commit.
-func (g *group) add(ctx context.Context, files []newFile, ch *change) error {
+// commitFiles writes files and commits them together with a change. It first records them as
+// garbage, so that they are deleted if the commit never happens.
+func (g *group) commitFiles(ctx context.Context, files []newFile, ch *change) error {
 	if len(files) > 0 {
 		if free, err := g.Warehouse.files.free(); err != nil || free < g.Reserve {
 			return cmp.Or(err, fmt.Errorf("the disk has %d MiB free, less than %d MiB: free some space, or lower warehouse.retention", free>>20, g.Reserve>>20))
@@ -490,7 +508,7 @@ func (g *group) add(ctx context.Context, files []newFile, ch *change) error {
 		return err
 	}
 	for _, f := range files {
-		body, rows, err := f.encode(g.rest(ctx))
+		body, rows, err := f.encode(g.yield(ctx))
 		if err != nil {
 			return fmt.Errorf("%s: %w", f, err)
 		}
@@ -507,15 +525,16 @@ func (g *group) add(ctx context.Context, files []newFile, ch *change) error {
 	if err := g.catalog.commit(ctx, ch); err != nil {
 		return err
 	}
-	g.show()
+	g.publishFiles()
 	return nil
 }
 
-// garbageAge is how long garbage is deleted again and again: an owner that was replaced may still write a file that it has begun.
+// garbageAge is how long the deletion of a garbage file is repeated, because a previous owner may
+// still finish writing it.
 const garbageAge = 24 * time.Hour
 
-// collect deletes garbage.
-func (g *group) collect(ctx context.Context) error {
+// deleteGarbage deletes garbage.
+func (g *group) deleteGarbage(ctx context.Context) error {
 	var ch change
 	for path, since := range g.catalog.garbage {
 		if err := g.Warehouse.files.remove(ctx, path); err != nil {
@@ -529,13 +548,15 @@ func (g *group) collect(ctx context.Context) error {
 }
 
 const (
-	// rowsPerFile bounds the rows of a merged file.
+	// rowsPerFile limits therows of a merged file.
 	rowsPerFile = 4 << 20
-	// smallFile is the number of rows up to which files are always merged: that takes less than a second.
+	// smallFile is the number of rows up to which files are always merged: that takes less than a
+	// second.
 	smallFile = 250_000
 )
 
-// compact merges the files of each table and month, except for files that are much larger than the others together.
+// compact merges the files of each table and month, except for files that are much larger than the
+// others together.
 func (g *group) compact(ctx context.Context) error {
 	byMonth := map[string][]FileInfo{}
 	for _, f := range g.catalog.list() {
@@ -552,7 +573,8 @@ func (g *group) compact(ctx context.Context) error {
 	return nil
 }
 
-// mergeable returns the files of a month that are worth merging. So a row is merged about as often as the month doubles.
+// mergeable returns the files of a month that are worth merging. A row is merged about once each
+// time the month's size doubles.
 func mergeable(files []FileInfo) []FileInfo {
 	slices.SortFunc(files, func(a, b FileInfo) int { return cmp.Or(cmp.Compare(a.Rows, b.Rows), a.Compare(b.File)) })
 	var sum int64
@@ -565,9 +587,10 @@ func mergeable(files []FileInfo) []FileInfo {
 	return files
 }
 
-// replace merges files of one table and month into one, without the rows of erased customers. finally also drops erase events.
-func (g *group) replace(ctx context.Context, files []FileInfo, finally bool) error {
-	of := g.name(files[0].From, files[0].Next)
+// replace merges files of one table and month into one, without the rows of erased customers. With
+// dropEraseEvents it also drops the erase events.
+func (g *group) replace(ctx context.Context, files []FileInfo, dropEraseEvents bool) error {
+	of := g.nextFile(files[0].From, files[0].Next)
 	of.Table, of.Month = files[0].Table, files[0].Month
 	var (
 		names []File
@@ -578,8 +601,8 @@ func (g *group) replace(ctx context.Context, files []FileInfo, finally bool) err
 		ch.replace(f.File, g.Now())
 		names = append(names, f.File)
 	}
-	return g.add(ctx, []newFile{{of, func(rest rest) ([]byte, int64, error) {
-		return g.Warehouse.merge(ctx, names, g.dropErased(of.Table, finally), rest)
+	return g.commitFiles(ctx, []newFile{{of, func(yield yieldFunc) ([]byte, int64, error) {
+		return g.Warehouse.merge(ctx, names, g.dropErased(of.Table, dropEraseEvents), yield)
 	}}}, &ch)
 }
 
@@ -599,25 +622,26 @@ func (g *group) expire(ctx context.Context) error {
 	if err := g.catalog.commit(ctx, &ch); err != nil {
 		return err
 	}
-	g.show()
+	g.publishFiles()
 	return nil
 }
 
-// rest returns what the writer calls between short pieces of work.
-func (g *group) rest(ctx context.Context) rest {
-	return func() error { return g.pace.rest(ctx) }
+// yield returns the function that the writer calls between short units of work.
+func (g *group) yield(ctx context.Context) yieldFunc {
+	return func() error { return g.throttle.yield(ctx) }
 }
 
-// catchUp is how late the writer may be until it no longer rests for the shards.
-const catchUp = time.Hour
+// maxThrottleDelay is how overdue a write may become before the writer stops yielding to the
+// shards.
+const maxThrottleDelay = time.Hour
 
-// busy reports whether the writer has to leave the processor to the shards: they have events to fold, or had some since the
-// last call.
+// busy reports whether the writer should yield the CPU: the shards have events to fold, or have
+// folded some since the last call.
 func (w *Writer) busy() bool {
 	w.mu.Lock()
 	shards, now := slices.Collect(maps.Keys(w.epochs)), w.Now()
 	for _, g := range w.groups {
-		if g.late(now) > catchUp {
+		if g.overdue(now) > maxThrottleDelay {
 			w.mu.Unlock()
 			return false
 		}

@@ -57,27 +57,27 @@ func (s shards) ShardStatus(shard int) actors.Status {
 	return actors.Status{Checkpointed: messages.LogPosition{Next: uint64(len(s[shard]))}}
 }
 
-// faults makes some calls fail, before or after they had their effect.
-type faults struct {
+// failures makes some calls fail, before or after they had their effect.
+type failures struct {
 	*rand.Rand
 	share float64
 }
 
-var errFault = errors.New("fault")
+var errInjected = errors.New("fault")
 
-func (f *faults) call(do func() error) error {
+func (f *failures) call(do func() error) error {
 	if f.Float64() < f.share/2 {
-		return errFault
+		return errInjected
 	}
 	if err := do(); err != nil || f.Float64() >= f.share/2 {
 		return err
 	}
-	return errFault
+	return errInjected
 }
 
 type faultyStore struct {
 	store.CheckpointStore
-	*faults
+	*failures
 }
 
 func (s faultyStore) PutValues(ctx context.Context, shard int, epoch uint64, values []messages.ShardValue) error {
@@ -86,7 +86,7 @@ func (s faultyStore) PutValues(ctx context.Context, shard int, epoch uint64, val
 
 type faultyFiles struct {
 	files
-	*faults
+	*failures
 }
 
 func (s faultyFiles) write(ctx context.Context, path string, body []byte) error {
@@ -97,8 +97,9 @@ func (s faultyFiles) remove(ctx context.Context, path string) error {
 	return s.call(func() error { return s.files.remove(ctx, path) })
 }
 
-// TestExactlyOnce writes a growing log while files and store fail at random, and owners end at any call. In the end each event has one row, and
-// only valid files are left. Erased customers have none.
+// TestExactlyOnce writes a growing log while files and store fail at random, and owners end at any
+// call. In the end each event has one row, and only valid files are left. Erased customers have
+// none.
 func TestExactlyOnce(t *testing.T) {
 	const parts = 3
 	seeds := uint64(2)
@@ -122,13 +123,13 @@ func TestExactlyOnce(t *testing.T) {
 		}
 		house, err := Open(t.Context(), location)
 		require.NoError(t, err)
-		f := &faults{random, .1}
+		f := &failures{random, .1}
 		house.files = faultyFiles{house.files, f}
 		log, now := make(shards, parts), time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
 		var g *group
 		start := func() {
 			w := NewWriter(Options{
-				Warehouse: house, Shards: log, Store: faultyStore{kept, f}, Log: "log", Together: true, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
+				Warehouse: house, Shards: log, Store: faultyStore{kept, f}, Log: "log", SingleNode: true, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
 				Now: func() time.Time { return now }, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 			})
 			for shard := range parts {
@@ -161,17 +162,17 @@ func TestExactlyOnce(t *testing.T) {
 				began = false
 			}
 			if !began {
-				began = g.begin(t.Context()) == nil
+				began = g.loadState(t.Context()) == nil
 			}
 			if began {
-				began = g.round(t.Context()) == nil
+				began = g.writeRound(t.Context()) == nil
 			}
 		}
 		f.share = 0
-		require.NoError(t, g.begin(t.Context()))
-		require.NoError(t, g.round(t.Context()))
+		require.NoError(t, g.loadState(t.Context()))
+		require.NoError(t, g.writeRound(t.Context()))
 		now = now.Add(24 * time.Hour)
-		require.NoError(t, g.round(t.Context()))
+		require.NoError(t, g.writeRound(t.Context()))
 
 		var want, have, lines []string
 		for shard := range log {
@@ -239,18 +240,19 @@ func ownerOf(t *testing.T, house *Warehouse, log shards, now func() time.Time) *
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, errors.Join(kept.Close(), house.Close())) })
 	w := NewWriter(Options{
-		Warehouse: house, Shards: log, Store: kept, Log: "log", Together: true, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
+		Warehouse: house, Shards: log, Store: kept, Log: "log", SingleNode: true, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
 		Now: now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	})
 	w.epochs[0], err = kept.Acquire(t.Context(), 0, "a")
 	require.NoError(t, err)
 	g := &group{Writer: w, epoch: w.epochs[0], logger: w.Logger}
 	w.groups[0] = g
-	require.NoError(t, g.begin(t.Context()))
+	require.NoError(t, g.loadState(t.Context()))
 	return g
 }
 
-// TestLinesBeforeOrders reads the files while they are written, as queries do: each order has its lines.
+// TestLinesBeforeOrders reads the files while they are written, as queries do: each order has its
+// lines.
 func TestLinesBeforeOrders(t *testing.T) {
 	house, err := Open(t.Context(), t.TempDir())
 	require.NoError(t, err)
@@ -273,18 +275,19 @@ func TestLinesBeforeOrders(t *testing.T) {
 		require.GreaterOrEqual(t, lines, orders)
 	}}
 	g := ownerOf(t, house, shards{{purchaseOf("anna"), purchaseOf("bob")}}, time.Now)
-	require.NoError(t, g.round(t.Context()))
+	require.NoError(t, g.writeRound(t.Context()))
 	require.Equal(t, 2, orders)
 }
 
-// TestEraseEventStays erases a customer: until all files are written again, the erase event tells queries to leave out the customer's rows.
+// TestEraseEventStays erases a customer: until all files are written again, the erase event tells
+// queries to leave out the customer's rows.
 func TestEraseEventStays(t *testing.T) {
 	house, err := Open(t.Context(), t.TempDir())
 	require.NoError(t, err)
 	log, now := shards{{purchaseOf("anna")}}, time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
 	g := ownerOf(t, house, log, func() time.Time { return now })
 	kinds := func() (out []string) {
-		require.NoError(t, g.round(t.Context()))
+		require.NoError(t, g.writeRound(t.Context()))
 		for _, f := range g.catalog.list() {
 			if f.Table == Events.Name {
 				require.NoError(t, Read(t.Context(), house, f.File, nil, func(rows []Event) error {
@@ -313,7 +316,8 @@ type imported struct {
 
 func (i imported) ShardStatus(int) actors.Status { return i.Status }
 
-// TestEndOfImport checks that the last events of an import are written soon: reports without them mislead.
+// TestEndOfImport checks that the last events of an import are written soon: reports without them
+// mislead.
 func TestEndOfImport(t *testing.T) {
 	status := actors.Status{Next: 100, Events: 30_000, Checkpointed: messages.LogPosition{Next: 100}}
 	w := &Writer{Options: Options{Shards: imported{Status: status}, Interval: time.Hour, Now: time.Now}}
@@ -323,7 +327,8 @@ func TestEndOfImport(t *testing.T) {
 	require.True(t, g.isDue())
 }
 
-// TestOtherData starts a node with new data on the warehouse of others, as after a restore: it must not write there.
+// TestOtherData starts a node with new data on the warehouse of others, as after a restore: it must
+// not write there.
 func TestOtherData(t *testing.T) {
 	house, err := Open(t.Context(), t.TempDir())
 	require.NoError(t, err)
@@ -338,15 +343,15 @@ func TestOtherData(t *testing.T) {
 		epoch, err := kept.Acquire(t.Context(), shard, "a")
 		require.NoError(t, err)
 		g := &group{Writer: w, shard: shard, epoch: epoch, logger: w.Logger}
-		if err := g.begin(t.Context()); err != nil {
+		if err := g.loadState(t.Context()); err != nil {
 			return err
 		}
-		return g.round(t.Context())
+		return g.writeRound(t.Context())
 	}
 	require.NoError(t, begin("a", 0))
 	require.NoError(t, begin("a", 1), "another shard of the same cluster")
-	require.ErrorContains(t, begin("a", 1), "set warehouse.url to an empty place", "the store was lost")
-	require.ErrorContains(t, begin("b", 2), "set warehouse.url to an empty place")
+	require.ErrorContains(t, begin("a", 1), "set warehouse.url to an empty location", "the store was lost")
+	require.ErrorContains(t, begin("b", 2), "set warehouse.url to an empty location")
 }
 
 func purchaseOf(customer string) *footfallv1.Event {

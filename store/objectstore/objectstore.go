@@ -1,8 +1,8 @@
 // Package objectstore parses and opens the URLs of object stores. It is the only code that opens a
 // bucket, so that a URL means the same for the warehouse and the models, in nodes and commands.
 //
-// A URL has the form SCHEME://BUCKET/PREFIX?OPTION=VALUE and never holds credentials: they come from
-// the environment. A program that opens URLs must import the package drivers.
+// A URL has the form SCHEME://BUCKET/PREFIX?OPTION=VALUE and never holds credentials: they come
+// from the environment. A program that opens URLs must import the package drivers.
 package objectstore
 
 import (
@@ -19,7 +19,8 @@ import (
 	"footfall/messages/redact"
 )
 
-// options lists the query options that the driver of each scheme accepts, apart from identityOptions.
+// options lists the query options that the driver of each scheme accepts, apart from
+// identityOptions.
 var options = map[string][]string{
 	"s3": {
 		"region", "endpoint", "use_path_style", "hostname_immutable", "disable_https", "dualstack", "fips", "accelerate",

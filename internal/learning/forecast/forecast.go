@@ -1,7 +1,7 @@
 // Package forecast keeps the parameters of forecasts up to date for all nodes of a cluster.
 //
-// The owner of shard 0 learns them from the customers of its shards and saves them as a document; all nodes read that. Customers are spread over
-// shards by a hash, so the customers of one node are a fair sample.
+// The owner of shard 0 fits them to the customers of its shards and saves them as a document, which
+// all nodes read. Customers are hashed to shards, so one node's customers are a fair sample.
 package forecast
 
 import (
@@ -33,14 +33,15 @@ type Service struct {
 	Now    func() time.Time
 
 	known   uint64 // the generation of the last document that was read
-	present learned
-	next    time.Time // when to learn again at the earliest
+	current parameters
+	next    time.Time // earliest time of the next fit
 }
 
-// learned is the body of the document.
-type learned struct {
+// parameters is the body of the document.
+type parameters struct {
 	Model *value.Model `json:"model"`
-	// LastTick is the last day that had ended, and Events the mean number of events of a shard. They say when to learn again.
+	// LastTick is the last day that had ended, and Events the mean number of events per shard. They
+	// determine when to refit.
 	LastTick string  `json:"last_tick"`
 	Events   float64 `json:"events"`
 }
@@ -48,13 +49,16 @@ type learned struct {
 const (
 	document = "forecasts"
 	interval = 5 * time.Second
-	// growth is how much more events a shard has when it is time to learn again, as after an import.
+	// growth is the factor by which a shard's events must grow to trigger a refit, as after an
+	// import.
 	growth = 1.2
-	// share bounds the time for learning, which is one of share parts.
-	share = 20
+	// idleFactor limits the CPU share: the next fit waits this many times as long as the last one
+	// took.
+	idleFactor = 20
 )
 
-// Run reads the parameters every few seconds until ctx ends, and learns new ones after each day and after an import.
+// Run reads the parameters every few seconds until ctx ends, and learns new ones after each day and
+// after an import.
 func (s *Service) Run(ctx context.Context) error {
 	ticks := time.NewTicker(interval)
 	defer ticks.Stop()
@@ -79,11 +83,11 @@ func (s *Service) read(ctx context.Context) error {
 		if d.Name != document || d.Generation == s.known {
 			continue
 		}
-		var read learned
+		var read parameters
 		if err := json.Unmarshal(d.Body, &read); err != nil {
 			return &messages.CorruptError{What: "document " + document, Reason: err.Error()}
 		}
-		s.known, s.present = d.Generation, read
+		s.known, s.current = d.Generation, read
 		s.Host.SetValue(read.Model)
 	}
 	return nil
@@ -99,11 +103,11 @@ func (s *Service) learn(ctx context.Context) error {
 	if len(own) == 0 || own[0].Shard != 0 {
 		return nil
 	}
-	now := learned{LastTick: own[0].LastTick}
+	now := parameters{LastTick: own[0].LastTick}
 	for i := range own {
 		now.Events += float64(own[i].Events) / float64(len(own))
 	}
-	if now.LastTick == s.present.LastTick && now.Events <= growth*s.present.Events {
+	if now.LastTick == s.current.LastTick && now.Events <= growth*s.current.Events {
 		return nil
 	}
 	var (
@@ -122,7 +126,7 @@ func (s *Service) learn(ctx context.Context) error {
 		now.Model.Widen(tried)
 	}
 	took := s.Now().Sub(began)
-	s.next = s.Now().Add(share * took)
+	s.next = s.Now().Add(idleFactor * took)
 	if errors.Is(err, value.ErrTooFew) {
 		return nil
 	}

@@ -26,8 +26,8 @@ func dayOf(date string) int32 {
 	return day
 }
 
-// changes returns the findings of the report drift that concern a model.
-func changes(c *inference.Contract, drift *footfallv1.Report) (out []Finding) {
+// driftFindings returns the findings of the report drift that concern a model.
+func driftFindings(c *inference.Contract, drift *footfallv1.Report) (out []Finding) {
 	for _, cells := range drift.GetRows() {
 		r := row{cells}
 		f := Finding{
@@ -38,33 +38,33 @@ func changes(c *inference.Contract, drift *footfallv1.Report) (out []Finding) {
 		case f.Kind == "missing":
 			f.Kind = Feed
 			f.Text = fmt.Sprintf("%s: data are missing since %s", f.Feature, r.text("since"))
-		case f.Kind != Drift || !isFed(c, f.Feature):
+		case f.Kind != Drift || !dependsOn(c, f.Feature):
 			continue
 		default:
-			f.Text = fmt.Sprintf("Since %s %s than in the weeks before", r.text("since"), describe(f.Feature, change))
+			f.Text = fmt.Sprintf("Since %s %s than in the weeks before", r.text("since"), describeChange(f.Feature, change))
 		}
 		out = append(out, f)
 	}
 	return out
 }
 
-// groups has the groups of features that change with what the report compares.
+// groups maps each measure of the drift report to the feature groups that depend on it.
 var groups = map[string][]string{
 	"visits": {"visits", "recency", "rhythm", "history"}, "spend": {"spend"}, "discounts": {"discounts"}, "departments": {"departments"},
 }
 
-// isFed reports whether a model's inputs change with something that the report compares.
-func isFed(c *inference.Contract, what string) bool {
+// dependsOn reports whether a model's inputs depend on a measure of the drift report.
+func dependsOn(c *inference.Contract, measure string) bool {
 	return slices.ContainsFunc(c.Inputs, func(in inference.Input) bool {
 		return in.Name == inference.Sequence || slices.ContainsFunc(in.Features, func(name string) bool {
 			i := slices.IndexFunc(behavior.FeatureTable[:], func(f behavior.Feature) bool { return f.Name == name })
-			return i >= 0 && slices.Contains(groups[what], behavior.FeatureTable[i].Group)
+			return i >= 0 && slices.Contains(groups[measure], behavior.FeatureTable[i].Group)
 		})
 	})
 }
 
-// describe says what customers do differently.
-func describe(feature string, change float64) string {
+// describeChange describes a change in customer behavior in words.
+func describeChange(feature string, change float64) string {
 	more, size := "more", fmt.Sprintf("%.0f%% ", 100*math.Abs(change))
 	if change < 0 {
 		more = "less"
@@ -84,8 +84,8 @@ func describe(feature string, change float64) string {
 	}
 }
 
-// losses returns the finding of the report quality about a model.
-func losses(c *inference.Contract, quality *footfallv1.Report) []Finding {
+// qualityFindings returns the finding of the report quality about a model.
+func qualityFindings(c *inference.Contract, quality *footfallv1.Report) []Finding {
 	for _, cells := range quality.GetRows() {
 		r := row{cells}
 		if r.text("model") != c.Name+" "+c.VersionString() || r.text("state") != "worse" {

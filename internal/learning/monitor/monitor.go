@@ -1,4 +1,4 @@
-// Package monitor finds out when models no longer fit.
+// Package monitor detects when models no longer fit customer behavior.
 //
 //	end of a day ──► reports drift and quality ──► findings ──► document of the cluster, metrics, alerts
 //
@@ -21,29 +21,32 @@ import (
 
 // The kinds of findings.
 const (
-	// Drift: customers do something else than in the weeks before.
+	// Drift means that customer behavior differs from the preceding weeks.
 	Drift = "drift"
-	// Quality: what customers do no longer fits the scores.
+	// Quality means that observed outcomes no longer match the scores.
 	Quality = "quality"
-	// Feed: data are missing, such as all discounts of a shop. A new model would not help.
+	// Feed means that data is missing, such as all of a shop's discounts. A new model would not
+	// help.
 	Feed = "feed"
 )
 
-// Finding says what is wrong with a model.
+// Finding describes one problem with a model.
 type Finding struct {
 	Model   string `json:"model"`
 	Version string `json:"version"`
 	// Kind is Drift, Quality or Feed.
 	Kind string `json:"kind"`
-	// Feature is what the model's features are about, such as spend, or what is missing. It is empty for findings about outcomes.
+	// Feature names the behavior that changed, such as spend, or the missing data. It is empty for
+	// quality findings.
 	Feature string `json:"feature,omitempty"`
-	// Since and Through are the first and the last day that differ, in days since 1970-01-01. They are days of the log, not of the clock.
+	// Since and Through are the first and the last day that differ, in days since 1970-01-01. They
+	// are days of the log, not of the clock.
 	Since   int32 `json:"since"`
 	Through int32 `json:"through"`
 	// Value is the measure that is beyond Limit.
 	Value float64 `json:"value"`
 	Limit float64 `json:"limit"`
-	// Text is a sentence for people.
+	// Text is a human-readable summary.
 	Text string `json:"text"`
 }
 
@@ -76,7 +79,7 @@ func (s *Service) Update(ctx context.Context, drift, quality *footfallv1.Report)
 	for _, c := range s.Serving() {
 		if !models[c.Name] { // the champion
 			models[c.Name] = true
-			all = append(all, append(changes(c, drift), losses(c, quality)...)...)
+			all = append(all, append(driftFindings(c, drift), qualityFindings(c, quality)...)...)
 		}
 	}
 	s.findings.Reset()
@@ -93,7 +96,7 @@ func (s *Service) Update(ctx context.Context, drift, quality *footfallv1.Report)
 	return store.ChangeDocument(ctx, s.Store, messages.ClusterDocument, document, func([]byte) ([]byte, error) { return body, nil })
 }
 
-// Findings returns what is wrong with the serving models as of the last day that has ended.
+// Findings returns the problems with the serving models as of the last completed day.
 func (s *Service) Findings(ctx context.Context) ([]Finding, error) {
 	documents, err := s.Store.Documents(ctx, messages.ClusterDocument)
 	if err != nil {

@@ -1,7 +1,8 @@
 // Package quality evaluates predicted probabilities: [Measure] compares them with the outcomes.
 //
-// The definitions follow scikit-learn, so that the results are comparable with the evaluation of a model in training: AUC counts ties as one
-// half, average precision is the step-wise sum over distinct scores, and the calibration error uses ten equally wide bins.
+// The definitions follow scikit-learn, so that the results are comparable with the evaluation of a
+// model in training: AUC counts ties as one half, average precision is the step-wise sum over
+// distinct scores, and the calibration error uses ten equally wide bins.
 package quality
 
 import (
@@ -19,19 +20,20 @@ type Measures struct {
 	// Rows is the number of outcomes, Base the share of true ones.
 	Rows int     `json:"rows"`
 	Base float64 `json:"base_rate"`
-	// AUC is the probability that a row with a true outcome has a higher prediction than one with a false outcome. It is NaN if all
-	// outcomes are the same; AP is NaN if none is true.
+	// AUC is the probability that a row with a true outcome has a higher prediction than one with a
+	// false outcome. It is NaN if all outcomes are the same; AP is NaN if none is true.
 	AUC float64 `json:"auc"`
 	// LogLoss is the mean of −ln of the predicted probability of the actual outcome.
 	LogLoss float64 `json:"log_loss"`
-	// ECE is the expected calibration error: the mean difference between prediction and outcome, by bin.
+	// ECE is the expected calibration error: the mean difference between prediction and outcome, by
+	// bin.
 	ECE float64 `json:"ece"`
 	// AP is the average precision.
 	AP float64 `json:"ap"`
 }
 
-// Measure compares predicted probabilities with the outcomes of the same rows. It fails if the lengths differ, if there are no rows, or if a
-// value is not a probability.
+// Measure compares predicted probabilities with the outcomes of the same rows. It fails if the
+// lengths differ, if there are no rows, or if a value is not a probability.
 func Measure(predicted []float64, outcomes []bool) (Measures, error) {
 	if len(predicted) != len(outcomes) {
 		return Measures{}, fmt.Errorf("quality: %d predictions for %d outcomes", len(predicted), len(outcomes))
@@ -64,7 +66,8 @@ type row struct {
 	y bool
 }
 
-// ranked computes AUC and average precision of rows in descending order, one group of equal predictions at a time.
+// ranked computes AUC and average precision of rows in descending order, one group of equal
+// predictions at a time.
 func ranked(rows []row) (auc, ap float64) {
 	var hits, misses int // above the group
 	var pairs float64    // (hit, miss) pairs in the right order, ties as a half
@@ -85,7 +88,8 @@ func ranked(rows []row) (auc, ap float64) {
 	return pairs / (float64(hits) * float64(misses)), ap / float64(hits)
 }
 
-// logLoss clips probabilities: otherwise a single wrong prediction of 0 or 1 would make the sum infinite.
+// logLoss clips probabilities: otherwise a single wrong prediction of 0 or 1 would make the sum
+// infinite.
 func logLoss(rows []row) float64 {
 	const step = 1e-15
 	var sum float64

@@ -21,19 +21,22 @@ const (
 )
 
 const (
-	// enough is the history in days with which a model can learn what customers do within a week. One that looks 28 days ahead needs more by
-	// growth, and a shop with few customers more again.
-	enough = 98
-	growth = 1.45
-	// lasting is how long a finding lasts before it is a reason, in days.
-	lasting = 7
-	// pause is the time between two requests for a model, so that the second has new outcomes to learn from.
-	pause = 14
-	// quarter is the age at which a model is trained again, and a request without a result made again.
-	quarter = 91
+	// minHistoryDays is the history needed to learn a one-week prediction. Longer horizons and
+	// small shops need more, so a failed first training is retried when the history has grown by
+	// the factor growth.
+	minHistoryDays = 98
+	growth         = 1.45
+	// minFindingDays is how long a finding must persist before it triggers a training.
+	minFindingDays = 7
+	// cooldownDays is the minimum time between two requests for a model, so that the second has new
+	// outcomes to learn from.
+	cooldownDays = 14
+	// maxModelAgeDays is the age at which a model is retrained and an unanswered request is
+	// repeated.
+	maxModelAgeDays = 91
 )
 
-// situation is what decides whether a training is due.
+// situation holds the inputs of the decision whether a training is due.
 type situation struct {
 	// day is the last one that has ended. history counts the days since the first purchase.
 	day, history int32
@@ -56,7 +59,7 @@ func due(t *footfallv1.Trainings, now situation) *footfallv1.TrainingRequest {
 		for _, f := range now.findings {
 			last := lastTrained(t, f.Model)
 			switch {
-			case f.Kind != kind, f.Through-f.Since < lasting, !slices.Contains(now.serving, f.Model), missing(f.Model), now.day-last < pause:
+			case f.Kind != kind, f.Through-f.Since < minFindingDays, !slices.Contains(now.serving, f.Model), missing(f.Model), now.day-last < cooldownDays:
 				continue
 			case t.GetTrials()[f.Model] != nil: // its canary decides first
 				continue
@@ -76,7 +79,7 @@ func due(t *footfallv1.Trainings, now situation) *footfallv1.TrainingRequest {
 	}
 	r := &footfallv1.TrainingRequest{Reason: Age, Text: "a quarter has gone by since the last training"}
 	for _, model := range now.serving {
-		if now.day-lastTrained(t, model) >= quarter && t.GetTrials()[model] == nil {
+		if now.day-lastTrained(t, model) >= maxModelAgeDays && t.GetTrials()[model] == nil {
 			r.Models = append(r.Models, model)
 		}
 	}
@@ -86,11 +89,12 @@ func due(t *footfallv1.Trainings, now situation) *footfallv1.TrainingRequest {
 	return r
 }
 
-// firstIsDue reports whether a model without a version may get one now: at the beginning, and again once the history has grown.
+// firstIsDue reports whether a model without a version may get one now: at the beginning, and again
+// once the history has grown.
 func firstIsDue(t *footfallv1.Trainings, now situation) bool {
 	i := slices.IndexFunc(t.GetRequests(), func(r *footfallv1.TrainingRequest) bool { return r.GetReason() == First })
 	if i < 0 {
-		return len(now.serving) == 0 && now.history >= enough
+		return len(now.serving) == 0 && now.history >= minHistoryDays
 	}
 	last := t.GetRequests()[i]
 	missing := len(now.serving) == 0 || slices.ContainsFunc(t.GetResults(), func(r *footfallv1.TrainingResult) bool {
@@ -100,8 +104,8 @@ func firstIsDue(t *footfallv1.Trainings, now situation) bool {
 	return missing && float64(now.history) >= growth*float64(then)
 }
 
-// lastTrained returns the day of the last training of a model. While a request has no result, it is so much later that the next one comes after a
-// quarter.
+// lastTrained returns the day of a model's last training. For an unanswered request it returns a
+// later day, so that the cooldown ends after maxModelAgeDays.
 func lastTrained(t *footfallv1.Trainings, model string) int32 {
 	for _, r := range t.GetRequests() {
 		if len(r.GetModels()) > 0 && !slices.Contains(r.GetModels(), model) {
@@ -109,14 +113,15 @@ func lastTrained(t *footfallv1.Trainings, model string) int32 {
 		}
 		day := dayOf(r.GetThrough())
 		if Open(t, r) {
-			day += quarter - pause
+			day += maxModelAgeDays - cooldownDays
 		}
 		return day
 	}
 	return dayOf(t.GetSince())
 }
 
-// Open reports whether a request has no result yet. A later training of its models answers it, too, as by hand.
+// Open reports whether a request has no result yet. Any later training of its models, such as a
+// manual one, also answers it.
 func Open(t *footfallv1.Trainings, r *footfallv1.TrainingRequest) bool {
 	return !slices.ContainsFunc(t.GetResults(), func(result *footfallv1.TrainingResult) bool {
 		covers := len(r.GetModels()) == 0 || slices.Contains(r.GetModels(), result.GetModel())

@@ -33,7 +33,7 @@ type Host interface {
 	Buyers(ctx context.Context, shard int) ([]value.Buyer, []value.Tried, error)
 }
 
-// Service decides when models are trained, and what becomes of their canaries.
+// Service decides when to train models, and whether to promote or roll back their canaries.
 type Service struct {
 	// Node names this node in decisions.
 	Node  string
@@ -41,14 +41,16 @@ type Service struct {
 	Store store.CheckpointStore
 	// Findings returns the findings of [monitor.Service].
 	Findings func(ctx context.Context) ([]monitor.Finding, error)
-	// Send publishes a message about models to RabbitMQ and returns once it is stored; nil without a broker.
+	// Send publishes a message about models to RabbitMQ and returns once it is stored; nil without
+	// a broker.
 	Send func(ctx context.Context, id, key string, body []byte) error
 	// Contract returns the contract of a version; nil if this node can't read it.
 	Contract func(model, version string) *inference.Contract
-	// Outcomes compares a version with the champion by what customers did since the end of a day, for each customer. It is nil without a
-	// warehouse.
+	// Outcomes compares a version with the champion, per customer, on the outcomes since the end of
+	// a day. It is nil without a warehouse.
 	Outcomes func(ctx context.Context, c *inference.Contract, champion string, since int32) ([]Outcome, error)
-	// Promote lets a canary serve all customers once its outcomes are known and not worse. Otherwise an operator decides.
+	// Promote lets a canary serve all customers once its outcomes are known and not worse.
+	// Otherwise an operator decides.
 	Promote bool
 	Logger  *slog.Logger
 	Now     func() time.Time
@@ -60,7 +62,7 @@ type Service struct {
 	// history is the number of days since the first purchase, as of the day historyOn.
 	history   int32
 	historyOn string
-	// waiting is the time since when a request waits for a worker; zero if none does.
+	// waiting is the time of the oldest unanswered request, or nil.
 	waiting atomic.Pointer[time.Time]
 	// comparedOn is the day of the last comparison of a model's versions.
 	comparedOn map[string]int32
@@ -91,8 +93,9 @@ func (s *Service) Register(reg prometheus.Registerer) {
 	})
 }
 
-// watch notes since when a request waits for a worker. Without a broker there are none.
-func (s *Service) watch(t *footfallv1.Trainings) {
+// updateWaiting records the time of the oldest unanswered request. Without a broker there are no
+// workers to wait for.
+func (s *Service) updateWaiting(t *footfallv1.Trainings) {
 	var oldest *time.Time
 	for _, r := range t.GetRequests() {
 		if requested := r.GetRequested().AsTime(); s.Send != nil && Open(t, r) && (oldest == nil || requested.Before(*oldest)) {
@@ -102,7 +105,8 @@ func (s *Service) watch(t *footfallv1.Trainings) {
 	s.waiting.Store(oldest)
 }
 
-// Own watches the models while this node owns shard 0. It is a function for [actors.Host.WhileOwned].
+// Own watches the models while this node owns shard 0. It is a function for
+// [actors.Host.WhileOwned].
 func (s *Service) Own(ctx context.Context, shard int, _ uint64) {
 	if shard != 0 {
 		return
@@ -132,7 +136,7 @@ func (s *Service) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.watch(t)
+	s.updateWaiting(t)
 	if err := s.send(ctx, t); err != nil {
 		return err
 	}
@@ -148,13 +152,13 @@ func (s *Service) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.decide(ctx, t, states, last); err != nil {
+	if err := s.requestIfDue(ctx, t, states, last); err != nil {
 		return err
 	}
 	return s.judgeAll(ctx, t, states, last)
 }
 
-// Trainings returns what is known about the training of models. Any node can answer.
+// Trainings returns the training requests, results and trials. Any node can answer.
 func (s *Service) Trainings(ctx context.Context) (*footfallv1.Trainings, error) {
 	documents, err := s.Store.Documents(ctx, messages.TrainingDocument)
 	if err != nil || len(documents) == 0 {
@@ -171,8 +175,8 @@ func decode(body []byte) (*footfallv1.Trainings, error) {
 	return t, nil
 }
 
-// change changes the document, unless f returns false.
-func (s *Service) change(ctx context.Context, f func(*footfallv1.Trainings) bool) error {
+// updateDocument applies f to the document and stores the result, unless f returns false.
+func (s *Service) updateDocument(ctx context.Context, f func(*footfallv1.Trainings) bool) error {
 	return store.ChangeDocument(ctx, s.Store, messages.TrainingDocument, document, func(body []byte) ([]byte, error) {
 		t, err := decode(body)
 		if err != nil || !f(t) {
@@ -199,8 +203,8 @@ func (s *Service) states(ctx context.Context) (out []rollout.State, err error) {
 	return out, nil
 }
 
-// decide adds a request if a training is due.
-func (s *Service) decide(ctx context.Context, t *footfallv1.Trainings, states []rollout.State, last string) error {
+// requestIfDue adds a request if a training is due.
+func (s *Service) requestIfDue(ctx context.Context, t *footfallv1.Trainings, states []rollout.State, last string) error {
 	now := situation{day: dayOf(last)}
 	for _, state := range states {
 		now.serving = append(now.serving, state.Model)
@@ -223,7 +227,7 @@ func (s *Service) decide(ctx context.Context, t *footfallv1.Trainings, states []
 	if t.GetSince() != "" && due(t, now) == nil {
 		return nil
 	}
-	return s.change(ctx, func(t *footfallv1.Trainings) bool {
+	return s.updateDocument(ctx, func(t *footfallv1.Trainings) bool {
 		began := t.GetSince() != ""
 		if !began {
 			t.Since = last
@@ -253,10 +257,11 @@ func (s *Service) add(t *footfallv1.Trainings, r *footfallv1.TrainingRequest, la
 	s.Logger.Info("models should be trained", "models", r.GetModels(), "reason", r.GetReason(), "text", r.GetText(), "todo", todo)
 }
 
-// Request asks for a training now. Without models it is for all. Only the owner of shard 0 knows the day.
+// Request asks for a training now. Without models it is for all. Only the owner of shard 0 knows
+// the day.
 func (s *Service) Request(ctx context.Context, models []string, text string) (r *footfallv1.TrainingRequest, err error) {
 	last := s.Host.ShardStatus(0).LastTick
-	err = s.change(ctx, func(t *footfallv1.Trainings) bool {
+	err = s.updateDocument(ctx, func(t *footfallv1.Trainings) bool {
 		r = &footfallv1.TrainingRequest{Models: models, Reason: Asked, Text: text}
 		s.add(t, r, last)
 		return true
@@ -267,7 +272,7 @@ func (s *Service) Request(ctx context.Context, models []string, text string) (r 
 // Report adds the result of a training, once for each request and model, and publishes it.
 func (s *Service) Report(ctx context.Context, r *footfallv1.TrainingResult) error {
 	r.Time = timestamppb.New(s.Now())
-	err := s.change(ctx, func(t *footfallv1.Trainings) bool {
+	err := s.updateDocument(ctx, func(t *footfallv1.Trainings) bool {
 		i := slices.IndexFunc(t.GetResults(), func(other *footfallv1.TrainingResult) bool {
 			return r.GetId() != "" && other.GetId() == r.GetId() && other.GetModel() == r.GetModel()
 		})
@@ -288,10 +293,10 @@ func (s *Service) Report(ctx context.Context, r *footfallv1.TrainingResult) erro
 	return s.publish(ctx, r.GetId()+"-"+r.GetModel(), key, r)
 }
 
-var messageForm = protojson.MarshalOptions{UseProtoNames: true}
+var messageFormat = protojson.MarshalOptions{UseProtoNames: true}
 
 func (s *Service) publish(ctx context.Context, id, key string, m proto.Message) error {
-	body, err := messageForm.Marshal(m)
+	body, err := messageFormat.Marshal(m)
 	if err != nil {
 		return err
 	}
@@ -311,7 +316,7 @@ func (s *Service) send(ctx context.Context, t *footfallv1.Trainings) error {
 			return fmt.Errorf("training %s can't be asked for: %w", r.GetId(), err)
 		}
 	}
-	return s.change(ctx, func(now *footfallv1.Trainings) bool {
+	return s.updateDocument(ctx, func(now *footfallv1.Trainings) bool {
 		now.Unsent = slices.DeleteFunc(now.GetUnsent(), func(id string) bool { return slices.Contains(t.GetUnsent(), id) })
 		return true
 	})
@@ -329,7 +334,7 @@ func (s *Service) judgeAll(ctx context.Context, t *footfallv1.Trainings, states 
 		if trial == before {
 			continue
 		}
-		errs = append(errs, s.change(ctx, func(t *footfallv1.Trainings) bool {
+		errs = append(errs, s.updateDocument(ctx, func(t *footfallv1.Trainings) bool {
 			if t.Trials == nil {
 				t.Trials = map[string]*footfallv1.AwaitedTrial{}
 			}

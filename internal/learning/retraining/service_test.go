@@ -122,7 +122,8 @@ func (s *shop) state() rollout.State {
 	return all[0]
 }
 
-// A new shop gets its models as soon as they can be trained. Each reason leads to one request, also if the owner changes every day.
+// A new shop gets its models as soon as they can be trained. Each reason leads to one request, also
+// if the owner changes every day.
 func TestEachReasonOnce(t *testing.T) {
 	s := open(t)
 	require.Empty(t, s.through(98))
@@ -139,7 +140,7 @@ func TestEachReasonOnce(t *testing.T) {
 	require.Empty(t, s.through(165), "a new model does not bring missing values back")
 	s.findings = []monitor.Finding{drift}
 	require.Empty(t, s.through(170), "it may pass")
-	drift.Through += lasting
+	drift.Through += minFindingDays
 	s.findings = []monitor.Finding{drift}
 	require.Equal(t, []string{"retrain.requested 2026-06-20-drift"}, s.through(180))
 	require.Empty(t, s.through(200), "the request is open")
@@ -153,7 +154,8 @@ func TestEachReasonOnce(t *testing.T) {
 	require.Equal(t, []string{"redemption"}, got.GetRequests()[0].GetModels())
 }
 
-// A change leads to a few trainings, further and further apart, and to none while a canary awaits its outcomes.
+// A change leads to a few trainings, further and further apart, and to none while a canary awaits
+// its outcomes.
 func TestChangeIsLearnedOnce(t *testing.T) {
 	began := firstDay + 200
 	known := &footfallv1.Trainings{Since: behavior.FormatDate(firstDay)}
@@ -172,7 +174,8 @@ func TestChangeIsLearnedOnce(t *testing.T) {
 	require.Equal(t, []int32{7, 21, 42}, days)
 }
 
-// While RabbitMQ is away, a request waits in the store. Concurrent owners and operators lose nothing.
+// While RabbitMQ is away, a request waits in the store. Concurrent owners and operators lose
+// nothing.
 func TestRequestsWaitForTheBroker(t *testing.T) {
 	s := open(t)
 	s.brokerUp = false

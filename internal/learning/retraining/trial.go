@@ -12,18 +12,20 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Outcome compares the scores that two versions give to one customer with what the customer did.
+// Outcome compares two versions' scores for one customer with the customer's actual behavior.
 type Outcome struct {
-	// Rows counts the scores of each version. Gain is by how much the losses of the new version are smaller, in total.
+	// Rows counts the scores of each version. Gain is the total reduction in loss by the new
+	// version.
 	Rows int
 	Gain float64
 }
 
 const (
-	// leastRows is the number of rows with an outcome that decide about a canary.
-	leastRows = 1000
-	// unpredicted is how long the canary of a model without outcomes lasts, such as segments, in days.
-	unpredicted = 14
+	// minOutcomeRows is the number of rows with an outcome needed to judge a canary.
+	minOutcomeRows = 1000
+	// unlabeledCanaryDays is the duration of a canary for a model without outcomes, such as a
+	// segmentation.
+	unlabeledCanaryDays = 14
 	// week is the time between two comparisons.
 	week = 7
 )
@@ -34,7 +36,8 @@ type difference struct {
 	mean, low, high float64
 }
 
-// compare returns the mean gain of a row. The rows of a customer resemble each other, so the interval comes from the sums of customers.
+// compare returns the mean gain of a row. The rows of a customer resemble each other, so the
+// interval comes from the sums of customers.
 func compare(outcomes []Outcome) difference {
 	d := difference{customers: len(outcomes)}
 	var sum, square float64
@@ -59,7 +62,8 @@ func (d difference) String() string {
 	return fmt.Sprintf("what %d customers did in %d cases: its error is smaller by %.4f [%.4f, %.4f]", d.customers, d.rows, d.mean, d.low, d.high)
 }
 
-// judge promotes or rolls back the canary of a model, if its outcomes are known. It returns the trial as it is now; nil without a canary.
+// judge promotes or rolls back the canary of a model, if its outcomes are known. It returns the
+// trial as it is now; nil without a canary.
 func (s *Service) judge(ctx context.Context, state rollout.State, trial *footfallv1.AwaitedTrial, day int32) (*footfallv1.AwaitedTrial, error) {
 	c := state.Challenger
 	if c == nil || c.Mode != rollout.Canary {
@@ -75,10 +79,10 @@ func (s *Service) judge(ctx context.Context, state rollout.State, trial *footfal
 	since, days := dayOf(trial.GetSince()), contract.Outputs[0].Horizon()
 	text, worse := "", false
 	switch {
-	case days == 0 && day-since < unpredicted:
+	case days == 0 && day-since < unlabeledCanaryDays:
 		return trial, nil
 	case days == 0:
-		text = fmt.Sprintf("it has served for %d days without a fault", day-since)
+		text = fmt.Sprintf("it has served for %d days without an error", day-since)
 	case s.Outcomes == nil || s.comparedOn[state.Model] == day || day-since < days+week || trial.GetCompared() != "" && day-dayOf(trial.GetCompared()) < week:
 		return trial, nil
 	default:
@@ -89,7 +93,7 @@ func (s *Service) judge(ctx context.Context, state rollout.State, trial *footfal
 		}
 		d := compare(outcomes)
 		trial = &footfallv1.AwaitedTrial{Version: c.Version, Since: trial.GetSince(), Compared: behavior.FormatDate(day), Text: d.String()}
-		if d.rows < leastRows {
+		if d.rows < minOutcomeRows {
 			return trial, nil
 		}
 		text, worse = trial.GetText(), d.high < 0

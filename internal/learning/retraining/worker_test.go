@@ -19,7 +19,8 @@ import (
 	"footfall/messages"
 )
 
-// trainer stands for `footfall train`: it writes when a request begins, and ends it once the test allows.
+// trainer stands for `footfall train`: it writes when a request begins, and ends it once the test
+// allows.
 const trainer = `#!/bin/sh
 for a; do case $a in --request=*) id=${a#--request=};; esac; done
 trap 'echo "$id stopped" >> log; exit 1' TERM
@@ -28,7 +29,8 @@ until [ -e "$id" ]; do sleep 0.05; done
 echo "$id ended" >> log
 `
 
-// Each request is trained by one worker at a time. If its worker dies or loses its connection, another one begins again.
+// Each request is trained by one worker at a time. If its worker dies or loses its connection,
+// another one begins again.
 func TestWorkers(t *testing.T) {
 	python := os.Getenv("FOOTFALL_PYTHON")
 	if python == "" {

@@ -35,7 +35,7 @@ type Past struct {
 	part, parts int
 	// months are the files of the tables events and order_lines, by month.
 	months map[string]*month
-	// owners has, for IDs that joined customers, to whom their orders belong.
+	// owners has, for IDs that were merged into customers, to whom their orders belong.
 	owners map[string][]owner
 	others []string // the same IDs, sorted
 	// versions has the last version of each event that was changed.
@@ -78,11 +78,11 @@ func (r report) compare(s report) int {
 			void = -1
 		}
 	}
-	return cmp.Or(cmp.Compare(r.revision, s.revision), void, r.place(s))
+	return cmp.Or(cmp.Compare(r.revision, s.revision), void, r.comparePosition(s))
 }
 
-// place compares the places of the reports in the log.
-func (r report) place(s report) int {
+// comparePosition compares the places of the reports in the log.
+func (r report) comparePosition(s report) int {
 	return cmp.Or(cmp.Compare(r.written, s.written), cmp.Compare(r.offset, s.offset), cmp.Compare(r.index, s.index))
 }
 
@@ -119,7 +119,7 @@ const slack = int64(24 * time.Hour / time.Microsecond)
 // survey is what a first reading finds out about some IDs.
 type survey struct {
 	past *Past
-	// joins are the IDs that joined a customer, with the time; ends are the times at which an ID joined others.
+	// joins are the IDs that were merged into a customer, with the time; ends are the times at which an ID joined others.
 	joins   map[string][]owner
 	ends    map[string][]int64
 	changes []change
@@ -307,7 +307,7 @@ func (s *survey) read(wanted func(id string) bool) func([]surveyed) error {
 				s.ends[r.CustomerID] = append(s.ends[r.CustomerID], r.Written)
 			case !counts(r.Result):
 			case r.Kind == "erase":
-				if e := r.report(); e.place(s.past.erased[r.CustomerID]) > 0 {
+				if e := r.report(); e.comparePosition(s.past.erased[r.CustomerID]) > 0 {
 					s.past.erased[r.CustomerID] = e
 				}
 			default:
@@ -325,7 +325,7 @@ func (s *survey) read(wanted func(id string) bool) func([]surveyed) error {
 	}
 }
 
-// missing returns the IDs that joined customers, but were not read yet, sorted. It adds them to asked.
+// missing returns the IDs that were merged into customers, but were not read yet, sorted. It adds them to asked.
 func (s *survey) missing(asked map[string]bool) (ids []string) {
 	for _, joins := range s.joins {
 		for _, j := range joins {
@@ -394,7 +394,7 @@ func (p *Past) Events(ctx context.Context) iter.Seq2[*footfallv1.Event, error] {
 	}
 }
 
-// dated is an event with its place in the log.
+// dated is an event with its position in the log.
 type dated struct {
 	at int64
 	report
@@ -402,7 +402,7 @@ type dated struct {
 	message *footfallv1.Event
 }
 
-// lineKey is the place of an order in the log.
+// lineKey is the position of an order in the log.
 type lineKey struct {
 	shard, index int32
 	offset, at   int64
@@ -454,15 +454,15 @@ func (p *Past) read(ctx context.Context, m *month) ([]dated, error) {
 		}
 	}
 	slices.SortFunc(out, func(a, b dated) int {
-		return cmp.Or(cmp.Compare(a.at, b.at), a.place(b.report), cmp.Compare(a.shard, b.shard))
+		return cmp.Or(cmp.Compare(a.at, b.at), a.comparePosition(b.report), cmp.Compare(a.shard, b.shard))
 	})
 	// While a node replaces files, the folder has some rows twice.
 	return slices.CompactFunc(out, func(a, b dated) bool {
-		return a.at == b.at && a.place(b.report) == 0 && a.shard == b.shard && a.message.GetEventId() == b.message.GetEventId()
+		return a.at == b.at && a.comparePosition(b.report) == 0 && a.shard == b.shard && a.message.GetEventId() == b.message.GetEventId()
 	}), nil
 }
 
-// readOf reads the rows of a file, or only the rows of joined IDs if the file has no other customers of this part.
+// readOf reads the rows of a file, or only the rows of merged IDs if the file has no other customers of this part.
 func readOf[R any](ctx context.Context, p *Past, f source, each func([]R) error) error {
 	switch {
 	case f.own:
@@ -485,7 +485,7 @@ func (p *Past) counted(r *warehouse.Event) (ev dated, ok bool) {
 	if r.Revision != nil {
 		ev.revision = *r.Revision
 	}
-	if !counts(r.Result) || ev.place(p.erased[r.CustomerID]) <= 0 {
+	if !counts(r.Result) || ev.comparePosition(p.erased[r.CustomerID]) <= 0 {
 		return ev, false
 	}
 	customer := p.owner(r.CustomerID, ev.written)

@@ -85,7 +85,7 @@ type baskets struct {
 	// ends has the end of each customer's orders in data, which are two or three numbers and their lines.
 	ends []int
 	data packed
-	// lines is reused memory for the lines of one order.
+	// lines is a reused buffer for the lines of one order.
 	lines packed
 }
 

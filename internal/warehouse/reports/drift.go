@@ -190,14 +190,14 @@ type verdict struct {
 }
 
 // judge goes through all days: once a week is different, the weeks before remain the usual ones until the change ends or has become normal.
-func (w *weeks) judge(least float64) (v verdict, ok bool) {
+func (w *weeks) judge(minLimit float64) (v verdict, ok bool) {
 	v.since = -1
 	for day := w.first + 7*(leastWeeks+1) - 1; day < driftDays; day++ {
 		v.week = w.between(day-7, day)
 		if v.since < 0 || day-v.since > normalAfter {
 			before := min(usualWeeks, (day-7-(w.first-1))/7)
 			v.usual, v.since = w.between(day-7*(before+1), day-7), -1
-			v.limit = max(least, overUsual*w.largest(day-7*(before+1), day-7), overChance*byChance(v.usual, v.week))
+			v.limit = max(minLimit, overUsual*w.largest(day-7*(before+1), day-7), overChance*byChance(v.usual, v.week))
 		}
 		v.psi = stability(v.usual, v.week)
 		if v.psi <= v.limit {
@@ -237,8 +237,8 @@ func (w *weeks) mean(week []int64) float64 {
 	return sum / n
 }
 
-// leastShare is the least share of a bin: an empty one has a large weight, but not an infinite one.
-const leastShare = 1e-4
+// minShare is the minimum share of a bin: an empty one has a large weight, but not an infinite one.
+const minShare = 1e-4
 
 // stability returns the population stability index of counts by value. Its bins end at the deciles of the usual counts; a value on an edge belongs
 // to the bin above.
@@ -249,7 +249,7 @@ func stability(usual, now []int64) (psi float64) {
 	}
 	var sum, p, q float64
 	add := func() {
-		a, b := max(p/before, leastShare), max(q/after, leastShare)
+		a, b := max(p/before, minShare), max(q/after, minShare)
 		psi += (b - a) * math.Log(b/a)
 		p, q = 0, 0
 	}

@@ -16,7 +16,7 @@ import (
 // History has the valid orders of the customers of some shards of this node.
 type History struct {
 	Shards []int
-	// Today is the present day.
+	// Today is the current day.
 	Today int32
 	// LastOrder is the day of the latest order.
 	LastOrder int32
@@ -44,7 +44,7 @@ type Order struct {
 	Day int32
 	// Paid is what was paid in the end, without refunds.
 	Paid Money
-	// Shard, Offset and Index are the order's place in the log, as in order_lines.
+	// Shard, Offset and Index are the order's position in the log, as in order_lines.
 	Shard, Index int32
 	Offset       int64
 }

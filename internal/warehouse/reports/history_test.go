@@ -109,11 +109,11 @@ func TestHistory(t *testing.T) {
 
 // An order that both IDs of a person have reported counts once, as the ID said that joined.
 func TestOrderOfTwoIDs(t *testing.T) {
-	order := func(amount, written int64) []claim {
-		return []claim{{kind: behavior.Purchase, alone: true, id: 1, number: 1, revision: 1, amount: amount, place: place{written: written}}}
+	order := func(amount, written int64) []orderVersion {
+		return []orderVersion{{kind: behavior.Purchase, alone: true, id: 1, number: 1, revision: 1, amount: amount, logPosition: logPosition{written: written}}}
 	}
-	l := loader{ended: map[string][]life{"guest:1": {{claims: order(10, 5), until: 9}}}}
-	own := life{claims: order(20, 7), joins: []join{{"guest:1", 10, 3}}}
+	l := loader{ended: map[string][]life{"guest:1": {{versions: order(10, 5), until: 9}}}}
+	own := life{versions: order(20, 7), joins: []join{{"guest:1", 10, 3}}}
 	require.Equal(t, []Order{{Paid: 10}}, settle(l.gather(&own, nil), behavior.NewCalendar(time.UTC), nil))
 }
 

@@ -59,8 +59,8 @@ func (l *orderLine) Scan(column int, v parquet.Value) {
 	}
 }
 
-// comparePlaces compares orders by shard and place in its log.
-func comparePlaces(a, b *Order) int {
+// comparePositions compares orders by shard and position in its log.
+func comparePositions(a, b *Order) int {
 	return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Index, b.Index))
 }
 
@@ -79,7 +79,7 @@ func (s *sold) begin(c *Customer, days []window) {
 			s.orders = append(s.orders, o)
 		}
 	}
-	slices.SortFunc(s.orders, func(a, b Order) int { return comparePlaces(&a, &b) })
+	slices.SortFunc(s.orders, func(a, b Order) int { return comparePositions(&a, &b) })
 	for len(s.lines) < len(s.orders) {
 		s.lines = append(s.lines, nil)
 	}
@@ -90,7 +90,7 @@ func (s *sold) begin(c *Customer, days []window) {
 
 // add adds a line, unless its order does not count.
 func (s *sold) add(l *orderLine, g *goods) {
-	if i, ok := slices.BinarySearchFunc(s.orders, l.order, func(o, at Order) int { return comparePlaces(&o, &at) }); ok {
+	if i, ok := slices.BinarySearchFunc(s.orders, l.order, func(o, at Order) int { return comparePositions(&o, &at) }); ok {
 		s.lines[i] = append(s.lines[i], line{g.pair(l.names), l.amount})
 	}
 }
@@ -116,18 +116,18 @@ func (s *sold) finish(b *baskets) {
 // beside reads customers in order of their IDs, beside something else in that order.
 type beside struct {
 	next    func() (*Customer, bool)
-	present *Customer
+	current *Customer
 }
 
 // find returns a customer, nil if there is none. Each ID must be above the one before.
 func (b *beside) find(id string) *Customer {
-	for b.present != nil && b.present.ID < id {
-		b.present, _ = b.next()
+	for b.current != nil && b.current.ID < id {
+		b.current, _ = b.next()
 	}
-	if b.present == nil || b.present.ID != id {
+	if b.current == nil || b.current.ID != id {
 		return nil
 	}
-	return b.present
+	return b.current
 }
 
 // baskets reads what the customers have bought on some days. It leaves out guests.
@@ -146,7 +146,7 @@ func (p *past) baskets(ctx context.Context, o *Options, g *goods, days []window)
 		next, stop := iter.Pull(all.sorted())
 		defer stop()
 		r := &beside{next: next}
-		r.present, _ = next()
+		r.current, _ = next()
 		readers[shard] = r
 		for c := range all.several() {
 			if strings.HasPrefix(c.ID, messages.GuestPrefix) {

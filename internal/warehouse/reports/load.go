@@ -77,7 +77,7 @@ func (p *people) between(at, end int) iter.Seq[*Customer] {
 type event struct {
 	customer              string
 	kind, result, voiding word
-	claim
+	orderVersion
 	// from is an ID that has joined the customer; it brought orders.
 	from    string
 	brought bool
@@ -181,9 +181,9 @@ func (e *event) Scan(column int, v parquet.Value) {
 	}
 }
 
-// claims returns what the event says about an order or a refund, if it counts.
-func (e *event) claims() (c claim, ok bool) {
-	c = e.claim
+// versions returns what the event says about an order or a refund, if it counts.
+func (e *event) versions() (c orderVersion, ok bool) {
+	c = e.orderVersion
 	kind := e.kind
 	if c.void = kind == isVoid; c.void {
 		kind = e.voiding
@@ -204,9 +204,9 @@ func (e *event) claims() (c claim, ok bool) {
 
 // life is what the log says about the orders of an ID, until it is erased or joins another one.
 type life struct {
-	shard  int32
-	claims []claim
-	joins  []join
+	shard    int32
+	versions []orderVersion
+	joins    []join
 	// until is when the ID joined another one.
 	until int64
 }
@@ -226,14 +226,14 @@ type loader struct {
 	joined map[string]life
 	// elsewhere: the files belong to other nodes.
 	elsewhere bool
-	claims    []claim
+	versions  []orderVersion
 	orders    []Order
 }
 
 // past is the history of the customers of some shards.
 type past struct {
 	shards map[int32]*people
-	// elsewhere are IDs that joined customers of these shards, and have orders in the shards of other nodes.
+	// elsewhere are IDs that were merged into customers of these shards, and have orders in the shards of other nodes.
 	elsewhere []string
 }
 
@@ -263,7 +263,7 @@ func (o *Options) load(ctx context.Context, shards []int) (*past, error) {
 	}
 	l.elsewhere = true
 	asked := map[string]bool{}
-	for { // what joined IDs did in the shards of other nodes is in the warehouse, too
+	for { // what merged IDs did in the shards of other nodes is in the warehouse, too
 		ids := l.missing(asked)
 		if len(ids) == 0 {
 			break
@@ -293,9 +293,9 @@ func (l *loader) read(id string, events []event) error {
 	if id == "" { // control records
 		return nil
 	}
-	own := life{shard: events[0].shard, claims: l.claims[:0]}
+	own := life{shard: events[0].shard, versions: l.versions[:0]}
 	if slices.ContainsFunc(events, func(e event) bool { return e.kind == isIdentify || e.kind == isErase }) {
-		slices.SortFunc(events, func(a, b event) int { return a.compare(&b.place) })
+		slices.SortFunc(events, func(a, b event) int { return a.compare(&b.logPosition) })
 	}
 	for i := range events {
 		e := &events[i]
@@ -305,33 +305,33 @@ func (l *loader) read(id string, events []event) error {
 				own.joins = append(own.joins, join{e.from, e.written, e.offset})
 			}
 		case e.kind == isErase && e.result == wasApplied:
-			own.claims, own.joins = own.claims[:0], nil
+			own.versions, own.joins = own.versions[:0], nil
 		case e.kind == isIdentify && e.result == wasRedirected: // from now on, another ID has the history
-			if len(own.claims)+len(own.joins) > 0 {
-				l.ended[id] = append(l.ended[id], life{own.shard, slices.Clone(own.claims), own.joins, e.written})
+			if len(own.versions)+len(own.joins) > 0 {
+				l.ended[id] = append(l.ended[id], life{own.shard, slices.Clone(own.versions), own.joins, e.written})
 			}
-			own.claims, own.joins = own.claims[:0], nil
+			own.versions, own.joins = own.versions[:0], nil
 		default:
-			if c, ok := e.claims(); ok {
-				own.claims = append(own.claims, c)
+			if c, ok := e.versions(); ok {
+				own.versions = append(own.versions, c)
 			}
 		}
 	}
-	l.claims = own.claims
+	l.versions = own.versions
 	switch {
 	case l.elsewhere, l.shards[own.shard] == nil: // another node has the customer
 	case len(own.joins) > 0:
-		own.claims = slices.Clone(own.claims)
+		own.versions = slices.Clone(own.versions)
 		l.joined[id] = own
 	default:
-		l.finish(id, own.shard, own.claims)
+		l.finish(id, own.shard, own.versions)
 	}
 	return nil
 }
 
 // finish adds a customer with orders to the shard.
-func (l *loader) finish(id string, shard int32, claims []claim) {
-	if l.orders = settle(claims, l.calendar, l.orders[:0]); len(l.orders) > 0 {
+func (l *loader) finish(id string, shard int32, versions []orderVersion) {
+	if l.orders = settle(versions, l.calendar, l.orders[:0]); len(l.orders) > 0 {
 		l.shards[shard].add(id, l.orders)
 	}
 }
@@ -358,9 +358,9 @@ func (l *loader) missing(asked map[string]bool) (ids []string) {
 	return ids
 }
 
-// gather appends all claims of a person. Of the lives of an ID, a customer has the one that ended when the two were joined.
-func (l *loader) gather(own *life, to []claim) []claim {
-	to = append(to, own.claims...)
+// gather appends all order versions of a person. Of the lives of an ID, a customer has the one that ended when the two were joined.
+func (l *loader) gather(own *life, to []orderVersion) []orderVersion {
+	to = append(to, own.versions...)
 	for _, j := range own.joins {
 		lives := l.ended[j.from]
 		if len(lives) == 0 {

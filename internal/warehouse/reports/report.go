@@ -57,14 +57,14 @@ func (p Parameters) Day(name string, otherwise int32) (int32, error) {
 	return day, nil
 }
 
-// Count returns a parameter with a whole number from least to most. It sets a missing one to otherwise.
-func (p Parameters) Count(name string, otherwise, least, most int) (int, error) {
+// Count returns a parameter with a whole number from minValue to maxValue. It sets a missing one to otherwise.
+func (p Parameters) Count(name string, otherwise, minValue, maxValue int) (int, error) {
 	if p[name] == "" {
 		p[name] = strconv.Itoa(otherwise)
 	}
 	n, err := strconv.Atoi(p[name])
-	if err != nil || n < least || n > most {
-		return 0, &messages.FieldError{Field: name, Reason: fmt.Sprintf("must be a whole number from %d to %d, not %q", least, most, p[name])}
+	if err != nil || n < minValue || n > maxValue {
+		return 0, &messages.FieldError{Field: name, Reason: fmt.Sprintf("must be a whole number from %d to %d, not %q", minValue, maxValue, p[name])}
 	}
 	return n, nil
 }
@@ -97,7 +97,7 @@ func (c Cube) Add(key string, sums ...int64) {
 
 // Query is a call for a report.
 type Query struct {
-	// Today is the present day: that of the newest event, unless the cluster uses the wall clock.
+	// Today is the current day: that of the newest event, unless the cluster uses the wall clock.
 	Today    int32
 	Currency string
 	// Parameters has the parameters of the call. Table adds the values of missing ones, so that the reader sees what applied.

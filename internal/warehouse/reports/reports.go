@@ -22,7 +22,7 @@ type Options struct {
 	Warehouse *warehouse.Warehouse
 	Calendar  *behavior.Calendar
 	Currency  string
-	// Today returns the present day of a shard that this node owns.
+	// Today returns the current day of a shard that this node owns.
 	Today func(ctx context.Context, shard int) (int32, error)
 	// Files lists the valid files of a table with rows of some shards that this node owns.
 	Files func(ctx context.Context, shards []int, table string) ([]warehouse.File, error)
@@ -34,14 +34,14 @@ type Options struct {
 
 // Reports computes reports. It is safe for concurrent use.
 type Reports struct {
-	o      Options
-	memory memory
+	o     Options
+	cache historyCache
 }
 
 // New returns the reports of a node.
 func New(o Options) *Reports {
 	r := &Reports{o: o}
-	r.memory.init(&r.o)
+	r.cache.init(&r.o)
 	return r
 }
 
@@ -86,7 +86,7 @@ func (r *Reports) Cube(ctx context.Context, request *footfallv1.GetReportCubeReq
 	}
 	h.Today, h.Value = out.GetToday(), r.o.Value()
 	if !report.Tables {
-		if err := r.memory.recall(ctx, h); err != nil {
+		if err := r.cache.recall(ctx, h); err != nil {
 			return nil, err
 		}
 	}

@@ -223,10 +223,10 @@ func bandsOn(ctx context.Context, q *Query, day int32) (*bands, error) {
 }
 
 // limits finds the quantiles of a histogram, and the next larger round numbers. They differ, and the first ones are used without data.
-func limits(into []int32, histogram Cube, key string, least int, quantiles []float64, round []int32) {
+func limits(into []int32, histogram Cube, key string, lowest int, quantiles []float64, round []int32) {
 	var total, sum int64
 	counts := make([]int64, longest+1)
-	for i := least; i < len(counts); i++ {
+	for i := lowest; i < len(counts); i++ {
 		if sums := histogram[key+strconv.Itoa(i)]; sums != nil {
 			counts[i] = sums[0]
 			total += sums[0]
@@ -284,7 +284,7 @@ func cellKey(recency, frequency int) string { return fmt.Sprint(recency, " ", fr
 func (q *Query) dayOf(name string, otherwise int32) (int32, error) {
 	day, err := q.Parameters.Day(name, otherwise)
 	if err == nil && day > q.Today {
-		err = &messages.FieldError{Field: name, Reason: "must not be after " + behavior.FormatDate(q.Today) + ", the present day"}
+		err = &messages.FieldError{Field: name, Reason: "must not be after " + behavior.FormatDate(q.Today) + ", the current day"}
 	}
 	return day, err
 }
@@ -371,14 +371,14 @@ func (b *bands) frequencyTitle(band int) string {
 	if band == 0 {
 		return "1"
 	}
-	least := b.frequency[band-1]
+	lowest := b.frequency[band-1]
 	switch {
 	case band == bandsOfGrid-1:
-		return fmt.Sprintf("%d or more", least)
-	case b.frequency[band] == least+1:
-		return strconv.Itoa(int(least))
+		return fmt.Sprintf("%d or more", lowest)
+	case b.frequency[band] == lowest+1:
+		return strconv.Itoa(int(lowest))
 	default:
-		return fmt.Sprintf("%d to %d", least, b.frequency[band]-1)
+		return fmt.Sprintf("%d to %d", lowest, b.frequency[band]-1)
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"footfall/behavior"
 )
 
-// claim is what a row of the table events says about an order or a refund.
-type claim struct {
+// orderVersion is one version of an order or refund, from a row of the table events.
+type orderVersion struct {
 	// kind is behavior.Purchase or behavior.Refund, also for a void of one.
 	kind behavior.Kind
 	void bool
@@ -21,36 +21,36 @@ type claim struct {
 	at, amount int64
 	// joined is the offset at which the customer got it from another ID; 0 for an own report.
 	joined int64
-	place
+	logPosition
 }
 
 // compareKnown compares since when the customer's record has two reports.
-func compareKnown(a, b *claim) int {
-	p, q := a.place, b.place
+func compareKnown(a, b *orderVersion) int {
+	p, q := a.logPosition, b.logPosition
 	if a.joined > 0 {
 		p.offset = a.joined
 	}
 	if b.joined > 0 {
 		q.offset = b.joined
 	}
-	return cmp.Or(p.compare(&q), a.compare(&b.place))
+	return cmp.Or(p.compare(&q), a.compare(&b.logPosition))
 }
 
-// place is where a row comes from. Rows of the logs of different shards, or of a restored cluster, are in the order in which they were written.
-type place struct {
+// logPosition is where a row comes from. Rows of the logs of different shards, or of a restored cluster, are in the order in which they were written.
+type logPosition struct {
 	written, offset int64
 	shard, index    int32
 }
 
-func (p *place) compare(other *place) int {
+func (p *logPosition) compare(other *logPosition) int {
 	return cmp.Or(cmp.Compare(p.written, other.written), cmp.Compare(p.offset, other.offset), cmp.Compare(p.index, other.index))
 }
 
 // settle appends the orders of a person that count to a list, the oldest first. The rules are those of docs/reference/events.md, but for changes that came too
-// late for the customer's record: they do not count there. It changes the claims.
-func settle(claims []claim, cal *behavior.Calendar, to []Order) []Order {
-	orders, refunds := latest(claims)
-	slices.SortFunc(orders, func(a, b claim) int { return cmp.Or(cmp.Compare(a.at, b.at), a.compare(&b.place)) })
+// late for the customer's record: they do not count there. It modifies versions.
+func settle(versions []orderVersion, cal *behavior.Calendar, to []Order) []Order {
+	orders, refunds := latest(versions)
+	slices.SortFunc(orders, func(a, b orderVersion) int { return cmp.Or(cmp.Compare(a.at, b.at), a.compare(&b.logPosition)) })
 	start := len(to)
 	for i := range orders {
 		o := &orders[i]
@@ -71,20 +71,20 @@ func settle(claims []claim, cal *behavior.Calendar, to []Order) []Order {
 
 // latest returns the last version of each order and refund, except for withdrawn ones. Of equal revisions a void counts, or else what came
 // last.
-func latest(claims []claim) (orders, refunds []claim) {
-	if !slices.ContainsFunc(claims, func(c claim) bool { return !c.alone }) {
-		return claims, nil
+func latest(versions []orderVersion) (orders, refunds []orderVersion) {
+	if !slices.ContainsFunc(versions, func(c orderVersion) bool { return !c.alone }) {
+		return versions, nil
 	}
-	slices.SortFunc(claims, func(a, b claim) int {
+	slices.SortFunc(versions, func(a, b orderVersion) int {
 		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.id, b.id), cmp.Compare(b.revision, a.revision), compareBool(b.void, a.void), compareKnown(&b, &a))
 	})
-	claims = slices.CompactFunc(claims, func(a, b claim) bool { return a.kind == b.kind && a.id == b.id })
-	claims = slices.DeleteFunc(claims, func(c claim) bool { return c.void })
+	versions = slices.CompactFunc(versions, func(a, b orderVersion) bool { return a.kind == b.kind && a.id == b.id })
+	versions = slices.DeleteFunc(versions, func(c orderVersion) bool { return c.void })
 	n := 0
-	for n < len(claims) && claims[n].kind == behavior.Purchase {
+	for n < len(versions) && versions[n].kind == behavior.Purchase {
 		n++
 	}
-	return claims[:n], claims[n:]
+	return versions[:n], versions[n:]
 }
 
 func compareBool(a, b bool) int {
@@ -99,14 +99,14 @@ func compareBool(a, b bool) int {
 }
 
 // repay takes refunds off what was paid for orders, which are sorted by time.
-func repay(refunds, orders []claim, paid []Order) {
-	slices.SortFunc(refunds, func(a, b claim) int { return cmp.Or(cmp.Compare(a.at, b.at), a.compare(&b.place)) })
+func repay(refunds, orders []orderVersion, paid []Order) {
+	slices.SortFunc(refunds, func(a, b orderVersion) int { return cmp.Or(cmp.Compare(a.at, b.at), a.compare(&b.logPosition)) })
 	parts := map[uint64][]int{} // the orders with a number
-	days, most := map[int32]int{}, 0
+	days, maxOrders := map[int32]int{}, 0
 	for i := range orders {
 		parts[orders[i].number] = append(parts[orders[i].number], i)
 		days[paid[i].Day]++
-		most = max(most, days[paid[i].Day])
+		maxOrders = max(maxOrders, days[paid[i].Day])
 	}
 	served := map[uint64]bool{} // the orders of which servers have reported refunds: those of web pages do not count
 	for i := range refunds {
@@ -123,7 +123,7 @@ func repay(refunds, orders []claim, paid []Order) {
 			left -= part
 		}
 	}
-	if most > behavior.BusyOrders { // an ID for many people: its refunds belong to other people's orders
+	if maxOrders > behavior.BusyOrders { // an ID for many people: its refunds belong to other people's orders
 		return
 	}
 	for i := range refunds {
@@ -131,7 +131,7 @@ func repay(refunds, orders []claim, paid []Order) {
 		if r.number != 0 {
 			continue
 		}
-		until, _ := slices.BinarySearchFunc(orders, r.at+1, func(o claim, at int64) int { return cmp.Compare(o.at, at) })
+		until, _ := slices.BinarySearchFunc(orders, r.at+1, func(o orderVersion, at int64) int { return cmp.Compare(o.at, at) })
 		for order := until - 1; order >= 0; order-- {
 			if paid[order].Paid >= Money(r.amount) {
 				paid[order].Paid -= Money(r.amount)

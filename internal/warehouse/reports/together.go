@@ -316,7 +316,7 @@ func buyersOf(all []*baskets, by level, w window, pairs []pair) Cube {
 		*reader
 		customers []int64
 		best      []ranking
-		own       []int64 // orders of the present customer, by place
+		own       []int64 // orders of the current customer, by place
 	}
 	var names []string
 	for _, p := range pairs {

@@ -141,7 +141,7 @@ type personal struct {
 type tally struct {
 	rows  []trendRow // by the number of the department or product
 	weeks trendRow
-	// own has the sums of the present customer, and touched where they are.
+	// own has the sums of the current customer, and touched where they are.
 	own     []personal
 	touched []uint32
 	orders  int32
@@ -151,7 +151,7 @@ func newTally(items int) *tally {
 	return &tally{rows: make([]trendRow, items), own: make([]personal, items)}
 }
 
-// add adds to what the present customer has spent in a period, with the present order.
+// add adds to what the current customer has spent in a period, with the current order.
 func (t *tally) add(item uint32, period int, amount int64) {
 	p := &t.own[item]
 	if p.last == 0 {
@@ -164,7 +164,7 @@ func (t *tally) add(item uint32, period int, amount int64) {
 	p.spend[period] += amount
 }
 
-// finish adds the present customer to the rows.
+// finish adds the current customer to the rows.
 func (t *tally) finish() {
 	for _, item := range t.touched {
 		p, r := &t.own[item], &t.rows[item]

@@ -13,23 +13,24 @@ import (
 	"footfall/internal/warehouse"
 )
 
-// memory keeps the history of the shards while people look at reports. Reading it may take longer than a call waits, so it goes on without its
-// caller. In the meantime, reports that need nothing new are made.
-type memory struct {
+// historyCache caches the shards' history while reports are in use. A load may outlast the call
+// that started it, so it runs in the background; reports that need no new data are served
+// meanwhile.
+type historyCache struct {
 	o *Options
 
 	mu     sync.Mutex // guards the rest; nobody reads files while holding it
-	shards map[int32]*remembered
+	shards map[int32]*cachedShard
 	goods  *goods
 	// took is how long the last reading of events took.
 	took time.Duration
-	// reading is under way; nil if there is none.
-	reading *reading
-	idle    *time.Timer
+	// pendingLoad is the load in progress, or nil.
+	pendingLoad *pendingLoad
+	idle        *time.Timer
 }
 
-// remembered is the history of a shard.
-type remembered struct {
+// cachedShard is the history of a shard.
+type cachedShard struct {
 	*people
 	elsewhere []string
 	// files is a hash of the names of the files.
@@ -39,8 +40,8 @@ type remembered struct {
 	days    []window
 }
 
-// reading reads files for all who wait.
-type reading struct {
+// pendingLoad is a file load that concurrent callers share.
+type pendingLoad struct {
 	ended chan struct{}
 	err   error // valid once it has ended
 }
@@ -48,22 +49,23 @@ type reading struct {
 const (
 	// keepFor is how long the history stays in memory after the last report.
 	keepFor = 15 * time.Minute
-	// If files can be read faster than this, reports wait for new ones. Otherwise they are made without, and the next ones have them.
+	// If files can be read faster than this, reports wait for new ones. Otherwise they are made
+	// without, and the next ones have them.
 	fast = time.Second
 )
 
-func (m *memory) init(o *Options) {
-	m.o, m.shards, m.goods = o, map[int32]*remembered{}, newGoods()
+func (m *historyCache) init(o *Options) {
+	m.o, m.shards, m.goods = o, map[int32]*cachedShard{}, newGoods()
 	m.idle = time.AfterFunc(keepFor, func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.shards, m.goods = map[int32]*remembered{}, newGoods()
+		m.shards, m.goods = map[int32]*cachedShard{}, newGoods()
 	})
 }
 
 // Memory returns the bytes of the history in memory, without the names of products.
 func (r *Reports) Memory() (bytes int) {
-	m := &r.memory
+	m := &r.cache
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, s := range m.shards {
@@ -76,16 +78,16 @@ func (r *Reports) Memory() (bytes int) {
 }
 
 // read begins a reading, unless there is one: then mine is false. The caller holds the lock.
-func (m *memory) read(ctx context.Context, read func(context.Context) error) (r *reading, mine bool) {
-	if m.reading != nil {
-		return m.reading, false
+func (m *historyCache) read(ctx context.Context, read func(context.Context) error) (r *pendingLoad, mine bool) {
+	if m.pendingLoad != nil {
+		return m.pendingLoad, false
 	}
-	r = &reading{ended: make(chan struct{})}
-	m.reading = r
+	r = &pendingLoad{ended: make(chan struct{})}
+	m.pendingLoad = r
 	go func() {
 		r.err = warehouse.Retry(func() error { return read(context.WithoutCancel(ctx)) })
 		m.mu.Lock()
-		m.reading = nil
+		m.pendingLoad = nil
 		m.mu.Unlock()
 		close(r.ended)
 	}()
@@ -93,7 +95,7 @@ func (m *memory) read(ctx context.Context, read func(context.Context) error) (r 
 }
 
 // await returns when a reading has ended, or shortly before the caller gives up.
-func (r *reading) await(ctx context.Context) error {
+func (r *pendingLoad) await(ctx context.Context) error {
 	var late <-chan time.Time
 	if deadline, ok := ctx.Deadline(); ok {
 		late = time.After(time.Until(deadline) * 9 / 10)
@@ -108,8 +110,9 @@ func (r *reading) await(ctx context.Context) error {
 	}
 }
 
-// recall adds the customers to a history. It reads shards that are new to it, and shards whose files have changed.
-func (m *memory) recall(ctx context.Context, h *History) error {
+// recall adds the customers to a history. It reads shards that are new to it, and shards whose
+// files have changed.
+func (m *historyCache) recall(ctx context.Context, h *History) error {
 	files := map[int32]uint64{}
 	for _, shard := range h.Shards {
 		list, err := m.o.Files(ctx, []int{shard}, warehouse.Events.Name)
@@ -125,7 +128,7 @@ func (m *memory) recall(ctx context.Context, h *History) error {
 	for waited := false; ; waited = true {
 		m.mu.Lock()
 		m.idle.Reset(keepFor)
-		all, missing, changed := make([]*remembered, len(h.Shards)), []int(nil), []int(nil)
+		all, missing, changed := make([]*cachedShard, len(h.Shards)), []int(nil), []int(nil)
 		for i, shard := range h.Shards {
 			all[i] = m.shards[int32(shard)]
 			if all[i] == nil {
@@ -134,7 +137,7 @@ func (m *memory) recall(ctx context.Context, h *History) error {
 				changed = append(changed, shard)
 			}
 		}
-		var r *reading
+		var r *pendingLoad
 		mine := false
 		if len(missing)+len(changed) > 0 {
 			r, mine = m.read(ctx, func(ctx context.Context) error { return m.load(ctx, append(missing, changed...), files) })
@@ -159,7 +162,7 @@ func (m *memory) recall(ctx context.Context, h *History) error {
 }
 
 // load reads the customers of some shards.
-func (m *memory) load(ctx context.Context, shards []int, files map[int32]uint64) error {
+func (m *historyCache) load(ctx context.Context, shards []int, files map[int32]uint64) error {
 	began := time.Now()
 	p, err := m.o.load(ctx, shards)
 	if err != nil {
@@ -169,13 +172,14 @@ func (m *memory) load(ctx context.Context, shards []int, files map[int32]uint64)
 	defer m.mu.Unlock()
 	m.took = time.Since(began)
 	for shard, people := range p.shards {
-		m.shards[shard] = &remembered{people: people, elsewhere: p.elsewhere, files: files[shard]}
+		m.shards[shard] = &cachedShard{people: people, elsewhere: p.elsewhere, files: files[shard]}
 	}
 	return nil
 }
 
-// baskets returns what the customers of some shards bought on some days. It keeps the result until a call needs other days.
-func (m *memory) baskets(ctx context.Context, of []*remembered, days []window) ([]*baskets, error) {
+// baskets returns what the customers of some shards bought on some days. It keeps the result until
+// a call needs other days.
+func (m *historyCache) baskets(ctx context.Context, of []*cachedShard, days []window) ([]*baskets, error) {
 	for {
 		m.mu.Lock()
 		p := past{shards: map[int32]*people{}}
@@ -215,7 +219,7 @@ func (m *memory) baskets(ctx context.Context, of []*remembered, days []window) (
 }
 
 // has reports whether the baskets have all of some days.
-func (r *remembered) has(days []window) bool {
+func (r *cachedShard) has(days []window) bool {
 	return !slices.ContainsFunc(days, func(w window) bool {
 		return !slices.ContainsFunc(r.days, func(have window) bool { return have.first <= w.first && w.last <= have.last })
 	})

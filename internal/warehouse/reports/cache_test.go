@@ -28,10 +28,10 @@ func TestSlowReading(t *testing.T) {
 		return []warehouse.File{{Table: table, Number: int(names.Load())}}, nil
 	}
 	r := New(o)
-	ask := func(patience time.Duration) error {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ask := func(timeout time.Duration) error {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
-		return r.memory.recall(ctx, &History{Shards: []int{0}})
+		return r.cache.recall(ctx, &History{Shards: []int{0}})
 	}
 	for range 2 {
 		require.Equal(t, codes.ResourceExhausted, status.Code(ask(50*time.Millisecond)))
@@ -40,16 +40,20 @@ func TestSlowReading(t *testing.T) {
 	require.NoError(t, ask(time.Minute))
 	require.EqualValues(t, 1, readings.Load())
 
-	r.memory.mu.Lock()
-	r.memory.took = time.Minute
-	r.memory.mu.Unlock()
+	r.cache.mu.Lock()
+	r.cache.took = time.Minute
+	r.cache.mu.Unlock()
 	ready = make(chan struct{})
 	names.Add(1)
 	require.NoError(t, ask(time.Minute))
 	require.Eventually(t, func() bool { return readings.Load() == 2 }, time.Minute, time.Millisecond)
 	require.NoError(t, ask(time.Minute))
 	close(ready)
-	require.Eventually(t, func() bool { r.memory.mu.Lock(); defer r.memory.mu.Unlock(); return r.memory.reading == nil }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool {
+		r.cache.mu.Lock()
+		defer r.cache.mu.Unlock()
+		return r.cache.pendingLoad == nil
+	}, time.Minute, time.Millisecond)
 	require.NoError(t, ask(time.Minute))
 	require.EqualValues(t, 2, readings.Load())
 }
