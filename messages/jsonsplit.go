@@ -360,3 +360,9 @@ func syntaxFault(raw []byte, what string) *FieldError {
 	}
 	return &FieldError{Reason: "malformed JSON" + at + ": " + reason}
 }
+
+// LooksLikeJSON reports whether a body begins with an object or an array. A form never does.
+func LooksLikeJSON(body []byte) bool {
+	body = bytes.TrimLeft(bytes.TrimPrefix(body, []byte("\xef\xbb\xbf")), " \t\r\n")
+	return len(body) > 0 && (body[0] == '{' || body[0] == '[')
+}

@@ -6,7 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"footfall/internal/api"
+	"footfall/internal/api/deadletters"
+	"footfall/internal/api/erasure"
 	"footfall/internal/rabbitmq"
 	"footfall/internal/rabbitmq/broker"
 	"footfall/internal/warehouse"
@@ -59,22 +60,22 @@ func (n *Node) openStorage(reg prometheus.Registerer) error {
 	return nil
 }
 
-// keeps says how long the node keeps what it has stored.
-func (n *Node) keeps(context.Context) (api.Keeps, error) {
-	keeps := api.Keeps{
+// retentionPeriods returns the retention period of each kind of data, for erasure receipts.
+func (n *Node) retentionPeriods() erasure.Retention {
+	periods := erasure.Retention{
 		Log: store.Retention{MaxAge: n.cfg.LogAge, MaxBytes: n.cfg.LogSize}, Broker: n.broker != nil, Transitions: n.cfg.TransitionsAge,
 	}
 	if n.warehouse != nil {
-		keeps.Warehouse = warehouse.ErasedWithin
+		periods.Warehouse = warehouse.ErasedWithin
 	}
 	for _, d := range n.cfg.Destinations {
-		keeps.Destinations = append(keeps.Destinations, d.Name)
+		periods.Destinations = append(periods.Destinations, d.Name)
 	}
-	return keeps, nil
+	return periods
 }
 
 // deadLetters returns the dead letters of the store and, with a broker, those of its queue.
-func (n *Node) deadLetters() api.DeadLetters {
+func (n *Node) deadLetters() deadletters.Store {
 	if n.broker != nil {
 		return n.broker.DeadLetters(n.storage.DeadLetters())
 	}

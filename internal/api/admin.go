@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc"
 
 	"footfall/behavior"
+	"footfall/internal/api/deadletters"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -27,12 +29,13 @@ const clockShard = 0
 type Admin struct {
 	footfallv1.UnimplementedAdminServiceServer
 
-	host   Host
-	id     Identity
-	models Models  // may be nil
-	nodes  *router // nil for a single node
-	dead   *deadLetters
-	logErr func(context.Context) error
+	host        AdminHost
+	id          Identity
+	models      Models          // may be nil
+	router      *routing.Router // nil for a single node
+	cluster     Cluster         // nil for a single node
+	deadLetters *deadletters.Service
+	logErr      func(context.Context) error
 	// unsharded is nil if the log is not on RabbitMQ.
 	unsharded Unsharded
 	// warehouse is nil without one.
@@ -70,7 +73,7 @@ func (s *Admin) Tick(ctx context.Context, r *footfallv1.TickRequest) (*footfallv
 	if f := s.validateTick(r.GetDate()); f != nil {
 		return nil, f
 	}
-	return route(ctx, s.nodes, clockShard,
+	return routing.Route(ctx, s.router, clockShard,
 		func(ctx context.Context) (*footfallv1.TickResponse, error) {
 			appended, err := s.host.Tick(ctx, r.GetDate())
 			if err != nil {
@@ -102,7 +105,7 @@ func (s *Admin) SetClock(ctx context.Context, r *footfallv1.SetClockRequest) (*f
 // WaitIdle implements the gRPC service.
 func (s *Admin) WaitIdle(ctx context.Context, r *footfallv1.WaitIdleRequest) (*footfallv1.WaitIdleResponse, error) {
 	shards, err := s.selectShards(r.GetShards())
-	if err == nil && s.unsharded != nil && !forwarded(ctx) {
+	if err == nil && s.unsharded != nil && !routing.IsForwarded(ctx) {
 		err = s.unsharded.Flush(ctx)
 		if _, blocked := errors.AsType[*messages.BlockedError](err); blocked {
 			err = nil // the events that wait reach no log until the broker accepts messages again
@@ -110,7 +113,7 @@ func (s *Admin) WaitIdle(ctx context.Context, r *footfallv1.WaitIdleRequest) (*f
 	}
 	switch {
 	case err != nil:
-	case s.nodes == nil && len(r.GetShards()) == 0:
+	case s.router == nil && len(r.GetShards()) == 0:
 		err = s.host.WaitIdle(ctx, r.GetScored())
 	default:
 		err = s.waitIdle(ctx, shards, r.GetScored())
@@ -130,7 +133,7 @@ func (s *Admin) waitIdle(ctx context.Context, shards []uint32, scored bool) erro
 	)
 	for _, shard := range shards {
 		wg.Go(func() {
-			_, err := route(ctx, s.nodes, int(shard),
+			_, err := routing.Route(ctx, s.router, int(shard),
 				func(ctx context.Context) (struct{}, error) {
 					return struct{}{}, s.host.WaitShardIdle(ctx, int(shard), scored)
 				},
@@ -170,7 +173,7 @@ func (s *Admin) Verify(r *footfallv1.VerifyRequest, stream grpc.ServerStreamingS
 
 // verify verifies a shard at its owner.
 func (s *Admin) verify(ctx context.Context, shard uint32) (*footfallv1.VerifyProgress, error) {
-	return route(ctx, s.nodes, int(shard),
+	return routing.Route(ctx, s.router, int(shard),
 		func(ctx context.Context) (*footfallv1.VerifyProgress, error) { return s.verifyLocal(ctx, shard) },
 		func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.VerifyProgress, error) {
 			ctx, cancel := context.WithCancel(ctx)

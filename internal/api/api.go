@@ -17,6 +17,10 @@ import (
 
 	"footfall/inference/oip"
 	"footfall/internal/api/access"
+	"footfall/internal/api/deadletters"
+	"footfall/internal/api/erasure"
+	"footfall/internal/api/feed"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/messages/inferencev2"
@@ -26,7 +30,13 @@ import (
 type Options struct {
 	Identity Identity
 	Limits   Limits
-	Host     Host
+	// The hosts run the shards of this node.
+	Ingest        IngestHost
+	Queries       QueryHost
+	AudienceSizes AudienceHost
+	Admin         AdminHost
+	Erasure       erasure.Host
+
 	Delivery Delivery
 	// Audiences has the definitions of the audiences.
 	Audiences Definitions
@@ -40,7 +50,7 @@ type Options struct {
 	Past Past
 	// Models and DeadLetters may be nil.
 	Models      Models
-	DeadLetters DeadLetters
+	DeadLetters deadletters.Store
 	// LogErr returns why the log accepts no events; nil while it does.
 	LogErr func(context.Context) error
 	// Unsharded is nil if the log is not on RabbitMQ.
@@ -49,8 +59,7 @@ type Options struct {
 	Warehouse Warehouse
 	Trainings Trainings
 	Trackers  Trackers
-	// Keeps says how long the node keeps what it has stored.
-	Keeps func(ctx context.Context) (Keeps, error)
+	Retention erasure.Retention
 	// Ready returns the response of /readyz, State the node's state: joining, active or draining.
 	Ready func() Readiness
 	State func() string
@@ -85,13 +94,13 @@ type API struct {
 // New builds the servers.
 func New(o Options) (*API, error) {
 	i := &interceptor{metrics: o.Metrics, logger: o.Logger, queryTimeout: o.Limits.Query, stopping: make(chan struct{})}
-	var nodes *router
+	var router *routing.Router // nil for a single node
 	if o.Cluster != nil {
-		nodes = &router{o.Cluster, o.Identity.Name}
+		router = routing.New(o.Cluster, o.Identity.Name)
 	}
-	ingest := newIngest(o.Host, o.Identity, o.Limits, o.Metrics, o.Now)
+	ingest := newIngest(o.Ingest, o.Identity, o.Limits, o.Metrics, o.Now)
 	customers := &Customers{
-		host: o.Host, id: o.Identity, models: o.Models, reports: o.Reports, past: o.Past, nodes: nodes,
+		host: o.Queries, id: o.Identity, models: o.Models, reports: o.Reports, past: o.Past, router: router,
 		validator: messages.Validator{Shards: o.Identity.Shards, Currency: o.Identity.Currency, Rules: messages.NoRules},
 	}
 	var inferenceServer *oip.Server // nil without models
@@ -102,11 +111,21 @@ func New(o Options) (*API, error) {
 		}
 	}
 	admin := &Admin{
-		host: o.Host, id: o.Identity, models: o.Models, nodes: nodes, state: o.State, now: o.Now, logger: o.Logger,
-		dead: newDeadLetters(o.DeadLetters, ingest, o.Logger), unsharded: o.Unsharded, warehouse: o.Warehouse, trainings: o.Trainings, trackers: o.Trackers, logErr: o.LogErr,
+		host: o.Admin, cluster: o.Cluster, id: o.Identity, models: o.Models, router: router, state: o.State, now: o.Now, logger: o.Logger,
+		deadLetters: deadletters.New(o.DeadLetters, ingest.republish, o.Logger),
+		unsharded:   o.Unsharded, warehouse: o.Warehouse, trainings: o.Trainings, trackers: o.Trackers, logErr: o.LogErr,
 	}
-	customers.admin, customers.keeps, customers.definitions = admin, o.Keeps, o.Audiences
-	audiences := &Audiences{host: o.Host, id: o.Identity, nodes: nodes, now: o.Now, definitions: o.Audiences, customers: customers, delivery: o.Delivery, feeds: make(chan struct{}, maxFeeds)}
+	customers.admin, customers.definitions = admin, o.Audiences
+	customers.eraser = &erasure.Eraser{
+		Host: o.Erasure, DeadLetters: admin.deadLetters, Retention: o.Retention,
+		Validator: customers.validator, Calendar: o.Identity.Calendar, Now: o.Now,
+		Find: customers.find, LogRules: admin.logRules,
+		WaitIdle: func(ctx context.Context, shards []uint32) error { return admin.waitIdle(ctx, shards, false) },
+	}
+	audiences := &Audiences{
+		host: o.AudienceSizes, id: o.Identity, router: router, now: o.Now, definitions: o.Audiences, customers: customers,
+		delivery: o.Delivery, feeds: feed.New(o.Identity.Shards, router, o.Delivery),
+	}
 
 	gateway, err := newGateway(newInProcess(i, ingest, customers, audiences, admin))
 	if err != nil {
@@ -134,15 +153,15 @@ func New(o Options) (*API, error) {
 	}
 	a.HTTP.BaseContext = func(net.Listener) context.Context { return calls }
 	a.HTTP.RegisterOnShutdown(sync.OnceFunc(func() { close(i.stopping) }))
-	ingest.nodes = nodes
+	ingest.router = router
 	for _, server := range []*grpc.Server{a.GRPC, a.LastGRPC} {
 		footfallv1.RegisterIngestServiceServer(server, ingest)
 		footfallv1.RegisterCustomerServiceServer(server, customers)
 		footfallv1.RegisterAudienceServiceServer(server, audiences)
 		footfallv1.RegisterAdminServiceServer(server, admin)
 		healthpb.RegisterHealthServer(server, &healthServer{a.health, o.Ready})
-		if nodes != nil {
-			footfallv1.RegisterNodeServiceServer(server, &between{host: o.Host, nodes: o.Cluster, ingest: ingest, customers: customers, delivery: o.Delivery})
+		if router != nil {
+			footfallv1.RegisterNodeServiceServer(server, &peerService{cluster: o.Cluster, admin: admin, ingest: ingest, customers: customers, transitions: o.Delivery})
 		}
 		if inferenceServer != nil {
 			inferencev2.RegisterGRPCInferenceServiceServer(server, inferenceServer)

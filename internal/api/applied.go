@@ -11,6 +11,7 @@ import (
 	"footfall/actors"
 	"footfall/actors/fold"
 	"footfall/behavior"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -31,7 +32,7 @@ func (g *Ingest) appendApplied(ctx context.Context, shard int, events []*footfal
 	defer cancel()
 	// Results stay true if the shard moves afterwards, unlike the answer of a query.
 	var known []*footfallv1.EventResult
-	results, err := route(ctx, g.nodes, shard,
+	results, err := routing.Route(ctx, g.router, shard,
 		func(context.Context) ([]*footfallv1.EventResult, error) {
 			if known != nil {
 				return known, nil
@@ -78,7 +79,7 @@ func earlier(ctx context.Context) (context.Context, context.CancelFunc) {
 // lastResult returns what became of an event in the end. The shard of an ID passes the events of a customer who is known under another ID on to the
 // shard of that one, perhaps several times.
 func (g *Ingest) lastResult(ctx context.Context, shard int, first *fold.Result) *footfallv1.EventResult {
-	ctx = newCall(ctx)
+	ctx = routing.NewCall(ctx)
 	r := relayResult(first)
 	for r.GetNextSequence() > 0 {
 		var err error
@@ -94,7 +95,7 @@ func (g *Ingest) lastResult(ctx context.Context, shard int, first *fold.Result) 
 
 // awaitRelay returns the result of a relay from the owner of the shard that receives it.
 func (g *Ingest) awaitRelay(ctx context.Context, r *footfallv1.AwaitRelayRequest) (*footfallv1.AwaitRelayResponse, error) {
-	return route(ctx, g.nodes, int(r.GetShard()),
+	return routing.Route(ctx, g.router, int(r.GetShard()),
 		func(ctx context.Context) (*footfallv1.AwaitRelayResponse, error) {
 			result, err := g.host.AwaitRelay(ctx, int(r.GetShard()), int(r.GetSource()), r.GetSequence())
 			if _, folded := errors.AsType[*actors.UnknownResultError](err); folded {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -14,6 +13,9 @@ import (
 
 	"footfall/actors/audiences/expression"
 	"footfall/actors/audiences/registry"
+	"footfall/internal/api/feed"
+	"footfall/internal/api/merge"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -31,42 +33,48 @@ type Definitions interface {
 // Audiences serves the audiences, their members, and the destinations of transitions. Any node answers for the whole cluster.
 type Audiences struct {
 	footfallv1.UnimplementedAudienceServiceServer
-	host  Host
-	id    Identity
-	nodes *router // nil for a single node
-	now   func() time.Time
+	host   AudienceHost
+	id     Identity
+	router *routing.Router // nil for a single node
+	now    func() time.Time
 
 	definitions Definitions
 	customers   *Customers
 
 	delivery Delivery
-	// feeds limits the live feeds.
-	feeds chan struct{}
+	feeds    *feed.Service
 }
 
 // ListAudiences implements the gRPC service.
 func (s *Audiences) ListAudiences(ctx context.Context, r *footfallv1.ListAudiencesRequest) (*footfallv1.ListAudiencesResponse, error) {
-	local, err := s.localAudiences()
-	if err != nil || s.nodes == nil || forwarded(ctx) {
-		return local, err
+	if !s.router.ShouldFanOut(ctx) {
+		return s.localAudiences()
 	}
-	for attempt := 1; ; attempt++ {
-		responses := others(ctx, s.nodes, memberTimeout, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.ListAudiencesResponse, error) {
+	var (
+		out      *footfallv1.ListAudiencesResponse
+		err      error
+		attempts int
+	)
+	// If the call ends before the shard has settled, the last count is the best one there is.
+	_ = routing.Retry(ctx, func() (done bool) {
+		var local *footfallv1.ListAudiencesResponse
+		if local, err = s.localAudiences(); err != nil {
+			return true
+		}
+		responses := routing.CallPeers(ctx, s.router, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.ListAudiencesResponse, error) {
 			return footfallv1.NewAudienceServiceClient(conn).ListAudiences(ctx, r)
 		})
 		responses[s.id.Name] = local
-		out, twice := s.mergeAudiences(responses)
-		if !twice || attempt == countAttempts || rest(ctx, joinPause) != nil {
-			return out, nil
-		}
-		if local, err = s.localAudiences(); err != nil {
-			return nil, err
-		}
-	}
+		var twice bool
+		out, twice = merge.Audiences(responses, s.id.Name, s.id.Shards)
+		attempts++
+		return !twice || attempts == maxCountAttempts
+	})
+	return out, err
 }
 
-// countAttempts bounds how often the members of audiences are counted again because a shard moved meanwhile, so that two nodes counted it.
-const countAttempts = 5
+// maxCountAttempts bounds how often the members of audiences are counted again because a shard moved meanwhile, so that two nodes counted it.
+const maxCountAttempts = 16
 
 // localAudiences counts the members in the shards that this node owns. The others are missing in the response.
 func (s *Audiences) localAudiences() (*footfallv1.ListAudiencesResponse, error) {
@@ -97,52 +105,9 @@ func (s *Audiences) localAudiences() (*footfallv1.ListAudiencesResponse, error) 
 	return out, nil
 }
 
-// mergeAudiences adds up what the nodes have counted. It reports whether two nodes have counted the same shard. A node that does not have the
-// definition of this node yet is still evaluating.
-func (s *Audiences) mergeAudiences(responses map[string]*footfallv1.ListAudiencesResponse) (out *footfallv1.ListAudiencesResponse, twice bool) {
-	out = &footfallv1.ListAudiencesResponse{}
-	counted := make([]bool, s.id.Shards)
-	for _, a := range responses[s.id.Name].GetAudiences() {
-		a = proto.CloneOf(a)
-		a.Customers, a.Evaluating = 0, nil
-		out.Audiences = append(out.Audiences, a)
-	}
-	for _, r := range responses {
-		byName := map[string]*footfallv1.Audience{}
-		for _, a := range r.GetAudiences() {
-			byName[a.GetName()] = a
-		}
-		var owned []uint32
-		for shard := range uint32(s.id.Shards) {
-			if !slices.Contains(r.GetMissing(), shard) {
-				owned, twice, counted[shard] = append(owned, shard), twice || counted[shard], true
-			}
-		}
-		for _, a := range out.GetAudiences() {
-			part := byName[a.GetName()]
-			if part.GetWhere() == a.GetWhere() && part.GetStay() == a.GetStay() && part.GetReentry() == a.GetReentry() {
-				a.Evaluating = append(a.Evaluating, part.GetEvaluating()...)
-			} else {
-				a.Evaluating = append(a.Evaluating, owned...)
-			}
-			a.Customers += part.GetCustomers()
-		}
-	}
-	for shard, has := range counted {
-		if !has {
-			out.Missing = append(out.Missing, uint32(shard))
-		}
-	}
-	for _, a := range out.GetAudiences() {
-		slices.Sort(a.Evaluating)
-		a.Missing = out.GetMissing()
-	}
-	return out, twice
-}
-
 // GetAudience implements the gRPC service.
 func (s *Audiences) GetAudience(ctx context.Context, r *footfallv1.GetAudienceRequest) (*footfallv1.Audience, error) {
-	list, err := s.ListAudiences(newCall(ctx), &footfallv1.ListAudiencesRequest{})
+	list, err := s.ListAudiences(routing.NewCall(ctx), &footfallv1.ListAudiencesRequest{})
 	if err != nil {
 		return nil, err
 	}

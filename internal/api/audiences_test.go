@@ -57,23 +57,3 @@ func TestAudienceSizes(t *testing.T) {
 	require.Equal(t, "stay", r.err(t).Field)
 	require.Contains(t, r.err(t).Message, "line 2, column ")
 }
-
-// TestSizesOfSeveralNodes adds up the responses of nodes.
-func TestSizesOfSeveralNodes(t *testing.T) {
-	s := &Audiences{id: Identity{Name: "a", Shards: 4}}
-	response := func(rule string, customers uint64, evaluating, missing []uint32) *footfallv1.ListAudiencesResponse {
-		return &footfallv1.ListAudiencesResponse{Missing: missing, Audiences: []*footfallv1.Audience{{Name: "x", Where: rule, Customers: customers, Evaluating: evaluating}}}
-	}
-	out, twice := s.mergeAudiences(map[string]*footfallv1.ListAudiencesResponse{
-		"a": response("new", 5, []uint32{1}, []uint32{2, 3}),
-		"b": response("old", 7, nil, []uint32{0, 1, 3}),
-	})
-	require.False(t, twice)
-	require.EqualValues(t, 12, out.GetAudiences()[0].GetCustomers())
-	require.Equal(t, []uint32{1, 2}, out.GetAudiences()[0].GetEvaluating(), "node b does not have the new rule yet")
-	require.Equal(t, []uint32{3}, out.GetMissing())
-	_, twice = s.mergeAudiences(map[string]*footfallv1.ListAudiencesResponse{
-		"a": response("x", 5, nil, []uint32{2, 3}), "b": response("x", 7, nil, []uint32{0}),
-	})
-	require.True(t, twice, "both nodes have counted shard 1")
-}

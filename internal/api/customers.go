@@ -20,6 +20,8 @@ import (
 	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/behavior/value"
+	"footfall/internal/api/erasure"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -39,16 +41,16 @@ const (
 type Customers struct {
 	footfallv1.UnimplementedCustomerServiceServer
 
-	host    Host
+	host    QueryHost
 	id      Identity
-	models  Models  // may be nil
-	reports Reports // nil without history
-	past    Past    // nil without history
-	nodes   *router // nil for a single node
+	models  Models          // may be nil
+	reports Reports         // nil without history
+	past    Past            // nil without history
+	router  *routing.Router // nil for a single node
 	admin   *Admin
 	// definitions has the audiences, which memberships refer to.
 	definitions Definitions
-	keeps       func(context.Context) (Keeps, error)
+	eraser      *erasure.Eraser
 	validator   messages.Validator
 }
 
@@ -61,15 +63,15 @@ func (s *Customers) GetCustomer(ctx context.Context, r *footfallv1.GetCustomerRe
 		return nil, &messages.FieldError{Field: "at", Reason: "is not a valid time"}
 	}
 	shard := messages.ShardOf(r.GetCustomerId(), s.id.Shards)
-	if r.GetAllowStale() && s.nodes != nil && !s.nodes.answers(shard) {
-		if c, err := s.get(ctx, r); !moved(err) {
+	if r.GetAllowStale() && !s.router.HoldsLease(shard) {
+		if c, err := s.get(ctx, r); !routing.IsMoved(err) {
 			if err == nil {
-				c.AsOf.StaleMs = max(c.GetAsOf().GetStaleMs(), s.nodes.Stale(shard).Milliseconds())
+				c.AsOf.StaleMs = max(c.GetAsOf().GetStaleMs(), s.admin.cluster.Stale(shard).Milliseconds())
 			}
 			return c, err
 		}
 	}
-	return route(ctx, s.nodes, shard,
+	return routing.Route(ctx, s.router, shard,
 		func(ctx context.Context) (*footfallv1.Customer, error) { return s.get(ctx, r) },
 		func(ctx context.Context, owner grpc.ClientConnInterface) (*footfallv1.Customer, error) {
 			return footfallv1.NewCustomerServiceClient(owner).GetCustomer(ctx, r)
@@ -140,24 +142,24 @@ func (s *Customers) forecast(a *actors.Answer, at int64) *footfallv1.Forecast {
 func (s *Customers) redirected(ctx context.Context, id string, r *footfallv1.GetCustomerRequest) (*footfallv1.Customer, error) {
 	r = proto.CloneOf(r)
 	r.CustomerId = id
-	return joined(ctx, func(ctx context.Context) (*footfallv1.Customer, error) { return s.GetCustomer(ctx, r) })
+	return followRedirect(ctx, func(ctx context.Context) (*footfallv1.Customer, error) { return s.GetCustomer(ctx, r) })
 }
 
-// joinPause and joinPatience bound how often and how long a call asks again for a customer whose history is on its way between two shards.
-const (
-	joinPause    = 20 * time.Millisecond
-	joinPatience = time.Second
-)
+// redirectTimeout bounds how long a call waits for a merged customer whose state is still being
+// relayed between two shards.
+const redirectTimeout = time.Second
 
-// joined calls ask for the ID that a customer's other ID redirects to. The shard of that ID may not have received the history yet.
-func joined[T any](ctx context.Context, ask func(context.Context) (T, error)) (T, error) {
-	ctx = newCall(ctx)
-	for began := time.Now(); ; {
-		v, err := ask(ctx)
-		if statusOf(err).Code() != codes.NotFound || time.Since(began) > joinPatience || rest(ctx, joinPause) != nil {
-			return v, err
-		}
-	}
+// followRedirect runs a query for the target of a redirect. It retries while the customer is not
+// found, because the target's shard may not have received the merged state yet.
+func followRedirect[T any](ctx context.Context, query func(context.Context) (T, error)) (result T, err error) {
+	ctx = routing.NewCall(ctx)
+	start := time.Now()
+	// If ctx ends first, the last attempt's error is the more useful one.
+	_ = routing.Retry(ctx, func() (done bool) {
+		result, err = query(ctx)
+		return statusOf(err).Code() != codes.NotFound || time.Since(start) > redirectTimeout
+	})
+	return result, err
 }
 
 // BatchGetCustomers implements the gRPC service.
@@ -180,10 +182,7 @@ func (s *Customers) BatchGetCustomers(ctx context.Context, r *footfallv1.BatchGe
 	if r.GetAt() != nil && !r.GetAt().IsValid() {
 		return nil, &messages.FieldError{Field: "at", Reason: "is not a valid time"}
 	}
-	if s.nodes == nil {
-		return s.getLocal(ctx, r)
-	}
-	return s.gather(ctx, r)
+	return s.router.GetCustomers(ctx, r, s.id.Shards, s.getLocal)
 }
 
 // getLocal returns customers of shards on this node, in the order of the request.
@@ -233,7 +232,7 @@ func (s *Customers) GetHistory(ctx context.Context, r *footfallv1.GetHistoryRequ
 		return nil, &messages.FieldError{Field: "limit", Reason: fmt.Sprintf("must be at most %d", maxHistory)}
 	}
 	shard := messages.ShardOf(id, s.id.Shards)
-	return route(ctx, s.nodes, shard,
+	return routing.Route(ctx, s.router, shard,
 		func(ctx context.Context) (*footfallv1.GetHistoryResponse, error) {
 			return s.history(ctx, id, limit)
 		},
@@ -247,7 +246,7 @@ func (s *Customers) history(ctx context.Context, id string, limit int) (*footfal
 	a, unknown := s.host.Ask(ctx, id)
 	if unknown == nil && a.Redirect != "" {
 		r := &footfallv1.GetHistoryRequest{CustomerId: a.Redirect, Limit: uint32(limit)}
-		return joined(ctx, func(ctx context.Context) (*footfallv1.GetHistoryResponse, error) { return s.GetHistory(ctx, r) })
+		return followRedirect(ctx, func(ctx context.Context) (*footfallv1.GetHistoryResponse, error) { return s.GetHistory(ctx, r) })
 	}
 	out := &footfallv1.GetHistoryResponse{}
 	var err error

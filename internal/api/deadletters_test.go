@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/internal/api/deadletters"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -294,7 +295,7 @@ func TestListDeadLettersIsBoundedInBytes(t *testing.T) {
 	for i := range 5 {
 		store.letters = append(store.letters, &footfallv1.DeadLetter{Id: fmt.Sprint(i), Body: make([]byte, 9<<20)})
 	}
-	got, more, err := newDeadLetters(store, nil, nil).list(t.Context(), deadLetterFilter{}, 100)
+	got, more, err := deadletters.New(store, nil, nil).List(t.Context(), deadletters.Filter{}, 100)
 	require.NoError(t, err)
 	require.True(t, more)
 	require.Len(t, got, 2)
@@ -302,13 +303,13 @@ func TestListDeadLettersIsBoundedInBytes(t *testing.T) {
 
 func TestRefusalsAreBounded(t *testing.T) {
 	store := newStore()
-	for i := range maxRefusals + 5 {
+	for i := range deadletters.MaxRefusals + 5 {
 		store.letters = append(store.letters, deadLetter(t, fmt.Sprint(i), messages.UnknownRecord, "x"))
 	}
 	answer, err := serve(t, &scripted{}, withDeadLetters(store)).ReplayDeadLetters(t.Context(), &footfallv1.ReplayDeadLettersRequest{All: true})
 	require.NoError(t, err)
-	require.EqualValues(t, maxRefusals+5, answer.GetRefused())
-	require.Len(t, answer.GetRefusals(), maxRefusals)
+	require.EqualValues(t, deadletters.MaxRefusals+5, answer.GetRefused())
+	require.Len(t, answer.GetRefusals(), deadletters.MaxRefusals)
 }
 
 // All replacement events must be valid, else the dead letter stays.

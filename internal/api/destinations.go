@@ -11,12 +11,16 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"footfall/internal/api/feed"
+	"footfall/internal/api/merge"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
 // Delivery sends the transitions of this node's shards to destinations. *delivery.Service implements it.
 type Delivery interface {
+	feed.Reader
 	// Shards returns the shards that the other methods cover.
 	Shards() []uint32
 	Destinations() []*footfallv1.Destination
@@ -25,8 +29,6 @@ type Delivery interface {
 	Replay(ctx context.Context, name string, since time.Time) error
 	Failed(ctx context.Context, name string, limit int) (calls []*footfallv1.FailedCall, more bool, err error)
 	Retry(name string, ids []string) (uint64, error)
-	// Read returns transitions after positions, and waits for them for a short time.
-	Read(ctx context.Context, r *footfallv1.ReadTransitionsRequest) (*footfallv1.ReadTransitionsResponse, error)
 }
 
 const (
@@ -47,10 +49,7 @@ func (s *Audiences) ListDestinations(ctx context.Context, r *footfallv1.ListDest
 			}
 		}
 	}
-	if s.nodes == nil || forwarded(ctx) {
-		return out, nil
-	}
-	for _, part := range others(ctx, s.nodes, memberTimeout, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.ListDestinationsResponse, error) {
+	for _, part := range routing.CallPeers(ctx, s.router, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.ListDestinationsResponse, error) {
 		return footfallv1.NewAudienceServiceClient(conn).ListDestinations(ctx, r)
 	}) {
 		for _, d := range out.GetDestinations() {
@@ -73,7 +72,7 @@ func addDestination(d, other *footfallv1.Destination) {
 	for reason, n := range other.GetSuppressed() {
 		d.Suppressed[reason] += n
 	}
-	d.Missing = missingInBoth(d.GetMissing(), other.GetMissing())
+	d.Missing = merge.Missing(d.GetMissing(), other.GetMissing())
 	if d.GetState() == "running" {
 		d.State = other.GetState()
 	}
@@ -89,13 +88,6 @@ func (s *Audiences) missingHere() (missing []uint32) {
 		}
 	}
 	return missing
-}
-
-func missingInBoth(a, b []uint32) []uint32 {
-	return slices.DeleteFunc(a, func(shard uint32) bool {
-		_, ok := slices.BinarySearch(b, shard)
-		return !ok
-	})
 }
 
 // destination returns one destination; the error is NotFound if the configuration has none of that name.
@@ -164,14 +156,14 @@ func (s *Audiences) ListFailedCalls(ctx context.Context, r *footfallv1.ListFaile
 		return nil, err
 	}
 	out := &footfallv1.ListFailedCallsResponse{Calls: calls, More: more, Missing: s.missingHere()}
-	if s.nodes == nil || forwarded(ctx) {
+	if !s.router.ShouldFanOut(ctx) {
 		return out, nil
 	}
-	for _, part := range others(ctx, s.nodes, memberTimeout, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.ListFailedCallsResponse, error) {
+	for _, part := range routing.CallPeers(ctx, s.router, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.ListFailedCallsResponse, error) {
 		return footfallv1.NewAudienceServiceClient(conn).ListFailedCalls(ctx, r)
 	}) {
 		out.Calls, out.More = append(out.Calls, part.GetCalls()...), out.GetMore() || part.GetMore()
-		out.Missing = missingInBoth(out.GetMissing(), part.GetMissing())
+		out.Missing = merge.Missing(out.GetMissing(), part.GetMissing())
 	}
 	slices.SortStableFunc(out.Calls, func(a, b *footfallv1.FailedCall) int { return a.GetTime().AsTime().Compare(b.GetTime().AsTime()) })
 	if len(out.GetCalls()) > limit {
@@ -190,14 +182,11 @@ func (s *Audiences) RetryFailedCalls(ctx context.Context, r *footfallv1.RetryFai
 		return nil, err
 	}
 	out := &footfallv1.RetryFailedCallsResponse{Retried: retried, Missing: s.missingHere()}
-	if s.nodes == nil || forwarded(ctx) {
-		return out, nil
-	}
-	for _, part := range others(ctx, s.nodes, memberTimeout, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.RetryFailedCallsResponse, error) {
+	for _, part := range routing.CallPeers(ctx, s.router, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.RetryFailedCallsResponse, error) {
 		return footfallv1.NewAudienceServiceClient(conn).RetryFailedCalls(ctx, r)
 	}) {
 		out.Retried += part.GetRetried()
-		out.Missing = missingInBoth(out.GetMissing(), part.GetMissing())
+		out.Missing = merge.Missing(out.GetMissing(), part.GetMissing())
 	}
 	return out, nil
 }

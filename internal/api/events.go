@@ -50,7 +50,7 @@ func (g *Ingest) serveEvents(i *interceptor, limit int64) http.HandlerFunc {
 			return
 		}
 		defer release()
-		if kind == typeForm && !looksLikeJSON(body) {
+		if kind == typeForm && !messages.LooksLikeJSON(body) {
 			writeHTTPError(w, http.StatusUnsupportedMediaType, "unsupported_media_type", (&mediaTypeError{kind}).Error())
 			return
 		}
@@ -222,12 +222,6 @@ func mediaType(contentType string) (string, error) {
 	default:
 		return "", &mediaTypeError{kind}
 	}
-}
-
-// looksLikeJSON reports whether a body begins with an object or an array. A form never does.
-func looksLikeJSON(body []byte) bool {
-	body = bytes.TrimLeft(bytes.TrimPrefix(body, []byte("\xef\xbb\xbf")), " \t\r\n")
-	return len(body) > 0 && (body[0] == '{' || body[0] == '[')
 }
 
 // decodeBody decodes the events of a body of a type that mediaType returned.

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"footfall/internal/api/access"
+	"footfall/internal/api/routing"
 	"footfall/messages/footfallv1"
 )
 
@@ -43,7 +44,7 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 		}
 		start := time.Now()
 		var remote *atomic.Bool
-		ctx, remote = withWhere(ctx)
+		ctx, remote = routing.TrackRemote(ctx)
 		defer func() {
 			where := whereOwner
 			if remote.Load() {

@@ -14,51 +14,75 @@ import (
 	"footfall/inference"
 	"footfall/inference/oip"
 	"footfall/inference/rollout"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
-// Host runs the shards of this node. *actors.Host implements it.
-type Host interface {
-	Append(ctx context.Context, shard int, events []*footfallv1.Event) error
-	// AppendAll is Append for several shards. It returns the errors by shard, none if all events are accepted.
+// IngestHost appends events to the logs of all shards. *actors.Host implements it, as it does the other host interfaces.
+type IngestHost interface {
+	// AppendAll appends events to several shards. It returns the errors by shard.
 	AppendAll(ctx context.Context, byShard map[int][]*footfallv1.Event) (failed map[int]error)
 	// AppendRefused writes refused events to the log, so that they become dead letters.
 	AppendRefused(ctx context.Context, shard int, events []*footfallv1.RefusedEvent) error
+	// AppendApplied appends events and waits for their outcomes.
 	AppendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]fold.Result, error)
+	// AwaitRelay waits for the outcome of a relayed event.
 	AwaitRelay(ctx context.Context, shard, source int, sequence uint64) (fold.Result, error)
+	// NoteRejected fails the queries that wait for an event.
 	NoteRejected(customerID, eventID string, f messages.FieldError)
-
-	Ask(ctx context.Context, customerID string) (*actors.Answer, error)
-	AskMany(ctx context.Context, ids []string) ([]*actors.Answer, error)
-	// Select returns customers of a shard, Sales its orders by day.
-	Select(ctx context.Context, shard int, sel *listing.Request) (*listing.Page, error)
-	Sales(ctx context.Context, shard int) (days []actors.DaySales, today int32, err error)
-	// Value has the parameters of forecasts, nil as long as there are none.
-	Value() *value.Model
-	// AudiencesAt returns the audiences to which a customer would belong at a time by the present rules.
-	AudiencesAt(a *actors.Answer, at int64) []audiences.Member
-	WaitFor(ctx context.Context, customerID, eventID string) error
-	History(ctx context.Context, customerID string, limit int, each func(logscan.HistoryEntry) error) (truncated bool, err error)
-
-	// Stored counts what logs and base snapshots have of customers.
-	Stored(ctx context.Context, ids []string) (logscan.Stored, error)
-
-	Tick(ctx context.Context, date string) (appended bool, err error)
-	SetClock(ctx context.Context, mode footfallv1.ClockMode) error
-	// Rules returns the rules in a shard's log; SetRules appends rules to all logs.
-	Rules(ctx context.Context, shard int) (*footfallv1.LogRules, error)
-	SetRules(ctx context.Context, rules *footfallv1.Rules) error
 	// EventRules returns the rules by which this node refuses events.
 	EventRules() *messages.Rules
-	Clock() footfallv1.ClockMode
-	WaitIdle(ctx context.Context, scored bool) error
-	WaitShardIdle(ctx context.Context, shard int, scored bool) error
+}
+
+// QueryHost reads the customers of this node's shards.
+type QueryHost interface {
+	Ask(ctx context.Context, customerID string) (*actors.Answer, error)
+	AskMany(ctx context.Context, ids []string) ([]*actors.Answer, error)
+	WaitFor(ctx context.Context, customerID, eventID string) error
+	History(ctx context.Context, customerID string, limit int, each func(logscan.HistoryEntry) error) (truncated bool, err error)
+	// Select returns the matching customers of a shard.
+	Select(ctx context.Context, shard int, sel *listing.Request) (*listing.Page, error)
+	// Sales returns the orders of a shard by day.
+	Sales(ctx context.Context, shard int) (days []actors.DaySales, today int32, err error)
+	// Value returns the parameters of forecasts, or nil if there are none yet.
+	Value() *value.Model
+	// AudiencesAt returns the audiences that a customer would be in at a time under the current rules.
+	AudiencesAt(a *actors.Answer, at int64) []audiences.Member
+}
+
+// AudienceHost counts the members of audiences in this node's shards.
+type AudienceHost interface {
+	// AudienceSizes returns a shard's number of members by audience, and whether the shard is still evaluating changed rules.
+	AudienceSizes(shard int) (sizes map[string]uint64, evaluating bool, err error)
+}
+
+// AdminHost inspects and controls this node's shards.
+type AdminHost interface {
 	Status() []actors.Status
 	HeavyHitters(ctx context.Context, shard, limit int) (actors.HeavyHitters, error)
 	Verify(ctx context.Context, shard int) (*logscan.Verification, error)
-	// AudienceSizes returns the numbers of members in a shard by audience, and whether its customers are still being compared with changed rules.
-	AudienceSizes(shard int) (sizes map[string]uint64, evaluating bool, err error)
+	WaitIdle(ctx context.Context, scored bool) error
+	WaitShardIdle(ctx context.Context, shard int, scored bool) error
+	Clock() footfallv1.ClockMode
+	SetClock(ctx context.Context, mode footfallv1.ClockMode) error
+	Tick(ctx context.Context, date string) (appended bool, err error)
+	// Rules returns the rules in a shard's log.
+	Rules(ctx context.Context, shard int) (*footfallv1.LogRules, error)
+	// SetRules appends rules to all logs.
+	SetRules(ctx context.Context, rules *footfallv1.Rules) error
+}
+
+// Cluster is this node's view of its cluster. *cluster.Members implements it.
+type Cluster interface {
+	routing.Cluster
+	// Owners returns the intended owner of each shard.
+	Owners() []string
+	// Prepare loads a shard up to a log position, before its owner hands it over to this node.
+	Prepare(ctx context.Context, shard int, at messages.LogPosition) error
+	// DrainMembers makes members hand over their shards and get none until AdmitMembers.
+	DrainMembers(ctx context.Context, names []string, force bool) error
+	AdmitMembers(ctx context.Context, names []string) error
 }
 
 // Models scores customers with the models of this or of other nodes. *service.Service implements it.

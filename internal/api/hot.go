@@ -9,6 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"footfall/internal/api/merge"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -30,13 +32,11 @@ func (s *Admin) ListHotCustomers(ctx context.Context, request *footfallv1.ListHo
 	}
 	limit := int(cmp.Or(request.GetLimit(), defaultHotCustomers))
 	out := s.localHotCustomers(ctx, shards, limit)
-	if s.nodes != nil && !forwarded(ctx) {
-		for _, r := range others(ctx, s.nodes, memberTimeout, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.ListHotCustomersResponse, error) {
-			return footfallv1.NewAdminServiceClient(conn).ListHotCustomers(ctx, request)
-		}) {
-			out.Customers = append(out.Customers, r.GetCustomers()...)
-			out.Missing = slices.DeleteFunc(out.GetMissing(), func(shard uint32) bool { return !slices.Contains(r.GetMissing(), shard) })
-		}
+	for _, r := range routing.CallPeers(ctx, s.router, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.ListHotCustomersResponse, error) {
+		return footfallv1.NewAdminServiceClient(conn).ListHotCustomers(ctx, request)
+	}) {
+		out.Customers = append(out.Customers, r.GetCustomers()...)
+		out.Missing = merge.Missing(out.GetMissing(), r.GetMissing())
 	}
 	// While a shard moves, both nodes may report its customers.
 	slices.SortFunc(out.GetCustomers(), func(a, b *footfallv1.HotCustomer) int {

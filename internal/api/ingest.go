@@ -16,6 +16,7 @@ import (
 
 	"footfall/actors"
 	"footfall/internal/api/access"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -31,8 +32,8 @@ import (
 type Ingest struct {
 	footfallv1.UnimplementedIngestServiceServer
 
-	host      Host
-	nodes     *router // nil for a single node
+	host      IngestHost
+	router    *routing.Router // nil for a single node
 	validator messages.Validator
 	metrics   *Metrics
 	budget    byteBudget
@@ -45,7 +46,7 @@ type Ingest struct {
 	patience time.Duration
 }
 
-func newIngest(host Host, id Identity, limits Limits, m *Metrics, now func() time.Time) *Ingest {
+func newIngest(host IngestHost, id Identity, limits Limits, m *Metrics, now func() time.Time) *Ingest {
 	g := &Ingest{
 		host:          host,
 		validator:     messages.Validator{Shards: id.Shards, Currency: id.Currency, Rules: messages.NoRules},
@@ -101,7 +102,7 @@ func (g *Ingest) publish(ctx context.Context, events []messages.DecodedEvent, ap
 	byShard := make(map[int][]*footfallv1.Event)
 	indexes := make(map[int][]int) // of the events in byShard; only with applied
 	var remote refusals
-	if !forwarded(ctx) { // the node that received the call has validated them
+	if !routing.IsForwarded(ctx) { // the node that received the call has validated them
 		g.validate(ctx, events)
 	}
 	if applied {
@@ -123,7 +124,7 @@ func (g *Ingest) publish(ctx context.Context, events []messages.DecodedEvent, ap
 		}
 		response.Accepted++
 	}
-	remote.notify(ctx, g.nodes, g.metrics)
+	remote.notify(ctx, g.router, g.metrics)
 	if !applied {
 		if err := g.appendAll(ctx, byShard); err != nil {
 			return nil, err
@@ -241,7 +242,7 @@ func (g *Ingest) reject(response *footfallv1.PublishResponse, index int, ev *mes
 	if f := g.validator.Validate(&probe); f.Field == "event_id" || f.Field == "customer_id" {
 		return
 	}
-	if !remote.note(g.nodes, g.shardOf(ev), ev.CustomerID, ev.EventID, *ev.FieldError) {
+	if !remote.note(g.router, g.shardOf(ev), ev.CustomerID, ev.EventID, *ev.FieldError) {
 		g.host.NoteRejected(ev.CustomerID, ev.EventID, *ev.FieldError)
 	}
 }

@@ -32,6 +32,7 @@ import (
 	"footfall/behavior"
 	"footfall/behavior/value"
 	"footfall/deploy/local"
+	"footfall/internal/api/erasure"
 	"footfall/internal/trackers"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -62,7 +63,7 @@ func indent(t *testing.T, b []byte) []byte {
 	return append(out.Bytes(), '\n')
 }
 
-// scripted is a Host with the responses and errors that a test sets. The tests of package node use
+// scripted implements the host interfaces with the responses and errors that a test sets. The tests of package node use
 // the real one.
 type scripted struct {
 	mu       sync.Mutex
@@ -261,6 +262,7 @@ func (h *scripted) AudienceSizes(shard int) (sizes map[string]uint64, evaluating
 	}
 	return sizes, shard == 2, nil
 }
+
 func (h *scripted) Verify(context.Context, int) (*logscan.Verification, error) {
 	return h.verified, nil
 }
@@ -280,7 +282,20 @@ type footfallClients struct {
 	conn *grpc.ClientConn
 }
 
-func serve(t *testing.T, h Host, change ...func(*Options)) *served {
+// testHost is one fake for all host interfaces.
+type testHost interface {
+	IngestHost
+	QueryHost
+	AudienceHost
+	AdminHost
+	erasure.Host
+}
+
+func withHost(h testHost) func(*Options) {
+	return func(o *Options) { o.Ingest, o.Queries, o.AudienceSizes, o.Admin, o.Erasure = h, h, h, h, h }
+}
+
+func serve(t *testing.T, h testHost, change ...func(*Options)) *served {
 	t.Helper()
 	reg := prometheus.NewRegistry()
 	m, err := NewMetrics(reg, "v-test")
@@ -293,14 +308,15 @@ func serve(t *testing.T, h Host, change ...func(*Options)) *served {
 			Calendar: behavior.NewCalendar(time.UTC), Timezone: "UTC", Started: time.Unix(1500000000, 0),
 			HTTPAddress: "127.0.0.1:8080", GRPCAddress: "127.0.0.1:8081",
 		},
-		Limits: Limits{Message: 1 << 20, Ingest: 4 << 20, Query: 5 * time.Second, Streams: 1024, Headers: 10 * time.Second},
-		Host:   h, Trackers: &counted{}, Delivery: noDestinations{}, Audiences: &definitions{list: []*footfallv1.Audience{}},
+		Limits:   Limits{Message: 1 << 20, Ingest: 4 << 20, Query: 5 * time.Second, Streams: 1024, Headers: 10 * time.Second},
+		Trackers: &counted{}, Delivery: noDestinations{}, Audiences: &definitions{list: []*footfallv1.Audience{}},
 		Ready:   func() Readiness { return Readiness{Ready: true} },
 		LogErr:  func(context.Context) error { return nil },
 		State:   func() string { return "active" },
 		Now:     func() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) },
 		Metrics: m, Gatherer: reg, Logger: slog.New(slog.DiscardHandler),
 	}
+	withHost(h)(&o)
 	for _, f := range change {
 		f(&o)
 	}

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"slices"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -12,18 +11,16 @@ import (
 
 	"footfall/actors"
 	"footfall/behavior"
-	"footfall/cluster"
+	"footfall/internal/api/merge"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
-// memberTimeout bounds the wait for another member's part of a merged response.
-const memberTimeout = time.Second
-
 // GetCluster implements the gRPC service.
 func (s *Admin) GetCluster(ctx context.Context, r *footfallv1.GetClusterRequest) (*footfallv1.Cluster, error) {
 	local := s.localCluster()
-	if forwarded(ctx) {
+	if routing.IsForwarded(ctx) {
 		return local, nil
 	}
 	shards := make(chan *footfallv1.ListShardsResponse, 1)
@@ -32,10 +29,12 @@ func (s *Admin) GetCluster(ctx context.Context, r *footfallv1.GetClusterRequest)
 		shards <- list
 	}()
 	out := local
-	if s.nodes != nil {
-		out = s.mergeClusters(local, others(ctx, s.nodes, memberTimeout, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.Cluster, error) {
+	if s.router != nil {
+		responses := routing.CallPeers(ctx, s.router, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.Cluster, error) {
 			return footfallv1.NewAdminServiceClient(conn).GetCluster(ctx, r)
-		}))
+		})
+		responses[s.id.Name] = local
+		out = merge.Clusters(responses, s.cluster.Members(), s.id.Name, s.cluster.Locate(clockShard).Owner)
 	}
 	list := <-shards
 	out.Outages, out.Unsharded = list.GetOutages(), list.GetUnsharded()
@@ -59,7 +58,7 @@ func (s *Admin) localCluster() *footfallv1.Cluster {
 	if s.models != nil {
 		me.Devices = s.models.Devices()
 	}
-	if s.nodes != nil { // other members report the shards that they own
+	if s.router != nil { // other members report the shards that they own
 		statuses = slices.DeleteFunc(statuses, func(st actors.Status) bool { return st.State != messages.ShardActive || st.Lapsed })
 	}
 	for _, st := range statuses {
@@ -91,56 +90,12 @@ func lastTick(statuses []actors.Status) string {
 	return slices.Min(ticks)
 }
 
-// mergeClusters merges the members' descriptions, by name. Gossip describes a member that did not
-// respond.
-func (s *Admin) mergeClusters(local *footfallv1.Cluster, responses map[string]*footfallv1.Cluster) *footfallv1.Cluster {
-	responses[s.id.Name] = local
-	out := &footfallv1.Cluster{
-		Name: local.GetName(), Shards: local.GetShards(), Timezone: local.GetTimezone(), Currency: local.GetCurrency(), Clock: local.GetClock(), FoldVersion: local.GetFoldVersion(),
-	}
-	for _, m := range s.nodes.Members() {
-		r := responses[m.Name]
-		if r == nil || len(r.GetMembers()) != 1 {
-			out.Members = append(out.Members, gossipedMember(m))
-			continue
-		}
-		member := r.GetMembers()[0]
-		if m.State == cluster.MemberDrained || m.State == cluster.MemberMissing {
-			member.State = m.State.String() // the node itself may not know
-		}
-		out.Members = append(out.Members, member)
-		if member.GetShards() > 0 && (out.GetLastTick() == "" || r.GetLastTick() < out.GetLastTick()) {
-			out.LastTick = r.GetLastTick()
-		}
-	}
-	if r := responses[s.nodes.Locate(clockShard).Owner]; r != nil {
-		out.Clock = r.GetClock()
-	}
-	return out
-}
-
-// gossipedMember describes a member by what it gossips.
-func gossipedMember(m cluster.Member) *footfallv1.Member {
-	out := &footfallv1.Member{
-		Name: m.Name, State: m.State.String(), HttpAddress: m.HTTP, GrpcAddress: m.GRPC, Version: m.Version, Devices: m.Devices,
-	}
-	for _, role := range []struct {
-		has  cluster.Roles
-		name string
-	}{{cluster.RoleShards, "shards"}, {cluster.RoleInference, "inference"}} {
-		if m.Roles&role.has != 0 {
-			out.Roles = append(out.Roles, role.name)
-		}
-	}
-	return out
-}
-
 // DrainMembers implements the gRPC service.
 func (s *Admin) DrainMembers(ctx context.Context, r *footfallv1.DrainMembersRequest) (*footfallv1.DrainMembersResponse, error) {
 	if err := s.checkNamed(r.GetMembers()); err != nil {
 		return nil, err
 	}
-	return &footfallv1.DrainMembersResponse{}, s.nodes.DrainMembers(ctx, r.GetMembers(), r.GetForce())
+	return &footfallv1.DrainMembersResponse{}, s.cluster.DrainMembers(ctx, r.GetMembers(), r.GetForce())
 }
 
 // AdmitMembers implements the gRPC service.
@@ -148,12 +103,12 @@ func (s *Admin) AdmitMembers(ctx context.Context, r *footfallv1.AdmitMembersRequ
 	if err := s.checkNamed(r.GetMembers()); err != nil {
 		return nil, err
 	}
-	return &footfallv1.AdmitMembersResponse{}, s.nodes.AdmitMembers(ctx, r.GetMembers())
+	return &footfallv1.AdmitMembersResponse{}, s.cluster.AdmitMembers(ctx, r.GetMembers())
 }
 
 // checkNamed checks the names of members that a request drains or admits.
 func (s *Admin) checkNamed(names []string) error {
-	if s.nodes == nil {
+	if s.router == nil {
 		return status.Error(codes.FailedPrecondition, "this node is not part of a cluster, so no other node can take over its shards: stop it instead")
 	}
 	if len(names) == 0 {

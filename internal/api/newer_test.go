@@ -20,6 +20,7 @@ import (
 	"footfall/actors"
 	"footfall/behavior"
 	"footfall/cluster"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -116,9 +117,9 @@ func TestNewerNodeAnswers(t *testing.T) {
 	id := Identity{Name: "n1", Shards: shardsOfTest, Currency: "USD", Calendar: behavior.NewCalendar(time.UTC), Timezone: "UTC"}
 	m, err := NewMetrics(prometheus.NewRegistry(), "v-test")
 	require.NoError(t, err)
-	nodes := &router{n, "n1"}
-	customers := &Customers{host: host, id: id, nodes: nodes, validator: messages.Validator{Shards: shardsOfTest, Currency: "USD"}}
-	admin := &Admin{host: host, id: id, nodes: nodes, state: func() string { return "active" }, now: time.Now, logErr: func(context.Context) error { return nil }}
+	router := routing.New(n, "n1")
+	customers := &Customers{host: host, id: id, router: router, validator: messages.Validator{Shards: shardsOfTest, Currency: "USD"}}
+	admin := &Admin{host: host, id: id, router: router, cluster: n, state: func() string { return "active" }, now: time.Now, logErr: func(context.Context) error { return nil }}
 	unknown := func(m proto.Message) string { return string(m.ProtoReflect().GetUnknown()) }
 
 	c, err := customers.GetCustomer(t.Context(), withUnknown(&footfallv1.GetCustomerRequest{CustomerId: "900"}, newer(910, "a question")))
@@ -147,7 +148,7 @@ func TestNewerNodeAnswers(t *testing.T) {
 
 	// Without NoteRejected the lost notification is counted.
 	ingest := newIngest(host, id, Limits{Ingest: 1 << 20}, m, time.Now)
-	ingest.nodes = nodes
+	ingest.router = router
 	r, err := ingest.Publish(t.Context(), &footfallv1.EventBatch{Events: []*footfallv1.Event{
 		{EventId: "e-1", CustomerId: "900", Time: timestamppb.New(time.Date(2017, 1, 1, 0, 0, 0, 0, time.UTC)), Kind: &footfallv1.Event_PageView{PageView: &footfallv1.PageView{}}},
 		{EventId: "e-2", CustomerId: "900", Time: timestamppb.New(time.Date(2017, 1, 1, 0, 0, 0, 0, time.UTC))},

@@ -2,12 +2,9 @@ package api
 
 import (
 	"context"
-	"maps"
 	"net/http"
 	"slices"
 	"strconv"
-	"sync"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -42,90 +39,25 @@ func (s *Customers) GetReport(ctx context.Context, r *footfallv1.GetReportReques
 	if s.reports == nil {
 		return nil, errNoReports
 	}
-	missing := map[int]bool{}
+	served := make([]int, s.id.Shards) // a shard that is missing from one cube is left out of the next
+	for shard := range served {
+		served[shard] = shard
+	}
+	var missing []uint32
 	out, err := s.reports.Make(ctx, r, func(ctx context.Context, r *footfallv1.GetReportCubeRequest) ([]*footfallv1.ReportCube, error) {
-		parts, without, err := s.gatherCubes(ctx, r, missing)
-		for shard := range without {
-			missing[shard] = true
+		parts, unserved, err := s.router.GatherCubes(ctx, r, served, s.localCube)
+		served = slices.DeleteFunc(served, func(shard int) bool { return slices.Contains(unserved, shard) })
+		for _, shard := range unserved {
+			missing = append(missing, uint32(shard))
 		}
 		return parts, err
 	})
 	if err != nil {
 		return nil, err
 	}
-	for _, shard := range slices.Sorted(maps.Keys(missing)) {
-		out.Missing = append(out.Missing, uint32(shard))
-	}
+	slices.Sort(missing)
+	out.Missing = missing
 	return out, nil
-}
-
-// silence is how long a report waits for shards that no node answers for, once it has the others.
-const silence = 5 * time.Second
-
-// gatherCubes asks the owners of all shards but some, with one call to each node. It asks again for the shards that have moved meanwhile, and
-// returns the ones that no node has answered for.
-func (s *Customers) gatherCubes(ctx context.Context, r *footfallv1.GetReportCubeRequest, without map[int]bool) (parts []*footfallv1.ReportCube, missing map[int]bool, err error) {
-	missing = map[int]bool{}
-	for shard := range s.id.Shards {
-		if !without[shard] {
-			missing[shard] = true
-		}
-	}
-	for answered := time.Now(); ; {
-		var (
-			wg sync.WaitGroup
-			mu sync.Mutex
-		)
-		for target, shards := range s.byTarget(ctx, slices.Values(slices.Sorted(maps.Keys(missing)))) {
-			wg.Go(func() {
-				part, failed := s.cubeFrom(ctx, target, r, shards)
-				mu.Lock()
-				defer mu.Unlock()
-				if failed != nil {
-					err = failed
-				}
-				if len(part.GetShards()) == 0 {
-					return
-				}
-				parts, answered = append(parts, part), time.Now()
-				for _, shard := range part.GetShards() {
-					delete(missing, int(shard))
-				}
-			})
-		}
-		wg.Wait()
-		silent := time.Since(answered)
-		if err != nil || len(missing) == 0 || silent > silence {
-			return parts, missing, err
-		}
-		if err := rest(ctx, pauseAfter(silent)); err != nil {
-			return nil, nil, err
-		}
-	}
-}
-
-// cubeFrom asks a node for some shards. The answer has the shards that the node owns, none if it does not answer.
-func (s *Customers) cubeFrom(ctx context.Context, t target, r *footfallv1.GetReportCubeRequest, shards []int) (*footfallv1.ReportCube, error) {
-	r = proto.CloneOf(r)
-	for _, shard := range shards {
-		r.Shards = append(r.Shards, uint32(shard))
-	}
-	if t.local {
-		return s.localCube(ctx, r)
-	}
-	if t.address == "" {
-		return nil, nil //nolint:nilnil // as an empty message
-	}
-	conn, err := s.nodes.Conn(t.address)
-	if err != nil {
-		return nil, err
-	}
-	noteForwarded(ctx)
-	part, err := footfallv1.NewNodeServiceClient(conn).GetReportCube(s.nodes.forward(ctx), r)
-	if _, again := notAnswered(ctx, err); again || status.Code(err) == codes.Unimplemented { // during an upgrade
-		return nil, nil //nolint:nilnil // as an empty message
-	}
-	return part, err
 }
 
 // localCube answers for the shards that this node owns, before and after the sums were computed.
@@ -134,25 +66,15 @@ func (s *Customers) localCube(ctx context.Context, r *footfallv1.GetReportCubeRe
 		return nil, errNoReports
 	}
 	part, err := s.reports.Cube(ctx, r)
-	if err != nil || s.nodes == nil {
-		return part, err
+	if err != nil {
+		return nil, err
 	}
 	for _, shard := range part.GetShards() {
-		if !s.nodes.answers(int(shard)) {
+		if !s.router.HoldsLease(int(shard)) {
 			return &footfallv1.ReportCube{}, nil
 		}
 	}
 	return part, nil
-}
-
-// GetReportCube implements the gRPC service.
-func (b *between) GetReportCube(ctx context.Context, r *footfallv1.GetReportCubeRequest) (*footfallv1.ReportCube, error) {
-	for _, shard := range r.GetShards() {
-		if err := b.checkShard(shard); err != nil {
-			return nil, err
-		}
-	}
-	return b.customers.localCube(ctx, r)
 }
 
 // parseReportParameter sets a parameter that the message does not have as a field, if the message is that of a report.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"footfall/cluster"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -45,7 +46,7 @@ func TestDeadlineSaysWhy(t *testing.T) {
 		"shard 3 is not served: n2, which has it, does not answer: not done within the deadline":         {answer: status.Error(codes.Unavailable, "connection refused")},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-		_, err := route(ctx, &router{owner, "n1"}, 3,
+		_, err := routing.Route(ctx, routing.New(owner, "n1"), 3,
 			func(context.Context) (*footfallv1.Customer, error) { return nil, errors.New("not here") },
 			func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.Customer, error) {
 				return footfallv1.NewCustomerServiceClient(conn).GetCustomer(ctx, &footfallv1.GetCustomerRequest{})

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"footfall/behavior"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -88,7 +89,7 @@ func (s *Admin) validateEarliest(date string) *messages.FieldError {
 
 // logRules returns the rules as the owner of rulesShard has folded them.
 func (s *Admin) logRules(ctx context.Context) (*footfallv1.LogRules, error) {
-	return route(ctx, s.nodes, rulesShard,
+	return routing.Route(ctx, s.router, rulesShard,
 		func(ctx context.Context) (*footfallv1.LogRules, error) { return s.host.Rules(ctx, rulesShard) },
 		func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.LogRules, error) {
 			return footfallv1.NewNodeServiceClient(conn).GetLogRules(ctx, &footfallv1.GetLogRulesRequest{})

@@ -10,6 +10,7 @@ import (
 
 	"footfall/actors"
 	"footfall/behavior"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -39,7 +40,7 @@ func (s *Customers) GetSales(ctx context.Context, r *footfallv1.GetSalesRequest)
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
-			case err != nil && ctx.Err() == nil && isMissing(err):
+			case err != nil && ctx.Err() == nil && routing.IsUnserved(err):
 				out.Missing = append(out.Missing, uint32(shard))
 				return
 			case err != nil:
@@ -72,9 +73,9 @@ func (s *Customers) GetSales(ctx context.Context, r *footfallv1.GetSalesRequest)
 
 // shardSales returns the sales of a shard from its owner.
 func (s *Customers) shardSales(ctx context.Context, r *footfallv1.GetShardSalesRequest) (*footfallv1.GetShardSalesResponse, error) {
-	ctx, cancel := patient(ctx)
+	ctx, cancel := routing.WithShardTimeout(ctx)
 	defer cancel()
-	return route(ctx, s.nodes, int(r.GetShard()),
+	return routing.Route(ctx, s.router, int(r.GetShard()),
 		func(ctx context.Context) (*footfallv1.GetShardSalesResponse, error) { return s.localSales(ctx, r) },
 		func(ctx context.Context, owner grpc.ClientConnInterface) (*footfallv1.GetShardSalesResponse, error) {
 			return footfallv1.NewNodeServiceClient(owner).GetShardSales(ctx, r)

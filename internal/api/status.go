@@ -21,6 +21,9 @@ import (
 	"footfall/actors"
 	"footfall/cluster"
 	"footfall/inference"
+	"footfall/internal/api/deadletters"
+	"footfall/internal/api/feed"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 )
 
@@ -63,6 +66,7 @@ func statusOf(err error) *status.Status {
 		gap       *messages.LogGapError
 		regressed *messages.LogRegressedError
 		notOwner  *cluster.NotOwnerError
+		noLetter  *deadletters.NotFoundError
 		unknown   *cluster.UnknownMemberError
 		last      *cluster.LastOwnerError
 		older     *cluster.OlderMemberError
@@ -72,16 +76,17 @@ func statusOf(err error) *status.Status {
 		return withDetails(codes.Aborted, err.Error(), fieldDetail(rejected.Fault.Field, rejected.Fault.Reason))
 	case errors.As(err, &fault):
 		return withDetails(codes.InvalidArgument, err.Error(), fieldDetail(fault.Field, fault.Reason))
-	case errors.As(err, &notFound), errors.As(err, &unknown):
+	case errors.As(err, &notFound), errors.As(err, &unknown), errors.As(err, &noLetter):
 		return status.New(codes.NotFound, err.Error())
 	case errors.As(err, &last), errors.As(err, &older):
 		return status.New(codes.FailedPrecondition, err.Error())
-	case errors.As(err, &busy), errors.As(err, &overload), errors.As(err, &blocked), errors.Is(err, inference.ErrBusy):
+	case errors.As(err, &busy), errors.As(err, &overload), errors.As(err, &blocked), errors.Is(err, inference.ErrBusy),
+		errors.Is(err, feed.ErrTooMany):
 		return withDetails(codes.ResourceExhausted, err.Error(), retryDetail())
 	case errors.Is(err, actors.ErrClock):
 		return status.New(codes.FailedPrecondition, err.Error())
 	case errors.As(err, &notOwner):
-		return withDetails(codes.Unavailable, err.Error(), notOwnerDetail(notOwner), retryDetail())
+		return withDetails(codes.Unavailable, err.Error(), routing.NotOwnerDetail(notOwner), retryDetail())
 	case errors.As(err, &notActive), errors.As(err, &stale), errors.As(err, &closed),
 		errors.Is(err, inference.ErrClosed), errors.Is(err, inference.ErrNoDevice):
 		return withDetails(codes.Unavailable, err.Error(), retryDetail())

@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"footfall/internal/api/access"
+	"footfall/internal/api/deadletters"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -149,7 +150,7 @@ func TestTrackersKeepRefusedEvents(t *testing.T) {
 		require.Equal(t, accepted, s.post(t, "/v1/batch", body).body, body)
 		require.Len(t, host.refused, 1, body)
 		require.Contains(t, string(host.refused[0].GetBody()), body)
-		_, err := deadLetterEvents(&footfallv1.DeadLetter{ContentType: messages.ContentJSON, Body: host.refused[0].GetBody()})
+		_, err := deadletters.Events(&footfallv1.DeadLetter{ContentType: messages.ContentJSON, Body: host.refused[0].GetBody()})
 		require.ErrorContains(t, err, "is not JSON", body)
 	}
 	require.Equal(t, map[string]float64{"purchase": 1, "unreadable": 7}, nonZero(s.series(t, "footfall_events_rejected_total")))
@@ -328,7 +329,7 @@ func TestUncheckedKeysPublishNothing(t *testing.T) {
 // TestWriteKeysOnlyAdd tries what an attacker with the key of a web page may want to do, through every way in.
 func TestWriteKeysOnlyAdd(t *testing.T) {
 	host := &scripted{}
-	g := guard(t, access.Limits{}, func(o *Options) { o.Host = host })
+	g := guard(t, access.Limits{}, withHost(host))
 	g.publish(t, "app", 0, "*")
 	g.access.Reload()
 	key := g.tokens["app"]

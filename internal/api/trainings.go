@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"footfall/inference"
+	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -45,7 +46,7 @@ func (s *Admin) RequestTraining(ctx context.Context, r *footfallv1.RequestTraini
 	if text := r.GetText(); len(text) > maxReason || !utf8.ValidString(text) {
 		return nil, &messages.FieldError{Field: "text", Reason: fmt.Sprintf("must be UTF-8 of at most %d bytes", maxReason)}
 	}
-	return route(ctx, s.nodes, clockShard,
+	return routing.Route(ctx, s.router, clockShard,
 		func(ctx context.Context) (*footfallv1.TrainingRequest, error) {
 			return s.trainings.Request(ctx, r.GetModels(), r.GetText())
 		},

@@ -9,6 +9,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"footfall/internal/api/merge"
+	"footfall/internal/api/routing"
 	"footfall/messages/footfallv1"
 )
 
@@ -34,13 +36,11 @@ func (s *Admin) ListWarehouseFiles(ctx context.Context, r *footfallv1.ListWareho
 			out.Missing = append(out.Missing, shard)
 		}
 	}
-	if s.nodes != nil && !forwarded(ctx) {
-		for _, other := range others(ctx, s.nodes, memberTimeout, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.ListWarehouseFilesResponse, error) {
-			return footfallv1.NewAdminServiceClient(conn).ListWarehouseFiles(ctx, r)
-		}) {
-			out.Files = append(out.GetFiles(), other.GetFiles()...)
-			out.Missing = slices.DeleteFunc(out.GetMissing(), func(shard uint32) bool { return !slices.Contains(other.GetMissing(), shard) })
-		}
+	for _, other := range routing.CallPeers(ctx, s.router, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.ListWarehouseFilesResponse, error) {
+		return footfallv1.NewAdminServiceClient(conn).ListWarehouseFiles(ctx, r)
+	}) {
+		out.Files = append(out.GetFiles(), other.GetFiles()...)
+		out.Missing = merge.Missing(out.GetMissing(), other.GetMissing())
 	}
 	out.Files = slices.DeleteFunc(out.GetFiles(), func(f *footfallv1.WarehouseFile) bool { return r.GetTable() != "" && f.GetTable() != r.GetTable() })
 	slices.SortFunc(out.GetFiles(), func(a, b *footfallv1.WarehouseFile) int { return strings.Compare(a.GetPath(), b.GetPath()) })

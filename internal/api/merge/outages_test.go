@@ -1,4 +1,4 @@
-package api
+package merge
 
 import (
 	"testing"
@@ -14,7 +14,7 @@ func TestOutages(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	ago := func(d time.Duration) *timestamppb.Timestamp { return timestamppb.New(now.Add(-d)) }
 	const away = "database db:5432/shop: it does not answer"
-	got := outages([]*footfallv1.Shard{
+	got := Outages([]*footfallv1.Shard{
 		{Shard: 0, Owner: "n1", State: "active"},
 		{Shard: 1, Owner: "n2", State: "unknown"},
 		{Shard: 2, Owner: "n1", State: "lapsed", Error: away, UnservedSince: ago(time.Minute)},

@@ -1,4 +1,4 @@
-package api
+package deadletters
 
 import (
 	"bytes"
@@ -11,10 +11,10 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// deadLetterEvents decodes the body of a dead letter as events. The error says why the body as a
+// Events decodes the body of a dead letter as events. The error says why the body as a
 // whole cannot be decoded; it is a predicate of the body.
-func deadLetterEvents(l *footfallv1.DeadLetter) ([]messages.DecodedEvent, error) {
-	t := deadLetterType(l)
+func Events(l *footfallv1.DeadLetter) ([]messages.DecodedEvent, error) {
+	t := recordType(l)
 	switch t {
 	case messages.ControlRecord:
 		return nil, errors.New("the body is a control record, which only nodes write")
@@ -34,9 +34,9 @@ func deadLetterEvents(l *footfallv1.DeadLetter) ([]messages.DecodedEvent, error)
 	return events, nil
 }
 
-// deadLetterType returns the record type that the content type names. If the publisher set none, or
+// recordType returns the record type that the content type names. If the publisher set none, or
 // the wrong one, it detects the type from the body. It does not check the rules of events.
-func deadLetterType(l *footfallv1.DeadLetter) messages.RecordType {
+func recordType(l *footfallv1.DeadLetter) messages.RecordType {
 	content, _, err := mime.ParseMediaType(l.GetContentType())
 	if err != nil {
 		content = ""
@@ -64,7 +64,7 @@ func deadLetterType(l *footfallv1.DeadLetter) messages.RecordType {
 		return messages.EventRecord
 	case isBatch(body):
 		return messages.BatchRecord
-	case looksLikeJSON(body):
+	case messages.LooksLikeJSON(body):
 		return messages.JSONRecord
 	}
 	return messages.UnknownRecord
@@ -72,29 +72,29 @@ func deadLetterType(l *footfallv1.DeadLetter) messages.RecordType {
 
 func isEvent(body []byte) bool {
 	var ev footfallv1.Event
-	return ev.UnmarshalVT(body) == nil && plausible(&ev)
+	return ev.UnmarshalVT(body) == nil && isPlausible(&ev)
 }
 
 func isBatch(body []byte) bool {
 	var batch footfallv1.EventBatch
-	return batch.UnmarshalVT(body) == nil && len(batch.GetEvents()) > 0 && plausible(batch.GetEvents()[0])
+	return batch.UnmarshalVT(body) == nil && len(batch.GetEvents()) > 0 && isPlausible(batch.GetEvents()[0])
 }
 
-// plausible reports whether a decoded event looks like one. Protobuf decodes nearly any bytes as
+// isPlausible reports whether a decoded event looks like one. Protobuf decodes nearly any bytes as
 // some message.
-func plausible(ev *footfallv1.Event) bool {
+func isPlausible(ev *footfallv1.Event) bool {
 	return len(ev.ProtoReflect().GetUnknown()) == 0 && ev.GetEventId() != "" &&
 		(ev.GetCustomerId() != "" || ev.GetTime() != nil || ev.GetKind() != nil)
 }
 
-// deadLetterJSON returns the events of a dead letter as NDJSON. JSON events keep their faults, so
+// EventsJSON returns the events of a dead letter as NDJSON. JSON events keep their faults, so
 // that an operator can correct them.
-func deadLetterJSON(l *footfallv1.DeadLetter) (string, error) {
-	events, err := deadLetterEvents(l)
+func EventsJSON(l *footfallv1.DeadLetter) (string, error) {
+	events, err := Events(l)
 	if err != nil {
 		return "", err
 	}
-	isJSON := deadLetterType(l) == messages.JSONRecord
+	isJSON := recordType(l) == messages.JSONRecord
 	var lines bytes.Buffer
 	for _, ev := range events {
 		switch {
@@ -105,7 +105,7 @@ func deadLetterJSON(l *footfallv1.DeadLetter) (string, error) {
 		case ev.FieldError != nil:
 			return "", errors.New("the body " + ev.FieldError.Reason)
 		default:
-			lines.Write(marshaler.Append(lines.AvailableBuffer(), ev.Event))
+			lines.Write(messages.Marshaler{}.Append(lines.AvailableBuffer(), ev.Event))
 		}
 		lines.WriteByte('\n')
 	}

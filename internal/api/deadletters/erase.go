@@ -1,0 +1,66 @@
+package deadletters
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"slices"
+
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// Erase removes the dead letters of a person, or only counts them. unclear counts others that name one of the
+// IDs: they hold events of several customers, or can't be read.
+func (s *Service) Erase(ctx context.Context, ids []string, dryRun bool) (removed, unclear uint64, err error) {
+	unlock, err := s.lock(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer unlock()
+	err = s.process(ctx, &Selection{all: true}, func(l *footfallv1.DeadLetter) (messages.DeadLetterAction, error) {
+		switch own, named := matchCustomer(l, ids); {
+		case !own && named:
+			unclear++
+		case own:
+			removed++
+			if !dryRun {
+				return messages.RemoveDeadLetter, nil
+			}
+		}
+		return messages.KeepDeadLetter, nil
+	})
+	if !dryRun {
+		s.logChange("erased", uint32(removed))
+	}
+	return removed, unclear, err
+}
+
+// matchCustomer reports whether all events of a dead letter name some customers, and whether any does.
+func matchCustomer(l *footfallv1.DeadLetter, ids []string) (own, named bool) {
+	if slices.Contains(ids, l.GetCustomerId()) {
+		return true, true
+	}
+	events, err := Events(l)
+	if err != nil {
+		return false, slices.ContainsFunc(ids, func(id string) bool { return containsCustomerID(l.GetBody(), id) })
+	}
+	own = true
+	for _, ev := range events {
+		is := slices.ContainsFunc(ids, ev.Mentions)
+		own, named = own && is, named || is
+	}
+	return own, named
+}
+
+// containsCustomerID reports whether the bytes of a message have a customer's ID as JSON or protobuf has it.
+func containsCustomerID(body []byte, id string) bool {
+	text, _ := json.Marshal(id)                    // a string never fails
+	const knownAs, customerID = 1<<3 | 2, 2<<3 | 2 // field 1 of an identify, field 2 of an event, with a length
+	for _, field := range []byte{knownAs, customerID} {
+		if len(id) < 0x80 && bytes.Contains(body, append([]byte{field, byte(len(id))}, id...)) {
+			return true
+		}
+	}
+	return bytes.Contains(body, text)
+}

@@ -1,0 +1,252 @@
+// Package erasure erases a person from the cluster, and writes the receipt that lists where the
+// person's data was stored and by when it is deleted there.
+package erasure
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"footfall/actors/logscan"
+	"footfall/behavior"
+	"footfall/internal/api/routing"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+	"footfall/store"
+)
+
+// Retention says how long a node keeps what it has stored.
+type Retention struct {
+	Log store.Retention
+	// Broker: the log is on RabbitMQ, which removes it in segments.
+	Broker bool
+	// Warehouse is how long it takes until the rows of an erased customer have left the files of the warehouse; 0 without one.
+	Warehouse time.Duration
+	// Transitions is how long those of audiences are kept. Destinations are the names of the programs that get them.
+	Transitions  time.Duration
+	Destinations []string
+}
+
+// Host appends to the logs and counts stored data. *actors.Host implements it.
+type Host interface {
+	Append(ctx context.Context, shard int, events []*footfallv1.Event) error
+	// Stored counts the events and base snapshots that contain some customers.
+	Stored(ctx context.Context, ids []string) (logscan.Stored, error)
+	Clock() footfallv1.ClockMode
+}
+
+// DeadLetters removes the dead letters of customers. *deadletters.Service implements it.
+type DeadLetters interface {
+	Erase(ctx context.Context, ids []string, dryRun bool) (removed, unclear uint64, err error)
+}
+
+// Eraser erases customers. All fields are required.
+type Eraser struct {
+	Host        Host
+	DeadLetters DeadLetters
+	Retention   Retention
+	// Validator checks the erase event, and has the number of shards.
+	Validator messages.Validator
+	Calendar  *behavior.Calendar
+	Now       func() time.Time
+
+	// Find returns a customer from any node under any of its IDs, or nil if there is none.
+	Find func(ctx context.Context, id string) (*footfallv1.Customer, error)
+	// WaitIdle returns when the owners of some shards have folded their logs to the current end.
+	WaitIdle func(ctx context.Context, shards []uint32) error
+	// LogRules returns the current rules and the last tick.
+	LogRules func(ctx context.Context) (*footfallv1.LogRules, error)
+}
+
+// Erase erases a person under all IDs. Any node can erase any customer: it appends an erase event
+// to the customer's shard, and returns when all shards of the person have folded it.
+func (s *Eraser) Erase(ctx context.Context, r *footfallv1.EraseCustomerRequest) (*footfallv1.EraseReceipt, error) {
+	id := r.GetCustomerId()
+	ev := &footfallv1.Event{
+		EventId: "erase-" + rand.Text(), CustomerId: id, Time: timestamppb.New(s.Now()),
+		Kind: &footfallv1.Event_Erase{Erase: &footfallv1.Erase{Reason: r.GetReason()}},
+	}
+	if f := s.Validator.Validate(ev); f != nil {
+		return nil, &messages.FieldError{Field: "reason", Reason: f.Reason}
+	}
+	customer, err := s.Find(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	out := &footfallv1.EraseReceipt{CustomerId: id, Ids: idsOf(id, customer)}
+	stored, counted := s.stored(ctx, out.GetIds())
+	now := s.Now()
+	if !r.GetDryRun() {
+		at, err := s.eraseTime(ctx, customer, now)
+		if err != nil {
+			return nil, err
+		}
+		ev.Time = timestamppb.New(at)
+		if err := s.erase(ctx, ev, out.GetIds()); err != nil {
+			return nil, err
+		}
+		out.Erased = timestamppb.New(now)
+	}
+	letters, unclear, lettersErr := s.DeadLetters.Erase(ctx, out.GetIds(), r.GetDryRun())
+	retention := s.Retention
+	today := s.Calendar.DayOf(now)
+	out.Locations = []*footfallv1.DataLocation{
+		{Name: "state", Contents: "totals, features, attributes, consents and scores", Count: customer.GetLifetime().GetEvents(), DeletionDate: behavior.FormatDate(today)},
+		logPlace(retention, stored, counted, s.Calendar, now),
+		snapshotPlace(retention, stored, counted, s.Calendar, now),
+		lettersPlace(letters, unclear, lettersErr, today),
+		{
+			Name: "transitions", Contents: "which audiences the customer entered and left, and why",
+			DeletionDate: behavior.FormatDate(s.Calendar.DayOf(now.Add(retention.Transitions)) + 1),
+		},
+		{
+			Name: "exports", Contents: "files that 'footfall features', 'footfall customers' and 'footfall customer export' have written",
+			Action: "Delete the customer's rows, or the files.",
+		},
+		{
+			Name: "backups", Contents: "the state at the time of each backup",
+			Action: fmt.Sprintf("Delete the backups from before %s. If you restore one, erase the customer again.", now.UTC().Format(time.RFC3339)),
+		},
+	}
+	if retention.Warehouse > 0 {
+		out.Locations = slices.Insert(out.Locations, 3, &footfallv1.DataLocation{
+			Name: "warehouse", Contents: "the history of the events, and of scores and audiences",
+			DeletionDate: behavior.FormatDate(s.Calendar.DayOf(now.Add(retention.Warehouse))),
+		})
+	}
+	if len(retention.Destinations) > 0 {
+		out.Locations = append(out.Locations, &footfallv1.DataLocation{
+			Name: "destinations", Contents: "what other programs got when the customer entered and left audiences",
+			Action: "Erase the customer in these, too: " + strings.Join(retention.Destinations, ", ") + ".",
+		})
+	}
+	return out, nil
+}
+
+// idsOf returns all IDs of a person, sorted.
+func idsOf(id string, c *footfallv1.Customer) []string {
+	all := append([]string{id}, c.GetAlsoKnownAs()...)
+	if main := c.GetCustomerId(); main != "" {
+		all = append(all, main)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// stored counts what log and base snapshots have of a person. Reading a large log must not keep a customer
+// from being erased: it gets half of the time.
+func (s *Eraser) stored(ctx context.Context, ids []string) (out logscan.Stored, counted bool) {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	out, err := s.Host.Stored(ctx, ids)
+	return out, err == nil
+}
+
+// eraseTime returns the time of an erase: events up to it are refused later. Under a driven clock it is in
+// the time of the events.
+func (s *Eraser) eraseTime(ctx context.Context, c *footfallv1.Customer, now time.Time) (time.Time, error) {
+	switch last := c.GetLastEventTime().AsTime(); {
+	case c != nil && c.GetAsOf().GetTime().AsTime().Before(last):
+		return last, nil
+	case c != nil:
+		return c.GetAsOf().GetTime().AsTime(), nil
+	case s.Host.Clock() != footfallv1.ClockMode_CLOCK_MODE_DRIVEN:
+		return now, nil
+	}
+	log, err := s.LogRules(ctx)
+	if err != nil {
+		return now, err
+	}
+	day, err := behavior.ParseDate(log.GetLastTick())
+	if err != nil { // no day has ended
+		if day, err = behavior.ParseDate(log.GetRules().GetEarliestDate()); err != nil {
+			return now, &messages.CorruptError{What: "rules of the log", Reason: err.Error()}
+		}
+	}
+	return time.UnixMilli(s.Calendar.LastMilli(day)), nil
+}
+
+// erase appends an erase event, and waits until the person is gone under all IDs. The shard of the event's
+// ID passes it on to the shard that has the history, and that one to the shards of the other IDs.
+func (s *Eraser) erase(ctx context.Context, ev *footfallv1.Event, ids []string) error {
+	first := uint32(messages.ShardOf(ev.GetCustomerId(), s.Validator.Shards))
+	if err := s.Host.Append(ctx, int(first), []*footfallv1.Event{ev}); err != nil {
+		return err
+	}
+	all := make([]uint32, 0, len(ids))
+	for _, id := range ids {
+		all = append(all, uint32(messages.ShardOf(id, s.Validator.Shards)))
+	}
+	slices.Sort(all)
+	all = slices.Compact(all)
+	if err := s.WaitIdle(ctx, []uint32{first}); err != nil {
+		return err
+	}
+	var err error
+	expired := routing.Retry(ctx, func() (done bool) {
+		for range 2 {
+			if err = s.WaitIdle(ctx, all); err != nil {
+				return true
+			}
+		}
+		// A person who gets another ID at the same time may need another round.
+		var c *footfallv1.Customer
+		c, err = s.Find(ctx, ev.GetCustomerId())
+		return err != nil || c == nil || c.GetLastEventTime().AsTime().After(ev.GetTime().AsTime())
+	})
+	return cmp.Or(expired, err)
+}
+
+const unlimited = "The log keeps its messages without a limit of time. Set log.retention.age."
+
+func logPlace(retention Retention, stored logscan.Stored, counted bool, cal *behavior.Calendar, now time.Time) *footfallv1.DataLocation {
+	p := &footfallv1.DataLocation{Name: "log", Contents: "the events as they were published", Count: stored.Events}
+	if !counted {
+		p.Contents += ", which were too many to count"
+	}
+	switch {
+	case retention.Log.MaxAge <= 0:
+		p.Action = unlimited
+	case retention.Broker:
+		p.Action = fmt.Sprintf("RabbitMQ deletes a segment of a stream once it is older than %d days and a newer one was begun. "+
+			"If few events arrive, that takes longer.", int(retention.Log.MaxAge.Hours()/24))
+	default:
+		p.DeletionDate = behavior.FormatDate(cal.DayOf(now.Add(retention.Log.MaxAge)) + 1)
+	}
+	return p
+}
+
+func snapshotPlace(retention Retention, stored logscan.Stored, counted bool, cal *behavior.Calendar, now time.Time) *footfallv1.DataLocation {
+	p := &footfallv1.DataLocation{Name: "base_snapshot", Contents: "the state at the beginning of the log", Count: stored.Snapshots}
+	switch {
+	case counted && stored.Snapshots == 0:
+		p.DeletionDate = behavior.FormatDate(cal.DayOf(now))
+	case retention.Log.MaxAge <= 0:
+		p.Action = unlimited
+	default:
+		p.DeletionDate = behavior.FormatDate(cal.DayOf(now.Add(retention.Log.MaxAge)) + 1)
+	}
+	return p
+}
+
+func lettersPlace(removed, unclear uint64, err error, today int32) *footfallv1.DataLocation {
+	p := &footfallv1.DataLocation{Name: "dead_letters", Contents: "refused events until now, also those that give another customer this ID", Count: removed}
+	switch {
+	case err != nil:
+		p.Action = "They could not be read. Run the command again later: " + messages.TruncateText(err.Error(), messages.MaxText)
+	case unclear > 0:
+		p.Action = fmt.Sprintf("%d more messages with events of several customers name the customer. Fix or drop them: 'footfall deadletters'.", unclear)
+	default:
+		p.DeletionDate = behavior.FormatDate(today)
+	}
+	return p
+}

@@ -1,0 +1,170 @@
+// Package lists merges the shards' parts of a list of customers into pages.
+package lists
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	"footfall/actors/listing"
+	"footfall/internal/api/routing"
+	"footfall/messages/footfallv1"
+)
+
+// SelectFunc returns one shard's part of a list from the shard's owner.
+type SelectFunc func(context.Context, *footfallv1.SelectCustomersRequest) (*footfallv1.SelectCustomersResponse, error)
+
+// Collect returns one page of a list over all shards; with an audience, only its members. The
+// request must be valid and have a limit. Unserved shards are listed as missing.
+func Collect(ctx context.Context, r *footfallv1.ListCustomersRequest, audience string, shards int, selectShard SelectFunc) (*footfallv1.ListCustomersResponse, error) {
+	from, err := parsePage(r, audience)
+	if err != nil {
+		return nil, err
+	}
+	l := &lister{shards: shards, selectShard: selectShard, request: proto.CloneOf(r), audience: audience, from: from}
+	l.request.Page = ""
+	if l.isSorted() {
+		l.mergeSorted(ctx)
+	} else {
+		l.concatShards(ctx)
+	}
+	return l.response(ctx)
+}
+
+// SortKey converts a cursor to the sort key that shards use.
+func SortKey(c *footfallv1.ListCursor) listing.Cursor {
+	return listing.Cursor{Rank: c.GetRank(), ID: c.GetCustomerId()}
+}
+
+// lister collects a list from the owners of the shards.
+type lister struct {
+	shards      int
+	selectShard SelectFunc
+	request     *footfallv1.ListCustomersRequest
+	audience    string
+	from        page
+
+	parts   []*footfallv1.SelectCustomersResponse // by shard; nil: not asked, or missing
+	missing []uint32
+	next    *page
+	out     []*footfallv1.ListedCustomer
+	err     error
+}
+
+// fetchShards asks several shards at once.
+func (l *lister) fetchShards(ctx context.Context, from, to, limit int) {
+	if l.parts == nil {
+		l.parts = make([]*footfallv1.SelectCustomersResponse, l.shards)
+	}
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	for shard := from; shard < to; shard++ {
+		list := proto.CloneOf(l.request)
+		list.Limit = uint32(limit)
+		r := &footfallv1.SelectCustomersRequest{Shard: uint32(shard), List: list, Audience: l.audience}
+		if l.from.after != nil && (shard == l.from.shard || l.isSorted()) {
+			r.After = l.from.after
+		}
+		wg.Go(func() {
+			part, err := l.selectShard(ctx, r)
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case err == nil:
+				l.parts[shard] = part
+			case ctx.Err() == nil && routing.IsUnserved(err):
+				l.missing = append(l.missing, uint32(shard))
+			default:
+				l.err = err
+			}
+		})
+	}
+	wg.Wait()
+}
+
+func (l *lister) isSorted() bool { return l.request.GetOrder() != "" && !l.request.GetUnsorted() }
+
+// mergeSorted merges the first customers of all shards.
+func (l *lister) mergeSorted(ctx context.Context) {
+	limit := int(l.request.GetLimit())
+	l.fetchShards(ctx, 0, l.shards, limit)
+	type entry struct {
+		key listing.Cursor
+		c   *footfallv1.ListedCustomer
+	}
+	var all []entry
+	more := false
+	for _, part := range l.parts {
+		more = more || part.GetMore()
+		for i, c := range part.GetCustomers() {
+			all = append(all, entry{SortKey(part.GetCursors()[i]), c})
+		}
+	}
+	slices.SortFunc(all, func(a, b entry) int { return a.key.Compare(b.key) })
+	if len(all) > limit {
+		all, more = all[:limit], true
+	}
+	for _, e := range all {
+		l.out = append(l.out, e.c)
+	}
+	if more && len(all) > 0 {
+		last := all[len(all)-1].key
+		l.next = &page{after: &footfallv1.ListCursor{Rank: last.Rank, CustomerId: last.ID}}
+	}
+}
+
+// concatShards asks one shard after the other until there are enough customers. It asks more and more of them at a time, since a rule may hold for few
+// customers.
+func (l *lister) concatShards(ctx context.Context) {
+	limit, shards := int(l.request.GetLimit()), l.shards
+	step := 1
+	if l.request.GetCount() {
+		step = shards
+		l.from.shard = min(l.from.shard, shards)
+		l.fetchShards(ctx, 0, l.from.shard, 1)
+	}
+	for shard := l.from.shard; shard < shards && l.err == nil; {
+		if len(l.out) == limit { // there may be more in the other shards
+			l.next = &page{shard: shard}
+			return
+		}
+		to := min(shard+step, shards)
+		l.fetchShards(ctx, shard, to, limit)
+		for ; shard < to; shard++ {
+			part := l.parts[shard]
+			n := min(limit-len(l.out), len(part.GetCustomers()))
+			l.out = append(l.out, part.GetCustomers()[:n]...)
+			if part.GetMore() || n < len(part.GetCustomers()) {
+				l.next = &page{shard: shard}
+				if n > 0 {
+					l.next.after = part.GetCursors()[n-1]
+				}
+				return
+			}
+		}
+		step *= 2
+	}
+}
+
+func (l *lister) response(ctx context.Context) (*footfallv1.ListCustomersResponse, error) {
+	if l.err != nil {
+		return nil, l.err
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	slices.Sort(l.missing)
+	out := &footfallv1.ListCustomersResponse{Customers: l.out, Missing: l.missing}
+	if l.next != nil {
+		out.NextPage = l.next.token(l.request, l.audience)
+	}
+	if l.request.GetCount() {
+		out.Total = new(uint64)
+		for _, part := range l.parts {
+			*out.Total += part.GetTotal()
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,77 @@
+package routing
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"footfall/messages/footfallv1"
+)
+
+// LocalCube computes the sums of a report for the requested shards that this node owns.
+type LocalCube func(context.Context, *footfallv1.GetReportCubeRequest) (*footfallv1.ReportCube, error)
+
+// missingShardTimeout is how long a report waits for unserved shards after the last response.
+const missingShardTimeout = 5 * time.Second
+
+// GatherCubes fetches the sums of a report from the owners of shards, with one call to each node.
+// It retries shards that have moved meanwhile, and returns the shards that no node answered for.
+func (r *Router) GatherCubes(ctx context.Context, request *footfallv1.GetReportCubeRequest, shards []int, local LocalCube) (parts []*footfallv1.ReportCube, missing []int, err error) {
+	missing = slices.Clone(shards)
+	lastResponse := time.Now()
+	expired := Retry(ctx, func() (done bool) {
+		var (
+			wg sync.WaitGroup
+			mu sync.Mutex
+		)
+		for target, shards := range r.groupByOwner(ctx, slices.Values(missing)) {
+			wg.Go(func() {
+				part, failed := r.fetchCube(ctx, target, request, shards, local)
+				mu.Lock()
+				defer mu.Unlock()
+				if failed != nil {
+					err = failed
+				}
+				if len(part.GetShards()) == 0 {
+					return
+				}
+				parts, lastResponse = append(parts, part), time.Now()
+				missing = slices.DeleteFunc(missing, func(shard int) bool { return slices.Contains(part.GetShards(), uint32(shard)) })
+			})
+		}
+		wg.Wait()
+		return err != nil || len(missing) == 0 || time.Since(lastResponse) > missingShardTimeout
+	})
+	if expired != nil {
+		return nil, nil, expired
+	}
+	return parts, missing, err
+}
+
+// fetchCube requests some shards from one node. The cube covers the shards that the node owns, and
+// none if the node does not answer.
+func (r *Router) fetchCube(ctx context.Context, t Target, request *footfallv1.GetReportCubeRequest, shards []int, local LocalCube) (*footfallv1.ReportCube, error) {
+	request = proto.CloneOf(request)
+	for _, shard := range shards {
+		request.Shards = append(request.Shards, uint32(shard))
+	}
+	if t.Local {
+		return local(ctx, request)
+	}
+	if t.Address == "" {
+		return &footfallv1.ReportCube{}, nil
+	}
+	ctx, conn, err := r.Connect(ctx, t.Address)
+	if err != nil {
+		return nil, err
+	}
+	markRemote(ctx)
+	part, err := footfallv1.NewNodeServiceClient(conn).GetReportCube(ctx, request)
+	if _, retry := retryable(ctx, err); retry {
+		return &footfallv1.ReportCube{}, nil
+	}
+	return part, err
+}
