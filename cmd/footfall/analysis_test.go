@@ -19,6 +19,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/behavior/behaviortest"
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/clitest"
+	"footfall/cmd/footfall/internal/format"
 	"footfall/deploy/local"
 	"footfall/docs"
 	"footfall/internal/warehouse"
@@ -42,18 +45,18 @@ func blocks(t *testing.T, page, language string) (out []string) {
 // be those that the node says. Then it runs what docs/guides/query-the-warehouse.md has to paste.
 func TestAnalysis(t *testing.T) {
 	dir := t.TempDir()
-	c := nodeConfig(dir, footfallv1.ClockMode_CLOCK_MODE_WALL)
+	c := clitest.NodeConfig(dir, footfallv1.ClockMode_CLOCK_MODE_WALL)
 	c.WarehouseInterval = time.Millisecond
-	addr, _ := readyNode(t, c)
+	addr, _ := clitest.StartNodeWith(t, c)
 	command := func(in string, args ...string) string {
 		t.Helper()
 		r := footfall(t, in, append(args, "--node", addr)...)
-		require.Equal(t, exitOK, r.code, "%v: %s", args, r.err)
+		require.Equal(t, cli.ExitOK, r.code, "%v: %s", args, r.err)
 		return r.out
 	}
 	var lines strings.Builder
 	for _, ev := range messyHistory() {
-		raw, err := messageJSON(ev)
+		raw, err := format.JSON(ev)
 		require.NoError(t, err)
 		lines.Write(raw)
 	}
@@ -80,7 +83,7 @@ func TestAnalysis(t *testing.T) {
 	var views, extra string
 	query := func(c require.TestingT, queries ...string) []warehousetest.Table {
 		r := footfall(t, "", "warehouse", "views", "--node", addr)
-		require.Equal(c, exitOK, r.code, r.err)
+		require.Equal(c, cli.ExitOK, r.code, r.err)
 		views = r.out
 		out, err := warehousetest.Query(t, views+extra, queries...)
 		require.NoError(c, err)
@@ -114,7 +117,7 @@ func TestAnalysis(t *testing.T) {
 		}
 	}
 	features := footfall(t, "", "features", "warehouse", "--every", "day", "--out", filepath.Join(dir, "features.parquet"))
-	require.Equal(t, exitOK, features.code, features.err)
+	require.Equal(t, cli.ExitOK, features.code, features.err)
 	require.Contains(t, features.out, "rows of warehouse")
 }
 

@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/clitest"
 	"footfall/deploy/local"
 	"footfall/messages/footfallv1"
 	"footfall/node/config"
@@ -35,19 +37,19 @@ func TestBackupOfCluster(t *testing.T) {
 	must := func(args ...string) string {
 		t.Helper()
 		r := footfall(t, "", args...)
-		require.Equal(t, exitOK, r.code, r.err)
+		require.Equal(t, cli.ExitOK, r.code, r.err)
 		return r.out
 	}
 
 	// A single node with some events.
 	single, first := filepath.Join(dir, "single"), filepath.Join(dir, "first")
-	addr, stop := realNode(t, single, footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+	addr, stop := clitest.StartNode(t, single, footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
 	var lines []string
 	for i := range 200 {
-		lines = append(lines, viewLine(fmt.Sprintf("e-%d", i), fmt.Sprint(i%40), fmt.Sprintf("2017-01-%02dT10:00:00Z", 1+i/40)))
+		lines = append(lines, clitest.ViewLine(fmt.Sprintf("e-%d", i), fmt.Sprint(i%40), fmt.Sprintf("2017-01-%02dT10:00:00Z", 1+i/40)))
 	}
 	t.Setenv("FOOTFALL_CACHE", t.TempDir())
-	must("replay", writeFile(t, "history.ndjson", strings.Join(lines, "\n")), "--node", addr)
+	must("replay", clitest.WriteFile(t, "history.ndjson", strings.Join(lines, "\n")), "--node", addr)
 	stop()
 	must("backup", first, "--data", single)
 
@@ -57,8 +59,8 @@ func TestBackupOfCluster(t *testing.T) {
 
 	addr, stop = clusterNode(t, a)
 	require.Equal(t, "4 shards, 40 customers, 200 events: equal\n", must("verify", "--node", addr))
-	r := footfall(t, viewLine("new", "7", "2017-01-06T10:00:00Z"), "publish", "-", "--node", addr)
-	require.Equal(t, exitOK, r.code, r.err)
+	r := footfall(t, clitest.ViewLine("new", "7", "2017-01-06T10:00:00Z"), "publish", "-", "--node", addr)
+	require.Equal(t, cli.ExitOK, r.code, r.err)
 	require.Eventually(t, func() bool {
 		return strings.Contains(footfall(t, "", "customer", "7", "--node", addr, "-o", "json").out, `"last_event_time": "2017-01-06`)
 	}, time.Minute, 10*time.Millisecond)
@@ -81,7 +83,7 @@ func clusterNode(t *testing.T, file string) (addr string, stop func()) {
 	t.Helper()
 	cfg, err := config.Load(config.Sources{File: file})
 	require.NoError(t, err)
-	n, stop := runNode(t, cfg)
+	n, stop := clitest.RunNode(t, cfg)
 	require.Eventually(t, func() bool { return n.Ready().Ready }, time.Minute, 10*time.Millisecond, "%v", n.Ready())
 	return n.GRPCAddr(), stop
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/clitest"
 	"footfall/deploy/local"
 )
 
@@ -25,16 +27,16 @@ func TestScheduledBackup(t *testing.T) {
 	database := func(name string) (file, url string) {
 		url, err := postgres.CreateDatabase(t.Context(), name)
 		require.NoError(t, err)
-		return writeFile(t, name+".yaml", fmt.Sprintf("node: {name: n1, roles: shards}\nshards: 4\nclock: driven\nlog.url: %q\nstore.url: %q\ncheckpoint.interval: 100ms\n"+
+		return clitest.WriteFile(t, name+".yaml", fmt.Sprintf("node: {name: n1, roles: shards}\nshards: 4\nclock: driven\nlog.url: %q\nstore.url: %q\ncheckpoint.interval: 100ms\n"+
 			"http.listen: 127.0.0.1:0\ngrpc.listen: 127.0.0.1:0\ncluster.listen: 127.0.0.1:0\n", logURL, url)), url
 	}
 	publish := func(addr, day string, n int) {
 		var lines []string
 		for i := range n {
-			lines = append(lines, viewLine(fmt.Sprintf("%s-%d", day, i), fmt.Sprint(i), day+"T10:00:00Z"))
+			lines = append(lines, clitest.ViewLine(fmt.Sprintf("%s-%d", day, i), fmt.Sprint(i), day+"T10:00:00Z"))
 		}
 		r := footfall(t, strings.Join(lines, "\n"), "publish", "-", "--wait", "--node", addr)
-		require.Equal(t, exitOK, r.code, r.err)
+		require.Equal(t, cli.ExitOK, r.code, r.err)
 	}
 
 	dir, err := os.MkdirTemp("", "backup") //nolint:usetesting // the user postgres must reach it, and the path of a socket must be short

@@ -10,151 +10,17 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/clitest"
+	"footfall/cmd/footfall/root"
 	"footfall/messages/footfallv1"
 )
 
-func at(t time.Time) *timestamppb.Timestamp { return timestamppb.New(t) }
-
-func example() *fake {
-	monday := time.Date(2017, 1, 2, 17, 0, 0, 0, time.UTC)
-	state := &footfallv1.Customer{
-		CustomerId: "900", Shard: 18, Owner: "n1", Segment: "regulars",
-		AsOf: &footfallv1.AsOf{Time: at(monday.Add(12 * time.Hour)), Offset: 41}, LastEventTime: at(monday),
-		Features: map[string]float64{
-			"recency_days": .5, "visit_days_7": 2, "visit_days_28": 2, "visit_days_84": 2, "log_spend_28": 3.258096538021482,
-			"log_spend_84": 3.258096538021482, "gap_ewma": 1, "overdue": .5, "departments_28": 3, "discount_share_84": .125,
-		},
-		Sequence: []*footfallv1.ShoppingDay{
-			{AgeDays: 84, GapDays: 84},
-			{AgeDays: 1, LogSpend: 2.3978952727983707, Departments: 1},
-			{GapDays: 1, LogSpend: 2.772588722239781, Departments: 2, DiscountShare: .2},
-		},
-		Scores: []*footfallv1.Score{
-			{Model: "churn_risk", Version: "3", Value: .07, Offset: 41, Time: at(monday.Add(12 * time.Hour))},
-			{Model: "customer_segmentation", Version: "1", Value: 2, Offset: 41, Time: at(monday.Add(12 * time.Hour))},
-			{Model: "next_order_value", Version: "1", Value: 34.5, Offset: 41, Time: at(monday.Add(12 * time.Hour)), Kind: new("amount")},
-			{Model: "purchase_prediction", Version: "3", Value: .8125, Offset: 41, Time: at(monday.Add(12 * time.Hour))},
-		},
-		Lifetime: &footfallv1.Lifetime{
-			Events: 4, Purchases: 2, ShoppingDays: 2, CampaignsReceived: 1, Spend: "25.00", Discount: "3.75", FirstDaySpend: "10.00",
-			FirstShoppingDay: "2017-01-01", LastShoppingDay: "2017-01-02",
-		},
-		Attributes: map[string]string{"income": "35-49K", "age": "35-44"},
-		Audiences: []*footfallv1.Membership{{
-			Audience: "about_to_leave", Since: at(monday), Offset: 41, Cause: "time", Basis: "own_rhythm",
-			Values: map[string]float64{"return_28": .64, "since(purchase)": 14.7}, Texts: map[string]string{"segment": "regulars"},
-		}},
-		NextEvaluation: at(monday.Add(180 * 24 * time.Hour)),
-	}
-	return &fake{
-		cluster: &footfallv1.Cluster{
-			Name: "production", Shards: 2, Timezone: "America/New_York", Currency: "USD", Clock: footfallv1.ClockMode_CLOCK_MODE_DRIVEN, FoldVersion: 1, LastTick: "2017-01-01",
-			Members: []*footfallv1.Member{{
-				Name: "n1", State: "active", Roles: []string{"shards", "inference"}, Devices: []string{"CPU:0"}, HttpAddress: "127.0.0.1:8080",
-				GrpcAddress: "127.0.0.1:8081", Version: "v1", Shards: 2, Started: at(now.Add(-90 * time.Minute)),
-			}},
-		},
-		shards: &footfallv1.ListShardsResponse{Shards: []*footfallv1.Shard{
-			{
-				Shard: 0, Owner: "n1", State: "active", Epoch: 3, Offset: 1041, Lag: 12, Customers: 12345, Resident: 12000, Rate: 1234.5, Events: 9876543, ApplyShare: .0312, QueryRate: 4.25,
-				Unscored: 7, LastTick: "2017-01-01", LastCheckpoint: at(now.Add(-8 * time.Second)), ResidentBytes: 3 << 20, Sweeping: true,
-			},
-			{Shard: 1, State: "failed", Epoch: 2, Offset: -1, Error: "log_gap: shard 1 needs offset 5,\nbut its log begins at 9"},
-		}},
-		hot: &footfallv1.ListHotCustomersResponse{Missing: []uint32{1}, Customers: []*footfallv1.HotCustomer{
-			{CustomerId: "900", Owner: "n1", Rate: 12.5, Events: 1480, Error: 4}, {CustomerId: "\x1b[2J", Owner: "n1", Rate: .26, Events: 32, Error: 20},
-		}},
-		trackers: &footfallv1.ListTrackersResponse{
-			Calls: []*footfallv1.TrackerCalls{
-				{Name: "Wishlist Viewed", Count: 12300, LastTime: at(now.Add(-time.Hour)), Sdks: []string{"analytics.js 1.84.3"}, Keys: []string{"web"}},
-				{
-					Name: "Order Completed", Kinds: []string{"purchase"}, Count: 812, Refused: 2, RefusedField: "purchase.lines[0].amount", LastTime: at(now.Add(-4 * time.Second)),
-					Sdks: []string{"analytics-python 2.4.0", "analytics.js 1.84.3"}, Keys: []string{"checkout", "web"},
-				},
-				{Name: "\x1b[2J", Refused: 1, Count: 1, LastTime: at(now)},
-			},
-			Refusals: []*footfallv1.TrackerRefusal{{From: "https://blog.shop.example", Reason: "the key is for other origins", Count: 40, LastTime: at(now.Add(-time.Minute))}},
-		},
-		models: &footfallv1.ListModelsResponse{Missing: []string{"n3"}, Models: []*footfallv1.Model{
-			{Name: "purchase_prediction", Versions: []*footfallv1.ModelVersion{
-				{Version: "3", State: "serving", Traffic: 1, Device: "n1/CPU:0", Rows: 123456, Nodes: []*footfallv1.ModelPlacement{
-					{Node: "n1", State: "serving", Devices: []string{"CPU:0"}, Rows: 123456},
-				}, Evaluation: map[string]float64{"rows": 22000, "ece": .0123, "auc": .8281, "log_loss": .5061, "average_precision": .8499, "baseline_visits_auc": .81}},
-				{Version: "4", State: "failed", Error: "input features has 9 columns, not 10"},
-			}},
-			{Name: "segmentation", Versions: []*footfallv1.ModelVersion{
-				{Version: "1", State: "serving", Traffic: 1, Device: "CPU:0", Rows: 123456, Evaluation: map[string]float64{"silhouette": .22996, "share_0": .08827}},
-			}},
-		}},
-		letters: &footfallv1.ListDeadLettersResponse{Letters: []*footfallv1.DeadLetter{
-			{
-				Id: "1-17-2", Source: "footfall.events.1", Shard: 1, Offset: 17, Index: 2, Field: "purchase.currency",
-				Reason: "must be empty or USD, the currency of the cluster, not \"EUR\"", EventId: "b-1", CustomerId: "900",
-			},
-			{Id: "unsharded-0a1b-0", Source: "footfall.unsharded", Field: "customer_id", Reason: "must not contain control characters", EventId: "b-2", CustomerId: "\x1b[2J"},
-		}, More: true},
-		rules: &footfallv1.EventRules{
-			EarliestDate: "1990-01-01", MissingIds: []string{"nan", "none"}, Timezone: "America/New_York", TimezoneDiffersFrom: "2027-03-14",
-		},
-		customer: state,
-		explanation: &footfallv1.Explanation{
-			Model: "churn_risk", Version: "3", Value: .07, BaselineValue: .13,
-			Contributions: map[string]float64{
-				"recency_days": -.04, "visit_days_28": -.025, "gap_ewma": -.0149, "visit_days_7": .02, "log_spend_28": 0, "log_spend_84": .001,
-				"visit_days_84": 0, "overdue": -.0011, "departments_28": 0, "discount_share_84": 0,
-			},
-		},
-		history: &footfallv1.GetHistoryResponse{Truncated: true, Entries: []*footfallv1.HistoryEntry{
-			{
-				Offset: 40, Event: &footfallv1.Event{EventId: "b-1", CustomerId: "900", Time: at(monday), Kind: &footfallv1.Event_Purchase{
-					Purchase: &footfallv1.Purchase{Lines: []*footfallv1.Line{{Amount: "10.00"}, {Amount: "5.00"}}},
-				}}, Outcome: "applied", State: state,
-			},
-			{
-				Offset: 41, Index: 1, Event: &footfallv1.Event{EventId: "c-1", CustomerId: "900", Time: at(monday.Add(time.Hour)), Kind: &footfallv1.Event_CouponRedeemed{
-					CouponRedeemed: &footfallv1.CouponRedeemed{CouponId: "51800000050"},
-				}}, Outcome: "rejected", Reason: "time: is too far ahead",
-			},
-		}},
-		report: exampleReport(),
-		verify: []*footfallv1.VerifyProgress{{Shard: 0, Events: 1200, Customers: 30, Done: 1, Total: 2}, {Shard: 1, Events: 34, Customers: 4, Done: 2, Total: 2}},
-	}
-}
-
-func exampleReport() *footfallv1.Report {
-	r := &footfallv1.Report{
-		Name: "rfm", Title: "RFM groups", AsOf: "2017-01-03", Currency: "USD", Notes: []string{"Yesterday was a holiday."},
-		Grid: &footfallv1.ReportGrid{Rows: "recency", Columns: "days", Cells: []string{"customers"}},
-		Columns: []*footfallv1.ReportColumn{
-			{Name: "recency", Title: "Last purchase", Type: "text"},
-			{Name: "days", Title: "Shopping days", Type: "text"},
-			{Name: "customers", Title: "Customers", Type: "count"},
-			{Name: "share", Title: "Share", Type: "share"},
-			{Name: "spend", Title: "Spend", Type: "money"},
-			{Name: "where", Title: "Customers", Type: "where"},
-		},
-	}
-	for i, recency := range []string{"within 7 days", "over 7 days ago"} {
-		for k, days := range []string{"1", "2 or more"} {
-			row := map[string]*structpb.Value{
-				"recency": structpb.NewStringValue(recency), "days": structpb.NewStringValue(days), "customers": structpb.NewNumberValue(float64(1200 + 10*i + k)),
-				"share": structpb.NewNumberValue(.25), "spend": structpb.NewStringValue("1234.50"), "where": structpb.NewStringValue("purchases > " + strconv.Itoa(i)),
-			}
-			if i+k == 0 {
-				row["spend"] = structpb.NewNullValue()
-			}
-			r.Rows = append(r.Rows, &structpb.Struct{Fields: row})
-		}
-	}
-	return r
-}
-
 // The output of the commands as tables and as JSON.
 func TestOutput(t *testing.T) {
-	addr := serve(t, example())
+	addr := clitest.Serve(t, clitest.Example())
 	for name, args := range map[string]string{
 		"shards": "cluster shards", "shards-json": "cluster shards -o json",
 		"hot": "cluster shards --hot", "hot-json": "cluster shards --hot --limit 2 -o json",
@@ -172,55 +38,55 @@ func TestOutput(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := footfall(t, "", append(strings.Fields(args), "--node", addr)...)
-			require.Equal(t, exitOK, r.code, r.err)
-			golden(t, name, r.out)
+			require.Equal(t, cli.ExitOK, r.code, r.err)
+			clitest.Golden(t, name, r.out)
 		})
 	}
 }
 
 func TestVerifyFailsIfStatesDiffer(t *testing.T) {
-	f := example()
-	f.verify[1].Differences = []string{`customer "900": checkpoint 80 bytes, log 81 bytes`}
-	r := footfall(t, "", "verify", "--node", serve(t, f))
-	require.Equal(t, exitFailed, r.code)
+	f := clitest.Example()
+	f.VerifyProgress[1].Differences = []string{`customer "900": checkpoint 80 bytes, log 81 bytes`}
+	r := footfall(t, "", "verify", "--node", clitest.Serve(t, f))
+	require.Equal(t, cli.ExitFailed, r.code)
 	require.Equal(t, "shard 1: customer \"900\": checkpoint 80 bytes, log 81 bytes\n2 shards, 34 customers, 1,234 events: not equal; stop the node and keep its data folder for a diagnosis\n", r.out)
 	require.Empty(t, r.err)
 }
 
 func TestNoTrackers(t *testing.T) {
-	r := footfall(t, "", "trackers", "--node", serve(t, &fake{trackers: &footfallv1.ListTrackersResponse{}}))
-	require.Equal(t, result{exitOK, "No tracker has sent events in the last seven days. docs/start/connect-a-shop.md shows how to connect one.\n", ""}, r)
+	r := footfall(t, "", "trackers", "--node", clitest.Serve(t, &clitest.Fake{Trackers: &footfallv1.ListTrackersResponse{}}))
+	require.Equal(t, result{cli.ExitOK, "No tracker has sent events in the last seven days. docs/start/connect-a-shop.md shows how to connect one.\n", ""}, r)
 }
 
 func TestNoHotCustomers(t *testing.T) {
-	r := footfall(t, "", "cluster", "shards", "--hot", "--node", serve(t, &fake{hot: &footfallv1.ListHotCustomersResponse{}}))
-	require.Equal(t, result{exitOK, "No customer had many events in the last two minutes.\n", ""}, r)
+	r := footfall(t, "", "cluster", "shards", "--hot", "--node", clitest.Serve(t, &clitest.Fake{Hot: &footfallv1.ListHotCustomersResponse{}}))
+	require.Equal(t, result{cli.ExitOK, "No customer had many events in the last two minutes.\n", ""}, r)
 }
 
 // Before the second shopping day there is no time between purchases; models get an assumed one.
 func TestCustomerWithOneShoppingDay(t *testing.T) {
-	f := example()
-	f.customer.Lifetime.ShoppingDays = 1
-	r := footfall(t, "", "customer", "900", "--node", serve(t, f))
+	f := clitest.Example()
+	f.Customer.Lifetime.ShoppingDays = 1
+	r := footfall(t, "", "customer", "900", "--node", clitest.Serve(t, f))
 	require.Contains(t, r.out, "days between shopping days, on average (assumed until the second one)\n")
 }
 
 func TestCustomerAt(t *testing.T) {
-	f := example()
-	addr := serve(t, f)
+	f := clitest.Example()
+	addr := clitest.Serve(t, f)
 	for given, want := range map[string]string{
 		"2017-03-11":                "2017-03-12T04:59:59.999Z", // the day before clocks change in New York
 		"2017-03-12":                "2017-03-13T03:59:59.999Z",
 		"2017-03-12T18:00:00+01:00": "2017-03-12T17:00:00Z",
 	} {
-		require.Equal(t, exitOK, footfall(t, "", "customer", "900", "--at", given, "--node", addr).code)
-		require.Equal(t, want, f.lastQuery.GetAt().AsTime().Format(time.RFC3339Nano), given)
+		require.Equal(t, cli.ExitOK, footfall(t, "", "customer", "900", "--at", given, "--node", addr).code)
+		require.Equal(t, want, f.LastQuery.GetAt().AsTime().Format(time.RFC3339Nano), given)
 	}
 }
 
 func TestSetRules(t *testing.T) {
-	f := example()
-	addr := serve(t, f)
+	f := clitest.Example()
+	addr := clitest.Serve(t, f)
 	date := "2005-01-01"
 	for args, want := range map[string]*footfallv1.SetRulesRequest{
 		"--earliest-date 2005-01-01": {EarliestDate: &date},
@@ -228,25 +94,25 @@ func TestSetRules(t *testing.T) {
 		"--missing-ids=":             {SetMissingIds: true},
 		"--update-timezone":          {UpdateTimezone: true},
 	} {
-		require.Equal(t, exitOK, footfall(t, "", append(strings.Fields("cluster rules "+args), "--node", addr)...).code)
-		require.True(t, proto.Equal(want, f.setRules), "%s: %v", args, f.setRules)
+		require.Equal(t, cli.ExitOK, footfall(t, "", append(strings.Fields("cluster rules "+args), "--node", addr)...).code)
+		require.True(t, proto.Equal(want, f.LastSetRules), "%s: %v", args, f.LastSetRules)
 	}
 }
 
 // TestOutages checks that the commands for a cluster begin with what is not served.
 func TestOutages(t *testing.T) {
 	outages := []*footfallv1.Outage{
-		{Shards: []uint32{0, 1, 2}, Since: timestamppb.New(now.Add(-2 * time.Minute)), Reason: "database db:5432/shop: it does not answer"},
+		{Shards: []uint32{0, 1, 2}, Since: timestamppb.New(clitest.Now.Add(-2 * time.Minute)), Reason: "database db:5432/shop: it does not answer"},
 		{Shards: []uint32{3}, Reason: "n3 does not answer"},
 		{Reason: "n1 accepts no events: no connection"},
 	}
 	unsharded := &footfallv1.UnshardedQueue{Waiting: 1234, OldestSeconds: 23.2, Member: "n2"}
 	shards := []*footfallv1.Shard{{State: "lapsed"}, {Shard: 1, State: "lapsed"}, {Shard: 2, State: "lapsed"}, {Shard: 3, State: "unknown"}}
-	addr := serve(t, &fake{
-		cluster: &footfallv1.Cluster{Shards: 4, Outages: outages, Unsharded: unsharded},
-		shards:  &footfallv1.ListShardsResponse{Shards: shards, Outages: outages, Unsharded: unsharded},
+	addr := clitest.Serve(t, &clitest.Fake{
+		Cluster: &footfallv1.Cluster{Shards: 4, Outages: outages, Unsharded: unsharded},
+		Shards:  &footfallv1.ListShardsResponse{Shards: shards, Outages: outages, Unsharded: unsharded},
 	})
-	want := "3 of 4 shards are not served since " + now.Add(-2*time.Minute).Local().Format(time.TimeOnly) + ` (2 min): database db:5432/shop: it does not answer
+	want := "3 of 4 shards are not served since " + clitest.Now.Add(-2*time.Minute).Local().Format(time.TimeOnly) + ` (2 min): database db:5432/shop: it does not answer
 1 of 4 shards is not served: n3 does not answer
 n1 accepts no events: no connection
 events of publishers that name no shard wait: 1,234 messages, the oldest for 23 s
@@ -254,23 +120,23 @@ events of publishers that name no shard wait: 1,234 messages, the oldest for 23 
 `
 	for _, command := range []string{"cluster", "cluster shards"} {
 		out := footfall(t, "", append(strings.Fields(command), "--node", addr)...)
-		require.Equal(t, exitOK, out.code, out.err)
+		require.Equal(t, cli.ExitOK, out.code, out.err)
 		require.True(t, strings.HasPrefix(out.out, want), out.out)
 	}
 }
 
 func TestClusterListsMembers(t *testing.T) {
-	f := &fake{cluster: &footfallv1.Cluster{Members: []*footfallv1.Member{
+	f := &clitest.Fake{Cluster: &footfallv1.Cluster{Members: []*footfallv1.Member{
 		{Name: "n1", State: "active", Zone: "east", GrpcAddress: "n1:8081"}, {Name: "n2", State: "missing"},
 	}}}
-	out := footfall(t, "", "cluster", "--node", serve(t, f)).out
+	out := footfall(t, "", "cluster", "--node", clitest.Serve(t, f)).out
 	require.Regexp(t, `n1 \(east\)  active .* no answer`, out)
 	require.Regexp(t, `n2         missing +0 *\n`, out)
 }
 
 // An error is one line that says what to do. The exit code is 2 for wrong usage and 1 for a failure.
 func TestErrors(t *testing.T) {
-	addr := serve(t, &fake{cluster: &footfallv1.Cluster{Shards: 4, Timezone: "UTC"}})
+	addr := clitest.Serve(t, &clitest.Fake{Cluster: &footfallv1.Cluster{Shards: 4, Timezone: "UTC"}})
 	for _, tt := range []struct {
 		args string
 		code int
@@ -324,7 +190,7 @@ func TestErrors(t *testing.T) {
 	} {
 		t.Run(tt.args, func(t *testing.T) {
 			if strings.Contains(tt.args, "--wait-for e") {
-				addr, _ := realNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+				addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
 				r := footfall(t, "", "customer", "1", "--node", addr)
 				require.Equal(t, result{tt.code, "", tt.want}, r)
 				return
@@ -337,21 +203,21 @@ func TestErrors(t *testing.T) {
 
 func TestNodeNotAvailable(t *testing.T) {
 	for _, node := range []string{"", "shop", "https://shop/"} {
-		require.Equal(t, result{exitUsage, "", "footfall: --node: " + strconv.Quote(node) + " is not an address; write HOST:PORT, for example 127.0.0.1:8081 (see 'footfall cluster shards --help')\n"},
+		require.Equal(t, result{cli.ExitUsage, "", "footfall: --node: " + strconv.Quote(node) + " is not an address; write HOST:PORT, for example 127.0.0.1:8081 (see 'footfall cluster shards --help')\n"},
 			footfall(t, "", "cluster", "shards", "--node", node))
 	}
 	r := footfall(t, "", "cluster", "shards", "--node", "127.0.0.1:1")
-	require.Equal(t, exitFailed, r.code)
+	require.Equal(t, cli.ExitFailed, r.code)
 	require.Contains(t, r.err, "footfall: no node is available at 127.0.0.1:1 (connection refused); start one with")
 	require.Contains(t, r.err, "); start one with 'footfall node' or choose another with --node\n")
 }
 
 // Every command has a description and an example.
 func TestHelp(t *testing.T) {
-	root := newApp(nil, nil, nil, func(string) string { return "" }).rootCommand()
+	top := root.NewCommand()
 	var walk func(c *cobra.Command)
 	walk = func(c *cobra.Command) {
-		if c != root {
+		if c != top {
 			require.NotEmpty(t, c.Short, c.CommandPath())
 			require.NotEmpty(t, c.Example, c.CommandPath())
 		}
@@ -360,14 +226,14 @@ func TestHelp(t *testing.T) {
 			walk(sub)
 		}
 	}
-	walk(root)
+	walk(top)
 	r := footfall(t, "", "--help")
-	require.Equal(t, exitOK, r.code)
-	golden(t, "help", r.out)
+	require.Equal(t, cli.ExitOK, r.code)
+	clitest.Golden(t, "help", r.out)
 }
 
 func TestWarehouseFiles(t *testing.T) {
-	node := serve(t, &fake{})
+	node := clitest.Serve(t, &clitest.Fake{})
 	r := footfall(t, "", "warehouse", "files", "events", "--node", node)
 	require.Zero(t, r.code, r.err)
 	require.Contains(t, r.out, "events/month=2026-12/a.parquet")

@@ -9,26 +9,29 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/clitest"
+	"footfall/cmd/footfall/internal/customers"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
 // TestCustomers lists customers as a table and writes them to files: more than one call returns, and in order.
 func TestCustomers(t *testing.T) {
-	addr, _ := realNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
-	const all = customersPage + 500
+	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+	const all = customers.PageSize + 500
 	var events strings.Builder
 	for i := 1; i <= all; i++ {
 		fmt.Fprintf(&events, `{"event_id":"1","customer_id":"c%04d","time":"2026-03-02T12:00:00Z","purchase":{"lines":[{"amount":%d}]}}`+"\n", i, i)
 	}
 	events.WriteString(`{"event_id":"1","customer_id":"guest:x","time":"2026-03-02T12:00:00Z","purchase":{"lines":[{"amount":9999}]}}`)
-	require.Equal(t, exitOK, footfall(t, events.String(), "publish", "-", "--wait", "--node", addr).code)
+	require.Equal(t, cli.ExitOK, footfall(t, events.String(), "publish", "-", "--wait", "--node", addr).code)
 	run := func(args ...string) result {
 		return footfall(t, "", append([]string{"customers", "--node", addr}, args...)...)
 	}
 
 	r := run("--where", "spend > 100", "--order", "spend / purchases", "--limit", "2")
-	require.Equal(t, result{exitOK, `Customer  Last purchase  Orders  Spend USD  In 84 days  Segment  Audiences
+	require.Equal(t, result{cli.ExitOK, `Customer  Last purchase  Orders  Spend USD  In 84 days  Segment  Audiences
 ────────────────────────────────────────────────────────────────────────────
 c2500     2026-03-02          1    2500.00     2500.00
 c2499     2026-03-02          1    2499.00     2499.00
@@ -41,7 +44,7 @@ c2499     2026-03-02          1    2499.00     2499.00
 	lines := func(name string, args ...string) []string {
 		path := filepath.Join(dir, name)
 		r := run(append(args, "--out", path)...)
-		require.Equal(t, exitOK, r.code, r.err)
+		require.Equal(t, cli.ExitOK, r.code, r.err)
 		text, err := os.ReadFile(path)
 		require.NoError(t, err)
 		out := strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
@@ -61,7 +64,7 @@ c2499     2026-03-02          1    2499.00     2499.00
 	require.True(t, strings.HasPrefix(list[0], `{"customer_id":"c2500",`), list[0])
 
 	r = run("--where", "spent > 2498")
-	require.Equal(t, exitFailed, r.code)
+	require.Equal(t, cli.ExitFailed, r.code)
 	require.Contains(t, r.err, "where: line 1, column 1: ")
 	require.Contains(t, run("--out", "list.xls").err, "--out list.xls: the name must end with .csv or .ndjson")
 	require.Contains(t, run("--limit", "-1").err, "--limit must not be negative")

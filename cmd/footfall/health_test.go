@@ -10,6 +10,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/node"
+	"footfall/cmd/footfall/root"
 )
 
 func TestHealth(t *testing.T) {
@@ -29,26 +33,26 @@ func TestHealth(t *testing.T) {
 			ask := func(args ...string) (code int, out, errs string) {
 				var stdout, stderr bytes.Buffer
 				env := map[string]string{"FOOTFALL_HTTP_LISTEN": "0.0.0.0" + port}
-				code = run(t.Context(), newApp(strings.NewReader(""), &stdout, &stderr, func(k string) string { return env[k] }), args)
+				code = root.Run(t.Context(), cli.New(strings.NewReader(""), &stdout, &stderr, func(k string) string { return env[k] }), args)
 				return code, stdout.String(), stderr.String()
 			}
 
 			code, out, errs := ask("health")
-			require.Equal(t, exitOK, code, errs)
+			require.Equal(t, cli.ExitOK, code, errs)
 			require.Equal(t, "ok\n", out)
 
 			code, out, _ = ask("health", "--output", "json")
-			require.Equal(t, exitOK, code)
+			require.Equal(t, cli.ExitOK, code)
 			require.JSONEq(t, `{"ok":true}`, out)
 
 			code, _, errs = ask("health", "--ready")
-			require.Equal(t, exitFailed, code)
+			require.Equal(t, cli.ExitFailed, code)
 			require.Contains(t, errs, "/readyz answered 503")
 			require.Contains(t, errs, "the node is stopping")
 
 			server.Close()
 			code, _, errs = ask("health")
-			require.Equal(t, exitFailed, code)
+			require.Equal(t, cli.ExitFailed, code)
 			require.Contains(t, errs, "connection refused")
 		})
 	}
@@ -56,15 +60,16 @@ func TestHealth(t *testing.T) {
 
 func TestHealthRejectsATimeoutOfZero(t *testing.T) {
 	var errs bytes.Buffer
-	code := run(t.Context(), newApp(strings.NewReader(""), io.Discard, &errs, func(string) string { return "" }), []string{"health", "--timeout", "0s"})
-	require.Equal(t, exitUsage, code)
+	code := root.Run(t.Context(), cli.New(strings.NewReader(""), io.Discard, &errs, func(string) string { return "" }), []string{"health", "--timeout", "0s"})
+	require.Equal(t, cli.ExitUsage, code)
 	require.Contains(t, errs.String(), "--timeout 0s")
 }
 
-func TestReachable(t *testing.T) {
+func TestHealthDefaultsToTheListenAddress(t *testing.T) {
 	for listen, want := range map[string]string{
 		"0.0.0.0:8080": "127.0.0.1:8080", ":8080": "127.0.0.1:8080", "[::]:80": "127.0.0.1:80", "10.0.0.7:8080": "10.0.0.7:8080", "[::1]:1": "[::1]:1",
 	} {
-		require.Equal(t, want, reachable(listen))
+		app := cli.New(nil, nil, nil, func(string) string { return listen })
+		require.Equal(t, want, node.NewHealthCommand(app).Flag("http").DefValue)
 	}
 }

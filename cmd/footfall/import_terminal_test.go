@@ -11,6 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/clitest"
+	"footfall/cmd/footfall/root"
 	"footfall/messages/footfallv1"
 )
 
@@ -55,7 +58,7 @@ func typeAnswer(t *testing.T, answer string, do func(screen *os.File)) string {
 
 // In a terminal, the command asks.
 func TestImportAsks(t *testing.T) {
-	addr, _ := realNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_WALL)
+	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_WALL)
 	for _, tt := range []struct{ answer, printed, customer string }{
 		{"n\n", "nothing was imported", "there is no customer"},
 		{"\n", "nothing was imported", "there is no customer"},
@@ -63,8 +66,8 @@ func TestImportAsks(t *testing.T) {
 	} {
 		var errs bytes.Buffer
 		shown := typeAnswer(t, tt.answer, func(screen *os.File) {
-			a := newApp(screen, screen, &errs, func(string) string { return "" })
-			run(t.Context(), a, []string{"import", filepath.Join("testdata", "orders.csv"), "--node", addr, "--skipped", filepath.Join(t.TempDir(), "skipped.csv")})
+			a := cli.New(screen, screen, &errs, func(string) string { return "" })
+			root.Run(t.Context(), a, []string{"import", filepath.Join("testdata", "orders.csv"), "--node", addr, "--skipped", filepath.Join(t.TempDir(), "skipped.csv")})
 		})
 		require.Contains(t, shown, "Import 4 orders? [y/N]")
 		require.Contains(t, errs.String(), tt.printed)
@@ -74,7 +77,7 @@ func TestImportAsks(t *testing.T) {
 
 // What cannot be undone needs a yes in a terminal, but not in scripts. The question names the cluster.
 func TestEraseAsks(t *testing.T) {
-	addr := serve(t, clusterToDrain()) // it does not know the call, so that its error shows that the command has gone on
+	addr := clitest.Serve(t, clusterToDrain()) // it does not know the call, so that its error shows that the command has gone on
 	for _, tt := range []struct {
 		answer, flag string
 		asks, goesOn bool
@@ -84,7 +87,7 @@ func TestEraseAsks(t *testing.T) {
 		{"", "--yes", false, true},
 	} {
 		shown := typeAnswer(t, tt.answer, func(screen *os.File) {
-			run(t.Context(), newApp(screen, screen, screen, func(string) string { return "" }), []string{"erase", "900", tt.flag, "--node", addr})
+			root.Run(t.Context(), cli.New(screen, screen, screen, func(string) string { return "" }), []string{"erase", "900", tt.flag, "--node", addr})
 		})
 		require.Equal(t, tt.asks, strings.Contains(shown, "Cluster shop: erase customer 900, under all IDs of the person? This cannot be undone. [y/N]"), shown)
 		require.Equal(t, tt.goesOn, strings.Contains(shown, "does not support"), shown)

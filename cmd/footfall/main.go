@@ -13,6 +13,9 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/root"
 )
 
 // version is set by the linker.
@@ -20,7 +23,9 @@ var version = "unknown"
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := run(ctx, newApp(os.Stdin, os.Stdout, os.Stderr, os.Getenv), os.Args[1:])
+	app := cli.New(os.Stdin, os.Stdout, os.Stderr, os.Getenv)
+	app.Version = version
+	code := root.Run(ctx, app, os.Args[1:])
 	stop()
 	os.Exit(code)
 }

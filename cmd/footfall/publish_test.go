@@ -9,23 +9,26 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/clitest"
+	"footfall/cmd/footfall/internal/ingest"
 	"footfall/messages/footfallv1"
 )
 
 // Valid events are accepted and invalid ones listed by line. Publishing the file again changes nothing.
 func TestPublishFile(t *testing.T) {
-	addr, _ := realNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
-	path := writeFile(t, "events.ndjson", strings.Join([]string{
-		viewLine("e1", "900", "2017-01-01T10:00:00Z"),
+	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+	path := clitest.WriteFile(t, "events.ndjson", strings.Join([]string{
+		clitest.ViewLine("e1", "900", "2017-01-01T10:00:00Z"),
 		"",
 		`{"event_id":"e2","customer_id":"900","time":"2017-01-01T10:00:00Z"}`,
 		`{"event_id":"e3","customer_id":"900","tyme":"2017-01-01T10:00:00Z"}`,
-		viewLine("e4", "900", "2017-01-01T11:00:00Z"),
+		clitest.ViewLine("e4", "900", "2017-01-01T11:00:00Z"),
 		`{"event_id":"e5","customer`,
 	}, "\n"))
 	for range 2 {
 		r := footfall(t, "", "publish", path, "--node", addr)
-		require.Equal(t, exitFailed, r.code)
+		require.Equal(t, cli.ExitFailed, r.code)
 		require.Empty(t, r.err)
 		lines := strings.Split(strings.TrimSpace(r.out), "\n")
 		require.Len(t, lines, 4)
@@ -37,11 +40,11 @@ func TestPublishFile(t *testing.T) {
 		require.EqualValues(t, 2, events)
 		require.EqualValues(t, 2, views)
 	}
-	var p published
+	var p ingest.PublishResult
 	r := footfall(t, "", "publish", path, "--node", addr, "-o", "json")
 	require.NoError(t, json.Unmarshal([]byte(r.out), &p))
 	require.EqualValues(t, 2, p.Accepted)
-	require.Equal(t, rejected{4, "e3", "tyme", "no such field"}, p.Rejected[1])
+	require.Equal(t, ingest.Rejection{4, "e3", "tyme", "no such field"}, p.Rejected[1])
 }
 
 // Publishing and replaying the same sorted file applies each event once, in either order, even if there are more events than
@@ -52,7 +55,7 @@ func TestPublishAndReplayOfTheSameFile(t *testing.T) {
 		var all []string
 		for i := range events {
 			n := order(i)
-			all = append(all, viewLine(fmt.Sprint("e", n), "900", fmt.Sprintf("2017-01-01T%02d:%02d:00Z", n/60, n%60)))
+			all = append(all, clitest.ViewLine(fmt.Sprint("e", n), "900", fmt.Sprintf("2017-01-01T%02d:%02d:00Z", n/60, n%60)))
 			if i == 40 { // invalid rows do not count
 				all = append(all, `{"event_id":"bad","customer_id":"900","time":"2017-01-01T00:40:00Z"}`, `{"event_id":"worse"`, "")
 			}
@@ -70,11 +73,11 @@ func TestPublishAndReplayOfTheSameFile(t *testing.T) {
 		for _, order := range [][]string{{"publish", "replay"}, {"replay", "publish"}} {
 			t.Run(name+" "+order[0]+" first", func(t *testing.T) {
 				t.Setenv("FOOTFALL_CACHE", t.TempDir())
-				addr, _ := realNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
-				path := writeFile(t, "events.ndjson", tt.body)
+				addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+				path := clitest.WriteFile(t, "events.ndjson", tt.body)
 				for i, command := range order {
 					r := footfall(t, "", command, path, "--node", addr)
-					require.Equal(t, map[string]int{"publish": exitFailed, "replay": exitOK}[command], r.code, r.err)
+					require.Equal(t, map[string]int{"publish": cli.ExitFailed, "replay": cli.ExitOK}[command], r.code, r.err)
 					if i > 0 && !tt.ordered {
 						return // only the remembered event IDs protect against duplicates here
 					}
@@ -91,19 +94,19 @@ func TestPublishAndReplayOfTheSameFile(t *testing.T) {
 	// An interrupted replay must not hide the remaining events of an unsorted file.
 	t.Run("backwards after an interrupted replay", func(t *testing.T) {
 		t.Setenv("FOOTFALL_CACHE", t.TempDir())
-		addr, _ := realNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
-		two := viewLine("late", "900", "2017-01-02T10:00:00Z") + "\n" + viewLine("early", "900", "2017-01-01T10:00:00Z")
-		path := writeFile(t, "events.ndjson", two)
-		require.Equal(t, exitOK, footfall(t, "", "replay", path, "--until", "2017-01-01", "--node", addr).code)
-		require.Equal(t, exitOK, footfall(t, "", "publish", path, "--node", addr).code)
+		addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+		two := clitest.ViewLine("late", "900", "2017-01-02T10:00:00Z") + "\n" + clitest.ViewLine("early", "900", "2017-01-01T10:00:00Z")
+		path := clitest.WriteFile(t, "events.ndjson", two)
+		require.Equal(t, cli.ExitOK, footfall(t, "", "replay", path, "--until", "2017-01-01", "--node", addr).code)
+		require.Equal(t, cli.ExitOK, footfall(t, "", "publish", path, "--node", addr).code)
 		have, _ := lifetimeOf(t, addr, "900", "late")
 		require.EqualValues(t, 2, have)
 	})
 }
 
 func TestPublishForms(t *testing.T) {
-	addr, _ := realNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
-	a, b := viewLine("a", "1", "2017-01-01T10:00:00Z"), viewLine("b", "1", "2017-01-01T10:00:00Z")
+	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+	a, b := clitest.ViewLine("a", "1", "2017-01-01T10:00:00Z"), clitest.ViewLine("b", "1", "2017-01-01T10:00:00Z")
 	bad := `{"event_id":"c","customer_id":"1"}`
 	var compressed strings.Builder
 	z := gzip.NewWriter(&compressed)
@@ -113,18 +116,18 @@ func TestPublishForms(t *testing.T) {
 		body, out, err string
 		code           int
 	}{
-		"one object":       {a, "1 accepted, 0 rejected\n", "", exitOK},
-		"an array":         {"[" + a + "," + b + "]", "2 accepted, 0 rejected\n", "", exitOK},
-		"a pretty array":   {"[\n" + a + ",\n\n" + bad + "\n]\n", "line 4 (c): time: is required\n1 accepted, 1 rejected\n", "", exitFailed},
-		"a batch":          {`{"events":[` + a + "," + b + "]}", "2 accepted, 0 rejected\n", "", exitOK},
-		"a pretty batch":   {"\n{\n\"events\": [\n" + bad + "]}", "line 4 (c): time: is required\n0 accepted, 1 rejected\n", "", exitFailed},
-		"lines":            {"\n" + a + "\n" + b + "\n", "2 accepted, 0 rejected\n", "", exitOK},
-		"arrays in lines":  {"[" + a + "]\n[" + b + "," + bad + "]\n", "line 2 (c): time: is required\n2 accepted, 1 rejected\n", "", exitFailed},
-		"indented objects": {"{\n" + a[1:] + "\n{\n" + bad[1:], "line 3 (c): time: is required\n1 accepted, 1 rejected\n", "", exitFailed},
-		"gzip":             {compressed.String(), "2 accepted, 0 rejected\n", "", exitOK},
-		"nothing":          {"", "", "footfall: the input contains no events\n", exitFailed},
-		"no JSON":          {"hello\n", "", "footfall: line 1, byte 0: ", exitFailed},
-		"a truncated list": {"[\n" + a + ",\n", "", "footfall: line 3, byte ", exitFailed},
+		"one object":       {a, "1 accepted, 0 rejected\n", "", cli.ExitOK},
+		"an array":         {"[" + a + "," + b + "]", "2 accepted, 0 rejected\n", "", cli.ExitOK},
+		"a pretty array":   {"[\n" + a + ",\n\n" + bad + "\n]\n", "line 4 (c): time: is required\n1 accepted, 1 rejected\n", "", cli.ExitFailed},
+		"a batch":          {`{"events":[` + a + "," + b + "]}", "2 accepted, 0 rejected\n", "", cli.ExitOK},
+		"a pretty batch":   {"\n{\n\"events\": [\n" + bad + "]}", "line 4 (c): time: is required\n0 accepted, 1 rejected\n", "", cli.ExitFailed},
+		"lines":            {"\n" + a + "\n" + b + "\n", "2 accepted, 0 rejected\n", "", cli.ExitOK},
+		"arrays in lines":  {"[" + a + "]\n[" + b + "," + bad + "]\n", "line 2 (c): time: is required\n2 accepted, 1 rejected\n", "", cli.ExitFailed},
+		"indented objects": {"{\n" + a[1:] + "\n{\n" + bad[1:], "line 3 (c): time: is required\n1 accepted, 1 rejected\n", "", cli.ExitFailed},
+		"gzip":             {compressed.String(), "2 accepted, 0 rejected\n", "", cli.ExitOK},
+		"nothing":          {"", "", "footfall: the input contains no events\n", cli.ExitFailed},
+		"no JSON":          {"hello\n", "", "footfall: line 1, byte 0: ", cli.ExitFailed},
+		"a truncated list": {"[\n" + a + ",\n", "", "footfall: line 3, byte ", cli.ExitFailed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := footfall(t, tt.body, "publish", "-", "--node", addr)
@@ -141,7 +144,7 @@ func TestPublishForms(t *testing.T) {
 
 // With --wait the command shows what became of each event.
 func TestPublishWait(t *testing.T) {
-	addr, _ := realNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
 	order := func(id, amount string) string {
 		return fmt.Sprintf(`{"event_id":%q,"customer_id":"900","time":"2017-01-01T10:00:00Z","purchase":{"lines":[{"product_id":"p","amount":%q}]}}`, id, amount)
 	}
@@ -151,7 +154,7 @@ func TestPublishWait(t *testing.T) {
 		`{"event_id":"i-2","customer_id":"g-1","time":"2017-01-01T11:00:00Z","identify":{"known_as":"901"}}`,
 	}, "\n")
 	r := footfall(t, body, "publish", "-", "--wait", "--node", addr)
-	require.Equal(t, exitFailed, r.code, r.err)
+	require.Equal(t, cli.ExitFailed, r.code, r.err)
 	lines := strings.Split(strings.TrimSpace(r.out), "\n")
 	require.Len(t, lines, 6, r.out)
 	require.Contains(t, lines[0], "line 5 (b-3): purchase.lines[0].amount")
@@ -162,8 +165,8 @@ func TestPublishWait(t *testing.T) {
 	require.Equal(t, "3 applied, 1 corrected, 2 refused, 1 repeated", lines[5])
 
 	r = footfall(t, order("b-4", "1.00"), "publish", "-", "--wait", "--node", addr, "-o", "json")
-	require.Equal(t, exitOK, r.code, r.err)
-	var p published
+	require.Equal(t, cli.ExitOK, r.code, r.err)
+	var p ingest.PublishResult
 	require.NoError(t, json.Unmarshal([]byte(r.out), &p))
 	require.Equal(t, map[string]int{"applied": 1}, p.Outcomes)
 	require.Empty(t, p.Others)

@@ -8,6 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/clitest"
+	"footfall/cmd/footfall/internal/ingest"
 	"footfall/messages/footfallv1"
 )
 
@@ -15,21 +18,21 @@ import (
 // its data folder afterwards.
 func TestReplayFile(t *testing.T) {
 	dir := t.TempDir()
-	addr, stop := realNode(t, dir, footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+	addr, stop := clitest.StartNode(t, dir, footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
 	var lines []string
 	for day := 1; day <= 9; day++ {
 		for i := range 20 {
-			lines = append(lines, viewLine(fmt.Sprintf("e-%d-%d", day, i), fmt.Sprint(i%7), fmt.Sprintf("2017-01-%02dT10:%02d:00Z", day, i)))
+			lines = append(lines, clitest.ViewLine(fmt.Sprintf("e-%d-%d", day, i), fmt.Sprint(i%7), fmt.Sprintf("2017-01-%02dT10:%02d:00Z", day, i)))
 		}
 	}
-	path := writeFile(t, "history.ndjson", strings.Join(lines, "\n"))
+	path := clitest.WriteFile(t, "history.ndjson", strings.Join(lines, "\n"))
 	t.Setenv("FOOTFALL_CACHE", t.TempDir())
 
-	replay := func(args ...string) replayed {
+	replay := func(args ...string) ingest.ReplayResult {
 		t.Helper()
 		r := footfall(t, "", append([]string{"replay", path, "--node", addr, "-o", "json"}, args...)...)
-		require.Equal(t, exitOK, r.code, r.err)
-		var have replayed
+		require.Equal(t, cli.ExitOK, r.code, r.err)
+		var have ingest.ReplayResult
 		require.NoError(t, json.Unmarshal([]byte(r.out), &have))
 		return have
 	}
@@ -49,21 +52,21 @@ func TestReplayFile(t *testing.T) {
 
 	require.Equal(t, "4 shards, 7 customers, 180 events: equal\n", footfall(t, "", "verify", "--node", addr).out)
 	r := footfall(t, "", "verify", "--data", dir)
-	require.Equal(t, exitFailed, r.code, "a node runs on the data")
+	require.Equal(t, cli.ExitFailed, r.code, "a node runs on the data")
 	stop()
 	require.Equal(t, "4 shards, 7 customers, 180 events: equal\n", footfall(t, "", "verify", "--data", dir).out)
 	r = footfall(t, "", "verify", "--data", dir, "--shard", "9")
-	require.Equal(t, result{exitUsage, "", "footfall: --shard 9: this data has the shards 0 to 3 (see 'footfall verify --help')\n"}, r)
+	require.Equal(t, result{cli.ExitUsage, "", "footfall: --shard 9: this data has the shards 0 to 3 (see 'footfall verify --help')\n"}, r)
 }
 
 func TestReplayReportsRejectedEvents(t *testing.T) {
-	addr, _ := realNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
 	t.Setenv("FOOTFALL_CACHE", t.TempDir())
 	// The file's currency is EUR, the node's USD.
-	path := writeFile(t, "euro.ndjson", `{"event_id":"e","customer_id":"1","time":"2017-01-01T10:00:00Z","purchase":{"currency":"EUR","lines":[{"amount":"1"}]}}`+"\n"+viewLine("v", "1", "2017-01-01T11:00:00Z"))
+	path := clitest.WriteFile(t, "euro.ndjson", `{"event_id":"e","customer_id":"1","time":"2017-01-01T10:00:00Z","purchase":{"currency":"EUR","lines":[{"amount":"1"}]}}`+"\n"+clitest.ViewLine("v", "1", "2017-01-01T11:00:00Z"))
 	r := footfall(t, "", "replay", path, "--node", addr, "--currency", "EUR")
-	require.Equal(t, exitOK, r.code)
+	require.Equal(t, cli.ExitOK, r.code)
 	require.Contains(t, r.out, "1 rejected: purchase.currency: must be empty or USD")
 	require.Contains(t, r.err, "footfall: 1 event rejected, the first: event 1 (e): purchase.currency: ")
-	require.Equal(t, exitFailed, footfall(t, "", "replay", path, "--node", addr, "--currency", "EUR", "--strict").code)
+	require.Equal(t, cli.ExitFailed, footfall(t, "", "replay", path, "--node", addr, "--currency", "EUR", "--strict").code)
 }

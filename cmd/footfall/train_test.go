@@ -8,6 +8,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/root"
 )
 
 // TestTrain runs the command with a script in the place of Python, which records its arguments.
@@ -26,8 +29,8 @@ END
 	t.Setenv("RECORD", record)
 	train := func(env string, args ...string) result {
 		var out, errs bytes.Buffer
-		a := newApp(strings.NewReader(""), &out, &errs, func(name string) string { return map[string]string{"FOOTFALL_PYTHON": env}[name] })
-		code := run(t.Context(), a, append([]string{"train", "--source", "rows.parquet", "--out", "out"}, args...))
+		a := cli.New(strings.NewReader(""), &out, &errs, func(name string) string { return map[string]string{"FOOTFALL_PYTHON": env}[name] })
+		code := root.Run(t.Context(), a, append([]string{"train", "--source", "rows.parquet", "--out", "out"}, args...))
 		return result{code, out.String(), errs.String()}
 	}
 
@@ -49,6 +52,6 @@ redemption: 40 days are too few
 	require.Contains(t, train(python, "-o", "json").out, `"reasons": [
       "40 days are too few"
     ]`)
-	require.Equal(t, result{exitFailed, "", "footfall: run /none/python: fork/exec /none/python: no such file or directory\n"}, train("/none/python"))
+	require.Equal(t, result{cli.ExitFailed, "", "footfall: run /none/python: fork/exec /none/python: no such file or directory\n"}, train("/none/python"))
 	require.Contains(t, train("").err, "the Python package 'training' is not here: run the command in a checkout")
 }

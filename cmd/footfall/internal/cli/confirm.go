@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"footfall/client"
+	"footfall/messages/footfallv1"
+)
+
+// IsInteractive reports whether somebody can answer a question that is written to w.
+func (a *App) IsInteractive(w io.Writer) bool {
+	in, ok := a.In.(*os.File)
+	if ok {
+		_, ok = terminalWidth(in)
+	}
+	_, shown := terminalWidth(w)
+	return ok && shown
+}
+
+// Ask asks a question on a terminal, and reports whether the answer is yes.
+func (a *App) Ask(ctx context.Context, w io.Writer, question string) (bool, error) {
+	fmt.Fprintf(w, "%s [y/N] ", question)
+	answer := make(chan string, 1)
+	go func() { // ends with the line, or with the process
+		line, _ := bufio.NewReader(a.In).ReadString('\n')
+		answer <- line
+	}()
+	select {
+	case line := <-answer:
+		line = strings.ToLower(strings.TrimSpace(line))
+		return line == "y" || line == "yes", nil
+	case <-ctx.Done():
+		return false, context.Cause(ctx)
+	}
+}
+
+// Confirmation asks people before a command does what cannot be undone. Scripts are not asked.
+type Confirmation struct {
+	app *App
+	yes bool
+}
+
+func (a *App) AddConfirmFlag(cmd *cobra.Command) *Confirmation {
+	c := &Confirmation{app: a}
+	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "do not ask")
+	return c
+}
+
+// confirm returns nil if the command may go on.
+func (c *Confirmation) confirm(ctx context.Context, question string) error {
+	if c.yes || !c.app.IsInteractive(c.app.Err) {
+		return nil
+	}
+	yes, err := c.app.Ask(ctx, c.app.Err, question)
+	if err == nil && !yes {
+		fmt.Fprintln(c.app.Err, "footfall: nothing was changed")
+		err = ErrReported
+	}
+	return err
+}
+
+// ConfirmInCluster adds the name of the cluster to the question, since people may have chosen the wrong one.
+func (c *Confirmation) ConfirmInCluster(ctx context.Context, node *client.Client, question string) error {
+	if c.yes || !c.app.IsInteractive(c.app.Err) {
+		return nil
+	}
+	cluster, err := node.GetCluster(ctx, &footfallv1.GetClusterRequest{})
+	if err != nil {
+		return err
+	}
+	return c.confirm(ctx, fmt.Sprintf("Cluster %s: %s", cluster.GetName(), question))
+}

@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"footfall/client"
+)
+
+// callTimeout limits calls without a deadline of their own, so that a hung node becomes an error.
+const callTimeout = time.Minute
+
+// flagOfOption maps the options of client.Dial to the flags that set them.
+var flagOfOption = map[string]string{"address": "--node", "CAFile": "--ca", "Token": "--token"}
+
+// Dial returns a client for --node, --ca and --token. It does not wait for a connection.
+func (a *App) Dial() (*client.Client, error) {
+	token, err := a.readToken()
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.Dial(a.Node, client.Options{
+		Token: token, CAFile: a.CA, CallTimeout: callTimeout,
+		DialOptions: []grpc.DialOption{grpc.WithUserAgent("footfall/" + a.Version)},
+	})
+	if invalid, ok := errors.AsType[*client.OptionError](err); ok {
+		return nil, Usagef("%s: %s", flagOfOption[invalid.Option], invalid.Reason)
+	}
+	if err != nil {
+		return nil, err
+	}
+	a.conns = append(a.conns, c)
+	return c, nil
+}
+
+// readToken returns the value of --token, or the content of the file if the value is @FILE.
+func (a *App) readToken() (string, error) {
+	file, ok := strings.CutPrefix(a.Token, "@")
+	if !ok {
+		return strings.TrimSpace(a.Token), nil
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return "", Usagef("--token: %v", err)
+	}
+	return strings.TrimSpace(string(text)), nil
+}
+
+// NodeFlag returns the flag that other commands need to find the node, if any.
+func (a *App) NodeFlag() string {
+	if a.Node == "" || a.Node == "127.0.0.1:8081" {
+		return ""
+	}
+	return " --node " + a.Node
+}

@@ -1,0 +1,370 @@
+package customers
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/jedib0t/go-pretty/v6/text"
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"footfall/behavior"
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/format"
+	"footfall/inference"
+	"footfall/messages/footfallv1"
+)
+
+type showOptions struct {
+	at         string
+	waitFor    string
+	explain    string
+	history    bool
+	allowStale bool
+	limit      uint32
+}
+
+func NewShowCommand(app *cli.App) *cobra.Command {
+	var opts showOptions
+	cmd := &cobra.Command{
+		Use:   "customer ID",
+		Short: "Show the behaviour, scores and lifetime totals of one customer",
+		Example: `  footfall customer 900
+  footfall customer 900 --history                # its events, and the state after each
+  footfall customer 900 --explain churn_risk     # how much each feature contributes to that score
+  footfall customer 900 --at 2026-10-30          # as it was at the end of that day, by what is known today
+  footfall customer 900 --wait-for b-41453012842 # after that event has been applied
+  footfall customer 900 --allow-stale            # even if the owner of its shard is not available`,
+		Args: cli.ExactArgs("the customer ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return runShow(cmd.Context(), app, &opts, args)
+		},
+	}
+	cmd.Flags().StringVar(&opts.at, "at", "", "show the customer as of this `TIME`: RFC 3339, or a date for the end of that day")
+	cmd.Flags().StringVar(&opts.waitFor, "wait-for", "", "answer only after the event with this `ID` has been applied")
+	cmd.Flags().StringVar(&opts.explain, "explain", "", "show how much each feature contributes to the score of this `MODEL`")
+	cmd.Flags().BoolVar(&opts.allowStale, "allow-stale", false, "accept an answer from a node that may no longer own the customer; the output says how stale it may be")
+	cmd.Flags().BoolVar(&opts.history, "history", false, "list the events of the customer with the state after each")
+	cmd.Flags().Uint32Var(&opts.limit, "limit", 100, "with --history: maximum number of events, newest first")
+	cmd.AddCommand(newExportCommand(app))
+	return cmd
+}
+
+func runShow(ctx context.Context, app *cli.App, opts *showOptions, args []string) error {
+	if opts.history && (opts.at != "" || opts.waitFor != "" || opts.explain != "" || opts.allowStale) {
+		return cli.Usagef("--history cannot be combined with --at, --wait-for, --explain or --allow-stale")
+	}
+	c, err := app.Dial()
+	if err != nil {
+		return err
+	}
+	cluster, err := c.GetCluster(ctx, &footfallv1.GetClusterRequest{})
+	if err != nil {
+		return err
+	}
+	loc := format.Timezone(cluster)
+	if opts.history {
+		return printHistory(ctx, app, c, args[0], opts.limit, loc)
+	}
+	req := &footfallv1.GetCustomerRequest{CustomerId: args[0], WaitFor: opts.waitFor, Explain: opts.explain, AllowStale: opts.allowStale, Forecast: true}
+	if opts.at != "" {
+		t, err := parseAt(opts.at, loc)
+		if err != nil {
+			return err
+		}
+		req.At = timestamppb.New(t)
+	}
+	customer, err := c.GetCustomer(ctx, req)
+	if opts.waitFor != "" && status.Code(err) == codes.DeadlineExceeded {
+		return fmt.Errorf("event %q of customer %q was not applied in time; check both IDs, and the lag in 'footfall cluster shards'", opts.waitFor, args[0])
+	}
+	if err != nil {
+		return err
+	}
+	if app.Output == "json" {
+		return app.PrintJSON(customer)
+	}
+	return printCustomer(app, customer, loc, cluster.GetCurrency())
+}
+
+// maxHistory is the largest limit that nodes accept for a history.
+const maxHistory = 10_000
+
+// customerExport holds all data that Footfall stores about one customer.
+type customerExport struct {
+	State   json.RawMessage `json:"state"`
+	History json.RawMessage `json:"history"`
+}
+
+func newExportCommand(app *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "export ID",
+		Short: "Export all data about one customer as JSON",
+		Long: `Export all data about one customer as JSON, for example to answer a request for access to personal
+data. It has the current state, and the events that are still in the log with the state after each.`,
+		Example: "  footfall customer export 900 > customer-900.json",
+		Args:    cli.ExactArgs("the customer ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return runExport(cmd.Context(), app, args)
+		},
+	}
+}
+
+func runExport(ctx context.Context, app *cli.App, args []string) error {
+	c, err := app.Dial()
+	if err != nil {
+		return err
+	}
+	state, err := c.GetCustomer(ctx, &footfallv1.GetCustomerRequest{CustomerId: args[0], Forecast: true})
+	if err != nil {
+		return err
+	}
+	events, err := c.GetHistory(ctx, &footfallv1.GetHistoryRequest{CustomerId: args[0], Limit: maxHistory})
+	if err != nil {
+		return err
+	}
+	if events.GetTruncated() {
+		fmt.Fprintf(app.Err, "footfall: the export has only the newest events of customer %s: the log has trimmed older ones, or there are more than %s\n", args[0], format.Count(maxHistory))
+	}
+	var e customerExport
+	if e.State, err = format.JSON(state); err != nil {
+		return err
+	}
+	if e.History, err = format.JSON(events); err != nil {
+		return err
+	}
+	return app.PrintJSON(e)
+}
+
+// parseAt parses a time, or a date as the last millisecond of that day.
+func parseAt(s string, loc *time.Location) (time.Time, error) {
+	if t, err := time.Parse(time.RFC3339Nano, s); err == nil {
+		return t, nil
+	}
+	if day, err := behavior.ParseDate(s); err == nil {
+		return time.UnixMilli(behavior.NewCalendar(loc).LastMilli(day)), nil
+	}
+	return time.Time{}, cli.Usagef("--at %s: write a time such as 2017-12-31T18:00:00Z or a date such as 2017-12-31", s)
+}
+
+// featureText explains the features that people understand. JSON has all.
+var featureText = map[string]func(v float64, currency string) string{
+	"recency_days":  func(v float64, _ string) string { return markCapped(v, 84, "days since the last purchase") },
+	"visit_days_7":  func(float64, string) string { return "shopping days in the last 7 days" },
+	"visit_days_28": func(float64, string) string { return "shopping days in the last 28 days" },
+	"visit_days_84": func(float64, string) string { return "shopping days in the last 84 days" },
+	"log_spend_28":  func(v float64, c string) string { return spendText(v, c) + " spent in the last 28 days" },
+	"log_spend_84":  func(v float64, c string) string { return spendText(v, c) + " spent in the last 84 days" },
+	"gap_ewma": func(v float64, _ string) string {
+		return markCapped(v, 84, "days between shopping days, on average")
+	},
+	"overdue": func(v float64, _ string) string {
+		return markCapped(v, 20, "time since the last purchase, in average gaps")
+	},
+	"departments_28": func(float64, string) string {
+		return "departments in the last 28 days"
+	},
+	"discount_share_84": func(v float64, _ string) string {
+		return fmt.Sprintf("%.0f%% average discount in the last 84 days", v*100)
+	},
+	"campaigns":          func(float64, string) string { return "running campaigns that the customer has received" },
+	"campaign_days_left": func(v float64, _ string) string { return markCapped(v, 84, "days until the last of them ends") },
+	"redemptions_84":     func(float64, string) string { return "redeemed coupons in the last 84 days" },
+}
+
+// markCapped marks a value at the upper limit of its feature, since the true value may be higher.
+func markCapped(v, limit float64, text string) string {
+	if v >= limit {
+		return text + " (or more)"
+	}
+	return text
+}
+
+// spendText converts a feature that is log(1+spend) back into money.
+func spendText(log float64, currency string) string {
+	return fmt.Sprintf("%.2f %s", math.Expm1(log), currency)
+}
+
+func printCustomer(app *cli.App, c *footfallv1.Customer, loc *time.Location, currency string) error {
+	bold := text.Bold.Sprint
+	fmt.Fprintf(app.Out, "%s", bold("Customer "+c.GetCustomerId()))
+	if c.GetSegment() != "" {
+		fmt.Fprintf(app.Out, "   %s", c.GetSegment())
+	}
+	fmt.Fprintln(app.Out)
+	fmt.Fprintf(app.Out, "as of %s, shard %d on %s, log offset %d", format.Time(c.GetAsOf().GetTime(), loc), c.GetShard(), c.GetOwner(), c.GetAsOf().GetOffset())
+	if ms := c.GetAsOf().GetStaleMs(); ms > 0 {
+		fmt.Fprintf(app.Out, ", up to %s stale", format.Duration(time.Duration(ms)*time.Millisecond))
+	}
+	fmt.Fprintln(app.Out)
+	if ids := c.GetAlsoKnownAs(); len(ids) > 0 {
+		fmt.Fprintf(app.Out, "also known as %s\n", strings.Join(ids, ", "))
+	}
+
+	if len(c.GetScores()) > 0 {
+		fmt.Fprintf(app.Out, "\n%s\n", bold("Scores"))
+		t := format.NewTable("model", ">value", "", "version", "time")
+		for _, s := range c.GetScores() {
+			shown, drawn := fmt.Sprintf("%.3f", s.GetValue()), ""
+			switch {
+			case s.GetModel() == segmentationModel:
+				shown, drawn = format.Value(s.GetValue()), c.GetSegment()
+			case s.GetKind() == amountKind:
+				shown, drawn = fmt.Sprintf("%.2f", s.GetValue()), currency
+			case s.GetValue() >= 0 && s.GetValue() <= 1:
+				drawn = format.Bar(s.GetValue(), 24)
+			}
+			when := format.Time(s.GetTime(), loc)
+			if s.GetComputed() {
+				when = "by today's model"
+			}
+			t.AppendRow(table.Row{s.GetModel(), shown, drawn, s.GetVersion(), when})
+		}
+		if err := app.PrintTable(t); err != nil {
+			return err
+		}
+	}
+
+	if err := printExplanation(app, c, currency); err != nil {
+		return err
+	}
+
+	fmt.Fprintf(app.Out, "\n%s\n", bold("Behaviour"))
+	t := format.NewTable("feature", ">value", "meaning")
+	for _, name := range behavior.FeatureNames {
+		v, ok := c.GetFeatures()[name]
+		explain := featureText[name]
+		if !ok || explain == nil || v == 0 && strings.HasPrefix(name, "campaign") || v == 0 && strings.HasPrefix(name, "redemption") {
+			continue
+		}
+		meaning := explain(v, currency)
+		if name == "gap_ewma" && c.GetLifetime().GetShoppingDays() < 2 {
+			meaning += " (assumed until the second one)"
+		}
+		t.AppendRow(table.Row{name, format.Value(v), meaning})
+	}
+	if err := app.PrintTable(t); err != nil {
+		return err
+	}
+
+	if err := printSequence(app, c, currency); err != nil {
+		return err
+	}
+	if err := printMemberships(app, c, loc); err != nil {
+		return err
+	}
+	printLifetime(app, c.GetLifetime(), currency)
+	if f := c.GetNextYear(); f != nil {
+		fmt.Fprintf(app.Out, "%s %.1f shopping days (%d to %d), %s %s (%s to %s) are to be expected in the next 365 days\n", bold("Forecast"),
+			f.GetOrders(), f.GetOrdersLow(), f.GetOrdersHigh(), f.GetRevenue(), currency, f.GetRevenueLow(), f.GetRevenueHigh())
+	}
+	if n := len(c.GetAttributes()); n > 0 {
+		parts := make([]string, 0, n)
+		for _, key := range slices.Sorted(maps.Keys(c.GetAttributes())) {
+			parts = append(parts, key+" "+c.GetAttributes()[key])
+		}
+		fmt.Fprintf(app.Out, "%s %s\n", bold("Profile "), strings.Join(parts, ", "))
+	}
+	if n := len(c.GetConsents()); n > 0 {
+		parts := make([]string, 0, n)
+		for _, d := range c.GetConsents() {
+			part := d.GetPurpose() + " refused"
+			if d.GetGranted() {
+				part = d.GetPurpose() + " granted"
+			}
+			if d.GetUntil() != nil {
+				part += " until " + format.Time(d.GetUntil(), loc)
+			}
+			parts = append(parts, part)
+		}
+		fmt.Fprintf(app.Out, "%s %s\n", bold("Consent "), strings.Join(parts, ", "))
+	}
+	return printBusyDays(app, c, currency)
+}
+
+// printBusyDays prints the days with so many orders that only their sums are kept.
+func printBusyDays(app *cli.App, c *footfallv1.Customer, currency string) error {
+	if len(c.GetBusyDays()) == 0 {
+		return nil
+	}
+	fmt.Fprintf(app.Out, "\n%s  their orders can't be corrected; many people may use this ID\n", text.Bold.Sprint("Busy days"))
+	t := format.NewTable("date", ">orders", ">"+cmp.Or(currency, "spend"))
+	for _, d := range c.GetBusyDays() {
+		t.AppendRow(table.Row{d.GetDate(), d.GetOrders(), d.GetSpend()})
+	}
+	return app.PrintTable(t)
+}
+
+// segmentationModel is the model whose value is a segment number, not a probability.
+const segmentationModel = "customer_segmentation"
+
+// amountKind is the kind of scores that are money.
+const amountKind = string(inference.Amount)
+
+// printSequence prints the last shopping days, newest last. It skips the padding rows of customers with
+// fewer shopping days than the sequence is long.
+func printSequence(app *cli.App, c *footfallv1.Customer, currency string) error {
+	days := slices.DeleteFunc(slices.Clone(c.GetSequence()), func(d *footfallv1.ShoppingDay) bool {
+		return d.GetAgeDays() >= 84 && d.GetGapDays() >= 84 && d.GetLogSpend() == 0 && d.GetDepartments() == 0 && d.GetDiscountShare() == 0
+	})
+	if len(days) == 0 {
+		return nil
+	}
+	spend := make([]float64, len(days))
+	for i, d := range days {
+		spend[i] = math.Expm1(d.GetLogSpend())
+	}
+	fmt.Fprintf(app.Out, "\n%s  %s\n", text.Bold.Sprint("Last shopping days"), format.Sparkline(spend))
+	t := format.NewTable(">days ago", ">gap", ">"+cmp.Or(currency, "spend"), ">departments", ">discount")
+	for i, d := range days {
+		t.AppendRow(table.Row{
+			formatDays(d.GetAgeDays()), formatDays(d.GetGapDays()), fmt.Sprintf("%.2f", spend[i]),
+			fmt.Sprintf("%.0f", d.GetDepartments()), fmt.Sprintf("%.0f%%", d.GetDiscountShare()*100),
+		})
+	}
+	return app.PrintTable(t)
+}
+
+// formatDays formats an age or gap in the sequence, where 84 stands for any longer time.
+func formatDays(days float64) string {
+	if days >= 84 {
+		return "84+"
+	}
+	return fmt.Sprintf("%.0f", days)
+}
+
+func printLifetime(app *cli.App, l *footfallv1.Lifetime, currency string) {
+	parts := []string{format.Plural(int(l.GetEvents()), "event")}
+	for _, part := range []struct {
+		n    uint64
+		noun string
+	}{
+		{l.GetPurchases(), "purchase"},
+		{l.GetShoppingDays(), "shopping day"},
+		{l.GetRefunds(), "refund"},
+		{l.GetPageViews(), "page view"},
+		{l.GetCartAdds(), "cart addition"},
+		{l.GetCartRemoves(), "cart removal"},
+		{l.GetCampaignsReceived(), "received campaign"},
+		{l.GetCouponsRedeemed(), "redeemed coupon"},
+		{l.GetTooLate(), "late event"},
+	} {
+		if part.n > 0 {
+			parts = append(parts, format.Plural(int(part.n), part.noun))
+		}
+	}
+	fmt.Fprintf(app.Out, "\n%s %s\n", text.Bold.Sprint("Lifetime"), strings.Join(parts, ", "))
+	if l.GetFirstShoppingDay() != "" {
+		fmt.Fprintf(app.Out, "         %s %s spent, %s saved, from %s to %s\n", l.GetSpend(), currency, l.GetDiscount(), l.GetFirstShoppingDay(), l.GetLastShoppingDay())
+	}
+}

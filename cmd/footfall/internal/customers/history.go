@@ -1,0 +1,106 @@
+package customers
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+
+	"footfall/client"
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/format"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// describeEvent summarizes the content of an event in a few words.
+func describeEvent(ev *footfallv1.Event) string {
+	switch k := ev.GetKind().(type) {
+	case *footfallv1.Event_Purchase:
+		var sum int64
+		for _, l := range k.Purchase.GetLines() {
+			amount, err := messages.ParseMoney(l.GetAmount())
+			if err != nil || sum > math.MaxInt64-messages.MaxMoney {
+				return fmt.Sprintf("%d lines", len(k.Purchase.GetLines()))
+			}
+			sum += amount
+		}
+		return fmt.Sprintf("%s for %s", messages.FormatMoney(sum), format.Plural(len(k.Purchase.GetLines()), "line"))
+	case *footfallv1.Event_Refund:
+		return k.Refund.GetAmount() + " refunded"
+	case *footfallv1.Event_PageView:
+		return k.PageView.GetUrl()
+	case *footfallv1.Event_CartAdd:
+		return describeCart(k.CartAdd)
+	case *footfallv1.Event_CartRemove:
+		return describeCart(k.CartRemove)
+	case *footfallv1.Event_CampaignReceived:
+		return "campaign " + k.CampaignReceived.GetCampaignId()
+	case *footfallv1.Event_CouponRedeemed:
+		return "coupon " + k.CouponRedeemed.GetCouponId()
+	case *footfallv1.Event_Profile:
+		return format.Plural(len(k.Profile.GetAttributes()), "attribute")
+	case *footfallv1.Event_Identify:
+		return "as " + k.Identify.GetKnownAs()
+	case *footfallv1.Event_Erase:
+		return k.Erase.GetReason()
+	case *footfallv1.Event_Void:
+		return "withdraws the " + cmp.Or(k.Void.GetKind(), "purchase")
+	case *footfallv1.Event_Consent:
+		if k.Consent.GetGranted() {
+			return k.Consent.GetPurpose() + " granted"
+		}
+		return k.Consent.GetPurpose() + " refused"
+	}
+	return ""
+}
+
+func describeCart(c *footfallv1.CartChange) string {
+	quantity := float64(c.GetQuantity()) + float64(c.GetQuantityThousandths())/1000
+	if quantity == 0 { // not given
+		quantity = 1
+	}
+	return strconv.FormatFloat(quantity, 'f', -1, 64) + " × " + c.GetProductId()
+}
+
+func printHistory(ctx context.Context, app *cli.App, c *client.Client, id string, limit uint32, loc *time.Location) error {
+	h, err := c.GetHistory(ctx, &footfallv1.GetHistoryRequest{CustomerId: id, Limit: limit})
+	if err != nil {
+		return err
+	}
+	if app.Output == "json" {
+		return app.PrintJSON(h)
+	}
+	columns := []string{">offset", "time", "event", "kind", "details", "outcome", ">recency", ">visits 28", ">spend 28", ">gap", ">overdue"}
+	if slices.ContainsFunc(h.GetEntries(), func(e *footfallv1.HistoryEntry) bool { return e.GetReason() != "" }) {
+		columns = append(columns, "reason") // last, since it is long
+	}
+	t := format.NewTable(columns...)
+	for _, e := range h.GetEntries() {
+		f := e.GetState().GetFeatures()
+		row := table.Row{e.GetOffset(), format.Time(e.GetEvent().GetTime(), loc), e.GetEvent().GetEventId(), messages.KindName(e.GetEvent()), describeEvent(e.GetEvent()), e.GetOutcome()}
+		if len(f) > 0 {
+			row = append(row, fmt.Sprintf("%.1f", f["recency_days"]), format.Value(f["visit_days_28"]), fmt.Sprintf("%.2f", math.Expm1(f["log_spend_28"])),
+				fmt.Sprintf("%.1f", f["gap_ewma"]), fmt.Sprintf("%.2f", f["overdue"]))
+		}
+		if e.GetReason() != "" {
+			for len(row) < len(columns)-1 {
+				row = append(row, "")
+			}
+			row = append(row, format.OneLine(e.GetReason()))
+		}
+		t.AppendRow(row)
+	}
+	if err := app.PrintTable(t); err != nil {
+		return err
+	}
+	if h.GetTruncated() {
+		fmt.Fprintf(app.Out, "There are older events; raise --limit to see those that are still in the log.\n")
+	}
+	return nil
+}

@@ -1,0 +1,303 @@
+package features
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"footfall/behavior"
+	"footfall/client"
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/format"
+	"footfall/internal/datasets"
+	"footfall/internal/warehouse"
+	"footfall/internal/warehouse/export"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+func NewCommand(app *cli.App) *cobra.Command {
+	var opts Options
+	cmd := &cobra.Command{
+		Use:   "features SOURCE",
+		Short: "Export customer features for model training",
+		Long: `Export one row per customer and week: the features at the end of each Sunday, and what the customer did next
+(bought within 7 days, stayed away for 28 days, redeemed a coupon, paid for the next order). Models are trained on these rows. The code
+that computes the features is the same as in a running node.
+
+SOURCE is one of:
+  completejourney, cdnow, cdnow-sample, synthetic  see 'footfall replay --help'
+  FILE                                             events as JSON: one per line (NDJSON) or an array
+  FOLDER or URL                                    a warehouse, or one part of it: --part 3/64 exports the fourth
+                                                   of 64 parts, which together have all customers
+  node                                             the warehouse of the running node that --node names, with its
+                                                   time zone and currency
+
+--format lifetimes exports one row per customer with frequency, recency, T and monetary_value, as the Python
+package lifetimes needs them.`,
+		Example: `  footfall features completejourney --out build/features.parquet
+  footfall features completejourney --out build/daily.parquet --every day --from 2017-06-01 --to 2017-06-30
+  footfall features data/warehouse --timezone Europe/Berlin --currency EUR --out build/own.parquet
+  footfall features cdnow-sample --format lifetimes --to 1997-09-30 --out build/cdnow.csv`,
+		Args: cli.ExactArgs("SOURCE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return runFeatures(cmd, app, &opts, args)
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&opts.Out, "out", "", "output file, or - for standard output")
+	flags.StringVar(&opts.format, "format", "", "parquet, csv or lifetimes (default: csv if --out ends in .csv, otherwise parquet)")
+	flags.StringVar(&opts.Every, "every", "week", "one row per customer for each week (at the end of Sunday) or day")
+	flags.StringVar(&opts.from, "from", "", "first day, such as 2017-01-01")
+	flags.StringVar(&opts.to, "to", "", "last day, such as 2017-12-31; with --format lifetimes the end of the observation")
+	flags.StringVar(&opts.Unit, "unit", "week", "with --format lifetimes: unit of recency and T, week or day")
+	flags.StringVar(&opts.Part, "part", "0/1", "with a warehouse: the part to export, counted from 0, and the number of parts")
+	flags.StringVar(&opts.Timezone, "timezone", "UTC", "time zone of a file or a warehouse")
+	flags.StringVar(&opts.Currency, "currency", "USD", "currency of a file or a warehouse")
+	return cmd
+}
+
+func runFeatures(cmd *cobra.Command, app *cli.App, opts *Options, args []string) error {
+	if err := opts.Validate(); err != nil {
+		return err
+	}
+	if args[0] != "node" {
+		return ExportSource(cmd.Context(), app, args[0], opts)
+	}
+	for _, name := range []string{"timezone", "currency"} {
+		if cmd.Flags().Changed(name) {
+			return cli.Usagef("--%s cannot be set for the source node, which has its own", name)
+		}
+	}
+	c, err := app.Dial()
+	if err != nil {
+		return err
+	}
+	return ExportNode(cmd.Context(), app, c, opts)
+}
+
+type Options struct {
+	Out, format, Every, from, to, Unit, Part, Timezone, Currency string
+
+	days                 export.Days
+	unitDays             float64
+	partIndex, partCount int
+}
+
+// Validate validates the flags and parses days and units.
+func (f *Options) Validate() error {
+	if f.Out == "" {
+		return cli.Usagef("--out FILE is missing")
+	}
+	if f.format == "" {
+		if f.format = "parquet"; strings.HasSuffix(f.Out, ".csv") {
+			f.format = "csv"
+		}
+	}
+	if f.format != "parquet" && f.format != "csv" && f.format != "lifetimes" {
+		return cli.Usagef("--format %s: use parquet, csv or lifetimes", f.format)
+	}
+	switch f.Every {
+	case "week":
+		f.days.Every = export.Weekly
+	case "day":
+		f.days.Every = export.Daily
+	default:
+		return cli.Usagef("--every %s: use week or day", f.Every)
+	}
+	switch f.Unit {
+	case "week":
+		f.unitDays = 7
+	case "day":
+		f.unitDays = 1
+	default:
+		return cli.Usagef("--unit %s: use week or day", f.Unit)
+	}
+	this, parts, _ := strings.Cut(f.Part, "/")
+	var errs [2]error
+	f.partIndex, errs[0] = strconv.Atoi(this)
+	f.partCount, errs[1] = strconv.Atoi(parts)
+	if errors.Join(errs[:]...) != nil || f.partIndex < 0 || f.partIndex >= f.partCount {
+		return cli.Usagef("--part %s: write 0/64 to 63/64 for each of 64 parts", f.Part)
+	}
+	for _, d := range []struct {
+		flag, value string
+		into        *int32
+	}{{"from", f.from, &f.days.From}, {"to", f.to, &f.days.To}} {
+		if d.value == "" {
+			continue
+		}
+		day, err := behavior.ParseDate(d.value)
+		if err != nil {
+			return cli.Usagef("--%s %s: write a date such as 2017-12-31", d.flag, d.value)
+		}
+		*d.into = day
+	}
+	if f.days.From != 0 && f.days.To != 0 && f.days.From > f.days.To {
+		return cli.Usagef("--from %s is after --to %s", f.from, f.to)
+	}
+	return nil
+}
+
+// exportResult describes the written file.
+type exportResult struct {
+	File   string `json:"file"`
+	Source string `json:"source"`
+	Digest string `json:"digest"`
+	Rows   int    `json:"rows"`
+}
+
+// ExportSource exports the features of a source other than a log.
+func ExportSource(ctx context.Context, app *cli.App, name string, f *Options) error {
+	if info, err := os.Stat(name); err == nil && info.IsDir() || strings.Contains(name, "://") {
+		return exportWarehouse(ctx, app, name, f)
+	}
+	if f.partCount > 1 {
+		return cli.Usagef("--part needs a warehouse as the source")
+	}
+	data, err := app.OpenDataset(ctx, name, f.Timezone, f.Currency, nil)
+	if err != nil {
+		return err
+	}
+	return exportDataset(ctx, app, data, export.History{}, f)
+}
+
+// ExportNode exports features from the warehouse of a running node.
+func ExportNode(ctx context.Context, app *cli.App, c *client.Client, f *Options) error {
+	cluster, err := c.GetCluster(ctx, &footfallv1.GetClusterRequest{})
+	if err != nil {
+		return err
+	}
+	list, err := c.ListWarehouseFiles(ctx, &footfallv1.ListWarehouseFilesRequest{})
+	if err == nil {
+		err = cli.CheckWarehouseComplete(list)
+	}
+	if err != nil {
+		return err
+	}
+	// The node sends the options of an object store, but no credentials: this machine needs its own.
+	location := cmp.Or(list.GetUrl(), list.GetLocation())
+	if info, err := os.Stat(location); list.GetUrl() == "" && (err != nil || !info.IsDir()) {
+		return fmt.Errorf("the warehouse of the node at %s is its folder %s, which this machine does not have: run the command there, or name a copy as the source", app.Node, location)
+	}
+	f.Timezone, f.Currency = cluster.GetTimezone(), cluster.GetCurrency()
+	return exportWarehouse(ctx, app, location, f)
+}
+
+// exportWarehouse exports features from the files that nodes have written.
+func exportWarehouse(ctx context.Context, app *cli.App, dir string, f *Options) error {
+	loc, err := time.LoadLocation(f.Timezone)
+	if err != nil {
+		return cli.Usagef("--timezone %s is unknown; use a name such as Europe/Berlin", f.Timezone)
+	}
+	files, err := warehouse.Open(ctx, dir)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = files.Close() }() // only read
+	past, err := export.OpenPast(ctx, files, loc, f.partIndex, f.partCount)
+	if err != nil {
+		return err
+	}
+	if f.days.To == 0 || f.days.To > past.LastDay {
+		f.days.To = past.LastDay
+	}
+	return exportDataset(ctx, app, datasets.Of(datasets.Dataset{
+		Name: "warehouse", Producer: "warehouse", Digest: past.Digest, Location: loc, Currency: f.Currency, FirstDay: past.FirstDay, LastDay: past.LastDay,
+	}, past.Events), export.History{FirstDay: past.FirstDay, LastDay: past.LastDay}, f)
+}
+
+// exportDataset exports the features of a data set. src may have its days.
+func exportDataset(ctx context.Context, app *cli.App, data *datasets.Dataset, src export.History, f *Options) error {
+	src.Name, src.Location, src.Currency, src.Events = data.Name, data.Location, data.Currency, data.Events(ctx)
+	result := exportResult{File: f.Out, Source: data.Name, Digest: data.Digest}
+	err := writeOutput(app, f, &result, func(w io.Writer) (int, error) {
+		if f.format == "lifetimes" {
+			return writeLifetimes(ctx, app, src, data, f, w)
+		}
+		return writeRows(ctx, app, src, data, f, w)
+	})
+	if invalid := (*messages.FieldError)(nil); errors.As(err, &invalid) && strings.HasSuffix(invalid.Field, "currency") {
+		return fmt.Errorf("%w; set --currency to the currency of all events", err)
+	}
+	return err
+}
+
+// writeOutput writes the output file and describes it.
+func writeOutput(app *cli.App, f *Options, result *exportResult, write func(io.Writer) (rows int, err error)) error {
+	to := func(w io.Writer) (err error) {
+		result.Rows, err = write(w)
+		return err
+	}
+	if f.Out == "-" {
+		return to(app.Out)
+	}
+	if err := export.WriteFile(f.Out, to); err != nil {
+		return err
+	}
+	if result.Rows == 0 && f.format != "lifetimes" {
+		fmt.Fprintln(app.Err, "footfall: there are no rows: a customer has one for each Sunday that ended after the first purchase (--every day: for each day)")
+	}
+	if app.Output == "json" {
+		return app.PrintJSON(result)
+	}
+	info, err := os.Stat(f.Out)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(app.Out, "%s: %s of %s, %s\n", f.Out, format.Plural(result.Rows, "row"), result.Source, format.Bytes(uint64(info.Size())))
+	return err
+}
+
+// newWriter returns a writer for the format. Parquet files also get the source of the rows as metadata.
+func (f *Options) newWriter(w io.Writer, source, digest string, loc *time.Location, more ...export.Metadata) export.Writer {
+	if f.format == "csv" {
+		return export.NewCSV(w)
+	}
+	return export.NewParquet(w, append([]export.Metadata{
+		{Key: "footfall.source", Value: source},
+		{Key: "footfall.digest", Value: digest},
+		{Key: "footfall.timezone", Value: loc.String()},
+		{Key: "footfall.fold_version", Value: strconv.Itoa(behavior.FoldVersion)},
+	}, more...)...)
+}
+
+func writeRows(ctx context.Context, app *cli.App, src export.History, data *datasets.Dataset, f *Options, w io.Writer) (int, error) {
+	out := f.newWriter(w, data.Name, data.Digest, data.Location,
+		export.Metadata{Key: "footfall.day_1", Value: behavior.FormatDate(data.FirstDay)},
+		export.Metadata{Key: "footfall.days", Value: strconv.Itoa(int(data.LastDay-data.FirstDay) + 1)})
+	p := app.NewProgress("export", int64(data.LastDay-data.FirstDay)+1)
+	defer p.End()
+	labels, err := export.LabelsOf(ctx, data)
+	if err != nil {
+		return 0, err
+	}
+	n, err := export.Features(ctx, src, f.days, labels, out, func(day int32, _ int) {
+		p.Update(int64(day-data.FirstDay)+1, behavior.FormatDate(day))
+	})
+	if err != nil {
+		return n, err
+	}
+	return n, out.Close()
+}
+
+func writeLifetimes(ctx context.Context, app *cli.App, src export.History, data *datasets.Dataset, f *Options, w io.Writer) (int, error) {
+	day := data.LastDay
+	if f.days.To != 0 {
+		day = f.days.To
+	}
+	fold, err := export.FoldHistory(ctx, src, export.Days{To: day, Every: export.Daily}, nil)
+	if err != nil {
+		return 0, err
+	}
+	all := export.Summaries(fold, day, f.unitDays)
+	return len(all), export.WriteSummaries(w, all)
+}

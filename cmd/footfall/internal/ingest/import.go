@@ -1,0 +1,299 @@
+package ingest
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"footfall/client"
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/format"
+	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/tables"
+	"footfall/internal/warehouse/export"
+	"footfall/messages/footfallv1"
+)
+
+func NewImportCommand(app *cli.App) *cobra.Command {
+	var o ImportOptions
+	cmd := &cobra.Command{
+		Use:   "import FILE…",
+		Short: "Load the orders of a shop from its export",
+		Long: `Load the orders of a shop from tables of orders or order lines: CSV, XLSX, Parquet or NDJSON files, also
+compressed with gzip or zstd. The lines of an order may stand anywhere in the files.
+
+The command finds out what the columns mean, shows how it reads them, ten converted orders and the rows that it
+would skip, and asks before it imports anything. --save writes what it found out into a file. Correct that file
+where it is wrong, and use it with --map.
+
+You can import again at any time: an order that is known changes nothing, and one that has changed since then
+is corrected. So an interrupted import is simply run again, and next month's export may contain the old orders.`,
+		Example: `  footfall import orders.csv
+  footfall import orders.csv --save mapping.yaml
+  footfall import 2025.csv 2026.csv --map mapping.yaml --yes
+  footfall import orders_export_1.csv --map shopify`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return cli.Usagef("the file is missing")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o.Files = args
+			return runImport(cmd.Context(), app, &o)
+		},
+	}
+	o.AddFlags(cmd)
+	cmd.Flags().BoolVarP(&o.Yes, "yes", "y", false, "import without asking")
+	cmd.Flags().StringVar(&o.save, "save", "", "write the mapping into this file")
+	cmd.Flags().StringVar(&o.SkippedFile, "skipped", "", "file for the rows that are not imported (default: FILE-skipped.csv in this folder)")
+	return cmd
+}
+
+// ImportOptions say what to import and how.
+type ImportOptions struct {
+	Files             []string
+	MappingName       string
+	save, SkippedFile string
+	Yes               bool
+}
+
+func (o *ImportOptions) AddFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&o.MappingName, "map", "", "what the columns mean: a file, or "+strings.Join(orders.Ready(), ", "))
+}
+
+// Importer is one import.
+type Importer struct {
+	*cli.App
+	*ImportOptions
+	Client   *client.Client
+	cluster  *footfallv1.Cluster
+	location *time.Location
+	Table    *tables.Table
+	Sample   []tables.Row
+	Mapping  *orders.Mapping
+	History  *orders.History
+	// Shift is the number of days by which the orders are moved.
+	Shift int
+}
+
+func runImport(ctx context.Context, app *cli.App, o *ImportOptions) (err error) {
+	i := Importer{App: app, ImportOptions: o}
+	if err := i.Open(ctx); err != nil {
+		return err
+	}
+	if i.Client, err = app.Dial(); err != nil {
+		return err
+	}
+	err = i.Convert(ctx)
+	if o.save != "" { // also if a column is missing, so that one can correct it
+		err = errors.Join(err, os.WriteFile(o.save, i.Mapping.YAML(), 0o644))
+	}
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, i.History.Close()) }()
+	if err := i.Confirm(ctx); err != nil {
+		return err
+	}
+	result, err := i.Publish(ctx)
+	if err != nil {
+		return err
+	}
+	if result.Shop, err = SummarizeShop(ctx, app, i.Client); err != nil {
+		return err
+	}
+	if app.Output == "json" {
+		err = app.PrintJSON(result)
+	} else {
+		err = PrintImportResult(app, result)
+	}
+	if err == nil && result.Faults > 0 {
+		return cli.ErrReported
+	}
+	return err
+}
+
+// Open opens the files and finds the mapping.
+func (i *Importer) Open(ctx context.Context) (err error) {
+	if i.ImportOptions.MappingName != "" {
+		if i.Mapping, err = orders.Load(i.ImportOptions.MappingName); err != nil {
+			return cli.Usagef("%w", err)
+		}
+	}
+	if i.Table, err = tables.Open(ctx, i.Files, tables.Options{Layouts: orders.Layouts(i.Mapping)}); err != nil {
+		return err
+	}
+	if i.Sample, err = i.Table.Sample(ctx, orders.SampleRows); err != nil {
+		return err
+	}
+	if i.Mapping == nil {
+		i.Mapping = orders.Propose(i.Table, i.Sample)
+	} else {
+		i.Mapping.Complete(i.Table, i.Sample)
+	}
+	return nil
+}
+
+// readCluster gets the time zone, the currency and the number of shards. A token for ingest alone may not read them.
+func (i *Importer) readCluster(ctx context.Context) error {
+	err := client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) (err error) {
+		i.cluster, err = i.Client.GetCluster(ctx, &footfallv1.GetClusterRequest{})
+		return err
+	})
+	if err != nil && status.Code(err) != codes.PermissionDenied {
+		return err
+	}
+	i.location, err = time.LoadLocation(i.cluster.GetTimezone())
+	if err != nil {
+		return fmt.Errorf("this machine does not know the time zone %q of the cluster: %w", i.cluster.GetTimezone(), err)
+	}
+	return nil
+}
+
+// Convert reads all rows. Nothing is published before all are converted, so that the preview is complete.
+func (i *Importer) Convert(ctx context.Context) (err error) {
+	if err := i.readCluster(ctx); err != nil {
+		return err
+	}
+	p := i.NewProgress("read", -1)
+	defer p.End()
+	i.History, err = orders.Convert(ctx, i.Table, i.Mapping, orders.Options{
+		Location: i.location, Currency: i.cluster.GetCurrency(), Now: i.Now(), Progress: func(rows int64) {
+			read, size := i.Table.Progress()
+			p.Update(rows, fmt.Sprintf("rows, %d%%", 100*read/max(size, 1)))
+		},
+	})
+	if err != nil && i.save == "" && ctx.Err() == nil {
+		return fmt.Errorf("%w. To change how the columns are read, write the mapping into a file with --save FILE, and use it with --map FILE", err)
+	}
+	return err
+}
+
+// Confirm shows what would be imported, and asks whether to do it.
+func (i *Importer) Confirm(ctx context.Context) error {
+	for _, s := range i.History.Skipped {
+		if strings.HasSuffix(s.Reason, string(tables.FileDamaged)) {
+			fmt.Fprintf(i.Err, "footfall: %s is damaged at row %d: all rows after it are missing; export it again\n", s.File, s.Line)
+		}
+	}
+	if i.History.Total() == 0 {
+		if i.Output != "json" {
+			if err := i.printPreview(); err != nil {
+				return err
+			}
+		}
+		return errors.New("the files contain no orders that can be imported")
+	}
+	if i.Yes {
+		if i.Output == "json" {
+			return nil
+		}
+		return i.printPreview()
+	}
+	if i.Output == "json" {
+		if err := i.PrintJSON(i.preview()); err != nil {
+			return err
+		}
+	} else if err := i.printPreview(); err != nil {
+		return err
+	}
+	if i.Output == "json" || !i.IsInteractive(i.Out) {
+		fmt.Fprintln(i.Err, "footfall: nothing was imported yet; to import these orders, run the command again with --yes")
+		return cli.ErrReported
+	}
+	yes, err := i.Ask(ctx, i.Out, fmt.Sprintf("\nImport %s?", format.Plural(int(i.History.Orders), "order")))
+	if err == nil && !yes {
+		fmt.Fprintln(i.Err, "footfall: nothing was imported")
+		err = cli.ErrReported
+	}
+	return err
+}
+
+// Publish sends the events and waits until they count.
+func (i *Importer) Publish(ctx context.Context) (*ImportResult, error) {
+	// The producer tells the audiences that the events are from an import. It is another one each time: orders are known by their
+	// numbers, and a shard would take a changed order for a repeat if it came with the sequence of an old one.
+	producer := make([]byte, 6)
+	_, _ = rand.Read(producer)
+	name := "import-" + hex.EncodeToString(producer)
+
+	result := &ImportResult{preview: i.preview(), Outcomes: map[string]int64{}}
+	began := i.Now()
+	bar := i.NewProgress("import", i.History.Total())
+	defer bar.End()
+	refused := map[string]int64{}
+	p, err := i.Client.NewPublisher(ctx, client.PublisherOptions{
+		Shards:     int(i.cluster.GetShards()),
+		OnRejected: func(r client.Rejection) { refused[cmp.Or(r.Field, "event")+": "+r.Reason]++ },
+		OnResult:   func(r client.Result) { result.Outcomes[r.GetOutcome()]++ },
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = func() error {
+		sequence := uint64(0)
+		for ev, err := range i.History.Events(ctx, i.Shift) {
+			if err != nil {
+				return err
+			}
+			sequence++
+			ev.Producer, ev.Sequence = name, sequence
+			if err := p.Add(ev); err != nil {
+				return err
+			}
+			if sequence%256 == 0 {
+				bar.Update(int64(sequence), ev.GetTime().AsTime().In(i.History.Location).Format(time.DateOnly))
+			}
+		}
+		return p.Flush()
+	}()
+	p.Close()
+	if err != nil {
+		if sent := p.Counts().Accepted; sent > 0 {
+			return nil, fmt.Errorf("%w (%s of %s sent; run the command again to continue)", err, format.Count(sent), format.Plural(int(i.History.Total()), "event"))
+		}
+		return nil, err
+	}
+	result.Seconds = i.Now().Sub(began).Seconds()
+	for reason, n := range refused {
+		result.Refused = append(result.Refused, refusal{reason, n})
+		result.Faults += n
+	}
+	for _, s := range i.History.Skipped {
+		if s.Invalid {
+			result.Faults += s.Rows
+		}
+	}
+	return result, i.writeSkipped(ctx, result)
+}
+
+// writeSkipped writes the rows that were left out into a file, so that somebody can correct them and import only those.
+func (i *Importer) writeSkipped(ctx context.Context, result *ImportResult) error {
+	if len(i.History.Skipped) == 0 {
+		return nil
+	}
+	path := i.SkippedFile
+	if path == "" {
+		base := filepath.Base(i.Files[0])
+		name, _, _ := strings.Cut(base, ".")
+		path = cmp.Or(name, base) + "-skipped.csv"
+	}
+	if err := export.WriteFile(path, func(w io.Writer) error { return i.History.WriteSkipped(ctx, w) }); err != nil {
+		return fmt.Errorf("the orders were imported, but not the list of skipped rows written: %w", err)
+	}
+	result.SkippedFile = path
+	return nil
+}

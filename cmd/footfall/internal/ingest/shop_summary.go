@@ -1,0 +1,100 @@
+package ingest
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"footfall/client"
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/format"
+	"footfall/messages/footfallv1"
+)
+
+// leavingAudience has the customers who are about to leave.
+const leavingAudience = "about_to_leave"
+
+// ShopSummary answers who is about to leave, and why.
+type ShopSummary struct {
+	// Leaving is the number of customers who are about to leave, and AboutToLeave those of them with most at stake.
+	Leaving      uint64   `json:"leaving"`
+	AboutToLeave []leaver `json:"about_to_leave"`
+}
+
+// leaver is a customer who is about to leave.
+type leaver struct {
+	CustomerID string `json:"customer_id"`
+	// Spend84 is what the customer has spent in the last 84 days, and Spend in all. Both are decimals.
+	Spend84 string `json:"spend_84"`
+	Spend   string `json:"spend"`
+	Why     string `json:"why"`
+}
+
+const maxLeaving = 10
+
+const (
+	// whereLeaving selects the customers who are about to leave.
+	whereLeaving = `"` + leavingAudience + `" in audiences`
+	// withValues holds for all of them. It names variables so that the list has their values.
+	withValues = "gap_ewma > 0 && since(purchase) > days(0) && return_28 < 1"
+	// leavingOrder is the order of the list: revenue of now comes first, not that of former years.
+	leavingOrder = "spend_84"
+)
+
+// SummarizeShop asks a node who is about to leave. It returns nil if the token may not ask, or if the shop has removed the audience.
+func SummarizeShop(ctx context.Context, app *cli.App, c *client.Client) (*ShopSummary, error) {
+	var list *footfallv1.ListCustomersResponse
+	err := app.WaitIdle(ctx, c, true) // until the shards have decided about all customers
+	if err == nil {
+		err = client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) (err error) {
+			list, err = c.ListCustomers(ctx, &footfallv1.ListCustomersRequest{
+				Where: whereLeaving + " && " + withValues, Order: leavingOrder, Limit: maxLeaving, Count: true,
+			})
+			return err
+		})
+	}
+	switch status.Code(err) {
+	case codes.OK:
+	case codes.InvalidArgument, codes.Unimplemented, codes.PermissionDenied:
+		return nil, nil
+	default:
+		return nil, err
+	}
+	s := &ShopSummary{Leaving: list.GetTotal(), AboutToLeave: []leaver{}}
+	for _, one := range list.GetCustomers() {
+		s.AboutToLeave = append(s.AboutToLeave, leaver{one.GetCustomerId(), one.GetSpend_84(), one.GetSpend(), whyLeaving(one)})
+	}
+	return s, nil
+}
+
+// whyLeaving says in words what made a customer one who is about to leave.
+func whyLeaving(c *footfallv1.ListedCustomer) string {
+	v := c.GetValues()
+	return fmt.Sprintf("usually buys every %s, last order %.0f days ago; %.0f%% chance to come back within 4 weeks",
+		format.Days(v["gap_ewma"]), v["since(purchase)"], v["return_28"]*100)
+}
+
+func PrintShop(app *cli.App, s *ShopSummary, currency string) error {
+	if s == nil {
+		return nil
+	}
+	app.PrintHeading("Who is about to leave")
+	if s.Leaving == 0 {
+		fmt.Fprintln(app.Out, "nobody")
+		return nil
+	}
+	t := format.NewTable("customer", ">"+currency+" in 12 weeks", ">in all", "why")
+	for _, l := range s.AboutToLeave {
+		t.AppendRow(table.Row{l.CustomerID, l.Spend84, l.Spend, l.Why})
+	}
+	if err := app.PrintTable(t); err != nil {
+		return err
+	}
+	if more := int(s.Leaving) - len(s.AboutToLeave); more > 0 {
+		fmt.Fprintf(app.Out, "and %s more, who spent less in these weeks. All as a file:\n  bin/footfall customers --where '%s' --order %s --out leaving.csv%s\n", format.Count(more), whereLeaving, leavingOrder, app.NodeFlag())
+	}
+	return nil
+}

@@ -1,0 +1,235 @@
+package offline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/spf13/cobra"
+
+	"footfall/actors/fold"
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/internal/backup"
+	"footfall/internal/rabbitmq"
+	"footfall/internal/rabbitmq/broker"
+	"footfall/messages"
+	"footfall/node/config"
+	"footfall/store/storage"
+)
+
+// dataLocation names the log and the store of a stopped node or cluster: a data folder, or the
+// configuration file of a node.
+type dataLocation struct {
+	folder, config         string
+	folderFlag, configFlag string
+}
+
+// addFlags adds the two flags. what completes "folder of …" in their help texts.
+func (l *dataLocation) addFlags(cmd *cobra.Command, folder, config, subject string) {
+	l.folderFlag, l.configFlag = folder, config
+	cmd.Flags().StringVar(&l.folder, folder, "", "data folder of "+subject)
+	cmd.Flags().StringVar(&l.config, config, "", "node configuration file with the log.url and store.url of "+subject)
+}
+
+func (l *dataLocation) validate() error {
+	if (l.folder == "") == (l.config == "") {
+		return cli.Usagef("set either --%s or --%s", l.folderFlag, l.configFlag)
+	}
+	return nil
+}
+
+// offlineData is the open log and store of a stopped node or cluster.
+type offlineData struct {
+	*storage.Storage
+	id     messages.Identity
+	name   string
+	broker *broker.Broker // nil unless the log is on a broker
+	folder *backup.Folder // nil unless the command creates the data in a folder
+}
+
+// Close closes the log and the store.
+func (d *offlineData) Close() error {
+	err := d.Storage.Close()
+	if d.broker != nil {
+		err = errors.Join(err, d.broker.Close())
+	}
+	return err
+}
+
+// finish closes newly created data and marks them as complete.
+func (d *offlineData) finish() error {
+	if d.folder != nil {
+		return d.folder.Finish()
+	}
+	return d.Close()
+}
+
+// backupSource returns the data as the source of a backup.
+func (d *offlineData) backupSource() *backup.StoreSource {
+	return &backup.StoreSource{Log: d.Log, Store: d.Store, ID: d.id}
+}
+
+// brokerTimeout bounds the wait for a connection to the broker.
+const brokerTimeout = 30 * time.Second
+
+// openSource opens existing data. With storeOnly it does not open the log.
+func openSource(ctx context.Context, app *cli.App, l dataLocation, storeOnly bool) (*offlineData, error) {
+	if l.folder != "" {
+		s, id, err := openFolder(l.folder)
+		if err != nil {
+			return nil, err
+		}
+		name, err := filepath.Abs(l.folder)
+		return &offlineData{Storage: s, id: id, name: name}, err
+	}
+	cfg, err := loadConfig(app, l.config)
+	if err != nil {
+		return nil, err
+	}
+	for _, dir := range []string{cfg.LogDir, cfg.StoreDir} {
+		if dir == "" {
+			continue
+		}
+		// storage.Open would create a missing folder.
+		if _, err := os.Stat(dir); err != nil {
+			return nil, err
+		}
+	}
+	id := storage.Identity(cfg.Shards, cfg.Location, cfg.Currency)
+	if storeOnly {
+		store, err := storage.OpenStore(storage.Options{StoreDir: cfg.StoreDir, Databases: cfg.StoreDatabases, Identity: id, Logger: discardLogs()})
+		if err != nil {
+			return nil, err
+		}
+		return &offlineData{Storage: &storage.Storage{Store: store}, id: id, name: l.config}, nil
+	}
+	return openConfigured(ctx, app, cfg, id, l.config)
+}
+
+// openTarget opens a place for new data. origin identifies their source, so that an interrupted command can
+// continue.
+func openTarget(ctx context.Context, app *cli.App, l dataLocation, origin string, id messages.Identity) (*offlineData, error) {
+	if l.folder != "" {
+		f, err := backup.OpenFolder(l.folder, origin, id)
+		if err != nil {
+			return nil, err
+		}
+		return &offlineData{Storage: f.Storage, id: id, name: l.folder, folder: f}, nil
+	}
+	cfg, err := loadConfig(app, l.config)
+	if err != nil {
+		return nil, err
+	}
+	have := storage.Identity(cfg.Shards, cfg.Location, cfg.Currency)
+	if have != id {
+		return nil, fmt.Errorf("%s does not match the data: it has shards: %d, timezone: %s, currency: %s; set shards: %d, timezone: %s, currency: %s",
+			l.config, have.Shards, have.Timezone, have.Currency, id.Shards, id.Timezone, id.Currency)
+	}
+	return openConfigured(ctx, app, cfg, id, l.config)
+}
+
+// loadConfig loads a configuration as a node would, including the environment.
+func loadConfig(app *cli.App, file string) (*config.Config, error) {
+	return config.Load(config.Sources{File: file, Environ: os.Environ()})
+}
+
+// openConfigured opens the log and the store that a configuration names.
+func openConfigured(ctx context.Context, app *cli.App, cfg *config.Config, id messages.Identity, name string) (*offlineData, error) {
+	d := &offlineData{id: id, name: name}
+	o := storage.Options{LogDir: cfg.LogDir, StoreDir: cfg.StoreDir, Databases: cfg.StoreDatabases, Identity: id, Logger: discardLogs()}
+	if cfg.LogBroker != "" {
+		ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+		defer cancel()
+		retention := rabbitmq.Retention{MaxAge: cfg.LogAge, MaxBytes: cfg.LogSize}
+		if retention.MaxAge == 0 {
+			retention.MaxAge = -1 // keep everything
+		}
+		var err error
+		d.broker, err = broker.Open(ctx, broker.Options{
+			URL: cfg.LogBroker, Files: rabbitmq.TLSFiles(cfg.LogTLS), Node: "footfall", Identity: id, Retention: retention,
+			Logger: discardLogs(), Registry: prometheus.NewRegistry(),
+		})
+		if err != nil {
+			return nil, err
+		}
+		o.Log = d.broker.Log()
+	}
+	var err error
+	if d.Storage, err = storage.Open(o); err != nil {
+		if d.broker != nil {
+			err = errors.Join(err, d.broker.Close())
+		}
+		return nil, err
+	}
+	return d, nil
+}
+
+// discardLogs is the logger of packages whose log messages would only repeat their errors.
+func discardLogs() *slog.Logger { return slog.New(slog.DiscardHandler) }
+
+// offlineConfig returns the settings that a shard needs to fold the log of these data.
+func offlineConfig(id messages.Identity, loc *time.Location) fold.Config {
+	return fold.Config{Shards: id.Shards, Location: loc, Currency: id.Currency}
+}
+
+// openFolder opens the log and the store in the data folder of a stopped node, and returns the identity with
+// which they were created.
+func openFolder(dir string) (*storage.Storage, messages.Identity, error) {
+	o := storage.Options{
+		LogDir: filepath.Join(dir, "log"), StoreDir: filepath.Join(dir, "store"),
+		Identity: storage.Identity(64, time.UTC, "USD"),
+	}
+	// storage.Open would create missing folders.
+	for _, sub := range []string{o.LogDir, o.StoreDir} {
+		if _, err := os.Stat(sub); err != nil {
+			return nil, o.Identity, fmt.Errorf("%s is not the data folder of a node: %s does not exist", dir, sub)
+		}
+	}
+	// Each failed attempt corrects one field of the identity, and there are fewer than eight.
+	for range 8 {
+		data, err := storage.Open(o)
+		if err == nil {
+			return data, o.Identity, nil
+		}
+		corrected, ok := correctIdentity(o.Identity, err)
+		if !ok {
+			return nil, o.Identity, err
+		}
+		o.Identity = corrected
+	}
+	return nil, o.Identity, fmt.Errorf("%s: the log and the store were created with different settings", dir)
+}
+
+// correctIdentity takes over the field that the data were created with, as an IdentityError reports it. It
+// returns false for the fold version, which cannot be chosen.
+func correctIdentity(id messages.Identity, err error) (messages.Identity, bool) {
+	var fixed *messages.IdentityError
+	if !errors.As(err, &fixed) {
+		return id, false
+	}
+	switch fixed.Field {
+	case "shards":
+		n, err := strconv.Atoi(fixed.Have)
+		if err != nil {
+			return id, false
+		}
+		id.Shards = n
+		return id, true
+	case "currency":
+		id.Currency = fixed.Have
+		return id, true
+	case "timezone":
+		loc, err := time.LoadLocation(fixed.Have)
+		if err != nil {
+			return id, false
+		}
+		return storage.Identity(id.Shards, loc, id.Currency), true
+	}
+	return id, false
+}

@@ -1,0 +1,209 @@
+package report
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/structpb"
+
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/format"
+	"footfall/internal/warehouse/reports"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+func NewCommand(app *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "report",
+		Short: "Print a report about all customers",
+		Long: `Print a report about all customers, computed from their whole history. With --help, each report lists its parameters.
+docs/guides/customer-reports.md explains the numbers.`,
+		Example: reportExamples,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Args:    cli.SubcommandsOnly(),
+	}
+	for _, r := range reports.All {
+		cmd.AddCommand(newReportCommand(app, r))
+	}
+	return cmd
+}
+
+const reportExamples = `  footfall report rfm                       # who are the best customers, and who is about to leave?
+  footfall report cohorts                   # how many new customers come back?
+  footfall report cohorts --output csv > cohorts.csv`
+
+type reportOptions struct {
+	showRules bool
+}
+
+// newReportCommand returns the command of a report, with its parameters as flags.
+func newReportCommand(app *cli.App, r *reports.Report) *cobra.Command {
+	var opts reportOptions
+	cmd := &cobra.Command{
+		Use:     r.Name,
+		Short:   r.Title,
+		Long:    r.Description,
+		Example: "  footfall report " + r.Name + "\n  footfall report " + r.Name + " --output csv > " + r.Name + ".csv",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return runReport(cmd, app, r, &opts)
+		},
+	}
+	for _, p := range r.Parameters {
+		text := p.Description
+		if p.Otherwise != "" {
+			text += " (" + p.Otherwise + ")"
+		}
+		cmd.Flags().String(flagName(p.Name), "", text)
+	}
+	cmd.Flags().BoolVar(&opts.showRules, "show-rules", false, "also print the rule that selects the customers of each row, for 'footfall customers --where' and audiences")
+	return cmd
+}
+
+func runReport(cmd *cobra.Command, app *cli.App, r *reports.Report, opts *reportOptions) error {
+	request := &footfallv1.GetReportRequest{Name: r.Name, Parameters: map[string]string{}}
+	for _, p := range r.Parameters {
+		if f := cmd.Flags().Lookup(flagName(p.Name)); f.Changed {
+			request.Parameters[p.Name] = f.Value.String()
+		}
+	}
+	c, err := app.Dial()
+	if err != nil {
+		return err
+	}
+	report, err := c.GetReport(cmd.Context(), request)
+	if err != nil {
+		return err
+	}
+	return errors.Join(printReport(app, report, opts.showRules), cli.MissingShardsError(report.GetMissing()))
+}
+
+// flagName returns the flag of a report parameter: --year-ago for year_ago.
+func flagName(parameter string) string { return strings.ReplaceAll(parameter, "_", "-") }
+
+func printReport(app *cli.App, r *footfallv1.Report, showRules bool) error {
+	switch app.Output {
+	case "json":
+		return app.PrintJSON(r)
+	case "csv":
+		text, err := messages.ReportCSV(r)
+		if err == nil {
+			_, err = app.Out.Write(text)
+		}
+		return err
+	}
+	fmt.Fprintf(app.Out, "%s, %s\n", r.GetTitle(), r.GetAsOf())
+	if len(r.GetRows()) > 0 {
+		t := reportTable(r, showRules)
+		grid := r.GetGrid() != nil && !showRules
+		if grid {
+			t = reportGrid(r)
+		}
+		if err := app.PrintTable(t); err != nil {
+			return err
+		}
+		if grid {
+			fmt.Fprintf(app.Out, "Cells: %s. All columns: --output csv\n", reportColumn(r, r.GetGrid().GetCells()[0]).GetTitle())
+		}
+	}
+	for _, note := range r.GetNotes() {
+		fmt.Fprintln(app.Out, note)
+	}
+	return nil
+}
+
+// reportTable returns a table with the rows of a report.
+func reportTable(r *footfallv1.Report, showRules bool) table.Writer {
+	columns := slices.DeleteFunc(slices.Clone(r.GetColumns()), func(c *footfallv1.ReportColumn) bool {
+		return c.GetType() == string(reports.Where) && !showRules
+	})
+	titles := make([]string, len(columns))
+	for i, c := range columns {
+		titles[i] = columnTitle(r, c)
+	}
+	t := format.NewTable(titles...)
+	for _, row := range r.GetRows() {
+		cells := make(table.Row, len(columns))
+		for i, c := range columns {
+			cells[i] = reportCell(c, row.GetFields()[c.GetName()])
+		}
+		t.AppendRow(cells)
+	}
+	return t
+}
+
+// columnTitle returns the title of a column for NewTable: numbers are on the right.
+func columnTitle(r *footfallv1.Report, c *footfallv1.ReportColumn) string {
+	switch reports.Type(c.GetType()) {
+	case reports.Amount:
+		return ">" + c.GetTitle() + ", " + r.GetCurrency()
+	case reports.Count, reports.Number, reports.Share:
+		return ">" + c.GetTitle()
+	default:
+		return c.GetTitle()
+	}
+}
+
+func reportColumn(r *footfallv1.Report, name string) *footfallv1.ReportColumn {
+	i := slices.IndexFunc(r.GetColumns(), func(c *footfallv1.ReportColumn) bool { return c.GetName() == name })
+	return r.GetColumns()[max(i, 0)]
+}
+
+// reportGrid returns a table with the first value of each cell of a grid.
+func reportGrid(r *footfallv1.Report) table.Writer {
+	g := r.GetGrid()
+	down, across, shown := reportColumn(r, g.GetRows()), reportColumn(r, g.GetColumns()), reportColumn(r, g.GetCells()[0])
+	var rows, columns []string
+	cells := map[[2]string]string{}
+	for _, row := range r.GetRows() {
+		at := [2]string{reportCell(down, row.GetFields()[down.GetName()]), reportCell(across, row.GetFields()[across.GetName()])}
+		if !slices.Contains(rows, at[0]) {
+			rows = append(rows, at[0])
+		}
+		if !slices.Contains(columns, at[1]) {
+			columns = append(columns, at[1])
+		}
+		cells[at] = reportCell(shown, row.GetFields()[shown.GetName()])
+	}
+	titles := []string{down.GetTitle() + " / " + across.GetTitle()}
+	for _, c := range columns {
+		titles = append(titles, ">"+c)
+	}
+	t := format.NewTable(titles...)
+	for _, down := range rows {
+		row := table.Row{down}
+		for _, across := range columns {
+			row = append(row, cells[[2]string{down, across}])
+		}
+		t.AppendRow(row)
+	}
+	return t
+}
+
+// reportCell formats a value for people.
+func reportCell(c *footfallv1.ReportColumn, v *structpb.Value) string {
+	if _, ok := v.GetKind().(*structpb.Value_NumberValue); !ok {
+		return v.GetStringValue()
+	}
+	n := v.GetNumberValue()
+	switch reports.Type(c.GetType()) {
+	case reports.Count:
+		return format.Count(int64(n))
+	case reports.Number:
+		if n == math.Trunc(n) {
+			return format.Count(int64(n))
+		}
+		return format.Value(n)
+	case reports.Share:
+		return strconv.FormatFloat(100*n, 'f', 1, 64) + "%"
+	default:
+		return format.Value(n)
+	}
+}
