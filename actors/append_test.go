@@ -10,7 +10,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestAppendAfterPermanentFailure checks that only the failed shard refuses events, and returns why.
+// TestAppendAfterPermanentFailure checks that only the failed shard refuses events, and returns
+// why.
 func TestAppendAfterPermanentFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)

@@ -8,8 +8,9 @@ import (
 	"footfall/messages"
 )
 
-// SetAudiences replaces the rules of the audiences. The shards compare all customers with changed rules. Before the first call nobody enters or
-// leaves an audience: call it before shards are acquired, or else they compare all customers afterwards.
+// SetAudiences replaces the rules of the audiences, and the shards compare all customers with the
+// rules that changed. Nobody enters or leaves an audience before the first call. Call it before
+// acquiring shards, to save them a comparison of all customers.
 func (h *Host) SetAudiences(set *audiences.Set) {
 	h.audiences.Store(set)
 	for _, s := range h.shards {
@@ -17,36 +18,40 @@ func (h *Host) SetAudiences(set *audiences.Set) {
 	}
 }
 
-// Audiences returns the present rules; nil before the first call of SetAudiences.
+// Audiences returns the current rules; nil before the first call of SetAudiences.
 func (h *Host) Audiences() *audiences.Set { return h.audiences.Load() }
 
-// AudienceSizes returns the numbers of members of a shard by audience, and whether its customers are still being compared with changed rules. The
-// error is *NotActiveError if this node does not serve the shard.
+// AudienceSizes returns the numbers of members of a shard by audience, and whether its customers
+// are still being compared with changed rules. The error is *NotActiveError if this node does not
+// serve the shard.
 func (h *Host) AudienceSizes(shard int) (sizes map[string]uint64, evaluating bool, err error) {
 	s := h.shards[shard]
 	now := s.sizes.Load()
-	if st := s.read(); st.State != messages.ShardActive || now == nil {
+	if st := s.loadStatus(); st.State != messages.ShardActive || now == nil {
 		return nil, true, &NotActiveError{Shard: shard, State: st.State, Err: st.Err}
 	}
 	return now.customers, now.evaluating, nil
 }
 
-// Committed returns a channel that receives a value after transitions of a shard were committed. It has room for one value, and one reader.
+// Committed returns a channel that receives a value after transitions of a shard were committed. It
+// buffers one value and is meant for one reader.
 func (h *Host) Committed(shard int) <-chan struct{} { return h.shards[shard].committed }
 
-// Transitions returns at most limit transitions of a shard of this node with sequences above after, in order.
+// Transitions returns at most limit transitions of a shard of this node with sequences above after,
+// in order.
 func (h *Host) Transitions(ctx context.Context, shard int, after uint64, limit int) ([]messages.TransitionRow, error) {
-	st := h.shards[shard].read()
+	st := h.shards[shard].loadStatus()
 	if st.State != messages.ShardActive {
 		return nil, &NotActiveError{Shard: shard, State: st.State, Err: st.Err}
 	}
 	return h.store.Transitions(ctx, shard, st.Epoch, after, limit)
 }
 
-// prompt reports whether one more customer may be decided right after a change.
-func (h *Host) prompt() bool { return h.prompted.Add(1) <= promptDecisions }
+// allowPromptDecision reports whether one more customer may be decided without delay.
+func (h *Host) allowPromptDecision() bool { return h.promptDecisions.Add(1) <= maxPromptDecisions }
 
-// AudiencesAt returns the audiences to which a customer with a state and scores would belong at a time, Unix milliseconds, by the present rules.
+// AudiencesAt returns the audiences to which a customer would belong under the current rules at a
+// time, in Unix milliseconds.
 func (h *Host) AudiencesAt(a *Answer, at int64) (out []audiences.Member) {
 	set := h.audiences.Load()
 	if set == nil {

@@ -16,8 +16,8 @@ type FeedEvent struct {
 	Departments     [3]uint32
 }
 
-// Feed folds events that are in no log into a shard of customers, and returns the batch through done. The shard must not write checkpoints.
-// For benchmarks.
+// Feed folds events that are in no log into a shard, and returns the batch through done. The shard
+// must not write checkpoints. It is for benchmarks.
 func (h *Host) Feed(shard int, events []FeedEvent, done chan<- []FeedEvent) {
 	h.shards[shard].send(feedEvents{events: events, done: done})
 }
@@ -40,7 +40,7 @@ func (s *shard) feed(events []FeedEvent) {
 	s.residents.Compact()
 }
 
-// prefetchFed prefetches the customers of the events from an index on, as eachEvent does.
+// prefetchFed prefetches the customers of one group of events, as the fold does.
 func (s *shard) prefetchFed(events []FeedEvent, from int) {
 	var ids [fold.PrefetchGroup]string
 	n := max(0, min(fold.PrefetchGroup, len(events)-from))
@@ -50,7 +50,8 @@ func (s *shard) prefetchFed(events []FeedEvent, from int) {
 	s.Prefetch(from%fold.PrefetchWindow, ids[:n])
 }
 
-// Visit calls do with every resident customer of a shard, in the goroutine of the shard; it must keep neither argument. For benchmarks.
+// Visit calls do with every resident customer of a shard, in the shard's goroutine. do must not
+// retain its arguments. It is for benchmarks.
 func (h *Host) Visit(ctx context.Context, shard int, do func(id []byte, rec behavior.Record)) error {
 	s, done := h.shards[shard], make(chan error, 1)
 	s.send(visitResidents{visit: do, reply: done})

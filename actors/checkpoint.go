@@ -13,40 +13,44 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// checkpointer gathers what the next checkpoint must contain, and tracks the one that is being written.
+// checkpointer collects the contents of the next checkpoint, and tracks the checkpoint that is
+// being written.
 type checkpointer struct {
 	shard *shard
 
-	// changed are the slots with flagChanged, writing those with flagInCheckpoint.
+	// changed has the slots with the flag Changed, writing the slots with the flag InCheckpoint.
 	changed, writing []uint32
 	changedBytes     int64
-	dead             []messages.DeadLetter
-	// values has the values of failed checkpoints.
+	deadLetters      []messages.DeadLetter
+	// values has the shard values of failed checkpoints, which the next one writes.
 	values []messages.ShardValue
 
 	inProgress bool
-	// permit is that of the next checkpoint, nil if none is due.
+	// permit is the limiter's permit for the next checkpoint, nil if none is due.
 	permit *permit
-	// granted: it may be written. expedited: a caller waits for it.
+	// granted is set once the permit is granted, expedited once a caller waits for it.
 	granted, expedited bool
 	due, retryAt       time.Time
 
 	last  time.Time
 	saved messages.LogPosition // of the last checkpoint
 
-	// requested are callers that wait for the next checkpoint; waiting are callers that wait for the one in progress.
+	// requested are callers that wait for the next checkpoint; waiting are callers that wait for
+	// the one in progress.
 	requested, waiting []chan<- error
-	// pin is a reader that needs an unchanged checkpoint. pinned: it has it, and no other is written until it releases it.
-	pin    chan<- pinned
+	// pin is the reply channel of a pinCheckpoint message. While pinned is set, no checkpoint is
+	// written.
+	pin    chan<- pinnedCheckpoint
 	pinned bool
 
-	// unknown are fields of the last checkpoint that only newer versions know: the next one keeps them.
+	// unknown has the fields of the last checkpoint that only newer versions know. The next
+	// checkpoint preserves them.
 	unknown []byte
 }
 
-// pinned is a checkpoint that does not change until release is called. The shard cannot be released before, so the reader must stop when
-// owned ends.
-type pinned struct {
+// pinnedCheckpoint is a checkpoint that does not change until release is called. It keeps the shard
+// from being released, so its reader must stop when owned ends.
+type pinnedCheckpoint struct {
 	epoch   uint64
 	owned   context.Context //nolint:containedctx // that of the term
 	release func()
@@ -66,7 +70,7 @@ func (c *checkpointer) fail(err error) {
 	}
 	c.requested, c.waiting = nil, nil
 	if c.pin != nil && !c.pinned {
-		c.pin <- pinned{err: err}
+		c.pin <- pinnedCheckpoint{err: err}
 	}
 }
 
@@ -80,8 +84,8 @@ func (c *checkpointer) add(slot uint32, customer residents.Cell) {
 	c.changedBytes += int64(len(customer))
 }
 
-// blocksFold reports whether folding has to wait for a checkpoint: the residents exceed the budget, and cannot be evicted before they are
-// written.
+// blocksFold reports whether folding has to wait for a checkpoint, because the residents exceed the
+// budget and cannot be evicted before they are written.
 func (c *checkpointer) blocksFold() bool {
 	return c.shard.loader.overBudget() && (c.inProgress || len(c.changed) > 0 || len(c.writing) > 0)
 }
@@ -89,18 +93,18 @@ func (c *checkpointer) blocksFold() bool {
 // request registers a caller that waits for the next checkpoint.
 func (c *checkpointer) request(reply chan<- error) {
 	if !c.shard.folding() {
-		reply <- c.shard.notActive()
+		reply <- c.shard.notActiveError()
 		return
 	}
 	c.requested = append(c.requested, reply)
 }
 
-// save begins a checkpoint if one is due and permitted. The last checkpoint of a shard that is draining also releases it; it waits for the
-// work that ends with the ownership.
-func (c *checkpointer) save() {
+// writeIfDue starts a checkpoint if one is due and permitted. The last checkpoint of a draining
+// shard also releases it, so it waits until the work of [Host.WhileOwned] has ended.
+func (c *checkpointer) writeIfDue() {
 	s := c.shard
 	draining := s.state == messages.ShardDraining
-	if c.inProgress || c.pinned || draining && (s.term.working > 0 || s.decisions.underWay) {
+	if c.inProgress || c.pinned || draining && (s.term.working > 0 || s.decisions.commitInFlight) {
 		return
 	}
 	now := s.host.cfg.Now()
@@ -110,7 +114,7 @@ func (c *checkpointer) save() {
 		c.permit, c.granted = nil, false
 		return
 	}
-	if c.permitted(requested) {
+	if c.acquirePermit(requested) {
 		c.write(now)
 	}
 }
@@ -118,9 +122,9 @@ func (c *checkpointer) save() {
 func (c *checkpointer) isDue(now time.Time, requested bool) bool {
 	s := c.shard
 	if c.due.IsZero() { // spread the first checkpoints of the shards over the interval
-		c.due = now.Add(s.host.cfg.CheckpointEvery * time.Duration(s.id+1) / time.Duration(s.host.cfg.Shards))
+		c.due = now.Add(s.host.cfg.CheckpointInterval * time.Duration(s.id+1) / time.Duration(s.host.cfg.Shards))
 	}
-	switch unchanged := len(c.changed) == 0 && len(c.dead) == 0 && s.fold.Next == c.saved.Next && !s.decisions.due.changed(); {
+	switch unchanged := len(c.changed) == 0 && len(c.deadLetters) == 0 && s.fold.Next == c.saved.Next && !s.decisions.due.changed(); {
 	case s.state == messages.ShardDraining:
 		return true
 	case now.Before(c.retryAt) && len(c.requested) == 0:
@@ -135,8 +139,8 @@ func (c *checkpointer) isDue(now time.Time, requested bool) bool {
 	}
 }
 
-// permitted reports whether the limiter has granted a permit, and requests one if necessary.
-func (c *checkpointer) permitted(requested bool) bool {
+// acquirePermit reports whether the limiter has granted a permit, and requests one if necessary.
+func (c *checkpointer) acquirePermit(requested bool) bool {
 	s, limiter := c.shard, c.shard.host.limiter
 	switch {
 	case c.permit == nil:
@@ -160,7 +164,7 @@ func (c *checkpointer) onPermit(p *permit) {
 	}
 }
 
-// write gathers a checkpoint and writes it beside the mailbox.
+// write assembles a checkpoint and writes it in the background.
 func (c *checkpointer) write(now time.Time) {
 	s := c.shard
 	at := s.fold.LogPosition()
@@ -168,23 +172,23 @@ func (c *checkpointer) write(now time.Time) {
 	c.copyCustomers(copies)
 	cp := &messages.Checkpoint{
 		Shard: s.id, Epoch: s.epoch,
-		Meta:      c.meta(),
+		Meta:      c.buildMeta(),
 		Customers: copies.records,
-		Dead:      c.dead,
+		Dead:      c.deadLetters,
 		Values:    append(c.values, s.fold.Outcomes.Take(at)...),
 		Release:   s.state == messages.ShardDraining,
 	}
 	cp.Due, cp.DueThrough = s.decisions.due.take()
 	c.writing, c.changed = c.changed, c.writing[:0]
-	c.changedBytes, c.dead, c.values = 0, nil, nil
+	c.changedBytes, c.deadLetters, c.values = 0, nil, nil
 	c.waiting, c.requested = c.requested, nil
 	c.inProgress = true
-	c.due = now.Add(s.host.cfg.CheckpointEvery)
+	c.due = now.Add(s.host.cfg.CheckpointInterval)
 	pin := c.pin
 	p, t := c.permit, s.term
 	c.permit, c.granted = nil, false
 	s.background.Go(func() {
-		// Pebble takes customers in order with a sixth less CPU, sorting included.
+		// Pebble needs a sixth less CPU for sorted customers, including the time to sort.
 		slices.SortFunc(cp.Customers, func(a, b messages.CustomerRecord) int { return strings.Compare(a.ID, b.ID) })
 		err := s.host.store.Checkpoint(s.host.ctx, cp)
 		cp.Customers = nil
@@ -194,18 +198,18 @@ func (c *checkpointer) write(now time.Time) {
 	})
 }
 
-func (c *checkpointer) meta() *footfallv1.CheckpointMeta {
+func (c *checkpointer) buildMeta() *footfallv1.CheckpointMeta {
 	s := c.shard
 	m := &footfallv1.CheckpointMeta{Customers: s.residents.Customers}
 	s.fold.Save(m)
-	s.pipeline.meta(m)
-	s.decisions.meta(m)
+	s.pipeline.save(m)
+	s.decisions.save(m)
 	m.Pending = slices.Clone(s.relays.pending)
 	m.ProtoReflect().SetUnknown(c.unknown)
 	return m
 }
 
-// customerCopies holds the customers of a checkpoint. The next checkpoint of any shard uses its memory again.
+// customerCopies holds the customers of a checkpoint. All shards share a pool of these buffers.
 type customerCopies struct {
 	records []messages.CustomerRecord
 	bytes   []byte // IDs and values
@@ -231,8 +235,8 @@ func (c *checkpointer) copyCustomers(into *customerCopies) {
 	into.records, into.bytes = out, bytes
 }
 
-// written takes the result of a checkpoint. After a failure its content is added to the next one: the log still has it.
-func (c *checkpointer) written(cp *messages.Checkpoint, at messages.LogPosition, pin chan<- pinned, err error) {
+// onWritten handles the result of a checkpoint. The contents of a failed one are added to the next.
+func (c *checkpointer) onWritten(cp *messages.Checkpoint, at messages.LogPosition, pin chan<- pinnedCheckpoint, err error) {
 	s := c.shard
 	c.inProgress = false
 	for _, reply := range c.waiting {
@@ -247,7 +251,7 @@ func (c *checkpointer) written(cp *messages.Checkpoint, at messages.LogPosition,
 		}
 	}
 	c.writing = c.writing[:0]
-	s.decisions.due.saved(cp.DueThrough, err)
+	s.decisions.due.onSaved(cp.DueThrough, err)
 	if pin != nil {
 		c.answerPin(pin, err)
 	}
@@ -260,38 +264,40 @@ func (c *checkpointer) written(cp *messages.Checkpoint, at messages.LogPosition,
 			}
 		}
 		if cp.Release {
-			s.idle(nil)
+			s.becomeIdle(nil)
 		}
 		return
 	}
-	c.dead, c.values = append(cp.Dead, c.dead...), cp.Values
+	c.deadLetters, c.values = append(cp.Dead, c.deadLetters...), cp.Values
 	var stale *messages.StaleEpochError
 	if errors.As(err, &stale) || s.state == messages.ShardDraining {
 		s.fail(err)
 		return
 	}
 	s.logger.Error("checkpoint failed", "error", err)
-	c.retryAt = s.host.cfg.Now().Add(retryAfter)
+	c.retryAt = s.host.cfg.Now().Add(retryBackoff)
 }
 
-// answerPin answers a caller of pinNext: no checkpoint follows until it releases the one that has just been written.
-func (c *checkpointer) answerPin(reply chan<- pinned, err error) {
+// answerPin answers a pinCheckpoint message. No checkpoint follows until the caller releases this
+// one.
+func (c *checkpointer) answerPin(reply chan<- pinnedCheckpoint, err error) {
 	if err != nil {
 		c.pin = nil
-		reply <- pinned{err: err}
+		reply <- pinnedCheckpoint{err: err}
 		return
 	}
 	c.pinned = true
 	s, t := c.shard, c.shard.term
-	reply <- pinned{epoch: s.epoch, owned: t.owned, release: func() {
+	reply <- pinnedCheckpoint{epoch: s.epoch, owned: t.owned, release: func() {
 		s.send(unpinCheckpoint{inTerm{t}})
 	}}
 }
 
-// pinNext writes a checkpoint and keeps it unchanged until release is called, so that a reader of the store sees one consistent state.
-func (c *checkpointer) pinNext(reply chan<- pinned) {
+// pinNext writes a checkpoint and keeps it unchanged until release is called, so that a reader of
+// the store sees one consistent state.
+func (c *checkpointer) pinNext(reply chan<- pinnedCheckpoint) {
 	if s := c.shard; s.state != messages.ShardActive || c.pin != nil {
-		reply <- pinned{err: s.notActive()}
+		reply <- pinnedCheckpoint{err: s.notActiveError()}
 		return
 	}
 	c.pin = reply

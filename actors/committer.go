@@ -7,29 +7,30 @@ import (
 	"footfall/messages"
 )
 
-// committer writes the transitions of all shards of a node that are in the same database: together, in one transaction, and at most every
-// commitEvery. Each shard has one commit in it at a time, which bounds it.
+// committer writes the transitions of all shards of a node that share a database in one
+// transaction, at most once per commitInterval. Its queue is bounded because each shard has one
+// commit in flight.
 type committer struct {
 	host *Host
 
 	mu      sync.Mutex // guards the fields below
-	waiting []commit
+	waiting []pendingCommit
 	running bool
 	last    time.Time
 }
 
-// commit has new transitions of a shard.
-type commit struct {
+// pendingCommit has new transitions of a shard.
+type pendingCommit struct {
 	rows messages.ShardTransitions
 	// done is called with the result. It must not block.
 	done func(error)
 }
 
-const commitEvery = 50 * time.Millisecond
+const commitInterval = 50 * time.Millisecond
 
 func (h *Host) committerOf(shard int) *committer { return &h.committers[shard%len(h.committers)] }
 
-func (c *committer) add(one commit) {
+func (c *committer) add(one pendingCommit) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.waiting = append(c.waiting, one)
@@ -39,11 +40,11 @@ func (c *committer) add(one commit) {
 	}
 }
 
-// run writes until nothing waits.
+// run writes batches until the queue is empty.
 func (c *committer) run() {
 	now := c.host.cfg.Now
 	for {
-		if early := commitEvery - now().Sub(c.last); early > 0 && early <= commitEvery {
+		if early := commitInterval - now().Sub(c.last); early > 0 && early <= commitInterval {
 			select {
 			case <-time.After(early):
 			case <-c.host.ctx.Done():
@@ -63,7 +64,7 @@ func (c *committer) run() {
 			batches[i] = all[i].rows
 		}
 		errs := c.host.store.AppendTransitions(c.host.ctx, batches)
-		c.host.cfg.Metrics.committed(now().Sub(c.last))
+		c.host.cfg.Metrics.observeCommit(now().Sub(c.last))
 		for i := range all {
 			all[i].done(errs[i])
 		}

@@ -12,78 +12,88 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// comparison compares all customers with the audiences: after rules have changed, at the end of a day if a rule depends on it, and if a former owner
-// does not say who has changed. The residents come first, then the customers that only the store has; those become resident only if something changes.
+// comparison evaluates the audiences for all customers: after rules have changed, at the end of a
+// day if a rule depends on the day, and if the previous owner did not list the changed customers.
+// Residents come first, then passivated customers, which are loaded only if a membership changes.
 //
-// It also counts the gaps between shopping days, from which rules tell how likely a customer is to return.
+// It also counts the gaps between shopping days, from which rules estimate how likely a customer is
+// to return.
 type comparison struct {
 	sweep
-	// cause is that of transitions that have no other one.
+	// cause is the default cause of the comparison's transitions.
 	cause audiences.Cause
-	// again are slots whose customers could not be decided, since their transitions were being committed.
-	again []uint32
-	// visited: every customer was compared, or is in again. last is the last transition that came of it.
+	// retry are slots whose customers could not be decided, since their transitions were being
+	// committed.
+	retry []uint32
+	// visited is set once every customer was compared. last is the sequence of the last resulting
+	// transition.
 	visited bool
 	last    uint64
-	// moments: the store gets the due moments of the customers that only it has, too.
-	moments bool
-	// counting: the numbers of members are counted anew, from the customers with flagCompared.
+	// rewriteDue also writes the due times of passivated customers.
+	rewriteDue bool
+	// counting is set while the audience sizes are recounted, from the customers with the flag
+	// Compared.
 	counting bool
 
-	// gaps and customers are counted meanwhile. counted are the ones of the last comparison, grown is how many customers had been there.
-	gaps      *expression.Gaps
-	customers uint64
-	counted   *expression.Gaps
-	grown     uint64
+	// gaps and customers are the counts of the running comparison, lastGaps and lastCustomers the
+	// counts of the previous one.
+	gaps          *expression.Gaps
+	customers     uint64
+	lastGaps      *expression.Gaps
+	lastCustomers uint64
 
-	imports imports
+	imports importTracker
 }
 
-// imports delays decisions until an import is complete. With half of their history, customers look absent who are not.
-type imports struct {
+// importTracker delays decisions until an import is complete. With only a part of their history,
+// active customers would look lapsed.
+type importTracker struct {
 	customers uint64
 	last      uint32 // as decisions.now
-	// due is how many comparisons of all customers follow then: one to count the gaps, and one to decide with those of all shards. Until the last
-	// one, comparisons only count.
+	// due is the number of comparisons that follow the import: one counts the gaps, and one decides
+	// with the gaps of all shards. Before the last one, comparisons only count.
 	due int
 }
 
-// add notes a customer whom an import has changed. It reports whether the customer is decided after the import. A small import changes nothing about
-// the gaps of all; its customers are decided at once.
-func (i *imports) add(now uint32, of uint64) bool {
+// add counts a customer that an import has changed, and reports whether its decision waits for the
+// end of the import. An import that is small relative to total hardly changes the gaps, so its
+// customers are decided at once.
+func (i *importTracker) add(now uint32, of uint64) bool {
 	if i.last, i.customers = now, i.customers+1; i.customers > of/16 {
 		i.customers, i.due = 0, 2
 	}
 	return i.due > 0
 }
 
-// importQuiet is the pause after which an import counts as complete. A caller that waits for the decisions has published all of it.
-const importQuiet = 5 * time.Second
+// importQuietPeriod is the time without imported events after which an import counts as complete.
+// It is also complete once a caller waits for the decisions.
+const importQuietPeriod = 5 * time.Second
 
-// compares reports whether the next comparison of all customers is due: the import is complete, and then all shards have had time to count. awaited: a
-// caller waits for the decisions.
-func (i *imports) compares(now uint32, awaited bool) bool {
+// comparisonDue reports whether the next comparison is due: the import is complete and, for the
+// second one, all shards have had time to count. awaited means that a caller waits for the
+// decisions.
+func (i *importTracker) comparisonDue(now uint32, awaited bool) bool {
 	quiet := time.Duration(now-i.last) * time.Millisecond
-	return i.due > 0 && quiet >= decideWithin && (i.due == 1 || awaited || quiet >= importQuiet)
+	return i.due > 0 && quiet >= maxDecisionDelay && (i.due == 1 || awaited || quiet >= importQuietPeriod)
 }
 
 // passed reports whether the scan of the store has passed an ID.
 func (p *comparison) passed(id string) bool { return p.after != "" && id <= p.after }
 
-// dayEnded has all customers compared if a rule depends on the day.
-func (d *decisions) dayEnded() {
+// onDayEnded requests a comparison of all customers if a rule depends on the day.
+func (d *decisions) onDayEnded() {
 	if d.set != nil && d.set.Daily() {
-		d.compareAll(audiences.Time)
+		d.requestComparison(audiences.Time)
 	}
 }
 
-// begin starts from the beginning.
-func (d *decisions) begin(cause audiences.Cause) {
+// startComparison starts a comparison at the first slot.
+func (d *decisions) startComparison(cause audiences.Cause) {
 	d.comparison = comparison{
-		sweep: sweep{running: true, run: d.comparison.run + 1}, cause: cause, moments: d.moments, gaps: new(expression.Gaps),
-		counting: d.comparison.counting, counted: d.comparison.counted, grown: d.comparison.grown, imports: d.comparison.imports,
+		sweep: sweep{running: true, run: d.comparison.run + 1}, cause: cause, rewriteDue: d.rewriteDue, gaps: new(expression.Gaps),
+		counting: d.comparison.counting, lastGaps: d.comparison.lastGaps, lastCustomers: d.comparison.lastCustomers, imports: d.comparison.imports,
 	}
-	d.moments = false
+	d.rewriteDue = false
 	for c := range d.shard.residents.All {
 		c.Unset(residents.Compared)
 	}
@@ -94,27 +104,28 @@ func (d *decisions) begin(cause audiences.Cause) {
 	}
 }
 
-// beginComparison begins a comparison if one is necessary, and none is under way.
-func (d *decisions) beginComparison() {
+// startComparisonIfNeeded starts a comparison if one was requested and none is running.
+func (d *decisions) startComparisonIfNeeded() {
 	if d.comparison.running {
 		return
 	}
 	switch i := &d.comparison.imports; {
-	case i.compares(d.now, d.shard.awaited()):
+	case i.comparisonDue(d.now, d.shard.isAwaited()):
 		i.due--
-		// The cause is the import, also if midnight has passed since: otherwise destinations would get every imported customer.
-		d.moments, d.missed = true, audiences.Import
-	case i.due == 0 && d.set.Daily() && d.shard.residents.Customers > 2*d.comparison.grown+minGrown: // the gaps of the few first customers say little
-		d.compareAll(audiences.Import)
+		// The cause is the import, also if midnight has passed since: otherwise destinations would
+		// get every imported customer.
+		d.rewriteDue, d.missed = true, audiences.Import
+	case i.due == 0 && d.set.Daily() && d.shard.residents.Customers > 2*d.comparison.lastCustomers+minGapCustomers: // the gaps of the few first customers say little
+		d.requestComparison(audiences.Import)
 	}
 	if d.missed != audiences.NoCause {
-		d.begin(d.missed)
+		d.startComparison(d.missed)
 		d.missed = audiences.NoCause
 	}
 }
 
-// compareSome continues the comparison. It reports whether it has done all that is possible now.
-func (d *decisions) compareSome(began time.Time) (finished bool) {
+// continueComparison compares more residents. It reports false if the time slice ended first.
+func (d *decisions) continueComparison(began time.Time) (finished bool) {
 	s, p := d.shard, &d.comparison
 	if !p.running {
 		return true
@@ -135,8 +146,8 @@ func (d *decisions) compareSome(began time.Time) (finished bool) {
 	return true
 }
 
-// minGrown is how many customers a shard has before their gaps are counted first.
-const minGrown = 32
+// minGapCustomers is the number of customers above which a shard first counts their gaps.
+const minGapCustomers = 32
 
 func (d *decisions) compare(slot uint32) {
 	r, p := d.shard.residents, &d.comparison
@@ -145,7 +156,7 @@ func (d *decisions) compare(slot uint32) {
 	}
 	c := r.At(slot)
 	if fold.IsCustomer(bytesString(c.ID()), c.Record()) {
-		d.count(c.Value())
+		d.countGaps(c.Value())
 	} else if c.MembershipsLen() == 0 {
 		c.Set(residents.Compared)
 		return
@@ -158,12 +169,12 @@ func (d *decisions) compare(slot uint32) {
 		return
 	}
 	if c.Has(residents.Deciding) {
-		p.again = append(p.again, slot)
+		p.retry = append(p.retry, slot)
 	}
 	d.decide(slot, p.cause)
 }
 
-func (d *decisions) count(v fold.Value) {
+func (d *decisions) countGaps(v fold.Value) {
 	f := d.shard.fold
 	d.comparison.customers++
 	d.comparison.gaps.Add(v.Record, f.Calendar.Day(f.AsOf(v.Record.LastEvent(), d.shard.host.cfg.Now().UnixMilli())))
@@ -176,7 +187,8 @@ func (d *decisions) needsScan() bool {
 		!d.full() && !s.loader.overBudget()
 }
 
-// compareStored compares a customer that the scan of the store has found. It reports whether the shard still works.
+// compareStored compares a customer from the scan of the store. It reports false if the shard has
+// failed.
 func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 	s, p := d.shard, &d.comparison
 	if slot, ok := s.residents.Find(found.ID); ok {
@@ -193,7 +205,7 @@ func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 	if !fold.IsCustomer(found.ID, v.Record) && len(v.Memberships) == 0 {
 		return true
 	}
-	d.count(v)
+	d.countGaps(v)
 	if p.imports.due > 0 {
 		return true
 	}
@@ -201,7 +213,7 @@ func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 		if p.counting {
 			d.eachMember(v.Memberships, func(a *audienceMembers) { a.customers++ })
 		}
-		if p.moments {
+		if p.rewriteDue {
 			d.due.add(due, found.ID)
 		}
 		return true
@@ -214,71 +226,71 @@ func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 	return true
 }
 
-// finishComparison ends the comparison once its transitions are committed. From then on the present rules are those that everybody was compared with.
+// finishComparison ends the comparison once its transitions are committed.
 func (d *decisions) finishComparison() {
 	s, p := d.shard, &d.comparison
-	p.again = slices.DeleteFunc(p.again, func(slot uint32) bool {
+	p.retry = slices.DeleteFunc(p.retry, func(slot uint32) bool {
 		return !s.residents.InUse(slot) || s.residents.At(slot).Has(residents.Compared)
 	})
-	if len(p.again) > 0 {
+	if len(p.retry) > 0 {
 		return
 	}
 	if !p.visited {
-		p.visited, p.last = true, d.drawn
+		p.visited, p.last = true, d.lastDecided
 	}
-	if d.applied < p.last {
+	if d.lastApplied < p.last {
 		return
 	}
 	if p.imports.due == 0 {
-		d.compared()
+		d.markRulesCompared()
 	}
-	p.counted, p.grown = p.gaps, p.customers
-	s.host.setGaps(s.id, p.counted)
+	p.lastGaps, p.lastCustomers = p.gaps, p.customers
+	s.host.setGaps(s.id, p.lastGaps)
 	p.imports.last = d.now
 	*p = comparison{
-		sweep: sweep{run: p.run}, counted: p.counted, grown: p.grown, imports: p.imports, counting: p.counting && p.imports.due > 0,
+		sweep: sweep{run: p.run}, lastGaps: p.lastGaps, lastCustomers: p.lastCustomers, imports: p.imports, counting: p.counting && p.imports.due > 0,
 	}
-	d.publish()
+	d.publishSizes()
 }
 
-// compared notes that every customer was compared with the present rules.
-func (d *decisions) compared() {
+// markRulesCompared records that every customer was compared with the current rules.
+func (d *decisions) markRulesCompared() {
 	for i := range d.set.Audiences() {
 		if a := &d.set.Audiences()[i]; a.Err == nil {
-			d.of(a.Key, a.Name).digest = a.Digest
+			d.membersOf(a.Key, a.Name).digest = a.Digest
 		}
 	}
 	for key, a := range d.audiences {
 		if now := d.set.Of(key); a.customers == 0 && (now == nil || now.Removed) {
 			delete(d.audiences, key)
-			d.shard.host.cfg.Metrics.forget(a.name)
+			d.shard.host.cfg.Metrics.deleteAudience(a.name)
 		}
 	}
 }
 
-// meta stores the state of the comparison in a checkpoint.
-func (p *comparison) meta(m *footfallv1.CheckpointMeta) {
-	m.CountMembers, m.GapsCustomers = p.counting, p.grown
-	if p.counted == nil {
+// save stores the state of the comparison in a checkpoint.
+func (p *comparison) save(m *footfallv1.CheckpointMeta) {
+	m.CountMembers, m.GapsCustomers = p.counting, p.lastCustomers
+	if p.lastGaps == nil {
 		return
 	}
-	n := len(p.counted)
-	for n > 0 && p.counted[n-1] == 0 {
+	n := len(p.lastGaps)
+	for n > 0 && p.lastGaps[n-1] == 0 {
 		n--
 	}
-	m.Gaps = slices.Clone(p.counted[:n])
+	m.Gaps = slices.Clone(p.lastGaps[:n])
 }
 
 func (p *comparison) restore(s *shard, m *footfallv1.CheckpointMeta) {
-	p.counting, p.grown = m.GetCountMembers(), m.GetGapsCustomers()
+	p.counting, p.lastCustomers = m.GetCountMembers(), m.GetGapsCustomers()
 	if len(m.GetGaps()) > 0 {
-		p.counted = &expression.Gaps{}
-		copy(p.counted[:], m.GetGaps())
-		s.host.setGaps(s.id, p.counted)
+		p.lastGaps = &expression.Gaps{}
+		copy(p.lastGaps[:], m.GetGaps())
+		s.host.setGaps(s.id, p.lastGaps)
 	}
 }
 
-// setGaps replaces the gaps of a shard, and adds up those of the node.
+// setGaps replaces the gaps of a shard, and updates the sum of the node.
 func (h *Host) setGaps(shard int, gaps *expression.Gaps) {
 	h.gapsMu.Lock()
 	defer h.gapsMu.Unlock()

@@ -14,7 +14,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Config configures a [Host]. Zero durations and sizes mean the defaults in parentheses.
+// Config configures a [Host]. Zero durations and sizes select the defaults, which are given in
+// parentheses.
 type Config struct {
 	// Node is the name under which shards are acquired.
 	Node string
@@ -26,17 +27,20 @@ type Config struct {
 	Clock footfallv1.ClockMode
 	// MemoryBudget bounds the resident customers of all shards together, in bytes (2 GiB).
 	MemoryBudget int64
-	// CheckpointEvery is the time between two checkpoints of a shard that changes (10 s).
-	CheckpointEvery time.Duration
-	// CheckpointBytes starts a checkpoint early once so many bytes have changed in a shard (32 MiB).
+	// CheckpointInterval is the time between two checkpoints of a shard that has changes (10 s).
+	CheckpointInterval time.Duration
+	// CheckpointBytes starts a checkpoint early once so many bytes have changed in a shard (32
+	// MiB).
 	CheckpointBytes int64
-	// Databases is the number of databases of the store (1): shard s is in database s mod Databases.
+	// Databases is the number of databases of the store (1): shard s is in database s mod
+	// Databases.
 	Databases int
 
-	// KeepOutcomes has checkpoints keep what became of each event until DropFolded names it: [Host.ReadFolded] needs that.
+	// KeepOutcomes stores the outcome of each event with the checkpoints, until [Host.DropFolded]
+	// deletes it. [Host.ReadFolded] requires it.
 	KeepOutcomes bool
 
-	// FeaturesAlways computes the features after every event and drops them. Benchmarks set it.
+	// FeaturesAlways computes and discards the features after every event. It is for benchmarks.
 	FeaturesAlways bool
 
 	// Meaning describes the values of a model version, for metrics; it may be nil.
@@ -44,20 +48,20 @@ type Config struct {
 
 	Now    func() time.Time
 	Logger *slog.Logger
-	// Tracer makes the spans of traced calls and messages; nil means none.
+	// Tracer creates the spans of traced calls and messages. It may be nil.
 	Tracer trace.Tracer
-	// Metrics observes the shards; nil means none.
+	// Metrics receives the metrics of the shards. It may be nil.
 	Metrics *Metrics
 }
 
 const (
-	defaultMemoryBudget    = 2 << 30
-	defaultCheckpointEvery = 10 * time.Second
-	defaultCheckpointBytes = 32 << 20
+	defaultMemoryBudget       = 2 << 30
+	defaultCheckpointInterval = 10 * time.Second
+	defaultCheckpointBytes    = 32 << 20
 
 	// maxQueries bounds the queries in flight per shard.
 	maxQueries = 256
-	// ScoreRows is the most rows that a shard hands to the [Scorer] at once.
+	// ScoreRows is the maximum number of rows in one request to the [Scorer].
 	ScoreRows = 512
 )
 
@@ -65,8 +69,8 @@ func (c Config) withDefaults() Config {
 	if c.MemoryBudget == 0 {
 		c.MemoryBudget = defaultMemoryBudget
 	}
-	if c.CheckpointEvery == 0 {
-		c.CheckpointEvery = defaultCheckpointEvery
+	if c.CheckpointInterval == 0 {
+		c.CheckpointInterval = defaultCheckpointInterval
 	}
 	if c.CheckpointBytes == 0 {
 		c.CheckpointBytes = defaultCheckpointBytes
@@ -81,17 +85,17 @@ func (c Config) withDefaults() Config {
 }
 
 func (c *Config) validate() error {
-	var faults []error
+	var errs []error
 	check := func(ok bool, text string) {
 		if !ok {
-			faults = append(faults, errors.New(text))
+			errs = append(errs, errors.New(text))
 		}
 	}
 	check(c.Node != "", "Node is empty")
 	check(c.Shards > 0 && c.Shards <= messages.MaxShards, fmt.Sprintf("Shards must be from 1 to %d", messages.MaxShards))
 	check(c.Location != nil, "Location is nil")
 	check(c.Now != nil, "Now is nil")
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 func (c *Config) foldConfig() fold.Config {

@@ -19,67 +19,72 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// decisions decides which customers of a shard enter and leave audiences, and keeps their memberships:
+// decisions decides which customers of a shard enter and leave audiences, and keeps their
+// memberships:
 //
 //	changed customers ──────► queue ─┐
 //	due customers (due.go) ──────────┼─► rules ─► transitions ─► committer ─► store
 //	all, after a changed rule        │                                          │
 //	or a day (comparison.go) ────────┘                memberships ◄─────────────┘
 //
-// A membership is a decision: the owner makes it once, stores it as a transition, and nobody computes it again. So the memberships are those
-// of the last checkpoint with the later transitions of the store.
+// A membership is a decision: the owner makes it once and stores it as a transition, and nobody
+// recomputes it. The current memberships are therefore the last checkpoint plus the later
+// transitions in the store.
 //
 // Invariants:
-//  1. The memberships contain the transitions up to applied, and no others.
-//  2. One commit of the shard is under way. After a failure the same rows are written again, with the same IDs.
-//  3. Only an active shard decides. So no decision rests on less of the log than an earlier one.
+//  1. The memberships reflect exactly the transitions up to lastApplied.
+//  2. At most one commit of the shard is in flight. A retry writes the same rows with the same IDs.
+//  3. Only an active shard decides, so no decision is based on less of the log than an earlier one.
 //  4. A customer whose transitions are being committed is neither decided nor evicted.
 type decisions struct {
 	shard *shard
-	// set has the present rules. Without one nobody is decided.
+	// set has the current rules. While it is nil, nobody is decided.
 	set *audiences.Set
 	// purposes are those whose consents the memberships track, once no comparison is outstanding.
 	purposes []string
-	// audiences are those of the set, and those that still have members.
+	// audiences has the audiences of set, and removed ones that still have members.
 	audiences map[uint32]*audienceMembers
 
-	// queue has the customers with a cause from head on, and others that have been decided meanwhile. now is the time of the last look at the
-	// clock, in milliseconds since the term began.
-	queue []undecided
+	// queue[head:] has the customers to decide; entries without a cause are skipped. now is the
+	// time of the last step, in milliseconds since the term began.
+	queue []queuedCustomer
 	head  int
 	now   uint32
-	// missed is the weakest cause of customers that changed without getting into the queue: all have to be compared.
+	// missed is the weakest cause among the changed customers that were not queued. If it is set,
+	// all customers have to be compared.
 	missed audiences.Cause
-	// moments: that comparison also writes the due moments of all customers, since the store may not have those of missed ones.
-	moments bool
+	// rewriteDue makes that comparison also write the due times of all customers, because the store
+	// may lack the ones of missed customers.
+	rewriteDue bool
 	// recovered are the customers that the checkpoint lists as undecided, until they are resident.
 	recovered map[string]audiences.Cause
-	// stored are transitions that are newer than the checkpoint; see recover.
+	// stored has the transitions that are newer than the checkpoint. See applyStored.
 	stored storedTransitions
 
-	// decided are the transitions of the next commit, committing those of the one under way.
+	// decided has the transitions for the next commit, committing the ones of the commit in flight.
 	decided, committing []decidedTransition
-	underWay            bool
+	commitInFlight      bool
 	retryAt             time.Time
-	// drawn and applied are the last sequences of decided and of committed transitions.
-	drawn, applied uint64
-	// resuming: a message to continue is on its way.
+	// lastDecided and lastApplied are the sequences of the last decided and the last committed
+	// transition.
+	lastDecided, lastApplied uint64
+	// resuming is set while a resumeDeciding message is in the mailbox.
 	resuming bool
 
 	comparison comparison
-	due        dueMoments
+	due        dueTimes
 
-	// The facts of the customer that is being decided; their memory is reused.
+	// Buffers for the customer that is being decided.
 	facts   expression.Facts
 	source  expression.Source
 	changes []audiences.Change
-	// meanings are the names of the segments by model version, as of meaningsAt.
+	// meanings caches the segment names by model number, as of meaningsAt.
 	meanings   []map[int]string
 	meaningsAt uint32
 }
 
-// undecided is an entry of the queue.
-type undecided struct {
+// queuedCustomer is an entry of the queue.
+type queuedCustomer struct {
 	slot  uint32
 	since uint32 // as decisions.now
 }
@@ -90,16 +95,18 @@ type decidedTransition struct {
 }
 
 const (
-	// decideWithin is how long a change may wait for a decision: for the customer's new scores, and under load, so that a busy customer costs one
-	// decision for many events.
-	decideWithin = 700 * time.Millisecond
-	// promptDecisions is how many customers the shards of a process decide right after a change, per [maintainEvery]. Others wait for decideWithin.
-	promptDecisions = 1000
+	// maxDecisionDelay is how long a changed customer may wait for a decision. The delay lets new
+	// scores arrive and, under load, combines many events of a customer into one decision.
+	maxDecisionDelay = 700 * time.Millisecond
+	// maxPromptDecisions is how many customers the process decides without delay per
+	// [maintainInterval]. Further ones wait for maxDecisionDelay.
+	maxPromptDecisions = 1000
 	// decideSlice is how long a shard decides before it handles other messages.
 	decideSlice = 500 * time.Microsecond
 	// maxDecided bounds the transitions that wait for a commit.
 	maxDecided = 8192
-	// maxUndecidedIDs bounds the list of undecided customers in a checkpoint; beyond it all customers are compared after a restart.
+	// maxUndecidedIDs bounds the list of undecided customers in a checkpoint; beyond it all
+	// customers are compared after a restart.
 	maxUndecidedIDs = 4096
 )
 
@@ -107,26 +114,28 @@ func (d *decisions) reset(s *shard) {
 	*d = decisions{shard: s, audiences: map[uint32]*audienceMembers{}, recovered: map[string]audiences.Cause{}}
 }
 
-// off reports whether there is nothing to decide: all customers are compared with the first audience.
-func (d *decisions) off() bool { return d.set == nil || len(d.audiences) == 0 }
+// disabled reports whether there are no audiences. Changes need not be tracked then, because the
+// first audience starts a comparison of all customers.
+func (d *decisions) disabled() bool { return d.set == nil || len(d.audiences) == 0 }
 
 // full reports whether decisions have to wait for commits.
 func (d *decisions) full() bool { return len(d.decided)+len(d.committing) >= maxDecided }
 
-// changed has a customer decided soon, or after the import that has changed it.
-func (d *decisions) changed(slot uint32, c residents.Cell, cause audiences.Cause) {
-	if d.off() {
+// markChanged queues a customer for audience evaluation. A customer that a large import has changed
+// is evaluated after the import instead.
+func (d *decisions) markChanged(slot uint32, c residents.Cell, cause audiences.Cause) {
+	if d.disabled() {
 		if d.set == nil {
-			d.miss(cause)
+			d.markMissed(cause)
 		}
 		return
 	}
-	if cause != audiences.Import || !d.set.Daily() || !d.comparison.imports.add(d.now, d.comparison.grown) {
+	if cause != audiences.Import || !d.set.Daily() || !d.comparison.imports.add(d.now, d.comparison.lastCustomers) {
 		d.enqueue(slot, c, cause)
 	}
 }
 
-// enqueue queues a customer, unless it waits already. The strongest cause counts.
+// enqueue queues a customer, unless it is already queued. The strongest cause wins.
 func (d *decisions) enqueue(slot uint32, c residents.Cell, cause audiences.Cause) {
 	had := c.Cause()
 	if cause <= had {
@@ -134,28 +143,30 @@ func (d *decisions) enqueue(slot uint32, c residents.Cell, cause audiences.Cause
 	}
 	c.SetCause(cause)
 	if had == audiences.NoCause {
-		d.queue = append(d.queue, undecided{slot, d.now})
+		d.queue = append(d.queue, queuedCustomer{slot, d.now})
 	}
 }
 
-// miss records that a customer with a cause has to be found again by a comparison of all. Nobody knows the customer's next moment until then.
-func (d *decisions) miss(cause audiences.Cause) {
-	d.moments = true
-	d.compareAll(cause)
+// markMissed records that a changed customer was not queued. A comparison of all customers has to
+// find it again and restore its due time.
+func (d *decisions) markMissed(cause audiences.Cause) {
+	d.rewriteDue = true
+	d.requestComparison(cause)
 }
 
-// compareAll asks for a comparison of all customers. The weakest cause counts: better a transition without a message to the customer than a message
-// to everybody whose history was imported.
-func (d *decisions) compareAll(cause audiences.Cause) {
+// requestComparison requests a comparison of all customers. The weakest cause wins, because a
+// transition that sends no message is better than a message to everybody whose history was
+// imported.
+func (d *decisions) requestComparison(cause audiences.Cause) {
 	if d.missed == audiences.NoCause || cause < d.missed {
 		d.missed = cause
 	}
 }
 
-// scored decides a customer whose scores have come.
-func (d *decisions) scored(slot uint32) {
+// onScored queues or decides a customer whose scores have arrived.
+func (d *decisions) onScored(slot uint32) {
 	c := d.shard.residents.At(slot)
-	if d.off() || c.Has(residents.Unscored) || !fold.IsCustomer(bytesString(c.ID()), c.Record()) {
+	if d.disabled() || c.Has(residents.Unscored) || !fold.IsCustomer(bytesString(c.ID()), c.Record()) {
 		return
 	}
 	if d.comparison.imports.due == 0 { // else all are decided after the import
@@ -165,41 +176,43 @@ func (d *decisions) scored(slot uint32) {
 		return
 	}
 	c.SetPreviousCause(audiences.NoCause)
-	if c.Cause() != audiences.NoCause && d.decides() && d.shard.host.prompt() {
+	if c.Cause() != audiences.NoCause && d.canDecide() && d.shard.host.allowPromptDecision() {
 		d.decide(slot, audiences.NoCause)
 	}
 }
 
-// decides reports whether customers can be decided now.
-func (d *decisions) decides() bool {
-	return d.shard.state == messages.ShardActive && !d.off() && !d.full()
+// canDecide reports whether customers can be decided now.
+func (d *decisions) canDecide() bool {
+	return d.shard.state == messages.ShardActive && !d.disabled() && !d.full()
 }
 
-// step does all that is possible now.
+// step decides customers for one time slice, reads due customers and commits transitions.
 func (d *decisions) step() {
 	s := d.shard
 	began := s.host.cfg.Now()
 	d.now = uint32(began.Sub(s.term.began) / time.Millisecond)
-	if !d.resuming && d.decides() {
-		d.beginComparison() // first, so that a changed rule is named as the cause
-		finished := d.decideQueue(began) && d.compareSome(began)
+	if !d.resuming && d.canDecide() {
+		d.startComparisonIfNeeded() // first, so that a changed rule is named as the cause
+		finished := d.decideQueue(began) && d.continueComparison(began)
 		if !finished {
 			d.resuming = true
 			s.send(resumeDeciding{inTerm{s.term}})
 		}
 	}
-	if s.state == messages.ShardActive && !d.off() {
+	if s.state == messages.ShardActive && !d.disabled() {
 		d.readDue(began)
 	}
 	d.commit(began)
 }
 
-// sliceEnded reports whether a step that began at a time has to let other messages through. n counts its customers.
+// sliceEnded reports whether the time slice that started at began is over. It checks the clock only
+// for every 16th customer n.
 func (d *decisions) sliceEnded(began time.Time, n int) bool {
 	return n%16 == 15 && d.shard.host.cfg.Now().Sub(began) > decideSlice
 }
 
-// decideQueue decides the queued customers that need not wait any longer, and reports whether it has come to the end of them.
+// decideQueue decides the queued customers that need not wait longer. It reports false if the time
+// slice ended first.
 func (d *decisions) decideQueue(began time.Time) (finished bool) {
 	s := d.shard
 	r := s.residents
@@ -207,7 +220,7 @@ func (d *decisions) decideQueue(began time.Time) (finished bool) {
 		next := d.queue[d.head]
 		waits := r.InUse(next.slot) && r.At(next.slot).Cause() != audiences.NoCause && !r.At(next.slot).Has(residents.Deciding)
 		if waits {
-			if young := d.now-next.since < uint32(decideWithin/time.Millisecond); young && (s.pipeline.enabled() || !s.host.prompt()) {
+			if young := d.now-next.since < uint32(maxDecisionDelay/time.Millisecond); young && (s.pipeline.enabled() || !s.host.allowPromptDecision()) {
 				break
 			}
 			if d.sliceEnded(began, n) {
@@ -217,14 +230,15 @@ func (d *decisions) decideQueue(began time.Time) (finished bool) {
 		}
 		d.head++
 	}
-	// The queue moves to the beginning of its memory once half of that is behind its head.
+	// Compact the queue once half of it is consumed.
 	if d.head > 0 && d.head >= len(d.queue)/2 {
 		d.queue, d.head = d.queue[:copy(d.queue, d.queue[d.head:])], 0
 	}
 	return true
 }
 
-// decide compares a resident customer with the audiences. cause counts beside that of what has changed.
+// decide evaluates the audiences for a resident customer. The stronger of cause and the customer's
+// pending cause applies.
 func (d *decisions) decide(slot uint32, cause audiences.Cause) {
 	s := d.shard
 	c := s.residents.At(slot)
@@ -245,12 +259,12 @@ func (d *decisions) decide(slot uint32, cause audiences.Cause) {
 	changes, due := d.evaluate(bytesString(c.ID()), c.Value(), cause)
 	if len(changes) == 0 && (cause == audiences.Erase || !c.Record().Exists()) {
 		if c.MembershipsLen() > 0 {
-			c = d.forget(slot)
+			c = d.clearMemberships(slot)
 		}
 		cause = audiences.Event // the ID may have been used again
 		changes, due = d.evaluate(bytesString(c.ID()), c.Value(), cause)
 	}
-	d.remind(c, due)
+	d.scheduleDue(c, due)
 	if len(changes) == 0 {
 		return
 	}
@@ -262,11 +276,11 @@ func (d *decisions) decide(slot uint32, cause audiences.Cause) {
 	}
 	c.Set(residents.Deciding)
 	c.SetPreviousCause(cause)
-	d.draw(slot, string(c.ID()), changes, max(cause, audiences.Time), renewed)
+	d.addTransitions(slot, string(c.ID()), changes, max(cause, audiences.Time), renewed)
 }
 
-// forget drops the entries that a customer who was erased or joined has left in the memberships.
-func (d *decisions) forget(slot uint32) residents.Cell {
+// clearMemberships removes the remaining membership entries of an erased or merged customer.
+func (d *decisions) clearMemberships(slot uint32) residents.Cell {
 	s := d.shard
 	s.residents.SetMemberships(slot, nil)
 	c := s.residents.At(slot)
@@ -274,7 +288,8 @@ func (d *decisions) forget(slot uint32) residents.Cell {
 	return c
 }
 
-// evaluate returns which audiences a customer enters and leaves, and when time alone may change that. The changes are valid until the next call.
+// evaluate returns which audiences a customer enters and leaves, and when time alone may change
+// that. The changes are valid until the next call.
 func (d *decisions) evaluate(id string, v fold.Value, cause audiences.Cause) (changes []audiences.Change, due int64) {
 	s := d.shard
 	d.facts.At = s.fold.AsOf(v.Record.LastEvent(), s.host.cfg.Now().UnixMilli())
@@ -293,7 +308,7 @@ func (d *decisions) evaluate(id string, v fold.Value, cause audiences.Cause) (ch
 	return d.changes, due
 }
 
-// sourceOf returns where the facts of a customer at a time come from. It is valid until the next call.
+// sourceOf returns the input for a customer's facts at a time. It is valid until the next call.
 func (d *decisions) sourceOf(id string, v fold.Value, at int64) *expression.Source {
 	s := d.shard
 	d.source = expression.Source{ID: id, Record: v.Record, Calendar: s.fold.Calendar, At: at, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Scores: d.source.Scores[:0]}
@@ -307,7 +322,8 @@ func (d *decisions) sourceOf(id string, v fold.Value, at int64) *expression.Sour
 	return &d.source
 }
 
-// segments returns the names of the segments that a model version tells apart; nil for other models.
+// segments returns the names of the segments that a model version tells apart; nil for other
+// models.
 func (d *decisions) segments(model uint16) map[int]string {
 	s := d.shard
 	if refs := s.pipeline.models.Refs; len(d.meanings) != len(refs) || d.now-d.meaningsAt > 1000 {
@@ -319,9 +335,9 @@ func (d *decisions) segments(model uint16) map[int]string {
 	return d.meanings[model]
 }
 
-// draw makes transitions of the changes of a customer. renewed: the customer was not compared with the present rules before, so that a changed
-// rule is the cause.
-func (d *decisions) draw(slot uint32, id string, changes []audiences.Change, cause audiences.Cause, renewed bool) {
+// addTransitions creates the transitions for the changes of a customer. renewed means that the
+// customer had not been compared with the current rules, so a changed rule may be the cause.
+func (d *decisions) addTransitions(slot uint32, id string, changes []audiences.Change, cause audiences.Cause, renewed bool) {
 	s := d.shard
 	now, asOf := timestamppb.New(s.host.cfg.Now()), timestamppb.New(time.UnixMilli(d.facts.At))
 	identified := ""
@@ -330,11 +346,11 @@ func (d *decisions) draw(slot uint32, id string, changes []audiences.Change, cau
 	}
 	erasure := s.fold.ErasureMark(id)
 	for _, change := range changes {
-		d.drawn++
+		d.lastDecided++
 		a := change.Audience
 		t := &footfallv1.Transition{
 			Id: rand.Text(), Audience: a.Name, CustomerId: id, IdentifiedAs: identified, Change: audiences.Left, Cause: cause.String(),
-			Time: now, AsOf: asOf, Shard: uint32(s.id), Offset: int64(s.fold.Next) - 1, Sequence: d.drawn, Routing: change.Routing,
+			Time: now, AsOf: asOf, Shard: uint32(s.id), Offset: int64(s.fold.Next) - 1, Sequence: d.lastDecided, Routing: change.Routing,
 		}
 		if change.Entered {
 			t.Change = audiences.Entered
@@ -344,7 +360,7 @@ func (d *decisions) draw(slot uint32, id string, changes []audiences.Change, cau
 			if cause != audiences.Import || !change.Entered { // imported consents must not mail everybody
 				t.Cause = audiences.ConsentCause
 			}
-		case a.Removed || renewed && d.of(a.Key, a.Name).digest != a.Digest:
+		case a.Removed || renewed && d.membersOf(a.Key, a.Name).digest != a.Digest:
 			t.Cause = audiences.Rule.String()
 		}
 		if erasure != 0 {
@@ -367,10 +383,10 @@ func (d *decisions) draw(slot uint32, id string, changes []audiences.Change, cau
 	}
 }
 
-// commit hands the decided transitions to the committer, unless a commit is under way.
+// commit passes the decided transitions to the committer, unless a commit is in flight.
 func (d *decisions) commit(now time.Time) {
 	s := d.shard
-	if d.underWay || s.state == messages.ShardDraining || now.Before(d.retryAt) {
+	if d.commitInFlight || s.state == messages.ShardDraining || now.Before(d.retryAt) {
 		return
 	}
 	if len(d.committing) == 0 {
@@ -388,18 +404,18 @@ func (d *decisions) commit(now time.Time) {
 		}
 		rows[i] = messages.TransitionRow{Seq: one.transition.GetSequence(), Body: body}
 	}
-	d.underWay = true
+	d.commitInFlight = true
 	t := s.term
-	s.host.committerOf(s.id).add(commit{
+	s.host.committerOf(s.id).add(pendingCommit{
 		messages.ShardTransitions{Shard: s.id, Epoch: s.epoch, Rows: rows},
 		func(err error) { s.send(transitionsCommitted{inTerm{t}, err}) },
 	})
 }
 
-// committed takes the result of a commit.
-func (d *decisions) committed(err error) {
+// onCommitted applies committed transitions to the memberships, or schedules a retry.
+func (d *decisions) onCommitted(err error) {
 	s := d.shard
-	d.underWay = false
+	d.commitInFlight = false
 	var stale *messages.StaleEpochError
 	switch {
 	case errors.As(err, &stale):
@@ -409,13 +425,13 @@ func (d *decisions) committed(err error) {
 		return // the checkpoint lists the customers as undecided; the next owner finds the rows if they were written after all
 	case err != nil:
 		s.logger.Warn("transitions could not be written; trying again", "transitions", len(d.committing), "error", err)
-		d.retryAt = s.host.cfg.Now().Add(retryAfter)
+		d.retryAt = s.host.cfg.Now().Add(retryBackoff)
 		return
 	}
 	for _, one := range d.committing {
 		d.apply(one.slot, one.transition)
 		if one.transition.GetRouting().GetPurpose() == "" {
-			s.host.cfg.Metrics.transition(one.transition)
+			s.host.cfg.Metrics.countTransition(one.transition)
 		}
 	}
 	for _, one := range d.committing {
@@ -423,7 +439,7 @@ func (d *decisions) committed(err error) {
 	}
 	clear(d.committing)
 	d.committing = d.committing[:0]
-	d.publish()
+	d.publishSizes()
 	select {
 	case s.committed <- struct{}{}:
 	default: // the last value has not been received yet
@@ -442,14 +458,15 @@ func (d *decisions) release(slot uint32) {
 	if !c.Has(residents.Unscored | residents.Scoring) {
 		c.SetPreviousCause(audiences.NoCause)
 	}
-	// An erased customer, and one whose history another ID has now, may have entered an audience with this commit, and leaves no trace in the end.
+	// An erased or merged customer may have entered an audience with this commit. Decide it again,
+	// so that no membership remains.
 	if erased {
 		c.SetCause(audiences.Erase)
 	} else if !c.Record().Exists() {
 		c.SetCause(max(c.Cause(), audiences.Merge))
 	}
 	if c.Cause() != audiences.NoCause {
-		d.queue = append(d.queue, undecided{slot, d.now})
+		d.queue = append(d.queue, queuedCustomer{slot, d.now})
 	}
 }
 
@@ -457,9 +474,9 @@ func (d *decisions) release(slot uint32) {
 func (d *decisions) apply(slot uint32, t *footfallv1.Transition) {
 	s := d.shard
 	c := s.residents.At(slot)
-	a := d.of(audiences.KeyOf(t.GetAudience()), t.GetAudience())
+	a := d.membersOf(audiences.KeyOf(t.GetAudience()), t.GetAudience())
 	before := c.Memberships().In(a.key)
-	s.residents.SetMemberships(slot, d.rules().Apply(c.Memberships(), t, s.fold.Calendar))
+	s.residents.SetMemberships(slot, d.currentSet().Apply(c.Memberships(), t, s.fold.Calendar))
 	c = s.residents.At(slot)
 	if after := c.Memberships().In(a.key); after != before {
 		a.members.Set(slot, after)
@@ -468,20 +485,20 @@ func (d *decisions) apply(slot uint32, t *footfallv1.Transition) {
 		}
 	}
 	s.checkpoints.add(slot, c)
-	d.applied = t.GetSequence()
-	d.drawn = max(d.drawn, d.applied)
+	d.lastApplied = t.GetSequence()
+	d.lastDecided = max(d.lastDecided, d.lastApplied)
 }
 
-// rules returns the present set, which may be empty.
-func (d *decisions) rules() *audiences.Set {
+// currentSet returns the current rules, which may be empty but not nil.
+func (d *decisions) currentSet() *audiences.Set {
 	if d.set == nil {
 		return &audiences.Set{}
 	}
 	return d.set
 }
 
-// loaded is called for each customer that becomes resident.
-func (d *decisions) loaded(slot uint32) {
+// onLoaded indexes the memberships of a customer that has become resident.
+func (d *decisions) onLoaded(slot uint32) {
 	c := d.shard.residents.At(slot)
 	d.eachMember(c.Memberships(), func(a *audienceMembers) { a.members.Set(slot, true) })
 	if !d.comparison.running || d.comparison.passed(bytesString(c.ID())) {
@@ -489,15 +506,16 @@ func (d *decisions) loaded(slot uint32) {
 	}
 }
 
-// evicts is called before a customer leaves the memory. It reports whether the customer may.
-func (d *decisions) evicts(slot uint32) bool {
+// prepareEviction reports whether a customer may be evicted, and if so removes it from the indexes
+// of the audiences.
+func (d *decisions) prepareEviction(slot uint32) bool {
 	s := d.shard
 	c := s.residents.At(slot)
 	if cause := c.Cause(); cause != audiences.NoCause {
 		if s.state == messages.ShardActive && !d.full() || !s.loader.overBudget() {
 			return false // it is decided soon
 		}
-		d.miss(cause)
+		d.markMissed(cause)
 	}
 	counted := d.comparison.counting && c.Has(residents.Compared) && !d.comparison.passed(bytesString(c.ID()))
 	d.eachMember(c.Memberships(), func(a *audienceMembers) {
@@ -511,29 +529,30 @@ func (d *decisions) evicts(slot uint32) bool {
 
 // idle reports whether every change has been decided and committed.
 func (d *decisions) idle() bool {
-	return d.off() || d.waiting() == 0 && d.missed == audiences.NoCause && !d.comparison.running && d.comparison.imports.due == 0 &&
+	return d.disabled() || d.queueLen() == 0 && d.missed == audiences.NoCause && !d.comparison.running && d.comparison.imports.due == 0 &&
 		len(d.decided)+len(d.committing)+len(d.recovered) == 0
 }
 
-// waiting returns how many customers are queued, at most.
-func (d *decisions) waiting() int { return len(d.queue) - d.head }
+// queueLen returns an upper bound of the number of queued customers.
+func (d *decisions) queueLen() int { return len(d.queue) - d.head }
 
-// oldest returns how long the first customer of the queue has waited.
-func (d *decisions) oldest() time.Duration {
-	if d.waiting() == 0 {
+// oldestAge returns how long the first customer of the queue has waited.
+func (d *decisions) oldestAge() time.Duration {
+	if d.queueLen() == 0 {
 		return 0
 	}
 	return time.Duration(d.now-d.queue[d.head].since) * time.Millisecond
 }
 
-// meta stores the state of the decisions in a checkpoint. If too many customers are undecided, the next owner compares all.
-func (d *decisions) meta(m *footfallv1.CheckpointMeta) {
-	m.Transitions, m.Purposes = d.applied, d.purposes
+// save stores the state of the decisions in a checkpoint. If too many customers are undecided, the
+// next owner compares all.
+func (d *decisions) save(m *footfallv1.CheckpointMeta) {
+	m.Transitions, m.Purposes = d.lastApplied, d.purposes
 	for _, a := range d.audiences {
 		m.Evaluated = append(m.Evaluated, &footfallv1.EvaluatedAudience{Name: a.name, Digest: a.digest, Customers: a.customers})
 	}
 	slices.SortFunc(m.Evaluated, func(a, b *footfallv1.EvaluatedAudience) int { return cmp.Compare(a.GetName(), b.GetName()) })
-	d.comparison.meta(m)
+	d.comparison.save(m)
 	weakest := d.missed
 	if d.comparison.running && (weakest == audiences.NoCause || d.comparison.cause < weakest) {
 		weakest = d.comparison.cause
@@ -541,7 +560,7 @@ func (d *decisions) meta(m *footfallv1.CheckpointMeta) {
 	if d.comparison.imports.due > 0 && (weakest == audiences.NoCause || audiences.Import < weakest) {
 		weakest = audiences.Import
 	}
-	waiting, least := maps.Clone(d.recovered), audiences.Erase
+	waiting, minCause := maps.Clone(d.recovered), audiences.Erase
 	add := func(slot uint32) {
 		if !d.shard.residents.InUse(slot) {
 			return
@@ -554,7 +573,7 @@ func (d *decisions) meta(m *footfallv1.CheckpointMeta) {
 		if cause == audiences.NoCause {
 			return
 		}
-		least = min(least, cause)
+		minCause = min(minCause, cause)
 		if len(waiting) <= maxUndecidedIDs {
 			waiting[string(c.ID())] = cause
 		}
@@ -569,8 +588,8 @@ func (d *decisions) meta(m *footfallv1.CheckpointMeta) {
 	}
 	if len(waiting) > maxUndecidedIDs {
 		clear(waiting)
-		if weakest == audiences.NoCause || least < weakest {
-			weakest = least
+		if weakest == audiences.NoCause || minCause < weakest {
+			weakest = minCause
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(waiting)) {
@@ -583,9 +602,9 @@ func (d *decisions) meta(m *footfallv1.CheckpointMeta) {
 
 // restore continues from a checkpoint.
 func (d *decisions) restore(m *footfallv1.CheckpointMeta) {
-	d.applied, d.drawn, d.purposes = m.GetTransitions(), m.GetTransitions(), m.GetPurposes()
+	d.lastApplied, d.lastDecided, d.purposes = m.GetTransitions(), m.GetTransitions(), m.GetPurposes()
 	for _, e := range m.GetEvaluated() {
-		a := d.of(audiences.KeyOf(e.GetName()), e.GetName())
+		a := d.membersOf(audiences.KeyOf(e.GetName()), e.GetName())
 		a.digest, a.customers = e.GetDigest(), e.GetCustomers()
 	}
 	d.comparison.restore(d.shard, m)
@@ -606,7 +625,7 @@ func (d *decisions) restore(m *footfallv1.CheckpointMeta) {
 		if n := len(m.GetUndecided()); n < len(causes) {
 			d.missed = audiences.Cause(causes[n])
 		}
-		d.moments = true
+		d.rewriteDue = true
 	}
 }
 
@@ -618,43 +637,46 @@ func (d *decisions) requeue(id string) {
 	}
 	delete(d.recovered, id)
 	if slot, ok := d.shard.residents.Find(id); ok {
-		d.changed(slot, d.shard.residents.At(slot), cause)
+		d.markChanged(slot, d.shard.residents.At(slot), cause)
 	}
 }
 
-// storedTransitions are the transitions that the store has and the checkpoint has not. A new owner applies them before it folds the log.
+// storedTransitions are the transitions in the store that are newer than the checkpoint. A new
+// owner applies them before it folds the log.
 type storedTransitions struct {
 	rows []messages.TransitionRow
-	// more: the store may have others after them. busy: a read of the store is under way, for transitions or for their customers.
+	// more is set if the store may have further rows, busy while transitions or their customers are
+	// being read.
 	more, busy bool
-	// loaded: the customers of the next rows are resident, or not in the store.
+	// loaded is set once the customers of the next rows are resident or known to be absent.
 	loaded bool
 }
 
-// recoverAtOnce is how many stored transitions are applied at once.
-const recoverAtOnce = 1000
+// recoverBatchSize is how many stored transitions are applied at once.
+const recoverBatchSize = 1000
 
-// continueAfter begins with the transitions that are newer than the checkpoint. If there are none, the sequences go on after the last delivered one:
-// a version without audiences may have written the checkpoint, and old transitions are deleted.
+// continueAfter sets the transitions that are newer than the checkpoint. If there are none,
+// sequences continue after the last delivered one: the checkpoint may lack the sequence, and old
+// transitions are deleted.
 func (d *decisions) continueAfter(rows []messages.TransitionRow, delivered uint64) {
-	d.stored = storedTransitions{rows: rows, more: len(rows) == storedAtOnce}
+	d.stored = storedTransitions{rows: rows, more: len(rows) == maxStoredRows}
 	if len(rows) == 0 {
-		d.applied = max(d.applied, delivered)
-		d.drawn = d.applied
+		d.lastApplied = max(d.lastApplied, delivered)
+		d.lastDecided = d.lastApplied
 	}
 }
 
 func (t *storedTransitions) waiting() bool { return len(t.rows) > 0 || t.more }
 
-// recover applies transitions that are newer than the checkpoint.
-func (d *decisions) recover() {
+// applyStored applies transitions that are newer than the checkpoint.
+func (d *decisions) applyStored() {
 	s, t := d.shard, &d.stored
-	for t.waiting() && !t.busy && (t.loaded || !s.checkpoints.blocksFold()) { // what is loaded must not be evicted before it is used
+	for t.waiting() && !t.busy && (t.loaded || !s.checkpoints.blocksFold()) { // loaded customers must be used before they can be evicted
 		if len(t.rows) == 0 {
 			d.readStored()
 			return
 		}
-		rows := t.rows[:min(len(t.rows), recoverAtOnce)]
+		rows := t.rows[:min(len(t.rows), recoverBatchSize)]
 		transitions := make([]footfallv1.Transition, len(rows))
 		missing := false
 		for i, row := range rows {
@@ -669,35 +691,35 @@ func (d *decisions) recover() {
 		}
 		if missing {
 			t.busy = true
-			s.loader.then = append(s.loader.then, func() { t.busy, t.loaded = false, true })
+			s.loader.afterRead = append(s.loader.afterRead, func() { t.busy, t.loaded = false, true })
 			return
 		}
 		for i := range transitions {
-			d.recoverOne(&transitions[i])
+			d.applyStoredTransition(&transitions[i])
 		}
 		if t.rows, t.loaded = t.rows[len(rows):], false; !t.waiting() {
-			d.publish()
+			d.publishSizes()
 		}
 	}
 }
 
-func (d *decisions) recoverOne(t *footfallv1.Transition) {
+func (d *decisions) applyStoredTransition(t *footfallv1.Transition) {
 	r := d.shard.residents
 	slot, ok := r.Find(t.GetCustomerId())
-	if !ok { // the log has the customer, and the checkpoint not yet
+	if !ok { // the customer is in the log, but not yet in the checkpoint
 		slot = r.Add(strings.Clone(t.GetCustomerId()), fold.Value{})
 	}
 	d.apply(slot, t)
-	d.changed(slot, r.At(slot), audiences.Time)
+	d.markChanged(slot, r.At(slot), audiences.Time)
 }
 
-// readStored reads the next transitions, beside the mailbox.
+// readStored reads the next transitions in the background.
 func (d *decisions) readStored() {
 	s, t := d.shard, &d.stored
 	t.busy = true
-	term, epoch, after := s.term, s.epoch, d.applied
+	term, epoch, after := s.term, s.epoch, d.lastApplied
 	s.background.Go(func() {
-		rows, err := s.host.store.Transitions(s.host.ctx, s.id, epoch, after, storedAtOnce)
+		rows, err := s.host.store.Transitions(s.host.ctx, s.id, epoch, after, maxStoredRows)
 		s.send(transitionsRead{inTerm{term}, rows, err})
 	})
 }
@@ -709,8 +731,8 @@ func (d *decisions) onStoredRead(rows []messages.TransitionRow, err error) {
 		return
 	}
 	t := &d.stored
-	t.busy, t.rows, t.more = false, rows, len(rows) == storedAtOnce
+	t.busy, t.rows, t.more = false, rows, len(rows) == maxStoredRows
 }
 
-// storedAtOnce bounds the transitions of one read.
-const storedAtOnce = 10_000
+// maxStoredRows bounds the transitions of one read.
+const maxStoredRows = 10_000

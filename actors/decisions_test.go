@@ -86,8 +86,9 @@ func (n *testNode) closeStore() {
 	require.NoError(n.t, n.durable.Close())
 }
 
-// committed returns all transitions of all shards, and checks what every reader relies on: sequences without gaps, one ID for each, and customers who
-// enter and leave in turn. The result is also the membership that follows from them.
+// committed returns all transitions of all shards, and checks what every reader relies on:
+// sequences without gaps, one ID for each, and customers who enter and leave in turn. The result is
+// also the membership that follows from them.
 func (n *testNode) committed() (all []*footfallv1.Transition, members map[string][]string) {
 	n.t.Helper()
 	ids := map[string]bool{}
@@ -118,8 +119,8 @@ func (n *testNode) committed() (all []*footfallv1.Transition, members map[string
 	return all, members
 }
 
-// checkMembers compares the memberships in answers, and the sizes of the audiences, with those that follow from the transitions. should says
-// in which audiences a customer belongs.
+// checkMembers compares the memberships in answers, and the sizes of the audiences, with those that
+// follow from the transitions. should says in which audiences a customer belongs.
 func (n *testNode) checkMembers(customers []string, should func(a *Answer) []string) {
 	n.t.Helper()
 	require.NoError(n.t, n.host.WaitIdle(n.t.Context(), true))
@@ -153,15 +154,16 @@ func (n *testNode) checkMembers(customers []string, should func(a *Answer) []str
 	require.Equal(n.t, sizes, counted)
 }
 
-// TestMembershipIsTheFoldOfTransitions has customers change, join and be erased while rules change, commits fail before or after they are written,
-// and owners crash or release their shards, with memory for few customers. The memberships must always be those of the stored transitions, and
-// in the end those of the rules.
+// TestMembershipIsTheFoldOfTransitions has customers change, join and be erased while rules change,
+// commits fail before or after they are written, and owners crash or release their shards, with
+// memory for few customers. The memberships must always be those of the stored transitions, and in
+// the end those of the rules.
 func TestMembershipIsTheFoldOfTransitions(t *testing.T) {
 	eachSeed(t, 6, 3, testMembership)
 }
 
 func testMembership(t *testing.T, rnd *rand.Rand) {
-	n, faults := newAudienceNode(t)
+	n, errs := newAudienceNode(t)
 	if rnd.IntN(2) == 0 {
 		n.scorer = &echoScorer{}
 	}
@@ -208,7 +210,7 @@ func testMembership(t *testing.T, rnd *rand.Rand) {
 			n.audiences = set()
 			n.host.SetAudiences(n.audiences)
 		case 3:
-			faults.setFault(func() (bool, error) {
+			errs.setFault(func() (bool, error) {
 				mu.Lock()
 				defer mu.Unlock()
 				if chance.IntN(3) == 0 {
@@ -222,10 +224,10 @@ func testMembership(t *testing.T, rnd *rand.Rand) {
 			require.NoError(t, err)
 			now = now.AddDate(0, 0, 1)
 		default:
-			faults.setFault(nil)
+			errs.setFault(nil)
 		}
 		if round%10 == 9 {
-			faults.setFault(nil)
+			errs.setFault(nil)
 			settle(t, n.host)
 			n.checkMembers(customers, func(a *Answer) (in []string) {
 				if a.Redirect != "" {
@@ -312,8 +314,8 @@ func TestCauses(t *testing.T) {
 	})
 }
 
-// TestChancesAfterImport imports a year of customers who come every week, and of some who stopped long ago. Their chances to come back are right at
-// once, and not only after the end of the day.
+// TestChancesAfterImport imports a year of customers who come every week, and of some who stopped
+// long ago. Their chances to come back are right at once, and not only after the end of the day.
 func TestChancesAfterImport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := newAudienceNode(t)
@@ -355,10 +357,11 @@ func (c *jumpingClock) now() time.Time { return time.Now().Add(time.Duration(c.a
 // set sets the clock, and lets the shards look at it.
 func (c *jumpingClock) set(to time.Time) {
 	c.ahead.Add(int64(to.Sub(c.now())))
-	<-time.After(2 * dueEvery)
+	<-time.After(2 * dueInterval)
 }
 
-// TestAbsenceIsLive lets time pass. Customers enter by that alone: passivated ones, after crashes and hand-overs, and 4,000 at the same moment.
+// TestAbsenceIsLive lets time pass. Customers enter by that alone: passivated ones, after crashes
+// and hand-overs, and 4,000 at the same moment.
 func TestAbsenceIsLive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := newAudienceNode(t)
@@ -426,7 +429,8 @@ func TestAbsenceIsLive(t *testing.T) {
 	})
 }
 
-// TestNoMomentIsLost has customers whose next moment follows closely on another one, and an owner that recovers with memory for few customers.
+// TestNoMomentIsLost has customers whose next moment follows closely on another one, and an owner
+// that recovers with memory for few customers.
 func TestNoMomentIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := newAudienceNode(t)
@@ -465,8 +469,8 @@ func TestNoMomentIsLost(t *testing.T) {
 	})
 }
 
-// TestSequencesGoOn has a checkpoint without transitions, as a version without audiences writes it, after the old transitions were deleted. What
-// follows must be new to destinations.
+// TestSequencesGoOn has a checkpoint without transitions, as a version without audiences writes it,
+// after the old transitions were deleted. What follows must be new to destinations.
 func TestSequencesGoOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := newAudienceNode(t)
@@ -491,8 +495,9 @@ func TestSequencesGoOn(t *testing.T) {
 	})
 }
 
-// TestReentryOutlastsOwners has customers come and go while their audiences are deleted and saved again, owners crash or release their shards, and
-// most customers are passivated. Nobody enters again too early, and in the end everybody is where the rules say.
+// TestReentryOutlastsOwners has customers come and go while their audiences are deleted and saved
+// again, owners crash or release their shards, and most customers are passivated. Nobody enters
+// again too early, and in the end everybody is where the rules say.
 func TestReentryOutlastsOwners(t *testing.T) {
 	eachSeed(t, 4, 5, testReentry)
 }
@@ -578,7 +583,8 @@ func testReentry(t *testing.T, rnd *rand.Rand) {
 	require.Greater(t, len(all), 5*customers, "the test has lost its point")
 }
 
-// TestComparisonMeetsCommits has the first comparison of all customers begin while transitions of some are being committed.
+// TestComparisonMeetsCommits has the first comparison of all customers begin while transitions of
+// some are being committed.
 func TestComparisonMeetsCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := newAudienceNode(t)

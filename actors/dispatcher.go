@@ -1,7 +1,7 @@
 package actors
 
-// dispatcher runs the mailboxes of shards on goroutines that it uses again. A new goroutine first has to grow its stack, which takes longer
-// than folding a few events.
+// dispatcher runs the mailboxes of shards on a pool of goroutines. A new goroutine would first have
+// to grow its stack, which takes longer than folding a few events.
 type dispatcher struct {
 	next chan func()
 	done <-chan struct{} // ends the idle goroutines
@@ -27,6 +27,6 @@ func (d *dispatcher) work(run func()) {
 	}
 }
 
-// Throughput implements actor.Dispatcher. 0 lets other goroutines run after every message of a busy shard. Otherwise it would keep its
-// processor for 10 ms at a time, and calls would wait for that.
+// Throughput implements [actor.Dispatcher]. With 0, a busy shard yields after every message.
+// Otherwise it would hold its processor for 10 ms at a time and delay API calls.
 func (d *dispatcher) Throughput() int { return 0 }

@@ -11,51 +11,57 @@ import (
 	"footfall/messages"
 )
 
-// dueMoments finds the customers for whom time alone may have changed an audience. The store keeps one moment for each, or some, ordered by time: also
-// of passivated customers. A moment is a hint. When it comes, the owner compares the customer with all rules, and stores the next one.
+// dueTimes finds the customers whose memberships may have changed through the passage of time. The
+// store keeps one or more due times for each customer, resident or not, sorted by time. A due time
+// is only a hint: when it comes, the owner evaluates all rules for the customer and stores the next
+// one.
 //
-// The shard writes a moment only if it comes before the one that is known: an absence that starts anew with each purchase has its first moment only.
-type dueMoments struct {
-	// unsaved are moments for the next checkpoint, saving those of the one that is being written.
+// The shard writes a due time only if it is earlier than the known one. So a period of absence that
+// restarts with each purchase costs one write, not one per purchase.
+type dueTimes struct {
+	// unsaved has the due times for the next checkpoint, saving the ones of the checkpoint in
+	// flight.
 	unsaved, saving []messages.DueCustomer
 
 	reading bool
 	readAt  time.Time
-	// until is the time of the last read, after the last row that it returned.
+	// until is the upper bound of the last read, after the last row that it returned.
 	until int64
 	after messages.DueCustomer
-	// rows is how many it returned, -1 after an error. waiting is how many of the customers have to be loaded, and 1 until the read has returned.
+	// rows is the number of rows of the last read, -1 after an error. waiting counts the customers
+	// that are being loaded, plus one for the read itself.
 	rows, waiting int
-	// through: the customers of all rows up to it are decided, so that the next checkpoint deletes them. deleted is that of the last checkpoint.
+	// through is the time up to which all due customers are decided, so that the next checkpoint
+	// can delete their rows. deleted is the value that the last checkpoint used.
 	through, deleted int64
 	// lag is how late the last customer was found, in milliseconds.
 	lag int64
 }
 
 const (
-	// dueEvery is the time between two reads, dueAtOnce bounds the rows of one.
-	dueEvery  = 10 * time.Second
-	dueAtOnce = 1000
-	// clockBack is how far the clock may go back before all customers are compared.
-	clockBack = int64(time.Minute / time.Millisecond)
+	// dueInterval is the time between two reads, maxDueRows the maximum size of one.
+	dueInterval = 10 * time.Second
+	maxDueRows  = 1000
+	// maxClockRegressionMS is how far the clock may go back before all customers are compared.
+	maxClockRegressionMS = int64(time.Minute / time.Millisecond)
 )
 
-func (q *dueMoments) add(at int64, id string) {
+func (q *dueTimes) add(at int64, id string) {
 	if at > 0 {
 		q.unsaved = append(q.unsaved, messages.DueCustomer{At: at, ID: id})
 	}
 }
 
 // changed reports whether the next checkpoint has something to write.
-func (q *dueMoments) changed() bool { return len(q.unsaved) > 0 || q.through > q.deleted }
+func (q *dueTimes) changed() bool { return len(q.unsaved) > 0 || q.through > q.deleted }
 
-// remind has the store name a resident customer when time alone may change something.
-func (d *decisions) remind(c residents.Cell, due int64) {
+// scheduleDue records the next due time of a resident customer, unless an earlier one is pending.
+func (d *decisions) scheduleDue(c residents.Cell, due int64) {
 	if due == 0 {
 		return
 	}
 	seconds := uint32((due + 999) / 1000)
-	// The known moment is rounded up: it may have come up to a second before.
+	// The known due time is rounded up, so it may have passed up to a second earlier.
 	if known := c.Due(); known == 0 || int64(known-1)*1000 < d.facts.At || seconds < known {
 		c.SetDue(seconds)
 		d.due.add(due, string(c.ID()))
@@ -65,12 +71,12 @@ func (d *decisions) remind(c residents.Cell, due int64) {
 // readDue decides the customers whose moments have come.
 func (d *decisions) readDue(now time.Time) {
 	s, q := d.shard, &d.due
-	if wait := q.readAt.Sub(now); q.reading || wait > 0 && wait <= dueEvery || d.full() {
+	if wait := q.readAt.Sub(now); q.reading || wait > 0 && wait <= dueInterval || d.full() {
 		return
 	}
 	until := s.fold.AsOf(0, now.UnixMilli())
-	if until < q.until-clockBack {
-		d.clockWentBack()
+	if until < q.until-maxClockRegressionMS {
+		d.onClockRegression()
 	}
 	q.reading, q.until, q.lag = true, until, 0
 	q.waiting++
@@ -84,21 +90,22 @@ func (d *decisions) readDue(now time.Time) {
 	}
 	t, epoch, after := s.term, s.epoch, q.after
 	s.background.Go(func() {
-		rows, err := s.host.store.Due(s.host.ctx, s.id, epoch, until, after, dueAtOnce)
+		rows, err := s.host.store.Due(s.host.ctx, s.id, epoch, until, after, maxDueRows)
 		s.send(dueRead{inTerm{t}, rows, err})
 	})
 }
 
-// clockWentBack has all customers compared again: what was due is not due any more, and its moments were deleted.
-func (d *decisions) clockWentBack() {
+// onClockRegression requests a comparison of all customers, because due times that are in the
+// future again have already been deleted.
+func (d *decisions) onClockRegression() {
 	for c := range d.shard.residents.All {
 		c.SetDue(0)
 	}
 	d.due.after = messages.DueCustomer{}
-	d.miss(audiences.Time)
+	d.markMissed(audiences.Time)
 }
 
-func (d *decisions) dueRead(rows []messages.DueCustomer, err error) {
+func (d *decisions) onDueRead(rows []messages.DueCustomer, err error) {
 	s, q := d.shard, &d.due
 	var stale *messages.StaleEpochError
 	switch {
@@ -110,7 +117,7 @@ func (d *decisions) dueRead(rows []messages.DueCustomer, err error) {
 			s.logger.Warn("the customers for whom time may change something could not be read; trying again", "error", err)
 		}
 		q.rows = -1
-		d.dueDecided()
+		d.finishDueStep()
 		return
 	}
 	for _, due := range rows {
@@ -119,7 +126,7 @@ func (d *decisions) dueRead(rows []messages.DueCustomer, err error) {
 	if q.rows = len(rows); q.rows > 0 {
 		q.after = rows[q.rows-1]
 	}
-	d.dueDecided()
+	d.finishDueStep()
 }
 
 // decideDue decides a customer whose moment has come, once it is resident.
@@ -143,12 +150,13 @@ func (d *decisions) decideDue(due messages.DueCustomer) {
 			s.residents.At(slot).Unset(residents.Used)
 			d.decide(slot, audiences.Time)
 		}
-		d.dueDecided()
+		d.finishDueStep()
 	})
 }
 
-// dueDecided is called when a read has returned, and for each customer that was loaded. The last call ends the read.
-func (d *decisions) dueDecided() {
+// finishDueStep is called when a read has returned, and for each customer that it had to load. The
+// last call completes the read.
+func (d *decisions) finishDueStep() {
 	q, now := &d.due, d.shard.host.cfg.Now()
 	if q.waiting--; q.waiting > 0 {
 		return
@@ -156,19 +164,19 @@ func (d *decisions) dueDecided() {
 	q.reading = false
 	switch {
 	case q.rows < 0:
-		q.readAt = now.Add(retryAfter)
-	case q.rows == dueAtOnce: // rows of the same moment may follow
+		q.readAt = now.Add(retryBackoff)
+	case q.rows == maxDueRows: // rows of the same moment may follow
 		q.through = max(q.through, q.after.At-1)
 	case q.rows > 0:
 		q.through = max(q.through, q.until)
 		fallthrough
 	default:
-		q.readAt = now.Add(dueEvery)
+		q.readAt = now.Add(dueInterval)
 	}
 }
 
-// take returns the moments for a checkpoint, and the time up to which it deletes older ones.
-func (q *dueMoments) take() (due []messages.DueCustomer, through int64) {
+// take returns the due times for a checkpoint, and the time up to which it deletes old ones.
+func (q *dueTimes) take() (due []messages.DueCustomer, through int64) {
 	q.saving, q.unsaved = q.unsaved, nil
 	if q.through > q.deleted {
 		through = q.through
@@ -176,8 +184,8 @@ func (q *dueMoments) take() (due []messages.DueCustomer, through int64) {
 	return q.saving, through
 }
 
-// saved takes the result of the checkpoint.
-func (q *dueMoments) saved(through int64, err error) {
+// onSaved handles the result of the checkpoint.
+func (q *dueTimes) onSaved(through int64, err error) {
 	if err != nil {
 		q.unsaved = slices.Concat(q.saving, q.unsaved)
 	} else {

@@ -55,7 +55,8 @@ func (s heldScorer) Score(r *messages.ScoreRequest) bool {
 	return true
 }
 
-// TestEraseWhileScoring erases a customer while its features are at the scorer. The scores must not become those of the new customer.
+// TestEraseWhileScoring erases a customer while its features are at the scorer. The scores must not
+// become those of the new customer.
 func TestEraseWhileScoring(t *testing.T) {
 	for _, again := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -90,7 +91,7 @@ func TestEraseWhileScoring(t *testing.T) {
 func TestEraseDropsDeadLetters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
-		n.cfg.CheckpointEvery = time.Hour
+		n.cfg.CheckpointInterval = time.Hour
 		n.start()
 		defer func() { n.stop() }()
 		n.publish(purchase("900", "o1", day1, "1,00"), purchase("901", "o1", day1, "1,00"), erase("900", "e", day1))

@@ -7,12 +7,12 @@ import "footfall/messages"
 // its customer was erased since, even if a new customer uses the ID. The error is *NotActiveError.
 func (h *Host) Erasures(shard int, ids []string) ([]uint64, error) {
 	s := h.shards[shard]
-	s.handling.Lock()
-	defer s.handling.Unlock()
+	s.stateMu.Lock()
+	defer s.stateMu.Unlock()
 	if s.state != messages.ShardActive {
-		return nil, s.notActive()
+		return nil, s.notActiveError()
 	}
-	if h.leased != nil && !h.leased(shard) { // another owner may have folded an erase
+	if h.hasLease != nil && !h.hasLease(shard) { // another owner may have folded an erase
 		return nil, &NotActiveError{Shard: shard, State: messages.ShardDraining}
 	}
 	marks := make([]uint64, len(ids))

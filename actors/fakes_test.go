@@ -21,7 +21,8 @@ type memLog struct {
 	changed   chan struct{}
 	// dropsTraces: records cannot carry a trace.
 	dropsTraces bool
-	// onAppend, unless nil, is called before each append. It returns how many of the records are stored, and the error of the append.
+	// onAppend, unless nil, is called before each append. It returns how many of the records are
+	// stored, and the error of the append.
 	onAppend func(shard int, records []messages.Record) (stored int, err error)
 }
 
@@ -149,7 +150,7 @@ func (s *memStore) Acquire(_ context.Context, shard int, _ string) (uint64, erro
 	return s.epochs[shard], nil
 }
 
-// fenced calls do if epoch is the present one of the shard.
+// fenced calls do if epoch is the current one of the shard.
 func (s *memStore) fenced(shard int, epoch uint64, do func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,7 +237,8 @@ func (*memStore) Base(context.Context, int) (uint64, *footfallv1.CheckpointMeta,
 	return 0, nil, nil
 }
 
-// echoScorer returns the first feature of each row as its score by two models. While full, it accepts no request.
+// echoScorer returns the first feature of each row as its score by two models. While full, it
+// accepts no request.
 type echoScorer struct {
 	mu   sync.Mutex
 	rows int

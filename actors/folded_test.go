@@ -25,12 +25,14 @@ import (
 type foldedReader struct {
 	node *testNode
 	at   [4]messages.LogPosition
-	// all has a line for each event, published those of published events, relayed the outcomes of relays.
+	// all has a line for each event, published those of published events, relayed the outcomes of
+	// relays.
 	all, published [4][]string
 	relayed        map[string]string
 }
 
-// read reads a shard up to its last checkpoint, in steps of about limit events, and drops what it has read.
+// read reads a shard up to its last checkpoint, in steps of about limit events, and drops what it
+// has read.
 func (r *foldedReader) read(shard, limit int) {
 	t, h := r.node.t, r.node.host
 	t.Helper()
@@ -64,9 +66,10 @@ func (r *foldedReader) read(shard, limit int) {
 	}
 }
 
-// TestReadFolded publishes repeats, corrections, invalid and early events, events of customers with several IDs and erases, with crashes and failed
-// checkpoints between them. For every event, ReadFolded gives the result that the publisher has got. It does so again when all has to be found out by
-// replaying.
+// TestReadFolded publishes repeats, corrections, invalid and early events, events of customers with
+// several IDs and erases, with crashes and failed checkpoints between them. For every event,
+// ReadFolded gives the result that the publisher has got. It does so again when all has to be found
+// out by replaying.
 func TestReadFolded(t *testing.T) {
 	seeds := uint64(3)
 	if local.Heavy() {
@@ -84,8 +87,8 @@ func testReadFolded(t *testing.T, rnd *rand.Rand) {
 	var published [4][]string
 	relayed := map[string]string{}
 	text := func(r *fold.Result) string {
-		if r.Fault != nil {
-			return r.Outcome.String() + ": " + r.Fault.Error()
+		if r.FieldError != nil {
+			return r.Outcome.String() + ": " + r.FieldError.Error()
 		}
 		return r.Outcome.String()
 	}
@@ -171,7 +174,7 @@ func TestReadFoldedPanic(t *testing.T) {
 		require.NoError(t, n.host.WaitIdle(t.Context(), false))
 		n.host.shards[shard].inject(func() { n.host.shards[shard].fold.Calendar = nil })
 		n.publish(purchase("900", "b-2", day1, "1.00"))
-		<-time.After(2 * retryAfter)
+		<-time.After(2 * retryBackoff)
 		n.publish(purchase("900", "b-3", day1, "1.00"), purchase("900", "b-1", day1, "1.00"))
 		require.NoError(t, n.host.WaitIdle(t.Context(), false))
 		require.NoError(t, n.host.Checkpoint(t.Context()))
@@ -184,8 +187,8 @@ func TestReadFoldedPanic(t *testing.T) {
 	})
 }
 
-// TestReadFoldedTrimmed turns KeepOutcomes on for a shard whose log was trimmed: reading begins at the base snapshot. From then on the log keeps what was
-// not read.
+// TestReadFoldedTrimmed turns KeepOutcomes on for a shard whose log was trimmed: reading begins at
+// the base snapshot. From then on the log keeps what was not read.
 func TestReadFoldedTrimmed(t *testing.T) {
 	cfg := newTestNode(t, nil).cfg
 	cfg.Shards = 1
@@ -216,7 +219,7 @@ func TestReadFoldedTrimmed(t *testing.T) {
 	run(func(*Host, uint64) {}, purchase("anna", "b-1", day1, "1.00"), purchase("anna", "b-2", day1, "1.00"))
 	cfg.KeepOutcomes = true
 	run(func(h *Host, epoch uint64) {
-		unread, err := h.NotDropped(t.Context(), 0, epoch)
+		unread, err := h.FirstNeededOffset(t.Context(), 0, epoch)
 		require.NoError(t, err)
 		require.LessOrEqual(t, retain(epoch, unread), unread)
 		var got []string

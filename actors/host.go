@@ -25,14 +25,14 @@ import (
 	"footfall/store"
 )
 
-// Scorer runs models over rows of features. It must not block: if its queue is full, it returns false and the shard offers
-// the rows again later.
+// Scorer runs models over rows of features. It must not block: if its queue is full, it returns
+// false and the shard offers the rows again later.
 type Scorer interface {
 	Score(r *messages.ScoreRequest) bool
 }
 
-// Host runs the shards of a process and gives access to them. In a cluster the reconciler acquires, drains and drops shards one by one; on a
-// node on its own Start opens all of them. Any goroutine may call its methods.
+// Host runs the shards of a process. In a cluster the reconciler acquires, drains and drops shards
+// one by one; a standalone node acquires all of them with Start. A Host is safe for concurrent use.
 type Host struct {
 	cfg       Config
 	log       store.Log
@@ -43,28 +43,31 @@ type Host struct {
 	limiter   *checkpointLimiter
 	traces    pendingTraces
 	ownedWork []func(ctx context.Context, shard int, epoch uint64)
-	leased    func(shard int) bool // nil on a node on its own
+	hasLease  func(shard int) bool // nil on a standalone node
 	// rules are the last rules that an active shard of this node has folded; nil without one.
 	rules atomic.Pointer[messages.Rules]
 
-	// audiences are the present rules, nil before the first ones. gaps are those between the shopping days of the node's customers, nil before they
-	// were counted; shardGaps those of each shard.
+	// audiences has the current audience rules, nil until they are set. gaps is the distribution of
+	// the gaps between shopping days over the node's customers, nil until it is counted. It is the
+	// sum of shardGaps.
 	audiences atomic.Pointer[audiences.Set]
 	gaps      atomic.Pointer[expression.Gaps]
 	gapsMu    sync.Mutex // guards shardGaps
 	shardGaps []*expression.Gaps
 	// value predicts orders and revenue; nil before the first fit.
 	value atomic.Pointer[value.Model]
-	// committers has one for each database. commits are their goroutines.
+	// committers has one committer per database. commits tracks their goroutines.
 	committers []committer
 	commits    sync.WaitGroup
-	// prompted counts the customers that were decided right after a change, since the last maintenance.
-	prompted atomic.Int64
+	// maxPromptDecisions counts the customers that were decided without delay since the last
+	// maintenance.
+	promptDecisions atomic.Int64
 
 	shards  []*shard
 	scanner *logscan.Scanner
 
-	// ctx is that of all calls to log and store beside the mailboxes. It ends when Stop has no time left.
+	// ctx is the context of all background calls to log and store. It is cancelled when Stop
+	// returns or times out.
 	ctx    context.Context //nolint:containedctx // it ends with the host
 	cancel context.CancelFunc
 
@@ -74,7 +77,7 @@ type Host struct {
 	maintenance     sync.WaitGroup
 }
 
-// NewHost creates the shards of a node. scorer may be nil: then nothing is scored.
+// NewHost creates the shards of a node, all idle. If scorer is nil, nothing is scored.
 func NewHost(cfg Config, log store.Log, store store.CheckpointStore, scorer Scorer) (*Host, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("actors: %w", err)
@@ -95,7 +98,7 @@ func NewHost(cfg Config, log store.Log, store store.CheckpointStore, scorer Scor
 	for id := range cfg.Shards {
 		s := &shard{
 			id: id, host: h, logger: cfg.Logger.With("shard", id),
-			poison: map[messages.Position]string{}, deadLetters: make(chan struct{}, 1), committed: make(chan struct{}, 1), residents: residents.New(), sales: newSales(), status: Status{Shard: id},
+			poison: map[messages.Position]string{}, deadLetters: make(chan struct{}, 1), committed: make(chan struct{}, 1), residents: residents.New(), sales: newSalesCache(), status: Status{Shard: id},
 		}
 		s.checkpoints.shard, s.loader.shard, s.relays.shard = s, s, s
 		s.pid = h.system.Root.Spawn(actor.PropsFromProducer(func() actor.Actor { return s }, mailboxes))
@@ -107,18 +110,18 @@ func NewHost(cfg Config, log store.Log, store store.CheckpointStore, scorer Scor
 	return h, nil
 }
 
-// Begin starts the maintenance of the shards: compaction, telemetry, the end of days.
-func (h *Host) Begin() {
+// StartMaintenance starts the maintenance of the shards: compaction, telemetry, the end of days.
+func (h *Host) StartMaintenance() {
 	ctx, cancel := context.WithCancel(context.Background())
 	h.stopMaintenance = cancel
 	h.maintenance.Go(func() {
-		t := time.NewTicker(maintainEvery)
+		t := time.NewTicker(maintainInterval)
 		defer t.Stop()
 		for {
 			select {
 			case <-t.C:
 				h.refreshRules()
-				h.prompted.Store(0)
+				h.promptDecisions.Store(0)
 				now := h.cfg.Now()
 				for _, s := range h.shards {
 					s.send(maintain{now: now})
@@ -130,9 +133,10 @@ func (h *Host) Begin() {
 	})
 }
 
-// Start calls Begin and opens every shard. It returns once each is active or has failed. The error names the shards that failed; the others serve.
+// Start calls StartMaintenance and acquires every shard. It returns once each one is active or has
+// failed. The error names the failed shards; the others serve.
 func (h *Host) Start(ctx context.Context) error {
-	h.Begin()
+	h.StartMaintenance()
 	replies := make([]chan error, len(h.shards))
 	for i, s := range h.shards {
 		replies[i] = make(chan error, 1)
@@ -149,8 +153,9 @@ func (h *Host) Start(ctx context.Context) error {
 	return errors.Join(failed...)
 }
 
-// Stop drains every shard: it stops reading, writes its last checkpoint and is released. When ctx ends, Stop cancels what has not ended by
-// then. It returns once nothing of the host runs any more. It is idempotent.
+// Stop shuts the host down gracefully: every shard stops reading, writes its last checkpoint and is
+// released. When ctx ends, Stop cancels the remaining work. It returns once all goroutines of the
+// host have ended, and is idempotent.
 func (h *Host) Stop(ctx context.Context) error {
 	h.stopOnce.Do(func() { h.stopErr = h.stop(ctx) })
 	return h.stopErr
@@ -190,8 +195,8 @@ func (h *Host) shardOf(customerID string) *shard {
 	return h.shards[messages.ShardOf(customerID, h.cfg.Shards)]
 }
 
-// each calls do for every shard concurrently.
-func (h *Host) each(do func(*shard) error) error {
+// forEachShard calls do for every shard concurrently.
+func (h *Host) forEachShard(do func(*shard) error) error {
 	errs := make([]error, len(h.shards))
 	var wg sync.WaitGroup
 	for i, s := range h.shards {
@@ -205,7 +210,8 @@ func (h *Host) each(do func(*shard) error) error {
 	return errors.Join(errs...)
 }
 
-// Ask returns the state of a customer. Errors: *NotFoundError, *BusyError, *NotActiveError, or that of ctx.
+// Ask returns the state of a customer. The error is a *NotFoundError, *BusyError, *NotActiveError,
+// or the error of ctx.
 func (h *Host) Ask(ctx context.Context, customerID string) (*Answer, error) {
 	found, err := h.shardOf(customerID).query(ctx, []string{customerID})
 	if err != nil {
@@ -217,7 +223,8 @@ func (h *Host) Ask(ctx context.Context, customerID string) (*Answer, error) {
 	return found[0], nil
 }
 
-// AskMany returns the states of customers in their order, nil for an unknown or erased one.
+// AskMany returns the states of customers in the order of ids, with nil for unknown and erased
+// ones.
 func (h *Host) AskMany(ctx context.Context, ids []string) ([]*Answer, error) {
 	indexes := map[*shard][]int{}
 	for i, id := range ids {
@@ -259,16 +266,19 @@ const (
 	maxBatchBytes  = 256 << 10
 )
 
-// Append writes events of one shard to its log, in order. They must have passed the validator, and are accepted once it returns nil.
+// Append writes events of one shard to its log, in order. They must have passed the validator, and
+// are accepted once it returns nil.
 //
-// It refuses events of a shard that has failed permanently here, with *NotActiveError and the reason: no node folds them until a person has
-// repaired the shard, perhaps from a backup that does not have them, so the sender should keep them. Publishers that write to the log
-// directly, and other nodes, do not know of the failure; their events are folded once the shard works again.
+// If the shard has failed permanently on this node, Append returns a *NotActiveError with the
+// reason, and the sender should keep the events: an operator has to repair the shard, perhaps from
+// a backup that would lack them. Other nodes and direct publishers do not know of the failure;
+// their events are folded once the shard works again.
 func (h *Host) Append(ctx context.Context, shard int, events []*footfallv1.Event) error {
 	return h.AppendAll(ctx, map[int][]*footfallv1.Event{shard: events})[shard]
 }
 
-// AppendAll is Append for the events of several shards, in one write to the log. It returns the errors by shard, none if all events are accepted.
+// AppendAll is Append for the events of several shards, in one write to the log. It returns the
+// errors by shard, none if all events are accepted.
 func (h *Host) AppendAll(ctx context.Context, byShard map[int][]*footfallv1.Event) (failed map[int]error) {
 	failed = map[int]error{}
 	appends := make([]messages.ShardRecords, 0, len(byShard))
@@ -277,11 +287,11 @@ func (h *Host) AppendAll(ctx context.Context, byShard map[int][]*footfallv1.Even
 		if len(byShard[shard]) == 0 {
 			continue
 		}
-		if st := h.shards[shard].read(); st.State == messages.ShardFailed && messages.IsPermanent(st.Err) {
+		if st := h.shards[shard].loadStatus(); st.State == messages.ShardFailed && messages.IsPermanent(st.Err) {
 			failed[shard] = &NotActiveError{Shard: shard, State: st.State, Err: st.Err}
 			continue
 		}
-		records, err := h.encode(byShard[shard])
+		records, err := h.encodeEvents(byShard[shard])
 		if err != nil {
 			failed[shard] = err
 			continue
@@ -289,7 +299,7 @@ func (h *Host) AppendAll(ctx context.Context, byShard map[int][]*footfallv1.Even
 		appends = append(appends, messages.ShardRecords{Shard: shard, Records: records})
 		count += len(byShard[shard])
 	}
-	for i, err := range h.append(ctx, count, appends) {
+	for i, err := range h.appendRecords(ctx, count, appends) {
 		if err != nil {
 			failed[appends[i].Shard] = err
 		}
@@ -297,7 +307,8 @@ func (h *Host) AppendAll(ctx context.Context, byShard map[int][]*footfallv1.Even
 	return failed
 }
 
-// AppendRefused writes events that a node has refused to the log of a shard. They become dead letters once the shard has folded them.
+// AppendRefused writes events that a node has refused to the log of a shard. They become dead
+// letters once the shard has folded them.
 func (h *Host) AppendRefused(ctx context.Context, shard int, events []*footfallv1.RefusedEvent) error {
 	records := make([]messages.Record, len(events))
 	for i, ev := range events {
@@ -306,11 +317,11 @@ func (h *Host) AppendRefused(ctx context.Context, shard int, events []*footfallv
 			return fmt.Errorf("encode a refused event: %w", err)
 		}
 	}
-	return h.appendTo(ctx, shard, 0, records)
+	return h.appendToShard(ctx, shard, 0, records)
 }
 
-// encode packs events into records.
-func (h *Host) encode(events []*footfallv1.Event) ([]messages.Record, error) {
+// encodeEvents packs events into records.
+func (h *Host) encodeEvents(events []*footfallv1.Event) ([]messages.Record, error) {
 	var records []messages.Record
 	for now := h.cfg.Now().UnixMilli(); len(events) > 0; {
 		n, size := 0, 0
@@ -328,8 +339,9 @@ func (h *Host) encode(events []*footfallv1.Event) ([]messages.Record, error) {
 	return records, nil
 }
 
-// append writes records with a number of events to the logs of shards. errs[i] is the error of appends[i]; errs is nil if none failed.
-func (h *Host) append(ctx context.Context, events int, appends []messages.ShardRecords) (errs []error) {
+// appendRecords writes records to the logs of shards. events is the number of events in them, for
+// tracing. errs[i] is the error of appends[i]; errs is nil if none failed.
+func (h *Host) appendRecords(ctx context.Context, events int, appends []messages.ShardRecords) (errs []error) {
 	if len(appends) == 0 {
 		return nil
 	}
@@ -338,15 +350,15 @@ func (h *Host) append(ctx context.Context, events int, appends []messages.ShardR
 	errs = h.log.AppendShards(ctx, appends)
 	err := errors.Join(errs...)
 	if h.cfg.Metrics != nil && err == nil {
-		observeTraced(h.cfg.Metrics.append, h.cfg.Now().Sub(began).Seconds(), traceOf(span))
+		observeTraced(h.cfg.Metrics.append, h.cfg.Now().Sub(began).Seconds(), traceID(span))
 	}
 	endSpan(span, err)
 	return errs
 }
 
-// appendTo is append for one shard.
-func (h *Host) appendTo(ctx context.Context, shard, events int, records []messages.Record) error {
-	if errs := h.append(ctx, events, []messages.ShardRecords{{Shard: shard, Records: records}}); errs != nil {
+// appendToShard is appendRecords for one shard.
+func (h *Host) appendToShard(ctx context.Context, shard, events int, records []messages.Record) error {
+	if errs := h.appendRecords(ctx, events, []messages.ShardRecords{{Shard: shard, Records: records}}); errs != nil {
 		return errs[0]
 	}
 	return nil
@@ -354,7 +366,7 @@ func (h *Host) appendTo(ctx context.Context, shard, events int, records []messag
 
 // Checkpoint writes a checkpoint of every shard now.
 func (h *Host) Checkpoint(ctx context.Context) error {
-	return h.each(func(s *shard) error { return h.CheckpointShard(ctx, s.id) })
+	return h.forEachShard(func(s *shard) error { return h.CheckpointShard(ctx, s.id) })
 }
 
 // CheckpointShard is Checkpoint for one shard.
@@ -364,7 +376,8 @@ func (h *Host) CheckpointShard(ctx context.Context, shard int) error {
 	return await(ctx, reply)
 }
 
-// DeadLetters returns a channel that receives a value after a checkpoint of a shard wrote dead letters to the store.
+// DeadLetters returns a channel that receives a value after a checkpoint of a shard wrote dead
+// letters to the store.
 func (h *Host) DeadLetters(shard int) <-chan struct{} { return h.shards[shard].deadLetters }
 
 // Status returns the status of every shard.
@@ -378,17 +391,17 @@ func (h *Host) Status() []Status {
 
 // ShardStatus returns the status of one shard.
 func (h *Host) ShardStatus(shard int) Status {
-	st := h.shards[shard].read()
+	st := h.shards[shard].loadStatus()
 	if st.ticked {
 		st.LastTick = behavior.FormatDate(st.lastTick)
 	}
 	if next := h.log.Seen(shard); next > st.Next {
 		st.Lag = next - st.Next
 	}
-	st.Lapsed = st.State == messages.ShardActive && h.leased != nil && !h.leased(shard)
+	st.LeaseExpired = st.State == messages.ShardActive && h.hasLease != nil && !h.hasLease(shard)
 	return st
 }
 
-// NeedLease sets the function that reports whether this member of a cluster may answer for a shard. It must be called before any shard is
-// acquired.
-func (h *Host) NeedLease(leased func(shard int) bool) { h.leased = leased }
+// SetLeaseCheck sets the function that reports whether this member of a cluster may answer for a shard.
+// It must be called before any shard is acquired.
+func (h *Host) SetLeaseCheck(leased func(shard int) bool) { h.hasLease = leased }

@@ -49,7 +49,7 @@ func newTestNode(t *testing.T, scorer Scorer) *testNode {
 		t: t, log: newMemLog(), store: newMemStore(), scorer: scorer,
 		cfg: Config{
 			Node: "n1", Shards: 4, Location: newYork, Currency: "USD",
-			Clock: footfallv1.ClockMode_CLOCK_MODE_DRIVEN, Now: time.Now, CheckpointEvery: time.Second,
+			Clock: footfallv1.ClockMode_CLOCK_MODE_DRIVEN, Now: time.Now, CheckpointInterval: time.Second,
 		},
 	}
 }
@@ -175,7 +175,7 @@ func TestAskAndWaitFor(t *testing.T) {
 		n.publish(future)
 		var rejected *RejectedError
 		require.ErrorAs(t, n.host.WaitFor(t.Context(), "900", "b-2"), &rejected)
-		require.Equal(t, "time", rejected.Fault.Field)
+		require.Equal(t, "time", rejected.FieldError.Field)
 
 		n.host.NoteRejected("900", "b-3", messages.FieldError{Field: "currency", Reason: "no"})
 		require.ErrorAs(t, n.host.WaitFor(t.Context(), "900", "b-3"), &rejected)
@@ -184,7 +184,8 @@ func TestAskAndWaitFor(t *testing.T) {
 		defer cancel()
 		require.ErrorIs(t, n.host.WaitFor(ctx, "900", "never"), context.DeadlineExceeded)
 
-		// Events of another shard, unreadable records and control records of publishers become dead letters.
+		// Events of another shard, unreadable records and control records of publishers become dead
+		// letters.
 		other := (messages.ShardOf("900", 4) + 1) % 4
 		require.NoError(t, n.host.Append(t.Context(), other, []*footfallv1.Event{purchase("900", "b-4", day1, "1.00")}))
 		tick, err := (&footfallv1.Control{Kind: &footfallv1.Control_Tick{Tick: &footfallv1.Tick{Date: "2030-01-01"}}}).MarshalVT()
@@ -240,8 +241,9 @@ func TestQueriesBetweenRecords(t *testing.T) {
 	asking.Wait()
 }
 
-// TestFoldsOnceDespiteCrashes publishes duplicates, late events and ticks, and crashes at random, with
-// memory for only a few customers. Each event must count once, and the state must equal the fold.
+// TestFoldsOnceDespiteCrashes publishes duplicates, late events and ticks, and crashes at random,
+// with memory for only a few customers. Each event must count once, and the state must equal the
+// fold.
 func TestFoldsOnceDespiteCrashes(t *testing.T) {
 	eachSeed(t, 8, 1, testCrashes)
 }
@@ -336,8 +338,8 @@ func testCrashes(t *testing.T, rnd *rand.Rand) {
 	n.stop()
 }
 
-// TestSweepScoresAllCustomers checks that the host scores all customers again after a tick, and that a
-// crash loses none of these scores.
+// TestSweepScoresAllCustomers checks that the host scores all customers again after a tick, and
+// that a crash loses none of these scores.
 func TestSweepScoresAllCustomers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		scorer := &echoScorer{full: true}
@@ -386,7 +388,7 @@ func TestShardReopensAfterPanic(t *testing.T) {
 		var notActive *NotActiveError
 		require.ErrorAs(t, err, &notActive)
 		require.Equal(t, messages.ShardFailed, notActive.State)
-		<-time.After(2 * retryAfter)
+		<-time.After(2 * retryBackoff)
 		a, err := n.host.Ask(t.Context(), "900")
 		require.NoError(t, err)
 		require.EqualValues(t, 1, a.Record.Lifetime().Purchases)

@@ -16,24 +16,27 @@ import (
 	"footfall/store"
 )
 
-// inbox holds the records that the reader of the log has delivered and the shard has not folded. Two batches circulate: the
-// reader fills one while the shard folds the other, and waits when it has none. That bounds the mailbox.
+// inbox holds the records that were read from the log and are not folded yet. Two batches
+// circulate: the reader fills one while the shard folds the other, and waits if neither is free.
+// That bounds the mailbox.
 type inbox struct {
 	queue []*messages.RecordBatch
 	// next is the first record of queue[0] that is not folded.
 	next int
-	// checked: the customers of that record are resident, or known to be new. loading: they are being loaded.
+	// checked is set once the customers of that record were looked up, loading while missing ones
+	// are being loaded.
 	checked, loading bool
 	// absent are customers of that record that the store does not have.
 	absent map[string]bool
-	// resuming: a message to continue folding is on its way.
+	// resuming is set while a resumeFolding message is in the mailbox.
 	resuming bool
-	// folding: a record is being folded right now, so that a panic is that record's.
+	// folding is set while a record is being folded, so that a panic can be attributed to it.
 	folding bool
-	// seen is how many events had been folded when maintain looked last, changed when it found more than before.
-	seen    uint64
-	changed time.Time
-	// exemplar is the trace of a record folded since folding was last measured, "" for none.
+	// lastCount is the number of processed events at the last maintenance, lastProgress the time
+	// when it last grew.
+	lastCount    uint64
+	lastProgress time.Time
+	// exemplar is the ID of a trace for the next observation of the fold's duration, or "".
 	exemplar string
 
 	free chan *messages.RecordBatch
@@ -41,28 +44,28 @@ type inbox struct {
 }
 
 const (
-	batchesAhead = 2
-	// foldSlice is how long a shard folds before it handles other messages, foldEvents how many events it folds between
-	// two looks at the clock.
-	foldSlice  = 500 * time.Microsecond
-	foldEvents = 64
+	readBatches = 2
+	// foldSlice is how long a shard folds before it handles other messages. It checks the clock
+	// after every eventsPerClockCheck events.
+	foldSlice           = 500 * time.Microsecond
+	eventsPerClockCheck = 64
 )
 
-// begin starts the reader of a term.
-func (b *inbox) begin(s *shard, r store.Reader) {
-	*b = inbox{free: make(chan *messages.RecordBatch, batchesAhead)}
-	for range batchesAhead {
+// start starts the reader of a term.
+func (b *inbox) start(s *shard, r store.Reader) {
+	*b = inbox{free: make(chan *messages.RecordBatch, readBatches)}
+	for range readBatches {
 		b.free <- &messages.RecordBatch{}
 	}
 	ctx, cancel := context.WithCancel(s.host.ctx)
 	b.stop = cancel
 	t, free := s.term, b.free
-	s.background.Go(func() { s.pull(ctx, r, t, free) })
+	s.background.Go(func() { s.readLog(ctx, r, t, free) })
 }
 
-// pull delivers the records of the log while there are free batches.
-func (s *shard) pull(ctx context.Context, r store.Reader, t *term, free <-chan *messages.RecordBatch) {
-	defer func() { _ = r.Close() }() // it has only been read
+// readLog fills free batches from the log and sends them to the shard, until ctx ends.
+func (s *shard) readLog(ctx context.Context, r store.Reader, t *term, free <-chan *messages.RecordBatch) {
+	defer func() { _ = r.Close() }() // read-only
 	for {
 		select {
 		case batch := <-free:
@@ -87,13 +90,13 @@ func (b *inbox) stopReading() {
 	b.queue, b.next, b.checked, b.loading, b.absent = nil, 0, false, false, nil
 }
 
-func (b *inbox) end() {
+func (b *inbox) reset() {
 	b.stopReading()
 	*b = inbox{}
 }
 
-// foldSome folds until the queue is empty, foldSlice is over, or customers have to be loaded.
-func (s *shard) foldSome() {
+// foldQueued folds until the queue is empty, foldSlice is over, or customers have to be loaded.
+func (s *shard) foldQueued() {
 	b := &s.inbox
 	if len(b.queue) == 0 || b.loading || b.resuming || s.decisions.stored.waiting() {
 		return
@@ -131,7 +134,7 @@ func (s *shard) foldSome() {
 		}
 		b.next++
 		s.work.Bytes += uint64(len(rec.Body))
-		if events := s.fold.Processed(); events-before >= foldEvents {
+		if events := s.fold.Processed(); events-before >= eventsPerClockCheck {
 			before = events
 			if s.host.cfg.Now().Sub(began) > foldSlice {
 				b.resuming = true
@@ -149,8 +152,9 @@ func (s *shard) foldSome() {
 	}
 }
 
-// loadCustomersOf asks the store for the customers of a record that are not resident, and reports whether there are any. Customers with pages need
-// a second look: which of their pages are missing is known once they are resident.
+// loadCustomersOf requests the customers of a record that are not resident, and reports whether
+// there are any. Customers with pages need a second call, because their missing pages are only
+// known once they are resident.
 func (s *shard) loadCustomersOf(rec *messages.Record) bool {
 	missing, paged := 0, false
 	want := func(id string) {
@@ -168,7 +172,7 @@ func (s *shard) loadCustomersOf(rec *messages.Record) bool {
 	}
 	if missing > 0 {
 		ids := slices.Collect(maps.Keys(s.loader.wanted))
-		s.loader.then = append(s.loader.then, func() {
+		s.loader.afterRead = append(s.loader.afterRead, func() {
 			s.inbox.loading = false
 			if s.inbox.absent == nil {
 				s.inbox.absent = map[string]bool{}
@@ -181,7 +185,7 @@ func (s *shard) loadCustomersOf(rec *messages.Record) bool {
 	return missing > 0
 }
 
-// The methods below implement customers: the fold keeps its state in the residents.
+// The exported methods below implement [fold.Customers] with the residents.
 
 func (s *shard) Prefetch(first int, ids []string) { s.residents.Prefetch(first, ids) }
 
@@ -195,7 +199,7 @@ func (s *shard) Apply(id string, ev *behavior.Event, place int) behavior.Outcome
 		c := r.At(slot)
 		c.Set(residents.Compared)
 		s.countCustomer(id, rec, 1)
-		s.changed(slot, c, id, out)
+		s.markChanged(slot, c, id, out)
 		s.computeFeatures(c, ev.Time)
 		return out
 	}
@@ -207,22 +211,23 @@ func (s *shard) Apply(id string, ev *behavior.Event, place int) behavior.Outcome
 		if !existed {
 			s.countCustomer(id, rec, 1)
 		}
-		s.changed(slot, c, id, out)
+		s.markChanged(slot, c, id, out)
 	}
 	s.computeFeatures(c, ev.Time)
 	return out
 }
 
-// changed hands a customer whose record has changed to the next checkpoint, to the pipeline and to the decisions.
-func (s *shard) changed(slot uint32, c residents.Cell, id string, out behavior.Outcome) {
+// markChanged queues a changed customer for the next checkpoint, for scoring and for audience
+// evaluation.
+func (s *shard) markChanged(slot uint32, c residents.Cell, id string, out behavior.Outcome) {
 	c.Set(residents.Used)
 	s.checkpoints.add(slot, c)
 	customer := fold.IsCustomer(id, c.Record())
 	if customer {
-		s.pipeline.changed(slot, c)
+		s.pipeline.markChanged(slot, c)
 	}
 	if customer || c.MembershipsLen() > 0 {
-		s.decisions.changed(slot, c, s.fold.Cause(out))
+		s.decisions.markChanged(slot, c, s.fold.Cause(out))
 	}
 }
 
@@ -232,20 +237,22 @@ func (s *shard) countCustomer(id string, rec behavior.Record, by int) {
 	}
 }
 
-// pages implements behavior.Pages: the pages of a customer are residents, too.
-type pages struct {
+// residentPages implements [behavior.Pages]. The pages of a customer are residents of their own.
+type residentPages struct {
 	shard    *shard
 	customer string
 }
 
-func (p *pages) Page(n int) behavior.Record { return p.shard.Record(behavior.PageID(p.customer, n)) }
+func (p *residentPages) Page(n int) behavior.Record {
+	return p.shard.Record(behavior.PageID(p.customer, n))
+}
 
-func (p *pages) ChangePage(n int, do func(behavior.Record) behavior.Record) {
+func (p *residentPages) ChangePage(n int, do func(behavior.Record) behavior.Record) {
 	p.shard.Update(behavior.PageID(p.customer, n), do)
 }
 
 func (s *shard) Pages(id string) behavior.Pages {
-	s.pages = pages{s, id}
+	s.pages = residentPages{s, id}
 	return &s.pages
 }
 
@@ -269,26 +276,26 @@ func (s *shard) Update(id string, do func(behavior.Record) behavior.Record) {
 		c := r.At(slot)
 		c.Set(residents.Compared)
 		s.countCustomer(id, rec, 1)
-		s.changed(slot, c, id, behavior.Joined)
+		s.markChanged(slot, c, id, behavior.Joined)
 		return
 	}
 	s.countCustomer(id, r.At(slot).Record(), -1)
 	rec := do(r.At(slot).Record())
 	if !rec.Exists() {
 		r.SetScores(slot, nil)
-		s.pipeline.forget(slot)
+		s.pipeline.cancel(slot)
 	}
 	c := r.SetRecord(slot, r.At(slot), rec)
 	s.countCustomer(id, c.Record(), 1)
-	s.changed(slot, c, id, behavior.Joined)
+	s.markChanged(slot, c, id, behavior.Joined)
 }
 
-// computeFeatures computes the features and drops them, if the configuration asks for that.
+// computeFeatures implements Config.FeaturesAlways.
 func (s *shard) computeFeatures(c residents.Cell, at int64) {
 	if s.host.cfg.FeaturesAlways {
 		f := &s.pipeline.snapshot
 		f.Load(c.Record(), at, s.fold.Calendar)
-		for i := range behavior.DiscountShare84 + 1 { // the other program of the comparison computes the first ten
+		for i := range behavior.DiscountShare84 + 1 { // the benchmark's peers compute the first ten
 			s.sink += math.Float64bits(f.Feature(i))
 		}
 		f.Close()
@@ -299,12 +306,12 @@ func (s *shard) EventFolded(customer, event string, r *fold.Result) {
 	s.waiters.results.add(r, s.fold.Relay())
 	switch r.Outcome {
 	case behavior.Refused:
-		s.waiters.rejected(customer, event, *r.Fault)
+		s.waiters.onRejected(customer, event, *r.FieldError)
 	case behavior.Early:
-		s.waiters.rejected(customer, event, messages.FieldError{Field: "time", Reason: "lies too far ahead: the event counts once its day has come"})
+		s.waiters.onRejected(customer, event, messages.FieldError{Field: "time", Reason: "lies too far ahead: the event counts once its day has come"})
 	default:
 		if len(s.waiters.events) > 0 {
-			s.waiters.applied(customer, s.fold.Event().ID)
+			s.waiters.onApplied(customer, s.fold.Event().ID)
 		}
 		if r.Outcome == behavior.Joined {
 			s.waiters.joined(customer, s.Record(customer))
@@ -316,23 +323,23 @@ func (s *shard) SendRelay(shard int, r *footfallv1.Relay) { s.relays.add(shard, 
 
 func (s *shard) AddDeadLetter(d messages.DeadLetter) {
 	if !s.fold.IsErased(&d) {
-		s.checkpoints.dead = append(s.checkpoints.dead, d)
+		s.checkpoints.deadLetters = append(s.checkpoints.deadLetters, d)
 	}
 }
 
 func (s *shard) DropDeadLetters(customer string) {
-	s.checkpoints.dead = slices.DeleteFunc(s.checkpoints.dead, func(d messages.DeadLetter) bool { return d.CustomerID == customer })
+	s.checkpoints.deadLetters = slices.DeleteFunc(s.checkpoints.deadLetters, func(d messages.DeadLetter) bool { return d.CustomerID == customer })
 }
 
 func (s *shard) DayEnded(day int32) {
 	s.lastTick.advance(day)
 	s.pipeline.startSweep()
-	s.decisions.dayEnded()
+	s.decisions.onDayEnded()
 }
 
-// EpochBegan is called for the epoch record of an owner. The shard's own one, known by its token, activates the shard. After that, a
-// higher epoch belongs to a newer owner. Records before it are of former owners, whatever their epochs: a store that was lost
-// begins again at one.
+// EpochBegan handles the epoch record of an owner. The shard's own record, recognised by its token,
+// activates the shard. After that, a higher epoch belongs to a newer owner. Earlier records belong
+// to previous owners whatever their epochs, because a lost store starts again at epoch 1.
 func (s *shard) EpochBegan(epoch, token uint64) {
 	switch {
 	case s.state == messages.ShardRecovering && epoch == s.epoch && token == s.term.token:

@@ -5,20 +5,23 @@ import (
 	"sync"
 )
 
-// checkpointLimiter bounds concurrent checkpoints per database: more of them at once are no faster, and each would take as long as the
-// last. Requested checkpoints go before due ones. Each database has its own queue, so that an outage of one does not delay the others.
+// checkpointLimiter limits the concurrent checkpoints per database. More at once would be no
+// faster, and each would take as long as the slowest. Requested checkpoints go before due ones.
+// Each database has its own queue, so that an outage of one does not delay the others.
 //
 //	due        ────► queue ────► written, at most maxDue at once
 //	requested  ────► queue ────► written, at most maxWriting at once together with the due ones
 //
-// A checkpoint is gathered when its permit is granted: shards that wait take up no memory, and their latest changes are included.
+// A checkpoint is assembled only when its permit is granted, so a waiting shard uses no extra
+// memory and includes its latest changes.
 //
 // Invariants:
-//  1. At most maxWriting permits are granted, and no due one beside maxDue others.
+//  1. At most maxWrites permits are granted, and a due one only while fewer than maxPeriodicWrites
+//     are.
 //  2. Permits of a queue are granted in the order of their requests.
 //  3. Every permit is released once.
 //
-// Any goroutine may call it.
+// It is safe for concurrent use.
 type checkpointLimiter struct {
 	mu     sync.Mutex
 	queues []permitQueue // by database
@@ -30,10 +33,10 @@ type permitQueue struct {
 }
 
 const (
-	// maxDue bounds the checkpoints that are written to a database because they are due, maxWriting all of them if callers wait
-	// for some. The other connections to the database are left for reads.
-	maxDue     = 4
-	maxWriting = 8
+	// maxPeriodicWrites limits the due checkpoints per database, maxWrites all checkpoints
+	// including requested ones. The remaining connections are left for reads.
+	maxPeriodicWrites = 4
+	maxWrites         = 8
 )
 
 // permit allows a shard to write one checkpoint.
@@ -63,7 +66,8 @@ func (l *checkpointLimiter) acquire(p *permit) bool {
 	return q.grant(p)
 }
 
-// expedite turns a queued permit for a due checkpoint into a requested one, and reports whether it is granted at once.
+// expedite turns a queued permit for a due checkpoint into a requested one, and reports whether it
+// is granted at once.
 func (l *checkpointLimiter) expedite(p *permit) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -72,7 +76,7 @@ func (l *checkpointLimiter) expedite(p *permit) bool {
 	}
 	q := &l.queues[p.database]
 	p.requested = true
-	q.due = without(q.due, p)
+	q.due = removePermit(q.due, p)
 	q.requested = append(q.requested, p)
 	return q.grant(p)
 }
@@ -86,7 +90,7 @@ func (l *checkpointLimiter) release(p *permit) {
 	defer l.mu.Unlock()
 	q := &l.queues[p.database]
 	if !p.granted {
-		q.requested, q.due = without(q.requested, p), without(q.due, p)
+		q.requested, q.due = removePermit(q.requested, p), removePermit(q.due, p)
 		return
 	}
 	q.granted--
@@ -98,9 +102,9 @@ func (q *permitQueue) grant(caller *permit) (granted bool) {
 	for {
 		var from *[]*permit
 		switch {
-		case len(q.requested) > 0 && q.granted < maxWriting:
+		case len(q.requested) > 0 && q.granted < maxWrites:
 			from = &q.requested
-		case len(q.due) > 0 && q.granted < maxDue:
+		case len(q.due) > 0 && q.granted < maxPeriodicWrites:
 			from = &q.due
 		default:
 			return granted
@@ -117,6 +121,6 @@ func (q *permitQueue) grant(caller *permit) (granted bool) {
 	}
 }
 
-func without(queue []*permit, p *permit) []*permit {
+func removePermit(queue []*permit, p *permit) []*permit {
 	return slices.DeleteFunc(queue, func(o *permit) bool { return o == p })
 }

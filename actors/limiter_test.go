@@ -23,9 +23,9 @@ type simpleQueue struct {
 func (m *simpleQueue) grant() (granted []int) {
 	for {
 		switch {
-		case len(m.requested) > 0 && m.granted < maxWriting:
+		case len(m.requested) > 0 && m.granted < maxWrites:
 			granted, m.requested = append(granted, m.requested[0]), m.requested[1:]
-		case len(m.due) > 0 && m.granted < maxDue:
+		case len(m.due) > 0 && m.granted < maxPeriodicWrites:
 			granted, m.due = append(granted, m.due[0]), m.due[1:]
 		default:
 			return granted
@@ -34,7 +34,8 @@ func (m *simpleQueue) grant() (granted []int) {
 	}
 }
 
-// TestLimiterAgainstModel compares the permits that a checkpointLimiter grants with those of simpleQueue.
+// TestLimiterAgainstModel compares the permits that a checkpointLimiter grants with those of
+// simpleQueue.
 func TestLimiterAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		databases := rapid.IntRange(1, 2).Draw(t, "databases")
@@ -42,7 +43,7 @@ func TestLimiterAgainstModel(t *testing.T) {
 		var (
 			all     []*permit
 			queued  = map[int]bool{}
-			granted []int // in the present step
+			granted []int // in the current step
 		)
 		for range rapid.IntRange(1, 120).Draw(t, "steps") {
 			granted = nil
@@ -124,7 +125,7 @@ func TestLimiterAgainstModel(t *testing.T) {
 			for _, i := range granted {
 				delete(queued, i)
 			}
-			require.LessOrEqual(t, limiter.queues[d].granted, maxWriting)
+			require.LessOrEqual(t, limiter.queues[d].granted, maxWrites)
 			require.Equal(t, models[d].granted, limiter.queues[d].granted)
 		}
 	})
@@ -148,8 +149,8 @@ func holdCheckpoints(store *memStore, shards int) *heldCheckpoints {
 	return h
 }
 
-// begun returns the shards that have begun a checkpoint since the last call. It first waits until all
-// goroutines are blocked.
+// begun returns the shards that have begun a checkpoint since the last call. It first waits until
+// all goroutines are blocked.
 func (h *heldCheckpoints) begun() (shards []int) {
 	synctest.Wait()
 	for len(h.began) > 0 {
@@ -159,8 +160,8 @@ func (h *heldCheckpoints) begun() (shards []int) {
 	return shards
 }
 
-// TestConcurrentCheckpointsAreBounded makes the checkpoints of all shards due while the store is slow.
-// Requested checkpoints go first.
+// TestConcurrentCheckpointsAreBounded makes the checkpoints of all shards due while the store is
+// slow. Requested checkpoints go first.
 func TestConcurrentCheckpointsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const shards = 16
@@ -173,9 +174,9 @@ func TestConcurrentCheckpointsAreBounded(t *testing.T) {
 			customers[i] = customerOfShard(i, shards)
 			n.publish(purchase(customers[i], "1", day1, "1.00"))
 		}
-		<-time.After(n.cfg.CheckpointEvery)
+		<-time.After(n.cfg.CheckpointInterval)
 		writing := held.begun()
-		require.Len(t, writing, maxDue)
+		require.Len(t, writing, maxPeriodicWrites)
 		waiting := func() (out []int) {
 			for i := range shards {
 				if !slices.Contains(writing, i) {
@@ -208,13 +209,13 @@ func TestConcurrentCheckpointsAreBounded(t *testing.T) {
 		n.host.Drop(waiting[1])
 		held.results[writing[0]] <- errors.New("the disk is full")
 		writing = append(writing[1:], held.begun()...)
-		require.Len(t, writing, maxDue)
+		require.Len(t, writing, maxPeriodicWrites)
 		wrote := 0
 		for len(writing) > 0 {
 			held.results[writing[0]] <- nil
 			wrote++
 			writing = append(writing[1:], held.begun()...)
-			require.LessOrEqual(t, len(writing), maxDue)
+			require.LessOrEqual(t, len(writing), maxPeriodicWrites)
 		}
 		require.Equal(t, shards-len(asked)-2, wrote, "all except the requested, failed and dropped ones")
 		require.Equal(t, next, n.store.metas[late].GetNextOffset())
@@ -236,16 +237,16 @@ func TestDatabasesLimitCheckpointsSeparately(t *testing.T) {
 		for i := range shards {
 			n.publish(purchase(customerOfShard(i, shards), "1", day1, "1.00"))
 		}
-		<-time.After(n.cfg.CheckpointEvery)
+		<-time.After(n.cfg.CheckpointInterval)
 		writing := held.begun()
-		require.Len(t, writing, 2*maxDue)
+		require.Len(t, writing, 2*maxPeriodicWrites)
 		for left := shards / 2; left > 0; left-- { // checkpoints of the second database continue
 			at := slices.IndexFunc(writing, func(i int) bool { return i%2 == 1 })
 			require.GreaterOrEqual(t, at, 0)
 			held.results[writing[at]] <- nil
 			writing = append(slices.Delete(writing, at, at+1), held.begun()...)
 		}
-		require.Len(t, writing, maxDue)
+		require.Len(t, writing, maxPeriodicWrites)
 		n.store.onCheckpoint = nil
 		for _, i := range writing {
 			held.results[i] <- nil

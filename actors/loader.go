@@ -9,33 +9,37 @@ import (
 	"footfall/messages"
 )
 
-// loader keeps the residents within the memory budget: it reads customers from the store that are needed, and evicts others. One read is under way at a time; requests that come meanwhile go out
-// together with the next.
+// loader loads customers from the store on demand and evicts others to stay within the memory
+// budget. One read is in flight at a time; requests that arrive meanwhile are batched into the
+// next.
 type loader struct {
 	shard *shard
 
 	reading bool
-	// wanted are customers by ID, with what to call once they are resident or known to be absent.
+	// wanted has the requested customers by ID, with the callbacks to run once they are resident or
+	// known to be absent.
 	wanted map[string][]func()
-	// then runs once everything that is wanted now has been read.
-	then []func()
-	// preload: the store is being scanned to make resident what fits; after is the last ID.
+	// afterRead has callbacks to run once all currently requested customers have been read.
+	afterRead []func()
+	// preload is set while the store is scanned to fill the memory. after is the last ID of that
+	// scan.
 	preload bool
 	after   string
-	// evicted: a customer was evicted, so that a scan cannot make the residents complete.
+	// evicted is set after the first eviction. From then on, a scan cannot make the residents
+	// complete.
 	evicted bool
-	// moved counts the customers that were loaded or evicted.
-	moved uint64
+	// moves counts the customers that were loaded or evicted.
+	moves uint64
 	// hand is the slot at which the eviction clock stands.
 	hand uint32
 }
 
-// scanBytes bounds what one scan of the store returns.
+// scanBytes is the maximum size of one scan of the store.
 const scanBytes = 256 << 10
 
 func (l *loader) reset() { *l = loader{shard: l.shard} }
 
-// fail calls everything that waits. It finds that the shard is not active.
+// fail runs all callbacks, which then find that the shard is not active.
 func (l *loader) fail() {
 	for _, waiting := range l.wanted {
 		for _, done := range waiting {
@@ -45,7 +49,8 @@ func (l *loader) fail() {
 	l.reset()
 }
 
-// want requests a customer that is not resident. done may be nil; it is called in the shard's goroutine.
+// want requests a customer that is not resident. done may be nil; it is called in the shard's
+// goroutine.
 func (l *loader) want(id string, done func()) {
 	if l.wanted == nil {
 		l.wanted = map[string][]func(){}
@@ -60,31 +65,32 @@ func (l *loader) want(id string, done func()) {
 	}
 }
 
-// loading is one read of the store: customers by ID, or a scan.
-type loading struct {
-	ids     []string
-	values  [][]byte
-	waiting map[string][]func()
-	then    []func()
+// storeRead is one read of the store: customers by ID, or a scan.
+type storeRead struct {
+	ids       []string
+	values    [][]byte
+	waiting   map[string][]func()
+	afterRead []func()
 
 	scan  bool
-	sweep *sweep // the scan is that of a sweep, not the preload
+	sweep *sweep // nil for the preload
 	run   int    // of the sweep
 	after string
 	found []messages.CustomerRecord
 }
 
-// load begins the next read: wanted customers first, then passivated ones for the pipeline's sweep, then the preload.
-func (l *loader) load() {
+// startRead starts the next read, in order of priority: requested customers, the scan of a
+// comparison, the scan of a sweep, the preload.
+func (l *loader) startRead() {
 	s := l.shard
 	if l.reading || s.state == messages.ShardDraining {
 		return
 	}
-	next := &loading{}
+	next := &storeRead{}
 	switch {
 	case len(l.wanted) > 0:
-		next.waiting, next.then = l.wanted, l.then
-		l.wanted, l.then = nil, nil
+		next.waiting, next.afterRead = l.wanted, l.afterRead
+		l.wanted, l.afterRead = nil, nil
 		for id := range next.waiting {
 			next.ids = append(next.ids, id)
 		}
@@ -114,7 +120,7 @@ func (l *loader) load() {
 	})
 }
 
-func (l *loader) loaded(t *term, read *loading, err error) {
+func (l *loader) onLoaded(t *term, read *storeRead, err error) {
 	defer func() {
 		for _, waiting := range read.waiting {
 			for _, done := range waiting {
@@ -151,15 +157,16 @@ func (l *loader) loaded(t *term, read *loading, err error) {
 		}
 	}
 	if read.scan {
-		l.scanned(read)
+		l.advanceScan(read)
 	}
-	for _, then := range read.then {
+	for _, then := range read.afterRead {
 		then()
 	}
 	s.pipeline.queueRecovered()
 }
 
-// add makes a customer from the store resident unless it is. It fails the shard if the value is corrupt.
+// add makes a stored customer resident, unless it already is. If the value is corrupt, it fails the
+// shard and returns false.
 func (l *loader) add(id string, value []byte, used bool) bool {
 	s := l.shard
 	if _, ok := s.residents.Find(id); ok {
@@ -171,19 +178,19 @@ func (l *loader) add(id string, value []byte, used bool) bool {
 		return false
 	}
 	slot := s.residents.Add(id, v)
-	l.moved++
-	s.decisions.loaded(slot)
+	l.moves++
+	s.decisions.onLoaded(slot)
 	if !used {
 		s.residents.At(slot).Unset(residents.Used)
 	}
 	return true
 }
 
-// scanned records how far a scan has come.
-func (l *loader) scanned(read *loading) {
+// advanceScan records the progress of a scan.
+func (l *loader) advanceScan(read *storeRead) {
 	s := l.shard
 	switch n := len(read.found); {
-	case read.sweep != nil && read.sweep.run != read.run: // it has begun again meanwhile
+	case read.sweep != nil && read.sweep.run != read.run: // the sweep has restarted meanwhile
 	case n > 0 && read.sweep != nil:
 		read.sweep.after = read.found[n-1].ID
 	case n > 0:
@@ -196,32 +203,33 @@ func (l *loader) scanned(read *loading) {
 	}
 }
 
-// minBudget lets a shard work whatever the configuration says.
+// minBudget is the minimum budget of a shard, whatever the configuration.
 const minBudget = 64 << 10
 
-// budget returns how many bytes of residents the shard may hold. Beside its largest customer there must be room for others, or no sweep
-// would end.
+// budget returns how many bytes of residents the shard may hold. It leaves room for others next to
+// the largest customer, or a sweep would never end.
 func (l *loader) budget() int64 {
 	cfg := &l.shard.host.cfg
 	return max(cfg.MemoryBudget/int64(cfg.Shards), minBudget, 4*l.shard.residents.Largest())
 }
 
-// overBudget reports whether folding has to wait for checkpoints, and customers that wait for scores may be evicted: the next sweep finds
-// them again.
+// overBudget reports whether the residents exceed the budget by a quarter. Then folding waits for
+// checkpoints, and unscored customers may be evicted; the next sweep finds them again.
 func (l *loader) overBudget() bool { return l.shard.residents.Size() > l.budget()*5/4 }
 
-// evictSteps bounds how many slots evict visits at once.
-const evictSteps = 8192
+// maxEvictSteps bounds how many slots evict visits at once.
+const maxEvictSteps = 8192
 
-// evict passivates customers that were not used lately until the residents fit the budget. It is a clock algorithm over the slots: use sets
-// flagUsed, the hand clears it, and a customer whose flag is still clear when the hand returns is evicted. While a record waits for its
-// customers nothing is evicted, since some of them are resident already.
+// evict passivates customers that were not used recently, until the residents fit the budget. It is
+// the clock algorithm: each use sets the flag Used, the hand clears it, and a customer whose flag
+// is still clear when the hand returns is evicted. Nothing is evicted while a record waits for its
+// customers, because some of them are already resident.
 func (l *loader) evict() {
 	s, r := l.shard, l.shard.residents
 	if l.reading || s.inbox.loading || s.inbox.checked || r.Size() <= l.budget() {
 		return
 	}
-	for range min(2*r.Slots(), evictSteps) {
+	for range min(2*r.Slots(), maxEvictSteps) {
 		if r.Size() <= l.budget()*7/8 {
 			break
 		}
@@ -238,15 +246,15 @@ func (l *loader) evict() {
 		if c.Has(residents.Pinned) {
 			continue
 		}
-		if c.Has(residents.Unscored) && !l.overBudget() || !s.decisions.evicts(slot) {
+		if c.Has(residents.Unscored) && !l.overBudget() || !s.decisions.prepareEviction(slot) {
 			continue
 		}
 		if c.Has(residents.Unscored) {
 			s.pipeline.sweep.missed = true
 		}
-		s.sales.evicted(residents.Hash(bytesString(c.ID())), c.Record())
+		s.sales.onEvicted(residents.Hash(bytesString(c.ID())), c.Record())
 		r.Evict(slot)
-		l.moved++
+		l.moves++
 		r.Complete, l.evicted, l.preload = false, true, false
 	}
 	r.Compact()

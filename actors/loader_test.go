@@ -26,8 +26,8 @@ func (s *slowStore) Scan(ctx context.Context, shard int, epoch uint64, after str
 	return s.memStore.Scan(ctx, shard, epoch, after, limit)
 }
 
-// TestLoadOutlivesTerm checks that a customer that was being loaded when its shard was lost is loaded again in
-// the next term, and not reported as unknown.
+// TestLoadOutlivesTerm checks that a customer that was being loaded when its shard was lost is
+// loaded again in the next term, and not reported as unknown.
 func TestLoadOutlivesTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)

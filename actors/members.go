@@ -7,13 +7,15 @@ import (
 	"footfall/actors/residents"
 )
 
-// audienceMembers is what a shard knows of an audience.
+// audienceMembers tracks the members of one audience in a shard.
 type audienceMembers struct {
 	name string
 	key  uint32
-	// digest is that of the rule with which all customers were compared last; 0 before that.
+	// digest identifies the rule with which all customers were last compared, 0 before the first
+	// comparison.
 	digest uint64
-	// customers is the number of members, passivated ones included. slots are those of the resident ones.
+	// customers counts the members, including passivated ones. members has the slots of the
+	// resident ones.
 	customers uint64
 	members   residents.SlotSet
 }
@@ -26,8 +28,8 @@ func (a *audienceMembers) count(entered bool) {
 	}
 }
 
-// of returns what the shard knows of an audience, from now on.
-func (d *decisions) of(key uint32, name string) *audienceMembers {
+// membersOf returns the entry of an audience, and creates it if necessary.
+func (d *decisions) membersOf(key uint32, name string) *audienceMembers {
 	a := d.audiences[key]
 	if a == nil {
 		a = &audienceMembers{name: name, key: key}
@@ -61,7 +63,7 @@ func (d *decisions) setAudiences(set *audiences.Set) {
 		if a.Err != nil {
 			continue
 		}
-		changed = changed || d.of(a.Key, a.Name).digest != a.Digest
+		changed = changed || d.membersOf(a.Key, a.Name).digest != a.Digest
 		if d.comparison.running { // some customers are compared with other rules already
 			before := d.set.Of(a.Key)
 			changed = changed || before == nil || before.Digest != a.Digest
@@ -77,22 +79,22 @@ func (d *decisions) setAudiences(set *audiences.Set) {
 	if changed || len(removed) > 0 {
 		if d.comparison.running {
 			d.comparison.running = false
-			d.miss(d.comparison.cause)
+			d.markMissed(d.comparison.cause)
 		}
-		d.miss(audiences.Time)
+		d.markMissed(audiences.Time)
 	}
-	d.publish()
+	d.publishSizes()
 }
 
 // audienceSizes are the numbers of members by audience.
 type audienceSizes struct {
 	customers map[string]uint64
-	// evaluating: customers are still being compared with changed rules.
+	// evaluating is set while customers are being compared with changed rules.
 	evaluating bool
 }
 
-// publish updates the sizes that other goroutines read.
-func (d *decisions) publish() {
+// publishSizes updates the sizes that other goroutines read.
+func (d *decisions) publishSizes() {
 	if d.set == nil {
 		return
 	}

@@ -16,8 +16,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Metrics are the series of the shards. Most are read from the shards' status at each scrape, so that they cost nothing in between; only
-// shards that run here have series.
+// Metrics are the Prometheus metrics of the shards. Most are read from the shards' status at each
+// scrape and cost nothing in between. Only shards that run on this node have series.
 type Metrics struct {
 	apply, append, handoff, commits prometheus.Histogram
 	transitions                     *prometheus.CounterVec
@@ -51,7 +51,7 @@ var (
 	relaysDesc    = prometheus.NewDesc("footfall_shard_pending_relays", "Events and histories of customers with several IDs that are not in the log of the other shard yet.", shardLabel, nil)
 )
 
-// NewMetrics registers the series. They are empty until a host is created with them.
+// NewMetrics registers the metrics. They are empty until a host is created with them.
 func NewMetrics(reg prometheus.Registerer) *Metrics {
 	factory := promauto.With(reg)
 	m := &Metrics{
@@ -88,8 +88,8 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	return m
 }
 
-// observe returns the observer of a shard; m may be nil.
-func (m *Metrics) observe(now time.Time) *telemetry.Observer {
+// newObserver returns the observer of a shard; m may be nil.
+func (m *Metrics) newObserver(now time.Time) *telemetry.Observer {
 	if m == nil {
 		return (*telemetry.Metrics)(nil).Observe(now)
 	}
@@ -145,7 +145,7 @@ func (st *Status) collect(out chan<- prometheus.Metric) {
 	gauge(undecidedDesc, float64(st.Undecided))
 	gauge(oldestDesc, st.OldestUndecided.Seconds())
 	gauge(dueLagDesc, st.DueLag.Seconds())
-	if st.State == messages.ShardActive && !st.Lapsed {
+	if st.State == messages.ShardActive && !st.LeaseExpired {
 		gauge(ownedDesc, 1)
 	} else {
 		gauge(ownedDesc, 0)
@@ -168,40 +168,40 @@ func (h *Host) collectAudiences(out chan<- prometheus.Metric) {
 	}
 }
 
-// transition counts a committed transition. The number of audiences is bounded; m may be nil.
-func (m *Metrics) transition(t *footfallv1.Transition) {
+// countTransition counts a committed transition. The number of audiences is bounded; m may be nil.
+func (m *Metrics) countTransition(t *footfallv1.Transition) {
 	if m != nil {
 		m.transitions.WithLabelValues(t.GetAudience(), t.GetChange(), t.GetCause()).Inc()
 	}
 }
 
-// forget removes the series of an audience that no longer exists.
-func (m *Metrics) forget(audience string) {
+// deleteAudience removes the series of an audience that no longer exists.
+func (m *Metrics) deleteAudience(audience string) {
 	if m != nil {
 		m.transitions.DeletePartialMatch(prometheus.Labels{"audience": audience})
 	}
 }
 
-// committed records how long a commit of transitions took; m may be nil.
-func (m *Metrics) committed(took time.Duration) {
+// observeCommit records how long a commit of transitions took; m may be nil.
+func (m *Metrics) observeCommit(took time.Duration) {
 	if m != nil {
 		m.commits.Observe(took.Seconds())
 	}
 }
 
-// processCounter counts what this process has folded of a shard. The sums of a fold move with the shard, and fall when a crash undoes some of
-// them; these never do.
+// processCounter counts the events of a shard that this process has folded. Unlike the fold's
+// counts, which move with the shard and go back after a crash, it never decreases.
 type processCounter struct {
 	total fold.Counts
-	// counted is the part of the present fold that is in total.
+	// counted is the part of the current fold's counts that total includes.
 	counted fold.Counts
 }
 
-// begin ignores what a fold has counted before this term.
-func (c *processCounter) begin(f *fold.Fold) { c.counted = f.Counts }
+// start skips the counts of previous terms.
+func (c *processCounter) start(f *fold.Fold) { c.counted = f.Counts }
 
-// count adds what the shard has folded since the last call.
-func (c *processCounter) count(s *shard) {
+// update adds the events that the shard has folded since the last call.
+func (c *processCounter) update(s *shard) {
 	if s.fold == nil {
 		return
 	}
@@ -233,7 +233,7 @@ type resultCount struct {
 	events uint64
 }
 
-// byResult returns what the fold has counted by the results of events.
+// byResult splits the counts by the label "result".
 func byResult(t fold.Counts) [7]resultCount {
 	return [...]resultCount{
 		{"applied", t.Events - t.Corrected - t.Held - t.TooLate},
@@ -246,8 +246,8 @@ func byResult(t fold.Counts) [7]resultCount {
 	}
 }
 
-// observe lets the observer do its periodic work.
-func (s *shard) observe(now time.Time) {
+// stepObserver lets the observer do its periodic work.
+func (s *shard) stepObserver(now time.Time) {
 	s.work.Events = s.fold.Events
 	if s.state == messages.ShardActive {
 		s.observer.Step(now, s.work, residentsView{s, now.UnixMilli()})
@@ -290,16 +290,17 @@ func (v residentsView) Models() []telemetry.ModelVersion {
 	return out
 }
 
-// HeavyHitters are the customers of a shard that most events come from.
+// HeavyHitters are the customers of a shard with the most events.
 type HeavyHitters struct {
 	Shard int
-	// Customers has the one with most events first.
+	// Customers is sorted by descending number of events.
 	Customers []telemetry.HeavyHitter
 	// Window is the time over which the events came.
 	Window time.Duration
 }
 
-// HeavyHitters returns up to limit of the customers that most events of a shard come from. Errors: *NotActiveError, or that of ctx.
+// HeavyHitters returns up to limit customers of a shard with the most events. The error is a
+// *NotActiveError or the error of ctx.
 func (h *Host) HeavyHitters(ctx context.Context, shard, limit int) (HeavyHitters, error) {
 	reply := make(chan response[HeavyHitters], 1)
 	h.shards[shard].send(getHeavyHitters{limit: limit, reply: reply})

@@ -29,9 +29,9 @@ func metric(t *testing.T, reg *prometheus.Registry, name string) float64 {
 	return all[name]
 }
 
-// TestRecordsOfNewerNodes checks that a node loses nothing that newer versions write. Events that it
-// cannot fold become dead letters with their whole body, it skips and counts unknown control records,
-// and it copies unknown fields of a checkpoint to the next one.
+// TestRecordsOfNewerNodes checks that a node loses nothing that newer versions write. Events that
+// it cannot fold become dead letters with their whole body, it skips and counts unknown control
+// records, and it copies unknown fields of a checkpoint to the next one.
 func TestRecordsOfNewerNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)

@@ -24,51 +24,57 @@ import (
 //	 │                  └──────► failed ◄────┴────────────── draining
 //	 └──────────────────────────────────────── released ─────────┘
 //
-// Who reacts to a failure depends on the node. In a cluster the reconciler is notified and decides. On a node on its own the
-// shard reopens itself after retryAfter, unless the failure is permanent.
+// In a cluster the reconciler is notified of a failure and decides what follows. On a standalone
+// node the shard restarts by itself after retryBackoff, unless the failure is permanent.
 
-// term is one term of ownership. Results of work that was started in a term carry it, and are ignored once it has ended.
+// term is one term of ownership. The results of background work name the term that started it, and
+// are dropped if it has ended.
 type term struct {
 	began time.Time
-	// tookOver is the time from then until the shard was active; 0 before.
-	tookOver time.Duration
-	// running: the shard is acquired and folds events.
+	// takeoverTime is the time from began until the shard became active, 0 until then.
+	takeoverTime time.Duration
+	// running is set once the shard is acquired and folds events.
 	running bool
-	// token tells the term's own epoch record from one of a former store that had the same epoch.
+	// token distinguishes the term's epoch record from a record with the same epoch that was
+	// written before the store was lost.
 	token uint64
 	// cancel ends the acquisition.
 	cancel context.CancelFunc
-	// tickAt is when the end of a day may be written again, after the log has refused it.
-	tickAt time.Time
-	// owned is the context of work that lasts as long as the ownership. stopWork ends it, working is how much of the work has not ended.
+	// tickRetryAt is when to retry a tick that the log has refused.
+	tickRetryAt time.Time
+	// owned is the context of the functions of [Host.WhileOwned]. stopWork cancels it, and working
+	// counts the functions that have not returned.
 	owned    context.Context //nolint:containedctx // it ends with the term
 	stopWork context.CancelFunc
 	working  int
 }
 
-// retryAfter is the time after which a failed shard of a node on its own is opened again.
-const retryAfter = 2 * time.Second
+// retryBackoff is the time before a shard retries a failed operation, and before a failed shard of
+// a standalone node restarts.
+const retryBackoff = 2 * time.Second
 
-// Acquire acquires and recovers a shard that does not run here. notify is called with every state transition until the next
-// command. It runs in the goroutine of the shard and must not block.
+// Acquire acquires and recovers a shard that does not run here. notify is called with every state
+// transition until the next command. It runs in the goroutine of the shard and must not block.
 func (h *Host) Acquire(shard int, notify func(messages.ShardChange)) {
 	h.shards[shard].send(acquireShard{notify: notify})
 }
 
-// Drain stops reading a shard, writes its last checkpoint and releases it, in whatever state it is. epoch is the one under which
-// this node has the shard; with 0, when that is not known, the store is asked. notify replaces the one of Acquire; it is called
-// with ShardIdle, or with ShardFailed if the store may still have the shard for this node.
+// Drain stops reading a shard, writes its last checkpoint and releases it, whatever its state.
+// epoch is the epoch under which this node owns the shard, or 0 if that is unknown. notify replaces
+// the callback of Acquire. It is called with ShardIdle, or with ShardFailed if the store may still
+// list this node as the owner.
 func (h *Host) Drain(shard int, epoch uint64, notify func(messages.ShardChange)) {
 	h.shards[shard].send(releaseShard{epoch: epoch, notify: notify})
 }
 
-// Drop ends a shard without notifying anyone: another node has it.
+// Drop stops a shard that another node now owns. It writes nothing and notifies nobody.
 func (h *Host) Drop(shard int) {
 	h.shards[shard].send(dropShard{})
 }
 
-// WhileOwned registers work that lasts as long as the ownership of a shard: it starts when a shard becomes active, and ends,
-// through ctx, before the shard is released. It must be called before any shard is acquired.
+// WhileOwned registers work that lasts as long as the ownership of a shard: it starts when a shard
+// becomes active, and ends, through ctx, before the shard is released. It must be called before any
+// shard is acquired.
 func (h *Host) WhileOwned(work func(ctx context.Context, shard int, epoch uint64)) {
 	h.ownedWork = append(h.ownedWork, work)
 }
@@ -78,17 +84,18 @@ func (s *shard) acquire(notify func(messages.ShardChange)) {
 		return
 	}
 	s.notify = notify
-	s.open()
+	s.startTerm()
 }
 
-// open begins a term: it acquires the shard, loads its checkpoint and attaches to the log, beside the mailbox.
-func (s *shard) open() {
+// startTerm starts a term. In the background, it acquires the shard, loads its checkpoint and opens
+// its log.
+func (s *shard) startTerm() {
 	t := &term{began: s.host.cfg.Now()}
 	ctx, cancel := context.WithCancel(s.host.ctx)
 	t.cancel = cancel
 	s.term, s.state, s.err = t, messages.ShardAcquiring, nil
 	s.background.Go(func() {
-		a, err := s.take(ctx)
+		a, err := s.acquireFromStore(ctx)
 		s.send(acquired{term: t, acquisition: a, err: err})
 		if err != nil {
 			return
@@ -104,23 +111,23 @@ func (s *shard) open() {
 	})
 }
 
-// acquisition is what a term begins with.
+// acquisition is the data with which a term starts.
 type acquisition struct {
 	epoch, token uint64
 	meta         *footfallv1.CheckpointMeta // nil before the first checkpoint
 	transitions  []messages.TransitionRow   // the first ones after it
-	delivered    uint64                     // the last transition that a destination has got
+	delivered    uint64                     // the last transition delivered to any destination
 	reader       store.Reader
 }
 
-func (s *shard) take(ctx context.Context) (a acquisition, err error) {
+func (s *shard) acquireFromStore(ctx context.Context) (a acquisition, err error) {
 	if a.epoch, err = s.host.store.Acquire(ctx, s.id, s.host.cfg.Node); err != nil {
 		return a, err
 	}
 	if a.meta, err = s.host.store.Load(ctx, s.id, a.epoch); err != nil {
 		return a, err
 	}
-	if a.transitions, err = s.host.store.Transitions(ctx, s.id, a.epoch, a.meta.GetTransitions(), storedAtOnce); err != nil {
+	if a.transitions, err = s.host.store.Transitions(ctx, s.id, a.epoch, a.meta.GetTransitions(), maxStoredRows); err != nil {
 		return a, err
 	}
 	deliveries, err := s.host.store.Deliveries(ctx, s.id, a.epoch)
@@ -134,7 +141,7 @@ func (s *shard) take(ctx context.Context) (a acquisition, err error) {
 		}
 	}
 	a.token = 1 + rand.Uint64N(math.MaxUint64)
-	a.reader, err = s.attach(ctx, messages.LogPosition{Next: a.meta.GetNextOffset(), Sum: a.meta.GetSum()})
+	a.reader, err = s.openReader(ctx, messages.LogPosition{Next: a.meta.GetNextOffset(), Sum: a.meta.GetSum()})
 	return a, err
 }
 
@@ -152,11 +159,11 @@ func (h *Host) controlRecord(c *footfallv1.Control) (messages.Record, error) {
 	return messages.Record{Type: messages.ControlRecord, FromNode: true, Time: h.cfg.Now().UnixMilli(), Body: body}, err
 }
 
-// acquired takes the result of an acquisition.
-func (s *shard) acquired(t *term, a acquisition, err error) {
+// onAcquired sets the shard up for a new term, or cleans up if the term has ended meanwhile.
+func (s *shard) onAcquired(t *term, a acquisition, err error) {
 	if t != s.term || s.state != messages.ShardAcquiring {
 		if a.reader != nil {
-			_ = a.reader.Close() // it has only been read
+			_ = a.reader.Close() // read-only
 		}
 		if t == s.term && s.state == messages.ShardDraining { // drained meanwhile
 			s.undoAcquisition(a.epoch, err)
@@ -172,12 +179,12 @@ func (s *shard) acquired(t *term, a acquisition, err error) {
 	t.token = a.token
 	s.lastTick.reset() // a tick that could not be appended is due again
 	s.fold = fold.New(s.id, s.host.cfg.foldConfig(), s.host.calendar)
-	s.counter.begin(s.fold)
+	s.counter.start(s.fold)
 	s.fold.Poison = s.poison
 	if s.host.cfg.KeepOutcomes {
 		s.fold.Outcomes = &fold.Outcomes{}
 	}
-	s.observer, s.work = s.host.cfg.Metrics.observe(t.began), telemetry.Work{}
+	s.observer, s.work = s.host.cfg.Metrics.newObserver(t.began), telemetry.Work{}
 	if s.host.cfg.Metrics != nil {
 		s.fold.Observer = s.observer
 	}
@@ -189,17 +196,17 @@ func (s *shard) acquired(t *term, a acquisition, err error) {
 	s.decisions.reset(s)
 	if a.meta != nil {
 		if err := s.restore(a.meta); err != nil {
-			_ = a.reader.Close() // it has only been read
+			_ = a.reader.Close() // read-only
 			s.fail(err)
 			return
 		}
 	}
 	s.decisions.setAudiences(s.host.audiences.Load())
 	s.decisions.continueAfter(a.transitions, a.delivered)
-	s.counter.begin(s.fold)
+	s.counter.start(s.fold)
 	s.state, t.running = messages.ShardRecovering, true
 	s.notifyState()
-	s.inbox.begin(s, a.reader)
+	s.inbox.start(s, a.reader)
 	s.loader.preload = !s.residents.Complete
 }
 
@@ -220,18 +227,19 @@ func (s *shard) restore(m *footfallv1.CheckpointMeta) error {
 	return nil
 }
 
-// activate is called when the shard reads its own epoch record: it has folded all that was in the log when the term began.
+// activate is called when the shard reads its own epoch record, which means that it has folded
+// everything that was in the log when the term began.
 func (s *shard) activate() {
 	s.state = messages.ShardActive
-	s.term.tookOver = s.host.cfg.Now().Sub(s.term.began)
+	s.term.takeoverTime = s.host.cfg.Now().Sub(s.term.began)
 	s.notifyState()
 	if m := s.host.cfg.Metrics; m != nil {
-		m.handoff.Observe(s.term.tookOver.Seconds())
+		m.handoff.Observe(s.term.takeoverTime.Seconds())
 	}
-	s.startWork()
+	s.startOwnedWork()
 }
 
-func (s *shard) startWork() {
+func (s *shard) startOwnedWork() {
 	t, epoch := s.term, s.epoch
 	ctx, cancel := context.WithCancel(s.host.ctx)
 	t.owned, t.stopWork, t.working = ctx, cancel, len(s.host.ownedWork)
@@ -250,14 +258,15 @@ func (s *shard) notifyState() {
 	}
 }
 
-// drain gives the shard up. One that runs stops reading and is released with its last checkpoint (see save); what the log has beyond
-// that is the next owner's. unsure: the caller does not know whether the store has the shard for this node.
+// drain gives the shard up. A running shard stops reading and is released with its last checkpoint
+// (see writeIfDue); the rest of the log is left to the next owner. unsure means that the store may
+// list this node as the owner under an unknown epoch.
 func (s *shard) drain(epoch uint64, unsure bool) {
 	switch s.state {
 	case messages.ShardDraining:
 	case messages.ShardAcquiring:
 		s.state = messages.ShardDraining
-		s.term.cancel() // acquired is called all the same
+		s.term.cancel() // the acquired message still arrives
 	case messages.ShardRecovering, messages.ShardActive:
 		s.state = messages.ShardDraining
 		s.inbox.stopReading()
@@ -269,11 +278,11 @@ func (s *shard) drain(epoch uint64, unsure bool) {
 		switch {
 		case epoch > 0:
 			s.epoch = epoch
-			s.release(func(ctx context.Context) error { return s.host.store.Release(ctx, s.id, epoch) })
+			s.releaseInBackground(func(ctx context.Context) error { return s.host.store.Release(ctx, s.id, epoch) })
 		case unsure:
-			s.release(s.surrender)
+			s.releaseInBackground(s.reacquireAndRelease)
 		default:
-			s.idle(nil)
+			s.becomeIdle(nil)
 		}
 	}
 }
@@ -282,7 +291,7 @@ func (s *shard) drain(epoch uint64, unsure bool) {
 func (s *shard) drop() {
 	s.notify = nil
 	if s.state != messages.ShardIdle {
-		s.idle(nil)
+		s.becomeIdle(nil)
 	}
 }
 
@@ -292,17 +301,17 @@ func (s *shard) undoAcquisition(epoch uint64, err error) {
 	switch {
 	case epoch > 0:
 		s.epoch = epoch
-		s.release(func(ctx context.Context) error { return s.host.store.Release(ctx, s.id, epoch) })
+		s.releaseInBackground(func(ctx context.Context) error { return s.host.store.Release(ctx, s.id, epoch) })
 	case s.notify == nil || errors.As(err, &held):
-		s.idle(nil)
+		s.becomeIdle(nil)
 	default:
-		s.idle(err) // the store may have granted the shard all the same
+		s.becomeIdle(err) // the store may have granted the shard despite the error
 	}
 }
 
-// surrender makes sure that the store does not have the shard for this node, after an acquisition whose answer was lost: acquiring
-// it once more gives the epoch to release, unless another node has it.
-func (s *shard) surrender(ctx context.Context) error {
+// reacquireAndRelease releases a shard after an acquisition whose response was lost. Acquiring it
+// again yields the epoch to release, unless another node owns it.
+func (s *shard) reacquireAndRelease(ctx context.Context) error {
 	epoch, err := s.host.store.Acquire(ctx, s.id, s.host.cfg.Node)
 	var held *messages.HeldError
 	switch {
@@ -314,8 +323,8 @@ func (s *shard) surrender(ctx context.Context) error {
 	return s.host.store.Release(ctx, s.id, epoch)
 }
 
-// release releases a shard that has nothing to checkpoint, beside the mailbox.
-func (s *shard) release(do func(context.Context) error) {
+// releaseInBackground releases a shard that has nothing to checkpoint.
+func (s *shard) releaseInBackground(do func(context.Context) error) {
 	t := s.term
 	s.background.Go(func() {
 		err := do(s.host.ctx)
@@ -323,8 +332,8 @@ func (s *shard) release(do func(context.Context) error) {
 	})
 }
 
-// idle ends a term. After an error the store may still have the shard for this node.
-func (s *shard) idle(err error) {
+// becomeIdle ends a term. After an error the store may still list this node as the owner.
+func (s *shard) becomeIdle(err error) {
 	s.state, s.err = messages.ShardIdle, err
 	s.endTerm()
 	change := messages.ShardChange{State: messages.ShardIdle, Epoch: s.epoch}
@@ -354,14 +363,14 @@ func (s *shard) fail(err error) {
 	s.state, s.err = messages.ShardFailed, err
 	s.retryAt = time.Time{}
 	if s.notify == nil && !messages.IsPermanent(err) && !errors.As(err, &stale) {
-		s.retryAt = s.host.cfg.Now().Add(retryAfter)
+		s.retryAt = s.host.cfg.Now().Add(retryBackoff)
 	}
 	s.endTerm()
 	s.notifyState()
 	s.answerReleasing(err)
 }
 
-// endTerm stops what runs beside the mailbox and drops the customers.
+// endTerm cancels the background work, fails all waiting callers and drops the customers.
 func (s *shard) endTerm() {
 	if t := s.term; t != nil {
 		s.term = nil
@@ -375,9 +384,9 @@ func (s *shard) endTerm() {
 		s.observer.Close(s.host.cfg.Now())
 		s.observer = nil
 	}
-	s.counter.count(s)
-	s.inbox.end()
-	err := s.notActive()
+	s.counter.update(s)
+	s.inbox.reset()
+	err := s.notActiveError()
 	s.loader.fail()
 	s.waiters.fail(err)
 	s.checkpoints.fail(err)

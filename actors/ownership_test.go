@@ -86,7 +86,7 @@ func TestAcquireAndDrain(t *testing.T) {
 		store := &gatedStore{memStore: n.store}
 		h, err := NewHost(n.cfg, n.log, store, nil)
 		require.NoError(t, err)
-		h.Begin()
+		h.StartMaintenance()
 		defer func() { require.NoError(t, h.Stop(context.WithoutCancel(t.Context()))) }()
 		shard := messages.ShardOf("900", 4)
 		var acquired, drained changes
@@ -119,7 +119,7 @@ func TestAcquireAndDrain(t *testing.T) {
 		store.epochs[shard]++
 		store.mu.Unlock()
 		n.publish(purchase("900", "b-2", day1, "1.00"))
-		<-time.After(2 * n.cfg.CheckpointEvery)
+		<-time.After(2 * n.cfg.CheckpointInterval)
 		got := acquired.next()
 		require.Len(t, got, 1)
 		require.Contains(t, got[0], "failed 2 stale_epoch")
@@ -135,7 +135,7 @@ func TestAcquireFails(t *testing.T) {
 		store := &gatedStore{memStore: n.store, gate: make(chan error, 1)}
 		h, err := NewHost(n.cfg, n.log, store, nil)
 		require.NoError(t, err)
-		h.Begin()
+		h.StartMaintenance()
 		defer func() { require.NoError(t, h.Stop(context.WithoutCancel(t.Context()))) }()
 		var acquired, drained changes
 
@@ -160,7 +160,8 @@ func TestAcquireFails(t *testing.T) {
 		got = drained.next()
 		require.Len(t, got, 1)
 		require.Contains(t, got[0], "failed 1 lost") // the last known epoch
-		// The next Drain acquires the shard in order to release it. If another node owns it, it counts as released.
+		// The next Drain acquires the shard in order to release it. If another node owns it, it
+		// counts as released.
 		h.Drain(1, 0, drained.notify)
 		store.gate <- nil
 		require.Equal(t, []string{"idle 1"}, drained.next())
@@ -169,7 +170,8 @@ func TestAcquireFails(t *testing.T) {
 		store.gate <- &messages.HeldError{Shard: 1, Owner: "n2", Epoch: 7}
 		require.Equal(t, []string{"idle 1"}, drained.next())
 
-		// The store has the shard for this node under epoch 9. It is released once the store is up again.
+		// The store has the shard for this node under epoch 9. It is released once the store is up
+		// again.
 		store.down = errors.New("the store is down")
 		h.Drain(1, 9, drained.notify)
 		require.Equal(t, []string{"failed 9 the store is down"}, drained.next())
@@ -206,7 +208,7 @@ func TestWhileOwned(t *testing.T) {
 			running.Add(-1)
 		})
 		h.WhileOwned(func(context.Context, int, uint64) {}) // may return early
-		h.Begin()
+		h.StartMaintenance()
 		defer func() { require.NoError(t, h.Stop(context.WithoutCancel(t.Context()))) }()
 		var changes changes
 		h.Acquire(2, changes.notify)
@@ -259,7 +261,8 @@ func (l *endlessLog) Open(ctx context.Context, shard int, at messages.LogPositio
 	return l.memLog.Open(ctx, shard, at)
 }
 
-// TestDrainWhileVerifying checks that a drain interrupts a verification, which may take many minutes.
+// TestDrainWhileVerifying checks that a drain interrupts a verification, which may take many
+// minutes.
 func TestDrainWhileVerifying(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
@@ -285,8 +288,8 @@ func TestDrainWhileVerifying(t *testing.T) {
 	})
 }
 
-// TestCountersAfterCorruptCheckpoint checks that the counters of a process never decrease, even if the next term
-// cannot read the checkpoint.
+// TestCountersAfterCorruptCheckpoint checks that the counters of a process never decrease, even if
+// the next term cannot read the checkpoint.
 func TestCountersAfterCorruptCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)

@@ -39,8 +39,9 @@ func settle(t *testing.T, host *Host) {
 	t.Fatal("the shards pass events on to each other without an end")
 }
 
-// TestPeopleAgainstModel publishes histories of people with several IDs. Every person must be the one of a model that
-// keeps all events, and every pair of things that can happen to a person must have come up, in both orders.
+// TestPeopleAgainstModel publishes histories of people with several IDs. Every person must be the
+// one of a model that keeps all events, and every pair of things that can happen to a person must
+// have come up, in both orders.
 func TestPeopleAgainstModel(t *testing.T) {
 	pairs := map[[2]behaviortest.Happening]int{}
 	for seed := range uint64(250) {
@@ -53,7 +54,8 @@ func TestPeopleAgainstModel(t *testing.T) {
 			t.Fatalf("seed %d:\n%s%s", seed, behaviortest.Format(events), peopleDifference(t, events, ids, nil))
 		}
 	}
-	// Rare in random histories: a late order before a day with hundreds of orders, and a guest who turns out to be that customer.
+	// Rare in random histories: a late order before a day with hundreds of orders, and a guest who
+	// turns out to be that customer.
 	walkIn := []*footfallv1.Event{purchase("k", "a", day1, "1.00"), purchase("k", "b", day1.AddDate(0, 0, -9), "1.00")}
 	for i := range behavior.BusyOrders + 1 {
 		walkIn = append(walkIn, purchase("k", fmt.Sprint(i), day1.AddDate(0, 0, 2).Add(time.Duration(i)*time.Minute), "1.00"))
@@ -63,7 +65,8 @@ func TestPeopleAgainstModel(t *testing.T) {
 	require.Empty(t, behaviortest.Missing(pairs, behaviortest.Happenings))
 }
 
-// peopleDifference folds events on a new node and returns the first difference between its people and the model's.
+// peopleDifference folds events on a new node and returns the first difference between its people
+// and the model's.
 func peopleDifference(t *testing.T, events []*footfallv1.Event, ids []string, pairs map[[2]behaviortest.Happening]int) (difference string) {
 	t.Helper()
 	n := newTestNode(t, nil)
@@ -141,8 +144,8 @@ func peopleDifference(t *testing.T, events []*footfallv1.Event, ids []string, pa
 	return verify()
 }
 
-// disagreement compares what a node knows of a customer with the end of the customer's history, and with the fold of the same events in memory, which
-// exports use.
+// disagreement compares what a node knows of a customer with the end of the customer's history, and
+// with the fold of the same events in memory, which exports use.
 func disagreement(t *testing.T, host *Host, memory *fold.Memory, a *Answer) string {
 	t.Helper()
 	if a == nil {

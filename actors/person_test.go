@@ -41,8 +41,8 @@ func (n *testNode) settle() {
 	settle(n.t, n.host)
 }
 
-// TestOnePerson publishes the events of a person under several IDs in random order, with identify events among them and crashes. There is one person
-// in the end, with each event once.
+// TestOnePerson publishes the events of a person under several IDs in random order, with identify
+// events among them and crashes. There is one person in the end, with each event once.
 func TestOnePerson(t *testing.T) {
 	for seed := range uint64(60) {
 		synctest.Test(t, func(t *testing.T) {
@@ -85,7 +85,8 @@ func TestOnePerson(t *testing.T) {
 			}
 			require.EqualValues(t, 1, customers)
 
-			// Erased under one ID, the person is gone under all. Late events are refused, a new order is a new customer's.
+			// Erased under one ID, the person is gone under all. Late events are refused, a new
+			// order is a new customer's.
 			erase := &footfallv1.Event{EventId: "e", CustomerId: "guest:x", Time: timestamppb.New(day1.AddDate(0, 0, 3)), Kind: &footfallv1.Event_Erase{Erase: &footfallv1.Erase{}}}
 			n.publish(erase)
 			n.settle()
@@ -106,8 +107,8 @@ func TestOnePerson(t *testing.T) {
 	}
 }
 
-// TestGuestsAsGuests identifies a guest as another guest, before and after a login. If that counted, their shards would pass events on in a circle,
-// without an end.
+// TestGuestsAsGuests identifies a guest as another guest, before and after a login. If that
+// counted, their shards would pass events on in a circle, without an end.
 func TestGuestsAsGuests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
@@ -124,8 +125,9 @@ func TestGuestsAsGuests(t *testing.T) {
 	})
 }
 
-// TestErasedWhileJoining erases a person while its IDs are being joined, between late and repeated events and crashes. Only what happened after the
-// erase remains, under whichever ID something old came.
+// TestErasedWhileJoining erases a person while its IDs are being joined, between late and repeated
+// events and crashes. Only what happened after the erase remains, under whichever ID something old
+// came.
 func TestErasedWhileJoining(t *testing.T) {
 	for seed := range uint64(60) {
 		synctest.Test(t, func(t *testing.T) {
@@ -182,8 +184,9 @@ func TestErasedWhileJoining(t *testing.T) {
 	}
 }
 
-// TestWalkInCustomer publishes thousands of orders of one customer, some again much later, with memory for a few customers and with crashes. Each order
-// counts once, and none of its parts stays after an erase.
+// TestWalkInCustomer publishes thousands of orders of one customer, some again much later, with
+// memory for a few customers and with crashes. Each order counts once, and none of its parts stays
+// after an erase.
 func TestWalkInCustomer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
@@ -221,7 +224,8 @@ func TestWalkInCustomer(t *testing.T) {
 		require.Less(t, len(rec), 10_000)
 		n.verify()
 
-		// A guest turns out to be this customer. What either has reported before does not count again.
+		// A guest turns out to be this customer. What either has reported before does not count
+		// again.
 		const more = 10
 		both := func(customer string) (events []*footfallv1.Event) {
 			for i := range more {
@@ -254,7 +258,8 @@ func TestWalkInCustomer(t *testing.T) {
 	})
 }
 
-// TestGuestOfWalkIn identifies a guest as an ID that stands for many people, whose orders are in pages. What the guest does counts once, and no page is lost.
+// TestGuestOfWalkIn identifies a guest as an ID that stands for many people, whose orders are in
+// pages. What the guest does counts once, and no page is lost.
 func TestGuestOfWalkIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
@@ -279,7 +284,8 @@ func TestGuestOfWalkIn(t *testing.T) {
 		require.EqualValues(t, orders+30, n.askPerson("walk-in").Record.Lifetime().Purchases)
 		n.verify()
 
-		// Orders that have waited for their day need pages, too, which the memory does not have by then.
+		// Orders that have waited for their day need pages, too, which the memory does not have by
+		// then.
 		_, err := n.host.Tick(t.Context(), "2017-01-20")
 		require.NoError(t, err)
 		n.settle()

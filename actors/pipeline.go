@@ -17,15 +17,17 @@ import (
 //
 //	changed customers ─► features ─► model scores
 //
-// It runs behind the fold and never delays it. A customer that changes while it waits is scored once, with its newest state. After the end
-// of a day, or when a model version is replaced, a sweep scores all customers.
+// It runs behind the fold and never delays it. A customer that changes while it waits is scored
+// once, with its newest state. After the end of a day, or when a model version is replaced, a sweep
+// scores all customers.
 type pipeline struct {
 	shard *shard
 
-	// queue holds slots from head on. Those without flagUnscored have been handled meanwhile.
+	// queue[head:] has the slots to score. Slots without the flag Unscored are skipped.
 	queue []uint32
 	head  int
-	// inFlight counts requests at the scorer; refused is one for which it had no room.
+	// inFlight counts the requests at the scorer. refused is a request that did not fit into its
+	// queue.
 	inFlight int
 	refused  *scoringJob
 	retryAt  time.Time
@@ -38,25 +40,27 @@ type pipeline struct {
 	// sweptAt is when a replaced version last started a sweep.
 	sweptAt time.Time
 
-	// queued and taken count the customers that entered and left the queue, traced are traced records whose customers are in it.
+	// queued and taken count the customers that have entered and left the queue. traced has the
+	// traced records whose customers are still in it.
 	queued, taken uint64
 	traced        []tracedRecord
-	// forgotten are slots whose customer was removed while it was at the scorer.
-	forgotten map[uint32]bool
-	snapshot  behavior.Snapshot // its memory is used again
+	// cancelled has the slots whose customer was removed while it was being scored.
+	cancelled map[uint32]bool
+	snapshot  behavior.Snapshot // reused for each customer
 }
 
 // sweep visits every customer once: first the slots, then the customers that only the store has.
 type sweep struct {
 	running bool
-	// run tells a sweep from those before it: a scan for one of them says nothing about customers that were evicted meanwhile.
+	// run numbers the sweeps. A scan for a previous sweep says nothing about customers that were
+	// evicted since.
 	run     int
 	next    uint32 // slot
 	after   string // customer ID in the store
 	scanned bool   // the store has been read to its end
-	// all: scores count as outdated, whatever their time.
+	// all treats every score as outdated, whatever its time.
 	all bool
-	// missed: a customer was evicted unscored, so that another sweep of all must follow.
+	// missed is set if an unscored customer was evicted, so that a sweep with all must follow.
 	missed bool
 }
 
@@ -73,11 +77,12 @@ type scoringJob struct {
 const (
 	// maxInFlight bounds the requests of a shard at the scorer.
 	maxInFlight = 2
-	// maxUnscoredIDs bounds the list of unscored customers in a checkpoint; beyond it recovery sweeps all customers.
+	// maxUnscoredIDs bounds the list of unscored customers in a checkpoint; beyond it recovery
+	// sweeps all customers.
 	maxUnscoredIDs = 4096
-	// sweepEvery is the least time between two sweeps because of replaced versions. While the devices of a cluster switch one after the
-	// other, replies name old and new versions in turn.
-	sweepEvery = 10 * time.Second
+	// minSweepInterval is the minimum time between two sweeps for replaced versions. While the
+	// devices of a cluster switch one by one, replies alternate between old and new versions.
+	minSweepInterval = 10 * time.Second
 
 	featureCount  = len(behavior.FeatureTable)
 	sequenceCount = 50
@@ -87,8 +92,8 @@ func (p *pipeline) reset(s *shard) { *p = pipeline{shard: s} }
 
 func (p *pipeline) enabled() bool { return p.shard != nil && p.shard.host.scorer != nil }
 
-// changed queues a customer whose newest state is not scored.
-func (p *pipeline) changed(slot uint32, c residents.Cell) {
+// markChanged queues a customer whose newest state is not scored.
+func (p *pipeline) markChanged(slot uint32, c residents.Cell) {
 	if !p.enabled() || c.Has(residents.Unscored) {
 		return
 	}
@@ -97,28 +102,29 @@ func (p *pipeline) changed(slot uint32, c residents.Cell) {
 	p.queued++
 }
 
-// forget drops the queued and running scoring of a customer whose record was removed. A later customer in the same slot is scored anew.
-func (p *pipeline) forget(slot uint32) {
+// cancel cancels the queued and running scoring of a customer whose record was removed, so that a
+// new customer in the slot does not get its scores.
+func (p *pipeline) cancel(slot uint32) {
 	c := p.shard.residents.At(slot)
 	c.Unset(residents.Unscored)
 	if c.Has(residents.Scoring) {
-		if p.forgotten == nil {
-			p.forgotten = map[uint32]bool{}
+		if p.cancelled == nil {
+			p.cancelled = map[uint32]bool{}
 		}
-		p.forgotten[slot] = true
+		p.cancelled[slot] = true
 	}
 }
 
-// returned notes that a customer is not at the scorer any more, and reports whether it was forgotten meanwhile.
-func (p *pipeline) returned(slot uint32) (forgotten bool) {
+// finishScoring clears a customer's flag Scoring, and reports whether the scoring was cancelled.
+func (p *pipeline) finishScoring(slot uint32) (forgotten bool) {
 	p.shard.residents.At(slot).Unset(residents.Scoring)
-	forgotten = p.forgotten[slot]
-	delete(p.forgotten, slot)
+	forgotten = p.cancelled[slot]
+	delete(p.cancelled, slot)
 	return forgotten
 }
 
-// waiting returns how many customers are queued; the rest of a sweep is not counted.
-func (p *pipeline) waiting() int {
+// queueLen returns how many customers are queued; the rest of a sweep is not counted.
+func (p *pipeline) queueLen() int {
 	n := len(p.queue) - p.head
 	if p.refused != nil {
 		n += len(p.refused.slots)
@@ -128,15 +134,15 @@ func (p *pipeline) waiting() int {
 
 // idle reports whether the newest state of every customer is scored.
 func (p *pipeline) idle() bool {
-	return !p.enabled() || p.waiting() == 0 && p.inFlight == 0 && !p.sweep.running && !p.sweep.missed && len(p.recovered) == 0
+	return !p.enabled() || p.queueLen() == 0 && p.inFlight == 0 && !p.sweep.running && !p.sweep.missed && len(p.recovered) == 0
 }
 
 func (p *pipeline) startSweep() {
 	p.sweep = sweep{running: true, run: p.sweep.run + 1, all: p.sweep.all || p.sweep.missed}
 }
 
-// sweepCustomer queues a customer unless all its scores are from after the end of the last day and of versions that serve. It removes
-// guests that are forgotten by now.
+// sweepCustomer queues a customer if a score is older than the end of the last day or comes from a
+// replaced version. It also removes expired guests.
 func (p *pipeline) sweepCustomer(slot uint32) {
 	cell := p.shard.residents.At(slot)
 	id := string(cell.ID())
@@ -154,7 +160,7 @@ func (p *pipeline) sweepCustomer(slot uint32) {
 		fresh = fresh && score.Time >= p.shard.fold.DayEnd && !p.serving.Replaced(p.models, score.Model)
 	}
 	if !fresh {
-		p.changed(slot, cell)
+		p.markChanged(slot, cell)
 	}
 }
 
@@ -163,22 +169,22 @@ func (p *pipeline) queueRecovered() {
 	r := p.shard.residents
 	for _, id := range p.recovered {
 		if slot, ok := r.Find(id); ok {
-			p.changed(slot, r.At(slot))
+			p.markChanged(slot, r.At(slot))
 		}
 	}
 	p.recovered = nil
 }
 
-// needsScan reports whether the sweep waits for customers that are not resident. They are loaded in small portions, when the ones before
-// are scored, and may be evicted at once.
+// needsScan reports whether the sweep waits for passivated customers. They are loaded in small
+// chunks, each after the previous one is scored, and may be evicted right away.
 func (p *pipeline) needsScan() bool {
 	s := p.shard
 	return p.sweep.running && !s.residents.Complete && !p.sweep.scanned && p.sweep.next >= s.residents.Slots() &&
-		p.waiting() == 0 && s.residents.Size() <= s.loader.budget()
+		p.queueLen() == 0 && s.residents.Size() <= s.loader.budget()
 }
 
-// score sends customers to the scorer while it takes them.
-func (p *pipeline) score() {
+// submit sends requests to the scorer as long as it accepts them.
+func (p *pipeline) submit() {
 	s := p.shard
 	if s.state == messages.ShardRecovering || p.inFlight >= maxInFlight {
 		return
@@ -207,14 +213,14 @@ func (p *pipeline) score() {
 	}
 }
 
-// nextJob computes the features of the customers that have waited longest, and then of those of the sweep.
+// nextJob builds a request with the features of the next queued customers, or returns nil.
 func (p *pipeline) nextJob() *scoringJob {
 	s := p.shard
 	if p.sweep.missed && !p.sweep.running {
 		p.startSweep()
 	}
 	p.advanceSweep()
-	slots := p.take()
+	slots := p.dequeue()
 	n := len(slots)
 	if n == 0 {
 		return nil
@@ -247,9 +253,9 @@ func (p *pipeline) nextJob() *scoringJob {
 	return job
 }
 
-// take removes up to ScoreRows customers from the queue. One that is at the scorer moves to the end: a customer is in one request at a
-// time.
-func (p *pipeline) take() []uint32 {
+// dequeue removes up to ScoreRows customers from the queue. A customer that is being scored moves
+// to the end, so that it is in one request at a time.
+func (p *pipeline) dequeue() []uint32 {
 	r, waiting := p.shard.residents, p.queue[p.head:]
 	slots := make([]uint32, 0, min(len(waiting), ScoreRows))
 	n := 0
@@ -268,7 +274,7 @@ func (p *pipeline) take() []uint32 {
 	}
 	p.head += n
 	p.taken += uint64(n)
-	// The queue moves to the beginning of its memory once half of that is behind its head.
+	// Compact the queue once half of it is consumed.
 	if p.head >= len(p.queue)/2 {
 		p.queue, p.head = p.queue[:copy(p.queue, p.queue[p.head:])], 0
 	}
@@ -287,13 +293,13 @@ func (p *pipeline) advanceSweep() {
 		}
 		p.sweep.next++
 	}
-	if p.sweep.next >= r.Slots() && (r.Complete || p.sweep.scanned) && p.waiting() == 0 {
+	if p.sweep.next >= r.Slots() && (r.Complete || p.sweep.scanned) && p.queueLen() == 0 {
 		p.sweep.running, p.sweep.all = false, false
 	}
 }
 
-// scored stores the scores of a request.
-func (p *pipeline) scored(job *scoringJob, reply *messages.ScoreReply) {
+// onScored stores the scores of a request.
+func (p *pipeline) onScored(job *scoringJob, reply *messages.ScoreReply) {
 	defer endSpans(job, reply)
 	s := p.shard
 	if s == nil || job.term != s.term {
@@ -304,8 +310,8 @@ func (p *pipeline) scored(job *scoringJob, reply *messages.ScoreReply) {
 		s.logger.Warn("scoring failed; trying again", "rows", job.request.Rows, "error", reply.Err)
 		p.retryAt = s.host.cfg.Now().Add(time.Second)
 		for _, slot := range job.slots {
-			if !p.returned(slot) {
-				p.changed(slot, s.residents.At(slot))
+			if !p.finishScoring(slot) {
+				p.markChanged(slot, s.residents.At(slot))
 			}
 		}
 		return
@@ -320,11 +326,11 @@ func (p *pipeline) scored(job *scoringJob, reply *messages.ScoreReply) {
 		numbers[j] = p.models.Number(model.Model, model.Version)
 	}
 	for i, slot := range job.slots {
-		if p.returned(slot) {
+		if p.finishScoring(slot) {
 			continue
 		}
 		if len(reply.Models) == 0 {
-			s.decisions.scored(slot)
+			s.decisions.onScored(slot)
 			continue
 		}
 		scores := append(scratch[:0], s.residents.At(slot).Scores()...)
@@ -344,16 +350,16 @@ func (p *pipeline) scored(job *scoringJob, reply *messages.ScoreReply) {
 		}
 		s.residents.SetScores(slot, scores)
 		s.checkpoints.add(slot, s.residents.At(slot))
-		s.decisions.scored(slot)
+		s.decisions.onScored(slot)
 	}
 }
 
-// setServing records which versions serve the models that are named. If one of the former versions does not serve any more, a sweep
-// replaces its scores.
+// setServing records the serving versions of the given models. If a previous version no longer
+// serves, a sweep replaces its scores.
 func (p *pipeline) setServing(models []messages.ModelScores) {
 	now := fold.ServingOf(models)
 	gone := p.serving.AnyReplacedBy(now)
-	if gone && p.shard.host.cfg.Now().Before(p.sweptAt.Add(sweepEvery)) {
+	if gone && p.shard.host.cfg.Now().Before(p.sweptAt.Add(minSweepInterval)) {
 		return // the old versions stay, so that the next reply starts the sweep
 	}
 	p.serving = p.serving.With(now)
@@ -363,14 +369,14 @@ func (p *pipeline) setServing(models []messages.ModelScores) {
 	}
 }
 
-// meta stores the state of the pipeline in a checkpoint: model versions and the customers that wait for scores. If these are too many, or
-// a sweep is under way, recovery sweeps all customers.
-func (p *pipeline) meta(m *footfallv1.CheckpointMeta) {
+// save stores the model versions and the unscored customers in a checkpoint. If there are too many,
+// or a sweep is running, the next owner sweeps all customers instead.
+func (p *pipeline) save(m *footfallv1.CheckpointMeta) {
 	m.Models, m.Serving = slices.Clone(p.models.Refs), p.serving.Refs()
 	if !p.enabled() {
 		return
 	}
-	n := p.waiting() + p.inFlight*ScoreRows + len(p.recovered)
+	n := p.queueLen() + p.inFlight*ScoreRows + len(p.recovered)
 	if p.sweep.running || p.sweep.missed || n > maxUnscoredIDs {
 		m.Sweeping = true
 		return
@@ -403,9 +409,9 @@ func (p *pipeline) restore(m *footfallv1.CheckpointMeta) {
 	}
 }
 
-// Serving reports to the shards which versions serve the models that are named. Replies of the scorer do the same, but a shard whose
-// customers do not change gets none.
-func (h *Host) Serving(models []messages.ModelScores) {
+// SetServing tells the shards which versions serve the given models. The scorer's replies do the
+// same, but a shard without changes gets no replies.
+func (h *Host) SetServing(models []messages.ModelScores) {
 	for _, s := range h.shards {
 		s.send(setServing{models: models})
 	}

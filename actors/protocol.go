@@ -14,7 +14,9 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// This file is the protocol of the shard actor: every message that it accepts, and the switch that dispatches them. Commands come from the methods of [Host]. Results come from work that the shard itself has started, because it never waits for the log, the store or the scorer.
+// This file is the protocol of the shard actor: every message that it accepts, and the switch that
+// dispatches them. Commands come from the methods of [Host]. Results come from work that the shard
+// itself has started, because it never waits for the log, the store or the scorer.
 //
 // Reply channels have room for the reply, so that the shard never blocks on a caller that has gone.
 
@@ -68,12 +70,12 @@ type (
 	// pinCheckpoint writes a checkpoint and then holds back further ones until unpinCheckpoint.
 	pinCheckpoint struct {
 		command
-		reply chan<- pinned
+		reply chan<- pinnedCheckpoint
 	}
 	// unpinCheckpoint allows checkpoints again.
 	unpinCheckpoint struct{ inTerm }
-	// recordRejection reports an event that was rejected before it reached the log.
-	recordRejection struct {
+	// noteRejected reports an event that was rejected before it reached the log.
+	noteRejected struct {
 		command
 		rejection rejection
 	}
@@ -81,7 +83,8 @@ type (
 
 // Commands that read.
 type (
-	// queryCustomers copies the state of customers. It is only sent if the caller could not read between two messages; see query.go.
+	// queryCustomers copies the state of customers. It is only sent if the caller could not read
+	// between two messages; see query.go.
 	queryCustomers struct {
 		command
 		query *query
@@ -124,7 +127,8 @@ type (
 		command
 		waiter *eventWaiter
 	}
-	// awaitRecords registers waiters for the results of records. The sender appends the records after the reply. cancelAwaitRecords removes the waiters.
+	// awaitRecords registers waiters for the results of records. The sender appends the records
+	// after the reply. cancelAwaitRecords removes the waiters.
 	awaitRecords struct {
 		command
 		waiters []*recordWaiter
@@ -170,7 +174,8 @@ type (
 		inTerm
 		batch *messages.RecordBatch
 	}
-	// resumeFolding and resumeDeciding are sent by the shard to itself at the end of a time slice, so that the messages before them are handled first.
+	// resumeFolding and resumeDeciding are sent by the shard to itself at the end of a time slice,
+	// so that the messages before them are handled first.
 	resumeFolding  struct{ inTerm }
 	resumeDeciding struct{ inTerm }
 	// checkpointPermitted reports that the limiter has granted a permit.
@@ -183,7 +188,7 @@ type (
 		inTerm
 		checkpoint *messages.Checkpoint
 		position   messages.LogPosition
-		pin        chan<- pinned // reply channel of a pinCheckpoint, or nil
+		pin        chan<- pinnedCheckpoint // reply channel of a pinCheckpoint, or nil
 		err        error
 	}
 	// relaysSent reports that the oldest pending relays were appended to their logs.
@@ -241,7 +246,7 @@ type (
 	customersLoaded struct {
 		command
 		term *term
-		read *loading
+		read *storeRead
 		err  error
 	}
 	// scoresComputed delivers the scorer's reply. The job may have open spans.
@@ -252,20 +257,21 @@ type (
 	}
 )
 
-// Receive implements [actor.Actor]. It handles one message, and then starts all work that has become possible.
+// Receive implements [actor.Actor]. It handles one message, and then starts all work that has
+// become possible.
 func (s *shard) Receive(ctx actor.Context) {
 	m, ok := ctx.Message().(message)
 	if !ok {
 		return // lifecycle message of the actor system
 	}
-	s.handling.Lock()
-	defer s.handling.Unlock()
+	s.stateMu.Lock()
+	defer s.stateMu.Unlock()
 	defer s.recoverPanic()
 	if m.validIn(s.term) {
 		s.handle(m)
 	}
-	s.proceed()
-	s.publish()
+	s.advance()
+	s.publishStatus()
 	s.resolveIdle() // last, so that callers find the status up to date
 }
 
@@ -301,8 +307,8 @@ func (s *shard) handle(m message) {
 		s.checkpoints.pinNext(m.reply)
 	case unpinCheckpoint:
 		s.checkpoints.unpin()
-	case recordRejection:
-		s.waiters.rejected(m.rejection.customer, m.rejection.event, m.rejection.fault)
+	case noteRejected:
+		s.waiters.onRejected(m.rejection.customer, m.rejection.event, m.rejection.fieldErr)
 
 	case queryCustomers:
 		m.query.run()
@@ -324,7 +330,7 @@ func (s *shard) handle(m message) {
 	case awaitRecords:
 		m.reply <- s.awaitRecords(m.waiters)
 	case cancelAwaitRecords:
-		s.waiters.results.forget(m.waiters)
+		s.waiters.results.remove(m.waiters)
 	case awaitRelay:
 		s.awaitRelay(m.key, m.reply)
 	case awaitIdle:
@@ -347,15 +353,15 @@ func (s *shard) handle(m message) {
 	case checkpointPermitted:
 		s.checkpoints.onPermit(m.permit)
 	case checkpointWritten:
-		s.checkpoints.written(m.checkpoint, m.position, m.pin, m.err)
+		s.checkpoints.onWritten(m.checkpoint, m.position, m.pin, m.err)
 	case relaysSent:
 		s.relays.onSent(m.count, m.err)
 	case transitionsCommitted:
-		s.decisions.committed(m.err)
+		s.decisions.onCommitted(m.err)
 	case transitionsRead:
 		s.decisions.onStoredRead(m.rows, m.err)
 	case dueRead:
-		s.decisions.dueRead(m.rows, m.err)
+		s.decisions.onDueRead(m.rows, m.err)
 	case tickFailed:
 		s.onTickFailed(m.err)
 	case logFailed:
@@ -363,14 +369,14 @@ func (s *shard) handle(m message) {
 	case ownedWorkEnded:
 		s.term.working--
 	case released:
-		s.idle(m.err)
+		s.becomeIdle(m.err)
 
 	case acquired:
-		s.acquired(m.term, m.acquisition, m.err)
+		s.onAcquired(m.term, m.acquisition, m.err)
 	case customersLoaded:
-		s.loader.loaded(m.term, m.read, m.err)
+		s.loader.onLoaded(m.term, m.read, m.err)
 	case scoresComputed:
-		s.pipeline.scored(m.job, m.reply)
+		s.pipeline.onScored(m.job, m.reply)
 
 	default:
 		panic(fmt.Sprintf("unhandled message %T", m))
@@ -409,7 +415,7 @@ type response[T any] struct {
 // replyIfActive replies with the result of get, or with a *NotActiveError.
 func replyIfActive[T any](s *shard, reply chan<- response[T], get func() T) {
 	if s.state != messages.ShardActive {
-		reply <- response[T]{err: s.notActive()}
+		reply <- response[T]{err: s.notActiveError()}
 		return
 	}
 	reply <- response[T]{value: get()}

@@ -12,7 +12,8 @@ import (
 	"footfall/messages"
 )
 
-// query returns the states of customers of the shard, nil for an unknown or erased one. Any goroutine may call it.
+// query returns the states of customers of the shard, nil for an unknown or erased one. Any
+// goroutine may call it.
 func (s *shard) query(ctx context.Context, ids []string) ([]*Answer, error) {
 	if s.queries.Add(1) > maxQueries {
 		s.queries.Add(-1)
@@ -21,7 +22,7 @@ func (s *shard) query(ctx context.Context, ids []string) ([]*Answer, error) {
 	defer s.queries.Add(-1)
 	span := s.startQuerySpan(ctx, len(ids))
 	q := &query{shard: s, ids: ids, reply: make(chan error, 1)}
-	if !q.runBetween() {
+	if !q.tryInline() {
 		s.send(queryCustomers{query: q})
 	}
 	err := await(ctx, q.reply)
@@ -32,7 +33,8 @@ func (s *shard) query(ctx context.Context, ids []string) ([]*Answer, error) {
 	return q.answers, nil
 }
 
-// query is one call for customers. Its fields belong to the goroutine that holds shard.handling, until reply has an answer.
+// query is a request for the state of customers. Until reply has a value, its fields belong to the
+// goroutine that holds shard.stateMu.
 type query struct {
 	shard   *shard
 	ids     []string
@@ -41,14 +43,15 @@ type query struct {
 	reply   chan error
 }
 
-// runBetween answers in the caller's goroutine, between two messages of the shard. So a query does not wait until two goroutines get a
-// processor. It reports false if the shard is busy, or if a customer may have to be loaded: that takes messages.
-func (q *query) runBetween() (answered bool) {
+// tryInline answers in the caller's goroutine, between two messages of the shard, which saves two
+// goroutine switches. It reports false if the shard is busy or a customer may have to be loaded;
+// then the query goes through the mailbox.
+func (q *query) tryInline() (answered bool) {
 	s := q.shard
-	if !s.handling.TryLock() {
+	if !s.stateMu.TryLock() {
 		return false
 	}
-	defer s.handling.Unlock()
+	defer s.stateMu.Unlock()
 	defer s.recoverPanic()
 	if s.state != messages.ShardActive || !s.residents.Complete && slices.ContainsFunc(q.ids, s.notResident) {
 		return false
@@ -62,12 +65,12 @@ func (s *shard) notResident(id string) bool {
 	return !ok
 }
 
-// run answers if every customer is resident or known to be absent. Otherwise it loads the missing customers and runs again: meanwhile
-// others may have been evicted.
+// run answers if every customer is resident or known to be absent. Otherwise it loads the missing
+// customers and starts over, because others may have been evicted meanwhile.
 func (q *query) run() {
 	s := q.shard
 	if s.state != messages.ShardActive {
-		q.reply <- s.notActive()
+		q.reply <- s.notActiveError()
 		return
 	}
 	missing, t := 0, s.term
@@ -122,7 +125,7 @@ func (q *query) answer() {
 			CustomerID: id, Shard: s.id, Epoch: s.epoch, Record: rec, Scores: scores, Calendar: s.fold.Calendar,
 			AsOf: s.fold.AsOf(rec.LastEvent(), now), Next: s.fold.Next,
 		}
-		if d := &s.decisions; !d.off() {
+		if d := &s.decisions; !d.disabled() {
 			q.answers[i].Audiences = d.set.Members(cell.Memberships())
 			_, q.answers[i].Due = d.evaluate(id, cell.Value(), audiences.NoCause)
 		}

@@ -8,9 +8,10 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// relays appends to the logs of other shards what the fold passes on to them: in order, and again after a failure. Checkpoints keep what may
-// not be in those logs yet. The receiver knows a repeated relay by its sequence.
-type relays struct {
+// relayQueue appends the fold's relays to the logs of other shards, in order and with retries.
+// Checkpoints store the relays that may not have arrived yet; the receiver recognises repeats by
+// their sequence.
+type relayQueue struct {
 	shard   *shard
 	pending []*footfallv1.PendingRelay
 	bytes   int
@@ -21,49 +22,49 @@ type relays struct {
 }
 
 const (
-	// maxRelayBytes is how many bytes of relays may wait before folding does.
+	// maxRelayBytes is the size of pending relays at which folding pauses.
 	maxRelayBytes = 16 << 20
-	// relaysAtOnce bounds the relays of one append.
-	relaysAtOnce = 256
+	// maxRelayBatch bounds the relays of one append.
+	maxRelayBatch = 256
 )
 
-func (q *relays) reset() { *q = relays{shard: q.shard} }
+func (q *relayQueue) reset() { *q = relayQueue{shard: q.shard} }
 
-func (q *relays) restore(pending []*footfallv1.PendingRelay) {
+func (q *relayQueue) restore(pending []*footfallv1.PendingRelay) {
 	for _, p := range pending {
 		q.add(int(p.GetShard()), p.GetRelay())
 	}
 }
 
-func (q *relays) add(shard int, r *footfallv1.Relay) {
+func (q *relayQueue) add(shard int, r *footfallv1.Relay) {
 	p := &footfallv1.PendingRelay{Shard: uint32(shard), Relay: r}
 	q.pending = append(q.pending, p)
 	q.bytes += p.SizeVT()
 }
 
-func (q *relays) full() bool { return q.bytes > maxRelayBytes }
+func (q *relayQueue) full() bool { return q.bytes > maxRelayBytes }
 
-// send appends the oldest relays, beside the mailbox.
-func (q *relays) send() {
+// send appends the oldest relays in the background.
+func (q *relayQueue) send() {
 	s := q.shard
 	if q.sending || len(q.pending) == 0 || s.state == messages.ShardDraining || s.host.cfg.Now().Before(q.retryAt) {
 		return
 	}
 	q.sending = true
-	t, batch := s.term, q.pending[:min(len(q.pending), relaysAtOnce)]
+	t, batch := s.term, q.pending[:min(len(q.pending), maxRelayBatch)]
 	s.background.Go(func() {
-		err := s.deliver(s.host.ctx, batch)
+		err := s.appendRelays(s.host.ctx, batch)
 		s.send(relaysSent{inTerm{t}, len(batch), err})
 	})
 }
 
 // onSent removes the oldest relays once they are in their logs, or schedules a retry.
-func (q *relays) onSent(count int, err error) {
+func (q *relayQueue) onSent(count int, err error) {
 	s := q.shard
 	q.sending = false
 	if err != nil {
 		s.logger.Warn("events of customers with several IDs could not be passed on; trying again", "error", err)
-		q.retryAt = s.host.cfg.Now().Add(retryAfter)
+		q.retryAt = s.host.cfg.Now().Add(retryBackoff)
 		return
 	}
 	for _, p := range q.pending[:count] {
@@ -76,8 +77,8 @@ func (q *relays) onSent(count int, err error) {
 	}
 }
 
-// deliver appends relays to the logs of their shards. Those for one shard keep their order.
-func (s *shard) deliver(ctx context.Context, batch []*footfallv1.PendingRelay) error {
+// appendRelays appends relays to the logs of their shards, in order for each shard.
+func (s *shard) appendRelays(ctx context.Context, batch []*footfallv1.PendingRelay) error {
 	byShard := map[uint32][]messages.Record{}
 	for _, p := range batch {
 		record, err := s.host.controlRecord(&footfallv1.Control{Node: s.host.cfg.Node, Kind: &footfallv1.Control_Relay{Relay: p.GetRelay()}})

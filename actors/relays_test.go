@@ -17,9 +17,10 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestRelaysWithFaults has the log refuse relays, store a part of them, or store them long after it has refused them, while owners crash,
-// release their shards, or go on beside the next owner. Everything that a person did under several IDs counts once. The views and most of the
-// orders are so old that a record does not know them one by one: a relay that was folded twice would show.
+// TestRelaysWithFaults has the log refuse relays, store a part of them, or store them long after it
+// has refused them, while owners crash, release their shards, or go on beside the next owner.
+// Everything that a person did under several IDs counts once. The views and most of the orders are
+// so old that a record does not know them one by one: a relay that was folded twice would show.
 func TestRelaysWithFaults(t *testing.T) {
 	for seed := range uint64(40) {
 		synctest.Test(t, func(t *testing.T) {
@@ -27,7 +28,7 @@ func TestRelaysWithFaults(t *testing.T) {
 			n := newTestNode(t, nil)
 			var (
 				mu     sync.Mutex // guards faults and refused
-				faults = rand.New(rand.NewPCG(seed, 6))
+				errs   = rand.New(rand.NewPCG(seed, 6))
 				late   sync.WaitGroup
 				failed int
 			)
@@ -40,13 +41,13 @@ func TestRelaysWithFaults(t *testing.T) {
 				defer mu.Unlock()
 				refused := errors.New("no connection to the broker")
 				failed++
-				switch faults.IntN(6) {
+				switch errs.IntN(6) {
 				case 0:
 					return 0, refused
 				case 1:
-					return faults.IntN(len(records) + 1), refused
+					return errs.IntN(len(records) + 1), refused
 				case 2:
-					delay := time.Duration(faults.IntN(10_000)) * time.Millisecond
+					delay := time.Duration(errs.IntN(10_000)) * time.Millisecond
 					late.Go(func() {
 						<-time.After(delay)
 						n.log.store(shard, records)
@@ -110,8 +111,8 @@ func TestRelaysWithFaults(t *testing.T) {
 	}
 }
 
-// TestRelayBeforeRules has an erase of another ID arrive in a log before its first owner has written the rules, which have the key of the hashes that
-// remain of erased customers.
+// TestRelayBeforeRules has an erase of another ID arrive in a log before its first owner has
+// written the rules, which have the key of the hashes that remain of erased customers.
 func TestRelayBeforeRules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
@@ -130,8 +131,8 @@ func TestRelayBeforeRules(t *testing.T) {
 	})
 }
 
-// TestLargeEventIsNotPassedOn publishes an event with so many unknown fields that it fits into a record, but not into a relay. The events after it
-// reach their customer.
+// TestLargeEventIsNotPassedOn publishes an event with so many unknown fields that it fits into a
+// record, but not into a relay. The events after it reach their customer.
 func TestLargeEventIsNotPassedOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)

@@ -13,9 +13,9 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestRepublishedMessagesAreFoldedOnce checks that a message that a node has republished twice is folded
-// once, even with more events of a customer than its record remembers. Message IDs from other publishers
-// are ignored.
+// TestRepublishedMessagesAreFoldedOnce checks that a message that a node has republished twice is
+// folded once, even with more events of a customer than its record remembers. Message IDs from
+// other publishers are ignored.
 func TestRepublishedMessagesAreFoldedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
@@ -50,8 +50,8 @@ func TestRepublishedMessagesAreFoldedOnce(t *testing.T) {
 	})
 }
 
-// TestJSONRecords checks that valid JSON events are folded, and that invalid ones beside them become
-// dead letters.
+// TestJSONRecords checks that valid JSON events are folded, and that invalid ones beside them
+// become dead letters.
 func TestJSONRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)

@@ -10,13 +10,15 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// results answers callers that wait for what becomes of the events they have appended. They know their record by its checksum and length:
-// where two records are equal, so are the events in them, and either answer is right.
-type results struct {
+// resultWaiters are the callers that wait for the results of the events they have appended. A
+// record is identified by its checksum and length. Equal records hold equal events, so either one's
+// results are correct.
+type resultWaiters struct {
 	waiting map[bodyKey][]*recordWaiter
 	// current is the waiter for the record that is being folded.
 	current *recordWaiter
-	// relays are callers that wait for a relay; last are the results of the latest relays, so that callers that come late are answered, too.
+	// relays has the callers that wait for a relay. last is a ring buffer of the latest relay
+	// results, for callers that arrive late.
 	relays map[relayKey][]chan<- response[fold.Result]
 	last   [maxRelayResults]relayResult
 	oldest int
@@ -46,7 +48,7 @@ type relayResult struct {
 const maxRelayResults = 1024
 
 // begin prepares for a record that is about to be folded.
-func (r *results) begin(rec *messages.Record) {
+func (r *resultWaiters) begin(rec *messages.Record) {
 	if len(r.waiting) == 0 || !rec.FromNode {
 		return
 	}
@@ -59,8 +61,8 @@ func (r *results) begin(rec *messages.Record) {
 	}
 }
 
-// add records the result of an event. relay is what brought it, nil for an event that was published to the shard.
-func (r *results) add(result *fold.Result, relay *footfallv1.Relay) {
+// add records the result of an event. relay is the relay that carried it, or nil.
+func (r *resultWaiters) add(result *fold.Result, relay *footfallv1.Relay) {
 	if r.current != nil {
 		r.current.results = append(r.current.results, *result)
 	}
@@ -76,14 +78,14 @@ func (r *results) add(result *fold.Result, relay *footfallv1.Relay) {
 }
 
 // end answers the caller that has waited for the record.
-func (r *results) end() {
+func (r *resultWaiters) end() {
 	if r.current != nil {
 		r.current.reply <- nil
 		r.current = nil
 	}
 }
 
-func (r *results) fail(err error) {
+func (r *resultWaiters) fail(err error) {
 	for _, all := range r.waiting {
 		for _, w := range all {
 			w.reply <- err
@@ -97,11 +99,11 @@ func (r *results) fail(err error) {
 			reply <- response[fold.Result]{err: err}
 		}
 	}
-	*r = results{}
+	*r = resultWaiters{}
 }
 
-// UnknownResultError reports that events are in the log, but that this node cannot say what became of them: they were not folded in time, the
-// shard has moved, or it was too long ago.
+// UnknownResultError reports that events are in the log but this node does not know their results:
+// they were not folded in time, the shard has moved, or they were folded too long ago.
 type UnknownResultError struct {
 	Shard int
 	Err   error // may be nil
@@ -117,11 +119,12 @@ func (e *UnknownResultError) Error() string {
 
 func (e *UnknownResultError) Unwrap() error { return e.Err }
 
-// AppendApplied is Append, but returns when the events are folded, with the result of each. Only the owner of the shard can call it: other
-// nodes get *NotActiveError. With *UnknownResultError the log has all events, and the results are those of the first ones.
+// AppendApplied is like Append, but waits until the events are folded and returns their results. On
+// a node that does not own the shard it returns a *NotActiveError. After an *UnknownResultError all
+// events are in the log, and the results cover only the first ones.
 func (h *Host) AppendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]fold.Result, error) {
 	s := h.shards[shard]
-	records, err := h.encode(events)
+	records, err := h.encodeEvents(events)
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +138,7 @@ func (h *Host) AppendApplied(ctx context.Context, shard int, events []*footfallv
 		return nil, err
 	}
 	forget := func() { s.send(cancelAwaitRecords{waiters: waiters}) }
-	if err := h.appendTo(ctx, shard, len(events), records); err != nil {
+	if err := h.appendToShard(ctx, shard, len(events), records); err != nil {
 		forget()
 		return nil, err
 	}
@@ -152,7 +155,7 @@ func (h *Host) AppendApplied(ctx context.Context, shard int, events []*footfallv
 
 func (s *shard) awaitRecords(waiters []*recordWaiter) error {
 	if s.state != messages.ShardActive {
-		return s.notActive()
+		return s.notActiveError()
 	}
 	r := &s.waiters.results
 	if r.waiting == nil {
@@ -164,8 +167,8 @@ func (s *shard) awaitRecords(waiters []*recordWaiter) error {
 	return nil
 }
 
-// forget removes waiters whose callers have gone.
-func (r *results) forget(waiters []*recordWaiter) {
+// remove removes waiters whose callers have gone.
+func (r *resultWaiters) remove(waiters []*recordWaiter) {
 	for key, all := range r.waiting {
 		if r.waiting[key] = slices.DeleteFunc(all, func(w *recordWaiter) bool { return slices.Contains(waiters, w) }); len(r.waiting[key]) == 0 {
 			delete(r.waiting, key)
@@ -173,7 +176,8 @@ func (r *results) forget(waiters []*recordWaiter) {
 	}
 }
 
-// AwaitRelay returns what became of the event of a relay once this shard has folded it. *UnknownResultError: it did so too long ago.
+// AwaitRelay waits until a shard has folded a relay and returns its result, or an
+// *UnknownResultError if the relay was folded too long ago.
 func (h *Host) AwaitRelay(ctx context.Context, shard, source int, sequence uint64) (fold.Result, error) {
 	reply := make(chan response[fold.Result], 1)
 	h.shards[shard].send(awaitRelay{key: relayKey{uint32(source), sequence}, reply: reply})
@@ -183,7 +187,7 @@ func (h *Host) AwaitRelay(ctx context.Context, shard, source int, sequence uint6
 func (s *shard) awaitRelay(key relayKey, reply chan<- response[fold.Result]) {
 	r := &s.waiters.results
 	if s.state != messages.ShardActive {
-		reply <- response[fold.Result]{err: s.notActive()}
+		reply <- response[fold.Result]{err: s.notActiveError()}
 		return
 	}
 	for _, done := range r.last {

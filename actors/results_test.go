@@ -25,7 +25,8 @@ func idIn(shard int, prefix string) string {
 	}
 }
 
-// outcome publishes an event and returns what became of it, through all shards that it was passed on to.
+// outcome publishes an event and returns the outcome of it, through all shards that it was passed
+// on to.
 func (n *testNode) outcome(ev *footfallv1.Event) string {
 	n.t.Helper()
 	shard := messages.ShardOf(ev.GetCustomerId(), n.cfg.Shards)
@@ -39,8 +40,8 @@ func (n *testNode) outcome(ev *footfallv1.Event) string {
 		r, err = n.host.AwaitRelay(n.t.Context(), shard, source, r.Sequence)
 		require.NoError(n.t, err)
 	}
-	if r.Fault != nil {
-		return r.Outcome.String() + ": " + r.Fault.Error()
+	if r.FieldError != nil {
+		return r.Outcome.String() + ": " + r.FieldError.Error()
 	}
 	return r.Outcome.String()
 }
@@ -100,7 +101,8 @@ func TestAppendApplied(t *testing.T) {
 	})
 }
 
-// TestResultsOfLostShards loses a shard, and then time, while a caller waits: the events are in the log, and the caller learns that.
+// TestResultsOfLostShards loses a shard, and then time, while a caller waits: the events are in the
+// log, and the caller learns that.
 func TestResultsOfLostShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
@@ -130,7 +132,7 @@ func TestResultsOfLostShards(t *testing.T) {
 		close(hold)
 		var unknown *UnknownResultError
 		require.ErrorAs(t, <-waiting, &unknown)
-		<-time.After(2 * retryAfter)
+		<-time.After(2 * retryBackoff)
 		require.NoError(t, n.host.WaitFor(t.Context(), "900", "b-1"), "the event is in the log")
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -155,7 +157,8 @@ func TestResultsOfLostShards(t *testing.T) {
 	})
 }
 
-// TestIdentify identifies customers one after the other. IDs are in the same shard and in different ones, and sort before or after each other.
+// TestIdentify identifies customers one after the other. IDs are in the same shard and in different
+// ones, and sort before or after each other.
 func TestIdentify(t *testing.T) {
 	for _, shards := range [][2]int{{0, 0}, {0, 1}, {2, 1}} {
 		for _, order := range []string{"the guest sorts first", "the customer sorts first"} {
@@ -189,7 +192,8 @@ func TestIdentify(t *testing.T) {
 					count(own, anna, 3)
 					count(anna, anna, 3)
 
-					// A tablet is used by two customers. What it did before the second one stays with the first.
+					// A tablet is used by two customers. What it did before the second one stays
+					// with the first.
 					require.Equal(t, "applied", n.outcome(purchase(tablet, "o-4", next(), "1.00")))
 					require.Equal(t, "joined", n.outcome(identify(tablet, "i-4", anna, next(), false)))
 					require.Equal(t, "applied", n.outcome(purchase(tablet, "o-5", next(), "1.00")))
@@ -215,7 +219,8 @@ func TestIdentify(t *testing.T) {
 	}
 }
 
-// TestMergeThroughTheQueue publishes a merge through the queue of unsharded events, as any publisher can: it does not join known customers.
+// TestMergeThroughTheQueue publishes a merge through the queue of unsharded events, as any
+// publisher can: it does not join known customers.
 func TestMergeThroughTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)

@@ -13,13 +13,13 @@ func (h *Host) SetRules(ctx context.Context, rules *footfallv1.Rules) error {
 	if _, err := behavior.CalendarOf(rules); err != nil {
 		return err
 	}
-	return h.each(func(s *shard) error {
+	return h.forEachShard(func(s *shard) error {
 		return s.appendControl(ctx, &footfallv1.Control{Node: h.cfg.Node, Kind: &footfallv1.Control_Rules{Rules: rules}})
 	})
 }
 
-// Rules returns the rules that a shard of this node has folded last. Errors: *NotActiveError, or that
-// of ctx.
+// Rules returns the current rules of a shard of this node. The error is a *NotActiveError or the
+// error of ctx.
 func (h *Host) Rules(ctx context.Context, shard int) (*footfallv1.LogRules, error) {
 	reply := make(chan response[*footfallv1.LogRules], 1)
 	h.shards[shard].send(getRules{reply: reply})
@@ -32,9 +32,9 @@ func (s *shard) rules() *footfallv1.LogRules {
 	return &footfallv1.LogRules{Rules: meta.GetRules(), LastTick: meta.GetLastTick()}
 }
 
-// EventRules returns the rules by which endpoints refuse events: the rules that a shard of this node has
-// folded last. On a node without active shards they are [messages.NoRules]: the owner of the event's
-// shard decides.
+// EventRules returns the rules by which the API validates events: the latest rules that a shard of
+// this node has folded. A node without active shards returns [messages.NoRules] and leaves the
+// validation to the owner of the event's shard.
 func (h *Host) EventRules() *messages.Rules {
 	if r := h.rules.Load(); r != nil {
 		return r
@@ -42,10 +42,10 @@ func (h *Host) EventRules() *messages.Rules {
 	return messages.NoRules
 }
 
-// refreshRules forgets the rules after the last shard has left.
+// refreshRules copies the rules of any active shard, or clears them if there is none.
 func (h *Host) refreshRules() {
 	for _, s := range h.shards {
-		if r := s.read().rules; r != nil {
+		if r := s.loadStatus().rules; r != nil {
 			h.rules.Store(r)
 			return
 		}

@@ -12,8 +12,8 @@ import (
 	"footfall/messages"
 )
 
-// TestRules changes the rules of a running node whose time zone data have changed. Days that have ended
-// stay, and a new owner continues with the changed rules and the same erase key.
+// TestRules changes the rules of a running node whose time zone data have changed. Days that have
+// ended stay, and a new owner continues with the changed rules and the same erase key.
 func TestRules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
@@ -66,7 +66,7 @@ func TestRules(t *testing.T) {
 		n.verify()
 
 		changed.ZoneStarts = nil
-		var fault *messages.FieldError
-		require.ErrorAs(t, n.host.SetRules(t.Context(), changed), &fault)
+		var fieldErr *messages.FieldError
+		require.ErrorAs(t, n.host.SetRules(t.Context(), changed), &fieldErr)
 	})
 }

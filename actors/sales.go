@@ -14,7 +14,8 @@ import (
 	"footfall/behavior"
 )
 
-// DaySales are the orders of a day, as the customers' records have them now: corrected, and without what was repaid.
+// DaySales are the orders of a day according to the current records: after corrections and net of
+// refunds.
 type DaySales struct {
 	Day       int32
 	Orders    uint64
@@ -32,63 +33,67 @@ func (d *DaySales) add(other DaySales) {
 const SalesDays = 84
 
 const (
-	// salesEvery is the least time between two looks at today's orders.
-	salesEvery = time.Second
-	// salesWhole is how often all days are summed again; salesShare bounds the share of the time that this takes in a large shard.
-	salesWhole, salesShare = 5 * time.Minute, 20
+	// salesRefreshInterval is the minimum time between two refreshes of today's orders.
+	salesRefreshInterval = time.Second
+	// salesRescanInterval is the time between two scans of all customers. In a large shard it grows
+	// to salesRescanFactor times the duration of a scan.
+	salesRescanInterval, salesRescanFactor = 5 * time.Minute, 20
 )
 
-// sales are the orders of a shard by day. All customers are read every salesWhole. In between only today's orders are new: their customers were
-// resident since, so that it is enough to look at the residents, and at customers when they are evicted.
-type sales struct {
-	turn chan struct{} // has a value while nobody computes
+// salesCache caches the orders of a shard by day. It scans all customers once per
+// salesRescanInterval. In between it refreshes only today's orders. Their customers have been
+// resident since the scan, so reading the residents and the customers that are being evicted is
+// enough.
+type salesCache struct {
+	turn chan struct{} // semaphore: holds a value while no refresh is running
 
 	mu    sync.Mutex // guards the rest
 	term  *term
 	today int32
 	// customers has the orders of today by the hash of the customer's ID.
 	customers map[uint64]DaySales
-	// days are those before today.
-	days          map[int32]DaySales
-	whole, latest time.Time
-	took          time.Duration
+	// days has the days before today.
+	days                   map[int32]DaySales
+	scannedAt, refreshedAt time.Time
+	scanTime               time.Duration
 }
 
-func newSales() *sales {
-	s := &sales{turn: make(chan struct{}, 1)}
+func newSalesCache() *salesCache {
+	s := &salesCache{turn: make(chan struct{}, 1)}
 	s.turn <- struct{}{}
 	return s
 }
 
-// note records today's orders of a customer. keep leaves a newer record as it is.
-func (s *sales) note(hash uint64, rec behavior.Record, keep bool) {
+// update records today's orders of a customer. With keep, an existing entry stays, because it is
+// newer.
+func (s *salesCache) update(hash uint64, rec behavior.Record, keep bool) {
 	if _, known := s.customers[hash]; keep && known {
 		return
 	}
 	delete(s.customers, hash)
-	eachSale(rec, s.today-1, func(d DaySales) {
+	eachDaySales(rec, s.today-1, func(d DaySales) {
 		if d.Day == s.today {
 			s.customers[hash] = d
 		}
 	})
 }
 
-// evicted records today's orders of a customer who leaves the memory.
-func (s *sales) evicted(hash uint64, rec behavior.Record) {
+// onEvicted records today's orders of a customer that is being evicted.
+func (s *salesCache) onEvicted(hash uint64, rec behavior.Record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.customers != nil && s.concerns(rec) {
-		s.note(hash, rec, false)
+	if s.customers != nil && s.affectsToday(rec) {
+		s.update(hash, rec, false)
 	}
 }
 
-// concerns reports whether a customer may have orders of today, or had some before being joined with another one.
-func (s *sales) concerns(rec behavior.Record) bool {
+// affectsToday reports whether a customer may have orders today, or had some before a merge.
+func (s *salesCache) affectsToday(rec behavior.Record) bool {
 	return !rec.Exists() || rec.NewestDay() >= s.today
 }
 
-// eachSale calls add with the orders of each day after one.
-func eachSale(rec behavior.Record, after int32, add func(DaySales)) {
+// eachDaySales calls add with a customer's orders on each day after the given one.
+func eachDaySales(rec behavior.Record, after int32, add func(DaySales)) {
 	if !rec.Exists() {
 		return
 	}
@@ -97,7 +102,8 @@ func eachSale(rec behavior.Record, after int32, add func(DaySales)) {
 	v.Sales(after, func(day int32, orders uint64, paid int64) { add(DaySales{day, orders, paid, 1}) })
 }
 
-// Sales returns the orders of a shard in the last days, oldest first, without days that have none, and the present day.
+// Sales returns a shard's orders on the last [SalesDays] days, oldest first and without empty days,
+// and the current day.
 func (h *Host) Sales(ctx context.Context, shard int) (days []DaySales, today int32, err error) {
 	s := h.shards[shard]
 	select {
@@ -111,9 +117,9 @@ func (h *Host) Sales(ctx context.Context, shard int) (days []DaySales, today int
 		return nil, 0, err
 	}
 	now := h.cfg.Now()
-	if s.sales.begin(t, today, now) {
+	if s.sales.prepare(t, today, now) {
 		err = s.sales.readAll(ctx, h, shard)
-	} else if now.Sub(s.sales.latest) >= salesEvery {
+	} else if now.Sub(s.sales.refreshedAt) >= salesRefreshInterval {
 		err = s.sales.readToday(ctx, h, shard)
 	}
 	if err != nil {
@@ -122,7 +128,7 @@ func (h *Host) Sales(ctx context.Context, shard int) (days []DaySales, today int
 	return s.sales.list(), today, nil
 }
 
-// Today returns the present day of an active shard.
+// Today returns the current day of an active shard.
 func (h *Host) Today(ctx context.Context, shard int) (int32, error) {
 	_, today, err := h.shards[shard].askToday(ctx)
 	return today, err
@@ -147,24 +153,25 @@ func (s *shard) today() shardDay {
 	return shardDay{s.term, s.fold.Calendar.Day(s.fold.AsOf(s.fold.Newest, s.host.cfg.Now().UnixMilli()))}
 }
 
-// begin reports whether all customers have to be read. It begins a new day.
-func (s *sales) begin(t *term, today int32, now time.Time) (whole bool) {
+// prepare rolls the cache over to a new day or term, and reports whether all customers have to be
+// scanned.
+func (s *salesCache) prepare(t *term, today int32, now time.Time) (rescan bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if t != s.term || today < s.today || now.Sub(s.whole) > max(salesWhole, salesShare*s.took) {
-		s.term, s.today, s.whole = t, today, now
+	if t != s.term || today < s.today || now.Sub(s.scannedAt) > max(salesRescanInterval, salesRescanFactor*s.scanTime) {
+		s.term, s.today, s.scannedAt = t, today, now
 		s.customers, s.days = map[uint64]DaySales{}, map[int32]DaySales{}
 		return true
 	}
 	if today > s.today {
 		s.days[s.today] = s.sum()
 		clear(s.customers)
-		s.today, s.latest = today, time.Time{}
+		s.today, s.refreshedAt = today, time.Time{}
 	}
 	return false
 }
 
-func (s *sales) sum() DaySales {
+func (s *salesCache) sum() DaySales {
 	out := DaySales{Day: s.today}
 	for _, d := range s.customers {
 		out.add(d)
@@ -173,13 +180,13 @@ func (s *sales) sum() DaySales {
 }
 
 // readAll sums the orders of all days.
-func (s *sales) readAll(ctx context.Context, h *Host, shard int) error {
+func (s *salesCache) readAll(ctx context.Context, h *Host, shard int) error {
 	began := h.cfg.Now()
 	w := &walk{}
 	w.visit = func(_ *listing.Reader, id string, v fold.Value) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		eachSale(v.Record, s.today-SalesDays, func(d DaySales) {
+		eachDaySales(v.Record, s.today-SalesDays, func(d DaySales) {
 			if d.Day < s.today {
 				sum := s.days[d.Day]
 				sum.Day = d.Day
@@ -187,41 +194,41 @@ func (s *sales) readAll(ctx context.Context, h *Host, shard int) error {
 				s.days[d.Day] = sum
 			}
 		})
-		if s.concerns(v.Record) {
-			s.note(residents.Hash(id), v.Record, w.inStore)
+		if s.affectsToday(v.Record) {
+			s.update(residents.Hash(id), v.Record, w.inStore)
 		}
 	}
 	err := h.walk(ctx, shard, w)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.latest, s.took = h.cfg.Now(), h.cfg.Now().Sub(began)
+	s.refreshedAt, s.scanTime = h.cfg.Now(), h.cfg.Now().Sub(began)
 	if err != nil {
 		s.term = nil // begin again
 	}
 	return err
 }
 
-// readToday looks at the residents.
-func (s *sales) readToday(ctx context.Context, h *Host, shard int) error {
+// readToday refreshes today's orders from the residents.
+func (s *salesCache) readToday(ctx context.Context, h *Host, shard int) error {
 	w := &walk{residentsOnly: true}
 	w.visit = func(_ *listing.Reader, id string, v fold.Value) {
-		if !s.concerns(v.Record) { // only the holder of the turn changes today
+		if !s.affectsToday(v.Record) { // only the holder of the turn changes today
 			return
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.note(residents.Hash(id), v.Record, false)
+		s.update(residents.Hash(id), v.Record, false)
 	}
 	err := h.walk(ctx, shard, w)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
-		s.latest = h.cfg.Now()
+		s.refreshedAt = h.cfg.Now()
 	}
 	return err
 }
 
-func (s *sales) list() []DaySales {
+func (s *salesCache) list() []DaySales {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := slices.Collect(maps.Values(s.days))

@@ -13,15 +13,16 @@ import (
 	"footfall/messages"
 )
 
-// maxSelections bounds the selections that a shard works on.
-const maxSelections = 16
+// maxWalks is the maximum number of concurrent walks per shard.
+const maxWalks = 16
 
-// Select returns customers of a shard: residents and those that only the store has, each once. Errors: *BusyError, *NotActiveError, or that of ctx.
+// Select returns one page of a shard's customers, resident or passivated. The error is a
+// *BusyError, a *NotActiveError, or the error of ctx.
 func (h *Host) Select(ctx context.Context, shard int, sel *listing.Request) (*listing.Page, error) {
 	p := listing.NewPicker(sel)
 	w := &walk{members: p.AudienceKey(), visit: p.Visit}
 	if after, ok := p.InIDOrder(); ok {
-		w.after, w.ended = after, p.Full
+		w.after, w.stopAt = after, p.Full
 	}
 	if err := h.walk(ctx, shard, w); err != nil {
 		return nil, err
@@ -29,8 +30,8 @@ func (h *Host) Select(ctx context.Context, shard int, sel *listing.Request) (*li
 	return p.Page(&w.reader), nil
 }
 
-// reader returns one for the present moment. It does not change with the shard.
-func (s *shard) reader() listing.Reader {
+// newReader returns a reader with a snapshot of the shard's time, models and rules.
+func (s *shard) newReader() listing.Reader {
 	r := listing.Reader{
 		Timeline: s.fold.Timeline,
 		Now:      s.host.cfg.Now().UnixMilli(), Models: s.pipeline.models.Refs, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Audiences: s.decisions.set,
@@ -44,7 +45,8 @@ func (s *shard) reader() listing.Reader {
 	return r
 }
 
-// segmentNames returns the names of a model version's segments by ID; none for other kinds of model.
+// segmentNames returns the names of a model version's segments by ID; none for other kinds of
+// model.
 func (h *Host) segmentNames(model, version string) map[int]string {
 	if h.cfg.Meaning == nil {
 		return nil
@@ -52,18 +54,21 @@ func (h *Host) segmentNames(model, version string) map[int]string {
 	return h.cfg.Meaning(model, version).Segments
 }
 
-// walk visits each customer of a shard once, although customers are loaded and evicted meanwhile: first the residents, in short steps of the
-// shard's goroutine, then those in the store that it has not seen.
+// walk visits each customer of a shard once, although customers are loaded and evicted meanwhile.
+// It first visits the residents, in time slices of the shard's goroutine, and then the stored
+// customers that it has not seen.
 //
-// A customer that is evicted before its slot is visited is in the store by then. One that is loaded into a slot that was passed is there, too.
+// No customer is missed: one that is evicted before its slot is visited, or loaded into a slot that
+// was already passed, is in the store.
 type walk struct {
-	// members may leave out all but the members of an audience; 0 visits everybody.
+	// members is the key of an audience whose non-members may be skipped, or 0.
 	members uint32
-	// residentsOnly leaves out the store, and may visit a customer twice. Otherwise after leaves out the customers there with IDs up to it; ended, if set, ends the walk
-	// before an ID.
+	// residentsOnly skips the store, and may visit a customer twice. Otherwise the scan of the
+	// store starts after the ID after, and ends before the first ID for which stopAt, if set,
+	// returns true.
 	residentsOnly bool
 	after         string
-	ended         func(id string) bool
+	stopAt        func(id string) bool
 	// visit is called for one customer at a time. It must not keep the arguments.
 	visit func(r *listing.Reader, id string, v fold.Value)
 
@@ -75,33 +80,35 @@ type walk struct {
 	next   uint32
 	reply  chan error
 
-	// complete: all wanted customers were resident at the beginning, and still are as long as the loader's counter is at moved.
+	// complete is set if all relevant customers were resident at the start. That holds as long as
+	// loader.moves equals moves.
 	complete bool
-	moved    uint64
-	// indexed: only the slots of members are visited.
+	moves    uint64
+	// indexed is set if only the slots of members are visited.
 	indexed bool
-	// hashes are those of the IDs of visited residents. seen has them as a set once that is needed.
+	// hashes has the ID hashes of the visited residents. seen replaces it once a set is needed.
 	hashes []uint64
 	seen   map[uint64]struct{}
-	// inStore: the customer that is visited comes from the store.
+	// inStore is set while stored customers are visited.
 	inStore bool
 }
 
 const (
 	// walkSlice is how long a walk may keep the shard's goroutine.
 	walkSlice = 500 * time.Microsecond
-	// walkBytes is about how much a walk reads from the store at a time. A walk that may end soon begins with less.
-	walkBytes  = 1 << 20
-	firstBytes = walkBytes / 16
+	// walkBytes is the approximate size of one read of the store. A walk that may end early starts
+	// with walkFirstBytes.
+	walkBytes      = 1 << 20
+	walkFirstBytes = walkBytes / 16
 )
 
 func (h *Host) walk(ctx context.Context, shard int, w *walk) error {
 	s := h.shards[shard]
-	if s.selections.Add(1) > maxSelections {
-		s.selections.Add(-1)
+	if s.walks.Add(1) > maxWalks {
+		s.walks.Add(-1)
 		return &BusyError{s.id}
 	}
-	defer s.selections.Add(-1)
+	defer s.walks.Add(-1)
 	w.ctx, w.shard, w.reply = ctx, s, make(chan error, 1)
 	s.send(startWalk{walk: w})
 	if err := await(ctx, w.reply); err != nil || w.complete || w.residentsOnly {
@@ -114,11 +121,11 @@ func (h *Host) walk(ctx context.Context, shard int, w *walk) error {
 func (w *walk) start() {
 	s := w.shard
 	if s.state != messages.ShardActive {
-		w.reply <- s.notActive()
+		w.reply <- s.notActiveError()
 		return
 	}
-	w.reader, w.term, w.epoch = s.reader(), s.term, s.epoch
-	w.complete, w.moved = s.residents.Complete, s.loader.moved
+	w.reader, w.term, w.epoch = s.newReader(), s.term, s.epoch
+	w.complete, w.moves = s.residents.Complete, s.loader.moves
 	if a := s.decisions.audiences[w.members]; w.members != 0 {
 		w.indexed = a == nil || uint64(a.members.Len()) == a.customers
 		w.complete = w.complete || w.indexed
@@ -126,7 +133,7 @@ func (w *walk) start() {
 	w.step()
 }
 
-// step visits some residents, and posts itself until it has come to the end.
+// step visits residents for one time slice, and sends continueWalk if more remain.
 func (w *walk) step() {
 	s := w.shard
 	switch {
@@ -134,7 +141,7 @@ func (w *walk) step() {
 		w.reply <- w.ctx.Err()
 		return
 	case s.term != w.term || s.state != messages.ShardActive:
-		w.reply <- s.notActive()
+		w.reply <- s.notActiveError()
 		return
 	}
 	began, n := s.host.cfg.Now(), 0
@@ -149,7 +156,7 @@ func (w *walk) step() {
 			return
 		}
 	}
-	w.complete = w.complete && w.moved == s.loader.moved
+	w.complete = w.complete && w.moves == s.loader.moves
 	if w.indexed && !w.complete { // the walk through the store has to know all residents
 		w.indexed, w.next = false, 0
 		s.send(continueWalk{walk: w})
@@ -183,7 +190,7 @@ func (w *walk) visitResident(id string, v fold.Value) {
 		return
 	}
 	hash := residents.Hash(id)
-	if w.seen == nil && w.moved != w.shard.loader.moved {
+	if w.seen == nil && w.moves != w.shard.loader.moves {
 		w.setSeen()
 	}
 	if w.seen != nil {
@@ -213,8 +220,8 @@ func (w *walk) readStore() error {
 	}
 	w.inStore = true
 	size := walkBytes
-	if w.ended != nil {
-		size = firstBytes
+	if w.stopAt != nil {
+		size = walkFirstBytes
 	}
 	for after := w.after; ; size = min(2*size, walkBytes) {
 		chunk, err := s.host.store.Scan(w.ctx, s.id, w.epoch, after, size)
@@ -222,7 +229,7 @@ func (w *walk) readStore() error {
 			return err
 		}
 		for _, c := range chunk {
-			if w.ended != nil && w.ended(c.ID) {
+			if w.stopAt != nil && w.stopAt(c.ID) {
 				return nil
 			}
 			if _, again := w.seen[residents.Hash(c.ID)]; again {

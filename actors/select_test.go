@@ -51,7 +51,7 @@ func number(t *testing.T, text string) *expression.Expression {
 func crowd(t *testing.T, customers int) *testNode {
 	t.Helper()
 	n := newTestNode(t, nil)
-	n.cfg.CheckpointEvery, n.cfg.MemoryBudget = 5*time.Millisecond, 1
+	n.cfg.CheckpointInterval, n.cfg.MemoryBudget = 5*time.Millisecond, 1
 	n.start()
 	var events []*footfallv1.Event
 	for i := range customers {
@@ -63,7 +63,8 @@ func crowd(t *testing.T, customers int) *testNode {
 	return n
 }
 
-// Every customer is in each list once, in order, while events arrive and customers are loaded and evicted.
+// Every customer is in each list once, in order, while events arrive and customers are loaded and
+// evicted.
 func TestSelectDuringEvictions(t *testing.T) {
 	const customers = 3000
 	n := crowd(t, customers)
@@ -190,7 +191,7 @@ func TestSales(t *testing.T) {
 		require.NoError(t, err)
 	}
 	for shard := range n.cfg.Shards {
-		n.host.shards[shard].sales.latest = time.Time{} // as if a second had passed
+		n.host.shards[shard].sales.refreshedAt = time.Time{} // as if a second had passed
 	}
 	check("2017-01-01", orders, cents)
 	events = nil

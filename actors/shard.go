@@ -17,23 +17,26 @@ import (
 	"footfall/messages"
 )
 
-// shard is the actor that hosts the customers of one shard. They share its mailbox, so that {log position, customers} is a
-// consistent cut between any two messages and a checkpoint needs no pause.
+// shard is the actor that hosts the customers of one shard. They share its mailbox, so that {log
+// position, customers} is a consistent cut between any two messages and a checkpoint needs no
+// pause.
 //
 //	inbox ─► fold ─► residents ─► checkpoints
 //	                     │
 //	                     ├─► pipeline (features, scores)      observer (telemetry)
 //	                     └─► decisions (audiences)
 //
-// ownership.go has its states. Invariants:
+// ownership.go describes its states, protocol.go its messages. Invariants:
 //
 //  1. Every checkpoint names the epoch under which the shard was acquired.
-//  2. A checkpoint holds exactly the customers that have changed since the one before, as of its log position.
+//  2. A checkpoint holds exactly the customers that have changed since the previous one, as of its
+//     log position.
 //  3. Records are folded in the order of their offsets; the fold refuses any other.
-//  4. The mailbox is bounded at its sources: the reader has two batches, the scorer two requests, callers maxQueries.
+//  4. The mailbox is bounded at its sources: the reader has two batches, the scorer two requests,
+//     callers maxQueries.
 //  5. A score replaces only an older score of its model.
-//  6. At most one read of the store is under way, and no customer is evicted meanwhile: what is loaded is never older than
-//     what was evicted.
+//  6. At most one read of the store is in flight, and no customer is evicted meanwhile, so a loaded
+//     customer is never older than an evicted one.
 //  7. Only customers that are scored and in the last checkpoint are evicted.
 //  8. Memberships change only by transitions that are in the store: see decisions.
 //  9. The mailbox never blocks: log, store and scorer answer by message.
@@ -43,21 +46,23 @@ type shard struct {
 	pid    *actor.PID
 	logger *slog.Logger
 
-	// handling is held while a message is handled, and while a query reads between two messages. It guards the fields down to observer.
-	handling sync.Mutex
+	// stateMu is held while a message is handled, and while a query reads between two messages. It
+	// guards the fields down to counter.
+	stateMu sync.Mutex
 
 	state messages.ShardState
 	err   error // why the shard failed
 	epoch uint64
 	term  *term // nil while nothing runs
-	// notify reports state transitions. It is nil on a node on its own, whose shards reopen themselves after a failure.
+	// notify reports changes of state. It is nil on a standalone node, whose shards restart by
+	// themselves after a failure.
 	notify  func(messages.ShardChange)
 	retryAt time.Time
 	// inactiveSince is Status.InactiveSince.
 	inactiveSince time.Time
 	// releasing are callers that wait until the shard is released.
 	releasing []chan<- error
-	// poison are positions of events at which the fold panicked: they are dead letters.
+	// poison has the positions of events at which the fold panicked. It outlives the term.
 	poison map[messages.Position]string
 
 	fold        *fold.Fold
@@ -67,10 +72,10 @@ type shard struct {
 	checkpoints checkpointer
 	pipeline    pipeline
 	decisions   decisions
-	relays      relays
-	pages       pages  // of the customer that is being folded
-	scratch     []byte // buffer for the records of new customers
-	sink        uint64 // keeps the compiler from optimising computeFeatures away
+	relays      relayQueue
+	pages       residentPages // of the customer that is being folded
+	scratch     []byte        // buffer for the records of new customers
+	sink        uint64        // keeps the compiler from optimising computeFeatures away
 	waiters     waiters
 	observer    *telemetry.Observer
 	work        telemetry.Work
@@ -79,22 +84,23 @@ type shard struct {
 	standby standby
 	// deadLetters receives a value after a checkpoint with dead letters.
 	deadLetters chan struct{}
-	// committed receives a value after a commit of transitions. sizes are the present numbers of members.
+	// committed receives a value after a commit of transitions. sizes has the current sizes of the
+	// audiences.
 	committed chan struct{}
 	sizes     atomic.Pointer[audienceSizes]
-	// background are goroutines of the current and former terms.
+	// background tracks the goroutines of the current and previous terms.
 	background sync.WaitGroup
 	queries    atomic.Int64
-	selections atomic.Int64
-	sales      *sales
-	lastTick   lastTick
+	walks      atomic.Int64
+	sales      *salesCache
+	lastTick   atomicDay
 
-	mu     sync.Mutex // guards status
-	status Status
+	statusMu sync.Mutex // guards status
+	status   Status
 }
 
-func (s *shard) proceed() {
-	for _, step := range [...]func(){s.decisions.recover, s.foldSome, s.decisions.step, s.loader.evict, s.pipeline.score, s.relays.send, s.loader.load, s.checkpoints.save} {
+func (s *shard) advance() {
+	for _, step := range [...]func(){s.decisions.applyStored, s.foldQueued, s.decisions.step, s.loader.evict, s.pipeline.submit, s.relays.send, s.loader.startRead, s.checkpoints.writeIfDue} {
 		if !s.running() {
 			return
 		}
@@ -102,8 +108,8 @@ func (s *shard) proceed() {
 	}
 }
 
-// recoverPanic fails the shard after a panic. Its memory may be wrong; its checkpoint is not. The event at which it happened is a
-// dead letter in the next term.
+// recoverPanic fails the shard after a panic, because its memory may be inconsistent. The shard
+// restarts from its checkpoint, and an event that caused the panic then becomes a dead letter.
 func (s *shard) recoverPanic() {
 	p := recover()
 	if p == nil {
@@ -114,48 +120,48 @@ func (s *shard) recoverPanic() {
 		s.fold.MarkPoison(p)
 	}
 	s.fail(fmt.Errorf("panic: %v", p))
-	s.publish()
+	s.publishStatus()
 }
 
 const (
-	// maintainEvery is how often shards check the clock.
-	maintainEvery = 100 * time.Millisecond
-	// idleAfter is how long a shard has folded nothing before it compacts its memory as far as possible: the next event of each customer has to
-	// move the record again.
-	idleAfter = time.Second
+	// maintainInterval is how often shards check the clock.
+	maintainInterval = 100 * time.Millisecond
+	// idleTimeout is the time without events after which a shard compacts its memory fully.
+	idleTimeout = time.Second
 )
 
-// maintain runs every maintainEvery.
+// maintain does the periodic work: it restarts a failed shard, ends the day, compacts memory and
+// updates the telemetry.
 func (s *shard) maintain(now time.Time) {
 	switch s.state {
 	case messages.ShardFailed:
 		if !s.retryAt.IsZero() && !now.Before(s.retryAt) {
-			s.open()
+			s.startTerm()
 		}
 		return
 	case messages.ShardActive:
 		s.endDayByWallClock(now)
-		if events := s.fold.Processed(); events != s.inbox.seen {
-			s.inbox.seen, s.inbox.changed = events, now
-		} else if now.Sub(s.inbox.changed) > idleAfter {
+		if events := s.fold.Processed(); events != s.inbox.lastCount {
+			s.inbox.lastCount, s.inbox.lastProgress = events, now
+		} else if now.Sub(s.inbox.lastProgress) > idleTimeout {
 			s.residents.CompactIdle()
 		}
 	default:
 	}
 	if s.observer != nil {
-		s.observe(now)
+		s.stepObserver(now)
 	}
 }
 
-// publish updates the status that other goroutines read.
-func (s *shard) publish() {
-	s.counter.count(s)
+// publishStatus updates the status that other goroutines read.
+func (s *shard) publishStatus() {
+	s.counter.update(s)
 	st := Status{
 		Shard: s.id, State: s.state, Epoch: s.epoch, Err: s.err, counted: s.counter.total,
 		LastCheckpoint: s.checkpoints.last, Checkpointed: s.checkpoints.saved,
 	}
 	if t := s.term; t != nil {
-		st.TookOver = t.tookOver
+		st.TakeoverTime = t.takeoverTime
 	}
 	switch s.state {
 	case messages.ShardIdle, messages.ShardActive, messages.ShardDraining:
@@ -171,8 +177,8 @@ func (s *shard) publish() {
 		st.Events, st.Repeated, st.Rejected, st.TooLate = f.Events, f.Repeated, f.Rejected, f.TooLate
 		st.Customers, st.Resident, st.ResidentBytes = s.residents.Customers, uint64(s.residents.Len()), s.residents.Allocated()
 		st.Early, st.PendingRelays = uint64(f.EarlyEvents()), uint64(len(s.relays.pending))
-		st.Undecided, st.OldestUndecided, st.DueLag = uint64(s.decisions.waiting()), s.decisions.oldest(), time.Duration(s.decisions.due.lag)*time.Millisecond
-		st.Unscored, st.Sweeping = uint64(s.pipeline.waiting()), s.pipeline.sweep.running
+		st.Undecided, st.OldestUndecided, st.DueLag = uint64(s.decisions.queueLen()), s.decisions.oldestAge(), time.Duration(s.decisions.due.lag)*time.Millisecond
+		st.Unscored, st.Sweeping = uint64(s.pipeline.queueLen()), s.pipeline.sweep.running
 	}
 	if s.observer != nil {
 		st.work, st.Rates, st.histogram = s.work, s.observer.Rates(), s.observer.Histogram()
@@ -183,20 +189,20 @@ func (s *shard) publish() {
 			s.host.rules.Store(st.rules)
 		}
 	}
-	s.mu.Lock()
+	s.statusMu.Lock()
 	s.status = st
-	s.mu.Unlock()
+	s.statusMu.Unlock()
 	s.waiters.resolveActive(s)
 }
 
-// read returns the status as of the last message.
-func (s *shard) read() Status {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// loadStatus returns the status as of the last message. Any goroutine may call it.
+func (s *shard) loadStatus() Status {
+	s.statusMu.Lock()
+	defer s.statusMu.Unlock()
 	return s.status
 }
 
-func (s *shard) notActive() error {
+func (s *shard) notActiveError() error {
 	return &NotActiveError{Shard: s.id, State: s.state, Err: s.err}
 }
 

@@ -9,9 +9,10 @@ import (
 	"footfall/store"
 )
 
-// Prepare prepares for taking over a shard whose owner is about to release it: it opens the log for appends and attaches a reader at the
-// position of the owner's last checkpoint. It does not take ownership; Acquire verifies the position again. If the shard is not acquired
-// after all, Forget closes the reader.
+// Prepare prepares for taking over a shard whose owner is about to release it: it opens the log for
+// appends and attaches a reader at the position of the owner's last checkpoint. It does not take
+// ownership; Acquire verifies the position again. If the shard is not acquired after all, Forget
+// closes the reader.
 func (h *Host) Prepare(ctx context.Context, shard int, at messages.LogPosition) error {
 	s := h.shards[shard]
 	if p, ok := h.log.(interface {
@@ -28,12 +29,12 @@ func (h *Host) Prepare(ctx context.Context, shard int, at messages.LogPosition) 
 	return s.standby.put(&preparedReader{Reader: r, at: at})
 }
 
-// Forget closes what Prepare has opened, unless Acquire uses it.
+// Forget closes the reader of Prepare, unless Acquire has taken it.
 func (h *Host) Forget(shard int) { h.shards[shard].standby.drop() }
 
 // Checkpointed returns the log position of the last checkpoint of a shard that runs here.
 func (h *Host) Checkpointed(shard int) messages.LogPosition {
-	return h.shards[shard].read().Checkpointed
+	return h.shards[shard].loadStatus().Checkpointed
 }
 
 // standby keeps the reader of a shard that is about to be taken over.
@@ -43,7 +44,7 @@ type standby struct {
 	closed bool
 }
 
-// put keeps a reader and closes the one before.
+// put stores a reader and closes the previous one.
 func (b *standby) put(r *preparedReader) error {
 	b.mu.Lock()
 	last := b.reader
@@ -69,7 +70,7 @@ func (b *standby) take() *preparedReader {
 
 func (b *standby) drop() {
 	if r := b.take(); r != nil {
-		_ = r.Close() // it has only been read
+		_ = r.Close() // read-only
 	}
 }
 
@@ -85,19 +86,20 @@ func (b *standby) close() {
 type preparedReader struct {
 	store.Reader
 	at messages.LogPosition
-	// rest are records that it has read already; next is the first that is to be delivered.
+	// rest.Records[next:] were read while skipping and have not been delivered yet.
 	rest messages.RecordBatch
 	next int
 }
 
 const (
-	// maxSkipped and skipWithin bound how far a reader skips forward to its position: beyond them a new reader is faster.
-	maxSkipped = 10_000
-	skipWithin = 500 * time.Millisecond
+	// maxSkipped and skipTimeout limit how far a prepared reader skips forward. Beyond them,
+	// opening a new reader is faster.
+	maxSkipped  = 10_000
+	skipTimeout = 500 * time.Millisecond
 )
 
-// skipTo reads up to a log position, and reports whether the records before it are the checkpointed ones. That is the proof that
-// Log.Open gives: the record before the position has its checksum, and no offset is missing since the reader was attached.
+// skipTo reads up to a log position, and reports whether the log matches the checkpoint. It checks
+// the same as Log.Open: the previous record has the expected checksum, and no offset is missing.
 func (r *preparedReader) skipTo(ctx context.Context, to messages.LogPosition) bool {
 	if to.Next < r.at.Next || to.Next-r.at.Next > maxSkipped {
 		return false
@@ -105,7 +107,7 @@ func (r *preparedReader) skipTo(ctx context.Context, to messages.LogPosition) bo
 	if to.Next == r.at.Next {
 		return to.Sum == r.at.Sum
 	}
-	ctx, cancel := context.WithTimeout(ctx, skipWithin)
+	ctx, cancel := context.WithTimeout(ctx, skipTimeout)
 	defer cancel()
 	for {
 		if err := r.Reader.Next(ctx, &r.rest); err != nil {
@@ -135,13 +137,13 @@ func (r *preparedReader) Next(ctx context.Context, into *messages.RecordBatch) e
 	return r.Reader.Next(ctx, into)
 }
 
-// attach returns a reader at a log position: the prepared one if possible, else a new one.
-func (s *shard) attach(ctx context.Context, at messages.LogPosition) (store.Reader, error) {
+// openReader returns a reader at a log position: the prepared one if possible, else a new one.
+func (s *shard) openReader(ctx context.Context, at messages.LogPosition) (store.Reader, error) {
 	if r := s.standby.take(); r != nil {
 		if r.skipTo(ctx, at) {
 			return r, nil
 		}
-		_ = r.Close() // it has only been read
+		_ = r.Close() // read-only
 	}
 	return s.host.log.Open(ctx, s.id, at)
 }

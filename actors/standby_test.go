@@ -45,8 +45,8 @@ func (r *countedReader) Close() error {
 	return r.Reader.Close()
 }
 
-// TestPrepare hands a shard over to a host that has prepared a reader at different log positions. If the
-// reader cannot be used, the host opens another one.
+// TestPrepare hands a shard over to a host that has prepared a reader at different log positions.
+// If the reader cannot be used, the host opens another one.
 func TestPrepare(t *testing.T) {
 	type positionFunc func(saved, last messages.LogPosition) messages.LogPosition
 	for _, tt := range []struct {
@@ -76,7 +76,7 @@ func TestPrepare(t *testing.T) {
 				var transitions changes
 				old, err := NewHost(n.cfg, n.log, n.store, nil)
 				require.NoError(t, err)
-				old.Begin()
+				old.StartMaintenance()
 				old.Acquire(shard, transitions.notify)
 				require.Equal(t, []string{"recovering 1", "active 1"}, transitions.next())
 				n.host = old
@@ -105,7 +105,7 @@ func TestPrepare(t *testing.T) {
 				log := &countedLog{memLog: n.log}
 				next, err := NewHost(n.cfg, log, n.store, nil)
 				require.NoError(t, err)
-				next.Begin()
+				next.StartMaintenance()
 				require.NoError(t, next.Prepare(t.Context(), shard, tt.position(saved, last)))
 				require.EqualValues(t, 1, log.prepared.Load())
 				if tt.forgotten {

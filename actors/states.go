@@ -9,18 +9,20 @@ import (
 	"footfall/behavior"
 )
 
-// State is the state of a customer in a walk through a shard. It is valid until the function that gets it returns.
+// State is the state of a customer in [Host.States]. It is valid until the callback returns.
 type State struct {
 	CustomerID string
 	Record     behavior.Record
 	Scores     []fold.Score
 	Audiences  []string
-	// At is the instant for which features are to be computed, Unix milliseconds. Calendar has the days.
+	// At is the instant for which features are to be computed, Unix milliseconds. Calendar has the
+	// days.
 	At       int64
 	Calendar *behavior.Calendar
 }
 
-// States calls each with the customers of a shard for whom wanted is true, without guests, in no order. Both must be quick: they hold up the shard.
+// States calls each with the customers of a shard for which wanted returns true, without guests and
+// in no order. Both functions must be fast, because they block the shard.
 func (h *Host) States(ctx context.Context, shard int, wanted func(id string) bool, each func(*State)) error {
 	var s State
 	return h.walk(ctx, shard, &walk{visit: func(r *listing.Reader, id string, v fold.Value) {

@@ -25,7 +25,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// samples returns the value of each series by name{label="value",…}; of a histogram, its number of samples.
+// samples returns the value of each series by name{label="value",…}; of a histogram, its number of
+// samples.
 func samples(t *testing.T, reg prometheus.Gatherer) map[string]float64 {
 	families, err := reg.Gather()
 	require.NoError(t, err)
@@ -98,7 +99,7 @@ func TestEventMetrics(t *testing.T) {
 		require.NoError(t, n.host.WaitIdle(t.Context(), true))
 		_, err = n.host.Ask(t.Context(), "900")
 		require.NoError(t, err)
-		<-time.After(2 * telemetry.ScanEvery)
+		<-time.After(2 * telemetry.ScanInterval)
 		synctest.Wait()
 
 		got := samples(t, reg)
@@ -133,8 +134,8 @@ func TestEventMetrics(t *testing.T) {
 	})
 }
 
-// TestSeriesDisappearWithTheirShards moves all shards back and forth between two hosts. Each host has
-// series only for the shards that it owns.
+// TestSeriesDisappearWithTheirShards moves all shards back and forth between two hosts. Each host
+// has series only for the shards that it owns.
 func TestSeriesDisappearWithTheirShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const shards, customers, moves = 64, 10_000, 5
@@ -150,7 +151,7 @@ func TestSeriesDisappearWithTheirShards(t *testing.T) {
 			var err error
 			hosts[i], err = NewHost(n.cfg, log, store, nil)
 			require.NoError(t, err)
-			hosts[i].Begin()
+			hosts[i].StartMaintenance()
 			defer func() { require.NoError(t, hosts[i].Stop(context.WithoutCancel(t.Context()))) }()
 		}
 		n := newTestNode(t, nil)
@@ -168,7 +169,7 @@ func TestSeriesDisappearWithTheirShards(t *testing.T) {
 				}
 			}
 			synctest.Wait()
-			<-time.After(2 * telemetry.ScanEvery)
+			<-time.After(2 * telemetry.ScanInterval)
 			synctest.Wait()
 			had := samples(t, regs[owner])
 			require.Len(t, shardsIn(had), shards)
@@ -202,8 +203,8 @@ func TestSeriesDisappearWithTheirShards(t *testing.T) {
 	})
 }
 
-// TestShardCountersNeverDecrease checks that the metrics count what the process has done. The shard's own
-// counters come from its checkpoint, and fall after a panic.
+// TestShardCountersNeverDecrease checks that the metrics count what the process has done. The
+// shard's own counters come from its checkpoint, and fall after a panic.
 func TestShardCountersNeverDecrease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
@@ -235,7 +236,7 @@ func TestShardCountersNeverDecrease(t *testing.T) {
 		// No checkpoint has the second event: after a panic the shard folds it again.
 		n.panicIn(0)
 		require.Equal(t, 2.0, samples(t, first)[`footfall_shard_events_total{shard="0"}`])
-		<-time.After(2 * retryAfter)
+		<-time.After(2 * retryBackoff)
 		check(first, 3, 2)
 		n.crash()
 
@@ -283,8 +284,8 @@ func TestHeavyHitters(t *testing.T) {
 	})
 }
 
-// TestTraceFromCallToScore follows an event from the call to its scores, through a log that can store
-// traces and one that cannot.
+// TestTraceFromCallToScore follows an event from the call to its scores, through a log that can
+// store traces and one that cannot.
 func TestTraceFromCallToScore(t *testing.T) {
 	for _, carries := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -371,7 +372,8 @@ func (noCustomers) Apply(string, *behavior.Event, int) behavior.Outcome {
 	return behavior.Applied
 }
 
-// TestTelemetryDoesNotAllocate checks that neither an observer nor a tracer adds allocations to the fold.
+// TestTelemetryDoesNotAllocate checks that neither an observer nor a tracer adds allocations to the
+// fold.
 func TestTelemetryDoesNotAllocate(t *testing.T) {
 	n := newTestNode(t, nil)
 	cfg := n.cfg.withDefaults()

@@ -14,12 +14,14 @@ import (
 	"footfall/messages"
 )
 
-// A trace follows an event from the call or message that brought it, through the log, to the scores of its customer:
+// A trace follows an event from the call or message that brought it, through the log, to the scores
+// of its customer:
 //
 //	call ─► append ─ ─ the log ─ ─► fold ─► score
 
-// pendingTraces are traces of records that are appended and not folded yet, for logs whose records cannot carry a trace. There the process
-// that appends also folds, and finds the trace by the record's checksum. Records that are not sampled cost one comparison.
+// pendingTraces holds the traces of records that are appended and not yet folded, for logs whose
+// records cannot carry a trace. With such a log the appending process also folds, and finds the
+// trace by the record's checksum. An unsampled record costs one comparison.
 type pendingTraces struct {
 	n        atomic.Int32
 	mu       sync.Mutex // guards the fields below
@@ -62,7 +64,8 @@ func (p *pendingTraces) take(shard int, sum uint32) string {
 	return parent
 }
 
-// startAppendSpan starts the span of an append if its call is traced, and adds the trace to the records.
+// startAppendSpan starts the span of an append if its call is traced, and adds the trace to the
+// records.
 func (h *Host) startAppendSpan(ctx context.Context, events int, appends []messages.ShardRecords) (context.Context, trace.Span) {
 	if h.cfg.Tracer == nil || !trace.SpanContextFromContext(ctx).IsSampled() {
 		return ctx, nil
@@ -105,7 +108,7 @@ func endSpan(span trace.Span, err error) {
 type tracedRecord struct {
 	parent trace.SpanContext
 	offset uint64
-	// until is how many customers must have left the queue of the pipeline for those of the record to be among them.
+	// until is the value of pipeline.taken at which the record's customers have left the queue.
 	until uint64
 }
 
@@ -167,7 +170,7 @@ func endSpans(job *scoringJob, reply *messages.ScoreReply) {
 	job.spans = nil
 }
 
-// observeTraced observes a value with the ID of a trace that is an example of it, "" for none.
+// observeTraced observes a value with a trace ID as its exemplar, unless the ID is empty.
 func observeTraced(o prometheus.Observer, v float64, traceID string) {
 	if e, ok := o.(prometheus.ExemplarObserver); ok && traceID != "" {
 		e.ObserveWithExemplar(v, prometheus.Labels{"trace_id": traceID})
@@ -176,8 +179,8 @@ func observeTraced(o prometheus.Observer, v float64, traceID string) {
 	o.Observe(v)
 }
 
-// traceOf returns the ID of a sampled trace; "" if there is none.
-func traceOf(span trace.Span) string {
+// traceID returns the ID of a sampled trace; "" if there is none.
+func traceID(span trace.Span) string {
 	if span == nil || !span.SpanContext().IsSampled() {
 		return ""
 	}

@@ -12,20 +12,21 @@ import (
 // SetValue replaces the parameters by which expressions predict orders and revenue.
 func (h *Host) SetValue(m *value.Model) { h.value.Store(m) }
 
-// Value returns these parameters, nil before the first call of SetValue.
+// Value returns the parameters of SetValue, nil before its first call.
 func (h *Host) Value() *value.Model { return h.value.Load() }
 
-// maxTried is about how many customers of a shard [Host.Buyers] returns as trials.
-const maxTried = 1000
+// maxTrials is the approximate number of trials that [Host.Buyers] returns.
+const maxTrials = 1000
 
-// Buyers returns what is known of each customer of a shard who has bought something, as of the present day, and trials of some. Guests are left out.
-func (h *Host) Buyers(ctx context.Context, shard int) (out []value.Buyer, tried []value.Tried, err error) {
+// Buyers returns the purchase summary of each customer of a shard who has bought something, as of
+// the current day, and trials for a sample of them. Guests are left out.
+func (h *Host) Buyers(ctx context.Context, shard int) (out []value.Buyer, trials []value.Tried, err error) {
 	s := h.shards[shard]
 	_, today, err := s.askToday(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	every := 1 + s.read().Customers/maxTried
+	every := 1 + s.loadStatus().Customers/maxTrials
 	w := &walk{visit: func(_ *listing.Reader, id string, v fold.Value) {
 		if !fold.IsCustomer(id, v.Record) {
 			return
@@ -38,9 +39,9 @@ func (h *Host) Buyers(ctx context.Context, shard int) (out []value.Buyer, tried 
 		}
 		if residents.Hash(id)%every == 0 {
 			if t, ok := value.TriedOf(&view, &l, today); ok {
-				tried = append(tried, t)
+				trials = append(trials, t)
 			}
 		}
 	}}
-	return out, tried, h.walk(ctx, shard, w)
+	return out, trials, h.walk(ctx, shard, w)
 }

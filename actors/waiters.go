@@ -15,10 +15,10 @@ type waiters struct {
 	idle   []idleWaiter
 	// active wait until the shard serves or has failed.
 	active []chan<- error
-	// rejections are the last rejected events, a ring, so that callers that come late are answered, too.
+	// rejections is a ring buffer of the latest rejected events, for callers that arrive late.
 	rejections []rejection
 	oldest     int
-	results    results
+	results    resultWaiters
 }
 
 type eventWaiter struct {
@@ -29,7 +29,7 @@ type eventWaiter struct {
 
 type idleWaiter struct {
 	next uint64 // the offset up to which the shard must have folded
-	// derived: all customers must be scored, too, and their audiences decided.
+	// derived also waits until all customers are scored and their audiences decided.
 	derived bool
 	// relays is how many relays the shard must have delivered, known once it has folded up to next.
 	relays uint64
@@ -39,13 +39,14 @@ type idleWaiter struct {
 
 type rejection struct {
 	customer, event string
-	fault           messages.FieldError
+	fieldErr        messages.FieldError
 }
 
 const maxRejections = 1024
 
-// WaitFor returns once an event of a customer is applied, or if the customer is known under another ID. For a view or an update that is older
-// than a week it may wait until ctx ends. The error for a rejected event is *RejectedError.
+// WaitFor returns once an event of a customer is applied, or at once if the ID redirects to
+// another. It may wait until ctx ends for a view or an update that is older than a week. The error
+// for a rejected event is a *RejectedError.
 func (h *Host) WaitFor(ctx context.Context, customerID, eventID string) error {
 	s := h.shardOf(customerID)
 	if s.queries.Add(1) > maxQueries {
@@ -62,16 +63,17 @@ func (h *Host) WaitFor(ctx context.Context, customerID, eventID string) error {
 	return err
 }
 
-// NoteRejected records an event that was rejected before it reached the log, so that WaitFor can report it.
-func (h *Host) NoteRejected(customerID, eventID string, fault messages.FieldError) {
+// NoteRejected records an event that was rejected before it reached the log, so that WaitFor can
+// report it.
+func (h *Host) NoteRejected(customerID, eventID string, fieldErr messages.FieldError) {
 	if customerID != "" && eventID != "" {
-		h.shardOf(customerID).send(recordRejection{rejection: rejection{customerID, eventID, fault}})
+		h.shardOf(customerID).send(noteRejected{rejection: rejection{customerID, eventID, fieldErr}})
 	}
 }
 
 func (s *shard) waitFor(w *eventWaiter) {
 	if s.state != messages.ShardActive {
-		w.reply <- s.notActive()
+		w.reply <- s.notActiveError()
 		return
 	}
 	t := s.term
@@ -89,7 +91,7 @@ func (s *shard) waitFor(w *eventWaiter) {
 		}
 		for _, r := range s.waiters.rejections {
 			if r.customer == w.customer && r.event == w.event {
-				w.reply <- &RejectedError{EventID: r.event, Fault: r.fault}
+				w.reply <- &RejectedError{EventID: r.event, FieldError: r.fieldErr}
 				return
 			}
 		}
@@ -105,27 +107,27 @@ func (s *shard) waitFor(w *eventWaiter) {
 	s.loader.want(w.customer, check)
 }
 
-// applied answers the callers that wait for an event.
-func (w *waiters) applied(customer string, id uint64) {
+// onApplied answers the callers that wait for an event.
+func (w *waiters) onApplied(customer string, id uint64) {
 	if waiting, ok := w.events[customer]; ok {
 		w.answer(waiting, nil, func(e *eventWaiter) bool { return e.id == id })
 	}
 }
 
-// joined answers the callers that wait for an event that came with the history of another ID.
+// joined answers the callers that wait for an event that arrived with the state of a merged ID.
 func (w *waiters) joined(customer string, rec behavior.Record) {
 	if waiting, ok := w.events[customer]; ok {
 		w.answer(waiting, nil, func(e *eventWaiter) bool { return rec.HasEvent(e.id) })
 	}
 }
 
-// rejected answers the callers that wait for a rejected event, and remembers it.
-func (w *waiters) rejected(customer, event string, fault messages.FieldError) {
+// onRejected answers the callers that wait for a rejected event, and records the rejection.
+func (w *waiters) onRejected(customer, event string, fieldErr messages.FieldError) {
 	// No caller can wait for an event without an ID; IDs of megabytes must not be kept.
 	if event == "" || len(event) > messages.MaxID || len(customer) > messages.MaxID {
 		return
 	}
-	r := rejection{strings.Clone(customer), strings.Clone(event), fault}
+	r := rejection{strings.Clone(customer), strings.Clone(event), fieldErr}
 	if len(w.rejections) < maxRejections {
 		w.rejections = append(w.rejections, r)
 	} else {
@@ -133,14 +135,14 @@ func (w *waiters) rejected(customer, event string, fault messages.FieldError) {
 		w.oldest = (w.oldest + 1) % maxRejections
 	}
 	if waiting, ok := w.events[customer]; ok {
-		w.answer(waiting, &RejectedError{EventID: event, Fault: fault}, func(e *eventWaiter) bool { return e.event == event })
+		w.answer(waiting, &RejectedError{EventID: event, FieldError: fieldErr}, func(e *eventWaiter) bool { return e.event == event })
 	}
 }
 
 // answer answers and removes the matching waiters of one customer.
 func (w *waiters) answer(waiting []*eventWaiter, err error, match func(*eventWaiter) bool) {
 	own := waiting[0].customer
-	w.keep(own, slices.DeleteFunc(waiting, func(e *eventWaiter) bool {
+	w.setWaiters(own, slices.DeleteFunc(waiting, func(e *eventWaiter) bool {
 		found := match(e)
 		if found {
 			e.reply <- err
@@ -150,10 +152,10 @@ func (w *waiters) answer(waiting []*eventWaiter, err error, match func(*eventWai
 }
 
 func (w *waiters) remove(e *eventWaiter) {
-	w.keep(e.customer, slices.DeleteFunc(w.events[e.customer], func(o *eventWaiter) bool { return o == e }))
+	w.setWaiters(e.customer, slices.DeleteFunc(w.events[e.customer], func(o *eventWaiter) bool { return o == e }))
 }
 
-func (w *waiters) keep(customer string, waiting []*eventWaiter) {
+func (w *waiters) setWaiters(customer string, waiting []*eventWaiter) {
 	if len(waiting) == 0 {
 		delete(w.events, customer)
 		return
@@ -175,14 +177,15 @@ func (w *waiters) fail(err error) {
 	w.results.fail(err)
 }
 
-// resolveActive answers the callers that wait for the shard to become active, once it is or has failed.
+// resolveActive answers the callers that wait for the shard to become active, once it is or has
+// failed.
 func (w *waiters) resolveActive(s *shard) {
 	if len(w.active) == 0 || s.state != messages.ShardActive && s.state != messages.ShardFailed {
 		return
 	}
 	var err error
 	if s.state == messages.ShardFailed {
-		err = s.notActive()
+		err = s.notActiveError()
 	}
 	for _, reply := range w.active {
 		reply <- err
@@ -190,7 +193,7 @@ func (w *waiters) resolveActive(s *shard) {
 	w.active = nil
 }
 
-// resolveIdle answers the callers that wait until the shard has folded everything, and decided what follows.
+// resolveIdle answers the awaitIdle messages whose condition now holds.
 func (s *shard) resolveIdle() {
 	if len(s.waiters.idle) == 0 || !s.running() {
 		return
@@ -210,15 +213,16 @@ func (s *shard) resolveIdle() {
 	})
 }
 
-// awaited reports whether a caller waits for the decisions about what is folded.
-func (s *shard) awaited() bool {
+// isAwaited reports whether a caller waits only for scores and decisions.
+func (s *shard) isAwaited() bool {
 	return slices.ContainsFunc(s.waiters.idle, func(w idleWaiter) bool { return w.folded && w.derived })
 }
 
-// WaitIdle returns once every shard has folded everything that its log contained at the time of the call and, with derived, the newest
-// state of every customer is scored and its audiences are decided.
+// WaitIdle returns once every shard has folded everything that its log contained at the time of the
+// call and, with derived, the newest state of every customer is scored and its audiences are
+// decided.
 func (h *Host) WaitIdle(ctx context.Context, derived bool) error {
-	return h.each(func(s *shard) error { return h.WaitShardIdle(ctx, s.id, derived) })
+	return h.forEachShard(func(s *shard) error { return h.WaitShardIdle(ctx, s.id, derived) })
 }
 
 // WaitShardIdle is WaitIdle for one shard.
@@ -234,7 +238,7 @@ func (h *Host) WaitShardIdle(ctx context.Context, shard int, derived bool) error
 
 func (s *shard) awaitIdle(w idleWaiter) {
 	if s.state != messages.ShardAcquiring && !s.folding() {
-		w.reply <- s.notActive()
+		w.reply <- s.notActiveError()
 		return
 	}
 	s.waiters.idle = append(s.waiters.idle, w)

@@ -11,17 +11,18 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Days end in the log: a tick record ends one in each shard. Under the wall clock the owner of a shard appends it after local midnight,
-// under a driven clock a replay does.
+// Days end in the log: a tick record ends one in each shard. Under the wall clock the owner of a
+// shard appends it after local midnight, under a driven clock a replay does.
 
-// lastTick is the latest day of a tick. Any goroutine may call it. The zero value has none.
-type lastTick struct{ v atomic.Int64 }
+// atomicDay is a day that only advances until it is reset. It is safe for concurrent use. The zero
+// value holds no day.
+type atomicDay struct{ v atomic.Int64 }
 
 const tickBias = 1 << 31 // so that 0 is no day
 
-func (t *lastTick) reset() { t.v.Store(0) }
+func (t *atomicDay) reset() { t.v.Store(0) }
 
-func (t *lastTick) advance(day int32) {
+func (t *atomicDay) advance(day int32) {
 	v := int64(day) + tickBias
 	for {
 		old := t.v.Load()
@@ -31,7 +32,7 @@ func (t *lastTick) advance(day int32) {
 	}
 }
 
-func (t *lastTick) get() (day int32, ok bool) {
+func (t *atomicDay) get() (day int32, ok bool) {
 	v := t.v.Load()
 	return int32(v - tickBias), v != 0
 }
@@ -39,8 +40,8 @@ func (t *lastTick) get() (day int32, ok bool) {
 // ErrClock reports that the cluster's clock is not driven.
 var ErrClock = errors.New("the clock is wall, not driven: a tick can only be driven under a driven clock")
 
-// Tick ends a day in every shard. It reports whether any shard did not have it yet. Once it has returned, events of the next day may
-// follow.
+// Tick ends a day in every shard, and reports whether any shard had not ended it yet. Once it has
+// returned, events of the next day may follow.
 func (h *Host) Tick(ctx context.Context, date string) (appended bool, err error) {
 	day, err := behavior.ParseDate(date)
 	if err != nil {
@@ -50,7 +51,7 @@ func (h *Host) Tick(ctx context.Context, date string) (appended bool, err error)
 		return false, ErrClock
 	}
 	var ended atomic.Bool
-	err = h.each(func(s *shard) error {
+	err = h.forEachShard(func(s *shard) error {
 		if last, ok := s.lastTick.get(); ok && last >= day {
 			return nil
 		}
@@ -64,12 +65,13 @@ func (h *Host) Tick(ctx context.Context, date string) (appended bool, err error)
 	return ended.Load(), err
 }
 
-// SetClock changes who ends days. It returns once every log has the change: the owners of the shards fold it.
+// SetClock changes the clock mode, which decides who ends days. It returns once the change is in
+// every log.
 func (h *Host) SetClock(ctx context.Context, mode footfallv1.ClockMode) error {
 	if mode != footfallv1.ClockMode_CLOCK_MODE_WALL && mode != footfallv1.ClockMode_CLOCK_MODE_DRIVEN {
 		return &messages.FieldError{Field: "mode", Reason: "must be wall or driven"}
 	}
-	return h.each(func(s *shard) error {
+	return h.forEachShard(func(s *shard) error {
 		return s.appendControl(ctx, &footfallv1.Control{
 			Node: h.cfg.Node, Kind: &footfallv1.Control_Clock{Clock: &footfallv1.ClockChange{Mode: mode}},
 		})
@@ -79,22 +81,22 @@ func (h *Host) SetClock(ctx context.Context, mode footfallv1.ClockMode) error {
 // Clock returns the clock mode as an active shard of this node has folded it.
 func (h *Host) Clock() footfallv1.ClockMode {
 	for _, s := range h.shards {
-		if st := s.read(); st.State == messages.ShardActive && st.Clock != footfallv1.ClockMode_CLOCK_MODE_UNSPECIFIED {
+		if st := s.loadStatus(); st.State == messages.ShardActive && st.Clock != footfallv1.ClockMode_CLOCK_MODE_UNSPECIFIED {
 			return st.Clock
 		}
 	}
 	return h.cfg.Clock
 }
 
-// endDayByWallClock appends the tick of yesterday once yesterday has ended, if the clock mode is wall. While the log refuses it, the shard
-// goes on answering queries.
+// endDayByWallClock appends the tick for yesterday if it is missing and the clock mode is wall. The
+// shard keeps answering queries while the log refuses the tick.
 func (s *shard) endDayByWallClock(now time.Time) {
 	if s.fold.Clock != footfallv1.ClockMode_CLOCK_MODE_WALL {
 		return
 	}
 	yesterday := s.fold.Calendar.DayOf(now) - 1
 	t := s.term
-	if day, ok := s.lastTick.get(); ok && day >= yesterday || now.Before(t.tickAt) {
+	if day, ok := s.lastTick.get(); ok && day >= yesterday || now.Before(t.tickRetryAt) {
 		return
 	}
 	s.lastTick.advance(yesterday)
@@ -107,10 +109,10 @@ func (s *shard) endDayByWallClock(now time.Time) {
 
 // onTickFailed schedules a retry of the tick.
 func (s *shard) onTickFailed(err error) {
-	if s.term.tickAt.IsZero() {
+	if s.term.tickRetryAt.IsZero() {
 		s.logger.Warn("the end of a day could not be written to the log; trying again", "error", err)
 	}
-	s.term.tickAt = s.host.cfg.Now().Add(retryAfter)
+	s.term.tickRetryAt = s.host.cfg.Now().Add(retryBackoff)
 	s.lastTick.reset() // so that it is due again
 }
 

@@ -27,8 +27,8 @@ func (l *fullLog) Append(ctx context.Context, shard int, records []messages.Reco
 	return l.memLog.Append(ctx, shard, records)
 }
 
-// TestMidnightWithoutLog checks that shards stay active while the log refuses the tick at the end of a day, and
-// end the day later.
+// TestMidnightWithoutLog checks that shards stay active while the log refuses the tick at the end
+// of a day, and end the day later.
 func TestMidnightWithoutLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
@@ -52,7 +52,7 @@ func TestMidnightWithoutLog(t *testing.T) {
 		<-time.After(time.Minute)
 		ended("2016-12-31")
 		log.full.Store(false)
-		<-time.After(2 * retryAfter)
+		<-time.After(2 * retryBackoff)
 		ended("2017-01-01")
 	})
 }
@@ -70,8 +70,9 @@ func (l *heldLog) Append(ctx context.Context, shard int, records []messages.Reco
 	return l.memLog.Append(ctx, shard, records)
 }
 
-// TestEventsAroundMidnight publishes while a shard recovers that had no owner for three days, and around midnight, when the log has the end of
-// the day later than the first events of the next one. All events count.
+// TestEventsAroundMidnight publishes while a shard recovers that had no owner for three days, and
+// around midnight, when the log has the end of the day later than the first events of the next one.
+// All events count.
 func TestEventsAroundMidnight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)
@@ -86,7 +87,7 @@ func TestEventsAroundMidnight(t *testing.T) {
 		log := &heldLog{n.log, make(chan struct{})}
 		h, err := NewHost(n.cfg, log, n.store, nil)
 		require.NoError(t, err)
-		h.Begin()
+		h.StartMaintenance()
 		defer func() { require.NoError(t, h.Stop(context.WithoutCancel(t.Context()))) }()
 		h.Acquire(0, func(messages.ShardChange) {})
 		synctest.Wait()
@@ -114,8 +115,8 @@ func TestEventsAroundMidnight(t *testing.T) {
 	})
 }
 
-// TestOutageOverMidnights stops all nodes over three midnights while shops publish to the log: without a pause, and after a silent weekend. Every
-// event counts, on its own day.
+// TestOutageOverMidnights stops all nodes over three midnights while shops publish to the log:
+// without a pause, and after a silent weekend. Every event counts, on its own day.
 func TestOutageOverMidnights(t *testing.T) {
 	for name, silent := range map[string]time.Duration{"a publisher goes on": 0, "a silent weekend": 63 * time.Hour} {
 		t.Run(name, func(t *testing.T) {

@@ -62,7 +62,7 @@ func (n *Node) join(version string, reg prometheus.Registerer, m *api.Metrics) e
 		return err
 	}
 	n.access.OnRenewal(n.members.Renew)
-	n.host.NeedLease(func(shard int) bool {
+	n.host.SetLeaseCheck(func(shard int) bool {
 		l := n.members.Locate(shard)
 		return l.Here || l.Leaving
 	})
@@ -110,7 +110,7 @@ func (n *Node) startShards(ctx context.Context) error {
 	if n.members == nil {
 		return n.host.Start(ctx)
 	}
-	n.host.Begin()
+	n.host.StartMaintenance()
 	n.members.Ready()
 	select {
 	case <-n.members.Active():

@@ -165,20 +165,20 @@ func New(o Options) (_ *Node, err error) {
 		scorer, models = n.scoring, n.scoring
 	}
 	n.host, err = actors.NewHost(actors.Config{
-		Node:            n.cfg.Name,
-		Shards:          n.cfg.Shards,
-		Location:        n.cfg.Location,
-		Currency:        n.cfg.Currency,
-		Clock:           n.cfg.Clock,
-		MemoryBudget:    n.cfg.MemoryBudget,
-		CheckpointEvery: n.cfg.CheckpointInterval,
-		Databases:       len(n.cfg.StoreDatabases),
-		KeepOutcomes:    n.cfg.Warehouse() != "",
-		Now:             n.now,
-		Logger:          n.logger,
-		Metrics:         shardMetrics,
-		Meaning:         n.meaning,
-		Tracer:          n.tracing.Tracer(),
+		Node:               n.cfg.Name,
+		Shards:             n.cfg.Shards,
+		Location:           n.cfg.Location,
+		Currency:           n.cfg.Currency,
+		Clock:              n.cfg.Clock,
+		MemoryBudget:       n.cfg.MemoryBudget,
+		CheckpointInterval: n.cfg.CheckpointInterval,
+		Databases:          len(n.cfg.StoreDatabases),
+		KeepOutcomes:       n.cfg.Warehouse() != "",
+		Now:                n.now,
+		Logger:             n.logger,
+		Metrics:            shardMetrics,
+		Meaning:            n.meaning,
+		Tracer:             n.tracing.Tracer(),
 	}, n.storage.Log, n.storage.Store, scorer)
 	if err != nil {
 		return nil, err

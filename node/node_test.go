@@ -362,7 +362,7 @@ func TestRetentionKeepsState(t *testing.T) {
 		clock.set(clock.now().Add(time.Second))
 		for _, st := range n.host.Status() {
 			require.Eventually(t, func() bool {
-				needed, err := n.host.NotDropped(t.Context(), st.Shard, st.Epoch)
+				needed, err := n.host.FirstNeededOffset(t.Context(), st.Shard, st.Epoch)
 				require.NoError(t, err)
 				return needed == math.MaxUint64
 			}, 20*time.Second, 5*time.Millisecond)

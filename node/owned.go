@@ -43,7 +43,7 @@ func (n *Node) retain(ctx context.Context, shard int, epoch uint64) {
 	}
 	var count uint64
 	_, err := n.host.Trim(shard, func() error {
-		unread, err := n.host.NotDropped(ctx, shard, epoch)
+		unread, err := n.host.FirstNeededOffset(ctx, shard, epoch)
 		if err != nil {
 			return err
 		}

@@ -46,7 +46,7 @@ func (n *Node) openScoring(runner inference.Runner, reg prometheus.Registerer) (
 		Servers:         n.cfg.InferenceServers,
 		DialMember:      func(address string) (grpc.ClientConnInterface, error) { return n.members.Conn(address) },
 		MemberContext:   func(ctx context.Context) context.Context { return cluster.Forward(ctx, n.cfg.Name) },
-		Visible:         func(models []messages.ModelScores) { n.host.Serving(models) },
+		Visible:         func(models []messages.ModelScores) { n.host.SetServing(models) },
 		Registry:        reg,
 		Log:             n.logger,
 	})

@@ -12,7 +12,8 @@ type Counts struct {
 	Rejected uint64
 	// Erased counts the events that were refused because their customer was erased.
 	Erased uint64
-	// UnknownControls counts the control records of kinds that only newer versions know. Checkpoints do not store it.
+	// UnknownControls counts the control records of kinds that only newer versions know.
+	// Checkpoints do not store it.
 	UnknownControls uint64
 }
 

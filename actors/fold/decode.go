@@ -14,17 +14,19 @@ import (
 )
 
 const (
-	// PrefetchGroup is how many events of a record are prefetched together.
+	// PrefetchGroup is the number of events whose customers are prefetched together.
 	PrefetchGroup = 16
-	// PrefetchWindow is how many prefetched events there are at a time: the group that is being folded, and the next one.
+	// PrefetchWindow is the number of prefetched events at any time: the group that is being
+	// folded, and the next one.
 	PrefetchWindow = 2 * PrefetchGroup
-	// NotPrefetched is the place of all other events.
+	// NotPrefetched is the place of an event that is not in the prefetch window.
 	NotPrefetched = PrefetchWindow
 )
 
-// eachEventPrefetched calls do with each encoded event of a record, in order. Before that it calls prefetch with groups of events, each one group ahead, so
-// that their memory arrives meanwhile. An event has a place among the prefetched ones; first is that of a group's first event. A batch that cannot be
-// read to its end is an error, found before the first call: a record counts as a whole or not at all. places is scratch memory.
+// eachEventPrefetched is like [EachEvent], but calls prefetch one group of events ahead, so that
+// their customers reach the CPU cache meanwhile. place is an event's index in the prefetch window,
+// first the index of a group's first event. places is a buffer. A batch is validated before the
+// first call, so that a record is folded entirely or not at all.
 func eachEventPrefetched(rec *messages.Record, places *[PrefetchWindow][]byte, prefetch func(first int, raws [][]byte), do func(index uint32, place int, raw []byte)) error {
 	var read func(into [][]byte) (n int) // reads the next events
 	switch rec.Type {
@@ -82,8 +84,9 @@ func eachEventPrefetched(rec *messages.Record, places *[PrefetchWindow][]byte, p
 	return nil
 }
 
-// customerOf finds the customer_id of an encoded event without decoding the rest; the string refers to the record's memory. As in a
-// decoder, the last one of several counts. With guess it returns the first, which is faster and nearly always the same.
+// customerOf returns the customer_id of an encoded event without decoding the rest. The string
+// refers to the memory of raw. If the field is repeated, the last one counts, as in a decoder. With
+// guess it returns the first, which is faster and nearly always the same.
 func customerOf(kind messages.RecordType, raw []byte, guess bool) (id string, ok bool) {
 	if kind == messages.JSONRecord {
 		if guess {
@@ -136,15 +139,16 @@ type decoder struct {
 	scanned messages.ScannedPurchase
 }
 
-// decode decodes and validates an event of a record of the given type into into, unless there is a fault. The header is complete as
-// far as it could be read. Purchases are scanned in one pass; everything else is decoded in full.
+// decode decodes and validates an event, and flattens a valid one into into. The header has the
+// fields that could be read, even after an error. Purchases are scanned in one pass; other events
+// are decoded in full.
 func (d *decoder) decode(kind messages.RecordType, raw []byte, shard int, v *messages.Validator, into *behavior.Event) (header, *messages.FieldError) {
 	var ev *footfallv1.Event
 	if kind == messages.JSONRecord {
-		var fault *messages.FieldError
-		if ev, fault = messages.DecodeJSONEvent(raw); fault != nil {
+		var fieldErr *messages.FieldError
+		if ev, fieldErr = messages.DecodeJSONEvent(raw); fieldErr != nil {
 			event, customer := messages.PeekJSONEvent(raw)
-			return header{event: event, customer: customer}, fault
+			return header{event: event, customer: customer}, fieldErr
 		}
 	} else {
 		if s := &d.scanned; v.ScanPurchase(shard, raw, s) {
@@ -156,25 +160,27 @@ func (d *decoder) decode(kind messages.RecordType, raw []byte, shard int, v *mes
 			return headerOf(ev), &messages.FieldError{Reason: "unreadable event: " + err.Error()}
 		}
 	}
-	fault := v.ValidateIn(shard, ev)
-	if fault == nil {
+	fieldErr := v.ValidateIn(shard, ev)
+	if fieldErr == nil {
 		if err := behavior.Flatten(ev, into); err != nil {
-			fault = &messages.FieldError{Reason: err.Error()}
+			fieldErr = &messages.FieldError{Reason: err.Error()}
 		}
 	}
-	return headerOf(ev), fault
+	return headerOf(ev), fieldErr
 }
 
 // bytesString returns bytes as a string without a copy: it must not outlive them.
 func bytesString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// EachEvent calls do with each encoded event of a record, in order. If the record cannot be read to its end, it returns an error before the first call.
+// EachEvent calls do with each encoded event of a record, in order. If the record cannot be read to
+// its end, it returns an error before the first call.
 func EachEvent(rec *messages.Record, do func(index uint32, raw []byte)) error {
 	var window [PrefetchWindow][]byte
 	return eachEventPrefetched(rec, &window, func(int, [][]byte) {}, func(index uint32, _ int, raw []byte) { do(index, raw) })
 }
 
-// CustomerID returns the customer_id of an encoded event without decoding the rest, or "" if it has none. The string refers to the memory of raw.
+// CustomerID returns the customer_id of an encoded event without decoding the rest, or "" if it has
+// none. The string refers to the memory of raw.
 func CustomerID(kind messages.RecordType, raw []byte) string {
 	id, _ := customerOf(kind, raw, false)
 	return id

@@ -21,7 +21,8 @@ func TestEventMarkedAsBatchIsRejected(t *testing.T) {
 	require.ErrorContains(t, err, "one event goes with the type footfall.v1.Event")
 }
 
-// TestPrefetchedPlaces checks that events come in order, and that each was prefetched at the place where it comes.
+// TestPrefetchedPlaces checks that events come in order, and that each was prefetched at the place
+// where it comes.
 func TestPrefetchedPlaces(t *testing.T) {
 	for _, n := range []int{0, 1, 15, 16, 17, 32, 33, 100} {
 		var batch footfallv1.EventBatch

@@ -10,14 +10,17 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// aheadMS is how far an event may lie past the end of the last ended day, or past the newest event: 50 h. Publishers may be a day ahead, and
-// a day may end late. A wrong date must not make a customer's whole history old.
-const aheadMS = 50 * 3600 * 1000
+// maxAheadMS is how far an event may be ahead of the last ended day or the newest event: 50 h.
+// Publishers may be a day ahead, and a day may end late. The limit keeps a wrong date from ageing a
+// customer's whole history.
+const maxAheadMS = 50 * 3600 * 1000
 
-// maxEarlyBytes bounds the events of a shard that wait for their day. Further ones are dead letters.
+// maxEarlyBytes bounds the events of a shard that wait for their day. Further ones are dead
+// letters.
 const maxEarlyBytes = 64 << 20
 
-// earlyEvents are events whose day has not come yet, in log order. Before the first rules they also have relays.
+// earlyEvents are the events whose day has not come yet, in log order. Until the log has rules,
+// they also include relays.
 type earlyEvents struct {
 	events []*footfallv1.EarlyEvent
 	bytes  int
@@ -46,11 +49,12 @@ func (e *earlyEvents) restore(events []*footfallv1.EarlyEvent) {
 	}
 }
 
-// limit returns the first instant, Unix milliseconds, at which an event is too early.
-func (f *Fold) limit() int64 { return max(f.DayEnd, f.Newest) + aheadMS }
+// earlyLimit returns the first instant, Unix milliseconds, at which an event is too early.
+func (f *Fold) earlyLimit() int64 { return max(f.DayEnd, f.Newest) + maxAheadMS }
 
-// wait keeps the event that is being folded until its day comes. at is its time, 0 before the first rules.
-func (f *Fold) wait(ev header, at int64, to Customers) {
+// holdEarly holds the current event back until its day comes. at is its time, or 0 if the log has
+// no rules yet.
+func (f *Fold) holdEarly(ev header, at int64, to Customers) {
 	if f.early.bytes+len(f.raw) > maxEarlyBytes {
 		f.reject(f.eventKind(), f.at, ev, &messages.FieldError{Field: "time", Reason: fmt.Sprintf(
 			"%s lies more than 50 h past the last day that has ended, and too many such events are waiting", time.UnixMilli(at).UTC().Format(time.RFC3339),
@@ -64,27 +68,28 @@ func (f *Fold) wait(ev header, at int64, to Customers) {
 	f.report(f.at, ev.customer, ev.event, to)
 }
 
-// release folds the waiting events whose day has come. Each may bring the day of others closer.
-func (f *Fold) release(to Customers) {
+// releaseEarly folds the early events whose day has come. Each one may advance the limit and so
+// release others.
+func (f *Fold) releaseEarly(to Customers) {
 	for released := true; released && f.rules != nil; {
 		released = false
 		waiting := f.early.events
 		f.early = earlyEvents{}
 		for _, e := range waiting {
-			if e.GetTime() != 0 && f.Ticked && e.GetTime() >= f.limit() {
+			if e.GetTime() != 0 && f.Ticked && e.GetTime() >= f.earlyLimit() {
 				f.early.add(e)
 				continue
 			}
 			released = true
 			at := messages.Position{Offset: f.at.Offset, Index: f.at.Index + 1}
-			f.Outcomes.release(at, e)
+			f.Outcomes.addReleased(at, e)
 			if e.GetType() == uint32(messages.ControlRecord) {
-				f.control(&messages.Record{Offset: at.Offset, Type: messages.ControlRecord, FromNode: true, Body: e.GetBody()}, at, to)
+				f.foldControl(&messages.Record{Offset: at.Offset, Type: messages.ControlRecord, FromNode: true, Body: e.GetBody()}, at, to)
 				continue
 			}
 			f.kind, f.republished, f.fromNode = messages.RecordType(e.GetType()), false, e.GetFromNode()
 			f.place = NotPrefetched
-			f.one(at, e.GetBody(), to)
+			f.foldEvent(at, e.GetBody(), to)
 		}
 	}
 }

@@ -15,12 +15,14 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Fold is the deterministic part of a shard: it takes the records of the log one by one and applies their events to customers. The
-// shard runs it over its residents, replay over a map. Both get the same bytes, since nothing but the records enters.
+// Fold applies the records of a shard's log to customers. The shard runs it over its residents, a
+// [Replay] over a map. Both get the same bytes, because the records are the only input.
 //
-// Each checkpoint stores what it keeps (see meta and restore). It belongs to one goroutine.
+// Each checkpoint stores its state; see [Fold.Save] and [Fold.Restore]. It is not safe for
+// concurrent use.
 type Fold struct {
-	// Poison has the positions of events at which the fold has panicked, with the reason. These events become dead letters.
+	// Poison has the positions of events at which the fold has panicked, with the reason. These
+	// events become dead letters.
 	Poison map[messages.Position]string
 	// Outcomes records the outcome of every event. It may be nil.
 	Outcomes *Outcomes
@@ -40,18 +42,20 @@ type Fold struct {
 	rules      *footfallv1.Rules
 	epochRead  uint64
 	producers  producers
-	messages   republished
+	recent     recentMessages
 	early      earlyEvents
 	tombstones tombstones
 	// sent and received have the last sequences of the relays to and from other shards.
-	sent, received relayMarks
+	sent, received relaySequences
 
-	// The event that is being folded: its position, its bytes, the type of its record, and its index in the prefetch window.
+	// The event that is being folded: its position, its bytes, the type of its record, and its
+	// index in the prefetch window.
 	at    messages.Position
 	raw   []byte
 	kind  messages.RecordType
 	place int
-	// fromNode is set if a node wrote the record, and did not only move it from the queue of unsharded events.
+	// fromNode is set if a node wrote the record, and did not only move it from the queue of
+	// unsharded events.
 	fromNode bool
 	// republished is set if the same message was folded from an earlier record.
 	republished bool
@@ -68,27 +72,31 @@ type Fold struct {
 	ids  [PrefetchGroup]string
 }
 
-// Result says what became of an event.
+// Result is the result of folding an event.
 type Result struct {
 	Outcome behavior.Outcome
-	// Fault says why an event was refused, nil for all others.
-	Fault *messages.FieldError
-	// Erased: it was refused because its customer was erased after it had happened.
+	// FieldError is the reason for a refused event, and nil for all others.
+	FieldError *messages.FieldError
+	// Erased is set if the event was refused because it predates the erasure of its customer.
 	Erased bool
-	// Shard and Sequence name the relay that passed the event on to another shard; Sequence is 0 without one.
+	// Shard and Sequence identify the relay that forwarded the event to another shard. Sequence is
+	// 0 if there is none.
 	Shard    int
 	Sequence uint64
 }
 
 // Customers holds the state of the customers for a [Fold], and receives the fold's effects.
 type Customers interface {
-	// Prefetch announces the customers of the next events, at most [PrefetchGroup]. first is the index of the first event in the prefetch window. An empty ID is unknown.
+	// Prefetch announces the customers of the next events, at most [PrefetchGroup]. first is the
+	// index of the first event in the prefetch window. An empty ID is unknown.
 	Prefetch(first int, ids []string)
-	// Apply folds an event into a customer. place is the event's index in the prefetch window, or [NotPrefetched].
+	// Apply folds an event into a customer. place is the event's index in the prefetch window, or
+	// [NotPrefetched].
 	Apply(id string, ev *behavior.Event, place int) behavior.Outcome
 	// Record returns the state of a customer. It is valid until the next call.
 	Record(id string) behavior.Record
-	// Update replaces the state of a customer by the result of update, which owns its argument. An empty record removes the customer.
+	// Update replaces the state of a customer by the result of update, which owns its argument. An
+	// empty record removes the customer.
 	Update(id string, update func(behavior.Record) behavior.Record)
 	// Pages returns the pages of a customer. They are valid until the next call.
 	Pages(id string) behavior.Pages
@@ -116,15 +124,16 @@ type Config struct {
 	Clock footfallv1.ClockMode
 }
 
-// New returns the fold of a shard at the start of its log. cal is the calendar until the log has rules.
+// New returns the fold of a shard at the start of its log. cal is the calendar until the log has
+// rules.
 func New(shard int, cfg Config, cal *behavior.Calendar) *Fold {
 	return &Fold{
 		Timeline:  Timeline{Calendar: cal, Clock: cmp.Or(cfg.Clock, footfallv1.ClockMode_CLOCK_MODE_WALL)},
 		shard:     shard,
 		validator: messages.Validator{Shards: cfg.Shards, Currency: cfg.Currency},
 		producers: newProducers(),
-		sent:      relayMarks{},
-		received:  relayMarks{},
+		sent:      relaySequences{},
+		received:  relaySequences{},
 	}
 }
 
@@ -139,7 +148,8 @@ func (f *Fold) Event() *behavior.Event { return &f.event }
 // EventPosition returns the position of the event that is being folded.
 func (f *Fold) EventPosition() messages.Position { return f.at }
 
-// Relay returns the relay that carried the event that is being folded, or nil if the event was published to this shard.
+// Relay returns the relay that carried the event that is being folded, or nil if the event was
+// published to this shard.
 func (f *Fold) Relay() *footfallv1.Relay { return f.relay }
 
 // LastReceived returns the sequence of the last relay that was received from a shard.
@@ -151,16 +161,17 @@ func (f *Fold) EarlyEvents() int { return len(f.early.events) }
 // EventRules returns the rules by which the fold validates events.
 func (f *Fold) EventRules() *messages.Rules { return f.validator.Rules }
 
-// MarkPoison adds the event that is being folded to Poison, after the fold has panicked with a value. A new fold with the same map makes the event a dead letter.
+// MarkPoison adds the event that is being folded to Poison, after the fold has panicked with a
+// value. A new fold with the same map makes the event a dead letter.
 func (f *Fold) MarkPoison(panicked any) {
 	f.Poison[f.at] = fmt.Sprintf("the fold panicked: %v", panicked)
 }
 
-// EachCustomer calls want with the customers that folding a record needs, without decoding the rest. It skips what it cannot read:
-// record reports that.
+// EachCustomer calls want with the customers that folding a record needs, without decoding the
+// events in full. It skips unreadable events, which Apply reports.
 func (f *Fold) EachCustomer(rec *messages.Record, want func(id string)) {
 	if rec.Type == messages.ControlRecord {
-		f.eachOfControl(rec, want)
+		f.eachCustomerOfControl(rec, want)
 		return
 	}
 	prefetch := func(_ int, raws [][]byte) {
@@ -170,10 +181,11 @@ func (f *Fold) EachCustomer(rec *messages.Record, want func(id string)) {
 			}
 		}
 	}
-	_ = eachEventPrefetched(rec, &f.raws, prefetch, func(uint32, int, []byte) {}) // record reports the error
+	_ = eachEventPrefetched(rec, &f.raws, prefetch, func(uint32, int, []byte) {}) // Apply reports the error
 }
 
-// EachPage calls want with the pages that a record needs of customers with pages.
+// EachPage calls want with the IDs of the pages that folding a record needs. The customers must
+// already be in from.
 func (f *Fold) EachPage(rec *messages.Record, from Customers, want func(id string)) {
 	if rec.Type == messages.ControlRecord {
 		f.eachPageOfControl(rec, from, want)
@@ -181,12 +193,12 @@ func (f *Fold) EachPage(rec *messages.Record, from Customers, want func(id strin
 	}
 	var ev behavior.Event
 	prefetch := func(int, [][]byte) {}
-	_ = eachEventPrefetched(rec, &f.raws, prefetch, func(_ uint32, _ int, raw []byte) { // record reports the error
+	_ = eachEventPrefetched(rec, &f.raws, prefetch, func(_ uint32, _ int, raw []byte) { // Apply reports the error
 		id, _ := customerOf(rec.Type, raw, false)
 		if !from.Record(id).Paged() {
 			return
 		}
-		if _, fault := f.decoder.decode(rec.Type, raw, f.shard, &f.validator, &ev); fault == nil {
+		if _, fieldErr := f.decoder.decode(rec.Type, raw, f.shard, &f.validator, &ev); fieldErr == nil {
 			wantPages(id, &ev, want)
 		}
 	})
@@ -225,7 +237,7 @@ func (f *Fold) eachPageOfControl(rec *messages.Record, from Customers, want func
 	}
 }
 
-func (f *Fold) eachOfControl(rec *messages.Record, want func(id string)) {
+func (f *Fold) eachCustomerOfControl(rec *messages.Record, want func(id string)) {
 	var c footfallv1.Control
 	if err := c.UnmarshalVT(rec.Body); err != nil {
 		return
@@ -237,26 +249,26 @@ func (f *Fold) eachOfControl(rec *messages.Record, want func(id string)) {
 	case *footfallv1.Control_Refused:
 		return
 	}
-	for _, e := range f.early.events { // the record may let them go
+	for _, e := range f.early.events { // the record may release them
 		if e.GetType() == uint32(messages.ControlRecord) {
-			f.eachOfControl(&messages.Record{Body: e.GetBody()}, want)
+			f.eachCustomerOfControl(&messages.Record{Body: e.GetBody()}, want)
 		} else if id, ok := customerOf(messages.RecordType(e.GetType()), e.GetBody(), false); ok {
 			want(id)
 		}
 	}
 }
 
-// Apply folds one record. Events that cannot be folded become dead letters. The only error is an offset that does not follow the one
-// before: then the log has a gap.
+// Apply folds one record. Events that cannot be folded become dead letters. The only error is a
+// *messages.LogGapError, if the record does not follow the previous one.
 func (f *Fold) Apply(rec *messages.Record, to Customers) error {
 	if rec.Offset != f.Next {
 		return &messages.LogGapError{Shard: f.shard, Want: f.Next, First: rec.Offset}
 	}
 	f.fromNode = rec.FromNode && rec.MessageID == messages.MessageID{}
 	if rec.Type == messages.ControlRecord {
-		f.control(rec, messages.Position{Offset: rec.Offset}, to)
+		f.foldControl(rec, messages.Position{Offset: rec.Offset}, to)
 	} else {
-		f.kind, f.republished = rec.Type, rec.FromNode && f.messages.seen(rec.MessageID)
+		f.kind, f.republished = rec.Type, rec.FromNode && f.recent.seen(rec.MessageID)
 		prefetch := func(first int, raws [][]byte) {
 			for i, raw := range raws {
 				f.ids[i], _ = customerOf(rec.Type, raw, true)
@@ -265,7 +277,7 @@ func (f *Fold) Apply(rec *messages.Record, to Customers) error {
 		}
 		err := eachEventPrefetched(rec, &f.raws, prefetch, func(index uint32, place int, raw []byte) {
 			f.place = place
-			f.one(messages.Position{Offset: rec.Offset, Index: index}, raw, to)
+			f.foldEvent(messages.Position{Offset: rec.Offset, Index: index}, raw, to)
 		})
 		if err != nil {
 			f.reject(rec.Type, messages.Position{Offset: rec.Offset}, header{}, &messages.FieldError{Reason: err.Error()}, rec.Body, to)
@@ -275,12 +287,12 @@ func (f *Fold) Apply(rec *messages.Record, to Customers) error {
 	return nil
 }
 
-// maxEventBytes is far more than an event without unknown fields can have. A larger one would not fit into the record that passes it on to another
-// shard.
+// maxEventBytes is far above the size of any event without unknown fields. A larger event would not
+// fit into a relay.
 const maxEventBytes = 8 << 20
 
-// one folds one encoded event.
-func (f *Fold) one(at messages.Position, raw []byte, to Customers) {
+// foldEvent folds one encoded event.
+func (f *Fold) foldEvent(at messages.Position, raw []byte, to Customers) {
 	f.at, f.raw = at, raw
 	if reason, ok := f.Poison[at]; ok {
 		f.reject(f.eventKind(), at, header{}, &messages.FieldError{Reason: reason}, raw, to)
@@ -291,29 +303,29 @@ func (f *Fold) one(at messages.Position, raw []byte, to Customers) {
 		return
 	}
 	if f.rules == nil { // published before the first owner has written the rules
-		f.wait(header{}, 0, to)
+		f.holdEarly(header{}, 0, to)
 		return
 	}
-	ev, fault := f.decoder.decode(f.kind, raw, f.shard, &f.validator, &f.event)
+	ev, fieldErr := f.decoder.decode(f.kind, raw, f.shard, &f.validator, &f.event)
 	f.imported = strings.HasPrefix(ev.producer, ImportProducer)
 	switch {
-	case fault != nil:
-		f.reject(f.eventKind(), at, ev, fault, raw, to)
+	case fieldErr != nil:
+		f.reject(f.eventKind(), at, ev, fieldErr, raw, to)
 	case f.republished:
-		f.repeated(ev, to)
-	case f.Ticked && f.event.Time >= f.limit():
-		f.wait(ev, f.event.Time, to)
-	case ev.producer != "" && f.sentBefore(ev):
-		f.repeated(ev, to)
+		f.reportRepeated(ev, to)
+	case f.Ticked && f.event.Time >= f.earlyLimit():
+		f.holdEarly(ev, f.event.Time, to)
+	case ev.producer != "" && f.isResent(ev):
+		f.reportRepeated(ev, to)
 	default:
-		f.apply(ev.customer, ev.event, to)
+		f.applyEvent(ev.customer, ev.event, to)
 	}
 }
 
-// sentBefore reports whether the producer has sent the event before. An order, refund or void whose sequence is too old to tell counts as new: the
-// customer's record knows those by their IDs.
-func (f *Fold) sentBefore(ev header) bool {
-	switch f.producers.arrive(ev.producer, ev.sequence) {
+// isResent reports whether the producer has already sent the event. An order, refund or void whose
+// sequence is too old to check counts as new, because the customer's record recognises these by ID.
+func (f *Fold) isResent(ev header) bool {
+	switch f.producers.record(ev.producer, ev.sequence) {
 	case arrivedNew:
 		return false
 	case arrivedLate:
@@ -323,24 +335,24 @@ func (f *Fold) sentBefore(ev header) bool {
 	}
 }
 
-func (f *Fold) repeated(ev header, to Customers) {
+func (f *Fold) reportRepeated(ev header, to Customers) {
 	f.Repeated++
 	f.result = Result{Outcome: behavior.Repeated}
 	f.report(f.at, ev.customer, ev.event, to)
 }
 
-// report passes on what became of the event at a position.
+// report reports the result of the event at a position.
 func (f *Fold) report(at messages.Position, customer, event string, to Customers) {
 	f.Outcomes.add(at, &f.result)
 	to.EventFolded(customer, event, &f.result)
 }
 
-// apply folds the decoded event into a customer.
-func (f *Fold) apply(customer, event string, to Customers) {
+// applyEvent folds the decoded event into a customer.
+func (f *Fold) applyEvent(customer, event string, to Customers) {
 	ev := &f.event
 	f.Newest = max(f.Newest, ev.Time)
 	f.result = Result{}
-	if until, erased := f.tombstones.until(customer, ev.Time); erased && ev.Kind != behavior.Erase {
+	if until, erased := f.tombstones.erasedUntil(customer, ev.Time); erased && ev.Kind != behavior.Erase {
 		f.Erased++
 		f.refuseErased(until)
 		f.report(f.at, customer, event, to)
@@ -361,7 +373,7 @@ func (f *Fold) apply(customer, event string, to Customers) {
 			if f.relay != nil {
 				from = f.relay.GetFrom()
 			}
-			f.pass(to.Record(customer).Redirect(), &footfallv1.Relay{From: from}, to)
+			f.sendRelay(to.Record(customer).Redirect(), &footfallv1.Relay{From: from}, to)
 		}
 	}
 	f.Count(f.result.Outcome)
@@ -375,10 +387,10 @@ func (f *Fold) apply(customer, event string, to Customers) {
 	f.report(f.at, customer, event, to)
 }
 
-// ImportProducer begins the producers of imports.
+// ImportProducer is the prefix of the producer names of imports.
 const ImportProducer = "import-"
 
-// Cause returns what the event that is being folded means for the audiences of its customer.
+// Cause returns the cause of the audience transitions that the current event triggers.
 func (f *Fold) Cause(out behavior.Outcome) audiences.Cause {
 	switch {
 	case f.event.Kind == behavior.Erase:
@@ -394,7 +406,7 @@ func (f *Fold) Cause(out behavior.Outcome) audiences.Cause {
 	}
 }
 
-// ErasedReason begins the reason of events that are refused because their customer was erased after they had happened.
+// ErasedReason is the prefix of the reason for events that predate the erasure of their customer.
 const ErasedReason = "time: the customer was erased"
 
 func (f *Fold) refuseErased(until int64) {
@@ -403,10 +415,10 @@ func (f *Fold) refuseErased(until int64) {
 }
 
 func (f *Fold) refuse(field, reason string) {
-	f.result = Result{Outcome: behavior.Refused, Fault: &messages.FieldError{Field: field, Reason: reason}}
+	f.result = Result{Outcome: behavior.Refused, FieldError: &messages.FieldError{Field: field, Reason: reason}}
 }
 
-// Clear empties a record.
+// Clear zeroes and empties a record. Passed to [Customers.Update], it removes a customer.
 func Clear(rec behavior.Record) behavior.Record {
 	clear(rec[:cap(rec)])
 	return rec[:0]
@@ -420,18 +432,19 @@ func (f *Fold) eventKind() messages.RecordType {
 	return messages.EventRecord
 }
 
-func (f *Fold) reject(kind messages.RecordType, at messages.Position, ev header, fault *messages.FieldError, body []byte, to Customers) {
+func (f *Fold) reject(kind messages.RecordType, at messages.Position, ev header, fieldErr *messages.FieldError, body []byte, to Customers) {
 	f.Rejected++
 	to.AddDeadLetter(messages.DeadLetter{
-		Position: at, Field: fault.Field, Reason: fault.Reason,
+		Position: at, Field: fieldErr.Field, Reason: fieldErr.Reason,
 		EventID: strings.Clone(ev.event), CustomerID: strings.Clone(ev.customer), Type: kind, Body: append([]byte(nil), body...),
 	})
-	f.result = Result{Outcome: behavior.Refused, Fault: fault}
+	f.result = Result{Outcome: behavior.Refused, FieldError: fieldErr}
 	f.report(at, ev.customer, ev.event, to)
 }
 
-// control folds a control record, which stands at a position. One that no node has written is a dead letter.
-func (f *Fold) control(rec *messages.Record, at messages.Position, to Customers) {
+// foldControl folds a control record at a position. One that no node has written becomes a dead
+// letter.
+func (f *Fold) foldControl(rec *messages.Record, at messages.Position, to Customers) {
 	f.at, f.raw, f.kind, f.place = at, rec.Body, messages.EventRecord, NotPrefetched
 	var c footfallv1.Control
 	err := func() error {
@@ -441,18 +454,18 @@ func (f *Fold) control(rec *messages.Record, at messages.Position, to Customers)
 		if err := c.UnmarshalVT(rec.Body); err != nil {
 			return &messages.FieldError{Reason: "unreadable control record: " + err.Error()}
 		}
-		return f.controlled(&c, to)
+		return f.applyControl(&c, to)
 	}()
 	if err != nil {
-		fault, ok := err.(*messages.FieldError) //nolint:errorlint // all are faults
+		fieldErr, ok := err.(*messages.FieldError) //nolint:errorlint // all are faults
 		if !ok {
-			fault = &messages.FieldError{Reason: err.Error()}
+			fieldErr = &messages.FieldError{Reason: err.Error()}
 		}
-		f.reject(rec.Type, at, header{}, fault, rec.Body, to)
+		f.reject(rec.Type, at, header{}, fieldErr, rec.Body, to)
 	}
 }
 
-func (f *Fold) controlled(c *footfallv1.Control, to Customers) error {
+func (f *Fold) applyControl(c *footfallv1.Control, to Customers) error {
 	if c.GetRelay() == nil && c.GetRefused() == nil {
 		f.Outcomes.add(f.at, &Result{Outcome: behavior.Applied})
 	}
@@ -466,7 +479,7 @@ func (f *Fold) controlled(c *footfallv1.Control, to Customers) error {
 			if err := f.SetRules(k.Epoch.GetRules()); err != nil {
 				return err
 			}
-			f.release(to)
+			f.releaseEarly(to)
 		}
 		f.epochRead = max(f.epochRead, k.Epoch.GetEpoch())
 		to.EpochBegan(k.Epoch.GetEpoch(), k.Epoch.GetToken())
@@ -479,7 +492,7 @@ func (f *Fold) controlled(c *footfallv1.Control, to Customers) error {
 			return nil
 		}
 		f.endDay(day)
-		f.release(to)
+		f.releaseEarly(to)
 		to.DayEnded(day)
 	case *footfallv1.Control_Clock:
 		f.Clock = k.Clock.GetMode()
@@ -487,14 +500,14 @@ func (f *Fold) controlled(c *footfallv1.Control, to Customers) error {
 		if err := f.SetRules(k.Rules); err != nil {
 			return err
 		}
-		f.release(to)
+		f.releaseEarly(to)
 	case *footfallv1.Control_Relay:
 		if f.rules == nil { // another shard was faster than the first owner of this one
 			f.early.add(&footfallv1.EarlyEvent{Offset: f.at.Offset, Type: uint32(messages.ControlRecord), Body: bytes.Clone(f.raw), FromNode: true})
 			f.Outcomes.add(f.at, &Result{Outcome: behavior.Early})
 			return nil
 		}
-		return f.receive(k.Relay, to)
+		return f.receiveRelay(k.Relay, to)
 	default:
 		f.UnknownControls++ // the log keeps it for nodes that know it
 	}
@@ -506,14 +519,14 @@ func (f *Fold) endDay(day int32) {
 	f.DayEnd = f.Calendar.LastMilli(day)
 }
 
-// Save stores the state of the fold in m.
+// Save stores the state of the fold in a checkpoint's metadata.
 func (f *Fold) Save(m *footfallv1.CheckpointMeta) {
 	m.NextOffset, m.Sum = f.Next, f.Sum
 	m.Clock, m.EpochRead = f.Clock, f.epochRead
 	if f.Ticked {
 		m.LastTick = behavior.FormatDate(f.LastTick)
 	}
-	m.Producers, m.Origins = f.producers.marks(), f.messages.bytes()
+	m.Producers, m.Origins = f.producers.marks(), f.recent.bytes()
 	m.Rules, m.NewestEvent = f.rules, f.Newest
 	m.Early, m.Tombstones = slices.Clone(f.early.events), f.tombstones.list()
 	m.Relayed, m.Received = f.sent.list(), f.received.list()
@@ -521,7 +534,7 @@ func (f *Fold) Save(m *footfallv1.CheckpointMeta) {
 	m.Corrected, m.Held, m.Forgotten = f.Corrected, f.Held, f.Erased
 }
 
-// Restore continues from what meta stored.
+// Restore restores the state that Save has stored.
 func (f *Fold) Restore(m *footfallv1.CheckpointMeta) error {
 	corrupt := func(err error) error {
 		return &messages.CorruptError{What: fmt.Sprintf("checkpoint of shard %d", f.shard), Reason: err.Error()}
@@ -549,7 +562,7 @@ func (f *Fold) Restore(m *footfallv1.CheckpointMeta) error {
 	f.sent.restore(m.GetRelayed())
 	f.received.restore(m.GetReceived())
 	f.producers = restoreProducers(m.GetProducers())
-	if err := f.messages.restore(m.GetOrigins()); err != nil {
+	if err := f.recent.restore(m.GetOrigins()); err != nil {
 		return corrupt(err)
 	}
 	f.Events, f.Repeated, f.Rejected, f.TooLate = m.GetEvents(), m.GetRepeated(), m.GetRejected(), m.GetTooLate()

@@ -9,67 +9,70 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Memory folds a stream of events as a node with one shard does, but keeps the customers in memory and writes nothing. It belongs to one
-// goroutine.
+// Memory folds a stream of events like a node with one shard, but keeps the customers in memory and
+// writes nothing. It is not safe for concurrent use.
 type Memory struct{ replay memoryReplay }
 
 // memoryReplay is a [Replay] that keeps the relays and the dead letter of the last record.
 type memoryReplay struct {
 	Replay
-	relays []*footfallv1.Relay
-	fault  *messages.FieldError
+	relays   []*footfallv1.Relay
+	fieldErr *messages.FieldError
 }
 
 // NewMemory returns a fold without customers.
 func NewMemory(loc *time.Location, currency string) (*Memory, error) {
 	m := &Memory{}
 	m.replay.Reset(0, Config{Shards: 1, Location: loc, Currency: currency, Clock: footfallv1.ClockMode_CLOCK_MODE_DRIVEN})
-	return m, m.control(&footfallv1.Control{Kind: &footfallv1.Control_Epoch{Epoch: &footfallv1.EpochBegin{Rules: DefaultRules(loc)}}})
+	return m, m.applyControl(&footfallv1.Control{Kind: &footfallv1.Control_Epoch{Epoch: &footfallv1.EpochBegin{Rules: DefaultRules(loc)}}})
 }
 
-// Apply folds an event. The error is a *messages.FieldError if a node would make the event a dead letter.
+// Apply folds an event. The error is a *messages.FieldError if a node would make the event a dead
+// letter.
 func (m *Memory) Apply(ev *footfallv1.Event) error {
 	body, err := ev.MarshalVT()
 	if err != nil {
 		return err
 	}
-	return m.take(messages.Record{Type: messages.EventRecord, Body: body})
+	return m.applyRecord(messages.Record{Type: messages.EventRecord, Body: body})
 }
 
 // EndDay ends a day, as a tick in the log does.
 func (m *Memory) EndDay(day int32) error {
-	return m.control(&footfallv1.Control{Kind: &footfallv1.Control_Tick{Tick: &footfallv1.Tick{Date: behavior.FormatDate(day)}}})
+	return m.applyControl(&footfallv1.Control{Kind: &footfallv1.Control_Tick{Tick: &footfallv1.Tick{Date: behavior.FormatDate(day)}}})
 }
 
-// Customers yields the customers, without guests, in no order. A record is valid until the next call of another method.
+// Customers yields the customers, without guests, in no order. A record is valid until the next
+// call of another method.
 func (m *Memory) Customers() iter.Seq2[string, behavior.Record] { return m.replay.eachCustomer }
 
-// Record returns the state of an ID, which may be that of a guest or a redirect. It is valid until the next call of another method.
+// Record returns the state of an ID, which may be that of a guest or a redirect. It is valid until
+// the next call of another method.
 func (m *Memory) Record(id string) behavior.Record { return m.replay.Record(id) }
 
-func (m *Memory) control(c *footfallv1.Control) error {
+func (m *Memory) applyControl(c *footfallv1.Control) error {
 	body, err := c.MarshalVT()
 	if err != nil {
 		return err
 	}
-	return m.take(messages.Record{Type: messages.ControlRecord, Body: body})
+	return m.applyRecord(messages.Record{Type: messages.ControlRecord, Body: body})
 }
 
-// take folds a record, and then the relays that it causes.
-func (m *Memory) take(rec messages.Record) error {
-	rec.Offset, rec.FromNode, m.replay.fault = m.replay.Fold.Next, true, nil
+// applyRecord folds a record, and then the relays that it causes.
+func (m *Memory) applyRecord(rec messages.Record) error {
+	rec.Offset, rec.FromNode, m.replay.fieldErr = m.replay.Fold.Next, true, nil
 	if err := m.replay.Fold.Apply(&rec, &m.replay); err != nil {
 		return err
 	}
-	for m.replay.fault == nil && len(m.replay.relays) > 0 {
+	for m.replay.fieldErr == nil && len(m.replay.relays) > 0 {
 		next := m.replay.relays[0]
 		m.replay.relays = m.replay.relays[1:]
-		if err := m.control(&footfallv1.Control{Kind: &footfallv1.Control_Relay{Relay: next}}); err != nil {
+		if err := m.applyControl(&footfallv1.Control{Kind: &footfallv1.Control_Relay{Relay: next}}); err != nil {
 			return err
 		}
 	}
-	if m.replay.fault != nil {
-		return m.replay.fault
+	if m.replay.fieldErr != nil {
+		return m.replay.fieldErr
 	}
 	return nil
 }
@@ -77,5 +80,5 @@ func (m *Memory) take(rec messages.Record) error {
 func (m *memoryReplay) SendRelay(_ int, r *footfallv1.Relay) { m.relays = append(m.relays, r) }
 
 func (m *memoryReplay) AddDeadLetter(d messages.DeadLetter) {
-	m.fault = &messages.FieldError{Field: d.Field, Reason: d.Reason}
+	m.fieldErr = &messages.FieldError{Field: d.Field, Reason: d.Reason}
 }

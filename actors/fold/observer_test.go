@@ -14,8 +14,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// BenchmarkObserver folds records of many shards alternately, with and without an observer. It keeps no
-// customers, so it measures decoding.
+// BenchmarkObserver folds records of many shards alternately, with and without an observer. It
+// keeps no customers, so it measures decoding.
 func BenchmarkObserver(b *testing.B) {
 	const shards, events = 64, 100
 	departments := []string{"GROCERY", "PRODUCE", "MEAT", "PASTRY", "DAIRY", "DELI", "FLORAL", "NUTRITION", "COSMETICS", "DRUG GM", "SEAFOOD", "FROZEN"}

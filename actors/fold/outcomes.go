@@ -9,18 +9,21 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Outcomes records what becomes of the events of a shard's log, for [Host.ReadFolded]. It stores runs of events with the same outcome, and
-// nothing for events that are applied, so it costs next to nothing in normal operation. Each checkpoint writes one part, as a value of the
-// shard.
+// Outcomes records the outcome of each event of a shard's log. It stores runs of events with the
+// same outcome, and nothing for applied events, so it costs almost nothing in normal operation.
+// Each checkpoint writes one part, as a shard value. The zero value is ready to use.
 //
-// A run is five numbers (uvarint): the position of its first event relative to the end of the run before it, the position of its last event
-// relative to the first, and the outcome. A position is the difference of the offsets, and the index of the event in its message, relative as
-// well where the offsets are equal. The outcome is behavior.Outcome plus 16 times the number of the reason, which counts from 1.
+// A run is five numbers (uvarint): the position of its first event relative to the end of the run
+// before it, the position of its last event relative to the first, and the outcome. A position is
+// the difference of the offsets, and the index of the event in its message, relative as well where
+// the offsets are equal. The outcome is behavior.Outcome plus 16 times the number of the reason,
+// which counts from 1.
 type Outcomes struct {
-	// first is where the present part begins.
+	// first is where the current part starts.
 	first messages.LogPosition
-	// last is the last run; open: the next event may continue it. runs has the earlier ones.
-	last run
+	// last is the latest run, which the next event may extend if open is set. runs has the encoded
+	// earlier runs.
+	last outcomeRun
 	open bool
 	runs []byte
 	end  messages.Position // of the last one in runs
@@ -31,17 +34,17 @@ type Outcomes struct {
 	bytes    int // of reasons and released
 }
 
-type run struct {
+type outcomeRun struct {
 	first, last messages.Position
 	outcome     uint64
 }
 
-// OutcomesPrefix begins the names of the values. The offset at which a part ends follows.
+// OutcomesPrefix is the prefix of the names of the shard values that hold outcomes.
 const OutcomesPrefix = "outcomes/"
 
 func OutcomesName(end uint64) string { return fmt.Sprintf("%s%016x", OutcomesPrefix, end) }
 
-// add records what became of the event at a position. A nil receiver ignores it.
+// add records the outcome of the event at a position. It does nothing on a nil receiver.
 func (o *Outcomes) add(at messages.Position, r *Result) {
 	if o == nil {
 		return
@@ -55,19 +58,19 @@ func (o *Outcomes) add(at messages.Position, r *Result) {
 
 func (o *Outcomes) addOther(at messages.Position, r *Result) {
 	outcome := uint64(r.Outcome)
-	if r.Fault != nil {
-		outcome += 16 * o.reason(r.Fault.Error())
+	if r.FieldError != nil {
+		outcome += 16 * o.reasonNumber(r.FieldError.Error())
 	}
 	if o.open && o.last.outcome == outcome {
 		o.last.last = at
 		return
 	}
 	o.closeRun()
-	o.last, o.open = run{at, at, outcome}, true
+	o.last, o.open = outcomeRun{at, at, outcome}, true
 }
 
-// reason returns the number of a reason.
-func (o *Outcomes) reason(text string) uint64 {
+// reasonNumber returns the number of a reason.
+func (o *Outcomes) reasonNumber(text string) uint64 {
 	n, known := o.numbers[text]
 	if !known {
 		if o.numbers == nil {
@@ -81,8 +84,8 @@ func (o *Outcomes) reason(text string) uint64 {
 	return n
 }
 
-// release records that an early event counts at a position.
-func (o *Outcomes) release(at messages.Position, e *footfallv1.EarlyEvent) {
+// addReleased records that an early event was folded at a position.
+func (o *Outcomes) addReleased(at messages.Position, e *footfallv1.EarlyEvent) {
 	if o == nil {
 		return
 	}
@@ -92,7 +95,7 @@ func (o *Outcomes) release(at messages.Position, e *footfallv1.EarlyEvent) {
 	o.bytes += len(e.GetBody())
 }
 
-// Size returns how many bytes the present part has, approximately.
+// Size returns the approximate size of the current part in bytes.
 func (o *Outcomes) Size() int {
 	if o == nil {
 		return 0
@@ -111,10 +114,10 @@ func (o *Outcomes) closeRun() {
 	o.runs = appendPosition(o.runs, o.last.first, o.end)
 	o.runs = appendPosition(o.runs, o.last.last, o.last.first)
 	o.runs = binary.AppendUvarint(o.runs, o.last.outcome)
-	o.end, o.last = o.last.last, run{}
+	o.end, o.last = o.last.last, outcomeRun{}
 }
 
-// Take returns the present part, which ends at a log position, and begins the next one. It returns none if the part is empty.
+// Take ends the current part at a log position and returns it, or nothing if it is empty.
 func (o *Outcomes) Take(end messages.LogPosition) []messages.ShardValue {
 	if o == nil || end.Next == o.first.Next {
 		return nil
@@ -134,11 +137,11 @@ func appendPosition(b []byte, at, after messages.Position) []byte {
 	return binary.AppendUvarint(b, uint64(at.Index))
 }
 
-// OutcomesPart is a stored part.
+// OutcomesPart reads a stored part of [Outcomes].
 type OutcomesPart struct {
 	*footfallv1.Outcomes
 	rest []byte // the runs after last
-	last run
+	last outcomeRun
 }
 
 func ParseOutcomes(shard int, v messages.ShardValue) (*OutcomesPart, error) {
@@ -156,12 +159,12 @@ func (p *OutcomesPart) Start() messages.LogPosition {
 	return messages.LogPosition{Next: p.GetFirst(), Sum: p.GetSum()}
 }
 
-// At returns what became of the event at a position. Positions must grow from call to call.
+// At returns the outcome of the event at a position. Positions must increase from call to call.
 func (p *OutcomesPart) At(at messages.Position) (outcome, reason string) {
 	for (p.last.outcome == 0 || p.last.last.Before(at)) && len(p.rest) > 0 {
-		p.last.first = p.position(p.last.last)
-		p.last.last = p.position(p.last.first)
-		p.last.outcome = p.number()
+		p.last.first = p.readPosition(p.last.last)
+		p.last.last = p.readPosition(p.last.first)
+		p.last.outcome = p.readUvarint()
 	}
 	if p.last.outcome == 0 || at.Before(p.last.first) || p.last.last.Before(at) {
 		return behavior.Applied.String(), ""
@@ -172,15 +175,15 @@ func (p *OutcomesPart) At(at messages.Position) (outcome, reason string) {
 	return behavior.Outcome(p.last.outcome % 16).String(), reason
 }
 
-func (p *OutcomesPart) position(after messages.Position) messages.Position {
-	offset, index := p.number(), uint32(p.number())
+func (p *OutcomesPart) readPosition(after messages.Position) messages.Position {
+	offset, index := p.readUvarint(), uint32(p.readUvarint())
 	if offset == 0 {
 		return messages.Position{Offset: after.Offset, Index: after.Index + index}
 	}
 	return messages.Position{Offset: after.Offset + offset, Index: index}
 }
 
-func (p *OutcomesPart) number() uint64 {
+func (p *OutcomesPart) readUvarint() uint64 {
 	n, size := binary.Uvarint(p.rest)
 	if size <= 0 { // the store has checked the bytes, so they are from a newer version
 		p.rest = nil

@@ -8,7 +8,8 @@ import (
 	"footfall/messages"
 )
 
-// TestOutcomesStaySmall repeats an import: what checkpoints keep of it does not grow with the number of events.
+// TestOutcomesStaySmall repeats an import: what checkpoints keep of it does not grow with the
+// number of events.
 func TestOutcomesStaySmall(t *testing.T) {
 	o := &Outcomes{}
 	r := Result{Outcome: 2}

@@ -18,12 +18,13 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// A person may have several IDs: those of guests, and of customers that turn out to be one. The ID that sorts first has the history, guests
-// after all others. The record of each other ID only redirects to it. So no circle can arise, whatever the order in which shards hear of it.
-// The shard of a redirecting ID passes its state, and every later event, on to the log of the other shard, in relays. A relay's sequence identifies
-// repeated ones.
+// A person may have several IDs: guest IDs, and customer IDs that were merged. The primary ID holds
+// the history, and the records of the others redirect to it. The primary is the ID that sorts
+// first, with guests last, so redirects cannot form a cycle in whatever order the shards learn of a
+// merge. The shard of a redirecting ID forwards its state and all later events to the primary's
+// log, as relays. Sequences let the receiver drop repeated relays.
 
-// sortsFirst reports whether a keeps the history if a and b are one person.
+// sortsFirst reports whether a becomes the primary ID if a and b are merged.
 func sortsFirst(a, b string) bool {
 	guestA, guestB := strings.HasPrefix(a, messages.GuestPrefix), strings.HasPrefix(b, messages.GuestPrefix)
 	if guestA != guestB {
@@ -32,8 +33,9 @@ func sortsFirst(a, b string) bool {
 	return a < b
 }
 
-// pass sends a relay to the shard of a customer. It completes the relay, also with the event that is being folded.
-func (f *Fold) pass(customer string, r *footfallv1.Relay, to Customers) {
+// sendRelay sends a relay to the shard of a customer. It fills in the source, the sequence and, if
+// the relay has none, the current event.
+func (f *Fold) sendRelay(customer string, r *footfallv1.Relay, to Customers) {
 	shard := messages.ShardOf(customer, f.validator.Shards)
 	r.Source, r.Sequence, r.CustomerId = uint32(f.shard), f.sent.next(shard), strings.Clone(customer)
 	r.From = strings.Clone(r.GetFrom())
@@ -63,67 +65,70 @@ func (f *Fold) identify(id string, to Customers) {
 	rec, as := to.Record(id), strings.Clone(f.event.Name)
 	guest := strings.HasPrefix(id, messages.GuestPrefix)
 	merge := f.fromNode && f.Message().GetIdentify().GetMerge() // the API has checked the publisher's role
-	switch main := rec.Redirect(); {
-	case main == as && f.event.Revision == 0: // trackers say it with every page view
+	switch primary := rec.Redirect(); {
+	case primary == as && f.event.Revision == 0: // trackers send it with every page view
 		f.result.Outcome = behavior.Repeated
-	case main == as:
+	case primary == as:
 		f.result.Outcome = behavior.Redirected
-		f.pass(main, &footfallv1.Relay{From: id}, to)
-	case main != "" && guest:
-		// Another person uses the device now. What the guest did before stays with the first customer.
+		f.sendRelay(primary, &footfallv1.Relay{From: id}, to)
+	case primary != "" && guest:
+		// Another person now uses the device. The guest's earlier events stay with the first
+		// customer.
 		if f.event.Time < rec.RedirectedAt() {
 			f.result.Outcome = behavior.Repeated
 			return
 		}
 		to.Update(id, func(behavior.Record) behavior.Record { return behavior.RedirectTo(as, f.event.Time, f.Calendar) })
 		f.result.Outcome = behavior.Redirected
-		f.pass(as, &footfallv1.Relay{From: id}, to)
-	case main != "" && merge:
+		f.sendRelay(as, &footfallv1.Relay{From: id}, to)
+	case primary != "" && merge:
 		f.result.Outcome = behavior.Redirected
-		f.pass(main, &footfallv1.Relay{From: as, Link: true}, to)
-	case main != "": // the shard of that customer knows whether the other ID is the same person's
+		f.sendRelay(primary, &footfallv1.Relay{From: as, Link: true}, to)
+	case primary != "": // the shard of that customer knows whether the other ID is the same person's
 		f.result.Outcome = behavior.Redirected
-		f.pass(main, &footfallv1.Relay{From: id}, to)
-	case !guest && !merge && rec.Known() && !isPerson(id, rec, as):
+		f.sendRelay(primary, &footfallv1.Relay{From: id}, to)
+	case !guest && !merge && rec.Known() && !isSamePerson(id, rec, as):
 		f.refuse("identify.known_as", fmt.Sprintf("%q is a known customer: only a publisher with the role merge can join it with %q", id, as))
 	case rec.Paged() || rec.Busy():
 		f.refuse("customer_id", fmt.Sprintf("%q had hundreds of orders on one day, so it stands for many people and can't be joined with %q", id, as))
 	default:
-		f.unite(id, as, to)
+		f.link(id, as, to)
 	}
 }
 
-// isPerson reports whether an ID is one of those of the customer with a record.
-func isPerson(id string, rec behavior.Record, other string) bool {
+// isSamePerson reports whether other is one of the IDs of the customer with the given ID and
+// record.
+func isSamePerson(id string, rec behavior.Record, other string) bool {
 	return other == id || rec.KnownAs() == other || slices.Contains(rec.Aliases(), other)
 }
 
-// unite makes a customer of this shard one person with another ID.
-func (f *Fold) unite(id, other string, to Customers) {
+// link merges a customer of this shard with another ID. The ID that sorts first becomes the
+// primary.
+func (f *Fold) link(id, other string, to Customers) {
 	rec := to.Record(id)
-	switch main := rec.Redirect(); {
-	case id == other, main == other:
+	switch primary := rec.Redirect(); {
+	case id == other, primary == other:
 		f.result.Outcome = behavior.Repeated
-	case main != "":
+	case primary != "":
 		f.result.Outcome = behavior.Redirected
-		f.pass(main, &footfallv1.Relay{From: other, Link: true}, to)
+		f.sendRelay(primary, &footfallv1.Relay{From: other, Link: true}, to)
 	case slices.Contains(rec.Aliases(), other):
 		f.result.Outcome = to.Apply(id, &f.event, f.place) // the name of the last identify
 	case sortsFirst(id, other):
 		f.result.Outcome = to.Apply(id, &f.event, f.place)
-		f.pass(other, &footfallv1.Relay{From: id, Link: true}, to)
+		f.sendRelay(other, &footfallv1.Relay{From: id, Link: true}, to)
 	case rec.Paged():
 		f.refuse("customer_id", fmt.Sprintf("%q has thousands of orders, so it stands for many people and can't be joined with %q", id, other))
 	default:
 		state := append([]byte{}, rec...)
 		to.Update(id, func(behavior.Record) behavior.Record { return behavior.RedirectTo(other, f.event.Time, f.Calendar) })
 		f.result.Outcome = behavior.Redirected
-		f.pass(other, &footfallv1.Relay{From: id, MergeState: state}, to)
+		f.sendRelay(other, &footfallv1.Relay{From: id, MergeState: state}, to)
 	}
 }
 
-// receive folds a relay from another shard.
-func (f *Fold) receive(r *footfallv1.Relay, to Customers) error {
+// receiveRelay folds a relay from another shard.
+func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 	if !f.received.advance(r.GetSource(), r.GetSequence()) {
 		f.Repeated++
 		f.Outcomes.add(f.at, &Result{Outcome: behavior.Repeated})
@@ -141,29 +146,29 @@ func (f *Fold) receive(r *footfallv1.Relay, to Customers) error {
 	case len(r.GetErased()) > 0:
 		f.result = Result{Outcome: behavior.Applied}
 		if slices.Contains(r.GetErased(), to.Record(id).Redirect()) {
-			f.bury(id, f.event.Time, to)
+			f.eraseID(id, f.event.Time, to)
 		}
 	case r.GetLink():
 		f.result = Result{}
-		if until, erased := f.tombstones.until(id, f.event.Time); erased { // the other ID stays a customer of its own
+		if until, erased := f.tombstones.erasedUntil(id, f.event.Time); erased { // the other ID stays a customer of its own
 			f.refuseErased(until)
 		} else {
-			f.unite(id, r.GetFrom(), to)
+			f.link(id, r.GetFrom(), to)
 		}
 	case r.MergeState != nil:
 		f.result = Result{}
-		if err := f.join(id, r, to); err != nil {
+		if err := f.mergeState(id, r, to); err != nil {
 			return err
 		}
 	default:
 		rec := to.Record(id)
-		_, erased := f.tombstones.until(id, f.event.Time)
+		_, erased := f.tombstones.erasedUntil(id, f.event.Time)
 		own := f.event.Kind == behavior.Identify && !erased && rec.Redirect() == ""
-		if !own || isPerson(id, rec, f.event.Name) {
+		if !own || isSamePerson(id, rec, f.event.Name) {
 			if own {
 				to.Update(id, func(rec behavior.Record) behavior.Record { return behavior.Merge(rec, nil, r.GetFrom()) })
 			}
-			f.apply(id, event, to)
+			f.applyEvent(id, event, to)
 			return nil
 		}
 		f.refuse("identify.known_as", fmt.Sprintf("%q is already customer %q, and can't also be %q: a publisher with the role merge can join the two customers",
@@ -174,11 +179,11 @@ func (f *Fold) receive(r *footfallv1.Relay, to Customers) error {
 	return nil
 }
 
-// join adds the state of another ID to a customer.
-func (f *Fold) join(id string, r *footfallv1.Relay, to Customers) error {
-	if main := to.Record(id).Redirect(); main != "" {
+// mergeState merges the state of another ID into a customer.
+func (f *Fold) mergeState(id string, r *footfallv1.Relay, to Customers) error {
+	if primary := to.Record(id).Redirect(); primary != "" {
 		f.result.Outcome = behavior.Redirected
-		f.pass(main, &footfallv1.Relay{From: r.GetFrom(), MergeState: r.GetMergeState()}, to)
+		f.sendRelay(primary, &footfallv1.Relay{From: r.GetFrom(), MergeState: r.GetMergeState()}, to)
 		return nil
 	}
 	var state behavior.Record
@@ -188,7 +193,7 @@ func (f *Fold) join(id string, r *footfallv1.Relay, to Customers) error {
 			return err
 		}
 	}
-	until, erased := f.tombstones.until(id, f.event.Time)
+	until, erased := f.tombstones.erasedUntil(id, f.event.Time)
 	if erased { // the other ID belonged to the erased person; only what is newer remains
 		others := append(state.Aliases(), r.GetFrom())
 		if state = behavior.Forget(state, until); len(state) == 0 {
@@ -208,16 +213,16 @@ func (f *Fold) join(id string, r *footfallv1.Relay, to Customers) error {
 	return nil
 }
 
-// erase forgets a person under all IDs. The same event again does not forget what has come since.
+// erase erases a person under all IDs. A repeat of the event does not erase later events.
 func (f *Fold) erase(id string, to Customers) {
-	if f.tombstones.by(id, f.event.ID) {
+	if f.tombstones.erasedBy(id, f.event.ID) {
 		f.result.Outcome = behavior.Repeated
 		return
 	}
 	rec := to.Record(id)
-	if main := rec.Redirect(); main != "" {
+	if primary := rec.Redirect(); primary != "" {
 		f.result.Outcome = behavior.Redirected
-		f.pass(main, &footfallv1.Relay{From: id}, to)
+		f.sendRelay(primary, &footfallv1.Relay{From: id}, to)
 		return
 	}
 	if rec.Paged() {
@@ -228,7 +233,7 @@ func (f *Fold) erase(id string, to Customers) {
 	}
 	until := max(f.event.Time, rec.LastEvent())
 	aliases := rec.Aliases()
-	f.bury(id, until, to)
+	f.eraseID(id, until, to)
 	f.eraseAliases(aliases, id, until, to)
 	f.result = Result{Outcome: behavior.Applied}
 }
@@ -237,26 +242,28 @@ func (f *Fold) erase(id string, to Customers) {
 func (f *Fold) eraseAliases(aliases []string, id string, until int64, to Customers) {
 	all := append(slices.Clone(aliases), strings.Clone(id))
 	for _, alias := range aliases {
-		f.pass(alias, &footfallv1.Relay{From: id, Erased: all, Event: &footfallv1.Event{
+		f.sendRelay(alias, &footfallv1.Relay{From: id, Erased: all, Event: &footfallv1.Event{
 			EventId: f.Message().GetEventId(), CustomerId: alias, Time: timestamppb.New(time.UnixMilli(until)),
 			Kind: &footfallv1.Event_Erase{Erase: &footfallv1.Erase{}},
 		}}, to)
 	}
 }
 
-// bury forgets an ID of an erased person, with the events that wait for their day. Events up to a time are refused from now on.
-func (f *Fold) bury(id string, until int64, to Customers) {
+// eraseID erases one ID of a person with its early events and dead letters. From now on, its events
+// up to until are refused.
+func (f *Fold) eraseID(id string, until int64, to Customers) {
 	to.Update(id, Clear)
 	f.tombstones.add(id, until, f.event.ID)
 	f.early.remove(id)
 	to.DropDeadLetters(id)
 	if f.Observer != nil {
-		f.Observer.Forget(id)
+		f.Observer.Remove(id)
 	}
 }
 
-// IsErased reports whether an event that cannot be folded is from before the erase of its customer. Then nothing of it may stay. One whose time
-// cannot be read may be that of a new customer with the ID.
+// IsErased reports whether a dead letter predates the erasure of its customer, and so must not be
+// kept. One with an unreadable time is kept, because it may belong to a new customer with the same
+// ID.
 func (f *Fold) IsErased(d *messages.DeadLetter) bool {
 	if len(f.tombstones.byID) == 0 {
 		return false
@@ -265,23 +272,24 @@ func (f *Fold) IsErased(d *messages.DeadLetter) bool {
 	if err != nil || len(events) != 1 || events[0].Event.GetTime() == nil {
 		return false
 	}
-	_, erased := f.tombstones.until(d.CustomerID, events[0].Event.GetTime().AsTime().UnixMilli())
+	_, erased := f.tombstones.erasedUntil(d.CustomerID, events[0].Event.GetTime().AsTime().UnixMilli())
 	return erased
 }
 
-// ErasureMark returns a number that changes with each erasure of an ID, or 0 if the ID was never erased.
+// ErasureMark returns a number that changes with each erasure of an ID, or 0 if the ID was never
+// erased.
 func (f *Fold) ErasureMark(id string) uint64 { return f.tombstones.mark(id) }
 
-// relayMarks are the last sequences of relays, by shard.
-type relayMarks map[uint32]uint64
+// relaySequences are the last sequences of relays, by shard.
+type relaySequences map[uint32]uint64
 
-func (m relayMarks) next(shard int) uint64 {
+func (m relaySequences) next(shard int) uint64 {
 	m[uint32(shard)]++
 	return m[uint32(shard)]
 }
 
 // advance reports whether a sequence is new, and records it then.
-func (m relayMarks) advance(shard uint32, sequence uint64) bool {
+func (m relaySequences) advance(shard uint32, sequence uint64) bool {
 	if sequence <= m[shard] {
 		return false
 	}
@@ -289,25 +297,25 @@ func (m relayMarks) advance(shard uint32, sequence uint64) bool {
 	return true
 }
 
-func (m relayMarks) list() (out []*footfallv1.RelayMark) {
+func (m relaySequences) list() (out []*footfallv1.RelayMark) {
 	for _, shard := range slices.Sorted(maps.Keys(m)) {
 		out = append(out, &footfallv1.RelayMark{Shard: shard, Sequence: m[shard]})
 	}
 	return out
 }
 
-func (m relayMarks) restore(marks []*footfallv1.RelayMark) {
+func (m relaySequences) restore(marks []*footfallv1.RelayMark) {
 	clear(m)
 	for _, mark := range marks {
 		m[mark.GetShard()] = mark.GetSequence()
 	}
 }
 
-// tombstones are what remains of erased customers, by the keyed hashes of their IDs.
+// tombstones records the erased customers, by the keyed hashes of their IDs.
 type tombstones struct {
 	key  []byte
 	byID map[uint64]tombstone
-	// latest is the latest time of all: most events are newer and need no look-up.
+	// latest is the maximum of all times. Most events are newer and need no lookup.
 	latest int64
 }
 
@@ -319,15 +327,17 @@ type tombstone struct {
 
 func (t *tombstones) hash(id string) uint64 { return HashErased(t.key, id) }
 
-// HashErased returns what remains of the ID of an erased customer. The key is that of the log's rules.
+// HashErased returns the keyed hash that replaces the ID of an erased customer. key is the erase
+// key of the log's rules.
 func HashErased(key []byte, id string) uint64 {
 	h := hmac.New(sha256.New, key)
 	_, _ = h.Write([]byte(id)) // never fails
 	return binary.LittleEndian.Uint64(h.Sum(nil))
 }
 
-// until returns the time up to which the events of a customer are refused, if that concerns an event.
-func (t *tombstones) until(id string, at int64) (ms int64, erased bool) {
+// erasedUntil reports whether a customer's event at a time predates an erasure, and returns the
+// time up to which events are refused.
+func (t *tombstones) erasedUntil(id string, at int64) (ms int64, erased bool) {
 	if at > t.latest || len(t.byID) == 0 {
 		return 0, false
 	}
@@ -344,8 +354,8 @@ func (t *tombstones) mark(id string) uint64 {
 	return stone.event + uint64(stone.until)
 }
 
-// by reports whether an event is the last one that has erased a customer.
-func (t *tombstones) by(id string, event uint64) bool {
+// erasedBy reports whether an event is the last one that has erased a customer.
+func (t *tombstones) erasedBy(id string, event uint64) bool {
 	stone, known := t.byID[t.hash(id)]
 	return known && stone.event == event
 }

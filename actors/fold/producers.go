@@ -8,15 +8,17 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// maxProducers bounds the producers that a shard remembers. Beyond it the shard forgets the one that has been silent for longest.
+// maxProducers is the maximum number of producers that a shard tracks. Beyond it, the least
+// recently active one is evicted.
 const maxProducers = 1024
 
-// producers knows which sequence numbers of each producer have come. It is part of the fold's state.
+// producers tracks the sequence numbers that have arrived from each producer. It is part of the
+// fold's state.
 type producers struct {
 	byName map[string]*producer
-	// order counts advances: the smallest last is the producer silent for longest.
+	// order is a logical clock: the producer with the smallest last is the least recently active.
 	order uint64
-	// recent avoids a look-up while one producer sends many events in a row.
+	// recent caches the last producer, which often sends many events in a row.
 	recent *producer
 }
 
@@ -24,12 +26,13 @@ type producer struct {
 	name     string
 	sequence uint64
 	last     uint64
-	// seen has a bit for each of the lateSequences sequences up to the highest one: sequence modulo lateSequences.
-	seen [lateSequences / 64]uint64
+	// seen has a bit for each of the sequenceWindow sequences up to the highest one: sequence modulo
+	// sequenceWindow.
+	seen [sequenceWindow / 64]uint64
 }
 
-// lateSequences is how far behind the highest one a sequence may come and still be recognised.
-const lateSequences = 1024
+// sequenceWindow is how far a sequence may be behind the highest one and still be checked.
+const sequenceWindow = 1024
 
 // arrival says how a sequence relates to those before it.
 type arrival uint8
@@ -37,18 +40,19 @@ type arrival uint8
 const (
 	arrivedNew arrival = iota
 	arrivedAgain
-	// arrivedLate: the sequence is too low to know whether it came before.
+	// arrivedLate means that the sequence is too old to check.
 	arrivedLate
 )
 
-// arrive records a sequence. Programs may send them out of order: an outbox, for example, numbers its rows before they commit.
-func (e *producer) arrive(sequence uint64) arrival {
-	word, bit := sequence%lateSequences/64, uint64(1)<<(sequence%64)
+// record records a sequence. Producers may send sequences out of order: an outbox, for example,
+// numbers its rows before they commit.
+func (e *producer) record(sequence uint64) arrival {
+	word, bit := sequence%sequenceWindow/64, uint64(1)<<(sequence%64)
 	switch {
 	case sequence > e.sequence:
 		e.skip(e.sequence+1, sequence)
 		e.sequence = sequence
-	case e.sequence-sequence >= lateSequences:
+	case e.sequence-sequence >= sequenceWindow:
 		return arrivedLate
 	case e.seen[word]&bit != 0:
 		return arrivedAgain
@@ -57,36 +61,36 @@ func (e *producer) arrive(sequence uint64) arrival {
 	return arrivedNew
 }
 
-// skip clears the bits of the sequences from one up to, but not including, another.
+// skip clears the bits of the sequences in [from, to], before the window advances to to.
 func (e *producer) skip(from, to uint64) {
-	if to-from >= lateSequences {
-		e.seen = [lateSequences / 64]uint64{}
+	if to-from >= sequenceWindow {
+		e.seen = [sequenceWindow / 64]uint64{}
 		return
 	}
 	for from <= to { // the bit of the last one belongs to a sequence that is too old now
 		n := min(64-from%64, to+1-from)
-		e.seen[from%lateSequences/64] &^= (1<<n - 1) << (from % 64)
+		e.seen[from%sequenceWindow/64] &^= (1<<n - 1) << (from % 64)
 		from += n
 	}
 }
 
 func newProducers() producers { return producers{byName: map[string]*producer{}} }
 
-// arrive records a sequence of a producer.
-func (p *producers) arrive(name string, sequence uint64) arrival {
+// record records a sequence of a producer.
+func (p *producers) record(name string, sequence uint64) arrival {
 	e := p.recent
 	if e == nil || e.name != name {
 		e = p.byName[name]
 	}
 	if e == nil {
 		if len(p.byName) >= maxProducers {
-			p.forget()
+			p.evictOldest()
 		}
 		e = &producer{name: strings.Clone(name)}
 		p.byName[e.name] = e
 	}
 	p.recent = e
-	a := e.arrive(sequence)
+	a := e.record(sequence)
 	if a == arrivedNew {
 		p.order++
 		e.last = p.order
@@ -94,7 +98,7 @@ func (p *producers) arrive(name string, sequence uint64) arrival {
 	return a
 }
 
-func (p *producers) forget() {
+func (p *producers) evictOldest() {
 	var oldest *producer
 	for _, e := range p.byName {
 		if oldest == nil || e.last < oldest.last {

@@ -7,7 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestProducers sends sequences out of order and again, and compares with a set of all that came. A checkpoint in between changes nothing.
+// TestProducers sends sequences out of order and again, and compares with a set of all that came. A
+// checkpoint in between changes nothing.
 func TestProducers(t *testing.T) {
 	for seed := range uint64(50) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
@@ -25,12 +26,12 @@ func TestProducers(t *testing.T) {
 			}
 			want := arrivedNew
 			switch {
-			case seen[sequence] && highest-sequence < lateSequences:
+			case seen[sequence] && highest-sequence < sequenceWindow:
 				want = arrivedAgain
-			case highest > sequence && highest-sequence >= lateSequences:
+			case highest > sequence && highest-sequence >= sequenceWindow:
 				want = arrivedLate
 			}
-			require.Equal(t, want, p.arrive("outbox", sequence), "seed %d, sequence %d after %d", seed, sequence, highest)
+			require.Equal(t, want, p.record("outbox", sequence), "seed %d, sequence %d after %d", seed, sequence, highest)
 			seen[sequence], highest = true, max(highest, sequence)
 			if rnd.IntN(50) == 0 {
 				p = restoreProducers(p.marks())

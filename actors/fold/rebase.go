@@ -9,8 +9,9 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Rebased returns a customer's value for a store that belongs to another, new log. The folded state stays byte for byte. Scores stay, too,
-// but as of the beginning of the log, so that every score that is computed in it replaces them. The argument is not changed.
+// Rebased returns a copy of a customer's value for a store that belongs to a new log. The folded
+// state is unchanged. Scores are kept but dated to the start of the log, so that any new score
+// replaces them.
 func Rebased(c messages.CustomerRecord) (messages.CustomerRecord, error) {
 	v, err := ParseValue(c.ID, c.Value)
 	if err != nil {
@@ -25,8 +26,8 @@ func Rebased(c messages.CustomerRecord) (messages.CustomerRecord, error) {
 	return messages.CustomerRecord{ID: c.ID, Value: v.Append(make([]byte, 0, len(c.Value)))}, nil
 }
 
-// CountCustomers returns how many of some stored records are customers, as a checkpoint's metadata counts them: guests, other IDs of a customer
-// and pages are not. Records without a value are deletions.
+// CountCustomers counts the customers among stored records, as a checkpoint's metadata does; see
+// [IsCustomer]. Records without a value are deletions.
 func CountCustomers(records []messages.CustomerRecord) (n uint64, err error) {
 	for _, c := range records {
 		if len(c.Value) == 0 {
@@ -43,27 +44,27 @@ func CountCustomers(records []messages.CustomerRecord) (n uint64, err error) {
 	return n, nil
 }
 
-// RebasedMeta returns a checkpoint's metadata for such a log, whose records before at.Next are folded. If only some customers are copied, the
-// caller has to set their number and the list of unscored ones.
+// RebasedMeta returns a checkpoint's metadata for a new log that is folded up to at. A caller that
+// copies only some customers has to set their number and the list of unscored ones.
 func RebasedMeta(m *footfallv1.CheckpointMeta, at messages.LogPosition) *footfallv1.CheckpointMeta {
 	out := proto.CloneOf(m)
 	out.NextOffset, out.Sum = at.Next, at.Sum
 	out.EpochRead = 0
-	return decideAnew(out)
+	return requestFullComparison(out)
 }
 
-// decideAnew has the next owner compare all customers with the audiences. That also counts the members, and writes the due moments, which copies of a
-// store do not have.
-func decideAnew(m *footfallv1.CheckpointMeta) *footfallv1.CheckpointMeta {
+// requestFullComparison makes the next owner compare all customers with the audiences. That also
+// recounts the members and rewrites the due times, which copies of a store lack.
+func requestFullComparison(m *footfallv1.CheckpointMeta) *footfallv1.CheckpointMeta {
 	m.Undecided, m.UndecidedCauses, m.EvaluateAll, m.CountMembers = nil, nil, true, true
 	return m
 }
 
-// SplitMeta returns a checkpoint's metadata for one of the two shards that a shard becomes when their number doubles to shards. customers is how
-// many the new shard has. What cannot be divided stays with the lower shard, whose number does not change: counts, and relays that are on their
-// way.
+// SplitMeta returns a checkpoint's metadata for one half of a shard that is split. shards is the
+// new, doubled number of shards, and customers the size of this half. Counts and pending relays
+// cannot be divided, so they stay with the lower half, which keeps the shard's number.
 func SplitMeta(m *footfallv1.CheckpointMeta, shard, shards int, customers uint64) *footfallv1.CheckpointMeta {
-	out := decideAnew(proto.CloneOf(m))
+	out := requestFullComparison(proto.CloneOf(m))
 	out.Customers = customers
 	lower := shard < shards/2
 	out.Unscored = slices.DeleteFunc(out.GetUnscored(), func(id string) bool { return messages.ShardOf(id, shards) != shard })

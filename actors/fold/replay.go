@@ -10,7 +10,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Replay is a fold that keeps its customers in a map and discards dead letters and relays. It implements [Customers].
+// Replay is a fold that keeps its customers in a map and discards dead letters and relays. It
+// implements [Customers].
 type Replay struct {
 	Fold    *Fold
 	Records map[string]*behavior.Record
@@ -119,7 +120,8 @@ func (r *Replay) DayEnded(int32) {}
 // EpochBegan implements [Customers].
 func (r *Replay) EpochBegan(uint64, uint64) {}
 
-// eachCustomer yields the customers, without guests, in no order, by the names that answers show.
+// eachCustomer yields the customers under the IDs that the API shows, without guests and in no
+// order.
 func (r *Replay) eachCustomer(yield func(string, behavior.Record) bool) {
 	for id, rec := range r.Records {
 		if !IsCustomer(id, *rec) {
@@ -134,7 +136,7 @@ func (r *Replay) eachCustomer(yield func(string, behavior.Record) bool) {
 	}
 }
 
-// CountCustomers returns how many customers the replay has.
+// CountCustomers returns the number of customers; see [IsCustomer].
 func (r *Replay) CountCustomers() (n uint64) {
 	for id, rec := range r.Records {
 		if IsCustomer(id, *rec) {
@@ -144,7 +146,7 @@ func (r *Replay) CountCustomers() (n uint64) {
 	return n
 }
 
-// RecordOf returns the state of a customer after events, whatever IDs they name.
+// RecordOf folds events into a new record, ignoring the customer IDs in them.
 func RecordOf(id string, cal *behavior.Calendar, events []*footfallv1.Event) (behavior.Record, error) {
 	re := Replay{Fold: &Fold{Timeline: Timeline{Calendar: cal}}, Records: map[string]*behavior.Record{}}
 	for _, ev := range events {

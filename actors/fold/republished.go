@@ -7,16 +7,16 @@ import (
 	"footfall/messages"
 )
 
-// maxRepublished is how many republished messages a shard remembers. A node never has more of one shard unconfirmed, so that a message
-// that it publishes again is always among them.
+// maxRepublished is the number of message IDs that a shard keeps. A node never has more unconfirmed
+// messages per shard, so a message that it publishes again is always among them.
 const maxRepublished = 64
 
-// republished are the IDs of the last messages that nodes have republished to a shard, oldest first. They are part of the fold's
-// state. The zero value is empty.
-type republished struct{ last []messages.MessageID }
+// recentMessages has the IDs of the last messages that nodes have republished to a shard, oldest
+// first. It is part of the fold's state. The zero value is empty.
+type recentMessages struct{ last []messages.MessageID }
 
-// seen reports whether an ID is known, and remembers it. The zero ID is never known.
-func (r *republished) seen(id messages.MessageID) bool {
+// seen records an ID and reports whether it was already known. The zero ID is never known.
+func (r *recentMessages) seen(id messages.MessageID) bool {
 	if id == (messages.MessageID{}) {
 		return false
 	}
@@ -30,7 +30,7 @@ func (r *republished) seen(id messages.MessageID) bool {
 	return false
 }
 
-func (r *republished) bytes() []byte {
+func (r *recentMessages) bytes() []byte {
 	var b []byte
 	for _, id := range r.last {
 		b = append(b, id[:]...)
@@ -38,7 +38,7 @@ func (r *republished) bytes() []byte {
 	return b
 }
 
-func (r *republished) restore(b []byte) error {
+func (r *recentMessages) restore(b []byte) error {
 	r.last = nil
 	if size := len(messages.MessageID{}); len(b)%size != 0 || len(b) > maxRepublished*size {
 		return fmt.Errorf("%d bytes are no list of message IDs", len(b))

@@ -14,7 +14,7 @@ import (
 // TestRepublishedAgainstList compares the bounded memory of message IDs with a list of all IDs.
 func TestRepublishedAgainstList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var o republished
+		var o recentMessages
 		var fresh []messages.MessageID // IDs that were unknown when they arrived
 		require.False(t, o.seen(messages.MessageID{}))
 		for _, n := range rapid.SliceOfN(rapid.IntRange(1, 100), 0, 300).Draw(t, "ids") {
@@ -27,13 +27,13 @@ func TestRepublishedAgainstList(t *testing.T) {
 			if !want {
 				fresh = append(fresh, id)
 			}
-			var again republished
+			var again recentMessages
 			require.NoError(t, again.restore(o.bytes()))
 			require.Equal(t, o.bytes(), again.bytes())
 			o = again
 		}
 	})
-	var o republished
+	var o recentMessages
 	require.Error(t, o.restore(make([]byte, 17)))
 	require.Error(t, o.restore(make([]byte, 65*16)))
 }

@@ -11,7 +11,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// eraseKeyBytes is the length of the key of the hashes that remain of erased customers.
+// eraseKeyBytes is the length of the key for [HashErased].
 const eraseKeyBytes = 16
 
 // DefaultRules returns the rules for a log that has none: the offsets of a time zone by this
@@ -24,7 +24,8 @@ func DefaultRules(loc *time.Location) *footfallv1.Rules {
 	return r
 }
 
-// SetRules applies rules from here on. Days that have ended keep their offsets.
+// SetRules applies rules to the following records. Days that have ended keep their time zone
+// offsets.
 func (f *Fold) SetRules(r *footfallv1.Rules) error {
 	calendar, err := behavior.CalendarOf(r)
 	if err != nil {

@@ -60,16 +60,17 @@ func ReadScore(b []byte) PackedScore {
 	}
 }
 
-// newer reports whether s may replace t: log positions decide, then the time of the features.
-func (s PackedScore) newer(t PackedScore) bool {
+// supersedes reports whether s may replace t. The log position decides, then the time of the
+// features.
+func (s PackedScore) supersedes(t PackedScore) bool {
 	if s.Position != t.Position {
 		return t.Position.Before(s.Position)
 	}
 	return s.Time >= t.Time
 }
 
-// ModelTable numbers the model versions that the scores of a shard refer to. A number is never used again, so that old scores keep their
-// meaning.
+// ModelTable numbers the model versions that the scores of a shard refer to. Numbers are never
+// reused, so old scores keep their meaning.
 type ModelTable struct {
 	Refs []*footfallv1.ModelRef
 }
@@ -89,14 +90,15 @@ func (t *ModelTable) sameModel(a, b uint16) bool {
 	return a == b || t.Refs[a].GetModel() == t.Refs[b].GetModel()
 }
 
-// Merge adds s to the encoded scores of a customer. It replaces an older score of the same model; an older s changes nothing.
+// Merge adds s to the encoded scores of a customer. It replaces an older score of the same model;
+// an older s changes nothing.
 func (t *ModelTable) Merge(scores []byte, s PackedScore) []byte {
 	for at := 0; at < len(scores); at += ScoreBytes {
 		old := ReadScore(scores[at:])
 		if !t.sameModel(old.Model, s.Model) {
 			continue
 		}
-		if s.newer(old) {
+		if s.supersedes(old) {
 			s.put(scores[at:])
 		}
 		return scores

@@ -8,8 +8,8 @@ import (
 	"footfall/messages"
 )
 
-// TestMergeKeepsNewestScore checks that an older score never replaces a newer one, even from a newer
-// version of the model.
+// TestMergeKeepsNewestScore checks that an older score never replaces a newer one, even from a
+// newer version of the model.
 func TestMergeKeepsNewestScore(t *testing.T) {
 	var table ModelTable
 	churn1, churn2, buy := table.Number("churn_risk", "1"), table.Number("churn_risk", "2"), table.Number("purchase_prediction", "1")

@@ -8,7 +8,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// ServingVersions are the versions whose scores customers are to have, by model.
+// ServingVersions lists the versions that currently serve, by model.
 type ServingVersions map[string][]string
 
 func ServingOf(models []messages.ModelScores) ServingVersions {
@@ -41,7 +41,7 @@ func (v ServingVersions) Refs() []*footfallv1.ModelRef {
 	return out
 }
 
-// Replaced reports whether a score is of a version that does not serve any more.
+// Replaced reports whether the model version with a number no longer serves.
 func (v ServingVersions) Replaced(t ModelTable, number uint16) bool {
 	if int(number) >= len(t.Refs) {
 		return false
@@ -51,7 +51,7 @@ func (v ServingVersions) Replaced(t ModelTable, number uint16) bool {
 	return known && !slices.Contains(serving, ref.GetVersion())
 }
 
-// AnyReplacedBy reports whether one of the versions is not among the newer ones of its model.
+// AnyReplacedBy reports whether newer lacks one of v's versions, for a model that newer lists.
 func (v ServingVersions) AnyReplacedBy(newer ServingVersions) bool {
 	for model, serving := range newer {
 		for _, version := range v[model] {
@@ -63,7 +63,7 @@ func (v ServingVersions) AnyReplacedBy(newer ServingVersions) bool {
 	return false
 }
 
-// With returns the versions with those of newer in place of the older ones.
+// With returns a copy of v in which the models of newer have newer's versions.
 func (v ServingVersions) With(newer ServingVersions) ServingVersions {
 	out := maps.Clone(v)
 	if out == nil {

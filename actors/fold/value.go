@@ -10,7 +10,8 @@ import (
 	"footfall/messages"
 )
 
-// Value is what the shard keeps of a customer: derived state, decisions, and the folded state.
+// Value is everything that a shard keeps of a customer: encoded scores, memberships, and the folded
+// record.
 type Value struct {
 	Scores      []byte
 	Memberships audiences.State
@@ -21,66 +22,68 @@ type Value struct {
 //
 //	version 2 │ number of scores │ length of the memberships (uvarint) │ scores │ memberships │ record
 //
-// Customers without memberships have version 1, which lacks that part. The record of an erased customer is empty until the transitions out of all audiences are committed.
+// Customers without memberships use format 1, which omits the length and the memberships. An erased
+// customer has an empty record until its exits from all audiences are committed.
 const (
-	valueVersion = 2
-	firstVersion = 1
+	formatWithMemberships = 2
+	formatPlain           = 1
 )
 
 func (v Value) Empty() bool { return len(v.Record) == 0 && len(v.Memberships) == 0 }
 
 func (v Value) Append(dst []byte) []byte {
 	if len(v.Memberships) == 0 {
-		dst = append(dst, firstVersion, byte(len(v.Scores)/ScoreBytes))
+		dst = append(dst, formatPlain, byte(len(v.Scores)/ScoreBytes))
 		return append(append(dst, v.Scores...), v.Record...)
 	}
-	dst = append(dst, valueVersion, byte(len(v.Scores)/ScoreBytes))
+	dst = append(dst, formatWithMemberships, byte(len(v.Scores)/ScoreBytes))
 	dst = binary.AppendUvarint(dst, uint64(len(v.Memberships)))
 	dst = append(dst, v.Scores...)
 	dst = append(dst, v.Memberships...)
 	return append(dst, v.Record...)
 }
 
-// ParseValue returns the parts of a stored value; they share its memory.
+// ParseValue splits a stored value and validates its record. The parts share the memory of value.
 func ParseValue(id string, value []byte) (v Value, err error) {
 	if v, err = SplitValue(id, value); err != nil || len(v.Record) == 0 && len(v.Memberships) > 0 {
 		return v, err
 	}
 	if v.Record, err = behavior.Load(v.Record); err != nil {
-		return Value{}, corruptValue(id, "%v", err)
+		return Value{}, corruptValueError(id, "%v", err)
 	}
 	return v, nil
 }
 
-// SplitValue is splitValue without the validation of the record.
+// SplitValue is ParseValue without the validation of the record.
 func SplitValue(id string, value []byte) (v Value, err error) {
 	if len(value) < 2 {
-		return v, corruptValue(id, "%d bytes", len(value))
+		return v, corruptValueError(id, "%d bytes", len(value))
 	}
 	scores, state, at := int(value[1])*ScoreBytes, 0, 2
 	switch value[0] {
-	case firstVersion:
-	case valueVersion:
+	case formatPlain:
+	case formatWithMemberships:
 		size, n := binary.Uvarint(value[at:])
 		if n <= 0 || size > uint64(len(value)) {
-			return v, corruptValue(id, "%d bytes cannot hold its memberships", len(value))
+			return v, corruptValueError(id, "%d bytes cannot hold its memberships", len(value))
 		}
 		state, at = int(size), at+n
 	default:
-		return v, corruptValue(id, "value version %d: this program reads versions up to %d", value[0], valueVersion)
+		return v, corruptValueError(id, "value version %d: this program reads versions up to %d", value[0], formatWithMemberships)
 	}
 	if at+scores+state > len(value) {
-		return v, corruptValue(id, "%d bytes cannot hold %d scores and %d bytes of memberships", len(value), value[1], state)
+		return v, corruptValueError(id, "%d bytes cannot hold %d scores and %d bytes of memberships", len(value), value[1], state)
 	}
 	rest := value[at:]
 	return Value{rest[:scores:scores], audiences.State(rest[scores : scores+state : scores+state]), behavior.Record(rest[scores+state:])}, nil
 }
 
-func corruptValue(id, format string, args ...any) error {
+func corruptValueError(id, format string, args ...any) error {
 	return &messages.CorruptError{What: fmt.Sprintf("customer %q", id), Reason: fmt.Sprintf(format, args...)}
 }
 
-// IsCustomer reports whether a record is that of a customer: not of a guest, and not of another ID of a customer.
+// IsCustomer reports whether a record belongs to a customer, as opposed to a guest, a redirect or a
+// page.
 func IsCustomer(id string, rec behavior.Record) bool {
 	return rec.Exists() && !strings.HasPrefix(id, messages.GuestPrefix)
 }

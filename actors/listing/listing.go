@@ -1,4 +1,5 @@
-// Package listing selects and sorts the customers of a shard for lists. A [Picker] visits the customers in any order and keeps one [Page] of them, in memory proportional to the page.
+// Package listing selects and sorts the customers of a shard for lists. A [Picker] visits the
+// customers in any order and keeps one [Page] of them, in memory proportional to the page.
 package listing
 
 import (
@@ -9,30 +10,32 @@ import (
 	"footfall/behavior"
 )
 
-// Request asks a shard for some of its customers.
+// Request selects customers of a shard.
 type Request struct {
 	// Where is a condition; nil for all customers.
 	Where *expression.Expression
-	// Order is a number: the customers with the highest come first, with Ascending the lowest. Without it customers are in order of ID.
+	// Order is a numeric expression by which customers are sorted, descending unless Ascending is
+	// set. Without it they are sorted by ID.
 	Order     *expression.Expression
 	Ascending bool
 	// Unsorted computes Order, but returns the customers in order of ID.
 	Unsorted bool
-	// Audience leaves out customers who are not in this audience; "" for none.
+	// Audience restricts the list to the members of an audience, unless it is empty.
 	Audience string
 	// Guests includes guests.
 	Guests bool
 	// Limit is the maximum number of customers, above 0.
 	Limit int
-	// After continues after a customer of an earlier answer.
+	// After continues after a customer of the previous page.
 	After *Cursor
 	// Count also counts all customers for whom Where is true.
 	Count bool
 }
 
-// Cursor is the place of a customer in a list.
+// Cursor is the position of a customer in a list.
 type Cursor struct {
-	// Rank sorts customers, the highest first. It is 0 in lists in order of ID, and negative infinity without a value.
+	// Rank sorts customers, the highest first. It is 0 in lists in order of ID, and negative
+	// infinity without a value.
 	Rank float64
 	ID   string
 }
@@ -42,12 +45,12 @@ func (p Cursor) Compare(b Cursor) int {
 	return cmp.Or(cmp.Compare(b.Rank, p.Rank), strings.Compare(p.ID, b.ID))
 }
 
-// Page is the answer to a [Selection].
+// Page is the result of a [Request].
 type Page struct {
 	Customers []Customer
 	// More says that more customers follow.
 	More bool
-	// Total is the number of customers for whom Where is true, if the selection has Count.
+	// Total is the number of matching customers, if the request has Count.
 	Total uint64
 }
 
@@ -58,8 +61,8 @@ type Customer struct {
 	Record    behavior.Record
 	Segment   string
 	Audiences []string
-	// Values are the current values of the variables of Where, Order and the rule of Audience. Order is
-	// the value of Order, NaN without one.
+	// Values are the current values of the variables of Where, Order and the rule of Audience.
+	// Order is the value of Order, NaN without one.
 	Values []expression.Value
 	Order  float64
 	// Spend84 is what the customer has spent in the last 84 days, in ten-thousandths.

@@ -19,25 +19,26 @@ func needsOf(e *expression.Expression) expression.Needs {
 	return e.Needs()
 }
 
-// Picker keeps the first customers of a selection.
+// Picker keeps the first customers that match a request, in the request's order.
 type Picker struct {
-	sel   *Request
+	req   *Request
 	key   uint32 // of the audience
 	after Cursor
 	needs expression.Needs
-	// best has one more than the limit, so that more customers show. Once it is full, it is a heap with the last one first.
-	best  places
+	// best holds one more than the limit, to detect a next page. Once full, it is a heap with the
+	// last customer on top.
+	best  pickHeap
 	total uint64
 }
 
 // NewPicker returns a picker that has not visited any customer.
-func NewPicker(sel *Request) *Picker {
-	p := &Picker{sel: sel, needs: needsOf(sel.Where) | needsOf(sel.Order)}
-	if sel.Audience != "" {
-		p.key = audiences.KeyOf(sel.Audience)
+func NewPicker(req *Request) *Picker {
+	p := &Picker{req: req, needs: needsOf(req.Where) | needsOf(req.Order)}
+	if req.Audience != "" {
+		p.key = audiences.KeyOf(req.Audience)
 	}
-	if sel.After != nil {
-		p.after = *sel.After
+	if req.After != nil {
+		p.after = *req.After
 	}
 	return p
 }
@@ -45,19 +46,20 @@ func NewPicker(sel *Request) *Picker {
 // AudienceKey returns the key of the audience to which the request is restricted, or 0.
 func (p *Picker) AudienceKey() uint32 { return p.key }
 
-// InIDOrder reports whether the page depends only on the first matching customers after an ID. Then a scan in order of ID can start there and stop once the picker is [Picker.Full].
-func (p *Picker) InIDOrder() (after string, ok bool) { return p.after.ID, p.byID() && !p.sel.Count }
+// InIDOrder reports whether the page depends only on the first matching customers after an ID. Then
+// a scan in order of ID can start there and stop once the picker is [Picker.Full].
+func (p *Picker) InIDOrder() (after string, ok bool) { return p.after.ID, p.byID() && !p.req.Count }
 
-// pick is a customer that may be in the answer. The value is a copy.
-type pick struct {
+// candidate is a customer that may be on the page. value is a copy.
+type candidate struct {
 	Cursor
 	value []byte
 }
 
-type places []pick
+type pickHeap []candidate
 
-// sink restores the order of the heap after the pick at i has changed.
-func (p places) sink(i int) {
+// siftDown restores the order of the heap after the pick at i has changed.
+func (p pickHeap) siftDown(i int) {
 	for {
 		next := 2*i + 1
 		if next+1 < len(p) && p[next+1].Compare(p[next].Cursor) > 0 {
@@ -72,76 +74,76 @@ func (p places) sink(i int) {
 }
 
 // byID reports whether the list is in order of ID.
-func (p *Picker) byID() bool { return p.sel.Order == nil || p.sel.Unsorted }
+func (p *Picker) byID() bool { return p.req.Order == nil || p.req.Unsorted }
 
-// Full reports whether customers with an ID above one cannot get into a list in order of ID any more.
-func (p *Picker) Full(id string) bool { return len(p.best) > p.sel.Limit && id > p.best[0].ID }
+// Full reports whether id and all greater IDs are beyond the page, in a list that is sorted by ID.
+func (p *Picker) Full(id string) bool { return len(p.best) > p.req.Limit && id > p.best[0].ID }
 
-// wanted reports whether a place is behind the last page and before the last one that is kept.
+// wanted reports whether a position is after the previous page and before the last candidate.
 func (p *Picker) wanted(at Cursor) bool {
-	return (p.sel.After == nil || p.after.Compare(at) < 0) && (len(p.best) <= p.sel.Limit || at.Compare(p.best[0].Cursor) < 0)
+	return (p.req.After == nil || p.after.Compare(at) < 0) && (len(p.best) <= p.req.Limit || at.Compare(p.best[0].Cursor) < 0)
 }
 
 func (p *Picker) Visit(r *Reader, id string, v fold.Value) {
-	if !v.Record.Exists() || !p.sel.Guests && strings.HasPrefix(id, messages.GuestPrefix) || r.Expired(id, v.Record) {
+	if !v.Record.Exists() || !p.req.Guests && strings.HasPrefix(id, messages.GuestPrefix) || r.Expired(id, v.Record) {
 		return
 	}
 	if p.key != 0 && !v.Memberships.In(p.key) {
 		return
 	}
 	at := Cursor{ID: id}
-	if p.byID() && !p.sel.Count && !p.wanted(at) {
+	if p.byID() && !p.req.Count && !p.wanted(at) {
 		return
 	}
-	if p.needs != 0 || p.sel.Where != nil || p.sel.Order != nil {
+	if p.needs != 0 || p.req.Where != nil || p.req.Order != nil {
 		r.Load(p.needs, id, v)
-		if p.sel.Where != nil && !p.sel.Where.True(&r.facts) {
+		if p.req.Where != nil && !p.req.Where.True(&r.facts) {
 			return
 		}
 	}
 	p.total++
 	if !p.byID() {
-		at.Rank = rank(p.sel, &r.facts)
+		at.Rank = rank(p.req, &r.facts)
 	}
 	if !p.wanted(at) {
 		return
 	}
 	at.ID = strings.Clone(id)
-	one := pick{Cursor: at}
-	if len(p.best) <= p.sel.Limit {
+	one := candidate{Cursor: at}
+	if len(p.best) <= p.req.Limit {
 		one.value = v.Append(nil)
-		if p.best = append(p.best, one); len(p.best) > p.sel.Limit {
+		if p.best = append(p.best, one); len(p.best) > p.req.Limit {
 			for i := len(p.best)/2 - 1; i >= 0; i-- {
-				p.best.sink(i)
+				p.best.siftDown(i)
 			}
 		}
 		return
 	}
 	one.value = v.Append(p.best[0].value[:0])
 	p.best[0] = one
-	p.best.sink(0)
+	p.best.siftDown(0)
 }
 
 // rank returns the rank of a customer by the order of a selection. A missing value comes last.
-func rank(sel *Request, f *expression.Facts) float64 {
-	v, ok := sel.Order.Value(f)
+func rank(req *Request, f *expression.Facts) float64 {
+	v, ok := req.Order.Value(f)
 	switch {
 	case !ok:
 		return math.Inf(-1)
-	case sel.Ascending:
+	case req.Ascending:
 		return -v
 	default:
 		return v
 	}
 }
 
-// Page describes the customers of the answer.
+// Page returns the page, once all customers are visited.
 func (p *Picker) Page(r *Reader) *Page {
-	out := &Page{Total: p.total, More: len(p.best) > p.sel.Limit}
-	slices.SortFunc(p.best, func(a, b pick) int { return a.Compare(b.Cursor) })
-	out.Customers = make([]Customer, min(len(p.best), p.sel.Limit))
+	out := &Page{Total: p.total, More: len(p.best) > p.req.Limit}
+	slices.SortFunc(p.best, func(a, b candidate) int { return a.Compare(b.Cursor) })
+	out.Customers = make([]Customer, min(len(p.best), p.req.Limit))
 	var rule *expression.Expression
-	if p.sel.Audience != "" {
+	if p.req.Audience != "" {
 		rule = r.Audiences.Rule(p.key)
 	}
 	for i := range out.Customers {
@@ -155,12 +157,12 @@ func (p *Picker) Page(r *Reader) *Page {
 		if rule != nil {
 			c.Values = rule.Values(&r.facts, nil)
 		}
-		if p.sel.Where != nil {
-			c.Values = p.sel.Where.Values(&r.facts, c.Values)
+		if p.req.Where != nil {
+			c.Values = p.req.Where.Values(&r.facts, c.Values)
 		}
-		if p.sel.Order != nil {
-			c.Values = p.sel.Order.Values(&r.facts, c.Values)
-			if n, ok := p.sel.Order.Value(&r.facts); ok {
+		if p.req.Order != nil {
+			c.Values = p.req.Order.Values(&r.facts, c.Values)
+			if n, ok := p.req.Order.Value(&r.facts); ok {
 				c.Order = n
 			}
 		}

@@ -8,7 +8,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Reader reads customers as of a moment of their shard. Only one goroutine may use it at a time.
+// Reader computes the facts of customers from a snapshot of their shard's time, models and rules.
+// It is not safe for concurrent use.
 type Reader struct {
 	fold.Timeline
 	Now       int64

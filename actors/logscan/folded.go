@@ -10,9 +10,10 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Event is an event of the log, or a control record, with what became of it.
+// Event is an event or control record of the log, with its outcome.
 type Event struct {
-	// Position is unique in the shard. An event that was too early comes again, with the position of the control record that ended its wait.
+	// Position is unique in the shard. An early event appears a second time, at the position of the
+	// control record that released it.
 	Position messages.Position
 	// Record is the message that has the position.
 	Record *messages.Record
@@ -25,17 +26,18 @@ type Event struct {
 	// Raw has the event's own bytes. Type says how to read them.
 	Raw  []byte
 	Type messages.RecordType
-	// Outcome is the name of a behavior.Outcome, Reason why the event was refused. A redirected event comes again in the log of the other ID's
-	// shard, in a relay.
+	// Outcome is the name of a [behavior.Outcome], and Reason says why an event was refused. A
+	// redirected event appears again as a relay in the log of the primary ID's shard.
 	Outcome, Reason string
 }
 
-// ReadFolded calls each with the events that a shard has folded from a log position on, in order, up to its last checkpoint or about limit events.
-// It returns where to continue. The shard must run under epoch, and Config.KeepOutcomes must be set. each must not keep the LogEvent, but may
-// keep what it points to.
+// ReadFolded calls each with a shard's events between two log positions, in order, and returns
+// where to continue. It stops after about limit events. until must be the position of the last
+// checkpoint, and epoch the shard's current epoch. each must not retain the Event itself, but may
+// retain the data that it points to.
 //
-// If a part of the log was folded without KeepOutcomes, ReadFolded first replays the shard. It passes over what can't be found out any more because
-// the log has been trimmed, and logs an error.
+// If the outcomes of a range were not stored, ReadFolded first recovers them by a replay. If that
+// is impossible because the log was trimmed, it skips the range and logs an error.
 func (s *Scanner) ReadFolded(ctx context.Context, shard int, epoch uint64, from, until messages.LogPosition, limit int, each func(*Event) error) (next messages.LogPosition, err error) {
 	for next = from; next.Next < until.Next; {
 		parts, err := s.outcomesAfter(ctx, shard, epoch, next.Next)
@@ -54,7 +56,7 @@ func (s *Scanner) ReadFolded(ctx context.Context, shard int, epoch uint64, from,
 		}
 		read, err := s.readParts(ctx, shard, next, parts, limit, each)
 		if _, trimmed := errors.AsType[*messages.LogGapError](err); trimmed && read == next {
-			if next, err = s.passOver(ctx, shard, epoch, next, until); err != nil {
+			if next, err = s.skipLostRange(ctx, shard, epoch, next, until); err != nil {
 				return next, err
 			}
 			continue
@@ -64,12 +66,12 @@ func (s *Scanner) ReadFolded(ctx context.Context, shard int, epoch uint64, from,
 	return next, nil
 }
 
-// partsAtOnce is how many parts ReadFolded reads at once.
-const partsAtOnce = 16
+// partsPerRead is how many parts ReadFolded reads at once.
+const partsPerRead = 16
 
 // outcomesAfter returns the next parts that end after an offset.
 func (s *Scanner) outcomesAfter(ctx context.Context, shard int, epoch, offset uint64) ([]*fold.OutcomesPart, error) {
-	values, err := s.store.Values(ctx, shard, epoch, fold.OutcomesPrefix, fold.OutcomesName(offset), partsAtOnce)
+	values, err := s.store.Values(ctx, shard, epoch, fold.OutcomesPrefix, fold.OutcomesName(offset), partsPerRead)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +84,8 @@ func (s *Scanner) outcomesAfter(ctx context.Context, shard int, epoch, offset ui
 	return parts, nil
 }
 
-// readParts reads the log from a position in the first part on, through all parts that follow without a gap.
+// readParts reads the log from a position in the first part on, through all parts that follow
+// without a gap.
 func (s *Scanner) readParts(ctx context.Context, shard int, next messages.LogPosition, parts []*fold.OutcomesPart, limit int, each func(*Event) error) (messages.LogPosition, error) {
 	count, last := 0, 0
 	counted := func(ev *Event) error {
@@ -154,8 +157,8 @@ func (e *Event) decode() {
 		}
 		e.Control, e.Event, e.CustomerID = c, c.GetRelay().GetEvent(), c.GetRelay().GetCustomerId()
 	case messages.JSONRecord:
-		ev, fault := messages.DecodeJSONEvent(e.Raw)
-		if fault != nil {
+		ev, fieldErr := messages.DecodeJSONEvent(e.Raw)
+		if fieldErr != nil {
 			_, e.CustomerID = messages.PeekJSONEvent(e.Raw)
 			return
 		}
@@ -171,10 +174,11 @@ func (e *Event) decode() {
 	}
 }
 
-// recoverOutcomes replays a shard to find out what became of the events between two log positions, and stores it as checkpoints do. It returns where
-// reading continues: at from, or later if the state before from is lost.
+// recoverOutcomes replays a shard to recover the outcomes between two log positions, and stores
+// them as checkpoints do. It returns where reading continues: at from, or later if the state at
+// from is lost.
 func (s *Scanner) recoverOutcomes(ctx context.Context, shard int, epoch uint64, from, until messages.LogPosition) (next messages.LogPosition, err error) {
-	select { // one shard after the other, since each replay has all customers in memory
+	select { // one shard at a time, because a replay holds all customers in memory
 	case s.recovering <- struct{}{}:
 		defer func() { <-s.recovering }()
 	case <-ctx.Done():
@@ -192,7 +196,7 @@ func (s *Scanner) recoverOutcomes(ctx context.Context, shard int, epoch uint64, 
 	re := replay{shard: shard, keepOutcomes: true}
 	if base == nil || base.GetNextOffset() < first || base.GetNextOffset() > from.Next {
 		if first > 0 {
-			return s.passOver(ctx, shard, epoch, from, until)
+			return s.skipLostRange(ctx, shard, epoch, from, until)
 		}
 		re.skipBase = true
 		if base != nil && base.GetNextOffset() < until.Next {
@@ -210,8 +214,9 @@ func (s *Scanner) recoverOutcomes(ctx context.Context, shard int, epoch uint64, 
 	return from, nil
 }
 
-// passOver returns the first log position after from at which reading can continue: that of the base snapshot or of a stored part, else until.
-func (s *Scanner) passOver(ctx context.Context, shard int, epoch uint64, from, until messages.LogPosition) (next messages.LogPosition, err error) {
+// skipLostRange returns the first log position after from at which reading can continue: that of the
+// base snapshot or of a stored part, else until.
+func (s *Scanner) skipLostRange(ctx context.Context, shard int, epoch uint64, from, until messages.LogPosition) (next messages.LogPosition, err error) {
 	first, _, err := s.log.Bounds(ctx, shard)
 	if err != nil {
 		return from, err
@@ -248,10 +253,11 @@ func (s *Scanner) passOver(ctx context.Context, shard int, epoch uint64, from, u
 	return next, nil
 }
 
-// DropFolded returns changes of the shard's values that drop what ReadFolded needs before a log position. Write them once that position is stored.
+// DropFolded returns the changes of the shard's values that delete the outcomes before a log
+// position. The caller writes them once it has stored that position.
 func (s *Scanner) DropFolded(ctx context.Context, shard int, epoch uint64, before messages.LogPosition) (drop []messages.ShardValue, err error) {
 	for after := ""; ; {
-		values, err := s.store.Values(ctx, shard, epoch, fold.OutcomesPrefix, after, partsAtOnce)
+		values, err := s.store.Values(ctx, shard, epoch, fold.OutcomesPrefix, after, partsPerRead)
 		if err != nil {
 			return nil, err
 		}
@@ -262,14 +268,15 @@ func (s *Scanner) DropFolded(ctx context.Context, shard int, epoch uint64, befor
 			drop = append(drop, messages.ShardValue{Name: v.Name})
 			after = v.Name
 		}
-		if len(values) < partsAtOnce {
+		if len(values) < partsPerRead {
 			return drop, nil
 		}
 	}
 }
 
-// NotDropped returns the first log offset that ReadFolded still needs: the log must not be trimmed past it.
-func (s *Scanner) NotDropped(ctx context.Context, shard int, epoch uint64) (uint64, error) {
+// FirstNeededOffset returns the first log offset that ReadFolded still needs: the log must not be trimmed
+// past it.
+func (s *Scanner) FirstNeededOffset(ctx context.Context, shard int, epoch uint64) (uint64, error) {
 	parts, err := s.outcomesAfter(ctx, shard, epoch, 0)
 	if err != nil || len(parts) == 0 {
 		return math.MaxUint64, err

@@ -12,7 +12,8 @@ import (
 
 // HistoryEntry is one event of a customer and the state right after it.
 type HistoryEntry struct {
-	// CustomerID is the ID whose shard has folded the event: before the IDs of a person were joined, each had its own state.
+	// CustomerID is the ID under which the event was folded. Before a merge, each ID has its own
+	// state.
 	CustomerID string
 	Shard      int
 	Position   messages.Position
@@ -23,16 +24,17 @@ type HistoryEntry struct {
 	// Record is the folded state after the event; AsOf the time of its latest event.
 	Record behavior.Record
 	AsOf   int64
-	// Calendar is as in Answer.
+	// Calendar maps the record's days to instants.
 	Calendar *behavior.Calendar
 
-	// from is the other ID whose history joined with the event.
+	// from is the ID whose history the event merged.
 	from string
 }
 
-// History replays a customer's events from the log and calls each with the newest ones, at most limit, the oldest first. The history of another ID
-// of the person stands before the event that joined the two. It leaves out what was forgotten, and the erase itself. truncated: there are older
-// events. Those of an ID whose states would need more than [maxHistoryBytes] are fewer than limit.
+// History replays a customer's shard up to the offset until, and calls each with the customer's
+// newest events, at most limit and oldest first. The history of a merged ID precedes the event that
+// merged it. Erased events and the erasure itself are left out. truncated reports that there are
+// older events. Fewer than limit are returned if their states would exceed 128 MiB.
 func (s *Scanner) History(ctx context.Context, customerID string, until uint64, limit int, each func(HistoryEntry) error) (truncated bool, err error) {
 	own := histories{limit: limit, byID: map[string]history{}}
 	rec, err := own.replay(ctx, s, messages.ShardOf(customerID, s.cfg.Shards), until, customerID)
@@ -53,7 +55,7 @@ func (s *Scanner) History(ctx context.Context, customerID string, until uint64, 
 			return false, err
 		}
 	}
-	all := own.join(nil, customerID)
+	all := own.appendMerged(nil, customerID)
 	for _, e := range all[max(0, len(all)-limit):] {
 		if err := each(e); err != nil {
 			return false, err
@@ -78,8 +80,8 @@ type history struct {
 	bytes   int // of their records
 }
 
-// add adds an event with a copy of the record after it. For that, the oldest events leave, if there are more than limit or if they need too
-// much memory.
+// add appends an event with a copy of the record after it. It drops the oldest events to stay
+// within limit and maxHistoryBytes, and reports whether it dropped any.
 func (h *history) add(e HistoryEntry, rec behavior.Record, limit int) (left bool) {
 	var memory behavior.Record
 	h.bytes += len(rec)
@@ -96,14 +98,15 @@ func (h *history) add(e HistoryEntry, rec behavior.Record, limit int) (left bool
 	return left
 }
 
-// replay adds the histories of IDs of one shard, up to an offset. It returns the state of the first ID.
+// replay adds the histories of IDs of one shard, up to an offset. It returns the state of the first
+// ID.
 func (o *histories) replay(ctx context.Context, s *Scanner, shard int, next uint64, ids ...string) (behavior.Record, error) {
 	defer s.BlockTrim(shard)()
 	re := replay{shard: shard, Replay: fold.Replay{Only: map[string]bool{}}}
 	for _, id := range ids {
 		re.Only[id] = true
 	}
-	// complete are the IDs whose older events, if there were any, are forgotten.
+	// complete has the IDs whose older events, if any, were erased or have expired.
 	complete := map[string]bool{}
 	re.OnRemove = func(id string) {
 		delete(o.byID, id)
@@ -121,8 +124,8 @@ func (o *histories) replay(ctx context.Context, s *Scanner, shard int, next uint
 			CustomerID: strings.Clone(id), Shard: shard, Position: re.Fold.EventPosition(), Event: re.Fold.Message(), Outcome: r.Outcome.String(),
 			Calendar: re.Fold.Calendar,
 		}
-		if r.Fault != nil {
-			e.Reason = r.Fault.Error()
+		if r.FieldError != nil {
+			e.Reason = r.FieldError.Error()
 		}
 		if r.Outcome == behavior.Joined {
 			e.from = re.Fold.Relay().GetFrom()
@@ -155,13 +158,13 @@ func (o *histories) replay(ctx context.Context, s *Scanner, shard int, next uint
 	return re.Record(ids[0]), nil
 }
 
-// join appends the history of an ID, and of the IDs that joined it.
-func (o *histories) join(to []HistoryEntry, id string) []HistoryEntry {
+// appendMerged appends the history of an ID, including the IDs that were merged into it.
+func (o *histories) appendMerged(to []HistoryEntry, id string) []HistoryEntry {
 	own := o.byID[id].entries
 	delete(o.byID, id)
 	for _, e := range own {
 		if e.from != "" {
-			to = o.join(to, e.from)
+			to = o.appendMerged(to, e.from)
 		}
 		to = append(to, e)
 	}

@@ -9,7 +9,8 @@ import (
 	"footfall/behavior"
 )
 
-// The history of a customer with huge states has the newest events that fit, each with its own state.
+// The history of a customer with huge states has the newest events that fit, each with its own
+// state.
 func TestHistoryOfHugeStates(t *testing.T) {
 	var h history
 	rec := make(behavior.Record, maxHistoryBytes/4)

@@ -8,12 +8,14 @@ import (
 	"footfall/messages"
 )
 
-// ErrDropped reports that another reader does not need a part of the log any more: it has got further.
+// ErrDropped reports that the requested outcomes were deleted, because their reader has moved past
+// them.
 var ErrDropped = errors.New("the outcomes of the events were dropped")
 
-// ReadKept calls each with the events of some customers that a shard has folded from a log position on. The shard may be on another node: then the
-// events since its last checkpoint are missing. The error is [ErrDropped] if DropFolded has dropped a part of them.
-func (s *Scanner) ReadKept(ctx context.Context, shard int, owned bool, from messages.LogPosition, customers map[string]bool, each func(*Event) error) error {
+// ReadCustomerEvents calls each with the events of some customers, from a log position up to the
+// shard's last checkpoint. It returns [ErrDropped] if some of their outcomes were deleted. owned
+// says whether this node owns the shard, and so may recover missing outcomes.
+func (s *Scanner) ReadCustomerEvents(ctx context.Context, shard int, owned bool, from messages.LogPosition, customers map[string]bool, each func(*Event) error) error {
 	_, epoch, err := s.store.Owner(ctx, shard)
 	if err != nil || epoch == 0 {
 		return err

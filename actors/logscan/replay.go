@@ -25,7 +25,8 @@ type replay struct {
 // maxPartBytes is the size at which a replay starts a new part of the outcomes.
 const maxPartBytes = 1 << 20
 
-// run replays the log up to an offset. If an event makes the fold panic, as it did in the shard, run starts again with that event as a dead letter.
+// run replays the log up to an offset. If an event makes the fold panic, as it did in the shard,
+// run starts again with that event as a dead letter.
 func (s *Scanner) run(ctx context.Context, r *replay, until uint64) error {
 	poison := map[messages.Position]string{}
 	for {

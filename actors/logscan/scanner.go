@@ -1,6 +1,9 @@
-// Package logscan answers questions that need a shard's log rather than its current state: the history of a customer, the outcome of each event, and whether a checkpoint equals the fold of its log.
+// Package logscan answers questions that need a shard's log rather than its current state: the
+// history of a customer, the outcome of each event, and whether a checkpoint equals the fold of its
+// log.
 //
-// It only uses the log and the store, so it runs outside the shard actors, and most scans also work for shards that another node owns.
+// It only uses the log and the store, so it runs outside the shard actors, and most scans also work
+// for shards that another node owns.
 package logscan
 
 import (
@@ -41,7 +44,8 @@ func (s *Scanner) BlockTrim(shard int) (unblock func()) {
 	return s.trimLocks[shard].RUnlock
 }
 
-// Trim calls trim, which removes the start of a shard's log, and reports whether it did. It does not call trim during a replay of that log, which would fail if it lost records halfway.
+// Trim calls trim, which removes the start of a shard's log, and reports whether it did. It does
+// not call trim during a replay of that log, which would fail if it lost records halfway.
 func (s *Scanner) Trim(shard int, trim func() error) (trimmed bool, err error) {
 	if !s.trimLocks[shard].TryLock() {
 		return false, nil
@@ -90,7 +94,8 @@ func records(ctx context.Context, log store.Log, r logRange) iter.Seq2[*messages
 	}
 }
 
-// customers yields the customers that scan returns chunk by chunk, starting after an ID. An error is the last value.
+// customers yields the customers that scan returns chunk by chunk, starting after an ID. An error
+// is the last value.
 func customers(after string, scan func(after string) ([]messages.CustomerRecord, error)) iter.Seq2[messages.CustomerRecord, error] {
 	return func(yield func(messages.CustomerRecord, error) bool) {
 		for {

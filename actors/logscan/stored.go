@@ -8,15 +8,16 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Stored says what the log and the base snapshots of all shards have of some customers.
+// Stored counts the data that the logs and base snapshots hold of some customers.
 type Stored struct {
-	// Events are those in the log, as far as it can be replayed.
+	// Events counts the events in the replayable part of the logs.
 	Events uint64
 	// Snapshots is how many of the IDs are in base snapshots.
 	Snapshots uint64
 }
 
-// Stored reads the logs and base snapshots of the customers' shards. The shards may be on other nodes.
+// Stored reads the logs and base snapshots of the customers' shards. The shards may be on other
+// nodes.
 func (s *Scanner) Stored(ctx context.Context, ids []string) (Stored, error) {
 	byShard := map[int]map[string]bool{}
 	for _, id := range ids {
@@ -73,13 +74,13 @@ func (s *Scanner) addStored(ctx context.Context, shard int, ids map[string]bool,
 		if err != nil {
 			return err
 		}
-		to.Events += eventsOf(rec, ids)
+		to.Events += countEvents(rec, ids)
 	}
 	return nil
 }
 
-// eventsOf counts the events of customers in a record.
-func eventsOf(rec *messages.Record, ids map[string]bool) (n uint64) {
+// countEvents counts the events of customers in a record.
+func countEvents(rec *messages.Record, ids map[string]bool) (n uint64) {
 	if rec.Type == messages.ControlRecord {
 		var c footfallv1.Control
 		if c.UnmarshalVT(rec.Body) == nil && (ids[c.GetRelay().GetCustomerId()] || ids[c.GetRefused().GetCustomerId()]) {

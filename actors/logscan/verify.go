@@ -12,7 +12,8 @@ import (
 	"footfall/store"
 )
 
-// Difference is a customer, or with an empty ID a field of the metadata, in which a checkpoint differs from the replay of its log.
+// Difference is a difference between a checkpoint and the replay of its log. CustomerID is empty
+// for a field of the metadata.
 type Difference struct {
 	CustomerID string
 	What       string
@@ -30,8 +31,8 @@ type Verification struct {
 // maxDifferences bounds the differences that are reported.
 const maxDifferences = 10
 
-// Verify compares the checkpoint of a shard with the replay of its log. The checkpoint must not change meanwhile; epoch is that of the
-// store.
+// Verify compares the checkpoint of a shard with the replay of its log. epoch is the shard's epoch
+// in the store. The checkpoint must not change meanwhile, and the log must not be trimmed.
 func Verify(ctx context.Context, cfg fold.Config, shard int, epoch uint64, log store.Log, store store.CheckpointStore) (*Verification, error) {
 	meta, err := store.Load(ctx, shard, epoch)
 	if err != nil {
@@ -50,7 +51,7 @@ func Verify(ctx context.Context, cfg fold.Config, shard int, epoch uint64, log s
 	return v, v.compareCustomers(ctx, &re, store, epoch)
 }
 
-func (v *Verification) differ(customer, format string, args ...any) {
+func (v *Verification) addDifference(customer, format string, args ...any) {
 	if len(v.Differences) < maxDifferences {
 		v.Differences = append(v.Differences, Difference{customer, fmt.Sprintf(format, args...)})
 	}
@@ -77,14 +78,14 @@ func (v *Verification) compareMeta(re *replay, meta *footfallv1.CheckpointMeta) 
 		{"erased customers", len(meta.GetTombstones()), len(want.GetTombstones())},
 	} {
 		if c.have != c.want {
-			v.differ("", "%s: checkpoint %v, log %v", c.what, c.have, c.want)
+			v.addDifference("", "%s: checkpoint %v, log %v", c.what, c.have, c.want)
 		}
 	}
 	same := slices.EqualFunc(meta.GetProducers(), want.GetProducers(), func(a, b *footfallv1.ProducerMark) bool {
 		return a.GetProducer() == b.GetProducer() && a.GetSequence() == b.GetSequence() && bytes.Equal(a.GetSeen(), b.GetSeen())
 	})
 	if !same {
-		v.differ("", "producers: checkpoint %v, log %v", meta.GetProducers(), want.GetProducers())
+		v.addDifference("", "producers: checkpoint %v, log %v", meta.GetProducers(), want.GetProducers())
 	}
 }
 
@@ -113,15 +114,15 @@ func (v *Verification) compareCustomers(ctx context.Context, re *replay, store s
 		}
 		switch want, ok := re.Records[c.ID]; {
 		case !ok:
-			v.differ(c.ID, "is in the checkpoint, but not in the log")
+			v.addDifference(c.ID, "is in the checkpoint, but not in the log")
 		case !bytes.Equal(rec, *want) && !bytes.Equal(rec.Tidy(), want.Tidy()): // a record of an earlier layout became tidy when it was read
-			v.differ(c.ID, "checkpoint %d bytes, log %d bytes, first difference at byte %d", len(rec), len(*want), firstDifference(rec, *want))
+			v.addDifference(c.ID, "checkpoint %d bytes, log %d bytes, first difference at byte %d", len(rec), len(*want), firstDifference(rec, *want))
 		}
 		delete(re.Records, c.ID)
 	}
 	for id, rec := range re.Records {
 		if !re.Fold.Expired(id, *rec) {
-			v.differ(id, "is in the log, but not in the checkpoint")
+			v.addDifference(id, "is in the log, but not in the checkpoint")
 		}
 	}
 	return nil

@@ -8,7 +8,8 @@ import (
 	"footfall/behavior"
 )
 
-// Cell holds the bytes of one customer; see residents.
+// Cell holds the bytes of one customer; [Table] shows the layout. A cell and its parts are valid
+// until the next call that changes the table.
 type Cell []byte
 
 const cellHeader = 24
@@ -19,23 +20,23 @@ type Flags byte
 // The flags of a cell.
 const (
 	flagLive Flags = 1 << iota
-	// Used: used since the eviction clock passed.
+	// Used is set if the customer was used since the eviction clock last passed.
 	Used
-	// Changed: changed since the last checkpoint began.
+	// Changed is set if the customer has changed since the last checkpoint began.
 	Changed
-	// InCheckpoint: in the checkpoint that is being written.
+	// InCheckpoint is set while a checkpoint with the customer is being written.
 	InCheckpoint
-	// Unscored: the newest state waits to be scored.
+	// Unscored is set while the newest state waits to be scored.
 	Unscored
-	// Scoring: a request with its features is at the scorer.
+	// Scoring is set while a request with the customer's features is at the scorer.
 	Scoring
-	// Deciding: its transitions are being committed.
+	// Deciding is set while the customer's transitions are being committed.
 	Deciding
-	// Compared: compared with the present rules of the audiences since they changed.
+	// Compared is set once the customer was compared with the current audience rules.
 	Compared
 )
 
-// Pinned keep a customer resident.
+// Pinned are the flags that prevent eviction.
 const Pinned = Changed | InCheckpoint | Scoring | Deciding
 
 func (c Cell) capacity() int        { return int(binary.LittleEndian.Uint32(c)) }
@@ -68,11 +69,12 @@ func (c Cell) MembershipsLen() int { return int(c[16]) | int(c[17])<<8 | int(c[1
 func (c Cell) Cause() audiences.Cause     { return audiences.Cause(c[19] & 7) }
 func (c Cell) SetCause(v audiences.Cause) { c[19] = c[19]&^7 | byte(v) }
 
-// PreviousCause returns the cause of the last decision, if its transitions are being committed or if newer scores are still to come.
+// PreviousCause returns the cause of the last decision, if its transitions are being committed or
+// if newer scores are still to come.
 func (c Cell) PreviousCause() audiences.Cause     { return audiences.Cause(c[19] >> 3 & 7) }
 func (c Cell) SetPreviousCause(v audiences.Cause) { c[19] = c[19]&7 | byte(v)<<3 }
 
-// Due returns the earliest moment at which the shard will look at the customer without an event, in seconds; 0 if none is known.
+// Due returns the customer's earliest pending due time in Unix seconds, or 0 if none is known.
 func (c Cell) Due() uint32     { return binary.LittleEndian.Uint32(c[20:]) }
 func (c Cell) SetDue(v uint32) { binary.LittleEndian.PutUint32(c[20:], v) }
 

@@ -2,9 +2,10 @@ package residents
 
 import "math/bits"
 
-// index finds the slot of a customer by the hash of its ID: open addressing with linear probing over one array without pointers. An entry
-// is 32 bits of hash above the slot plus one; 0 is empty. The top bits of the hash are its home, so that the array can grow and an entry
-// can move back without reading the customer.
+// index finds the slot of a customer by the hash of its ID: open addressing with linear probing
+// over one array without pointers. An entry is 32 bits of hash above the slot plus one; 0 is empty.
+// The top bits of the hash are its home, so that the array can grow and an entry can move back
+// without reading the customer.
 //
 // Invariant: there is no empty entry between the home of an entry and the entry.
 type index struct {

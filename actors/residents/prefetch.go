@@ -2,7 +2,8 @@
 
 package residents
 
-// prefetchLines asks for the cache lines of b and does not wait for them, as reading them would. Go has no function for that.
+// prefetchLines requests the cache lines of b without waiting for them. Go has no intrinsic for
+// that.
 //
 //go:noescape
 func prefetchLines(b []byte)

@@ -10,8 +10,7 @@ import (
 	"footfall/behavior"
 )
 
-// Table holds the customers of one shard that are in memory, packed into segments without pointers: a garbage collection would have
-// to mark a million records that were objects of their own.
+// Table holds the resident customers of one shard, packed into segments without pointers.
 //
 //	index     hash of the customer ID ─► slot; the cell's ID confirms the match
 //	slots     slot ─► ref (segment and offset); stable while the customer is resident
@@ -22,16 +21,18 @@ import (
 //	│capacity│ID len │ flags │scores │rec len │ slot  │member len│causes│ due │ ID │ scores │ memberships │ record │ spare │
 //	└────────┴───────┴───────┴───────┴────────┴───────┴──────────┴──────┴─────┴────┴────────┴─────────────┴────────┴───────┘
 //
-// A record changes in place while it fits its cell; one that outgrows it moves to the end of the last segment and leaves a hole. Once
-// holes and spare bytes are more than a third of the memory, compaction moves the customers of the emptiest segments into the last one,
-// as log-structured memory does. An idle shard compacts until they are a twentieth, and leaves moved customers few spare bytes.
+// A record changes in place while it fits its cell. One that outgrows it moves to the end of the
+// head segment and leaves a hole. Once holes and spare bytes exceed a third of the memory,
+// compaction moves the customers of the emptiest segments into the head segment, as in
+// log-structured memory. An idle shard compacts down to a twentieth, and leaves fewer spare bytes.
 //
 // Invariants:
 //  1. index and slots name exactly the live cells, each once.
-//  2. live is what the cells of a segment need, and at most its used bytes.
-//  3. A slot does not change while its customer is resident; a freed one is used again.
+//  2. A segment's live bytes are the sum of its cells' sizes without spare bytes, and at most its
+//     used bytes.
+//  3. A slot does not change while its customer is resident. Freed slots are reused.
 //
-// It belongs to the goroutine of its shard.
+// It is not safe for concurrent use.
 type Table struct {
 	index     index
 	slots     []ref
@@ -42,12 +43,13 @@ type Table struct {
 	head         uint32
 	spare        []byte
 
-	// used are the allocated bytes of all segments, live the bytes that customers need: the rest is holes and spare bytes.
-	// allocated is the size of the segments, largest that of the largest cell since the shard was acquired.
+	// used counts the bytes of all cells, live the bytes that customers need; the difference is
+	// holes and spare bytes. allocated is the size of the segments, largest the size of the largest
+	// cell so far.
 	used, live, allocated, largest int64
 
-	// Customers is the number of customers of the shard, passivated ones included. complete: all of them are resident, so that a
-	// customer that is not found is new.
+	// Customers is the number of the shard's customers, including passivated ones. Complete is set
+	// if all are resident, so that a customer that is not found is new. The shard maintains both.
 	Customers uint64
 	Complete  bool
 
@@ -107,10 +109,11 @@ func (r *Table) Allocated() int64 {
 	return r.allocated + int64(r.Len())*indexBytes
 }
 
-// Size returns the memory that the customers need, without holes. The budget bounds it; holes are at most a third more, and two segments.
+// Size returns the bytes that the customers need, without holes. The memory budget applies to it;
+// holes add at most a third plus two segments.
 func (r *Table) Size() int64 { return r.live + int64(r.Len())*indexBytes }
 
-// indexBytes is about how much index and slots take per customer.
+// indexBytes is the approximate size of index and slots per customer.
 const indexBytes = 18
 
 func (r *Table) At(slot uint32) Cell {
@@ -140,12 +143,13 @@ func (r *Table) Add(id string, v fold.Value) uint32 {
 	r.index.add(r.hash(id), slot)
 	var header [cellHeader]byte
 	header[6] = byte(flagLive | Used)
-	r.place(slot, header[:], []byte(id), v)
+	r.writeCell(slot, header[:], []byte(id), v)
 	return slot
 }
 
-// Prefetch finds the slots of the customers of the next events, whose first place is given, and fetches their memory, so that cache misses of
-// several customers overlap: each step is taken for all of them before the next one.
+// Prefetch looks up the customers of the next events and prefetches their memory. first is the
+// index of the first one in the prefetch window. It runs each step for all customers before the
+// next step, so that their cache misses overlap.
 func (r *Table) Prefetch(first int, ids []string) {
 	var hashes [fold.PrefetchGroup]uint64
 	slots := r.prefetched[first:][:len(ids)]
@@ -179,7 +183,8 @@ const (
 	noSlot        = 1<<32 - 1
 )
 
-// FindPrefetched is find for the customer at a place among the prefetched ones; notPrefetched means that it is not among them.
+// FindPrefetched is Find for the customer at an index in the prefetch window, or at
+// [fold.NotPrefetched].
 func (r *Table) FindPrefetched(place int, id string) (uint32, bool) {
 	if place == fold.NotPrefetched {
 		return r.Find(id)
@@ -190,8 +195,9 @@ func (r *Table) FindPrefetched(place int, id string) (uint32, bool) {
 	return r.Find(id)
 }
 
-// place writes a new cell for a slot into the head segment. header is that of the cell before.
-func (r *Table) place(slot uint32, header, id []byte, v fold.Value) Cell {
+// writeCell writes a new cell for a slot into the head segment. header is the previous cell's
+// header.
+func (r *Table) writeCell(slot uint32, header, id []byte, v fold.Value) Cell {
 	need := cellHeader + len(id) + len(v.Scores) + len(v.Memberships) + len(v.Record)
 	capacity := (need + max(spareBusy, need/16) + 7) &^ 7
 	p, c := r.alloc(capacity, need)
@@ -209,15 +215,16 @@ func (r *Table) place(slot uint32, header, id []byte, v fold.Value) Cell {
 	return c
 }
 
-// alloc allocates capacity bytes in the head segment, need of which are live. A cell that is too large for that gets a segment of its own.
+// alloc allocates capacity bytes in the head segment, need of which are live. A cell that is too
+// large for that gets a segment of its own.
 func (r *Table) alloc(capacity, need int) (ref, Cell) {
 	at := r.head
 	r.largest = max(r.largest, int64(capacity))
 	switch {
 	case capacity > segmentBytes:
-		at = r.grow(capacity)
+		at = r.addSegment(capacity)
 	case len(r.segments) == 0 || len(r.segments[at].buf)-r.segments[at].used < capacity:
-		at = r.grow(segmentBytes)
+		at = r.addSegment(segmentBytes)
 		r.head = at
 	}
 	s := &r.segments[at]
@@ -231,8 +238,8 @@ func (r *Table) alloc(capacity, need int) (ref, Cell) {
 	return makeRef(at, off), c
 }
 
-// grow adds a segment of a size.
-func (r *Table) grow(size int) uint32 {
+// addSegment adds a segment of a size.
+func (r *Table) addSegment(size int) uint32 {
 	var s segment
 	if size == segmentBytes {
 		s.buf, r.spare = r.spare, nil
@@ -260,23 +267,23 @@ func (r *Table) free(slot uint32) {
 // vacate turns the cell at p into a hole.
 func (r *Table) vacate(p ref, c Cell) {
 	c.Unset(flagLive)
-	r.grew(p, -c.need())
+	r.addLive(p, -c.need())
 }
 
-// grew records that the cell at p needs more bytes, or fewer.
-func (r *Table) grew(p ref, by int) {
+// addLive adjusts the live bytes of the segment of p.
+func (r *Table) addLive(p ref, by int) {
 	r.segments[p.segment()].live += by
 	r.live += int64(by)
 }
 
-// usualEvent is how many bytes a usual event adds to a record, at most.
-const usualEvent = 48
+// typicalEventBytes is the maximum growth of a record through a typical event.
+const typicalEventBytes = 48
 
-// Reserve returns the cell of a slot, whose record has room for a usual event. Without that, behavior.Apply would allocate memory for the larger
-// record, and store would copy it once more.
+// Reserve returns the cell of a slot after making room for a typical event. Otherwise
+// behavior.Apply would allocate a larger record, and SetRecord would copy it again.
 func (r *Table) Reserve(slot uint32) Cell {
 	c := r.At(slot)
-	if need := c.need(); len(c)-need < usualEvent {
+	if need := c.need(); len(c)-need < typicalEventBytes {
 		from := r.slots[slot]
 		to := r.copyCell(c, need+max(spareBusy, need/16))
 		r.vacate(from, c)
@@ -294,8 +301,8 @@ func (r *Table) copyCell(c Cell, capacity int) Cell {
 	return to
 }
 
-// SetRecord sets the record of a slot, whose cell is given, and returns its new cell. rec is what behavior.Apply made of the present record:
-// the same memory if it fitted, else new memory.
+// SetRecord sets the record of a slot whose cell is c, and returns the cell, which may have moved.
+// rec may share the memory of c.
 func (r *Table) SetRecord(slot uint32, c Cell, rec behavior.Record) Cell {
 	at, size := c.recordStart(), c.RecordLen()
 	if len(rec) > len(c)-at {
@@ -305,7 +312,7 @@ func (r *Table) SetRecord(slot uint32, c Cell, rec behavior.Record) Cell {
 		copy(c[at:], rec)
 	}
 	if len(rec) != size {
-		r.grew(r.slots[slot], len(rec)-size)
+		r.addLive(r.slots[slot], len(rec)-size)
 		binary.LittleEndian.PutUint32(c[8:], uint32(len(rec)))
 	}
 	return c
@@ -331,10 +338,10 @@ func (r *Table) SetMemberships(slot uint32, state audiences.State) {
 	r.move(slot, c, fold.Value{c.Scores(), state, c.Record()})
 }
 
-// move writes the cell of a slot anew and returns it.
+// move rewrites the cell of a slot in a new location and returns it.
 func (r *Table) move(slot uint32, c Cell, v fold.Value) Cell {
 	from := r.slots[slot]
-	to := r.place(slot, c[:cellHeader], c.ID(), v)
+	to := r.writeCell(slot, c[:cellHeader], c.ID(), v)
 	r.vacate(from, c)
 	return to
 }
@@ -346,42 +353,45 @@ func (r *Table) Evict(slot uint32) {
 	r.freeSlots = append(r.freeSlots, slot)
 }
 
-// waste is the share of holes and spare bytes, 1/n, at which compaction starts, spare how many spare bytes a moved customer keeps.
+// Compaction starts when holes and spare bytes exceed 1/waste of the memory. A moved customer keeps
+// up to spare bytes.
 const (
 	wasteBusy, spareBusy = 3, 96
 	wasteIdle, spareIdle = 20, 8
 )
 
-// Compact compacts as far as a busy shard should.
+// Compact compacts as far as is worthwhile for a busy shard.
 func (r *Table) Compact() { r.compact(wasteBusy, spareBusy, len(r.segments)) }
 
 // idleSegments is the maximum number of segments that one call of CompactIdle empties.
 const idleSegments = 32
 
-// CompactIdle takes one step towards the smallest size. The next event of a customer then has to move the record again, so only idle shards call it.
+// CompactIdle takes one step towards the smallest size. The next event of a customer then has to
+// move the record again, so only idle shards call it.
 func (r *Table) CompactIdle() { r.compact(wasteIdle, spareIdle, idleSegments) }
 
-// compact empties segments until holes and spare bytes are less than one nth of the memory, at most the given number at a time.
-func (r *Table) compact(nth int64, spare, most int) {
-	for range most {
+// compact empties up to maxSegments segments, until holes and spare bytes are at most 1/nth of the
+// memory.
+func (r *Table) compact(nth int64, spare, maxSegments int) {
+	for range maxSegments {
 		if r.used-r.live <= r.used/nth+segmentBytes {
 			return
 		}
-		victim, least := -1, 0
+		victim, maxWaste := -1, 0
 		for i := range r.segments {
 			s := &r.segments[i]
-			if s.buf != nil && uint32(i) != r.head && (victim < 0 || s.used-s.live > least) {
-				victim, least = i, s.used-s.live
+			if s.buf != nil && uint32(i) != r.head && (victim < 0 || s.used-s.live > maxWaste) {
+				victim, maxWaste = i, s.used-s.live
 			}
 		}
 		if victim < 0 {
 			return
 		}
-		r.empty(uint32(victim), spare)
+		r.emptySegment(uint32(victim), spare)
 	}
 }
 
-func (r *Table) empty(victim uint32, spare int) {
+func (r *Table) emptySegment(victim uint32, spare int) {
 	s := r.segments[victim]
 	for off := 0; off < s.used; {
 		c := Cell(s.buf[off:])

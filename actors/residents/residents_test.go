@@ -22,8 +22,8 @@ func TestResidentsAgainstMap(t *testing.T) {
 		want := map[string]customer{}
 		slots := map[string]uint32{}
 		id := rapid.Custom(func(t *rapid.T) string { return fmt.Sprintf("c%d", rapid.IntRange(0, 40).Draw(t, "customer")) })
-		bytes := func(name string, unit, most int) []byte {
-			b := make([]byte, unit*rapid.IntRange(0, most).Draw(t, name))
+		bytes := func(name string, unit, maxSegments int) []byte {
+			b := make([]byte, unit*rapid.IntRange(0, maxSegments).Draw(t, name))
 			for i := range b {
 				b[i] = byte(i*7 + len(b))
 			}

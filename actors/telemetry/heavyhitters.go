@@ -6,25 +6,26 @@ import (
 	"footfall/messages"
 )
 
-// heavyHitters finds the customers of a shard that most events come from, in bounded memory: the Space-Saving sketch of
-// Metwally, Agrawal and El Abbadi, whose counts decay by halving.
+// heavyHitters finds the customers of a shard with the most events, in bounded memory. It is the
+// Space-Saving sketch of Metwally, Agrawal and El Abbadi, with counts that decay by halving.
 //
 //	counts    0 … n-1, ascending; the first equal ones are the minima
 //	entries   the customer of a count, with its ID and its error
 //	table     hash of the ID ─► entry, open addressing with linear probing
 //
-// A customer with a counter increments it. One without replaces a customer with the minimum count, takes over that count,
-// and remembers it as its error. No step allocates or scans all counters.
+// A customer with a counter increments it. One without replaces a customer with the minimum count,
+// inherits that count, and records it as its error. No step allocates or scans all counters.
 //
 // Invariants, where weight is the number of a customer's events after decay:
 //  1. For a customer with a counter: count - error ≤ weight ≤ count.
-//  2. A customer without one weighs at most the minimum count once every counter is taken, and at most floor before.
-//  3. While no customer is forgotten, the minimum count is at most the weight of all customers divided by the number of
-//     counters, plus two for rounding.
+//  2. A customer without one weighs at most the minimum count once every counter is taken, and at
+//     most floor before.
+//  3. As long as no customer is removed, the minimum count is at most the total weight divided by
+//     the number of counters, plus two for rounding.
 //  4. counts ascend, and table names each entry once.
 //
-// Two customers with the same 64-bit hash would share a counter. It belongs to the goroutine of its shard; its content depends
-// on nothing but the calls.
+// Two customers with the same 64-bit hash would share a counter. It belongs to the goroutine of its
+// shard; its content depends on nothing but the calls.
 type heavyHitters struct {
 	n, minima int
 	counts    [counters]uint64
@@ -34,7 +35,7 @@ type heavyHitters struct {
 	// ids stand apart so that the fields that every event reads share cache lines.
 	ids   [counters]customerID
 	table [tableSize]uint8 // entry + 1, 0 for none
-	// floor is the most that a customer without a counter may weigh although counters are free.
+	// floor is the maximum weight of a customer without a counter, while counters are free.
 	floor uint64
 }
 
@@ -57,11 +58,11 @@ const (
 	tableSize = 4 * counters
 )
 
-// HeavyHitter is a customer that many events of a shard come from.
+// HeavyHitter is a customer with many events.
 type HeavyHitter struct {
 	CustomerID string
-	// Events is the number of its events, those older than a minute counting half, and so on. It is at most Error too
-	// high, and never too low.
+	// Events is the decayed number of the customer's events, which halves every minute. It is at
+	// most Error too high, and never too low.
 	Events, Error uint64
 }
 
@@ -99,7 +100,8 @@ func (h *heavyHitters) assign(e uint8, hash uint64, id string, err uint64) {
 	h.ids[e].length = uint8(copy(h.ids[e].id[:], id))
 }
 
-// increment adds an event to a count. The customer moves behind the others with the same count first.
+// increment adds an event to a count. The customer moves behind the others with the same count
+// first.
 func (h *heavyHitters) increment(place int) {
 	count := h.counts[place]
 	last := place
@@ -132,7 +134,7 @@ func (h *heavyHitters) countMinima() {
 // insert gives a customer a free counter.
 func (h *heavyHitters) insert(hash uint64, id string) {
 	place := h.n
-	// The entry after those in use is free: forget keeps it so.
+	// remove keeps the entries in use contiguous, so the next one is free.
 	e := uint8(h.n)
 	h.n++
 	h.assign(e, hash, id, h.floor)
@@ -150,8 +152,8 @@ func (h *heavyHitters) insert(hash uint64, id string) {
 	}
 }
 
-// forget removes a customer that was erased.
-func (h *heavyHitters) forget(id string) {
+// remove removes a customer that was erased.
+func (h *heavyHitters) remove(id string) {
 	hash := xxhash.Sum64String(id)
 	for at := hash % tableSize; h.table[at] != 0; at = (at + 1) % tableSize {
 		e := h.table[at] - 1
@@ -206,7 +208,8 @@ func (h *heavyHitters) unlink(hash uint64) {
 	h.table[at] = 0
 }
 
-// halve makes all earlier events count half. It rounds counts up and lower bounds down, so that both stay bounds.
+// halve makes all earlier events count half. It rounds counts up and lower bounds down, so that
+// both stay bounds.
 func (h *heavyHitters) halve() {
 	for place := range h.n {
 		e := &h.entries[h.at[place]]

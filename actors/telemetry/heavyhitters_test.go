@@ -35,9 +35,10 @@ func (x *exactCounts) forget(id string) {
 	delete(x.weight, id)
 }
 
-// check compares a sketch with the exact counts, and checks its order. After forget its error may be larger.
+// check compares a sketch with the exact counts, and checks its order. After forget its error may
+// be larger.
 func (x *exactCounts) check(t require.TestingT, h *heavyHitters, forgot bool) {
-	// Each halving rounds up by at most half an event, and halves the former rounding errors.
+	// Each halving rounds up by at most half an event, and halves the previous rounding errors.
 	const rounding = 2
 	found := map[string]bool{}
 	for place := range h.n {
@@ -100,7 +101,7 @@ func TestHeavyHittersAgainstExactCounts(t *testing.T) {
 				exact.halve()
 			case "forget":
 				if id := strconv.Itoa(rapid.IntRange(0, customers-1).Draw(t, "customer")); h.n > 0 {
-					h.forget(id)
+					h.remove(id)
 					exact.forget(id)
 					forgot = true
 				}
@@ -110,7 +111,8 @@ func TestHeavyHittersAgainstExactCounts(t *testing.T) {
 	})
 }
 
-// TestHeavyHittersAreFound checks that the sketch finds every customer with more than one event in 64.
+// TestHeavyHittersAreFound checks that the sketch finds every customer with more than one event in
+// 64.
 func TestHeavyHittersAreFound(t *testing.T) {
 	h := &heavyHitters{}
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -136,7 +138,7 @@ func TestHeavyHittersAreFound(t *testing.T) {
 	}
 	h.add("a new one")
 	require.Equal(t, []string{"a new one"}, names(h.top(counters)))
-	h.forget("a new one")
+	h.remove("a new one")
 	require.Empty(t, h.top(counters))
 }
 

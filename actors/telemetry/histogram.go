@@ -11,11 +11,12 @@ import (
 
 // Residents are the customers of a shard that are in memory, by slot.
 type Residents interface {
-	// Slots is the number of slots, Now the instant at which the customers are looked at, Unix milliseconds.
+	// Slots is the number of slots, Now the instant at which the customers are looked at, Unix
+	// milliseconds.
 	Slots() uint32
 	Now() int64
-	// Visit returns the record in a slot, nil for an empty slot, and calls score with the model number and value of each
-	// of its scores.
+	// Visit returns the record in a slot, nil for an empty slot, and calls score with the model
+	// number and value of each of its scores.
 	Visit(slot uint32, score func(model uint16, value float32)) behavior.Record
 	// Models returns the model versions by number.
 	Models() []ModelVersion
@@ -24,15 +25,16 @@ type Residents interface {
 // ModelVersion names one version of a model.
 type ModelVersion struct{ Model, Version string }
 
-// histogramScan counts the customers of a shard by the values of their scores and by the days since their last event. It
-// visits all residents in small steps, so that folding does not notice, and publishes complete rounds only. Passivated
-// customers are assumed to be distributed like resident ones.
+// histogramScan counts the customers of a shard by the values of their scores and by the days since
+// their last event. It visits all residents in small steps, so that folding does not notice, and
+// publishes complete rounds only. Passivated customers are assumed to be distributed like resident
+// ones.
 type histogramScan struct {
 	next  uint32
 	began time.Time
 	round Histogram
-	// done is the last complete round. It does not change once it is published.
-	done *Histogram
+	// latest is the last complete round. It does not change once it is published.
+	latest *Histogram
 }
 
 // Histogram is one complete scan.
@@ -44,8 +46,8 @@ type Histogram struct {
 	busy      uint64
 }
 
-// scoreBins counts the values of one model version in two ways: by tenths from 0 to 1 for probabilities, and by whole
-// numbers for segments. [Meaning] decides which of the two is right.
+// scoreBins counts the values of one model version in two ways: by tenths from 0 to 1 for
+// probabilities, and by whole numbers for segments. [Meaning] decides which of the two is right.
 type scoreBins struct {
 	tenths [10]uint64
 	whole  [MaxSegments]uint64
@@ -60,15 +62,15 @@ var recencies = [...]struct {
 	name string
 }{{1, "1"}, {7, "2-7"}, {28, "8-28"}, {84, "29-84"}, {math.MaxInt64, "85-"}}
 
-// ScanEvery is the least time between two scans.
-const ScanEvery = 5 * time.Second
+// ScanInterval is the minimum time between two scans.
+const ScanInterval = 5 * time.Second
 
 // slotsPerStep is how many slots a step visits.
 const slotsPerStep = 64
 
 func (s *histogramScan) step(now time.Time, residents Residents) {
 	if s.next == 0 {
-		if !s.began.IsZero() && now.Sub(s.began) < ScanEvery {
+		if !s.began.IsZero() && now.Sub(s.began) < ScanInterval {
 			return
 		}
 		s.began, s.round = now, Histogram{}
@@ -85,7 +87,7 @@ func (s *histogramScan) step(now time.Time, residents Residents) {
 	s.next = 0
 	done := s.round
 	done.models = residents.Models()
-	s.done = &done
+	s.latest = &done
 }
 
 func (h *Histogram) addCustomer(rec behavior.Record, now int64) {
@@ -115,7 +117,7 @@ func (h *Histogram) addScore(model uint16, value float32) {
 
 // Meaning describes the values of a model version.
 type Meaning struct {
-	// Probability: the values lie between 0 and 1.
+	// Probability is set if the values are between 0 and 1.
 	Probability bool
 	// Segments names the whole numbers that stand for segments.
 	Segments map[int]string
@@ -130,7 +132,8 @@ var (
 
 var binNames = [...]string{"0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8", "0.9", "1.0"}
 
-// ShardHistogram is the histogram of an active shard with all its customers, the passivated ones included.
+// ShardHistogram is the histogram of an active shard with all its customers, the passivated ones
+// included.
 type ShardHistogram struct {
 	*Histogram
 	Customers uint64

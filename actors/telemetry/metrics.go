@@ -13,11 +13,11 @@ import (
 	"footfall/messages"
 )
 
-// Metrics sums what the shards of this process have folded. The zero value is ready to use.
+// Metrics sums the event counts of all shards of this process. The zero value is ready to use.
 //
-// Labels of departments are bounded: each scrape gives a free label to the department with the highest sales that has
-// none, permanently. What a department sold between the first scrape and the one that gave it a label stays in "other",
-// so that no counter decreases.
+// The number of department labels is bounded. Each scrape permanently assigns the free labels to
+// the unlabelled departments with the highest sales. Sales between the first scrape and that
+// assignment stay in "other", so that no counter decreases.
 type Metrics struct {
 	mu     sync.Mutex
 	kinds  [behavior.Kinds]uint64
@@ -25,7 +25,7 @@ type Metrics struct {
 	newest [behavior.Kinds]int64 // Unix milliseconds
 	last   [behavior.Kinds]time.Time
 
-	// labelled are the sums of departments with a label, candidates those of departments without one.
+	// labelled has the sums of the departments with a label, candidates the sums of the others.
 	labelled, candidates map[string]float64
 	unnamed, other       float64
 	scraped              bool
@@ -40,7 +40,8 @@ const (
 	otherLabel   = "other"
 )
 
-// Observe returns the observer of a shard that has just been acquired. Without metrics it only measures rates.
+// Observe returns the observer of a shard that has just been acquired. Without metrics it only
+// measures rates.
 func (m *Metrics) Observe(now time.Time) *Observer { return &Observer{metrics: m, decayed: now} }
 
 func (m *Metrics) add(c *counts, now time.Time) {
@@ -60,12 +61,12 @@ func (m *Metrics) add(c *counts, now time.Time) {
 	m.other += c.sales.other
 	for i := range c.sales.entries {
 		if d := &c.sales.entries[i]; d.amount != 0 {
-			m.sold(d.name, d.amount)
+			m.addSales(d.name, d.amount)
 		}
 	}
 }
 
-func (m *Metrics) sold(department string, amount float64) {
+func (m *Metrics) addSales(department string, amount float64) {
 	switch _, has := m.labelled[department]; {
 	case department == unnamedLabel:
 		m.unnamed += amount

@@ -14,8 +14,8 @@ import (
 	"footfall/messages"
 )
 
-// TestDepartmentsAreBounded checks that the number of department labels is bounded, and that no counter
-// decreases.
+// TestDepartmentsAreBounded checks that the number of department labels is bounded, and that no
+// counter decreases.
 func TestDepartmentsAreBounded(t *testing.T) {
 	m := &Metrics{}
 	o := m.Observe(time.Unix(0, 0))

@@ -8,14 +8,15 @@ import (
 	"footfall/behavior"
 )
 
-// Observer keeps what one shard did during one term of ownership. It belongs to the goroutine of its shard, which calls
-// Step a few times a second.
+// Observer collects the telemetry of one shard during one term of ownership. It belongs to the
+// shard's goroutine, which calls Step several times per second.
 type Observer struct {
 	metrics *Metrics
 
 	pending counts
 	hitters heavyHitters
-	// decayed is when the sketch was halved last, window over how much time its counts were collected.
+	// decayed is when the sketch was last halved, window the effective period of its counts until
+	// then.
 	decayed time.Time
 	window  time.Duration
 
@@ -41,15 +42,15 @@ var lateDays = [...]struct {
 const dayMS = 24 * 3600 * 1000
 
 const (
-	// sampleRate is how many events one event in the sketch stands for, a power of two. The hash of its ID selects it,
-	// so that the order in which publishers send does not matter.
+	// sampleRate is how many events one event in the sketch stands for, a power of two. The hash of
+	// its ID selects it, so that the order in which publishers send does not matter.
 	sampleRate = 8
-	// halfLife is after how long events count half among the heavy hitters.
+	// halfLife is the half-life of the heavy hitters' counts.
 	halfLife = time.Minute
 )
 
-// Folded counts an event. lateMS is how long before the end of the last ended day it happened, in milliseconds; negative
-// for an event of a later day.
+// Folded counts an event. lateMS is how long before the end of the last ended day it happened, in
+// milliseconds; negative for an event of a later day.
 func (o *Observer) Folded(customer string, ev *behavior.Event, lateMS int64) {
 	c := &o.pending
 	c.any = true
@@ -73,11 +74,11 @@ func (o *Observer) Folded(customer string, ev *behavior.Event, lateMS int64) {
 	}
 }
 
-// Forget removes an ID of an erased customer from the heavy hitters.
-func (o *Observer) Forget(id string) { o.hitters.forget(id) }
+// Remove removes an ID of an erased customer from the heavy hitters.
+func (o *Observer) Remove(id string) { o.hitters.remove(id) }
 
-// Step adds the counts to the metrics, decays the heavy hitters, takes a sample of the work done, and scans some more
-// residents for the histogram. residents is nil while the shard does not serve.
+// Step adds the counts to the metrics, decays the heavy hitters, takes a sample of the work done,
+// and scans some more residents for the histogram. residents is nil while the shard does not serve.
 func (o *Observer) Step(now time.Time, work Work, residents Residents) {
 	o.rates.sample(now, work)
 	if o.metrics == nil {
@@ -112,12 +113,12 @@ func (o *Observer) flush(now time.Time) {
 }
 
 // Histogram is the last complete scan of the residents; nil before the first.
-func (o *Observer) Histogram() *Histogram { return o.scan.done }
+func (o *Observer) Histogram() *Histogram { return o.scan.latest }
 
-// Rates is what the shard did per second in the last ten seconds.
+// Rates has the shard's rates over the last ten seconds.
 func (o *Observer) Rates() Rates { return o.rates.rates() }
 
-// HeavyHitters returns up to limit of the customers that most events come from, and over how much time these came.
+// HeavyHitters returns up to limit customers with the most events, and the period of their counts.
 func (o *Observer) HeavyHitters(limit int, now time.Time) ([]HeavyHitter, time.Duration) {
 	if o.metrics == nil {
 		return nil, 0
@@ -130,8 +131,9 @@ func (o *Observer) HeavyHitters(limit int, now time.Time) ([]HeavyHitter, time.D
 	return top, o.window + now.Sub(o.decayed)
 }
 
-// salesTable sums what purchases cost, by department. It keeps the first maxDepartments that it sees; the others are summed
-// together. It leaves out lines below zero, such as returned bottles: its sums are counters, which must not decrease.
+// salesTable sums the amounts of purchases by department. It tracks the first maxDepartments that
+// it sees and sums the others together. It ignores negative lines, such as returned bottles,
+// because its sums are counters.
 type salesTable struct {
 	entries [salesSlots]departmentSales // open addressing with linear probing
 	n       int
@@ -186,20 +188,20 @@ func (s *salesTable) reset() {
 	s.unnamed, s.other = 0, 0
 }
 
-// Work is what a shard has done since it was acquired.
+// Work counts the work of a shard since it was acquired.
 type Work struct {
 	Events, Bytes, Queries uint64
 	// Busy is how long the shard has folded.
 	Busy time.Duration
 }
 
-// Rates is what a shard does per second. Busy is the share of one core that folding takes.
+// Rates is a shard's work per second. Busy is the share of one core that folding takes.
 type Rates struct{ Events, Bytes, Queries, Busy float64 }
 
 const (
-	// rateSpan is how far back rates look, sampleEvery how often the work is sampled.
-	rateSpan    = 10 * time.Second
-	sampleEvery = time.Second
+	// rateSpan is how far back rates look, sampleInterval how often the work is sampled.
+	rateSpan       = 10 * time.Second
+	sampleInterval = time.Second
 )
 
 // rateWindow holds samples of the work done, oldest first, none older than rateSpan but one.
@@ -209,7 +211,7 @@ type rateWindow struct {
 }
 
 func (w *rateWindow) sample(now time.Time, work Work) {
-	if n := len(w.at); n > 0 && now.Sub(w.at[n-1]) < sampleEvery {
+	if n := len(w.at); n > 0 && now.Sub(w.at[n-1]) < sampleInterval {
 		return
 	}
 	w.at, w.work = append(w.at, now), append(w.work, work)

@@ -113,8 +113,8 @@ func relayResult(r *fold.Result) *footfallv1.AwaitRelayResponse {
 	if r.Outcome == behavior.Joined || r.Outcome == behavior.Redirected {
 		out.Outcome = behavior.Applied.String()
 	}
-	if r.Fault != nil {
-		out.Field, out.Reason = r.Fault.Field, r.Fault.Reason
+	if r.FieldError != nil {
+		out.Field, out.Reason = r.FieldError.Field, r.FieldError.Reason
 	} else if r.Outcome == behavior.Early {
 		out.Field, out.Reason = "time", "lies too far ahead: the event counts once its day has come"
 	}

@@ -59,7 +59,7 @@ func (s *Admin) localCluster() *footfallv1.Cluster {
 		me.Devices = s.models.Devices()
 	}
 	if s.router != nil { // other members report the shards that they own
-		statuses = slices.DeleteFunc(statuses, func(st actors.Status) bool { return st.State != messages.ShardActive || st.Lapsed })
+		statuses = slices.DeleteFunc(statuses, func(st actors.Status) bool { return st.State != messages.ShardActive || st.LeaseExpired })
 	}
 	for _, st := range statuses {
 		if st.State == messages.ShardActive {

@@ -121,7 +121,7 @@ func TestAnswersAsJSON(t *testing.T) {
 }
 
 func TestErrorsByREST(t *testing.T) {
-	rejected := &actors.RejectedError{EventID: "e", Fault: messages.FieldError{Field: "time", Reason: "is required"}}
+	rejected := &actors.RejectedError{EventID: "e", FieldError: messages.FieldError{Field: "time", Reason: "is required"}}
 	for _, tt := range []struct {
 		name, method, path, body string
 		host                     *scripted
@@ -309,7 +309,7 @@ func TestDeadlines(t *testing.T) {
 func TestErrorsByGRPC(t *testing.T) {
 	h := &scripted{
 		answer:  customer(t, "900"),
-		waitErr: &actors.RejectedError{EventID: "e", Fault: messages.FieldError{Field: "time", Reason: "is required"}},
+		waitErr: &actors.RejectedError{EventID: "e", FieldError: messages.FieldError{Field: "time", Reason: "is required"}},
 	}
 	s := serve(t, h)
 	_, err := s.GetCustomer(t.Context(), &footfallv1.GetCustomerRequest{CustomerId: "900", WaitFor: "e"})

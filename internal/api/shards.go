@@ -55,7 +55,7 @@ func (s *Admin) localShards() *footfallv1.ListShardsResponse {
 			Unscored:        st.Unscored,
 			Sweeping:        st.Sweeping,
 			LastTick:        st.LastTick,
-			TookOverSeconds: st.TookOver.Seconds(),
+			TookOverSeconds: st.TakeoverTime.Seconds(),
 		}
 		if st.State != messages.ShardIdle && st.State != messages.ShardFailed {
 			sh.Owner = s.id.Name
@@ -69,7 +69,7 @@ func (s *Admin) localShards() *footfallv1.ListShardsResponse {
 		if st.Err != nil {
 			sh.Error = st.Err.Error()
 		}
-		if st.Lapsed {
+		if st.LeaseExpired {
 			sh.State, sh.Error = messages.ShardLapsed, s.id.Name+" could not renew its lease in time"
 			if err := s.cluster.ShardErr(st.Shard); err != nil {
 				sh.Error = routing.Reason(err)

@@ -73,7 +73,7 @@ func statusOf(err error) *status.Status {
 	)
 	switch {
 	case errors.As(err, &rejected):
-		return withDetails(codes.Aborted, err.Error(), fieldDetail(rejected.Fault.Field, rejected.Fault.Reason))
+		return withDetails(codes.Aborted, err.Error(), fieldDetail(rejected.FieldError.Field, rejected.FieldError.Reason))
 	case errors.As(err, &fault):
 		return withDetails(codes.InvalidArgument, err.Error(), fieldDetail(fault.Field, fault.Reason))
 	case errors.As(err, &notFound), errors.As(err, &unknown), errors.As(err, &noLetter):

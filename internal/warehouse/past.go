@@ -27,7 +27,7 @@ type Past struct {
 	*Writer
 	// Host reads what is not in files yet.
 	Host interface {
-		ReadKept(ctx context.Context, shard int, from messages.LogPosition, customers map[string]bool, each func(*logscan.Event) error) error
+		ReadCustomerEvents(ctx context.Context, shard int, from messages.LogPosition, customers map[string]bool, each func(*logscan.Event) error) error
 	}
 	// ShardCount is that of the cluster.
 	ShardCount int
@@ -136,7 +136,7 @@ func (p *person) readLog(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		err = p.Host.ReadKept(ctx, shard, at.Log, ids, func(ev *logscan.Event) error {
+		err = p.Host.ReadCustomerEvents(ctx, shard, at.Log, ids, func(ev *logscan.Event) error {
 			p.add(pastEvent{
 				log: p.log, at: ev.Position, written: time.UnixMilli(ev.Record.Time), customer: ev.CustomerID,
 				from: ev.Control.GetRelay().GetFrom(), outcome: ev.Outcome, event: ev.Event,

@@ -107,7 +107,7 @@ func (s *Suite) memoryHost(ctx context.Context) (*actors.Host, func() error, err
 		return nil, nil, err
 	}
 	cfg := s.hostConfig()
-	cfg.CheckpointEvery, cfg.CheckpointBytes = 24*time.Hour, 1<<40
+	cfg.CheckpointInterval, cfg.CheckpointBytes = 24*time.Hour, 1<<40
 	cfg.FeaturesAlways = true
 	h, err := actors.NewHost(cfg, st.Log, withoutCheckpoints{st.Store}, nil)
 	if err == nil {

@@ -61,7 +61,7 @@ func (s *Suite) openHistory(ctx context.Context, dir string, with bool) (r histo
 		return r, err
 	}
 	cfg := s.hostConfig()
-	cfg.KeepOutcomes, cfg.CheckpointEvery = with, time.Second // the writer gets the events at once
+	cfg.KeepOutcomes, cfg.CheckpointInterval = with, time.Second // the writer gets the events at once
 	if r.host, err = actors.NewHost(cfg, r.storage.Log, r.storage.Store, nil); err != nil {
 		return r, errors.Join(err, r.storage.Close())
 	}
