@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"footfall/actors/limiter"
 	"footfall/actors/residents"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -27,7 +28,7 @@ type checkpointer struct {
 
 	inProgress bool
 	// permit is the limiter's permit for the next checkpoint, nil if none is due.
-	permit *permit
+	permit *limiter.Permit
 	// granted is set once the permit is granted, expedited once a caller waits for it.
 	granted, expedited bool
 	due, retryAt       time.Time
@@ -52,7 +53,7 @@ type checkpointer struct {
 // from being released, so its reader must stop when owned ends.
 type pinnedCheckpoint struct {
 	epoch   uint64
-	owned   context.Context //nolint:containedctx // that of the term
+	owned   context.Context //nolint:containedctx // the term's context
 	release func()
 	err     error
 }
@@ -110,7 +111,7 @@ func (c *checkpointer) writeIfDue() {
 	now := s.host.cfg.Now()
 	requested := len(c.requested) > 0 || c.pin != nil || draining
 	if !c.isDue(now, requested) {
-		s.host.limiter.release(c.permit)
+		s.host.limiter.Release(c.permit)
 		c.permit, c.granted = nil, false
 		return
 	}
@@ -141,24 +142,24 @@ func (c *checkpointer) isDue(now time.Time, requested bool) bool {
 
 // acquirePermit reports whether the limiter has granted a permit, and requests one if necessary.
 func (c *checkpointer) acquirePermit(requested bool) bool {
-	s, limiter := c.shard, c.shard.host.limiter
+	s := c.shard
 	switch {
 	case c.permit == nil:
-		p, t := &permit{database: s.id % len(limiter.queues), requested: requested}, s.term
-		p.notify = func() {
+		p, t := &limiter.Permit{Shard: s.id, Requested: requested}, s.term
+		p.Notify = func() {
 			s.send(checkpointPermitted{inTerm{t}, p})
 		}
 		c.permit = p
-		c.granted, c.expedited = limiter.acquire(p), requested
+		c.granted, c.expedited = s.host.limiter.Acquire(p), requested
 	case !c.granted && requested && !c.expedited:
 		c.expedited = true
-		c.granted = limiter.expedite(c.permit)
+		c.granted = s.host.limiter.Expedite(c.permit)
 	}
 	return c.granted
 }
 
 // onPermit handles a permit that the limiter has granted after a wait.
-func (c *checkpointer) onPermit(p *permit) {
+func (c *checkpointer) onPermit(p *limiter.Permit) {
 	if c.permit == p { // otherwise it was released meanwhile
 		c.granted = true
 	}
@@ -193,7 +194,7 @@ func (c *checkpointer) write(now time.Time) {
 		err := s.host.store.Checkpoint(s.host.ctx, cp)
 		cp.Customers = nil
 		customerCopiesPool.Put(copies)
-		s.host.limiter.release(p)
+		s.host.limiter.Release(p)
 		s.send(checkpointWritten{inTerm{t}, cp, at, pin, err})
 	})
 }

@@ -22,7 +22,7 @@ type comparison struct {
 	sweep
 	// cause is the default cause of the comparison's transitions.
 	cause audiences.Cause
-	// retry are slots whose customers could not be decided, since their transitions were being
+	// retry has the slots whose customers could not be decided because their transitions were being
 	// committed.
 	retry []uint32
 	// visited is set once every customer was compared. last is the sequence of the last resulting
@@ -112,10 +112,10 @@ func (d *decisions) startComparisonIfNeeded() {
 	switch i := &d.comparison.imports; {
 	case i.comparisonDue(d.now, d.shard.isAwaited()):
 		i.due--
-		// The cause is the import, also if midnight has passed since: otherwise destinations would
-		// get every imported customer.
+		// The cause is the import even if midnight has passed since. Otherwise destinations would
+		// receive every imported customer.
 		d.rewriteDue, d.missed = true, audiences.Import
-	case i.due == 0 && d.set.Daily() && d.shard.residents.Customers > 2*d.comparison.lastCustomers+minGapCustomers: // the gaps of the few first customers say little
+	case i.due == 0 && d.set.Daily() && d.shard.residents.Customers > 2*d.comparison.lastCustomers+minGapCustomers: // the gaps of the first few customers are not representative
 		d.requestComparison(audiences.Import)
 	}
 	if d.missed != audiences.NoCause {

@@ -40,7 +40,8 @@ type decisions struct {
 	shard *shard
 	// set has the current rules. While it is nil, nobody is decided.
 	set *audiences.Set
-	// purposes are those whose consents the memberships track, once no comparison is outstanding.
+	// purposes are the purposes whose consents the memberships track, once no comparison is
+	// pending.
 	purposes []string
 	// audiences has the audiences of set, and removed ones that still have members.
 	audiences map[uint32]*audienceMembers
@@ -322,8 +323,7 @@ func (d *decisions) sourceOf(id string, v fold.Value, at int64) *expression.Sour
 	return &d.source
 }
 
-// segments returns the names of the segments that a model version tells apart; nil for other
-// models.
+// segments returns the segment names of a model version, or none for other kinds of model.
 func (d *decisions) segments(model uint16) map[int]string {
 	s := d.shard
 	if refs := s.pipeline.models.Refs; len(d.meanings) != len(refs) || d.now-d.meaningsAt > 1000 {
@@ -424,7 +424,7 @@ func (d *decisions) onCommitted(err error) {
 	case err != nil && s.state == messages.ShardDraining:
 		return // the checkpoint lists the customers as undecided; the next owner finds the rows if they were written after all
 	case err != nil:
-		s.logger.Warn("transitions could not be written; trying again", "transitions", len(d.committing), "error", err)
+		s.logger.Warn("transitions could not be written; retrying", "transitions", len(d.committing), "error", err)
 		d.retryAt = s.host.cfg.Now().Add(retryBackoff)
 		return
 	}
@@ -450,7 +450,7 @@ func (d *decisions) onCommitted(err error) {
 func (d *decisions) release(slot uint32) {
 	s := d.shard
 	c := s.residents.At(slot)
-	if !c.Has(residents.Deciding) { // it had several
+	if !c.Has(residents.Deciding) { // already released for another of its transitions
 		return
 	}
 	c.Unset(residents.Deciding)

@@ -87,8 +87,8 @@ func (n *testNode) closeStore() {
 }
 
 // committed returns all transitions of all shards, and checks what every reader relies on:
-// sequences without gaps, one ID for each, and customers who enter and leave in turn. The result is
-// also the membership that follows from them.
+// sequences without gaps, one ID for each, and customers who alternately enter and leave. The
+// result is also the membership that follows from them.
 func (n *testNode) committed() (all []*footfallv1.Transition, members map[string][]string) {
 	n.t.Helper()
 	ids := map[string]bool{}

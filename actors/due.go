@@ -68,7 +68,7 @@ func (d *decisions) scheduleDue(c residents.Cell, due int64) {
 	}
 }
 
-// readDue decides the customers whose moments have come.
+// readDue reads and decides the customers that are due.
 func (d *decisions) readDue(now time.Time) {
 	s, q := d.shard, &d.due
 	if wait := q.readAt.Sub(now); q.reading || wait > 0 && wait <= dueInterval || d.full() {
@@ -114,7 +114,7 @@ func (d *decisions) onDueRead(rows []messages.DueCustomer, err error) {
 		return
 	case err != nil:
 		if !errors.Is(err, context.Canceled) {
-			s.logger.Warn("the customers for whom time may change something could not be read; trying again", "error", err)
+			s.logger.Warn("due customers could not be read; retrying", "error", err)
 		}
 		q.rows = -1
 		d.finishDueStep()
@@ -129,7 +129,7 @@ func (d *decisions) onDueRead(rows []messages.DueCustomer, err error) {
 	d.finishDueStep()
 }
 
-// decideDue decides a customer whose moment has come, once it is resident.
+// decideDue decides a due customer as soon as it is resident.
 func (d *decisions) decideDue(due messages.DueCustomer) {
 	s, q := d.shard, &d.due
 	q.lag = max(q.lag, q.until-due.At)
@@ -165,7 +165,7 @@ func (d *decisions) finishDueStep() {
 	switch {
 	case q.rows < 0:
 		q.readAt = now.Add(retryBackoff)
-	case q.rows == maxDueRows: // rows of the same moment may follow
+	case q.rows == maxDueRows: // rows with the same time may follow
 		q.through = max(q.through, q.after.At-1)
 	case q.rows > 0:
 		q.through = max(q.through, q.until)

@@ -16,8 +16,10 @@ import (
 
 	"footfall/actors/audiences"
 	"footfall/actors/audiences/expression"
+	"footfall/actors/limiter"
 	"footfall/actors/logscan"
 	"footfall/actors/residents"
+	"footfall/actors/telemetry"
 	"footfall/behavior"
 	"footfall/behavior/value"
 	"footfall/messages"
@@ -40,8 +42,8 @@ type Host struct {
 	scorer    Scorer // nil: nothing is scored
 	calendar  *behavior.Calendar
 	system    *actor.ActorSystem
-	limiter   *checkpointLimiter
-	traces    pendingTraces
+	limiter   *limiter.Limiter
+	traces    telemetry.PendingTraces
 	ownedWork []func(ctx context.Context, shard int, epoch uint64)
 	hasLease  func(shard int) bool // nil on a standalone node
 	// rules are the last rules that an active shard of this node has folded; nil without one.
@@ -59,7 +61,7 @@ type Host struct {
 	// committers has one committer per database. commits tracks their goroutines.
 	committers []committer
 	commits    sync.WaitGroup
-	// maxPromptDecisions counts the customers that were decided without delay since the last
+	// promptDecisions counts the customers that were decided without delay since the last
 	// maintenance.
 	promptDecisions atomic.Int64
 
@@ -86,7 +88,7 @@ func NewHost(cfg Config, log store.Log, store store.CheckpointStore, scorer Scor
 	calendar := behavior.NewCalendar(cfg.Location)
 	h := &Host{
 		cfg: cfg, log: log, store: store, scorer: scorer, calendar: calendar,
-		limiter: newCheckpointLimiter(cfg.Databases), scanner: logscan.New(cfg.foldConfig(), log, store, cfg.Logger),
+		limiter: limiter.New(cfg.Databases), scanner: logscan.New(cfg.foldConfig(), log, store, cfg.Logger),
 		committers: make([]committer, max(cfg.Databases, 1)), shardGaps: make([]*expression.Gaps, cfg.Shards),
 	}
 	for i := range h.committers {
@@ -350,9 +352,9 @@ func (h *Host) appendRecords(ctx context.Context, events int, appends []messages
 	errs = h.log.AppendShards(ctx, appends)
 	err := errors.Join(errs...)
 	if h.cfg.Metrics != nil && err == nil {
-		observeTraced(h.cfg.Metrics.append, h.cfg.Now().Sub(began).Seconds(), traceID(span))
+		telemetry.ObserveWithTrace(h.cfg.Metrics.append, h.cfg.Now().Sub(began).Seconds(), telemetry.TraceID(span))
 	}
-	endSpan(span, err)
+	telemetry.EndSpan(span, err)
 	return errs
 }
 
@@ -402,6 +404,6 @@ func (h *Host) ShardStatus(shard int) Status {
 	return st
 }
 
-// SetLeaseCheck sets the function that reports whether this member of a cluster may answer for a shard.
-// It must be called before any shard is acquired.
+// SetLeaseCheck sets the function that reports whether this member of a cluster may answer for a
+// shard. It must be called before any shard is acquired.
 func (h *Host) SetLeaseCheck(leased func(shard int) bool) { h.hasLease = leased }

@@ -4,15 +4,11 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
-	"footfall/actors/fold"
-	"footfall/actors/residents"
-	"footfall/behavior"
+	"footfall/actors/telemetry"
 	"footfall/messages"
-	"footfall/messages/footfallv1"
 	"footfall/store"
 )
 
@@ -147,7 +143,7 @@ func (s *shard) foldQueued() {
 	if m := s.host.cfg.Metrics; m != nil {
 		took := s.host.cfg.Now().Sub(began)
 		s.work.Busy += took
-		observeTraced(m.apply, took.Seconds(), b.exemplar)
+		telemetry.ObserveWithTrace(m.apply, took.Seconds(), b.exemplar)
 		b.exemplar = ""
 	}
 }
@@ -183,168 +179,4 @@ func (s *shard) loadCustomersOf(rec *messages.Record) bool {
 		})
 	}
 	return missing > 0
-}
-
-// The exported methods below implement [fold.Customers] with the residents.
-
-func (s *shard) Prefetch(first int, ids []string) { s.residents.Prefetch(first, ids) }
-
-func (s *shard) Apply(id string, ev *behavior.Event, place int) behavior.Outcome {
-	r := s.residents
-	slot, known := r.FindPrefetched(place, id)
-	if !known {
-		rec, out := behavior.Apply(s.scratch[:0], ev, s.fold.Calendar)
-		s.scratch = rec[:0]
-		slot = r.Add(id, fold.Value{Record: rec})
-		c := r.At(slot)
-		c.Set(residents.Compared)
-		s.countCustomer(id, rec, 1)
-		s.markChanged(slot, c, id, out)
-		s.computeFeatures(c, ev.Time)
-		return out
-	}
-	c := r.Reserve(slot)
-	existed := c.RecordLen() > 0
-	rec, out, changed := behavior.ApplyPaged(c.Record(), ev, s.fold.Calendar, s.Pages(id))
-	if changed {
-		c = r.SetRecord(slot, c, rec)
-		if !existed {
-			s.countCustomer(id, rec, 1)
-		}
-		s.markChanged(slot, c, id, out)
-	}
-	s.computeFeatures(c, ev.Time)
-	return out
-}
-
-// markChanged queues a changed customer for the next checkpoint, for scoring and for audience
-// evaluation.
-func (s *shard) markChanged(slot uint32, c residents.Cell, id string, out behavior.Outcome) {
-	c.Set(residents.Used)
-	s.checkpoints.add(slot, c)
-	customer := fold.IsCustomer(id, c.Record())
-	if customer {
-		s.pipeline.markChanged(slot, c)
-	}
-	if customer || c.MembershipsLen() > 0 {
-		s.decisions.markChanged(slot, c, s.fold.Cause(out))
-	}
-}
-
-func (s *shard) countCustomer(id string, rec behavior.Record, by int) {
-	if fold.IsCustomer(id, rec) {
-		s.residents.Customers += uint64(by)
-	}
-}
-
-// residentPages implements [behavior.Pages]. The pages of a customer are residents of their own.
-type residentPages struct {
-	shard    *shard
-	customer string
-}
-
-func (p *residentPages) Page(n int) behavior.Record {
-	return p.shard.Record(behavior.PageID(p.customer, n))
-}
-
-func (p *residentPages) ChangePage(n int, do func(behavior.Record) behavior.Record) {
-	p.shard.Update(behavior.PageID(p.customer, n), do)
-}
-
-func (s *shard) Pages(id string) behavior.Pages {
-	s.pages = residentPages{s, id}
-	return &s.pages
-}
-
-func (s *shard) Record(id string) behavior.Record {
-	slot, ok := s.residents.Find(id)
-	if !ok {
-		return nil
-	}
-	return s.residents.At(slot).Record()
-}
-
-func (s *shard) Update(id string, do func(behavior.Record) behavior.Record) {
-	r := s.residents
-	slot, ok := r.Find(id)
-	if !ok {
-		rec := do(s.scratch[:0])
-		if len(rec) == 0 && r.Complete {
-			return
-		}
-		slot = r.Add(id, fold.Value{Record: rec})
-		c := r.At(slot)
-		c.Set(residents.Compared)
-		s.countCustomer(id, rec, 1)
-		s.markChanged(slot, c, id, behavior.Joined)
-		return
-	}
-	s.countCustomer(id, r.At(slot).Record(), -1)
-	rec := do(r.At(slot).Record())
-	if !rec.Exists() {
-		r.SetScores(slot, nil)
-		s.pipeline.cancel(slot)
-	}
-	c := r.SetRecord(slot, r.At(slot), rec)
-	s.countCustomer(id, c.Record(), 1)
-	s.markChanged(slot, c, id, behavior.Joined)
-}
-
-// computeFeatures implements Config.FeaturesAlways.
-func (s *shard) computeFeatures(c residents.Cell, at int64) {
-	if s.host.cfg.FeaturesAlways {
-		f := &s.pipeline.snapshot
-		f.Load(c.Record(), at, s.fold.Calendar)
-		for i := range behavior.DiscountShare84 + 1 { // the benchmark's peers compute the first ten
-			s.sink += math.Float64bits(f.Feature(i))
-		}
-		f.Close()
-	}
-}
-
-func (s *shard) EventFolded(customer, event string, r *fold.Result) {
-	s.waiters.results.add(r, s.fold.Relay())
-	switch r.Outcome {
-	case behavior.Refused:
-		s.waiters.onRejected(customer, event, *r.FieldError)
-	case behavior.Early:
-		s.waiters.onRejected(customer, event, messages.FieldError{Field: "time", Reason: "lies too far ahead: the event counts once its day has come"})
-	default:
-		if len(s.waiters.events) > 0 {
-			s.waiters.onApplied(customer, s.fold.Event().ID)
-		}
-		if r.Outcome == behavior.Joined {
-			s.waiters.joined(customer, s.Record(customer))
-		}
-	}
-}
-
-func (s *shard) SendRelay(shard int, r *footfallv1.Relay) { s.relays.add(shard, r) }
-
-func (s *shard) AddDeadLetter(d messages.DeadLetter) {
-	if !s.fold.IsErased(&d) {
-		s.checkpoints.deadLetters = append(s.checkpoints.deadLetters, d)
-	}
-}
-
-func (s *shard) DropDeadLetters(customer string) {
-	s.checkpoints.deadLetters = slices.DeleteFunc(s.checkpoints.deadLetters, func(d messages.DeadLetter) bool { return d.CustomerID == customer })
-}
-
-func (s *shard) DayEnded(day int32) {
-	s.lastTick.advance(day)
-	s.pipeline.startSweep()
-	s.decisions.onDayEnded()
-}
-
-// EpochBegan handles the epoch record of an owner. The shard's own record, recognised by its token,
-// activates the shard. After that, a higher epoch belongs to a newer owner. Earlier records belong
-// to previous owners whatever their epochs, because a lost store starts again at epoch 1.
-func (s *shard) EpochBegan(epoch, token uint64) {
-	switch {
-	case s.state == messages.ShardRecovering && epoch == s.epoch && token == s.term.token:
-		s.activate()
-	case s.state != messages.ShardRecovering && epoch > s.epoch:
-		s.fail(&messages.StaleEpochError{Shard: s.id, Epoch: s.epoch, Stored: epoch})
-	}
 }

@@ -74,7 +74,7 @@ type storeRead struct {
 
 	scan  bool
 	sweep *sweep // nil for the preload
-	run   int    // of the sweep
+	run   int    // sweep.run at the start of the scan
 	after string
 	found []messages.CustomerRecord
 }

@@ -44,11 +44,11 @@ var (
 	queriesDesc   = prometheus.NewDesc("footfall_shard_queries_total", "Queries that the shard has answered.", shardLabel, nil)
 	lateDesc      = prometheus.NewDesc("footfall_shard_too_late_events_total", "Corrections and voids of orders that had left the record.", shardLabel, nil)
 	earlyDesc     = prometheus.NewDesc("footfall_shard_early_events", "Events that wait because their day has not come yet.", shardLabel, nil)
-	undecidedDesc = prometheus.NewDesc("footfall_shard_undecided_customers", "Customers that have changed since their audiences were decided, about.", shardLabel, nil)
-	oldestDesc    = prometheus.NewDesc("footfall_shard_undecided_seconds", "How long the first of these customers has waited.", shardLabel, nil)
-	dueLagDesc    = prometheus.NewDesc("footfall_shard_due_lag_seconds", "How long after their moment the shard has last found customers for whom time alone changes an audience.", shardLabel, nil)
+	undecidedDesc = prometheus.NewDesc("footfall_shard_undecided_customers", "Approximate number of changed customers that wait for audience evaluation.", shardLabel, nil)
+	oldestDesc    = prometheus.NewDesc("footfall_shard_undecided_seconds", "Longest wait of a changed customer for audience evaluation.", shardLabel, nil)
+	dueLagDesc    = prometheus.NewDesc("footfall_shard_due_lag_seconds", "Delay with which the shard last found customers whose audiences change through time alone.", shardLabel, nil)
 	membersDesc   = prometheus.NewDesc("footfall_audience_customers", "Members of an audience in this node's shards.", []string{"audience"}, nil)
-	relaysDesc    = prometheus.NewDesc("footfall_shard_pending_relays", "Events and histories of customers with several IDs that are not in the log of the other shard yet.", shardLabel, nil)
+	relaysDesc    = prometheus.NewDesc("footfall_shard_pending_relays", "Events and histories of merged IDs that are not in the log of the other shard yet.", shardLabel, nil)
 )
 
 // NewMetrics registers the metrics. They are empty until a host is created with them.
@@ -72,10 +72,10 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Buckets: prometheus.ExponentialBuckets(250e-6, 2, 14),
 		}),
 		transitions: factory.NewCounterVec(prometheus.CounterOpts{
-			Name: "footfall_audience_transitions_total", Help: "Customers that entered or left an audience, by what made the owner decide.",
+			Name: "footfall_audience_transitions_total", Help: "Customers that entered or left an audience, by cause.",
 		}, []string{"audience", "change", "cause"}),
 		results: factory.NewCounterVec(prometheus.CounterOpts{
-			Name: "footfall_event_results_total", Help: "Events that this process has folded, by what became of them; erased: refused, because the customer was erased.",
+			Name: "footfall_event_results_total", Help: "Events that this process has folded, by result; erased means refused because the customer was erased.",
 		}, []string{"result"}),
 		newer: factory.NewCounter(prometheus.CounterOpts{
 			Name: "footfall_newer_records_total", Help: "Control records that this process skipped because only newer versions know their kind.",

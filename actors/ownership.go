@@ -390,7 +390,7 @@ func (s *shard) endTerm() {
 	s.loader.fail()
 	s.waiters.fail(err)
 	s.checkpoints.fail(err)
-	s.host.limiter.release(s.checkpoints.permit)
+	s.host.limiter.Release(s.checkpoints.permit)
 	s.checkpoints.reset()
 	s.pipeline.reset(s)
 	s.decisions.reset(s)

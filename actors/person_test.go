@@ -125,7 +125,7 @@ func TestGuestsAsGuests(t *testing.T) {
 	})
 }
 
-// TestErasedWhileJoining erases a person while its IDs are being joined, between late and repeated
+// TestErasedWhileJoining erases a person while its IDs are being merged, between late and repeated
 // events and crashes. Only what happened after the erase remains, under whichever ID something old
 // came.
 func TestErasedWhileJoining(t *testing.T) {

@@ -49,7 +49,7 @@ type pipeline struct {
 	snapshot  behavior.Snapshot // reused for each customer
 }
 
-// sweep visits every customer once: first the slots, then the customers that only the store has.
+// sweep visits every customer once: first the residents, then the passivated customers.
 type sweep struct {
 	running bool
 	// run numbers the sweeps. A scan for a previous sweep says nothing about customers that were
@@ -307,7 +307,7 @@ func (p *pipeline) onScored(job *scoringJob, reply *messages.ScoreReply) {
 	}
 	p.inFlight--
 	if reply.Err != nil {
-		s.logger.Warn("scoring failed; trying again", "rows", job.request.Rows, "error", reply.Err)
+		s.logger.Warn("scoring failed; retrying", "rows", job.request.Rows, "error", reply.Err)
 		p.retryAt = s.host.cfg.Now().Add(time.Second)
 		for _, slot := range job.slots {
 			if !p.finishScoring(slot) {

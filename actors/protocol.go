@@ -9,6 +9,7 @@ import (
 
 	"footfall/actors/audiences"
 	"footfall/actors/fold"
+	"footfall/actors/limiter"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -181,7 +182,7 @@ type (
 	// checkpointPermitted reports that the limiter has granted a permit.
 	checkpointPermitted struct {
 		inTerm
-		permit *permit
+		permit *limiter.Permit
 	}
 	// checkpointWritten reports that the store has written or refused a checkpoint.
 	checkpointWritten struct {

@@ -8,6 +8,7 @@ import (
 	"footfall/actors/audiences"
 	"footfall/actors/fold"
 	"footfall/actors/residents"
+	"footfall/actors/telemetry"
 	"footfall/behavior"
 	"footfall/messages"
 )
@@ -26,7 +27,7 @@ func (s *shard) query(ctx context.Context, ids []string) ([]*Answer, error) {
 		s.send(queryCustomers{query: q})
 	}
 	err := await(ctx, q.reply)
-	endSpan(span, err)
+	telemetry.EndSpan(span, err)
 	if err != nil {
 		return nil, err
 	}

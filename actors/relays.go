@@ -63,7 +63,7 @@ func (q *relayQueue) onSent(count int, err error) {
 	s := q.shard
 	q.sending = false
 	if err != nil {
-		s.logger.Warn("events of customers with several IDs could not be passed on; trying again", "error", err)
+		s.logger.Warn("relays could not be appended to the logs of other shards; retrying", "error", err)
 		q.retryAt = s.host.cfg.Now().Add(retryBackoff)
 		return
 	}

@@ -59,10 +59,10 @@ func TestRelaysWithFaults(t *testing.T) {
 				}
 			}
 			n.start()
-			var former []*Host
+			var previous []*Host
 			ids := []string{"anna", "guest:x", "zoe"}
 			views, orders := uint64(0), uint64(0)
-			joined := map[int]*footfallv1.Event{
+			merges := map[int]*footfallv1.Event{
 				rnd.IntN(100): identify("guest:x", "i1", "zoe", day1, false),
 				rnd.IntN(100): identify("zoe", "i2", "anna", day1, true),
 			}
@@ -75,7 +75,7 @@ func TestRelaysWithFaults(t *testing.T) {
 					n.publish(&footfallv1.Event{EventId: fmt.Sprint(i), CustomerId: id, Time: timestamppb.New(at), Kind: &footfallv1.Event_PageView{PageView: &footfallv1.PageView{}}})
 					views++
 				}
-				if ev := joined[i]; ev != nil {
+				if ev := merges[i]; ev != nil {
 					n.publish(ev)
 				}
 				switch rnd.IntN(12) {
@@ -86,7 +86,7 @@ func TestRelaysWithFaults(t *testing.T) {
 					n.stop()
 					n.start()
 				case 2:
-					former = append(former, n.host)
+					previous = append(previous, n.host)
 					n.start()
 				case 3:
 					<-time.After(time.Duration(rnd.IntN(3000)) * time.Millisecond)
@@ -104,7 +104,7 @@ func TestRelaysWithFaults(t *testing.T) {
 			require.NotZero(t, failed)
 			n.verify()
 			n.stop()
-			for _, host := range former {
+			for _, host := range previous {
 				require.NoError(t, host.Stop(t.Context()))
 			}
 		})

@@ -202,7 +202,7 @@ func TestIdentify(t *testing.T) {
 					count(anna, anna, 5)
 					count(tablet, bob, 1)
 
-					// Two known customers are joined only by a publisher that may do so.
+					// Two known customers are merged only by a publisher that may do so.
 					require.Contains(t, n.outcome(identify(bob, "i-6", anna, next(), false)), "refused: identify.known_as")
 					require.Equal(t, "joined", n.outcome(identify(bob, "i-7", anna, next(), true)))
 					for _, id := range []string{anna, bob, own, tablet} {

@@ -45,7 +45,7 @@ const (
 // resident since the scan, so reading the residents and the customers that are being evicted is
 // enough.
 type salesCache struct {
-	turn chan struct{} // semaphore: holds a value while no refresh is running
+	refreshing chan struct{} // semaphore: holds a value while no refresh is running
 
 	mu    sync.Mutex // guards the rest
 	term  *term
@@ -59,8 +59,8 @@ type salesCache struct {
 }
 
 func newSalesCache() *salesCache {
-	s := &salesCache{turn: make(chan struct{}, 1)}
-	s.turn <- struct{}{}
+	s := &salesCache{refreshing: make(chan struct{}, 1)}
+	s.refreshing <- struct{}{}
 	return s
 }
 
@@ -107,11 +107,11 @@ func eachDaySales(rec behavior.Record, after int32, add func(DaySales)) {
 func (h *Host) Sales(ctx context.Context, shard int) (days []DaySales, today int32, err error) {
 	s := h.shards[shard]
 	select {
-	case <-s.sales.turn:
+	case <-s.sales.refreshing:
 	case <-ctx.Done():
 		return nil, 0, ctx.Err()
 	}
-	defer func() { s.sales.turn <- struct{}{} }()
+	defer func() { s.sales.refreshing <- struct{}{} }()
 	t, today, err := s.askToday(ctx)
 	if err != nil {
 		return nil, 0, err
@@ -212,7 +212,7 @@ func (s *salesCache) readAll(ctx context.Context, h *Host, shard int) error {
 func (s *salesCache) readToday(ctx context.Context, h *Host, shard int) error {
 	w := &walk{residentsOnly: true}
 	w.visit = func(_ *listing.Reader, id string, v fold.Value) {
-		if !s.affectsToday(v.Record) { // only the holder of the turn changes today
+		if !s.affectsToday(v.Record) { // today only changes during a refresh
 			return
 		}
 		s.mu.Lock()

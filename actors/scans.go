@@ -57,8 +57,9 @@ func (h *Host) ReadFolded(ctx context.Context, shard int, epoch uint64, from mes
 	return h.scanner.ReadFolded(ctx, shard, epoch, from, h.Checkpointed(shard), limit, each)
 }
 
-// ReadCustomerEvents calls each with the events of some customers. If the shard is active on this node, it
-// writes a checkpoint first, so that no event is missing. See [logscan.Scanner.ReadCustomerEvents].
+// ReadCustomerEvents calls each with the events of some customers. If the shard is active on this
+// node, it writes a checkpoint first, so that no event is missing. See
+// [logscan.Scanner.ReadCustomerEvents].
 func (h *Host) ReadCustomerEvents(ctx context.Context, shard int, from messages.LogPosition, customers map[string]bool, each func(*logscan.Event) error) error {
 	owned := h.shards[shard].loadStatus().State == messages.ShardActive
 	if owned {
@@ -75,8 +76,8 @@ func (h *Host) DropFolded(ctx context.Context, shard int, epoch uint64, before m
 	return h.scanner.DropFolded(ctx, shard, epoch, before)
 }
 
-// FirstNeededOffset returns the first log offset that ReadFolded still needs. The log must not be trimmed
-// past it.
+// FirstNeededOffset returns the first log offset that ReadFolded still needs. The log must not be
+// trimmed past it.
 func (h *Host) FirstNeededOffset(ctx context.Context, shard int, epoch uint64) (uint64, error) {
 	if !h.cfg.KeepOutcomes {
 		return math.MaxUint64, nil

@@ -15,8 +15,8 @@ type State struct {
 	Record     behavior.Record
 	Scores     []fold.Score
 	Audiences  []string
-	// At is the instant for which features are to be computed, Unix milliseconds. Calendar has the
-	// days.
+	// At is the instant for which features are to be computed, in Unix milliseconds. Calendar has
+	// the days.
 	At       int64
 	Calendar *behavior.Calendar
 }

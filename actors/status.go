@@ -86,7 +86,7 @@ type Answer struct {
 	Due       int64
 	// Calendar maps the record's days to instants, by the time zone offsets in the shard's log.
 	Calendar *behavior.Calendar
-	// AsOf is the instant for which features are to be computed, Unix milliseconds.
+	// AsOf is the instant for which features are to be computed, in Unix milliseconds.
 	AsOf int64
 	// Next is the first offset that the answer does not contain.
 	Next uint64

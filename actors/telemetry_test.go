@@ -348,21 +348,6 @@ func TestTraceFromCallToScore(t *testing.T) {
 	}
 }
 
-func TestPendingTracesAreBounded(t *testing.T) {
-	h := &pendingTraces{}
-	for i := range 10 * maxPendingTraces {
-		h.put(1, uint32(i), "parent")
-		require.LessOrEqual(t, len(h.byRecord), maxPendingTraces)
-	}
-	require.Empty(t, h.take(1, 0))
-	require.Equal(t, "parent", h.take(1, 10*maxPendingTraces-1))
-	require.Empty(t, h.take(1, 10*maxPendingTraces-1))
-	for i := range 10 * maxPendingTraces {
-		h.take(1, uint32(i))
-	}
-	require.Zero(t, h.n.Load())
-}
-
 // noCustomers accepts every event and keeps nothing.
 type noCustomers struct{ fold.Customers }
 
@@ -394,7 +379,7 @@ func TestTelemetryDoesNotAllocate(t *testing.T) {
 		to := noCustomers{}
 		return testing.AllocsPerRun(200, func() {
 			rec.Offset = s.fold.Next
-			require.Empty(t, s.host.traces.take(0, rec.Sum))
+			require.Empty(t, s.host.traces.Take(0, rec.Sum))
 			require.NoError(t, s.fold.Apply(&rec, to))
 		})
 	}

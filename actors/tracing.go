@@ -3,14 +3,11 @@ package actors
 import (
 	"context"
 	"strconv"
-	"sync"
-	"sync/atomic"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
+	"footfall/actors/telemetry"
 	"footfall/messages"
 )
 
@@ -18,51 +15,6 @@ import (
 // of its customer:
 //
 //	call ─► append ─ ─ the log ─ ─► fold ─► score
-
-// pendingTraces holds the traces of records that are appended and not yet folded, for logs whose
-// records cannot carry a trace. With such a log the appending process also folds, and finds the
-// trace by the record's checksum. An unsampled record costs one comparison.
-type pendingTraces struct {
-	n        atomic.Int32
-	mu       sync.Mutex // guards the fields below
-	byRecord map[recordKey]string
-	// ring has the keys in order: a new one replaces the oldest, which may never be folded here.
-	ring [maxPendingTraces]recordKey
-	next int
-}
-
-type recordKey struct {
-	shard int
-	sum   uint32
-}
-
-const maxPendingTraces = 256
-
-func (p *pendingTraces) put(shard int, sum uint32, parent string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.byRecord == nil {
-		p.byRecord = make(map[recordKey]string, maxPendingTraces)
-	}
-	delete(p.byRecord, p.ring[p.next])
-	key := recordKey{shard, sum}
-	p.ring[p.next], p.byRecord[key] = key, parent
-	p.next = (p.next + 1) % maxPendingTraces
-	p.n.Store(int32(len(p.byRecord)))
-}
-
-func (p *pendingTraces) take(shard int, sum uint32) string {
-	if p.n.Load() == 0 {
-		return ""
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	key := recordKey{shard, sum}
-	parent := p.byRecord[key]
-	delete(p.byRecord, key)
-	p.n.Store(int32(len(p.byRecord)))
-	return parent
-}
 
 // startAppendSpan starts the span of an append if its call is traced, and adds the trace to the
 // records.
@@ -76,7 +28,7 @@ func (h *Host) startAppendSpan(ctx context.Context, events int, appends []messag
 	for _, a := range appends {
 		for i := range a.Records {
 			a.Records[i].TraceParent = parent
-			h.traces.put(a.Shard, messages.RecordSum(a.Records[i].Type, a.Records[i].Body), parent)
+			h.traces.Put(a.Shard, messages.RecordSum(a.Records[i].Type, a.Records[i].Body), parent)
 		}
 	}
 	return ctx, span
@@ -90,18 +42,6 @@ func (s *shard) startQuerySpan(ctx context.Context, customers int) trace.Span {
 	_, span := s.host.cfg.Tracer.Start(ctx, "query", trace.WithAttributes(
 		attribute.Int("shard", s.id), attribute.String("customers", strconv.Itoa(customers))))
 	return span
-}
-
-// endSpan ends a span, which may be nil, with an error, which may be nil.
-func endSpan(span trace.Span, err error) {
-	if span == nil {
-		return
-	}
-	if err != nil {
-		span.RecordError(err)
-		span.SetStatus(codes.Error, err.Error())
-	}
-	span.End()
 }
 
 // tracedRecord is a folded record whose customers are not at the scorer yet.
@@ -120,7 +60,7 @@ func (s *shard) foldTraced(rec *messages.Record) error {
 	if s.host.cfg.Tracer == nil {
 		return s.fold.Apply(rec, s)
 	}
-	parent := s.host.traces.take(s.id, rec.Sum)
+	parent := s.host.traces.Take(s.id, rec.Sum)
 	if rec.TraceParent != "" {
 		parent = rec.TraceParent
 	}
@@ -137,7 +77,7 @@ func (s *shard) foldTraced(rec *messages.Record) error {
 		trace.WithAttributes(attribute.Int("shard", s.id), attribute.Int64("epoch", int64(s.epoch)), attribute.Int64("offset", int64(rec.Offset))))
 	err := s.fold.Apply(rec, s)
 	span.SetAttributes(attribute.Int64("events", int64(s.fold.Processed()-before)))
-	endSpan(span, err)
+	telemetry.EndSpan(span, err)
 	if of := span.SpanContext(); of.IsSampled() {
 		s.inbox.exemplar = of.TraceID().String()
 		if p := &s.pipeline; p.enabled() && len(p.traced) < maxTraced {
@@ -165,24 +105,7 @@ func endSpans(job *scoringJob, reply *messages.ScoreReply) {
 		for _, m := range reply.Models {
 			span.AddEvent("scored", trace.WithAttributes(attribute.String("model", m.Model), attribute.String("version", m.Version)))
 		}
-		endSpan(span, reply.Err)
+		telemetry.EndSpan(span, reply.Err)
 	}
 	job.spans = nil
-}
-
-// observeTraced observes a value with a trace ID as its exemplar, unless the ID is empty.
-func observeTraced(o prometheus.Observer, v float64, traceID string) {
-	if e, ok := o.(prometheus.ExemplarObserver); ok && traceID != "" {
-		e.ObserveWithExemplar(v, prometheus.Labels{"trace_id": traceID})
-		return
-	}
-	o.Observe(v)
-}
-
-// traceID returns the ID of a sampled trace; "" if there is none.
-func traceID(span trace.Span) string {
-	if span == nil || !span.SpanContext().IsSampled() {
-		return ""
-	}
-	return span.SpanContext().TraceID().String()
 }

@@ -13,7 +13,7 @@ import (
 type waiters struct {
 	events map[string][]*eventWaiter // by customer
 	idle   []idleWaiter
-	// active wait until the shard serves or has failed.
+	// active has the callers that wait until the shard is active or has failed.
 	active []chan<- error
 	// rejections is a ring buffer of the latest rejected events, for callers that arrive late.
 	rejections []rejection
@@ -114,8 +114,8 @@ func (w *waiters) onApplied(customer string, id uint64) {
 	}
 }
 
-// joined answers the callers that wait for an event that arrived with the state of a merged ID.
-func (w *waiters) joined(customer string, rec behavior.Record) {
+// onMerged answers the callers that wait for an event that arrived with the state of a merged ID.
+func (w *waiters) onMerged(customer string, rec behavior.Record) {
 	if waiting, ok := w.events[customer]; ok {
 		w.answer(waiting, nil, func(e *eventWaiter) bool { return rec.HasEvent(e.id) })
 	}

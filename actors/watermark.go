@@ -11,8 +11,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Days end in the log: a tick record ends one in each shard. Under the wall clock the owner of a
-// shard appends it after local midnight, under a driven clock a replay does.
+// A day ends when a tick record is folded. Under the wall clock the owner of a shard appends the
+// tick after local midnight; under a driven clock, the caller of [Host.Tick] does.
 
 // atomicDay is a day that only advances until it is reset. It is safe for concurrent use. The zero
 // value holds no day.
@@ -110,7 +110,7 @@ func (s *shard) endDayByWallClock(now time.Time) {
 // onTickFailed schedules a retry of the tick.
 func (s *shard) onTickFailed(err error) {
 	if s.term.tickRetryAt.IsZero() {
-		s.logger.Warn("the end of a day could not be written to the log; trying again", "error", err)
+		s.logger.Warn("the end of a day could not be written to the log; retrying", "error", err)
 	}
 	s.term.tickRetryAt = s.host.cfg.Now().Add(retryBackoff)
 	s.lastTick.reset() // so that it is due again

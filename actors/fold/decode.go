@@ -62,7 +62,7 @@ func eachEventPrefetched(rec *messages.Record, places *[PrefetchWindow][]byte, p
 			return n
 		}
 	case messages.UnknownRecord:
-		return errors.New("the message is neither application/x-protobuf of type footfall.v1.Event or footfall.v1.EventBatch nor application/json, or it is packed")
+		return errors.New("the message is neither application/x-protobuf of type footfall.v1.Event or footfall.v1.EventBatch nor application/json, or it is compressed")
 	default:
 		return fmt.Errorf("record type %d is not known to this version", rec.Type)
 	}

@@ -49,7 +49,7 @@ func (e *earlyEvents) restore(events []*footfallv1.EarlyEvent) {
 	}
 }
 
-// earlyLimit returns the first instant, Unix milliseconds, at which an event is too early.
+// earlyLimit returns the first instant, in Unix milliseconds, at which an event is too early.
 func (f *Fold) earlyLimit() int64 { return max(f.DayEnd, f.Newest) + maxAheadMS }
 
 // holdEarly holds the current event back until its day comes. at is its time, or 0 if the log has

@@ -457,7 +457,7 @@ func (f *Fold) foldControl(rec *messages.Record, at messages.Position, to Custom
 		return f.applyControl(&c, to)
 	}()
 	if err != nil {
-		fieldErr, ok := err.(*messages.FieldError) //nolint:errorlint // all are faults
+		fieldErr, ok := err.(*messages.FieldError) //nolint:errorlint // never wrapped
 		if !ok {
 			fieldErr = &messages.FieldError{Reason: err.Error()}
 		}

@@ -46,8 +46,8 @@ func (m *Memory) EndDay(day int32) error {
 // call of another method.
 func (m *Memory) Customers() iter.Seq2[string, behavior.Record] { return m.replay.eachCustomer }
 
-// Record returns the state of an ID, which may be that of a guest or a redirect. It is valid until
-// the next call of another method.
+// Record returns the state of any ID, including guests and redirects. It is valid until the next
+// call of another method.
 func (m *Memory) Record(id string) behavior.Record { return m.replay.Record(id) }
 
 func (m *Memory) applyControl(c *footfallv1.Control) error {

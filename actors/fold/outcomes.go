@@ -13,11 +13,10 @@ import (
 // same outcome, and nothing for applied events, so it costs almost nothing in normal operation.
 // Each checkpoint writes one part, as a shard value. The zero value is ready to use.
 //
-// A run is five numbers (uvarint): the position of its first event relative to the end of the run
-// before it, the position of its last event relative to the first, and the outcome. A position is
-// the difference of the offsets, and the index of the event in its message, relative as well where
-// the offsets are equal. The outcome is behavior.Outcome plus 16 times the number of the reason,
-// which counts from 1.
+// A run is five uvarints: the position of its first event relative to the end of the previous run,
+// the position of its last event relative to the first, and the outcome. A position is an offset
+// delta and the event's index in its message; the index is a delta too if the offsets are equal.
+// The outcome is a behavior.Outcome plus 16 times the number of the reason, counted from 1.
 type Outcomes struct {
 	// first is where the current part starts.
 	first messages.LogPosition
@@ -26,7 +25,7 @@ type Outcomes struct {
 	last outcomeRun
 	open bool
 	runs []byte
-	end  messages.Position // of the last one in runs
+	end  messages.Position // end of the last encoded run
 
 	reasons  []string
 	numbers  map[string]uint64 // of the reasons
@@ -42,6 +41,7 @@ type outcomeRun struct {
 // OutcomesPrefix is the prefix of the names of the shard values that hold outcomes.
 const OutcomesPrefix = "outcomes/"
 
+// OutcomesName returns the name of the part that ends at an offset. Names sort by offset.
 func OutcomesName(end uint64) string { return fmt.Sprintf("%s%016x", OutcomesPrefix, end) }
 
 // add records the outcome of the event at a position. It does nothing on a nil receiver.
@@ -144,6 +144,7 @@ type OutcomesPart struct {
 	last outcomeRun
 }
 
+// ParseOutcomes parses a stored part. shard is only used in errors.
 func ParseOutcomes(shard int, v messages.ShardValue) (*OutcomesPart, error) {
 	p := &OutcomesPart{Outcomes: &footfallv1.Outcomes{}}
 	if err := p.UnmarshalVT(v.Body); err != nil {

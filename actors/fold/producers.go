@@ -26,15 +26,15 @@ type producer struct {
 	name     string
 	sequence uint64
 	last     uint64
-	// seen has a bit for each of the sequenceWindow sequences up to the highest one: sequence modulo
-	// sequenceWindow.
+	// seen has a bit for each of the sequenceWindow sequences up to the highest one: sequence
+	// modulo sequenceWindow.
 	seen [sequenceWindow / 64]uint64
 }
 
 // sequenceWindow is how far a sequence may be behind the highest one and still be checked.
 const sequenceWindow = 1024
 
-// arrival says how a sequence relates to those before it.
+// arrival classifies a sequence relative to the previous ones.
 type arrival uint8
 
 const (
@@ -67,7 +67,7 @@ func (e *producer) skip(from, to uint64) {
 		e.seen = [sequenceWindow / 64]uint64{}
 		return
 	}
-	for from <= to { // the bit of the last one belongs to a sequence that is too old now
+	for from <= to { // the bit of to still describes a sequence that leaves the window
 		n := min(64-from%64, to+1-from)
 		e.seen[from%sequenceWindow/64] &^= (1<<n - 1) << (from % 64)
 		from += n

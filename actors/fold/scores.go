@@ -12,10 +12,10 @@ import (
 type Score struct {
 	Model, Version string
 	Value          float32
-	// Epoch and Position are those of the state that was scored.
+	// Epoch and Position identify the state that was scored.
 	Epoch    uint64
 	Position messages.Position
-	// Time is the instant for which the features were computed, Unix milliseconds.
+	// Time is the instant for which the features were computed, in Unix milliseconds.
 	Time int64
 }
 
@@ -29,6 +29,7 @@ const ScoreBytes = 32
 // maxScores bounds the scores of a customer.
 const maxScores = 64
 
+// PackedScore is a [Score] whose model version is a number in a [ModelTable].
 type PackedScore struct {
 	Model    uint16
 	Value    float32
@@ -47,6 +48,7 @@ func (s PackedScore) put(b []byte) {
 	binary.LittleEndian.PutUint64(b[24:], uint64(s.Time))
 }
 
+// ReadScore decodes the score at the start of b.
 func ReadScore(b []byte) PackedScore {
 	return PackedScore{
 		Model: binary.LittleEndian.Uint16(b),
@@ -75,6 +77,7 @@ type ModelTable struct {
 	Refs []*footfallv1.ModelRef
 }
 
+// Number returns the number of a model version, and assigns one if it is new.
 func (t *ModelTable) Number(model, version string) uint16 {
 	for i, r := range t.Refs {
 		if r.GetModel() == model && r.GetVersion() == version {

@@ -11,6 +11,7 @@ import (
 // ServingVersions lists the versions that currently serve, by model.
 type ServingVersions map[string][]string
 
+// ServingOf returns the versions in a reply of the scorer.
 func ServingOf(models []messages.ModelScores) ServingVersions {
 	v := make(ServingVersions, len(models))
 	for _, m := range models {
@@ -19,6 +20,7 @@ func ServingOf(models []messages.ModelScores) ServingVersions {
 	return v
 }
 
+// ServingOfRefs is the inverse of [ServingVersions.Refs].
 func ServingOfRefs(refs []*footfallv1.ModelRef) ServingVersions {
 	if len(refs) == 0 {
 		return nil

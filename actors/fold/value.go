@@ -29,8 +29,10 @@ const (
 	formatPlain           = 1
 )
 
+// Empty reports whether the value has neither record nor memberships, and so can be deleted.
 func (v Value) Empty() bool { return len(v.Record) == 0 && len(v.Memberships) == 0 }
 
+// Append appends the stored form of v to dst.
 func (v Value) Append(dst []byte) []byte {
 	if len(v.Memberships) == 0 {
 		dst = append(dst, formatPlain, byte(len(v.Scores)/ScoreBytes))

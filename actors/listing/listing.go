@@ -65,6 +65,6 @@ type Customer struct {
 	// Order is the value of Order, NaN without one.
 	Values []expression.Value
 	Order  float64
-	// Spend84 is what the customer has spent in the last 84 days, in ten-thousandths.
+	// Spend84 is the customer's spend in the last 84 days, in ten-thousandths.
 	Spend84 int64
 }

@@ -84,6 +84,7 @@ func (p *Picker) wanted(at Cursor) bool {
 	return (p.req.After == nil || p.after.Compare(at) < 0) && (len(p.best) <= p.req.Limit || at.Compare(p.best[0].Cursor) < 0)
 }
 
+// Visit offers a customer to the picker, which copies the data that it keeps.
 func (p *Picker) Visit(r *Reader, id string, v fold.Value) {
 	if !v.Record.Exists() || !p.req.Guests && strings.HasPrefix(id, messages.GuestPrefix) || r.Expired(id, v.Record) {
 		return

@@ -12,15 +12,18 @@ import (
 // It is not safe for concurrent use.
 type Reader struct {
 	fold.Timeline
-	Now       int64
+	// Now is the time of the wall clock, in Unix milliseconds.
+	Now int64
+	// Models and Segments have the model versions and their segment names, by model number.
 	Models    []*footfallv1.ModelRef
 	Segments  []map[int]string
 	Gaps      *expression.Gaps
 	Value     *value.Model
 	Audiences *audiences.Set
 
-	facts  expression.Facts
+	// Source is the input of the last call of Load.
 	Source expression.Source
+	facts  expression.Facts
 	names  []string
 }
 

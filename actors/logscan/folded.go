@@ -214,8 +214,8 @@ func (s *Scanner) recoverOutcomes(ctx context.Context, shard int, epoch uint64, 
 	return from, nil
 }
 
-// skipLostRange returns the first log position after from at which reading can continue: that of the
-// base snapshot or of a stored part, else until.
+// skipLostRange returns the first log position after from at which reading can continue: the base
+// snapshot, the start of a stored part, or else until.
 func (s *Scanner) skipLostRange(ctx context.Context, shard int, epoch uint64, from, until messages.LogPosition) (next messages.LogPosition, err error) {
 	first, _, err := s.log.Bounds(ctx, shard)
 	if err != nil {
@@ -274,8 +274,8 @@ func (s *Scanner) DropFolded(ctx context.Context, shard int, epoch uint64, befor
 	}
 }
 
-// FirstNeededOffset returns the first log offset that ReadFolded still needs: the log must not be trimmed
-// past it.
+// FirstNeededOffset returns the first log offset that ReadFolded still needs: the log must not be
+// trimmed past it.
 func (s *Scanner) FirstNeededOffset(ctx context.Context, shard int, epoch uint64) (uint64, error) {
 	parts, err := s.outcomesAfter(ctx, shard, epoch, 0)
 	if err != nil || len(parts) == 0 {

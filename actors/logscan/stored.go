@@ -64,7 +64,7 @@ func (s *Scanner) addStored(ctx context.Context, shard int, ids map[string]bool,
 		return err
 	}
 	var at messages.LogPosition
-	if first > 0 { // the checksum before first is not known, but that before the snapshot is
+	if first > 0 { // the checksum before first is unknown, so start at the snapshot
 		at = messages.LogPosition{Next: meta.GetNextOffset(), Sum: meta.GetSum()}
 	}
 	if at.Next >= next {

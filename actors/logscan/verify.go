@@ -115,7 +115,7 @@ func (v *Verification) compareCustomers(ctx context.Context, re *replay, store s
 		switch want, ok := re.Records[c.ID]; {
 		case !ok:
 			v.addDifference(c.ID, "is in the checkpoint, but not in the log")
-		case !bytes.Equal(rec, *want) && !bytes.Equal(rec.Tidy(), want.Tidy()): // a record of an earlier layout became tidy when it was read
+		case !bytes.Equal(rec, *want) && !bytes.Equal(rec.Tidy(), want.Tidy()): // equal states have equal tidy records
 			v.addDifference(c.ID, "checkpoint %d bytes, log %d bytes, first difference at byte %d", len(rec), len(*want), firstDifference(rec, *want))
 		}
 		delete(re.Records, c.ID)

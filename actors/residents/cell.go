@@ -39,14 +39,22 @@ const (
 // Pinned are the flags that prevent eviction.
 const Pinned = Changed | InCheckpoint | Scoring | Deciding
 
-func (c Cell) capacity() int        { return int(binary.LittleEndian.Uint32(c)) }
-func (c Cell) idLen() int           { return int(binary.LittleEndian.Uint16(c[4:])) }
-func (c Cell) scoreCount() int      { return int(c[7]) }
-func (c Cell) RecordLen() int       { return int(binary.LittleEndian.Uint32(c[8:])) }
-func (c Cell) slot() uint32         { return binary.LittleEndian.Uint32(c[12:]) }
+func (c Cell) capacity() int   { return int(binary.LittleEndian.Uint32(c)) }
+func (c Cell) idLen() int      { return int(binary.LittleEndian.Uint16(c[4:])) }
+func (c Cell) scoreCount() int { return int(c[7]) }
+
+// RecordLen returns the length of the record.
+func (c Cell) RecordLen() int { return int(binary.LittleEndian.Uint32(c[8:])) }
+func (c Cell) slot() uint32   { return binary.LittleEndian.Uint32(c[12:]) }
+
+// Has reports whether any of the flags is set.
 func (c Cell) Has(flags Flags) bool { return Flags(c[6])&flags != 0 }
-func (c Cell) Set(flags Flags)      { c[6] |= byte(flags) }
-func (c Cell) Unset(flags Flags)    { c[6] &^= byte(flags) }
+
+// Set sets flags.
+func (c Cell) Set(flags Flags) { c[6] |= byte(flags) }
+
+// Unset clears flags.
+func (c Cell) Unset(flags Flags) { c[6] &^= byte(flags) }
 
 // ID returns the customer's ID, as a part of the cell.
 func (c Cell) ID() []byte { return c[cellHeader : cellHeader+c.idLen()] }
@@ -63,19 +71,26 @@ func (c Cell) Memberships() audiences.State {
 	return audiences.State(c[at : at+c.MembershipsLen()])
 }
 
+// MembershipsLen returns the length of the packed memberships.
 func (c Cell) MembershipsLen() int { return int(c[16]) | int(c[17])<<8 | int(c[18])<<16 }
 
 // Cause returns why the customer waits for a decision; [audiences.NoCause] if it does not.
-func (c Cell) Cause() audiences.Cause     { return audiences.Cause(c[19] & 7) }
+func (c Cell) Cause() audiences.Cause { return audiences.Cause(c[19] & 7) }
+
+// SetCause sets the value of Cause.
 func (c Cell) SetCause(v audiences.Cause) { c[19] = c[19]&^7 | byte(v) }
 
 // PreviousCause returns the cause of the last decision, if its transitions are being committed or
 // if newer scores are still to come.
-func (c Cell) PreviousCause() audiences.Cause     { return audiences.Cause(c[19] >> 3 & 7) }
+func (c Cell) PreviousCause() audiences.Cause { return audiences.Cause(c[19] >> 3 & 7) }
+
+// SetPreviousCause sets the value of PreviousCause.
 func (c Cell) SetPreviousCause(v audiences.Cause) { c[19] = c[19]&7 | byte(v)<<3 }
 
 // Due returns the customer's earliest pending due time in Unix seconds, or 0 if none is known.
-func (c Cell) Due() uint32     { return binary.LittleEndian.Uint32(c[20:]) }
+func (c Cell) Due() uint32 { return binary.LittleEndian.Uint32(c[20:]) }
+
+// SetDue sets the value of Due.
 func (c Cell) SetDue(v uint32) { binary.LittleEndian.PutUint32(c[20:], v) }
 
 // need returns the cell's size without its spare bytes.

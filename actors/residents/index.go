@@ -22,15 +22,15 @@ func newIndex() index {
 
 func (x *index) home(e uint64) int { return int(e >> 32 >> x.shift) }
 
-// find calls is with the slot of each entry that has the hash, until it returns true.
-func (x *index) find(hash uint64, is func(slot uint32) bool) (slot uint32, ok bool) {
+// find calls match with the slot of each entry that has the hash, until it returns true.
+func (x *index) find(hash uint64, match func(slot uint32) bool) (slot uint32, ok bool) {
 	tag := hash >> 32
 	for at := int(tag >> x.shift); ; at = (at + 1) & (len(x.entries) - 1) {
 		e := x.entries[at]
 		if e == 0 {
 			return 0, false
 		}
-		if e>>32 == tag && is(uint32(e)-1) {
+		if e>>32 == tag && match(uint32(e)-1) {
 			return uint32(e) - 1, true
 		}
 	}

@@ -80,6 +80,7 @@ type segment struct {
 	used, live int
 }
 
+// New returns an empty table that is Complete.
 func New() *Table {
 	return &Table{index: newIndex(), Complete: true, hash: xxhash.Sum64String}
 }
@@ -102,6 +103,7 @@ func (r *Table) All(yield func(Cell) bool) {
 // Largest returns the size of the largest cell that the table has ever held.
 func (r *Table) Largest() int64 { return r.largest }
 
+// Len returns the number of resident customers.
 func (r *Table) Len() int { return len(r.slots) - len(r.freeSlots) }
 
 // Allocated returns the memory of all segments and of the index.
@@ -116,6 +118,7 @@ func (r *Table) Size() int64 { return r.live + int64(r.Len())*indexBytes }
 // indexBytes is the approximate size of index and slots per customer.
 const indexBytes = 18
 
+// At returns the cell of a slot that is in use.
 func (r *Table) At(slot uint32) Cell {
 	p := r.slots[slot]
 	b := r.segments[p.segment()].buf[p.offset():]

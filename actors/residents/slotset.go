@@ -8,6 +8,7 @@ import (
 // SlotSet is a set of slots.
 type SlotSet []uint64
 
+// Set adds or removes a slot.
 func (b *SlotSet) Set(slot uint32, in bool) {
 	at := int(slot / 64)
 	if at >= len(*b) {
@@ -23,6 +24,7 @@ func (b *SlotSet) Set(slot uint32, in bool) {
 	}
 }
 
+// Len returns the number of slots in the set.
 func (b SlotSet) Len() (n int) {
 	for _, word := range b {
 		n += bits.OnesCount64(word)
@@ -30,7 +32,7 @@ func (b SlotSet) Len() (n int) {
 	return n
 }
 
-// From yields the slots from one on, in order.
+// From yields the slots from slot on, in ascending order.
 func (b SlotSet) From(slot uint32) iter.Seq[uint32] {
 	return func(yield func(uint32) bool) {
 		for at := int(slot / 64); at < len(b); at++ {

@@ -62,16 +62,16 @@ func (x *exactCounts) check(t require.TestingT, h *heavyHitters, forgot bool) {
 		}
 	}
 	require.Len(t, entries, h.n)
-	least := float64(h.floor)
+	minCount := float64(h.floor)
 	if h.n == counters {
-		least = float64(h.counts[0])
+		minCount = float64(h.counts[0])
 	}
 	if !forgot {
-		require.LessOrEqual(t, least, x.all/counters+rounding)
+		require.LessOrEqual(t, minCount, x.all/counters+rounding)
 	}
 	for id, weight := range x.weight {
 		if !found[id] {
-			require.LessOrEqual(t, weight, least, id)
+			require.LessOrEqual(t, weight, minCount, id)
 		}
 	}
 }

@@ -53,7 +53,7 @@ type scoreBins struct {
 	whole  [MaxSegments]uint64
 }
 
-// MaxSegments bounds the segments of a model that are counted: those with lower numbers.
+// MaxSegments is the number of segments per model that are counted, starting at 0.
 const MaxSegments = 32
 
 // recencies are the upper bounds, in days, of the time since a customer's last event.

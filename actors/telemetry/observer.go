@@ -137,7 +137,7 @@ func (o *Observer) HeavyHitters(limit int, now time.Time) ([]HeavyHitter, time.D
 type salesTable struct {
 	entries [salesSlots]departmentSales // open addressing with linear probing
 	n       int
-	// unnamed is the sum of lines without a department, other that of departments without an entry.
+	// unnamed sums the lines without a department, other the departments without an entry.
 	unnamed, other float64
 }
 

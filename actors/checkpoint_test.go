@@ -9,127 +9,10 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"pgregory.net/rapid"
 
+	"footfall/actors/limiter"
 	"footfall/messages"
 )
-
-// simpleQueue is a simple implementation of permitQueue to compare with.
-type simpleQueue struct {
-	granted        int
-	requested, due []int
-}
-
-func (m *simpleQueue) grant() (granted []int) {
-	for {
-		switch {
-		case len(m.requested) > 0 && m.granted < maxWrites:
-			granted, m.requested = append(granted, m.requested[0]), m.requested[1:]
-		case len(m.due) > 0 && m.granted < maxPeriodicWrites:
-			granted, m.due = append(granted, m.due[0]), m.due[1:]
-		default:
-			return granted
-		}
-		m.granted++
-	}
-}
-
-// TestLimiterAgainstModel compares the permits that a checkpointLimiter grants with those of
-// simpleQueue.
-func TestLimiterAgainstModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		databases := rapid.IntRange(1, 2).Draw(t, "databases")
-		limiter, models := newCheckpointLimiter(databases), make([]simpleQueue, databases)
-		var (
-			all     []*permit
-			queued  = map[int]bool{}
-			granted []int // in the current step
-		)
-		for range rapid.IntRange(1, 120).Draw(t, "steps") {
-			granted = nil
-			var (
-				d    int
-				want []int
-			)
-			pick := func(of func(i int) bool) (i int, ok bool) {
-				var can []int
-				for i := range all {
-					if of(i) {
-						can = append(can, i)
-					}
-				}
-				if len(can) == 0 {
-					return 0, false
-				}
-				return rapid.SampledFrom(can).Draw(t, "permit"), true
-			}
-			atOnce := func(i int, ok bool) {
-				if ok {
-					granted = append(granted, i)
-				}
-			}
-			switch rapid.SampledFrom([]string{"acquire", "acquire", "release", "expedite", "withdraw"}).Draw(t, "step") {
-			case "acquire":
-				i := len(all)
-				d = rapid.IntRange(0, databases-1).Draw(t, "database")
-				p := &permit{database: d, requested: rapid.Bool().Draw(t, "requested"), notify: func() { granted = append(granted, i) }}
-				all = append(all, p)
-				queued[i] = true
-				m := &models[d]
-				if p.requested {
-					m.requested = append(m.requested, i)
-				} else {
-					m.due = append(m.due, i)
-				}
-				want = m.grant()
-				atOnce(i, limiter.acquire(p))
-			case "release":
-				i, ok := pick(func(i int) bool { return all[i] != nil && !queued[i] })
-				if !ok {
-					continue
-				}
-				d = all[i].database
-				models[d].granted--
-				want = models[d].grant()
-				limiter.release(all[i])
-				all[i] = nil
-			case "expedite":
-				i, ok := pick(func(i int) bool { return queued[i] })
-				if !ok {
-					continue
-				}
-				d = all[i].database
-				m := &models[d]
-				if at := slices.Index(m.due, i); at >= 0 {
-					m.due = slices.Delete(m.due, at, at+1)
-					m.requested = append(m.requested, i)
-				}
-				want = m.grant()
-				atOnce(i, limiter.expedite(all[i]))
-			case "withdraw":
-				i, ok := pick(func(i int) bool { return queued[i] })
-				if !ok {
-					continue
-				}
-				d = all[i].database
-				m := &models[d]
-				of := func(j int) bool { return j == i }
-				m.requested, m.due = slices.DeleteFunc(m.requested, of), slices.DeleteFunc(m.due, of)
-				limiter.release(all[i])
-				all[i] = nil
-				delete(queued, i)
-			}
-			slices.Sort(want)
-			slices.Sort(granted)
-			require.Equal(t, want, granted)
-			for _, i := range granted {
-				delete(queued, i)
-			}
-			require.LessOrEqual(t, limiter.queues[d].granted, maxWrites)
-			require.Equal(t, models[d].granted, limiter.queues[d].granted)
-		}
-	})
-}
 
 // heldCheckpoints holds each checkpoint of a store until a test sends its result.
 type heldCheckpoints struct {
@@ -176,7 +59,7 @@ func TestConcurrentCheckpointsAreBounded(t *testing.T) {
 		}
 		<-time.After(n.cfg.CheckpointInterval)
 		writing := held.begun()
-		require.Len(t, writing, maxPeriodicWrites)
+		require.Len(t, writing, limiter.MaxDue)
 		waiting := func() (out []int) {
 			for i := range shards {
 				if !slices.Contains(writing, i) {
@@ -209,13 +92,13 @@ func TestConcurrentCheckpointsAreBounded(t *testing.T) {
 		n.host.Drop(waiting[1])
 		held.results[writing[0]] <- errors.New("the disk is full")
 		writing = append(writing[1:], held.begun()...)
-		require.Len(t, writing, maxPeriodicWrites)
+		require.Len(t, writing, limiter.MaxDue)
 		wrote := 0
 		for len(writing) > 0 {
 			held.results[writing[0]] <- nil
 			wrote++
 			writing = append(writing[1:], held.begun()...)
-			require.LessOrEqual(t, len(writing), maxPeriodicWrites)
+			require.LessOrEqual(t, len(writing), limiter.MaxDue)
 		}
 		require.Equal(t, shards-len(asked)-2, wrote, "all except the requested, failed and dropped ones")
 		require.Equal(t, next, n.store.metas[late].GetNextOffset())
@@ -239,14 +122,14 @@ func TestDatabasesLimitCheckpointsSeparately(t *testing.T) {
 		}
 		<-time.After(n.cfg.CheckpointInterval)
 		writing := held.begun()
-		require.Len(t, writing, 2*maxPeriodicWrites)
+		require.Len(t, writing, 2*limiter.MaxDue)
 		for left := shards / 2; left > 0; left-- { // checkpoints of the second database continue
 			at := slices.IndexFunc(writing, func(i int) bool { return i%2 == 1 })
 			require.GreaterOrEqual(t, at, 0)
 			held.results[writing[at]] <- nil
 			writing = append(slices.Delete(writing, at, at+1), held.begun()...)
 		}
-		require.Len(t, writing, maxPeriodicWrites)
+		require.Len(t, writing, limiter.MaxDue)
 		n.store.onCheckpoint = nil
 		for _, i := range writing {
 			held.results[i] <- nil

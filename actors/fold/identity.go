@@ -1,10 +1,6 @@
 package fold
 
 import (
-	"cmp"
-	"crypto/hmac"
-	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
@@ -84,13 +80,13 @@ func (f *Fold) identify(id string, to Customers) {
 	case primary != "" && merge:
 		f.result.Outcome = behavior.Redirected
 		f.sendRelay(primary, &footfallv1.Relay{From: as, Link: true}, to)
-	case primary != "": // the shard of that customer knows whether the other ID is the same person's
+	case primary != "": // the primary's shard knows whether the other ID belongs to the same person
 		f.result.Outcome = behavior.Redirected
 		f.sendRelay(primary, &footfallv1.Relay{From: id}, to)
 	case !guest && !merge && rec.Known() && !isSamePerson(id, rec, as):
-		f.refuse("identify.known_as", fmt.Sprintf("%q is a known customer: only a publisher with the role merge can join it with %q", id, as))
+		f.refuse("identify.known_as", fmt.Sprintf("%q is a known customer: only a publisher with the role merge can merge it with %q", id, as))
 	case rec.Paged() || rec.Busy():
-		f.refuse("customer_id", fmt.Sprintf("%q had hundreds of orders on one day, so it stands for many people and can't be joined with %q", id, as))
+		f.refuse("customer_id", fmt.Sprintf("%q had hundreds of orders on one day, so it stands for many people and can't be merged with %q", id, as))
 	default:
 		f.link(id, as, to)
 	}
@@ -118,7 +114,7 @@ func (f *Fold) link(id, other string, to Customers) {
 		f.result.Outcome = to.Apply(id, &f.event, f.place)
 		f.sendRelay(other, &footfallv1.Relay{From: id, Link: true}, to)
 	case rec.Paged():
-		f.refuse("customer_id", fmt.Sprintf("%q has thousands of orders, so it stands for many people and can't be joined with %q", id, other))
+		f.refuse("customer_id", fmt.Sprintf("%q has thousands of orders, so it stands for many people and can't be merged with %q", id, other))
 	default:
 		state := append([]byte{}, rec...)
 		to.Update(id, func(behavior.Record) behavior.Record { return behavior.RedirectTo(other, f.event.Time, f.Calendar) })
@@ -171,7 +167,7 @@ func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 			f.applyEvent(id, event, to)
 			return nil
 		}
-		f.refuse("identify.known_as", fmt.Sprintf("%q is already customer %q, and can't also be %q: a publisher with the role merge can join the two customers",
+		f.refuse("identify.known_as", fmt.Sprintf("%q is already customer %q, and can't also be %q: a publisher with the role merge can merge the two customers",
 			r.GetFrom(), id, f.event.Name))
 	}
 	f.Count(f.result.Outcome)
@@ -194,7 +190,7 @@ func (f *Fold) mergeState(id string, r *footfallv1.Relay, to Customers) error {
 		}
 	}
 	until, erased := f.tombstones.erasedUntil(id, f.event.Time)
-	if erased { // the other ID belonged to the erased person; only what is newer remains
+	if erased { // the other ID belonged to the erased person: keep only newer events
 		others := append(state.Aliases(), r.GetFrom())
 		if state = behavior.Forget(state, until); len(state) == 0 {
 			f.Erased++
@@ -261,25 +257,6 @@ func (f *Fold) eraseID(id string, until int64, to Customers) {
 	}
 }
 
-// IsErased reports whether a dead letter predates the erasure of its customer, and so must not be
-// kept. One with an unreadable time is kept, because it may belong to a new customer with the same
-// ID.
-func (f *Fold) IsErased(d *messages.DeadLetter) bool {
-	if len(f.tombstones.byID) == 0 {
-		return false
-	}
-	events, err := messages.DecodeEvents(d.Type, d.Body)
-	if err != nil || len(events) != 1 || events[0].Event.GetTime() == nil {
-		return false
-	}
-	_, erased := f.tombstones.erasedUntil(d.CustomerID, events[0].Event.GetTime().AsTime().UnixMilli())
-	return erased
-}
-
-// ErasureMark returns a number that changes with each erasure of an ID, or 0 if the ID was never
-// erased.
-func (f *Fold) ErasureMark(id string) uint64 { return f.tombstones.mark(id) }
-
 // relaySequences are the last sequences of relays, by shard.
 type relaySequences map[uint32]uint64
 
@@ -308,82 +285,5 @@ func (m relaySequences) restore(marks []*footfallv1.RelayMark) {
 	clear(m)
 	for _, mark := range marks {
 		m[mark.GetShard()] = mark.GetSequence()
-	}
-}
-
-// tombstones records the erased customers, by the keyed hashes of their IDs.
-type tombstones struct {
-	key  []byte
-	byID map[uint64]tombstone
-	// latest is the maximum of all times. Most events are newer and need no lookup.
-	latest int64
-}
-
-// tombstone has the time up to which events are refused, and the last erase event.
-type tombstone struct {
-	until int64
-	event uint64
-}
-
-func (t *tombstones) hash(id string) uint64 { return HashErased(t.key, id) }
-
-// HashErased returns the keyed hash that replaces the ID of an erased customer. key is the erase
-// key of the log's rules.
-func HashErased(key []byte, id string) uint64 {
-	h := hmac.New(sha256.New, key)
-	_, _ = h.Write([]byte(id)) // never fails
-	return binary.LittleEndian.Uint64(h.Sum(nil))
-}
-
-// erasedUntil reports whether a customer's event at a time predates an erasure, and returns the
-// time up to which events are refused.
-func (t *tombstones) erasedUntil(id string, at int64) (ms int64, erased bool) {
-	if at > t.latest || len(t.byID) == 0 {
-		return 0, false
-	}
-	stone, known := t.byID[t.hash(id)]
-	return stone.until, known && at <= stone.until
-}
-
-// mark returns a number that changes with each erase of an ID; 0 if it was never erased.
-func (t *tombstones) mark(id string) uint64 {
-	if len(t.byID) == 0 {
-		return 0
-	}
-	stone := t.byID[t.hash(id)]
-	return stone.event + uint64(stone.until)
-}
-
-// erasedBy reports whether an event is the last one that has erased a customer.
-func (t *tombstones) erasedBy(id string, event uint64) bool {
-	stone, known := t.byID[t.hash(id)]
-	return known && stone.event == event
-}
-
-func (t *tombstones) add(id string, until int64, event uint64) {
-	h := t.hash(id)
-	t.put(h, tombstone{max(t.byID[h].until, until), event})
-}
-
-func (t *tombstones) put(hash uint64, stone tombstone) {
-	if t.byID == nil {
-		t.byID = map[uint64]tombstone{}
-	}
-	t.byID[hash] = stone
-	t.latest = max(t.latest, stone.until)
-}
-
-func (t *tombstones) list() (out []*footfallv1.Tombstone) {
-	for h, stone := range t.byID {
-		out = append(out, &footfallv1.Tombstone{Customer: h, Until: stone.until, Event: stone.event})
-	}
-	slices.SortFunc(out, func(a, b *footfallv1.Tombstone) int { return cmp.Compare(a.GetCustomer(), b.GetCustomer()) })
-	return out
-}
-
-func (t *tombstones) restore(list []*footfallv1.Tombstone) {
-	t.byID, t.latest = nil, 0
-	for _, s := range list {
-		t.put(s.GetCustomer(), tombstone{s.GetUntil(), s.GetEvent()})
 	}
 }

@@ -73,7 +73,7 @@ type walk struct {
 	visit func(r *listing.Reader, id string, v fold.Value)
 
 	reader listing.Reader
-	ctx    context.Context //nolint:containedctx // that of the call
+	ctx    context.Context //nolint:containedctx // the caller's context
 	shard  *shard
 	term   *term
 	epoch  uint64

@@ -1,0 +1,108 @@
+package fold
+
+import (
+	"cmp"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/binary"
+	"slices"
+
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// IsErased reports whether a dead letter predates the erasure of its customer, and so must not be
+// kept. One with an unreadable time is kept, because it may belong to a new customer with the same
+// ID.
+func (f *Fold) IsErased(d *messages.DeadLetter) bool {
+	if len(f.tombstones.byID) == 0 {
+		return false
+	}
+	events, err := messages.DecodeEvents(d.Type, d.Body)
+	if err != nil || len(events) != 1 || events[0].Event.GetTime() == nil {
+		return false
+	}
+	_, erased := f.tombstones.erasedUntil(d.CustomerID, events[0].Event.GetTime().AsTime().UnixMilli())
+	return erased
+}
+
+// ErasureMark returns a number that changes with each erasure of an ID, or 0 if the ID was never
+// erased.
+func (f *Fold) ErasureMark(id string) uint64 { return f.tombstones.mark(id) }
+
+// tombstones records the erased customers, by the keyed hashes of their IDs.
+type tombstones struct {
+	key  []byte
+	byID map[uint64]tombstone
+	// latest is the maximum of all times. Most events are newer and need no lookup.
+	latest int64
+}
+
+// tombstone has the time up to which events are refused, and the last erase event.
+type tombstone struct {
+	until int64
+	event uint64
+}
+
+func (t *tombstones) hash(id string) uint64 { return HashErased(t.key, id) }
+
+// HashErased returns the keyed hash that replaces the ID of an erased customer. key is the erase
+// key of the log's rules.
+func HashErased(key []byte, id string) uint64 {
+	h := hmac.New(sha256.New, key)
+	_, _ = h.Write([]byte(id)) // never fails
+	return binary.LittleEndian.Uint64(h.Sum(nil))
+}
+
+// erasedUntil reports whether a customer's event at a time predates an erasure, and returns the
+// time up to which events are refused.
+func (t *tombstones) erasedUntil(id string, at int64) (ms int64, erased bool) {
+	if at > t.latest || len(t.byID) == 0 {
+		return 0, false
+	}
+	stone, known := t.byID[t.hash(id)]
+	return stone.until, known && at <= stone.until
+}
+
+// mark implements [Fold.ErasureMark].
+func (t *tombstones) mark(id string) uint64 {
+	if len(t.byID) == 0 {
+		return 0
+	}
+	stone := t.byID[t.hash(id)]
+	return stone.event + uint64(stone.until)
+}
+
+// erasedBy reports whether an event is the last one that has erased a customer.
+func (t *tombstones) erasedBy(id string, event uint64) bool {
+	stone, known := t.byID[t.hash(id)]
+	return known && stone.event == event
+}
+
+func (t *tombstones) add(id string, until int64, event uint64) {
+	h := t.hash(id)
+	t.put(h, tombstone{max(t.byID[h].until, until), event})
+}
+
+func (t *tombstones) put(hash uint64, stone tombstone) {
+	if t.byID == nil {
+		t.byID = map[uint64]tombstone{}
+	}
+	t.byID[hash] = stone
+	t.latest = max(t.latest, stone.until)
+}
+
+func (t *tombstones) list() (out []*footfallv1.Tombstone) {
+	for h, stone := range t.byID {
+		out = append(out, &footfallv1.Tombstone{Customer: h, Until: stone.until, Event: stone.event})
+	}
+	slices.SortFunc(out, func(a, b *footfallv1.Tombstone) int { return cmp.Compare(a.GetCustomer(), b.GetCustomer()) })
+	return out
+}
+
+func (t *tombstones) restore(list []*footfallv1.Tombstone) {
+	t.byID, t.latest = nil, 0
+	for _, s := range list {
+		t.put(s.GetCustomer(), tombstone{s.GetUntil(), s.GetEvent()})
+	}
+}
