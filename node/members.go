@@ -26,7 +26,8 @@ const joinWithin = 30 * time.Second
 func (n *Node) join(version string, reg prometheus.Registerer, m *api.Metrics) error {
 	shared, ok := n.storage.Store.(store.LeaseStore)
 	if !ok {
-		return m.RegisterMembers(reg)
+		m.RegisterMembers(reg)
+		return nil
 	}
 	m.InitForwarded()
 	ctx, cancel := context.WithTimeout(context.Background(), joinWithin)

@@ -1,9 +1,9 @@
 package node
 
 import (
-	"errors"
-
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"footfall/internal/api"
 	"footfall/store/pebblelog"
@@ -22,28 +22,29 @@ type metrics struct {
 	headroom   *prometheus.GaugeVec
 }
 
-func newMetrics(reg prometheus.Registerer, a *api.Metrics) (*metrics, error) {
-	m := &metrics{
+// newMetrics registers the metrics of the node, and the standard metrics of a Go process.
+func newMetrics(reg prometheus.Registerer, a *api.Metrics) *metrics {
+	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	factory := promauto.With(reg)
+	return &metrics{
 		api: a,
-		trimmed: prometheus.NewCounter(prometheus.CounterOpts{
+		trimmed: factory.NewCounter(prometheus.CounterOpts{
 			Name: "footfall_log_trimmed_messages_total",
 			Help: "Messages that retention has removed from the log.",
 		}),
-		trimErrors: prometheus.NewCounter(prometheus.CounterOpts{
+		trimErrors: factory.NewCounter(prometheus.CounterOpts{
 			Name: "footfall_log_retention_errors_total",
 			Help: "Failed attempts to trim the log of a shard; the node retries after a minute.",
 		}),
-		retained: prometheus.NewGauge(prometheus.GaugeOpts{
+		retained: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "footfall_log_last_retention_timestamp_seconds",
 			Help: "When the log of a shard was last checked for old messages.",
 		}),
-		headroom: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		headroom: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "footfall_log_headroom_messages",
 			Help: "Messages between the trimmed end of the log and the shard's checkpoint. If the log is trimmed past the checkpoint, the shard stops with log_gap.",
 		}, []string{"shard"}),
 	}
-	return m, errors.Join(
-		reg.Register(m.trimmed), reg.Register(m.trimErrors), reg.Register(m.retained), reg.Register(m.headroom), registerProcess(reg))
 }
 
 // state exports the state of the node.

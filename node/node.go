@@ -14,12 +14,10 @@ import (
 
 	"github.com/oklog/run"
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
 	"google.golang.org/grpc"
 
 	"footfall/actors"
 	"footfall/actors/audiences/registry"
-	"footfall/behavior"
 	"footfall/cluster"
 	"footfall/inference"
 	"footfall/inference/service"
@@ -138,31 +136,20 @@ func New(o Options) (_ *Node, err error) {
 	}); err != nil {
 		return nil, err
 	}
-	apiMetrics, err := api.NewMetrics(reg, o.Version)
-	if err != nil {
-		return nil, err
-	}
+	apiMetrics := api.NewMetrics(reg, o.Version)
 	shardMetrics := actors.NewMetrics(reg)
-	if n.metrics, err = newMetrics(reg, apiMetrics); err != nil {
-		return nil, err
-	}
+	n.metrics = newMetrics(reg, apiMetrics)
 	n.metrics.state(starting)
 
 	if err := n.openStorage(reg); err != nil {
 		return nil, err
 	}
-	if err := reg.Register(storageCollector{n.storage}); err != nil {
-		return nil, err
-	}
 	if err := n.openScoring(o.Runner, reg); err != nil {
 		return nil, err
 	}
-	var (
-		scorer actors.Scorer
-		models api.Models
-	)
-	if n.scoring != nil { // otherwise the interfaces must be nil
-		scorer, models = n.scoring, n.scoring
+	var scorer actors.Scorer
+	if n.scoring != nil { // otherwise the interface must be nil
+		scorer = n.scoring
 	}
 	n.host, err = actors.NewHost(actors.Config{
 		Node:               n.cfg.Name,
@@ -194,84 +181,17 @@ func New(o Options) (_ *Node, err error) {
 	if err := n.openWarehouse(reg); err != nil {
 		return nil, err
 	}
-	tables, err := n.openReports(reg)
-	if err != nil {
-		return nil, err
-	}
+	tables := n.openReports(reg)
 	trainings := n.openRetraining(reg)
 	if err := n.join(o.Version, reg, apiMetrics); err != nil {
 		return nil, err
 	}
-	if n.trackers, err = usage.New(n.cfg.Name, n.storage.Store, n.logger, n.now, reg); err != nil {
+	n.trackers = usage.New(n.cfg.Name, n.storage.Store, n.logger, n.now, reg)
+	if err := n.openAPI(o, tables, trainings); err != nil {
 		return nil, err
 	}
-	var ( // the interfaces must be nil without them
-		members   api.Cluster
-		unsharded api.Unsharded
-		history   api.Warehouse
-		past      api.Past
-	)
-	if n.members != nil {
-		members = n.members
-	}
-	if n.broker != nil {
-		unsharded = n.broker
-	}
-	if n.warehouse != nil {
-		history = warehouseFiles{n.warehouse}
-		past = &warehouse.Past{Writer: n.warehouse, Host: n.host, ShardCount: n.cfg.Shards}
-	}
-	n.api, err = api.New(api.Options{
-		Identity: api.Identity{
-			Name:         n.cfg.Name,
-			Cluster:      n.cfg.ClusterName,
-			Version:      o.Version,
-			Roles:        n.cfg.Roles,
-			Shards:       n.cfg.Shards,
-			Currency:     n.cfg.Currency,
-			Calendar:     behavior.NewCalendar(n.cfg.Location),
-			Timezone:     n.cfg.Location.String(),
-			Started:      n.now(),
-			Zone:         n.cfg.Zone,
-			MemoryBudget: n.cfg.MemoryBudget,
-			HTTPAddress:  advertised(n.cfg.HTTPAdvertise, n.httpListener),
-			GRPCAddress:  advertised(n.cfg.GRPCAdvertise, n.grpcListener),
-		},
-		Limits: api.Limits{
-			Message: n.cfg.MaxMessage, Ingest: n.cfg.IngestBudget, Query: n.cfg.QueryTimeout,
-			Streams: uint32(n.cfg.Streams), Headers: n.cfg.HeaderTimeout,
-		},
-		Access:        n.access,
-		Ingest:        n.host,
-		Queries:       n.host,
-		AudienceSizes: n.host,
-		Admin:         n.host,
-		Erasure:       n.host,
-		Delivery:      n.delivery,
-		Audiences:     n.audiences,
-		Cluster:       members,
-		Models:        models,
-		DeadLetters:   n.deadLetters(),
-		LogErr:        n.storage.LogErr,
-		Unsharded:     unsharded,
-		Warehouse:     history,
-		Trainings:     trainings,
-		Trackers:      n.trackers,
-		Reports:       tables,
-		Past:          past,
-		Retention:     n.retentionPeriods(),
-		Ready:         n.Ready,
-		State:         func() string { return stateNames[n.state.Load()] },
-		Now:           n.now,
-		Tracing:       n.tracing.Provider(),
-		Metrics:       apiMetrics,
-		Gatherer:      o.Registry,
-		Logger:        n.logger,
-	})
-	if err != nil {
-		return n, err
-	}
-	return n, reg.Register(readiness{n})
+	reg.MustRegister(readiness{n})
+	return n, nil
 }
 
 // lastSpans bounds the time in which a stopping node sends its remaining spans.
@@ -517,11 +437,4 @@ func debugHandler() http.Handler {
 	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	return mux
-}
-
-// registerProcess registers the standard metrics of a Go process.
-func registerProcess(reg prometheus.Registerer) error {
-	return errors.Join(
-		reg.Register(collectors.NewGoCollector()),
-		reg.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})))
 }

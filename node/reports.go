@@ -2,12 +2,12 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"footfall/behavior"
 	"footfall/internal/api"
@@ -18,10 +18,10 @@ import (
 )
 
 // openReports makes reports from the warehouse, if the node writes one.
-func (n *Node) openReports(reg prometheus.Registerer) (api.Reports, error) {
+func (n *Node) openReports(reg prometheus.Registerer) api.Reports {
 	n.monitor = &monitor.Service{Store: n.storage.Store, Serving: n.serving}
 	if n.warehouse == nil {
-		return nil, nil //nolint:nilnil // the interface must be nil
+		return nil
 	}
 	gauges := &reports.Gauges{}
 	n.monitor.Register(reg)
@@ -39,10 +39,11 @@ func (n *Node) openReports(reg prometheus.Registerer) (api.Reports, error) {
 		Incomplete: n.warehouse.Incomplete,
 		Value:      n.host.Value,
 	})
-	memory := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "footfall_report_memory_bytes", Help: "The history that this node keeps in memory while people look at reports.",
+	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "footfall_report_memory_bytes", Help: "Bytes of warehouse history that this node caches for reports.",
 	}, func() float64 { return float64(r.Memory()) })
-	return r, errors.Join(reg.Register(gauges), reg.Register(memory))
+	reg.MustRegister(gauges)
+	return r
 }
 
 // filesOf lists the valid files of a table that have rows of some shards of this node.

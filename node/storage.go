@@ -55,8 +55,9 @@ func (n *Node) openStorage(reg prometheus.Registerer) error {
 		return err
 	}
 	if databases, ok := n.storage.Store.(prometheus.Collector); ok {
-		return reg.Register(databases)
+		reg.MustRegister(databases)
 	}
+	reg.MustRegister(storageCollector{n.storage})
 	return nil
 }
 

@@ -298,9 +298,8 @@ func withHost(h testHost) func(*Options) {
 func serve(t *testing.T, h testHost, change ...func(*Options)) *served {
 	t.Helper()
 	reg := prometheus.NewRegistry()
-	m, err := NewMetrics(reg, "v-test")
-	require.NoError(t, err)
-	require.NoError(t, m.RegisterMembers(reg))
+	m := NewMetrics(reg, "v-test")
+	m.RegisterMembers(reg)
 	o := Options{
 		Identity: Identity{
 			Cluster: "production",

@@ -1,12 +1,12 @@
 package api
 
 import (
-	"errors"
 	"net/http"
 	"runtime"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"footfall/inference/oip"
 	"footfall/messages"
@@ -33,14 +33,15 @@ const (
 )
 
 // NewMetrics registers the API's metrics.
-func NewMetrics(reg prometheus.Registerer, version string) (*Metrics, error) {
+func NewMetrics(reg prometheus.Registerer, version string) *Metrics {
+	factory := promauto.With(reg)
 	m := &Metrics{
-		query: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		query: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "footfall_query_seconds",
 			Help:    "Duration of customer queries, by the node that answered: the owner, or another one to which the call was forwarded.",
 			Buckets: []float64{50e-6, 100e-6, 200e-6, 500e-6, 1e-3, 2e-3, 5e-3, 10e-3, 25e-3, 50e-3, 100e-3, 250e-3, 1, 2.5, 10},
 		}, []string{"method", "where"}),
-		rejections: prometheus.NewCounterVec(prometheus.CounterOpts{
+		rejections: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_events_rejected_total",
 			Help: "Events that the API rejected, by the invalid field.",
 		}, []string{"reason"}),
@@ -48,31 +49,26 @@ func NewMetrics(reg prometheus.Registerer, version string) (*Metrics, error) {
 			Name: "footfall_cluster_members",
 			Help: "Members of the cluster, by state.",
 		}, []string{"state"}),
-		unnotified: prometheus.NewCounter(prometheus.CounterOpts{
+		unnotified: factory.NewCounter(prometheus.CounterOpts{
 			Name: "footfall_rejections_untold_total",
 			Help: "Rejected events of which the shard's owner could not be notified: a query with wait_for for one of them ends at its deadline.",
 		}),
-		panics: prometheus.NewCounter(prometheus.CounterOpts{
+		panics: factory.NewCounter(prometheus.CounterOpts{
 			Name: "footfall_api_panics_total",
 			Help: "Calls that panicked. Each is a bug; the log has its stack.",
 		}),
-		trackers: prometheus.NewCounterVec(prometheus.CounterOpts{
+		trackers: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_tracker_requests_total",
 			Help: "Requests with events from the SDKs of trackers, by protocol and result: accepted, refused, or unavailable, after which SDKs send the same again.",
 		}, []string{"protocol", "result"}),
+		oip:         oip.NewMetrics(reg),
 		rejectionOf: map[string]prometheus.Counter{},
 	}
-	info := prometheus.NewGauge(prometheus.GaugeOpts{
+	factory.NewGauge(prometheus.GaugeOpts{
 		Name:        "footfall_build_info",
 		Help:        "Always 1; the labels are the versions of Footfall and Go.",
 		ConstLabels: prometheus.Labels{"version": version, "go": runtime.Version()},
-	})
-	info.Set(1)
-	var errs []error
-	m.oip = oip.NewMetrics(reg)
-	for _, c := range []prometheus.Collector{m.query, m.rejections, m.unnotified, m.panics, m.trackers, info} {
-		errs = append(errs, reg.Register(c))
-	}
+	}).Set(1)
 	for _, reason := range rejectionReasons() {
 		m.rejectionOf[reason] = m.rejections.WithLabelValues(reason)
 	}
@@ -84,16 +80,16 @@ func NewMetrics(reg prometheus.Registerer, version string) (*Metrics, error) {
 			m.trackers.WithLabelValues(protocol, result)
 		}
 	}
-	return m, errors.Join(errs...)
+	return m
 }
 
 // RegisterMembers registers footfall_cluster_members for a single node. In a cluster the reconciler
 // registers it.
-func (m *Metrics) RegisterMembers(reg prometheus.Registerer) error {
+func (m *Metrics) RegisterMembers(reg prometheus.Registerer) {
 	for _, state := range memberStates {
 		m.members.WithLabelValues(state)
 	}
-	return reg.Register(m.members)
+	reg.MustRegister(m.members)
 }
 
 // InitForwarded creates the series of forwarded queries, so that they begin at 0.

@@ -115,8 +115,7 @@ func TestNewerNodeAnswers(t *testing.T) {
 	}}
 	host := &scripted{}
 	id := Identity{Name: "n1", Shards: shardsOfTest, Currency: "USD", Calendar: behavior.NewCalendar(time.UTC), Timezone: "UTC"}
-	m, err := NewMetrics(prometheus.NewRegistry(), "v-test")
-	require.NoError(t, err)
+	m := NewMetrics(prometheus.NewRegistry(), "v-test")
 	router := routing.New(n, "n1")
 	customers := &Customers{host: host, id: id, router: router, validator: messages.Validator{Shards: shardsOfTest, Currency: "USD"}}
 	admin := &Admin{host: host, id: id, router: router, cluster: n, state: func() string { return "active" }, now: time.Now, logErr: func(context.Context) error { return nil }}

@@ -246,8 +246,7 @@ func (r *requests) EraseCustomer(_ context.Context, m *footfallv1.EraseCustomerR
 // An ID with a slash arrives unchanged, with all parameters.
 func TestSlashesReachTheService(t *testing.T) {
 	service := &requests{}
-	metrics, err := NewMetrics(prometheus.NewRegistry(), "v-test")
-	require.NoError(t, err)
+	metrics := NewMetrics(prometheus.NewRegistry(), "v-test")
 	conn := newInProcess(&interceptor{metrics: metrics, logger: slog.New(slog.DiscardHandler), queryTimeout: time.Minute, stopping: make(chan struct{})}, nil, nil, nil, nil)
 	customers := conn.services["/footfall.v1.CustomerService/"]
 	customers.impl = service

@@ -54,8 +54,7 @@ func TestRules(t *testing.T) {
 
 // TestTimeOfEvents publishes at instants around midnight, whatever days have ended.
 func TestTimeOfEvents(t *testing.T) {
-	m, err := NewMetrics(prometheus.NewRegistry(), "v-test")
-	require.NoError(t, err)
+	m := NewMetrics(prometheus.NewRegistry(), "v-test")
 	h, now := &scripted{}, time.Time{}
 	id := Identity{Shards: shardsOfTest, Currency: "USD", Calendar: behavior.NewCalendar(time.UTC)}
 	ingest := newIngest(h, id, Limits{Ingest: 1 << 20}, m, func() time.Time { return now })

@@ -56,10 +56,7 @@ func Open(ctx context.Context, o Options) (*Tracing, error) {
 	if err != nil {
 		return nil, fmt.Errorf("trace.endpoint: %w", err)
 	}
-	t := &Tracing{}
-	if t.metrics, err = newMetrics(o.Registry); err != nil {
-		return nil, err
-	}
+	t := &Tracing{metrics: newMetrics(o.Registry)}
 	var exporter sdktrace.SpanExporter
 	switch scheme {
 	case "file":

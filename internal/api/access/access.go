@@ -80,12 +80,8 @@ func New(c Config) (*Access, error) {
 	if c.ReloadInterval == 0 {
 		c.ReloadInterval = 2 * time.Second
 	}
-	m, err := newMetrics(c.Registerer)
-	if err != nil {
-		return nil, err
-	}
 	a := &Access{
-		cfg: c, now: c.Now, logger: c.Logger, log: newLimitedLogger(c.Logger, c.Now), metrics: m,
+		cfg: c, now: c.Now, logger: c.Logger, log: newLimitedLogger(c.Logger, c.Now), metrics: newMetrics(c.Registerer),
 		callers: newCallerLimits(), reload: make(chan struct{}, 1),
 		files: map[string]*watchedFiles{},
 	}

@@ -1,9 +1,8 @@
 package access
 
 import (
-	"errors"
-
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 // The values of the label transport.
@@ -28,40 +27,37 @@ const (
 	fileTLS    = "tls"
 )
 
-func newMetrics(reg prometheus.Registerer) (*metrics, error) {
+func newMetrics(reg prometheus.Registerer) *metrics {
+	factory := promauto.With(reg)
 	m := &metrics{
-		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
+		refused: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_auth_refused_total",
 			Help: "Refused calls and handshakes, by reason.",
 		}, []string{"transport", "reason"}),
-		limited: prometheus.NewCounterVec(prometheus.CounterOpts{
+		limited: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_requests_limited_total",
 			Help: "Calls refused because their caller exceeded its rate limit.",
 		}, []string{"transport"}),
-		rejected: prometheus.NewCounterVec(prometheus.CounterOpts{
+		rejected: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_connections_refused_total",
 			Help: "Connections closed at once because too many were open.",
 		}, []string{"listener"}),
-		connections: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		connections: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "footfall_connections",
 			Help: "Open connections.",
 		}, []string{"listener"}),
-		failed: prometheus.NewCounterVec(prometheus.CounterOpts{
+		failed: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_auth_reload_failures_total",
 			Help: "Changed files that were invalid, so that the previous ones stayed in use.",
 		}, []string{"file"}),
-		tokens: prometheus.NewGauge(prometheus.GaugeOpts{
+		tokens: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "footfall_auth_tokens",
 			Help: "Tokens in the tokens file.",
 		}),
-		expiry: prometheus.NewGauge(prometheus.GaugeOpts{
+		expiry: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "footfall_tls_certificate_expiry_timestamp_seconds",
 			Help: "Time at which the node's certificate expires; 0 without one.",
 		}),
-	}
-	var errs []error
-	for _, c := range []prometheus.Collector{m.refused, m.limited, m.rejected, m.connections, m.failed, m.tokens, m.expiry} {
-		errs = append(errs, reg.Register(c))
 	}
 	for _, transport := range []string{transportGRPC, transportHTTP} {
 		m.limited.WithLabelValues(transport)
@@ -75,5 +71,5 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	for _, file := range []string{fileTokens, fileTLS} {
 		m.failed.WithLabelValues(file)
 	}
-	return m, errors.Join(errs...)
+	return m
 }

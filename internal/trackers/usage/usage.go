@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/internal/trackers"
@@ -56,14 +57,14 @@ type Service struct {
 }
 
 // New returns the service of a node. The caller must call Run.
-func New(node string, s store.CheckpointStore, logger *slog.Logger, now func() time.Time, reg prometheus.Registerer) (*Service, error) {
-	total := prometheus.NewCounterVec(prometheus.CounterOpts{
+func New(node string, s store.CheckpointStore, logger *slog.Logger, now func() time.Time, reg prometheus.Registerer) *Service {
+	total := promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
 		Name: "footfall_tracker_calls_total", Help: "Calls in the requests of trackers: used, not_used, or refused.",
 	}, []string{"use"})
 	return &Service{
 		node: node, store: s, logger: logger, now: now, fresh: newCounts(),
 		used: total.WithLabelValues("used"), unused: total.WithLabelValues("not_used"), refused: total.WithLabelValues("refused"),
-	}, reg.Register(total)
+	}
 }
 
 // counts is the content of a document.

@@ -42,8 +42,7 @@ func (d *documents) PutDocument(ctx context.Context, kind messages.DocumentKind,
 
 func newService(t *testing.T, node string, d *documents, now *time.Time) *Service {
 	t.Helper()
-	s, err := New(node, d, slog.New(slog.DiscardHandler), func() time.Time { return *now }, prometheus.NewRegistry())
-	require.NoError(t, err)
+	s := New(node, d, slog.New(slog.DiscardHandler), func() time.Time { return *now }, prometheus.NewRegistry())
 	return s
 }
 

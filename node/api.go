@@ -1,0 +1,69 @@
+package node
+
+import (
+	"footfall/behavior"
+	"footfall/internal/api"
+	"footfall/internal/warehouse"
+)
+
+// openAPI builds the gRPC and HTTP servers from the node's other parts.
+func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (err error) {
+	options := api.Options{
+		Identity: api.Identity{
+			Name:         n.cfg.Name,
+			Cluster:      n.cfg.ClusterName,
+			Version:      o.Version,
+			Roles:        n.cfg.Roles,
+			Shards:       n.cfg.Shards,
+			Currency:     n.cfg.Currency,
+			Calendar:     behavior.NewCalendar(n.cfg.Location),
+			Timezone:     n.cfg.Location.String(),
+			Started:      n.now(),
+			Zone:         n.cfg.Zone,
+			MemoryBudget: n.cfg.MemoryBudget,
+			HTTPAddress:  advertised(n.cfg.HTTPAdvertise, n.httpListener),
+			GRPCAddress:  advertised(n.cfg.GRPCAdvertise, n.grpcListener),
+		},
+		Limits: api.Limits{
+			Message: n.cfg.MaxMessage, Ingest: n.cfg.IngestBudget, Query: n.cfg.QueryTimeout,
+			Streams: uint32(n.cfg.Streams), Headers: n.cfg.HeaderTimeout,
+		},
+		Access:        n.access,
+		Ingest:        n.host,
+		Queries:       n.host,
+		AudienceSizes: n.host,
+		Admin:         n.host,
+		Erasure:       n.host,
+		Delivery:      n.delivery,
+		Audiences:     n.audiences,
+		DeadLetters:   n.deadLetters(),
+		LogErr:        n.storage.LogErr,
+		Trainings:     trainings,
+		Trackers:      n.trackers,
+		Reports:       tables,
+		Retention:     n.retentionPeriods(),
+		Ready:         n.Ready,
+		State:         func() string { return stateNames[n.state.Load()] },
+		Now:           n.now,
+		Tracing:       n.tracing.Provider(),
+		Metrics:       n.metrics.api,
+		Gatherer:      o.Registry,
+		Logger:        n.logger,
+	}
+	// An absent part must stay a nil interface, not hold a nil pointer.
+	if n.members != nil {
+		options.Cluster = n.members
+	}
+	if n.scoring != nil {
+		options.Models = n.scoring
+	}
+	if n.broker != nil {
+		options.Unsharded = n.broker
+	}
+	if n.warehouse != nil {
+		options.Warehouse = warehouseFiles{n.warehouse}
+		options.Past = &warehouse.Past{Writer: n.warehouse, Host: n.host, ShardCount: n.cfg.Shards}
+	}
+	n.api, err = api.New(options)
+	return err
+}
