@@ -127,8 +127,8 @@ func TestTLSAndTokens(t *testing.T) {
 	s := settings(dir)
 	ca, _, err := access.OpenAuthority(dir, "test", time.Now())
 	require.NoError(t, err)
-	s["tls.cert_file"], s["tls.key_file"], err = ca.SignFiles(dir, access.Issue{
-		TrustDomain: "footfall", Node: "n1", From: time.Now(), For: time.Hour, Hosts: []string{"127.0.0.1"},
+	s["tls.cert_file"], s["tls.key_file"], err = ca.SignFiles(dir, access.CertificateSpec{
+		TrustDomain: "footfall", Node: "n1", From: time.Now(), Validity: time.Hour, Hosts: []string{"127.0.0.1"},
 	})
 	require.NoError(t, err)
 	s["auth.tokens_file"] = filepath.Join(dir, "tokens.yaml")

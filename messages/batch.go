@@ -31,11 +31,11 @@ func NextInBatch(b []byte) (event []byte, n int) {
 	return nil, n + m
 }
 
-// CheckBatch reads an encoded EventBatch to the end and counts its events. With a fault, the whole
-// message is invalid, and its events must not be applied.
+// CheckBatch reads an encoded EventBatch to the end and counts its events. If it returns an error,
+// the whole message is invalid, and its events must not be applied.
 //
-// An Event with the type of a batch is such a fault. Its event_id is in the place of a batch's
-// event, and all its other fields would be ignored as unknown ones.
+// A single Event that is labelled as a batch is such an error: its event_id would be read as the
+// batch's event, and all its other fields would be ignored as unknown.
 func CheckBatch(b []byte) (events int, f *FieldError) {
 	var (
 		one   []byte
@@ -59,8 +59,8 @@ func CheckBatch(b []byte) (events int, f *FieldError) {
 	return events, nil
 }
 
-// hasCustomer reports whether an encoded event has a customer_id, as every valid one has. It is
-// false for an event_id, which cannot contain the control character that it looks for.
+// hasCustomer reports whether an encoded event has a customer_id, as every valid event does. It is
+// false for a bare event_id, because the field's tag is a control character.
 func hasCustomer(event []byte) bool { return bytes.IndexByte(event, customerTag) >= 0 }
 
 // customerTag is the first byte of the field customer_id of an event.

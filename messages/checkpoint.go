@@ -29,14 +29,14 @@ type TransitionRow struct {
 	Body []byte
 }
 
-// DeliveryRow says how far a destination has got with the transitions of a shard.
+// DeliveryRow is a destination's progress through the transitions of a shard.
 type DeliveryRow struct {
 	Destination string
 	// Body is a footfallv1.Delivery. An empty one deletes the row.
 	Body []byte
 }
 
-// ShardTransitions has new transitions of a shard, and what changed in their delivery.
+// ShardTransitions holds a shard's new transitions and the changes to its delivery progress.
 type ShardTransitions struct {
 	Shard      int
 	Epoch      uint64
@@ -44,7 +44,7 @@ type ShardTransitions struct {
 	Deliveries []DeliveryRow
 }
 
-// DueCustomer is a customer for whom something may change at a moment.
+// DueCustomer is a customer whose audiences have to be evaluated at a given time.
 type DueCustomer struct {
 	// At is in Unix milliseconds.
 	At int64
@@ -55,7 +55,7 @@ type DueCustomer struct {
 type ShardValue struct {
 	// Name is text. The part before its first slash says which component the value belongs to.
 	Name string
-	// Body is what is stored. An empty one deletes the value.
+	// Body is the stored value. An empty body deletes it.
 	Body []byte
 }
 
@@ -67,12 +67,13 @@ type Checkpoint struct {
 	Meta      *footfallv1.CheckpointMeta
 	Customers []CustomerRecord
 	// Dead has the new dead letters, in order of position. Their positions are higher than those of
-	// all earlier checkpoints; a dead letter that is not has been written before, and the store
-	// ignores it, even if it was removed since.
+	// all earlier checkpoints. The store ignores a dead letter with a lower position: it was
+	// written before, even if it has been removed since.
 	Dead []DeadLetter
-	// DueThrough, if above 0, deletes all due moments of the shard up to and including it, before those in Due are written.
+	// DueThrough, if above 0, deletes the shard's due times up to and including it, before Due is
+	// written.
 	DueThrough int64
-	// Due has new due moments, also of customers who are not in the checkpoint.
+	// Due has new due times, including for customers who are not in the checkpoint.
 	Due []DueCustomer
 	// Values has the values of the shard that change with the checkpoint.
 	Values []ShardValue
@@ -80,11 +81,11 @@ type Checkpoint struct {
 	Release bool
 }
 
-// Identity has the settings that folded state depends on beside the log. It is stored when log and
-// store are created, and must be equal at every start.
+// Identity holds the settings that folded state depends on in addition to the log. It is stored
+// when log and store are created, and must match at every start.
 type Identity struct {
-	// FoldVersion is that of the store. A log has none: it is 0 there, since events do not depend on
-	// the fold.
+	// FoldVersion is the fold version of the store. It is 0 for a log, since events do not depend
+	// on the fold.
 	FoldVersion int `json:"fold_version,omitempty"`
 	Shards      int `json:"shards"`
 	// Timezone is the name of the time zone. Its offsets are part of the log: see footfallv1.Rules.

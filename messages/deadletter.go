@@ -15,8 +15,8 @@ type DeadLetterAction int
 const (
 	// KeepDeadLetter leaves the dead letter where it is and continues with the next one.
 	KeepDeadLetter DeadLetterAction = iota
-	// RemoveDeadLetter removes the dead letter and continues with the next one. Whatever replaces it
-	// must be durable before: if a crash undoes the removal, the dead letter is processed again.
+	// RemoveDeadLetter removes the dead letter and continues with the next one. Whatever replaces
+	// it must be durable before: if a crash undoes the removal, the dead letter is processed again.
 	RemoveDeadLetter
 	// StopProcessing leaves this dead letter and all later ones where they are.
 	StopProcessing
@@ -92,7 +92,7 @@ func (l *DeadLetter) Proto(shard int) *footfallv1.DeadLetter {
 	}
 }
 
-// DeadLetterOf returns the dead letter that Proto has encoded.
+// DeadLetterOf is the inverse of [DeadLetter.Proto].
 func DeadLetterOf(p *footfallv1.DeadLetter) DeadLetter {
 	return DeadLetter{
 		Position:   Position{Offset: uint64(max(p.GetOffset(), 0)), Index: p.GetIndex()},

@@ -12,13 +12,13 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// DecodedEvent is one event of a body: an Event, or the FieldError that kept it from being decoded.
+// DecodedEvent is one event of a request or record: an Event, or the error that made it invalid.
 type DecodedEvent struct {
 	Event      *footfallv1.Event
 	FieldError *FieldError
-	// EventID and CustomerID identify a faulty event, too, as far as they can be read.
+	// EventID and CustomerID are also set for an invalid event, if they can be read.
 	EventID, CustomerID string
-	// Raw is the event's part of the body; nil for an event that came decoded.
+	// Raw is the event's part of the body; nil for an event that arrived already decoded.
 	Raw []byte
 }
 
@@ -30,17 +30,17 @@ func (d *DecodedEvent) Mentions(customer string) bool {
 	if d.Event != nil {
 		return d.Event.GetIdentify().GetKnownAs() == customer
 	}
-	var faulty struct {
+	var invalid struct {
 		Identify struct {
 			KnownAs string `json:"known_as"`
 			Camel   string `json:"knownAs"`
 		}
 	}
-	_ = json.Unmarshal(d.Raw, &faulty) // it reads what it can
-	return faulty.Identify.KnownAs == customer || faulty.Identify.Camel == customer
+	_ = json.Unmarshal(d.Raw, &invalid) // best effort
+	return invalid.Identify.KnownAs == customer || invalid.Identify.Camel == customer
 }
 
-// DecodedEvents wraps events that came decoded.
+// DecodedEvents wraps events that are already decoded.
 func DecodedEvents(events []*footfallv1.Event) []DecodedEvent {
 	out := make([]DecodedEvent, len(events))
 	for i, ev := range events {
@@ -50,9 +50,9 @@ func DecodedEvents(events []*footfallv1.Event) []DecodedEvent {
 }
 
 // DecodeEvents decodes the events of a body: one event, a batch, or JSON in any form that
-// [SplitJSONEvents] reads. An event that cannot be decoded has a FieldError and does not affect the
-// others. The error says why the body cannot be divided into events. Rules are not checked: see
-// [Validator].
+// [SplitJSONEvents] reads. An event that cannot be decoded has its FieldError set and does not
+// affect the others. The error says why the body cannot be divided into events. Rules are not
+// checked: see [Validator].
 func DecodeEvents(t RecordType, body []byte) ([]DecodedEvent, error) {
 	switch t {
 	case EventRecord:
@@ -73,9 +73,9 @@ func DecodeEvents(t RecordType, body []byte) ([]DecodedEvent, error) {
 }
 
 func decodeJSONEvent(raw []byte) DecodedEvent {
-	ev, fault := DecodeJSONEvent(raw)
-	d := DecodedEvent{Event: ev, FieldError: fault, EventID: ev.GetEventId(), CustomerID: ev.GetCustomerId(), Raw: raw}
-	if fault != nil {
+	ev, fieldErr := DecodeJSONEvent(raw)
+	d := DecodedEvent{Event: ev, FieldError: fieldErr, EventID: ev.GetEventId(), CustomerID: ev.GetCustomerId(), Raw: raw}
+	if fieldErr != nil {
 		d.EventID, d.CustomerID = PeekJSONEvent(raw)
 	}
 	return d
@@ -108,14 +108,14 @@ func decodeProtobufEvent(raw []byte) DecodedEvent {
 	return DecodedEvent{Event: ev, EventID: ev.EventId, CustomerID: ev.CustomerId, Raw: raw}
 }
 
-// stride is how many events a goroutine decodes at a time: about a millisecond of JSON.
-const stride = 64
+// chunkSize is how many events a goroutine decodes at a time: about a millisecond of JSON.
+const chunkSize = 64
 
-// ParallelFor calls do for 0 to n-1, on all cores if n exceeds a stride, and returns when all calls
-// have returned. It repeats a panic of do in the caller's goroutine, where the caller can recover
-// from it.
+// ParallelFor calls do for 0 to n-1 and returns when all calls have returned. It uses all cores if
+// n exceeds chunkSize. A panic in do is re-raised in the caller's goroutine, where the caller can
+// recover from it.
 func ParallelFor(n int, do func(i int)) {
-	workers := min(runtime.GOMAXPROCS(0), (n+stride-1)/stride)
+	workers := min(runtime.GOMAXPROCS(0), (n+chunkSize-1)/chunkSize)
 	if workers <= 1 {
 		for i := range n {
 			do(i)
@@ -134,8 +134,8 @@ func ParallelFor(n int, do func(i int)) {
 			}
 		}()
 		for {
-			end := int(next.Add(stride))
-			for i := end - stride; i < min(end, n); i++ {
+			end := int(next.Add(chunkSize))
+			for i := end - chunkSize; i < min(end, n); i++ {
 				do(i)
 			}
 			if end >= n {

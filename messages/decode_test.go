@@ -16,7 +16,7 @@ const viewLine = `{"event_id":%q,"customer_id":"900","time":"2017-01-01T11:53:26
 
 // Every event is decoded once and keeps its place, however many goroutines decode.
 func TestDecodeEventsKeepsOrder(t *testing.T) {
-	for _, n := range []int{1, stride, stride + 1, 10*stride + 7} {
+	for _, n := range []int{1, chunkSize, chunkSize + 1, 10*chunkSize + 7} {
 		var body strings.Builder
 		for i := range n {
 			if i%5 == 3 {
@@ -62,8 +62,8 @@ func TestDecodeBatch(t *testing.T) {
 // A panic in a goroutine reaches the caller, who can recover from it.
 func TestInParallelRepeatsPanics(t *testing.T) {
 	require.PanicsWithValue(t, "a bug", func() {
-		ParallelFor(10*stride, func(i int) {
-			if i == 5*stride {
+		ParallelFor(10*chunkSize, func(i int) {
+			if i == 5*chunkSize {
 				panic("a bug")
 			}
 		})

@@ -16,17 +16,19 @@ type Document struct {
 type DocumentKind string
 
 const (
-	// RolloutDocument says which versions of a model serve and which are on trial; its name is the model.
+	// RolloutDocument says which versions of a model serve and which are on trial; its name is the
+	// model.
 	RolloutDocument DocumentKind = "rollout"
 	// AudienceDocument is a saved audience.
 	AudienceDocument DocumentKind = "audience"
-	// DestinationDocument is what operators have decided about a destination of transitions.
+	// DestinationDocument is the operator-controlled state of a destination.
 	DestinationDocument DocumentKind = "destination"
-	// TrainingDocument is what the cluster knows about the training of its models. There is one.
+	// TrainingDocument is the cluster's history of training requests and results. There is only
+	// one.
 	TrainingDocument DocumentKind = "training"
-	// ClusterDocument is something else that all members share: which of them are drained, and the parameters of forecasts.
+	// ClusterDocument is other shared state: the drained members, and the parameters of forecasts.
 	ClusterDocument DocumentKind = "cluster"
-	// TrackerDocument counts what trackers have sent to a node; its name is the node.
+	// TrackerDocument counts the tracker calls that a node has received; its name is the node.
 	TrackerDocument DocumentKind = "tracker"
 )
 
@@ -35,7 +37,7 @@ func DocumentKinds() []DocumentKind {
 	return []DocumentKind{RolloutDocument, AudienceDocument, DestinationDocument, TrainingDocument, ClusterDocument, TrackerDocument}
 }
 
-// GenerationError reports that a document was changed meanwhile. The caller must read it again.
+// GenerationError reports that a document was changed concurrently. The caller must read it again.
 type GenerationError struct {
 	Kind DocumentKind
 	Name string

@@ -85,7 +85,7 @@ func (e *IdentityError) foldVersion() string {
 	return text + "use the newer version of Footfall that wrote it"
 }
 
-// FieldError is a broken rule of an event.
+// FieldError is a validation error: a field of an event or request, and why it is invalid.
 type FieldError struct {
 	// Field is the path of the field in snake case: "purchase.lines[2].amount".
 	Field  string
@@ -99,13 +99,12 @@ func (f *FieldError) Error() string {
 	return f.Field + ": " + f.Reason
 }
 
-// BlockedError reports that a log accepts no records for now, because its server blocks all
-// publishers. Records that were sent when that began may still be written. The caller can try again
-// later.
+// BlockedError reports that a log currently accepts no records, because its server blocks all
+// publishers. Records that were in flight may still be written. The caller can retry later.
 type BlockedError struct {
 	// What is the component that refuses: "log".
 	What string
-	// Reason is that of the server.
+	// Reason is the reason that the server gave.
 	Reason string
 }
 

@@ -167,7 +167,7 @@ func TestDecodeJSONForms(t *testing.T) {
 	}
 }
 
-func TestDecodeJSONEventFaults(t *testing.T) {
+func TestDecodeJSONEventErrors(t *testing.T) {
 	change := func(from, to string) string {
 		require.Contains(t, documented, from)
 		return strings.Replace(documented, from, to, 1)
@@ -285,7 +285,7 @@ func TestSplitJSONEvents(t *testing.T) {
 	}
 }
 
-func TestSplitJSONEventsFaults(t *testing.T) {
+func TestSplitJSONEventsErrors(t *testing.T) {
 	for _, c := range []struct {
 		body         string
 		line, offset int
@@ -378,27 +378,27 @@ func FuzzDecodeJSONEvent(f *testing.F) {
 	seedJSON(f)
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		checkJSONScan(t, raw)
-		ev, fault := DecodeJSONEvent(raw)
+		ev, fieldErr := DecodeJSONEvent(raw)
 		std := new(pb.Event)
 		accepted := protojson.Unmarshal(raw, std) == nil
-		if fault == nil {
+		if fieldErr == nil {
 			if accepted {
 				require.True(t, proto.Equal(std, ev), "%v is not %v", ev, std)
 			}
 			if testValidator.Validate(ev) == nil {
 				text, err := protojson.Marshal(ev)
 				require.NoError(t, err)
-				again, fault := DecodeJSONEvent(text)
-				require.Nil(t, fault)
+				again, fieldErr := DecodeJSONEvent(text)
+				require.Nil(t, fieldErr)
 				require.True(t, proto.Equal(ev, again))
 			}
 			return
 		}
-		require.False(t, accepted && json.Valid(raw), "%v", fault) // protojson accepts "0e" for a number
+		require.False(t, accepted && json.Valid(raw), "%v", fieldErr) // protojson accepts "0e" for a number
 		require.Nil(t, ev)
-		require.NotEmpty(t, fault.Reason)
-		// The fault can be encoded.
-		_, err := proto.Marshal(&pb.Rejection{Field: fault.Field, Reason: fault.Reason})
+		require.NotEmpty(t, fieldErr.Reason)
+		// The error can be encoded.
+		_, err := proto.Marshal(&pb.Rejection{Field: fieldErr.Field, Reason: fieldErr.Reason})
 		require.NoError(t, err)
 		PeekJSONEvent(raw)
 	})

@@ -69,14 +69,14 @@ func PeekJSONEvent(raw []byte) (eventID, customerID string) {
 //   - times with a space for the T, and time zones such as +0100, +01 and UTC;
 //   - "true" for true, and enum values as words: "driven".
 //
-// The fault names the first field that does not exist, is given twice, or has a value of a wrong
-// type. what is the subject of reasons that concern the whole JSON.
-func UnmarshalJSON(raw []byte, into proto.Message, what string) *FieldError {
+// The error names the first field that does not exist, is given twice, or has a value of a wrong
+// type. subject names the JSON in reasons that concern all of it.
+func UnmarshalJSON(raw []byte, into proto.Message, subject string) *FieldError {
 	if !utf8.Valid(raw) {
-		return &FieldError{Reason: what + " is not valid UTF-8"}
+		return &FieldError{Reason: subject + " is not valid UTF-8"}
 	}
 	if !json.Valid(raw) {
-		return syntaxFault(raw, what)
+		return syntaxError(raw, subject)
 	}
 	d := jsonReader{s: string(raw)}
 	d.next()
@@ -161,7 +161,7 @@ func (d *jsonReader) message(m protoreflect.Message) *FieldError {
 		if parts := fields.ByName("quantity_thousandths"); parts != nil && name == "quantity" {
 			whole, thousandths, f := d.quantity()
 			if f != nil {
-				return f.in(name)
+				return f.within(name)
 			}
 			m.Set(field, protoreflect.ValueOfUint32(whole))
 			if thousandths > 0 {
@@ -173,7 +173,7 @@ func (d *jsonReader) message(m protoreflect.Message) *FieldError {
 			}
 			return nil
 		}
-		return d.field(m, field).in(name)
+		return d.field(m, field).within(name)
 	})
 }
 
@@ -187,13 +187,13 @@ func (d *jsonReader) field(m protoreflect.Message, field protoreflect.FieldDescr
 		for i := 0; d.more(i == 0); i++ {
 			if field.Message() != nil {
 				if f := d.message(list.AppendMutable().Message()); f != nil {
-					return f.in("[" + strconv.Itoa(i) + "]")
+					return f.within("[" + strconv.Itoa(i) + "]")
 				}
 				continue
 			}
 			v, f := d.scalar(field)
 			if f != nil {
-				return f.in("[" + strconv.Itoa(i) + "]")
+				return f.within("[" + strconv.Itoa(i) + "]")
 			}
 			list.Append(v)
 		}
@@ -203,11 +203,11 @@ func (d *jsonReader) field(m protoreflect.Message, field protoreflect.FieldDescr
 		return d.members(func(key string) *FieldError {
 			k := protoreflect.ValueOfString(key).MapKey()
 			if values.Has(k) {
-				return &FieldError{"[" + brief(key) + "]", "is given twice"}
+				return &FieldError{"[" + quoteShort(key) + "]", "is given twice"}
 			}
 			v, f := d.scalar(field.MapValue())
 			if f != nil {
-				return f.in("[" + brief(key) + "]")
+				return f.within("[" + quoteShort(key) + "]")
 			}
 			values.Set(k, v)
 			return nil
@@ -264,7 +264,7 @@ func (d *jsonReader) scalar(field protoreflect.FieldDescriptor) (v protoreflect.
 		if n, ok := enumNumber(field.Enum(), s); ok {
 			return protoreflect.ValueOfEnum(n), nil
 		}
-		return v, &FieldError{Reason: fmt.Sprintf("must be %s, not %s", strings.Join(enumWords(field.Enum()), " or "), brief(s))}
+		return v, &FieldError{Reason: fmt.Sprintf("must be %s, not %s", strings.Join(enumWords(field.Enum()), " or "), quoteShort(s))}
 	case protoreflect.Uint32Kind:
 		n, ok := d.whole(math.MaxUint32)
 		if !ok {
@@ -439,12 +439,12 @@ func parseTime(s string) (t time.Time, reason string) {
 		}
 	}
 	if _, err := time.Parse(local, text); err == nil {
-		return t, ": " + brief(s) + " has no time zone; add Z for UTC, or an offset such as +01:00"
+		return t, ": " + quoteShort(s) + " has no time zone; add Z for UTC, or an offset such as +01:00"
 	}
 	if s != "" && strings.Trim(s, "0123456789.") == "" {
-		return t, ", not " + brief(s) + ": a number does not say its unit"
+		return t, ", not " + quoteShort(s) + ": a number does not say its unit"
 	}
-	return t, ", not " + brief(s)
+	return t, ", not " + quoteShort(s)
 }
 
 // EnumName returns the name of an enum's value without its prefix: "driven" for CLOCK_MODE_DRIVEN.
@@ -513,17 +513,17 @@ func didYouMean(key string, fields protoreflect.FieldDescriptors) string {
 func fieldName(key string) string {
 	for _, r := range key {
 		if r != '_' && (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z') {
-			return brief(key)
+			return quoteShort(key)
 		}
 	}
 	if key == "" || len(key) > MaxName {
-		return brief(key)
+		return quoteShort(key)
 	}
 	return key
 }
 
-// in returns a fault of a part of a field as one of the field.
-func (f *FieldError) in(field string) *FieldError {
+// within prefixes the error's field with the enclosing field.
+func (f *FieldError) within(field string) *FieldError {
 	switch {
 	case f == nil:
 		return nil
@@ -549,7 +549,7 @@ func (d *jsonReader) describe() string {
 		if f != nil {
 			return "a string"
 		}
-		return "the string " + brief(s)
+		return "the string " + quoteShort(s)
 	case 't':
 		return "true"
 	case 'f':

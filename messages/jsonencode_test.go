@@ -39,9 +39,9 @@ func TestEventJSONRoundTrip(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, fault := DecodeJSONEvent(b)
-		if fault != nil {
-			t.Fatalf("%s: %v", b, fault)
+		again, fieldErr := DecodeJSONEvent(b)
+		if fieldErr != nil {
+			t.Fatalf("%s: %v", b, fieldErr)
 		}
 		if !proto.Equal(ev, again) {
 			t.Fatalf("%v became %v through %s", ev, again, b)
@@ -83,8 +83,8 @@ func FuzzUnmarshal(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		m := new(footfallv1.SetClockRequest)
 		if err := unmarshalBody(body, m); err != nil {
-			var fault *FieldError
-			require.ErrorAs(t, err, &fault)
+			var fieldErr *FieldError
+			require.ErrorAs(t, err, &fieldErr)
 			return
 		}
 		b, err := Marshaler{}.Marshal(m)

@@ -12,31 +12,31 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// scanJSONEvent decodes the usual event: a purchase, page view or change of a cart without null, empty
-// text, exponents, quantities of 0 and quantity_thousandths. It returns nil for every other event,
-// which [UnmarshalJSON] must decode; that takes several times as long. It accepts only what
-// UnmarshalJSON accepts, and reads the same event.
+// scanJSONEvent is the fast path for common events: a purchase, page view or cart change without
+// null, empty strings, exponents, quantities of 0 or quantity_thousandths. It returns nil for any
+// other event, which [UnmarshalJSON] must then decode, taking several times as long. It accepts
+// only JSON that UnmarshalJSON accepts, and returns the same event.
 func scanJSONEvent(raw []byte) *footfallv1.Event {
 	if !utf8.Valid(raw) {
 		return nil
 	}
 	s, ev := jsonScanner{s: string(raw)}, new(footfallv1.Event)
 	s.event(ev)
-	if s.next(); s.odd || s.at < len(s.s) {
+	if s.next(); s.stopped || s.at < len(s.s) {
 		return nil
 	}
 	return ev
 }
 
-// jsonScanner reads JSON that may be invalid. At the first unusual thing it stops: then odd is set, and
-// at is the end, so that all later reads fail, too.
+// jsonScanner reads JSON that may be invalid. It stops at the first unusual token: it sets stopped
+// and moves to the end, so that all later reads fail too.
 type jsonScanner struct {
-	s   string
-	at  int
-	odd bool
+	s       string
+	at      int
+	stopped bool
 }
 
-func (r *jsonScanner) stop() { r.odd, r.at = true, len(r.s) }
+func (r *jsonScanner) stop() { r.stopped, r.at = true, len(r.s) }
 
 // next moves to the next byte that is not a blank, and returns it; 0 at the end.
 func (r *jsonScanner) next() byte {
@@ -59,8 +59,8 @@ func (r *jsonScanner) take(c byte) {
 	r.at++
 }
 
-// member moves to the value of the next member of an object and returns the member's name, "" at the end
-// of the object. before is what precedes the member: { or a comma.
+// member moves to the value of the next member of an object and returns the member's name, "" at
+// the end of the object. before is what precedes the member: { or a comma.
 func (r *jsonScanner) member(before byte) string {
 	if before == ',' && r.next() == '}' {
 		r.at++
@@ -93,7 +93,8 @@ func (r *jsonScanner) text() string {
 	return r.s[start:end]
 }
 
-// endsText has the bytes at which a string may end: quotes, the start of an escape, and control characters, which are invalid.
+// endsText has the bytes at which a string may end: quotes, the start of an escape, and control
+// characters, which are invalid.
 var endsText = func() (ends [256]bool) {
 	for c := range ' ' {
 		ends[c] = true
@@ -138,8 +139,8 @@ func (r *jsonScanner) number() string {
 	return number
 }
 
-// The functions below read the value of a field that must not have one yet, since a field that is given
-// twice is an error.
+// The functions below read the value of a field that must not have one yet, since a field that is
+// given twice is an error.
 
 func (r *jsonScanner) textOf(field *string) {
 	if *field != "" {
@@ -240,7 +241,7 @@ func (r *jsonScanner) purchase(p *footfallv1.Purchase) {
 			if p.Lines != nil {
 				r.stop()
 			}
-			for r.take('['); !r.odd; r.take(',') {
+			for r.take('['); !r.stopped; r.take(',') {
 				l := new(footfallv1.Line)
 				p.Lines = append(p.Lines, l)
 				if r.line(l); r.next() == ']' {

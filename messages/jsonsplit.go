@@ -12,7 +12,8 @@ import (
 
 // Limits of events as JSON.
 const (
-	// MaxJSONEvent is the largest event, in bytes: an order of [MaxLines] lines with 400 bytes each.
+	// MaxJSONEvent is the largest event, in bytes: an order of [MaxLines] lines with 400 bytes
+	// each.
 	MaxJSONEvent = 4 << 20
 	// MaxEvents is the largest number of events in a body.
 	MaxEvents = 1 << 17
@@ -56,7 +57,7 @@ func SplitJSONEvents(body []byte) ([][]byte, error) {
 		return s.whole((*scanner).array)
 	case '{':
 	default:
-		return nil, s.errorf(s.at, "an event is a JSON object: expected { or [, not %s", brief(string(body[s.at:min(s.at+1, len(body))])))
+		return nil, s.errorf(s.at, "an event is a JSON object: expected { or [, not %s", quoteShort(string(body[s.at:min(s.at+1, len(body))])))
 	}
 	if s.lines() {
 		return s.split()
@@ -81,8 +82,9 @@ func SplitJSONEvents(body []byte) ([][]byte, error) {
 	})
 }
 
-// SplitJSONList divides an object with a list of others, such as {"batch":[…],"sentAt":"…"}, into the JSON of the elements and the object
-// with an empty list. Without a list of that name, elements is nil, and rest is the whole object. The error is a *[FramingError].
+// SplitJSONList divides an object with a list of others, such as {"batch":[…],"sentAt":"…"}, into
+// the JSON of the elements and the object with an empty list. Without a list of that name, elements
+// is nil, and rest is the whole object. The error is a *[FramingError].
 func SplitJSONList(body []byte, list string) (elements [][]byte, rest []byte, err error) {
 	body = bytes.TrimPrefix(body, []byte("\xef\xbb\xbf"))
 	s := scanner{body: body, depth: maxListDepth}
@@ -138,7 +140,7 @@ type scanner struct {
 	at   int
 	// depth is the deepest nesting that is allowed.
 	depth int
-	// closing is memory for the brackets that end the arrays and objects around a place.
+	// closing is a reusable stack of the expected closing brackets.
 	closing [maxJSONDepth]byte
 }
 
@@ -154,7 +156,7 @@ func (s *scanner) unexpected(want string) error {
 	if s.at >= len(s.body) {
 		return s.errorf(len(s.body), "the body ends where %s was expected: it is truncated", want)
 	}
-	return s.errorf(s.at, "expected %s, not %s", want, brief(string(s.body[s.at:s.at+1])))
+	return s.errorf(s.at, "expected %s, not %s", want, quoteShort(string(s.body[s.at:s.at+1])))
 }
 
 func (s *scanner) space() {
@@ -336,9 +338,9 @@ func (s *scanner) enterBatch() bool {
 	return s.at < len(s.body) && s.body[s.at] == '['
 }
 
-// syntaxFault says where and why raw is not JSON; nil for valid JSON. what is the subject of the
+// syntaxError says where and why raw is not JSON, or returns nil. subject names the JSON in the
 // reason.
-func syntaxFault(raw []byte, what string) *FieldError {
+func syntaxError(raw []byte, subject string) *FieldError {
 	var value json.RawMessage
 	err := json.Unmarshal(raw, &value)
 	if err == nil {
@@ -356,7 +358,7 @@ func syntaxFault(raw []byte, what string) *FieldError {
 	}
 	reason := strings.TrimPrefix(err.Error(), "json: ")
 	if errors.Is(err, io.ErrUnexpectedEOF) || strings.Contains(reason, "unexpected end") {
-		reason = what + " is truncated"
+		reason = subject + " is truncated"
 	}
 	return &FieldError{Reason: "malformed JSON" + at + ": " + reason}
 }

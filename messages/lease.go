@@ -39,7 +39,6 @@ type Lease struct {
 	Member string
 	// Incarnation is the process that has or had the lease; empty once it has given it up.
 	Incarnation string
-	// Left is how long the lease lasts from now on, by the store's clock; negative once it has
-	// lapsed.
+	// Left is the remaining time of the lease by the store's clock; negative once it has lapsed.
 	Left time.Duration
 }

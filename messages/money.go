@@ -43,14 +43,14 @@ func ParseMoney(s string) (int64, error) {
 	return int64(value), err
 }
 
-// parseCents parses amounts from "0.00" to "99999.99" with two decimals. Nearly all amounts are such
-// ones, and a loop over their digits would take several times as long.
+// parseCents is the fast path for amounts from "0.00" to "99999.99" with two decimals, which nearly
+// all amounts are. A loop over their digits would take several times as long.
 func parseCents(s string) (cents uint64, ok bool) {
 	if len(s) < 4 || len(s) > 8 || s[len(s)-3] != '.' {
 		return 0, false
 	}
-	// Each byte of w becomes a digit, the last one highest, and the point becomes 0. Zeros precede a
-	// short amount.
+	// Each byte of w becomes a digit, the last one highest, and the point becomes 0. Zeros precede
+	// a short amount.
 	first, last := load32(s)^0x30303030, load32(s[len(s)-4:])^0x30302e30
 	w := uint64(last)<<32 | uint64(first<<(8*(8-len(s))))
 	if (w|(w+0x7676767676767676))&0x8080808080808080 != 0 {
@@ -109,7 +109,8 @@ func parseDecimal(s string, places int, limit uint64) (uint64, error) {
 	return value, nil
 }
 
-// parseExponent bounds the exponent, which no amount can tell from the exact one.
+// parseExponent parses an exponent, clamped to a range beyond which every amount gives the same
+// result.
 func parseExponent(s string) (int, bool) {
 	negative := strings.HasPrefix(s, "-")
 	if negative || strings.HasPrefix(s, "+") {
@@ -137,7 +138,8 @@ func onlyDigits(s string) bool {
 	return true
 }
 
-// MultiplyMoney returns a price, or anything else in ten-thousandths, times a quantity in ten-thousandths.
+// MultiplyMoney returns a price, or anything else in ten-thousandths, times a quantity in
+// ten-thousandths.
 func MultiplyMoney(price, quantity int64) (int64, bool) {
 	negative := (price < 0) != (quantity < 0)
 	high, low := bits.Mul64(magnitude(price), magnitude(quantity))

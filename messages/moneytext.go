@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// ParseMoneyText reads an amount as programs and people write it, such as 12.5, "1.234,56 €", (12.50) or 12,50-, in ten-thousandths.
-// comma says that the comma is the decimal separator. A separator of thousands must have three digits after it, so that a wrong comma
-// is an error instead of a hundredfold amount.
+// ParseMoneyText parses a formatted amount, such as 12.5, "1.234,56 €", (12.50) or 12,50-, into
+// ten-thousandths. comma selects the comma as the decimal separator. A thousands separator must be
+// followed by three digits, so that a wrong choice is an error instead of a hundredfold amount.
 func ParseMoneyText(b []byte, comma bool) (amount int64, ok bool) {
 	if v, err := ParseMoney(string(b)); err == nil && !comma {
 		return v, true

@@ -11,7 +11,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// ReportCSV returns the rows of a report as CSV. The first line has the names of the columns; missing values are empty.
+// ReportCSV returns the rows of a report as CSV. The first line has the column names; missing
+// values are empty.
 func ReportCSV(r *footfallv1.Report) ([]byte, error) {
 	var b bytes.Buffer
 	w := csv.NewWriter(&b)
@@ -38,7 +39,8 @@ func ReportCell(v *structpb.Value) string {
 	return SpreadsheetText(v.GetStringValue())
 }
 
-// SpreadsheetText returns a text that no spreadsheet takes for a formula. Visitors of a shop can choose their ID. Numbers, also of phones, stay.
+// SpreadsheetText escapes a cell so that no spreadsheet treats it as a formula, since a shop's
+// visitors can choose their own IDs. Numbers, including phone numbers, are unchanged.
 func SpreadsheetText(cell string) string {
 	if cell != "" && strings.Contains("=@+-", cell[:1]) && strings.Trim(cell, "+-.,()/ 0123456789") != "" {
 		return "'" + cell

@@ -10,7 +10,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// GuestPrefix begins the customer ID of a guest: a person whom the publisher does not know yet.
+// GuestPrefix is the prefix of a guest's customer ID. A guest is a person whom the publisher has
+// not identified yet.
 const GuestPrefix = "guest:"
 
 // Rules are the rules of a log that decide which events a [Validator] refuses. They do not change
@@ -18,10 +19,10 @@ const GuestPrefix = "guest:"
 type Rules struct {
 	// earliest is the first accepted time, in Unix seconds.
 	earliest int64
-	// missing has the text that stands for a missing ID.
+	// missing lists the placeholders for a missing ID.
 	missing []string
-	// first has the first bytes of IDs that may be missing ones, so that the check costs one
-	// look-up for most IDs.
+	// first marks the bytes that a placeholder can start with, so that the check costs one lookup
+	// for most IDs.
 	first [256]bool
 }
 
@@ -35,7 +36,7 @@ func DefaultRules() *footfallv1.Rules {
 
 var defaultRules = mustRules(DefaultRules())
 
-// NoRules refuse only what the rules of every log refuse. Who does not know the rules of a log uses
+// NoRules refuse only events that every log refuses. Code that does not know a log's rules uses
 // them, and leaves the decision to the fold.
 var NoRules = mustRules(&footfallv1.Rules{})
 
@@ -55,7 +56,7 @@ func NewRules(r *footfallv1.Rules) (*Rules, error) {
 	if date := r.GetEarliestDate(); date != "" {
 		day, err := time.Parse(time.DateOnly, date)
 		if err != nil || day.Unix() < minTime || day.Unix() >= endTime {
-			return nil, &FieldError{"earliest_date", fmt.Sprintf("must be a date from 1970 to 2200 such as 1990-01-01, not %s", brief(date))}
+			return nil, &FieldError{"earliest_date", fmt.Sprintf("must be a date from 1970 to 2200 such as 1990-01-01, not %s", quoteShort(date))}
 		}
 		rules.earliest = max(minTime, day.Unix()-zoneOffset(r, day.Unix()))
 	}
@@ -74,7 +75,7 @@ func NewRules(r *footfallv1.Rules) (*Rules, error) {
 		}
 	}
 	rules.first[' '], rules.first[GuestPrefix[0]] = true, true
-	for c := utf8.RuneSelf; c < len(rules.first); c++ { // Unicode has more blanks
+	for c := utf8.RuneSelf; c < len(rules.first); c++ { // Unicode has more whitespace
 		rules.first[c] = true
 	}
 	return rules, nil
@@ -92,16 +93,17 @@ func zoneOffset(r *footfallv1.Rules, midnight int64) int64 {
 	return offset
 }
 
-// IsMissing reports whether an ID is empty or stands for a missing one. Without rules, those of a new log apply.
+// IsMissing reports whether an ID is empty or a placeholder for a missing one. Nil rules mean the
+// default rules.
 func (r *Rules) IsMissing(id string) bool {
 	if r == nil {
 		r = defaultRules
 	}
-	return id == "" || r.id(id) != ""
+	return id == "" || r.checkID(id) != ""
 }
 
-// TrimFloatSuffix returns an ID without the decimals that pandas adds to a column of numbers with gaps: 1001.0 is 1001. Imports and trackers use it, since
-// an order under two IDs would count twice.
+// TrimFloatSuffix removes the ".0" that pandas adds to numeric IDs in a column with missing values:
+// 1001.0 becomes 1001. Imports and trackers use it, since an order under two IDs would count twice.
 func TrimFloatSuffix[T string | []byte](id T) T {
 	digits := len(id) - len(".0")
 	if digits < 1 || string(id[digits:]) != ".0" {
@@ -115,30 +117,30 @@ func TrimFloatSuffix[T string | []byte](id T) T {
 	return id[:digits]
 }
 
-// id returns a reason if an ID that is not empty stands for a missing one. Blanks around it, its
-// case, and the prefix of a guest do not matter.
-func (r *Rules) id(s string) string {
+// checkID returns a reason if a non-empty ID is a placeholder for a missing one. Surrounding
+// whitespace, case and the guest prefix are ignored.
+func (r *Rules) checkID(s string) string {
 	if !r.first[s[0]] {
 		return ""
 	}
-	return r.slowID(s)
+	return r.checkIDSlow(s)
 }
 
-func (r *Rules) slowID(s string) string {
+func (r *Rules) checkIDSlow(s string) string {
 	id := strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(s), GuestPrefix))
 	if id == "" {
 		return "is blank: send the real ID, or leave the event out"
 	}
 	for _, text := range r.missing {
 		if strings.EqualFold(id, text) {
-			return brief(s) + " stands for a missing ID: send the real one, or leave the event out"
+			return quoteShort(s) + " stands for a missing ID: send the real one, or leave the event out"
 		}
 	}
 	return ""
 }
 
-// time returns a reason if an event is older than the rules allow.
-func (r *Rules) time(seconds int64) string {
+// checkTime returns a reason if an event is older than the rules allow.
+func (r *Rules) checkTime(seconds int64) string {
 	if seconds >= r.earliest {
 		return ""
 	}

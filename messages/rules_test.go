@@ -15,12 +15,12 @@ func TestMissingIDs(t *testing.T) {
 	for _, text := range append(DefaultRules().MissingIds, "") {
 		for _, id := range []string{text, strings.ToUpper(text), " " + text, text + "  ", "\u00a0" + text, GuestPrefix + text, GuestPrefix + " " + text} {
 			if id != "" {
-				require.NotEmpty(t, defaultRules.id(id), "%q", id)
+				require.NotEmpty(t, defaultRules.checkID(id), "%q", id)
 			}
 		}
 	}
 	for _, id := range []string{"900", "nano", "nana", "non", "0", "-1", "(null", "na", "guest", "guest:1", "guests", "nan guest:", "Überall", "undefined1"} {
-		require.Empty(t, defaultRules.id(id), "%q", id)
+		require.Empty(t, defaultRules.checkID(id), "%q", id)
 	}
 }
 
@@ -37,8 +37,8 @@ func TestMissingIDsByFirstByte(t *testing.T) {
 		if len(missing) > 0 && rapid.Bool().Draw(t, "one of them") {
 			id = " "[:rapid.IntRange(0, 1).Draw(t, "blanks")] + strings.ToUpper(missing[0])
 		}
-		if name(id) == "" && rules.id(id) != rules.slowID(id) {
-			t.Fatalf("%q with %q: %q, not %q", id, missing, rules.id(id), rules.slowID(id))
+		if checkName(id) == "" && rules.checkID(id) != rules.checkIDSlow(id) {
+			t.Fatalf("%q with %q: %q, not %q", id, missing, rules.checkID(id), rules.checkIDSlow(id))
 		}
 	})
 }
@@ -60,12 +60,12 @@ func TestEarliestDate(t *testing.T) {
 		rules, err := NewRules(c.rules)
 		require.NoError(t, err)
 		require.Equal(t, c.want, rules.earliest)
-		require.Empty(t, rules.time(c.want))
-		require.NotEmpty(t, rules.time(c.want-1))
+		require.Empty(t, rules.checkTime(c.want))
+		require.NotEmpty(t, rules.checkTime(c.want-1))
 	}
 }
 
-func TestNewRulesFaults(t *testing.T) {
+func TestNewRulesErrors(t *testing.T) {
 	for _, c := range []struct {
 		rules *pb.Rules
 		field string
@@ -77,9 +77,9 @@ func TestNewRulesFaults(t *testing.T) {
 		{&pb.Rules{MissingIds: []string{strings.Repeat("x", MaxID+1)}}, "missing_ids[0]"},
 	} {
 		_, err := NewRules(c.rules)
-		fault := new(FieldError)
-		require.ErrorAs(t, err, &fault)
-		require.Equal(t, c.field, fault.Field)
+		fieldErr := new(FieldError)
+		require.ErrorAs(t, err, &fieldErr)
+		require.Equal(t, c.field, fieldErr.Field)
 	}
 }
 

@@ -21,19 +21,19 @@ type ScannedPurchase struct {
 	Lines             []ScannedLine
 }
 
-// ScannedLine is a line of a purchase. Amounts are in ten-thousandths; Thousandths of a unit come on
-// top of Quantity.
+// ScannedLine is a line of a purchase. Amounts are in ten-thousandths; Thousandths of a unit come
+// on top of Quantity.
 type ScannedLine struct {
 	ProductID, Department string
 	Amount, Discount      int64
 	Quantity, Thousandths uint32
 }
 
-// ScanPurchase decodes and validates the usual event: a valid purchase without unknown fields, whose
-// fields come once each and in ascending order, with texts of less than 128 bytes. It returns false
-// for every other event, which the caller must decode and validate; that takes several times as
-// long. Then the content of into is undefined. ScanPurchase accepts only what [Validator.ValidateIn] accepts, and reads the same
-// values as a decoder. It reuses the memory of into's lines.
+// ScanPurchase is the fast path for the most common event: a valid purchase without unknown fields,
+// whose fields occur once each and in ascending order, with strings shorter than 128 bytes. It
+// returns false for any other event and leaves into undefined; the caller must then decode and
+// validate the event, which takes several times as long. ScanPurchase accepts only events that
+// [Validator.ValidateIn] accepts, and reads the same values as a decoder. It reuses into.Lines.
 func (v *Validator) ScanPurchase(shard int, raw []byte, into *ScannedPurchase) bool {
 	s := unsafe.String(unsafe.SliceData(raw), len(raw))
 	var instant, purchase string
@@ -53,13 +53,13 @@ func (v *Validator) ScanPurchase(shard int, raw []byte, into *ScannedPurchase) b
 	purchase, s = scanLong(s, purchaseTag)
 	rules := v.rules()
 	return s == "" && into.scanTime(instant) && into.Seconds >= rules.earliest &&
-		rules.eventID(into.EventID) == "" && rules.customerID(into.CustomerID) == "" &&
-		(into.Producer == "") == (into.Sequence == 0) && name(into.Producer) == "" &&
+		rules.checkEventID(into.EventID) == "" && rules.checkCustomerID(into.CustomerID) == "" &&
+		(into.Producer == "") == (into.Sequence == 0) && checkName(into.Producer) == "" &&
 		v.scanPurchase(purchase, into) && ShardOf(into.CustomerID, v.Shards) == shard
 }
 
 func (t *ScannedPurchase) scanTime(s string) bool {
-	if s == "" { // also the time of an event that has none
+	if s == "" { // also true for an event without a time
 		return false
 	}
 	seconds, s := scanNumber(s, secondsTag)
@@ -82,7 +82,7 @@ func (v *Validator) scanPurchase(s string, into *ScannedPurchase) bool {
 	}
 	into.StoreID, s = scanText(s, storeIDTag)
 	return s == "" && len(into.Lines) > 0 && len(into.Lines) <= MaxLines && sum >= 0 && sum <= MaxOrder &&
-		v.isCurrency(currency) && name(into.BasketID) == "" && name(into.StoreID) == ""
+		v.isCurrency(currency) && checkName(into.BasketID) == "" && checkName(into.StoreID) == ""
 }
 
 func (t *ScannedPurchase) scanLine(s string) bool {
@@ -92,7 +92,7 @@ func (t *ScannedPurchase) scanLine(s string) bool {
 	amount, s := scanText(s, amountTag)
 	discount, s := scanText(s, discountTag)
 	thousandths, s := scanNumber(s, thousandthsTag)
-	if s != "" || quantity > MaxQuantity || thousandths > 999 || name(product) != "" || name(department) != "" {
+	if s != "" || quantity > MaxQuantity || thousandths > 999 || checkName(product) != "" || checkName(department) != "" {
 		return false
 	}
 	l := ScannedLine{ProductID: product, Department: department, Quantity: uint32(quantity), Thousandths: uint32(thousandths)}
@@ -110,8 +110,8 @@ func (t *ScannedPurchase) scanLine(s string) bool {
 }
 
 // The functions below read the next field of a message if it has the given tag, and return the rest
-// of the message. Any other field, and one that they cannot read, stays there: so the caller finds
-// it at the end.
+// of the message. They do not consume any other field, or a malformed one, so the caller finds it
+// left over at the end.
 
 // scanText reads a string of less than 128 bytes.
 func scanText(s string, tag byte) (text, rest string) {

@@ -7,43 +7,50 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// ScoreRequest asks for the scores of a matrix of customers, by every serving model or by the one that it names. Shards send it to
-// the models of their node, and nodes pass it on to devices. The matrices must not be written once a device has taken the request,
-// not even after the reply: a run that hangs may still read them.
+// ScoreRequest asks for the scores of a matrix of customers, from every serving model or from one
+// named model. Shards send it to their node's models, and nodes pass it on to devices. The matrices
+// must not be modified once a device has taken the request, even after the reply: a hung run may
+// still read them.
 type ScoreRequest struct {
 	Rows int
-	// Features has all features of Rows customers, row by row, in the order of behavior.FeatureTable. Each model picks its own.
+	// Features has all features of Rows customers, row by row, in the order of
+	// behavior.FeatureTable. Each model picks its own.
 	Features []float32
 	// Sequences has Rows × 10 × 5 values, as behavior.Sequence orders them.
 	Sequences []float32
-	// Customers has a [CustomerHash] for each row; without it no canary and no shadow scores the rows.
+	// Customers has a [CustomerHash] for each row; without it no canary and no shadow scores the
+	// rows.
 	Customers []uint64
-	// Model, where set, is the only model to run; a matrix that it does not read may then be empty. Version, where set, is the
-	// version that must serve.
+	// Model, if set, is the only model to run; a matrix that it does not read may then be empty.
+	// Version, if set, is the required version.
 	Model, Version string
-	// Synthetic rows describe no real customer: the metrics of model inputs, which reveal drift, leave them out.
+	// Synthetic rows describe no real customer, so the drift metrics of model inputs exclude them.
 	Synthetic bool
-	// Local keeps the rows on the devices of this process. It is set on rows that another node has sent.
+	// Local keeps the rows on the devices of this process. It is set on rows that another node has
+	// sent.
 	Local bool
-	// Deadline ends the attempts on further devices after one has failed; the zero time means the default.
+	// Deadline bounds the retries on other devices after a failure; the zero time means the
+	// default.
 	Deadline time.Time
 	// Reply is called exactly once, from any goroutine, and must not block.
 	Reply func(ScoreReply)
 }
 
-// ScoreReply has the scores of every model that could score the rows. Where all of them failed, Err says why. Where no model serves,
-// there are neither scores nor an error.
+// ScoreReply has the scores of every model that could score the rows. If all models failed, Err
+// says why. If no model is serving, it has neither scores nor an error.
 type ScoreReply struct {
 	Models []ModelScores
 	Err    error
-	// Whole is set where, for each model in Models, all versions whose scores customers see are in it.
+	// Whole is set if, for each model in Models, it includes all versions whose scores customers
+	// see.
 	Whole bool
-	// DeviceErr is set where the device failed, not the rows: another device may succeed.
+	// DeviceErr is set if the device failed rather than the rows, so another device may succeed.
 	DeviceErr *DeviceError
 }
 
-// ModelScores has one value of one model version for each row, in the order of the request. A second element of the same model comes
-// from a canary: its values replace those of the first for the rows that it names.
+// ModelScores has one value of one model version for each row, in the order of the request. A
+// second element of the same model comes from a canary: its values replace those of the first for
+// the rows that it names.
 type ModelScores struct {
 	Model, Version string
 	Values         []float32
@@ -57,11 +64,11 @@ func CustomerHash(id []byte) uint64 { return xxhash.Sum64(id) }
 // DeviceFailure is why a device failed. It is also a label of metrics.
 type DeviceFailure string
 
-// The faults of a device.
+// The kinds of device failure.
 const (
 	// DeviceRunFailed: models fail on the device, whatever the rows.
 	DeviceRunFailed DeviceFailure = "run"
-	// DeviceHangs: a run takes longer than it may.
+	// DeviceHangs: a run exceeds its timeout.
 	DeviceHangs DeviceFailure = "hang"
 	// DeviceLoadFailed: the device can't load models that other devices serve.
 	DeviceLoadFailed DeviceFailure = "load"
@@ -71,7 +78,7 @@ const (
 type DeviceError struct {
 	Device string
 	Reason DeviceFailure
-	// Whole is set where no model runs on the device.
+	// Whole is set if no model runs on the device.
 	Whole bool
 	Err   error
 }

@@ -14,8 +14,8 @@ func ShardOf(customerID string, shards int) int {
 	return int(crc32.ChecksumIEEE(unsafe.Slice(unsafe.StringData(customerID), len(customerID))) % uint32(shards))
 }
 
-// Position is the place of an event in a shard's log: the offset of a message and the index of an
-// event in it.
+// Position is the position of an event in a shard's log: the offset of a message and the index of
+// an event in it.
 type Position struct {
 	Offset uint64
 	Index  uint32

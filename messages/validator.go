@@ -38,10 +38,10 @@ const (
 
 // Validator checks the rules of an event. The result depends only on the event and on the fields
 // below, so every reader of a log gets the same, and every reader can fold what the validator
-// accepts. Of several faults it returns the first in the order of the fields and, among a profile's
+// accepts. Of several errors it returns the first in the order of the fields and, among a profile's
 // attributes, of the sorted names.
 //
-//	event_id, customer_id     1–128 bytes of UTF-8, no control characters, no text that stands for a
+//	event_id, customer_id     1–128 bytes of UTF-8, no control characters, no placeholder for a
 //	                          missing ID; a customer_id is not "." or ".."
 //	time                      required, from the earliest date of the rules to 2200
 //	producer, sequence        neither, or a name of at most 128 bytes and a number above 0
@@ -70,39 +70,40 @@ const (
 type Validator struct {
 	// Shards is the number of shards of the cluster. Only ValidateIn uses it.
 	Shards int
-	// Currency is the cluster's, ISO 4217.
+	// Currency is the cluster's currency, ISO 4217.
 	Currency string
-	// Rules are those of the log; nil means [DefaultRules].
+	// Rules are the log's rules; nil means [DefaultRules].
 	Rules *Rules
 }
 
-// Validate returns the fault of the event, or nil. It does not allocate for a valid event.
+// Validate returns the event's first validation error, or nil. It does not allocate for a valid
+// event.
 func (v Validator) Validate(ev *footfallv1.Event) *FieldError {
 	if ev == nil {
 		return &FieldError{Reason: "the event is empty"}
 	}
 	rules := v.rules()
-	if r := rules.eventID(ev.EventId); r != "" {
+	if r := rules.checkEventID(ev.EventId); r != "" {
 		return &FieldError{"event_id", r}
 	}
-	if r := rules.customerID(ev.CustomerId); r != "" {
+	if r := rules.checkCustomerID(ev.CustomerId); r != "" {
 		return &FieldError{"customer_id", r}
 	}
 	if ev.Time == nil {
 		return &FieldError{"time", isRequired}
 	}
-	if r := instant(ev.Time); r != "" {
+	if r := checkTimestamp(ev.Time); r != "" {
 		return &FieldError{"time", r}
 	}
-	if r := rules.time(ev.Time.Seconds); r != "" {
+	if r := rules.checkTime(ev.Time.Seconds); r != "" {
 		return &FieldError{"time", r}
 	}
 	if ev.Producer != "" || ev.Sequence != 0 {
-		if f := producer(ev); f != nil {
+		if f := validateProducer(ev); f != nil {
 			return f
 		}
 	}
-	return v.kind(ev)
+	return v.validateKind(ev)
 }
 
 // ValidateIn is Validate for a reader of one shard's log. An event whose customer belongs to
@@ -124,55 +125,55 @@ func (v *Validator) rules() *Rules {
 	return v.Rules
 }
 
-func (v Validator) kind(ev *footfallv1.Event) *FieldError {
+func (v Validator) validateKind(ev *footfallv1.Event) *FieldError {
 	switch k := ev.Kind.(type) {
 	case *footfallv1.Event_Purchase:
 		if k != nil && k.Purchase != nil {
-			return v.purchase(k.Purchase)
+			return v.validatePurchase(k.Purchase)
 		}
 	case *footfallv1.Event_Refund:
 		if k != nil && k.Refund != nil {
-			return v.refund(k.Refund)
+			return v.validateRefund(k.Refund)
 		}
 	case *footfallv1.Event_PageView:
 		if k != nil && k.PageView != nil {
-			return pageView(k.PageView)
+			return validatePageView(k.PageView)
 		}
 	case *footfallv1.Event_CartAdd:
 		if k != nil && k.CartAdd != nil {
-			return cartChange("cart_add", k.CartAdd)
+			return validateCartChange("cart_add", k.CartAdd)
 		}
 	case *footfallv1.Event_CartRemove:
 		if k != nil && k.CartRemove != nil {
-			return cartChange("cart_remove", k.CartRemove)
+			return validateCartChange("cart_remove", k.CartRemove)
 		}
 	case *footfallv1.Event_CampaignReceived:
 		if k != nil && k.CampaignReceived != nil {
-			return campaignReceived(k.CampaignReceived)
+			return validateCampaign(k.CampaignReceived)
 		}
 	case *footfallv1.Event_CouponRedeemed:
 		if k != nil && k.CouponRedeemed != nil {
-			return couponRedeemed(k.CouponRedeemed)
+			return validateCoupon(k.CouponRedeemed)
 		}
 	case *footfallv1.Event_Profile:
 		if k != nil && k.Profile != nil {
-			return profile(k.Profile)
+			return validateProfile(k.Profile)
 		}
 	case *footfallv1.Event_Identify:
 		if k != nil && k.Identify != nil {
-			return v.identify(k.Identify, ev.CustomerId)
+			return v.validateIdentify(k.Identify, ev.CustomerId)
 		}
 	case *footfallv1.Event_Erase:
 		if k != nil && k.Erase != nil {
-			return fault("erase.reason", text(k.Erase.Reason, MaxText))
+			return fieldError("erase.reason", checkText(k.Erase.Reason, MaxText))
 		}
 	case *footfallv1.Event_Void:
 		if k != nil && k.Void != nil {
-			return void(k.Void)
+			return validateVoid(k.Void)
 		}
 	case *footfallv1.Event_Consent:
 		if k != nil && k.Consent != nil {
-			return consent(k.Consent)
+			return validateConsent(k.Consent)
 		}
 	}
 	return &FieldError{"kind", "one kind of event is required: " + kindNames}
@@ -180,8 +181,8 @@ func (v Validator) kind(ev *footfallv1.Event) *FieldError {
 
 const kindNames = "purchase, refund, page_view, cart_add, cart_remove, campaign_received, coupon_redeemed, profile, identify, erase, void or consent"
 
-func (v Validator) purchase(p *footfallv1.Purchase) *FieldError {
-	if r := name(p.BasketId); r != "" {
+func (v Validator) validatePurchase(p *footfallv1.Purchase) *FieldError {
+	if r := checkName(p.BasketId); r != "" {
 		return &FieldError{"purchase.basket_id", r}
 	}
 	if !v.isCurrency(p.Currency) {
@@ -195,33 +196,33 @@ func (v Validator) purchase(p *footfallv1.Purchase) *FieldError {
 	}
 	sum := int64(0) // cannot overflow: see MaxMoney
 	for i, l := range p.Lines {
-		amount, sub, r := line(l)
+		amount, sub, r := validateLine(l)
 		if r != "" {
 			return &FieldError{"purchase.lines[" + strconv.Itoa(i) + "]" + sub, r}
 		}
 		sum += amount
 	}
 	if sum < 0 {
-		return &FieldError{"purchase.lines", "add up to " + FormatMoney(sum) + ", below zero: send what you paid back as a refund"}
+		return &FieldError{"purchase.lines", "add up to " + FormatMoney(sum) + ", below zero: send the repaid amount as a refund"}
 	}
 	if sum > MaxOrder {
 		return &FieldError{"purchase.lines", "add up to " + FormatMoney(sum) + ", more than " + FormatMoney(MaxOrder)}
 	}
-	return fault("purchase.store_id", name(p.StoreId))
+	return fieldError("purchase.store_id", checkName(p.StoreId))
 }
 
-// line returns the amount of a line or, for an invalid one, the field and the reason.
-func line(l *footfallv1.Line) (amount int64, field, reason string) {
+// validateLine returns the amount of a line or, for an invalid one, the field and the reason.
+func validateLine(l *footfallv1.Line) (amount int64, field, reason string) {
 	if l == nil {
 		return 0, "", "the line is empty"
 	}
-	if r := name(l.ProductId); r != "" {
+	if r := checkName(l.ProductId); r != "" {
 		return 0, ".product_id", r
 	}
-	if r := name(l.Department); r != "" {
+	if r := checkName(l.Department); r != "" {
 		return 0, ".department", r
 	}
-	if field, r := quantity(l.Quantity, l.QuantityThousandths); r != "" {
+	if field, r := checkQuantity(l.Quantity, l.QuantityThousandths); r != "" {
 		return 0, field, r
 	}
 	if l.Amount == "" {
@@ -229,17 +230,17 @@ func line(l *footfallv1.Line) (amount int64, field, reason string) {
 	}
 	amount, err := ParseMoney(l.Amount)
 	if err != nil {
-		return 0, ".amount", badMoney(l.Amount, err, "")
+		return 0, ".amount", describeBadAmount(l.Amount, err, "")
 	}
 	if l.Discount != "" {
 		if v, err := ParseMoney(l.Discount); err != nil || v < 0 {
-			return 0, ".discount", badMoney(l.Discount, err, "is below zero")
+			return 0, ".discount", describeBadAmount(l.Discount, err, "is below zero")
 		}
 	}
 	return amount, "", ""
 }
 
-func quantity(whole, thousandths uint32) (field, reason string) {
+func checkQuantity(whole, thousandths uint32) (field, reason string) {
 	switch {
 	case whole > MaxQuantity:
 		return ".quantity", fmt.Sprintf("is more than %d", MaxQuantity)
@@ -249,8 +250,8 @@ func quantity(whole, thousandths uint32) (field, reason string) {
 	return "", ""
 }
 
-func (v Validator) refund(r *footfallv1.Refund) *FieldError {
-	if reason := name(r.BasketId); reason != "" {
+func (v Validator) validateRefund(r *footfallv1.Refund) *FieldError {
+	if reason := checkName(r.BasketId); reason != "" {
 		return &FieldError{"refund.basket_id", reason}
 	}
 	if !v.isCurrency(r.Currency) {
@@ -260,9 +261,9 @@ func (v Validator) refund(r *footfallv1.Refund) *FieldError {
 		return &FieldError{"refund.amount", isRequired}
 	}
 	if m, err := ParseMoney(r.Amount); err != nil || m <= 0 {
-		return &FieldError{"refund.amount", badMoney(r.Amount, err, "is not above zero")}
+		return &FieldError{"refund.amount", describeBadAmount(r.Amount, err, "is not above zero")}
 	}
-	return fault("refund.reason", text(r.Reason, MaxText))
+	return fieldError("refund.reason", checkText(r.Reason, MaxText))
 }
 
 // isCurrency reports whether an event may name a currency.
@@ -271,59 +272,59 @@ func (v *Validator) isCurrency(s string) bool {
 }
 
 func (v Validator) otherCurrency(have string) string {
-	return fmt.Sprintf("must be empty or %s, the currency of the cluster, not %s", v.Currency, brief(have))
+	return fmt.Sprintf("must be empty or %s, the currency of the cluster, not %s", v.Currency, quoteShort(have))
 }
 
-func pageView(p *footfallv1.PageView) *FieldError {
+func validatePageView(p *footfallv1.PageView) *FieldError {
 	return cmp.Or(
-		fault("page_view.url", text(p.Url, MaxURL)),
-		fault("page_view.product_id", name(p.ProductId)),
-		fault("page_view.department", name(p.Department)))
+		fieldError("page_view.url", checkText(p.Url, MaxURL)),
+		fieldError("page_view.product_id", checkName(p.ProductId)),
+		fieldError("page_view.department", checkName(p.Department)))
 }
 
-func cartChange(field string, c *footfallv1.CartChange) *FieldError {
-	if r := requiredID(c.ProductId); r != "" {
+func validateCartChange(field string, c *footfallv1.CartChange) *FieldError {
+	if r := checkRequiredID(c.ProductId); r != "" {
 		return &FieldError{field + ".product_id", r}
 	}
-	if r := name(c.Department); r != "" {
+	if r := checkName(c.Department); r != "" {
 		return &FieldError{field + ".department", r}
 	}
-	sub, r := quantity(c.Quantity, c.QuantityThousandths)
-	return fault(field+sub, r)
+	sub, r := checkQuantity(c.Quantity, c.QuantityThousandths)
+	return fieldError(field+sub, r)
 }
 
-func campaignReceived(c *footfallv1.CampaignReceived) *FieldError {
-	if r := requiredID(c.CampaignId); r != "" {
+func validateCampaign(c *footfallv1.CampaignReceived) *FieldError {
+	if r := checkRequiredID(c.CampaignId); r != "" {
 		return &FieldError{"campaign_received.campaign_id", r}
 	}
-	if r := name(c.CampaignType); r != "" {
+	if r := checkName(c.CampaignType); r != "" {
 		return &FieldError{"campaign_received.campaign_type", r}
 	}
 	if c.Ends != nil {
-		return fault("campaign_received.ends", instant(c.Ends))
+		return fieldError("campaign_received.ends", checkTimestamp(c.Ends))
 	}
 	return nil
 }
 
-func couponRedeemed(c *footfallv1.CouponRedeemed) *FieldError {
+func validateCoupon(c *footfallv1.CouponRedeemed) *FieldError {
 	return cmp.Or(
-		fault("coupon_redeemed.coupon_id", requiredID(c.CouponId)),
-		fault("coupon_redeemed.campaign_id", name(c.CampaignId)),
-		fault("coupon_redeemed.basket_id", name(c.BasketId)))
+		fieldError("coupon_redeemed.coupon_id", checkRequiredID(c.CouponId)),
+		fieldError("coupon_redeemed.campaign_id", checkName(c.CampaignId)),
+		fieldError("coupon_redeemed.basket_id", checkName(c.BasketId)))
 }
 
-func profile(p *footfallv1.Profile) *FieldError {
+func validateProfile(p *footfallv1.Profile) *FieldError {
 	if len(p.Attributes) > MaxAttributes {
 		return &FieldError{"profile.attributes", fmt.Sprintf("has %d attributes, more than %d", len(p.Attributes), MaxAttributes)}
 	}
 	for k, v := range p.Attributes {
-		if attribute(k, v) == "" {
+		if checkAttribute(k, v) == "" {
 			continue
 		}
-		// Report the same fault whatever the order of the map.
+		// Report the same error regardless of map order.
 		for _, k := range slices.Sorted(maps.Keys(p.Attributes)) {
-			if r := attribute(k, p.Attributes[k]); r != "" {
-				return &FieldError{"profile.attributes[" + brief(k) + "]", r}
+			if r := checkAttribute(k, p.Attributes[k]); r != "" {
+				return &FieldError{"profile.attributes[" + quoteShort(k) + "]", r}
 			}
 		}
 	}
@@ -331,59 +332,59 @@ func profile(p *footfallv1.Profile) *FieldError {
 }
 
 // ValidAttribute reports whether a profile may have an attribute.
-func ValidAttribute(key, value string) bool { return attribute(key, value) == "" }
+func ValidAttribute(key, value string) bool { return checkAttribute(key, value) == "" }
 
-func attribute(key, value string) (reason string) {
+func checkAttribute(key, value string) (reason string) {
 	switch {
 	case key == "":
 		return "the name of an attribute must not be empty"
 	case len(key) > MaxAttributeKey:
 		return fmt.Sprintf("the name of an attribute is longer than %d bytes", MaxAttributeKey)
 	}
-	if r := plain(key); r != "" {
+	if r := checkPlainText(key); r != "" {
 		return "the name of an attribute " + r
 	}
-	return text(value, MaxAttributeValue)
+	return checkText(value, MaxAttributeValue)
 }
 
-func (v Validator) identify(i *footfallv1.Identify, self string) *FieldError {
-	if r := v.rules().customerID(i.KnownAs); r != "" {
+func (v Validator) validateIdentify(i *footfallv1.Identify, self string) *FieldError {
+	if r := v.rules().checkCustomerID(i.KnownAs); r != "" {
 		return &FieldError{"identify.known_as", r}
 	}
 	if i.KnownAs == self {
 		return &FieldError{"identify.known_as", "must be another customer than customer_id"}
 	}
-	if strings.HasPrefix(i.KnownAs, GuestPrefix) { // guests that are known as each other would pass their events on in a circle
+	if strings.HasPrefix(i.KnownAs, GuestPrefix) { // guests merged into each other would relay their events in a cycle
 		return &FieldError{"identify.known_as", "must be a customer, not a guest: the guest's ID belongs in customer_id"}
 	}
 	return nil
 }
 
-func void(v *footfallv1.Void) *FieldError {
+func validateVoid(v *footfallv1.Void) *FieldError {
 	switch v.Kind {
 	case "", "purchase", "refund", "page_view", "cart_add", "cart_remove", "campaign_received", "coupon_redeemed", "profile", "consent":
 		return nil
 	case "void", "identify", "erase":
-		return &FieldError{"void.kind", "nobody can withdraw an event of the kind " + v.Kind}
+		return &FieldError{"void.kind", "an event of the kind " + v.Kind + " cannot be voided"}
 	}
-	return &FieldError{"void.kind", "must be the kind of the event to withdraw, such as refund, or empty for a purchase, not " + brief(v.Kind)}
+	return &FieldError{"void.kind", "must be the kind of the event to void, such as refund, or empty for a purchase, not " + quoteShort(v.Kind)}
 }
 
-func consent(c *footfallv1.Consent) *FieldError {
+func validateConsent(c *footfallv1.Consent) *FieldError {
 	switch {
 	case c.Purpose == "":
 		return &FieldError{"consent.purpose", isRequired}
 	case len(c.Purpose) > MaxPurpose:
 		return &FieldError{"consent.purpose", tooLong(c.Purpose, MaxPurpose)}
 	}
-	if r := plain(c.Purpose); r != "" {
+	if r := checkPlainText(c.Purpose); r != "" {
 		return &FieldError{"consent.purpose", r}
 	}
 	if c.Granted == nil {
 		return &FieldError{"consent.granted", isRequired + ": true or false"}
 	}
 	if c.Until != nil {
-		return fault("consent.until", instant(c.Until))
+		return fieldError("consent.until", checkTimestamp(c.Until))
 	}
 	return nil
 }
@@ -411,62 +412,63 @@ func dropUnknown(m protoreflect.Message) {
 	})
 }
 
-func producer(ev *footfallv1.Event) *FieldError {
+func validateProducer(ev *footfallv1.Event) *FieldError {
 	switch {
 	case ev.Producer == "":
 		return &FieldError{"producer", "is required where sequence is given"}
 	case ev.Sequence == 0:
 		return &FieldError{"sequence", "must be above 0 where producer is given"}
 	}
-	return fault("producer", name(ev.Producer))
+	return fieldError("producer", checkName(ev.Producer))
 }
 
 // The checks below return a reason, or "" for a valid value.
 
 const isRequired = "is required"
 
-func fault(field, reason string) *FieldError {
+func fieldError(field, reason string) *FieldError {
 	if reason == "" {
 		return nil
 	}
 	return &FieldError{field, reason}
 }
 
-// badMoney returns the reason for an invalid amount: err or, without one, its wrong sign.
-func badMoney(amount string, err error, sign string) string {
+// describeBadAmount returns the reason for an invalid amount: err or, if that is nil, its wrong
+// sign.
+func describeBadAmount(amount string, err error, sign string) string {
 	if err != nil {
 		sign = err.Error()
 	}
-	return brief(amount) + " " + sign
+	return quoteShort(amount) + " " + sign
 }
 
-func (r *Rules) eventID(s string) string {
-	if reason := requiredID(s); reason != "" {
+func (r *Rules) checkEventID(s string) string {
+	if reason := checkRequiredID(s); reason != "" {
 		return reason
 	}
-	return r.id(s)
+	return r.checkID(s)
 }
 
-func (r *Rules) customerID(s string) string {
+func (r *Rules) checkCustomerID(s string) string {
 	if s == "." || s == ".." { // URLs drop them
 		return `must not be "." or ".."`
 	}
-	return r.eventID(s)
+	return r.checkEventID(s)
 }
 
-func requiredID(s string) string {
+func checkRequiredID(s string) string {
 	if s == "" {
 		return isRequired
 	}
-	return name(s)
+	return checkName(s)
 }
 
-func name(s string) string {
+func checkName(s string) string {
 	if len(s) > MaxName {
 		return tooLong(s, MaxName)
 	}
 	if !printableASCII(s) {
-		return plain(s)
+		return checkPlainText(s)
 	}
 	return ""
 }
@@ -493,9 +495,9 @@ func printableASCII(s string) bool {
 	return true
 }
 
-// unprintable returns 0 if all bytes of w are printable ASCII. The high bit of a byte is set where it
-// was, where adding 1 sets it (0x7f), or where subtracting 0x20 borrows. A carry or borrow into the
-// next byte only comes from a byte that is not printable itself.
+// unprintable returns 0 if all bytes of w are printable ASCII. The high bit of a byte is set where
+// it was, where adding 1 sets it (0x7f), or where subtracting 0x20 borrows. A carry or borrow into
+// the next byte only comes from a byte that is not printable itself.
 func unprintable(w uint64) uint64 {
 	const ones = 0x0101010101010101
 	return (w | (w + ones) | (w - 0x20*ones)) & (0x80 * ones)
@@ -511,8 +513,8 @@ func load32(s string) uint32 {
 	return uint32(s[0]) | uint32(s[1])<<8 | uint32(s[2])<<16 | uint32(s[3])<<24
 }
 
-// plain returns a reason for text that is not UTF-8 or has control characters.
-func plain(s string) string {
+// checkPlainText returns a reason if a text is not UTF-8 or has control characters.
+func checkPlainText(s string) string {
 	if !utf8.ValidString(s) {
 		return notUTF8
 	}
@@ -524,7 +526,7 @@ func plain(s string) string {
 
 const notUTF8 = "is not valid UTF-8"
 
-func text(s string, limit int) string {
+func checkText(s string, limit int) string {
 	if len(s) > limit {
 		return tooLong(s, limit)
 	}
@@ -538,7 +540,7 @@ func tooLong(s string, limit int) string {
 	return fmt.Sprintf("has %d bytes, more than %d", len(s), limit)
 }
 
-func instant(t *timestamppb.Timestamp) string {
+func checkTimestamp(t *timestamppb.Timestamp) string {
 	switch {
 	case t.Nanos < 0 || t.Nanos > 999_999_999:
 		return "has nanoseconds outside of 0 to 999999999"
@@ -548,8 +550,8 @@ func instant(t *timestamppb.Timestamp) string {
 	return ""
 }
 
-// brief quotes a value for an error: short, printable and valid UTF-8.
-func brief(s string) string {
+// quoteShort quotes a value for an error: short, printable and valid UTF-8.
+func quoteShort(s string) string {
 	const limit = 48
 	if len(s) > limit {
 		cut := limit

@@ -129,7 +129,7 @@ func TestValidateGood(t *testing.T) {
 	}
 }
 
-func TestValidateFaults(t *testing.T) {
+func TestValidateErrors(t *testing.T) {
 	with := func(change func(*pb.Event)) *pb.Event {
 		ev := goodPurchase()
 		change(ev)
@@ -295,11 +295,11 @@ func FuzzValidate(f *testing.F) {
 		if ev.UnmarshalVT(raw) != nil {
 			return
 		}
-		fault := testValidator.Validate(ev)
-		require.Equal(t, fault, testValidator.Validate(ev))
-		if fault != nil {
-			require.NotEmpty(t, fault.Reason)
-			_, err := proto.Marshal(&pb.Rejection{Field: fault.Field, Reason: fault.Reason})
+		fieldErr := testValidator.Validate(ev)
+		require.Equal(t, fieldErr, testValidator.Validate(ev))
+		if fieldErr != nil {
+			require.NotEmpty(t, fieldErr.Reason)
+			_, err := proto.Marshal(&pb.Rejection{Field: fieldErr.Field, Reason: fieldErr.Reason})
 			require.NoError(t, err)
 			return
 		}
@@ -311,8 +311,8 @@ func FuzzValidate(f *testing.F) {
 		require.Nil(t, testValidator.Validate(again))
 		text, err := protojson.Marshal(ev)
 		require.NoError(t, err)
-		fromJSON, fault := DecodeJSONEvent(text)
-		require.Nil(t, fault)
+		fromJSON, fieldErr := DecodeJSONEvent(text)
+		require.Nil(t, fieldErr)
 		require.Nil(t, testValidator.Validate(fromJSON))
 	})
 }

@@ -21,8 +21,8 @@ func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (
 			Started:      n.now(),
 			Zone:         n.cfg.Zone,
 			MemoryBudget: n.cfg.MemoryBudget,
-			HTTPAddress:  advertised(n.cfg.HTTPAdvertise, n.httpListener),
-			GRPCAddress:  advertised(n.cfg.GRPCAdvertise, n.grpcListener),
+			HTTPAddress:  advertisedAddress(n.cfg.HTTPAdvertise, n.httpListener),
+			GRPCAddress:  advertisedAddress(n.cfg.GRPCAdvertise, n.grpcListener),
 		},
 		Limits: api.Limits{
 			Message: n.cfg.MaxMessage, Ingest: n.cfg.IngestBudget, Query: n.cfg.QueryTimeout,

@@ -21,12 +21,13 @@ func (n *Node) openAudiences(reg prometheus.Registerer) {
 	})
 }
 
-// firstRead bounds how long shards wait for the first definitions.
-const firstRead = 5 * time.Second
+// firstSyncTimeout bounds how long shards wait for the first definitions.
+const firstSyncTimeout = 5 * time.Second
 
-// readAudiences reads the definitions before the shards start. If it fails, the registry tries again every second.
+// readAudiences reads the definitions before the shards start. If that fails, the registry retries
+// every second.
 func (n *Node) readAudiences(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, firstRead)
+	ctx, cancel := context.WithTimeout(ctx, firstSyncTimeout)
 	defer cancel()
 	_ = n.audiences.Sync(ctx) // logged
 }

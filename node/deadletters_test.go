@@ -102,7 +102,7 @@ func TestDeadLettersAreRepaired(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, testConfig(dir))
 	home := messages.ShardOf("900", n.cfg.Shards)
-	away := (home + 1) % n.cfg.Shards
+	unavailable := (home + 1) % n.cfg.Shards
 	// The lost event is in the log of another shard. Its producer has published a later event meanwhile.
 	lost := view("900", "lost", monday)
 	lost.Producer, lost.Sequence = "till", 3
@@ -111,7 +111,7 @@ func TestDeadLettersAreRepaired(t *testing.T) {
 	later := view("900", "later", monday)
 	later.Producer, later.Sequence = "till", 4
 	n.publish(t, later)
-	n.appendRecords(t, away, eventRecord(t, lost), eventRecord(t, wrong), messages.Record{Type: messages.EventRecord, Body: []byte("\xff")},
+	n.appendRecords(t, unavailable, eventRecord(t, lost), eventRecord(t, wrong), messages.Record{Type: messages.EventRecord, Body: []byte("\xff")},
 		messages.Record{Type: messages.ControlRecord, Body: []byte("\x0a\x00")})
 	letters := n.listDeadLetters(t)
 	require.Len(t, letters, 4)
@@ -159,8 +159,8 @@ func TestDeadLettersAreRepaired(t *testing.T) {
 func TestCrashBetweenReplayAndRemoval(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, testConfig(dir))
-	away := (messages.ShardOf("900", n.cfg.Shards) + 1) % n.cfg.Shards
-	n.appendRecords(t, away, eventRecord(t, view("900", "a", monday)), eventRecord(t, view("900", "b", monday)))
+	unavailable := (messages.ShardOf("900", n.cfg.Shards) + 1) % n.cfg.Shards
+	n.appendRecords(t, unavailable, eventRecord(t, view("900", "a", monday)), eventRecord(t, view("900", "b", monday)))
 	crash := errors.New("the power failed")
 	seen := 0
 	err := n.storage.DeadLetters().Process(t.Context(), func(l *footfallv1.DeadLetter) (messages.DeadLetterAction, error) {

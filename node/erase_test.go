@@ -103,8 +103,8 @@ func testErase(t *testing.T, c *config.Config) {
 	n.waitIdle(t) // what the guests' shards have passed on
 	// A dead letter of the person, one of another customer, and one that names both.
 	lost := purchase(guest, "lost", monday, "3.00")
-	away := messages.ShardOf(main, c.Shards)
-	n.appendRecords(t, away, eventRecord(t, lost), messages.Record{Type: messages.JSONRecord, Body: []byte(`[{"customer_id":"900"},{"customer_id":"901"}`)})
+	unavailable := messages.ShardOf(main, c.Shards)
+	n.appendRecords(t, unavailable, eventRecord(t, lost), messages.Record{Type: messages.JSONRecord, Body: []byte(`[{"customer_id":"900"},{"customer_id":"901"}`)})
 	require.Len(t, n.listDeadLetters(t), 2)
 
 	erase := func(id string, dryRun bool) *footfallv1.EraseReceipt {

@@ -226,7 +226,7 @@ func (s *loadPublisher) publish(ctx context.Context, events []*footfallv1.Event)
 var errNotSent = errors.New("not sent")
 
 // batch creates random events. Publishers without sequences have their own customers, so that other
-// publishers' events do not displace their event IDs, of which a customer's record remembers only a few.
+// publishers' events do not displace their event IDs, of which a customer's record keeps only a few.
 func (s *loadPublisher) batch() []*footfallv1.Event {
 	events := make([]*footfallv1.Event, 1+s.rng.IntN(s.maxBatch))
 	customer := 0

@@ -19,7 +19,7 @@ import (
 func testDuplicates(t *testing.T, b *local.Broker, vhost string) {
 	const (
 		customers = 1050
-		each      = 32 // event IDs that a record remembers
+		each      = 32 // event IDs that a record keeps
 	)
 	cfg := brokerConfig(t.TempDir(), b.URLIn(vhost, "node"))
 	n := startNode(t, cfg)

@@ -216,7 +216,7 @@ func (n *testNode) trimLogs(t *testing.T) {
 	t.Helper()
 	for _, st := range n.host.Status() {
 		if st.State == messages.ShardActive {
-			n.retain(t.Context(), st.Shard, st.Epoch)
+			n.trimLog(t.Context(), st.Shard, st.Epoch)
 		}
 	}
 }

@@ -19,8 +19,8 @@ import (
 
 var _ api.Cluster = (*cluster.Members)(nil)
 
-// joinWithin bounds how long a node that starts tries to join its cluster.
-const joinWithin = 30 * time.Second
+// joinTimeout bounds how long a starting node tries to join its cluster.
+const joinTimeout = 30 * time.Second
 
 // join makes the node a member of a cluster if its store can be shared.
 func (n *Node) join(version string, reg prometheus.Registerer, m *api.Metrics) error {
@@ -30,7 +30,7 @@ func (n *Node) join(version string, reg prometheus.Registerer, m *api.Metrics) e
 		return nil
 	}
 	m.InitForwarded()
-	ctx, cancel := context.WithTimeout(context.Background(), joinWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
 	defer cancel()
 	identity := storage.Identity(n.cfg.Shards, n.cfg.Location, n.cfg.Currency)
 	var err error
@@ -38,9 +38,9 @@ func (n *Node) join(version string, reg prometheus.Registerer, m *api.Metrics) e
 		Self: cluster.Member{
 			Name:    n.cfg.Name,
 			Roles:   rolesOf(n.cfg.Roles),
-			GRPC:    advertised(n.cfg.GRPCAdvertise, n.grpcListener),
-			HTTP:    advertised(n.cfg.HTTPAdvertise, n.httpListener),
-			Version: strings.ToValidUTF8(version[:min(len(version), maxVersion)], ""),
+			GRPC:    advertisedAddress(n.cfg.GRPCAdvertise, n.grpcListener),
+			HTTP:    advertisedAddress(n.cfg.HTTPAdvertise, n.httpListener),
+			Version: strings.ToValidUTF8(version[:min(len(version), maxVersionBytes)], ""),
 			Shards:  n.cfg.Shards,
 			Devices: n.cfg.InferenceDevices,
 		},
@@ -52,7 +52,7 @@ func (n *Node) join(version string, reg prometheus.Registerer, m *api.Metrics) e
 		Databases:   len(n.cfg.StoreDatabases),
 		Host:        n.host,
 		Store:       shared,
-		Now:         time.Now, // also where n.now is set: the store measures the lease by real time
+		Now:         time.Now, // even if n.now is set: the store measures leases in real time
 		Credentials: n.access.PeerCredentials,
 		Dial:        append(api.DialTraced(n.tracing.Provider()), grpc.WithDefaultCallOptions(grpc.ForceCodecV2(api.Codec))),
 		Changed:     n.setDevices,
@@ -70,8 +70,8 @@ func (n *Node) join(version string, reg prometheus.Registerer, m *api.Metrics) e
 	return nil
 }
 
-// maxVersion is the longest version that is gossiped, in bytes.
-const maxVersion = 48
+// maxVersionBytes is the maximum length of the gossiped version.
+const maxVersionBytes = 48
 
 func rolesOf(roles config.Roles) (out cluster.Roles) {
 	if roles.Has(config.RoleShards) {
@@ -83,9 +83,9 @@ func rolesOf(roles config.Roles) (out cluster.Roles) {
 	return out
 }
 
-// advertised returns the address at which other nodes reach a listener: the configured one, or that of the listener. If it
-// listens on all addresses, that is a private address of this machine.
-func advertised(configured string, l net.Listener) string {
+// advertisedAddress returns the address at which other nodes reach a listener: the configured one,
+// or else the listener's. For a wildcard listener it picks a private address of this machine.
+func advertisedAddress(configured string, l net.Listener) string {
 	if configured != "" {
 		return configured
 	}
@@ -105,8 +105,9 @@ func advertised(configured string, l net.Listener) string {
 	return l.Addr().String()
 }
 
-// startShards starts the shards. On a node on its own it returns once each is active or has failed; in a cluster once the node
-// is an active member, which then gets its shards one by one, or a drained one, which gets none.
+// startShards starts the shards. A single node returns once each shard is active or has failed. A
+// cluster node returns once it is an active member, which then gets its shards one by one, or a
+// drained member, which gets none.
 func (n *Node) startShards(ctx context.Context) error {
 	if n.members == nil {
 		return n.host.Start(ctx)

@@ -47,8 +47,8 @@ func newMetrics(reg prometheus.Registerer, a *api.Metrics) *metrics {
 	}
 }
 
-// state exports the state of the node.
-func (m *metrics) state(s int32) { m.api.SetState(stateNames[s]) }
+// setState exports the state of the node.
+func (m *metrics) setState(s int32) { m.api.SetState(stateNames[s]) }
 
 // storageCollector exports the statistics of log and store.
 type storageCollector struct{ *storage.Storage }
@@ -57,7 +57,7 @@ var (
 	partLabel     = []string{"room"}
 	appendsDesc   = prometheus.NewDesc("footfall_log_appends_total", "Appends that became durable.", nil, nil)
 	recordsDesc   = prometheus.NewDesc("footfall_log_messages_total", "Messages that became durable.", nil, nil)
-	rawDesc       = prometheus.NewDesc("footfall_log_bytes_total", "Bytes of the messages that became durable, before they are packed.", nil, nil)
+	rawDesc       = prometheus.NewDesc("footfall_log_bytes_total", "Bytes of the messages that became durable, before compression.", nil, nil)
 	savedDesc     = prometheus.NewDesc("footfall_store_checkpoints_total", "Checkpoints that became durable.", nil, nil)
 	customersDesc = prometheus.NewDesc("footfall_store_customers_total", "Customers written by checkpoints.", nil, nil)
 	droppedDesc   = prometheus.NewDesc("footfall_store_dead_letters_dropped_total", "Oldest dead letters that were dropped because the store keeps a limited number.", nil, nil)
@@ -121,19 +121,20 @@ func (c storageCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// readiness exports whether the node is ready. A node that stops in order is not, and nobody must be alerted.
-type readiness struct{ *Node }
+// readinessCollector exports whether the node is ready, and whether it is draining. A draining node
+// is not ready, but must not trigger an alert.
+type readinessCollector struct{ *Node }
 
 var (
 	readyDesc    = prometheus.NewDesc("footfall_ready", "1 if the node is ready, like /readyz.", nil, nil)
-	drainingDesc = prometheus.NewDesc("footfall_draining", "1 while the node stops in order.", nil, nil)
+	drainingDesc = prometheus.NewDesc("footfall_draining", "1 while the node shuts down gracefully.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
-func (readiness) Describe(ch chan<- *prometheus.Desc) { ch <- readyDesc; ch <- drainingDesc }
+func (readinessCollector) Describe(ch chan<- *prometheus.Desc) { ch <- readyDesc; ch <- drainingDesc }
 
 // Collect implements prometheus.Collector.
-func (r readiness) Collect(ch chan<- prometheus.Metric) {
+func (r readinessCollector) Collect(ch chan<- prometheus.Metric) {
 	ready, stops := 0.0, 0.0
 	if r.Ready().Ready {
 		ready = 1

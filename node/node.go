@@ -54,7 +54,7 @@ type Options struct {
 //
 // Invariants:
 //  1. The state never goes back.
-//  2. Run or Close closes what New has opened, once.
+//  2. Run or Close releases the resources that New opened, once.
 type Node struct {
 	cfg    *config.Config
 	logger *slog.Logger
@@ -78,13 +78,14 @@ type Node struct {
 
 	httpListener, grpcListener, debugListener net.Listener
 
-	// started is closed when the node is active, activeSince the time of that, Unix milliseconds; 0 before.
+	// started is closed when the node becomes active. activeSince is that time in Unix
+	// milliseconds, or 0 before.
 	started     chan struct{}
 	activeSince atomic.Int64
-	// loaded: the node has had all of its shards once.
+	// loaded is set once the node has had all of its shards.
 	loaded atomic.Bool
-	// retaining holds the one shard whose log is being trimmed.
-	retaining chan struct{}
+	// trimPermit lets one shard at a time trim its log.
+	trimPermit chan struct{}
 }
 
 // The states of a node.
@@ -96,9 +97,9 @@ const (
 
 var stateNames = [...]string{"joining", "active", "draining"}
 
-// New opens what the node needs. The caller must call Run or Close.
+// New opens the node's listeners, log, store and other parts. The caller must call Run or Close.
 func New(o Options) (_ *Node, err error) {
-	n := &Node{cfg: o.Config, logger: o.Logger, now: o.Now, started: make(chan struct{}), retaining: make(chan struct{}, 1)}
+	n := &Node{cfg: o.Config, logger: o.Logger, now: o.Now, started: make(chan struct{}), trimPermit: make(chan struct{}, 1)}
 	if n.now == nil {
 		n.now = time.Now
 	}
@@ -108,7 +109,7 @@ func New(o Options) (_ *Node, err error) {
 		}
 	}()
 
-	// The ports come first: someone who starts a node twice should read about it at once.
+	// Open the ports first, so that starting a node twice fails immediately with a clear error.
 	for _, l := range []struct {
 		key, addr string
 		into      *net.Listener
@@ -139,7 +140,7 @@ func New(o Options) (_ *Node, err error) {
 	apiMetrics := api.NewMetrics(reg, o.Version)
 	shardMetrics := actors.NewMetrics(reg)
 	n.metrics = newMetrics(reg, apiMetrics)
-	n.metrics.state(starting)
+	n.metrics.setState(starting)
 
 	if err := n.openStorage(reg); err != nil {
 		return nil, err
@@ -170,7 +171,7 @@ func New(o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	n.host.WhileOwned(n.retention)
+	n.host.WhileOwned(n.runRetention)
 	if n.broker != nil {
 		n.host.WhileOwned(n.broker.DeadLetterRelay(n.storage.DeadLetters(), n.host.DeadLetters).Run)
 	}
@@ -190,12 +191,12 @@ func New(o Options) (_ *Node, err error) {
 	if err := n.openAPI(o, tables, trainings); err != nil {
 		return nil, err
 	}
-	reg.MustRegister(readiness{n})
+	reg.MustRegister(readinessCollector{n})
 	return n, nil
 }
 
-// lastSpans bounds the time in which a stopping node sends its remaining spans.
-const lastSpans = 2 * time.Second
+// spanFlushTimeout bounds how long a stopping node sends its remaining spans.
+const spanFlushTimeout = 2 * time.Second
 
 // HTTPAddr returns the address of the HTTP listener, with the actual port.
 func (n *Node) HTTPAddr() string { return n.httpListener.Addr().String() }
@@ -217,15 +218,15 @@ func listen(key, addr string) (net.Listener, error) {
 	case err == nil:
 		return l, nil
 	case errors.Is(err, syscall.EADDRINUSE):
-		return nil, fmt.Errorf("%s: %s is in use: stop what listens there (another node?), or choose another port: %w", key, addr, err)
+		return nil, fmt.Errorf("%s: %s is in use: stop the process that listens there (another node?), or choose another port: %w", key, addr, err)
 	case errors.Is(err, syscall.EACCES):
-		return nil, fmt.Errorf("%s: %s this user may not use the port: choose one above 1023: %w", key, addr, err)
+		return nil, fmt.Errorf("%s: this user may not listen on %s: choose one above 1023: %w", key, addr, err)
 	default:
 		return nil, fmt.Errorf("%s: %w", key, err)
 	}
 }
 
-// Close closes what New has opened. Run calls it.
+// Close releases the resources that New opened. Run calls it.
 func (n *Node) Close() error {
 	var errs []error
 	for _, l := range []net.Listener{n.httpListener, n.grpcListener, n.debugListener} {
@@ -259,7 +260,7 @@ func (n *Node) Close() error {
 	if n.storage != nil {
 		errs = append(errs, n.storage.Close())
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), lastSpans)
+	ctx, cancel := context.WithTimeout(context.Background(), spanFlushTimeout)
 	defer cancel()
 	if err := n.tracing.Close(ctx); err != nil {
 		n.logger.Warn("the last spans were not sent", "error", err)
@@ -267,12 +268,13 @@ func (n *Node) Close() error {
 	return errors.Join(errs...)
 }
 
-// Run serves until ctx is done, then drains the node. It returns nil after an orderly stop.
+// Run serves until ctx is done, then drains the node. It returns nil after a graceful shutdown.
 //
-// All parts start at once, so that calls are answered while shards recover. They stop one after the other:
+// All parts start at once, so that calls are answered while shards recover. They stop in this
+// order:
 //
-//  1. the node reports that it is not ready, and asks clients with open connections to connect elsewhere
-//  2. in a cluster, it hands over the shards, and answers and forwards calls until load balancers have noticed
+//  1. the node reports that it is not ready, and asks connected clients to reconnect elsewhere
+//  2. in a cluster, it hands over the shards, and keeps serving until load balancers have noticed
 //  3. HTTP and gRPC: calls in progress end, new ones are refused
 //  4. work in the background, such as the bridge for unsharded events
 //  5. the shards: their owner's work ends, then each writes a checkpoint and is released
@@ -281,7 +283,7 @@ func (n *Node) Close() error {
 func (n *Node) Run(ctx context.Context) error {
 	var (
 		g    run.Group
-		last = &deadlines{} // set when the stop begins
+		last = &shutdownDeadlines{} // set when the stop begins
 	)
 	defer func() { last.cancel() }()
 
@@ -294,7 +296,7 @@ func (n *Node) Run(ctx context.Context) error {
 		}
 		return nil
 	}, func(error) {
-		last = newDeadlines(n.cfg.DrainTimeout, n.members != nil)
+		last = newShutdownDeadlines(n.cfg.DrainTimeout, n.members != nil)
 		n.setState(draining)
 		close(stop)
 	})
@@ -305,15 +307,15 @@ func (n *Node) Run(ctx context.Context) error {
 			n.moveClients()
 			n.drain(last.shards)
 			if failure == nil && n.activeSince.Load() > 0 {
-				n.awaitNoticed(noticed)
+				n.awaitDrainDelay(noticed)
 			}
 		})
 	}
-	g.Add(func() error { return served("HTTP", n.serveHTTP()) }, func(error) { n.stopHTTP(last.calls) })
-	g.Add(func() error { return served("gRPC", n.api.GRPC.Serve(n.access.Listen("grpc", n.grpcListener))) }, func(error) { n.stopGRPC(last.calls) })
+	g.Add(func() error { return serverError("HTTP", n.serveHTTP()) }, func(error) { n.stopHTTP(last.calls) })
+	g.Add(func() error { return serverError("gRPC", n.api.GRPC.Serve(n.access.Listen("grpc", n.grpcListener))) }, func(error) { n.stopGRPC(last.calls) })
 	if n.debugListener != nil {
 		debug := &http.Server{Handler: debugHandler(), ReadHeaderTimeout: 10 * time.Second}
-		g.Add(func() error { return served("debug", debug.Serve(n.debugListener)) }, func(error) { _ = debug.Close() })
+		g.Add(func() error { return serverError("debug", debug.Serve(n.debugListener)) }, func(error) { _ = debug.Close() })
 	}
 
 	background, stopBackground := context.WithCancel(context.Background())
@@ -333,7 +335,7 @@ func (n *Node) Run(ctx context.Context) error {
 		stopRecovery()
 		<-shardsStarted // a shard that starts after Stop would stay
 		if err := n.host.Stop(last.all); err != nil {
-			n.logger.Error("shards did not stop in order", "error", err)
+			n.logger.Error("shards did not shut down gracefully", "error", err)
 		}
 		if n.scoring != nil {
 			n.scoring.CloseRemote()
@@ -362,12 +364,13 @@ func (n *Node) Run(ctx context.Context) error {
 	return err
 }
 
-// start recovers the shards and loads the models, then waits for ctx. It closes shardsStarted when it starts no more shards.
+// start recovers the shards and loads the models, then waits until ctx ends. It closes
+// shardsStarted once it will start no more shards.
 func (n *Node) start(ctx context.Context, shardsStarted chan<- struct{}) error {
 	began := n.now()
 	models := make(chan error, 1)
 	go func() { models <- n.loadModels(ctx) }()
-	n.readAudiences(ctx) // first, because shards compare all customers if they get the rules later
+	n.readAudiences(ctx) // first, or the shards would re-evaluate all customers
 	err := n.startShards(ctx)
 	close(shardsStarted)
 	loaded := <-models
@@ -378,7 +381,7 @@ func (n *Node) start(ctx context.Context, shardsStarted chan<- struct{}) error {
 		return loaded
 	}
 	if err != nil {
-		if n.countShards(messages.ShardActive) == 0 && !passing(err) {
+		if n.countShards(messages.ShardActive) == 0 && !isTransient(err) {
 			return fmt.Errorf("no shard could be started: %w", err)
 		}
 		n.logger.Error("some shards could not be started", "error", err)
@@ -391,11 +394,12 @@ func (n *Node) start(ctx context.Context, shardsStarted chan<- struct{}) error {
 	return nil
 }
 
-// passing reports whether shards will start by themselves once the log is reachable and accepts messages again.
-func passing(err error) bool {
+// isTransient reports whether shards that failed with err will start by themselves once the log
+// accepts messages again.
+func isTransient(err error) bool {
 	_, blocked := errors.AsType[*messages.BlockedError](err)
-	_, away := errors.AsType[*messages.UnavailableError](err)
-	return blocked || away
+	_, unavailable := errors.AsType[*messages.UnavailableError](err)
+	return blocked || unavailable
 }
 
 func (n *Node) countShards(s messages.ShardState) int {
@@ -418,15 +422,15 @@ func (n *Node) setState(s int32) {
 			break
 		}
 	}
-	n.metrics.state(s)
+	n.metrics.setState(s)
 }
 
-// served adds the name of a server to its error. An orderly stop is not an error.
-func served(what string, err error) error {
+// serverError adds the name of a server to its error. It returns nil after a graceful shutdown.
+func serverError(name string, err error) error {
 	if err == nil || errors.Is(err, http.ErrServerClosed) || errors.Is(err, grpc.ErrServerStopped) {
 		return nil
 	}
-	return fmt.Errorf("%s server: %w", what, err)
+	return fmt.Errorf("%s server: %w", name, err)
 }
 
 func debugHandler() http.Handler {

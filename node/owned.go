@@ -9,21 +9,21 @@ import (
 	"footfall/store"
 )
 
-// retainEvery is how often the log of a shard is trimmed. A broker trims by itself: there it is how often the shard's
-// checkpoint is compared with what the broker has trimmed.
-const retainEvery = time.Minute
+// retentionInterval is how often the log of a shard is trimmed. A broker trims by itself; there it
+// is how often the shard's checkpoint is compared with the start of the log.
+const retentionInterval = time.Minute
 
-// retention trims the log of a shard while this node owns it. The shards take turns, since a new base snapshot copies all
-// customers of a shard.
-func (n *Node) retention(ctx context.Context, shard int, epoch uint64) {
+// runRetention trims the log of a shard while this node owns it. Only one shard trims at a time,
+// since a new base snapshot copies all customers of a shard.
+func (n *Node) runRetention(ctx context.Context, shard int, epoch uint64) {
 	defer n.metrics.headroom.DeleteLabelValues(strconv.Itoa(shard))
-	t := time.NewTicker(retainEvery)
+	t := time.NewTicker(retentionInterval)
 	defer t.Stop()
 	for {
 		select {
-		case n.retaining <- struct{}{}:
-			n.retain(ctx, shard, epoch)
-			<-n.retaining
+		case n.trimPermit <- struct{}{}:
+			n.trimLog(ctx, shard, epoch)
+			<-n.trimPermit
 		case <-ctx.Done():
 			return
 		}
@@ -35,8 +35,8 @@ func (n *Node) retention(ctx context.Context, shard int, epoch uint64) {
 	}
 }
 
-// retain trims the log of a shard once. It skips a shard whose log is being replayed.
-func (n *Node) retain(ctx context.Context, shard int, epoch uint64) {
+// trimLog trims the log of a shard once. It skips a shard whose log is being replayed.
+func (n *Node) trimLog(ctx context.Context, shard int, epoch uint64) {
 	n.watchHeadroom(ctx, shard)
 	if n.host.Checkpointed(shard).Next == 0 {
 		return // the shard needs all of its log
@@ -64,8 +64,9 @@ func (n *Node) retain(ctx context.Context, shard int, epoch uint64) {
 	}
 }
 
-// watchHeadroom measures how far the checkpoint of a shard is from the trimmed end of its log. It warns if the log is about
-// to be trimmed past the checkpoint, which means if that is in the oldest quarter: a broker trims an eighth at a time.
+// watchHeadroom measures how far a shard's checkpoint is from the start of its log. It warns if the
+// checkpoint is in the oldest quarter of the log, since a broker trims an eighth at a time and
+// could soon trim past it.
 func (n *Node) watchHeadroom(ctx context.Context, shard int) {
 	first, next, err := n.storage.Log.Bounds(ctx, shard)
 	if err != nil {

@@ -95,7 +95,7 @@ func TestGuestLogsIn(t *testing.T) {
 	n.replayAll(t)
 }
 
-// TestOneOfManyIDs joins a chain of three IDs, leaves two customers of one tablet two, and merges them on request.
+// TestOneOfManyIDs merges a chain of three IDs, leaves two customers of one tablet two, and merges them on request.
 func TestOneOfManyIDs(t *testing.T) {
 	n := startNode(t, testConfig(t.TempDir()))
 	at := monday

@@ -11,12 +11,12 @@ import (
 	"footfall/messages"
 )
 
-// maxReasons bounds how many shards an answer names one by one.
+// maxReasons bounds the shards that a readiness response lists individually.
 const maxReasons = 8
 
-// Ready reports whether this node should get requests. Reasons are faults of the node itself. An outage
-// of the broker or the databases is only a note: it hits every node alike, and each still answers
-// queries or takes events, which none could if all of them were taken out of service.
+// Ready reports whether this node should get requests. Reasons are failures of the node itself. An
+// outage of the broker or the databases is only a note: it affects all nodes alike, and each can
+// still answer queries or accept events, which would stop if all were taken out of service.
 func (n *Node) Ready() api.Readiness {
 	var r api.Readiness
 	switch n.state.Load() {
@@ -44,7 +44,8 @@ func (n *Node) Ready() api.Readiness {
 	return r
 }
 
-// checkStorage adds why log and store refuse writes. A directory is this node's own; broker and databases are shared.
+// checkStorage adds why log and store refuse writes. A directory is this node's own; broker and
+// databases are shared.
 func (n *Node) checkStorage(r *api.Readiness) {
 	for _, part := range []struct {
 		err error
@@ -63,10 +64,11 @@ func (n *Node) checkStorage(r *api.Readiness) {
 	}
 }
 
-// checkShards adds the shards that this node should serve and does not. In a cluster these are the shards that failed here and that
-// no other member has taken, and at first all that are assigned to this node: see loading.
+// checkShards adds the shards that this node should serve but does not. In a cluster these are the
+// shards that failed here and that no other member has taken; while the node is loading, all
+// inactive shards assigned to it.
 func (n *Node) checkShards(r *api.Readiness) {
-	var owners []string // nil on a node on its own
+	var owners []string // nil for a single node
 	if n.members != nil {
 		owners = n.members.Owners()
 	}
@@ -81,7 +83,7 @@ func (n *Node) checkShards(r *api.Readiness) {
 		}
 	}
 	missing := failed
-	if owners == nil || n.loading(len(inactive) == 0) {
+	if owners == nil || n.isLoading(len(inactive) == 0) {
 		missing = inactive
 	}
 	for _, st := range missing[:min(len(missing), maxReasons)] {
@@ -92,28 +94,29 @@ func (n *Node) checkShards(r *api.Readiness) {
 	}
 }
 
-// loadWithin is how long a new member may be unready because it does not have all of its shards yet.
-const loadWithin = 10 * time.Second
+// initialLoadTimeout is how long a new member may be unready because it does not have all of its
+// shards yet.
+const initialLoadTimeout = 10 * time.Second
 
-// loading reports whether this new member is still getting its first shards. After that a shard that moves does not make it
-// unready, since the member that has the shard answers.
-func (n *Node) loading(complete bool) bool {
+// isLoading reports whether this new member is still getting its first shards. After that, a moving
+// shard does not make it unready, since the shard's current owner answers.
+func (n *Node) isLoading(complete bool) bool {
 	since := n.activeSince.Load()
 	if since == 0 {
 		return true
 	}
-	if complete || n.now().UnixMilli()-since >= loadWithin.Milliseconds() {
+	if complete || n.now().UnixMilli()-since >= initialLoadTimeout.Milliseconds() {
 		n.loaded.Store(true)
 	}
 	return !n.loaded.Load()
 }
 
-// failedHere reports whether a shard failed for a reason that is neither an outage of the broker or the databases nor that
-// another member has it.
+// failedHere reports whether a shard failed because of this node: not because of a broker or
+// database outage, and not because another member owns it.
 func failedHere(st actors.Status) bool {
 	var (
 		held  *messages.HeldError
 		stale *messages.StaleEpochError
 	)
-	return st.State == messages.ShardFailed && !errors.As(st.Err, &held) && !errors.As(st.Err, &stale) && !passing(st.Err)
+	return st.State == messages.ShardFailed && !errors.As(st.Err, &held) && !errors.As(st.Err, &stale) && !isTransient(st.Err)
 }

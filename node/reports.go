@@ -17,7 +17,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// openReports makes reports from the warehouse, if the node writes one.
+// openReports sets up the reports, if the node writes a warehouse.
 func (n *Node) openReports(reg prometheus.Registerer) api.Reports {
 	n.monitor = &monitor.Service{Store: n.storage.Store, Serving: n.serving}
 	if n.warehouse == nil {
@@ -46,7 +46,7 @@ func (n *Node) openReports(reg prometheus.Registerer) api.Reports {
 	return r
 }
 
-// filesOf lists the valid files of a table that have rows of some shards of this node.
+// filesOf lists the committed files of a table that have rows of the given shards.
 func (n *Node) filesOf(_ context.Context, shards []int, table string) (out []warehouse.File, err error) {
 	files, known := n.warehouse.Files()
 	for _, shard := range shards {
@@ -62,8 +62,8 @@ func (n *Node) filesOf(_ context.Context, shards []int, table string) (out []war
 	return out, nil
 }
 
-// exportReports makes all reports for dashboards: after the start, at the end of each day, and after an import. They cover whole days. The monitor
-// of the models learns from them.
+// exportReports computes all reports for the dashboards and the model monitor: at the start, at the
+// end of each day, and after an import. The reports cover whole days.
 func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 	defer to.Clear()
 	defer n.monitor.Clear()
@@ -92,7 +92,7 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 			if err != nil {
 				changed = true
 				if ctx.Err() == nil {
-					n.logger.Warn("a report could not be made for dashboards; trying again", "report", r.Name, "error", err)
+					n.logger.Warn("a report could not be made for dashboards; retrying", "report", r.Name, "error", err)
 				}
 				continue
 			}
@@ -105,7 +105,7 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 		}
 		if err := n.monitor.Update(ctx, drift, quality); err != nil && ctx.Err() == nil {
 			changed = true
-			n.logger.Warn("the findings about models could not be stored; trying again", "error", err)
+			n.logger.Warn("the findings about models could not be stored; retrying", "error", err)
 		}
 	}
 }

@@ -37,13 +37,14 @@ func (n *Node) openRetraining(reg prometheus.Registerer) *retraining.Service {
 	return s
 }
 
-// judgedCustomers is about the number of customers whose outcomes decide about a canary.
-const judgedCustomers = 20_000
+// canarySampleSize is the approximate number of customers whose outcomes decide about a canary.
+const canarySampleSize = 20_000
 
-// outcomes compares a version with the champion by what customers did since the end of a day.
+// outcomes compares a version with the champion on the customers' actual behaviour since the end of
+// a day.
 func (n *Node) outcomes(ctx context.Context, c *inference.Contract, champion string, since int32) ([]retraining.Outcome, error) {
 	customers := n.host.ShardStatus(0).Customers * uint64(n.cfg.Shards)
-	past, err := export.OpenPast(ctx, n.warehouse.Warehouse, n.cfg.Location, 0, int(1+customers/judgedCustomers))
+	past, err := export.OpenPast(ctx, n.warehouse.Warehouse, n.cfg.Location, 0, int(1+customers/canarySampleSize))
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +55,7 @@ func (n *Node) outcomes(ctx context.Context, c *inference.Contract, champion str
 	if err != nil {
 		return nil, err
 	}
-	j := &judge{node: n, ctx: ctx, contract: c, champion: champion, byCustomer: map[string]*retraining.Outcome{}}
+	j := &versionComparer{node: n, ctx: ctx, contract: c, champion: champion, byCustomer: map[string]*retraining.Outcome{}}
 	history := export.History{Name: data.Name, Location: data.Location, Currency: data.Currency, FirstDay: past.FirstDay, LastDay: past.LastDay, Events: data.Events(ctx)}
 	if _, err := export.Features(ctx, history, export.Days{From: since, To: past.LastDay, Every: export.Weekly}, labels, j, nil); err != nil {
 		return nil, err
@@ -66,8 +67,9 @@ func (n *Node) outcomes(ctx context.Context, c *inference.Contract, champion str
 	return out, nil
 }
 
-// judge is an [export.Writer] that compares the scores of two versions with the labels of rows.
-type judge struct {
+// versionComparer is an [export.Writer] that compares the scores of two versions with the labels of
+// rows.
+type versionComparer struct {
 	node *Node
 	//nolint:containedctx // of the one call that uses the writer
 	ctx        context.Context
@@ -77,7 +79,7 @@ type judge struct {
 }
 
 // Write implements export.Writer.
-func (j *judge) Write(rows []export.Row) error {
+func (j *versionComparer) Write(rows []export.Row) error {
 	r := messages.ScoreRequest{Model: j.contract.Name, Synthetic: true}
 	var (
 		labels    []float64
@@ -123,10 +125,10 @@ func (j *judge) Write(rows []export.Row) error {
 }
 
 // Close implements export.Writer.
-func (*judge) Close() error { return nil }
+func (*versionComparer) Close() error { return nil }
 
-// loss is the log-loss of a probability, and the error of any other number.
-func (j *judge) loss(score float32, label float64) float64 {
+// loss returns the log-loss for a probability, and the absolute error for any other output.
+func (j *versionComparer) loss(score float32, label float64) float64 {
 	p := float64(score)
 	if j.contract.Outputs[0].Kind != inference.Probability {
 		return math.Abs(p - label)
@@ -138,7 +140,7 @@ func (j *judge) loss(score float32, label float64) float64 {
 	return -math.Log(p)
 }
 
-// labelOf returns what a customer did, by the name of a model's output.
+// labelOf returns a row's label for the named model output.
 func labelOf(r *export.Row, output string) (value float64, known bool) {
 	happened := map[string]*bool{"purchase_7d": r.Purchase7d, "churn_28d": r.Churn28d, "redeem_28d": r.Redeem28d}[output]
 	switch {

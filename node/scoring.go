@@ -15,8 +15,8 @@ import (
 	"footfall/node/config"
 )
 
-// openScoring prepares the scoring service. A node without the role inference uses the devices of others. The service is nil where there
-// can be none.
+// openScoring creates the scoring service. A node without the role inference uses the devices of
+// other nodes. The service stays nil if no device can be available.
 func (n *Node) openScoring(runner inference.Runner, reg prometheus.Registerer) (err error) {
 	ownDevices := n.cfg.Roles.Has(config.RoleInference)
 	switch {

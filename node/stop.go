@@ -12,15 +12,16 @@ import (
 	"footfall/cluster"
 )
 
-// deadlines bound the phases of an orderly stop: the hand-over of shards, calls in progress, and everything. Calls get half of
-// the time, so that a slow one does not prevent the last checkpoints; in a cluster they get half of what the hand-over leaves.
-type deadlines struct {
+// shutdownDeadlines bound the phases of a graceful shutdown: the hand-over of shards, calls in
+// progress, and the whole. Calls get half of the time, so that a slow call cannot prevent the final
+// checkpoints; in a cluster they get half of the time that remains after the hand-over.
+type shutdownDeadlines struct {
 	shards, calls, all context.Context
 	cancels            []context.CancelFunc
 }
 
-func newDeadlines(limit time.Duration, clustered bool) *deadlines {
-	d := &deadlines{}
+func newShutdownDeadlines(limit time.Duration, clustered bool) *shutdownDeadlines {
+	d := &shutdownDeadlines{}
 	within := func(parent context.Context, limit time.Duration) context.Context {
 		ctx, cancel := context.WithTimeout(parent, limit)
 		d.cancels = append(d.cancels, cancel)
@@ -34,23 +35,25 @@ func newDeadlines(limit time.Duration, clustered bool) *deadlines {
 	return d
 }
 
-func (d *deadlines) cancel() {
+func (d *shutdownDeadlines) cancel() {
 	for _, cancel := range d.cancels {
 		cancel()
 	}
 }
 
-// moveClients asks gRPC clients to connect again, which leads them to other nodes if their load balancer or their own list has some. Calls
-// in progress go on, and this node accepts new connections until stopGRPC.
+// moveClients asks gRPC clients to reconnect, which takes them to other nodes if their load
+// balancer or address list has any. Calls in progress continue, and this node accepts new
+// connections until stopGRPC.
 func (n *Node) moveClients() {
-	n.api.LeaveService()
-	// The server that stops closes its listener. A copy keeps the port open, with the connections that wait to be accepted.
-	again, err := copyOf(n.grpcListener)
+	n.api.SetNotServing()
+	// GracefulStop closes the listener. A duplicate keeps the port open, along with its backlog of
+	// connections.
+	again, err := duplicateListener(n.grpcListener)
 	if err != nil {
 		n.logger.Warn("new gRPC connections are refused while the node stops", "error", err)
 	} else {
 		go func() {
-			if err := served("gRPC", n.api.LastGRPC.Serve(n.access.Listen("grpc", again))); err != nil {
+			if err := serverError("gRPC", n.api.DrainingGRPC.Serve(n.access.Listen("grpc", again))); err != nil {
 				n.logger.Warn("new gRPC connections are refused while the node stops", "error", err)
 			}
 		}()
@@ -58,7 +61,7 @@ func (n *Node) moveClients() {
 	go n.api.GRPC.GracefulStop()
 }
 
-func copyOf(l net.Listener) (net.Listener, error) {
+func duplicateListener(l net.Listener) (net.Listener, error) {
 	tcp, ok := l.(*net.TCPListener)
 	if !ok {
 		return nil, errors.ErrUnsupported
@@ -71,9 +74,9 @@ func copyOf(l net.Listener) (net.Listener, error) {
 	return again, errors.Join(err, f.Close())
 }
 
-// awaitNoticed goes on answering calls until noticed, when load balancers send no more. Without another active member no node could
-// answer them, and it returns at once.
-func (n *Node) awaitNoticed(noticed <-chan time.Time) {
+// awaitDrainDelay keeps serving until noticed, when load balancers have stopped sending calls. It
+// returns early if no other member is active, since no node could answer the calls.
+func (n *Node) awaitDrainDelay(noticed <-chan time.Time) {
 	t := time.NewTicker(100 * time.Millisecond)
 	defer t.Stop()
 	for n.hasSuccessor() {
@@ -94,8 +97,8 @@ func (n *Node) hasSuccessor() bool {
 	return false
 }
 
-// lastAnswers is how long HTTP calls get to answer that they were cancelled.
-const lastAnswers = time.Second
+// cancelGracePeriod is how long cancelled HTTP calls get to send their error.
+const cancelGracePeriod = time.Second
 
 // stopHTTP waits for calls in progress, and cancels them at the deadline.
 func (n *Node) stopHTTP(deadline context.Context) {
@@ -105,7 +108,7 @@ func (n *Node) stopHTTP(deadline context.Context) {
 	}
 	n.logger.Warn("calls were cancelled at the deadline", "server", "http", "error", err)
 	n.api.CancelCalls()
-	ctx, cancel := context.WithTimeout(context.Background(), lastAnswers)
+	ctx, cancel := context.WithTimeout(context.Background(), cancelGracePeriod)
 	defer cancel()
 	if n.api.HTTP.Shutdown(ctx) != nil {
 		_ = n.api.HTTP.Close() // nothing is left to report
@@ -117,11 +120,11 @@ func (n *Node) stopGRPC(deadline context.Context) {
 	stop := context.AfterFunc(deadline, func() {
 		n.logger.Warn("calls were cancelled at the deadline", "server", "grpc", "error", deadline.Err())
 		n.api.GRPC.Stop()
-		n.api.LastGRPC.Stop()
+		n.api.DrainingGRPC.Stop()
 	})
 	defer stop()
 	var stopping sync.WaitGroup
-	for _, server := range []*grpc.Server{n.api.GRPC, n.api.LastGRPC} {
+	for _, server := range []*grpc.Server{n.api.GRPC, n.api.DrainingGRPC} {
 		stopping.Go(server.GracefulStop)
 	}
 	stopping.Wait()

@@ -15,8 +15,9 @@ import (
 	"footfall/store/storage"
 )
 
-// connectWithin bounds how long a starting node waits for its broker. Then it exits, and its supervisor restarts it.
-const connectWithin = 30 * time.Second
+// connectTimeout bounds how long a starting node waits for its broker. Then it exits, and its
+// supervisor restarts it.
+const connectTimeout = 30 * time.Second
 
 // openStorage opens the log, which is on a broker or in a directory, and the store.
 func (n *Node) openStorage(reg prometheus.Registerer) error {
@@ -30,7 +31,7 @@ func (n *Node) openStorage(reg prometheus.Registerer) error {
 		Logger:    n.logger,
 	}
 	if n.cfg.LogBroker != "" {
-		ctx, cancel := context.WithTimeout(context.Background(), connectWithin)
+		ctx, cancel := context.WithTimeout(context.Background(), connectTimeout)
 		defer cancel()
 		retention := rabbitmq.Retention{MaxAge: n.cfg.LogAge, MaxBytes: n.cfg.LogSize}
 		if retention.MaxAge == 0 {
@@ -75,7 +76,7 @@ func (n *Node) retentionPeriods() erasure.Retention {
 	return periods
 }
 
-// deadLetters returns the dead letters of the store and, with a broker, those of its queue.
+// deadLetters returns the dead letters of the store and, with a broker, of the broker's queue.
 func (n *Node) deadLetters() deadletters.Store {
 	if n.broker != nil {
 		return n.broker.DeadLetters(n.storage.DeadLetters())

@@ -24,8 +24,8 @@ const maxDifferences = 20
 // clockShard is the shard whose owner sets the clock mode of the cluster and ends its days.
 const clockShard = 0
 
-// Admin serves operators: the state of members, shards and models, the clock, verification, dead
-// letters and roll-outs. In a cluster it merges what the members report.
+// Admin serves the calls for operators: members, shards, models, the clock, verification, dead
+// letters and roll-outs. In a cluster it merges the members' responses.
 type Admin struct {
 	footfallv1.UnimplementedAdminServiceServer
 
@@ -50,15 +50,14 @@ type Admin struct {
 // firstDay is the earliest day that Tick can end: events cannot be older.
 const firstDay = "1970-01-01"
 
-// validateTick checks the day that Tick is to end. A tick cannot be undone: one in the far future
-// would admit events of all days until then, and the wall clock would end no day before. So the day
-// must have begun by this node's clock. Today is allowed, since a replay may shift a history to end
-// today.
+// validateTick checks the day that Tick is to end. A tick cannot be undone: one far in the future
+// would admit events of all days until then, and stall the wall clock. So the day must have begun
+// by this node's clock. Today is allowed, since a replay may shift a history to end today.
 func (s *Admin) validateTick(date string) *messages.FieldError {
 	day, err := behavior.ParseDate(date)
 	switch today := s.id.Calendar.DayOf(s.now()); {
 	case err != nil:
-		return &messages.FieldError{Field: "date", Reason: fmt.Sprintf("must be a day such as \"2017-01-31\", not %q", brief(date))}
+		return &messages.FieldError{Field: "date", Reason: fmt.Sprintf("must be a day such as \"2017-01-31\", not %q", abbreviate(date))}
 	case day < 0:
 		return &messages.FieldError{Field: "date", Reason: fmt.Sprintf("must not be before %s, not %s", firstDay, date)}
 	case day > today:
@@ -108,7 +107,7 @@ func (s *Admin) WaitIdle(ctx context.Context, r *footfallv1.WaitIdleRequest) (*f
 	if err == nil && s.unsharded != nil && !routing.IsForwarded(ctx) {
 		err = s.unsharded.Flush(ctx)
 		if _, blocked := errors.AsType[*messages.BlockedError](err); blocked {
-			err = nil // the events that wait reach no log until the broker accepts messages again
+			err = nil // queued events reach no log until the broker unblocks
 		}
 	}
 	switch {
@@ -224,8 +223,8 @@ func (s *Admin) selectShards(named []uint32) ([]uint32, error) {
 	return shards, nil
 }
 
-// brief shortens a client's text for an error message.
-func brief(s string) string {
+// abbreviate shortens a client's text for an error message.
+func abbreviate(s string) string {
 	const limit = 64
 	if len(s) > limit {
 		return s[:limit] + "…"

@@ -26,7 +26,7 @@ import (
 	"footfall/messages/inferencev2"
 )
 
-// Options are the parts of a node that its API serves. All are required unless they say otherwise.
+// Options are the parts of a node that its API serves. All are required unless noted.
 type Options struct {
 	Identity Identity
 	Limits   Limits
@@ -60,7 +60,8 @@ type Options struct {
 	Trainings Trainings
 	Trackers  Trackers
 	Retention erasure.Retention
-	// Ready returns the response of /readyz, State the node's state: joining, active or draining.
+	// Ready returns the response of /readyz. State returns the node's state: joining, active or
+	// draining.
 	Ready func() Readiness
 	State func() string
 	// Now is the clock.
@@ -74,17 +75,18 @@ type Options struct {
 	Logger   *slog.Logger
 }
 
-// API holds the gRPC and the HTTP servers of a node. The caller starts and stops them.
+// API holds the gRPC and HTTP servers of a node. The caller starts and stops them.
 //
-// While State is draining, each HTTP response closes its connection, so that the client sends its next call on another one. gRPC has no
-// such response: there the caller stops GRPC early, and serves new connections with LastGRPC until the node has left its cluster.
+// While the node is draining, each HTTP response closes its connection, so that the client
+// reconnects for its next call. gRPC has no such response, so the caller stops GRPC early and
+// serves new connections with DrainingGRPC until the node has left its cluster.
 type API struct {
-	GRPC, LastGRPC *grpc.Server
-	// HTTP ends all streams, also those of GRPC, when it is shut down.
+	GRPC, DrainingGRPC *grpc.Server
+	// Shutting down HTTP ends all streams, including the gRPC streams.
 	HTTP *http.Server
 	// CancelCalls makes HTTP answer the calls in progress with an error.
 	CancelCalls func()
-	// Report makes a report, as the servers do for a client.
+	// Report computes a report over the whole cluster, like the GetReport call.
 	Report func(context.Context, *footfallv1.GetReportRequest) (*footfallv1.Report, error)
 
 	health   *health.Server
@@ -143,18 +145,18 @@ func New(o Options) (*API, error) {
 	}
 	calls, cancel := context.WithCancelCause(context.Background())
 	a := &API{
-		GRPC:        newGRPC(i, o.Limits, o.Access, o.Tracing, dailyAge),
-		LastGRPC:    newGRPC(i, o.Limits, o.Access, o.Tracing, lastAge),
-		HTTP:        newHTTP(tracedHTTP(o.Tracing, closing(o.State, handler)), o.Limits, o.Access, o.Logger),
-		CancelCalls: func() { cancel(errStopping) },
-		Report:      customers.GetReport,
-		health:      health.NewServer(),
-		patterns:    s.patterns,
+		GRPC:         newGRPC(i, o.Limits, o.Access, o.Tracing, maxConnectionAge),
+		DrainingGRPC: newGRPC(i, o.Limits, o.Access, o.Tracing, drainingConnectionAge),
+		HTTP:         newHTTP(tracedHTTP(o.Tracing, closeWhileDraining(o.State, handler)), o.Limits, o.Access, o.Logger),
+		CancelCalls:  func() { cancel(errStopping) },
+		Report:       customers.GetReport,
+		health:       health.NewServer(),
+		patterns:     s.patterns,
 	}
 	a.HTTP.BaseContext = func(net.Listener) context.Context { return calls }
 	a.HTTP.RegisterOnShutdown(sync.OnceFunc(func() { close(i.stopping) }))
 	ingest.router = router
-	for _, server := range []*grpc.Server{a.GRPC, a.LastGRPC} {
+	for _, server := range []*grpc.Server{a.GRPC, a.DrainingGRPC} {
 		footfallv1.RegisterIngestServiceServer(server, ingest)
 		footfallv1.RegisterCustomerServiceServer(server, customers)
 		footfallv1.RegisterAudienceServiceServer(server, audiences)
@@ -171,5 +173,5 @@ func New(o Options) (*API, error) {
 	return a, nil
 }
 
-// LeaveService notifies clients that watch the node's health that it is not ready any more.
-func (a *API) LeaveService() { a.health.Shutdown() }
+// SetNotServing tells clients that watch the node's health that it is no longer ready.
+func (a *API) SetNotServing() { a.health.Shutdown() }

@@ -16,21 +16,23 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// outcomeAccepted is the outcome of an event that is in the log, and whose result is not known. The other outcomes are those of package
-// behavior.
+// outcomeAccepted is the outcome of an event that is in the log but whose result is unknown.
+// Package behavior defines the other outcomes.
 const outcomeAccepted = "accepted"
 
 // unknownReason explains outcomeAccepted to the sender.
-const unknownReason = "the event is in the log, but what became of it was not known in time: it counts once, also if you send it again"
+const unknownReason = "the event is in the log, but its outcome was not known in time: it counts once, even if you send it again"
 
-// appendApplied appends events to the log of a shard and waits until its owner has folded them. It returns the result of each.
+// appendApplied appends events to the log of a shard and waits until its owner has folded them. It
+// returns the result of each.
 //
-// A node that loses the connection to the owner publishes the events again: the shard drops the second copy and answers repeated.
+// A node that loses the connection to the owner publishes the events again: the shard drops the
+// second copy and answers repeated.
 func (g *Ingest) appendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]*footfallv1.EventResult, error) {
 	// The known results must reach the caller before its deadline.
-	until, cancel := earlier(ctx)
+	until, cancel := withEarlierDeadline(ctx)
 	defer cancel()
-	// Results stay true if the shard moves afterwards, unlike the answer of a query.
+	// Unlike the answer to a query, results stay valid if the shard moves afterwards.
 	var known []*footfallv1.EventResult
 	results, err := routing.Route(ctx, g.router, shard,
 		func(context.Context) ([]*footfallv1.EventResult, error) {
@@ -45,7 +47,7 @@ func (g *Ingest) appendApplied(ctx context.Context, shard int, events []*footfal
 			for i, ev := range events {
 				known[i] = &footfallv1.EventResult{Outcome: outcomeAccepted, Reason: unknownReason}
 				if i < len(results) {
-					known[i] = g.lastResult(until, shard, &results[i])
+					known[i] = g.finalResult(until, shard, &results[i])
 				}
 				known[i].EventId = ev.GetEventId()
 			}
@@ -67,8 +69,8 @@ func (g *Ingest) appendApplied(ctx context.Context, shard int, events []*footfal
 	return results, err
 }
 
-// earlier returns a context that ends shortly before ctx does.
-func earlier(ctx context.Context) (context.Context, context.CancelFunc) {
+// withEarlierDeadline returns a context that ends shortly before ctx does.
+func withEarlierDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	end, ok := ctx.Deadline()
 	if !ok {
 		return context.WithCancel(ctx)
@@ -76,9 +78,9 @@ func earlier(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithDeadline(ctx, end.Add(-min(time.Until(end)/4, 500*time.Millisecond)))
 }
 
-// lastResult returns what became of an event in the end. The shard of an ID passes the events of a customer who is known under another ID on to the
-// shard of that one, perhaps several times.
-func (g *Ingest) lastResult(ctx context.Context, shard int, first *fold.Result) *footfallv1.EventResult {
+// finalResult returns the final outcome of an event. The events of a merged ID are relayed to the
+// shard of the ID it redirects to, possibly several times, and finalResult follows the relays.
+func (g *Ingest) finalResult(ctx context.Context, shard int, first *fold.Result) *footfallv1.EventResult {
 	ctx = routing.NewCall(ctx)
 	r := relayResult(first)
 	for r.GetNextSequence() > 0 {

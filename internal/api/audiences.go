@@ -20,17 +20,19 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Definitions has the definitions of the audiences. *registry.Registry implements it.
+// Definitions stores the definitions of the audiences. *registry.Registry implements it.
 type Definitions interface {
-	// List returns all definitions, in order of name; nil as long as the node has not read them. Get returns nil if there is none.
+	// List returns all definitions in order of name, or nil until the node has read them.
 	List() []*footfallv1.Audience
 	Get(name string) *footfallv1.Audience
-	// Save and Delete change an audience on all nodes. With a generation, Save fails with *messages.GenerationError if the audience has another one.
+	// Save and Delete change an audience on all nodes. If generation is set and does not match,
+	// Save fails with *messages.GenerationError.
 	Save(ctx context.Context, a *footfallv1.Audience, generation *uint64) (*footfallv1.Audience, error)
 	Delete(ctx context.Context, name string) error
 }
 
-// Audiences serves the audiences, their members, and the destinations of transitions. Any node answers for the whole cluster.
+// Audiences serves the audiences, their members, and the destinations of transitions. Any node
+// answers for the whole cluster.
 type Audiences struct {
 	footfallv1.UnimplementedAudienceServiceServer
 	host   AudienceHost
@@ -73,10 +75,11 @@ func (s *Audiences) ListAudiences(ctx context.Context, r *footfallv1.ListAudienc
 	return out, err
 }
 
-// maxCountAttempts bounds how often the members of audiences are counted again because a shard moved meanwhile, so that two nodes counted it.
+// maxCountAttempts bounds the recounts of audience members when two nodes have counted the same
+// moving shard.
 const maxCountAttempts = 16
 
-// localAudiences counts the members in the shards that this node owns. The others are missing in the response.
+// localAudiences counts the members in this node's shards, and lists all other shards as missing.
 func (s *Audiences) localAudiences() (*footfallv1.ListAudiencesResponse, error) {
 	out := &footfallv1.ListAudiencesResponse{}
 	definitions := s.definitions.List()
@@ -120,7 +123,7 @@ func (s *Audiences) GetAudience(ctx context.Context, r *footfallv1.GetAudienceRe
 }
 
 func noAudience(name string) error {
-	return status.Errorf(codes.NotFound, "there is no audience %q", brief(name))
+	return status.Errorf(codes.NotFound, "there is no audience %q", abbreviate(name))
 }
 
 // SaveAudience implements the gRPC service.
@@ -137,7 +140,7 @@ func (s *Audiences) SaveAudience(ctx context.Context, r *footfallv1.SaveAudience
 		Name: r.GetName(), Title: r.GetTitle(), Description: r.GetDescription(), Where: r.GetWhere(), Stay: r.GetStay(), Reentry: r.GetReentry(),
 	}, r.Generation)
 	if other, ok := errors.AsType[*messages.GenerationError](err); ok {
-		return nil, status.Errorf(codes.Aborted, "audience %s has changed: it has generation %d, not %d; load it again", brief(r.GetName()), other.Have, other.Want)
+		return nil, status.Errorf(codes.Aborted, "audience %s has changed: it has generation %d, not %d; load it again", abbreviate(r.GetName()), other.Have, other.Want)
 	}
 	if err != nil {
 		return nil, err

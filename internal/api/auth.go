@@ -11,7 +11,7 @@ import (
 	"footfall/internal/api/access"
 )
 
-// authorize rejects calls whose callers lack the role. It reads only the headers of those.
+// authorize rejects calls whose callers lack the required role, without reading their bodies.
 func (s *server) authorize(next http.Handler) http.Handler {
 	if s.access == nil {
 		return next
@@ -44,7 +44,8 @@ func (s *server) authorize(next http.Handler) http.Handler {
 	})
 }
 
-// writeRefusal writes the error format of the Open Inference Protocol below /v2, else that of REST.
+// writeRefusal writes an error in the Open Inference Protocol's format for paths below /v2, and in
+// the REST format otherwise.
 func writeRefusal(w http.ResponseWriter, r *http.Request, s *status.Status) {
 	if r.URL.Path != "/v2" && !strings.HasPrefix(r.URL.Path, "/v2/") {
 		writeError(w, s)

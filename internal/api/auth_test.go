@@ -138,7 +138,7 @@ func (g *guarded) file(name string) string { return filepath.Join(g.dir, name) }
 // certify writes NAME.pem and NAME-key.pem.
 func (g *guarded) certify(t *testing.T, ca *access.Authority, name string, lasts time.Duration) {
 	t.Helper()
-	_, _, err := ca.SignFiles(g.dir, access.Issue{TrustDomain: trustDomain, Node: name, Hosts: []string{"127.0.0.1"}, From: time.Now(), For: lasts})
+	_, _, err := ca.SignFiles(g.dir, access.CertificateSpec{TrustDomain: trustDomain, Node: name, Hosts: []string{"127.0.0.1"}, From: time.Now(), Validity: lasts})
 	require.NoError(t, err)
 }
 
@@ -445,7 +445,7 @@ func TestNodesAuthenticateByCertificate(t *testing.T) {
 	require.Eventually(t, func() bool { return g.count(t, "footfall_auth_refused_total", "reason=certificate") > 0 }, 10*time.Second, time.Millisecond)
 
 	// A certificate for another trust domain of the same CA does not make the client a node.
-	_, _, err = g.ca.SignFiles(g.dir, access.Issue{TrustDomain: "wholesale.example", Node: "c", From: time.Now(), For: time.Hour})
+	_, _, err = g.ca.SignFiles(g.dir, access.CertificateSpec{TrustDomain: "wholesale.example", Node: "c", From: time.Now(), Validity: time.Hour})
 	require.NoError(t, err)
 	c := g.dial(t, g.pair(t, "c"))
 	require.Equal(t, codes.Unauthenticated, status.Code(get(c, as(t, ""))))
@@ -527,7 +527,7 @@ func TestFilesAreReloaded(t *testing.T) {
 	g.access.Reload()
 	require.Eventually(t, func() bool { return serial() != first }, 10*time.Second, time.Millisecond)
 	// A certificate that other nodes would refuse is not used, either.
-	_, _, err = g.ca.SignFiles(g.dir, access.Issue{TrustDomain: "elsewhere", Node: "a", From: time.Now(), For: time.Hour})
+	_, _, err = g.ca.SignFiles(g.dir, access.CertificateSpec{TrustDomain: "elsewhere", Node: "a", From: time.Now(), Validity: time.Hour})
 	require.NoError(t, err)
 	g.access.Reload()
 	require.Eventually(t, func() bool { return failures("tls") == 2 }, 10*time.Second, time.Millisecond)
@@ -615,7 +615,7 @@ func TestWithoutTokens(t *testing.T) {
 	}
 }
 
-// TestMergeNeedsItsRole publishes an event that joins two customers with and without the role, by gRPC and HTTP.
+// TestMergeNeedsItsRole publishes an event that merges two customers with and without the role, by gRPC and HTTP.
 func TestMergeNeedsItsRole(t *testing.T) {
 	g := guard(t, access.Limits{})
 	conn := g.dial(t)

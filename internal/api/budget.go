@@ -5,28 +5,28 @@ import (
 	"sync/atomic"
 )
 
-// byteBudget bounds the bytes of all requests in progress. It rejects a request that does not fit
-// at once: a queue would only hide the overload from the client.
+// byteBudget bounds the bytes of all requests in progress. It immediately rejects a request that
+// does not fit, because a queue would only hide the overload from the client.
 //
-// Invariant: 0 ≤ used ≤ limit, and used is the sum of what was acquired and not released.
+// Invariant: 0 ≤ used ≤ limit, and used is the number of bytes acquired and not yet released.
 type byteBudget struct {
 	limit int64
 	used  atomic.Int64
-	// within is the budget of which this one is a part; nil if it is the whole.
-	within *byteBudget
+	// parent is the enclosing budget, if any.
+	parent *byteBudget
 }
 
 func (b *byteBudget) acquire(n int64) error {
-	if b.within != nil {
-		if err := b.within.acquire(n); err != nil {
+	if b.parent != nil {
+		if err := b.parent.acquire(n); err != nil {
 			return err
 		}
 	}
 	for {
 		used := b.used.Load()
 		if used+n > b.limit {
-			if b.within != nil {
-				b.within.release(n)
+			if b.parent != nil {
+				b.parent.release(n)
 			}
 			return &OverloadError{"the requests in progress exceed ingest.budget"}
 		}
@@ -38,8 +38,8 @@ func (b *byteBudget) acquire(n int64) error {
 
 func (b *byteBudget) release(n int64) {
 	b.used.Add(-n)
-	if b.within != nil {
-		b.within.release(n)
+	if b.parent != nil {
+		b.parent.release(n)
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// codec encodes gRPC messages as protobuf. It uses generated code without reflection if a message
-// has it; those of the health and reflection services do not.
+// codec encodes gRPC messages as protobuf. It uses the generated, reflection-free encoder of a
+// message if there is one.
 type codec struct{}
 
 // Codec is the codec for clients of nodes.
@@ -52,7 +52,8 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) {
 // Unmarshal implements encoding.CodecV2. The message does not refer to data afterwards.
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if batch, ok := v.(*footfallv1.EventBatch); ok {
-		// An event has about twenty strings. They share one copy of the data instead of having one each.
+		// An event has about twenty strings. They share one copy of the data instead of having one
+		// each.
 		return batch.UnmarshalVTUnsafe(data.Materialize())
 	}
 	buf := data.MaterializeToBuffer(mem.DefaultBufferPool())

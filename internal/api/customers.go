@@ -32,7 +32,7 @@ const (
 	// defaultHistory and maxHistory bound the events of one response.
 	defaultHistory = 1000
 	maxHistory     = 10_000
-	// maxBusyDays bounds the days of a customer whose orders are not kept one by one.
+	// maxBusyDays bounds the busy days in a response.
 	maxBusyDays = 100
 )
 
@@ -98,14 +98,14 @@ func (s *Customers) get(ctx context.Context, r *footfallv1.GetCustomerRequest) (
 		return nil, err
 	}
 	if a.Redirect != "" {
-		return s.redirected(ctx, a.Redirect, r)
+		return s.getRedirected(ctx, a.Redirect, r)
 	}
 	if ms := r.GetAt().AsTime().UnixMilli(); s.past != nil && r.GetAt() != nil && ms < a.AsOf {
 		c, err := s.getPast(ctx, r, a, ms)
 		if _, unknown := errors.AsType[*messages.FieldError](err); !unknown || ms < a.Record.Lifetime().LastEvent {
 			return c, err
 		}
-		// Nothing has happened since, so the present state answers, too.
+		// The customer has had no event since then, so the current state is valid for that time.
 	}
 	at, err := featureTime(a, r.GetAt())
 	if err != nil {
@@ -123,7 +123,8 @@ func (s *Customers) get(ctx context.Context, r *footfallv1.GetCustomerRequest) (
 	return c, nil
 }
 
-// forecast returns what to expect of a customer, nil if that is not known.
+// forecast returns a customer's expected orders and revenue in the next year, or nil if there is no
+// forecast.
 func (s *Customers) forecast(a *actors.Answer, at int64) *footfallv1.Forecast {
 	l, m := a.Record.Lifetime(), s.host.Value()
 	b, ok := value.BuyerOf(&l, a.Calendar.Day(at))
@@ -138,8 +139,8 @@ func (s *Customers) forecast(a *actors.Answer, at int64) *footfallv1.Forecast {
 	}
 }
 
-// redirected answers for a customer who is known under another ID.
-func (s *Customers) redirected(ctx context.Context, id string, r *footfallv1.GetCustomerRequest) (*footfallv1.Customer, error) {
+// getRedirected returns the customer that a merged ID redirects to.
+func (s *Customers) getRedirected(ctx context.Context, id string, r *footfallv1.GetCustomerRequest) (*footfallv1.Customer, error) {
 	r = proto.CloneOf(r)
 	r.CustomerId = id
 	return followRedirect(ctx, func(ctx context.Context) (*footfallv1.Customer, error) { return s.GetCustomer(ctx, r) })
@@ -199,7 +200,7 @@ func (s *Customers) getLocal(ctx context.Context, r *footfallv1.BatchGetCustomer
 			continue
 		}
 		if a.Redirect != "" {
-			switch c, err := s.redirected(ctx, a.Redirect, &footfallv1.GetCustomerRequest{At: r.GetAt()}); {
+			switch c, err := s.getRedirected(ctx, a.Redirect, &footfallv1.GetCustomerRequest{At: r.GetAt()}); {
 			case err == nil:
 				out.Customers = append(out.Customers, c)
 			case statusOf(err).Code() == codes.NotFound:
@@ -267,18 +268,17 @@ func (s *Customers) history(ctx context.Context, id string, limit int) (*footfal
 	if err != nil {
 		return nil, err
 	}
-	if len(out.GetEntries()) == 0 && unknown != nil { // else retention has removed the events
+	if len(out.GetEntries()) == 0 && unknown != nil { // otherwise retention has removed the events
 		return nil, unknown
 	}
 	return out, nil
 }
 
-// readRules allow to ask for IDs that the rules of the log refuse now, but did not always. Empty
-// rules have no fault.
+// readRules permit queries for IDs that the log's current rules refuse but earlier rules accepted.
+// Empty rules are always valid.
 var readRules, _ = messages.NewRules(nil)
 
-// validateIDs checks the IDs of a request by the same rules as those of events. eventID may be
-// empty.
+// validateIDs checks the IDs of a request by the rules for the IDs of events. eventID may be empty.
 func (s *Customers) validateIDs(customerID, eventID string) *messages.FieldError {
 	v := s.validator
 	v.Rules = readRules
@@ -291,14 +291,14 @@ func (s *Customers) validateIDs(customerID, eventID string) *messages.FieldError
 		return &messages.FieldError{Field: "wait_for", Reason: f.Reason}
 	case "customer_id":
 		return f
-	default: // the probe has no time, which is a fault, too
+	default: // the IDs are valid, and the error is about the probe's missing time
 		return nil
 	}
 }
 
-// featureTime returns the time that features are computed for, in Unix milliseconds: at, or else
-// that of the answer. It cannot be before the customer's latest event, because the state contains
-// that event.
+// featureTime returns the time to compute features for, in Unix milliseconds: at or, by default,
+// the time of the answer. It cannot be before the customer's latest event, because the state
+// contains that event.
 func featureTime(a *actors.Answer, at *timestamppb.Timestamp) (int64, error) {
 	if at == nil {
 		return a.AsOf, nil
@@ -315,8 +315,8 @@ func featureTime(a *actors.Answer, at *timestamppb.Timestamp) (int64, error) {
 
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339Nano) }
 
-// explainScores sets what the scores of a customer mean.
-func (s *Customers) explainScores(c *footfallv1.Customer) {
+// annotateScores sets the kind of each score, and the customer's segment.
+func (s *Customers) annotateScores(c *footfallv1.Customer) {
 	if s.models == nil {
 		return
 	}
@@ -340,7 +340,7 @@ func (s *Customers) render(a *actors.Answer, at int64) *footfallv1.Customer {
 			Time:    timestamppb.New(time.UnixMilli(score.Time)),
 		})
 	}
-	s.explainScores(c)
+	s.annotateScores(c)
 	c.Audiences = s.memberships(a.Audiences)
 	if a.Due != 0 {
 		c.NextEvaluation = timestamppb.New(time.UnixMilli(a.Due))
@@ -362,7 +362,7 @@ func (s *Customers) memberships(members []audiences.Member) (out []*footfallv1.M
 	return out
 }
 
-// valueMaps returns the numbers and the texts among the values of variables.
+// valueMaps splits the values of variables into numbers and texts.
 func valueMaps(values []expression.Value) (numbers map[string]float64, texts map[string]string) {
 	for _, v := range values {
 		switch {
@@ -388,9 +388,9 @@ func (s *Customers) renderState(rec behavior.Record, cal *behavior.Calendar, cus
 		AsOf:          &footfallv1.AsOf{Time: timestamppb.New(time.UnixMilli(at)), Offset: int64(next) - 1},
 		LastEventTime: timestamppb.New(time.UnixMilli(total.LastEvent)),
 		Features:      make(map[string]float64, len(behavior.FeatureTable)),
-		Lifetime:      lifetime(total),
+		Lifetime:      renderLifetime(total),
 	}
-	setNames(c, rec, customerID)
+	setIDs(c, rec, customerID)
 	for _, d := range rec.Consents() {
 		consent := &footfallv1.ConsentState{Purpose: d.Purpose, Granted: d.Granted, Time: timestamppb.New(time.UnixMilli(d.At))}
 		if d.Until != 0 {
@@ -421,8 +421,8 @@ func (s *Customers) renderState(rec behavior.Record, cal *behavior.Calendar, cus
 	return c
 }
 
-// setNames sets all IDs of a customer.
-func setNames(c *footfallv1.Customer, rec behavior.Record, customerID string) {
+// setIDs sets all IDs of a customer.
+func setIDs(c *footfallv1.Customer, rec behavior.Record, customerID string) {
 	c.IdentifiedAs = rec.KnownAs()
 	c.CustomerId, c.AlsoKnownAs = cmp.Or(c.GetIdentifiedAs(), customerID), nil
 	for _, id := range append(rec.Aliases(), customerID) {
@@ -432,7 +432,7 @@ func setNames(c *footfallv1.Customer, rec behavior.Record, customerID string) {
 	}
 }
 
-func lifetime(l behavior.Lifetime) *footfallv1.Lifetime {
+func renderLifetime(l behavior.Lifetime) *footfallv1.Lifetime {
 	out := &footfallv1.Lifetime{
 		Events:            l.Events,
 		Purchases:         l.Purchases,

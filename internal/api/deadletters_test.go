@@ -122,8 +122,8 @@ const viewJSON = `{"event_id":%q,"customer_id":"900","time":"2017-01-01T12:00:00
 
 // Replay publishes all events of a dead letter, or none, whatever the format of its body.
 func TestReplayFormats(t *testing.T) {
-	good, faulty := pageView("e", "900"), pageView("f", "900")
-	faulty.Time = nil
+	good, invalid := pageView("e", "900"), pageView("f", "900")
+	invalid.Time = nil
 	batch := func(events ...*footfallv1.Event) *footfallv1.EventBatch {
 		return &footfallv1.EventBatch{Events: events}
 	}
@@ -139,10 +139,10 @@ func TestReplayFormats(t *testing.T) {
 		field, reason string
 	}{
 		{"event", messages.EventRecord, good, []string{"e"}, 1, "", ""},
-		{"faulty event", messages.EventRecord, faulty, nil, 1, "time", "is required"},
+		{"invalid event", messages.EventRecord, invalid, nil, 1, "time", "is required"},
 		{"unreadable event", messages.EventRecord, "\xff\xff", nil, 0, "", "is not a protobuf event"},
 		{"batch", messages.BatchRecord, batch(good, pageView("g", "901")), []string{"e", "g"}, 2, "", ""},
-		{"batch with one faulty event", messages.BatchRecord, batch(good, faulty), nil, 2, "events[1].time", "is required"},
+		{"batch with one invalid event", messages.BatchRecord, batch(good, invalid), nil, 2, "events[1].time", "is required"},
 		{"unreadable batch", messages.BatchRecord, "\x0a\xff", nil, 0, "", "not a protobuf batch"},
 		{"event called a batch", messages.BatchRecord, good, []string{"e"}, 1, "", ""},
 		{"batch called an event", messages.EventRecord, batch(good, pageView("g", "901")), []string{"e", "g"}, 2, "", ""},
@@ -152,7 +152,7 @@ func TestReplayFormats(t *testing.T) {
 		{"JSON array", messages.JSONRecord, "[" + j("e") + ",\n" + j("g") + "]", []string{"e", "g"}, 2, "", ""},
 		{"JSON batch", messages.JSONRecord, `{"events":[` + j("e") + "]}", []string{"e"}, 1, "", ""},
 		{"JSON with an unknown field", messages.JSONRecord, strings.Replace(j("e"), "time", "tyme", 1), nil, 1, "tyme", "no such field"},
-		{"JSON array with one faulty event", messages.JSONRecord, "[" + j("e") + `,{"event_id":"x"}]`, nil, 2, "events[1].customer_id", "is required"},
+		{"JSON array with one invalid event", messages.JSONRecord, "[" + j("e") + `,{"event_id":"x"}]`, nil, 2, "events[1].customer_id", "is required"},
 		{"truncated JSON", messages.JSONRecord, j("e")[:40], nil, 0, "", "not JSON of events"},
 		{"no content type: event", messages.UnknownRecord, good, []string{"e"}, 1, "", ""},
 		{"no content type: event with a long ID", messages.UnknownRecord, pageView(strings.Repeat("x", '{'), "900"), []string{strings.Repeat("x", '{')}, 1, "", ""},
@@ -314,19 +314,19 @@ func TestRefusalsAreBounded(t *testing.T) {
 
 // All replacement events must be valid, else the dead letter stays.
 func TestFixDeadLetter(t *testing.T) {
-	faulty := pageView("f", "900")
-	faulty.CustomerId = ""
-	store := newStore(deadLetter(t, "unsharded-00ff-0", messages.UnknownRecord, "hello"), deadLetter(t, "1-8-0", messages.EventRecord, faulty))
+	invalid := pageView("f", "900")
+	invalid.CustomerId = ""
+	store := newStore(deadLetter(t, "unsharded-00ff-0", messages.UnknownRecord, "hello"), deadLetter(t, "1-8-0", messages.EventRecord, invalid))
 	h := &scripted{}
 	s := serve(t, h, withDeadLetters(store))
 	fix := func(id string, events ...*footfallv1.Event) error {
 		_, err := s.FixDeadLetter(t.Context(), &footfallv1.FixDeadLetterRequest{Id: id, Events: events})
 		return err
 	}
-	err := fix("1-8-0", faulty)
+	err := fix("1-8-0", invalid)
 	require.Equal(t, codes.InvalidArgument, status.Code(err))
 	require.Equal(t, "customer_id: is required", status.Convert(err).Message())
-	err = fix("1-8-0", pageView("e", "900"), faulty)
+	err = fix("1-8-0", pageView("e", "900"), invalid)
 	require.Equal(t, "events[1].customer_id: is required", status.Convert(err).Message())
 	require.Equal(t, codes.NotFound, status.Code(fix("1-9-0", pageView("e", "900"))))
 	require.Empty(t, h.published())

@@ -18,7 +18,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Delivery sends the transitions of this node's shards to destinations. *delivery.Service implements it.
+// Delivery sends the transitions of this node's shards to destinations. *delivery.Service
+// implements it.
 type Delivery interface {
 	feed.Reader
 	// Shards returns the shards that the other methods cover.
@@ -40,7 +41,7 @@ const (
 // ListDestinations implements the gRPC service.
 func (s *Audiences) ListDestinations(ctx context.Context, r *footfallv1.ListDestinationsRequest) (*footfallv1.ListDestinationsResponse, error) {
 	out := &footfallv1.ListDestinationsResponse{Destinations: s.delivery.Destinations()}
-	missing := s.missingHere()
+	missing := s.unownedShards()
 	for _, d := range out.GetDestinations() {
 		d.Missing = slices.Clone(missing)
 		for _, name := range d.GetAudiences() {
@@ -62,7 +63,7 @@ func (s *Audiences) ListDestinations(ctx context.Context, r *footfallv1.ListDest
 	return out, nil
 }
 
-// addDestination adds what another node knows of a destination.
+// addDestination adds another node's state of a destination to d.
 func addDestination(d, other *footfallv1.Destination) {
 	d.Waiting += other.GetWaiting()
 	d.OldestSeconds = max(d.GetOldestSeconds(), other.GetOldestSeconds())
@@ -79,8 +80,8 @@ func addDestination(d, other *footfallv1.Destination) {
 	d.LastError = cmp.Or(d.GetLastError(), other.GetLastError())
 }
 
-// missingHere returns the shards that this node does not own.
-func (s *Audiences) missingHere() (missing []uint32) {
+// unownedShards returns the shards that this node does not own.
+func (s *Audiences) unownedShards() (missing []uint32) {
 	here := s.delivery.Shards()
 	for shard := range uint32(s.id.Shards) {
 		if _, ok := slices.BinarySearch(here, shard); !ok {
@@ -90,7 +91,7 @@ func (s *Audiences) missingHere() (missing []uint32) {
 	return missing
 }
 
-// destination returns one destination; the error is NotFound if the configuration has none of that name.
+// destination returns the named destination, or NotFound if none is configured.
 func (s *Audiences) destination(ctx context.Context, name string) (*footfallv1.Destination, error) {
 	list, err := s.ListDestinations(ctx, &footfallv1.ListDestinationsRequest{})
 	if err != nil {
@@ -108,7 +109,7 @@ func (s *Audiences) checkDestination(name string) error {
 	if slices.ContainsFunc(s.delivery.Destinations(), func(d *footfallv1.Destination) bool { return d.GetName() == name }) {
 		return nil
 	}
-	return status.Error(codes.NotFound, fmt.Sprintf("the configuration of %s has no destination %q: footfall destinations lists them", s.id.Name, brief(name)))
+	return status.Error(codes.NotFound, fmt.Sprintf("the configuration of %s has no destination %q: footfall destinations lists them", s.id.Name, abbreviate(name)))
 }
 
 // PauseDestination implements the gRPC service.
@@ -155,7 +156,7 @@ func (s *Audiences) ListFailedCalls(ctx context.Context, r *footfallv1.ListFaile
 	if err != nil {
 		return nil, err
 	}
-	out := &footfallv1.ListFailedCallsResponse{Calls: calls, More: more, Missing: s.missingHere()}
+	out := &footfallv1.ListFailedCallsResponse{Calls: calls, More: more, Missing: s.unownedShards()}
 	if !s.router.ShouldFanOut(ctx) {
 		return out, nil
 	}
@@ -181,7 +182,7 @@ func (s *Audiences) RetryFailedCalls(ctx context.Context, r *footfallv1.RetryFai
 	if err != nil {
 		return nil, err
 	}
-	out := &footfallv1.RetryFailedCallsResponse{Retried: retried, Missing: s.missingHere()}
+	out := &footfallv1.RetryFailedCallsResponse{Retried: retried, Missing: s.unownedShards()}
 	for _, part := range routing.CallPeers(ctx, s.router, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.RetryFailedCallsResponse, error) {
 		return footfallv1.NewAudienceServiceClient(conn).RetryFailedCalls(ctx, r)
 	}) {

@@ -34,9 +34,9 @@ const (
 func (g *Ingest) serveEvents(i *interceptor, limit int64) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		defer discardBody(r, 4*limit)
-		applied, fault := waitsForResults(r)
-		if fault != nil {
-			writeError(w, statusOf(fault))
+		applied, fieldErr := waitsForResults(r)
+		if fieldErr != nil {
+			writeError(w, statusOf(fieldErr))
 			return
 		}
 		kind, err := mediaType(r.Header.Get("Content-Type"))
@@ -107,8 +107,8 @@ func writePublishResponse(w http.ResponseWriter, response *footfallv1.PublishRes
 		if n := len(response.GetRejected()); n > 1 {
 			message = fmt.Sprintf("none of %d events was accepted; the first: %s", n, message)
 		}
-		// The response has the list and, like every other response but 2xx, an error.
-		body = append(body[:len(body)-1], `,"error":{"code":"`+codeWord(codes.InvalidArgument)+`","message":`...)
+		// The response has the list of rejections and, like every non-2xx response, an error.
+		body = append(body[:len(body)-1], `,"error":{"code":"`+codeName(codes.InvalidArgument)+`","message":`...)
 		body = messages.AppendJSONString(body, message)
 		if f.Field != "" {
 			body = append(body, `,"field":`...)
@@ -122,8 +122,8 @@ func writePublishResponse(w http.ResponseWriter, response *footfallv1.PublishRes
 }
 
 // discardBody reads the rest of a body, up to a bound, before the response is sent. Most clients
-// read the response only after they have sent the whole body, and would see a broken connection
-// instead. A client that sends Expect waits for the response first, and needs none of this.
+// read the response only after sending the whole body, and would otherwise see a broken connection.
+// A client that sends Expect waits for the response first, so its body is not read.
 func discardBody(r *http.Request, bound int64) {
 	if r.Header.Get("Expect") == "" {
 		_, _ = io.CopyN(io.Discard, r.Body, bound) // the response is the same
@@ -198,7 +198,7 @@ func writeBodyError(w http.ResponseWriter, err error, limit int64) {
 type mediaTypeError struct{ kind string }
 
 func (e *mediaTypeError) Error() string {
-	return fmt.Sprintf("the Content-Type must be %s, %s or %s, not %q: set the header", typeJSON, typeNDJSON, typeProtobuf, brief(e.kind))
+	return fmt.Sprintf("the Content-Type must be %s, %s or %s, not %q: set the header", typeJSON, typeNDJSON, typeProtobuf, abbreviate(e.kind))
 }
 
 // mediaType returns the media type of a Content-Type if the endpoint accepts it; without one it is
@@ -209,10 +209,10 @@ func mediaType(contentType string) (string, error) {
 	}
 	kind, params, err := mime.ParseMediaType(contentType)
 	if err != nil {
-		return "", fmt.Errorf("the Content-Type %q cannot be read: %w", brief(contentType), err)
+		return "", fmt.Errorf("the Content-Type %q cannot be read: %w", abbreviate(contentType), err)
 	}
 	if charset, ok := params["charset"]; ok && !strings.EqualFold(charset, "utf-8") {
-		return "", fmt.Errorf("the charset must be utf-8, not %q", brief(charset))
+		return "", fmt.Errorf("the charset must be utf-8, not %q", abbreviate(charset))
 	}
 	switch kind {
 	case typeJSON, typeNDJSON, "application/ndjson", "application/jsonl", typeForm:

@@ -103,7 +103,7 @@ func TestRejectionsNameTheirEvent(t *testing.T) {
 	}, ",\n")
 	r := s.post(t, "/v1/events", "["+body+"]")
 	require.Equal(t, http.StatusOK, r.code)
-	golden(t, "faults.json", indent(t, []byte(r.body)))
+	golden(t, "rejections.json", indent(t, []byte(r.body)))
 
 	// The shard learns of rejections with valid IDs, so that queries with wait_for end.
 	require.Contains(t, h.rejected, "900 e1")
@@ -298,7 +298,7 @@ func TestByteBudget(t *testing.T) {
 	})
 }
 
-// Every body gives events that are either decoded or have a fault, or an error.
+// Every body gives events that are either decoded or invalid, or an error.
 func FuzzBody(f *testing.F) {
 	for i, contentType := range []string{typeJSON, typeNDJSON, typeProtobuf, typeForm} {
 		f.Add(contentType, []byte(visit("e", "1")))

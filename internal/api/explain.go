@@ -38,7 +38,7 @@ func (s *Customers) checkExplainable(model string) error {
 	if len(names) == 0 {
 		return &messages.FieldError{Field: "explain", Reason: "no model serves on this node"}
 	}
-	return &messages.FieldError{Field: "explain", Reason: fmt.Sprintf("no model \"%s\" serves: the serving models are %s", brief(model), strings.Join(names, ", "))}
+	return &messages.FieldError{Field: "explain", Reason: fmt.Sprintf("no model \"%s\" serves: the serving models are %s", abbreviate(model), strings.Join(names, ", "))}
 }
 
 // explain adds to c how much each feature contributes to a model's score.
@@ -53,7 +53,7 @@ func (s *Customers) explain(ctx context.Context, c *footfallv1.Customer, model s
 	switch {
 	case err == nil:
 	case errors.As(err, &notServing):
-		// It was unloaded just now: name the models that serve.
+		// The model has just been unloaded: list the models that still serve.
 		return cmp.Or(s.checkExplainable(model), err)
 	case errors.As(err, &cannot):
 		return &messages.FieldError{Field: "explain", Reason: model + ": " + cannot.Reason}

@@ -26,7 +26,7 @@ import (
 type interceptor struct {
 	metrics *Metrics
 	logger  *slog.Logger
-	// queryTimeout ends a query that has no deadline.
+	// queryTimeout applies to a query that has no deadline.
 	queryTimeout time.Duration
 	// stopping is closed to end all streams: clients that watch a node's health never end theirs.
 	stopping chan struct{}
@@ -63,7 +63,8 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	return resp, nil
 }
 
-// timeout bounds a query that has no deadline. Those that read a shard's log or all customers get more time.
+// timeout returns the timeout of a query without a deadline. Queries that read a shard's log or all
+// customers get more time.
 func (i *interceptor) timeout(method string) time.Duration {
 	switch method {
 	case "GetHistory", "EraseCustomer", "ListCustomers", "GetSales", "GetReport", "TestAudience", "ListAudienceCustomers":
@@ -113,7 +114,7 @@ func (i *interceptor) call(ctx context.Context, method string, f func() error) e
 	return s.Err()
 }
 
-// recovering runs f and turns a panic into an error, so that one call cannot end the node.
+// recovering runs f and turns a panic into an error, so that one call cannot crash the node.
 func (i *interceptor) recovering(ctx context.Context, method string, f func() error) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -126,13 +127,15 @@ func (i *interceptor) recovering(ctx context.Context, method string, f func() er
 }
 
 const (
-	// dailyAge is how long a gRPC connection lasts, so that clients present their certificates again.
-	dailyAge = 24 * time.Hour
-	// lastAge is how long one lasts that a client opens while the node stops.
-	lastAge = time.Second
+	// maxConnectionAge limits the lifetime of a gRPC connection, so that clients present their
+	// certificates again.
+	maxConnectionAge = 24 * time.Hour
+	// drainingConnectionAge limits the lifetime of a connection opened during shutdown.
+	drainingConnectionAge = time.Second
 )
 
-// newGRPC returns a server without services, whose connections last for maxAge. Calls in progress may take longer.
+// newGRPC returns a server without services, whose connections last for maxAge. Calls in progress
+// may take longer.
 func newGRPC(i *interceptor, limits Limits, guard *access.Access, tracing trace.TracerProvider, maxAge time.Duration) *grpc.Server {
 	options := tracedGRPC(tracing)
 	if guard != nil {

@@ -11,8 +11,8 @@ import (
 	"footfall/messages/inferencev2"
 )
 
-// watchEvery is how often readiness is computed for clients that watch it.
-const watchEvery = time.Second
+// watchInterval is how often readiness is computed for clients that watch it.
+const watchInterval = time.Second
 
 // healthServer is gRPC's health service. It computes the readiness of the node for each call, and
 // regularly while a client watches.
@@ -37,7 +37,7 @@ func (h *healthServer) List(ctx context.Context, r *healthpb.HealthListRequest) 
 func (h *healthServer) Watch(r *healthpb.HealthCheckRequest, stream healthpb.Health_WatchServer) error {
 	h.update()
 	go func() {
-		t := time.NewTicker(watchEvery)
+		t := time.NewTicker(watchInterval)
 		defer t.Stop()
 		for {
 			select {

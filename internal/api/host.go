@@ -19,7 +19,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// IngestHost appends events to the logs of all shards. *actors.Host implements it, as it does the other host interfaces.
+// IngestHost appends events to the logs of all shards. *actors.Host implements it, as it does the
+// other host interfaces.
 type IngestHost interface {
 	// AppendAll appends events to several shards. It returns the errors by shard.
 	AppendAll(ctx context.Context, byShard map[int][]*footfallv1.Event) (failed map[int]error)
@@ -47,13 +48,15 @@ type QueryHost interface {
 	Sales(ctx context.Context, shard int) (days []actors.DaySales, today int32, err error)
 	// Value returns the parameters of forecasts, or nil if there are none yet.
 	Value() *value.Model
-	// AudiencesAt returns the audiences that a customer would be in at a time under the current rules.
+	// AudiencesAt returns the audiences that a customer would be in at a time under the current
+	// rules.
 	AudiencesAt(a *actors.Answer, at int64) []audiences.Member
 }
 
 // AudienceHost counts the members of audiences in this node's shards.
 type AudienceHost interface {
-	// AudienceSizes returns a shard's number of members by audience, and whether the shard is still evaluating changed rules.
+	// AudienceSizes returns a shard's number of members by audience, and whether the shard is still
+	// evaluating changed rules.
 	AudienceSizes(shard int) (sizes map[string]uint64, evaluating bool, err error)
 }
 
@@ -85,21 +88,22 @@ type Cluster interface {
 	AdmitMembers(ctx context.Context, names []string) error
 }
 
-// Models scores customers with the models of this or of other nodes. *service.Service implements it.
+// Models scores customers with the models of this or of other nodes. *service.Service implements
+// it.
 type Models interface {
 	// Backend runs single models for clients.
 	oip.Backend
 	// Explain returns how much each feature contributes to a model's score.
 	Explain(ctx context.Context, model string, features, sequence []float32) (*inference.Explanation, error)
-	// Segment returns the name of the segment that a score of a version means; empty for other
-	// models.
+	// Segment returns the name of the segment that a model version's score stands for, or "" if the
+	// model does not assign segments.
 	Segment(model, version string, score float32) string
-	// Contract returns the contract of a version; nil if this node can't read it.
+	// Contract returns the contract of a version, or nil if this node cannot read it.
 	Contract(model, version string) *inference.Contract
 
 	// List returns the models of this node in order of name; none on a node that uses other nodes.
 	List() []*footfallv1.Model
-	// Devices returns the devices that run them: "CPU:0".
+	// Devices returns the devices that run the models, such as "CPU:0".
 	Devices() []string
 	// Change applies a roll-out decision on all nodes.
 	Change(ctx context.Context, c rollout.Change) (*footfallv1.Model, error)
@@ -118,15 +122,15 @@ type Identity struct {
 	Roles    []string
 	Shards   int
 	Currency string
-	// Calendar has the offsets of the retailer's time zone by this machine's time zone data. Days of
-	// customers come from the calendar of an answer.
+	// Calendar has the offsets of the retailer's time zone according to this machine's time zone
+	// data. A customer's days come from the calendar in the shard's answer instead.
 	Calendar *behavior.Calendar
 	// Timezone is the name of the retailer's time zone.
 	Timezone string
 	Started  time.Time
 	// Zone is informational: the operator's name for the location of the node.
 	Zone string
-	// MemoryBudget is how many bytes of memory customers may take.
+	// MemoryBudget is the memory budget for resident customers, in bytes.
 	MemoryBudget int64
 	// HTTPAddress and GRPCAddress are the addresses that clients and other nodes use.
 	HTTPAddress, GRPCAddress string
@@ -138,11 +142,11 @@ type Limits struct {
 	Message int64
 	// Ingest bounds the bytes of all requests with events that are in progress.
 	Ingest int64
-	// Query ends a call that has no deadline of its own.
+	// Query is the timeout of a call that has no deadline.
 	Query time.Duration
 	// Streams bounds the concurrent calls on one gRPC connection.
 	Streams uint32
-	// Headers bounds the time for a handshake and for the headers of a request.
+	// Headers is the timeout for a handshake and for the headers of a request.
 	Headers time.Duration
 }
 

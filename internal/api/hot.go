@@ -52,7 +52,7 @@ func (s *Admin) ListHotCustomers(ctx context.Context, request *footfallv1.ListHo
 	return out, nil
 }
 
-// localHotCustomers asks the shards that this node owns; all others are missing in the response.
+// localHotCustomers queries this node's shards, and lists all other shards as missing.
 func (s *Admin) localHotCustomers(ctx context.Context, shards []uint32, limit int) *footfallv1.ListHotCustomersResponse {
 	var (
 		wg  sync.WaitGroup

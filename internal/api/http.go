@@ -51,7 +51,8 @@ func newGateway(conn *inProcess) (*runtime.ServeMux, error) {
 				next(w, r, params)
 			}
 		}),
-		// An encoded slash is a part of an ID. All other modes decode the path before they divide it.
+		// An encoded slash is a part of an ID. All other modes decode the path before they divide
+		// it.
 		runtime.WithUnescapingMode(runtime.UnescapingModeAllExceptSlash),
 		runtime.WithDisableHTTPMethodOverride(),
 		runtime.WithDisablePathLengthFallback(),
@@ -103,7 +104,7 @@ func (p queryParser) Parse(msg proto.Message, values url.Values, filter *utiliti
 		}
 		single := url.Values{name: values[name]}
 		if err := p.DefaultQueryParser.Parse(msg, single, filter); err != nil {
-			return &messages.FieldError{Field: name, Reason: "must be " + describeType(fd) + ", not \"" + brief(values[name][0]) + "\""}
+			return &messages.FieldError{Field: name, Reason: "must be " + describeType(fd) + ", not \"" + abbreviate(values[name][0]) + "\""}
 		}
 	}
 	return nil
@@ -124,7 +125,7 @@ func acceptsQuery(r *http.Request) bool {
 	return strings.HasPrefix(r.URL.Path, reportsPath) || strings.HasPrefix(r.URL.Path, "/v1/audiences/") || strings.HasPrefix(r.URL.Path, "/v1/destinations/")
 }
 
-// rejectQuery returns a fault if a request to an endpoint without parameters has a query.
+// rejectQuery returns an error if a request to an endpoint without parameters has a query.
 func rejectQuery(r *http.Request) *messages.FieldError {
 	if r.URL.RawQuery == "" {
 		return nil
@@ -292,7 +293,7 @@ func (s *server) serveREST(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	r = s.withInstant(r)
+	r = s.withEndOfDay(r)
 	r.Body = http.MaxBytesReader(w, r.Body, s.limits.Message)
 	s.gateway.ServeHTTP(w, r)
 }
@@ -301,7 +302,8 @@ func (s *server) serveREST(w http.ResponseWriter, r *http.Request) {
 // decode %2F in a path, so that an ID with a slash does not arrive as one segment.
 const customerByQuery = "/v1/customers:get"
 
-// withCustomerPath returns a request to customerByQuery as the one with the ID in its path.
+// withCustomerPath rewrites a request to customerByQuery to the equivalent one with the ID in its
+// path.
 func withCustomerPath(r *http.Request) (*http.Request, *messages.FieldError) {
 	query := r.URL.Query()
 	switch ids := query["id"]; {
@@ -331,9 +333,10 @@ func (s *server) recovering(next http.Handler) http.Handler {
 	})
 }
 
-// closing makes each response of a stopping node close its connection, which HTTP/2 does with GOAWAY. Idle connections stay open: a server
-// that closes them loses the calls that clients send at that moment.
-func closing(state func() string, next http.Handler) http.Handler {
+// closeWhileDraining makes each response of a draining node close its connection (with GOAWAY in
+// HTTP/2). Idle connections stay open, because closing them would lose the calls that clients send
+// at that moment.
+func closeWhileDraining(state func() string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if state() == stateDraining {
 			w.Header().Set("Connection", "close")
@@ -365,7 +368,7 @@ func openAPI(version string) ([]byte, error) {
 	if err := json.Unmarshal(messages.OpenAPI, &doc); err != nil {
 		return nil, fmt.Errorf("openapi.swagger.json: %w", err)
 	}
-	patch(doc)
+	patchSchema(doc)
 	doc["info"] = map[string]any{
 		"title":       "Footfall",
 		"version":     version,
@@ -396,12 +399,12 @@ func openAPI(version string) ([]byte, error) {
 //go:embed openapi-events.json
 var openAPIEvents []byte
 
-// patch corrects a value of the document and everything in it.
-func patch(v any) {
+// patchSchema corrects a value of the OpenAPI document recursively.
+func patchSchema(v any) {
 	switch v := v.(type) {
 	case []any:
 		for _, item := range v {
-			patch(item)
+			patchSchema(item)
 		}
 	case map[string]any:
 		if format, _ := v["format"].(string); v["type"] == "string" && (format == "int64" || format == "uint64") {
@@ -414,7 +417,7 @@ func patch(v any) {
 			patchEnum(v, words)
 		}
 		for _, item := range v {
-			patch(item)
+			patchSchema(item)
 		}
 	}
 }

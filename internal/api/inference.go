@@ -11,8 +11,8 @@ import (
 	"footfall/inference/oip"
 )
 
-// inferenceHandler serves the Open Inference Protocol over HTTP; nil without a server. Its request
-// bodies count against ingest.budget, as those of events do.
+// inferenceHandler serves the Open Inference Protocol over HTTP. It returns nil without a server.
+// Request bodies count against ingest.budget, like events.
 func inferenceHandler(s *oip.Server, ingest *Ingest, limits Limits, logger *slog.Logger) http.Handler {
 	if s == nil {
 		return nil

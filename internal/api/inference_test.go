@@ -216,8 +216,8 @@ func TestInferenceProtocol(t *testing.T) {
 	large := s.do(t, http.MethodPost, "/v2/models/churn_risk/infer", typeJSON, bytes.NewReader(make([]byte, 4097)))
 	require.Equal(t, http.StatusRequestEntityTooLarge, large.code)
 	require.JSONEq(t, `{"error":"body: is larger than 4096 bytes: send smaller requests"}`, large.body)
-	packed := s.do(t, http.MethodPost, "/v2/models/churn_risk/infer", typeJSON, strings.NewReader(body), "Content-Encoding", "br")
-	require.Equal(t, http.StatusBadRequest, packed.code)
+	compressed := s.do(t, http.MethodPost, "/v2/models/churn_risk/infer", typeJSON, strings.NewReader(body), "Content-Encoding", "br")
+	require.Equal(t, http.StatusBadRequest, compressed.code)
 	foreign := s.do(t, http.MethodPost, "/v2/models/churn_risk/infer", typeJSON, strings.NewReader(body), "Sec-Fetch-Site", "cross-site")
 	require.Equal(t, http.StatusForbidden, foreign.code)
 

@@ -37,13 +37,14 @@ type Ingest struct {
 	validator messages.Validator
 	metrics   *Metrics
 	budget    byteBudget
-	// tracked is the part of the budget for trackers, and publicLetters bounds the bytes of dead letters that write keys cause. An attacker
-	// can use these endpoints, but must not stop other publishers, or push their dead letters out of the store.
-	tracked       byteBudget
+	// trackerBudget is the trackers' share of the budget, and publicLetters rate-limits the bytes
+	// of dead letters caused by write keys. An attacker can use these endpoints, but must not be
+	// able to starve other publishers or evict their dead letters.
+	trackerBudget byteBudget
 	publicLetters *rate.Limiter
 	now           func() time.Time
-	// patience bounds how long a call without a deadline waits for results.
-	patience time.Duration
+	// resultTimeout bounds how long a call without a deadline waits for results.
+	resultTimeout time.Duration
 }
 
 func newIngest(host IngestHost, id Identity, limits Limits, m *Metrics, now func() time.Time) *Ingest {
@@ -54,9 +55,9 @@ func newIngest(host IngestHost, id Identity, limits Limits, m *Metrics, now func
 		budget:        byteBudget{limit: limits.Ingest},
 		publicLetters: rate.NewLimiter(publicLetterRate, publicLetterBurst),
 		now:           now,
-		patience:      limits.Query,
+		resultTimeout: limits.Query,
 	}
-	g.tracked = byteBudget{limit: limits.Ingest / 2, within: &g.budget}
+	g.trackerBudget = byteBudget{limit: limits.Ingest / 2, parent: &g.budget}
 	return g
 }
 
@@ -85,23 +86,24 @@ func (g *Ingest) publishBatch(ctx context.Context, batch *footfallv1.EventBatch,
 // budgetOf returns the budget for the requests of a caller.
 func (g *Ingest) budgetOf(ctx context.Context) *byteBudget {
 	if access.Public(ctx) {
-		return &g.tracked
+		return &g.trackerBudget
 	}
 	return &g.budget
 }
 
-// publish validates and appends the events of one request. With applied it waits until they are folded, and returns the result of each.
+// publish validates and appends the events of one request. With applied it waits until they are
+// folded, and returns the result of each.
 func (g *Ingest) publish(ctx context.Context, events []messages.DecodedEvent, applied bool) (*footfallv1.PublishResponse, error) {
 	if !access.Checked(ctx) {
 		return nil, errors.New("the endpoint has not checked the key of the tracker") // a bug
 	}
 	if applied && access.Public(ctx) {
-		return nil, status.Error(codes.PermissionDenied, "a write key can't wait for results: they say what is known about a customer")
+		return nil, status.Error(codes.PermissionDenied, "a write key cannot wait for results, because they reveal data about a customer")
 	}
 	response := &footfallv1.PublishResponse{}
 	byShard := make(map[int][]*footfallv1.Event)
 	indexes := make(map[int][]int) // of the events in byShard; only with applied
-	var remote refusals
+	var remote remoteRejections
 	if !routing.IsForwarded(ctx) { // the node that received the call has validated them
 		g.validate(ctx, events)
 	}
@@ -113,7 +115,7 @@ func (g *Ingest) publish(ctx context.Context, events []messages.DecodedEvent, ap
 		if ev.FieldError != nil {
 			g.reject(response, i, ev, &remote)
 			if applied {
-				response.Results[i] = refusedResult(clip(ev.EventID), ev.FieldError)
+				response.Results[i] = refusedResult(truncateID(ev.EventID), ev.FieldError)
 			}
 			continue
 		}
@@ -133,7 +135,7 @@ func (g *Ingest) publish(ctx context.Context, events []messages.DecodedEvent, ap
 	}
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, g.patience)
+		ctx, cancel = context.WithTimeout(ctx, g.resultTimeout)
 		defer cancel()
 	}
 	err := eachShard(byShard, func(shard int, events []*footfallv1.Event) error {
@@ -156,11 +158,11 @@ func (g *Ingest) shardOf(ev *messages.DecodedEvent) int {
 	return messages.ShardOf(ev.CustomerID, g.validator.Shards)
 }
 
-// maxAhead is how far ahead of this node's clock the time of an event may be. The sender's clock may
-// be wrong, but not by that much.
+// maxAhead is how far ahead of this node's clock the time of an event may be. The sender's clock
+// may be wrong, but not by that much.
 const maxAhead = 24 * time.Hour
 
-// validate sets the faults of events.
+// validate sets the FieldError of each invalid event.
 func (g *Ingest) validate(ctx context.Context, events []messages.DecodedEvent) {
 	now, validator := g.now(), g.validator
 	validator.Rules = g.host.EventRules()
@@ -168,7 +170,7 @@ func (g *Ingest) validate(ctx context.Context, events []messages.DecodedEvent) {
 	for i := range events {
 		ev := &events[i]
 		if ev.FieldError == nil && public {
-			ev.FieldError = restrict(ev.Event)
+			ev.FieldError = restrictToWriteKey(ev.Event)
 		}
 		if ev.FieldError == nil {
 			ev.FieldError = validator.Validate(ev.Event)
@@ -178,24 +180,25 @@ func (g *Ingest) validate(ctx context.Context, events []messages.DecodedEvent) {
 				ev.Event.GetTime().AsTime().Format(time.RFC3339), now.UTC().Format(time.RFC3339))}
 		}
 		if ev.FieldError == nil && ev.Event.GetIdentify().GetMerge() && !access.Allows(ctx, access.Merge) {
-			ev.FieldError = &messages.FieldError{Field: "identify.merge", Reason: "needs a token with the role merge: it joins two known customers"}
+			ev.FieldError = &messages.FieldError{Field: "identify.merge", Reason: "needs a token with the role merge: it merges two known customers"}
 		}
 	}
 }
 
-// restrict limits an event to what a write key may do: it adds events and identifies guests. An attacker can read such a key in a web page. So its
-// events never replace the events of servers, and cannot use up the sequence of a producer.
-func restrict(ev *footfallv1.Event) *messages.FieldError {
+// restrictToWriteKey limits an event to the rights of a write key: adding events and identifying
+// guests. An attacker can read such a key in a web page, so its events never replace a server's
+// events, and cannot use up a producer's sequence numbers.
+func restrictToWriteKey(ev *footfallv1.Event) *messages.FieldError {
 	ev.Revision, ev.Producer, ev.Sequence = new(uint32(0)), "", 0
 	const needsToken = " needs the token of a server: everybody can read a write key"
 	switch k := ev.GetKind().(type) {
 	case *footfallv1.Event_Void:
-		return &messages.FieldError{Field: "void", Reason: "withdrawing an event" + needsToken}
+		return &messages.FieldError{Field: "void", Reason: "voiding an event" + needsToken}
 	case *footfallv1.Event_Erase:
 		return &messages.FieldError{Field: "erase", Reason: "erasing a customer" + needsToken}
 	case *footfallv1.Event_Identify:
 		if k.Identify.GetMerge() || !strings.HasPrefix(ev.GetCustomerId(), messages.GuestPrefix) {
-			return &messages.FieldError{Field: "identify", Reason: "joining a customer whose ID does not begin with " + messages.GuestPrefix + needsToken}
+			return &messages.FieldError{Field: "identify", Reason: "merging a customer whose ID does not begin with " + messages.GuestPrefix + needsToken}
 		}
 	}
 	return nil
@@ -229,11 +232,11 @@ func (g *Ingest) republish(ctx context.Context, events []messages.DecodedEvent) 
 	return -1, err
 }
 
-func (g *Ingest) reject(response *footfallv1.PublishResponse, index int, ev *messages.DecodedEvent, remote *refusals) {
-	g.metrics.rejected(ev.FieldError)
+func (g *Ingest) reject(response *footfallv1.PublishResponse, index int, ev *messages.DecodedEvent, remote *remoteRejections) {
+	g.metrics.countRejection(ev.FieldError)
 	response.Rejected = append(response.Rejected, &footfallv1.Rejection{
 		Index:   uint32(index),
-		EventId: clip(ev.EventID),
+		EventId: truncateID(ev.EventID),
 		Field:   ev.FieldError.Field,
 		Reason:  ev.FieldError.Reason,
 	})
@@ -242,13 +245,13 @@ func (g *Ingest) reject(response *footfallv1.PublishResponse, index int, ev *mes
 	if f := g.validator.Validate(&probe); f.Field == "event_id" || f.Field == "customer_id" {
 		return
 	}
-	if !remote.note(g.router, g.shardOf(ev), ev.CustomerID, ev.EventID, *ev.FieldError) {
+	if !remote.add(g.router, g.shardOf(ev), ev.CustomerID, ev.EventID, *ev.FieldError) {
 		g.host.NoteRejected(ev.CustomerID, ev.EventID, *ev.FieldError)
 	}
 }
 
-// clip returns an event ID as valid text of at most the length that IDs may have.
-func clip(id string) string {
+// truncateID returns an event ID as valid UTF-8 of at most the maximum ID length.
+func truncateID(id string) string {
 	return strings.ToValidUTF8(id[:min(len(id), messages.MaxID)], "\ufffd")
 }
 
@@ -274,11 +277,12 @@ func eachShard[E any](byShard map[int][]E, do func(shard int, events []E) error)
 		})
 	}
 	wg.Wait()
-	return oneError(failed, len(byShard))
+	return firstError(failed, len(byShard))
 }
 
-// oneError returns the error of the first shard that failed, so that it is the same one on every retry.
-func oneError(failed map[int]error, shards int) error {
+// firstError returns the error of the lowest failed shard, so that every retry reports the same
+// one.
+func firstError(failed map[int]error, shards int) error {
 	if len(failed) == 0 {
 		return nil
 	}
@@ -296,7 +300,7 @@ func (g *Ingest) appendAll(ctx context.Context, byShard map[int][]*footfallv1.Ev
 			failed[shard] = fmt.Errorf("the log of shard %d: %w", shard, err)
 		}
 	}
-	return oneError(failed, len(byShard))
+	return firstError(failed, len(byShard))
 }
 
 // PartialError reports that the logs of some shards accepted their events and others failed.

@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	defaultListed = 100
-	// maxListed bounds the customers of one response.
-	maxListed = 2000
+	defaultListLimit = 100
+	// maxListLimit bounds the customers of one response.
+	maxListLimit = 2000
 )
 
 // ListCustomers implements the gRPC service.
@@ -30,23 +30,23 @@ func (s *Customers) ListCustomers(ctx context.Context, r *footfallv1.ListCustome
 	return s.list(ctx, r, "")
 }
 
-// list returns customers of all shards, with an audience only its members.
+// list returns customers of all shards; with an audience, only its members.
 func (s *Customers) list(ctx context.Context, r *footfallv1.ListCustomersRequest, audience string) (*footfallv1.ListCustomersResponse, error) {
 	r = proto.CloneOf(r)
 	switch {
 	case r.GetLimit() == 0:
-		r.Limit = defaultListed
-	case r.GetLimit() > maxListed:
-		return nil, &messages.FieldError{Field: "limit", Reason: fmt.Sprintf("must be at most %d; ask for the next page to get more", maxListed)}
+		r.Limit = defaultListLimit
+	case r.GetLimit() > maxListLimit:
+		return nil, &messages.FieldError{Field: "limit", Reason: fmt.Sprintf("must be at most %d; ask for the next page to get more", maxListLimit)}
 	}
-	if _, err := s.selection(ctx, r); err != nil {
+	if _, err := s.compileSelection(ctx, r); err != nil {
 		return nil, err
 	}
 	return lists.Collect(ctx, r, audience, s.id.Shards, s.selectCustomers)
 }
 
-// selection compiles the expressions of a request.
-func (s *Customers) selection(ctx context.Context, r *footfallv1.ListCustomersRequest) (sel *listing.Request, err error) {
+// compileSelection compiles the expressions of a request.
+func (s *Customers) compileSelection(ctx context.Context, r *footfallv1.ListCustomersRequest) (sel *listing.Request, err error) {
 	sel = &listing.Request{Limit: int(r.GetLimit()), Count: r.GetCount(), Guests: r.GetGuests(), Unsorted: r.GetUnsorted()}
 	if r.GetWhere() != "" {
 		if sel.Where, err = s.compile(ctx, "where", r.GetWhere(), expression.Condition); err != nil {
@@ -63,14 +63,15 @@ func (s *Customers) selection(ctx context.Context, r *footfallv1.ListCustomersRe
 	return sel, nil
 }
 
-// compile compiles an expression. Scores may be those of the models that the cluster has, and of the demonstration models.
+// compile compiles an expression. It may use the scores of the cluster's models and of the demo
+// models.
 func (s *Customers) compile(ctx context.Context, field, text string, compile func(string, []string) (*expression.Expression, error)) (*expression.Expression, error) {
 	e, err := compile(text, expression.AnyModel)
 	if err == nil && len(e.Models()) > 0 && !routing.IsForwarded(ctx) {
 		e, err = compile(text, s.modelNames(ctx))
 	}
-	if fault, ok := errors.AsType[*expression.Error](err); ok {
-		return nil, &messages.FieldError{Field: field, Reason: fault.Error()}
+	if fieldErr, ok := errors.AsType[*expression.Error](err); ok {
+		return nil, &messages.FieldError{Field: field, Reason: fieldErr.Error()}
 	}
 	return e, err
 }
@@ -88,7 +89,7 @@ func (s *Customers) modelNames(ctx context.Context) []string {
 	return names
 }
 
-// cutAscending returns the expression of an order, and whether the lowest comes first.
+// cutAscending returns the expression of a sort order, and whether the order is ascending.
 func cutAscending(order string) (text string, ascending bool) {
 	if n := len(order) - len(" asc"); n > 0 && order[n:] == " asc" {
 		return order[:n], true
@@ -109,7 +110,7 @@ func (s *Customers) selectCustomers(ctx context.Context, r *footfallv1.SelectCus
 
 // selectLocal returns customers of a shard of this node.
 func (s *Customers) selectLocal(ctx context.Context, r *footfallv1.SelectCustomersRequest) (*footfallv1.SelectCustomersResponse, error) {
-	sel, err := s.selection(ctx, r.GetList())
+	sel, err := s.compileSelection(ctx, r.GetList())
 	if err != nil {
 		return nil, err
 	}
@@ -125,13 +126,13 @@ func (s *Customers) selectLocal(ctx context.Context, r *footfallv1.SelectCustome
 	out := &footfallv1.SelectCustomersResponse{More: found.More, Total: found.Total}
 	for i := range found.Customers {
 		c := &found.Customers[i]
-		out.Customers = append(out.Customers, listed(c))
+		out.Customers = append(out.Customers, renderListed(c))
 		out.Cursors = append(out.Cursors, &footfallv1.ListCursor{Rank: c.Place.Rank, CustomerId: c.Place.ID})
 	}
 	return out, nil
 }
 
-func listed(c *listing.Customer) *footfallv1.ListedCustomer {
+func renderListed(c *listing.Customer) *footfallv1.ListedCustomer {
 	total := c.Record.Lifetime()
 	out := &footfallv1.ListedCustomer{
 		CustomerId: c.Place.ID, Purchases: total.Purchases, Spend: messages.FormatMoney(total.Spend), Spend_84: messages.FormatMoney(c.Spend84),

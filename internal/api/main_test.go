@@ -86,7 +86,7 @@ type scripted struct {
 
 const shardsOfTest = 4
 
-// counted is a Trackers that only remembers what it has got.
+// counted is a Trackers that only records its calls.
 type counted struct {
 	Trackers
 	mu       sync.Mutex

@@ -92,7 +92,7 @@ func lastTick(statuses []actors.Status) string {
 
 // DrainMembers implements the gRPC service.
 func (s *Admin) DrainMembers(ctx context.Context, r *footfallv1.DrainMembersRequest) (*footfallv1.DrainMembersResponse, error) {
-	if err := s.checkNamed(r.GetMembers()); err != nil {
+	if err := s.checkMemberNames(r.GetMembers()); err != nil {
 		return nil, err
 	}
 	return &footfallv1.DrainMembersResponse{}, s.cluster.DrainMembers(ctx, r.GetMembers(), r.GetForce())
@@ -100,14 +100,14 @@ func (s *Admin) DrainMembers(ctx context.Context, r *footfallv1.DrainMembersRequ
 
 // AdmitMembers implements the gRPC service.
 func (s *Admin) AdmitMembers(ctx context.Context, r *footfallv1.AdmitMembersRequest) (*footfallv1.AdmitMembersResponse, error) {
-	if err := s.checkNamed(r.GetMembers()); err != nil {
+	if err := s.checkMemberNames(r.GetMembers()); err != nil {
 		return nil, err
 	}
 	return &footfallv1.AdmitMembersResponse{}, s.cluster.AdmitMembers(ctx, r.GetMembers())
 }
 
-// checkNamed checks the names of members that a request drains or admits.
-func (s *Admin) checkNamed(names []string) error {
+// checkMemberNames validates the members that a request drains or admits.
+func (s *Admin) checkMemberNames(names []string) error {
 	if s.router == nil {
 		return status.Error(codes.FailedPrecondition, "this node is not part of a cluster, so no other node can take over its shards: stop it instead")
 	}

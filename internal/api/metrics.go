@@ -13,8 +13,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Metrics are the metrics of a node's API. The fields of an event bound the reasons, the services
-// the methods.
+// Metrics are the metrics of a node's API. Their labels are bounded: reasons by the fields of an
+// event, methods by the services.
 type Metrics struct {
 	query       *prometheus.HistogramVec
 	rejections  *prometheus.CounterVec
@@ -59,7 +59,7 @@ func NewMetrics(reg prometheus.Registerer, version string) *Metrics {
 		}),
 		trackers: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_tracker_requests_total",
-			Help: "Requests with events from the SDKs of trackers, by protocol and result: accepted, refused, or unavailable, after which SDKs send the same again.",
+			Help: "Requests with events from the SDKs of trackers, by protocol and result: accepted, refused, or unavailable, after which SDKs retry.",
 		}, []string{"protocol", "result"}),
 		oip:         oip.NewMetrics(reg),
 		rejectionOf: map[string]prometheus.Counter{},
@@ -133,8 +133,8 @@ func rejectionReasons() []string {
 	return reasons
 }
 
-// tracked counts a request of a tracker.
-func (m *Metrics) tracked(r *http.Request, status int) {
+// countTrackerRequest counts a tracker request by protocol and result.
+func (m *Metrics) countTrackerRequest(r *http.Request, status int) {
 	protocol, result := "segment", "refused"
 	if strings.Contains(r.URL.Path, "snowplow") {
 		protocol = "snowplow"
@@ -148,7 +148,7 @@ func (m *Metrics) tracked(r *http.Request, status int) {
 	m.trackers.WithLabelValues(protocol, result).Inc()
 }
 
-func (m *Metrics) rejected(f *messages.FieldError) {
+func (m *Metrics) countRejection(f *messages.FieldError) {
 	reason := f.Field
 	if i := strings.IndexAny(reason, ".["); i >= 0 {
 		reason = reason[:i]

@@ -20,15 +20,16 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Past knows the history of customers.
+// Past reconstructs past states of customers from the warehouse.
 type Past interface {
-	// CustomerAt returns the state that a customer had at a time, Unix milliseconds: from all events dated up to then, as they are known today. The
-	// state is nil if there were none. scores are those of that time, as far as they were stored. members has the audiences that the customer was
-	// in, and nil for those that the customer is known not to have been in.
+	// CustomerAt returns a customer's state at a time in Unix milliseconds, from all events dated
+	// up to then as they are known today. rec is nil if there were no events. scores has the stored
+	// scores of that time, if any. members has the customer's memberships by audience, with nil
+	// where the customer is known not to have been a member.
 	CustomerAt(ctx context.Context, today *actors.Answer, at int64) (rec behavior.Record, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, err error)
 }
 
-// getPast returns a customer as of a time that has passed.
+// getPast returns a customer as of a past time.
 func (s *Customers) getPast(ctx context.Context, r *footfallv1.GetCustomerRequest, today *actors.Answer, at int64) (*footfallv1.Customer, error) {
 	rec, scores, members, err := s.past.CustomerAt(ctx, today, at)
 	if err != nil {
@@ -41,7 +42,7 @@ func (s *Customers) getPast(ctx context.Context, r *footfallv1.GetCustomerReques
 		CustomerID: today.CustomerID, Shard: today.Shard, Record: rec, Calendar: today.Calendar, AsOf: at, Next: today.Next,
 	}
 	c := s.render(then, at)
-	setNames(c, today.Record, today.CustomerID)
+	setIDs(c, today.Record, today.CustomerID)
 	if c.Scores = scores; len(scores) == 0 {
 		if c.Scores, err = s.scoresAt(ctx, then, at); err != nil {
 			return nil, err
@@ -50,7 +51,7 @@ func (s *Customers) getPast(ctx context.Context, r *footfallv1.GetCustomerReques
 	for _, score := range c.GetScores() {
 		then.Scores = append(then.Scores, fold.Score{Model: score.GetModel(), Version: score.GetVersion(), Value: float32(score.GetValue())})
 	}
-	s.explainScores(c)
+	s.annotateScores(c)
 	c.Audiences = s.membersAt(today, then, members)
 	if r.GetForecast() {
 		c.NextYear = s.forecast(then, at)
@@ -84,7 +85,8 @@ func (s *Customers) scoresAt(ctx context.Context, then *actors.Answer, at int64)
 	return out, nil
 }
 
-// membersAt returns the audiences of a past state, in order of name. Where it is not known what was decided, the present rules decide.
+// membersAt returns the audiences of a past state, in order of name. Where no decision was
+// recorded, the current rules apply.
 func (s *Customers) membersAt(today, then *actors.Answer, stored map[string]*footfallv1.Membership) (out []*footfallv1.Membership) {
 	known := map[string]bool{}
 	for name, m := range stored {
@@ -95,7 +97,7 @@ func (s *Customers) membersAt(today, then *actors.Answer, stored map[string]*foo
 		}
 	}
 	for _, m := range s.memberships(today.Audiences) {
-		if !known[m.GetAudience()] && m.GetSince().AsTime().UnixMilli() <= then.AsOf { // in it ever since
+		if !known[m.GetAudience()] && m.GetSince().AsTime().UnixMilli() <= then.AsOf { // a member ever since
 			known[m.GetAudience()] = true
 			out = append(out, m)
 		}
@@ -110,8 +112,9 @@ func (s *Customers) membersAt(today, then *actors.Answer, stored map[string]*foo
 	return out
 }
 
-// withInstant returns a request for a customer at=2026-10-30 as one for the end of that day.
-func (s *server) withInstant(r *http.Request) *http.Request {
+// withEndOfDay rewrites a customer request with a date, at=2026-10-30, to one for the end of that
+// day.
+func (s *server) withEndOfDay(r *http.Request) *http.Request {
 	query := r.URL.Query()
 	day, err := behavior.ParseDate(query.Get("at"))
 	if err != nil || r.Method != http.MethodGet || !strings.HasPrefix(r.URL.Path, "/v1/customers/") {

@@ -26,7 +26,7 @@ func (p *scriptedPast) CustomerAt(_ context.Context, _ *actors.Answer, at int64)
 	return p.rec, p.scores, map[string]*footfallv1.Membership{"stored": {Audience: "stored"}, "outside": nil}, nil
 }
 
-// judged is a host whose present rules put every customer into three audiences.
+// judged is a host whose current rules put every customer into three audiences.
 type judged struct{ *scripted }
 
 func (judged) AudiencesAt(*actors.Answer, int64) []audiences.Member {

@@ -14,7 +14,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// peerService implements the gRPC service for calls between nodes that clients cannot make.
+// peerService implements NodeService, the gRPC service that only other nodes may call.
 type peerService struct {
 	footfallv1.UnimplementedNodeServiceServer
 	cluster     Cluster
@@ -83,23 +83,23 @@ func (s *peerService) PrepareShard(ctx context.Context, r *footfallv1.PrepareSha
 }
 
 const (
-	// maxNotified bounds the rejected events of one request that owners are notified of. A shard
-	// remembers as many.
+	// maxNotified bounds the rejected events of one request that owners are notified of. It equals
+	// the size of a shard's cache of rejections.
 	maxNotified = 1024
-	// notifyTimeout bounds how long a response waits for these notifications. They are best effort: if
-	// one is lost, a query with wait_for for the event ends at its deadline.
+	// notifyTimeout bounds how long a response waits for these notifications. They are best effort:
+	// if one is lost, a query with wait_for for the event ends at its deadline.
 	notifyTimeout = 500 * time.Millisecond
 )
 
-// refusals collects the rejected events of a request whose shards other nodes own, by the address
-// of the owner.
-type refusals struct {
+// remoteRejections collects, by owner address, the rejected events of a request whose shards are on
+// other nodes.
+type remoteRejections struct {
 	byAddress map[string][]*footfallv1.RejectedEvent
 	count     int
 }
 
-// note adds a rejected event, unless this node owns its shard. It reports whether it did.
-func (r *refusals) note(router *routing.Router, shard int, customerID, eventID string, f messages.FieldError) (added bool) {
+// add records a rejected event and returns true if another node owns its shard.
+func (r *remoteRejections) add(router *routing.Router, shard int, customerID, eventID string, f messages.FieldError) (added bool) {
 	address := router.Owner(shard).Address
 	if address == "" {
 		return false
@@ -116,7 +116,7 @@ func (r *refusals) note(router *routing.Router, shard int, customerID, eventID s
 }
 
 // notify notifies the owners concurrently and counts the notifications that were lost.
-func (r *refusals) notify(ctx context.Context, router *routing.Router, m *Metrics) {
+func (r *remoteRejections) notify(ctx context.Context, router *routing.Router, m *Metrics) {
 	if r.count == 0 {
 		return
 	}

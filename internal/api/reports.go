@@ -14,10 +14,10 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Reports makes tables about all customers. *reports.Reports implements it.
+// Reports computes tables about all customers. *reports.Reports implements it.
 type Reports interface {
 	List() *footfallv1.ListReportsResponse
-	// Make makes a report. It calls gather for sums over the customers of all shards.
+	// Make computes a report. It calls gather for sums over the customers of all shards.
 	Make(ctx context.Context, r *footfallv1.GetReportRequest, gather func(context.Context, *footfallv1.GetReportCubeRequest) ([]*footfallv1.ReportCube, error)) (*footfallv1.Report, error)
 	// Cube computes such sums for shards of this node.
 	Cube(ctx context.Context, r *footfallv1.GetReportCubeRequest) (*footfallv1.ReportCube, error)
@@ -60,7 +60,8 @@ func (s *Customers) GetReport(ctx context.Context, r *footfallv1.GetReportReques
 	return out, nil
 }
 
-// localCube answers for the shards that this node owns, before and after the sums were computed.
+// localCube returns the sums of this node's shards. It returns an empty cube if the node lost one
+// of them during the computation.
 func (s *Customers) localCube(ctx context.Context, r *footfallv1.GetReportCubeRequest) (*footfallv1.ReportCube, error) {
 	if s.reports == nil {
 		return nil, errNoReports
@@ -77,7 +78,8 @@ func (s *Customers) localCube(ctx context.Context, r *footfallv1.GetReportCubeRe
 	return part, nil
 }
 
-// parseReportParameter sets a parameter that the message does not have as a field, if the message is that of a report.
+// parseReportParameter stores a query parameter in a report request. It returns false for other
+// requests.
 func parseReportParameter(msg proto.Message, name string, values []string) bool {
 	r, ok := msg.(*footfallv1.GetReportRequest)
 	if !ok || len(values) != 1 || name == "name" {
@@ -90,7 +92,8 @@ func parseReportParameter(msg proto.Message, name string, values []string) bool 
 	return true
 }
 
-// withFormat returns a request for a report with the parameter format as one with the header Accept: spreadsheets and links cannot set headers.
+// withFormat turns the query parameter format of a report request into an Accept header, because
+// spreadsheets and links cannot set headers.
 func withFormat(r *http.Request) (*http.Request, *messages.FieldError) {
 	query := r.URL.Query()
 	types := map[string]string{"csv": typeCSV, "json": typeJSON}
@@ -99,7 +102,7 @@ func withFormat(r *http.Request) (*http.Request, *messages.FieldError) {
 		return r, nil
 	}
 	if types[format] == "" {
-		return nil, &messages.FieldError{Field: "format", Reason: "must be json or csv, not " + strconv.Quote(brief(format))}
+		return nil, &messages.FieldError{Field: "format", Reason: "must be json or csv, not " + strconv.Quote(abbreviate(format))}
 	}
 	r = r.Clone(r.Context())
 	r.Header.Set("Accept", types[format])
@@ -113,7 +116,7 @@ const (
 	reportsPath = "/v1/reports/"
 )
 
-// reportCSV answers with a report as CSV, and with everything else as JSON.
+// reportCSV encodes a report as CSV, and everything else as JSON.
 type reportCSV struct{ messages.Marshaler }
 
 // ContentType implements runtime.Marshaler.

@@ -161,7 +161,7 @@ func TestErrorsByREST(t *testing.T) {
 		{"wrong method", "DELETE", "/v1/customers/900/history", "", &scripted{}, 405, Error{"method_not_allowed", "/v1/customers/900/history does not accept DELETE: use GET or HEAD", ""}},
 		{"wrong method of a page", "POST", "/metrics", "", &scripted{}, 405, Error{"method_not_allowed", "/metrics does not accept POST: use GET or HEAD", ""}},
 		{"no customers", "POST", "/v1/customers:batchGet", `{}`, &scripted{}, 400, Error{"invalid_argument", "customer_ids: must name 1 to 1000 customers, not 0", "customer_ids"}},
-		{"one is faulty", "POST", "/v1/customers:batchGet", `{"customer_ids":["1","a\tb"]}`, &scripted{}, 400, Error{"invalid_argument", `customer_ids[1]: must not contain control characters`, "customer_ids[1]"}},
+		{"one is invalid", "POST", "/v1/customers:batchGet", `{"customer_ids":["1","a\tb"]}`, &scripted{}, 400, Error{"invalid_argument", `customer_ids[1]: must not contain control characters`, "customer_ids[1]"}},
 		{"one is there twice", "POST", "/v1/customers:batchGet", `{"customer_ids":["1","1"]}`, &scripted{}, 400, Error{"invalid_argument", "customer_ids[1]: repeats customer_ids[0]", "customer_ids[1]"}},
 		{"unknown field", "POST", "/v1/customers:batchGet", `{"ids":[]}`, &scripted{}, 400, Error{"invalid_argument", "ids: no such field", "ids"}},
 		{"field of another case", "POST", "/v1/customers:batchGet", `{"CustomerIds":[]}`, &scripted{}, 400, Error{"invalid_argument", "CustomerIds: no such field: did you mean customer_ids?", "CustomerIds"}},

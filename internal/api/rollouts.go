@@ -33,7 +33,7 @@ func (s *Admin) CanaryModel(ctx context.Context, r *footfallv1.CanaryModelReques
 	if !(share > 0 && share < 1) {
 		return nil, &messages.FieldError{Field: "share", Reason: "must be above 0 and below 1: to serve all customers, promote the version"}
 	}
-	return s.change(ctx, rollout.Change{
+	return s.changeRollout(ctx, rollout.Change{
 		Action: string(rollout.Canary), Model: r.GetName(), Version: r.GetVersion(), Share: share,
 	}, r.GetLimits())
 }
@@ -47,14 +47,14 @@ func (s *Admin) ShadowModel(ctx context.Context, r *footfallv1.ShadowModelReques
 	if !(share > 0 && share <= 1) {
 		return nil, &messages.FieldError{Field: "share", Reason: "must be above 0, and at most 1"}
 	}
-	return s.change(ctx, rollout.Change{
+	return s.changeRollout(ctx, rollout.Change{
 		Action: string(rollout.Shadow), Model: r.GetName(), Version: r.GetVersion(), Share: share,
 	}, r.GetLimits())
 }
 
 // PromoteModel implements the gRPC service.
 func (s *Admin) PromoteModel(ctx context.Context, r *footfallv1.PromoteModelRequest) (*footfallv1.Model, error) {
-	return s.change(ctx, rollout.Change{Action: rollout.Promote, Model: r.GetName(), Version: r.GetVersion()}, nil)
+	return s.changeRollout(ctx, rollout.Change{Action: rollout.Promote, Model: r.GetName(), Version: r.GetVersion()}, nil)
 }
 
 // RollbackModel implements the gRPC service.
@@ -63,21 +63,21 @@ func (s *Admin) RollbackModel(ctx context.Context, r *footfallv1.RollbackModelRe
 	if len(reason) > maxReason || !utf8.ValidString(reason) {
 		return nil, &messages.FieldError{Field: "reason", Reason: "must be UTF-8 of at most 500 bytes"}
 	}
-	return s.change(ctx, rollout.Change{Action: rollout.Rollback, Model: r.GetName(), Reason: reason}, nil)
+	return s.changeRollout(ctx, rollout.Change{Action: rollout.Rollback, Model: r.GetName(), Reason: reason}, nil)
 }
 
-// change validates the limits, and applies a change to the versions of a model.
-func (s *Admin) change(ctx context.Context, c rollout.Change, l *footfallv1.RolloutLimits) (*footfallv1.Model, error) {
+// changeRollout validates the limits, and applies a change to the versions of a model.
+func (s *Admin) changeRollout(ctx context.Context, c rollout.Change, l *footfallv1.RolloutLimits) (*footfallv1.Model, error) {
 	if s.models == nil {
 		return nil, errNoModels
 	}
 	for _, f := range []struct {
-		name               string
-		value, least, most float64
+		name            string
+		value, min, max float64
 	}{{"limits.error_share", l.GetErrorShare(), 0, 1}, {"limits.slowdown", l.GetSlowdown(), 1, 1e6}, {"limits.shift", l.GetShift(), 0, 1e6}} {
 		// 0 means that the request does not set the limit.
-		if f.value != 0 && !(f.value >= f.least && f.value <= f.most) {
-			return nil, &messages.FieldError{Field: f.name, Reason: fmt.Sprintf("must be from %v to %v, or 0 for the default, not %v", f.least, f.most, f.value)}
+		if f.value != 0 && !(f.value >= f.min && f.value <= f.max) {
+			return nil, &messages.FieldError{Field: f.name, Reason: fmt.Sprintf("must be from %v to %v, or 0 for the default, not %v", f.min, f.max, f.value)}
 		}
 	}
 	c.Limits = rollout.Limits{MinRows: l.GetMinRows(), ErrorShare: l.GetErrorShare(), Slowdown: l.GetSlowdown(), Shift: l.GetShift()}
@@ -103,7 +103,7 @@ func modelStatus(err error) error {
 	case errors.As(err, &state):
 		return status.Error(codes.FailedPrecondition, err.Error())
 	case errors.As(err, &load):
-		return status.Errorf(codes.FailedPrecondition, "version %s of %s cannot be loaded: %v", brief(load.Version), brief(load.Model), err)
+		return status.Errorf(codes.FailedPrecondition, "version %s of %s cannot be loaded: %v", abbreviate(load.Version), abbreviate(load.Model), err)
 	case errors.As(err, &other):
 		return status.Error(codes.Aborted, err.Error())
 	case errors.As(err, &archive):

@@ -13,8 +13,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// rulesShard is the shard whose rules are shown and changed. All shards get the same rules, but read
-// them at different times.
+// rulesShard is the shard whose rules are shown and changed. All shards get the same rules, but
+// read them at different times.
 const rulesShard = 0
 
 // GetRules implements the gRPC service.
@@ -23,7 +23,7 @@ func (s *Admin) GetRules(ctx context.Context, _ *footfallv1.GetRulesRequest) (*f
 	if err != nil {
 		return nil, err
 	}
-	present, err := behavior.CalendarOf(log.GetRules())
+	current, err := behavior.CalendarOf(log.GetRules())
 	if err != nil {
 		return nil, &messages.CorruptError{What: "rules of the log", Reason: err.Error()}
 	}
@@ -32,15 +32,15 @@ func (s *Admin) GetRules(ctx context.Context, _ *footfallv1.GetRulesRequest) (*f
 	}
 	updated := s.id.Calendar
 	if ended, err := behavior.ParseDate(log.GetLastTick()); err == nil { // an empty one is no date
-		updated = behavior.Splice(present, updated, ended)
+		updated = behavior.Splice(current, updated, ended)
 	}
-	if day, differs := present.DiffersFrom(updated); differs {
+	if day, differs := current.DiffersFrom(updated); differs {
 		out.TimezoneDiffersFrom = behavior.FormatDate(day)
 	}
 	return out, nil
 }
 
-// SetRules implements the gRPC service. Of two calls at the same time, one may lose its change.
+// SetRules implements the gRPC service. Of two concurrent calls, one may lose its change.
 func (s *Admin) SetRules(ctx context.Context, r *footfallv1.SetRulesRequest) (*footfallv1.EventRules, error) {
 	if r.EarliestDate == nil && len(r.GetMissingIds()) == 0 && !r.GetSetMissingIds() && !r.GetUpdateTimezone() {
 		return nil, &messages.FieldError{Reason: "nothing to change: set earliest_date, missing_ids or update_timezone"}
@@ -75,12 +75,12 @@ func (s *Admin) SetRules(ctx context.Context, r *footfallv1.SetRulesRequest) (*f
 	return s.GetRules(ctx, &footfallv1.GetRulesRequest{})
 }
 
-// validateEarliest refuses dates that have not begun: every event would be refused.
+// validateEarliest refuses dates in the future, which would make every event invalid.
 func (s *Admin) validateEarliest(date string) *messages.FieldError {
 	day, err := behavior.ParseDate(date)
 	switch today := s.id.Calendar.DayOf(s.now()); {
 	case err != nil:
-		return &messages.FieldError{Field: "earliest_date", Reason: fmt.Sprintf("must be a date such as \"1990-01-01\", not %q", brief(date))}
+		return &messages.FieldError{Field: "earliest_date", Reason: fmt.Sprintf("must be a date such as \"1990-01-01\", not %q", abbreviate(date))}
 	case day > today:
 		return &messages.FieldError{Field: "earliest_date", Reason: fmt.Sprintf("must not be after %s, which is today in %s, not %s", behavior.FormatDate(today), s.id.Timezone, date)}
 	}

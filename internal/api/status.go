@@ -27,10 +27,10 @@ import (
 	"footfall/messages"
 )
 
-// OverloadError reports that the node accepts no more requests at the moment.
-type OverloadError struct{ What string }
+// OverloadError reports that the node currently accepts no more requests.
+type OverloadError struct{ Reason string }
 
-func (e *OverloadError) Error() string { return e.What + ": try again" }
+func (e *OverloadError) Error() string { return e.Reason + ": try again" }
 
 // retryAfter is how long a client should wait before it retries. The log's group commit and a full
 // queue of queries take much less.
@@ -53,7 +53,7 @@ func statusOf(err error) *status.Status {
 		return nil
 	}
 	var (
-		fault     *messages.FieldError
+		fieldErr  *messages.FieldError
 		notFound  *actors.NotFoundError
 		rejected  *actors.RejectedError
 		busy      *actors.BusyError
@@ -74,8 +74,8 @@ func statusOf(err error) *status.Status {
 	switch {
 	case errors.As(err, &rejected):
 		return withDetails(codes.Aborted, err.Error(), fieldDetail(rejected.FieldError.Field, rejected.FieldError.Reason))
-	case errors.As(err, &fault):
-		return withDetails(codes.InvalidArgument, err.Error(), fieldDetail(fault.Field, fault.Reason))
+	case errors.As(err, &fieldErr):
+		return withDetails(codes.InvalidArgument, err.Error(), fieldDetail(fieldErr.Field, fieldErr.Reason))
 	case errors.As(err, &notFound), errors.As(err, &unknown), errors.As(err, &noLetter):
 		return status.New(codes.NotFound, err.Error())
 	case errors.As(err, &last), errors.As(err, &older):
@@ -103,12 +103,11 @@ func statusOf(err error) *status.Status {
 	return status.New(codes.Internal, err.Error())
 }
 
-// deadlineMessage replaces "context deadline exceeded" by words for clients, and keeps what the
-// error says before.
+// deadlineMessage replaces the suffix "context deadline exceeded" with a text for clients.
 func deadlineMessage(err error) string {
 	const words = "not done within the deadline"
-	if what, ok := strings.CutSuffix(err.Error(), context.DeadlineExceeded.Error()); ok {
-		return what + words
+	if prefix, ok := strings.CutSuffix(err.Error(), context.DeadlineExceeded.Error()); ok {
+		return prefix + words
 	}
 	return err.Error() + ": " + words
 }
@@ -129,7 +128,7 @@ func retryDetail() protoadapt.MessageV1 {
 	return &errdetails.RetryInfo{RetryDelay: durationpb.New(retryAfter)}
 }
 
-// Error is the "error" member of every response but 2xx.
+// Error is the "error" member of every non-2xx response.
 type Error struct {
 	// Code is the gRPC code in lower case: "not_found".
 	Code    string `json:"code"`
@@ -140,7 +139,7 @@ type Error struct {
 
 // writeError writes a status as JSON.
 func writeError(w http.ResponseWriter, s *status.Status) {
-	body := Error{Code: codeWord(s.Code()), Message: s.Message()}
+	body := Error{Code: codeName(s.Code()), Message: s.Message()}
 	for _, detail := range s.Details() {
 		switch d := detail.(type) {
 		case *errdetails.BadRequest:
@@ -181,19 +180,19 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 	_, _ = w.Write(append(body, '\n')) // the client may be gone
 }
 
-// faultText matches the text of a Fault, "field: reason". The gateway passes the faults of query
-// parameters and bodies on as text only. A field that does not exist may be any text, quoted.
-var faultText = regexp.MustCompile(`^((?:\w+|"(?:[^"\\]|\\.)*"…?)(?:\[\d+\]|\.\w+)*): `)
+// fieldErrorPattern matches the text of a FieldError, "field: reason". The gateway passes errors in
+// query parameters and bodies on as text only. An unknown field may be any quoted text.
+var fieldErrorPattern = regexp.MustCompile(`^((?:\w+|"(?:[^"\\]|\\.)*"…?)(?:\[\d+\]|\.\w+)*): `)
 
 func fieldOf(message string) string {
-	if m := faultText.FindStringSubmatch(message); m != nil {
+	if m := fieldErrorPattern.FindStringSubmatch(message); m != nil {
 		return m[1]
 	}
 	return ""
 }
 
-// codeWord returns a code as REST clients see it: "deadline_exceeded" for DeadlineExceeded.
-func codeWord(c codes.Code) string {
+// codeName returns a code as REST clients see it: "deadline_exceeded" for DeadlineExceeded.
+func codeName(c codes.Code) string {
 	var b strings.Builder
 	for i, r := range c.String() {
 		if unicode.IsUpper(r) && i > 0 {

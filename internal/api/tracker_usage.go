@@ -7,11 +7,13 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Trackers counts what trackers send. *usage.Service implements it.
+// Trackers counts the calls that trackers send. *usage.Service implements it.
 type Trackers interface {
-	// Count counts the calls of an accepted request. caller is the name of its key. An event that was refused has a Fault.
+	// Count counts the calls of an accepted request. caller is the name of its key. Refused events
+	// have their FieldError set.
 	Count(caller string, calls []trackers.Call)
-	// Refuse counts a request that was refused as a whole. from is the origin of the web page, or the name of the program.
+	// Refuse counts a request that was refused as a whole. from is the origin of the web page, or
+	// the name of the program.
 	Refuse(from, reason string)
 	List(ctx context.Context) (*footfallv1.ListTrackersResponse, error)
 }

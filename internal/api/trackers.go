@@ -22,20 +22,24 @@ import (
 )
 
 const (
-	// maxTracked bounds a request of a tracker, unpacked. After an outage Snowplow's Python tracker sends 10,000 events at once.
-	maxTracked = 64 << 20
-	// trackerPatience ends an attempt to store events: SDKs wait for a response for 5 s, then they send the same again. SDKs that send much at
-	// once wait longer, and trackerSpeed has the bytes for each further second.
-	trackerPatience = 4 * time.Second
-	trackerSpeed    = 4 << 20
-	// trackerRetry is how long an SDK should wait after a failure. RudderStack's for Node tries three times more, then the events are lost.
-	trackerRetry = 5 * time.Second
+	// maxTrackerBody bounds the decompressed size of a tracker request. After an outage Snowplow's
+	// Python tracker sends 10,000 events at once.
+	maxTrackerBody = 64 << 20
+	// trackerTimeout bounds an attempt to store events, because SDKs retry after 5 s without a
+	// response. SDKs that send large batches wait longer, so each trackerBytesPerSecond add a
+	// second.
+	trackerTimeout        = 4 * time.Second
+	trackerBytesPerSecond = 4 << 20
+	// trackerRetryAfter is how long an SDK should wait after a failure. RudderStack's Node SDK
+	// retries three times and then drops the events.
+	trackerRetryAfter = 5 * time.Second
 )
 
 // serveTracker serves the endpoints of the SDKs of trackers. It returns false for all others.
 //
-// SDKs understand only these responses: 200 with a JSON object, 503 to send all events again, and another error with the strings code and
-// message, after which they drop the whole request. So one invalid event must not cause an error.
+// SDKs understand only these responses: 200 with a JSON object, 503 to send all events again, and
+// another error with the strings code and message, after which they drop the whole request. So one
+// invalid event must not cause an error.
 func (s *server) serveTracker(w http.ResponseWriter, r *http.Request) (served bool) {
 	path := strings.TrimSuffix(r.URL.Path, "/")
 	settings := trackerSettings(path, r)
@@ -47,7 +51,7 @@ func (s *server) serveTracker(w http.ResponseWriter, r *http.Request) (served bo
 	case r.Method == http.MethodOptions:
 		w.WriteHeader(http.StatusNoContent)
 	case settings != nil && (r.Method == http.MethodGet || r.Method == http.MethodHead):
-		// Without a copy in the browser, an outage would cost all events of the pages that are opened meanwhile.
+		// Without a cached copy, an outage would lose all events of the pages opened during it.
 		w.Header().Set("Cache-Control", "max-age=604800")
 		writeJSON(w, http.StatusOK, settings)
 	case settings == nil && r.Method == http.MethodPost:
@@ -58,7 +62,8 @@ func (s *server) serveTracker(w http.ResponseWriter, r *http.Request) (served bo
 	return true
 }
 
-// allowOrigin lets a web page of any origin read the response. The response contains nothing that the page does not know.
+// allowOrigin lets a web page of any origin read the response. The response contains nothing that
+// the page does not know.
 func allowOrigin(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Add("Vary", "Origin")
@@ -71,14 +76,15 @@ func allowOrigin(w http.ResponseWriter, r *http.Request) {
 	h.Set("Access-Control-Expose-Headers", "Retry-After")
 	if r.Method == http.MethodOptions {
 		h.Set("Access-Control-Allow-Methods", "GET, POST")
-		if headers := r.Header.Get("Access-Control-Request-Headers"); headers != "" { // retries have more than first attempts
+		if headers := r.Header.Get("Access-Control-Request-Headers"); headers != "" { // retries send more headers than first attempts
 			h.Set("Access-Control-Allow-Headers", headers)
 		}
 		h.Set("Access-Control-Max-Age", "7200")
 	}
 }
 
-// trackerSettings returns the settings that an SDK in a browser reads before it sends anything; nil for other paths.
+// trackerSettings returns the settings that an SDK in a browser reads before it sends anything; nil
+// for other paths.
 func trackerSettings(path string, r *http.Request) any {
 	if path == "/sourceConfig" { // RudderStack
 		key := r.URL.Query().Get("writeKey")
@@ -95,7 +101,8 @@ func trackerSettings(path string, r *http.Request) any {
 	return map[string]any{
 		"integrations": map[string]any{"Segment.io": map[string]any{
 			"apiKey": key, "apiHost": r.Host + "/v1", "protocol": browserScheme(r),
-			// The SDK drops an event after ten attempts, and makes one with each page that the visitor opens.
+			// The SDK drops an event after ten attempts, and makes one with each page that the
+			// visitor opens.
 			"httpConfig": map[string]any{"backoffConfig": map[string]any{"maxRetryCount": 100}},
 		}},
 		// By default the SDK reports its own metrics to Segment.
@@ -103,8 +110,9 @@ func trackerSettings(path string, r *http.Request) any {
 	}
 }
 
-// browserScheme returns the scheme of the address that a browser has called. Behind a load balancer only headers show it: browsers send
-// Sec-Fetch-Site only over https or to their own machine, and pages of https call nothing else.
+// browserScheme returns the scheme of the URL that a browser called. Behind a load balancer only
+// headers reveal it: browsers send Sec-Fetch-Site only over https or to localhost, and https pages
+// call only https.
 func browserScheme(r *http.Request) string {
 	switch {
 	case r.TLS != nil:
@@ -119,12 +127,12 @@ func browserScheme(r *http.Request) string {
 
 // serveCalls publishes the events of a request. Events that are refused become dead letters.
 func (s *server) serveCalls(w http.ResponseWriter, r *http.Request, path string) {
-	limit := min(maxTracked, s.ingest.tracked.limit/2) // it may be there packed and unpacked
+	limit := min(maxTrackerBody, s.ingest.trackerBudget.limit/2) // both the compressed and the decompressed body count
 	defer discardBody(r, limit)
-	body, release, err := s.ingest.readTracked(w, r, limit)
+	body, release, err := s.ingest.readTrackerBody(w, r, limit)
 	if err == nil {
 		defer release()
-		ctx, cancel := context.WithTimeout(r.Context(), trackerPatience+time.Duration(len(body))*time.Second/trackerSpeed)
+		ctx, cancel := context.WithTimeout(r.Context(), trackerTimeout+time.Duration(len(body))*time.Second/trackerBytesPerSecond)
 		defer cancel()
 		err = s.interceptor.call(ctx, "POST "+path, func() error { return s.publishCalls(r.WithContext(ctx), path, body) })
 	}
@@ -132,14 +140,15 @@ func (s *server) serveCalls(w http.ResponseWriter, r *http.Request, path string)
 		s.refuseTracker(w, r, err)
 		return
 	}
-	s.interceptor.metrics.tracked(r, http.StatusOK)
+	s.interceptor.metrics.countTrackerRequest(r, http.StatusOK)
 	writeJSON(w, http.StatusOK, map[string]bool{"success": true})
 }
 
-// publishCalls publishes the events of a body. The error means that none of its calls counts, or that the SDK must send all again.
+// publishCalls publishes the events of a body. An error means that the whole request was refused,
+// or that the SDK must retry it.
 func (s *server) publishCalls(r *http.Request, path string, body []byte) error {
 	var batch *trackers.Batch
-	unreadable := s.interceptor.recovering(r.Context(), "POST "+path, func() (err error) { // after an error that lasts, SDKs would send the same again
+	unreadable := s.interceptor.recovering(r.Context(), "POST "+path, func() (err error) { // SDKs would retry a request that panics forever
 		batch, err = trackers.Decode(&trackers.Request{
 			Path: path, Body: body, Received: s.ingest.now(), Browser: r.Header.Get("Origin") != "", Rules: s.ingest.host.EventRules(),
 		})
@@ -156,10 +165,10 @@ func (s *server) publishCalls(r *http.Request, path string, body []byte) error {
 		}
 	}
 	if unreadable != nil {
-		fault := &messages.FieldError{Reason: "the request cannot be read: " + unreadable.Error()}
-		s.interceptor.metrics.rejected(fault)
+		fieldErr := &messages.FieldError{Reason: "the request cannot be read: " + unreadable.Error()}
+		s.interceptor.metrics.countRejection(fieldErr)
 		s.trackers.Refuse(senderOf(r), "the request cannot be read: 'footfall deadletters' shows it")
-		return s.ingest.keepRefused(ctx, path, []messages.DecodedEvent{{FieldError: fault, Raw: body}})
+		return s.ingest.appendRefused(ctx, path, []messages.DecodedEvent{{FieldError: fieldErr, Raw: body}})
 	}
 	if err := s.ingest.publishCalls(ctx, path, batch.Calls); err != nil {
 		return err
@@ -168,7 +177,7 @@ func (s *server) publishCalls(r *http.Request, path string, body []byte) error {
 	return nil
 }
 
-// publishCalls publishes the events of calls. It sets the faults of refused events.
+// publishCalls publishes the events of calls, and sets the FieldError of refused events.
 func (g *Ingest) publishCalls(ctx context.Context, path string, calls []trackers.Call) error {
 	var events []messages.DecodedEvent
 	for i := range calls {
@@ -184,7 +193,7 @@ func (g *Ingest) publishCalls(ctx context.Context, path string, calls []trackers
 	if err != nil || len(response.GetRejected()) == 0 {
 		return err
 	}
-	if err := g.keepRefused(ctx, path, events); err != nil {
+	if err := g.appendRefused(ctx, path, events); err != nil {
 		return err
 	}
 	for i := range calls {
@@ -194,7 +203,7 @@ func (g *Ingest) publishCalls(ctx context.Context, path string, calls []trackers
 	return nil
 }
 
-// mergeAliases lets calls of the type alias join two known customers.
+// mergeAliases lets calls of the type alias merge two known customers.
 func mergeAliases(events []messages.DecodedEvent) {
 	for i := range events {
 		if k := events[i].Event.GetIdentify(); k != nil && events[i].Event.Revision == nil && !strings.HasPrefix(events[i].CustomerID, messages.GuestPrefix) {
@@ -206,31 +215,33 @@ func mergeAliases(events []messages.DecodedEvent) {
 const (
 	// maxRefusedBody bounds the body of a dead letter.
 	maxRefusedBody = 256 << 10
-	// publicLetterRate and publicLetterBurst bound the bytes of the dead letters that write keys cause, per second and at once. The store keeps
-	// 16 MiB for each shard.
+	// publicLetterRate (per second) and publicLetterBurst limit the bytes of the dead letters that
+	// write keys cause. The store keeps 16 MiB for each shard.
 	publicLetterRate  = 2 << 10
 	publicLetterBurst = 4 << 20
 )
 
-// keepRefused writes the events that have a fault to the log, so that they become dead letters: their SDK never corrects them.
-func (g *Ingest) keepRefused(ctx context.Context, path string, events []messages.DecodedEvent) error {
+// appendRefused writes invalid events to the log, so that they become dead letters: an SDK never
+// corrects and resends them.
+func (g *Ingest) appendRefused(ctx context.Context, path string, events []messages.DecodedEvent) error {
 	byShard := map[int][]*footfallv1.RefusedEvent{}
 	for i := range events {
 		ev := &events[i]
 		if ev.FieldError == nil {
 			continue
 		}
-		refused := &footfallv1.RefusedEvent{CustomerId: clip(ev.CustomerID), EventId: clip(ev.EventID), Field: ev.FieldError.Field, Reason: ev.FieldError.Reason}
+		refused := &footfallv1.RefusedEvent{CustomerId: truncateID(ev.CustomerID), EventId: truncateID(ev.EventID), Field: ev.FieldError.Field, Reason: ev.FieldError.Reason}
 		if ev.Event != nil {
 			refused.Body = marshaler.Append(nil, ev.Event)
 		}
 		if ev.Event == nil || len(refused.Body) > maxRefusedBody {
-			// With the first line it is no JSON, so a replay cannot publish what an attacker has sent.
+			// The first line makes the body invalid JSON, so that a replay cannot publish an
+			// attacker's payload.
 			raw := append(refused.Body, ev.Raw[:min(len(ev.Raw), maxRefusedBody)]...)
 			refused.Body = append([]byte("POST "+path+"\n\n"), raw[:min(len(raw), maxRefusedBody)]...)
 		}
-		if access.Public(ctx) && (ev.Event != nil && restrict(ev.Event) != nil || !g.publicLetters.AllowN(g.now(), len(refused.GetBody()))) {
-			continue // an operator who replays dead letters must not do what the write key may not
+		if access.Public(ctx) && (ev.Event != nil && restrictToWriteKey(ev.Event) != nil || !g.publicLetters.AllowN(g.now(), len(refused.GetBody()))) {
+			continue // replaying the dead letter would bypass the write key's restrictions
 		}
 		shard := g.shardOf(ev)
 		byShard[shard] = append(byShard[shard], refused)
@@ -240,29 +251,30 @@ func (g *Ingest) keepRefused(ctx context.Context, path string, events []messages
 	})
 }
 
-// readTracked reads the body of a tracker. Some SDKs compress it, and name a wrong Content-Type; so only the body counts. It is unpacked once it has
-// arrived: a small one must not occupy much of the budget while its client sends nothing.
-func (g *Ingest) readTracked(w http.ResponseWriter, r *http.Request, limit int64) (body []byte, release func(), err error) {
+// readTrackerBody reads the body of a tracker request. Some SDKs compress it and send wrong
+// headers, so compression is detected from the body. It is decompressed only once it has fully
+// arrived: a small body must not hold much of the budget while its client stalls.
+func (g *Ingest) readTrackerBody(w http.ResponseWriter, r *http.Request, limit int64) (body []byte, release func(), err error) {
 	if r.ContentLength > limit {
 		return nil, nil, &http.MaxBytesError{Limit: limit}
 	}
-	body, release, err = readAll(http.MaxBytesReader(w, r.Body, limit), &g.tracked)
+	body, release, err = readAll(http.MaxBytesReader(w, r.Body, limit), &g.trackerBudget)
 	if err != nil {
 		return nil, nil, err
 	}
-	packed, err := gzip.NewReader(bytes.NewReader(body))
+	compressed, err := gzip.NewReader(bytes.NewReader(body))
 	if err != nil {
-		return body, release, nil // it is not packed
+		return body, release, nil // it is not compressed
 	}
-	unpacked, releaseUnpacked, err := readAll(&limitedReader{from: packed, left: limit, limit: limit}, &g.tracked)
+	decompressed, releaseDecompressed, err := readAll(&limitedReader{from: compressed, left: limit, limit: limit}, &g.trackerBudget)
 	if _, corrupt := errors.AsType[flate.CorruptInputError](err); corrupt || errors.Is(err, gzip.ErrChecksum) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return body, release, nil // it becomes a dead letter
 	}
 	release()
-	return unpacked, releaseUnpacked, err
+	return decompressed, releaseDecompressed, err
 }
 
-// trackerStatus returns the HTTP status of an error. SDKs send the same again after 503 only.
+// trackerStatus returns the HTTP status of an error. SDKs retry only after 503.
 func trackerStatus(err error) int {
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
 		return http.StatusRequestEntityTooLarge
@@ -277,19 +289,19 @@ func trackerStatus(err error) int {
 	}
 }
 
-// senderOf names who has sent a request: the web page, or else the program.
+// senderOf returns the sender of a request: the origin of the web page, or else the user agent.
 func senderOf(r *http.Request) string { return cmp.Or(r.Header.Get("Origin"), r.UserAgent()) }
 
 // refuseTracker counts a request that failed, and writes the error in the form that SDKs read.
 func (s *server) refuseTracker(w http.ResponseWriter, r *http.Request, err error) {
 	st, code := statusOf(err), trackerStatus(err)
-	s.interceptor.metrics.tracked(r, code)
-	body := Error{Code: codeWord(st.Code()), Message: st.Message()}
+	s.interceptor.metrics.countTrackerRequest(r, code)
+	body := Error{Code: codeName(st.Code()), Message: st.Message()}
 	switch code {
 	case http.StatusRequestEntityTooLarge:
 		body = Error{Code: "too_large", Message: "the request is too large: send fewer events at once"}
 	case http.StatusServiceUnavailable:
-		setRetryAfter(w, trackerRetry)
+		setRetryAfter(w, trackerRetryAfter)
 	}
 	if code != http.StatusServiceUnavailable || st.Code() == codes.ResourceExhausted {
 		s.trackers.Refuse(senderOf(r), body.Message)

@@ -197,12 +197,12 @@ func TestTrackersSendAgain(t *testing.T) {
 // slowHost writes nothing before the deadline of a call.
 type slowHost struct {
 	scripted
-	patience time.Duration
+	timeout time.Duration
 }
 
 func (h *slowHost) AppendAll(ctx context.Context, byShard map[int][]*footfallv1.Event) map[int]error {
 	deadline, _ := ctx.Deadline()
-	h.patience = time.Until(deadline)
+	h.timeout = time.Until(deadline)
 	failed := map[int]error{}
 	for shard := range byShard {
 		failed[shard] = context.DeadlineExceeded
@@ -214,8 +214,8 @@ func (h *slowHost) AppendAll(ctx context.Context, byShard map[int][]*footfallv1.
 func TestTrackersAreAnsweredInTime(t *testing.T) {
 	host := &slowHost{}
 	require.Equal(t, http.StatusServiceUnavailable, serve(t, host).post(t, "/v1/batch", batchOf(trackedOrder)).code)
-	require.Greater(t, host.patience, time.Second)
-	require.Less(t, host.patience, 5*time.Second)
+	require.Greater(t, host.timeout, time.Second)
+	require.Less(t, host.timeout, 5*time.Second)
 }
 
 // publish makes a write key.
@@ -223,7 +223,7 @@ func (g *guarded) publish(t *testing.T, name string, rate int, origins ...string
 	t.Helper()
 	secret, token, err := access.NewToken(name, access.RolesOf(access.Ingest), time.Time{})
 	require.NoError(t, err)
-	require.NoError(t, token.Publish(origins, rate))
+	require.NoError(t, token.MakeWriteKey(origins, rate))
 	require.NoError(t, access.AddToken(g.file("tokens.yaml"), token))
 	g.tokens[name] = secret
 }

@@ -14,10 +14,10 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Trainings records why models are trained and what becomes of them.
+// Trainings records training requests and their results.
 type Trainings interface {
 	Trainings(ctx context.Context) (*footfallv1.Trainings, error)
-	// Request asks workers for a training. The owner of shard 0 must be asked.
+	// Request asks the workers to train models. It must be called on the owner of shard 0.
 	Request(ctx context.Context, models []string, text string) (*footfallv1.TrainingRequest, error)
 	Report(ctx context.Context, r *footfallv1.TrainingResult) error
 }
@@ -29,18 +29,19 @@ func (s *Admin) ListTrainings(ctx context.Context, _ *footfallv1.ListTrainingsRe
 
 const (
 	maxTrainedModels = 100
-	// maxTrainingResult bounds the encoded size of a result: the store keeps many of them in one document.
+	// maxTrainingResult bounds the encoded size of a result: the store keeps many of them in one
+	// document.
 	maxTrainingResult = 16 << 10
 )
 
 // RequestTraining implements the gRPC service.
 func (s *Admin) RequestTraining(ctx context.Context, r *footfallv1.RequestTrainingRequest) (*footfallv1.TrainingRequest, error) {
 	if n := len(r.GetModels()); n > maxTrainedModels {
-		return nil, &messages.FieldError{Field: "models", Reason: fmt.Sprintf("has %d names; at most %d are possible", n, maxTrainedModels)}
+		return nil, &messages.FieldError{Field: "models", Reason: fmt.Sprintf("has %d names; the maximum is %d", n, maxTrainedModels)}
 	}
 	for i, name := range r.GetModels() {
 		if !inference.ValidName(name) {
-			return nil, &messages.FieldError{Field: fmt.Sprintf("models[%d]", i), Reason: fmt.Sprintf("%q is not the name of a model", brief(name))}
+			return nil, &messages.FieldError{Field: fmt.Sprintf("models[%d]", i), Reason: fmt.Sprintf("%q is not the name of a model", abbreviate(name))}
 		}
 	}
 	if text := r.GetText(); len(text) > maxReason || !utf8.ValidString(text) {
@@ -59,10 +60,10 @@ func (s *Admin) RequestTraining(ctx context.Context, r *footfallv1.RequestTraini
 func (s *Admin) ReportTraining(ctx context.Context, r *footfallv1.ReportTrainingRequest) (*footfallv1.ReportTrainingResponse, error) {
 	result := r.GetResult()
 	if !inference.ValidName(result.GetModel()) {
-		return nil, &messages.FieldError{Field: "result.model", Reason: fmt.Sprintf("%q is not the name of a model", brief(result.GetModel()))}
+		return nil, &messages.FieldError{Field: "result.model", Reason: fmt.Sprintf("%q is not the name of a model", abbreviate(result.GetModel()))}
 	}
 	if n := proto.Size(result); n > maxTrainingResult {
-		return nil, &messages.FieldError{Field: "result", Reason: fmt.Sprintf("has %d bytes; at most %d are possible", n, maxTrainingResult)}
+		return nil, &messages.FieldError{Field: "result", Reason: fmt.Sprintf("has %d bytes; the maximum is %d", n, maxTrainingResult)}
 	}
 	return &footfallv1.ReportTrainingResponse{}, s.trainings.Report(ctx, result)
 }

@@ -72,7 +72,7 @@ func (s *Audiences) serveTransitions(i *interceptor, w http.ResponseWriter, r *h
 	control := http.NewResponseController(w)
 	begun := false
 	err = s.feeds.Watch(ctx, q, func(found []*footfallv1.Transition, position string) error {
-		// The server's limits are for short requests.
+		// The server's timeouts are meant for short requests.
 		if err := errors.Join(control.SetReadDeadline(time.Time{}), control.SetWriteDeadline(time.Now().Add(writeTimeout))); err != nil {
 			return err
 		}
@@ -80,7 +80,7 @@ func (s *Audiences) serveTransitions(i *interceptor, w http.ResponseWriter, r *h
 			begun = true
 			w.Header().Set("Content-Type", "text/event-stream")
 			w.Header().Set("Cache-Control", "no-store")
-			w.Header().Set("X-Accel-Buffering", "no") // nginx would hold events back
+			w.Header().Set("X-Accel-Buffering", "no") // nginx would buffer the events
 		}
 		var b []byte
 		for i, t := range found {
@@ -116,7 +116,7 @@ func feedParameters(r *http.Request) (q feed.Query, err error) {
 	for name, values := range query {
 		switch name {
 		case "after":
-			if q.After == "" { // a client that connects again sends both
+			if q.After == "" { // a reconnecting client sends both
 				q.After = values[0]
 			}
 		case "audiences":

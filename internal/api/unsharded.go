@@ -7,11 +7,13 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Unsharded is the queue for events of publishers that name no shard. *broker.Broker implements it.
+// Unsharded is the queue of events that were published without a shard. *broker.Broker implements
+// it.
 type Unsharded interface {
-	// Flush returns once all events that now wait are in the logs of their shards.
+	// Flush returns once all currently queued events are in the logs of their shards.
 	Flush(ctx context.Context) error
-	// Backlog returns how many messages wait, how long the oldest one has waited, and whether this node moves them.
+	// Backlog returns the number of queued messages, the age of the oldest, and whether this node
+	// moves them.
 	Backlog() (waiting int, oldest time.Duration, active bool)
 }
 

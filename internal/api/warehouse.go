@@ -16,7 +16,8 @@ import (
 
 // Warehouse is the history that this node writes.
 type Warehouse interface {
-	// Files lists the valid files of the shards that the node owns. It leaves out shards whose list is not loaded yet.
+	// Files lists the committed files of this node's shards. It leaves out shards whose list is not
+	// loaded yet.
 	Files() (files []*footfallv1.WarehouseFile, shards []int)
 	// Location is a directory or the URL of an object store.
 	Location() string

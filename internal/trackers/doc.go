@@ -1,3 +1,3 @@
-// Package trackers reads what the trackers of web shops send: the SDKs of Segment, RudderStack and Snowplow. It turns each of their
-// calls into events of Footfall. It has no I/O and no clock.
+// Package trackers decodes the requests of web shop trackers: the SDKs of Segment, RudderStack and
+// Snowplow. It converts each call to Footfall events. It does no I/O and has no clock.
 package trackers

@@ -48,11 +48,11 @@ func TestDocumentedUses(t *testing.T) {
 			require.Equal(t, kind, becomes(t, "/com.snowplowanalytics.snowplow/tp2", `{"data":[`+call+`,`+fmt.Sprintf(event, name[1], "", "")+`]}`), name[1])
 		}
 	}
-	require.Equal(t, slices.Sorted(maps.Keys(segmentUses)), slices.Sorted(maps.Keys(tracked)))
-	require.Equal(t, slices.Sorted(maps.Keys(snowplowUses)), slices.Sorted(maps.Keys(snowplow)))
+	require.Equal(t, slices.Sorted(maps.Keys(segmentConverters)), slices.Sorted(maps.Keys(tracked)))
+	require.Equal(t, slices.Sorted(maps.Keys(snowplowConverters)), slices.Sorted(maps.Keys(snowplow)))
 	require.Len(t, types, 3)
-	for _, name := range earlierNames {
-		require.Contains(t, segmentUses, name)
+	for _, name := range segmentAliases {
+		require.Contains(t, segmentConverters, name)
 	}
 }
 

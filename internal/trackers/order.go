@@ -9,83 +9,86 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// order is what a call says about an order. Amounts are in ten-thousandths.
+// order holds the amounts of an order, in ten-thousandths.
 type order struct {
 	items []item
-	// paid is what the customer pays for all products: after discounts, without tax and shipping. It is not known if known is false.
+	// paid is the amount paid for all products, after discounts and without tax and shipping. It is
+	// valid only if known is set.
 	paid  int64
 	known bool
-	// discount is that of the whole order, extra is tax and shipping.
+	// discount is the order-level discount. extra is tax plus shipping.
 	discount, extra int64
 }
 
-// item is a product of an order.
+// item is a line item of an order.
 type item struct {
 	// units is the quantity in ten-thousandths; without one, 1.
 	units int64
-	// cost is the price of all units, saved what they are below their list price.
+	// cost is the price of all units. saved is the discount from their list price.
 	cost, saved int64
 	priced      bool
 }
 
-// readOrder reads an order. Programs disagree about whether subtotal is before the discount, and revenue with tax and shipping. So the prices
-// of the products decide, if a total agrees with them.
-func readOrder(f *facts, list []facts) *order {
+// readOrder reads an order. Shops disagree about whether subtotal is before the discount, and
+// whether revenue includes tax and shipping. So the product prices take precedence if a total
+// agrees with them.
+func readOrder(f *propertyValues, list []propertyValues) *order {
 	o := &order{items: make([]item, max(1, len(list)))}
 	sum, priced := int64(0), len(list) > 0
 	for i := range list {
 		p, it := &list[i], &o.items[i]
-		it.units = units(p[quantity])
-		cost, ok := money(p[price])
-		it.cost, it.priced = times(cost, it.units), ok
-		if regular, ok := money(p[listPrice]); ok {
-			it.saved = max(0, times(regular, it.units)-it.cost)
+		it.units = parseUnits(p[quantity])
+		cost, ok := parseAmount(p[price])
+		it.cost, it.priced = multiplyPrice(cost, it.units), ok
+		if regular, ok := parseAmount(p[listPrice]); ok {
+			it.saved = max(0, multiplyPrice(regular, it.units)-it.cost)
 		}
 		sum, priced = sum+it.cost, priced && it.priced
 	}
-	less, readable := money(f[discount])
-	taxes, _ := money(f[tax])
-	freight, _ := money(f[shipping])
+	less, readable := parseAmount(f[discount])
+	taxes, _ := parseAmount(f[tax])
+	freight, _ := parseAmount(f[shipping])
 	o.discount, o.extra = magnitude(less), taxes+freight
 	cost := max(0, sum-o.discount)
-	for _, name := range []fact{total, revenue} {
-		if v, ok := money(f[name]); ok && priced && v == cost+o.extra {
+	for _, name := range []property{total, revenue} {
+		if v, ok := parseAmount(f[name]); ok && priced && v == cost+o.extra {
 			o.paid, o.known = cost, true
 		}
 	}
-	for _, name := range []fact{subtotal, revenue} {
+	for _, name := range []property{subtotal, revenue} {
 		if !o.known {
-			o.paid, o.known = money(f[name])
+			o.paid, o.known = parseAmount(f[name])
 		}
 	}
 	if !o.known && priced && (readable || f[discount] == "") {
 		o.paid, o.known, o.discount = cost, true, min(o.discount, sum)
 	}
-	if v, ok := money(f[total]); !o.known && ok {
+	if v, ok := parseAmount(f[total]); !o.known && ok {
 		o.paid, o.known = v-o.extra, true
 	}
 	if o.known {
-		o.fill(o.paid + o.discount - sum)
+		o.fillMissingPrices(o.paid + o.discount - sum)
 	}
 	return o
 }
 
-// money parses an amount. ok is false if it is absent or no amount.
-func money(s string) (v int64, ok bool) {
+// parseAmount parses an amount. ok is false if it is absent or invalid.
+func parseAmount(s string) (v int64, ok bool) {
 	if s == "" {
 		return 0, false
 	}
 	if v, err := messages.ParseMoney(s); err == nil {
 		return v, true
 	}
-	if v, ok = messages.ParseMoneyText([]byte(s), false); !ok { // as people write it
+	if v, ok = messages.ParseMoneyText([]byte(s), false); !ok { // formatted for people
 		v, ok = messages.ParseMoneyText([]byte(s), true)
 	}
 	return v, ok
 }
 
-// fill gives the products without a price the rest of the order's amount. Segment's Go SDK sends 0 for them.
-func (o *order) fill(rest int64) {
+// fillMissingPrices spreads the rest of the order's amount over the products without a price.
+// Segment's Go SDK sends 0 for them.
+func (o *order) fillMissingPrices(rest int64) {
 	weights, open := make([]int64, len(o.items)), false
 	for i, it := range o.items {
 		if it.cost == 0 {
@@ -100,15 +103,16 @@ func (o *order) fill(rest int64) {
 	}
 }
 
-// lines returns the lines of a purchase. They add up to what was paid, and their discounts to that of the order. What cannot be read stays as
-// it is: the validator refuses it with the reason.
-func (o *order) lines(f *facts, list []facts) []*footfallv1.Line {
+// lines returns the line items of a purchase. Their amounts add up to the amount paid, and their
+// discounts to the order's discount. Unparsable values are passed through, so that the validator
+// refuses them with a reason.
+func (o *order) lines(f *propertyValues, list []propertyValues) []*footfallv1.Line {
 	lines, sum := make([]*footfallv1.Line, len(o.items)), int64(0)
 	for i := range lines {
 		it, line := &o.items[i], &footfallv1.Line{}
 		if i < len(list) {
-			line.ProductId, line.Department = label(list[i][productID]), label(list[i][category])
-			line.Quantity, line.QuantityThousandths = parts(it.units)
+			line.ProductId, line.Department = truncateName(list[i][productID]), truncateName(list[i][category])
+			line.Quantity, line.QuantityThousandths = splitUnits(it.units)
 			line.Amount = list[i][price]
 		}
 		if it.priced || o.known {
@@ -123,13 +127,13 @@ func (o *order) lines(f *facts, list []facts) []*footfallv1.Line {
 	if !o.known {
 		lines[0].Discount = f[discount]
 	} else if o.paid != sum || o.discount != 0 {
-		o.reduce(lines, sum)
+		o.applyDiscount(lines, sum)
 	}
 	return lines
 }
 
-// reduce spreads the order's discount over the lines, which cost sum before it.
-func (o *order) reduce(lines []*footfallv1.Line, sum int64) {
+// applyDiscount spreads the order's discount over the lines. sum is their cost before the discount.
+func (o *order) applyDiscount(lines []*footfallv1.Line, sum int64) {
 	costs := make([]int64, len(lines))
 	for i, it := range o.items {
 		costs[i] = it.cost
@@ -146,37 +150,39 @@ func (o *order) reduce(lines []*footfallv1.Line, sum int64) {
 	}
 }
 
-// purchase adds an order. Its ID is the order's number, so that browser, server and import report the same event.
-func (c *call) purchase(f *facts, list []facts) {
+// purchase adds an order. Its ID is the order's number, so that browser, server and import report
+// the same event.
+func (c *call) purchase(f *propertyValues, list []propertyValues) {
 	id := c.orderID(f)
 	c.lines = len(list)
 	c.event(id).Kind = &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{Currency: f[currency], Lines: readOrder(f, list).lines(f, list)}}
 	if f[coupon] != "" {
-		c.event(id).Kind = &footfallv1.Event_CouponRedeemed{CouponRedeemed: &footfallv1.CouponRedeemed{CouponId: label(f[coupon]), BasketId: id}}
+		c.event(id).Kind = &footfallv1.Event_CouponRedeemed{CouponRedeemed: &footfallv1.CouponRedeemed{CouponId: truncateName(f[coupon]), BasketId: id}}
 	}
 }
 
 // orderID returns the number of an order or, without one, the ID of the call.
-func (c *call) orderID(f *facts) string {
-	return cmp.Or(c.knownID(f[orderID]), c.callID)
+func (c *call) orderID(f *propertyValues) string {
+	return cmp.Or(c.normalizeID(f[orderID]), c.callID)
 }
 
-// refund adds a refund. Several may concern one order, so each has the ID of its call. One that names only the order repays all of it.
-func (c *call) refund(f *facts, list []facts) {
+// refund adds a refund. An order may have several, so each gets the ID of its call. A refund that
+// names only the order voids it.
+func (c *call) refund(f *propertyValues, list []propertyValues) {
 	o := readOrder(f, list)
-	if v, ok := money(f[total]); ok { // the products may be those of the whole order
+	if v, ok := parseAmount(f[total]); ok { // the product list may cover the whole order
 		o.paid, o.known = v-o.extra, true
 	}
-	if v, ok := money(f[repaid]); ok {
+	if v, ok := parseAmount(f[refundAmount]); ok {
 		o.paid, o.known = v, true
 	}
-	r := &footfallv1.Refund{BasketId: c.knownID(f[orderID]), Currency: f[currency], Reason: messages.TruncateText(f[reason], messages.MaxText)}
-	r.Amount = cmp.Or(f[repaid], f[total], f[subtotal], f[revenue]) // the validator refuses what cannot be read
+	r := &footfallv1.Refund{BasketId: c.normalizeID(f[orderID]), Currency: f[currency], Reason: messages.TruncateText(f[reason], messages.MaxText)}
+	r.Amount = cmp.Or(f[refundAmount], f[total], f[subtotal], f[revenue]) // the validator refuses an unparsable amount
 	if o.known {
 		r.Amount = messages.FormatMoney(magnitude(o.paid))
 	}
 	switch {
-	case o.known && o.paid == 0: // only the shipping was repaid
+	case o.known && o.paid == 0: // only the shipping was refunded
 	case r.GetAmount() == "" && len(list) == 0 && r.GetBasketId() != "":
 		c.void(f, nil)
 	default:
@@ -184,8 +190,8 @@ func (c *call) refund(f *facts, list []facts) {
 	}
 }
 
-// void withdraws an order, and that it redeemed a coupon.
-func (c *call) void(f *facts, _ []facts) {
+// void voids an order and its coupon redemption.
+func (c *call) void(f *propertyValues, _ []propertyValues) {
 	c.event(c.orderID(f)).Kind = &footfallv1.Event_Void{Void: &footfallv1.Void{}}
 	if f[coupon] != "" {
 		c.event(c.orderID(f)).Kind = &footfallv1.Event_Void{Void: &footfallv1.Void{Kind: "coupon_redeemed"}}
@@ -193,36 +199,36 @@ func (c *call) void(f *facts, _ []facts) {
 }
 
 // cartAdd adds an event for each product that was put into a cart.
-func (c *call) cartAdd(f *facts, list []facts) {
+func (c *call) cartAdd(f *propertyValues, list []propertyValues) {
 	c.cart(f, list, func(ev *footfallv1.Event, change *footfallv1.CartChange) {
 		ev.Kind = &footfallv1.Event_CartAdd{CartAdd: change}
 	})
 }
 
 // cartRemove adds an event for each product that was taken out of a cart.
-func (c *call) cartRemove(f *facts, list []facts) {
+func (c *call) cartRemove(f *propertyValues, list []propertyValues) {
 	c.cart(f, list, func(ev *footfallv1.Event, change *footfallv1.CartChange) {
 		ev.Kind = &footfallv1.Event_CartRemove{CartRemove: change}
 	})
 }
 
-func (c *call) cart(f *facts, list []facts, set func(*footfallv1.Event, *footfallv1.CartChange)) {
+func (c *call) cart(f *propertyValues, list []propertyValues, set func(*footfallv1.Event, *footfallv1.CartChange)) {
 	if len(list) == 0 {
-		list = []facts{*f}
+		list = []propertyValues{*f}
 	}
 	for i := range list {
 		id, p := c.callID, &list[i]
 		if i > 0 {
 			id += "-" + strconv.Itoa(i+1)
 		}
-		change := &footfallv1.CartChange{ProductId: label(p[productID]), Department: label(p[category])}
-		change.Quantity, change.QuantityThousandths = parts(units(p[quantity]))
+		change := &footfallv1.CartChange{ProductId: truncateName(p[productID]), Department: truncateName(p[category])}
+		change.Quantity, change.QuantityThousandths = splitUnits(parseUnits(p[quantity]))
 		set(c.event(id), change)
 	}
 }
 
 // productView adds the view of a product's page.
-func (c *call) productView(f *facts, list []facts) {
+func (c *call) productView(f *propertyValues, list []propertyValues) {
 	if len(list) > 0 {
 		f = &list[0]
 	}
@@ -230,16 +236,16 @@ func (c *call) productView(f *facts, list []facts) {
 }
 
 // pageView adds the view of any page.
-func (c *call) pageView(f *facts, _ []facts) { c.view("", f[category]) }
+func (c *call) pageView(f *propertyValues, _ []propertyValues) { c.view("", f[category]) }
 
 func (c *call) view(product, department string) {
 	c.event(c.callID).Kind = &footfallv1.Event_PageView{PageView: &footfallv1.PageView{
-		Url: messages.TruncateText(c.url, messages.MaxURL), ProductId: label(product), Department: label(department),
+		Url: messages.TruncateText(c.url, messages.MaxURL), ProductId: truncateName(product), Department: truncateName(department),
 	}}
 }
 
-// units returns a quantity in ten-thousandths. Without one, or with one that is no number, it is 1.
-func units(s string) int64 {
+// parseUnits returns a quantity in ten-thousandths. A missing or invalid quantity counts as 1.
+func parseUnits(s string) int64 {
 	n, err := messages.ParseMoney(s)
 	if err != nil {
 		return messages.MoneyScale
@@ -248,14 +254,15 @@ func units(s string) int64 {
 	return max(-limit, min(n, limit))
 }
 
-// parts returns whole units and thousandths of one.
-func parts(units int64) (whole, thousandths uint32) {
+// splitUnits splits a quantity into whole units and thousandths.
+func splitUnits(units int64) (whole, thousandths uint32) {
 	units = magnitude(units)
 	return uint32(units / messages.MoneyScale), uint32(units % messages.MoneyScale / (messages.MoneyScale / 1000))
 }
 
-// times returns a price times a number of units. The validator refuses the result if it is too large.
-func times(price, units int64) int64 {
+// multiplyPrice returns a price times a number of units. The validator refuses the result if it is
+// too large.
+func multiplyPrice(price, units int64) int64 {
 	if units == messages.MoneyScale {
 		return price
 	}
@@ -265,7 +272,8 @@ func times(price, units int64) int64 {
 	return messages.MaxMoney + 1
 }
 
-// spread divides a total in proportion to weights. The parts add up to it exactly; those of whole cents are whole cents.
+// spread divides a total in proportion to weights. The parts add up to the total exactly. If the
+// total is whole cents, so are the parts.
 func spread(total int64, weights []int64) []int64 {
 	parts, sum := make([]int64, len(weights)), uint64(0)
 	for _, w := range weights {

@@ -22,8 +22,8 @@ func track(t *testing.T, event, properties string) []messages.DecodedEvent {
 	return calls[0].Events
 }
 
-// fault returns why the validator refuses an event, "" if it accepts it.
-func fault(ev *footfallv1.Event) string {
+// validationError returns why the validator refuses an event, "" if it accepts it.
+func validationError(ev *footfallv1.Event) string {
 	if f := (messages.Validator{Currency: "EUR"}).Validate(ev); f != nil {
 		return f.Error()
 	}
@@ -63,7 +63,7 @@ func TestLinesOfOrders(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			events := track(t, "Order Completed", c.properties)
 			require.Len(t, events, 1)
-			require.Empty(t, fault(events[0].Event))
+			require.Empty(t, validationError(events[0].Event))
 			require.Equal(t, "m-1", events[0].Event.GetEventId())
 			var got []string
 			for _, l := range events[0].Event.GetPurchase().GetLines() {
@@ -95,7 +95,7 @@ func TestInvalidOrders(t *testing.T) {
 	} {
 		events := track(t, "Order Completed", properties)
 		require.Len(t, events, 1)
-		require.Equal(t, want, fault(events[0].Event))
+		require.Equal(t, want, validationError(events[0].Event))
 	}
 }
 
@@ -123,7 +123,7 @@ func TestOrderEvents(t *testing.T) {
 	} {
 		var got []string
 		for _, ev := range track(t, c.event, c.properties) {
-			require.Empty(t, fault(ev.Event))
+			require.Empty(t, validationError(ev.Event))
 			text := ev.EventID + " " + messages.KindName(ev.Event)
 			if r := ev.Event.GetRefund(); r != nil {
 				text += " " + r.GetBasketId() + " " + r.GetAmount()
@@ -141,8 +141,8 @@ func TestLinesAddUp(t *testing.T) {
 		return v * 100, messages.FormatMoney(v * 100)
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		var f facts
-		list, sum := make([]facts, rapid.IntRange(0, 5).Draw(t, "products")), int64(0)
+		var f propertyValues
+		list, sum := make([]propertyValues, rapid.IntRange(0, 5).Draw(t, "products")), int64(0)
 		for i := range list {
 			if units := rapid.Int64Range(1, 3).Draw(t, "units"); units > 1 {
 				list[i][quantity] = fmt.Sprint(units)
@@ -156,7 +156,7 @@ func TestLinesAddUp(t *testing.T) {
 		sum, f[subtotal] = amount(t, "subtotal", 40_000)
 		paid, saved := int64(0), int64(0)
 		for _, l := range readOrder(&f, list).lines(&f, list) {
-			require.Empty(t, fault(&footfallv1.Event{
+			require.Empty(t, validationError(&footfallv1.Event{
 				EventId: "1", CustomerId: "kim", Time: timestamp(received), Kind: &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{Lines: []*footfallv1.Line{l}}},
 			}))
 			a, err := messages.ParseMoney(l.GetAmount())

@@ -71,7 +71,7 @@ func TestPeople(t *testing.T) {
 	}
 }
 
-// TestSharedDevice: the guest is joined again only when the user changes.
+// TestSharedDevice: the guest is merged again only when the user changes.
 func TestSharedDevice(t *testing.T) {
 	var batch []string
 	for i, user := range []string{"kim", "kim", "lee", "", "kim"} {

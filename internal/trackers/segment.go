@@ -15,8 +15,8 @@ import (
 // segment reads a call of Segment's and RudderStack's SDKs.
 func (c *call) segment() {
 	c.setID(c.body.Get("messageId"))
-	c.identities(c.text(c.body.Get("userId")), c.text(c.body.Get("anonymousId")))
-	c.clock("timestamp", "originalTimestamp")
+	c.setCustomerIDs(c.text(c.body.Get("userId")), c.text(c.body.Get("anonymousId")))
+	c.setTime("timestamp", "originalTimestamp")
 	if c.envelope == nil {
 		c.key = c.text(c.body.Get("writeKey"))
 	}
@@ -33,16 +33,16 @@ func (c *call) segment() {
 	switch kind {
 	case "track":
 		c.Name = c.text(c.body.Get("event"))
-		if use, ok := segmentUse(c.Name); ok {
+		if convert, ok := segmentConverter(c.Name); ok {
 			c.url = c.page()
-			f := c.facts(c.properties)
-			use(c, &f, c.list(c.properties.Get("products")))
+			f := c.readProperties(c.properties)
+			convert(c, &f, c.readProducts(c.properties.Get("products")))
 		}
 	case "page", "screen":
 		if c.url = c.page(); c.url == "" {
 			c.url = c.text(c.body.Get("name"))
 		}
-		f := c.facts(c.properties)
+		f := c.readProperties(c.properties)
 		f[category] = cmp.Or(f[category], c.text(c.body.Get("category")))
 		c.pageView(&f, nil)
 	case "identify":
@@ -53,22 +53,24 @@ func (c *call) segment() {
 		c.profile(traits)
 		return
 	case "alias":
-		c.alias(c.knownID(c.text(c.body.Get("previousId"))))
+		c.alias(c.normalizeID(c.text(c.body.Get("previousId"))))
 	}
 	if c.user != "" && string(library.GetStringBytes("name")) == "analytics-go" && string(c.body.GetStringBytes("channel")) == "server" {
 		c.guest = "" // RudderStack's Go SDK gives each of these calls a random anonymous ID
 	}
 }
 
-// sentLate reports whether a browser has sent the call long after it was made, as after an outage. Segment's SDK adds the user who is logged in
-// when it sends the call; on a shared device, that may be the next one. The anonymous ID is right.
+// sentLate reports whether a browser sent the call long after it was made, as after an outage.
+// Segment's SDK adds the user who is logged in at the time of sending; on a shared device, that may
+// be someone else. The anonymous ID is still correct.
 func (c *call) sentLate() bool {
-	made, _ := c.instant(c.body.Get("timestamp"))
-	sent, ok := c.instant(c.body.Get("sentAt"))
+	made, _ := c.readTime(c.body.Get("timestamp"))
+	sent, ok := c.readTime(c.body.Get("sentAt"))
 	return ok && sent.Sub(made) > time.Second || c.body.Get("_metadata", "retryCount") != nil
 }
 
-// context returns a part of the context of the call or, as Segment's Go SDK sends it, of the whole request.
+// context returns a part of the context of the call or, as Segment's Go SDK sends it, of the whole
+// request.
 func (c *call) context(name string) *fastjson.Value {
 	if v := c.body.Get("context", name); v != nil {
 		return v
@@ -84,8 +86,9 @@ func (c *call) page() string {
 	return c.text(c.context("page").Get("url"))
 }
 
-// list reads the products of a call. PHP writes lists with gaps as objects, and tag managers write them as text.
-func (c *call) list(v *fastjson.Value) []facts {
+// readProducts reads the products of a call. PHP writes lists with gaps as objects, and tag
+// managers write them as text.
+func (c *call) readProducts(v *fastjson.Value) []propertyValues {
 	if v == nil {
 		return nil
 	}
@@ -94,20 +97,20 @@ func (c *call) list(v *fastjson.Value) []facts {
 	case fastjson.TypeArray:
 		all := v.GetArray()
 		for _, v := range all[:min(len(all), messages.MaxLines+1)] { // the validator refuses more
-			list = append(list, c.facts(v))
+			list = append(list, c.readProperties(v))
 		}
 	case fastjson.TypeObject:
 		v.GetObject().Visit(func(_ []byte, v *fastjson.Value) {
 			if v.Type() == fastjson.TypeObject && len(list) <= messages.MaxLines {
-				list = append(list, c.facts(v))
+				list = append(list, c.readProperties(v))
 			}
 		})
 		if len(list) == 0 {
-			list = append(list, c.facts(v))
+			list = append(list, c.readProperties(v))
 		}
 	case fastjson.TypeString:
 		if v, err := parse(&c.eventParser, v.GetStringBytes()); err == nil && v.Type() != fastjson.TypeString {
-			return c.list(v)
+			return c.readProducts(v)
 		}
 	default: // no products
 	}
@@ -115,8 +118,8 @@ func (c *call) list(v *fastjson.Value) []facts {
 	return list
 }
 
-// profile adds the traits of a person as attributes. Traits within others have names such as address.city. A trait that cannot be an
-// attribute does not cost the others.
+// profile adds the traits of a person as attributes. Nested traits get names such as address.city.
+// A trait that is not a valid attribute is skipped.
 func (c *call) profile(traits *fastjson.Value) {
 	attributes := map[string]string{}
 	c.addTraits(attributes, "", traits)
@@ -142,19 +145,20 @@ func (c *call) addTraits(to map[string]string, prefix string, traits *fastjson.V
 	})
 }
 
-// alias joins a previous ID with the user. It is the anonymous ID of a guest or, from a server, perhaps an ID of the shop's own.
+// alias merges a previous ID into the user. It is the anonymous ID of a guest or, from a server,
+// possibly one of the shop's own IDs.
 func (c *call) alias(previous string) {
-	if previous == "" || c.user == "" || c.guest == messages.GuestPrefix+previous { // that the call has both IDs joins them
+	if previous == "" || c.user == "" || c.guest == messages.GuestPrefix+previous { // identifyGuests merges them
 		return
 	}
-	c.join(messages.GuestPrefix+previous, &c.person)
+	c.addIdentify(messages.GuestPrefix+previous, &c.person)
 	if !c.Browser && previous != c.user {
-		c.join(previous, &c.person).Revision = nil // the API lets it join two known customers, if the key has the role
+		c.addIdentify(previous, &c.person).Revision = nil // the API lets it merge two known customers, if the key has the role
 	}
 }
 
-// consent adds what a visitor has chosen, one event for each purpose.
-func (c *call) consent(*facts, []facts) {
+// consent adds a visitor's consent choices, one event for each purpose.
+func (c *call) consent(*propertyValues, []propertyValues) {
 	choices := map[string]bool{}
 	choose := func(purposes []*fastjson.Value, granted bool) {
 		for _, v := range purposes {
@@ -174,7 +178,7 @@ func (c *call) consent(*facts, []facts) {
 		choose(scopes, false)
 	}
 	purposes := slices.Sorted(maps.Keys(choices))
-	for _, purpose := range purposes[:min(len(purposes), messages.MaxAttributes)] { // a customer's record has no more
+	for _, purpose := range purposes[:min(len(purposes), messages.MaxAttributes)] { // the maximum in a customer's record
 		if purpose != "" && len(purpose) <= messages.MaxPurpose {
 			c.event(c.callID + "-" + purpose).Kind = &footfallv1.Event_Consent{Consent: &footfallv1.Consent{Purpose: purpose, Granted: new(choices[purpose])}}
 		}

@@ -13,22 +13,22 @@ import (
 // snowplowTypes has the names of the events that have no schema.
 var snowplowTypes = map[string]string{"pv": "page_view", "pp": "page_ping", "tr": "transaction", "ti": "transaction_item"}
 
-// readItems reads the items of older transactions, which are events of their own in the same request.
+// readItems reads the items of legacy transactions, which are separate events in the same request.
 func (d *decoder) readItems(parts [][]byte) {
 	var (
 		r      reader
 		parser fastjson.Parser
 	)
 	for _, part := range parts {
-		if len(part) > maxCall || !bytes.Contains(part, []byte(`"ti_id"`)) {
+		if len(part) > maxCallBytes || !bytes.Contains(part, []byte(`"ti_id"`)) {
 			continue
 		}
 		if v, err := parse(&parser, part); err == nil {
 			if d.items == nil {
-				d.items = map[string][]facts{}
+				d.items = map[string][]propertyValues{}
 			}
 			if id := r.text(v.Get("ti_id")); len(d.items[id]) <= messages.MaxLines {
-				d.items[id] = append(d.items[id], r.facts(v))
+				d.items[id] = append(d.items[id], r.readProperties(v))
 			}
 		}
 	}
@@ -37,10 +37,10 @@ func (d *decoder) readItems(parts [][]byte) {
 // snowplow reads an event of Snowplow's trackers.
 func (c *call) snowplow() {
 	c.setID(c.body.Get("eid"))
-	c.clock("ttm", "dtm")
+	c.setTime("ttm", "dtm")
 	c.setLibrary([]byte("snowplow"), c.body.GetStringBytes("tv"))
 	c.key, c.url = c.text(c.body.Get("aid")), c.text(c.body.Get("url"))
-	contexts := c.nested(&c.contextParser, "co", "cx").GetArray("data")
+	contexts := c.parseNested(&c.contextParser, "co", "cx").GetArray("data")
 	user, guest := c.text(c.body.Get("uid")), c.text(c.body.Get("duid"))
 	if guest == "" {
 		guest = c.text(entity(contexts, "client_session").Get("userId")) // an app
@@ -48,16 +48,16 @@ func (c *call) snowplow() {
 	if shopper := entity(contexts, "user"); user == "" && !shopper.GetBool("is_guest") {
 		user = c.text(shopper.Get("id")) // of the ecommerce plugin
 	}
-	c.identities(user, guest)
+	c.setCustomerIDs(user, guest)
 
-	var list []facts
+	var list []propertyValues
 	c.properties = c.body
 	switch code := c.text(c.body.Get("e")); code {
 	case "se":
 		c.Name = c.text(c.body.Get("se_ac"))
 		return
 	case "ue":
-		event := c.nested(&c.eventParser, "ue_pr", "ue_px").Get("data")
+		event := c.parseNested(&c.eventParser, "ue_pr", "ue_px").Get("data")
 		schema, own := schemaOf(event)
 		c.Name, c.properties = schema, event.Get("data")
 		if !own {
@@ -69,7 +69,7 @@ func (c *call) snowplow() {
 			list = c.products[:0]
 			for _, v := range contexts {
 				if name, own := schemaOf(v); own && name == "product" {
-					list = append(list, c.facts(v.Get("data")))
+					list = append(list, c.readProperties(v.Get("data")))
 				}
 			}
 			c.products = list
@@ -78,14 +78,15 @@ func (c *call) snowplow() {
 		c.Name = snowplowTypes[code]
 		list = c.items[c.text(c.body.Get("tr_id"))]
 	}
-	if use, ok := snowplowUses[c.Name]; ok {
-		f := c.facts(c.properties)
-		use(c, &f, list)
+	if convert, ok := snowplowConverters[c.Name]; ok {
+		f := c.readProperties(c.properties)
+		convert(c, &f, list)
 	}
 }
 
-// nested parses JSON in a text of the event: plain, or in base64 for URLs with or without padding.
-func (c *call) nested(p *fastjson.Parser, plain, encoded string) *fastjson.Value {
+// parseNested parses JSON that is embedded in a string of the event: plain, or base64url with or
+// without padding.
+func (c *call) parseNested(p *fastjson.Parser, plain, encoded string) *fastjson.Value {
 	raw := c.body.GetStringBytes(plain)
 	if raw == nil {
 		text := bytes.TrimRight(c.body.GetStringBytes(encoded), "=")
@@ -103,8 +104,9 @@ func (c *call) nested(p *fastjson.Parser, plain, encoded string) *fastjson.Value
 	return v
 }
 
-// schemaOf returns the name in a schema such as iglu:com.snowplowanalytics.snowplow/client_session/jsonschema/1-0-1. own reports whether it
-// is one of Snowplow's; shops have others of the same names.
+// schemaOf returns the name in a schema such as
+// iglu:com.snowplowanalytics.snowplow/client_session/jsonschema/1-0-1. own reports whether it is
+// one of Snowplow's; shops have others of the same names.
 func schemaOf(v *fastjson.Value) (name string, own bool) {
 	vendor, rest, _ := strings.Cut(string(v.GetStringBytes("schema")), "/")
 	name, _, _ = strings.Cut(rest, "/")

@@ -19,15 +19,17 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Request is what an SDK has sent.
+// Request is an HTTP request of an SDK.
 type Request struct {
-	// Path is the path of the endpoint. It selects the protocol and, where the body is a single call, the type of the call: /v1/track.
+	// Path is the path of the endpoint. It selects the protocol and, where the body is a single
+	// call, the type of the call: /v1/track.
 	Path string
-	// Body is the unpacked body.
+	// Body is the decompressed body.
 	Body []byte
 	// Received is when the node has received the request.
 	Received time.Time
-	// Browser is set if a web page has sent the request. Only then are times corrected by the error of the sender's clock.
+	// Browser is set if a web page sent the request. Only then are times corrected for the sender's
+	// clock skew.
 	Browser bool
 	// Rules say which texts stand for a missing ID.
 	Rules *messages.Rules
@@ -42,16 +44,18 @@ type Batch struct {
 
 // Call is one call of an SDK, such as track or page.
 type Call struct {
-	// Name is what the shop calls it: "Order Completed". Calls without a name have their type: "page".
+	// Name is the shop's name for the call, such as "Order Completed". A call without a name uses
+	// its type, such as "page".
 	Name string
 	// Library names the SDK with its version: "analytics-python 2.4.0".
 	Library string
-	// Events are what the call means to Footfall; none if Footfall does not use it. They may break the rules of a [messages.Validator],
-	// for example without a customer. Only an event that is not JSON has a Fault already, and Raw.
+	// Events are the events that the call maps to; none if the call is ignored. They are not
+	// validated, and may lack a customer, for example. Only a call that is not valid JSON has
+	// FieldError and Raw set.
 	Events []messages.DecodedEvent
 }
 
-// protocol is what the SDKs of a vendor speak.
+// protocol describes the request format of a vendor's SDKs.
 type protocol struct {
 	// list is the member of a body that has several calls.
 	list string
@@ -66,37 +70,39 @@ var (
 	snowplow = &protocol{"data", (*call).snowplow, "stm"}
 )
 
-// types has the last parts of the paths of single calls.
-var types = map[string]string{
+// callTypes maps the last path segment of an endpoint to the type of its call; "" for batches.
+var callTypes = map[string]string{
 	"t": "track", "i": "identify", "p": "page", "s": "screen", "g": "group", "a": "alias",
 	"track": "track", "identify": "identify", "page": "page", "screen": "screen", "group": "group", "alias": "alias",
 	"batch": "", "b": "", "import": "",
 }
 
-// protocolOf returns the protocol of a path, nil for another path. kind is the type of a single call.
+// protocolOf returns the protocol of a path, nil for another path. kind is the type of a single
+// call.
 func protocolOf(p string) (_ *protocol, kind string) {
 	p = path.Clean(p)
 	if p == "/com.snowplowanalytics.snowplow/tp2" {
 		return snowplow, ""
 	}
 	dir, last := path.Split(p)
-	kind, ok := types[last]
+	kind, ok := callTypes[last]
 	if !ok || dir != "/v1/" && p != "/beacon/v1/batch" {
 		return nil, ""
 	}
 	return segment, kind
 }
 
-// Bounds of what a request may cost: an attacker can send one with the key of a web page. A byte of JSON may take fifty of memory.
+// Limits on the cost of a request, since an attacker can send one with a web page's key. One byte
+// of JSON may take fifty bytes of memory.
 const (
-	// maxCall is the largest call, in bytes. Most SDKs refuse more than 32 KiB.
-	maxCall = 512 << 10
-	// maxParts is the largest number of events and lines of orders in a request.
+	// maxCallBytes is the maximum size of a call. Most SDKs refuse more than 32 KiB.
+	maxCallBytes = 512 << 10
+	// maxParts is the maximum number of events and line items in a request.
 	maxParts = 1 << 18
 )
 
-// Decode reads the calls of a request, in order of time. The error says why the body has no calls; one invalid call does not affect
-// the others.
+// Decode reads the calls of a request, in order of time. The error says why the body has no calls;
+// one invalid call does not affect the others.
 func Decode(r *Request) (*Batch, error) {
 	p, kind := protocolOf(r.Path)
 	if p == nil {
@@ -109,13 +115,13 @@ func Decode(r *Request) (*Batch, error) {
 	d, batch := &decoder{Request: r, protocol: p, kind: kind}, &Batch{}
 	switch {
 	case parts != nil:
-		if len(rest) > maxCall {
-			return nil, fmt.Errorf("the request has %d bytes beside its calls, more than %d", len(rest), maxCall)
+		if len(rest) > maxCallBytes {
+			return nil, fmt.Errorf("the request has %d bytes beside its calls, more than %d", len(rest), maxCallBytes)
 		}
 		if d.envelope, err = parse(new(fastjson.Parser), rest); err != nil {
 			return nil, err
 		}
-		settle(d.envelope)
+		unescapeAll(d.envelope)
 		batch.Key = string(d.envelope.GetStringBytes("writeKey"))
 	case kind == "":
 		return nil, fmt.Errorf("the body has no list %q", p.list)
@@ -132,25 +138,26 @@ func Decode(r *Request) (*Batch, error) {
 		if made.Load() > maxParts {
 			return
 		}
-		c := calls.Get().(*call)
+		c := callPool.Get().(*call)
 		c.decode(d, parts[i])
 		made.Add(int64(len(c.Events) + c.lines))
 		batch.Calls[i], people[i] = c.Call, c.person
-		c.decoder, c.part = nil, nil // else they keep the request in memory
-		calls.Put(c)
+		c.decoder, c.part = nil, nil // otherwise the pool retains the request
+		callPool.Put(c)
 	})
 	if made.Load() > maxParts {
 		return nil, fmt.Errorf("the request has more than %d events and lines of orders", maxParts)
 	}
 	sortByTime(batch.Calls, people)
-	joinGuests(batch.Calls, people)
+	identifyGuests(batch.Calls, people)
 	for i := range people {
 		batch.Key = cmp.Or(batch.Key, people[i].key)
 	}
 	return batch, nil
 }
 
-// decoder has what the calls of a request share. It does not change while they are decoded.
+// decoder holds the state that the calls of a request share. It is immutable while they are
+// decoded.
 type decoder struct {
 	*Request
 	*protocol
@@ -158,11 +165,11 @@ type decoder struct {
 	envelope *fastjson.Value
 	// kind is the type of a call that does not name it.
 	kind string
-	// items are the products of Snowplow's older transactions, by the number of the order.
-	items map[string][]facts
+	// items are the products of Snowplow's legacy transactions, by order number.
+	items map[string][]propertyValues
 }
 
-// person is who has made a call, and when.
+// person identifies who made a call, and when.
 type person struct {
 	// user and guest are the customer IDs; "" if the call does not have them.
 	user, guest string
@@ -182,18 +189,19 @@ type call struct {
 	url string
 	// lines is the number of lines of the call's order.
 	lines int
-	// part is the JSON of the call, body the same parsed. properties has what the call is about.
+	// part is the raw JSON of the call, and body its parsed form. properties is the call's payload.
 	part             []byte
 	body, properties *fastjson.Value
 
-	// The other fields keep their memory for the next call. Values are valid until their parser reads again.
+	// The remaining fields are buffers that the next call reuses. A parsed value is valid until its
+	// parser is used again.
 	reader
 	parser, eventParser, contextParser fastjson.Parser
-	products                           []facts
+	products                           []propertyValues
 	library                            string
 }
 
-var calls = sync.Pool{New: func() any { return new(call) }}
+var callPool = sync.Pool{New: func() any { return new(call) }}
 
 func (c *call) decode(d *decoder, part []byte) {
 	c.decoder, c.Call, c.person, c.callID, c.url, c.lines, c.part, c.properties = d, Call{}, person{}, "", "", 0, part, nil
@@ -203,12 +211,12 @@ func (c *call) decode(d *decoder, part []byte) {
 		return
 	}
 	c.read(c)
-	c.Name = label(c.Name)
+	c.Name = truncateName(c.Name)
 }
 
 func (c *call) parse() (err error) {
-	if len(c.part) > maxCall {
-		return fmt.Errorf("has %d bytes, more than %d", len(c.part), maxCall)
+	if len(c.part) > maxCallBytes {
+		return fmt.Errorf("has %d bytes, more than %d", len(c.part), maxCallBytes)
 	}
 	if c.body, err = parse(&c.parser, c.part); err == nil && c.body.Type() != fastjson.TypeObject {
 		err = errors.New("must be an object, not " + c.body.Type().String())
@@ -216,32 +224,34 @@ func (c *call) parse() (err error) {
 	return err
 }
 
-// setID sets the ID of the call. Programs without an SDK may send none: then it is a hash of the call.
+// setID sets the ID of the call. Programs without an SDK may send none: then it is a hash of the
+// call.
 func (c *call) setID(v *fastjson.Value) {
 	if c.callID = c.text(v); c.callID == "" {
 		c.callID = strconv.FormatUint(xxhash.Sum64(c.part), 36)
 	}
 }
 
-// setLibrary sets the name of the SDK. It is nearly always the same.
+// setLibrary sets the name of the SDK. It reuses the previous string, which is nearly always equal.
 func (c *call) setLibrary(name, version []byte) {
 	c.buffer = append(append(append(c.buffer[:0], name...), ' '), version...)
 	if full := bytes.TrimSpace(c.buffer); string(full) != c.library {
-		c.library = label(string(full))
+		c.library = truncateName(string(full))
 	}
 	c.Library = c.library
 }
 
-// identities sets the IDs of the person.
-func (c *call) identities(user, guest string) {
-	c.user = c.knownID(user)
-	if guest = c.knownID(guest); guest != "" {
+// setCustomerIDs sets the user ID and the guest ID of the call.
+func (c *call) setCustomerIDs(user, guest string) {
+	c.user = c.normalizeID(user)
+	if guest = c.normalizeID(guest); guest != "" {
 		c.guest = messages.GuestPrefix + guest
 	}
 }
 
-// knownID returns an ID as imports read it, or "" if the text stands for a missing one: by the rules, or 0 and false, which PHP writes.
-func (d *decoder) knownID(id string) string {
+// normalizeID normalizes an ID as imports do. It returns "" for a placeholder: one of the rules'
+// missing IDs, or 0 and false, which PHP writes.
+func (d *decoder) normalizeID(id string) string {
 	id = messages.TrimFloatSuffix(id)
 	if id == "0" || id == "false" || d.Rules.IsMissing(id) {
 		return ""
@@ -249,21 +259,22 @@ func (d *decoder) knownID(id string) string {
 	return id
 }
 
-// clock sets the time of the call to the first of its members that is a time. In browsers it corrects the error of the clock: by whole
-// minutes, so that the time on the way does not matter, and a repeated call has the same time.
-func (c *call) clock(members ...string) {
+// setTime sets the time of the call from the first of the members that holds a valid time. For
+// browsers it corrects the clock skew, in whole minutes, so that network delay does not matter and
+// a retried call gets the same time.
+func (c *call) setTime(members ...string) {
 	ok := false
 	for _, name := range members {
-		if c.at, ok = c.instant(c.body.Get(name)); ok {
+		if c.at, ok = c.readTime(c.body.Get(name)); ok {
 			break
 		}
 	}
 	if ok && !c.Browser {
 		return
 	}
-	sent, dated := c.instant(c.body.Get(c.sent))
+	sent, dated := c.readTime(c.body.Get(c.sent))
 	if !dated {
-		sent, dated = c.instant(c.envelope.Get(c.sent))
+		sent, dated = c.readTime(c.envelope.Get(c.sent))
 	}
 	if !dated {
 		sent = c.Received
@@ -276,8 +287,8 @@ func (c *call) clock(members ...string) {
 	}
 }
 
-// event adds an event of the person. The caller sets its kind. What a browser reports has revision 0, so that it never replaces what a
-// server says, and a reload of the page changes nothing.
+// event adds an event of the person. The caller sets its kind. A browser's events have revision 0,
+// so that they never replace a server's events, and reloading the page changes nothing.
 func (c *call) event(id string) *footfallv1.Event {
 	ev := c.add(id, cmp.Or(c.user, c.guest), c.at)
 	if c.Browser {
@@ -311,8 +322,9 @@ func sortByTime(calls []Call, people []person) {
 	copy(people, sortedPeople)
 }
 
-// joinGuests joins the guests of calls with the users that they name: once for each change, since nearly all calls have both IDs.
-func joinGuests(calls []Call, people []person) {
+// identifyGuests adds identify events that merge guests into their users. It adds one per change of
+// user, since nearly all calls have both IDs.
+func identifyGuests(calls []Call, people []person) {
 	var users map[string]string
 	for i := range people {
 		p := &people[i]
@@ -323,13 +335,13 @@ func joinGuests(calls []Call, people []person) {
 			users = map[string]string{}
 		}
 		users[p.guest] = p.user
-		calls[i].join(p.guest, p)
+		calls[i].addIdentify(p.guest, p)
 	}
 }
 
-// join adds an event by which an ID is known as the user. All of one user are the same event with revision 0, so that repeats change
-// nothing.
-func (c *Call) join(id string, p *person) *footfallv1.Event {
+// addIdentify adds an event that merges an ID into the user. All such events of a user have the
+// same ID and revision 0, so that repeats change nothing.
+func (c *Call) addIdentify(id string, p *person) *footfallv1.Event {
 	ev := c.add(p.user, id, p.at)
 	ev.Revision = new(uint32)
 	ev.Kind = &footfallv1.Event_Identify{Identify: &footfallv1.Identify{KnownAs: p.user}}

@@ -41,9 +41,9 @@ func describe(t *testing.T, calls []Call) string {
 	for _, c := range calls {
 		fmt.Fprintf(&out, "%s (%s)\n", c.Name, c.Library)
 		for _, ev := range c.Events {
-			fault := (messages.Validator{Currency: "EUR"}).Validate(ev.Event)
+			fieldErr := (messages.Validator{Currency: "EUR"}).Validate(ev.Event)
 			raw, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(ev.Event)
-			if fault != nil && err != nil { // a text that is not UTF-8
+			if fieldErr != nil && err != nil { // a text that is not UTF-8
 				raw = []byte("{}")
 			} else {
 				require.NoError(t, err)
@@ -51,8 +51,8 @@ func describe(t *testing.T, calls []Call) string {
 			var compact bytes.Buffer
 			require.NoError(t, json.Compact(&compact, raw))
 			fmt.Fprintf(&out, "  %s\n", &compact)
-			if fault != nil {
-				fmt.Fprintf(&out, "    refused: %v\n", fault)
+			if fieldErr != nil {
+				fmt.Fprintf(&out, "    refused: %v\n", fieldErr)
 			}
 		}
 	}
@@ -120,7 +120,7 @@ func TestSnowplow(t *testing.T) {
 			for _, call := range decode(t, Request{Path: "/com.snowplowanalytics.snowplow/tp2", Body: []byte(`{"data":[` + c.data + `]}`)}) {
 				require.NotEqual(t, "invalid", call.Name)
 				for _, ev := range call.Events {
-					require.Empty(t, fault(ev.Event))
+					require.Empty(t, validationError(ev.Event))
 					text := ev.EventID + " " + messages.KindName(ev.Event)
 					for _, line := range ev.Event.GetPurchase().GetLines() {
 						text += " " + line.GetAmount()
@@ -210,7 +210,7 @@ func TestManyCalls(t *testing.T) {
 
 // FuzzDecode decodes a body as a request, or as the properties of a call that Footfall uses.
 func FuzzDecode(f *testing.F) {
-	paths, uses := []string{"/v1/batch", "/v1/identify", "/com.snowplowanalytics.snowplow/tp2"}, slices.Sorted(maps.Keys(segmentUses))
+	paths, uses := []string{"/v1/batch", "/v1/identify", "/com.snowplowanalytics.snowplow/tp2"}, slices.Sorted(maps.Keys(segmentConverters))
 	files, err := filepath.Glob("testdata/*.txt")
 	require.NoError(f, err)
 	for _, file := range files {

@@ -23,20 +23,22 @@ func parse(p *fastjson.Parser, raw []byte) (*fastjson.Value, error) {
 
 var infinities = strings.NewReplacer(": Infinity", ": null", ": -Infinity", ": null")
 
-// settle decodes all texts of a value, which fastjson otherwise does when they are first read. Then several goroutines may read it.
-func settle(v *fastjson.Value) {
+// unescapeAll decodes all strings of a value, which fastjson otherwise does lazily on first use.
+// After that, the value is safe for concurrent reads.
+func unescapeAll(v *fastjson.Value) {
 	if v.Type() == fastjson.TypeObject {
-		v.GetObject().Visit(func(_ []byte, v *fastjson.Value) { settle(v) })
+		v.GetObject().Visit(func(_ []byte, v *fastjson.Value) { unescapeAll(v) })
 	}
 	for _, v := range v.GetArray() {
-		settle(v)
+		unescapeAll(v)
 	}
 }
 
-// reader reads values. It reuses memory.
+// reader converts JSON values, reusing one buffer.
 type reader struct{ buffer []byte }
 
-// text returns a string, a number or a boolean as text, and of a list the first element. It returns "" for other values and for NaN.
+// text returns a string, a number or a boolean as text, and of a list the first element. It returns
+// "" for other values and for NaN.
 func (r *reader) text(v *fastjson.Value) string {
 	if v == nil {
 		return ""
@@ -58,14 +60,14 @@ func (r *reader) text(v *fastjson.Value) string {
 	return ""
 }
 
-// label returns a name that is short enough for an event.
-func label(s string) string { return messages.TruncateText(s, messages.MaxName) }
+// truncateName truncates a name to the maximum length in an event.
+func truncateName(s string) string { return messages.TruncateText(s, messages.MaxName) }
 
-// layouts are the forms of times. Without a zone, they are in UTC.
-var layouts = []string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05Z07", "2006-01-02 15:04:05", time.DateOnly}
+// timeLayouts are the accepted time formats. Times without a zone are in UTC.
+var timeLayouts = []string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05Z07", "2006-01-02 15:04:05", time.DateOnly}
 
-// instant reads a time: text, or the seconds or milliseconds since 1970.
-func (r *reader) instant(v *fastjson.Value) (time.Time, bool) {
+// readTime reads a time: text, or the seconds or milliseconds since 1970.
+func (r *reader) readTime(v *fastjson.Value) (time.Time, bool) {
 	s := r.text(v)
 	if strings.IndexByte(s, '-') <= 0 {
 		n, err := strconv.ParseFloat(s, 64)
@@ -74,7 +76,7 @@ func (r *reader) instant(v *fastjson.Value) (time.Time, bool) {
 		}
 		return time.UnixMilli(int64(n)), err == nil && n > 0 && n < 1e14
 	}
-	for _, layout := range layouts {
+	for _, layout := range timeLayouts {
 		if t, err := time.Parse(layout, s); err == nil {
 			return t, true
 		}

@@ -99,7 +99,7 @@ func (c *secureCluster) each(t *testing.T, do func(name string)) {
 // certify issues a new certificate for a node.
 func (c *secureCluster) certify(t *testing.T, ca *access.Authority, name string, lifetime time.Duration) {
 	t.Helper()
-	_, _, err := ca.SignFiles(c.dir, access.Issue{TrustDomain: "footfall", Node: name, Hosts: []string{"127.0.0.1"}, From: time.Now(), For: lifetime})
+	_, _, err := ca.SignFiles(c.dir, access.CertificateSpec{TrustDomain: "footfall", Node: name, Hosts: []string{"127.0.0.1"}, From: time.Now(), Validity: lifetime})
 	require.NoError(t, err)
 }
 
@@ -273,7 +273,7 @@ func (c *secureCluster) refuseIntruders(t *testing.T) {
 	// A client with the role read is answered.
 	require.NoError(t, query(dial(reader), ctx))
 	pair := func(ca *access.Authority, domain, name string) tls.Certificate {
-		cert, key, err := ca.Sign(access.Issue{TrustDomain: domain, Node: name, From: time.Now(), For: time.Hour})
+		cert, key, err := ca.Sign(access.CertificateSpec{TrustDomain: domain, Node: name, From: time.Now(), Validity: time.Hour})
 		require.NoError(t, err)
 		p, err := tls.X509KeyPair(cert, key)
 		require.NoError(t, err)

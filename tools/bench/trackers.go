@@ -68,8 +68,8 @@ func (s *Suite) withNode(ctx context.Context, secure bool, do func(*webNode) err
 		if err != nil {
 			return err
 		}
-		if o.Settings["tls.cert_file"], o.Settings["tls.key_file"], err = ca.SignFiles(dir, access.Issue{
-			TrustDomain: "footfall", Node: "n1", Hosts: []string{"127.0.0.1"}, From: time.Now(), For: time.Hour,
+		if o.Settings["tls.cert_file"], o.Settings["tls.key_file"], err = ca.SignFiles(dir, access.CertificateSpec{
+			TrustDomain: "footfall", Node: "n1", Hosts: []string{"127.0.0.1"}, From: time.Now(), Validity: time.Hour,
 		}); err != nil {
 			return err
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Config sets how a node authenticates its callers.
+// Config configures how a node authenticates its callers.
 type Config struct {
 	// TokensFile holds the tokens of callers; if it is empty, callers need none.
 	TokensFile string
@@ -29,7 +29,7 @@ type Config struct {
 	// outside of a cluster.
 	Node   string
 	Limits Limits
-	// TrustedProxies are the networks of the proxies whose X-Forwarded-For counts.
+	// TrustedProxies are the networks of the proxies whose X-Forwarded-For header is trusted.
 	TrustedProxies []netip.Prefix
 
 	// Now is the clock, by default time.Now. ReloadInterval is how often the files are checked for
@@ -72,7 +72,8 @@ type Access struct {
 	files map[string]*watchedFiles
 }
 
-// New reads the files. Only here is an invalid file an error; later the previous one stays in use.
+// New reads the files and fails if one is invalid. On a later reload, an invalid file leaves the
+// previous content in use.
 func New(c Config) (*Access, error) {
 	if c.Now == nil {
 		c.Now = time.Now
@@ -161,7 +162,7 @@ func (a *Access) Run(ctx context.Context) error {
 	}
 }
 
-// recheckDelay is how long certificate and key may not match during a replacement.
+// recheckDelay is how long certificate and key may mismatch while they are being replaced.
 const recheckDelay = time.Second
 
 // checkFiles reloads files that changed. It reports an invalid file only if the next check finds it
@@ -211,8 +212,7 @@ type watchedFiles struct {
 // maxFileBytes bounds the size of a file.
 const maxFileBytes = 4 << 20
 
-// read applies the files if they have changed. After an error it reports the next identical one as
-// unchanged.
+// read applies the files if they have changed. A repeated identical error counts as unchanged.
 func (f *watchedFiles) read() (changed bool, err error) {
 	var content [][]byte
 	sum := sha256.New()

@@ -27,14 +27,14 @@ type Authority struct {
 	key  crypto.Signer
 }
 
-// Issue describes a certificate for a node.
-type Issue struct {
+// CertificateSpec describes a certificate for a node.
+type CertificateSpec struct {
 	// TrustDomain and Node are the identity in the certificate.
 	TrustDomain, Node string
 	// Hosts are the names and addresses that clients use for the node.
-	Hosts []string
-	From  time.Time
-	For   time.Duration
+	Hosts    []string
+	From     time.Time
+	Validity time.Duration
 }
 
 const (
@@ -71,7 +71,7 @@ const (
 )
 
 // Sign creates a key and signs a certificate for it, both in PEM.
-func (a *Authority) Sign(i Issue) (cert, key []byte, err error) {
+func (a *Authority) Sign(i CertificateSpec) (cert, key []byte, err error) {
 	for _, name := range []string{i.TrustDomain, i.Node} {
 		if err := checkName(name); err != nil {
 			return nil, nil, fmt.Errorf("%q: %w", name, err)
@@ -83,10 +83,10 @@ func (a *Authority) Sign(i Issue) (cert, key []byte, err error) {
 	}
 	template := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: i.Node},
-		NotBefore: i.From.Add(-clockSkew), NotAfter: i.From.Add(i.For),
+		NotBefore: i.From.Add(-clockSkew), NotAfter: i.From.Add(i.Validity),
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		URIs:        []*url.URL{identity(i.TrustDomain, i.Node)},
+		URIs:        []*url.URL{nodeURI(i.TrustDomain, i.Node)},
 	}
 	for _, host := range i.Hosts {
 		if ip := net.ParseIP(host); ip != nil {
@@ -160,7 +160,7 @@ func OpenAuthority(dir, name string, now time.Time) (a *Authority, created bool,
 
 // SignFiles signs a certificate for a node, and writes DIR/NODE.pem and DIR/NODE-key.pem. A running
 // node that uses these files reloads them once both have changed.
-func (a *Authority) SignFiles(dir string, i Issue) (certFile, keyFile string, err error) {
+func (a *Authority) SignFiles(dir string, i CertificateSpec) (certFile, keyFile string, err error) {
 	cert, key, err := a.Sign(i)
 	if err != nil {
 		return "", "", err

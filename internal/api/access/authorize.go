@@ -92,23 +92,24 @@ func (r *Refusal) Challenge() string {
 // call describes a gRPC or HTTP call.
 type call struct {
 	transport, endpoint string
-	// role is the one that the endpoint requires; listed is false if the table does not have the
-	// endpoint.
+	// role is the role that the endpoint requires. listed is false if the endpoint is not in the
+	// table.
 	role   Role
 	listed bool
-	// remote is the address of the client. proxied: a trusted proxy has named it, so the client is not local, whatever the address.
+	// remote is the client's address. proxied is set if a trusted proxy reported it; such a client
+	// is never local, whatever its address.
 	remote        net.Addr
 	proxied       bool
 	authorization []string
-	// key is the one that a tracker has sent in the headers.
+	// key is the write key that a tracker sent in the headers.
 	key string
-	// forwardedBy are the nodes that the call names as forwarding it; node is the one whose
+	// forwardedBy lists the nodes that claim to have forwarded the call. node is the node whose
 	// certificate the client presented.
 	forwardedBy []string
 	node        string
-	// origin is that of the web page that made the call; "" for other programs.
+	// origin is the origin of the calling web page; "" for other clients.
 	origin string
-	// token is the caller's; nil without one.
+	// token is the caller's token, if any.
 	token *Token
 }
 
@@ -160,8 +161,8 @@ func (a *Access) authorize(c *call) (caller string, refusal *Refusal) {
 	return caller, refusal
 }
 
-// limitKey counts a call against the rate of a write key. That comes after the limit of the address, so that one client has to make more calls to
-// use up the rate of all.
+// limitKey counts a call against the rate limit of a write key. It runs after the per-address
+// limit, which makes it harder for one client to exhaust the rate that all clients share.
 func (a *Access) limitKey(t *Token) *Refusal {
 	if t == nil {
 		return nil
@@ -172,7 +173,7 @@ func (a *Access) limitKey(t *Token) *Refusal {
 	return nil
 }
 
-// isLocalOrigin reports whether a web page is from this machine: one under development.
+// isLocalOrigin reports whether a web page is served from localhost, as in development.
 func isLocalOrigin(origin string) bool {
 	u, err := url.Parse(origin)
 	return err == nil && IsLoopback(u.Hostname())
@@ -210,7 +211,7 @@ func (a *Access) checkToken(tokens []Token, c *call, presented string) (caller s
 	if role == Tracker {
 		role = Ingest
 	}
-	t, ok := find(tokens, presented)
+	t, ok := findToken(tokens, presented)
 	switch {
 	case !ok:
 		return "", &Refusal{Reason: ReasonUnknown, Message: "unknown token"}
@@ -278,7 +279,8 @@ func (a *Access) Tap(ctx context.Context, info *tap.Info) (context.Context, erro
 	return c.context(ctx), nil
 }
 
-// identifyNode sets the address of the client, and c.node if it presented the certificate of a node.
+// identifyNode sets the address of the client, and c.node if it presented the certificate of a
+// node.
 func (a *Access) identifyNode(ctx context.Context, c *call, forwardedFor []string) *Refusal {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
@@ -299,7 +301,8 @@ func (a *Access) identifyNode(ctx context.Context, c *call, forwardedFor []strin
 // ErrNoRoute reports that no endpoint has the method and path of a request.
 var ErrNoRoute = errors.New("no such endpoint")
 
-// Check authorizes an HTTP request and returns the context to serve it in. The error is [ErrNoRoute] or a *[Refusal].
+// Check authorizes an HTTP request and returns the context to serve it in. The error is
+// [ErrNoRoute] or a *[Refusal].
 func (a *Access) Check(r *http.Request) (context.Context, error) {
 	c := a.httpCall(r)
 	if c.role == Tracker {
@@ -330,8 +333,8 @@ func (a *Access) httpCall(r *http.Request) *call {
 	return c
 }
 
-// CheckKey authorizes a request to a [Tracker] endpoint by the key in its body, unless the headers had one. It returns the context to publish the
-// events in. The error is a *[Refusal].
+// CheckKey authorizes a request to a [Tracker] endpoint by the key in its body, unless the headers
+// had one. It returns the context to publish the events in. The error is a *[Refusal].
 func (a *Access) CheckKey(r *http.Request, key string) (context.Context, error) {
 	tokens := a.tokens.Load()
 	if Checked(r.Context()) || tokens == nil {

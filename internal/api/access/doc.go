@@ -7,7 +7,7 @@
 //	                            ▼                                        ▼
 //	                         refused                                  refused
 //
-// What it promises:
+// Guarantees:
 //
 //  1. A call succeeds only if the table (table.go) has a role for the endpoint and the caller has
 //     that role. Endpoints without a row are refused.

@@ -12,7 +12,8 @@ import (
 
 // WriteFile replaces a file atomically: readers see the old or the new content, also after a crash.
 func WriteFile(path string, content []byte, mode fs.FileMode) error {
-	// renameio.WriteFile would keep the permissions of an existing file, even for a new private key.
+	// renameio.WriteFile would keep the permissions of an existing file, even for a new private
+	// key.
 	f, err := renameio.NewPendingFile(path, renameio.WithTempDir(filepath.Dir(path)), renameio.WithPermissions(mode), renameio.IgnoreUmask())
 	if err != nil {
 		return err

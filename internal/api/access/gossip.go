@@ -25,7 +25,7 @@ func AddGossipKey(path string) (keys int, err error) {
 	return keys, err
 }
 
-// UseGossipKey moves the last key of a file to the front: the first key encrypts.
+// UseGossipKey moves the last key of a file to the front, which makes it the encryption key.
 func UseGossipKey(path string) (keys int, err error) {
 	err = changeKeys(path, false, func(lines []string) ([]string, error) {
 		if len(lines) < 2 {

@@ -11,11 +11,12 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// maxCallers bounds the callers whose rate is tracked. The least recently active one is dropped
-// first. It starts with a full burst when it returns, which it would mostly have anyway.
+// maxCallers bounds the callers whose rate is tracked. The least recently active caller is evicted
+// first. It gets a full burst when it returns, which it would usually have regained anyway.
 const maxCallers = 4096
 
-// callerLimits limits the call rate of each caller: a token's name, an address, or all users of a write key.
+// callerLimits limits the call rate of each caller: a token's name, an address, or all users of a
+// write key.
 //
 // Invariant: order and byKey hold the same callers, at most maxCallers, the most recent first.
 type callerLimits struct {
@@ -33,7 +34,8 @@ func newCallerLimits() *callerLimits {
 	return &callerLimits{order: list.New(), byKey: map[string]*list.Element{}}
 }
 
-// take counts a call. If the caller is above its limit, it returns how long the caller should wait. perSecond 0 is no limit.
+// take counts a call. If the caller is above its limit, it returns how long the caller should wait.
+// A perSecond of 0 means no limit.
 func (l *callerLimits) take(key string, perSecond, burst int, now time.Time) (wait time.Duration) {
 	if perSecond == 0 {
 		return 0
@@ -105,8 +107,8 @@ func isLocal(addr net.Addr) bool {
 	return ok && ip.IsLoopback() || !ok && addr.Network() != "tcp"
 }
 
-// listener limits the open connections, in total and per address. It closes and counts further ones
-// at once: a queue would only hide the overload.
+// listener limits the open connections, in total and per address. It immediately closes and counts
+// excess connections, because a queue would only hide the overload.
 type listener struct {
 	net.Listener
 	name      string
@@ -134,7 +136,7 @@ func (l *listener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		key, _ := hostOf(c.RemoteAddr())
-		if l.add(key, l.access.trusts(c.RemoteAddr())) {
+		if l.add(key, l.access.isTrustedProxy(c.RemoteAddr())) {
 			return &conn{Conn: c, listener: l, key: key}, nil
 		}
 		l.access.metrics.rejected.WithLabelValues(l.name).Inc()
@@ -143,7 +145,8 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// add counts a connection, unless too many are open. The connections of a proxy are those of many clients, so only the total bounds them.
+// add counts a connection, unless too many are open. A proxy's connections serve many clients, so
+// only the total limit applies to them.
 func (l *listener) add(key string, proxy bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -31,7 +31,7 @@ const domain = "retail.example"
 func node(t *testing.T, ca *Authority, name, signedAs string) (*Access, string) {
 	t.Helper()
 	dir := t.TempDir()
-	_, _, err := ca.SignFiles(dir, Issue{TrustDomain: domain, Node: signedAs, Hosts: []string{"127.0.0.1"}, From: time.Now(), For: time.Hour})
+	_, _, err := ca.SignFiles(dir, CertificateSpec{TrustDomain: domain, Node: signedAs, Hosts: []string{"127.0.0.1"}, From: time.Now(), Validity: time.Hour})
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "ca.pem"), ca.Cert, 0o600))
 	a, err := New(Config{
@@ -93,7 +93,7 @@ func TestInvalidCertificates(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(file("other.pem"), other.Cert, 0o600))
 	require.NoError(t, os.WriteFile(file("none.pem"), []byte("nothing"), 0o600))
-	_, _, err = ca.SignFiles(dir, Issue{TrustDomain: domain, Node: "old", From: time.Now().Add(-2 * time.Hour), For: time.Hour})
+	_, _, err = ca.SignFiles(dir, CertificateSpec{TrustDomain: domain, Node: "old", From: time.Now().Add(-2 * time.Hour), Validity: time.Hour})
 	require.NoError(t, err)
 	good := Config{CertFile: file("a.pem"), KeyFile: file("a-key.pem"), CAFile: file("ca.pem"), TrustDomain: domain, Node: "a"}
 	for want, change := range map[string]func(*Config){
@@ -139,7 +139,7 @@ func TestOpenAuthority(t *testing.T) {
 	require.NoError(t, WriteFile(filepath.Join(dir, authorityKey), first.Cert, 0o600))
 	_, _, err = OpenAuthority(dir, "x", time.Now())
 	require.ErrorContains(t, err, "is not a private key")
-	_, _, err = first.Sign(Issue{TrustDomain: domain, Node: "a/b"})
+	_, _, err = first.Sign(CertificateSpec{TrustDomain: domain, Node: "a/b"})
 	require.ErrorContains(t, err, "may contain only letters")
 }
 
@@ -262,7 +262,7 @@ func TestCertificateAndKeyChangeSeparately(t *testing.T) {
 	a, dir := node(t, ca, "a", "a")
 	failures := func() float64 { return testutil.ToFloat64(a.metrics.failed.WithLabelValues(fileTLS)) }
 	before := a.trust.Load()
-	cert, key, err := ca.Sign(Issue{TrustDomain: domain, Node: "a", Hosts: []string{"127.0.0.1"}, From: time.Now(), For: 2 * time.Hour})
+	cert, key, err := ca.Sign(CertificateSpec{TrustDomain: domain, Node: "a", Hosts: []string{"127.0.0.1"}, From: time.Now(), Validity: 2 * time.Hour})
 	require.NoError(t, err)
 
 	require.NoError(t, WriteFile(filepath.Join(dir, "a-key.pem"), key, 0o600))

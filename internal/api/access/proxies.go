@@ -7,26 +7,27 @@ import (
 	"strings"
 )
 
-// clientAddr returns the address of the client that made a call. Behind a trusted proxy that is the last address in X-Forwarded-For that is not
-// a trusted proxy itself: each proxy appends the address that has called it, and what is further left a client may have invented.
+// clientAddr returns the address of the calling client. Behind a trusted proxy, it is the last
+// address in X-Forwarded-For that is not itself a trusted proxy: each proxy appends its caller's
+// address, and a client may have forged the entries further left.
 func (a *Access) clientAddr(remote net.Addr, forwardedFor []string) (client net.Addr, proxied bool) {
-	if len(forwardedFor) == 0 || !a.trusts(remote) {
+	if len(forwardedFor) == 0 || !a.isTrustedProxy(remote) {
 		return remote, false
 	}
 	client = remote
-	for hops := strings.Join(forwardedFor, ","); hops != "" && a.trusts(client); {
+	for hops := strings.Join(forwardedFor, ","); hops != "" && a.isTrustedProxy(client); {
 		last := strings.LastIndexByte(hops, ',')
 		ip, ok := parseHop(hops[last+1:])
 		if !ok {
-			break // the last proxy has not said who called it
+			break // the last proxy did not report its caller
 		}
 		client, hops = net.TCPAddrFromAddrPort(netip.AddrPortFrom(ip, 0)), hops[:max(last, 0)]
 	}
 	return client, true
 }
 
-// trusts reports whether an address is that of a trusted proxy.
-func (a *Access) trusts(addr net.Addr) bool {
+// isTrustedProxy reports whether an address belongs to a trusted proxy.
+func (a *Access) isTrustedProxy(addr net.Addr) bool {
 	if len(a.cfg.TrustedProxies) == 0 || addr == nil {
 		return false
 	}

@@ -101,7 +101,7 @@ func TestConnectionsOfProxies(t *testing.T) {
 		require.NoError(t, err)
 		l := &listener{name: "http", access: a, maxPerKey: 1, from: map[string]int{}}
 		proxy := remoteAddr("10.0.0.1:4000")
-		require.True(t, l.add("10.0.0.1", a.trusts(proxy)))
-		require.Equal(t, trusted != nil, l.add("10.0.0.1", a.trusts(proxy)))
+		require.True(t, l.add("10.0.0.1", a.isTrustedProxy(proxy)))
+		require.Equal(t, trusted != nil, l.add("10.0.0.1", a.isTrustedProxy(proxy)))
 	}
 }

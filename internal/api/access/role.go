@@ -20,11 +20,12 @@ const (
 	Read
 	// Operate allows changing how the cluster runs.
 	Operate
-	// Merge allows events that join two known customers.
+	// Merge allows events that merge two known customers.
 	Merge
 	// Node allows calls between the nodes of the trust domain. Tokens cannot have it.
 	Node
-	// Tracker endpoints need the role ingest. SDKs may send the key in the body, so the handler must call [Access.CheckKey].
+	// Tracker endpoints need the role ingest. SDKs may send the key in the body, so the handler
+	// must call [Access.CheckKey].
 	Tracker
 )
 
@@ -46,10 +47,10 @@ func RolesOf(roles ...Role) (out Roles) {
 // tokenKey is the context key for the caller's token.
 type tokenKey struct{}
 
-// unchecked stands for the key that a tracker may send in the body. It has no role.
+// unchecked is the placeholder for a key that a tracker may send in the body. It has no role.
 var unchecked = &Token{}
 
-// localPage gives a web page under development, on a node without tokens, the rights that its write key will have.
+// localPage gives a web page on localhost the rights of a write key, on a node without tokens.
 var localPage = &Token{Roles: RolesOf(Ingest), Origins: []string{anyOrigin}}
 
 func tokenOf(ctx context.Context) *Token {
@@ -57,13 +58,15 @@ func tokenOf(ctx context.Context) *Token {
 	return t
 }
 
-// Allows reports whether the caller of a call has a role. A caller without a token has passed the other checks of the node, and has every role.
+// Allows reports whether the caller of a call has a role. A caller without a token has passed the
+// other checks of the node, and has every role.
 func Allows(ctx context.Context, r Role) bool {
 	t := tokenOf(ctx)
 	return t == nil || t.Roles.Has(r)
 }
 
-// Checked reports whether the caller was authenticated. It is false until [Access.CheckKey] has accepted the key of a tracker.
+// Checked reports whether the caller was authenticated. It is false until [Access.CheckKey] has
+// accepted the key of a tracker.
 func Checked(ctx context.Context) bool { return tokenOf(ctx) != unchecked }
 
 // Public reports whether the caller has a write key. Visitors can read such a key in a web page.

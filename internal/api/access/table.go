@@ -186,9 +186,9 @@ func RoleOfMethod(fullName string) (Role, bool) {
 	return r, ok
 }
 
-// RoleOfRoute returns the role that an HTTP endpoint requires; false if the table does not have the
-// endpoint. The path is the escaped one, by which the endpoint is chosen, too: an encoded slash does
-// not separate segments. RoleOfRoute does not clean the path. The first matching row counts.
+// RoleOfRoute returns the role that an HTTP endpoint requires, or false if the endpoint is not in
+// the table. path must be the escaped path, which also selects the handler: an encoded slash does
+// not separate segments. The path is not cleaned. The first matching row applies.
 func RoleOfRoute(method, path string) (Role, bool) {
 	if method == http.MethodHead {
 		method = http.MethodGet
@@ -197,7 +197,7 @@ func RoleOfRoute(method, path string) (Role, bool) {
 		switch method {
 		case http.MethodPost:
 			return Tracker, true
-		case http.MethodOptions: // browsers ask before they send the key
+		case http.MethodOptions: // the CORS preflight has no key
 			return Open, true
 		default:
 			return Open, false

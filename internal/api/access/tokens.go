@@ -31,8 +31,9 @@ type Token struct {
 	Sum   [sha256.Size]byte
 	// Expires is the time after which the token is invalid; zero means never.
 	Expires time.Time
-	// Origins make the token a write key, which stands in web pages and apps: only pages of these origins may use it, such as
-	// https://www.shop.example or https://*.shop.example. "*" is every page and program.
+	// Origins make the token a write key, which is embedded in web pages and apps. Only pages of
+	// these origins may use it, such as https://www.shop.example or https://*.shop.example. "*"
+	// allows every page and program.
 	Origins []string
 	// Rate limits the calls per second of all users of a write key; 0 means no limit.
 	Rate int
@@ -43,7 +44,8 @@ func (t *Token) public() bool { return len(t.Origins) > 0 }
 // anyOrigin allows a write key in every page and program.
 const anyOrigin = "*"
 
-// allows reports whether pages of an origin may use the write key. The origin is "" for other programs.
+// allows reports whether pages of an origin may use the write key. The origin is "" for other
+// programs.
 func (t *Token) allows(origin string) bool {
 	for _, o := range t.Origins {
 		before, after, wild := strings.Cut(o, "*")
@@ -72,8 +74,8 @@ const (
 	maxRate    = 1 << 30
 )
 
-// Publish makes the token a write key for pages of some origins, with a rate, 0 for no limit.
-func (t *Token) Publish(origins []string, rate int) error {
+// MakeWriteKey turns the token into a write key for some origins. A rate of 0 means no limit.
+func (t *Token) MakeWriteKey(origins []string, rate int) error {
 	if err := checkOrigins(origins); err != nil {
 		return err
 	}
@@ -84,7 +86,7 @@ func (t *Token) Publish(origins []string, rate int) error {
 	return t.check()
 }
 
-// check finds faults between the fields.
+// check validates the combination of the fields.
 func (t *Token) check() error {
 	switch {
 	case t.public() && t.Roles != RolesOf(Ingest):
@@ -95,16 +97,16 @@ func (t *Token) check() error {
 	return nil
 }
 
-// originForm is an origin as browsers send it, where "*." may stand for all subdomains.
-var originForm = regexp.MustCompile(`^[a-z][a-z0-9+.-]*://(\[[0-9a-f:]+\]|(\*\.)?[a-z0-9._-]+)(:[0-9]+)?$`)
+// originPattern matches an origin as browsers send it, where "*." may stand for all subdomains.
+var originPattern = regexp.MustCompile(`^[a-z][a-z0-9+.-]*://(\[[0-9a-f:]+\]|(\*\.)?[a-z0-9._-]+)(:[0-9]+)?$`)
 
 func checkOrigins(origins []string) error {
 	if len(origins) == 0 || len(origins) > maxOrigins {
 		return fmt.Errorf("origins: must name 1 to %d", maxOrigins)
 	}
 	for _, o := range origins {
-		if o != anyOrigin && !originForm.MatchString(o) {
-			return fmt.Errorf("origins: %s is no origin: write it as browsers do, such as https://www.shop.example or https://*.shop.example", clip(o))
+		if o != anyOrigin && !originPattern.MatchString(o) {
+			return fmt.Errorf("origins: %s is not an origin: write it as browsers do, such as https://www.shop.example or https://*.shop.example", quoteShort(o))
 		}
 	}
 	return nil
@@ -138,8 +140,8 @@ func (t Token) Line() string {
 }
 
 // DecodeTokens parses a tokens file: a YAML list of items with name, roles, sha256 and, optionally,
-// expires, origins and rate. The error has all faults, each with its line, but no value that may be a misplaced
-// secret.
+// expires, origins and rate. The error lists every problem with its line, but never quotes a value
+// that may be a misplaced secret.
 func DecodeTokens(b []byte) ([]Token, error) {
 	if len(b) > maxTokensFile {
 		return nil, fmt.Errorf("it has %d bytes, at most %d", len(b), maxTokensFile)
@@ -166,9 +168,9 @@ func DecodeTokens(b []byte) ([]Token, error) {
 		return nil, fmt.Errorf("it holds %d tokens, at most %d", len(list.Content), maxTokens)
 	}
 	var (
-		tokens []Token
-		faults []error
-		seen   = map[[sha256.Size]byte]int{}
+		tokens   []Token
+		problems []error
+		seen     = map[[sha256.Size]byte]int{}
 	)
 	for _, item := range list.Content {
 		t, errs := decodeToken(item)
@@ -176,46 +178,46 @@ func DecodeTokens(b []byte) ([]Token, error) {
 			errs = append(errs, fmt.Errorf("line %d: sha256: repeats the token of line %d", item.Line, first))
 		}
 		if len(errs) > 0 {
-			faults = append(faults, errs...)
+			problems = append(problems, errs...)
 			continue
 		}
 		seen[t.Sum] = item.Line
 		tokens = append(tokens, t)
 	}
-	return tokens, errors.Join(faults...)
+	return tokens, errors.Join(problems...)
 }
 
-func decodeToken(item *yaml.Node) (t Token, faults []error) {
-	fault := func(line int, format string, args ...any) {
-		faults = append(faults, fmt.Errorf("line %d: %w", line, fmt.Errorf(format, args...)))
+func decodeToken(item *yaml.Node) (t Token, problems []error) {
+	report := func(line int, format string, args ...any) {
+		problems = append(problems, fmt.Errorf("line %d: %w", line, fmt.Errorf(format, args...)))
 	}
 	if item.Kind != yaml.MappingNode {
-		fault(item.Line, "must have name, roles and sha256")
-		return t, faults
+		report(item.Line, "must have name, roles and sha256")
+		return t, problems
 	}
 	fields := map[string]bool{}
 	for i := 0; i+1 < len(item.Content); i += 2 {
 		name, value := item.Content[i].Value, item.Content[i+1]
 		if fields[name] {
-			fault(value.Line, "%s is given twice", clip(name))
+			report(value.Line, "%s is given twice", quoteShort(name))
 			continue
 		}
 		fields[name] = true
 		if err := decodeField(&t, name, value); err != nil {
-			fault(value.Line, "%w", err)
+			report(value.Line, "%w", err)
 		}
 	}
 	for _, name := range []string{"name", "roles", "sha256"} {
 		if !fields[name] {
-			fault(item.Line, "%s is missing", name)
+			report(item.Line, "%s is missing", name)
 		}
 	}
-	if len(faults) == 0 {
+	if len(problems) == 0 {
 		if err := t.check(); err != nil {
-			fault(item.Line, "%w", err)
+			report(item.Line, "%w", err)
 		}
 	}
-	return t, faults
+	return t, problems
 }
 
 func decodeField(t *Token, name string, value *yaml.Node) error {
@@ -238,7 +240,7 @@ func decodeField(t *Token, name string, value *yaml.Node) error {
 		return checkOrigins(t.Origins)
 	}
 	if value.Kind != yaml.ScalarNode {
-		return fmt.Errorf("%s: must be one value", clip(name))
+		return fmt.Errorf("%s: must be one value", quoteShort(name))
 	}
 	switch name {
 	case "name":
@@ -265,7 +267,7 @@ func decodeField(t *Token, name string, value *yaml.Node) error {
 		}
 		t.Rate = rate
 	default:
-		return fmt.Errorf("%s: no such field: the fields are name, roles, sha256, expires, origins and rate", clip(name))
+		return fmt.Errorf("%s: no such field: the fields are name, roles, sha256, expires, origins and rate", quoteShort(name))
 	}
 	return nil
 }
@@ -283,16 +285,16 @@ func checkName(s string) error {
 	return nil
 }
 
-func clip(s string) string {
+func quoteShort(s string) string {
 	if len(s) > 16 {
 		return fmt.Sprintf("%q…", s[:16])
 	}
 	return fmt.Sprintf("%q", s)
 }
 
-// find returns the token for a secret. It compares with all tokens in constant time, so that its
-// duration reveals nothing.
-func find(tokens []Token, presented string) (*Token, bool) {
+// findToken returns the token for a secret. It compares the secret with all tokens in constant
+// time, so that its duration reveals nothing.
+func findToken(tokens []Token, presented string) (*Token, bool) {
 	sum := sha256.Sum256([]byte(presented))
 	found := -1
 	for i := range tokens {

@@ -17,7 +17,7 @@ func TestDecodeTokens(t *testing.T) {
 	for _, tt := range []struct {
 		name, file string
 		tokens     int
-		fault      string
+		wantErr    string
 	}{
 		{"empty", "", 0, ""},
 		{"comments", "# none yet\n", 0, ""},
@@ -51,8 +51,8 @@ func TestDecodeTokens(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			tokens, err := DecodeTokens([]byte(tt.file))
-			if tt.fault != "" {
-				require.ErrorContains(t, err, tt.fault)
+			if tt.wantErr != "" {
+				require.ErrorContains(t, err, tt.wantErr)
 				require.NotContains(t, err.Error(), "s3cr3t")
 				return
 			}
@@ -80,7 +80,7 @@ func TestTokensRoundTrip(t *testing.T) {
 			require.NoError(t, err)
 			if roles == RolesOf(Ingest) {
 				origins := rapid.SliceOfN(rapid.StringMatching(`https://(\*\.)?[a-z0-9.-]{1,20}(:[0-9]{1,5})?|\*`), 1, 3).Draw(t, "origins")
-				require.NoError(t, token.Publish(origins, rapid.IntRange(0, maxRate).Draw(t, "rate")))
+				require.NoError(t, token.MakeWriteKey(origins, rapid.IntRange(0, maxRate).Draw(t, "rate")))
 			}
 			require.NotContains(t, token.Line(), secret)
 			file.WriteString(token.Line() + "\n")
@@ -90,10 +90,10 @@ func TestTokensRoundTrip(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, have)
 		for i, secret := range secrets {
-			found, ok := find(have, secret)
+			found, ok := findToken(have, secret)
 			require.True(t, ok)
 			require.Equal(t, want[i], *found)
-			_, ok = find(have, secret+"x")
+			_, ok = findToken(have, secret+"x")
 			require.False(t, ok)
 		}
 	})

@@ -13,8 +13,8 @@ import (
 // scheme is the scheme of the URI in a node's certificate: footfall://TRUST-DOMAIN/node/NAME.
 const scheme = "footfall"
 
-// identity returns the URI for a node.
-func identity(domain, name string) *url.URL {
+// nodeURI returns the URI for a node.
+func nodeURI(domain, name string) *url.URL {
 	return &url.URL{Scheme: scheme, Host: domain, Path: "/node/" + name}
 }
 
@@ -26,7 +26,7 @@ func nodeOf(cert *x509.Certificate, domain string) (name string) {
 			continue
 		}
 		found, ok := strings.CutPrefix(u.Path, "/node/")
-		if !ok || name != "" || u.Host != domain || checkName(found) != nil || u.String() != identity(domain, found).String() {
+		if !ok || name != "" || u.Host != domain || checkName(found) != nil || u.String() != nodeURI(domain, found).String() {
 			return ""
 		}
 		name = found
@@ -65,7 +65,7 @@ func readTrust(cert, key, ca []byte, domain, node string, now time.Time) (*trust
 	}
 	// Other nodes would refuse a wrong certificate, so fail now.
 	if found := nodeOf(t.cert.Leaf, domain); found != node {
-		return nil, fmt.Errorf("tls.cert_file: must have the URI %s, and has %s", identity(domain, node), describe(t.cert.Leaf.URIs))
+		return nil, fmt.Errorf("tls.cert_file: must have the URI %s, and has %s", nodeURI(domain, node), describeURIs(t.cert.Leaf.URIs))
 	}
 	chain := []*x509.Certificate{t.cert.Leaf}
 	for _, der := range t.cert.Certificate[1:] {
@@ -81,7 +81,7 @@ func readTrust(cert, key, ca []byte, domain, node string, now time.Time) (*trust
 	return t, nil
 }
 
-func describe(uris []*url.URL) string {
+func describeURIs(uris []*url.URL) string {
 	if len(uris) == 0 {
 		return "none"
 	}

@@ -11,8 +11,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Events decodes the body of a dead letter as events. The error says why the body as a
-// whole cannot be decoded; it is a predicate of the body.
+// Events decodes the body of a dead letter. The error says why the body as a whole cannot be
+// decoded; single invalid events have their FieldError set instead.
 func Events(l *footfallv1.DeadLetter) ([]messages.DecodedEvent, error) {
 	t := recordType(l)
 	switch t {
@@ -80,15 +80,15 @@ func isBatch(body []byte) bool {
 	return batch.UnmarshalVT(body) == nil && len(batch.GetEvents()) > 0 && isPlausible(batch.GetEvents()[0])
 }
 
-// isPlausible reports whether a decoded event looks like one. Protobuf decodes nearly any bytes as
-// some message.
+// isPlausible reports whether a decoded message looks like an event. Protobuf decodes nearly any
+// bytes without an error.
 func isPlausible(ev *footfallv1.Event) bool {
 	return len(ev.ProtoReflect().GetUnknown()) == 0 && ev.GetEventId() != "" &&
 		(ev.GetCustomerId() != "" || ev.GetTime() != nil || ev.GetKind() != nil)
 }
 
-// EventsJSON returns the events of a dead letter as NDJSON. JSON events keep their faults, so
-// that an operator can correct them.
+// EventsJSON returns the events of a dead letter as NDJSON. Invalid JSON events are returned as
+// they were sent, so that an operator can correct them.
 func EventsJSON(l *footfallv1.DeadLetter) (string, error) {
 	events, err := Events(l)
 	if err != nil {

@@ -11,13 +11,13 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Store stores the events and messages that shards and the queue of unsharded publishers
-// rejected.
+// Store holds the events and messages that were rejected by shards or by the bridge for unsharded
+// events.
 type Store interface {
 	// Process calls do for each dead letter, oldest first if the store has an order, until do
-	// returns StopProcessing or an error. It removes those for which do returns RemoveDeadLetter. A
-	// crash may undo a removal: Process then returns the dead letter again. Two copies with the
-	// same ID are processed once and removed together.
+	// returns StopProcessing or an error. It removes the dead letters for which do returns
+	// RemoveDeadLetter. A crash may undo a removal: Process then returns the dead letter again. Two
+	// copies with the same ID are processed once and removed together.
 	Process(ctx context.Context, do func(*footfallv1.DeadLetter) (messages.DeadLetterAction, error)) error
 }
 
@@ -42,7 +42,7 @@ type Service struct {
 	store   Store // may be nil
 	publish PublishFunc
 	logger  *slog.Logger
-	// changing is a mutex that a call can stop waiting for.
+	// changing is a mutex whose wait can be cancelled.
 	changing chan struct{}
 }
 
@@ -72,8 +72,8 @@ func (s *Service) lock(ctx context.Context) (unlock func(), err error) {
 	}
 }
 
-// List returns the dead letters that match a filter: at most limit, and at most one that goes
-// beyond maxListBytes.
+// List returns up to limit dead letters that match a filter. It stops after the first one that
+// takes the total size beyond maxListBytes.
 func (s *Service) List(ctx context.Context, f Filter, limit int) (letters []*footfallv1.DeadLetter, more bool, err error) {
 	var size int
 	err = s.process(ctx, &Selection{all: true, filter: f}, func(l *footfallv1.DeadLetter) (messages.DeadLetterAction, error) {
@@ -146,7 +146,7 @@ func (s *Service) Replay(ctx context.Context, sel *Selection) (*footfallv1.Repla
 	return response, nil
 }
 
-// Fix publishes events in place of a dead letter.
+// Fix publishes replacement events and removes the dead letter.
 func (s *Service) Fix(ctx context.Context, id string, replacement []*footfallv1.Event) error {
 	sel, err := selectOne(id)
 	if err != nil {
@@ -218,14 +218,14 @@ func (s *Service) process(ctx context.Context, sel *Selection, do func(*footfall
 	})
 }
 
-// logChange records what an operator did.
+// logChange logs the number of dead letters that an action removed.
 func (s *Service) logChange(action string, n uint32) {
 	if n > 0 {
 		s.logger.Info("dead letters removed", "action", action, "count", n)
 	}
 }
 
-// partialError adds to an error how many dead letters a call had processed before.
+// partialError adds to an error how many dead letters the call had already processed.
 func partialError(err error, n uint32, action string) error {
 	if n == 0 {
 		return err
@@ -233,7 +233,8 @@ func partialError(err error, n uint32, action string) error {
 	return fmt.Errorf("%d dead letters were %s, then the call failed: %w", n, action, err)
 }
 
-// eventField returns the field of an event's fault, with the event's index if there are several.
+// eventField returns the invalid field of an event, prefixed with the event's index if there are
+// several events.
 func eventField(events []messages.DecodedEvent, i int) string {
 	field := events[i].FieldError.Field
 	if len(events) == 1 {

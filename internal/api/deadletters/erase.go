@@ -10,8 +10,9 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Erase removes the dead letters of a person, or only counts them. unclear counts others that name one of the
-// IDs: they hold events of several customers, or can't be read.
+// Erase removes the dead letters of a person; with dryRun it only counts them. unclear counts the
+// dead letters that contain one of the IDs but are kept, because they also hold other customers'
+// events or cannot be decoded.
 func (s *Service) Erase(ctx context.Context, ids []string, dryRun bool) (removed, unclear uint64, err error) {
 	unlock, err := s.lock(ctx)
 	if err != nil {
@@ -36,7 +37,8 @@ func (s *Service) Erase(ctx context.Context, ids []string, dryRun bool) (removed
 	return removed, unclear, err
 }
 
-// matchCustomer reports whether all events of a dead letter name some customers, and whether any does.
+// matchCustomer reports whether all events of a dead letter belong to one of the IDs (own), and
+// whether any does (named).
 func matchCustomer(l *footfallv1.DeadLetter, ids []string) (own, named bool) {
 	if slices.Contains(ids, l.GetCustomerId()) {
 		return true, true
@@ -53,7 +55,8 @@ func matchCustomer(l *footfallv1.DeadLetter, ids []string) (own, named bool) {
 	return own, named
 }
 
-// containsCustomerID reports whether the bytes of a message have a customer's ID as JSON or protobuf has it.
+// containsCustomerID reports whether an undecodable message contains a customer ID in JSON or
+// protobuf encoding.
 func containsCustomerID(body []byte, id string) bool {
 	text, _ := json.Marshal(id)                    // a string never fails
 	const knownAs, customerID = 1<<3 | 2, 2<<3 | 2 // field 1 of an identify, field 2 of an event, with a length

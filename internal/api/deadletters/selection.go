@@ -20,8 +20,8 @@ func (f *Filter) matches(l *footfallv1.DeadLetter) bool {
 	if f.Reason == "" {
 		return true
 	}
-	fault := messages.FieldError{Field: l.GetField(), Reason: l.GetReason()}
-	return strings.Contains(strings.ToLower(fault.Error()), strings.ToLower(f.Reason))
+	fieldErr := messages.FieldError{Field: l.GetField(), Reason: l.GetReason()}
+	return strings.Contains(strings.ToLower(fieldErr.Error()), strings.ToLower(f.Reason))
 }
 
 // Selection selects dead letters by their IDs, or all that match a filter.
@@ -29,11 +29,11 @@ type Selection struct {
 	all    bool
 	filter Filter
 	// ids are in the order of the request; left holds the IDs that were not found yet.
-	ids  []string
-	left map[string]bool
+	ids       []string
+	unmatched map[string]bool
 }
 
-// Select validates the selection of a request.
+// Select validates and returns the selection of a request: either IDs, or all with a filter.
 func Select(ids []string, all bool, f Filter) (*Selection, error) {
 	switch {
 	case all && len(ids) > 0:
@@ -45,12 +45,12 @@ func Select(ids []string, all bool, f Filter) (*Selection, error) {
 	case len(ids) == 0 || len(ids) > MaxPerCall:
 		return nil, &messages.FieldError{Field: "ids", Reason: fmt.Sprintf("must name 1 to %d dead letters, not %d; or set all", MaxPerCall, len(ids))}
 	}
-	s := &Selection{ids: ids, left: make(map[string]bool, len(ids))}
+	s := &Selection{ids: ids, unmatched: make(map[string]bool, len(ids))}
 	for i, id := range ids {
 		if id == "" {
 			return nil, &messages.FieldError{Field: fmt.Sprintf("ids[%d]", i), Reason: "is empty"}
 		}
-		s.left[id] = true
+		s.unmatched[id] = true
 	}
 	return s, nil
 }
@@ -63,17 +63,17 @@ func selectOne(id string) (*Selection, error) {
 }
 
 // done reports whether the selection can match no further dead letter.
-func (s *Selection) done() bool { return !s.all && len(s.left) == 0 }
+func (s *Selection) done() bool { return !s.all && len(s.unmatched) == 0 }
 
 // take reports whether the selection contains a dead letter; each ID matches once.
 func (s *Selection) take(l *footfallv1.DeadLetter) bool {
 	if s.all {
 		return s.filter.matches(l)
 	}
-	if !s.left[l.GetId()] {
+	if !s.unmatched[l.GetId()] {
 		return false
 	}
-	delete(s.left, l.GetId())
+	delete(s.unmatched, l.GetId())
 	return true
 }
 
@@ -81,8 +81,8 @@ func (s *Selection) take(l *footfallv1.DeadLetter) bool {
 func (s *Selection) missing() []string {
 	var out []string
 	for _, id := range s.ids {
-		if s.left[id] {
-			delete(s.left, id)
+		if s.unmatched[id] {
+			delete(s.unmatched, id)
 			out = append(out, id)
 		}
 	}

@@ -21,14 +21,16 @@ import (
 	"footfall/store"
 )
 
-// Retention says how long a node keeps what it has stored.
+// Retention lists the retention period of each kind of data.
 type Retention struct {
 	Log store.Retention
-	// Broker: the log is on RabbitMQ, which removes it in segments.
+	// Broker is set if the log is on RabbitMQ, which deletes it by whole segments.
 	Broker bool
-	// Warehouse is how long it takes until the rows of an erased customer have left the files of the warehouse; 0 without one.
+	// Warehouse is how long the rows of an erased customer may remain in the warehouse; 0 without a
+	// warehouse.
 	Warehouse time.Duration
-	// Transitions is how long those of audiences are kept. Destinations are the names of the programs that get them.
+	// Transitions is the retention period of audience transitions. Destinations are the names of
+	// their receivers.
 	Transitions  time.Duration
 	Destinations []string
 }
@@ -80,7 +82,7 @@ func (s *Eraser) Erase(ctx context.Context, r *footfallv1.EraseCustomerRequest) 
 		return nil, err
 	}
 	out := &footfallv1.EraseReceipt{CustomerId: id, Ids: idsOf(id, customer)}
-	stored, counted := s.stored(ctx, out.GetIds())
+	stored, counted := s.countStored(ctx, out.GetIds())
 	now := s.Now()
 	if !r.GetDryRun() {
 		at, err := s.eraseTime(ctx, customer, now)
@@ -88,7 +90,7 @@ func (s *Eraser) Erase(ctx context.Context, r *footfallv1.EraseCustomerRequest) 
 			return nil, err
 		}
 		ev.Time = timestamppb.New(at)
-		if err := s.erase(ctx, ev, out.GetIds()); err != nil {
+		if err := s.appendAndWait(ctx, ev, out.GetIds()); err != nil {
 			return nil, err
 		}
 		out.Erased = timestamppb.New(now)
@@ -98,9 +100,9 @@ func (s *Eraser) Erase(ctx context.Context, r *footfallv1.EraseCustomerRequest) 
 	today := s.Calendar.DayOf(now)
 	out.Locations = []*footfallv1.DataLocation{
 		{Name: "state", Contents: "totals, features, attributes, consents and scores", Count: customer.GetLifetime().GetEvents(), DeletionDate: behavior.FormatDate(today)},
-		logPlace(retention, stored, counted, s.Calendar, now),
-		snapshotPlace(retention, stored, counted, s.Calendar, now),
-		lettersPlace(letters, unclear, lettersErr, today),
+		logLocation(retention, stored, counted, s.Calendar, now),
+		snapshotLocation(retention, stored, counted, s.Calendar, now),
+		deadLetterLocation(letters, unclear, lettersErr, today),
 		{
 			Name: "transitions", Contents: "which audiences the customer entered and left, and why",
 			DeletionDate: behavior.FormatDate(s.Calendar.DayOf(now.Add(retention.Transitions)) + 1),
@@ -122,7 +124,7 @@ func (s *Eraser) Erase(ctx context.Context, r *footfallv1.EraseCustomerRequest) 
 	}
 	if len(retention.Destinations) > 0 {
 		out.Locations = append(out.Locations, &footfallv1.DataLocation{
-			Name: "destinations", Contents: "what other programs got when the customer entered and left audiences",
+			Name: "destinations", Contents: "the transitions that were sent to other systems",
 			Action: "Erase the customer in these, too: " + strings.Join(retention.Destinations, ", ") + ".",
 		})
 	}
@@ -139,9 +141,9 @@ func idsOf(id string, c *footfallv1.Customer) []string {
 	return slices.Compact(all)
 }
 
-// stored counts what log and base snapshots have of a person. Reading a large log must not keep a customer
-// from being erased: it gets half of the time.
-func (s *Eraser) stored(ctx context.Context, ids []string) (out logscan.Stored, counted bool) {
+// countStored counts a person's events in the logs and base snapshots. It gets half of the
+// remaining time, so that scanning a large log cannot prevent the erasure.
+func (s *Eraser) countStored(ctx context.Context, ids []string) (out logscan.Stored, counted bool) {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
@@ -151,8 +153,8 @@ func (s *Eraser) stored(ctx context.Context, ids []string) (out logscan.Stored, 
 	return out, err == nil
 }
 
-// eraseTime returns the time of an erase: events up to it are refused later. Under a driven clock it is in
-// the time of the events.
+// eraseTime returns the time of the erase event: late events up to that time are refused. Under a
+// driven clock it is in event time.
 func (s *Eraser) eraseTime(ctx context.Context, c *footfallv1.Customer, now time.Time) (time.Time, error) {
 	switch last := c.GetLastEventTime().AsTime(); {
 	case c != nil && c.GetAsOf().GetTime().AsTime().Before(last):
@@ -175,9 +177,10 @@ func (s *Eraser) eraseTime(ctx context.Context, c *footfallv1.Customer, now time
 	return time.UnixMilli(s.Calendar.LastMilli(day)), nil
 }
 
-// erase appends an erase event, and waits until the person is gone under all IDs. The shard of the event's
-// ID passes it on to the shard that has the history, and that one to the shards of the other IDs.
-func (s *Eraser) erase(ctx context.Context, ev *footfallv1.Event, ids []string) error {
+// appendAndWait appends an erase event and waits until the person is gone under all IDs. The shard
+// of the event's ID relays it to the shard with the person's record, which relays it to the shards
+// of the other IDs.
+func (s *Eraser) appendAndWait(ctx context.Context, ev *footfallv1.Event, ids []string) error {
 	first := uint32(messages.ShardOf(ev.GetCustomerId(), s.Validator.Shards))
 	if err := s.Host.Append(ctx, int(first), []*footfallv1.Event{ev}); err != nil {
 		return err
@@ -206,16 +209,16 @@ func (s *Eraser) erase(ctx context.Context, ev *footfallv1.Event, ids []string) 
 	return cmp.Or(expired, err)
 }
 
-const unlimited = "The log keeps its messages without a limit of time. Set log.retention.age."
+const unlimitedLogAction = "The log keeps its messages without a limit of time. Set log.retention.age."
 
-func logPlace(retention Retention, stored logscan.Stored, counted bool, cal *behavior.Calendar, now time.Time) *footfallv1.DataLocation {
+func logLocation(retention Retention, stored logscan.Stored, counted bool, cal *behavior.Calendar, now time.Time) *footfallv1.DataLocation {
 	p := &footfallv1.DataLocation{Name: "log", Contents: "the events as they were published", Count: stored.Events}
 	if !counted {
 		p.Contents += ", which were too many to count"
 	}
 	switch {
 	case retention.Log.MaxAge <= 0:
-		p.Action = unlimited
+		p.Action = unlimitedLogAction
 	case retention.Broker:
 		p.Action = fmt.Sprintf("RabbitMQ deletes a segment of a stream once it is older than %d days and a newer one was begun. "+
 			"If few events arrive, that takes longer.", int(retention.Log.MaxAge.Hours()/24))
@@ -225,21 +228,21 @@ func logPlace(retention Retention, stored logscan.Stored, counted bool, cal *beh
 	return p
 }
 
-func snapshotPlace(retention Retention, stored logscan.Stored, counted bool, cal *behavior.Calendar, now time.Time) *footfallv1.DataLocation {
+func snapshotLocation(retention Retention, stored logscan.Stored, counted bool, cal *behavior.Calendar, now time.Time) *footfallv1.DataLocation {
 	p := &footfallv1.DataLocation{Name: "base_snapshot", Contents: "the state at the beginning of the log", Count: stored.Snapshots}
 	switch {
 	case counted && stored.Snapshots == 0:
 		p.DeletionDate = behavior.FormatDate(cal.DayOf(now))
 	case retention.Log.MaxAge <= 0:
-		p.Action = unlimited
+		p.Action = unlimitedLogAction
 	default:
 		p.DeletionDate = behavior.FormatDate(cal.DayOf(now.Add(retention.Log.MaxAge)) + 1)
 	}
 	return p
 }
 
-func lettersPlace(removed, unclear uint64, err error, today int32) *footfallv1.DataLocation {
-	p := &footfallv1.DataLocation{Name: "dead_letters", Contents: "refused events until now, also those that give another customer this ID", Count: removed}
+func deadLetterLocation(removed, unclear uint64, err error, today int32) *footfallv1.DataLocation {
+	p := &footfallv1.DataLocation{Name: "dead_letters", Contents: "refused events so far, including those that identify another ID as this customer", Count: removed}
 	switch {
 	case err != nil:
 		p.Action = "They could not be read. Run the command again later: " + messages.TruncateText(err.Error(), messages.MaxText)

@@ -81,7 +81,8 @@ func (s *Service) Watch(ctx context.Context, q Query, emit EmitFunc) error {
 	return f.run(ctx)
 }
 
-// feed merges the transitions of all shards for one client, while the shards may move between the nodes.
+// feed merges the transitions of all shards for one client, while the shards may move between the
+// nodes.
 //
 //	located ──► read from the owner, one call for all shards of a node ──► emit ──┐
 //	   ▲                                                                          │
@@ -89,22 +90,22 @@ func (s *Service) Watch(ctx context.Context, q Query, emit EmitFunc) error {
 type feed struct {
 	s *Service
 	// at has the position in each shard.
-	at []*footfallv1.TransitionPosition
-	// emit gets transitions, and the position after them. It gets none when the positions of all shards are known, and as a heartbeat.
+	at    []*footfallv1.TransitionPosition
 	emit  EmitFunc
 	query Query
 
 	results chan *pendingRead
-	// reading has the call to each owner.
+	// reading cancels the pending read of each owner.
 	reading map[routing.Target]context.CancelFunc
 }
 
-// pendingRead is a call to the owner of shards.
+// pendingRead is one long poll of an owner for some of its shards.
 type pendingRead struct {
 	from     routing.Target
 	shards   []int
 	response *footfallv1.ReadTransitionsResponse
-	// replaced: it was cancelled, so that one call reads all shards of the owner.
+	// replaced is set if the read was cancelled, so that one new read covers all shards of the
+	// owner.
 	replaced bool
 }
 
@@ -171,7 +172,7 @@ func (f *feed) run(ctx context.Context) error {
 	}
 }
 
-// startReads calls the owners of shards. It returns the shards without a known owner.
+// startReads starts one read per owner. It returns the shards that it could not start a read for.
 func (f *feed) startReads(ctx context.Context, shards []int) (unowned []int) {
 	byTarget := map[routing.Target][]int{}
 	for _, shard := range shards {
@@ -230,7 +231,8 @@ func (f *feed) handleResponse(r *pendingRead) (answered map[int]bool, err error)
 	return answered, f.emit(found, f.position())
 }
 
-// readFrom reads transitions from the owner of their shards; nil if it does not answer.
+// readFrom reads transitions from the owner of their shards. It returns nil if the owner does not
+// answer.
 func (s *Service) readFrom(ctx context.Context, t routing.Target, r *footfallv1.ReadTransitionsRequest) *footfallv1.ReadTransitionsResponse {
 	if t.Local {
 		response, err := s.local.Read(ctx, r)

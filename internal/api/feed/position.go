@@ -11,7 +11,8 @@ import (
 // positionVersion begins an encoded position.
 const positionVersion = 1
 
-// position encodes the positions of all shards. A shard whose end is not known yet has 0, the others their sequence plus 1.
+// position encodes the positions of all shards: the sequence plus 1, or 0 for a shard whose end is
+// not known yet.
 func (f *feed) position() string {
 	b := make([]byte, 1, 1+3*len(f.at))
 	b[0] = positionVersion

@@ -46,14 +46,14 @@ type lister struct {
 	audience    string
 	from        page
 
-	parts   []*footfallv1.SelectCustomersResponse // by shard; nil: not asked, or missing
+	parts   []*footfallv1.SelectCustomersResponse // by shard; nil if not fetched or missing
 	missing []uint32
 	next    *page
 	out     []*footfallv1.ListedCustomer
 	err     error
 }
 
-// fetchShards asks several shards at once.
+// fetchShards fetches the parts of a range of shards concurrently.
 func (l *lister) fetchShards(ctx context.Context, from, to, limit int) {
 	if l.parts == nil {
 		l.parts = make([]*footfallv1.SelectCustomersResponse, l.shards)
@@ -86,7 +86,7 @@ func (l *lister) fetchShards(ctx context.Context, from, to, limit int) {
 
 func (l *lister) isSorted() bool { return l.request.GetOrder() != "" && !l.request.GetUnsorted() }
 
-// mergeSorted merges the first customers of all shards.
+// mergeSorted merges the top customers of all shards.
 func (l *lister) mergeSorted(ctx context.Context) {
 	limit := int(l.request.GetLimit())
 	l.fetchShards(ctx, 0, l.shards, limit)
@@ -115,8 +115,8 @@ func (l *lister) mergeSorted(ctx context.Context) {
 	}
 }
 
-// concatShards asks one shard after the other until there are enough customers. It asks more and more of them at a time, since a rule may hold for few
-// customers.
+// concatShards reads the shards in order until the page is full. It doubles the number of shards
+// that it fetches at once, since a filter may match few customers.
 func (l *lister) concatShards(ctx context.Context) {
 	limit, shards := int(l.request.GetLimit()), l.shards
 	step := 1

@@ -11,20 +11,20 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// page says where a list continues: after a customer of a shard.
+// page is the position at which a list continues: after a customer of a shard.
 type page struct {
 	shard int
 	after *footfallv1.ListCursor
 }
 
-// digest tells requests for different lists apart.
+// digest identifies a list, so that a page token cannot be used for another list.
 func digest(r *footfallv1.ListCustomersRequest, audience string) uint32 {
 	h := fnv.New32a()
 	fmt.Fprintf(h, "%q %q %t %t %q", r.GetWhere(), r.GetOrder(), r.GetGuests(), r.GetUnsorted(), audience)
 	return h.Sum32()
 }
 
-// token returns the page as text: a SelectCustomersRequest, whose limit is the digest of the list.
+// token encodes the page as a SelectCustomersRequest whose limit holds the digest of the list.
 func (p page) token(r *footfallv1.ListCustomersRequest, audience string) string {
 	b, err := proto.Marshal(&footfallv1.SelectCustomersRequest{
 		Shard: uint32(p.shard), After: p.after, List: &footfallv1.ListCustomersRequest{Limit: digest(r, audience)},

@@ -33,7 +33,7 @@ func Clusters(responses map[string]*footfallv1.Cluster, members []cluster.Member
 	return out
 }
 
-// gossipedMember describes a member by what it gossips.
+// gossipedMember describes a member by its gossip metadata.
 func gossipedMember(m cluster.Member) *footfallv1.Member {
 	out := &footfallv1.Member{
 		Name: m.Name, State: m.State.String(), HttpAddress: m.HTTP, GrpcAddress: m.GRPC, Version: m.Version, Devices: m.Devices,

@@ -17,9 +17,9 @@ type NodeModels struct {
 	Models []*footfallv1.Model
 }
 
-// Models merges the reports of all nodes. After a roll-out decision nodes change their
-// versions one by one; until all have, the reports of nodes that know the newest decision count.
-// withNode prefixes devices with their node.
+// Models merges the models that the nodes report. After a roll-out decision the nodes switch
+// versions one by one; until all have, the reports of nodes that know the latest decision take
+// precedence. withNode prefixes each device with its node.
 func Models(reports []NodeModels, withNode bool) []*footfallv1.Model {
 	slices.SortFunc(reports, func(a, b NodeModels) int { return cmp.Compare(a.Node, b.Node) })
 	byModel := map[string][]nodeModel{}

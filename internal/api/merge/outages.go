@@ -9,10 +9,10 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// maxMoveTime is how long a shard may be on its way to a node before that counts as an outage.
+// maxMoveTime is how long a shard may take to move to a node before that counts as an outage.
 const maxMoveTime = 5 * time.Second
 
-// Outages groups the shards that no node answers for by the reason, the largest group first.
+// Outages groups the unserved shards by reason, the largest group first.
 func Outages(shards []*footfallv1.Shard, now time.Time) (out []*footfallv1.Outage) {
 	byReason := map[string]*footfallv1.Outage{}
 	for _, sh := range shards {

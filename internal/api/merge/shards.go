@@ -31,8 +31,8 @@ func Shards(responses map[string]*footfallv1.ListShardsResponse, owners []string
 	return out
 }
 
-// ownedStates are the states of a shard that a node owns, shardStates all states; the furthest
-// along first.
+// ownedStates are the states of a shard that a node owns, and shardStates are all states. Both are
+// in order of precedence.
 var (
 	ownedStates = []string{messages.ShardActive.String(), messages.ShardDraining.String(), messages.ShardRecovering.String(), messages.ShardLapsed}
 	shardStates = slices.Concat(ownedStates, []string{messages.ShardAcquiring.String(), messages.ShardFailed.String(), messages.ShardIdle.String()})
@@ -57,7 +57,7 @@ func rankOf[S ~string](state string, states []S) int {
 	return len(states)
 }
 
-// mergeUnsharded merges what two members see: each measures from time to time.
+// mergeUnsharded merges two members' views of the queue, which each of them samples periodically.
 func mergeUnsharded(a, b *footfallv1.UnshardedQueue) *footfallv1.UnshardedQueue {
 	if a == nil || b == nil {
 		return cmp.Or(a, b)

@@ -64,7 +64,8 @@ type customerCollector struct {
 	err       error
 }
 
-// add adds the response to a request. A customer may have another ID than the requested one, so the order counts.
+// add records the response for the requested IDs. A merged customer may have another ID than the
+// requested one, so customers are matched by position.
 func (c *customerCollector) add(requested []string, response *footfallv1.BatchGetCustomersResponse, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -124,8 +125,8 @@ func (r *Router) getFromShard(ctx context.Context, shard int, request *footfallv
 		})
 }
 
-// withIDs returns the request for some of its customers. It keeps fields that only newer versions
-// know.
+// withIDs returns a copy of the request for some of its customers. It keeps fields that only newer
+// versions know.
 func withIDs(request *footfallv1.BatchGetCustomersRequest, ids []string) *footfallv1.BatchGetCustomersRequest {
 	out := &footfallv1.BatchGetCustomersRequest{CustomerIds: ids, At: request.GetAt()}
 	out.ProtoReflect().SetUnknown(request.ProtoReflect().GetUnknown())

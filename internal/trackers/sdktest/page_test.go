@@ -52,7 +52,7 @@ func (s *shop) open(t *testing.T, url, dir, file, tags string) {
 		return err
 	}
 	require.NoError(t, load())
-	s.page, s.patience = true, time.Minute // a page sends its events when it likes
+	s.page, s.timeout = true, time.Minute // a page sends its events when it likes
 	s.report = func(step step) error {
 		if step.Do == "next page" {
 			// Customers stay for a moment. Segment's SDK loses a call if the page ends within milliseconds.

@@ -68,17 +68,17 @@ func TestSDKs(t *testing.T) {
 	}
 	each := func(do func(*shop) error) {
 		t.Helper()
-		faults := make([]error, len(shops))
+		errs := make([]error, len(shops))
 		var wg sync.WaitGroup
 		for i, s := range shops {
 			wg.Go(func() {
 				if err := do(s); err != nil {
-					faults[i] = fmt.Errorf("%s: %w", s.title, err)
+					errs[i] = fmt.Errorf("%s: %w", s.title, err)
 				}
 			})
 		}
 		wg.Wait()
-		require.NoError(t, errors.Join(faults...))
+		require.NoError(t, errors.Join(errs...))
 	}
 	// sell has all shops sell for some time, and until the network or the node has failed each of them.
 	sell := func(least time.Duration) {
@@ -104,7 +104,7 @@ func TestSDKs(t *testing.T) {
 	for _, s := range shops {
 		t.Run(s.title, func(t *testing.T) {
 			var got map[string]totals
-			ctx, cancel := context.WithTimeout(t.Context(), s.patience)
+			ctx, cancel := context.WithTimeout(t.Context(), s.timeout)
 			defer cancel()
 			_ = local.Await(ctx, func(context.Context) error { // the comparison below shows the difference
 				if got = done(t, n, slices.Sorted(maps.Keys(s.want))); maps.Equal(got, s.want) {
@@ -161,7 +161,7 @@ func newCluster(t *testing.T) *cluster {
 		secret, token, err := access.NewToken(name, roles, time.Time{})
 		require.NoError(t, err)
 		if origins != nil {
-			require.NoError(t, token.Publish(origins, 0))
+			require.NoError(t, token.MakeWriteKey(origins, 0))
 		}
 		require.NoError(t, access.AddToken(tokens, token))
 		return secret
@@ -237,22 +237,22 @@ type shop struct {
 	end    func() error
 	// page is set for web pages: their SDKs choose the IDs of guests.
 	page bool
-	// patience is how long the last events may take after end.
-	patience time.Duration
+	// timeout is how long the last events may take after end.
+	timeout time.Duration
 	// want is what the shop has reported, by customer.
 	want map[string]totals
 }
 
 // sellUntil serves customers until done returns true.
 func (s *shop) sellUntil(ctx context.Context, done func() bool) error {
-	pause := time.NewTicker(50 * time.Millisecond)
-	defer pause.Stop()
+	poll := time.NewTicker(50 * time.Millisecond)
+	defer poll.Stop()
 	for !done() {
 		if err := s.visit(); err != nil {
 			return err
 		}
 		select {
-		case <-pause.C:
+		case <-poll.C:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

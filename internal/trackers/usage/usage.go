@@ -1,4 +1,4 @@
-// Package usage counts what trackers send, by the names of their calls, so that a shop sees what Footfall uses of it.
+// Package usage counts tracker calls by name, so that a shop can see which calls Footfall uses.
 //
 //	requests of all nodes ──► counts of each node ──► a document per node ──► footfall trackers
 //
@@ -27,14 +27,15 @@ import (
 )
 
 const (
-	// interval is how often a node saves its counts. Other nodes see them as late as that.
-	interval = 2 * time.Second
-	// maxNames bounds the names that a node remembers. An attacker can send calls with new names by the key of a web page; the most frequent
-	// names stay.
+	// saveInterval is how often a node saves its counts, and so how stale they may be on other
+	// nodes.
+	saveInterval = 2 * time.Second
+	// maxNames bounds the call names that a node tracks, since an attacker can invent names with a
+	// web page's key. The most frequent names are kept.
 	maxNames = 500
-	// maxRefusals bounds the refusals that a node remembers; the newest stay.
+	// maxRefusals bounds the refusals that a node tracks; the newest are kept.
 	maxRefusals = 20
-	// maxOrigins bounds the SDKs and the keys that a name remembers; the newest stay.
+	// maxOrigins bounds the SDKs and keys that are listed per name; the newest are kept.
 	maxOrigins = 5
 	// maxText bounds names and reasons, in bytes.
 	maxText = 200
@@ -50,9 +51,9 @@ type Service struct {
 	used, unused, refused prometheus.Counter
 
 	mu sync.Mutex
-	// fresh has what the store does not have yet.
-	fresh *counts
-	// saving is held while fresh moves to the store, so that List counts it once.
+	// unsaved holds the counts that are not in the store yet.
+	unsaved *counts
+	// saving is held while unsaved moves to the store, so that List counts it once.
 	saving sync.Mutex
 }
 
@@ -62,7 +63,7 @@ func New(node string, s store.CheckpointStore, logger *slog.Logger, now func() t
 		Name: "footfall_tracker_calls_total", Help: "Calls in the requests of trackers: used, not_used, or refused.",
 	}, []string{"use"})
 	return &Service{
-		node: node, store: s, logger: logger, now: now, fresh: newCounts(),
+		node: node, store: s, logger: logger, now: now, unsaved: newCounts(),
 		used: total.WithLabelValues("used"), unused: total.WithLabelValues("not_used"), refused: total.WithLabelValues("refused"),
 	}
 }
@@ -75,13 +76,13 @@ type counts struct {
 
 func newCounts() *counts { return &counts{Calls: map[string]*calls{}, Refusals: map[string]*refusal{}} }
 
-// calls is what is known about the calls of one name.
+// calls holds the statistics of the calls of one name.
 type calls struct {
-	// Kinds are the kinds of the events that Footfall makes of them.
+	// Kinds are the kinds of events that the calls map to.
 	Kinds []string  `json:"kinds,omitempty"`
 	Last  time.Time `json:"last"`
 	Calls week      `json:"calls"`
-	// Refused counts events, Field is what the newest of them was refused for.
+	// Refused counts refused events. Field is the invalid field of the latest one.
 	Refused week   `json:"refused"`
 	Field   string `json:"field,omitempty"`
 	// The newest come first.
@@ -97,7 +98,8 @@ type refusal struct {
 	Count  week      `json:"count"`
 }
 
-// Count counts the calls of an accepted request. caller is the name of its key. An event that was refused has a Fault.
+// Count counts the calls of an accepted request. caller is the name of its key. Refused events have
+// their FieldError set.
 func (s *Service) Count(caller string, sent []trackers.Call) {
 	now := s.now()
 	day := dayOf(now)
@@ -105,7 +107,7 @@ func (s *Service) Count(caller string, sent []trackers.Call) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range sent {
-		isUsed, isRefused := s.fresh.call(sent[i].Name).count(now, day, caller, &sent[i])
+		isUsed, isRefused := s.unsaved.call(sent[i].Name).count(now, day, caller, &sent[i])
 		if isRefused {
 			refused++
 		} else if isUsed {
@@ -115,8 +117,8 @@ func (s *Service) Count(caller string, sent []trackers.Call) {
 	s.used.Add(float64(used))
 	s.refused.Add(float64(refused))
 	s.unused.Add(float64(len(sent) - used - refused))
-	if len(s.fresh.Calls) > 2*maxNames { // seldom, since trim sorts them
-		s.fresh.trim(day)
+	if len(s.unsaved.Calls) > 2*maxNames { // seldom, since trim sorts them
+		s.unsaved.trim(day)
 	}
 }
 
@@ -125,7 +127,7 @@ func (c *counts) call(name string) *calls {
 	if known := c.Calls[name]; known != nil {
 		return known
 	}
-	name = bounded(name)
+	name = truncateCopy(name)
 	known := c.Calls[name]
 	if known == nil {
 		known = &calls{Calls: week{}, Refused: week{}}
@@ -137,19 +139,19 @@ func (c *counts) call(name string) *calls {
 func (c *calls) count(now time.Time, day int, caller string, sent *trackers.Call) (used, refused bool) {
 	c.Last = now
 	c.Calls[day]++
-	c.SDKs = newest(c.SDKs, sent.Library)
-	c.Keys = newest(c.Keys, caller)
+	c.SDKs = moveToFront(c.SDKs, sent.Library)
+	c.Keys = moveToFront(c.Keys, caller)
 	for i := range sent.Events {
 		ev := &sent.Events[i]
 		if ev.FieldError != nil {
 			c.Refused[day]++
-			c.Field = bounded(ev.FieldError.Field) // the reason may quote the customer's ID
+			c.Field = truncateCopy(ev.FieldError.Field) // the reason may quote the customer's ID
 			refused = true
 			continue
 		}
 		kind := messages.KindName(ev.Event)
 		if kind == "identify" && sent.Name != "identify" && sent.Name != "alias" {
-			continue // any call of a customer who has just logged in also joins the guest
+			continue // any call after a login also identifies the guest
 		}
 		used = true
 		if !slices.Contains(c.Kinds, kind) {
@@ -159,16 +161,17 @@ func (c *calls) count(now time.Time, day int, caller string, sent *trackers.Call
 	return used, refused
 }
 
-// Refuse counts a request that was refused as a whole. from is the origin of the web page, or the name of the program.
+// Refuse counts a request that was refused as a whole. from is the origin of the web page, or the
+// name of the program.
 func (s *Service) Refuse(from, reason string) {
 	now := s.now()
 	day := dayOf(now)
-	r := &refusal{From: bounded(from), Reason: bounded(reason), Last: now, Count: week{day: 1}}
+	r := &refusal{From: truncateCopy(from), Reason: truncateCopy(reason), Last: now, Count: week{day: 1}}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fresh.merge(day, &counts{Refusals: map[string]*refusal{r.From + "\n" + r.Reason: r}})
-	if len(s.fresh.Refusals) > 2*maxRefusals {
-		s.fresh.trim(day)
+	s.unsaved.merge(day, &counts{Refusals: map[string]*refusal{r.From + "\n" + r.Reason: r}})
+	if len(s.unsaved.Refusals) > 2*maxRefusals {
+		s.unsaved.trim(day)
 	}
 }
 
@@ -177,43 +180,43 @@ func (s *Service) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
-		case <-time.After(interval):
+		case <-time.After(saveInterval):
 		}
 		s.save(context.WithoutCancel(ctx))
 	}
 	return nil
 }
 
-// save adds the fresh counts to the node's document.
+// save adds the unsaved counts to the node's document.
 func (s *Service) save(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, interval)
+	ctx, cancel := context.WithTimeout(ctx, saveInterval)
 	defer cancel()
 	s.saving.Lock()
 	defer s.saving.Unlock()
 	s.mu.Lock()
-	fresh := s.fresh
-	s.fresh = newCounts()
+	unsaved := s.unsaved
+	s.unsaved = newCounts()
 	s.mu.Unlock()
-	if len(fresh.Calls)+len(fresh.Refusals) == 0 {
+	if len(unsaved.Calls)+len(unsaved.Refusals) == 0 {
 		return
 	}
 	day := dayOf(s.now())
 	err := store.ChangeDocument(ctx, s.store, messages.TrackerDocument, s.node, func(body []byte) ([]byte, error) {
 		all := newCounts()
 		all.merge(day, decode(body))
-		all.merge(day, fresh)
+		all.merge(day, unsaved)
 		all.trim(day)
 		return json.Marshal(all)
 	})
 	if err != nil {
-		s.logger.Warn("the counts of trackers were not saved; the node tries again", "error", err)
+		s.logger.Warn("the counts of trackers were not saved; retrying", "error", err)
 		s.mu.Lock()
-		s.fresh.merge(day, fresh)
+		s.unsaved.merge(day, unsaved)
 		s.mu.Unlock()
 	}
 }
 
-// List returns what trackers sent to all nodes in the last seven days.
+// List returns the tracker calls that all nodes received in the last seven days.
 func (s *Service) List(ctx context.Context) (*footfallv1.ListTrackersResponse, error) {
 	day := dayOf(s.now())
 	s.saving.Lock()
@@ -227,7 +230,7 @@ func (s *Service) List(ctx context.Context) (*footfallv1.ListTrackersResponse, e
 		all.merge(day, decode(d.Body))
 	}
 	s.mu.Lock()
-	all.merge(day, s.fresh)
+	all.merge(day, s.unsaved)
 	s.mu.Unlock()
 	all.trim(day)
 
@@ -250,7 +253,7 @@ func (s *Service) List(ctx context.Context) (*footfallv1.ListTrackersResponse, e
 	return out, nil
 }
 
-// decode ignores a document that it cannot read: counts are worth no error.
+// decode returns empty counts for an unreadable document: losing them is better than failing.
 func decode(body []byte) *counts {
 	out := new(counts)
 	if json.Unmarshal(body, out) != nil {
@@ -259,7 +262,7 @@ func decode(body []byte) *counts {
 	return out
 }
 
-// merge adds the counts of from, which stays as it is.
+// merge adds the counts of from, without modifying from.
 func (c *counts) merge(day int, from *counts) {
 	for name, f := range from.Calls {
 		into := c.Calls[name]
@@ -295,18 +298,19 @@ func (c *counts) merge(day int, from *counts) {
 	}
 }
 
-// trim forgets what is older than a week, and keeps the most frequent names and the newest refusals.
+// trim drops entries older than a week, and keeps only the most frequent names and the newest
+// refusals.
 func (c *counts) trim(day int) {
 	maps.DeleteFunc(c.Calls, func(_ string, c *calls) bool { return c.Calls.sum(day) == 0 })
 	maps.DeleteFunc(c.Refusals, func(_ string, r *refusal) bool { return r.Count.sum(day) == 0 })
-	keep(c.Calls, maxNames, func(a, b *calls) int {
+	keepFirst(c.Calls, maxNames, func(a, b *calls) int {
 		return cmp.Or(cmp.Compare(b.Calls.sum(day), a.Calls.sum(day)), b.Last.Compare(a.Last))
 	})
-	keep(c.Refusals, maxRefusals, func(a, b *refusal) int { return b.Last.Compare(a.Last) })
+	keepFirst(c.Refusals, maxRefusals, func(a, b *refusal) int { return b.Last.Compare(a.Last) })
 }
 
-// keep deletes all but the first n entries in the order of compare.
-func keep[V any](m map[string]V, n int, compare func(a, b V) int) {
+// keepFirst deletes all but the first n entries in the order of compare.
+func keepFirst[V any](m map[string]V, n int, compare func(a, b V) int) {
 	if len(m) <= n {
 		return
 	}
@@ -339,8 +343,8 @@ func (w week) merge(day int, from week) {
 	}
 }
 
-// newest puts a text to the front of a list that keeps the newest maxOrigins.
-func newest(list []string, text string) []string {
+// moveToFront moves a text to the front of a list of at most maxOrigins texts.
+func moveToFront(list []string, text string) []string {
 	if text == "" || len(list) > 0 && list[0] == text {
 		return list
 	}
@@ -350,7 +354,7 @@ func newest(list []string, text string) []string {
 			list = append(list, "")
 		}
 		i = len(list) - 1
-		text = bounded(text)
+		text = truncateCopy(text)
 	}
 	copy(list[1:i+1], list[:i])
 	list[0] = text
@@ -367,7 +371,8 @@ func union(newer, older []string) []string {
 	return out
 }
 
-// bounded returns a copy of a client's text that fits a message and the memory.
-func bounded(text string) string {
+// truncateCopy returns a truncated, valid UTF-8 copy of a client's text, which does not retain the
+// request.
+func truncateCopy(text string) string {
 	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxText)], ""))
 }

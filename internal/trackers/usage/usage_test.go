@@ -85,7 +85,7 @@ func TestCounts(t *testing.T) {
 		require.Len(t, got.GetCalls(), 3)
 		order := got.GetCalls()[0]
 		assert.Equal(t, "Order Completed", order.GetName())
-		assert.Equal(t, []string{"purchase"}, order.GetKinds(), "a guest who is joined is no use of its own")
+		assert.Equal(t, []string{"purchase"}, order.GetKinds(), "a guest who is merged is no use of its own")
 		assert.Equal(t, uint64(3), order.GetCount())
 		assert.Equal(t, uint64(1), order.GetRefused())
 		assert.Equal(t, "purchase.lines[0].amount", order.GetRefusedField())
@@ -141,5 +141,5 @@ func TestClientsCannotFillTheMemory(t *testing.T) {
 	assert.Equal(t, uint64(20_000), got.GetCalls()[0].GetCount())
 	assert.LessOrEqual(t, len(got.GetCalls()[1].GetName()), maxText)
 	assert.True(t, utf8.ValidString(got.GetCalls()[1].GetName()), "messages hold nothing else")
-	assert.LessOrEqual(t, len(s.fresh.Calls), 2*maxNames)
+	assert.LessOrEqual(t, len(s.unsaved.Calls), 2*maxNames)
 }

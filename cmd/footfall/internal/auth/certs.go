@@ -76,15 +76,15 @@ func runCerts(app *cli.App, opts *certsOptions, args []string) error {
 	}
 	rows := []row{}
 	for _, node := range args {
-		i := access.Issue{
-			TrustDomain: opts.domain, Node: node, From: app.Now(), For: time.Duration(opts.days) * day,
+		i := access.CertificateSpec{
+			TrustDomain: opts.domain, Node: node, From: app.Now(), Validity: time.Duration(opts.days) * day,
 			Hosts: append([]string{"localhost", "127.0.0.1", "::1"}, opts.hosts...),
 		}
 		cert, key, err := ca.SignFiles(opts.dir, i)
 		if err != nil {
 			return err
 		}
-		rows = append(rows, row{node, cert, key, i.From.Add(i.For).UTC().Truncate(time.Second)})
+		rows = append(rows, row{node, cert, key, i.From.Add(i.Validity).UTC().Truncate(time.Second)})
 	}
 	if app.Output == "json" {
 		return app.PrintJSON(map[string]any{"ca": filepath.Join(opts.dir, "ca.pem"), "ca_made": made, "nodes": rows})

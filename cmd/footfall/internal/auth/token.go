@@ -73,7 +73,7 @@ func runToken(app *cli.App, opts *tokenOptions, args []string) error {
 		return cli.Usagef("%v", err)
 	}
 	if len(opts.origins) > 0 || opts.rate != 0 {
-		if err := t.Publish(opts.origins, opts.rate); err != nil {
+		if err := t.MakeWriteKey(opts.origins, opts.rate); err != nil {
 			return cli.Usagef("--%v", err)
 		}
 	}
