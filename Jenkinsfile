@@ -1,4 +1,4 @@
-// Trains the models of a shop every month, and rolls out those that are better. The stages call targets of the
+// Trains the models of a shop every month, and rolls out the better ones. The stages call targets of the
 // Makefile. FOOTFALL_NODE is a global variable of Jenkins with the address of a node; the credential footfall-token
 // has a token for it.
 pipeline {

@@ -1,4 +1,4 @@
-# Trains the models of a shop every month, and rolls out those that are better. Set the variable FOOTFALL_NODE to the address
+# Trains the models of a shop every month, and rolls out the better ones. Set the variable FOOTFALL_NODE to the address
 # of a node that the runner reaches, and the secret FOOTFALL_TOKEN to a token for it.
 name: models
 on:

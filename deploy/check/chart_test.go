@@ -299,7 +299,8 @@ func decode[T any](t *testing.T, set, kind string) (all []T) {
 	return all
 }
 
-// Pods run without privileges, have time for an orderly stop, and get secrets only by reference.
+// Pods run without privileges, have time for a graceful shutdown, and get secrets only by
+// reference.
 func TestChartPods(t *testing.T) {
 	for _, set := range valueSets {
 		for _, s := range decode[apps.StatefulSet](t, set, "StatefulSet") {

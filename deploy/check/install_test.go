@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// definitions are the files with the custom resources of the chart, by Go module. schemas/generate.py
-// has the same versions.
+// definitions are the files with the custom resources of the chart, by Go module.
+// schemas/generate.py has the same versions.
 var definitions = map[string]string{
 	"github.com/kedacore/keda/v2@v2.18.0":                        "config/crd/bases/keda.sh_scaledobjects.yaml",
 	"sigs.k8s.io/gateway-api@v1.4.1":                             "config/crd/standard",

@@ -29,7 +29,7 @@ RUN ./root.sh /root-of-image
 FROM scratch
 ARG VERSION=unknown
 LABEL org.opencontainers.image.title="Footfall node" \
-      org.opencontainers.image.description="A living picture of every customer of a retailer, scored on GPUs" \
+      org.opencontainers.image.description="A live profile of every customer of a retailer, scored on GPUs" \
       org.opencontainers.image.version="$VERSION"
 COPY --from=root /root-of-image/ /
 COPY --from=tensorflow /tensorflow/lib/ /opt/footfall/lib/

@@ -38,7 +38,7 @@ func Dashboards(runbooks string) ([]Dashboard, error) {
 	return all, nil
 }
 
-// board is what distinguishes a dashboard from the others.
+// board holds the parts that differ between dashboards.
 type board struct {
 	uid, title, about string
 	from              string

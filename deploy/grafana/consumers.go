@@ -16,7 +16,7 @@ func consumersGlance() row {
 	return open("At a glance",
 		figure("Customers", "Customers with at least one event.", unitShort,
 			q(`sum(footfall_shard_customers)`, "customers")).wide(4),
-		figure("Active, 28 days", "Share of the customers with an event in the last 28 days. In a replay the days are those of the replayed data.", unitShare,
+		figure("Active, 28 days", "Share of the customers with an event in the last 28 days. In a replay the days come from the replayed data.", unitShare,
 			q(`sum(footfall_recency_customers{days=~"1|2-7|8-28"}) / clamp_min(sum(footfall_recency_customers), 1)`, "active")).wide(4).upTo(1),
 		figure("At risk", "Share of the customers with a churn_risk above 0.7, who will probably not buy within 28 days.", unitShare,
 			q(`sum(footfall_score_customers{model="churn_risk",bin=~"0.8|0.9|1.0"}) / clamp_min(sum(footfall_score_customers{model="churn_risk"}), 1)`, "at risk")).wide(4).upTo(1),
@@ -29,8 +29,9 @@ func consumersGlance() row {
 	)
 }
 
-// moved returns the number of customers that entered or left audiences within a duration, by labels. A series begins with the first of them, often
-// with thousands at once: after an import, or a new rule. increase would leave those out.
+// moved returns the number of customers that entered or left audiences within a duration, by
+// labels. A series begins with the first of them, often with thousands at once: after an import, or
+// a new rule. increase would miss them.
 func moved(selector, labels, within string) string {
 	all := `footfall_audience_transitions_total{audience=~"$audience"` + selector + `}`
 	return `sum by (` + labels + `) ((max_over_time(` + all + `[` + within + `]) unless ` + all + ` offset ` + within + `) or increase(` + all + `[` + within + `]))`
@@ -44,7 +45,7 @@ func audiencesRow() row {
 			q(`topk(10, sum by (audience) (footfall_audience_customers{audience=~"$audience"}))`, "{{audience}}")).wide(16).tall(10),
 		series("Entered and left", "Customers that entered or left the chosen audiences.", unitShort,
 			q(moved("", "change", "$__rate_interval"), "{{change}}")).asBars().digits(0).colored(map[string]string{"entered": blue, "left": orange}),
-		ranks("Entered, by cause", "Customers that entered in the chosen time range, by cause: an event, time that passed, a new or changed rule, an import, a correction, or IDs that were joined.",
+		ranks("Entered, by cause", "Customers that entered in the chosen time range, by cause: an event, time that passed, a new or changed rule, an import, a correction, or merged IDs.",
 			unitShort, q(`sort_desc(`+moved(`,change="entered"`, "cause", "$__range")+`)`, "{{cause}}")).digits(0),
 		ranks("Left, by cause", "Customers that left in the chosen time range, by cause. erase: the customer was erased.", unitShort,
 			q(`sort_desc(`+moved(`,change="left"`, "cause", "$__range")+`)`, "{{cause}}")).digits(0),
@@ -67,7 +68,7 @@ func expectedRow() row {
 	return open("Forecasts",
 		bins("Purchase within a week", "Number of customers by the probability that purchase_prediction gives them, in tenths.", unitShort, "bin",
 			q(`sum by (bin) (footfall_score_customers{model="purchase_prediction"})`, "customers")).wide(8).without("Time").column("Value", "customers", ""),
-		bins("No purchase within four weeks", "Number of customers by the probability that churn_risk gives them, in tenths. Those on the right will probably be lost.", unitShort, "bin",
+		bins("No purchase within four weeks", "Number of customers by the probability that churn_risk gives them, in tenths. Customers on the right will probably be lost.", unitShort, "bin",
 			q(`sum by (bin) (footfall_score_customers{model="churn_risk"})`, "customers")).wide(8).without("Time").column("Value", "customers", ""),
 		spread("Scores over time", "Number of customers by score of the chosen models, in tenths. A shift means that customers behave differently, or that a new version serves.", "none",
 			q(`sum by (bin) (footfall_score_customers{model=~"$model"})`, "{{bin}}")),
@@ -76,14 +77,15 @@ func expectedRow() row {
 
 func salesRow() row {
 	return open("Sales",
-		ranks("Sales, by department", "Sales in the chosen time range, in the cluster's currency, for the fifteen departments with most.", unitShort,
+		ranks("Sales, by department", "Sales in the chosen time range, in the cluster's currency, for the fifteen departments with the highest sales.", unitShort,
 			q(`topk(15, sum by (department) (increase(footfall_sales_total[$__range])))`, "{{department}}")).tall(10),
-		series("Sales over time, by department", "Sales per hour, for the ten departments with most.", unitHourly,
+		series("Sales over time, by department", "Sales per hour, for the ten departments with the highest sales.", unitHourly,
 			q(`topk(10, sum by (department) (rate(footfall_sales_total[$__rate_interval])) * 3600)`, "{{department}}")).wide(16).tall(10),
 	)
 }
 
-// inReport returns a number of a report. The node that exports reports may change, and then there are both for some minutes.
+// inReport returns a number of a report. The node that exports reports may change, and then there
+// are both for some minutes.
 func inReport(report, value, where string) string {
 	return `max by (row, column) (footfall_report_cell{report="` + report + `",value="` + value + `"` + where + `})`
 }

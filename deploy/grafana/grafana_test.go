@@ -100,7 +100,7 @@ func TestDecodingIsStrict(t *testing.T) {
 	}
 }
 
-// panels returns all panels of a dashboard, also those of folded rows.
+// panels returns all panels of a dashboard, including panels in folded rows.
 func panels(d model) (all []dashboard.Panel) {
 	for _, p := range d.Panels {
 		if p.Panel != nil {

@@ -52,7 +52,8 @@ func TestOnCluster(t *testing.T) {
 
 	checks := c.checks(t)
 	require.Greater(t, len(checks), 100)
-	// A query passes once it has returned data. On an idle machine that takes half a minute, and for reports one or three.
+	// A query passes once it has returned data. On an idle machine that takes half a minute, and
+	// for reports one or three.
 	limit, cancel := context.WithTimeout(ctx, 6*time.Minute)
 	defer cancel()
 	err := local.Await(limit, func(ctx context.Context) error {
@@ -200,7 +201,7 @@ func (c *cluster) awaitScrapes(t *testing.T) {
 	}))
 }
 
-// restart stops a node in order and starts it again, which causes hand-overs of shards.
+// restart shuts a node down gracefully and starts it again, which causes hand-overs of shards.
 func (c *cluster) restart(t *testing.T, i int) {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), local.Binary(t, "cluster"), "restart", fmt.Sprintf("n%d", i+1), "--dir", c.dir).CombinedOutput()

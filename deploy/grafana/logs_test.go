@@ -23,8 +23,9 @@ import (
 	"footfall/deploy/local"
 )
 
-// TestLogs sends log lines to VictoriaLogs as Docker does with compose.logs.yaml. The query of the dashboard finds
-// the errors and warnings of the chosen cluster and nodes, whether the collector has unpacked the lines or not.
+// TestLogs sends log lines to VictoriaLogs as Docker does with compose.logs.yaml. The query of the
+// dashboard finds the errors and warnings of the chosen cluster and nodes, whether the collector
+// has unpacked the lines or not.
 func TestLogs(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)

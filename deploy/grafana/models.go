@@ -63,7 +63,7 @@ func rolloutRow() row {
 	return open("Roll-out",
 		series("Customers, by version", "Share of the customers that each version scores as champion, canary or shadow. Scores of a shadow are only compared, never served.", unitShare,
 			q(`max by (model, version, part) (footfall_model_rollout_share{instance=~"$node",model=~"$model",version=~"$version"})`, "{{model}} {{version}} {{part}}")).upTo(1),
-		series("Difference from the champion", "Mean absolute difference between the scores of a canary or shadow and those of the champion, for the same customers.", "none",
+		series("Difference from the champion", "Mean absolute difference between the scores of a canary or shadow and the champion's, for the same customers.", "none",
 			q(trial("absolute_difference"), "{{model}} {{version}}")).digits(3),
 		series("Rollbacks", "Rollbacks by reason, and versions that could not be loaded. The reason asked is a rollback by an operator. Normal: none.", "none",
 			q(`sum by (model, reason) (increase(footfall_model_rollbacks_total{instance=~"$node",model=~"$model"}[$__rate_interval])) or vector(0)`, "{{model}} {{reason}}"),

@@ -70,7 +70,7 @@ func atAGlance() row {
 
 func clusterRow() row {
 	return open("Cluster",
-		series("Members", "Members by state. Normal: all are active, and a node that stops is draining for a moment. stopped: it left in order. drained: it is kept out. missing: it crashed or hangs.",
+		series("Members", "Members by state. Normal: all are active, and a node that stops is draining for a moment. stopped: it shut down gracefully. drained: it is kept out. missing: it crashed or hangs.",
 			"none", q(`max by (state) (footfall_cluster_members{instance=~"$node"})`, "{{state}}")).
 			stacked().colored(memberColors).runbook("FootfallNodeDown", "FootfallMemberFlapping"),
 		series("Shards by node", "Shards that each node serves, and those that no node serves, for example since a lease has lapsed. Normal: the numbers differ by one at most, and all are served.", "none",
@@ -94,7 +94,7 @@ func clusterRow() row {
 
 func shardsRow() row {
 	return open("Shards and customers",
-		series("Lag, by shard", "Messages in the log that are not folded yet, for the ten shards with most. Normal: near 0.", unitShort,
+		series("Lag, by shard", "Messages in the log that are not folded yet, for the ten shards with the highest values. Normal: near 0.", unitShort,
 			q(`topk(10, sum by (shard) (footfall_shard_lag_messages{shard=~"$shard"}))`, "shard {{shard}}")).runbook("FootfallLagGrowing"),
 		ranks("Busiest shards", "Share of a core that folding takes, for the ten busiest shards. Normal: similar for all. A shard far above the others has a customer with very many events.", unitShare,
 			q(`topk(10, sum by (shard) (rate(footfall_shard_apply_seconds_total{shard=~"$shard"}[$__rate_interval])))`, "shard {{shard}}")).limits(0.5, 0.9),
@@ -106,7 +106,7 @@ func shardsRow() row {
 			stacked().colored(map[string]string{"resident": blue, "passivated": orange}),
 		series("Memory of customers", "Memory of the resident customers of each node. memory.budget limits it.", unitBytes,
 			q(`sum by (instance) (footfall_shard_resident_bytes{instance=~"$node",shard=~"$shard"})`, "{{instance}}")).stacked(),
-		series("Headroom of the log", "Messages between the start of the log and the checkpoint, for the ten shards with least. At 0 retention removes messages that are not folded, and the shard fails with log_gap.",
+		series("Headroom of the log", "Messages between the start of the log and the checkpoint, for the ten shards with the lowest values. At 0 retention removes messages that are not folded, and the shard fails with log_gap.",
 			unitShort, q(`bottomk(10, footfall_log_headroom_messages{shard=~"$shard"})`, "shard {{shard}}")).runbook("FootfallLogHeadroomLow", "FootfallShardFailed"),
 		series("Warehouse late", "How long events have waited for the warehouse although they were due. Normal: seconds, and up to an hour after an import.", unitSeconds,
 			q(`max by (instance) (footfall_warehouse_late_seconds{instance=~"$node"})`, "{{instance}}")).limits(1800, 3600).runbook("FootfallWarehouseBehind"),

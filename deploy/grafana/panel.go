@@ -315,7 +315,7 @@ func (p *panel) targets() (all []variants.Dataquery, err error) {
 	return all, nil
 }
 
-// shape returns what all panels of a kind have in common.
+// shape returns the options that all panels of a kind share.
 func (p *panel) shape() (dashboard.Panel, error) {
 	last := common.NewReduceDataOptionsBuilder().Calcs([]string{"lastNotNull"})
 	tooltip := common.NewVizTooltipOptionsBuilder().Mode(common.TooltipDisplayModeMulti).Sort(common.SortOrderDescending)

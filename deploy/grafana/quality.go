@@ -61,7 +61,7 @@ func refusedRow() row {
 			q(`sum(rate(footfall_shard_too_late_events_total{shard=~"$shard"}[$__rate_interval]))`, "too late")).wide(12).runbook("FootfallTooLateEvents"),
 		series("Not simply applied, by result", "Events that were repeated, corrected others, wait for their order, came too late, or were refused.", unitEvents,
 			q(`sum by (result) (rate(footfall_event_results_total{instance=~"$node",result!="applied"}[$__rate_interval]))`, "{{result}}")).stacked(),
-		series("Dead letters, by shard", "Events in the log that could not be folded, for the five shards with most. Normal: none.", "none",
+		series("Dead letters, by shard", "Events in the log that could not be folded, for the five shards with the highest values. Normal: none.", "none",
 			q(`topk(5, sum by (shard) (increase(footfall_shard_dead_letters_total{shard=~"$shard"}[$__rate_interval])))`, "shard {{shard}}")).
 			asBars().runbook("FootfallDeadLetters"),
 		series("Dead letters without a shard", "Events and messages that were published without a shard and could not be moved to one, by reason. Normal: none.", "none",

@@ -5,28 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/cenkalti/backoff/v5"
 )
 
-// Await calls try until it succeeds, at intervals that grow to 100 ms. If ctx ends first, the error
+// Await calls try until it succeeds, with a backoff of up to 100 ms. If ctx ends first, the error
 // wraps its cause and the last error of try.
 func Await(ctx context.Context, try func(context.Context) error) error {
-	pause := 5 * time.Millisecond
-	for {
-		last := try(ctx)
-		if last == nil {
-			return nil
-		}
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			cause := context.Cause(ctx)
-			if errors.Is(last, cause) || errors.Is(last, ctx.Err()) {
-				return cause
-			}
-			return fmt.Errorf("%w (%w)", cause, last)
-		}
-		pause = min(2*pause, 100*time.Millisecond)
+	var last error
+	delays := &backoff.ExponentialBackOff{InitialInterval: 5 * time.Millisecond, Multiplier: 2, MaxInterval: 100 * time.Millisecond}
+	_, err := backoff.Retry(ctx, func() (struct{}, error) {
+		last = try(ctx)
+		return struct{}{}, last
+	}, backoff.WithBackOff(delays), backoff.WithMaxElapsedTime(0))
+	if err == nil || errors.Is(last, err) || errors.Is(last, ctx.Err()) {
+		return err
 	}
+	return fmt.Errorf("%w (%w)", err, last)
 }

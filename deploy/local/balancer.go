@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// Balancer is a load balancer for connections: it leads each new one to the next node that was ready when it last asked. It never
-// repeats a call, and neither do its clients.
+// Balancer is a load balancer for connections: it forwards each new one to the next node that was
+// ready when it last asked. It never retries a call, and neither do its clients.
 type Balancer struct {
 	nodes []backend
 	next  atomic.Uint64
@@ -27,7 +27,8 @@ type backend struct {
 	ready      *atomic.Bool
 }
 
-// NewBalancer returns a balancer that asks each node for its readiness at an interval until ctx ends. done waits for that.
+// NewBalancer returns a balancer that asks each node for its readiness at an interval until ctx
+// ends. done waits for that.
 func NewBalancer(ctx context.Context, every time.Duration, nodes ...*Node) (b *Balancer, done func()) {
 	b = &Balancer{}
 	var polls sync.WaitGroup
@@ -90,8 +91,8 @@ func (b *Balancer) DialGRPC(ctx context.Context, _ string) (net.Conn, error) {
 	return b.dial(ctx, func(to backend) string { return to.grpc })
 }
 
-// HTTPClient is an HTTP/1.1 client as simple as they come: it sends its calls on one connection until a response closes that one, and
-// repeats none. It belongs to one goroutine.
+// HTTPClient is an HTTP/1.1 client without a connection pool: it sends its calls on one connection
+// until a response closes that one, and never retries. It belongs to one goroutine.
 type HTTPClient struct {
 	Balancer *Balancer
 	conn     net.Conn

@@ -29,8 +29,8 @@ type BrokerOptions struct {
 	Port int
 	// Config holds further settings of rabbitmq.conf, by key.
 	Config map[string]string
-	// Users are created, or reset to what is given here, at each start. URL uses the first; by
-	// default that is footfall, an administrator.
+	// Users are created, or reset to these values, at each start. URL uses the first; by default
+	// that is footfall, an administrator.
 	Users []User
 	// VHosts are further virtual hosts. The users have the same permissions in each as in "/".
 	VHosts []string
@@ -59,9 +59,9 @@ type TLS struct {
 const (
 	// vhost is the virtual host that every broker has.
 	vhost = "/"
-	// startLimit and stopLimit leave time for a busy machine: usually both take seconds.
-	startLimit = 3 * time.Minute
-	stopLimit  = time.Minute
+	// startTimeout and stopTimeout leave time for a busy machine: usually both take seconds.
+	startTimeout = 3 * time.Minute
+	stopTimeout  = time.Minute
 )
 
 // Broker is a RabbitMQ broker: a child process, and a second one for its port mapper epmd, through
@@ -127,8 +127,8 @@ func (b *Broker) prepare() error {
 	if err != nil {
 		return err
 	}
-	const most = 7
-	if b.ports, err = ReservePorts(most); err != nil {
+	const maxPorts = 7
+	if b.ports, err = ReservePorts(maxPorts); err != nil {
 		return err
 	}
 	b.port = brokerPorts{amqp: o.Port, dist: b.ports.Next(), epmd: b.ports.Next()}
@@ -157,7 +157,7 @@ func (b *Broker) prepare() error {
 // start starts the broker, and its port mapper if that does not run: it survives crashes of the
 // broker.
 func (b *Broker) start(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if b.epmd == nil || b.epmd.Ended() != nil {
 		if err := b.startEpmd(ctx); err != nil {
@@ -182,7 +182,7 @@ func (b *Broker) start(ctx context.Context) error {
 		if server.Ended() == nil {
 			return fmt.Errorf("RabbitMQ does not answer: %w; its log %s ends with:\n%s", err, b.files.log(), Tail(b.files.log()))
 		}
-		if faults := b.files.faults(before); faults != "" {
+		if faults := b.files.firstErrors(before); faults != "" {
 			return fmt.Errorf("RabbitMQ has not started; its log %s says:\n%s", b.files.log(), faults)
 		}
 		return server.Ended()
@@ -280,7 +280,7 @@ func (b *Broker) Process() *Process { return b.server }
 func (b *Broker) Kill() error { return b.server.Kill() }
 
 // Restart starts the broker again with the same data and ports, and waits until it answers. It
-// stops a running broker in order first.
+// gracefully shuts down a running broker first.
 func (b *Broker) Restart(ctx context.Context) error {
 	if err := b.Halt(ctx); err != nil {
 		return err
@@ -288,13 +288,13 @@ func (b *Broker) Restart(ctx context.Context) error {
 	return b.start(ctx)
 }
 
-// Stop stops the broker in order and removes its temporary folder. Further calls do nothing.
+// Stop shuts the broker down gracefully and removes its temporary folder. Further calls do nothing.
 func (b *Broker) Stop(ctx context.Context) error {
 	return errors.Join(b.Halt(ctx), b.cleanUp())
 }
 
-// discard ends a broker whose data is not needed any more, without the seconds that an orderly stop
-// takes.
+// discard ends a broker whose data is not needed any more, without the seconds that a graceful
+// shutdown takes.
 func (b *Broker) discard() error {
 	var err error
 	if b.server != nil {
@@ -303,12 +303,12 @@ func (b *Broker) discard() error {
 	return errors.Join(err, b.cleanUp())
 }
 
-// Halt stops the broker in order. Restart starts it again.
+// Halt shuts the broker down gracefully. Restart starts it again.
 func (b *Broker) Halt(ctx context.Context) error {
 	if b.server == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, stopLimit)
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	return b.server.Stop(ctx, syscall.SIGTERM)
 }

@@ -66,22 +66,22 @@ func (f brokerFiles) logged() int64 {
 	return info.Size()
 }
 
-// faults returns the first errors of the log after an offset. Later ones of a failed start are only
-// their consequences in other Erlang processes.
-func (f brokerFiles) faults(from int64) string {
-	const most = 12
+// firstErrors returns the first errors of the log after an offset. Later ones of a failed start are
+// only their consequences in other Erlang processes.
+func (f brokerFiles) firstErrors(from int64) string {
+	const maxErrors = 12
 	text, err := os.ReadFile(f.log())
 	if err != nil {
 		return ""
 	}
-	var faults []string
+	var found []string
 	for line := range strings.Lines(string(text[min(from, int64(len(text))):])) {
-		_, fault, ok := strings.Cut(line, "[error]")
-		if _, fault, _ = strings.Cut(fault, "> "); ok && strings.Trim(fault, "= \n") != "" && len(faults) < most {
-			faults = append(faults, strings.TrimRight(fault, "\n"))
+		_, message, ok := strings.Cut(line, "[error]")
+		if _, message, _ = strings.Cut(message, "> "); ok && strings.Trim(message, "= \n") != "" && len(found) < maxErrors {
+			found = append(found, strings.TrimRight(message, "\n"))
 		}
 	}
-	return strings.Join(faults, "\n")
+	return strings.Join(found, "\n")
 }
 
 // writeCookie creates the cookie if there is none. Erlang refuses a cookie that other users may

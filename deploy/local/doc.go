@@ -11,6 +11,6 @@
 //   - A server that was killed and started again has the same data and the same ports.
 //   - After a stop no process is left, nor after the death of this process, even by SIGKILL.
 //
-// RabbitMQ and PostgreSQL must be installed: tools/scripts/servers.sh does that, and the error for a
-// missing one names the make target.
+// RabbitMQ and PostgreSQL must be installed: tools/scripts/servers.sh does that, and the error for
+// a missing one names the make target.
 package local

@@ -5,10 +5,10 @@ import (
 	"os"
 )
 
-// Heavy reports whether the slow tests shall run, too: `make test-all` sets FOOTFALL_HEAVY=1.
+// Heavy reports whether the slow tests should run, too: `make test-all` sets FOOTFALL_HEAVY=1.
 func Heavy() bool { return os.Getenv("FOOTFALL_HEAVY") == "1" }
 
-// SkipUnlessHeavy skips a test that takes long, or that shows the same kind of thing as a quicker one.
+// SkipUnlessHeavy skips a test that takes long, or that is a variant of a quick test.
 func SkipUnlessHeavy(t TB) {
 	if !Heavy() {
 		t.Helper()

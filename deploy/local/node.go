@@ -143,8 +143,8 @@ func (n *Node) WriteConfig() error {
 	return os.WriteFile(n.ConfigFile(), []byte(b.String()), 0o600)
 }
 
-// nodeStartLimit bounds how long a node takes until it accepts calls, on a busy machine.
-const nodeStartLimit = 2 * time.Minute
+// nodeStartTimeout bounds how long a node takes until it accepts calls, on a busy machine.
+const nodeStartTimeout = 2 * time.Minute
 
 // Start starts the node and returns once it accepts calls, which may be before it is ready: see
 // [Node.AwaitReady]. A node that ends before that, such as one that does not reach its broker, is
@@ -167,7 +167,7 @@ func (n *Node) Start(ctx context.Context) error {
 	if n.started != nil {
 		n.started(p.Pid())
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, nodeStartLimit, fmt.Errorf("%s accepts no calls after %v", n.Name, nodeStartLimit))
+	ctx, cancel := context.WithTimeoutCause(ctx, nodeStartTimeout, fmt.Errorf("%s accepts no calls after %v", n.Name, nodeStartTimeout))
 	defer cancel()
 	ctx, stop := p.Watch(ctx)
 	defer stop(nil)
@@ -233,7 +233,7 @@ func (n *Node) Kill() error {
 	return n.process.Kill()
 }
 
-// Stop has the node hand over its shards and end, and waits for that. It kills a node that still
+// Stop makes the node hand over its shards and exit, and waits for that. It kills a node that still
 // runs when ctx ends, which is an error. [Process.ExitCode] says whether the node could hand over.
 // It does nothing to a node that does not run.
 func (n *Node) Stop(ctx context.Context) error {
@@ -273,7 +273,7 @@ func (n *Node) Freeze(ctx context.Context) error {
 	return n.process.Freeze(ctx)
 }
 
-// Thaw lets a frozen node go on.
+// Thaw resumes a frozen node.
 func (n *Node) Thaw() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -306,7 +306,7 @@ func ThisBinary(configFile string) Command {
 
 // NodeMain runs serve and exits if [ThisBinary] has started this process; otherwise it does
 // nothing. TestMain calls it first. serve runs a node with a configuration file until ctx ends,
-// which SIGTERM brings about.
+// which SIGTERM triggers.
 func NodeMain(serve func(ctx context.Context, configFile string) error) {
 	file := os.Getenv(nodeEnv)
 	if file == "" {

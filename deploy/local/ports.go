@@ -18,7 +18,7 @@ const (
 
 // Ports are ports of 127.0.0.1 that were free, for TCP and UDP, when they were reserved. No other
 // reservation of this machine gets them until Release or the end of this process. Servers may start
-// on them again and again meanwhile.
+// on them repeatedly meanwhile.
 type Ports struct {
 	numbers []int
 	locks   []io.Closer

@@ -315,7 +315,7 @@ func (p *Postgres) CreateDatabase(ctx context.Context, name string) (string, err
 // and end by themselves. After Restart the server has everything that was committed.
 func (p *Postgres) Kill() error { return p.process.Kill() }
 
-// Halt closes all connections and stops the server in order. Restart starts it again.
+// Halt closes all connections and shuts the server down gracefully. Restart starts it again.
 func (p *Postgres) Halt(ctx context.Context) error { return p.process.Stop(ctx, syscall.SIGINT) }
 
 // Stop stops the server, running or not, and removes its temporary folder.

@@ -31,8 +31,8 @@ type Command struct {
 }
 
 // Process is a child process. It has a process group of its own: Ctrl-C reaches only this process,
-// which then stops the child in order. On Linux the child does not outlive this process, even if
-// that is killed.
+// which then shuts the child down gracefully. On Linux the child does not outlive this process,
+// even if that is killed.
 type Process struct {
 	title, log string
 	cmd        *exec.Cmd
@@ -126,8 +126,8 @@ func (p *Process) Stop(ctx context.Context, sig syscall.Signal) error {
 }
 
 // Freeze pauses the process and its children with SIGSTOP, and returns once all of them have
-// stopped. Their connections stay open, as those of a machine that hangs. Kill ends a frozen
-// process, Stop does not.
+// stopped. Their connections stay open, as on a machine that hangs. Kill ends a frozen process,
+// Stop does not.
 func (p *Process) Freeze(ctx context.Context) error {
 	// The process comes first: then it starts no more children.
 	if err := p.signal(syscall.SIGSTOP); err != nil {
@@ -142,7 +142,7 @@ func (p *Process) Freeze(ctx context.Context) error {
 	return nil
 }
 
-// Thaw lets a frozen process and its children go on.
+// Thaw resumes a frozen process and its children.
 func (p *Process) Thaw() error {
 	for _, pid := range children(p.Pid()) {
 		_ = syscall.Kill(pid, syscall.SIGCONT) // it may have ended

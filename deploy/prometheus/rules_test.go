@@ -152,9 +152,9 @@ func TestPromtool(t *testing.T) {
 	}
 }
 
-// besideHealthy adds the series of the healthy cluster, production, to each test of a file: its nodes,
-// shards and models have the same names as those of the cluster that is broken. So each alert fires
-// for one cluster only, and the other does not hide it.
+// besideHealthy adds the series of the healthy cluster, production, to each test of a file: its
+// nodes, shards and models have the same names as in the broken cluster. So each alert fires for
+// one cluster only, and the other does not hide it.
 func besideHealthy(t *testing.T, file string) string {
 	t.Helper()
 	type test = map[string]any

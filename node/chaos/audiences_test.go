@@ -25,7 +25,8 @@ import (
 // quietAfter is the time without an order after which customers enter the audience quiet.
 const quietAfter = 10 * time.Minute
 
-// audiencesFile writes rules that the load makes true and false often: odd changes with each order, quiet also when time passes.
+// audiencesFile writes rules that the load makes true and false often: odd changes with each order,
+// quiet also when time passes.
 func (c *cluster) audiencesFile() string {
 	c.t.Helper()
 	var odd []string
@@ -46,7 +47,8 @@ func destination(url string) string {
 	return string(all)
 }
 
-// awaitDestination waits until the destination has a position in every shard: it gets all transitions from then on.
+// awaitDestination waits until the destination has a position in every shard: it gets all
+// transitions from then on.
 func (c *cluster) awaitDestination() {
 	c.t.Helper()
 	client := footfallv1.NewAudienceServiceClient(c.nodes[0].Conn)
@@ -59,10 +61,11 @@ func (c *cluster) awaitDestination() {
 	}))
 }
 
-// changeRule saves another rule for the audience many. All customers are compared with it while the next faults happen.
+// changeRule saves another rule for the audience many. All customers are compared with it while the
+// next faults happen.
 func (c *cluster) changeRule() {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
 	defer cancel()
 	client := footfallv1.NewAudienceServiceClient(c.answering()[0].Conn)
 	r := &footfallv1.SaveAudienceRequest{Name: "many", Where: fmt.Sprintf("purchases > %d", c.rng.IntN(perCustomer/2))}
@@ -72,20 +75,21 @@ func (c *cluster) changeRule() {
 	}))
 }
 
-// checkAudiences pauses the load, and checks that every transition was received under one ID and in the order of each customer, that all answers
-// about memberships agree with the transitions, and that the memberships are what the rules say about the customers' present state.
+// checkAudiences pauses the load, and checks that every transition was received under one ID and in
+// the order of each customer, that all answers about memberships agree with the transitions, and
+// that the memberships are what the rules say about the customers' current state.
 func (l *load) checkAudiences() {
 	c, t := l.c, l.c.t
 	t.Helper()
 	l.calling.Lock()
 	defer l.calling.Unlock()
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	n := c.answering()[c.rng.IntN(len(c.answering()))]
 	var found *memberships
 	err := local.Await(ctx, func(ctx context.Context) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, patience/4)
+		ctx, cancel := context.WithTimeout(ctx, waitTimeout/4)
 		defer cancel()
 		if _, err := n.WaitIdle(ctx, &footfallv1.WaitIdleRequest{}); err != nil {
 			return fmt.Errorf("%s waits until the shards have folded their logs: %w", n.Name, err)
@@ -133,7 +137,8 @@ func (m *memberships) of(customer string) (names []string) {
 	return names
 }
 
-// memberships reads the transitions that the database and the webhook have. Both must have the same.
+// memberships reads the transitions that the database and the webhook have. Both must have the
+// same.
 func (c *cluster) memberships() (*memberships, error) {
 	t := c.t
 	t.Helper()
@@ -194,7 +199,8 @@ func (c *cluster) storedTransitions() (all map[string][]received, causes map[str
 	return all, causes
 }
 
-// compareAnswers compares the memberships with the customers, the lists and the sizes that a node answers, and with the rules.
+// compareAnswers compares the memberships with the customers, the lists and the sizes that a node
+// answers, and with the rules.
 func (l *load) compareAnswers(ctx context.Context, n *local.Node, m *memberships) error {
 	ids, err := l.compareCustomers(ctx, n, m)
 	if err != nil {
@@ -238,8 +244,9 @@ func (l *load) compareAnswers(ctx context.Context, n *local.Node, m *memberships
 	return nil
 }
 
-// compareCustomers compares the memberships with the answers about all customers. Answers and lists call a person by the last ID in an identify
-// event, transitions always by the same one: ids has it by the other.
+// compareCustomers compares the memberships with the answers about all customers. Answers and lists
+// call a person by the last ID in an identify event, transitions always by the same one: ids has it
+// by the other.
 func (l *load) compareCustomers(ctx context.Context, n *local.Node, m *memberships) (ids map[string]string, err error) {
 	ids = map[string]string{}
 	queried := slices.Clone(probes())

@@ -46,9 +46,10 @@ func (c *cluster) audit() {
 	require.NoError(c.t, err)
 }
 
-// checkFence checks the records of audit: the database has never accepted a checkpoint of a former
-// owner. Each acquisition increments the shard's epoch, the process that acquired the epoch wrote
-// all its checkpoints, and neither their position nor their number of events ever decreases.
+// checkFence checks the records of audit: the database has never accepted a checkpoint of a
+// previous owner. Each acquisition increments the shard's epoch, the process that acquired the
+// epoch wrote all its checkpoints, and neither their position nor their number of events ever
+// decreases.
 func (c *cluster) checkFence() {
 	t := c.t
 	t.Helper()

@@ -57,9 +57,9 @@ func TestChaos(t *testing.T) {
 	l.finish()
 }
 
-// finish ends the load and checks the cluster: every person has each confirmed order once, with its last content, and nothing that
-// was erased; the replayed logs give the state that is served; all answers are linearizable; and the database has never accepted a
-// checkpoint of a former owner.
+// finish ends the load and checks the cluster: every person has each confirmed order once, with its
+// last content, and nothing that was erased; the replayed logs give the state that is served; all
+// answers are linearizable; and the database has never accepted a checkpoint of a previous owner.
 func (l *load) finish() {
 	c, t := l.c, l.c.t
 	t.Helper()
@@ -95,7 +95,7 @@ func (l *load) finish() {
 func (l *load) awaitAllKinds() {
 	t := l.c.t
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	require.NoError(t, local.Await(ctx, func(context.Context) error {
 		l.check()
@@ -126,7 +126,8 @@ func (l *load) identifyAll(n *local.Node) {
 	require.EqualValues(t, len(batch.GetEvents()), answer.GetAccepted(), "%v", answer)
 }
 
-// checkOtherIDs checks that a person is the same one under every ID. An erase makes the other IDs unknown.
+// checkOtherIDs checks that a person is the same one under every ID. An erase makes the other IDs
+// unknown.
 func (l *load) checkOtherIDs(n *local.Node, final map[string]set) {
 	t := l.c.t
 	t.Helper()
@@ -169,7 +170,7 @@ func (c *cluster) settle(n *local.Node) {
 	}
 }
 
-// readAll reads every customer through a node, and counts those that exist.
+// readAll reads every customer through a node, and counts the existing ones.
 func (l *load) readAll(n *local.Node) (out map[string]set, found int) {
 	t := l.c.t
 	t.Helper()

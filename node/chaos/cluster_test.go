@@ -29,8 +29,8 @@ const (
 	shards = 16
 	// maxNodes is the largest size of the cluster.
 	maxNodes = 5
-	// patience bounds how long the cluster may take to recover. It usually takes seconds.
-	patience = time.Minute
+	// waitTimeout bounds how long the cluster may take to recover. It usually takes seconds.
+	waitTimeout = time.Minute
 )
 
 // The names of the servers in the network.
@@ -155,7 +155,7 @@ func (c *cluster) start(n *local.Node) {
 	require.NoError(c.t, n.Start(c.t.Context()))
 	if i := slices.Index(c.drained, n.Name); i >= 0 {
 		c.drained = slices.Delete(c.drained, i, i+1)
-		ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+		ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
 		defer cancel()
 		require.NoError(c.t, local.Await(ctx, func(ctx context.Context) error {
 			_, err := n.AdmitMembers(ctx, &footfallv1.AdmitMembersRequest{Members: []string{n.Name}})
@@ -170,12 +170,12 @@ func (c *cluster) kill(n *local.Node) {
 	require.NoError(c.t, n.Kill())
 }
 
-// stop stops a node in order. complete requires that it hands over all its shards, which other
-// faults may prevent.
+// stop shuts a node down gracefully. complete requires that it hands over all its shards, which
+// other faults may prevent.
 func (c *cluster) stop(n *local.Node, complete bool) {
 	c.t.Helper()
 	require.NoError(c.t, n.Crashed())
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
 	defer cancel()
 	require.NoError(c.t, n.Stop(ctx))
 	c.checkExit(n, complete)
@@ -192,10 +192,11 @@ func (c *cluster) checkExit(n *local.Node, complete bool) {
 	}
 }
 
-// drain drains a node by a call to another one or itself, and stops it. It is admitted when it starts.
+// drain drains a node by a call to another one or itself, and stops it. It is admitted when it
+// starts.
 func (c *cluster) drain(n, through *local.Node, complete bool) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
 	defer cancel()
 	require.NoError(c.t, local.Await(ctx, func(ctx context.Context) error {
 		_, err := through.DrainMembers(ctx, &footfallv1.DrainMembersRequest{Members: []string{n.Name}})
@@ -227,7 +228,7 @@ func (c *cluster) answering() []*local.Node {
 func (c *cluster) awaitAnswers() time.Duration {
 	c.t.Helper()
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
 	defer cancel()
 	var work sync.WaitGroup
 	failed := make(chan string, maxNodes)

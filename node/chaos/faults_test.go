@@ -12,8 +12,8 @@ import (
 	"footfall/deploy/local"
 )
 
-// target is what a fault hits. Faults end in this order, so that no node starts while its servers
-// or network are still broken.
+// target is the component that a fault hits. Faults end in this order, so that no node starts while
+// its servers or network are still broken.
 type target int
 
 const (
@@ -22,8 +22,8 @@ const (
 	process
 )
 
-// fault is something that can go wrong. inject causes it, and returns what it hit and a function
-// that ends it.
+// fault is something that can go wrong. inject causes it, and returns the name of its target and a
+// function that ends it.
 type fault struct {
 	name   string
 	target target
@@ -226,8 +226,8 @@ func (c *cluster) plan(rounds int) (plan [][]fault) {
 	return plan
 }
 
-// inject causes faults, lets them last for a while, ends them, and waits until the cluster has
-// recovered.
+// inject causes faults, lets them last for a given duration, ends them, and waits until the cluster
+// has recovered.
 func (c *cluster) inject(l *load, all []fault) {
 	c.t.Helper()
 	r := &round{c: c, single: len(all) == 1}

@@ -14,17 +14,20 @@ import (
 // perCustomer is the number of orders of a customer.
 const perCustomer = 20
 
-// set is a set of a customer's orders: bit i stands for order i, bit perCustomer + i for its correction.
+// set is a set of a customer's orders: bit i stands for order i, bit perCustomer + i for its
+// correction.
 //
-// The order costs 2^i ten-thousandths, and after its correction 2^(perCustomer+i). If each order counts once, the customer's
-// spend therefore tells which ones do, and with which content. The number of purchases tells whether each counts once.
+// The order costs 2^i ten-thousandths, and after its correction 2^(perCustomer+i). If each order
+// counts once, the customer's spend therefore tells which ones do, and with which content. The
+// number of purchases tells whether each counts once.
 type set uint64
 
 // withCorrections adds the corrections of a set of orders.
 func withCorrections(orders set) set { return orders | orders<<perCustomer }
 
-// change is what an event does to a customer: it adds an order or its correction, or withdraws orders. A correction replaces
-// its order, and an order that was withdrawn does not come back, in whichever order these events arrive.
+// change is what an event does to a customer: it adds an order or its correction, or withdraws
+// orders. A correction replaces its order, and an order that was withdrawn does not come back, in
+// whichever order these events arrive.
 type change struct{ adds, withdraws set }
 
 // state is all that has happened to a customer.
@@ -79,8 +82,8 @@ func (h *history) record(customer string) *record {
 	return p
 }
 
-// write records that a client is about to publish an event, maybe again. The change is empty for an event that adds and withdraws
-// nothing.
+// write records that a client is about to publish an event, maybe again. The change is empty for an
+// event that adds and withdraws nothing.
 func (h *history) write(customer string, client int, c change) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -122,7 +125,8 @@ func (h *history) counts() (writes, confirmed, reads int) {
 	return writes, confirmed, reads
 }
 
-// model is a customer for the checker. The input is a change, empty for a read, which returns the orders that count.
+// model is a customer for the checker. The input is a change, empty for a read, which returns the
+// orders that count.
 var model = porcupine.Model{
 	Init: func() any { return state{} },
 	Step: func(before, in, out any) (bool, any) {
@@ -142,8 +146,9 @@ var model = porcupine.Model{
 	DescribeState: func(s any) string { return fmt.Sprintf("%b", s.(state).orders()) },
 }
 
-// shown returns when the first answer shows a change, which is its end for the checker. It is never for an order that no
-// answer has; needed is false then. A withdrawal may be needed all the same: answers that overlap may have the order and not.
+// shown returns when the first answer shows a change, which is its end for the checker. It is never
+// for an order that no answer has; needed is false then. A withdrawal may be needed all the same:
+// answers that overlap may have the order and not.
 func (p *record) shown(c change) (at int64, needed bool) {
 	first := func(orders set, has bool, after int64) int64 {
 		at := int64(math.MaxInt64)
@@ -201,7 +206,8 @@ func (h *history) check(t *testing.T, final map[string]set) {
 	}
 }
 
-// checkFinal checks that a customer has every confirmed order, with its last content, and none that was withdrawn.
+// checkFinal checks that a customer has every confirmed order, with its last content, and none that
+// was withdrawn.
 func (p *record) checkFinal(t *testing.T, customer string, final set) {
 	t.Helper()
 	var sent state

@@ -26,15 +26,17 @@ import (
 // load is clients that publish and read concurrently, and records their history. They call any
 // node, running or not, and repeat failed calls at random.
 //
-// A customer that has all its events is replaced by a new one, and still read for a while.
+// A customer that has all its events is replaced by a new one, and still read for a given duration.
 //
-// The events come again, are corrected and withdrawn, customers turn out to be one person, and are erased: see person.
+// The events come again, are corrected and withdrawn, customers turn out to be one person, and are
+// erased: see person.
 type load struct {
 	c       *cluster
 	history *history
 	stop    context.CancelFunc
 	done    sync.WaitGroup
-	// calling is locked for reading during each call of a client. Locking it for writing pauses the load.
+	// calling is locked for reading during each call of a client. Locking it for writing pauses the
+	// load.
 	calling sync.RWMutex
 
 	mu        sync.Mutex // guards what follows
@@ -153,7 +155,8 @@ func (l *load) publishThroughNode(ctx context.Context, client int, rng *rand.Ran
 	l.take(ctx, client, rng, l.nextStep(rng))
 }
 
-// take publishes the events of a step through nodes, each with up to four attempts, and ends with the first one that fails.
+// take publishes the events of a step through nodes, each with up to four attempts, and ends with
+// the first one that fails.
 func (l *load) take(ctx context.Context, client int, rng *rand.Rand, s step) {
 	for _, e := range s.events {
 		l.history.write(s.customer, client, e.change)
@@ -193,7 +196,8 @@ func (l *load) publish(ctx context.Context, n *local.Node, e *footfallv1.Event) 
 	return true
 }
 
-// readOne reads a customer. Under another ID the answer may lack what is on its way between two shards, but no order counts twice.
+// readOne reads a customer. Under another ID the answer may lack what is on its way between two
+// shards, but no order counts twice.
 func (l *load) readOne(ctx context.Context, client int, rng *rand.Rand) {
 	p, n := l.anyPerson(rng), l.anyNode(rng)
 	id := p.anyID(rng)
@@ -210,7 +214,8 @@ func (l *load) readOne(ctx context.Context, client int, rng *rand.Rand) {
 	}
 }
 
-// get queries a customer through a node and records the answer, which must have the order must, corrected or not.
+// get queries a customer through a node and records the answer, which must have the order must,
+// corrected or not.
 func (l *load) get(ctx context.Context, client int, n *local.Node, r *footfallv1.GetCustomerRequest, must set) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -236,7 +241,8 @@ func (l *load) get(ctx context.Context, client int, n *local.Node, r *footfallv1
 	l.record(r.GetCustomerId(), client, called, n, c, must)
 }
 
-// record checks an answer and adds it to the history of a customer, whom the answer may call by another ID.
+// record checks an answer and adds it to the history of a customer, whom the answer may call by
+// another ID.
 func (l *load) record(id string, client int, called int64, n *local.Node, c *footfallv1.Customer, must set) {
 	s, err := applied(c)
 	switch {
@@ -419,7 +425,8 @@ func (l *load) check() {
 	}
 }
 
-// wait lets the load run for a while. It fails the test at once if a client gets a wrong answer.
+// wait lets the load run for a given duration. It fails the test at once if a client gets a wrong
+// answer.
 func (l *load) wait(d time.Duration) {
 	l.c.t.Helper()
 	timer := time.NewTimer(d)
@@ -456,7 +463,7 @@ func (l *load) awaitBridge(n *local.Node) {
 	}
 	require.NoError(t, p.conn.Close())
 	l.bridged = len(probes())
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for _, id := range probes() {
 		_, err := n.GetCustomer(ctx, &footfallv1.GetCustomerRequest{CustomerId: id, WaitFor: eventID(0)})

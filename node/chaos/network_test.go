@@ -21,7 +21,8 @@ import (
 // A test can block each direction of each pair. The proxies then drop packets of UDP, and hold back
 // the data of TCP connections until the direction is open again, as if TCP had repeated it.
 //
-// Each node has its own proxies of the servers. All nodes share the proxies of a node, and connect from any port; the kernel knows which process that is.
+// Each node has its own proxies of the servers. All nodes share the proxies of a node, and connect
+// from any port; the kernel knows which process that is.
 type network struct {
 	work sync.WaitGroup
 
@@ -39,7 +40,7 @@ type network struct {
 	senders   map[addresses]string // nodes by connection, as the last search found them
 }
 
-// addresses are those of a connection, its own and that of the other end.
+// addresses are a connection's local and remote address.
 type addresses struct{ own, other string }
 
 // direction is the traffic from one node or server to another.
@@ -134,8 +135,8 @@ func (n *network) sender(addr netip.Addr, name string) {
 	n.hosts[addr] = name
 }
 
-// tcp starts a proxy that listens on an address and forwards connections of the node from, or of any if that is empty, to target, the address of
-// the node or server to.
+// tcp starts a proxy that listens on an address and forwards connections of the node from, or of
+// any if that is empty, to target, the address of the node or server to.
 func (n *network) tcp(t *testing.T, at, from, to, target string) {
 	t.Helper()
 	l, err := net.Listen("tcp4", at)
@@ -160,7 +161,8 @@ func (n *network) closeAtEnd(c io.Closer) {
 
 // identify returns the node that has made a connection; "" if it has closed it already.
 //
-// Each search serves all connections that were there when it began: it takes milliseconds, and after a failure nodes open hundreds of connections.
+// Each search serves all connections that were there when it began: it takes milliseconds, and
+// after a failure nodes open hundreds of connections.
 func (n *network) identify(client *net.TCPConn) string {
 	before := n.searches.Load()
 	n.searching.Lock()

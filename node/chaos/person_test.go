@@ -15,19 +15,20 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// person is a customer with the events that clients will publish, in random order. The shard of id has the history, since it
-// sorts before the other IDs.
+// person is a customer with the events that clients will publish, in random order. The shard of id
+// has the history, since it sorts before the other IDs.
 type person struct {
 	id     string
 	others []string
 	steps  []step
 	erased bool // one of the steps is an erase
-	// quiet is when the rule of the audience quiet becomes true for the first order, if no other one counts.
+	// quiet is when the rule of the audience quiet becomes true for the first order, if no other
+	// one counts.
 	quiet time.Time
 }
 
-// step is what one client does: it publishes events, each when the one before is in the log. A reader that waits for the event
-// awaits, if any, finds the last of them.
+// step is what one client does: it publishes events, each when the one before is in the log. A
+// reader that waits for the event awaits, if any, finds the last of them.
 type step struct {
 	what     string
 	customer string // the ID that has the history

@@ -52,7 +52,7 @@ func (c *cluster) awaitOwners() {
 		running := c.running()
 		owners := c.owners(running[0])
 		return !slices.ContainsFunc(running, func(n *local.Node) bool { return !slices.Contains(owners, n.Name) })
-	}, patience, 20*time.Millisecond)
+	}, waitTimeout, 20*time.Millisecond)
 }
 
 // queried returns customers of every shard, which have no events.
@@ -122,8 +122,8 @@ func kills(l *load) {
 	c.t.Logf("after a kill the others answered for every customer within %v", slowest)
 }
 
-// ownCustomers publishes an event each for new customers, and returns those whose shards the node
-// owns.
+// ownCustomers publishes an event each for new customers, and returns the customers whose shards
+// the node owns.
 func (l *load) ownCustomers(n *local.Node, prefix string) (ids []string) {
 	t := l.c.t
 	t.Helper()
@@ -265,7 +265,7 @@ func partitions(l *load) {
 	}
 }
 
-// restarts restarts every node in order. No query through the others fails meanwhile.
+// restarts restarts every node gracefully. No query through the others fails meanwhile.
 func restarts(l *load) {
 	c := l.c
 	for _, n := range c.nodes[:3] {

@@ -19,8 +19,8 @@ import (
 	"footfall/deploy/local"
 )
 
-// receiver is a webhook in a process of its own, which faults kill. It writes each transition to a file before it accepts the call. Some calls it
-// refuses, answers late, or not at all.
+// receiver is a webhook in a process of its own, which faults kill. It writes each transition to a
+// file before it accepts the call. Some calls it refuses, answers late, or not at all.
 type receiver struct {
 	address, file, log string
 	process            *local.Process
@@ -58,7 +58,8 @@ func (r *receiver) start(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// read returns the transitions that the receiver has written, without repeated ones, and how many came again.
+// read returns the transitions that the receiver has written, without repeated ones, and how many
+// came again.
 func (r *receiver) read(t *testing.T) (all []received, repeated int) {
 	t.Helper()
 	require.NoError(t, r.process.Ended())

@@ -39,7 +39,8 @@ func findSenders(pids map[int]string) map[addresses]string {
 	return found
 }
 
-// addressesOf returns the addresses of a connection as the kernel writes them for the process at its other end.
+// addressesOf returns the addresses of a connection as the kernel writes them for the process at
+// its other end.
 func addressesOf(c *net.TCPConn) addresses {
 	hex := func(addr net.Addr) string {
 		a := addr.(*net.TCPAddr)

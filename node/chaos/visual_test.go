@@ -13,13 +13,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// visualize writes the checker's picture of a customer's history to FOOTFALL_CHAOS_LOGS, and
+// visualize writes the checker's diagram of a customer's history to FOOTFALL_CHAOS_LOGS, and
 // returns its path.
 func visualize(t *testing.T, customer string, info porcupine.LinearizationInfo) string {
 	t.Helper()
 	dir := os.Getenv("FOOTFALL_CHAOS_LOGS")
 	if dir == "" {
-		return "set FOOTFALL_CHAOS_LOGS to a folder for a picture"
+		return "set FOOTFALL_CHAOS_LOGS to a folder for a diagram"
 	}
 	require.NoError(t, os.MkdirAll(dir, 0o755))
 	path := filepath.Join(dir, customer+".html")

@@ -91,7 +91,7 @@ func (c *cluster) publishAll(t *testing.T, through ...*member) {
 // shard's owner.
 func awaitBalance(t *testing.T, members ...*member) (owners []string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	require.NoError(t, local.Await(ctx, func(ctx context.Context) error {
 		for _, m := range members {
@@ -181,8 +181,9 @@ func (l *load) also(c *cluster, through ...*member) {
 	}
 }
 
-// behindBalancer adds clients that reach the nodes through a load balancer: over HTTP, busy ones and ones that pause, and over gRPC. They
-// have open connections to nodes that stop, and repeat no call.
+// behindBalancer adds clients that reach the nodes through a load balancer: over HTTP, busy ones
+// and ones that pause, and over gRPC. They have open connections to nodes that stop, and repeat no
+// call.
 func (c *cluster) behindBalancer(t *testing.T, l *load, nodes ...*member) {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
@@ -260,7 +261,8 @@ func (c *cluster) verify(t *testing.T, m *member) {
 	require.Equal(t, counted, folded)
 }
 
-// counts checks the same, but returns the number of events in the logs, and of the views that customers have.
+// counts checks the same, but returns the number of events in the logs, and of the views that
+// customers have.
 func (c *cluster) counts(t *testing.T, m *member) (folded, counted int) {
 	t.Helper()
 	_, err := m.WaitIdle(t.Context(), &footfallv1.WaitIdleRequest{})
@@ -335,7 +337,7 @@ func TestCluster(t *testing.T) {
 	require.Equal(t, "drained", n1.stateOf(t, "n3"))
 	_, err = n2.AdmitMembers(t.Context(), &footfallv1.AdmitMembersRequest{Members: []string{"n3"}})
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return n1.stateOf(t, "n3") == "stopped" }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return n1.stateOf(t, "n3") == "stopped" }, waitTimeout, 10*time.Millisecond)
 
 	c.withoutDatabase(t, n1, n2)
 	c.verify(t, n2)
@@ -372,19 +374,19 @@ func (c *cluster) withoutDatabase(t *testing.T, n1, n2 *member) {
 	require.NoError(t, c.Postgres.Kill())
 	r := &footfallv1.GetCustomerRequest{CustomerId: customer(1)}
 	leaseNoted := func(m *member) bool { return strings.Contains(strings.Join(m.node.Ready().Notes, "; "), "lease") }
-	require.Eventually(t, func() bool { return leaseNoted(n1) && leaseNoted(n2) }, patience, 100*time.Millisecond)
+	require.Eventually(t, func() bool { return leaseNoted(n1) && leaseNoted(n2) }, waitTimeout, 100*time.Millisecond)
 	require.Eventually(t, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		_, err := n1.GetCustomer(ctx, r)
 		return status.Code(err) == codes.DeadlineExceeded && strings.Contains(err.Error(), "is not served: since 20") && strings.Contains(err.Error(), "database")
-	}, patience, 100*time.Millisecond)
+	}, waitTimeout, 100*time.Millisecond)
 	list, err := n1.ListShards(t.Context(), &footfallv1.ListShardsRequest{})
 	require.NoError(t, err)
 	require.Len(t, list.GetOutages(), 1, "%v", list)
 	require.Len(t, list.GetOutages()[0].GetShards(), shards)
 	require.Contains(t, list.GetOutages()[0].GetReason(), "database")
-	require.Less(t, time.Since(list.GetOutages()[0].GetSince().AsTime()), patience)
+	require.Less(t, time.Since(list.GetOutages()[0].GetSince().AsTime()), waitTimeout)
 	require.NotRegexp(t, `footfall_shard_owned\{[^}]*\} 1`, n1.get(t, "/metrics"))
 	require.Regexp(t, `footfall_cluster_shards\{.*state="lapsed"\} [1-9]`, n1.get(t, "/metrics"))
 	for _, m := range []*member{n1, n2} {
@@ -406,7 +408,7 @@ func (c *cluster) withoutDatabase(t *testing.T, n1, n2 *member) {
 			defer cancel()
 			got, err := m.GetCustomer(ctx, r)
 			return err == nil && got.GetAsOf().GetStaleMs() == 0 && !leaseNoted(m)
-		}, patience, 100*time.Millisecond)
+		}, waitTimeout, 100*time.Millisecond)
 	}
 }
 

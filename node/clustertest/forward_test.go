@@ -85,7 +85,7 @@ func refusedByAnotherNode(t *testing.T, owners []string, n1, n2 *member) {
 			require.NoError(t, err)
 			require.Len(t, r.GetRejected(), 1)
 			for _, asked := range []*member{n1, n2} {
-				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 				_, err = asked.GetCustomer(ctx, &footfallv1.GetCustomerRequest{CustomerId: customer, WaitFor: id})
 				cancel()
 				refused(err)
@@ -95,7 +95,7 @@ func refusedByAnotherNode(t *testing.T, owners []string, n1, n2 *member) {
 			id += "-later"
 			waiting := make(chan error, 1)
 			go func() {
-				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 				defer cancel()
 				_, err := n1.GetCustomer(ctx, &footfallv1.GetCustomerRequest{CustomerId: customer, WaitFor: id})
 				waiting <- err

@@ -44,7 +44,8 @@ func TestKilledNode(t *testing.T) {
 	}
 }
 
-// TestLeasesOnBusyMachine keeps all cores busy with other programs and with events. No node may lose its lease.
+// TestLeasesOnBusyMachine keeps all cores busy with other programs and with events. No node may
+// lose its lease.
 func TestLeasesOnBusyMachine(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	c := newCluster(t)

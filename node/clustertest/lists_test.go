@@ -14,7 +14,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestLists asks each of three nodes for the customers and the sales of the whole cluster, and compares them with the answers for single customers.
+// TestLists asks each of three nodes for the customers and the sales of the whole cluster, and
+// compares them with the answers for single customers.
 func TestLists(t *testing.T) {
 	_, nodes, balanced := threeNodes(t)
 	awaitBalance(t, nodes...)

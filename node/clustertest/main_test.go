@@ -38,8 +38,8 @@ const scoresEnv = "FOOTFALL_TEST_SCORES"
 // drainDelay is longer than the load balancers of these tests need to notice a node that stops.
 const drainDelay = time.Second
 
-// patience bounds how long tests wait for what must happen, on a busy machine.
-const patience = 2 * time.Minute
+// waitTimeout bounds how long tests wait for an expected state, on a busy machine.
+const waitTimeout = 2 * time.Minute
 
 // newNode makes a node from its configuration file.
 func newNode(configFile string, logger *slog.Logger, reg *prometheus.Registry) (*node.Node, error) {
@@ -141,7 +141,7 @@ func (m *member) start(t *testing.T) *member {
 	return m
 }
 
-// halt stops the node in order. It does nothing to a node that does not run.
+// halt shuts the node down gracefully. It does nothing to a node that does not run.
 func (m *member) halt(t *testing.T) {
 	t.Helper()
 	if m.stop != nil {
@@ -149,7 +149,7 @@ func (m *member) halt(t *testing.T) {
 		m.stop = nil
 	}
 	if m.Running() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), patience)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), waitTimeout)
 		defer cancel()
 		require.NoError(t, m.Stop(ctx))
 		require.Zero(t, m.Process().ExitCode())

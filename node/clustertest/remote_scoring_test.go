@@ -83,7 +83,7 @@ func (c *cluster) awaitScore(t *testing.T, m *member, customer string, want floa
 			}
 		}
 		return false
-	}, patience, 10*time.Millisecond, "customer %s has no score %v", customer, want)
+	}, waitTimeout, 10*time.Millisecond, "customer %s has no score %v", customer, want)
 }
 
 // unscored is the number of customers that wait for scores.
@@ -115,7 +115,7 @@ func TestMembersScoreForOthers(t *testing.T) {
 	first := c.scorer(t, "first", models, ".25", folds).start(t)
 	c.awaitScore(t, folds, customer(1), .25)
 	allScored := func() bool { return unscored(t, folds) == 0 }
-	require.Eventually(t, allScored, patience, 10*time.Millisecond, "customers still wait for scores")
+	require.Eventually(t, allScored, waitTimeout, 10*time.Millisecond, "customers still wait for scores")
 	listed, err := folds.ListModels(t.Context(), &footfallv1.ListModelsRequest{})
 	require.NoError(t, err)
 	require.Equal(t, "churn_risk", listed.GetModels()[0].GetName())
@@ -138,7 +138,7 @@ func TestMembersScoreForOthers(t *testing.T) {
 	c.scorer(t, "second", models, ".75", folds).start(t)
 	c.awaitScore(t, folds, customer(2), .75)
 	l.end(t, "without devices for a while")
-	require.Eventually(t, allScored, patience, 10*time.Millisecond, "customers still wait for scores")
+	require.Eventually(t, allScored, waitTimeout, 10*time.Millisecond, "customers still wait for scores")
 	for i := range customers {
 		got, err := folds.GetCustomer(t.Context(), &footfallv1.GetCustomerRequest{CustomerId: customer(i)})
 		require.NoError(t, err)

@@ -13,7 +13,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestReport asks each of two nodes for a report about all customers, and for the customers of its rows.
+// TestReport asks each of two nodes for a report about all customers, and for the customers of its
+// rows.
 func TestReport(t *testing.T) {
 	c := newCluster(t)
 	settings := map[string]string{"warehouse.url": "file:" + t.TempDir(), "warehouse.interval": "1ms"}

@@ -13,8 +13,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestResults publishes through each of three nodes and learns what became of each event, also of guests whose customers other nodes own, and
-// while shards move.
+// TestResults publishes through each of three nodes and learns what became of each event, also of
+// guests whose customers other nodes own, and while shards move.
 func TestResults(t *testing.T) {
 	c, nodes, balanced := threeNodes(t)
 	awaitBalance(t, nodes...)
@@ -74,7 +74,7 @@ func TestResults(t *testing.T) {
 				for i := range customers {
 					batch.Events = append(batch.Events, view(customer(i), fmt.Sprintf("m-%d-%d", n, round), monday))
 				}
-				call, end := context.WithTimeout(t.Context(), patience)
+				call, end := context.WithTimeout(t.Context(), waitTimeout)
 				r, err := m.PublishApplied(call, batch)
 				end()
 				if err != nil {

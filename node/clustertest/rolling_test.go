@@ -72,7 +72,7 @@ func threeNodes(t *testing.T) (c *cluster, nodes []*member, balanced *member) {
 	return c, nodes, balanced
 }
 
-// restart stops a node in order, starts it again, and returns once it is ready.
+// restart shuts a node down gracefully, starts it again, and returns once it is ready.
 func (m *member) restart(t *testing.T) {
 	t.Helper()
 	m.halt(t)

@@ -97,7 +97,7 @@ func TestRolloutsAreShared(t *testing.T) {
 	first, second := c.scorer(t, "first", models, byVersion, folds).start(t), c.scorer(t, "second", models, byVersion, folds).start(t)
 	eventually := func(what string, ok func() bool) {
 		t.Helper()
-		require.Eventually(t, ok, patience, 20*time.Millisecond, what)
+		require.Eventually(t, ok, waitTimeout, 20*time.Millisecond, what)
 	}
 	awaitScores := func(version string) {
 		t.Helper()
@@ -130,7 +130,7 @@ func TestRolloutsAreShared(t *testing.T) {
 		c.publishAll(t, folds) // a canary scores customers only after new events
 		some := scored(t, folds)
 		return some["1"]+some["2"] == customers && some["2"] > customers/6 && some["2"] < customers*2/3
-	}, patience, 500*time.Millisecond, "the second node does not score with the canary")
+	}, waitTimeout, 500*time.Millisecond, "the second node does not score with the canary")
 	first.start(t)
 	awaitStates("1 serving, 2 canary", first)
 	is := rollout(t, first)

@@ -157,10 +157,11 @@ func (c *secureCluster) awaitShares(t *testing.T) {
 			}
 		}
 		return true
-	}, patience, 50*time.Millisecond)
+	}, waitTimeout, 50*time.Millisecond)
 }
 
-// reached returns the members without those that only the store knows: a node that was killed, or one without the gossip key.
+// reached returns the members except the members that only the store knows: a node that was killed,
+// or one without the gossip key.
 func reached(c *footfallv1.Cluster) []*footfallv1.Member {
 	return slices.DeleteFunc(c.GetMembers(), func(m *footfallv1.Member) bool { return m.GetState() == "missing" })
 }
@@ -209,7 +210,7 @@ func (c *secureCluster) awaitMetric(t *testing.T, want float64, name string, lab
 	t.Helper()
 	require.Eventually(t, func() bool {
 		return !slices.ContainsFunc(c.names, func(node string) bool { return c.metric(t, node, name, labels...) != want })
-	}, patience, 50*time.Millisecond, "%s%v", name, labels)
+	}, waitTimeout, 50*time.Millisecond, "%s%v", name, labels)
 }
 
 // TestSecureCluster runs three nodes that authenticate all callers. They refuse and count
@@ -306,7 +307,7 @@ func (c *secureCluster) refuseIntruders(t *testing.T) {
 		err := query(tt.conn, tt.ctx)
 		require.Equal(t, tt.code, status.Code(err), "%s: %v", tt.name, err)
 		// The node counts a failed handshake after the client has noticed it.
-		require.Eventually(t, func() bool { return refused() > before }, patience, 10*time.Millisecond, tt.name)
+		require.Eventually(t, func() bool { return refused() > before }, waitTimeout, 10*time.Millisecond, tt.name)
 	}
 	for token, code := range map[string]int{"": 401, "footfall_x": 401, old: 401, publisher: 403, reader: 200} {
 		got, body := c.get(t, at, "/v1/customers/"+customer(remote), token)
@@ -324,7 +325,7 @@ func (c *secureCluster) refuseIntruders(t *testing.T) {
 	_, err = access.AddGossipKey(c.file("n4-gossip.keys"))
 	require.NoError(t, err)
 	n4 := c.node(t, "n4", c.dir, n1).start(t)
-	require.Eventually(t, func() bool { return c.metric(t, at, "footfall_gossip_refused_total") > 0 }, patience, 50*time.Millisecond)
+	require.Eventually(t, func() bool { return c.metric(t, at, "footfall_gossip_refused_total") > 0 }, waitTimeout, 50*time.Millisecond)
 	mine, err := n4.GetCluster(ctx, &footfallv1.GetClusterRequest{})
 	require.NoError(t, err)
 	require.Len(t, reached(mine), 1)
@@ -414,7 +415,7 @@ func (c *secureCluster) changeCertificates(t *testing.T) {
 			c.certify(t, ca, name, lifetime)
 			require.Eventually(t, func() bool {
 				return c.metric(t, name, "footfall_tls_certificate_expiry_timestamp_seconds") == expiry(name)
-			}, patience, 50*time.Millisecond)
+			}, waitTimeout, 50*time.Millisecond)
 		})
 	}
 	renew(c.ca, 2*time.Hour)

@@ -47,8 +47,9 @@ func (r *received) count() int {
 	return len(r.seen)
 }
 
-// TestTransitionsOfMovingShards has customers enter and leave an audience while nodes join and leave. A webhook and a live feed through one
-// node get the same transitions of all shards, in order for each customer.
+// TestTransitionsOfMovingShards has customers enter and leave an audience while nodes join and
+// leave. A webhook and a live feed through one node get the same transitions of all shards, in
+// order for each customer.
 func TestTransitionsOfMovingShards(t *testing.T) {
 	c := newCluster(t)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)

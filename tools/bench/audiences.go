@@ -14,15 +14,16 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// audiences measures what deciding about the shipped audiences costs: ingest with and without them, alternately, how long a change waits for a
-// decision meanwhile, and how long it takes to compare all customers with a new rule.
+// audiences measures the cost of evaluating the shipped audiences: ingest with and without them,
+// interleaved, how long a change waits for a decision meanwhile, and how long it takes to compare
+// all customers with a new rule.
 func (s *Suite) audiences(ctx context.Context) error {
 	set, faults := audiences.Compile(audiences.Shipped())
 	if len(faults) > 0 {
 		return errors.Join(faults...)
 	}
 	customers, n := s.size(100_000), s.size(2_000_000)
-	msgs, err := batched(newMaker(customers, n, 1), n) // the events of a day: in a year of events, most decisions would be changes
+	msgs, err := batched(newEventGenerator(customers, n, 1), n) // the events of a day: in a year of events, most decisions would be changes
 	if err != nil {
 		return err
 	}
@@ -40,7 +41,7 @@ func (s *Suite) audiences(ctx context.Context) error {
 			if with == 1 {
 				one = set
 			}
-			rate, wait, err := s.decided(ctx, msgs, n, one)
+			rate, wait, err := s.ingestWithAudiences(ctx, msgs, n, one)
 			if err != nil {
 				return err
 			}
@@ -52,20 +53,21 @@ func (s *Suite) audiences(ctx context.Context) error {
 	}
 	s.add(Row{
 		Group: "audiences", Name: fmt.Sprintf("ingest with the %d shipped audiences, %s customers, per core", len(set.Audiences()), count(customers)),
-		Value: middle(rates[1]), Unit: "events/s", Limit: middle(rates[0]), Against: "the same without",
+		Value: medianOf(rates[1]), Unit: "events/s", Limit: medianOf(rates[0]), Against: "the same without",
 	}.ratioAtLeast(.85))
-	s.add(Row{Group: "audiences", Name: "longest wait of a change for its decision meanwhile", Value: middle(waits), Unit: "ms"}.atMost(1000, "1 s"))
+	s.add(Row{Group: "audiences", Name: "longest wait of a change for its decision meanwhile", Value: medianOf(waits), Unit: "ms"}.atMost(1000, "1 s"))
 	return s.newRule(ctx, set)
 }
 
-// decided ingests messages and returns events per second of CPU time for the second half, and how long a change has waited for its decision at most.
-func (s *Suite) decided(ctx context.Context, msgs []shardMessage, n int, set *audiences.Set) (rate float64, wait time.Duration, err error) {
+// ingestWithAudiences ingests messages and returns events per second of CPU time for the second
+// half, and how long a change has waited for its decision at most.
+func (s *Suite) ingestWithAudiences(ctx context.Context, msgs []shardMessage, n int, set *audiences.Set) (rate float64, wait time.Duration, err error) {
 	dir, remove, err := s.dir("audiences")
 	if err != nil {
 		return 0, 0, err
 	}
 	defer remove()
-	r, err := s.openDecided(ctx, dir, set)
+	r, err := s.openWithAudiences(ctx, dir, set)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -91,8 +93,8 @@ func (s *Suite) decided(ctx context.Context, msgs []shardMessage, n int, set *au
 	return perSecond(n/2, cpu), wait, errors.Join(err, r.close(ctx))
 }
 
-// openDecided is open with audiences, which the host has before it acquires shards.
-func (s *Suite) openDecided(ctx context.Context, dir string, set *audiences.Set) (r *engine, err error) {
+// openWithAudiences is open with audiences, which the host has before it acquires shards.
+func (s *Suite) openWithAudiences(ctx context.Context, dir string, set *audiences.Set) (r *engine, err error) {
 	r = &engine{}
 	if r.storage, err = s.openStorage(dir); err != nil {
 		return nil, err
@@ -112,11 +114,11 @@ func (s *Suite) newRule(ctx context.Context, set *audiences.Set) error {
 		return err
 	}
 	defer remove()
-	r, err := s.openDecided(ctx, dir, set)
+	r, err := s.openWithAudiences(ctx, dir, set)
 	if err != nil {
 		return err
 	}
-	events := newMaker(customers, 3*customers, 84)
+	events := newEventGenerator(customers, 3*customers, 84)
 	for range 10 {
 		msgs, err := batched(events, 3*customers/10)
 		if err != nil {

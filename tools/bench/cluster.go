@@ -23,7 +23,7 @@ import (
 const (
 	// clusterSize is the number of nodes of the benchmark's cluster. One more joins and leaves.
 	clusterSize = 3
-	// clusterRounds is how often one node and the cluster ingest, alternately.
+	// clusterRounds is how often one node and the cluster ingest, interleaved.
 	clusterRounds = 3
 	// moves is how often the benchmark makes each kind of planned move, and how often it kills a
 	// node.
@@ -104,7 +104,7 @@ func (f *clusterBench) start(ctx context.Context, n *local.Node) error {
 	return n.AwaitReady(ctx)
 }
 
-// stop stops a node in order.
+// stop shuts a node down gracefully.
 func (f *clusterBench) stop(ctx context.Context, n *local.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -148,7 +148,7 @@ func (f *clusterBench) awaitBalance(ctx context.Context, size int) (owners []str
 	return f.nodes[0].AwaitBalance(ctx, size)
 }
 
-// spread publishes through several nodes in turn.
+// spread publishes through several nodes, round-robin.
 type spread struct {
 	footfallv1.IngestServiceClient
 	nodes []*local.Node
@@ -159,7 +159,7 @@ func (s *spread) Publish(ctx context.Context, b *footfallv1.EventBatch, o ...grp
 	return s.nodes[s.calls.Add(1)%uint64(len(s.nodes))].Publish(ctx, b, o...)
 }
 
-// compareIngest compares one node with three on the same log and store, alternately.
+// compareIngest compares one node with three on the same log and store, interleaved.
 func (f *clusterBench) compareIngest(ctx context.Context) error {
 	limit := 5 * time.Second
 	if f.Quick {
@@ -194,8 +194,8 @@ func (f *clusterBench) compareIngest(ctx context.Context) error {
 		}
 	}
 	f.add(Row{
-		Group: "cluster", Name: "three nodes on this machine, events ingested through all and folded", Value: middle(rates[1]), Unit: "events/s",
-		Limit: middle(rates[0]), Against: "one node, same cores, log and store",
+		Group: "cluster", Name: "three nodes on this machine, events ingested through all and folded", Value: medianOf(rates[1]), Unit: "events/s",
+		Limit: medianOf(rates[0]), Against: "one node, same cores, log and store",
 	}.ratioAtLeast(.8))
 	return nil
 }
@@ -241,7 +241,7 @@ func (f *clusterBench) measureMoves(ctx context.Context) error {
 	return errors.Join(err, <-loaded)
 }
 
-// forwarded queries customers of n1 and of the other nodes through n1, alternately.
+// forwarded queries customers of n1 and of the other nodes through n1, interleaved.
 func (f *clusterBench) forwarded(ctx context.Context) error {
 	owners, err := f.awaitBalance(ctx, clusterSize)
 	if err != nil {
@@ -361,7 +361,7 @@ func (f *clusterBench) planned(ctx context.Context) error {
 		do   func() error
 	}{
 		{"joins", clusterSize + 1, func() error { return f.start(ctx, fourth) }},
-		{"stops in order", clusterSize, func() error { return f.stop(ctx, fourth) }},
+		{"shuts down gracefully", clusterSize, func() error { return f.stop(ctx, fourth) }},
 		{"comes back", clusterSize + 1, func() error { return f.start(ctx, fourth) }},
 		{"is drained", clusterSize, func() error {
 			if _, err := f.nodes[0].DrainMembers(ctx, &footfallv1.DrainMembersRequest{Members: []string{fourth.Name}}); err != nil {

@@ -23,13 +23,14 @@ import (
 )
 
 const (
-	// deliveryRate is the load, in events per second, and entryRate the number of customers who enter the audience per second.
+	// deliveryRate is the load, in events per second, and entryRate the number of customers who
+	// enter the audience per second.
 	deliveryRate = 10_000
 	entryRate    = 200
 )
 
-// delivery measures the time from publishing an event until a webhook has received the transition that the event causes, while the node
-// ingests other events.
+// delivery measures the time from publishing an event until a webhook has received the transition
+// that the event causes, while the node ingests other events.
 func (s *Suite) delivery(ctx context.Context) (err error) {
 	dir, remove, err := s.dir("audiences")
 	if err != nil {

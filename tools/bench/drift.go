@@ -22,8 +22,8 @@ const (
 	columns   = 10
 )
 
-// drift compares raw rows with training rows, as the live counters and the recording rules do, beside Evidently. It also measures what the counters
-// add to scoring.
+// drift compares raw rows with training rows, as the live counters and the recording rules do,
+// beside Evidently. It also measures the overhead of the counters.
 func (s *Suite) drift(ctx context.Context) error {
 	usual, now := driftMatrix(s.size(driftRows/10), 1), driftMatrix(s.size(driftRows), 1.25)
 	took, err := median(3, func() (float64, error) {
@@ -50,7 +50,8 @@ func (s *Suite) drift(ctx context.Context) error {
 	return s.countersOf(ctx)
 }
 
-// stabilityOf returns the population stability index of each feature from raw rows, in bins that end at the deciles of the usual rows.
+// stabilityOf returns the population stability index of each feature from raw rows, in bins that
+// end at the deciles of the usual rows.
 func stabilityOf(usual, now []float32) []float64 {
 	bins, values := make([]inference.Bins, columns), make([]float32, len(usual)/columns)
 	for column := range bins {
@@ -100,7 +101,8 @@ Report([DataDriftPreset(method="psi")]).run(now, usual).dict()
 print(json.dumps(time.process_time() - began))
 `
 
-// driftInEvidently returns the CPU time that Evidently takes for the same rows, without starting Python and reading them.
+// driftInEvidently returns the CPU time that Evidently takes for the same rows, without starting
+// Python and reading them.
 func (s *Suite) driftInEvidently(ctx context.Context, python string, usual, now []float32) (seconds float64, err error) {
 	dir, remove, err := s.dir("drift")
 	if err != nil {
@@ -126,7 +128,7 @@ func (s *Suite) driftInEvidently(ctx context.Context, python string, usual, now 
 	return seconds, nil
 }
 
-// countersOf adds what the live counters of a model's inputs take of the CPU time for scoring.
+// countersOf adds the share of scoring CPU time that the live input counters take.
 func (s *Suite) countersOf(ctx context.Context) (err error) {
 	scorer, stop, err := s.startScorer(ctx, "purchase_prediction") // the fastest model
 	if err != nil {
@@ -137,7 +139,8 @@ func (s *Suite) countersOf(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	// The difference between scoring with and without counters is smaller than its noise, so they are measured alone.
+	// The difference between scoring with and without counters is smaller than its noise, so they
+	// are measured alone.
 	bins := make([]inference.Bins, columns)
 	for column := range bins {
 		bins[column].Edges = []float32{.11, .22, .36, .51, .69, .92, 1.2, 1.6, 2.3}

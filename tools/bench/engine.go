@@ -143,7 +143,7 @@ func (s *Suite) ingest(ctx context.Context) error {
 type ingested struct{ rate, perCore float64 }
 
 func (s *Suite) ingestOnce(ctx context.Context, customers, n int, scorer actors.Scorer) (out ingested, err error) {
-	msgs, err := batched(newMaker(customers, n, 365), n)
+	msgs, err := batched(newEventGenerator(customers, n, 365), n)
 	if err != nil {
 		return out, err
 	}

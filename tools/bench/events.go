@@ -25,16 +25,16 @@ var departments = [...]string{
 	"COSMETICS", "DRUG GM", "SEAFOOD", "SALAD BAR", "FROZEN", "TRAVEL & LEISURE", "SPIRITS", "GARDEN CENTER",
 }
 
-// maker makes n events over a number of days, for random customers.
-type maker struct {
+// eventGenerator makes n events over a number of days, for random customers.
+type eventGenerator struct {
 	rnd       *rand.Rand
 	customers int
 	i, n      int
 	days      int
 }
 
-func newMaker(customers, events, days int) *maker {
-	return &maker{rnd: rand.New(rand.NewPCG(1, uint64(customers))), customers: customers, n: events, days: days}
+func newEventGenerator(customers, events, days int) *eventGenerator {
+	return &eventGenerator{rnd: rand.New(rand.NewPCG(1, uint64(customers))), customers: customers, n: events, days: days}
 }
 
 func money(cents int) string {
@@ -42,7 +42,7 @@ func money(cents int) string {
 }
 
 // next makes the next event. Their times increase.
-func (m *maker) next() *footfallv1.Event {
+func (m *eventGenerator) next() *footfallv1.Event {
 	r := m.rnd
 	id := strconv.FormatUint(r.Uint64()>>20, 10)
 	at := begin + int64(m.i)*int64(m.days)*86400/int64(m.n)
@@ -67,7 +67,7 @@ func (m *maker) next() *footfallv1.Event {
 }
 
 // encoded makes n events, each encoded as protobuf.
-func encoded(m *maker, n int) ([][]byte, error) {
+func encoded(m *eventGenerator, n int) ([][]byte, error) {
 	out := make([][]byte, n)
 	for i := range out {
 		b, err := m.next().MarshalVT()
@@ -88,7 +88,7 @@ type shardMessage struct {
 
 // batched makes n events in batches for the shards' logs. The events of each shard keep their
 // order.
-func batched(m *maker, n int) ([]shardMessage, error) {
+func batched(m *eventGenerator, n int) ([]shardMessage, error) {
 	var (
 		out  []shardMessage
 		open [shards]shardMessage

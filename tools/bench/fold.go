@@ -15,7 +15,7 @@ import (
 
 // decode compares the standard protobuf decoder with the generated code.
 func (s *Suite) decode(context.Context) error {
-	raws, err := encoded(newMaker(100_000, 20_000, 365), 20_000)
+	raws, err := encoded(newEventGenerator(100_000, 20_000, 365), 20_000)
 	if err != nil {
 		return err
 	}
@@ -62,8 +62,8 @@ func (s *Suite) decode(context.Context) error {
 	return nil
 }
 
-// foldLimit decodes and folds events in a plain loop over a map, with the decoder that shards use. It returns events per second of
-// CPU time.
+// foldLimit decodes and folds events in a plain loop over a map, with the decoder that shards use.
+// It returns events per second of CPU time.
 func foldLimit(raws [][]byte, customers int) (float64, error) {
 	cal := behavior.NewCalendar(time.UTC)
 	state := make(map[string]behavior.Record, customers)
@@ -105,7 +105,7 @@ func (s *Suite) foldLoop(context.Context) error {
 // limit returns the median of three runs of foldLimit.
 func (s *Suite) limit(customers int) (float64, error) {
 	n := s.size(2_000_000)
-	raws, err := encoded(newMaker(customers, n, 365), n)
+	raws, err := encoded(newEventGenerator(customers, n, 365), n)
 	if err != nil {
 		return 0, err
 	}

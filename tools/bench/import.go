@@ -18,8 +18,9 @@ import (
 	"footfall/internal/datasets/tables"
 )
 
-// importFile measures how fast an export of order lines is read and its lines are gathered to orders, and how fast it becomes events. If
-// DuckDB is installed in the Python of $FOOTFALL_PYTHON, it groups the lines to orders in turn.
+// importFile measures how fast an export of order lines is read and its lines are gathered to
+// orders, and how fast it becomes events. If DuckDB is installed in the Python of $FOOTFALL_PYTHON,
+// it runs interleaved as the baseline.
 func (s *Suite) importFile(ctx context.Context) error {
 	n := s.size(10_000_000)
 	dir, remove, err := s.dir("import")
@@ -74,7 +75,7 @@ func (s *Suite) importFile(ctx context.Context) error {
 	return nil
 }
 
-// writeOrderLines writes lines like those of UCI Online Retail.
+// writeOrderLines writes lines in the format of UCI Online Retail.
 func writeOrderLines(path string, n int) error {
 	f, err := os.Create(path)
 	if err != nil {

@@ -20,9 +20,9 @@ const (
 	// requestRows is the number of rows in a shard's request.
 	requestRows = actors.ScoreRows
 	// maxRequests is the number of such requests that fit into the queue. Further shards wait, like
-	// those of a node, which repeat refused requests.
+	// a node's shards, which retry refused requests.
 	maxRequests = 32
-	// rounds is how often a value and its limit are measured, alternately.
+	// rounds is how often a value and its limit are measured, interleaved.
 	rounds = 7
 )
 
@@ -126,12 +126,12 @@ func Compare(session inference.Session, contract *inference.Contract, scorer act
 		ours, ourCPU = append(ours, rate), append(ourCPU, cpu)
 	}
 	return Throughput{
-		Scored: middle(ours), Raw: middle(raws), scoredCPU: middle(ourCPU), rawCPU: middle(rawCPU),
-		run: time.Duration(middle(runs) * float64(time.Second)),
+		Scored: medianOf(ours), Raw: medianOf(raws), scoredCPU: medianOf(ourCPU), rawCPU: medianOf(rawCPU),
+		run: time.Duration(medianOf(runs) * float64(time.Second)),
 	}, nil
 }
 
-func middle(all []float64) float64 {
+func medianOf(all []float64) float64 {
 	slices.Sort(all)
 	return all[len(all)/2]
 }
@@ -140,7 +140,8 @@ func middle(all []float64) float64 {
 // processor's caches.
 type matrix struct {
 	features, sequences []float32
-	// picked has the features that a model reads, for runs without the inference service: width of each row.
+	// picked has the features that a model reads, for runs without the inference service: width of
+	// each row.
 	picked []float32
 	width  int
 	// run is the number of rows in a run.
@@ -192,8 +193,8 @@ func (m *matrix) request(at, n int, reply func(messages.ScoreReply)) *messages.S
 	return &messages.ScoreRequest{Rows: n, Features: m.features[at*features : (at+n)*features], Sequences: m.sequences[at*50 : (at+n)*50], Reply: reply}
 }
 
-// rawRate repeats runs of a session for a while. It returns rows per second, rows per second of CPU
-// time, and the mean time of a run.
+// rawRate repeats runs of a session for a given duration. It returns rows per second, rows per
+// second of CPU time, and the mean time of a run.
 func rawRate(session inference.Session, m *matrix, callers int, limit time.Duration) (rate, cpuRate float64, run time.Duration, err error) {
 	var (
 		wg     sync.WaitGroup
@@ -222,8 +223,8 @@ func rawRate(session inference.Session, m *matrix, callers int, limit time.Durat
 	return perSecond(rows, wall), perSecond(rows, cpu), wall * time.Duration(callers) / time.Duration(max(n.Load(), 1)), nil
 }
 
-// scoredRate scores rows of 64 shards for a while, with one request at a time for each. It returns
-// rows per second, and per second of CPU time.
+// scoredRate scores rows of 64 shards for a given duration, with one request at a time for each. It
+// returns rows per second, and per second of CPU time.
 func scoredRate(scorer actors.Scorer, m *matrix, limit time.Duration) (rate, cpuRate float64, err error) {
 	u := measure()
 	n, err := keepScoring(scorer, m, func() bool { return time.Since(u.wall) < limit })

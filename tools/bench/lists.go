@@ -16,7 +16,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// lists measures counts and lists of customers by expression, with a million customers in memory and then on disk.
+// lists measures counts and lists of customers by expression, with a million customers in memory
+// and then on disk.
 func (s *Suite) lists(ctx context.Context) (err error) {
 	customers, n := s.size(1_000_000), s.size(3_000_000)
 	dir, remove, err := s.dir("lists")
@@ -28,7 +29,7 @@ func (s *Suite) lists(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	for m, done := newMaker(customers, n, 365), 0; done < n; done += s.size(500_000) {
+	for m, done := newEventGenerator(customers, n, 365), 0; done < n; done += s.size(500_000) {
 		msgs, err := batched(m, s.size(500_000))
 		if err != nil {
 			return err
@@ -111,7 +112,7 @@ func (s *Suite) listResident(ctx context.Context, h *actors.Host) error {
 	if err != nil {
 		return err
 	}
-	s.add(Row{Group: "lists", Name: fmt.Sprintf("%s customers in memory: count of those with %s", count(s.size(1_000_000)), where), Value: seconds, Unit: "s"}.atMost(1, "1 s"))
+	s.add(Row{Group: "lists", Name: fmt.Sprintf("%s customers in memory: count of customers with %s", count(s.size(1_000_000)), where), Value: seconds, Unit: "s"}.atMost(1, "1 s"))
 	_, cpu := u.since()
 	s.add(Row{Group: "lists", Name: "  CPU time of that", Value: cpu.Seconds() / counts, Unit: "s"})
 

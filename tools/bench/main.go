@@ -2,8 +2,8 @@
 //
 //	make bench BENCH="ingest query"
 //
-// Machines differ and are noisy, so most rows compare a value with a baseline from the same run, such
-// as a plain loop, a raw client or a previous build. The ratio says more than either value.
+// Machines differ and are noisy, so most rows compare a value with a baseline from the same run,
+// such as a plain loop, a raw client or a previous build. The ratio says more than either value.
 //
 // A rate per core is events divided by the CPU time of the whole process. It includes garbage
 // collection, compaction and other background work, and excludes other processes.

@@ -13,8 +13,8 @@ import (
 	"footfall/internal/datasets"
 )
 
-// memory measures the heap that resident customers take after garbage collection. They are those of
-// the peer stream, with twenty events each.
+// memory measures the heap that resident customers take after garbage collection. It uses the peer
+// stream's customers, with twenty events each.
 func (s *Suite) memory(ctx context.Context) (err error) {
 	p := datasets.PeerStream{N: uint64(s.size(20_000_000)), C: uint64(s.size(1_000_000))}
 	before := heap()

@@ -59,7 +59,7 @@ func (f *clusterBench) measureDrain(ctx context.Context) error {
 	}
 	f.load.customers = size * f.million()
 	events := eventsEach * f.load.customers
-	m := newMaker(f.load.customers, events, 60)
+	m := newEventGenerator(f.load.customers, events, 60)
 	for done := 0; done < events; done += chunk {
 		f.say("  %s of %s events", count(done), count(events))
 		if err := fill(ctx, &spread{nodes: f.nodes[:size]}, m, done, min(events, done+chunk)); err != nil {
@@ -134,7 +134,7 @@ func (f *clusterBench) wait(ctx context.Context, d time.Duration) error {
 }
 
 // fill publishes the events from from to until, the same number for each customer.
-func fill(ctx context.Context, to footfallv1.IngestServiceClient, m *maker, from, until int) error {
+func fill(ctx context.Context, to footfallv1.IngestServiceClient, m *eventGenerator, from, until int) error {
 	var (
 		queues [publishers]chan *footfallv1.EventBatch
 		open   [publishers]*footfallv1.EventBatch
@@ -260,7 +260,7 @@ func (s *Suite) restore(ctx context.Context, purchases int) (err error) {
 	return nil
 }
 
-// customerSource implements backup.Source with made-up customers. Each has the same number of
+// customerSource implements backup.Source with synthetic customers. Each has the same number of
 // purchases, spread evenly over two months.
 type customerSource struct {
 	purchases int

@@ -46,7 +46,7 @@ func (p Part) Do(scorer actors.Scorer, in io.Reader, out io.Writer) error {
 	var raws [][][]byte
 	if p.Fold {
 		for i := range workers {
-			m := newMaker(50_000, 100_000, 365)
+			m := newEventGenerator(50_000, 100_000, 365)
 			m.rnd.Uint64N(uint64(i + 1))
 			one, err := encoded(m, 100_000)
 			if err != nil {
@@ -232,7 +232,7 @@ func (s *Suite) threads(ctx context.Context) error {
 	type figure struct {
 		name string
 		what []share
-		// all holds the shares of each round, byCPU those by CPU time.
+		// all holds the shares of each round, byCPU the shares by CPU time.
 		all, byCPU []float64
 	}
 	var splits, ours []*figure
@@ -270,18 +270,18 @@ func (s *Suite) threads(ctx context.Context) error {
 	}
 	best, bestCPU := 0., 0.
 	for _, f := range splits {
-		best, bestCPU = max(best, middle(f.all)), max(bestCPU, middle(f.byCPU))
-		s.add(Row{Group: "threads", Name: f.name, Value: middle(f.all), Unit: "of the machine"})
-		s.add(Row{Group: "threads", Name: byCPU, Value: middle(f.byCPU), Unit: "of its CPU time"})
+		best, bestCPU = max(best, medianOf(f.all)), max(bestCPU, medianOf(f.byCPU))
+		s.add(Row{Group: "threads", Name: f.name, Value: medianOf(f.all), Unit: "of the machine"})
+		s.add(Row{Group: "threads", Name: byCPU, Value: medianOf(f.byCPU), Unit: "of its CPU time"})
 	}
 	for i, f := range ours {
-		r := Row{Group: "threads", Name: f.name, Value: middle(f.all), Unit: "of the machine", Limit: best, Against: "the best split"}
+		r := Row{Group: "threads", Name: f.name, Value: medianOf(f.all), Unit: "of the machine", Limit: best, Against: "the best split"}
 		if sizes[i] == max(1, n-1) {
 			r.Name += ", as by default"
 			r = r.ratioAtLeast(.85)
 		}
 		s.add(r)
-		s.add(Row{Group: "threads", Name: byCPU, Value: middle(f.byCPU), Unit: "of its CPU time", Limit: bestCPU, Against: "the best split"})
+		s.add(Row{Group: "threads", Name: byCPU, Value: medianOf(f.byCPU), Unit: "of its CPU time", Limit: bestCPU, Against: "the best split"})
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ var peerChecks = map[[2]uint64]uint64{
 	{20_000_000, 1_000_000}: 0x39a631667295156f,
 }
 
-// peerStream folds the stream in turn with the other programs.
+// peerStream folds the stream interleaved with the other programs.
 func (s *Suite) peerStream(ctx context.Context) error {
 	programs, err := s.buildPrograms(ctx)
 	if err != nil {

@@ -24,7 +24,8 @@ type program struct {
 	name string
 	// binary is the program's name in tools/bench/peers; "" if it is not there.
 	binary string
-	// stored has results by number of customers, in events per second: medians on two cores of an AMD EPYC with 24 GiB, December 2026.
+	// stored has results by number of customers, in events per second: medians on two cores of an
+	// AMD EPYC with 24 GiB, December 2026.
 	stored map[int]float64
 }
 
@@ -36,7 +37,8 @@ var (
 	}
 )
 
-// buildPrograms builds the programs and returns their folder; "" without cargo. Cargo keeps its results for the next call.
+// buildPrograms builds the programs and returns their folder; "" without cargo. Cargo keeps its
+// results for the next call.
 func (s *Suite) buildPrograms(ctx context.Context) (string, error) {
 	if _, err := exec.LookPath("cargo"); errors.Is(err, exec.ErrNotFound) {
 		s.say("peer-stream: cargo is not installed, so the results of the other programs are stored ones")
@@ -65,7 +67,8 @@ func (s *Suite) buildPrograms(ctx context.Context) (string, error) {
 	return filepath.Join(target, "release"), nil
 }
 
-// rate returns the events per second of a program, and its name for results. Without a built binary the result is a stored one.
+// rate returns the events per second of a program, and its name for results. Without a built binary
+// the result is a stored one.
 func (p *program) rate(ctx context.Context, dir string, stream datasets.PeerStream) (float64, string, error) {
 	if dir == "" || p.binary == "" {
 		return p.stored[int(stream.C)], p.name + ", stored", nil

@@ -51,18 +51,18 @@ func (s *Suite) query(ctx context.Context) (err error) {
 	if err := load.once(ctx); err != nil {
 		return err
 	}
-	most, err := load.run(ctx, 0, 5*time.Second)
+	maxRate, err := load.run(ctx, 0, 5*time.Second)
 	if err != nil {
 		return err
 	}
-	s.add(Row{Group: "query", Name: "highest ingest rate over gRPC", Value: most, Unit: "events/s"})
+	s.add(Row{Group: "query", Name: "highest ingest rate over gRPC", Value: maxRate, Unit: "events/s"})
 
 	during, cancel := context.WithCancel(ctx)
 	loaded := make(chan error, 1)
 	var half float64
 	go func() {
 		var err error
-		half, err = load.run(during, most/2, time.Hour)
+		half, err = load.run(during, maxRate/2, time.Hour)
 		loaded <- err
 	}()
 	queries, empties, err := measureQueries(ctx, conn, load.known(), s.size(10_000))
@@ -76,8 +76,8 @@ func (s *Suite) query(ctx context.Context) (err error) {
 	return nil
 }
 
-// measureQueries measures queries and empty calls, and returns both sorted by time. Either comes first in turn: the first call after a pause
-// also waits for sleeping threads.
+// measureQueries measures queries and empty calls, and returns both sorted by time. They take turns
+// going first: the first call after a pause also waits for sleeping threads.
 func measureQueries(ctx context.Context, conn *grpc.ClientConn, known []string, n int) (queries, empties []time.Duration, err error) {
 	rnd := rand.New(rand.NewPCG(2, 2))
 	customers, health := footfallv1.NewCustomerServiceClient(conn), healthpb.NewHealthClient(conn)
@@ -116,7 +116,7 @@ type load struct {
 const publishers = 8
 
 func (l *load) make(n int) error {
-	m := newMaker(l.customers, n, 365)
+	m := newEventGenerator(l.customers, n, 365)
 	var open [publishers]footfallv1.EventBatch
 	for range n {
 		ev := m.next()
@@ -199,7 +199,8 @@ func (l *load) run(ctx context.Context, rate float64, limit time.Duration) (floa
 	return float64(sent.Load()) / time.Since(began).Seconds(), nil
 }
 
-// serve runs a node without models, with its own ports and folders, until end is called. changes complete its configuration.
+// serve runs a node without models, with its own ports and folders, until end is called. The
+// changes are applied to its configuration.
 func (s *Suite) serve(ctx context.Context, what string, changes ...func(*config.Config)) (n *node.Node, end func() error, err error) {
 	dir, remove, err := s.dir(what)
 	if err != nil {

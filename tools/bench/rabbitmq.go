@@ -32,11 +32,11 @@ const (
 	// publishers.
 	rawWindow     = 1000
 	rawPublishers = 4
-	// brokerRounds is how often each side of a comparison runs, alternately.
+	// brokerRounds is how often each side of a comparison runs, interleaved.
 	brokerRounds = 3
 )
 
-// rabbitMQ compares the log on RabbitMQ streams with a raw client, alternately, with the same
+// rabbitMQ compares the log on RabbitMQ streams with a raw client, interleaved, with the same
 // broker, streams and messages.
 func (s *Suite) rabbitMQ(ctx context.Context) (err error) {
 	dir, remove, err := s.dir("rabbitmq")
@@ -91,7 +91,7 @@ func (f *brokerBench) openLog(ctx context.Context) (*rabbitmq.Log, error) {
 
 // messages makes n events in messages for one shard each.
 func (f *brokerBench) messages(n int) ([]shardMessage, error) {
-	m := newMaker(f.size(100_000), n, 365)
+	m := newEventGenerator(f.size(100_000), n, 365)
 	var out []shardMessage
 	open := make([]shardMessage, f.streams)
 	for range n {
@@ -465,7 +465,7 @@ func (f *brokerBench) latency(ctx context.Context, msgs []shardMessage, rate flo
 	for i := range f.size(2_000) {
 		<-pace.C
 		id := "probe-" + strconv.Itoa(i)
-		ev := newMaker(1, 1, 1).next()
+		ev := newEventGenerator(1, 1, 1).next()
 		ev.EventId, ev.CustomerId, ev.Producer, ev.Sequence = id, "probe-"+strconv.Itoa(i%64), "", 0
 		if err := r.host.Append(ctx, messages.ShardOf(ev.CustomerId, f.streams), []*footfallv1.Event{ev}); err != nil {
 			return err

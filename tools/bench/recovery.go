@@ -26,7 +26,7 @@ func (s *Suite) replay(ctx context.Context) error {
 		return err
 	}
 	defer remove()
-	msgs, err := batched(newMaker(s.size(100_000), n, 365), n)
+	msgs, err := batched(newEventGenerator(s.size(100_000), n, 365), n)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (s *Suite) restart(ctx context.Context) error {
 		return err
 	}
 	defer remove()
-	m := newMaker(customers, n, 365)
+	m := newEventGenerator(customers, n, 365)
 	r, err := s.open(ctx, dir, nil)
 	if err != nil {
 		return err

@@ -32,7 +32,7 @@ const (
 	// reloads is the number of reloads that are measured.
 	reloads = 200
 	// windows is how often single rows are measured with concurrent reloads and without,
-	// alternately.
+	// interleaved.
 	windows = 9
 )
 
@@ -136,7 +136,7 @@ func (s *Suite) reloadLatency(ctx context.Context, r *reloader, name string) err
 	for i, q := range quantiles {
 		row := Row{
 			Group: "inference", Name: fmt.Sprintf("%sa single row at 30%% load while another version loads and warms, p%.0f", name, q*100), Unit: "ms",
-			Value: middle(found[i][1]), Limit: middle(found[i][0]), Against: "without loading, measured alternately",
+			Value: medianOf(found[i][1]), Limit: medianOf(found[i][0]), Against: "without loading, measured alternately",
 		}
 		if q > .9 {
 			row = row.ratioAtMost(1.2)

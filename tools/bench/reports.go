@@ -17,7 +17,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// reports measures the reports about a million customers with eight orders of three lines each within thirteen months.
+// reports measures the reports about a million customers with eight orders of three lines each
+// within thirteen months.
 func (s *Suite) reports(ctx context.Context) (err error) {
 	dir, remove, err := s.dir("reports")
 	if err != nil {
@@ -80,7 +81,7 @@ func (s *Suite) reports(ctx context.Context) (err error) {
 	return nil
 }
 
-// writeOrders writes a warehouse, and returns the present day.
+// writeOrders writes a warehouse, and returns the current day.
 func writeOrders(ctx context.Context, w *warehouse.Warehouse, customers int) (today int32, err error) {
 	const (
 		orders, lines      = 8, 3

@@ -75,17 +75,17 @@ func (s *Suite) shop(ctx context.Context) error {
 			runs[i] = append(runs[i], rows)
 		}
 	}
-	medianOf := func(build, row int) float64 {
+	medianValue := func(build, row int) float64 {
 		var values []float64
 		for _, rows := range runs[build] {
 			values = append(values, rows[row].Value)
 		}
-		return middle(values)
+		return medianOf(values)
 	}
 	for i, row := range runs[0][0] {
-		row.Value = medianOf(0, i)
+		row.Value = medianValue(0, i)
 		if len(builds) > 1 {
-			row.Limit, row.Against = medianOf(1, i), "the other build"
+			row.Limit, row.Against = medianValue(1, i), "the other build"
 		}
 		s.add(row)
 	}

@@ -118,8 +118,8 @@ type workCost struct {
 	written, peakMemory float64
 }
 
-// finishWork waits until scores, audiences, checkpoints, the warehouse and compactions are complete,
-// and returns the cost since the sample before.
+// finishWork waits until scores, audiences, checkpoints, the warehouse and compactions are
+// complete, and returns the cost since the sample before.
 //
 // The warehouse writer holds a small remainder back for warehouse.interval, an hour by default, but
 // writes it right after a start. In that case finishWork restarts the node twice and adds the cost

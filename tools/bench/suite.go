@@ -68,7 +68,7 @@ var benchmarks = []struct {
 	{"ingest", "events through the durable log, shards and checkpoints", (*Suite).ingest},
 	{"audiences", "ingest with and without audiences; a new rule for a million customers", (*Suite).audiences},
 	{"warehouse", "ingest with and without the warehouse; the size of a retailer's order lines", (*Suite).history},
-	{"peer-stream", "a fixed stream, through the shards and through the durable log, in turn with other programs", (*Suite).peerStream},
+	{"peer-stream", "a fixed stream, through the shards and through the durable log, interleaved with other programs", (*Suite).peerStream},
 	{"memory", "memory of a million resident customers", (*Suite).memory},
 	{"query", "queries during ingest", (*Suite).query},
 	{"delivery", "from an event to a webhook's call, during ingest", (*Suite).delivery},

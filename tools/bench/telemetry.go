@@ -21,11 +21,11 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// telemetry measures ingest with and without metrics, heavy hitters and a tracer, alternately, and
+// telemetry measures ingest with and without metrics, heavy hitters and a tracer, interleaved, and
 // then a scrape of 64 shards.
 func (s *Suite) telemetry(ctx context.Context) error {
 	customers, n := s.size(50_000), s.size(600_000)
-	msgs, err := batched(newMaker(customers, n, 365), n)
+	msgs, err := batched(newEventGenerator(customers, n, 365), n)
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (s *Suite) telemetry(ctx context.Context) error {
 		var perCore [2]float64 // without, with
 		for i := range perCore {
 			with := (round + i) % 2 // the order alternates, since a run may slow down the next one
-			if perCore[with], err = s.observed(ctx, msgs, n, with == 1); err != nil {
+			if perCore[with], err = s.ingestWithTelemetry(ctx, msgs, n, with == 1); err != nil {
 				return err
 			}
 		}
@@ -48,14 +48,15 @@ func (s *Suite) telemetry(ctx context.Context) error {
 	}
 	slices.Sort(ratios)
 	s.add(Row{
-		Group: "telemetry", Name: "ingest with metrics, heavy hitters and a tracer, per core", Value: middle(on), Unit: "events/s",
-		Limit: middle(off), Against: fmt.Sprintf("the same without; half of the %d rounds gave ratios from %.2f to %.2f", rounds, ratios[rounds/4], ratios[rounds*3/4]),
+		Group: "telemetry", Name: "ingest with metrics, heavy hitters and a tracer, per core", Value: medianOf(on), Unit: "events/s",
+		Limit: medianOf(off), Against: fmt.Sprintf("the same without; half of the %d rounds gave ratios from %.2f to %.2f", rounds, ratios[rounds/4], ratios[rounds*3/4]),
 	}.ratioAtLeast(.97))
 	return s.scrape(ctx)
 }
 
-// observed ingests messages, with telemetry or without, and returns events per second of CPU time.
-func (s *Suite) observed(ctx context.Context, msgs []shardMessage, n int, with bool) (perCore float64, err error) {
+// ingestWithTelemetry ingests messages, with telemetry or without, and returns events per second of
+// CPU time.
+func (s *Suite) ingestWithTelemetry(ctx context.Context, msgs []shardMessage, n int, with bool) (perCore float64, err error) {
 	dir, remove, err := s.dir("telemetry")
 	if err != nil {
 		return 0, err
@@ -119,7 +120,7 @@ func (s *Suite) scrape(ctx context.Context) (err error) {
 			series++
 		}
 	}
-	s.add(Row{Group: "telemetry", Name: "a scrape of a node with 64 shards, p50 of 50", Value: middle(all), Unit: "ms"}.atMost(20, "20 ms"))
+	s.add(Row{Group: "telemetry", Name: "a scrape of a node with 64 shards, p50 of 50", Value: medianOf(all), Unit: "ms"}.atMost(20, "20 ms"))
 	s.add(Row{Group: "telemetry", Name: "series of a node without models", Value: float64(series), Unit: "series"}.atMost(3000, "3,000"))
 	return nil
 }

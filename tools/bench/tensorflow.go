@@ -117,7 +117,7 @@ func (s *Suite) openSession(ctx context.Context, model string) (inference.Sessio
 	return session, c, err
 }
 
-// partModels are what a part scores with: one that is cheap and one that is not.
+// partModels are the models that a part runs: a cheap one and an expensive one.
 var partModels = []string{"purchase_prediction", "purchase_sequence"}
 
 // startPart starts this program as a part of a benchmark.

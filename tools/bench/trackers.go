@@ -31,7 +31,7 @@ import (
 	"footfall/node/config"
 )
 
-// trackers measures what calls of tracker SDKs and connected browsers cost a node.
+// trackers measures the cost of tracker SDK calls and of connected browsers.
 func (s *Suite) trackers(ctx context.Context) error {
 	return errors.Join(s.trackerCalls(ctx), s.browsers(ctx, false), s.browsers(ctx, true))
 }
@@ -90,7 +90,8 @@ func (s *Suite) withNode(ctx context.Context, secure bool, do func(*webNode) err
 	return do(n)
 }
 
-// dial connects from another address after each thousand connections, since a node limits the connections of one address.
+// dial connects from another address after each thousand connections, since a node limits the
+// connections of one address.
 func (n *webNode) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	from := net.IPv4(127, 0, 1, byte(n.dialed.Add(1)/1000+1))
 	return (&net.Dialer{LocalAddr: &net.TCPAddr{IP: from}}).DialContext(ctx, network, address)
@@ -142,7 +143,8 @@ const (
 	trackedRounds            = 3
 )
 
-// segmentBatch appends a request of Segment's Python SDK: visits that end with a login and an order. first is the number of the first visit.
+// segmentBatch appends a request of Segment's Python SDK: visits that end with a login and an
+// order. first is the number of the first visit.
 func segmentBatch(b []byte, first, customers int, now time.Time) []byte {
 	b = append(b, `{"batch": [`...)
 	for visit := first; visit < first+trackedCalls/visitCalls; visit++ {
@@ -165,7 +167,8 @@ func segmentBatch(b []byte, first, customers int, now time.Time) []byte {
 	return fmt.Appendf(b, `], "sentAt": "%s"}`, now.Format(time.RFC3339))
 }
 
-// asEvents returns what a request of a tracker means in the form of POST /v1/events, and the number of events.
+// asEvents converts a tracker request to a body for POST /v1/events, and also returns the number of
+// events.
 func asEvents(request []byte, now time.Time) (body []byte, n int, err error) {
 	batch, err := trackers.Decode(&trackers.Request{Path: "/v1/batch", Body: request, Received: now, Rules: messages.NoRules})
 	if err != nil {
@@ -188,7 +191,8 @@ func asEvents(request []byte, now time.Time) (body []byte, n int, err error) {
 	return b.Bytes(), n, nil
 }
 
-// trackerCalls compares requests of a tracker with requests that have the same events as POST /v1/events takes them, in turn.
+// trackerCalls compares requests of a tracker with requests that have the same events as POST
+// /v1/events takes them, interleaved.
 func (s *Suite) trackerCalls(ctx context.Context) error {
 	return s.withNode(ctx, false, func(n *webNode) error {
 		requests, visit := s.size(500), 0
@@ -221,8 +225,8 @@ func (s *Suite) trackerCalls(ctx context.Context) error {
 			}
 		}
 		s.add(Row{
-			Group: "trackers", Name: fmt.Sprintf("events of %d calls a request to /v1/batch, per core", trackedCalls), Value: middle(calls), Unit: "events/s",
-			Limit: middle(events), Against: "the same events to /v1/events",
+			Group: "trackers", Name: fmt.Sprintf("events of %d calls a request to /v1/batch, per core", trackedCalls), Value: medianOf(calls), Unit: "events/s",
+			Limit: medianOf(events), Against: "the same events to /v1/events",
 		}.ratioAtLeast(.7))
 		return nil
 	})
@@ -254,7 +258,7 @@ func (n *webNode) send(ctx context.Context, path, kind string, bodies [][]byte) 
 	return after - before, err
 }
 
-// browserCall is what Segment's SDK sends from a browser for a page.
+// browserCall is the page call of Segment's browser SDK.
 const browserCall = `{"timestamp":"%[1]s","integrations":{},"userId":null,"anonymousId":"b-%[2]d","type":"page","properties":{"path":"/teas","referrer":"","search":"","title":"Teas","url":"https://www.shop.example/teas"},` +
 	`"context":{"page":{"path":"/teas","referrer":"","search":"","title":"Teas","url":"https://www.shop.example/teas"},"userAgent":"Mozilla/5.0 (X11; Linux x86_64)","locale":"en-GB",` +
 	`"library":{"name":"analytics.js","version":"npm:next-1.84.3"},"timezone":"Europe/London"},"messageId":"ajs-next-%[2]d","writeKey":"key","sentAt":"%[1]s"}`
@@ -302,7 +306,8 @@ func (n *webNode) browse(client http.RoundTripper, browser int) error {
 	return post(client, n.url+"/v1/p", "text/plain", fmt.Appendf(nil, browserCall, time.Now().UTC().Format(time.RFC3339), browser))
 }
 
-// memory returns the bytes that the node uses after a garbage collection. Each collection halves the stacks that are too large.
+// memory returns the bytes that the node uses after a garbage collection. Each collection halves
+// the stacks that are too large.
 func (n *webNode) memory() (float64, error) {
 	for range 5 {
 		r, err := http.Get("http://" + n.debug + "/debug/pprof/heap?gc=1") //nolint:noctx // the node is on this machine

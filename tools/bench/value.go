@@ -16,11 +16,11 @@ import (
 	"footfall/behavior/value"
 )
 
-// value measures how long it takes to learn the parameters of forecasts, beside the Python package lifetimes if the Python of $FOOTFALL_PYTHON has
-// it. Both must find the same.
+// value measures how long it takes to learn the parameters of forecasts, beside the Python package
+// lifetimes if the Python of $FOOTFALL_PYTHON has it. Both must find the same parameters.
 func (s *Suite) value(ctx context.Context) error {
 	n := s.size(1_000_000)
-	buyers := madeBuyers(n)
+	buyers := simulateBuyers(n)
 	var m *value.Model
 	took, err := median(3, func() (float64, error) {
 		began := time.Now()
@@ -48,7 +48,7 @@ func (s *Suite) value(ctx context.Context) error {
 	}
 	for i, p := range []float64{m.R, m.Alpha, m.A, m.B, m.P, m.Q, m.V} {
 		if q := other.Parameters[i]; p < q*.97 || p > q*1.03 {
-			return fmt.Errorf("the parameters are %+v, those of lifetimes are %v", *m, other.Parameters)
+			return fmt.Errorf("the parameters are %+v, but lifetimes finds %v", *m, other.Parameters)
 		}
 	}
 	row.Limit, row.Against = other.Seconds, "lifetimes 0.11.3"
@@ -56,8 +56,8 @@ func (s *Suite) value(ctx context.Context) error {
 	return nil
 }
 
-// madeBuyers returns customers who behave as the models assume, with parameters like those of CDNOW.
-func madeBuyers(n int) []value.Buyer {
+// simulateBuyers returns customers who behave as the models assume, with parameters like CDNOW's.
+func simulateBuyers(n int) []value.Buyer {
 	src := rand.NewPCG(1, 2)
 	rnd := rand.New(src)
 	out := make([]value.Buyer, n)
@@ -97,7 +97,8 @@ type pythonFit struct {
 	Parameters []float64
 }
 
-// fitInPython learns the parameters with lifetimes. The time is without starting Python and reading the file.
+// fitInPython learns the parameters with lifetimes. The time is without starting Python and reading
+// the file.
 func fitInPython(ctx context.Context, path string, buyers []value.Buyer) (fit pythonFit, err error) {
 	f, err := os.Create(path)
 	if err != nil {

@@ -19,10 +19,11 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// history measures what writing the warehouse costs: ingest with and without it, alternately, and the size of a retailer's order lines.
+// history measures the cost of writing the warehouse: ingest with and without it, interleaved, and
+// the size of a retailer's order lines.
 func (s *Suite) history(ctx context.Context) error {
 	customers, n := s.size(100_000), s.size(4_000_000)
-	msgs, err := batched(newMaker(customers, n, 84), n)
+	msgs, err := batched(newEventGenerator(customers, n, 84), n)
 	if err != nil {
 		return err
 	}
@@ -35,7 +36,7 @@ func (s *Suite) history(ctx context.Context) error {
 		s.say("  warehouse: round %d of %d", round+1, rounds)
 		for i := range rates {
 			with := (round + i) % 2 // the order alternates, since a run may slow down the next one
-			rate, err := s.written(ctx, msgs, n, with == 1)
+			rate, err := s.ingestWithWarehouse(ctx, msgs, n, with == 1)
 			if err != nil {
 				return err
 			}
@@ -43,8 +44,8 @@ func (s *Suite) history(ctx context.Context) error {
 		}
 	}
 	s.add(Row{
-		Group: "warehouse", Name: "ingest while the node writes the warehouse, per core", Value: middle(rates[1]), Unit: "events/s",
-		Limit: middle(rates[0]), Against: "the same without",
+		Group: "warehouse", Name: "ingest while the node writes the warehouse, per core", Value: medianOf(rates[1]), Unit: "events/s",
+		Limit: medianOf(rates[0]), Against: "the same without",
 	}.ratioAtLeast(.9))
 	return s.journeySize(ctx)
 }
@@ -80,7 +81,8 @@ func (s *Suite) openHistory(ctx context.Context, dir string, with bool) (r histo
 	return r, r.host.Start(ctx)
 }
 
-// finish waits until the warehouse has at least some events, and its files have not changed for a while.
+// finish waits until the warehouse has at least some events, and its files have not changed for a
+// given duration.
 func (r historyEngine) finish(ctx context.Context, events int) error {
 	const quiet = 3 * time.Second
 	var (
@@ -111,8 +113,9 @@ func eventsIn(files []warehouse.FileInfo) (rows int) {
 	return rows
 }
 
-// written ingests messages, with a warehouse or without. It returns events per second of CPU time.
-func (s *Suite) written(ctx context.Context, msgs []shardMessage, n int, with bool) (rate float64, err error) {
+// ingestWithWarehouse ingests messages, with a warehouse or without. It returns events per second
+// of CPU time.
+func (s *Suite) ingestWithWarehouse(ctx context.Context, msgs []shardMessage, n int, with bool) (rate float64, err error) {
 	dir, remove, err := s.dir("warehouse")
 	if err != nil {
 		return 0, err

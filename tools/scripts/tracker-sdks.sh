@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the SDKs of trackers for a test (internal/trackers/sdktest), those of each language into a folder of its own:
+# Installs the SDKs of trackers for a test (internal/trackers/sdktest), each language into a folder of its own:
 #
 #	tools/scripts/tracker-sdks.sh python node     .tools/trackers, .tools/trackers-node
 #	tools/scripts/tracker-sdks.sh browser java    .tools/trackers-browser, .tools/trackers-java

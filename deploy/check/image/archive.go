@@ -12,12 +12,12 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// Archive writes a tar archive. Equal files give equal bytes: all times are 1970, and the order of the
-// calls is the order in the archive.
+// Archive writes a tar archive. Equal files give equal bytes: all times are 1970, and the order of
+// the calls is the order in the archive.
 type Archive struct {
 	tar *tar.Writer
-	// exact keeps owners and permissions, as an image needs them. Otherwise all files belong to root, and
-	// everybody can read them.
+	// exact keeps owners and permissions, as an image needs them. Otherwise all files belong to
+	// root, and everybody can read them.
 	exact bool
 	// outer are the writers below the archive, from the inside to the outside.
 	outer []io.Closer
@@ -47,8 +47,8 @@ func (a *Archive) Close() error {
 	return err
 }
 
-// AddTree adds a file, or a folder with all its files, under a name. Files for which skip is true are
-// left out; skip may be nil.
+// AddTree adds a file, or a folder with all its files, under a name. Files for which skip is true
+// are left out; skip may be nil.
 func (a *Archive) AddTree(path, name string, skip func(path string) bool) error {
 	return filepath.WalkDir(path, func(file string, d fs.DirEntry, err error) error {
 		if err != nil || skip != nil && skip(file) {

@@ -53,8 +53,8 @@ func (i *Image) Pack(file, repository, tag string, created time.Time) error {
 	return a.Close()
 }
 
-// oci returns the image with one layer for each COPY instruction, so that a new version changes only
-// the layers of its programs and their licences. It writes the layers to dir.
+// oci returns the image with one layer for each COPY instruction, so that a new version changes
+// only the layers of its programs and their licences. It writes the layers to dir.
 func (i *Image) oci(dir string, created time.Time) (v1.Image, error) {
 	img := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
 	for n, dest := range i.copies {

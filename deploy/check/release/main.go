@@ -1,6 +1,7 @@
 // Program release builds the files of a release: the image of a node, an archive with the same
 // programs, the command line for other systems, the Helm chart and the bill of materials. With
-// -registry it pushes an existing release. tools/scripts/release.sh and tools/scripts/publish.sh call it.
+// -registry it pushes an existing release. tools/scripts/release.sh and tools/scripts/publish.sh
+// call it.
 package main
 
 import (
@@ -23,7 +24,7 @@ import (
 	"footfall/deploy/check/image"
 )
 
-// release says what to build.
+// release holds the options of a release build.
 type release struct {
 	// top is the checkout, out the folder of the results.
 	top, out, version string
@@ -121,8 +122,8 @@ func (r *release) writeCommandLine(ctx context.Context, node *image.Image, dir, 
 	})
 }
 
-// writeArchive writes what a machine without a container engine needs: both programs, TensorFlow's
-// library, the demonstration's models, and the licences.
+// writeArchive writes the archive for machines without a container engine: both programs,
+// TensorFlow's library, the demonstration's models, and the licences.
 func (r *release) writeArchive(node *image.Image) error {
 	return r.archive(fmt.Sprintf("footfall-%s-linux-amd64", r.version), map[string]string{
 		"bin":     filepath.Join(node.Root, "usr/bin"),
@@ -132,8 +133,8 @@ func (r *release) writeArchive(node *image.Image) error {
 	})
 }
 
-// archive writes an archive with a folder of the same name. files maps names in this folder to files
-// and folders.
+// archive writes an archive with a folder of the same name. files maps names in this folder to
+// files and folders.
 func (r *release) archive(name string, files map[string]string) error {
 	a, err := image.NewArchive(filepath.Join(r.out, name+".tar.gz"))
 	if err != nil {

@@ -26,8 +26,8 @@ import (
 )
 
 // publish pushes the image and the chart of a release to a registry, such as ghcr.io/example, and
-// signs both if key names a private key. REGISTRY_USER and REGISTRY_PASSWORD log in; without them, the
-// credentials of docker login are used.
+// signs both if key names a private key. REGISTRY_USER and REGISTRY_PASSWORD log in; without them,
+// the credentials of docker login are used.
 func (r *release) publish(ctx context.Context, registry, key string) error {
 	user, password := os.Getenv("REGISTRY_USER"), os.Getenv("REGISTRY_PASSWORD")
 	options := []remote.Option{remote.WithContext(ctx)}

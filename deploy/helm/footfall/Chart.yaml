@@ -1,6 +1,6 @@
 apiVersion: v2
 name: footfall
-description: A living picture of every customer of a retailer
+description: A live profile of every customer of a retailer
 type: application
 # A release sets both to its own version.
 version: 0.0.0-dev

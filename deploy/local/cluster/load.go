@@ -22,22 +22,23 @@ import (
 )
 
 const (
-	// loadClients is the number of clients that send orders, and also the number of clients that query customers.
+	// loadClients is the number of clients that send orders, and also the number of clients that
+	// query customers.
 	loadClients = 4
-	// loadPause is the pause of a client between two calls: the load leaves most of the machine to the
-	// cluster.
-	loadPause = 10 * time.Millisecond
+	// loadInterval is the time between two calls of a client: the load leaves most of the machine
+	// to the cluster.
+	loadInterval = 10 * time.Millisecond
 	// ordersPerCustomer is the number of orders of a customer, one a day.
 	ordersPerCustomer = 10
-	// noticed is how long a client waits before load reports it.
-	noticed = time.Second
-	// callLimit bounds a call, lastLimit the calls in progress when the load ends.
-	callLimit = 12 * time.Second
-	lastLimit = time.Minute
+	// reportAfter is how long a client waits before load reports it.
+	reportAfter = time.Second
+	// callTimeout bounds a call, finalTimeout the calls in progress when the load ends.
+	callTimeout  = 12 * time.Second
+	finalTimeout = time.Minute
 )
 
-// load is what the users of a cluster do: clients send orders and ask for the customers. A client
-// stays with a node until a call fails, and then repeats the call on the next node.
+// load simulates the users of a cluster: clients send orders and ask for the customers. A client
+// stays with a node until a call fails, and then retries the call on the next node.
 type load struct {
 	out             io.Writer
 	nodes           []*footfall.Client
@@ -59,10 +60,10 @@ type calls struct {
 	mu    sync.Mutex // guards what follows
 	begun map[int]time.Time
 	why   string
-	// longest is the longest wait for an answer, and ofPause the longest since the last report.
-	longest, ofPause time.Duration
-	done, repeated   int
-	waiting          bool
+	// longest is the longest wait for an answer, and sinceReport the longest since the last report.
+	longest, sinceReport time.Duration
+	done, repeated       int
+	waiting              bool
 }
 
 func newLoad(out io.Writer, nodes []*footfall.Client) *load {
@@ -77,7 +78,7 @@ func newLoad(out io.Writer, nodes []*footfall.Client) *load {
 func (l *load) generate(ctx context.Context) error {
 	finish, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(lastLimit, cancel) })()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(finalTimeout, cancel) })()
 	var clients, reports sync.WaitGroup
 	for i := range loadClients {
 		clients.Go(func() { l.sendOrders(ctx, finish, i) })
@@ -96,8 +97,8 @@ func (l *load) generate(ctx context.Context) error {
 }
 
 // every calls do until ctx ends.
-func every(ctx context.Context, pause time.Duration, do func(n int)) {
-	t := time.NewTicker(pause)
+func every(ctx context.Context, interval time.Duration, do func(n int)) {
+	t := time.NewTicker(interval)
 	defer t.Stop()
 	for n := 0; ; n++ {
 		select {
@@ -109,11 +110,12 @@ func every(ctx context.Context, pause time.Duration, do func(n int)) {
 	}
 }
 
-// sendOrders sends orders until ctx ends. It repeats an order until it is confirmed, or finish ends.
+// sendOrders sends orders until ctx ends. It retries an order until it is confirmed, or finish
+// ends.
 func (l *load) sendOrders(ctx, finish context.Context, client int) {
 	first := time.Now().AddDate(0, -1, 0)
 	node := client
-	every(ctx, loadPause, func(n int) {
+	every(ctx, loadInterval, func(n int) {
 		customer := fmt.Sprintf("practice-%s-%d-%d", l.run, client, n/ordersPerCustomer)
 		id := strconv.Itoa(n % ordersPerCustomer)
 		order := &footfallv1.EventBatch{Events: []*footfallv1.Event{{
@@ -142,7 +144,7 @@ func (l *load) sendOrders(ctx, finish context.Context, client int) {
 // ask queries customers until ctx ends. Each answer must include the newest confirmed order.
 func (l *load) ask(ctx context.Context, client int) {
 	node := client + 1
-	every(ctx, loadPause, func(int) {
+	every(ctx, loadInterval, func(int) {
 		l.mu.Lock()
 		if len(l.newest) == 0 {
 			l.mu.Unlock()
@@ -157,7 +159,7 @@ func (l *load) ask(ctx context.Context, client int) {
 	})
 }
 
-// try repeats a call on one node after the other until it succeeds, and reports whether it has
+// try retries a call on each node, round-robin, until it succeeds, and reports whether it has
 // before ctx ended.
 func (c *calls) try(ctx context.Context, client int, node *int, nodes []*footfall.Client, call func(context.Context, *footfall.Client) error) bool {
 	began := time.Now()
@@ -170,7 +172,7 @@ func (c *calls) try(ctx context.Context, client int, node *int, nodes []*footfal
 		delete(c.begun, client)
 	}()
 	return local.Await(ctx, func(context.Context) error {
-		limited, cancel := context.WithTimeout(ctx, callLimit)
+		limited, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		err := call(limited, nodes[*node%len(nodes)])
 		c.mu.Lock()
@@ -185,7 +187,7 @@ func (c *calls) try(ctx context.Context, client int, node *int, nodes []*footfal
 			return err
 		}
 		took := time.Since(began)
-		c.longest, c.ofPause = max(c.longest, took), max(c.ofPause, took)
+		c.longest, c.sinceReport = max(c.longest, took), max(c.sinceReport, took)
 		c.done++
 		return nil
 	}) == nil
@@ -195,7 +197,7 @@ func (c *calls) try(ctx context.Context, client int, node *int, nodes []*footfal
 func (l *load) report(ctx context.Context) {
 	fmt.Fprintf(l.out, "%s  %d clients send orders and ask for customers; every answer must include the newest order\n",
 		time.Now().Format(time.TimeOnly), 2*loadClients)
-	every(ctx, noticed/5, func(int) {
+	every(ctx, reportAfter/5, func(int) {
 		for _, c := range []*calls{l.orders, l.queries} {
 			c.report(l.out, time.Now())
 		}
@@ -211,22 +213,22 @@ func (c *calls) report(out io.Writer, now time.Time) {
 			oldest = began
 		}
 	}
-	long := now.Sub(oldest) > noticed
+	long := now.Sub(oldest) > reportAfter
 	switch {
 	case long && !c.waiting:
 		fmt.Fprintf(out, "%s  %s wait since %s%s\n", now.Format(time.TimeOnly), c.name, oldest.Format(time.TimeOnly), c.why)
 	case !long && c.waiting:
-		fmt.Fprintf(out, "%s  all %s are %s again; the longest wait was %.1f s\n", now.Format(time.TimeOnly), c.name, c.again, c.ofPause.Seconds())
+		fmt.Fprintf(out, "%s  all %s are %s again; the longest wait was %.1f s\n", now.Format(time.TimeOnly), c.name, c.again, c.sinceReport.Seconds())
 	case !long:
-		c.ofPause, c.why = 0, ""
+		c.sinceReport, c.why = 0, ""
 	}
 	c.waiting = long
 }
 
 // check compares the orders of all customers with the confirmed ones. The newest ones may not be
-// folded yet, so it repeats that for a while.
+// folded yet, so it retries.
 func (l *load) check(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, lastLimit/2, errors.New("confirmed orders and counted ones differ"))
+	ctx, cancel := context.WithTimeoutCause(ctx, finalTimeout/2, errors.New("confirmed orders and counted ones differ"))
 	defer cancel()
 	if err := local.Await(ctx, l.compare); err != nil {
 		return err

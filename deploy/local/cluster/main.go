@@ -2,8 +2,8 @@
 // PostgreSQL server, and with Prometheus if it is installed: `make cluster`.
 //
 // It is the place for practising outages. Commands in other terminals kill, stop, start, freeze and
-// thaw each part, or put load on the cluster and tell what its users notice. The running cluster
-// carries them out, on the processes that it has started.
+// thaw each part, or put load on the cluster and report the effect on its users. The running
+// cluster carries them out, on the processes that it has started.
 package main
 
 import (
@@ -33,8 +33,8 @@ import (
 func main() {
 	// SIGHUP says that the terminal is closed.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	// A closed pipe, such as that of `make cluster | tee log` at Ctrl-C, must not end this process before
-	// it has stopped the cluster.
+	// A closed pipe, as in `make cluster | tee log` at Ctrl-C, must not end this process before it
+	// has stopped the cluster.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	err := commands().ExecuteContext(ctx)
 	stop()
@@ -128,7 +128,7 @@ func runCommand(dir *string) *cobra.Command {
 	f.StringVar(&o.rules, "prometheus", "./deploy/prometheus", "folder with the configuration and rules of Prometheus")
 	f.StringVar(&o.roles, "roles", "shards,inference", "roles of the nodes")
 	f.BoolVar(&o.secure, "secure", false, "use TLS, tokens and gossip keys, which are created at the start")
-	f.StringVar(&o.cli, "footfall", "bin/footfall", "program of the command line, which creates those")
+	f.StringVar(&o.cli, "footfall", "bin/footfall", "program of the command line, which creates these secrets")
 	f.IntVar(&o.port, "port", defaultPort, "HTTP port of the first node; each further node is two ports higher; 0: any free ports")
 	return run
 }
@@ -142,17 +142,17 @@ type options struct {
 const (
 	// spareNodes get a configuration file but are not started, so that you can add them later.
 	spareNodes = 2
-	// minNodes is the least number of configuration files: docs/operate/scale.md grows a cluster from one
+	// minNodes is the minimum number of configuration files: docs/operate/scale.md grows a cluster from one
 	// node to five.
 	minNodes = 5
 	// defaultPort and gossipPort are the first node's, and the defaults of a node.
 	defaultPort = 8080
 	gossipPort  = 7946
-	// stopLimit is longer than drain.timeout.
-	stopLimit = 45 * time.Second
+	// stopTimeout is longer than drain.timeout.
+	stopTimeout = 45 * time.Second
 )
 
-// cluster is what run has started so far.
+// cluster holds the processes that run has started.
 type cluster struct {
 	options
 	out, log io.Writer
@@ -260,11 +260,11 @@ func (c *cluster) listParts() {
 		name: "rabbitmq", about: c.servers.Broker.URL() + "  pages " + c.servers.Broker.ManagementURL(), log: c.servers.Broker.Log(),
 		start: again(c.servers.Broker.Restart), stop: c.servers.Broker.Halt, process: c.servers.Broker.Process,
 		setFull: func(ctx context.Context, full bool) error {
-			least := "50MB" // RabbitMQ's default
+			minFree := "50MB" // RabbitMQ's default
 			if full {
-				least = "1000000GB"
+				minFree = "1000000GB"
 			}
-			_, err := c.servers.Broker.Control(ctx, "set_disk_free_limit", least)
+			_, err := c.servers.Broker.Control(ctx, "set_disk_free_limit", minFree)
 			return err
 		},
 	})
@@ -280,7 +280,8 @@ func (c *cluster) listParts() {
 	}
 }
 
-// choosePorts takes any free ports if another program, such as a second cluster, has the usual ones.
+// choosePorts takes any free ports if another program, such as a second cluster, has the usual
+// ones.
 func (c *cluster) choosePorts(ctx context.Context) {
 	for dir := range runningClusters(ctx) {
 		c.say("another cluster runs in %s", dir)
@@ -452,7 +453,7 @@ func (c *cluster) stop(ctx context.Context, failed error) error {
 		}
 	}
 	for _, n := range c.nodes {
-		ctx, cancel := context.WithTimeout(ctx, stopLimit)
+		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 		errs = append(errs, n.Stop(ctx), n.Close())
 		cancel()
 	}

@@ -9,18 +9,21 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
+
 	"footfall/deploy/local"
 )
 
-// part is a node or server of the cluster. It starts again if it ends by itself, as under systemd or
-// Kubernetes, but stays down after an operator's stop or kill, and after it has left in order, as a
-// drained node does.
+// part is a node or server of the cluster. It starts again if it ends by itself, as under systemd
+// or Kubernetes, but stays down after an operator's stop or kill, and after it has shut down
+// gracefully, as a drained node does.
 type part struct {
 	name string
 	node bool
 	// about says where people reach the part; log is its log file.
 	about, log string
-	// start returns once the part answers; it does nothing if the part runs. stop stops it in order.
+	// start returns once the part answers; it does nothing if the part runs. stop shuts it down
+	// gracefully.
 	start, stop func(context.Context) error
 	// process returns the last process, nil before the first start. It must not be called while start
 	// runs.
@@ -40,22 +43,22 @@ type part struct {
 	watched chan struct{}
 }
 
-// The pause before a part starts again doubles up to maxPause, and begins anew once the part has run
-// for maxPause.
+// The delay before a restart doubles up to maxBackoff, and is reset once the part has run for
+// maxBackoff.
 const (
-	minPause = time.Second
-	maxPause = 30 * time.Second
+	minBackoff = time.Second
+	maxBackoff = 30 * time.Second
 )
 
-// actions are what operators can do to parts.
+// actions are the commands that operators can apply to parts.
 var actions = []struct {
 	name, about string
 	do          func(*part, context.Context) (done string, err error)
 }{
 	{"kill", "end parts at once, as crashes do (SIGKILL); they stay down until you start them", (*part).kill},
-	{"stop", "stop parts in order (SIGTERM); nodes hand over their shards first", (*part).halt},
+	{"stop", "shut parts down gracefully (SIGTERM); nodes hand over their shards first", (*part).halt},
 	{"start", "start parts, with the same data and addresses as before", (*part).run},
-	{"restart", "stop parts in order, then start them", (*part).restart},
+	{"restart", "shut parts down gracefully, then start them", (*part).restart},
 	{"freeze", "pause parts, as machines that hang: connections stay open, nothing answers", (*part).freeze},
 	{"thaw", "let frozen parts go on", (*part).thaw},
 	{"fill", "make the disk of rabbitmq seem full", func(p *part, ctx context.Context) (string, error) { return "has no free disk", p.fill(ctx, true) }},
@@ -80,7 +83,8 @@ func (p *part) errDown() error {
 // start to first.
 func (p *part) watch(ctx context.Context, first chan<- error) {
 	defer close(p.watched)
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
+	delays := &backoff.ExponentialBackOff{InitialInterval: minBackoff, Multiplier: 2, MaxInterval: maxBackoff}
+	for {
 		p.set("starting")
 		began := time.Now()
 		err := p.start(ctx)
@@ -101,11 +105,11 @@ func (p *part) watch(ctx context.Context, first chan<- error) {
 			}
 			if process.ExitCode() == 0 {
 				p.set("stopped by itself")
-				p.report("%s has stopped in order, and stays down: build/cluster start %[1]s", p.name)
+				p.report("%s has shut down gracefully, and stays down: build/cluster start %[1]s", p.name)
 				return
 			}
-			if time.Since(began) > maxPause {
-				pause = minPause
+			if time.Since(began) > maxBackoff {
+				delays.Reset()
 			}
 			err = process.Ended()
 		}
@@ -113,11 +117,12 @@ func (p *part) watch(ctx context.Context, first chan<- error) {
 			return
 		}
 		p.crashed.Store(true)
-		p.set("down, starts again in %v", pause)
+		delay := delays.NextBackOff()
+		p.set("down, starts again in %v", delay)
 		why, _, _ := strings.Cut(err.Error(), "; its log ")
-		p.report("%s; %s starts again in %v; the log is %s", why, p.name, pause, p.log)
+		p.report("%s; %s starts again in %v; the log is %s", why, p.name, delay, p.log)
 		select {
-		case <-time.After(pause):
+		case <-time.After(delay):
 		case <-ctx.Done():
 			return
 		}
@@ -142,7 +147,7 @@ func (p *part) leave() (wanted bool) {
 	return wanted
 }
 
-// run starts the part and returns the outcome. If it does not start, watch goes on trying.
+// run starts the part and returns the outcome. If it does not start, watch keeps retrying.
 func (p *part) run(ctx context.Context) (string, error) {
 	p.mu.Lock()
 	if p.alive() {

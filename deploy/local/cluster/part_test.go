@@ -104,7 +104,7 @@ func TestPartThatLeavesInOrderStaysDown(t *testing.T) {
 	_, err := f.run(t.Context())
 	require.NoError(t, err)
 	<-f.watched
-	require.Contains(t, f.reported(), "n1 has stopped in order, and stays down")
+	require.Contains(t, f.reported(), "n1 has shut down gracefully, and stays down")
 	require.False(t, f.crashed.Load())
 }
 

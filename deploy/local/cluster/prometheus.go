@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/google/renameio/v2"
+
 	"footfall/deploy/local"
 )
 
@@ -155,9 +157,5 @@ func (p *prometheus) writeTargets() error {
 	for _, t := range p.targets {
 		fmt.Fprintf(&b, "- {targets: [%q], labels: {%s}}\n", t.address, t.labels)
 	}
-	part := p.targetsFile + ".part"
-	if err := os.WriteFile(part, []byte(b.String()), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(part, p.targetsFile)
+	return renameio.WriteFile(p.targetsFile, []byte(b.String()), 0o600)
 }

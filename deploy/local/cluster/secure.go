@@ -28,8 +28,8 @@ func (s *secrets) ca() string              { return s.file("ca.pem") }
 func (s *secrets) token() string           { return s.file("token") }
 func (s *secrets) prometheusToken() string { return s.file("prometheus.token") }
 
-// createSecrets creates what is missing in a folder. It renews the certificates of the nodes n1,
-// n2, … each time: they are valid for a year.
+// createSecrets creates the missing secrets in a folder. It renews the certificates of the nodes
+// n1, n2, … each time: they are valid for a year.
 func createSecrets(ctx context.Context, footfall, dir string, nodes int) (*secrets, error) {
 	s := &secrets{dir}
 	if err := os.MkdirAll(dir, 0o700); err != nil {

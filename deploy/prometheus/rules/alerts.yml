@@ -3,7 +3,7 @@
 groups:
   - name: footfall-nodes
     rules:
-      # By gossip, not by up: Kubernetes removes the target of a dead pod, and a node that has left in order is not missing.
+      # By gossip, not by up: Kubernetes removes the target of a dead pod, and a node that has shut down gracefully is not missing.
       - alert: FootfallNodeDown
         expr: max by (cluster, member) (footfall_cluster_member_missing) > 0
         for: 1m
@@ -496,7 +496,7 @@ groups:
         annotations:
           summary: '{{ $labels.cluster }}: no worker trains models'
           description: >-
-            A request to train models has had no result for {{ $value | humanizeDuration }}. The present models go on serving.
+            A request to train models has had no result for {{ $value | humanizeDuration }}. The current models keep serving.
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallTrainingWaiting
 
   - name: footfall-access

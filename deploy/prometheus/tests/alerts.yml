@@ -4,7 +4,7 @@
 rule_files: [../rules/alerts.yml, ../rules/recording.yml]
 evaluation_interval: 1m
 tests:
-  # n1 crashes, and Kubernetes removes its target. n3 has been stopped in order; its target stays.
+  # n1 crashes, and Kubernetes removes its target. n3 has shut down gracefully; its target stays.
   - interval: 1m
     input_series:
       - {series: 'up{cluster="staging",job="footfall",instance="n1"}', values: '1x4 stale'}
@@ -214,7 +214,7 @@ tests:
                 seconds.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallShardFailed
 
-  # The lag of shard 3 grows by 500 per minute; that of shard 4 is large and shrinks.
+  # The lag of shard 3 grows by 500 per minute; the lag of shard 4 is large and shrinks.
   - interval: 1m
     input_series:
       - {series: 'footfall_shard_lag_messages{cluster="staging",instance="n1",shard="3"}', values: '0+500x40'}
@@ -308,7 +308,7 @@ tests:
                 second. Customers enter and leave late.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallDecisionsBehind
 
-  # The file of both nodes has a mistake.
+  # The file of both nodes has an error.
   - interval: 1m
     input_series:
       - {series: 'footfall_audiences_invalid{cluster="staging",instance="n1",source="file"}', values: '0x4 1x20'}
@@ -815,7 +815,7 @@ tests:
             exp_annotations:
               summary: 'staging: no worker trains models'
               description: >-
-                A request to train models has had no result for 8h 0m 0s. The present models go on serving.
+                A request to train models has had no result for 8h 0m 0s. The current models keep serving.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallTrainingWaiting
 
   # The object store is unavailable.

@@ -1,4 +1,4 @@
-# Two healthy nodes under load: a shard moves, a node restarts, a third one is removed in order, a few events are invalid
+# Two healthy nodes under load: a shard moves, a node restarts, a third one is removed gracefully, a few events are invalid
 # or late, shards write checkpoints every ten seconds, and retention trims the log. No alert may fire.
 rule_files: [../rules/alerts.yml, ../rules/recording.yml]
 evaluation_interval: 1m

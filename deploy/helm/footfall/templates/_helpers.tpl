@@ -83,8 +83,8 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- if and (not .Values.insecure) (not (and .Values.training.tokenSecretName .Values.training.caSecretName)) }}{{ fail "training.tokenSecretName, training.caSecretName: name the secrets with a token that has the roles read and operate, and with the CA of the nodes" }}{{ end -}}
 {{- end -}}
 {{- if gt (int .Values.shutdown.preStopSeconds) (int .Values.shutdown.drainSeconds) }}{{ fail "shutdown.preStopSeconds: must not be above drainSeconds" }}{{ end -}}
-{{- $most := ternary .Values.autoscaling.maxReplicas .Values.nodes.replicas (ne .Values.autoscaling.kind "") -}}
-{{- if gt (mul 2 (int $most)) (int .Values.cluster.shards) }}{{ fail (printf "cluster.shards: %d are too few for %d nodes: each needs at least two, better eight" (int .Values.cluster.shards) (int $most)) }}{{ end -}}
+{{- $maxNodes := ternary .Values.autoscaling.maxReplicas .Values.nodes.replicas (ne .Values.autoscaling.kind "") -}}
+{{- if gt (mul 2 (int $maxNodes)) (int .Values.cluster.shards) }}{{ fail (printf "cluster.shards: %d are too few for %d nodes: each needs at least two, better eight" (int .Values.cluster.shards) (int $maxNodes)) }}{{ end -}}
 {{- if and .Values.inference.enabled (has "inference" .Values.nodes.roles) }}{{ fail "nodes.roles: remove inference, since inference.enabled adds separate nodes for it" }}{{ end -}}
 {{- if not (regexMatch "^[a-z]" (include "footfall.fullname" .)) }}{{ fail (printf "fullnameOverride: %s is no valid name for a service, since it does not begin with a letter: set another name" (include "footfall.fullname" .)) }}{{ end -}}
 {{- range $where, $pool := dict "nodes" .Values.nodes "inference" .Values.inference -}}
