@@ -234,8 +234,13 @@ func (n *shopNode) hasBacklog(ctx context.Context) (bool, error) {
 
 // warehouseLines returns the number of order lines in the warehouse.
 func (n *shopNode) warehouseLines(ctx context.Context) (lines int64, err error) {
-	var list struct{ Files []struct{ Rows json.Number } }
-	if err := n.getJSON(ctx, "/v1/warehouse/files?table=order_lines", &list); err != nil {
+	var list struct {
+		Files []struct {
+			Table string
+			Rows  json.Number
+		}
+	}
+	if err := n.getJSON(ctx, "/v1/warehouse/files", &list); err != nil {
 		return 0, err
 	}
 	for _, f := range list.Files {
@@ -243,7 +248,9 @@ func (n *shopNode) warehouseLines(ctx context.Context) (lines int64, err error) 
 		if err != nil {
 			return 0, err
 		}
-		lines += rows
+		if f.Table == "order_lines" {
+			lines += rows
+		}
 	}
 	return lines, nil
 }
