@@ -14,12 +14,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"footfall/deploy/local"
 	"footfall/node"
 	"footfall/node/config"
 )
@@ -49,7 +49,7 @@ func TestConsole(t *testing.T) {
 			for _, page := range c.pages {
 				text.WriteString(read(t, page))
 			}
-			bin := build(t)
+			bin := binDir(t)
 			t.Chdir(t.TempDir())
 			n := startNode(t, configuration)
 			t.Setenv("FOOTFALL_NODE", n.GRPCAddr())
@@ -119,32 +119,16 @@ func pattern(output string) *regexp.Regexp {
 	return regexp.MustCompile(`(?s)^` + strings.Join(parts, ".*") + `$`)
 }
 
-// build builds the command line once and links the stand-in for curl beside it. It returns their folder.
-func build(t *testing.T) string {
+// binDir returns a folder with links to the command line and to the stand-in for curl.
+func binDir(t *testing.T) string {
 	t.Helper()
-	dir, err := built()
+	dir := t.TempDir()
+	self, err := os.Executable()
 	require.NoError(t, err)
+	require.NoError(t, os.Symlink(self, filepath.Join(dir, "curl")))
+	require.NoError(t, os.Symlink(local.Binary(t, "footfall"), filepath.Join(dir, "footfall")))
 	return dir
 }
-
-var built = sync.OnceValues(func() (string, error) {
-	dir, err := os.MkdirTemp("", "footfall-docs-")
-	if err != nil {
-		return "", err
-	}
-	binaries = dir
-	cmd := exec.Command("go", "build", "-o", filepath.Join(dir, "footfall"), "./cmd/footfall") //nolint:noctx // the test's time limit ends it
-	cmd.Dir = checkout
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("go build: %w: %s", err, out)
-	}
-	self, err := os.Executable()
-	if err != nil {
-		return "", err
-	}
-	return dir, os.Symlink(self, filepath.Join(dir, "curl"))
-})
 
 type running struct {
 	*node.Node

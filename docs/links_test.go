@@ -88,50 +88,35 @@ func TestMakeTargets(t *testing.T) {
 	require.Greater(t, found, 5)
 }
 
-// TestCommands compares every footfall command and flag in the documents with the program's help, and checks that the
-// documents mention every command.
+// TestCommands checks every footfall command and flag in the documents against the program's help.
 func TestCommands(t *testing.T) {
-	bin := filepath.Join(build(t), "footfall")
+	help := map[string]commandHelp{}
+	for _, c := range readHelp(t, "footfall") {
+		help[c.name] = c
+	}
 	call := regexp.MustCompile("(?m)(?:[`$ (]|^)(?:bin/)?footfall ([a-z][^`\n|;#)']*)")
 	flag := regexp.MustCompile(`(?:^| )(--[a-z][a-z-]*)`)
-	help := map[string]string{}
-	found := map[string]bool{}
+	word := regexp.MustCompile(`^[a-z][a-z-]*$`)
 	for _, doc := range documents(t) {
 		text := read(t, doc)
-		var calls []string
-		for _, m := range fence.FindAllStringSubmatch(text, -1) {
-			if m[1] == "console" || m[1] == "sh" {
-				calls = append(calls, m[2])
-			}
-		}
+		calls := slices.Concat(blocks(text, "console"), blocks(text, "sh"))
 		for _, m := range code.FindAllStringSubmatch(prose(text), -1) {
 			calls = append(calls, m[1])
 		}
-		for _, text := range calls {
-			for _, m := range call.FindAllStringSubmatch("\n"+text, -1) {
-				words := strings.Fields(m[1])
-				name := words[0]
-				groups := []string{"audiences", "auth", "cluster", "deadletters", "destinations", "models", "report", "warehouse"}
-				if len(words) > 1 && (slices.Contains(groups, name) && words[1][0] != '-' || name == "customer" && words[1] == "export") {
-					name += " " + words[1]
-				}
-				if name == "node" { // takes the flags of the configuration
-					continue
-				}
-				if help[name] == "" {
-					help[name] = output(t, bin, append(strings.Fields(name), "--help")...)
-					require.Contains(t, help[name], "footfall "+name, "%s: footfall %s", doc, m[1])
-				}
-				for _, f := range flag.FindAllStringSubmatch(m[1], -1) {
-					require.Contains(t, help[name], " "+f[1]+" ", "%s: footfall %s", doc, m[1])
-				}
-				found[words[0]] = true
+		for _, m := range call.FindAllStringSubmatch(strings.Join(calls, "\n"), -1) {
+			c, args := help["footfall"], strings.Fields(m[1])
+			if slices.Contains(undocumentedCommands, args[0]) {
+				continue
 			}
-		}
-	}
-	for _, m := range regexp.MustCompile(`(?m)^  ([a-z]+) +[A-Z]`).FindAllStringSubmatch(output(t, bin, "--help"), -1) {
-		if name := m[1]; name != "node" && name != "help" && name != "completion" {
-			require.True(t, found[name], "no document mentions footfall %s", name)
+			for len(args) > 0 && slices.Contains(c.subcommands, args[0]) {
+				c, args = help[c.name+" "+args[0]], args[1:]
+			}
+			if len(args) > 0 && len(c.subcommands) > 0 && !c.takesArguments() {
+				assert.NotRegexp(t, word, args[0], "%s: footfall %s: unknown command", doc, m[1])
+			}
+			for _, f := range flag.FindAllStringSubmatch(m[1], -1) {
+				assert.Regexp(t, " "+f[1]+`[ \[]`, c.text, "%s: footfall %s", doc, m[1])
+			}
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 // with a node that uses them, the others.
 func TestSecurity(t *testing.T) {
 	text := read(t, "operate/secure.md")
-	bin := build(t)
+	bin := binDir(t)
 	t.Chdir(t.TempDir())
 	t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
 	first, then, ok := strings.Cut(text, "<!-- node: start -->\n")

@@ -29,29 +29,25 @@ type walk struct{ dir string }
 
 func newWalk(t *testing.T, nodes int) *walk {
 	t.Helper()
-	bin := build(t)
+	bin := binDir(t)
 	self, err := os.Executable()
 	require.NoError(t, err)
-	if err := os.Symlink(self, filepath.Join(bin, "footfall-node")); !errors.Is(err, os.ErrExist) {
-		require.NoError(t, err)
-	}
+	require.NoError(t, os.Symlink(self, filepath.Join(bin, "footfall-node")))
 	// As root, PostgreSQL runs as another user, who needs access to the folder.
 	top, err := os.MkdirTemp("", "footfall-walk-") //nolint:usetesting // other users cannot read t.TempDir
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(top)) })
 	require.NoError(t, os.Chmod(top, 0o711)) //nolint:gosec // see above
 	starter := filepath.Join(top, "build", "cluster")
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-o", starter, "./deploy/local/cluster")
-	cmd.Dir, cmd.Env = checkout, append(os.Environ(), "CGO_ENABLED=0")
-	out, err := cmd.CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	require.NoError(t, os.Mkdir(filepath.Dir(starter), 0o700))
+	require.NoError(t, os.Symlink(local.Binary(t, "cluster"), starter))
 
 	t.Chdir(top)
 	t.Setenv("TMPDIR", top) // commands find only this cluster
 	t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
 	w := &walk{filepath.Join(top, "cluster")}
 	p, err := local.StartProcess(local.Command{
-		Title: "the cluster", Path: starter, Dir: checkout, Env: os.Environ(), Log: filepath.Join(top, "log"), OrphanSignal: syscall.SIGTERM,
+		Title: "the cluster", Path: starter, Dir: local.Checkout(t), Env: os.Environ(), Log: filepath.Join(top, "log"), OrphanSignal: syscall.SIGTERM,
 		Args: []string{"run", "--nodes", strconv.Itoa(nodes), "--port", "0", "--roles", "shards", "--dir", w.dir, "--node", filepath.Join(bin, "footfall-node")},
 	})
 	require.NoError(t, err)
@@ -158,10 +154,10 @@ func (w *walk) run(t *testing.T, s step) {
 	t.Logf("%s:\n%s", time.Since(began).Round(time.Millisecond), s.text)
 }
 
-// looks matches commands that change nothing.
-var looks = regexp.MustCompile(`(?m)^(build/cluster (status|alerts)|footfall (cluster|cluster shards|health|deadletters list|customer \S+)($| [|>-]))`)
+// readOnly matches commands that change nothing.
+var readOnly = regexp.MustCompile(`(?m)^(build/cluster (status|alerts)|footfall (cluster|cluster shards|health|deadletters list|customer \S+)($| [|>-]))`)
 
-// runCommand runs a command and compares its output. If the command only looks, it is repeated until the output matches: an
+// runCommand runs a command and compares its output. A read-only command is retried until the output matches: an
 // alert needs a minute.
 func (w *walk) runCommand(t *testing.T, c command) {
 	t.Helper()
@@ -179,7 +175,7 @@ func (w *walk) runCommand(t *testing.T, c command) {
 		}
 		return nil
 	}
-	if looks.MatchString(c.text) {
+	if readOnly.MatchString(c.text) {
 		require.NoError(t, local.Await(ctx, try))
 		return
 	}
@@ -210,8 +206,8 @@ func (w *walk) epochs(t *testing.T) map[uint32]uint64 {
 // outages matches the alerts of an outage that lasts.
 var outages = regexp.MustCompile(`firing +Footfall(NodeDown|ClusterDown|StoreAway|BrokerAway|BrokerBlocked)`)
 
-// awaitPeace waits until the alerts of the last outage have ended.
-func (w *walk) awaitPeace(t *testing.T) {
+// awaitAlertsResolved waits until the alerts of the last outage have ended.
+func (w *walk) awaitAlertsResolved(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -230,23 +226,23 @@ func TestGameDay(t *testing.T) {
 	text := read(t, "operate/game-day.md")
 	w := newWalk(t, 3)
 	load := w.load(t)
-	nights := 0
-	for night := range strings.SplitSeq(text, "\n## ") {
-		steps := walked(night)
+	scenarios := 0
+	for scenario := range strings.SplitSeq(text, "\n## ") {
+		steps := walked(scenario)
 		if len(steps) == 0 {
 			continue
 		}
-		nights++
-		title, _, _ := strings.Cut(night, "\n")
+		scenarios++
+		title, _, _ := strings.Cut(scenario, "\n")
 		if !t.Run(title, func(t *testing.T) {
 			for _, s := range steps {
 				w.run(t, s)
 			}
-			w.awaitPeace(t)
+			w.awaitAlertsResolved(t)
 		}) {
 			break
 		}
 	}
-	require.Equal(t, 10, nights)
+	require.Equal(t, 10, scenarios)
 	require.Contains(t, load(), "nothing is lost")
 }

@@ -16,15 +16,15 @@ type BridgeMetrics struct {
 func NewBridgeMetrics(reg prometheus.Registerer) *BridgeMetrics {
 	with := promauto.With(reg)
 	counter := func(name, help string) prometheus.Counter {
-		return with.NewCounter(prometheus.CounterOpts{Name: "footfall_bridge_" + name, Help: help})
+		return with.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 	}
 	m := &BridgeMetrics{
 		isActive: with.NewGauge(prometheus.GaugeOpts{
 			Name: "footfall_bridge_active", Help: "1 while this node receives the messages of the unsharded queue.",
 		}),
-		messages: counter("messages_total", "Messages of the unsharded queue that were split and acked."),
-		events:   counter("events_total", "Events of these messages that were published to their shards."),
-		restarts: counter("restarts_total", "Failures that interrupted the bridge."),
+		messages: counter("footfall_bridge_messages_total", "Messages of the unsharded queue that were split and acked."),
+		events:   counter("footfall_bridge_events_total", "Events of these messages that were published to their shards."),
+		restarts: counter("footfall_bridge_restarts_total", "Failures that interrupted the bridge."),
 	}
 	rejected := with.NewCounterVec(prometheus.CounterOpts{
 		Name: "footfall_bridge_rejected_total", Help: "Events and whole messages of the unsharded queue that became dead letters.",

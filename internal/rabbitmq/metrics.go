@@ -26,28 +26,28 @@ type Metrics struct {
 func NewMetrics(reg prometheus.Registerer) *Metrics {
 	with := promauto.With(reg)
 	counter := func(name, help, label string) *prometheus.CounterVec {
-		return with.NewCounterVec(prometheus.CounterOpts{Name: "footfall_rabbitmq_" + name, Help: help}, []string{label})
+		return with.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{label})
 	}
 	gauge := func(name, help, label string) *prometheus.GaugeVec {
-		return with.NewGaugeVec(prometheus.GaugeOpts{Name: "footfall_rabbitmq_" + name, Help: help}, []string{label})
+		return with.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, []string{label})
 	}
 	return &Metrics{
-		connected:   gauge("connected", "1 while the connection to the broker is up.", "connection"),
-		blocked:     gauge("blocked", "1 while the broker blocks publishers because of a memory or disk alarm.", "connection"),
-		reconnects:  counter("reconnects_total", "Reconnects after a lost connection.", "connection"),
-		published:   counter("published_total", "Messages that the broker confirmed.", "publisher"),
-		nacked:      counter("nacked_total", "Messages that the broker refused.", "publisher"),
-		returned:    counter("returned_total", "Messages that the broker could not route.", "publisher"),
-		lost:        counter("lost_total", "Messages that were not sent or have an unknown outcome, because their channel was lost.", "publisher"),
-		unconfirmed: gauge("unconfirmed", "Messages that were sent and are not confirmed yet.", "publisher"),
+		connected:   gauge("footfall_rabbitmq_connected", "1 while the connection to the broker is up.", "connection"),
+		blocked:     gauge("footfall_rabbitmq_blocked", "1 while the broker blocks publishers because of a memory or disk alarm.", "connection"),
+		reconnects:  counter("footfall_rabbitmq_reconnects_total", "Reconnects after a lost connection.", "connection"),
+		published:   counter("footfall_rabbitmq_published_total", "Messages that the broker confirmed.", "publisher"),
+		nacked:      counter("footfall_rabbitmq_nacked_total", "Messages that the broker refused.", "publisher"),
+		returned:    counter("footfall_rabbitmq_returned_total", "Messages that the broker could not route.", "publisher"),
+		lost:        counter("footfall_rabbitmq_lost_total", "Messages that were not sent or have an unknown outcome, because their channel was lost.", "publisher"),
+		unconfirmed: gauge("footfall_rabbitmq_unconfirmed", "Messages that were sent and are not confirmed yet.", "publisher"),
 		confirm: with.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "footfall_rabbitmq_confirm_seconds",
 			Help:    "Time from sending a message to its confirm.",
 			Buckets: prometheus.ExponentialBuckets(250e-6, 2, 16),
 		}, []string{"publisher"}),
-		deliveries: counter("deliveries_total", "Messages that readers of the log received.", "connection"),
-		bytes:      counter("delivered_bytes_total", "Size of the message bodies that readers of the log received.", "connection"),
-		attached:   counter("attached_total", "Consumers that readers of the log opened on their streams.", "connection"),
+		deliveries: counter("footfall_rabbitmq_deliveries_total", "Messages that readers of the log received.", "connection"),
+		bytes:      counter("footfall_rabbitmq_delivered_bytes_total", "Size of the message bodies that readers of the log received.", "connection"),
+		attached:   counter("footfall_rabbitmq_attached_total", "Consumers that readers of the log opened on their streams.", "connection"),
 	}
 }
 

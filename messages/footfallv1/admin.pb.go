@@ -2593,7 +2593,7 @@ func (x *VerifyProgress) GetOffset() int64 {
 
 type ListDeadLettersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The maximum number of dead letters; 0 means 100.
+	// The maximum number of dead letters, up to 10,000 and 16 MiB; 0 means 100.
 	Limit uint32 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Only dead letters whose "field: reason" contains this text.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`

@@ -53,7 +53,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type AdminServiceClient interface {
+	// GetCluster returns the members and the fixed settings.
 	GetCluster(ctx context.Context, in *GetClusterRequest, opts ...grpc.CallOption) (*Cluster, error)
+	// ListShards returns the owner, state and load of each shard.
 	ListShards(ctx context.Context, in *ListShardsRequest, opts ...grpc.CallOption) (*ListShardsResponse, error)
 	// ListHotCustomers lists the heavy hitters: the customers with the highest event rates.
 	ListHotCustomers(ctx context.Context, in *ListHotCustomersRequest, opts ...grpc.CallOption) (*ListHotCustomersResponse, error)
@@ -66,6 +68,7 @@ type AdminServiceClient interface {
 	DrainMembers(ctx context.Context, in *DrainMembersRequest, opts ...grpc.CallOption) (*DrainMembersResponse, error)
 	// AdmitMembers lets drained members own shards again.
 	AdmitMembers(ctx context.Context, in *AdmitMembersRequest, opts ...grpc.CallOption) (*AdmitMembersResponse, error)
+	// ListModels returns the models of the whole cluster, with their versions and rollouts.
 	ListModels(ctx context.Context, in *ListModelsRequest, opts ...grpc.CallOption) (*ListModelsResponse, error)
 	// CanaryModel serves the scores of a version to a fixed share of the customers.
 	CanaryModel(ctx context.Context, in *CanaryModelRequest, opts ...grpc.CallOption) (*Model, error)
@@ -90,8 +93,11 @@ type AdminServiceClient interface {
 	ReportTraining(ctx context.Context, in *ReportTrainingRequest, opts ...grpc.CallOption) (*ReportTrainingResponse, error)
 	// Tick appends the end of a day to every shard's log.
 	Tick(ctx context.Context, in *TickRequest, opts ...grpc.CallOption) (*TickResponse, error)
+	// SetClock chooses whether the wall clock or Tick ends days.
 	SetClock(ctx context.Context, in *SetClockRequest, opts ...grpc.CallOption) (*SetClockResponse, error)
+	// GetRules returns the rules of the log.
 	GetRules(ctx context.Context, in *GetRulesRequest, opts ...grpc.CallOption) (*EventRules, error)
+	// SetRules changes the rules that are set in the request. It returns once every shard has them.
 	SetRules(ctx context.Context, in *SetRulesRequest, opts ...grpc.CallOption) (*EventRules, error)
 	// WaitIdle returns when every shard has folded all messages that were in the log at the time of
 	// the call.
@@ -101,6 +107,7 @@ type AdminServiceClient interface {
 	// ListDeadLetters lists events and messages that could not be accepted, the oldest of each log
 	// first.
 	ListDeadLetters(ctx context.Context, in *ListDeadLettersRequest, opts ...grpc.CallOption) (*ListDeadLettersResponse, error)
+	// GetDeadLetter returns a dead letter with its events.
 	GetDeadLetter(ctx context.Context, in *GetDeadLetterRequest, opts ...grpc.CallOption) (*GetDeadLetterResponse, error)
 	// ReplayDeadLetters publishes dead letters again, unchanged, according to the current rules.
 	ReplayDeadLetters(ctx context.Context, in *ReplayDeadLettersRequest, opts ...grpc.CallOption) (*ReplayDeadLettersResponse, error)
@@ -423,7 +430,9 @@ func (c *adminServiceClient) DropDeadLetters(ctx context.Context, in *DropDeadLe
 // All implementations must embed UnimplementedAdminServiceServer
 // for forward compatibility.
 type AdminServiceServer interface {
+	// GetCluster returns the members and the fixed settings.
 	GetCluster(context.Context, *GetClusterRequest) (*Cluster, error)
+	// ListShards returns the owner, state and load of each shard.
 	ListShards(context.Context, *ListShardsRequest) (*ListShardsResponse, error)
 	// ListHotCustomers lists the heavy hitters: the customers with the highest event rates.
 	ListHotCustomers(context.Context, *ListHotCustomersRequest) (*ListHotCustomersResponse, error)
@@ -436,6 +445,7 @@ type AdminServiceServer interface {
 	DrainMembers(context.Context, *DrainMembersRequest) (*DrainMembersResponse, error)
 	// AdmitMembers lets drained members own shards again.
 	AdmitMembers(context.Context, *AdmitMembersRequest) (*AdmitMembersResponse, error)
+	// ListModels returns the models of the whole cluster, with their versions and rollouts.
 	ListModels(context.Context, *ListModelsRequest) (*ListModelsResponse, error)
 	// CanaryModel serves the scores of a version to a fixed share of the customers.
 	CanaryModel(context.Context, *CanaryModelRequest) (*Model, error)
@@ -460,8 +470,11 @@ type AdminServiceServer interface {
 	ReportTraining(context.Context, *ReportTrainingRequest) (*ReportTrainingResponse, error)
 	// Tick appends the end of a day to every shard's log.
 	Tick(context.Context, *TickRequest) (*TickResponse, error)
+	// SetClock chooses whether the wall clock or Tick ends days.
 	SetClock(context.Context, *SetClockRequest) (*SetClockResponse, error)
+	// GetRules returns the rules of the log.
 	GetRules(context.Context, *GetRulesRequest) (*EventRules, error)
+	// SetRules changes the rules that are set in the request. It returns once every shard has them.
 	SetRules(context.Context, *SetRulesRequest) (*EventRules, error)
 	// WaitIdle returns when every shard has folded all messages that were in the log at the time of
 	// the call.
@@ -471,6 +484,7 @@ type AdminServiceServer interface {
 	// ListDeadLetters lists events and messages that could not be accepted, the oldest of each log
 	// first.
 	ListDeadLetters(context.Context, *ListDeadLettersRequest) (*ListDeadLettersResponse, error)
+	// GetDeadLetter returns a dead letter with its events.
 	GetDeadLetter(context.Context, *GetDeadLetterRequest) (*GetDeadLetterResponse, error)
 	// ReplayDeadLetters publishes dead letters again, unchanged, according to the current rules.
 	ReplayDeadLetters(context.Context, *ReplayDeadLettersRequest) (*ReplayDeadLettersResponse, error)

@@ -341,7 +341,7 @@ type SaveAudienceRequest struct {
 	Where       string                 `protobuf:"bytes,4,opt,name=where,proto3" json:"where,omitempty"`
 	Stay        string                 `protobuf:"bytes,5,opt,name=stay,proto3" json:"stay,omitempty"`
 	Reentry     string                 `protobuf:"bytes,6,opt,name=reentry,proto3" json:"reentry,omitempty"`
-	// Replace only this generation; if unset, replace any.
+	// Replace only this generation, or fail with ABORTED (409); if unset, replace any.
 	Generation    *uint64 `protobuf:"varint,7,opt,name=generation,proto3,oneof" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1162,7 +1162,7 @@ func (x *ReplayDestinationRequest) GetSince() *timestamppb.Timestamp {
 type ListFailedCallsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// 0 means 100.
+	// The maximum number of calls, up to 10,000; 0 means 100.
 	Limit         uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

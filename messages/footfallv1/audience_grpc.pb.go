@@ -38,19 +38,32 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type AudienceServiceClient interface {
+	// ListAudiences returns all audiences with their sizes.
 	ListAudiences(ctx context.Context, in *ListAudiencesRequest, opts ...grpc.CallOption) (*ListAudiencesResponse, error)
+	// GetAudience returns an audience with its size.
 	GetAudience(ctx context.Context, in *GetAudienceRequest, opts ...grpc.CallOption) (*Audience, error)
+	// SaveAudience creates or replaces an audience. Without a rule, it restores the definition from
+	// the file or the built-in one.
 	SaveAudience(ctx context.Context, in *SaveAudienceRequest, opts ...grpc.CallOption) (*Audience, error)
+	// DeleteAudience deletes an audience. Its members leave.
 	DeleteAudience(ctx context.Context, in *DeleteAudienceRequest, opts ...grpc.CallOption) (*DeleteAudienceResponse, error)
+	// TestAudience counts the customers who match a rule, without saving it.
 	TestAudience(ctx context.Context, in *TestAudienceRequest, opts ...grpc.CallOption) (*TestAudienceResponse, error)
+	// ListAudienceCustomers lists the members of an audience.
 	ListAudienceCustomers(ctx context.Context, in *ListAudienceCustomersRequest, opts ...grpc.CallOption) (*ListCustomersResponse, error)
 	// WatchTransitions sends every transition, in order for each customer.
 	WatchTransitions(ctx context.Context, in *WatchTransitionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchTransitionsResponse], error)
+	// ListDestinations returns the state and lag of each destination.
 	ListDestinations(ctx context.Context, in *ListDestinationsRequest, opts ...grpc.CallOption) (*ListDestinationsResponse, error)
+	// PauseDestination stops the calls to a destination. Its transitions wait.
 	PauseDestination(ctx context.Context, in *PauseDestinationRequest, opts ...grpc.CallOption) (*Destination, error)
+	// ResumeDestination resumes the calls to a destination.
 	ResumeDestination(ctx context.Context, in *ResumeDestinationRequest, opts ...grpc.CallOption) (*Destination, error)
+	// ReplayDestination resends all transitions since a time.
 	ReplayDestination(ctx context.Context, in *ReplayDestinationRequest, opts ...grpc.CallOption) (*Destination, error)
+	// ListFailedCalls lists the calls that a destination refused.
 	ListFailedCalls(ctx context.Context, in *ListFailedCallsRequest, opts ...grpc.CallOption) (*ListFailedCallsResponse, error)
+	// RetryFailedCalls resends the refused calls with the given transition IDs, or all of them.
 	RetryFailedCalls(ctx context.Context, in *RetryFailedCallsRequest, opts ...grpc.CallOption) (*RetryFailedCallsResponse, error)
 }
 
@@ -205,19 +218,32 @@ func (c *audienceServiceClient) RetryFailedCalls(ctx context.Context, in *RetryF
 // All implementations must embed UnimplementedAudienceServiceServer
 // for forward compatibility.
 type AudienceServiceServer interface {
+	// ListAudiences returns all audiences with their sizes.
 	ListAudiences(context.Context, *ListAudiencesRequest) (*ListAudiencesResponse, error)
+	// GetAudience returns an audience with its size.
 	GetAudience(context.Context, *GetAudienceRequest) (*Audience, error)
+	// SaveAudience creates or replaces an audience. Without a rule, it restores the definition from
+	// the file or the built-in one.
 	SaveAudience(context.Context, *SaveAudienceRequest) (*Audience, error)
+	// DeleteAudience deletes an audience. Its members leave.
 	DeleteAudience(context.Context, *DeleteAudienceRequest) (*DeleteAudienceResponse, error)
+	// TestAudience counts the customers who match a rule, without saving it.
 	TestAudience(context.Context, *TestAudienceRequest) (*TestAudienceResponse, error)
+	// ListAudienceCustomers lists the members of an audience.
 	ListAudienceCustomers(context.Context, *ListAudienceCustomersRequest) (*ListCustomersResponse, error)
 	// WatchTransitions sends every transition, in order for each customer.
 	WatchTransitions(*WatchTransitionsRequest, grpc.ServerStreamingServer[WatchTransitionsResponse]) error
+	// ListDestinations returns the state and lag of each destination.
 	ListDestinations(context.Context, *ListDestinationsRequest) (*ListDestinationsResponse, error)
+	// PauseDestination stops the calls to a destination. Its transitions wait.
 	PauseDestination(context.Context, *PauseDestinationRequest) (*Destination, error)
+	// ResumeDestination resumes the calls to a destination.
 	ResumeDestination(context.Context, *ResumeDestinationRequest) (*Destination, error)
+	// ReplayDestination resends all transitions since a time.
 	ReplayDestination(context.Context, *ReplayDestinationRequest) (*Destination, error)
+	// ListFailedCalls lists the calls that a destination refused.
 	ListFailedCalls(context.Context, *ListFailedCallsRequest) (*ListFailedCallsResponse, error)
+	// RetryFailedCalls resends the refused calls with the given transition IDs, or all of them.
 	RetryFailedCalls(context.Context, *RetryFailedCallsRequest) (*RetryFailedCallsResponse, error)
 	mustEmbedUnimplementedAudienceServiceServer()
 }

@@ -578,7 +578,7 @@ type ListCustomersRequest struct {
 	// A numeric expression to sort by, descending; append " asc" for ascending. Empty means by shard
 	// and ID, which is fastest for long lists.
 	Order string `protobuf:"bytes,2,opt,name=order,proto3" json:"order,omitempty"`
-	// The maximum number of customers; 0 means 100.
+	// The maximum number of customers, up to 2,000; 0 means 100.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	// next_page of the previous response.
 	Page string `protobuf:"bytes,4,opt,name=page,proto3" json:"page,omitempty"`
@@ -1822,7 +1822,7 @@ func (x *BatchGetCustomersResponse) GetNotFound() []string {
 type GetHistoryRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	CustomerId string                 `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
-	// The maximum number of events, the newest ones; 0 means 1,000.
+	// The maximum number of events, the newest ones, up to 10,000; 0 means 1,000.
 	Limit         uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

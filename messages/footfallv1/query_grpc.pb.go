@@ -33,13 +33,19 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type CustomerServiceClient interface {
+	// GetCustomer returns the profile of a customer.
 	GetCustomer(ctx context.Context, in *GetCustomerRequest, opts ...grpc.CallOption) (*Customer, error)
+	// BatchGetCustomers returns the profiles of several customers, in the order of the request.
 	BatchGetCustomers(ctx context.Context, in *BatchGetCustomersRequest, opts ...grpc.CallOption) (*BatchGetCustomersResponse, error)
+	// GetHistory returns the events of all IDs of a person, oldest first. It returns fewer than the
+	// limit if their states need more than 128 MiB.
 	GetHistory(ctx context.Context, in *GetHistoryRequest, opts ...grpc.CallOption) (*GetHistoryResponse, error)
 	// ListCustomers lists the customers for whom an expression is true, on all nodes.
 	ListCustomers(ctx context.Context, in *ListCustomersRequest, opts ...grpc.CallOption) (*ListCustomersResponse, error)
-	// GetSales returns orders and revenue by day, from the customers' current records.
+	// GetSales returns orders and revenue by day, from the customers' current records. Days before
+	// today are recomputed every five minutes.
 	GetSales(ctx context.Context, in *GetSalesRequest, opts ...grpc.CallOption) (*Sales, error)
+	// ListReports returns the available reports with their parameters.
 	ListReports(ctx context.Context, in *ListReportsRequest, opts ...grpc.CallOption) (*ListReportsResponse, error)
 	// GetReport returns a table about all customers, computed from their history.
 	GetReport(ctx context.Context, in *GetReportRequest, opts ...grpc.CallOption) (*Report, error)
@@ -139,13 +145,19 @@ func (c *customerServiceClient) EraseCustomer(ctx context.Context, in *EraseCust
 // All implementations must embed UnimplementedCustomerServiceServer
 // for forward compatibility.
 type CustomerServiceServer interface {
+	// GetCustomer returns the profile of a customer.
 	GetCustomer(context.Context, *GetCustomerRequest) (*Customer, error)
+	// BatchGetCustomers returns the profiles of several customers, in the order of the request.
 	BatchGetCustomers(context.Context, *BatchGetCustomersRequest) (*BatchGetCustomersResponse, error)
+	// GetHistory returns the events of all IDs of a person, oldest first. It returns fewer than the
+	// limit if their states need more than 128 MiB.
 	GetHistory(context.Context, *GetHistoryRequest) (*GetHistoryResponse, error)
 	// ListCustomers lists the customers for whom an expression is true, on all nodes.
 	ListCustomers(context.Context, *ListCustomersRequest) (*ListCustomersResponse, error)
-	// GetSales returns orders and revenue by day, from the customers' current records.
+	// GetSales returns orders and revenue by day, from the customers' current records. Days before
+	// today are recomputed every five minutes.
 	GetSales(context.Context, *GetSalesRequest) (*Sales, error)
+	// ListReports returns the available reports with their parameters.
 	ListReports(context.Context, *ListReportsRequest) (*ListReportsResponse, error)
 	// GetReport returns a table about all customers, computed from their history.
 	GetReport(context.Context, *GetReportRequest) (*Report, error)
