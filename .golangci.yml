@@ -8,7 +8,7 @@ run:
 linters:
   default: none
   enable:
-    # Mistakes
+    # Bugs
     - errcheck
     - errorlint
     - exhaustive
@@ -30,15 +30,9 @@ linters:
     - usetesting
 
   settings:
-    # Imports go one way (docs/design/architecture.md). `allow` is all that a package and its sub-packages may import of ours; the longer
-    # of two matching paths decides. Tests may also use the real stores and the real servers of deploy/local.
-    #
-    #	cmd, bench, node                               join the parts
-    #	api  backup  delivery  learning  warehouse     do not import each other
-    #	actors  cluster  datasets  inference  rabbitmq  store   do not import each other
-    #	audiences  trackers                            rules and decisions: no I/O, no clock, but in audiences/registry and trackers/usage
-    #	behavior
-    #	messages
+    # Imports point down the list in docs/design/architecture.md. `allow` has everything of ours that a package and its
+    # subpackages may import; an entry must not be a prefix of another one. Tests may import more, such as real stores and
+    # servers.
     depguard:
       rules:
         messages:
@@ -49,7 +43,7 @@ linters:
           allow: [footfall/messages]
         behavior:
           list-mode: lax
-          files: ["${config-path}/behavior/**"]
+          files: ["${config-path}/behavior/**", "!$test"]
           deny: *ours
           allow: [footfall/behavior, footfall/messages]
         client:
@@ -57,129 +51,88 @@ linters:
           files: ["${config-path}/client/**", "!$test"]
           deny: *ours
           allow: [footfall/client, footfall/messages]
-        trackers:
+        store:
           list-mode: lax
-          files: ["${config-path}/internal/trackers/**", "!$test"]
+          files: ["${config-path}/store/**", "!$test"]
           deny: *ours
-          allow: [footfall/internal/trackers, footfall/messages, footfall/store$]
+          allow: [footfall/behavior, footfall/messages, footfall/store]
+        cluster:
+          list-mode: lax
+          files: ["${config-path}/cluster/**", "!$test"]
+          deny: *ours
+          allow: [footfall/cluster, footfall/messages, footfall/store$]
+        inference:
+          list-mode: lax
+          files: ["${config-path}/inference/**", "!$test"]
+          deny: *ours
+          allow: [footfall/behavior, footfall/inference, footfall/messages, footfall/store/objectstore$]
+        actors:
+          list-mode: lax
+          files: ["${config-path}/actors/**", "!$test"]
+          deny: *ours
+          allow: [footfall/actors, footfall/behavior, footfall/messages, footfall/store$]
         audiences:
           list-mode: lax
           files: ["${config-path}/actors/audiences/**", "!$test"]
           deny: *ours
           allow: [footfall/actors/audiences, footfall/behavior, footfall/messages]
-        audiences-tests:
-          list-mode: lax
-          files: ["${config-path}/actors/audiences/**_test.go"]
-          deny: *ours
-          allow: [footfall/actors/audiences, footfall/behavior, footfall/messages, footfall/store]
-        actors:
-          list-mode: lax
-          files: ["${config-path}/actors/**", "!$test"]
-          deny: *ours
-          allow: [footfall/actors, footfall/actors/audiences, footfall/behavior, footfall/messages, footfall/store$]
-        actors-tests:
-          list-mode: lax
-          files: ["${config-path}/actors/**_test.go"]
-          deny: *ours
-          allow: [footfall/actors, footfall/actors/audiences, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
-        cluster:
-          list-mode: lax
-          files: ["${config-path}/cluster/**", "!$test"]
-          deny: *ours
-          allow: [footfall/cluster, footfall/behavior, footfall/messages, footfall/store$]
-        cluster-tests:
-          list-mode: lax
-          files: ["${config-path}/cluster/**_test.go"]
-          deny: *ours
-          allow: [footfall/cluster, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
-        datasets:
-          list-mode: lax
-          files: ["${config-path}/internal/datasets/**", "!$test"]
-          deny: *ours
-          allow: [footfall/internal/datasets, footfall/client, footfall/behavior, footfall/messages]
-        datasets-tests:
-          list-mode: lax
-          files: ["${config-path}/internal/datasets/**_test.go"]
-          deny: *ours
-          allow: [footfall/internal/datasets, footfall/client, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
-        inference:
-          list-mode: lax
-          files: ["${config-path}/inference/**", "!$test"]
-          deny: *ours
-          allow: [footfall/inference, footfall/behavior, footfall/messages]
-        inference-tests:
-          list-mode: lax
-          files: ["${config-path}/inference/**_test.go"]
-          deny: *ours
-          allow: [footfall/inference, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
-        rabbitmq:
-          list-mode: lax
-          files: ["${config-path}/internal/rabbitmq/**", "!$test"]
-          deny: *ours
-          allow: [footfall/internal/rabbitmq, footfall/behavior, footfall/messages]
-        rabbitmq-tests:
-          list-mode: lax
-          files: ["${config-path}/internal/rabbitmq/**_test.go"]
-          deny: *ours
-          allow: [footfall/internal/rabbitmq, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
-        store:
-          list-mode: lax
-          files: ["${config-path}/store/**", "!$test"]
-          deny: *ours
-          allow: [footfall/store, footfall/behavior, footfall/messages]
-        store-tests:
-          list-mode: lax
-          files: ["${config-path}/store/**_test.go"]
-          deny: *ours
-          allow: [footfall/store, footfall/behavior, footfall/messages, footfall/store, footfall/deploy/local]
         api:
           list-mode: lax
           files: ["${config-path}/internal/api/**", "!$test"]
           deny: *ours
-          allow: [footfall/internal/api, footfall/docs, footfall/internal/trackers, footfall/actors, footfall/actors/audiences, footfall/cluster, footfall/internal/datasets, footfall/inference, footfall/internal/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
+          allow: [footfall/actors, footfall/behavior, footfall/client, footfall/cluster, footfall/inference, footfall/messages, footfall/store, footfall/docs$, footfall/internal/api, footfall/internal/trackers]
         backup:
           list-mode: lax
           files: ["${config-path}/internal/backup/**", "!$test"]
           deny: *ours
-          allow: [footfall/internal/backup, footfall/actors, footfall/actors/audiences, footfall/cluster, footfall/internal/datasets, footfall/inference, footfall/internal/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
+          allow: [footfall/actors, footfall/behavior, footfall/internal/backup, footfall/messages, footfall/store]
+        datasets:
+          list-mode: lax
+          files: ["${config-path}/internal/datasets/**", "!$test"]
+          deny: *ours
+          allow: [footfall/behavior, footfall/client, footfall/internal/datasets, footfall/messages]
         delivery:
           list-mode: lax
           files: ["${config-path}/internal/delivery/**", "!$test"]
           deny: *ours
-          allow: [footfall/internal/delivery, footfall/actors, footfall/actors/audiences, footfall/internal/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
+          allow: [footfall/actors, footfall/internal/delivery, footfall/messages, footfall/store$]
         learning:
           list-mode: lax
           files: ["${config-path}/internal/learning/**", "!$test"]
           deny: *ours
-          allow: [footfall/internal/learning, footfall/actors, footfall/actors/audiences, footfall/cluster, footfall/internal/datasets, footfall/inference, footfall/internal/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
+          allow: [footfall/actors, footfall/behavior, footfall/inference, footfall/internal/learning, footfall/internal/rabbitmq, footfall/messages, footfall/store$]
+        rabbitmq:
+          list-mode: lax
+          files: ["${config-path}/internal/rabbitmq/**", "!$test"]
+          deny: *ours
+          allow: [footfall/internal/rabbitmq, footfall/messages]
+        trackers:
+          list-mode: lax
+          files: ["${config-path}/internal/trackers/**", "!$test"]
+          deny: *ours
+          allow: [footfall/internal/trackers, footfall/messages, footfall/store$]
         warehouse:
           list-mode: lax
-          files: ["${config-path}/internal/warehouse/**", "!$test"]
+          files: ["${config-path}/internal/warehouse/**", "!$test", "!**/warehousetest/**"]
           deny: *ours
-          allow: [footfall/internal/warehouse, footfall/actors, footfall/actors/audiences, footfall/cluster, footfall/internal/datasets, footfall/inference, footfall/internal/rabbitmq, footfall/store, footfall/behavior, footfall/messages]
+          allow: [footfall/actors, footfall/behavior, footfall/inference, footfall/internal/datasets, footfall/internal/warehouse, footfall/messages, footfall/store]
         deploy-local:
           list-mode: lax
-          files: ["${config-path}/deploy/local/**"]
+          files: ["${config-path}/deploy/local/**", "!$test"]
           deny: *ours
-          allow: [footfall/deploy/local, footfall/client, footfall/messages]
+          allow: [footfall/client, footfall/deploy/local, footfall/messages]
         node:
           list-mode: lax
           files: ["${config-path}/node/**", "!$test"]
           deny:
             - {pkg: footfall/cmd, desc: "the commands import the node, not the other way round"}
-            - {pkg: footfall/tools/bench, desc: "benchmarks measure the node; it has no code for them"}
-            - {pkg: footfall/deploy/local, desc: "for tests, benchmarks and targets of the Makefile"}
-        bench:
-          list-mode: lax
-          files: ["${config-path}/tools/bench/**"]
-          deny:
-            - {pkg: footfall/cmd, desc: "the commands import the benchmarks, not the other way round"}
+            - {pkg: footfall/deploy, desc: "for tests, benchmarks and targets of the Makefile"}
         footfall:
           list-mode: lax
           files: ["${config-path}/cmd/footfall/**"]
           deny:
             - {pkg: footfall/inference/tensorflow, desc: "the command line links no TensorFlow"}
-        # The same for what links it in the first place.
+        # Only one package uses the binding itself.
         tensorflow:
           list-mode: lax
           files: ["$all", "!${config-path}/inference/tensorflow/**"]
@@ -188,7 +141,7 @@ linters:
 
     errcheck:
       exclude-functions:
-        # Closing what was only read, or a connection: there is nothing left to do about an error.
+        # An error from closing a reader or a connection needs no handling.
         - (io.ReadCloser).Close
         - (net.Conn).Close
         - (net.Listener).Close
@@ -207,7 +160,7 @@ linters:
       exclude-godoc-examples: true
       forbid:
         - pattern: ^time\.Sleep$
-          msg: wait for the thing itself, or on an injected clock
+          msg: wait for the condition itself, or use an injected clock
         # Only in behavior, cluster and actors: see the exclusions.
         - pattern: ^time\.(Now|Since|Until)$
           msg: this package gets its clock from its caller

@@ -119,7 +119,7 @@ func acceptsQuery(r *http.Request) bool {
 		return false
 	}
 	switch r.URL.Path {
-	case "/v1/customers", "/v1/customers:hot", "/v1/sales", "/v1/deadletters":
+	case "/v1/customers", "/v1/customers:hot", "/v1/sales", "/v1/deadletters", "/v1/warehouse/files":
 		return true
 	}
 	return strings.HasPrefix(r.URL.Path, reportsPath) || strings.HasPrefix(r.URL.Path, "/v1/audiences/") || strings.HasPrefix(r.URL.Path, "/v1/destinations/")

@@ -544,3 +544,26 @@ func TestOpenAPIMatchesTheEndpoints(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(r.body), &whole))
 	walk(whole)
 }
+
+// Every query parameter that the OpenAPI document promises is accepted.
+func TestDocumentedQueryParametersAreAccepted(t *testing.T) {
+	s := serve(t, &scripted{}, withModelsAndDeadLetters)
+	var doc struct {
+		Paths map[string]map[string]struct{ Parameters []struct{ Name, In string } }
+	}
+	require.NoError(t, json.Unmarshal(messages.OpenAPI, &doc))
+	fill := strings.NewReplacer("{customer_id}", "x", "{id}", "x", "{name}", "x")
+	checked := 0
+	for path, methods := range doc.Paths {
+		for method, operation := range methods {
+			for _, p := range operation.Parameters {
+				if p.In == "query" {
+					got := s.do(t, strings.ToUpper(method), fill.Replace(path)+"?"+p.Name+"=1", typeJSON, nil)
+					require.NotContains(t, got.body, "no such parameter", "%s %s: %s", method, path, p.Name)
+					checked++
+				}
+			}
+		}
+	}
+	require.Greater(t, checked, 20)
+}
