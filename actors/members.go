@@ -56,8 +56,7 @@ func (d *decisions) setAudiences(set *audiences.Set) {
 	if set == nil {
 		return
 	}
-	changed := !slices.Equal(d.purposes, set.Purposes())
-	d.purposes = set.Purposes()
+	changed := false
 	for i := range set.Audiences() {
 		a := &set.Audiences()[i]
 		if a.Err != nil {
@@ -69,6 +68,8 @@ func (d *decisions) setAudiences(set *audiences.Set) {
 			changed = changed || before == nil || before.Digest != a.Digest
 		}
 	}
+	changed = changed || !slices.Equal(d.purposes, set.Purposes())
+	d.purposes = set.Purposes()
 	var removed []string
 	for key, a := range d.audiences {
 		if set.Of(key) == nil {

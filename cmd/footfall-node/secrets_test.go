@@ -152,8 +152,8 @@ func TestNoSecretInOutput(t *testing.T) {
 	}
 	for _, flag := range []string{"--models-url=", "--warehouse-url="} {
 		cases = append(cases,
-			withSecret("must not contain credentials", flag+"s3://id:MARKER@bucket"),
-			withSecret("must not contain credentials", flag+"s3://bucket?endpoint=http://id:MARKER@h"),
+			withSecret("holds credentials", flag+"s3://id:MARKER@bucket"),
+			withSecret("holds credentials", flag+"s3://bucket?endpoint=http://id:MARKER@h"),
 			withSecret("not a list", flag+"s3://a,s3://b?secret=MARKER"),
 			withSecret("secret=xxxxx", flag+"s3://bucket?region=r&secret=MARKER"),
 			withSecret("sig=xxxxx", flag+"azblob://container?sv=1&sig=MARKER"),

@@ -53,7 +53,7 @@ var (
 	schemeForm   = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]*$`)
 	secretInPath = regexp.MustCompile(`[@&]|://|password=`)
 	// hostForm also accepts the placeholder of help texts, and several hosts.
-	hostForm = regexp.MustCompile(`^((\[[^\]]*\]|[^:,;=\s]*)(:(\d*|PORT|port))?,?)*$`)
+	hostForm = regexp.MustCompile(`^((\[[^\]]*\]|[^:,;=\s]*)(:(\d*|PORT|port))?(,|$))+$`)
 )
 
 // isAmbiguous reports whether a secret may stand where the host, the path or the name of a

@@ -119,7 +119,7 @@ func TestValues(t *testing.T) {
 		{"cluster.listen", "0.0.0.0:7946", ""}, // unused without a shared store
 		{"models.url", "s3://bucket?region=eu-west-1&prefix=models/", ""},
 		{"models.url", "gs://bucket", ""},
-		{"models.url", "s3:", "is not the URL of an object store"},
+		{"models.url", "s3:", "not the URL of an object store"},
 		{"models.url", "ftp://bucket", "must be file:DIR, or an object store"},
 		{"warehouse.url", "", ""},
 		{"warehouse.url", "auto", ""},

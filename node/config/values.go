@@ -19,6 +19,7 @@ import (
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/messages/redact"
+	"footfall/store/objectstore"
 )
 
 // value reads and writes a field of a Config as text. If Set returns an error, the field keeps its
@@ -522,7 +523,7 @@ func (v *storeValue) String() string {
 type modelsValue struct{ dir, url *string }
 
 func (v *modelsValue) Set(s string) error {
-	dir, err := parseLocation(s, "models")
+	dir, err := parseLocation(s)
 	if err != nil {
 		return err
 	}
@@ -533,20 +534,17 @@ func (v *modelsValue) Set(s string) error {
 	return nil
 }
 
-// parseLocation checks the location of files: it returns a directory, or "" for the URL of an object store. prefix is an example.
-func parseLocation(s, prefix string) (dir string, err error) {
+// parseLocation checks the location of files: it returns a directory, or "" for the URL of an object store.
+func parseLocation(s string) (dir string, err error) {
 	switch scheme, _, _ := strings.Cut(s, ":"); scheme {
 	case "file":
 		return parseDir(s, scheme)
 	case "s3", "gs", "azblob":
-		u, err := url.Parse(s)
-		if err != nil || u.Host == "" {
-			return "", fmt.Errorf("is not the URL of an object store, such as %s://BUCKET?prefix=%s/", scheme, prefix)
+		if err := redact.CheckURL(s); err != nil {
+			return "", err
 		}
-		if u.User != nil || strings.Contains(u.Query().Get("endpoint"), "@") {
-			return "", errors.New("must not contain credentials: the object store's client reads them from the environment, such as AWS_SECRET_ACCESS_KEY")
-		}
-		return "", redact.CheckURL(s)
+		_, err := objectstore.Parse(s)
+		return "", err
 	default:
 		return "", errors.New("must be file:DIR, or an object store like s3://BUCKET?region=REGION, gs://BUCKET or azblob://CONTAINER")
 	}
@@ -560,7 +558,7 @@ func parseWarehouse(s string) (string, error) {
 	if s == WarehouseAuto {
 		return s, nil
 	}
-	_, err := parseLocation(s, "footfall")
+	_, err := parseLocation(s)
 	return s, err
 }
 
