@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -157,14 +158,12 @@ func merge(customer, into string) *footfallv1.Event {
 // await waits until a condition holds for the first destination, and returns the destination.
 func (s *shop) await(holds func(*footfallv1.Destination) bool) (d *footfallv1.Destination) {
 	s.t.Helper()
-	require.Eventually(s.t, func() bool {
+	require.EventuallyWithT(s.t, func(c *assert.CollectT) {
 		list, err := s.audiences().ListDestinations(s.t.Context(), &footfallv1.ListDestinationsRequest{})
-		if err != nil {
-			return false
-		}
+		require.NoError(c, err)
 		d = list.GetDestinations()[0]
-		return holds(d)
-	}, time.Minute, 2*time.Millisecond)
+		require.True(c, holds(d), "%v", d)
+	}, 30*time.Second, 2*time.Millisecond)
 	return d
 }
 
