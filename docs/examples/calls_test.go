@@ -32,9 +32,9 @@ var (
 // checkCommands runs every example of curl and grpcurl, and of the commands that answer questions
 // about customers.
 func (d *demo) checkCommands(t *testing.T, e *examples) {
-	for _, command := range slices.Sorted(maps.Keys(e.commands)) {
-		t.Run(e.commands[command], func(t *testing.T) {
-			args := strings.Split(command, "\x00")
+	for _, c := range e.commands {
+		t.Run(c.page, func(t *testing.T) {
+			args := c.args
 			t.Log(strings.Join(args, " "))
 			switch args[0] {
 			case "curl":
@@ -42,7 +42,7 @@ func (d *demo) checkCommands(t *testing.T, e *examples) {
 			case "grpcurl":
 				d.checkGRPCurl(t, args[1:])
 			default:
-				d.checkFootfall(t, args[1:])
+				d.checkFootfall(t, args[1:], e.audiencesFile)
 			}
 		})
 	}
@@ -56,12 +56,13 @@ func flagValue(args []string, flag string) string {
 	return ""
 }
 
-func (d *demo) checkFootfall(t *testing.T, args []string) {
+func (d *demo) checkFootfall(t *testing.T, args []string, audiencesFile string) {
 	for i, arg := range args {
 		args[i] = grpcAddress.ReplaceAllString(arg, d.grpc)
 	}
 	cmd := exec.CommandContext(t.Context(), d.program, args...)
 	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "FOOTFALL_NODE="+d.grpc)
+	require.NoError(t, os.WriteFile(filepath.Join(cmd.Dir, "audiences.yaml"), []byte(audiencesFile), 0o600))
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	if file := flagValue(args, "--out"); file != "" {
@@ -92,6 +93,26 @@ func (d *demo) checkCurl(t *testing.T, args []string) {
 		d.checkLiveFeed(t, address.String())
 	case path == "/v1/reports/rfm":
 		eventually(t, func(c *assert.CollectT) { d.checkRFM(c, call(c)) })
+	case path == "/v1/audiences/about_to_leave/customers":
+		var got customerList
+		require.NoError(t, json.Unmarshal([]byte(call(t)), &got))
+		require.Equal(t, address.Query().Get("limit"), strconv.Itoa(len(got.Customers)))
+	case path == "/v1/audiences:test":
+		var asked struct{ Where string }
+		require.NoError(t, json.Unmarshal([]byte(flagValue(args, "-d")), &asked))
+		eventually(t, func(c *assert.CollectT) {
+			var got struct{ Customers int }
+			require.NoError(c, json.Unmarshal([]byte(call(c)), &got))
+			require.Len(c, d.list(t.Context(), c, url.Values{"where": {asked.Where}}), got.Customers)
+		})
+	case path == "/v1/customers:batchGet":
+		var asked struct {
+			IDs []string `json:"customer_ids"`
+		}
+		var got customerList
+		require.NoError(t, json.Unmarshal([]byte(flagValue(args, "-d")), &asked))
+		require.NoError(t, json.Unmarshal([]byte(call(t)), &got))
+		require.Len(t, got.Customers, len(asked.IDs))
 	case strings.HasPrefix(path, "/v1/customers/"):
 		at := time.Now()
 		if date := address.Query().Get("at"); date != "" {
@@ -104,7 +125,7 @@ func (d *demo) checkCurl(t *testing.T, args []string) {
 		var got struct{ Outputs []struct{ Data []float64 } }
 		require.NoError(t, json.Unmarshal([]byte(call(t)), &got))
 		require.Len(t, got.Outputs[0].Data, 1)
-		require.InDelta(t, .12, got.Outputs[0].Data[0], .1, "a weekly customer who is two weeks away mostly returns")
+		require.InDelta(t, .11, got.Outputs[0].Data[0], .1, "a weekly customer who is two weeks away mostly returns")
 	default:
 		t.Fatalf("add a check of the answer of %s to this test", path)
 	}

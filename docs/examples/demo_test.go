@@ -41,12 +41,13 @@ func TestDemo(t *testing.T) {
 	t.Run("feed", d.checkFeedHasRecentTransitions)
 	t.Run("current values", d.checkCurrentValues)
 	t.Run("segments", d.checkSegments)
+	t.Run("trends", d.checkTrends)
 
 	d.publish(t, webShopEvents(time.Now())...)
 	examples := findExamples(t, d.today())
 	t.Run("expressions", func(t *testing.T) { d.checkExpressions(t, examples) })
-	t.Run("commands", func(t *testing.T) { d.checkCommands(t, examples) })
 	t.Run("routes", func(t *testing.T) { d.checkRoutes(t, examples) })
+	t.Run("commands", func(t *testing.T) { d.checkCommands(t, examples) })
 }
 
 // demo is a running 'footfall demo'.
@@ -170,6 +171,29 @@ func (d *demo) checkSales(t *testing.T) {
 	})
 }
 
+// The report has four full weeks of orders, up to yesterday. It waits for the warehouse, which the
+// examples of reports also need.
+func (d *demo) checkTrends(t *testing.T) {
+	require.EventuallyWithT(t, func(c *assert.CollectT) {
+		var report struct {
+			Rows  []struct{ Orders int }
+			Notes []string
+		}
+		d.getJSON(t.Context(), c, "/v1/reports/trends", &report)
+		require.NotContains(c, strings.Join(report.Notes, " "), "not in the warehouse yet")
+		want := 0
+		for _, customer := range d.customersAt(time.Now()) {
+			for _, o := range customer.orders {
+				if o.day >= customer.today-28 && o.day < customer.today {
+					want++
+				}
+			}
+		}
+		require.NotEmpty(c, report.Rows)
+		require.Equal(c, want, report.Rows[0].Orders)
+	}, 10*time.Minute, time.Second)
+}
+
 func (d *demo) checkFeedHasRecentTransitions(t *testing.T) {
 	require.NotEmpty(t, d.openFeed(t, "http://"+d.http+"/v1/transitions?recent=3")().CustomerID)
 }
@@ -212,6 +236,7 @@ func webShopEvents(now time.Time) []string {
 		event("b-1", "ann", 200*day, order), event("b-2", "ann", 3*day, order), event("b-1", "bob", time.Hour, order), event("b-1", "s1", day, order),
 		event("p", "ann", 200*day, `"profile":{"attributes":{"country":"DE","age":"70","email":"ann@example.com"}}`),
 		event("p", "bob", day, `"profile":{"attributes":{"country":"FR","age":"30","email":"bob@example.org"}}`),
+		event("p", "1023", day, `"profile":{"attributes":{"city":"Bonn"}}`),
 		event("c", "ann", 3*time.Hour, `"cart_add":{"product_id":"p-1","quantity":1}`),
 		event("c", "bob", 3*time.Hour, `"cart_add":{"product_id":"p-1","quantity":1}`),
 		event("m", "ann", day, `"consent":{"purpose":"email","granted":true}`),

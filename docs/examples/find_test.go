@@ -21,25 +21,34 @@ import (
 // demo's data.
 const writtenOn = "2026-12-25"
 
-// examples maps each example to a page that has it.
+// examples holds the examples without repeats. The maps lead to a page that has the example.
 type examples struct {
 	// expressions are conditions about customers.
 	expressions map[string]string
-	// commands have their arguments separated by NUL.
-	commands map[string]string
+	// commands are in the order of the pages, because some depend on earlier ones.
+	commands []command
+	// audiencesFile is the example of a file with audiences.
+	audiencesFile string
 	// routes are the paths of GET calls that the pages name, with placeholders.
 	routes map[string]string
 }
 
+type command struct {
+	page string
+	args []string
+}
+
 var (
-	fence      = regexp.MustCompile("(?ms)^ *```([a-z]*)\n(.*?)^ *```$")
-	codeSpan   = regexp.MustCompile("`([^`\n]+)`")
-	date       = regexp.MustCompile(`\b2026-\d\d-\d\d\b`)
-	commandRun = regexp.MustCompile(`(?m)^ *(?:bin/)?((?:curl|grpcurl|footfall (?:customers?|audiences|report))\b(?:'[^']*'|\\\n|[^'\n])*)`)
-	ruleField  = regexp.MustCompile(`(?m)^[ -]*(?:where|stay): +(.+)$|"(?:where|stay)": ?"([^"]+)"`)
-	condition  = regexp.MustCompile(` (?:[<>]=?|[=!]=|in) |\.(?:startsWith|endsWith|contains)\(|^!?consent\("[a-z]`)
-	firstName  = regexp.MustCompile(`^[!("]*(\w+)`)
-	jsExample  = regexp.MustCompile(`\['[A-Z][^']*', '([^']* [<>=]+ [^']*)'\]`)
+	helpExamples = regexp.MustCompile(`(?s)\nExamples:\n(.*?)(?:\n\n|$)`)
+	routeHeading = regexp.MustCompile(`(?m)^#+ GET (/\S+)$`)
+	fence        = regexp.MustCompile("(?ms)^ *```([a-z]*)\n(.*?)^ *```$")
+	codeSpan     = regexp.MustCompile("`([^`\n]+)`")
+	date         = regexp.MustCompile(`\b2026-\d\d-\d\d\b`)
+	commandRun   = regexp.MustCompile(`(?m)^ *(?:bin/)?((?:curl|grpcurl|footfall (?:customers?|audiences|report))\b(?:'[^']*'|\\\n|[^'#\n])*)`)
+	ruleField    = regexp.MustCompile(`(?m)^[ -]*(?:where|stay): +(.+)$|"(?:where|stay)": ?"([^"]+)"`)
+	condition    = regexp.MustCompile(` (?:[<>]=?|[=!]=|in) |\.(?:startsWith|endsWith|contains)\(|^!?consent\("[a-z]`)
+	firstName    = regexp.MustCompile(`^[!("]*(\w+)`)
+	jsExample    = regexp.MustCompile(`\['[A-Z][^']*', '([^']* [<>=]+ [^']*)'\]`)
 )
 
 // findExamples collects the examples of the README, all pages of docs, and the console's presets.
@@ -53,7 +62,7 @@ func findExamples(t *testing.T, today int32) *examples {
 		}
 		return err
 	}))
-	e := &examples{expressions: map[string]string{}, commands: map[string]string{}, routes: map[string]string{}}
+	e := &examples{expressions: map[string]string{}, routes: map[string]string{}}
 	shift := today - parseDate(t, writtenOn)
 	for _, page := range pages {
 		text, err := fs.ReadFile(root, page)
@@ -83,12 +92,19 @@ func (e *examples) addPage(t *testing.T, page, text string) {
 				e.addExpression(page, line)
 			}
 		case "sh":
-			for _, m := range commandRun.FindAllStringSubmatch(body, -1) {
-				e.addCommand(t, page, m[1])
-			}
+			e.addCommands(t, page, body)
 		default:
 			e.addRuleFields(page, body)
+			if m := helpExamples.FindStringSubmatch(body); m != nil {
+				e.addCommands(t, page, m[1])
+			}
+			if language == "yaml" && strings.HasPrefix(body, "audiences:\n  - name:") {
+				e.audiencesFile = body
+			}
 		}
+	}
+	for _, m := range routeHeading.FindAllStringSubmatch(text, -1) {
+		e.routes[m[1]] = page
 	}
 	for _, m := range codeSpan.FindAllStringSubmatch(fence.ReplaceAllString(text, ""), -1) {
 		span := strings.ReplaceAll(m[1], `\|`, "|")
@@ -127,6 +143,13 @@ func (e *examples) addExpression(page, text string) {
 	}
 }
 
+func (e *examples) addCommands(t *testing.T, page, script string) {
+	t.Helper()
+	for _, m := range commandRun.FindAllStringSubmatch(script, -1) {
+		e.addCommand(t, page, m[1])
+	}
+}
+
 // addCommand lets the shell split a command into its arguments, and adds the expressions among
 // them.
 func (e *examples) addCommand(t *testing.T, page, line string) {
@@ -137,10 +160,14 @@ func (e *examples) addCommand(t *testing.T, page, line string) {
 	cmd.Dir = t.TempDir()
 	out, err := cmd.Output()
 	require.NoError(t, err, "%s: %s", page, line)
-	command := strings.TrimSuffix(string(out), "\x00")
-	e.commands[command] = page
-	args := strings.Split(command, "\x00")
+	args := strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00")
+	if !slices.ContainsFunc(e.commands, func(c command) bool { return slices.Equal(c.args, args) }) {
+		e.commands = append(e.commands, command{page, args})
+	}
 	for i, arg := range args[:len(args)-1] {
+		if arg == "-d" {
+			e.addRuleFields(page, args[i+1])
+		}
 		if arg == "--where" || arg == "--stay" || arg == "test" {
 			e.addExpression(page, args[i+1])
 		}

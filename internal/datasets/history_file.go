@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/google/renameio/v2"
 	"github.com/klauspost/compress/zstd"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -187,11 +188,11 @@ func (w *historyWriter) spill() error {
 // Finish writes the history file atomically.
 func (w *historyWriter) Finish(ctx context.Context, path string) (err error) {
 	w.sort()
-	f, err := os.CreateTemp(w.dir, "history-*")
+	f, err := renameio.NewPendingFile(path, renameio.WithTempDir(w.dir))
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
+	defer func() { err = errors.Join(err, f.Cleanup()) }()
 	blocks, err := newBlockWriter(f)
 	if err != nil {
 		return err
@@ -219,10 +220,7 @@ func (w *historyWriter) Finish(ctx context.Context, path string) (err error) {
 	if err := blocks.finish(&w.meta); err != nil {
 		return err
 	}
-	if err := f.Sync(); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
+	if err := f.CloseAtomicallyReplace(); err != nil {
 		return err
 	}
 	return syncDir(filepath.Dir(path))

@@ -43,7 +43,7 @@ func NewShowCommand(app *cli.App) *cobra.Command {
   footfall customer 900 --history                # its events, and the state after each
   footfall customer 900 --explain churn_risk     # how much each feature contributes to that score
   footfall customer 900 --at 2026-10-30          # as it was at the end of that day, by what is known today
-  footfall customer 900 --wait-for b-41453012842 # after that event has been applied
+  footfall customer 900 --wait-for b-31198570044 # after that event has been applied
   footfall customer 900 --allow-stale            # even if the owner of its shard is not available`,
 		Args: cli.ExactArgs("the customer ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -141,7 +141,11 @@ func segments(customers []*footfallv1.Customer) []segment {
 }
 
 func (s segment) describe(currency string) string {
-	d := fmt.Sprintf("shops every %s, spends %.0f %s in 4 weeks, last seen %s ago", format.Days(s.Gap), s.Spend28, currency, format.Days(s.Recency))
+	recency := format.Days(s.Recency)
+	if recency == "day" { // as in "every day"
+		recency = "a day"
+	}
+	d := fmt.Sprintf("shops every %s, spends %.0f %s in 4 weeks, last seen %s ago", format.Days(s.Gap), s.Spend28, currency, recency)
 	if s.Returns != nil {
 		d += fmt.Sprintf(", %.0f%% will buy within a week", *s.Returns*100)
 	}

@@ -3,6 +3,7 @@ package ingest
 import (
 	"context"
 	"fmt"
+	"math"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"google.golang.org/grpc/codes"
@@ -74,7 +75,7 @@ func SummarizeShop(ctx context.Context, app *cli.App, c *client.Client) (*ShopSu
 func whyLeaving(c *footfallv1.ListedCustomer) string {
 	v := c.GetValues()
 	return fmt.Sprintf("usually buys every %s, last order %.0f days ago; %.0f%% chance to come back within 4 weeks",
-		format.Days(v["gap_ewma"]), v["since(purchase)"], v["return_28"]*100)
+		format.Days(v["gap_ewma"]), math.Floor(v["since(purchase)"]), v["return_28"]*100)
 }
 
 func PrintShop(app *cli.App, s *ShopSummary, currency string) error {

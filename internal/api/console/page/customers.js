@@ -93,7 +93,8 @@ async function customer(id, signal) {
 
 function profile(c, titles, explanations) {
   const total = c.lifetime ?? {purchases: 0, spend: '0'};
-  const days = c.sequence.filter(d => d.log_spend > 0).map(d => ({date: new Date(new Date(c.as_of.time) - d.age_days * 86400e3), spend: Math.expm1(d.log_spend)}));
+  // The sequence limits ages to 84 days, so older shopping days have no date.
+  const days = c.sequence.filter(d => d.log_spend > 0 && d.age_days < 84).map(d => ({date: new Date(new Date(c.as_of.time) - d.age_days * 86400e3), spend: Math.expm1(d.log_spend)}));
   const names = Object.entries(c.attributes);
   const behaviour = [
     el('section', {}, el('h2', {}, 'Audiences'), memberships(c, titles)),
@@ -133,7 +134,7 @@ function memberships(c, titles) {
 }
 
 // latest has the inputs of models that read the latest shopping days one by one.
-const latest = {age_days: 'dates of the latest orders', gap_days: 'gaps between them', log_spend: 'their amounts', departments: 'their departments', discount_share: 'their discounts'};
+const latest = {age_days: 'Dates of the latest orders', gap_days: 'Gaps between orders', log_spend: 'Order values', departments: 'Departments', discount_share: 'Discounts', sequence: 'Latest orders'};
 
 // forecast shows a score, and how much each feature adds to it or takes from it.
 function forecast({model, value, version, kind}, explanation, features) {
