@@ -62,6 +62,9 @@ func Dial(address string, o Options) (*Client, error) {
 	target, useTLS := strings.CutPrefix(address, "https://")
 	target, plain := strings.CutPrefix(target, "http://")
 	target = strings.TrimSuffix(target, "/")
+	if strings.ContainsAny(target, "@?") { // gRPC would quote a password in its errors
+		return nil, &OptionError{"address", "must be HOST:PORT, without credentials or a query; pass a token separately"}
+	}
 	if plain && o.CAFile != "" {
 		return nil, &OptionError{"CAFile", fmt.Sprintf("a CA needs https://, but the address is %s", address)}
 	}

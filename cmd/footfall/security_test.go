@@ -125,3 +125,28 @@ func TestCertsCommand(t *testing.T) {
 		require.Contains(t, r.out, step.says)
 	}
 }
+
+// No error of a command repeats a secret of its arguments.
+func TestErrorsHaveNoSecrets(t *testing.T) {
+	const token = "footfall_MARKERMARKERMARKERMARKERMARKERMARKERMARKER0"
+	for _, args := range [][]string{
+		{"publish", "--broker", "amqp://u:MARKER1@127.0.0.1:1/,amqp://u:MARKER2@b/"},
+		{"publish", "--broker=amqp://u:12/MARKER@127.0.0.1:1"},
+		{"publish", "--broker", "amqp://u:MARKER@127.0.0.1:1"},
+		{"publish", "amqp://u:MARKER MARKER@127.0.0.1:1"},
+		{"publish", "--shards", "u:MARKER@127.0.0.1:1"},
+		{"destinations", "--node", "https://u:MARKER@127.0.0.1:1"},
+		{"destinations", "--node", "MARKER@127.0.0.1:1"},
+		{"destinations", "--node", "127.0.0.1:1", "--token", "MARKER"},
+		{"destinations", "--token", "@" + token},
+		{"destinations", token},
+		{"health", "--http", "u:MARKER@127.0.0.1:1"},
+		{"features", "s3://id:MARKER@bucket"},
+		{"features", "azblob://container?sig=MARKER"},
+		{"backup", "--config", "postgres://u:MARKER@db/footfall", "backup.ffb"},
+	} {
+		r := footfall(t, "", args...)
+		require.NotZero(t, r.code, args)
+		require.NotContains(t, r.out+r.err, "MARKER", args)
+	}
+}

@@ -12,6 +12,7 @@ import (
 
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
+	"footfall/messages/redact"
 )
 
 // Run executes one command line and returns its exit code.
@@ -27,16 +28,17 @@ func Run(ctx context.Context, a *cli.App, args []string) int {
 	}
 	cmd, err := root.ExecuteContextC(ctx)
 	var usage cli.UsageError
+	safe := func(message string) string { return redact.Text(message, append(redact.Arguments(args), a.Node)...) }
 	switch {
 	case err == nil:
 		return cli.ExitOK
 	case errors.Is(err, cli.ErrReported):
 		return cli.ExitFailed
 	case errors.As(err, &usage) || !a.Started:
-		fmt.Fprintf(a.Err, "footfall: %s (see '%s --help')\n", usageErrorText(err), cmd.CommandPath())
+		fmt.Fprintf(a.Err, "footfall: %s (see '%s --help')\n", safe(usageErrorText(err)), cmd.CommandPath())
 		return cli.ExitUsage
 	default:
-		fmt.Fprintf(a.Err, "footfall: %s\n", errorText(ctx, a, err))
+		fmt.Fprintf(a.Err, "footfall: %s\n", safe(errorText(ctx, a, err)))
 		return cli.ExitFailed
 	}
 }

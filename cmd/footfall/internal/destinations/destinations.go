@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -98,7 +100,7 @@ func listDestinations(ctx context.Context, app *cli.App) error {
 }
 
 func printDestinations(app *cli.App, all []*footfallv1.Destination) error {
-	t := format.NewTable("name", "url", "audiences", "state", ">waiting", ">oldest", ">delivered", ">failed", ">lost", "last error")
+	t := format.NewTable("name", "url", "audiences", "purpose", "state", ">waiting", ">oldest", ">delivered", ">failed", ">lost", "suppressed", "last error")
 	missing := 0
 	for _, d := range all {
 		oldest := "-"
@@ -106,8 +108,10 @@ func printDestinations(app *cli.App, all []*footfallv1.Destination) error {
 			oldest = format.Duration(time.Duration(d.GetOldestSeconds() * float64(time.Second)))
 		}
 		t.AppendRow(table.Row{
-			d.GetName(), d.GetUrl(), cmp.Or(strings.Join(d.GetAudiences(), ", "), "all"), d.GetState(), format.Count(d.GetWaiting()), oldest,
-			format.Count(d.GetDelivered()), format.Count(d.GetFailed()), format.Count(d.GetLost()), format.Printable(format.OneLine(d.GetLastError())),
+			d.GetName(), d.GetUrl(), cmp.Or(strings.Join(d.GetAudiences(), ", "), "all"), cmp.Or(format.Printable(d.GetPurpose()), "-"),
+			d.GetState(), format.Count(d.GetWaiting()), oldest,
+			format.Count(d.GetDelivered()), format.Count(d.GetFailed()), format.Count(d.GetLost()), formatSuppressed(d.GetSuppressed()),
+			format.Printable(format.OneLine(d.GetLastError())),
 		})
 		missing = max(missing, len(d.GetMissing()))
 	}
@@ -115,6 +119,15 @@ func printDestinations(app *cli.App, all []*footfallv1.Destination) error {
 		return err
 	}
 	return printMissing(app, missing)
+}
+
+// formatSuppressed lists the numbers of suppressed entries with their reasons.
+func formatSuppressed(byReason map[string]uint64) string {
+	var parts []string
+	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
+		parts = append(parts, format.Count(byReason[reason])+" "+reason)
+	}
+	return cmp.Or(strings.Join(parts, ", "), "0")
 }
 
 // printMissing says that a list lacks the data of some shards.
