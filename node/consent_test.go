@@ -1,9 +1,11 @@
 package node
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -19,8 +21,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/internal/backup"
 	"footfall/internal/delivery"
 	"footfall/messages/footfallv1"
+	"footfall/store/storage"
 )
 
 // mailer is a webhook that records every call. Its destination is named after the URL's path.
@@ -91,6 +95,7 @@ type shop struct {
 	conn   grpc.ClientConnInterface
 	mailer *mailer
 	events int
+	shards int // 0 is the default of testConfig
 }
 
 func reachableAudience(t *testing.T) (file string) {
@@ -108,7 +113,7 @@ func (s *shop) destination(name, fields string) string {
 func (s *shop) start(dir, destinations string) *testNode {
 	s.t.Helper()
 	c := testConfig(dir)
-	c.AudiencesFile = reachableAudience(s.t)
+	c.AudiencesFile, c.Shards = reachableAudience(s.t), cmp.Or(s.shards, c.Shards)
 	var err error
 	c.Destinations, err = delivery.ParseDestinations(destinations)
 	require.NoError(s.t, err)
@@ -117,6 +122,28 @@ func (s *shop) start(dir, destinations string) *testNode {
 	awaitDestinations(s.t, n.conn)
 	s.publish()
 	return n
+}
+
+// reshard copies the data of a stopped node into twice as many shards, as backup and restore copy
+// them, and returns the new directory.
+func (s *shop) reshard(dir string) string {
+	s.t.Helper()
+	into, c := s.t.TempDir(), testConfig(dir)
+	open := func(dir string, shards int) *storage.Storage {
+		c := testConfig(dir)
+		opened, err := storage.Open(storage.Options{
+			LogDir: c.LogDir, StoreDir: c.StoreDir, Identity: storage.Identity(shards, c.Location, c.Currency), Logger: slog.New(slog.DiscardHandler),
+		})
+		require.NoError(s.t, err)
+		return opened
+	}
+	s.shards = 2 * c.Shards
+	from, to := open(dir, c.Shards), open(into, s.shards)
+	source := &backup.StoreSource{Store: from.Store, ID: storage.Identity(c.Shards, c.Location, c.Currency)}
+	require.NoError(s.t, backup.Write(s.t.Context(), backup.Split{From: source}, to, func(int, uint64) {}))
+	require.NoError(s.t, from.Close())
+	require.NoError(s.t, to.Close())
+	return into
 }
 
 func (s *shop) audiences() footfallv1.AudienceServiceClient {
@@ -291,7 +318,7 @@ func TestConsentOfDestination(t *testing.T) {
 	require.EqualValues(t, 2, audience.GetCustomers(), "consent does not change memberships")
 
 	n.stop(t)
-	s.start(dir, destinations)
+	n = s.start(dir, destinations)
 	s.publish(leave("ann"), leave("bob"))
 	s.expect("bob left event") // ann's exit is not sent twice
 
@@ -303,6 +330,9 @@ func TestConsentOfDestination(t *testing.T) {
 	s.await(func(d *footfallv1.Destination) bool { return d.GetSuppressed()["no_consent"] == 3 })
 	s.mailer.answer(http.StatusOK)
 	s.expect()
+
+	n.stop(t)
+	s.start(s.reshard(dir), destinations)
 
 	// A replay sends no entry without the current consent, and repeats the exits that were sent.
 	s.replay("mail")

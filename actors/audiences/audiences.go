@@ -1,5 +1,6 @@
-// Package audiences decides which customers are in which audience. It has no I/O and no clock: the owner of a shard calls [Set.Decide] for each
-// customer that has changed or is due, stores the transitions, and applies them to the customer's [State].
+// Package audiences decides which customers are in which audience. It has no I/O and no clock: the
+// owner of a shard calls [Set.Decide] for each customer that has changed or is due, stores the
+// transitions, and applies them to the customer's [State].
 package audiences
 
 import (
@@ -17,10 +18,11 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// MaxAudiences bounds the audiences of a cluster, and by that the size of a [State].
+// MaxAudiences bounds the audiences of a cluster, and so the size of a [State].
 const MaxAudiences = 200
 
-// Set has the compiled audiences of a cluster. It is immutable. The zero Set has none and moves nobody.
+// Set holds the compiled audiences of a cluster. It is immutable. The zero Set is empty and changes
+// no membership.
 type Set struct {
 	audiences []Audience  // in order of name
 	rules     []*Audience // the same, in order of key
@@ -36,10 +38,11 @@ type Audience struct {
 	Name string
 	// Digest changes with the rule.
 	Digest uint64
-	// Key stands for the name in a [State].
+	// Key is the hash that represents the name in a [State].
 	Key uint32
-	// Daily reports whether the rule has parts that change with the days, without a moment of their own. Then its members are right after each
-	// change of a customer and at the end of each day; else at most a minute after time alone changes them.
+	// Daily reports whether the rule reads values that drift from day to day. Its memberships are
+	// then updated at each change of a customer and at the end of each day; otherwise within a
+	// minute of their due time.
 	Daily bool
 	// Removed says that the audience no longer exists: the cause of its transitions is [Rule].
 	Removed bool
@@ -47,24 +50,24 @@ type Audience struct {
 	Err error
 
 	where, stay *expression.Expression // stay is nil if where alone counts
-	again       reentry
+	reentry     reentry
 }
 
-// Compile compiles audiences. An audience whose rule does not compile stays in the set with its error, and nobody enters or leaves it: such a rule
-// may come from a newer version. The errors name their audience.
+// Compile compiles audiences. An audience whose rule does not compile stays in the set with its
+// error, and nobody enters or leaves it. Each error names its audience.
 func Compile(definitions []*footfallv1.Audience) (*Set, []error) {
 	s := &Set{audiences: make([]Audience, 0, len(definitions)), complete: true}
 	var errs []error
 	for _, d := range definitions {
-		a, fault := compile(d)
-		if fault == nil && len(s.audiences) == MaxAudiences {
+		a, invalid := compile(d)
+		if invalid == nil && len(s.audiences) == MaxAudiences {
 			s.complete = false
 			errs = append(errs, fmt.Errorf("audience %s is ignored: there are %d already; delete some", d.GetName(), MaxAudiences))
 			continue
 		}
-		if fault != nil {
-			a.Err = fault
-			errs = append(errs, fmt.Errorf("audience %s: %w", d.GetName(), fault))
+		if invalid != nil {
+			a.Err = invalid
+			errs = append(errs, fmt.Errorf("audience %s: %w", d.GetName(), invalid))
 		}
 		s.audiences = append(s.audiences, a)
 	}
@@ -91,10 +94,10 @@ func Compile(definitions []*footfallv1.Audience) (*Set, []error) {
 	return s, errs
 }
 
-// Check returns what is wrong with an audience that somebody wants to save.
+// Check validates an audience before it is saved.
 func Check(d *footfallv1.Audience) *messages.FieldError {
-	if fault := checkName(d.GetName()); fault != nil {
-		return fault
+	if invalid := checkName(d.GetName()); invalid != nil {
+		return invalid
 	}
 	for _, text := range []struct {
 		field, value string
@@ -107,8 +110,8 @@ func Check(d *footfallv1.Audience) *messages.FieldError {
 	if strings.ContainsFunc(d.GetTitle(), unicode.IsControl) {
 		return &messages.FieldError{Field: "title", Reason: "must not contain control characters"}
 	}
-	_, fault := compile(d)
-	return fault
+	_, invalid := compile(d)
+	return invalid
 }
 
 const (
@@ -127,7 +130,7 @@ func checkName(name string) *messages.FieldError {
 	return nil
 }
 
-func compile(d *footfallv1.Audience) (a Audience, fault *messages.FieldError) {
+func compile(d *footfallv1.Audience) (a Audience, invalid *messages.FieldError) {
 	h := fnv.New64a()
 	_, _ = fmt.Fprintf(h, "%q %q %q", d.GetWhere(), d.GetStay(), d.GetReentry()) // a hash does not fail
 	a = Audience{Name: d.GetName(), Digest: h.Sum64(), Key: KeyOf(d.GetName())}
@@ -138,34 +141,35 @@ func compile(d *footfallv1.Audience) (a Audience, fault *messages.FieldError) {
 	if a.where, err = expression.Condition(d.GetWhere(), expression.AnyModel); err != nil {
 		return a, FaultOf("where", err)
 	}
-	if fault := readsAudiences("where", a.where); fault != nil {
-		return a, fault
+	if invalid := checkNoAudiences("where", a.where); invalid != nil {
+		return a, invalid
 	}
 	a.Daily = a.where.Daily()
 	if d.GetStay() != "" {
 		if a.stay, err = expression.Condition(d.GetStay(), expression.AnyModel); err != nil {
 			return a, FaultOf("stay", err)
 		}
-		if fault := readsAudiences("stay", a.stay); fault != nil {
-			return a, fault
+		if invalid := checkNoAudiences("stay", a.stay); invalid != nil {
+			return a, invalid
 		}
 		a.Daily = a.Daily || a.stay.Daily()
 	}
-	if a.again, err = parseReentry(d.GetReentry()); err != nil {
+	if a.reentry, err = parseReentry(d.GetReentry()); err != nil {
 		return a, &messages.FieldError{Field: "reentry", Reason: err.Error()}
 	}
 	return a, nil
 }
 
-// readsAudiences returns a fault if a rule reads the customer's audiences: its result would depend on the order in which rules are evaluated.
-func readsAudiences(field string, rule *expression.Expression) *messages.FieldError {
+// checkNoAudiences returns an error if a rule reads the customer's audiences: its result would
+// depend on the order in which rules are evaluated.
+func checkNoAudiences(field string, rule *expression.Expression) *messages.FieldError {
 	if rule.Needs()&expression.Audiences == 0 {
 		return nil
 	}
 	return &messages.FieldError{Field: field, Reason: "rules of audiences cannot read audiences: write the condition itself"}
 }
 
-// FaultOf returns the fault of a field with an expression, with line and column.
+// FaultOf returns the invalid of a field with an expression, with line and column.
 func FaultOf(field string, err error) *messages.FieldError {
 	if e, ok := errors.AsType[*expression.Error](err); ok {
 		return &messages.FieldError{Field: field, Reason: e.Error()}
@@ -197,8 +201,8 @@ const (
 	BasisModel  = "model"
 )
 
-// Basis says what the rule estimates the future from: [BasisModel] for the score of a model, [BasisRhythm] for the customer's own gaps between
-// shopping days, and "" if it reads facts only.
+// Basis says what the rule estimates the future from: [BasisModel] for the score of a model,
+// [BasisRhythm] for the customer's own gaps between shopping days, and "" if it reads facts only.
 func (a *Audience) Basis() string {
 	if len(a.Models()) > 0 {
 		return BasisModel
@@ -221,12 +225,12 @@ func (s *Set) Audiences() []Audience { return s.audiences }
 // Needs returns which facts the rules read.
 func (s *Set) Needs() expression.Needs { return s.needs }
 
-// Daily reports whether customers have to be decided at the end of each day, too, since a rule needs it. These moments are not in the due moments of
-// [Set.Decide].
+// Daily reports whether any rule needs all customers to be evaluated at the end of each day. The
+// due times of [Set.Decide] do not include these moments.
 func (s *Set) Daily() bool { return s.daily }
 
-// With returns a set that also knows names of audiences that may no longer exist. Members of such an audience leave it, and the transition needs its
-// name, of which a [State] has only the key.
+// With returns a set that also knows the names of deleted audiences. Their members leave, and the
+// transition needs the name, while a [State] has only the key.
 func (s *Set) With(names ...string) *Set {
 	out := *s
 	for _, name := range names {
@@ -289,7 +293,7 @@ func (s *Set) Names(st State, into []string) []string {
 	return into
 }
 
-// Cause is what made an owner decide. The highest one of several counts.
+// Cause is the reason why a customer was evaluated. Of several causes, the highest counts.
 type Cause uint8
 
 // The causes, weakest first.
@@ -325,8 +329,8 @@ type Change struct {
 	Routing *footfallv1.TransitionRouting
 }
 
-// Decide compares a customer with all audiences. It appends the changes to into, and returns the earliest moment at which time alone may change an
-// audience, in Unix milliseconds; 0 for none.
+// Decide compares a customer with all audiences. It appends the changes to into, and returns the
+// earliest moment at which time alone may change an audience, in Unix milliseconds; 0 for none.
 func (s *Set) Decide(st State, f *expression.Facts, cal *behavior.Calendar, into []Change) (changes []Change, due int64) {
 	rest, first := st, len(into)
 	e := rest.next()
@@ -346,9 +350,9 @@ func (s *Set) Decide(st State, f *expression.Facts, cal *behavior.Calendar, into
 			var stays bool
 			if stays, next = a.stays(f); !stays {
 				into = append(into, Change{Audience: a, Values: a.where.Values(f, nil)})
-				next = max(0, a.next(have.since, f, cal))
+				next = max(0, a.nextEntry(have.since, f, cal))
 			}
-		} else if next = a.next(have.since, f, cal); next < 0 {
+		} else if next = a.nextEntry(have.since, f, cal); next < 0 {
 			into = append(into, Change{Audience: a, Entered: true, Values: a.where.Values(f, nil)})
 			_, next = a.stays(f)
 		}
@@ -373,7 +377,8 @@ func (s *Set) leaveRemoved(e entry, into []Change) []Change {
 	return into
 }
 
-// Leave appends changes by which a customer leaves all audiences, such as one who is erased or whose history another ID continues.
+// Leave appends the exits from all audiences of a customer who was erased or merged into another
+// ID.
 func (s *Set) Leave(st State, into []Change) []Change {
 	first := len(into)
 	for e := range st.entries() {
@@ -385,8 +390,8 @@ func (s *Set) Leave(st State, into []Change) []Change {
 	return into
 }
 
-// stays reports whether a member stays, and the earliest moment at which time alone may make it leave: not before each condition that holds now may
-// have changed. 0 means that time alone does not.
+// stays reports whether a member stays, and the earliest moment at which time alone may make it
+// leave: when every condition that holds now may have changed. 0 means never.
 func (a *Audience) stays(f *expression.Facts) (stays bool, next int64) {
 	never := false
 	for _, condition := range [...]*expression.Expression{a.where, a.stay} {
@@ -401,10 +406,11 @@ func (a *Audience) stays(f *expression.Facts) (stays bool, next int64) {
 	return stays, next
 }
 
-// next returns when a customer who is outside may enter by time alone: -1 means now, 0 never. entered is the last entry, 0 if there was none.
-func (a *Audience) next(entered int64, f *expression.Facts, cal *behavior.Calendar) int64 {
+// nextEntry returns when a non-member may enter by time alone: -1 means now, 0 never. entered is
+// the time of the last entry, 0 if there was none.
+func (a *Audience) nextEntry(entered int64, f *expression.Facts, cal *behavior.Calendar) int64 {
 	if entered != 0 {
-		switch allowed := a.again.after(entered, cal); {
+		switch allowed := a.reentry.after(entered, cal); {
 		case allowed == never:
 			return 0
 		case allowed > f.At:

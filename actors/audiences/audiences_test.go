@@ -82,7 +82,8 @@ func noon(day string) time.Time {
 	return t
 }
 
-// TestReentry enters, leaves, and checks when the next entry is allowed, and that this moment is due.
+// TestReentry enters, leaves, and checks when the next entry is allowed, and that this moment is
+// due.
 func TestReentry(t *testing.T) {
 	for reentry, want := range map[string]string{
 		"":        "2026-02-15 12:00",
@@ -123,14 +124,15 @@ func TestReentry(t *testing.T) {
 		require.Empty(t, c.state, "%s: the entry is forgotten once it no longer matters", reentry)
 	}
 	for _, wrong := range []string{"0h", "-3 days", "h", "days", "2 weeks", "99999999999999999999h", "4000 days", "Once"} {
-		fault := audiences.Check(&footfallv1.Audience{Name: "a", Where: "purchases > 1", Reentry: wrong})
-		if assert.NotNil(t, fault, wrong) {
-			assert.Equal(t, "reentry", fault.Field)
+		invalid := audiences.Check(&footfallv1.Audience{Name: "a", Where: "purchases > 1", Reentry: wrong})
+		if assert.NotNil(t, invalid, wrong) {
+			assert.Equal(t, "reentry", invalid.Field)
 		}
 	}
 }
 
-// TestTwoThresholds checks that a member stays while one of both conditions holds, and which moment is due.
+// TestTwoThresholds checks that a member stays while one of both conditions holds, and which moment
+// is due.
 func TestTwoThresholds(t *testing.T) {
 	c := customer{set: compile(t, &footfallv1.Audience{Name: "quiet", Where: "since(purchase) > days(30) && since(purchase) < days(40)", Stay: "since(purchase) < days(50)"})}
 	order := noon("2026-05-01")
@@ -263,7 +265,7 @@ func TestStateAgainstModel(t *testing.T) {
 			}
 			require.Equal(t, members, have)
 			require.Len(t, set.Names(st, nil), len(members))
-			// The bytes depend on memberships and remembered entries only.
+			// The bytes depend on memberships and past entries only.
 			require.Equal(t, len(members)+len(last) == 0, st == nil)
 		}
 	})

@@ -48,8 +48,9 @@ func parseReentry(text string) (reentry, error) {
 	return reentry{}, fmt.Errorf("%q must be always, once, daily, or a time after the last entry such as 48h or 30 days, at most %d days", text, maxReentryDays)
 }
 
-// after returns the earliest time of the next entry. A day begins at midnight in the time zone of the shop: who entered on 15 February may enter again
-// 30 days later from the beginning of 17 March.
+// after returns the earliest time of the next entry. Days begin at midnight in the shop's time
+// zone: with 30 days, a customer who entered on 15 February may enter again from the start of 17
+// March.
 func (r reentry) after(entered int64, cal *behavior.Calendar) int64 {
 	switch {
 	case r.once:

@@ -16,7 +16,8 @@ import (
 //go:embed shipped.yaml
 var shipped []byte
 
-// Shipped returns the audiences that every shop has from the start. The caller must not change them.
+// Shipped returns the audiences that every shop has from the start. The caller must not change
+// them.
 var Shipped = sync.OnceValue(func() []*footfallv1.Audience {
 	definitions, err := Parse(shipped)
 	if err != nil {
@@ -25,7 +26,8 @@ var Shipped = sync.OnceValue(func() []*footfallv1.Audience {
 	return definitions
 })
 
-// Parse reads the definitions of a YAML file, with a list of audiences as in shipped.yaml. It does not check the rules: see [Check].
+// Parse reads the definitions of a YAML file, with a list of audiences as in shipped.yaml. It does
+// not check the rules: see [Check].
 func Parse(file []byte) ([]*footfallv1.Audience, error) {
 	var content struct {
 		Audiences []struct {
@@ -40,8 +42,8 @@ func Parse(file []byte) ([]*footfallv1.Audience, error) {
 	out := make([]*footfallv1.Audience, 0, len(content.Audiences))
 	seen := map[string]bool{}
 	for i, a := range content.Audiences {
-		if fault := checkName(a.Name); fault != nil {
-			return nil, fmt.Errorf("audiences[%d].%w", i, fault)
+		if invalid := checkName(a.Name); invalid != nil {
+			return nil, fmt.Errorf("audiences[%d].%w", i, invalid)
 		}
 		if seen[a.Name] {
 			return nil, fmt.Errorf("audiences[%d].name: there are two audiences %s", i, a.Name)

@@ -31,8 +31,8 @@ func every(days, count int, spend int64) (out []step) {
 	return out
 }
 
-// TestShipped plays a history for each shipped audience, and checks when the customer enters and leaves it. The owner decides after each event, at
-// each due moment, and at the end of each day.
+// TestShipped plays a history for each shipped audience, and checks when the customer enters and
+// leaves it. The owner decides after each event, at each due moment, and at the end of each day.
 func TestShipped(t *testing.T) {
 	purchase := func(day int, spend int64, departments ...uint32) step {
 		return step{day: day, kind: behavior.Purchase, spend: spend, departments: departments}

@@ -13,17 +13,21 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// State packs which audiences a customer is in, since when and why, and when the customer last entered those that do not allow the next entry yet. It
-// is stored beside the scores of the customer. nil is the state of a new customer.
+// State encodes a customer's memberships with their time and cause, and the past entries that still
+// block a re-entry. It is stored beside the customer's scores. nil is the state of a new customer.
 //
-// The bytes are canonical: they depend on the memberships and remembered entries only. Each entry has the key of its audience, the cause (0 for a
-// remembered entry), the length of the rest, the time of the entry and, for a membership, the offset, the sequence of the entry, the purposes without consent and the values. Entries are in order of key.
+// The bytes are canonical: they depend on the memberships and past entries only. Each entry has the
+// key of its audience, the cause (0 for a past entry), the length of the rest, the time of the
+// entry and, for a membership, the offset, the sequence of the entry, the purposes without consent
+// and the values. Entries are in order of key.
 type State []byte
 
 const (
-	// maxRemembered bounds the remembered entries. At the limit, the oldest one is forgotten: the customer may enter that audience again.
-	maxRemembered = 100
-	// maxValues and maxText bound the values of a membership. The transition has all of them.
+	// maxPastEntries bounds the past entries. At the limit the oldest is dropped, and the customer
+	// may enter that audience again.
+	maxPastEntries = 100
+	// maxValues and maxText bound the values that a membership stores. The transition has all
+	// values.
 	maxValues = 8
 	maxText   = 64
 )
@@ -84,7 +88,7 @@ func (m *Member) appendHeader(b []byte) []byte {
 	return b
 }
 
-// next removes the first entry. Without one, the result does not exist.
+// next removes and returns the first entry. If there is none, exists is false for the result.
 func (st *State) next() (e entry) {
 	b := []byte(*st)
 	if len(b) < 6 {
@@ -136,21 +140,22 @@ func (st State) In(key uint32) bool {
 	return false
 }
 
-// Apply returns the state after a transition; st stays as it is. To apply a transition again changes nothing. The set decides how long the entry is
-// remembered after the customer has left; that of an audience which the set does not have stays.
+// Apply returns the state after a transition, without changing st. It is idempotent. After an exit,
+// the entry's time is kept for as long as it blocks a re-entry, or indefinitely if the set does not
+// have the audience.
 func (s *Set) Apply(st State, t *footfallv1.Transition, cal *behavior.Calendar) State {
 	if t.GetRouting().GetPurpose() != "" {
 		return applyConsent(st, t)
 	}
 	key, now, entered := KeyOf(t.GetAudience()), cmp.Or(t.GetAsOf(), t.GetTime()).AsTime().UnixMilli(), t.GetChange() == Entered
 	out := make(State, 0, len(st)+64)
-	remembered, oldest := 0, entry{since: math.MaxInt64}
+	past, oldest := 0, entry{since: math.MaxInt64}
 	add := func(e entry) {
 		if !e.member() {
-			if a := find(s.rules, e.key); a != nil && a.Err == nil && a.again.after(e.since, cal) <= now {
+			if a := find(s.rules, e.key); a != nil && a.Err == nil && a.reentry.after(e.since, cal) <= now {
 				return
 			}
-			if remembered++; e.since < oldest.since {
+			if past++; e.since < oldest.since {
 				oldest = e
 			}
 		}
@@ -171,7 +176,7 @@ func (s *Set) Apply(st State, t *footfallv1.Transition, cal *behavior.Calendar) 
 	if entered {
 		out = appendMember(out, key, now, t)
 	}
-	if remembered > maxRemembered {
+	if past > maxPastEntries {
 		st, out = out, make(State, 0, len(out))
 		for e := range st.entries() {
 			if e.member() || e.key != oldest.key {
@@ -215,9 +220,10 @@ func appendEntry(b []byte, key uint32, cause Cause, since int64, rest []byte) []
 	return append(append(b, at[:n]...), rest...)
 }
 
-// names are the variables that a [State] stores as a number: their position from 1 on. Others are stored as text. New names are appended at the end:
-// stored states depend on the positions.
-var names = [...]string{
+// valueNames are the variables whose name a [State] stores as its position in this list, from 1.
+// Other names are stored as text. Append new names at the end: stored states depend on the
+// positions.
+var valueNames = [...]string{
 	"since(purchase)", "purchases", "shopping_days", "overdue", "return_28", "return_7", "spend_28", "spend_84", "visit_days_28", "visit_days_84",
 	"last_basket", "usual_basket", "gap_before_last", "new_departments", "spend", "since(cart_add)", "since(page_view)", "discount_share_84", "segment",
 	"recency_days", "visit_days_7", "log_spend_28", "log_spend_84", "gap_ewma", "departments_28", "events", "discount", "first_day_spend",
@@ -229,7 +235,7 @@ var names = [...]string{
 	"redemptions_84", "redemption_days_84", "redemption_rate", "redemption_age",
 }
 
-// How a value is stored: its name and one of these share a number.
+// The encodings of a value. One number holds both the encoding and the name's position.
 const (
 	storedText = iota
 	storedInteger
@@ -238,7 +244,7 @@ const (
 	storedKinds
 )
 
-// appendValues appends as many values as a [State] keeps.
+// appendValues appends at most maxValues values.
 func appendValues(b []byte, values []expression.Value) []byte {
 	kept := 0
 	for _, v := range values {
@@ -255,14 +261,14 @@ func appendValues(b []byte, values []expression.Value) []byte {
 		case hundredths/100 == v.Number && math.Abs(hundredths) < 1<<53:
 			kind, whole = storedHundredths, int64(hundredths)
 		}
-		code := slices.Index(names[:], v.Name) + 1
+		code := slices.Index(valueNames[:], v.Name) + 1
 		b = binary.AppendUvarint(b, uint64(code*storedKinds+kind))
 		if code == 0 {
 			b = appendText(b, v.Name)
 		}
 		switch kind {
 		case storedText:
-			b = appendText(b, cut(v.Text))
+			b = appendText(b, truncate(v.Text))
 		case storedFloat:
 			b = binary.BigEndian.AppendUint64(b, math.Float64bits(v.Number))
 		default:
@@ -276,8 +282,8 @@ func appendText(b []byte, text string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
 }
 
-// cut shortens a text to what a [State] keeps.
-func cut(text string) string {
+// truncate shortens a text to maxText bytes.
+func truncate(text string) string {
 	if len(text) <= maxText {
 		return text
 	}
@@ -309,8 +315,8 @@ func readValues(b []byte) (out []expression.Value) {
 		switch {
 		case code == 0:
 			v.Name = text()
-		case code <= len(names):
-			v.Name = names[code-1]
+		case code <= len(valueNames):
+			v.Name = valueNames[code-1]
 		}
 		switch head % storedKinds {
 		case storedText:

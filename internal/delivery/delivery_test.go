@@ -102,7 +102,8 @@ func TestSelection(t *testing.T) {
 	require.Eventually(t, func() bool { return o.service.Destinations()[0].GetWaiting() == 0 }, within, time.Millisecond)
 }
 
-// A refused call is set aside, the queue goes on, the customer's next call names it, and an operator can send it again.
+// A refused call is set aside, the queue goes on, the customer's next call names it, and an
+// operator can send it again.
 func TestRefusedCall(t *testing.T) {
 	var repaired atomic.Bool
 	r := receive(t, func(w http.ResponseWriter, _ *http.Request, c call) bool {
@@ -207,8 +208,9 @@ func (s *crashingStore) AppendTransitions(ctx context.Context, batches []message
 	return s.CheckpointStore.AppendTransitions(ctx, batches)
 }
 
-// After a crash between a call and the write of the position, the next owner sends the same IDs again. A receiver that drops
-// repeated IDs sees every transition once, in order for each customer. The old owner, which may still run, cannot move the position.
+// After a crash between a call and the write of the position, the next owner sends the same IDs
+// again. A receiver that drops repeated IDs sees every transition once, in order for each customer.
+// The old owner, which may still run, cannot move the position.
 func TestCrash(t *testing.T) {
 	r := receive(t, nil)
 	s := openStore(t)
@@ -270,11 +272,12 @@ func TestPauseAndReplay(t *testing.T) {
 	commitRounds(o, 0, after, 8, 1, "ann")
 	require.Eventually(t, func() bool { return len(r.got("ann")) == 3 }, within, time.Millisecond)
 
-	_, isFault := errors.AsType[*messages.FieldError](o.service.Pause(t.Context(), "cmr"))
-	require.True(t, isFault)
+	_, isFieldError := errors.AsType[*messages.FieldError](o.service.Pause(t.Context(), "cmr"))
+	require.True(t, isFieldError)
 }
 
-// Transitions are deleted after their retention. What a paused destination loses by that is counted.
+// Transitions are deleted after their retention. What a paused destination loses by that is
+// counted.
 func TestRetention(t *testing.T) {
 	r := receive(t, nil)
 	s := openStore(t)
@@ -291,7 +294,7 @@ func TestRetention(t *testing.T) {
 	r.awaitAll(t, 3, "ann")
 	require.NoError(t, o.service.Pause(t.Context(), "crm"))
 	commitOld(3, 4)
-	term := o.service.owned()[0]
+	term := o.service.ownedTerms()[0]
 
 	require.NoError(t, o.service.expire(t.Context(), term))
 	found, err := s.Transitions(t.Context(), 0, o.epochs[0], 0, 100)

@@ -20,19 +20,21 @@ import (
 	"footfall/messages/redact"
 )
 
-// Destination is a place that transitions are sent to, as the configuration of a node defines it.
+// Destination is the configuration of a receiver of transitions.
 type Destination struct {
 	Name string `yaml:"name"`
-	// URL is that of a webhook, or rabbitmq.
+	// URL is the address of a webhook, or "rabbitmq".
 	URL string `yaml:"url"`
-	// Secret signs the calls of a webhook. SecretFile has secrets, one per line; each signs, so that receivers can change theirs.
+	// Secret signs the calls of a webhook. SecretFile has one secret per line; every secret signs
+	// each call, so that a receiver can rotate its secret.
 	Secret     string `yaml:"secret,omitempty"`
 	SecretFile string `yaml:"secret_file,omitempty"`
-	// Insecure allows an http URL of another machine.
+	// Insecure allows an unencrypted URL that is not on this machine.
 	Insecure bool `yaml:"insecure,omitempty"`
 	// Purpose, if set, restricts entries to customers who consent to it.
 	Purpose string `yaml:"purpose,omitempty"`
-	// Audiences, Changes and Causes select transitions; empty means all, for Causes [DefaultCauses].
+	// Audiences, Changes and Causes filter transitions. An empty filter passes all, except that
+	// Causes defaults to [DefaultCauses].
 	Audiences []string `yaml:"audiences,omitempty,flow"`
 	Changes   []string `yaml:"changes,omitempty,flow"`
 	Causes    []string `yaml:"causes,omitempty,flow"`
@@ -44,7 +46,8 @@ const RabbitMQ = "rabbitmq"
 var (
 	changes = []string{"entered", "left"}
 	causes  = []string{"event", "time", "rule", "merge", "correction", "import", "erase"}
-	// DefaultCauses leave out imports and changed rules: loading three years of orders, or a new rule, must not send a mail to everybody.
+	// DefaultCauses exclude imports and changed rules: loading three years of orders, or saving a
+	// new rule, must not send a mail to everybody.
 	DefaultCauses = []string{"event", "time", "merge", "correction", "erase"}
 )
 
@@ -76,7 +79,8 @@ func ParseDestinations(text string) ([]Destination, error) {
 	return all, nil
 }
 
-// FormatDestinations formats destinations as YAML without secrets, so that [ParseDestinations] accepts it.
+// FormatDestinations formats destinations as YAML without secrets, so that [ParseDestinations]
+// accepts it.
 func FormatDestinations(all []Destination) string {
 	if len(all) == 0 {
 		return ""
@@ -118,7 +122,7 @@ func (d *Destination) validate() error {
 	}{{"changes", d.Changes, changes}, {"causes", d.Causes, causes}} {
 		for _, v := range l.values {
 			if !slices.Contains(l.known, v) {
-				return fmt.Errorf("%s: must be out of %s, not %q", l.field, strings.Join(l.known, ", "), v)
+				return fmt.Errorf("%s: must be one of %s, not %q", l.field, strings.Join(l.known, ", "), v)
 			}
 		}
 	}

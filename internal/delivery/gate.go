@@ -10,15 +10,17 @@ import (
 )
 
 const (
-	// outageAfter is the number of consecutive failures after which a destination counts as failing.
+	// outageAfter is the number of consecutive failures after which a destination counts as
+	// failing.
 	outageAfter = 5
 	// maxBackoff bounds the backoff between two attempts.
 	maxBackoff = 30 * time.Second
-	// maxRetryAfter bounds the pause that a destination may ask for.
+	// maxRetryAfter caps the delay that a destination may request with Retry-After.
 	maxRetryAfter = time.Hour
 )
 
-// gate limits the concurrent calls of a destination. While the destination fails, one call at a time finds out whether it accepts calls again.
+// gate is the concurrency limit and circuit breaker of a destination. During an outage it admits
+// one probe at a time.
 type gate struct {
 	now func() time.Time
 	// firstBackoff is the first backoff between two attempts. It doubles with each.
@@ -27,11 +29,11 @@ type gate struct {
 	probe        chan struct{}
 
 	mu       sync.Mutex
-	failures int // consecutive ones
+	failures int // consecutive failures
 	// probeBackoff grows with each failed probe of an outage; probeDelay is its current value.
 	probeBackoff *backoff.ExponentialBackOff
 	probeDelay   time.Duration
-	until        time.Time // no call begins before
+	until        time.Time // no call begins before this time
 	accepted     uint64
 	lastErr      string
 }
@@ -43,7 +45,8 @@ func newGate(concurrent int, firstBackoff time.Duration, now func() time.Time) *
 	}
 }
 
-// enter waits until a call may begin. The caller must call leave with its outcome. It returns false when ctx ends.
+// enter waits until a call may begin. The caller must call leave with its outcome. It returns false
+// when ctx ends.
 func (g *gate) enter(ctx context.Context) (leave func(error, time.Duration), ok bool) {
 	if !acquire(ctx, g.permits) {
 		return nil, false
@@ -90,16 +93,18 @@ func acquire(ctx context.Context, permits chan struct{}) bool {
 	}
 }
 
-// state returns whether the destination fails, and how long no call may begin.
+// state reports whether the destination is failing, and the delay until the next call may begin.
 func (g *gate) state() (failing bool, wait time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.failures >= outageAfter, g.until.Sub(g.now())
 }
 
-// report notes the outcome of a call: nil if the destination accepted it, *refusal if it refused this call.
+// report records the result of a call: nil if the destination accepted it, *refusal if it refused
+// this call.
 //
-// Only a failed probe makes the next pause longer. The many calls that were under way when a destination crashed all report the same failure.
+// Only a failed probe increases the backoff: the calls that were in flight when a destination
+// crashed all report the same failure.
 func (g *gate) report(err error, retryAfter time.Duration, probing bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -132,7 +137,7 @@ func (g *gate) report(err error, retryAfter time.Duration, probing bool) {
 	}
 }
 
-// reset forgets failures, and the pause that the destination has asked for.
+// reset clears the failures and any delay that the destination has requested.
 func (g *gate) reset() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -146,7 +151,7 @@ func (g *gate) acceptedCalls() uint64 {
 	return g.accepted
 }
 
-// failing returns whether the destination fails, and the last error.
+// failing reports whether the destination is failing, and returns its last error.
 func (g *gate) failing() (failing bool, lastErr string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

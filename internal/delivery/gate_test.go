@@ -8,8 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A crash ends all calls that are under way. The first probe follows after the first pause, however many those were, and each failed probe doubles it.
-func TestPausesOfAnOutage(t *testing.T) {
+// A crash ends all calls that are under way. The first probe follows after the first backoff,
+// however many they were, and each failed probe doubles it.
+func TestBackoffOfAnOutage(t *testing.T) {
 	now := time.Unix(0, 0)
 	g := newGate(webhookCalls, time.Second, func() time.Time { return now })
 	leave := make([]func(error, time.Duration), webhookCalls)

@@ -12,13 +12,14 @@ import (
 	"footfall/store"
 )
 
-// maxRecent bounds the transitions of a shard that stay in memory for readers at the end of its log.
+// maxRecent is the number of a shard's newest transitions that are cached.
 const maxRecent = 256
 
 // pageSize is the number of transitions that a scan reads at once.
 const pageSize = 1000
 
-// shardLog reads the transitions of an owned shard from the store. It keeps the newest, because all destinations and live feeds read them.
+// shardLog reads the transitions of an owned shard from the store. It caches the newest, because
+// all destinations and live feeds read them.
 type shardLog struct {
 	shard int
 	epoch uint64
@@ -29,10 +30,11 @@ type shardLog struct {
 	opened bool
 	// behind: the store may have transitions after end.
 	behind bool
-	// end is the sequence of the last transition that was read. recent has consecutive ones up to it.
+	// end is the sequence of the last transition that was read. recent caches consecutive
+	// transitions up to it.
 	end    uint64
 	recent []*footfallv1.Transition
-	// known is end, for readers that must not wait for the store.
+	// known is a copy of end for readers that must not wait for the store.
 	known atomic.Uint64
 	// grown is closed when the shard commits transitions, and then replaced.
 	grown chan struct{}
@@ -42,8 +44,8 @@ func newShardLog(s store.CheckpointStore, shard int, epoch uint64) *shardLog {
 	return &shardLog{shard: shard, epoch: epoch, store: s, behind: true, grown: make(chan struct{})}
 }
 
-// committed notes that the shard has committed transitions.
-func (l *shardLog) committed() {
+// markCommitted wakes the readers after the shard has committed transitions.
+func (l *shardLog) markCommitted() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.behind = true
@@ -51,25 +53,26 @@ func (l *shardLog) committed() {
 	l.grown = make(chan struct{})
 }
 
-// growth returns a channel that is closed when the shard next commits transitions.
-func (l *shardLog) growth() <-chan struct{} {
+// nextCommit returns a channel that is closed when the shard next commits transitions.
+func (l *shardLog) nextCommit() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.grown
 }
 
-// last returns the sequence of the last transition; 0 before the first.
-func (l *shardLog) last(ctx context.Context) (uint64, error) {
+// lastSequence returns the sequence of the last transition; 0 before the first.
+func (l *shardLog) lastSequence(ctx context.Context) (uint64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	err := l.extend(ctx)
+	err := l.catchUp(ctx)
 	return l.end, err
 }
 
-// read returns at most limit transitions with sequences above after, in order. The caller must not change them.
+// read returns at most limit transitions with sequences above after, in order. The caller must not
+// change them.
 func (l *shardLog) read(ctx context.Context, after uint64, limit int) ([]*footfallv1.Transition, error) {
 	l.mu.Lock()
-	if err := l.extend(ctx); err != nil || after >= l.end {
+	if err := l.catchUp(ctx); err != nil || after >= l.end {
 		l.mu.Unlock()
 		return nil, err
 	}
@@ -83,9 +86,10 @@ func (l *shardLog) read(ctx context.Context, after uint64, limit int) ([]*footfa
 	return l.load(ctx, after, limit)
 }
 
-// before returns the sequence before the first transition that was decided at a time or later.
-func (l *shardLog) before(ctx context.Context, at time.Time) (uint64, error) {
-	end, err := l.last(ctx)
+// sequenceBefore returns the sequence that precedes the first transition decided at or after a
+// time.
+func (l *shardLog) sequenceBefore(ctx context.Context, at time.Time) (uint64, error) {
+	end, err := l.lastSequence(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -107,8 +111,8 @@ func (l *shardLog) before(ctx context.Context, at time.Time) (uint64, error) {
 	return end, nil
 }
 
-// extend reads up to the end of the log.
-func (l *shardLog) extend(ctx context.Context) error {
+// catchUp reads up to the end of the log. The caller holds the lock.
+func (l *shardLog) catchUp(ctx context.Context) error {
 	if !l.opened {
 		// The log may be empty, or very long: the last checkpoint says where its end was.
 		meta, err := l.store.Load(ctx, l.shard, l.epoch)

@@ -200,7 +200,8 @@ func (r *receiver) got(customer string) (ids []string) {
 	return ids
 }
 
-// awaitAll waits until a receiver has accepted n transitions of each customer, and checks their order.
+// awaitAll waits until a receiver has accepted n transitions of each customer, and checks their
+// order.
 func (r *receiver) awaitAll(t *testing.T, n int, customers ...string) {
 	t.Helper()
 	for _, customer := range customers {

@@ -18,7 +18,7 @@ type metrics struct {
 
 var (
 	label       = []string{"destination"}
-	waitingDesc = prometheus.NewDesc("footfall_destination_waiting_transitions", "Transitions of this node's shards that a destination has not got.", label, nil)
+	waitingDesc = prometheus.NewDesc("footfall_destination_waiting_transitions", "Transitions of this node's shards that a destination has not received.", label, nil)
 	oldestDesc  = prometheus.NewDesc("footfall_destination_oldest_seconds", "Age of the oldest transition that waits for a destination.", label, nil)
 	asideDesc   = prometheus.NewDesc("footfall_destination_failed_calls", "Refused calls that are set aside.", label, nil)
 	pausedDesc  = prometheus.NewDesc("footfall_destination_paused", "1 if an operator has paused the destination.", label, nil)
@@ -37,7 +37,7 @@ func newMetrics(s *Service, reg prometheus.Registerer) *metrics {
 		service: s,
 		calls: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_destination_calls_total",
-			Help: "Calls to destinations: accepted, refused permanently, or failed and repeated.",
+			Help: "Calls to destinations: accepted, refused permanently, or failed and retried.",
 		}, []string{"destination", "result"}),
 		duration: with.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "footfall_destination_call_duration_seconds",
@@ -50,7 +50,7 @@ func newMetrics(s *Service, reg prometheus.Registerer) *metrics {
 		}, []string{"destination", "reason"}),
 		lost: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_destination_lost_transitions_total",
-			Help: "Transitions that were deleted after audiences.retention, before a destination had got them.",
+			Help: "Transitions that were deleted after audiences.retention, before a destination had received them.",
 		}, label),
 	}
 }
@@ -92,7 +92,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	for _, d := range m.service.destinations {
 		p := m.service.progress(d)
 		paused := 0.
-		if d.decided().GetPaused() {
+		if d.currentState().GetPaused() {
 			paused = 1
 		}
 		for desc, value := range map[*prometheus.Desc]float64{

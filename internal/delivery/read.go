@@ -12,15 +12,16 @@ import (
 )
 
 const (
-	// readWait bounds how long Read waits for transitions.
-	readWait = 5 * time.Second
+	// readTimeout bounds how long Read waits for transitions.
+	readTimeout = 5 * time.Second
 	// maxRead bounds the transitions of one response.
 	maxRead = 1000
 )
 
-// Read returns transitions after positions, for the shards that this node owns. If there are none, it waits for them for up to five seconds.
+// Read returns the transitions after the given positions in this node's shards, without the entries
+// and values of erased customers. If there are none, it waits for up to five seconds.
 func (s *Service) Read(ctx context.Context, r *footfallv1.ReadTransitionsRequest) (*footfallv1.ReadTransitionsResponse, error) {
-	patience, cancel := context.WithTimeout(ctx, readWait)
+	waiting, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	limit := max(1, maxRead/max(1, len(r.GetAfter()))) // for each shard, so that a busy one does not delay the others
 	for {
@@ -37,7 +38,7 @@ func (s *Service) Read(ctx context.Context, r *footfallv1.ReadTransitionsRequest
 				moved = true
 				continue
 			}
-			end, err := t.log.last(ctx)
+			end, err := t.log.lastSequence(ctx)
 			if err != nil {
 				return nil, err
 			}
@@ -64,17 +65,17 @@ func (s *Service) Read(ctx context.Context, r *footfallv1.ReadTransitionsRequest
 		}
 		select {
 		case <-grown:
-		case <-patience.Done():
+		case <-waiting.Done():
 			return out, ctx.Err()
 		}
 	}
 }
 
-// Shards returns the shards that this node delivers for, once every destination has its position there.
+// Shards returns the owned shards in which every destination has a stored position.
 func (s *Service) Shards() (out []uint32) {
-	for _, t := range s.owned() {
+	for _, t := range s.ownedTerms() {
 		workers := t.all()
-		if len(workers) == len(s.destinations) && !slices.ContainsFunc(workers, func(w *worker) bool { return !w.placed() }) {
+		if len(workers) == len(s.destinations) && !slices.ContainsFunc(workers, func(w *worker) bool { return !w.isLocated() }) {
 			out = append(out, uint32(t.shard))
 		}
 	}
@@ -82,7 +83,7 @@ func (s *Service) Shards() (out []uint32) {
 	return out
 }
 
-// Destinations describes all destinations, with the sums of the shards of this node.
+// Destinations returns the status of all destinations, summed over this node's shards.
 func (s *Service) Destinations() []*footfallv1.Destination {
 	out := make([]*footfallv1.Destination, len(s.destinations))
 	for i, d := range s.destinations {
@@ -96,7 +97,7 @@ func (s *Service) Destinations() []*footfallv1.Destination {
 		var failing bool
 		failing, out[i].LastError = d.gate.failing()
 		switch {
-		case d.decided().GetPaused():
+		case d.currentState().GetPaused():
 			out[i].State = "paused"
 		case failing:
 			out[i].State = "failing"
@@ -124,7 +125,7 @@ func (s *Service) progress(d *destination) (sum progress) {
 	return sum
 }
 
-// age returns the age of the oldest transition that waits, in seconds.
+// age returns the age of the oldest waiting transition, in seconds.
 func (s *Service) age(p progress) float64 {
 	if p.oldest.IsZero() {
 		return 0
@@ -144,7 +145,7 @@ func (s *Service) Failed(ctx context.Context, name string, limit int) (calls []*
 	}
 	var all []refused
 	for _, w := range s.workers(d) {
-		for _, aside := range w.refused() {
+		for _, aside := range w.setAsideCalls() {
 			all = append(all, refused{w.log, aside})
 		}
 	}
@@ -175,7 +176,8 @@ func (s *Service) Failed(ctx context.Context, name string, limit int) (calls []*
 	return calls, more, nil
 }
 
-// Retry sends calls again that were set aside: those with the IDs of the transitions, or all. It returns their number.
+// Retry queues the set-aside calls with the given transition IDs again, or all without IDs. It
+// returns their number.
 func (s *Service) Retry(name string, ids []string) (uint64, error) {
 	d, err := s.find(name)
 	if err != nil {
@@ -183,7 +185,7 @@ func (s *Service) Retry(name string, ids []string) (uint64, error) {
 	}
 	count := 0
 	for _, w := range s.workers(d) {
-		count += w.retry(ids)
+		count += w.retrySetAside(ids)
 	}
 	return uint64(count), nil
 }

@@ -23,7 +23,8 @@ type Customers interface {
 type suppression string
 
 const (
-	// noConsent: the customer's consent to the destination's purpose is missing, refused or expired.
+	// noConsent: the customer's consent to the destination's purpose is missing, refused or
+	// expired.
 	noConsent suppression = "no_consent"
 	// erased: the customer was erased after the entry.
 	erased suppression = "erased"

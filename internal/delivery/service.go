@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	// writeEvery is how often positions are written, and decisions of operators are read.
-	writeEvery = time.Second
-	// expireEvery is how often old transitions are deleted.
-	expireEvery = time.Minute
-	// lastWrite bounds the last write of a shard's positions, which delays its release.
-	lastWrite = 2 * time.Second
+	// syncInterval is how often positions are written and destination states are read.
+	syncInterval = time.Second
+	// expireInterval is how often expired transitions are deleted.
+	expireInterval = time.Minute
+	// finalWriteTimeout bounds the last write of a shard's positions, which delays its release.
+	finalWriteTimeout = 2 * time.Second
 	// defaultBackoff is the first backoff before a failed call is retried.
 	defaultBackoff = 500 * time.Millisecond
 	// maxFailures is the number of failed attempts after which a call is set aside.
@@ -37,9 +37,10 @@ type Options struct {
 	Destinations []Destination
 	Store        store.CheckpointStore
 	Customers    Customers
-	// Committed returns a channel that receives a value after a shard has committed transitions. It has one reader: this service.
+	// Committed returns a channel that receives a value after a shard has committed transitions. It
+	// has one reader: this service.
 	Committed func(shard int) <-chan struct{}
-	// Broker is that of the log; nil without one.
+	// Broker is the log's RabbitMQ; nil if the log is on disk.
 	Broker Broker
 	// Encode encodes a transition as JSON.
 	Encode func(*footfallv1.Transition) ([]byte, error)
@@ -62,18 +63,18 @@ type Service struct {
 	terms map[int]*term
 	// grown is closed when any shard commits transitions, and then replaced.
 	grown chan struct{}
-	// decided is closed once the states of the destinations were read.
-	decided chan struct{}
+	// statesRead is closed once the states of the destinations have been read.
+	statesRead chan struct{}
 	// writing is held while positions are written, so that an older one never replaces a newer one.
 	writing chan struct{}
 }
 
-// term is the time in which this node owns a shard.
+// term is one period in which this node owns a shard.
 type term struct {
 	shard int
 	epoch uint64
 	log   *shardLog
-	// workers are those of all destinations; nil until their positions are known.
+	// workers has one worker per destination; nil until their positions are loaded.
 	workers atomic.Pointer[[]*worker]
 }
 
@@ -89,7 +90,7 @@ func New(o Options) (*Service, error) {
 	if o.Backoff == 0 {
 		o.Backoff = defaultBackoff
 	}
-	s := &Service{o: o, terms: map[int]*term{}, grown: make(chan struct{}), decided: make(chan struct{}), writing: make(chan struct{}, 1)}
+	s := &Service{o: o, terms: map[int]*term{}, grown: make(chan struct{}), statesRead: make(chan struct{}), writing: make(chan struct{}, 1)}
 	s.metrics = newMetrics(s, o.Registry)
 	for i := range o.Destinations {
 		d, err := s.open(&o.Destinations[i])
@@ -117,7 +118,8 @@ func (s *Service) open(c *Destination) (*destination, error) {
 	return d, err
 }
 
-// Deliver delivers the transitions of a shard until ctx ends. The owner of the shard calls it while the shard is active.
+// Deliver delivers the transitions of a shard until ctx ends. The owner of the shard calls it while
+// the shard is active.
 func (s *Service) Deliver(ctx context.Context, shard int, epoch uint64) {
 	t := &term{shard: shard, epoch: epoch, log: newShardLog(s.o.Store, shard, epoch)}
 	s.mu.Lock()
@@ -134,32 +136,33 @@ func (s *Service) Deliver(ctx context.Context, shard int, epoch uint64) {
 	s.mu.Lock()
 	delete(s.terms, shard)
 	s.mu.Unlock()
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWrite)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalWriteTimeout)
 	defer cancel()
-	s.write(last, []*term{t})
+	s.writePositions(last, []*term{t})
 }
 
-// start creates the workers of a shard. It waits until the node knows which destinations are paused.
+// start creates the workers of a shard. It waits until the node knows which destinations are
+// paused.
 func (s *Service) start(ctx context.Context, t *term) []*worker {
 	select {
-	case <-s.decided:
+	case <-s.statesRead:
 	case <-ctx.Done():
 		return nil
 	}
-	stored, err := s.positions(ctx, t)
+	stored, err := s.loadPositions(ctx, t)
 	if err != nil {
 		return nil
 	}
 	workers := make([]*worker, len(s.destinations))
 	for i, d := range s.destinations {
-		workers[i] = newWorker(d, t.log, stored[d.Name], func(ctx context.Context) { s.write(ctx, []*term{t}) }, s.o.Logger)
+		workers[i] = newWorker(d, t.log, stored[d.Name], func(ctx context.Context) { s.writePositions(ctx, []*term{t}) }, s.o.Logger)
 	}
 	t.workers.Store(&workers)
 	return workers
 }
 
-// positions returns the stored positions of all destinations. It retries until ctx ends.
-func (s *Service) positions(ctx context.Context, t *term) (map[string]*footfallv1.Delivery, error) {
+// loadPositions returns the stored positions of all destinations. It retries until ctx ends.
+func (s *Service) loadPositions(ctx context.Context, t *term) (map[string]*footfallv1.Delivery, error) {
 	var rows []messages.DeliveryRow
 	err := retry(ctx, backoff.NewConstantBackOff(storeBackoff), func() (err error) {
 		rows, err = s.o.Store.Deliveries(ctx, t.shard, t.epoch)
@@ -182,20 +185,20 @@ func (s *Service) positions(ctx context.Context, t *term) (map[string]*footfallv
 
 // follow notifies the readers of a shard of new transitions, and deletes old ones, until ctx ends.
 func (s *Service) follow(ctx context.Context, t *term) {
-	expire := time.NewTicker(expireEvery)
+	expire := time.NewTicker(expireInterval)
 	defer expire.Stop()
 	committed := s.o.Committed(t.shard)
 	for {
 		select {
 		case <-committed:
-			t.log.committed()
+			t.log.markCommitted()
 			s.mu.Lock()
 			close(s.grown)
 			s.grown = make(chan struct{})
 			s.mu.Unlock()
 		case <-expire.C:
 			if err := s.expire(ctx, t); err != nil && ctx.Err() == nil {
-				s.o.Logger.Warn("old transitions could not be deleted: the node tries again in a minute", "shard", t.shard, "error", err)
+				s.o.Logger.Warn("old transitions could not be deleted: the node retries in a minute", "shard", t.shard, "error", err)
 			}
 		case <-ctx.Done():
 			return
@@ -203,10 +206,11 @@ func (s *Service) follow(ctx context.Context, t *term) {
 	}
 }
 
-// expire deletes the transitions of a shard that are older than their retention, except those that the last checkpoint does not contain.
+// expire deletes a shard's transitions that are past their retention and contained in the last
+// checkpoint.
 func (s *Service) expire(ctx context.Context, t *term) error {
 	if t.workers.Load() == nil && len(s.destinations) > 0 {
-		return nil // it is not known yet what the destinations have got
+		return nil // the destinations' positions are not loaded yet
 	}
 	old := s.o.Now().Add(-s.o.Retention)
 	after, checkpointed := uint64(0), uint64(0)
@@ -236,7 +240,7 @@ func (s *Service) expire(ctx context.Context, t *term) error {
 		for _, w := range t.all() {
 			s.metrics.lost.WithLabelValues(w.d.Name).Add(float64(w.expire(found[:n])))
 		}
-		s.write(ctx, []*term{t}) // first, so that a crash does not hide what was lost
+		s.writePositions(ctx, []*term{t}) // first, so that a crash does not hide what was lost
 		if err := s.o.Store.DeleteTransitions(ctx, t.shard, t.epoch, after); err != nil {
 			return err
 		}
@@ -246,22 +250,22 @@ func (s *Service) expire(ctx context.Context, t *term) error {
 	}
 }
 
-// Run writes the positions of all shards together, and reads what operators have decided, until ctx ends.
+// Run writes the positions of all shards and reads the destinations' states until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
 	if len(s.destinations) == 0 {
 		<-ctx.Done()
 		return nil
 	}
-	t := time.NewTicker(writeEvery)
+	t := time.NewTicker(syncInterval)
 	defer t.Stop()
-	decided := sync.OnceFunc(func() { close(s.decided) })
+	markRead := sync.OnceFunc(func() { close(s.statesRead) })
 	for {
 		if err := s.readStates(ctx); err == nil {
-			decided()
+			markRead()
 		} else if ctx.Err() == nil {
-			s.o.Logger.Warn("the states of destinations could not be read: the node tries again", "error", err)
+			s.o.Logger.Warn("the states of destinations could not be read: the node retries", "error", err)
 		}
-		s.write(ctx, s.owned())
+		s.writePositions(ctx, s.ownedTerms())
 		select {
 		case <-t.C:
 		case <-ctx.Done():
@@ -270,8 +274,8 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 }
 
-// owned returns the terms of all shards.
-func (s *Service) owned() []*term {
+// ownedTerms returns the terms of all owned shards.
+func (s *Service) ownedTerms() []*term {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := make([]*term, 0, len(s.terms))
@@ -281,8 +285,8 @@ func (s *Service) owned() []*term {
 	return out
 }
 
-// write writes the positions that have changed, in one transaction for each database.
-func (s *Service) write(ctx context.Context, terms []*term) {
+// writePositions writes the changed positions, in one transaction per database.
+func (s *Service) writePositions(ctx context.Context, terms []*term) {
 	if !acquire(ctx, s.writing) {
 		return
 	}
@@ -295,7 +299,7 @@ func (s *Service) write(ctx context.Context, terms []*term) {
 		batch := messages.ShardTransitions{Shard: t.shard, Epoch: t.epoch}
 		var workers []*worker
 		for _, w := range t.all() {
-			row, err := w.row()
+			row, err := w.takeRow()
 			if err != nil {
 				s.o.Logger.Error("a position could not be encoded", "shard", t.shard, "destination", w.d.Name, "error", err)
 			}
@@ -315,10 +319,10 @@ func (s *Service) write(ctx context.Context, terms []*term) {
 			continue
 		}
 		for _, w := range written[i] {
-			w.notWritten()
+			w.markUnwritten()
 		}
 		if _, stale := errors.AsType[*messages.StaleEpochError](err); !stale && ctx.Err() == nil {
-			s.o.Logger.Warn("the positions of destinations could not be written: the node tries again", "shard", batches[i].Shard, "error", err)
+			s.o.Logger.Warn("the positions of destinations could not be written: the node retries", "shard", batches[i].Shard, "error", err)
 		}
 	}
 }

@@ -25,15 +25,16 @@ type destination struct {
 	state *footfallv1.DestinationState
 }
 
-// decided returns what operators have decided. The caller must not change it.
-func (d *destination) decided() *footfallv1.DestinationState {
+// currentState returns the pause and replay state that operators have set. The caller must not
+// change it.
+func (d *destination) currentState() *footfallv1.DestinationState {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.state
 }
 
-// decide replaces the state. It reports whether it has changed.
-func (d *destination) decide(state *footfallv1.DestinationState) bool {
+// setState replaces the state, and reports whether it has changed.
+func (d *destination) setState(state *footfallv1.DestinationState) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if proto.Equal(d.state, state) {
@@ -53,7 +54,7 @@ func (s *Service) find(name string) (*destination, error) {
 	return nil, &messages.FieldError{Field: "name", Reason: fmt.Sprintf("there is no destination %q in the configuration of this node", name)}
 }
 
-// readStates reads what operators have decided on any node.
+// readStates loads the destinations' states, which any node may have changed.
 func (s *Service) readStates(ctx context.Context) error {
 	documents, err := s.o.Store.Documents(ctx, messages.DestinationDocument)
 	if err != nil {
@@ -68,25 +69,25 @@ func (s *Service) readStates(ctx context.Context) error {
 		if err := state.UnmarshalVT(document.Body); err != nil {
 			return fmt.Errorf("state of destination %s: %w", document.Name, err)
 		}
-		s.apply(d, state)
+		s.applyState(d, state)
 	}
 	return nil
 }
 
-// apply makes the workers of a destination follow a new state.
-func (s *Service) apply(d *destination, state *footfallv1.DestinationState) {
-	if !d.decide(state) {
+// applyState restarts the workers of a destination if its state has changed.
+func (s *Service) applyState(d *destination, state *footfallv1.DestinationState) {
+	if !d.setState(state) {
 		return
 	}
 	d.gate.reset() // an operator who resumes a destination has repaired it
 	for _, w := range s.workers(d) {
-		w.begins()
+		w.requestRestart()
 	}
 }
 
 // workers returns the workers of a destination.
 func (s *Service) workers(d *destination) (out []*worker) {
-	for _, t := range s.owned() {
+	for _, t := range s.ownedTerms() {
 		for _, w := range t.all() {
 			if w.d == d {
 				out = append(out, w)
@@ -98,24 +99,25 @@ func (s *Service) workers(d *destination) (out []*worker) {
 
 // Pause stops the calls to a destination on all nodes within two seconds; its transitions wait.
 func (s *Service) Pause(ctx context.Context, name string) error {
-	return s.change(ctx, name, func(state *footfallv1.DestinationState) { state.Paused = true })
+	return s.updateState(ctx, name, func(state *footfallv1.DestinationState) { state.Paused = true })
 }
 
 // Resume ends a pause.
 func (s *Service) Resume(ctx context.Context, name string) error {
-	return s.change(ctx, name, func(state *footfallv1.DestinationState) { state.Paused = false })
+	return s.updateState(ctx, name, func(state *footfallv1.DestinationState) { state.Paused = false })
 }
 
 // Replay sends all transitions since a time again.
 func (s *Service) Replay(ctx context.Context, name string, since time.Time) error {
-	return s.change(ctx, name, func(state *footfallv1.DestinationState) {
+	return s.updateState(ctx, name, func(state *footfallv1.DestinationState) {
 		state.Replay++
 		state.ReplaySinceMs = since.UnixMilli()
 	})
 }
 
-// change changes the state of a destination in the store, and on this node. Other nodes read it within a second.
-func (s *Service) change(ctx context.Context, name string, do func(*footfallv1.DestinationState)) error {
+// updateState changes the state of a destination in the store and on this node. Other nodes read it
+// within a second.
+func (s *Service) updateState(ctx context.Context, name string, do func(*footfallv1.DestinationState)) error {
 	d, err := s.find(name)
 	if err != nil {
 		return err
@@ -130,7 +132,7 @@ func (s *Service) change(ctx context.Context, name string, do func(*footfallv1.D
 		return state.MarshalVT()
 	})
 	if err == nil {
-		s.apply(d, state)
+		s.applyState(d, state)
 	}
 	return err
 }

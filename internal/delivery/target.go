@@ -10,12 +10,12 @@ import (
 
 // target makes the calls of a destination.
 type target interface {
-	// send returns nil once the destination has the transition, and *refusal if sending it again is of no use. retryAfter is the pause that the
-	// destination asks for.
+	// send returns nil once the destination has the transition, and *refusal if a retry is useless.
+	// retryAfter is the delay that the destination requests.
 	send(ctx context.Context, t *footfallv1.Transition) (retryAfter time.Duration, err error)
 }
 
-// refusal is the error of a call that the destination will not accept.
+// refusal is a permanent failure of a call.
 type refusal struct{ reason string }
 
 func (e *refusal) Error() string { return e.reason }

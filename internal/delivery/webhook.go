@@ -25,7 +25,8 @@ import (
 const (
 	// callTimeout bounds one call.
 	callTimeout = 15 * time.Second
-	// maxResponse bounds what is read of a response, maxReason what is kept of it.
+	// maxResponse is the number of bytes read of a response, and maxReason the number kept for
+	// errors.
 	maxResponse = 64 << 10
 	maxReason   = 200
 	// maxSecrets bounds the signatures of a call.
@@ -58,7 +59,8 @@ func newWebhook(d *Destination, connections int, encode func(*footfallv1.Transit
 	return w, err
 }
 
-// secrets returns the secrets, of which each signs. A file is read for each call, so that a change needs no restart.
+// secrets returns the signing secrets. The file is read for each call, so that a rotation needs no
+// restart.
 func (w *webhook) secrets() ([]string, error) {
 	if w.d.SecretFile == "" {
 		return []string{w.d.Secret}, nil
@@ -116,7 +118,7 @@ func (w *webhook) send(ctx context.Context, t *footfallv1.Transition) (time.Dura
 	}
 	defer response.Body.Close()
 	text, _ := io.ReadAll(io.LimitReader(response.Body, maxResponse))
-	return w.outcome(response, text)
+	return w.classify(response, text)
 }
 
 func (w *webhook) sign(r *http.Request, id string, body []byte) error {
@@ -143,8 +145,9 @@ func (w *webhook) sign(r *http.Request, id string, body []byte) error {
 	return nil
 }
 
-// outcome says what a response means. 408 and 429 ask to try again, every other 4xx refuses the call.
-func (w *webhook) outcome(r *http.Response, text []byte) (retryAfter time.Duration, err error) {
+// classify converts a response into an error. 408 and 429 are retried; every other 4xx is a
+// refusal.
+func (w *webhook) classify(r *http.Response, text []byte) (retryAfter time.Duration, err error) {
 	if r.StatusCode/100 == 2 {
 		return 0, nil
 	}
@@ -168,7 +171,8 @@ func (w *webhook) outcome(r *http.Response, text []byte) (retryAfter time.Durati
 // describe returns a receiver's text, or an error, without secrets and fit for display.
 func (w *webhook) describe(text string) string { return readable(redact.WebhookText(text, w.d.URL)) }
 
-// readable shortens a receiver's text and removes control characters, which would change the operator's terminal.
+// readable shortens a receiver's text and removes control characters, which would change the
+// operator's terminal.
 func readable(text string) string {
 	text = strings.ToValidUTF8(text[:min(len(text), maxReason)], "")
 	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")

@@ -15,7 +15,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// talk starts a server that answers each request with the same bytes, and then keeps the connection open.
+// talk starts a server that answers each request with the same bytes, and then keeps the connection
+// open.
 func talk(t *testing.T, answer string) (url string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -39,7 +40,8 @@ func talk(t *testing.T, answer string) (url string) {
 	return "http://" + l.Addr().String()
 }
 
-// Operators see in a terminal why a call has failed: without secrets and control characters, and in few words.
+// Operators see in a terminal why a call has failed: without secrets and control characters, and in
+// few words.
 func TestHostileReceivers(t *testing.T) {
 	var stolen atomic.Int64
 	elsewhere := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { stolen.Add(1) }))

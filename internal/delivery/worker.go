@@ -19,7 +19,8 @@ import (
 const (
 	// maxPending bounds the transitions that a worker has read and not delivered.
 	maxPending = 64
-	// maxSetAside bounds the calls of a shard that are set aside. Beyond it a refused call waits, and with it the queue.
+	// maxSetAside bounds the set-aside calls of a shard. Beyond it, a refused call is retried and
+	// blocks the queue.
 	maxSetAside = 100
 	// storeBackoff is the backoff after an error of the store.
 	storeBackoff = time.Second
@@ -29,24 +30,27 @@ const (
 //
 // Invariants:
 //  1. Calls for one customer come one after the other, in the order of the log.
-//  2. Each transition up to position.Through is in pending, or it was delivered, set aside, left out or lost.
+//  2. Each transition up to position.Through is in pending, or it was delivered, set aside,
+//     skipped, suppressed or lost.
 type worker struct {
 	d      *destination
 	log    *shardLog
 	logger *slog.Logger
 	// write writes the position.
 	write func(context.Context)
-	// restart ends the session, so that the next one finds what has changed.
+	// restart ends the current session, so that the next one reads the changed state.
 	restart chan struct{}
 
 	mu       sync.Mutex
 	position *footfallv1.Delivery // Waiting is empty: see pending
-	// pending has the transitions to deliver, nil if they are not read yet; customers has them in order.
+	// pending has the undelivered transitions by sequence; a value is nil until it is read.
+	// customers has them in order for each customer.
 	pending   map[uint64]*footfallv1.Transition
 	customers map[string][]*footfallv1.Transition
 	// next is the first transition that a paused destination has not read; nil if there is none.
 	next *footfallv1.Transition
-	// written: the store has the position. stored: it has one that is not before the last change by place.
+	// written: the store has the current position. stored: the store has a position that allows
+	// calls, one from after the last seek or idle period.
 	written, stored bool
 	// located: the store has some position, so the next owner loses no transition.
 	located bool
@@ -54,7 +58,8 @@ type worker struct {
 	recovering bool
 }
 
-// newWorker returns a worker that continues at a stored position. For a new destination it is nil: it begins at the end of the log.
+// newWorker returns a worker that continues at a stored position. Without one, it begins at the end
+// of the log.
 func newWorker(d *destination, log *shardLog, stored *footfallv1.Delivery, write func(context.Context), logger *slog.Logger) *worker {
 	w := &worker{
 		d: d, log: log, write: write, logger: logger.With("destination", d.Name, "shard", log.shard), restart: make(chan struct{}, 1),
@@ -89,32 +94,33 @@ func (w *worker) run(ctx context.Context) {
 // errRestart ends a session.
 var errRestart = errors.New("the session begins again")
 
-// session delivers until something changes: an operator has paused the destination, for example.
+// session delivers until the worker is restarted, for example because an operator has paused the
+// destination.
 func (w *worker) session(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	defer cancel()
 	select {
-	case <-w.restart: // what has changed by now is read below
+	case <-w.restart: // the current state is read below
 	default:
 	}
-	state := w.d.decided()
-	waiting, err := w.begin(ctx, state)
+	state := w.d.currentState()
+	waiting, err := w.beginSession(ctx, state)
 	if err != nil {
 		return err
 	}
-	room := make(chan struct{}, maxPending)
+	slots := make(chan struct{}, maxPending)
 	for _, t := range waiting {
 		if state.GetPaused() {
 			break
 		}
-		if err := w.add(ctx, t, room, &calls); err != nil {
-			return ended(err)
+		if err := w.enqueue(ctx, t, slots, &calls); err != nil {
+			return ignoreRestart(err)
 		}
 	}
 	for {
-		grown := w.log.growth()
+		grown := w.log.nextCommit()
 		found, err := w.log.read(ctx, w.through(), maxPending)
 		if err != nil {
 			return err
@@ -127,8 +133,8 @@ func (w *worker) session(ctx context.Context) error {
 			if w.skip(t) {
 				continue
 			}
-			if err := w.add(ctx, t, room, &calls); err != nil {
-				return ended(err)
+			if err := w.enqueue(ctx, t, slots, &calls); err != nil {
+				return ignoreRestart(err)
 			}
 		}
 		if len(found) > 0 {
@@ -144,15 +150,15 @@ func (w *worker) session(ctx context.Context) error {
 	}
 }
 
-func ended(err error) error {
+func ignoreRestart(err error) error {
 	if errors.Is(err, errRestart) {
 		return nil
 	}
 	return err
 }
 
-// begin prepares a session. It returns the transitions that earlier ones have not delivered.
-func (w *worker) begin(ctx context.Context, state *footfallv1.DestinationState) ([]*footfallv1.Transition, error) {
+// beginSession returns the transitions that previous sessions have left undelivered.
+func (w *worker) beginSession(ctx context.Context, state *footfallv1.DestinationState) ([]*footfallv1.Transition, error) {
 	if err := w.locate(ctx, state); err != nil {
 		return nil, err
 	}
@@ -166,7 +172,7 @@ func (w *worker) begin(ctx context.Context, state *footfallv1.DestinationState) 
 			return nil, err
 		}
 		if len(found) == 0 || found[0].GetSequence() != sequences[0] {
-			w.lose(sequences[0])
+			w.markLost(sequences[0])
 			sequences = sequences[1:]
 			continue
 		}
@@ -185,8 +191,8 @@ func (w *worker) begin(ctx context.Context, state *footfallv1.DestinationState) 
 	return waiting, nil
 }
 
-// lose notes that a transition to deliver was deleted after its retention.
-func (w *worker) lose(sequence uint64) {
+// markLost records that a pending transition was deleted after its retention.
+func (w *worker) markLost(sequence uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.pending, sequence)
@@ -194,22 +200,22 @@ func (w *worker) lose(sequence uint64) {
 	w.written = false
 }
 
-// locate finds where to begin if the destination is new, or an operator wants a replay.
+// locate sets the position of a new destination or of a replay, and stores it.
 func (w *worker) locate(ctx context.Context, state *footfallv1.DestinationState) error {
 	w.mu.Lock()
 	position := w.position
 	w.mu.Unlock()
 	if position == nil || position.GetReplay() != state.GetReplay() {
-		through, err := w.log.last(ctx)
+		through, err := w.log.lastSequence(ctx)
 		if err == nil && position != nil {
-			through, err = w.log.before(ctx, time.UnixMilli(state.GetReplaySinceMs()))
+			through, err = w.log.sequenceBefore(ctx, time.UnixMilli(state.GetReplaySinceMs()))
 		}
 		if err != nil {
 			return err
 		}
-		w.place(through, state.GetReplay())
+		w.seek(through, state.GetReplay())
 	}
-	end, err := w.log.last(ctx)
+	end, err := w.log.lastSequence(ctx)
 	if err != nil {
 		return err
 	}
@@ -220,12 +226,12 @@ func (w *worker) locate(ctx context.Context, state *footfallv1.DestinationState)
 	}
 	w.setIdle(state.GetPaused())
 	w.mu.Unlock()
-	return w.store(ctx)
+	return w.ensureStored(ctx)
 }
 
-// store makes sure that the store has a position, once after each change by place. Without it, the next owner would begin at the end of the log,
-// and leave out what is between.
-func (w *worker) store(ctx context.Context) error {
+// ensureStored writes the position unless it is stored. Without a position, the next owner would
+// begin at the end of the log and skip transitions.
+func (w *worker) ensureStored(ctx context.Context) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.stored {
@@ -241,8 +247,8 @@ func (w *worker) store(ctx context.Context) error {
 	return nil
 }
 
-// place moves the position. All transitions after it come again.
-func (w *worker) place(through, replay uint64) {
+// seek moves the position. All transitions after it are sent again.
+func (w *worker) seek(through, replay uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.position == nil {
@@ -256,8 +262,8 @@ func (w *worker) place(through, replay uint64) {
 	p.SetAside = slices.DeleteFunc(p.SetAside, func(s *footfallv1.SetAside) bool { return s.GetSequence() > through })
 }
 
-// placed reports whether the store has a position.
-func (w *worker) placed() bool {
+// isLocated reports whether the store has a position.
+func (w *worker) isLocated() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.located
@@ -269,7 +275,7 @@ func (w *worker) through() uint64 {
 	return w.position.GetThrough()
 }
 
-// peek notes the first transition that a paused destination has not got.
+// peek records the first transition that waits for a paused destination.
 func (w *worker) peek(found []*footfallv1.Transition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -294,10 +300,10 @@ func (w *worker) skip(t *footfallv1.Transition) bool {
 	return true
 }
 
-// add queues a transition behind the earlier ones of its customer, once there is room.
-func (w *worker) add(ctx context.Context, t *footfallv1.Transition, room chan struct{}, calls *sync.WaitGroup) error {
+// enqueue queues a transition behind the earlier transitions of its customer, once a slot is free.
+func (w *worker) enqueue(ctx context.Context, t *footfallv1.Transition, slots chan struct{}, calls *sync.WaitGroup) error {
 	select {
-	case room <- struct{}{}:
+	case slots <- struct{}{}:
 	case <-w.restart:
 		return errRestart
 	case <-ctx.Done():
@@ -310,13 +316,13 @@ func (w *worker) add(ctx context.Context, t *footfallv1.Transition, room chan st
 	id := t.GetCustomerId()
 	w.customers[id] = append(w.customers[id], t)
 	if len(w.customers[id]) == 1 {
-		calls.Go(func() { w.serve(ctx, id, room) })
+		calls.Go(func() { w.serve(ctx, id, slots) })
 	}
 	return nil
 }
 
 // serve delivers the queued transitions of a customer.
-func (w *worker) serve(ctx context.Context, customer string, room chan struct{}) {
+func (w *worker) serve(ctx context.Context, customer string, slots chan struct{}) {
 	for {
 		w.mu.Lock()
 		t := w.customers[customer][0]
@@ -329,7 +335,7 @@ func (w *worker) serve(ctx context.Context, customer string, room chan struct{})
 		if !w.deliver(ctx, t) {
 			return // it stays in pending
 		}
-		<-room
+		<-slots
 		w.mu.Lock()
 		rest := w.customers[customer][1:]
 		if w.customers[customer] = rest; len(rest) == 0 {
@@ -342,7 +348,8 @@ func (w *worker) serve(ctx context.Context, customer string, room chan struct{})
 	}
 }
 
-// missed returns the IDs of a customer's transitions that were set aside, and that no call has named yet. The caller has the lock.
+// missed returns the IDs of a customer's transitions that were set aside, and that no call has
+// named yet. The caller has the lock.
 func (w *worker) missed(customer string) (ids []string) {
 	for _, s := range w.position.GetSetAside() {
 		if s.GetCustomerId() == customer && !s.GetReported() {
@@ -365,7 +372,7 @@ func (w *worker) markDelivered(t *footfallv1.Transition) {
 	}
 }
 
-// setAside notes a refused call. It returns false if too many are noted already: then the queue waits.
+// setAside records a refused call. It returns false if the limit of set-aside calls is reached.
 func (w *worker) setAside(t *footfallv1.Transition, attempts uint32, err error) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -382,8 +389,9 @@ func (w *worker) setAside(t *footfallv1.Transition, attempts uint32, err error) 
 	return true
 }
 
-// retry sends calls again that were set aside: those with the IDs, or all. It returns their number.
-func (w *worker) retry(ids []string) (count int) {
+// retrySetAside queues the set-aside calls with the given IDs again, or all without IDs. It returns
+// their number.
+func (w *worker) retrySetAside(ids []string) (count int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.position == nil {
@@ -399,20 +407,21 @@ func (w *worker) retry(ids []string) (count int) {
 	})
 	if count > 0 {
 		w.written = false
-		w.begins()
+		w.requestRestart()
 	}
 	return count
 }
 
-// begins makes the worker begin a new session.
-func (w *worker) begins() {
+// requestRestart makes the worker begin a new session.
+func (w *worker) requestRestart() {
 	select {
 	case w.restart <- struct{}{}:
 	default:
 	}
 }
 
-// expire notes that transitions are about to be deleted. The destination loses those that it wants and has not got.
+// expire moves the position past transitions that are about to be deleted. It returns the number
+// that the destination selects and has not received.
 func (w *worker) expire(expired []*footfallv1.Transition) (lost uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -433,13 +442,14 @@ func (w *worker) expire(expired []*footfallv1.Transition) (lost uint64) {
 	lost += uint64(aside - len(p.SetAside))
 	if lost > 0 || last > p.Through {
 		p.Through, p.Lost, w.written = max(p.Through, last), p.Lost+lost, false
-		w.begins()
+		w.requestRestart()
 	}
 	return lost
 }
 
-// row returns the position as a row of the store; nil if the store has it.
-func (w *worker) row() (*messages.DeliveryRow, error) {
+// takeRow returns the position as a row for the store, and marks it as written; nil if it is
+// unchanged.
+func (w *worker) takeRow() (*messages.DeliveryRow, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.written || w.position == nil {
@@ -455,16 +465,17 @@ func (w *worker) row() (*messages.DeliveryRow, error) {
 	return &messages.DeliveryRow{Destination: w.d.Name, Body: body}, nil
 }
 
-// notWritten notes that the store may not have the last row.
-func (w *worker) notWritten() {
+// markUnwritten records that the write of the last row has failed.
+func (w *worker) markUnwritten() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.written = false
 }
 
-// progress is how far a worker has got.
+// progress holds the counters of a worker.
 type progress struct {
-	// waiting counts transitions that are not delivered; oldest is the time of the first, zero without one.
+	// waiting counts transitions that are not delivered; oldest is the time of the first, zero
+	// without one.
 	waiting                   uint64
 	oldest                    time.Time
 	delivered, setAside, lost uint64
@@ -496,8 +507,8 @@ func (w *worker) progress() progress {
 	return p
 }
 
-// refused returns the calls that are set aside, oldest first.
-func (w *worker) refused() []*footfallv1.SetAside {
+// setAsideCalls returns the set-aside calls, oldest first.
+func (w *worker) setAsideCalls() []*footfallv1.SetAside {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	out := make([]*footfallv1.SetAside, len(w.position.GetSetAside()))

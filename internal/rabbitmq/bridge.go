@@ -30,7 +30,8 @@ type BridgeOptions struct {
 	// Conn should be used by few others: the bridge drops this connection when a call hangs in it.
 	// Its user must be that of the nodes.
 	Conn *Conn
-	// Topology must be declared already. Events are sharded and validated according to its identity.
+	// Topology must be declared already. Events are sharded and validated according to its
+	// identity.
 	Topology Topology
 	// Logger logs each interruption; nil discards them.
 	Logger *slog.Logger
@@ -60,7 +61,7 @@ type BridgeOptions struct {
 //  1. A message is acked only after all its batches and dead letters are confirmed, so each is
 //     stored at least once.
 //  2. At most 64 republished batches of a shard belong to messages that the queue may deliver
-//     again. Readers remember the last 64 message IDs of a stream, so a batch that is republished
+//     again. Readers cache the last 64 message IDs of a stream, so a batch that is republished
 //     after a failure counts once. An ack does not prove that a message has left the queue: the
 //     broker may crash before it writes the ack. A later delivery proves it: the queue sends no
 //     more unacked messages than the prefetch, so message n+prefetch comes after it has written the
@@ -79,8 +80,8 @@ type BridgeOptions struct {
 //  5. Batches go to the streams by name, through the default exchange, as mandatory messages. The
 //     events exchange would route a batch whose stream is not bound back to the queue, and confirm
 //     it.
-//  6. The broker decides which bridge is active: it closes the connection of a node that sends no heartbeats, such as a suspended one. What
-//     that node sends when it continues does not arrive.
+//  6. The broker decides which bridge is active: it closes the connection of a node that sends no
+//     heartbeats, such as a suspended one. What that node sends when it continues does not arrive.
 //  7. An invalid message never delays the ones behind it. A problem of the broker, such as a
 //     missing stream, delays all of them: no message is dropped because of it.
 type Bridge struct {
@@ -96,7 +97,8 @@ type Bridge struct {
 	rejected atomic.Uint64
 	restarts atomic.Uint64
 
-	// waiting and marked are the results of measure; marked is when it has sent the marker that has not returned.
+	// waiting and marked are the results of measure; marked is when it has sent the marker that has
+	// not returned.
 	waiting atomic.Int64
 	marked  atomic.Pointer[time.Time]
 }
@@ -144,7 +146,7 @@ func NewBridge(o BridgeOptions) (*Bridge, error) {
 	}, nil
 }
 
-// Status returns the present status.
+// Status returns the current status.
 func (b *Bridge) Status() BridgeStatus {
 	st := BridgeStatus{
 		State: BridgeState(b.state.Load()), Restarts: b.restarts.Load(),

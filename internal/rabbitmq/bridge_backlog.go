@@ -7,21 +7,23 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// The broker counts only messages that no consumer has received, and does not say how long they wait. So every bridge sends a marker through
-// the queue from time to time. The active bridge returns it once all messages before it are in their streams, also the messages that a
-// suspended node had received.
+// The broker counts only messages that no consumer has received, and does not say how long they
+// wait. So every bridge sends a marker through the queue from time to time. The active bridge
+// returns it once all messages before it are in their streams, also the messages that a suspended
+// node had received.
 const (
 	markerType = "footfall.marker"
 	// directReply is the broker's pseudo-queue for replies to a channel.
 	directReply = "amq.rabbitmq.reply-to"
-	// markEvery is the pause between two markers, remarkAfter the one after a failure, and markerTimeout the time after which another one is
-	// sent: the queue may have been deleted.
-	markEvery     = 5 * time.Second
-	remarkAfter   = time.Second
-	markerTimeout = 30 * time.Second
+	// markerInterval is the time between two markers, and markerBackoff the delay after a failure.
+	// After markerTimeout another marker is sent, since the queue may have been deleted.
+	markerInterval = 5 * time.Second
+	markerBackoff  = time.Second
+	markerTimeout  = 30 * time.Second
 )
 
-// Backlog returns how many messages wait in the queue that no bridge has received, and how long the oldest message has waited to be moved.
+// Backlog returns how many messages wait in the queue that no bridge has received, and how long the
+// oldest message has waited to be moved.
 func (b *Bridge) Backlog() (waiting int, oldest time.Duration) {
 	if since := b.marked.Load(); since != nil {
 		oldest = time.Since(*since)
@@ -29,8 +31,8 @@ func (b *Bridge) Backlog() (waiting int, oldest time.Duration) {
 	return int(b.waiting.Load()), oldest
 }
 
-// Flush returns once all messages that are in the queue now have been moved. It fails with *messages.BlockedError while the broker accepts no
-// messages.
+// Flush returns once all messages that are in the queue now have been moved. It fails with
+// *messages.BlockedError while the broker accepts no messages.
 func (b *Bridge) Flush(ctx context.Context) error {
 	if reason, blocked := b.o.Conn.Blocked(); blocked {
 		return blockedError(reason)
@@ -80,9 +82,9 @@ func (b *Bridge) Flush(ctx context.Context) error {
 
 // measure keeps the result of Backlog up to date until ctx ends.
 func (b *Bridge) measure(ctx context.Context) {
-	for pause := remarkAfter; ; {
+	for delay := markerBackoff; ; {
 		select {
-		case <-time.After(pause):
+		case <-time.After(delay):
 		case <-ctx.Done():
 			return
 		}
@@ -90,14 +92,14 @@ func (b *Bridge) measure(ctx context.Context) {
 			now := time.Now()
 			b.marked.Store(&now)
 		}
-		pause = remarkAfter
+		delay = markerBackoff
 		if b.Status().State == BridgeDisconnected {
 			continue
 		}
 		call, cancel := context.WithTimeout(ctx, markerTimeout)
 		if b.Flush(call) == nil {
 			b.marked.Store(nil)
-			pause = markEvery
+			delay = markerInterval
 		}
 		cancel()
 	}

@@ -19,8 +19,8 @@ type bridgeConsumer struct {
 	deliveries <-chan amqp.Delivery
 	closes     <-chan *amqp.Error
 
-	// current is the last received message, split; batchesSent and rejectedSent count what of it is
-	// published.
+	// current is the last received message after splitting. batchesSent and rejectedSent count its
+	// published parts.
 	current                   *splitResult
 	batchesSent, rejectedSent int
 	// trace is the trace context of the current message. Its batches carry it on.
@@ -230,8 +230,8 @@ func (c *bridgeConsumer) publishCurrent(ctx context.Context) error {
 	return nil
 }
 
-func (c *bridgeConsumer) publish(ctx context.Context, place int, exchange, key string, msg *amqp.Publishing) error {
-	target, err := c.targets.get(ctx, place, exchange, key)
+func (c *bridgeConsumer) publish(ctx context.Context, index int, exchange, key string, msg *amqp.Publishing) error {
+	target, err := c.targets.get(ctx, index, exchange, key)
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ const (
 	maxBatchEvents = 1000
 	maxBatchBytes  = 1 << 20
 	// maxRecentBatches bounds the republished batches of a shard whose messages the queue may
-	// deliver again. Readers of a log remember as many message IDs, so they recognise each batch
+	// deliver again. Readers of a log cache as many message IDs, so they recognise each batch
 	// that is republished.
 	maxRecentBatches = 64
 	// maxIDText and maxReasonText bound the texts of a dead letter, in bytes: a header must fit
@@ -133,7 +133,7 @@ func (s *splitter) split(m sourceMessage) *splitResult {
 	return &s.out
 }
 
-// read decodes and validates the events. It returns a fault if the whole message is rejected.
+// read decodes and validates the events. It returns an error if the whole message is rejected.
 func (s *splitter) read() (reason rejectReason, f *messages.FieldError) {
 	m := &s.src
 	// These texts come from publishers and may be very long.
@@ -269,7 +269,7 @@ func (s *splitter) add(customerID string, raw []byte) {
 	s.valid = append(s.valid, validEvent{messages.ShardOf(customerID, s.rules.Shards), raw})
 }
 
-// makeBatches groups the valid events by shard. It returns a fault if one shard gets more batches
+// makeBatches groups the valid events by shard. It returns an error if one shard gets more batches
 // than readers of the log could recognise when the message is republished.
 func (s *splitter) makeBatches() *messages.FieldError {
 	if len(s.valid) > 1 {

@@ -11,7 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// suspendable is a connection of a process that can be suspended: its reads and writes wait until it continues.
+// suspendable is a connection of a process that can be suspended: its reads and writes wait until
+// it continues.
 type suspendable struct {
 	net.Conn
 	running *sync.RWMutex // locked while the process is suspended
@@ -30,8 +31,9 @@ func (s *suspendable) Write(b []byte) (int, error) {
 	return s.Conn.Write(b)
 }
 
-// TestBridgeSuspended suspends the node whose bridge is active, with messages that it has received and not moved. Another bridge takes over
-// after a few missed heartbeats, and nothing is lost, doubled or out of order, also when the first node continues.
+// TestBridgeSuspended suspends the node whose bridge is active, with messages that it has received
+// and not moved. Another bridge takes over after a few missed heartbeats, and nothing is lost,
+// doubled or out of order, also when the first node continues.
 func TestBridgeSuspended(t *testing.T) {
 	r := newBridgeTest(t, sharedBroker(t), 32) // with few shards a bridge often changes its channel, and another one takes over at once
 	var running sync.RWMutex
@@ -44,7 +46,8 @@ func TestBridgeSuspended(t *testing.T) {
 	})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close()) }()
-	// The broker closes a connection after two to three missed heartbeats, so this bounds the takeover.
+	// The broker closes a connection after two to three missed heartbeats, so this bounds the
+	// takeover.
 	require.Equal(t, time.Second, conn.state.Load().link.conn.Config.Heartbeat)
 	first, err := NewBridge(BridgeOptions{Conn: conn, Topology: r.Topology, Logger: testLogger(t).With("bridge", "first")})
 	require.NoError(t, err)

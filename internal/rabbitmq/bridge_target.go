@@ -63,27 +63,28 @@ func closeError(ch *amqp.Channel, closes <-chan *amqp.Error, err error) error {
 	return err
 }
 
-// bridgeTargets are the targets of a bridge on one connection. Each is opened for its first message.
+// bridgeTargets are the targets of a bridge on one connection. Each is opened for its first
+// message.
 type bridgeTargets struct {
 	conn *Conn
 	// gen is the generation of the connection that all targets belong to.
 	gen uint64
-	// byPlace has the target of each shard, and that of the dead letters behind them; nil before
+	// byIndex has the target of each shard, and that of the dead letters behind them; nil before
 	// the first message.
-	byPlace []*bridgeTarget
+	byIndex []*bridgeTarget
 	open    int
 }
 
 func newBridgeTargets(conn *Conn, shards int) *bridgeTargets {
-	return &bridgeTargets{conn: conn, byPlace: make([]*bridgeTarget, shards+1)}
+	return &bridgeTargets{conn: conn, byIndex: make([]*bridgeTarget, shards+1)}
 }
 
 // full reports whether no further target may be opened.
 func (t *bridgeTargets) full() bool { return t.open >= maxTargets }
 
-// get returns the target at a place, and opens it for the first message.
-func (t *bridgeTargets) get(ctx context.Context, place int, exchange, key string) (*bridgeTarget, error) {
-	if target := t.byPlace[place]; target != nil {
+// get returns the target at an index, and opens it for the first message.
+func (t *bridgeTargets) get(ctx context.Context, index int, exchange, key string) (*bridgeTarget, error) {
+	if target := t.byIndex[index]; target != nil {
 		return target, nil
 	}
 	ch, err := t.conn.Channel(ctx)
@@ -96,7 +97,7 @@ func (t *bridgeTargets) get(ctx context.Context, place int, exchange, key string
 		returns: ch.NotifyReturn(make(chan amqp.Return, bridgeWindow)),
 		closes:  ch.NotifyClose(make(chan *amqp.Error, 1)),
 	}
-	t.byPlace[place] = target
+	t.byIndex[index] = target
 	t.open++
 	if t.conn.Generation() != t.gen {
 		return nil, amqp.ErrClosed
@@ -107,10 +108,10 @@ func (t *bridgeTargets) get(ctx context.Context, place int, exchange, key string
 // close closes all channels. After it, no message that was sent on them can reach the broker.
 func (t *bridgeTargets) close() {
 	var closing sync.WaitGroup
-	for i, target := range t.byPlace {
+	for i, target := range t.byIndex {
 		if target != nil {
 			closing.Go(func() { t.conn.closeChannel(target.ch) })
-			t.byPlace[i] = nil
+			t.byIndex[i] = nil
 		}
 	}
 	closing.Wait()

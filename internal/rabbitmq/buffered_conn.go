@@ -8,8 +8,8 @@ import (
 // maxBuffered bounds the bytes that a bufferedConn holds.
 const maxBuffered = 64 << 10
 
-// bufferedConn is a connection that can collect writes and send them in one piece. amqp091-go writes
-// each message by itself, which costs a system call here and a wake-up of the broker.
+// bufferedConn is a connection that can collect writes and send them in one piece. amqp091-go
+// writes each message by itself, which costs a system call here and a wake-up of the broker.
 //
 // Between startBuffering and stopBuffering, the caller must not wait for an answer of the broker.
 type bufferedConn struct {
@@ -41,8 +41,8 @@ func (c *bufferedConn) startBuffering() {
 	c.buffering = true
 }
 
-// stopBuffering sends the buffered bytes. If that fails it closes the connection, since the buffered
-// writes have already reported success.
+// stopBuffering sends the buffered bytes. If that fails it closes the connection, since the
+// buffered writes have already reported success.
 func (c *bufferedConn) stopBuffering() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -20,12 +20,12 @@ const (
 	handshakeTimeout = 15 * time.Second
 	// closeTimeout bounds a graceful close; after it the socket is closed.
 	closeTimeout = 2 * time.Second
-	// minBackoff and defaultMaxBackoff bound the pause before another attempt to connect or to open
-	// a channel. The pause doubles with each attempt.
+	// minBackoff and defaultMaxBackoff bound the backoff before another attempt to connect or to
+	// open a channel. It doubles with each attempt.
 	minBackoff        = 100 * time.Millisecond
 	defaultMaxBackoff = 5 * time.Second
-	// defaultHeartbeat is the interval of heartbeats. A connection without any traffic for one and a
-	// half of it is lost.
+	// defaultHeartbeat is the interval of heartbeats. A connection without any traffic for one and
+	// a half of it is lost.
 	defaultHeartbeat = 10 * time.Second
 )
 
@@ -36,8 +36,8 @@ type Options struct {
 	// authenticates it (?auth_mechanism=external).
 	URL string
 	// Files are the PEM files for amqps. They are read again for each connection, so that
-	// certificates can be renewed while a node runs. Without them the URL's cacertfile, certfile and
-	// keyfile apply, else the system's certificate authorities.
+	// certificates can be renewed while a node runs. Without them the URL's cacertfile, certfile
+	// and keyfile apply, else the system's certificate authorities.
 	Files TLSFiles
 	// Name distinguishes the connections of a process in logs and metrics: "publish".
 	Name string
@@ -49,8 +49,9 @@ type Options struct {
 	// Metrics may be nil.
 	Metrics *Metrics
 
-	// Heartbeat is the interval of heartbeats in whole seconds; 0 means 10 s. The broker closes a connection after two to three of them without
-	// traffic, which is how it notices that a node is suspended or cut off.
+	// Heartbeat is the interval of heartbeats in whole seconds; 0 means 10 s. The broker closes a
+	// connection after two to three of them without traffic, which is how it notices that a node is
+	// suspended or cut off.
 	Heartbeat time.Duration
 
 	// For tests.
@@ -172,7 +173,7 @@ func (c *Conn) Err() error {
 	return nil
 }
 
-// ending reports whether the present connection is lost or closing.
+// ending reports whether the current connection is lost or closing.
 func (c *Conn) ending() bool {
 	l := c.state.Load().link
 	return c.ctx.Err() != nil || l == nil || l.conn.IsClosed()
@@ -202,7 +203,7 @@ func (c *Conn) Close() error {
 
 func (c *Conn) closedError() error { return &ConnectError{Addr: c.addr, Reason: "closed"} }
 
-// drop closes the present socket, which ends all calls that hang in it. The connection then
+// drop closes the current socket, which ends all calls that hang in it. The connection then
 // reconnects.
 func (c *Conn) drop() {
 	if l := c.state.Load().link; l != nil {
@@ -336,8 +337,9 @@ func (c *Conn) dial(ctx context.Context) (*link, error) {
 		}
 		return nil, connectError(ctx, c.addr, c.user, l.raw != nil, c.secure, err)
 	}
-	// amqp091-go sets a read deadline with each frame that it reads, and clears it at the end of the
-	// handshake. Without this deadline, a broker that falls silent right then would never time out.
+	// amqp091-go sets a read deadline with each frame that it reads, and clears it at the end of
+	// the handshake. Without this deadline, a broker that falls silent right then would never time
+	// out.
 	if h := conn.Config.Heartbeat; h > 0 {
 		_ = l.raw.SetReadDeadline(time.Now().Add(h * 3 / 2))
 	}

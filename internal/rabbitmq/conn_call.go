@@ -17,7 +17,7 @@ const callTimeout = 5 * time.Second
 
 var errNoAnswer = errors.New("the broker does not answer")
 
-// Channel opens a channel on the present connection. While the connection is lost or blocked, it
+// Channel opens a channel on the current connection. While the connection is lost or blocked, it
 // waits until ctx ends.
 func (c *Conn) Channel(ctx context.Context) (*amqp.Channel, error) {
 	for {
@@ -83,8 +83,8 @@ func (c *Conn) await(ctx context.Context, call func() error, undo func()) error 
 	}
 }
 
-// call is await with callTimeout. It drops the connection when the broker does not answer in time: a
-// broker that starts may never answer a call.
+// call is await with callTimeout. It drops the connection when the broker does not answer in time:
+// a broker that starts may never answer a call.
 func (c *Conn) call(ctx context.Context, call func() error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, callTimeout, errNoAnswer)
 	defer cancel()
@@ -105,7 +105,8 @@ func (c *Conn) closeChannel(ch *amqp.Channel) {
 	}
 }
 
-// spawn runs f in a goroutine that Close waits for. After Close it returns false and does not run f.
+// spawn runs f in a goroutine that Close waits for. After Close it returns false and does not run
+// f.
 func (c *Conn) spawn(f func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -75,18 +75,18 @@ func (q *DeadLetterQueue) Put(ctx context.Context, deadLetters ...*footfallv1.De
 
 // deadLetterMessage converts a dead letter into a message of a node.
 func deadLetterMessage(l *footfallv1.DeadLetter, user string) amqp.Publishing {
-	fault := messages.FieldError{Field: clip(l.GetField(), maxReasonText), Reason: clip(l.GetReason(), maxReasonText)}
+	invalid := messages.FieldError{Field: clip(l.GetField(), maxReasonText), Reason: clip(l.GetReason(), maxReasonText)}
 	position := strconv.FormatUint(uint64(l.GetIndex()), 10)
 	if _, ok := shardOfSource(l.GetSource()); ok {
 		position = strconv.FormatInt(l.GetOffset(), 10) + "/" + position
 	}
 	headers := amqp.Table{
-		HeaderReason:   fault.Error(),
+		HeaderReason:   invalid.Error(),
 		HeaderSource:   clip(l.GetSource(), maxShort),
 		HeaderPosition: position,
 	}
 	for key, value := range map[string]string{
-		HeaderField:      fault.Field,
+		HeaderField:      invalid.Field,
 		HeaderEventID:    clip(l.GetEventId(), maxShort),
 		HeaderCustomerID: clip(l.GetCustomerId(), maxShort),
 	} {

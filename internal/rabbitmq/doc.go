@@ -8,8 +8,8 @@
 //   - [Conn] is an AMQP connection that reconnects.
 //   - [Publisher] sends messages in order and reports the outcome of each: stored, not stored, or
 //     unknown.
-//   - [Topology] names and declares the exchanges, queues and streams, and reports the ones that exist
-//     with other arguments.
+//   - [Topology] names and declares the exchanges, queues and streams, and reports the ones that
+//     exist with other arguments.
 //   - [Bridge] moves events from publishers that do not know shards to the streams, once each and
 //     in order, also across crashes.
 //   - [DeadLetterQueue] keeps events and messages that could not be accepted.

@@ -19,7 +19,7 @@ type messageInfo struct {
 
 // fetch returns up to n messages of a shard's stream, beginning at an offset: a number, "first", or
 // "last" for the beginning of the last chunk. Fewer than n prove that the stream ends there. A
-// time-out could not prove that.
+// timeout could not prove that.
 //
 // The proof relies on the order of messages between the broker's processes:
 //
@@ -105,7 +105,7 @@ func (l *Log) Bounds(ctx context.Context, shard int) (first, next uint64, err er
 
 // findEnd returns the offset after the last message; 0 for an empty stream.
 func (l *Log) findEnd(ctx context.Context, shard int) (uint64, error) {
-	const most, small = 1024, 16 << 10
+	const maxFetch, small = 1024, 16 << 10
 	var (
 		at   any = "last"
 		n        = 64
@@ -125,7 +125,7 @@ func (l *Log) findEnd(ctx context.Context, shard int) (uint64, error) {
 			return next, nil
 		}
 		if bytes/n < small {
-			n = min(2*n, most)
+			n = min(2*n, maxFetch)
 		}
 		at = int64(next)
 	}
@@ -134,13 +134,13 @@ func (l *Log) findEnd(ctx context.Context, shard int) (uint64, error) {
 // lastBefore returns the last message before an offset; false if none is left. The stream must have
 // a message at or after the offset.
 func (l *Log) lastBefore(ctx context.Context, shard int, offset uint64) (messageInfo, bool, error) {
-	const most = 256
+	const maxFetch = 256
 	// Search the 64 offsets before, then 64 times as many, and so on.
 	for back := uint64(64); ; back *= 64 {
 		var last messageInfo
 		found := false
 		for from := offset - min(back, offset); from < offset; {
-			got, err := l.fetch(ctx, shard, int64(from), most)
+			got, err := l.fetch(ctx, shard, int64(from), maxFetch)
 			if err != nil {
 				return last, false, err
 			}
@@ -152,7 +152,7 @@ func (l *Log) lastBefore(ctx context.Context, shard int, offset uint64) (message
 					from = offset
 				}
 			}
-			if len(got) < most {
+			if len(got) < maxFetch {
 				break
 			}
 		}

@@ -20,8 +20,8 @@ const (
 	maxChannels = 2000
 	// publishWindow bounds the unconfirmed messages of a shard.
 	publishWindow = 256
-	// declareRetryPause is the pause after a failed attempt to declare the topology again.
-	declareRetryPause = time.Second
+	// declareBackoff is the backoff after a failed attempt to declare the topology again.
+	declareBackoff = time.Second
 	// endRefreshInterval is how often the log asks for the ends of streams whose readers lag.
 	endRefreshInterval = 2 * time.Second
 )
@@ -106,7 +106,7 @@ type Log struct {
 	work   sync.WaitGroup
 }
 
-// shardStream is what the log knows of one shard's stream.
+// shardStream holds the known state of one shard's stream.
 type shardStream struct {
 	// end is the offset after the highest one that was seen.
 	end atomic.Uint64
@@ -186,7 +186,7 @@ func (l *Log) CheckIdentity(want messages.Identity) error {
 }
 
 // Err returns nil while the log works: all connections are up, the broker accepts messages, and the
-// topology was declared on the present connection. Otherwise it returns *messages.BlockedError or
+// topology was declared on the current connection. Otherwise it returns *messages.BlockedError or
 // *messages.UnavailableError.
 func (l *Log) Err() error {
 	if err := l.ctx.Err(); err != nil {
@@ -319,7 +319,8 @@ func (l *Log) Append(ctx context.Context, shard int, records []messages.Record) 
 	}
 	// Each record waits for the confirm of the one before. A broker that starts may return one
 	// message and store the next. The log would then hold an event without those before it, and if
-	// its producer numbers events, the fold would refuse the missing ones as duplicates for ever.
+	// its producer numbers events, the fold would refuse the missing ones as duplicates
+	// permanently.
 	for i := range records {
 		if err := l.appendOne(ctx, shard, p, &records[i]); err != nil {
 			return appendError(err)
@@ -328,7 +329,8 @@ func (l *Log) Append(ctx context.Context, shard int, records []messages.Record) 
 	return nil
 }
 
-// AppendShards appends to the streams of several shards at the same time. errs[i] is the error of appends[i]; errs is nil where none failed.
+// AppendShards appends to the streams of several shards at the same time. errs[i] is the error of
+// appends[i]; errs is nil where none failed.
 func (l *Log) AppendShards(ctx context.Context, appends []messages.ShardRecords) (errs []error) {
 	errs = make([]error, len(appends))
 	var all sync.WaitGroup
@@ -426,7 +428,7 @@ func (l *Log) redeclareLoop() {
 			l.declareErr.Store(&err)
 			l.log.Error("cannot declare the streams", "reason", err)
 			select {
-			case <-time.After(declareRetryPause):
+			case <-time.After(declareBackoff):
 			case <-l.ctx.Done():
 				return
 			}

@@ -290,8 +290,8 @@ func TestTrim(t *testing.T) {
 	require.ErrorAs(t, err, &gap)
 	require.Equal(t, messages.LogGapError{Shard: 1, Want: 50, First: first}, *gap)
 
-	// The rest of the log has consecutive offsets, with fillers for the offsets that the broker uses
-	// itself.
+	// The rest of the log has consecutive offsets, with fillers for the offsets that the broker
+	// uses itself.
 	got, err := l.fetch(t.Context(), 1, "first", 1)
 	require.NoError(t, err)
 	positions := []messages.LogPosition{{Next: first + 1, Sum: got[0].sum}}

@@ -37,7 +37,7 @@ func sharedBroker(t testing.TB) *local.Broker {
 }
 
 func TestMain(m *testing.M) {
-	firstWrite = 0
+	firstWriteDelay = 0
 	code := m.Run()
 	if shared.broker != nil {
 		if err := shared.broker.Stop(context.Background()); err != nil {

@@ -18,8 +18,8 @@ import (
 type PublisherOptions struct {
 	// Name distinguishes the publishers of a process in logs and metrics.
 	Name string
-	// Window bounds the messages that are sent and not confirmed yet, and also messages that wait in
-	// the queue. Default: 1000.
+	// Window bounds the messages that are sent and not confirmed yet, and also messages that wait
+	// in the queue. Default: 1000.
 	Window  int
 	Logger  *slog.Logger
 	Metrics *Metrics
@@ -42,7 +42,7 @@ type PublisherOptions struct {
 //     A message that was sent and lost may be stored or not.
 //  3. When a channel is lost, the messages in the queue fail with it. They are not sent on the next
 //     channel: the caller decides what to send again, in order.
-//  4. The publishers of one connection write in turn. Each writes all that waits in its queue,
+//  4. The publishers of one connection take turns writing. Each writes all that waits in its queue,
 //     sorted by key, in one piece. The broker writes a stream in chunks, a chunk for all messages
 //     that have arrived by then. If messages of many streams alternated, each would become a chunk
 //     of its own, which doubles the broker's cost to write and to read.
@@ -89,8 +89,8 @@ func (c *Confirmation) settle(err error) {
 }
 
 // Wait returns nil once the broker has routed and stored the message, else *ReturnedError,
-// *NackedError, *LostError or *messages.BlockedError. After the last two, and if ctx ends first, the
-// message may be stored or not.
+// *NackedError, *LostError or *messages.BlockedError. After the last two, and if ctx ends first,
+// the message may be stored or not.
 func (c *Confirmation) Wait(ctx context.Context) error {
 	for {
 		state := c.p.conn.state.Load()

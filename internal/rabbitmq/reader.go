@@ -281,12 +281,14 @@ func (r *reader) regressed(next uint64, reason string) error {
 func (r *reader) pendingOffset() (uint64, error) {
 	offset, ok := offsetOf(&r.pending)
 	if !ok {
-		return 0, &messages.CorruptError{What: r.what(), Reason: "the broker sent a message without an offset: " + r.stream + " must be a queue of type stream"}
+		return 0, &messages.CorruptError{What: r.describePosition(), Reason: "the broker sent a message without an offset: " + r.stream + " must be a queue of type stream"}
 	}
 	return offset, nil
 }
 
-func (r *reader) what() string { return fmt.Sprintf("log shard %d offset %d", r.shard, r.at.Next) }
+func (r *reader) describePosition() string {
+	return fmt.Sprintf("log shard %d offset %d", r.shard, r.at.Next)
+}
 
 // Next implements [Reader]. All errors but those of ctx and *messages.UnavailableError are
 // permanent.
@@ -325,8 +327,8 @@ func (r *reader) adaptPrefetch(size int, lagging bool) {
 
 // prefetchForSize returns how many messages of the recent size fit into readAhead.
 func (r *reader) prefetchForSize() int {
-	most := r.log.o.prefetch
-	return max(min(r.log.o.readAhead/max(r.meanSize, 1), most), min(minPrefetch, most))
+	limit := r.log.o.prefetch
+	return max(min(r.log.o.readAhead/max(r.meanSize, 1), limit), min(minPrefetch, limit))
 }
 
 // fill adds the records that have arrived. It waits only for the first.
@@ -351,7 +353,7 @@ func (r *reader) fill(ctx context.Context, into *messages.RecordBatch, bytes *in
 			}
 			continue
 		case offset < r.at.Next:
-			return &messages.CorruptError{What: r.what(), Reason: fmt.Sprintf("the broker sent message %d again", offset)}
+			return &messages.CorruptError{What: r.describePosition(), Reason: fmt.Sprintf("the broker sent message %d again", offset)}
 		}
 		into.Records = append(into.Records, messages.Record{})
 		m := &into.Records[len(into.Records)-1]

@@ -143,15 +143,17 @@ func (t Topology) TrainingQueue() string { return t.name(".training") }
 // RetrainRequested is the routing key of these requests.
 const RetrainRequested = "retrain.requested"
 
-// trainingTimeout is how long a worker may train a request until the broker gives it to another one. The default is 30 minutes. Brokers before
-// RabbitMQ 3.12 ignore the argument: there, consumer_timeout in rabbitmq.conf sets it for all queues.
+// trainingTimeout is how long a worker may train a request until the broker gives it to another
+// one. The default is 30 minutes. Brokers before RabbitMQ 3.12 ignore the argument: there,
+// consumer_timeout in rabbitmq.conf sets it for all queues.
 const trainingTimeout = 12 * time.Hour
 
 // Declare creates everything that is missing and changes nothing that exists. It returns
 // *messages.IdentityError, and creates nothing, if the log was created for other settings; and
 // *TopologyError if something exists with other arguments.
 //
-// The exchange for events exists only once the broker has written the list of its streams to disk. See [firstWrite].
+// The exchange for events exists only once the broker has written the list of its streams to disk.
+// See [firstWriteDelay].
 func (t Topology) Declare(ctx context.Context, c *Conn) error {
 	if err := t.check(); err != nil {
 		return err
@@ -170,9 +172,10 @@ func (t Topology) Declare(ctx context.Context, c *Conn) error {
 	}, nil)
 }
 
-// firstWrite is how long a broker may take to write the list of its first streams to disk. If it crashes before that, they stay inaccessible, and
-// all events that it has confirmed are lost. So nobody may publish earlier. Tests that kill no broker do not wait.
-var firstWrite = defaultFirstWrite
+// firstWriteDelay is how long a broker may take to write the list of its first streams to disk. If
+// it crashes before that, they stay inaccessible, and all events that it has confirmed are lost. So
+// nobody may publish earlier. Tests that kill no broker do not wait.
+var firstWriteDelay = defaultFirstWrite
 
 const defaultFirstWrite = 1500 * time.Millisecond
 
@@ -233,7 +236,7 @@ func (t Topology) declare(ctx context.Context, ch *amqp.Channel, isNew bool) err
 		d.queue(t.StreamName(shard), stream)
 	}
 	if isNew {
-		d.wait(firstWrite)
+		d.wait(firstWriteDelay)
 	}
 	d.exchange(t.EventsExchange(), amqp.ExchangeDirect, false, amqp.Table{alternateArg: t.UnshardedName()})
 	for shard := range t.Identity.Shards {

@@ -41,11 +41,12 @@ func TestDeclareIsIdempotent(t *testing.T) {
 	}())
 }
 
-// TestCrashAfterFirstDeclaration kills a broker right after its first streams were declared. They must survive that.
+// TestCrashAfterFirstDeclaration kills a broker right after its first streams were declared. They
+// must survive that.
 func TestCrashAfterFirstDeclaration(t *testing.T) {
 	local.SkipUnlessHeavy(t)
-	firstWrite = defaultFirstWrite
-	defer func() { firstWrite = 0 }()
+	firstWriteDelay = defaultFirstWrite
+	defer func() { firstWriteDelay = 0 }()
 	b := local.TestBroker(t, local.BrokerOptions{})
 	c := openConn(t, Options{URL: b.URL(), Name: "declare"})
 	top := newTopology(4)

@@ -186,7 +186,8 @@ var (
 	urlInText = regexp.MustCompile(`[a-zA-Z][a-zA-Z0-9+.-]*://[^\s"]*[^\s"'\x60:;,.)\\]`)
 	// credentials is USER:PASSWORD@HOST with a missing or damaged scheme.
 	credentials = regexp.MustCompile(`^[\w.%+-]+:.*@`)
-	// secretForms are a password in a DSN, a webhook's secret and a private key. The first group stays.
+	// secretForms are a password in a DSN, a webhook's secret and a private key. The first group
+	// stays.
 	secretForms = regexp.MustCompile(`(?i)(password\s*=\s*)(?:'(?:[^'\\]|\\.)*'|[^\s&"]+)|(whsec_)[\w+/=-]{8,}|(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(?:-----END [A-Z ]*-----|$)`)
 	accessToken = regexp.MustCompile(`footfall_[\w-]{43,}`)
 )

@@ -114,15 +114,17 @@ type Config struct {
 	// Destinations are where transitions are sent to.
 	Destinations []delivery.Destination
 
-	// WarehouseURL is the location of the history, WarehouseAuto, or empty for none: see Warehouse. WarehouseInterval is how long few
-	// events may wait until they are there, WarehouseAge how long months are kept; 0 means forever.
+	// WarehouseURL is the location of the history, WarehouseAuto, or empty for none: see Warehouse.
+	// WarehouseInterval is how long a small batch of events may wait until they are there,
+	// WarehouseAge how long months are kept; 0 means forever.
 	WarehouseURL                    string
 	WarehouseInterval, WarehouseAge time.Duration
 
 	// MemoryBudget bounds the memory of resident customers in bytes.
 	MemoryBudget       int64
 	CheckpointInterval time.Duration
-	// AudiencesFile has definitions of audiences, besides the shipped and the saved ones; empty: none.
+	// AudiencesFile has definitions of audiences, besides the shipped and the saved ones; empty:
+	// none.
 	AudiencesFile string
 
 	// MaxMessage bounds one request, and IngestBudget all requests in progress, in bytes.
@@ -140,7 +142,8 @@ type Config struct {
 	HeaderTimeout time.Duration
 	// QueryTimeout bounds a query without a deadline.
 	QueryTimeout time.Duration
-	// DrainDelay is how long a stopping member of a cluster accepts connections; DrainTimeout bounds a graceful stop.
+	// DrainDelay is how long a stopping member of a cluster accepts connections; DrainTimeout
+	// bounds a graceful stop.
 	DrainDelay, DrainTimeout time.Duration
 
 	LogLevel  string
@@ -275,7 +278,8 @@ func (c *Config) Validate() error {
 // Clustered reports whether the node is part of a cluster: whether its store can be shared.
 func (c *Config) Clustered() bool { return len(c.StoreDatabases) > 0 }
 
-// WarehouseAuto is the warehouse of a node on its own, beside its store. A cluster has none until it gets a location that all nodes share.
+// WarehouseAuto is the warehouse of a node on its own, beside its store. A cluster has none until
+// it gets a location that all nodes share.
 const WarehouseAuto = "auto"
 
 // Warehouse returns the location of the warehouse; empty if there is none.

@@ -379,7 +379,7 @@ destinations:
 		`[{name: crm, url: "http://crm.example"}]`:                     "[0].url: is not encrypted",
 		`[{name: crm, url: "https://crm.example"}]`:                    "[0].secret: set either secret or secret_file",
 		`[{name: crm, url: "https://crm.example", secret: hello}]`:     "[0].secret: must be whsec_ and 24 to 64 bytes in Base64",
-		`[{name: crm, url: "https://crm.example", causes: [weather]}]`: "[0].causes: must be out of event, time, rule",
+		`[{name: crm, url: "https://crm.example", causes: [weather]}]`: "[0].causes: must be one of event, time, rule",
 		`[{name: crm, url: rabbitmq}]`:                                 "needs a log.url that begins with amqp:",
 		`[{name: a, url: rabbitmq}, {name: a, url: rabbitmq}]`:         "[1].name: a is the name of another destination",
 	} {

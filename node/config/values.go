@@ -534,7 +534,8 @@ func (v *modelsValue) Set(s string) error {
 	return nil
 }
 
-// parseLocation checks the location of files: it returns a directory, or "" for the URL of an object store.
+// parseLocation checks the location of files: it returns a directory, or "" for the URL of an
+// object store.
 func parseLocation(s string) (dir string, err error) {
 	switch scheme, _, _ := strings.Cut(s, ":"); scheme {
 	case "file":

@@ -12,7 +12,8 @@ import (
 	"footfall/behavior"
 )
 
-// shop returns records of customers with about twenty orders a year. One in refunds of them has a refund that still counts.
+// shop returns records of customers with about twenty orders a year. One in refunds of them has a
+// refund that still counts.
 func shop(n, refunds int, cal *behavior.Calendar) (records []behavior.Record, end int64) {
 	const day = 86_400_000
 	start := time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()

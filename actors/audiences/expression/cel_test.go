@@ -18,7 +18,8 @@ import (
 	"footfall/behavior/behaviortest"
 )
 
-// customers returns the facts of random customers, and the same as variables for cel-go. Missing values are not in the map.
+// customers returns the facts of random customers, and the same as variables for cel-go. Missing
+// values are not in the map.
 func customers(t *testing.T, rng *rand.Rand, n int) (sources []Source, variables []map[string]any) {
 	zone, err := time.LoadLocation("Europe/Berlin")
 	require.NoError(t, err)
@@ -141,7 +142,8 @@ func newReference(t *testing.T, variables map[string]any) *reference {
 	return &reference{env}
 }
 
-// program compiles an expression. All its numbers are made floating-point ones, and its arithmetic fails where a result is missing.
+// program compiles an expression. All its numbers are made floating-point ones, and its arithmetic
+// fails where a result is missing.
 func (r *reference) program(t *testing.T, text string) cel.Program {
 	parsed, issues := r.env.Parse(text)
 	require.NoError(t, issues.Err(), text)
@@ -270,7 +272,8 @@ func (w *writer) condition(depth int) string {
 	return fmt.Sprintf("%s %s %s", name, w.comparison(), w.near(w.variables[name].(float64)))
 }
 
-// TestSameAsCEL compares the evaluation with cel-go's, and with what the ranges say, on random expressions and customers.
+// TestSameAsCEL compares the evaluation with cel-go's, and with what the ranges say, on random
+// expressions and customers.
 func TestSameAsCEL(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	sources, variables := customers(t, rng, 200)
@@ -311,7 +314,8 @@ func TestSameAsCEL(t *testing.T) {
 	}
 }
 
-// TestNext checks that nothing changes between the time of the facts and the next moment, but often at that moment.
+// TestNext checks that nothing changes between the time of the facts and the next moment, but often
+// at that moment.
 func TestNext(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	sources, variables := customers(t, rng, 200)

@@ -56,16 +56,17 @@ type node struct {
 	// constant: the node is a number, duration or text without variables. value is the number.
 	constant bool
 	value    float64
-	// place is where Facts have a plain variable; -1 for other nodes.
-	place int
-	// name is that of a number or duration, for the ranges; "" for other nodes. span is where its values are, whole that it is a whole number.
+	// index is the position of a plain variable in Facts; -1 for other nodes.
+	index int
+	// name identifies a number or duration for the range check; "" for other nodes. span is the
+	// range of its values, and whole is set for an integer.
 	name  string
 	span  span
 	whole bool
 	// slope says how fast a duration grows, in milliseconds per millisecond.
 	slope float64
 
-	// op and args are those of a condition, as far as the ranges need them.
+	// op and args describe a condition for the range check.
 	op   string
 	args []*node
 }
@@ -82,8 +83,8 @@ func (n *node) String() string {
 	return s
 }
 
-// reading is a variable that an expression reads.
-type reading struct {
+// usedVariable is a variable that an expression reads.
+type usedVariable struct {
 	name  string
 	value func(*Facts) (Value, bool)
 }
@@ -124,13 +125,14 @@ func compile(source string, models []string) (*compiler, error) {
 	return c, nil
 }
 
-// fault returns an error at the beginning of a node.
-func (c *compiler) fault(n *node, format string, args ...any) *Error {
+// errorAt returns an error at the beginning of a node.
+func (c *compiler) errorAt(n *node, format string, args ...any) *Error {
 	at := c.start(n.expr)
 	return &Error{at.Line(), at.Column() + 1, fmt.Sprintf(format, args...)}
 }
 
-// start returns the place of the first character of an expression. That of a call with an operator is the operator's.
+// start returns the location of an expression's first character. The parser locates a call at its
+// operator or bracket.
 func (c *compiler) start(e ast.Expr) common.Location {
 	at := c.info.GetStartLocation(e.ID())
 	first := func(sub ast.Expr) {
@@ -145,7 +147,7 @@ func (c *compiler) start(e ast.Expr) common.Location {
 			first(call.Target())
 		} else if operator {
 			first(call.Args()[0])
-		} else { // the place is that of the bracket
+		} else { // the parser has located the bracket
 			at = common.NewLocation(at.Line(), max(0, at.Column()-len(call.FunctionName())))
 		}
 	case ast.SelectKind:
@@ -156,7 +158,7 @@ func (c *compiler) start(e ast.Expr) common.Location {
 }
 
 func (c *compiler) node(e ast.Expr, typ kind) *node {
-	return &node{typ: typ, expr: e, info: c.info, place: -1, span: span{math.Inf(-1), math.Inf(1)}}
+	return &node{typ: typ, expr: e, info: c.info, index: -1, span: span{math.Inf(-1), math.Inf(1)}}
 }
 
 func (c *compiler) build(e ast.Expr) (*node, error) {
@@ -173,11 +175,11 @@ func (c *compiler) build(e ast.Expr) (*node, error) {
 	case ast.CallKind:
 		return c.call(e)
 	case ast.ListKind:
-		return nil, c.fault(c.node(e, text), `a list can only stand after "in", such as segment in ["lapsing", "lapsed"]`)
+		return nil, c.errorAt(c.node(e, text), `a list can only stand after "in", such as segment in ["lapsing", "lapsed"]`)
 	default:
 	}
 	n := c.node(e, text)
-	return nil, c.fault(n, "%s cannot be used here", n)
+	return nil, c.errorAt(n, "%s cannot be used here", n)
 }
 
 func (c *compiler) literal(e ast.Expr) (*node, error) {
@@ -196,7 +198,7 @@ func (c *compiler) literal(e ast.Expr) (*node, error) {
 		value := answerOf(bool(v))
 		n.is = func(*Facts) answer { return value }
 	default:
-		return nil, c.fault(n, "%s cannot be used here; write a number or a text", n)
+		return nil, c.errorAt(n, "%s cannot be used here; write a number or a text", n)
 	}
 	return n, nil
 }
@@ -210,8 +212,8 @@ func (n *node) setConstant(v float64) {
 func (c *compiler) read(name string, needs Needs, daily bool, value func(*Facts) (Value, bool)) {
 	c.needs |= needs
 	c.daily = c.daily || daily
-	if !slices.ContainsFunc(c.reads, func(r reading) bool { return r.name == name }) {
-		c.reads = append(c.reads, reading{name, value})
+	if !slices.ContainsFunc(c.reads, func(r usedVariable) bool { return r.name == name }) {
+		c.reads = append(c.reads, usedVariable{name, value})
 	}
 }
 
@@ -251,15 +253,15 @@ func (c *compiler) variable(e ast.Expr) (*node, error) {
 func (c *compiler) unknown(n *node) *Error {
 	switch n.name {
 	case "attributes":
-		return c.fault(n, "attributes needs the name of one, such as attributes.city")
+		return c.errorAt(n, "attributes needs the name of one, such as attributes.city")
 	case "consent":
-		return c.fault(n, `consent needs a purpose, such as consent("email")`)
+		return c.errorAt(n, `consent needs a purpose, such as consent("email")`)
 	case "audiences":
-		return c.fault(n, `audiences can only stand after "in", such as "first_order" in audiences`)
+		return c.errorAt(n, `audiences can only stand after "in", such as "first_order" in audiences`)
 	}
 	for _, s := range sinces {
 		if s.name == n.name {
-			return c.fault(n, "%s is a kind of event; since(%s) is the time since the last one", n.name, n.name)
+			return c.errorAt(n, "%s is a kind of event; since(%s) is the time since the last one", n.name, n.name)
 		}
 	}
 	names := fixedNames()
@@ -268,7 +270,7 @@ func (c *compiler) unknown(n *node) *Error {
 			names = append(names, m)
 		}
 	}
-	return c.fault(n, "there is no %s%s", n, nearest(n.name, names))
+	return c.errorAt(n, "there is no %s%s", n, suggestNames(n.name, names))
 }
 
 // known compiles a variable of the table.
@@ -286,7 +288,7 @@ func (c *compiler) known(e ast.Expr, i int) *node {
 		return n
 	}
 	n := c.node(e, number)
-	n.place, n.name, n.span, n.whole = i, v.name, v.span(), v.whole
+	n.index, n.name, n.span, n.whole = i, v.name, v.span(), v.whole
 	n.number = func(f *Facts) float64 { return f.numbers[i] }
 	c.read(v.name, v.need, v.daily, func(f *Facts) (Value, bool) { return shownNumber(f.numbers[i]) })
 	return n
@@ -302,7 +304,7 @@ func shownNumber(v float64) (Value, bool) {
 	return Value{Number: math.Round(v*1000) / 1000}, !math.IsNaN(v)
 }
 
-// attribute compiles an attribute, or the question whether there is one.
+// attribute compiles an attribute, or the test has(attributes.NAME).
 func (c *compiler) attribute(e ast.Expr, key string, test bool) *node {
 	get := func(f *Facts) (string, bool) {
 		v := f.source.Record.Attribute(key)
@@ -381,9 +383,9 @@ func (c *compiler) call(e ast.Expr) (*node, error) {
 	}
 	n := c.node(e, truth)
 	if symbol, ok := operators.FindReverse(name); ok && symbol != "" {
-		return nil, c.fault(n, "%s cannot be used here: there is no such operator for these values", n)
+		return nil, c.errorAt(n, "%s cannot be used here: there is no such operator for these values", n)
 	}
-	return nil, c.fault(n, "%s cannot be used here; the functions are since, days, hours, minutes, has, double, consent, shopping_days_in, shopping_days_until, recency_on, and startsWith, endsWith and contains of texts", n)
+	return nil, c.errorAt(n, "%s cannot be used here; the functions are since, days, hours, minutes, has, double, consent, shopping_days_in, shopping_days_until, recency_on, and startsWith, endsWith and contains of texts", n)
 }
 
 // since compiles since(purchase).
@@ -405,7 +407,7 @@ func (c *compiler) since(e ast.Expr, args []ast.Expr) (*node, error) {
 		})
 		return n, nil
 	}
-	return nil, c.fault(n, "since() needs a kind of event: %s", strings.Join(names, ", "))
+	return nil, c.errorAt(n, "since() needs a kind of event: %s", strings.Join(names, ", "))
 }
 
 // consent compiles consent("email"). It is false, not missing, for a customer who has not decided.
@@ -416,7 +418,7 @@ func (c *compiler) consent(e ast.Expr, args []*node) (*node, error) {
 		purpose, _ = args[0].text(nil)
 	}
 	if purpose == "" || len(purpose) > messages.MaxPurpose {
-		return nil, c.fault(n, `consent() needs a purpose of 1 to %d bytes in quotes, such as consent("email")`, messages.MaxPurpose)
+		return nil, c.errorAt(n, `consent() needs a purpose of 1 to %d bytes in quotes, such as consent("email")`, messages.MaxPurpose)
 	}
 	n.is = func(f *Facts) answer {
 		granted, _ := f.Consent(purpose)
@@ -436,10 +438,11 @@ func (c *compiler) consent(e ast.Expr, args []*node) (*node, error) {
 	return n, nil
 }
 
-// shoppingDaysIn compiles shopping_days_in("DAIRY", 28) and shopping_days_in("DAIRY", "2026-11-02", "2026-11-29").
+// shoppingDaysIn compiles shopping_days_in("DAIRY", 28) and shopping_days_in("DAIRY", "2026-11-02",
+// "2026-11-29").
 func (c *compiler) shoppingDaysIn(e ast.Expr, args []*node) (*node, error) {
 	n := c.node(e, number)
-	wrong := c.fault(n, `shopping_days_in() needs a department and either a number of days or two dates, such as shopping_days_in("DAIRY", 28)`)
+	wrong := c.errorAt(n, `shopping_days_in() needs a department and either a number of days or two dates, such as shopping_days_in("DAIRY", 28)`)
 	if len(args) < 2 || len(args) > 3 || slices.ContainsFunc(args, func(a *node) bool { return !a.constant }) || args[0].typ != text {
 		return nil, wrong
 	}
@@ -450,7 +453,7 @@ func (c *compiler) shoppingDaysIn(e ast.Expr, args []*node) (*node, error) {
 	n.name = fmt.Sprintf("shopping_days_in(%q, %v)", name, days)
 	if len(args) == 2 {
 		if args[1].typ != number || days < 1 || days > behavior.KeptDays || days != math.Trunc(days) {
-			return nil, c.fault(args[1], "%s is not a number of days from 1 to %d", args[1], behavior.KeptDays)
+			return nil, c.errorAt(args[1], "%s is not a number of days from 1 to %d", args[1], behavior.KeptDays)
 		}
 		window = func(f *Facts) (from, to int32) {
 			today := f.source.Calendar.Day(f.At)
@@ -469,7 +472,7 @@ func (c *compiler) shoppingDaysIn(e ast.Expr, args []*node) (*node, error) {
 			dates[i] = day
 		}
 		if days = float64(dates[1]) - float64(dates[0]) + 1; days < 1 {
-			return nil, c.fault(args[2], "%s is before %s; write the earlier date first", args[2], args[1])
+			return nil, c.errorAt(args[2], "%s is before %s; write the earlier date first", args[2], args[1])
 		}
 		window = func(*Facts) (from, to int32) { return dates[0], dates[1] }
 		n.name = fmt.Sprintf("shopping_days_in(%q, %q, %q)", name, behavior.FormatDate(dates[0]), behavior.FormatDate(dates[1]))
@@ -490,16 +493,17 @@ func (c *compiler) date(n *node) (int32, error) {
 	date, _ := n.text(nil)
 	day, err := behavior.ParseDate(date)
 	if err != nil {
-		return 0, c.fault(n, "%s is not a date such as \"2026-11-29\"", n)
+		return 0, c.errorAt(n, "%s is not a date such as \"2026-11-29\"", n)
 	}
 	return day, nil
 }
 
-// asOf compiles shopping_days_until("2026-09-30") and recency_on("2026-09-30"): what the shopping days up to the end of a day say.
+// asOf compiles shopping_days_until("2026-09-30") and recency_on("2026-09-30"), which use the
+// shopping days up to the end of a day.
 func (c *compiler) asOf(e ast.Expr, function string, args []*node) (*node, error) {
 	n := c.node(e, number)
 	if len(args) != 1 || !args[0].constant || args[0].typ != text {
-		return nil, c.fault(n, `%s() needs a date, such as %s("2026-11-29")`, function, function)
+		return nil, c.errorAt(n, `%s() needs a date, such as %s("2026-11-29")`, function, function)
 	}
 	day, err := c.date(args[0])
 	if err != nil {
@@ -532,7 +536,7 @@ var units = [...]struct {
 func (c *compiler) duration(e ast.Expr, unit string, args []*node) (*node, error) {
 	n := c.node(e, duration)
 	if len(args) != 1 || args[0].typ != number {
-		return nil, c.fault(n, "%s() needs a number, such as %s(30)", unit, unit)
+		return nil, c.errorAt(n, "%s() needs a number, such as %s(30)", unit, unit)
 	}
 	var millis float64
 	for _, u := range units {
@@ -563,10 +567,10 @@ func (c *compiler) double(e ast.Expr, of *node) *node {
 	return n
 }
 
-func (c *compiler) search(e ast.Expr, name string, in, what *node) *node {
-	find := map[string]func(s, what string) bool{"startsWith": strings.HasPrefix, "endsWith": strings.HasSuffix, "contains": strings.Contains}[name]
+func (c *compiler) search(e ast.Expr, name string, in, part *node) *node {
+	find := map[string]func(s, part string) bool{"startsWith": strings.HasPrefix, "endsWith": strings.HasSuffix, "contains": strings.Contains}[name]
 	n := c.node(e, truth)
-	n.is = textCondition(in, what, find)
+	n.is = textCondition(in, part, find)
 	return n
 }
 
@@ -579,14 +583,14 @@ func (c *compiler) in(e ast.Expr, args []ast.Expr) (*node, error) {
 			name, _ = args[0].AsLiteral().(types.String)
 		}
 		if name == "" {
-			return nil, c.fault(n, `write the name of the audience in quotes: "first_order" in audiences`)
+			return nil, c.errorAt(n, `write the name of the audience in quotes: "first_order" in audiences`)
 		}
 		c.needs |= Audiences
 		n.is = func(f *Facts) answer { return answerOf(slices.Contains(f.source.Audiences, string(name))) }
 		return n, nil
 	}
 	if args[1].Kind() != ast.ListKind || args[1].AsList().Size() == 0 {
-		return nil, c.fault(n, `after "in" write a list, such as segment in ["lapsing", "lapsed"], or audiences`)
+		return nil, c.errorAt(n, `after "in" write a list, such as segment in ["lapsing", "lapsed"], or audiences`)
 	}
 	left, err := c.build(args[0])
 	if err != nil {
@@ -603,7 +607,7 @@ func (c *compiler) in(e ast.Expr, args []ast.Expr) (*node, error) {
 			return nil, err
 		}
 		if !right.constant {
-			return nil, c.fault(right, "%s cannot stand in a list; write numbers or texts", right)
+			return nil, c.errorAt(right, "%s cannot stand in a list; write numbers or texts", right)
 		}
 		equal, err := c.compare(e, operators.Equals, left, right)
 		if err != nil {

@@ -9,8 +9,8 @@ import (
 	"cel.dev/cel-go/common/operators"
 )
 
-// answer is the value of a condition. As in CEL, a missing value makes it neither true nor false, unless the other side of && or || decides. So
-// && is the minimum and || the maximum.
+// answer is the value of a condition. As in CEL, a missing value makes it neither true nor false,
+// unless the other side of && or || decides. So && is the minimum and || the maximum.
 type answer int8
 
 const (
@@ -26,14 +26,15 @@ func answerOf(is bool) answer {
 	return no
 }
 
-// condition evaluates a condition. It evaluates each part at most once, so that its time is limited by the length of the expression.
+// condition evaluates a condition. It evaluates each part at most once, so that its time is limited
+// by the length of the expression.
 type condition = func(*Facts) answer
 
 func (c *compiler) logic(e ast.Expr, op string, args []*node) (*node, error) {
 	n := c.node(e, truth)
 	for _, a := range args {
 		if a.typ != truth {
-			return nil, c.fault(a, "%s is %s, not a condition; compare it with something, such as %s", a, a.typ, a.typ.example(a.String()))
+			return nil, c.errorAt(a, "%s is %s, not a condition; compare it with something, such as %s", a, a.typ, a.typ.example(a.String()))
 		}
 	}
 	n.op, n.args = op, args
@@ -66,9 +67,9 @@ func (c *compiler) conditional(e ast.Expr, args []*node) (*node, error) {
 	first, a, b := args[0], args[1], args[2]
 	switch {
 	case first.typ != truth:
-		return nil, c.fault(first, "%s is %s, not a condition", first, first.typ)
+		return nil, c.errorAt(first, "%s is %s, not a condition", first, first.typ)
 	case a.typ != b.typ:
-		return nil, c.fault(b, "%s is %s, but %s is %s; both must be of one kind", b, b.typ, a, a.typ)
+		return nil, c.errorAt(b, "%s is %s, but %s is %s; both must be of one kind", b, b.typ, a, a.typ)
 	}
 	n := c.node(e, a.typ)
 	choose := func(f *Facts) *node {
@@ -115,7 +116,7 @@ func (c *compiler) arithmetic(e ast.Expr, op string, args []*node) (*node, error
 	n := c.node(e, args[0].typ)
 	for _, a := range args {
 		if a.typ != number && a.typ != duration {
-			return nil, c.fault(a, "%s is %s; %s needs numbers", a, a.typ, symbol)
+			return nil, c.errorAt(a, "%s is %s; %s needs numbers", a, a.typ, symbol)
 		}
 	}
 	a := args[0].number
@@ -124,7 +125,7 @@ func (c *compiler) arithmetic(e ast.Expr, op string, args []*node) (*node, error
 		return n, nil
 	}
 	if args[0].typ != args[1].typ || n.typ == duration && (op == operators.Multiply || op == operators.Divide) {
-		return nil, c.fault(n, "%s is %s and %s is %s; %s needs two numbers", args[0], args[0].typ, args[1], args[1].typ, symbol)
+		return nil, c.errorAt(n, "%s is %s and %s is %s; %s needs two numbers", args[0], args[0].typ, args[1], args[1].typ, symbol)
 	}
 	b := args[1].number
 	switch op {
@@ -148,7 +149,7 @@ func (c *compiler) arithmetic(e ast.Expr, op string, args []*node) (*node, error
 	return n, nil
 }
 
-// negated has the comparison that is true when another one is false, mirrored the one with both sides exchanged.
+// negated maps a comparison to its negation, and mirrored to the comparison with its sides swapped.
 var (
 	negated = map[string]string{
 		operators.Equals: operators.NotEquals, operators.NotEquals: operators.Equals, operators.Less: operators.GreaterEquals,
@@ -171,7 +172,7 @@ func (c *compiler) compare(e ast.Expr, op string, a, b *node) (*node, error) {
 	switch a.typ {
 	case truth:
 		if op != operators.Equals && op != operators.NotEquals {
-			return nil, c.fault(a, "%s is true or false; it cannot be larger or smaller than something", a)
+			return nil, c.errorAt(a, "%s is true or false; it cannot be larger or smaller than something", a)
 		}
 		n.is = func(f *Facts) answer {
 			x, y := a.is(f), b.is(f)
@@ -200,14 +201,14 @@ func (c *compiler) mismatch(a, b *node) *Error {
 		switch {
 		case variable.constant || !constant.constant:
 		case variable.typ == duration && constant.typ == number:
-			return c.fault(constant, "%s is a duration; write days(%s) instead of %s", variable, constant, constant)
+			return c.errorAt(constant, "%s is a duration; write days(%s) instead of %s", variable, constant, constant)
 		case variable.typ == number && constant.typ == text:
-			return c.fault(constant, "%s is a number; write one without quotes instead of %s", variable, constant)
+			return c.errorAt(constant, "%s is a number; write one without quotes instead of %s", variable, constant)
 		case variable.typ == text && constant.typ == number:
-			return c.fault(variable, "%s is a text; write double(%s) to compare it with a number", variable, variable)
+			return c.errorAt(variable, "%s is a text; write double(%s) to compare it with a number", variable, variable)
 		}
 	}
-	return c.fault(b, "%s is %s and %s is %s; they cannot be compared", a, a.typ, b, b.typ)
+	return c.errorAt(b, "%s is %s and %s is %s; they cannot be compared", a, a.typ, b, b.typ)
 }
 
 // holds reports whether a comparison is true.
@@ -242,10 +243,11 @@ func textCondition(a, b *node, is func(a, b string) bool) condition {
 	}
 }
 
-// numberCondition compares numbers or durations. The most frequent comparison is that of a variable with a constant.
+// numberCondition compares numbers or durations. The most frequent comparison is that of a variable
+// with a constant.
 func numberCondition(op string, a, b *node) condition {
 	x, y := a.number, b.number
-	if i, v := a.place, b.value; i >= 0 && b.constant {
+	if i, v := a.index, b.value; i >= 0 && b.constant {
 		switch op {
 		case operators.Less, operators.GreaterEquals:
 			less, other := answerOf(op == operators.Less), answerOf(op != operators.Less)
@@ -278,14 +280,16 @@ func numberCondition(op string, a, b *node) condition {
 	}
 }
 
-// moment is a comparison that time alone changes: the difference of both sides grows by slope milliseconds a millisecond.
+// moment is a comparison that time alone changes: the difference of both sides grows by slope
+// milliseconds a millisecond.
 type moment struct {
 	a, b  func(*Facts) float64
 	op    string
 	slope float64
 }
 
-// after returns the first time after that of the facts at which the comparison changes; 0 or an earlier time if there is none.
+// after returns the first time after f.At at which the comparison changes; 0 or an earlier time if
+// there is none.
 func (m *moment) after(f *Facts) int64 {
 	until := (m.b(f) - m.a(f)) / m.slope // until both sides are equal
 	if math.IsNaN(until) || math.Abs(until) > 1<<53 {

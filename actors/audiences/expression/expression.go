@@ -1,8 +1,9 @@
-// Package expression compiles and evaluates expressions over one customer, in the Common Expression Language (CEL). Lists of customers, audiences
-// and reports use them, with the same names.
+// Package expression compiles and evaluates expressions over one customer, in the Common Expression
+// Language (CEL). Lists of customers, audiences and reports use them, with the same names.
 //
-// cel-go parses the text. The package compiles the result to functions over [Facts] itself, since a node has to evaluate a dozen rules for
-// hundreds of thousands of customers a second. A test compares both on random expressions.
+// cel-go parses the text. The package compiles the result to functions over [Facts] itself, since a
+// node has to evaluate a dozen rules for hundreds of thousands of customers a second. A test
+// compares both on random expressions.
 package expression
 
 import (
@@ -15,7 +16,7 @@ type Expression struct {
 	text    string
 	needs   Needs
 	root    *node
-	reads   []reading
+	reads   []usedVariable
 	scores  []string
 	moments []moment
 	daily   bool
@@ -31,11 +32,13 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("line %d, column %d: %s", e.Line, e.Column, e.Reason)
 }
 
-// AnyModel makes every unknown name the score of a model, unless it is nearly that of a variable. It can be combined with the names of models.
+// AnyModel treats every unknown name as the score of a model, unless it resembles the name of a
+// variable. It can be combined with the names of models.
 var AnyModel = []string{"*"}
 
-// Condition compiles an expression that is true or false. models are the names of the models whose scores are variables. A stored rule is
-// compiled with AnyModel, since the model may not serve any more, or not yet. Errors are *Error.
+// Condition compiles an expression that is true or false. models are the names of the models whose
+// scores are variables. A stored rule is compiled with AnyModel, since the model may not serve any
+// more, or not yet. Errors are *Error.
 //
 // A condition that never or always holds, whatever the customer does, is an error.
 func Condition(text string, models []string) (*Expression, error) {
@@ -44,7 +47,7 @@ func Condition(text string, models []string) (*Expression, error) {
 		return nil, err
 	}
 	if c.root.typ != truth {
-		return nil, c.fault(c.root, "%s is %s, not a condition; compare it with something, such as %s", c.root, c.root.typ, c.root.typ.example(c.root.String()))
+		return nil, c.errorAt(c.root, "%s is %s, not a condition; compare it with something, such as %s", c.root, c.root.typ, c.root.typ.example(c.root.String()))
 	}
 	if err := c.checkRanges(); err != nil {
 		return nil, err
@@ -52,14 +55,15 @@ func Condition(text string, models []string) (*Expression, error) {
 	return &c.Expression, nil
 }
 
-// Number is Condition for an expression with a number, such as the order of a list. A duration is a number of days.
+// Number is Condition for an expression with a number, such as the order of a list. A duration is a
+// number of days.
 func Number(text string, models []string) (*Expression, error) {
 	c, err := compile(text, models)
 	if err != nil {
 		return nil, err
 	}
 	if c.root.typ != number && c.root.typ != duration {
-		return nil, c.fault(c.root, "%s is %s, not a number", c.root, c.root.typ)
+		return nil, c.errorAt(c.root, "%s is %s, not a number", c.root, c.root.typ)
 	}
 	return &c.Expression, nil
 }
@@ -73,8 +77,8 @@ func (e *Expression) Needs() Needs { return e.needs }
 // Models returns the names of the models whose scores the expression reads.
 func (e *Expression) Models() []string { return e.scores }
 
-// True reports whether a condition holds. A condition that depends on a missing value, such as the score of a model that does not serve,
-// does not hold.
+// True reports whether a condition holds. A condition that depends on a missing value, such as the
+// score of a model that does not serve, does not hold.
 func (e *Expression) True(f *Facts) bool { return e.root.is(f) == yes }
 
 // Value returns the result of a number; false if a value is missing.
@@ -86,8 +90,8 @@ func (e *Expression) Value(f *Facts) (v float64, ok bool) {
 	return v, !math.IsNaN(v)
 }
 
-// Next returns the earliest moment after the time of the facts at which time alone may change a condition: one comparison of since() with a
-// constant changes. Unix milliseconds, 0 for none.
+// Next returns the earliest moment after f.At at which time alone may change a condition: a
+// comparison of since() changes, or a consent expires. It is in Unix milliseconds; 0 for none.
 func (e *Expression) Next(f *Facts) (next int64) {
 	for i := range e.moments {
 		if at := e.moments[i].after(f); at > f.At && (next == 0 || at < next) {
@@ -97,8 +101,8 @@ func (e *Expression) Next(f *Facts) (next int64) {
 	return next
 }
 
-// Daily reports whether the expression also depends on what changes with the days without a moment of its own: windows, scores, the segment.
-// It is then evaluated at the end of each day, too.
+// Daily reports whether the expression reads values that drift from day to day: windows, scores or
+// the segment. It is then also evaluated at the end of each day.
 func (e *Expression) Daily() bool { return e.daily }
 
 // Variables returns the names of the variables of the expression, in the order in which they occur.
@@ -110,7 +114,8 @@ func (e *Expression) Variables() []string {
 	return out
 }
 
-// Values appends the variables of the expression and their values, in the order in which they occur. Missing ones are left out.
+// Values appends the variables of the expression and their values, in the order in which they
+// occur. Missing ones are left out.
 func (e *Expression) Values(f *Facts, into []Value) []Value {
 	for i := range e.reads {
 		if v, ok := e.reads[i].value(f); ok {
@@ -121,8 +126,8 @@ func (e *Expression) Values(f *Facts, into []Value) []Value {
 	return into
 }
 
-// Value is the value of a variable, rounded for people: a number, or a text if Text is not empty. since(purchase) is a number of days, or the text
-// never.
+// Value is the value of a variable, rounded for people: a number, or a text if Text is not empty.
+// since(purchase) is a number of days, or the text never.
 type Value struct {
 	Name   string
 	Number float64

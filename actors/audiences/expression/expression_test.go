@@ -52,7 +52,8 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// TestAnyModel checks that a stored rule may name models that do not serve, but has no mistyped names.
+// TestAnyModel checks that a stored rule may name models that do not serve, but has no mistyped
+// names.
 func TestAnyModel(t *testing.T) {
 	e, err := expression.Condition("churn_risk > .5 && lifetime_value > .2 && churn_risk < .9", expression.AnyModel)
 	require.NoError(t, err)
@@ -175,11 +176,13 @@ func TestReturn(t *testing.T) {
 		require.Equal(t, len(rec) > 0, ok)
 		return v
 	}
-	// 8 days after the last purchase: one of the own gaps was at least as long, and it ended within 7 days. Of the population's gaps, 3,000 that
-	// ended were as long and 1,000 that have not; 1,000 ended within 7 days, and no other one within 28.
+	// 8 days after the last purchase: one of the own gaps was at least as long, and it ended within
+	// 7 days. Of the population's gaps, 3,000 that ended were as long and 1,000 that have not;
+	// 1,000 ended within 7 days, and no other one within 28.
 	assert.InDelta(t, (1+3*1./4)/(1+3), value("return_7", weekly, day(40), &gaps), .001)
 	assert.InDelta(t, (1+3*1./4)/(1+3), value("return_28", weekly, day(40), &gaps), .001)
-	// On the day of the purchase: 3,000 of 7,000 gaps ended after 7 days, then 1,000 of 4,000 after 10.
+	// On the day of the purchase: 3,000 of 7,000 gaps ended after 7 days, then 1,000 of 4,000 after
+	// 10.
 	assert.InDelta(t, (4+3*(1-4./7*3/4))/(4+3), value("return_28", weekly, day(32), &gaps), .001)
 	assert.Zero(t, value("return_28", weekly, day(500), &gaps))
 	assert.InDelta(t, .5, value("return_7", shopper(1), day(9), nil), .001) // a new shop

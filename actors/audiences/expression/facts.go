@@ -9,21 +9,22 @@ import (
 
 const dayMillis = 86_400_000
 
-// Facts are the variables of a customer at a time. Load fills them; their memory is reused. They are valid as long as the record that they
-// come from does not change.
+// Facts are the variables of a customer at a time. Load fills them; their memory is reused. They
+// are valid as long as the record that they come from does not change.
 type Facts struct {
 	// At is the time, Unix milliseconds.
 	At      int64
 	numbers [variables]float64 // NaN: missing
-	// latest are the times of the latest events, in the order of sinces: Unix milliseconds, 0 for none.
+	// latest are the times of the latest events, in the order of sinces: Unix milliseconds, 0 for
+	// none.
 	latest   [len(sinces)]int64
 	source   Source
 	snapshot behavior.Snapshot
 }
 
-// Source is where the facts of a customer come from.
+// Source holds the inputs from which the facts of a customer are computed.
 type Source struct {
-	// ID is that of the record.
+	// ID is the customer ID under which the record is stored.
 	ID       string
 	Record   behavior.Record
 	Calendar *behavior.Calendar
@@ -55,7 +56,8 @@ type Score struct {
 	Value float64
 }
 
-// Load computes the variables that are needed. An expression must only read facts that were loaded with its Needs.
+// Load computes the variables that are needed. An expression must only read facts that were loaded
+// with its Needs.
 func (f *Facts) Load(needs Needs, s *Source) {
 	f.At, f.source = s.At, *s
 	if needs&^Audiences == 0 {
@@ -116,7 +118,8 @@ func (f *Facts) loadLifetime(v *behavior.View, cal *behavior.Calendar) {
 	f.latest = [...]int64{l.LastPurchase, l.LastPageView, l.LastCartAdd, l.LastCartRemove, l.LastCampaign, l.LastRedemption, l.LastEvent}
 }
 
-// Consent reports whether the customer consents to a purpose, and until when; 0 means without an end.
+// Consent reports whether the customer consents to a purpose, and until when; 0 means without an
+// end.
 func (f *Facts) Consent(purpose string) (granted bool, until int64) {
 	return f.source.Record.Consent(purpose, f.At)
 }
@@ -129,7 +132,8 @@ func (f *Facts) since(event int) float64 {
 	return float64(f.At - f.latest[event])
 }
 
-// score returns the score of a model, NaN if it is missing. Models give 32-bit numbers, whose 0.7 is a little less than 0.7: so it is rounded.
+// score returns the score of a model, NaN if it is missing. Models give 32-bit numbers, whose 0.7
+// is a little less than 0.7: so it is rounded.
 func (f *Facts) score(model string) float64 {
 	for i := range f.source.Scores {
 		if s := &f.source.Scores[i]; s.Model == model {
@@ -153,8 +157,9 @@ func count(v int32) float64 {
 // longestGap is the number of days up to which gaps are distinguished.
 const longestGap = 365
 
-// Gaps counts the gaps between the shopping days of many customers. Element n is the number of gaps of at least n days that ended with a purchase.
-// The second half has those that have not ended: the days since the last purchase of each customer. Sums of several Gaps are Gaps.
+// Gaps counts the gaps between the shopping days of many customers. Element n is the number of gaps
+// of at least n days that ended with a purchase. The second half has those that have not ended: the
+// days since the last purchase of each customer. Sums of several Gaps are Gaps.
 type Gaps [2 * (longestGap + 1)]uint64
 
 // Add counts the gaps of a customer, as they are on a day.
@@ -176,8 +181,9 @@ func raise(counts []uint64, days int32) {
 // priorGaps is how many gaps of the population count with the customer's own.
 const priorGaps = 3
 
-// returns estimates the chances that a customer buys within 7 and 28 days: the share of the own gaps that ended so soon, among those that were at
-// least as long as today's. A few gaps of the population are added, since most customers have few. They are missing without a purchase.
+// returns estimates the chances that a customer buys within 7 and 28 days: the share of the own
+// gaps that ended so soon, among those that were at least as long as today's. A few gaps of the
+// population are added, since most customers have few. They are missing without a purchase.
 func (g *Gaps) returns(r behavior.Rhythm) (within7, within28 float64) {
 	if r.Days < 0 {
 		return math.NaN(), math.NaN()
@@ -187,8 +193,9 @@ func (g *Gaps) returns(r behavior.Rhythm) (within7, within28 float64) {
 	return (float64(r.Within7) + priorGaps*within7) / total, (float64(r.Within28) + priorGaps*within28) / total
 }
 
-// chances estimates how likely a gap ends within 7 and 28 days after it has taken some days, by all customers. Like Kaplan and Meier, it multiplies
-// the shares of customers who stay away on each day, so that customers who have not come back count as long as they are known. The chances are
+// chances estimates how likely a gap ends within 7 and 28 days after it has taken some days, by all
+// customers. Like Kaplan and Meier, it multiplies the shares of customers who stay away on each
+// day, so that customers who have not come back count as long as they are known. The chances are
 // near a half while hardly any gaps are known, so that nobody seems to leave a new shop.
 func (g *Gaps) chances(days int) (within7, within28 float64) {
 	switch {

@@ -15,23 +15,23 @@ func (c *compiler) checkRanges() error {
 	for _, n := range c.comparisons {
 		if why := n.args[0].bounds(); why != "" {
 			if _, culprit := (ranges{}).narrow(n, true); culprit != nil {
-				return c.fault(n, "%s never holds: %s", n, why)
+				return c.errorAt(n, "%s never holds: %s", n, why)
 			}
 			if _, culprit := (ranges{}).narrow(n, false); culprit != nil {
-				return c.fault(n, "%s always holds: %s", n, why)
+				return c.errorAt(n, "%s always holds: %s", n, why)
 			}
 		}
 	}
 	if _, culprit := (ranges{}).narrow(c.root, true); culprit != nil {
-		return c.fault(culprit, "the condition never holds: %s contradicts the rest", culprit)
+		return c.errorAt(culprit, "the condition never holds: %s contradicts the rest", culprit)
 	}
 	if _, culprit := (ranges{}).narrow(c.root, false); culprit != nil {
-		return c.fault(c.root, "the condition always holds; write true for all customers")
+		return c.errorAt(c.root, "the condition always holds; write true for all customers")
 	}
 	return nil
 }
 
-// bounds says where the values of a variable are; "" for other nodes.
+// bounds describes the range of a variable; "" for other nodes.
 func (n *node) bounds() string {
 	switch {
 	case n.name == "":
@@ -47,7 +47,8 @@ func (n *node) bounds() string {
 	}
 }
 
-// narrow returns the ranges where a condition is true, or false if want is false. If there are none, culprit is the part that leaves none.
+// narrow returns the ranges where a condition is true, or false if want is false. If there are
+// none, culprit is the part that leaves none.
 func (r ranges) narrow(n *node, want bool) (_ ranges, culprit *node) {
 	op := n.op
 	switch op {
@@ -72,7 +73,7 @@ func (r ranges) narrow(n *node, want bool) (_ ranges, culprit *node) {
 		case second != nil:
 			return a, nil
 		}
-		return a.join(b), nil
+		return a.union(b), nil
 	}
 	v, limit := n.args[0], n.args[1]
 	if v.name == "" || !limit.constant {
@@ -85,7 +86,7 @@ func (r ranges) narrow(n *node, want bool) (_ ranges, culprit *node) {
 	if !ok {
 		old = v.span
 	}
-	now := old.cut(op, limit.value, v.whole)
+	now := old.restrict(op, limit.value, v.whole)
 	if now.from > now.to {
 		return nil, n
 	}
@@ -94,8 +95,8 @@ func (r ranges) narrow(n *node, want bool) (_ ranges, culprit *node) {
 	return out, nil
 }
 
-// join returns ranges that contain both.
-func (r ranges) join(other ranges) ranges {
+// union returns ranges that contain both.
+func (r ranges) union(other ranges) ranges {
 	out := ranges{}
 	for name, a := range r {
 		if b, ok := other[name]; ok {
@@ -105,8 +106,8 @@ func (r ranges) join(other ranges) ranges {
 	return out
 }
 
-// cut returns the part of a span where a comparison with a number is true.
-func (s span) cut(op string, v float64, whole bool) span {
+// restrict returns the part of a span where a comparison with a number is true.
+func (s span) restrict(op string, v float64, whole bool) span {
 	switch op {
 	case operators.Equals:
 		s = span{max(s.from, v), min(s.to, v)}

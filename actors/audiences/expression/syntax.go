@@ -10,8 +10,8 @@ import (
 
 func shown(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
 
-// mistakes are what people write instead of CEL, and what to write.
-var mistakes = []struct{ wrong, right string }{
+// corrections maps common non-CEL syntax to its CEL form.
+var corrections = []struct{ wrong, right string }{
 	{"<>", "!="},
 	{"=", "=="},
 	{"&", "&&"},
@@ -42,7 +42,7 @@ func syntaxError(source string, err *common.Error) *Error {
 	} else if i == 0 {
 		word = string([]rune(rest)[:1])
 	}
-	for _, m := range mistakes {
+	for _, m := range corrections {
 		if strings.EqualFold(word, m.wrong) || len(m.wrong) == 2 && strings.HasPrefix(rest, m.wrong) && !unicode.IsLetter(rune(m.wrong[0])) {
 			out.Reason = "write " + m.right + " instead of " + m.wrong
 			return out

@@ -23,7 +23,8 @@ const (
 	needBaskets
 	needReturns
 	needValue
-	// Audiences means that an expression reads the customer's audiences. Rules of audiences must not.
+	// Audiences means that an expression reads the customer's audiences. Rules of audiences must
+	// not.
 	Audiences
 )
 
@@ -33,8 +34,8 @@ type variable struct {
 	need Needs
 	// daily: the value changes with the days, without an event.
 	daily bool
-	// most is the highest value; 0 if there is none. The lowest one is 0.
-	most float64
+	// max is the highest value; 0 if there is no limit. The lowest value is 0.
+	max float64
 	// whole: the value is a whole number.
 	whole bool
 	// date: the value is a day, and expressions see it as a text such as 2017-12-31.
@@ -43,7 +44,7 @@ type variable struct {
 	meaning string
 }
 
-// The places of the variables in Facts. The features come first, in their order.
+// The indexes of the variables in Facts. The features come first, in their order.
 const (
 	spend28 = len(behavior.Features{}) + iota
 	spend84
@@ -74,23 +75,23 @@ const (
 
 // known are all variables.
 var known = withFeatures([variables]variable{
-	behavior.RecencyDays:     {need: needOrders, most: 84},
-	behavior.VisitDays7:      {need: needOrders, most: 7, whole: true},
-	behavior.VisitDays28:     {need: needOrders, most: 28, whole: true},
-	behavior.VisitDays84:     {need: needOrders, most: 84, whole: true},
+	behavior.RecencyDays:     {need: needOrders, max: 84},
+	behavior.VisitDays7:      {need: needOrders, max: 7, whole: true},
+	behavior.VisitDays28:     {need: needOrders, max: 28, whole: true},
+	behavior.VisitDays84:     {need: needOrders, max: 84, whole: true},
 	behavior.LogSpend28:      {need: needOrders},
 	behavior.LogSpend84:      {need: needOrders},
-	behavior.GapEWMA:         {need: needOrders, most: 84},
-	behavior.Overdue:         {need: needOrders, most: 20},
+	behavior.GapEWMA:         {need: needOrders, max: 84},
+	behavior.Overdue:         {need: needOrders, max: 20},
 	behavior.Departments28:   {need: needOrders, whole: true},
-	behavior.DiscountShare84: {need: needOrders, most: 1},
+	behavior.DiscountShare84: {need: needOrders, max: 1},
 
 	spend28:  {name: "spend_28", need: needOrders, daily: true, meaning: "money spent in the last 28 days"},
 	spend84:  {name: "spend_84", need: needOrders, daily: true, meaning: "money spent in the last 84 days"},
-	return7:  {name: "return_7", need: needReturns, daily: true, most: 1, meaning: "chance of a purchase in the next 7 days, by the customer's own rhythm; needs no model"},
-	return28: {name: "return_28", need: needReturns, daily: true, most: 1, meaning: "the same for 28 days"},
+	return7:  {name: "return_7", need: needReturns, daily: true, max: 1, meaning: "chance of a purchase in the next 7 days, by the customer's own rhythm; needs no model"},
+	return28: {name: "return_28", need: needReturns, daily: true, max: 1, meaning: "the same for 28 days"},
 
-	expectedOrders: {name: "expected_orders", need: needValue, daily: true, most: value.Year, meaning: "orders to expect in the next 365 days; those of one day count once"},
+	expectedOrders: {name: "expected_orders", need: needValue, daily: true, max: value.Year, meaning: "orders to expect in the next 365 days; those of one day count once"},
 	expectedSpend:  {name: "expected_spend", need: needValue, daily: true, meaning: "money to expect in the next 365 days"},
 
 	events:           {name: "events", need: needLifetime, whole: true, meaning: "events of all kinds"},
@@ -113,7 +114,7 @@ var known = withFeatures([variables]variable{
 	tooLate:          {name: "too_late", need: needLifetime, whole: true, meaning: "corrections of orders that were too old to be changed"},
 })
 
-// withFeatures adds what package behavior says of the features.
+// withFeatures adds the names and descriptions of the features from package behavior.
 func withFeatures(all [variables]variable) [variables]variable {
 	for i, f := range behavior.FeatureTable {
 		v := &all[i]
@@ -144,8 +145,8 @@ var sinces = [...]sinceName{
 type span struct{ from, to float64 }
 
 func (v *variable) span() span {
-	if v.most > 0 {
-		return span{0, v.most}
+	if v.max > 0 {
+		return span{0, v.max}
 	}
 	return span{0, math.Inf(1)}
 }
@@ -153,7 +154,8 @@ func (v *variable) span() span {
 // Name is a name that expressions may use.
 type Name struct {
 	Name, Meaning string
-	// Daily: the value changes with the days. Rules with it are evaluated when the customer changes, and at the end of each day.
+	// Daily: the value changes with the days. Rules with it are evaluated when the customer
+	// changes, and at the end of each day.
 	Daily bool
 }
 
@@ -163,7 +165,7 @@ func Names() (out []Name) {
 		out = append(out, Name{"since(" + s.name + ")", "time since " + s.meaning, false})
 	}
 	for i := range known {
-		v := &known[(i+spend28)%len(known)] // those that only models need come last
+		v := &known[(i+spend28)%len(known)] // the features come last
 		out = append(out, Name{v.name, v.meaning, v.daily})
 	}
 	return append(out,
@@ -188,7 +190,7 @@ func fixedNames() []string {
 	return names
 }
 
-// mistyped reports whether an unknown name is rather a mistake than the name of a model.
+// mistyped reports whether an unknown name is more likely a typo than the name of a model.
 func mistyped(name string) bool {
 	return slices.ContainsFunc(fixedNames(), func(n string) bool {
 		return levenshtein.ComputeDistance(strings.ToLower(name), n) <= max(1, len(name)/4)
@@ -196,8 +198,8 @@ func mistyped(name string) bool {
 		slices.ContainsFunc(sinces[:], func(s sinceName) bool { return s.name == name })
 }
 
-// nearest returns the names that are the most like an unknown one, at most three, as the end of a sentence.
-func nearest(name string, all []string) string {
+// suggestNames returns up to three names that resemble an unknown name, as the end of a sentence.
+func suggestNames(name string, all []string) string {
 	type candidate struct {
 		name     string
 		distance int

@@ -1,5 +1,6 @@
-// Package registry collects the definitions of audiences for a node: the shipped ones, those of a file, and those that users save in the store. For the
-// same name, a saved one counts before one of the file, and that before a shipped one.
+// Package registry collects the audience definitions of a node from three sources: shipped, file
+// and saved. For the same name, a saved definition overrides the file, and the file overrides a
+// shipped definition.
 package registry
 
 import (
@@ -34,17 +35,18 @@ const (
 )
 
 const (
-	// interval is the time between two reads of file and store.
-	interval = time.Second
-	maxFile  = 4 << 20
-	// maxNames bounds the names that were ever saved, since a deleted audience leaves a mark.
+	// syncInterval is the time between two reads of the file and the store.
+	syncInterval = time.Second
+	maxFile      = 4 << 20
+	// maxNames bounds the names that were ever saved, since a deleted audience leaves a tombstone.
 	maxNames = 2000
-	// attempts bounds how often a change is tried again because another node was first.
-	attempts = 5
+	// maxAttempts bounds the retries of a change that conflicts with another node's.
+	maxAttempts = 5
 )
 
-// Store keeps the saved audiences for all nodes, as documents of kind [messages.AudienceDocument]. A document without where marks a deleted
-// audience; an empty one means that the definition of the file, or the shipped one, counts again.
+// Store keeps the saved audiences for all nodes, as documents of kind [messages.AudienceDocument].
+// A document without a rule is the tombstone of a deleted audience. An empty document restores the
+// file's or the shipped definition.
 type Store interface {
 	Documents(ctx context.Context, kind messages.DocumentKind) ([]messages.Document, error)
 	PutDocument(ctx context.Context, kind messages.DocumentKind, name string, generation uint64, body []byte) error
@@ -66,20 +68,22 @@ type Config struct {
 // Registry keeps the definitions up to date. Its methods may be called from any goroutine.
 //
 // Invariants:
-//  1. A definition that has an error, or a file or store that cannot be read, replaces no valid one.
-//  2. Set gets nothing before file and store were read once, because a saved definition may replace a shipped one.
+//  1. A definition that has an error, or a file or store that cannot be read, replaces no valid
+//     one.
+//  2. Set gets nothing before file and store were read once, because a saved definition may replace
+//     a shipped one.
 type Registry struct {
 	Config
 	invalid *prometheus.GaugeVec
 
-	syncing sync.Mutex // held during Sync
-	content string     // of the file
-	file    []*footfallv1.Audience
-	saved   []messages.Document
-	inputs  string                          // tells whether something has changed since the last update
-	rules   string                          // the rules that Set has received
-	good    map[string]*footfallv1.Audience // the last valid definition of each name
-	logged  map[string]string               // the last logged error of each source and name
+	syncing   sync.Mutex // held during Sync
+	content   string     // of the file
+	file      []*footfallv1.Audience
+	saved     []messages.Document
+	inputs    string                          // tells whether something has changed since the last update
+	rules     string                          // the rules that Set has received
+	lastValid map[string]*footfallv1.Audience // the last valid definition of each name
+	logged    map[string]string               // the last logged error of each source and name
 
 	mu   sync.Mutex // guards list
 	list []*footfallv1.Audience
@@ -88,7 +92,7 @@ type Registry struct {
 // New returns a registry that has read nothing yet: see Sync.
 func New(c Config) *Registry {
 	r := &Registry{
-		Config: c, good: map[string]*footfallv1.Audience{}, logged: map[string]string{},
+		Config: c, lastValid: map[string]*footfallv1.Audience{}, logged: map[string]string{},
 		invalid: promauto.With(c.Registry).NewGaugeVec(prometheus.GaugeOpts{
 			Name: "footfall_audiences_invalid",
 			Help: "Definitions of audiences with an error, by source: file or saved. A file that cannot be read counts as one.",
@@ -101,7 +105,7 @@ func New(c Config) *Registry {
 
 // Run reads file and store every second until ctx ends.
 func (r *Registry) Run(ctx context.Context) error {
-	ticks := time.NewTicker(interval)
+	ticks := time.NewTicker(syncInterval)
 	defer ticks.Stop()
 	for {
 		_ = r.Sync(ctx) // logged
@@ -118,17 +122,17 @@ func (r *Registry) Sync(ctx context.Context) error {
 	return errors.Join(r.sync(ctx))
 }
 
-func (r *Registry) sync(ctx context.Context) (unread, err error) {
+func (r *Registry) sync(ctx context.Context) (fileErr, err error) {
 	r.syncing.Lock()
 	defer r.syncing.Unlock()
 	if r.File != "" {
 		content, definitions, err := readFile(r.File)
 		if err != nil {
-			unread = fmt.Errorf("audiences.file: %w", err)
+			fileErr = fmt.Errorf("audiences.file: %w", err)
 		} else {
 			r.content, r.file = content, definitions
 		}
-		r.report(File, unread)
+		r.report(File, fileErr)
 	}
 	saved, err := r.Store.Documents(ctx, messages.AudienceDocument)
 	if err != nil {
@@ -140,15 +144,15 @@ func (r *Registry) sync(ctx context.Context) (unread, err error) {
 		r.report(Saved, err)
 	}
 	var all strings.Builder
-	fmt.Fprint(&all, r.content, unread != nil)
+	fmt.Fprint(&all, r.content, fileErr != nil)
 	for i := range r.saved {
 		fmt.Fprintf(&all, "\n%s %d", r.saved[i].Name, r.saved[i].Generation)
 	}
-	if inputs := all.String(); inputs != r.inputs && (r.List() != nil || unread == nil && err == nil) {
-		r.update(unread != nil)
+	if inputs := all.String(); inputs != r.inputs && (r.List() != nil || fileErr == nil && err == nil) {
+		r.update(fileErr != nil)
 		r.inputs = inputs
 	}
-	return unread, err
+	return fileErr, err
 }
 
 func readFile(path string) (content string, definitions []*footfallv1.Audience, err error) {
@@ -170,24 +174,24 @@ func readFile(path string) (content string, definitions []*footfallv1.Audience, 
 	return string(b), definitions, nil
 }
 
-// report logs an error of a source once, and when it is over.
-func (r *Registry) report(what string, err error) {
+// report logs the error of a source once, and logs when it is resolved.
+func (r *Registry) report(source string, err error) {
 	text := ""
 	if err != nil {
 		text = err.Error()
 	}
-	switch last := r.logged[what]; {
+	switch last := r.logged[source]; {
 	case text == last:
 		return
 	case text != "":
-		r.Logger.Error("definitions of audiences have an error: the last valid ones stay in force", "source", what, "error", text)
+		r.Logger.Error("definitions of audiences have an error: the last valid ones stay in force", "source", source, "error", text)
 	default:
-		r.Logger.Info("definitions of audiences are valid again", "source", what)
+		r.Logger.Info("definitions of audiences are valid again", "source", source)
 	}
-	r.logged[what] = text
+	r.logged[source] = text
 }
 
-// update joins the definitions of all sources, and passes them on if a rule has changed.
+// update merges the definitions of all sources, and calls Set if a rule has changed.
 func (r *Registry) update(fileUnread bool) {
 	byName := map[string]*footfallv1.Audience{}
 	add := func(source string, definitions []*footfallv1.Audience) {
@@ -220,26 +224,26 @@ func (r *Registry) update(fileUnread bool) {
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		a := byName[name]
 		if a.GetError() == "" {
-			if fault := audiences.Check(a); fault != nil {
-				a.Error = fault.Error()
+			if problem := audiences.Check(a); problem != nil {
+				a.Error = problem.Error()
 			}
 		}
 		if a.GetError() == "" {
-			r.good[name] = a
+			r.lastValid[name] = a
 			r.report(name, nil)
 		} else {
 			invalid[a.GetSource()]++
 			r.report(name, errors.New(a.GetError()))
-			if good := r.good[name]; good != nil {
+			if lastValid := r.lastValid[name]; lastValid != nil {
 				wrong := a
-				a = proto.CloneOf(good)
+				a = proto.CloneOf(lastValid)
 				a.Error, a.Source, a.Generation, a.Changed = wrong.GetError(), wrong.GetSource(), wrong.GetGeneration(), wrong.GetChanged()
 			}
 		}
 		list = append(list, a)
 		fmt.Fprintf(&all, "%q %q %q %q\n", name, a.GetWhere(), a.GetStay(), a.GetReentry())
 	}
-	maps.DeleteFunc(r.good, func(name string, _ *footfallv1.Audience) bool { return byName[name] == nil })
+	maps.DeleteFunc(r.lastValid, func(name string, _ *footfallv1.Audience) bool { return byName[name] == nil })
 	for source, n := range invalid {
 		r.invalid.WithLabelValues(source).Set(float64(n))
 	}
@@ -269,7 +273,7 @@ func (r *Registry) update(fileUnread bool) {
 	}
 }
 
-// Precision returns how soon after the moment at which time alone changes a rule customers enter and leave.
+// Precision returns how soon memberships follow a change that time alone causes.
 func Precision(daily bool) string {
 	if daily {
 		return "day"
@@ -290,7 +294,8 @@ func decode(d *messages.Document) (*footfallv1.Audience, error) {
 	return a, nil
 }
 
-// List returns all definitions, in order of name; nil before the first successful Sync. The caller must not change them.
+// List returns all definitions, in order of name; nil before the first successful Sync. The caller
+// must not change them.
 func (r *Registry) List() []*footfallv1.Audience {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -307,17 +312,18 @@ func (r *Registry) Get(name string) *footfallv1.Audience {
 	return nil
 }
 
-// Save creates or replaces an audience. With a generation, it fails with *messages.GenerationError if the audience has another one. Without a rule,
-// the definition of the file, or the shipped one, counts again.
+// Save creates or replaces an audience. With a generation, it fails with *messages.GenerationError
+// if the audience has another one. Without a rule, the definition of the file, or the shipped one,
+// counts again.
 func (r *Registry) Save(ctx context.Context, a *footfallv1.Audience, generation *uint64) (*footfallv1.Audience, error) {
 	restore := a.GetWhere() == "" && a.GetStay() == "" && a.GetReentry() == ""
-	if restore && !r.below(a.GetName()) {
+	if restore && !r.hasDefault(a.GetName()) {
 		return nil, &messages.FieldError{Field: "where", Reason: "must not be empty"}
 	}
 	var body []byte
 	if !restore {
-		if fault := audiences.Check(a); fault != nil {
-			return nil, fault
+		if problem := audiences.Check(a); problem != nil {
+			return nil, problem
 		}
 		var err error
 		body, err = proto.Marshal(&footfallv1.Audience{
@@ -336,8 +342,8 @@ func (r *Registry) Save(ctx context.Context, a *footfallv1.Audience, generation 
 	return nil, fmt.Errorf("audience %s was saved, and another user has deleted it since", a.GetName())
 }
 
-// below reports whether the file or the shipped audiences have a name.
-func (r *Registry) below(name string) bool {
+// hasDefault reports whether the file or the shipped audiences define a name.
+func (r *Registry) hasDefault(name string) bool {
 	r.syncing.Lock()
 	defer r.syncing.Unlock()
 	has := func(a *footfallv1.Audience) bool { return a.GetName() == name }
@@ -353,7 +359,7 @@ func (r *Registry) Delete(ctx context.Context, name string) error {
 	return r.put(ctx, name, nil, mark)
 }
 
-// put stores a document and reads all again, so that this node has the change at once.
+// put stores a document and syncs, so that this node has the change at once.
 func (r *Registry) put(ctx context.Context, name string, generation *uint64, body []byte) error {
 	for attempt := 1; ; attempt++ {
 		if err := r.Sync(ctx); r.List() == nil {
@@ -367,7 +373,7 @@ func (r *Registry) put(ctx context.Context, name string, generation *uint64, bod
 			have = *generation
 		}
 		err = r.Store.PutDocument(ctx, messages.AudienceDocument, name, have, body)
-		if _, other := errors.AsType[*messages.GenerationError](err); other && generation == nil && attempt < attempts {
+		if _, other := errors.AsType[*messages.GenerationError](err); other && generation == nil && attempt < maxAttempts {
 			continue
 		}
 		if err != nil {
@@ -378,7 +384,8 @@ func (r *Registry) put(ctx context.Context, name string, generation *uint64, bod
 	}
 }
 
-// generation returns the generation of a saved audience, 0 if it was never saved, or a fault if there is no room for another one.
+// generation returns the generation of a saved audience, 0 if it was never saved, or an error if a
+// limit forbids another audience.
 func (r *Registry) generation(name string) (uint64, error) {
 	r.syncing.Lock()
 	defer r.syncing.Unlock()
@@ -401,7 +408,7 @@ func (r *Registry) generation(name string) (uint64, error) {
 		return 0, &messages.FieldError{Field: "name", Reason: fmt.Sprintf("there are %d audiences already; delete one first", len(list))}
 	}
 	if have == 0 && len(r.saved) >= maxNames {
-		return 0, &messages.FieldError{Field: "name", Reason: fmt.Sprintf("%d names have been used; choose that of a deleted audience", len(r.saved))}
+		return 0, &messages.FieldError{Field: "name", Reason: fmt.Sprintf("%d names have been used; reuse the name of a deleted audience", len(r.saved))}
 	}
 	return have, nil
 }

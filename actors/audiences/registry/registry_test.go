@@ -121,7 +121,8 @@ func TestSources(t *testing.T) {
 	require.ErrorContains(t, err, "where: line 1, column 12: ")
 }
 
-// TestInvalidDefinitions checks that errors take no valid definition away, and that they are visible.
+// TestInvalidDefinitions checks that errors take no valid definition away, and that they are
+// visible.
 func TestInvalidDefinitions(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "audiences.yaml")
 	write := func(text string) { require.NoError(t, os.WriteFile(file, []byte(text), 0o600)) }

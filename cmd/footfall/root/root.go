@@ -73,7 +73,7 @@ Try it: 'footfall demo' starts one node and replays real retail data into it.`,
 	}
 	flags := root.PersistentFlags()
 	flags.StringVar(&app.Node, "node", address, "gRPC address of a node; https://HOST:PORT if it uses TLS (FOOTFALL_NODE)")
-	flags.Lookup("node").DefValue = redact.Text(node, node) // --help prints it
+	flags.Lookup("node").DefValue = redact.Text(address, address) // --help prints it
 	flags.StringVar(&app.CA, "ca", app.Getenv("FOOTFALL_CA"), "file with the CA of the node's certificate; default: the CAs of this machine (FOOTFALL_CA)")
 	// The environment is not the default value here, because --help would print the token.
 	flags.StringVar(&app.Token, "token", "", "access token, or @FILE to read it from a file (FOOTFALL_TOKEN)")

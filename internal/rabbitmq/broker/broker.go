@@ -21,7 +21,7 @@ import (
 
 // Options configures a [Broker]. All fields but Files are required.
 type Options struct {
-	// URL and Files are those of [rabbitmq.Options].
+	// URL and Files are as in [rabbitmq.Options].
 	URL   string
 	Files rabbitmq.TLSFiles
 	// Node is the name that the broker's management page shows for each connection.
@@ -32,9 +32,9 @@ type Options struct {
 	Registry  prometheus.Registerer
 }
 
-// Broker is what a node has on RabbitMQ. It has separate connections for appending, for reading,
-// and for the bridge with the dead letters: the broker may block a connection that publishes, and
-// that must not stop readers.
+// Broker holds a node's connections to RabbitMQ. It has separate connections for appending, for
+// reading, and for the bridge with the dead letters: the broker may block a connection that
+// publishes, and that must not stop readers.
 type Broker struct {
 	log       *rabbitmq.Log
 	conn      *rabbitmq.Conn // of the bridge, the dead letters and the transitions
@@ -106,11 +106,12 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 	return b, nil
 }
 
-// bridgeHeartbeat lets another node take over the unsharded queue within four to six seconds after this one was suspended or cut off.
+// bridgeHeartbeat lets another node take over the unsharded queue within four to six seconds after
+// this one was suspended or cut off.
 const bridgeHeartbeat = 2 * time.Second
 
-// startRetryPause is the pause between attempts to reach a broker that is starting.
-const startRetryPause = 500 * time.Millisecond
+// startBackoff is the backoff between attempts to reach a broker that is starting.
+const startBackoff = 500 * time.Millisecond
 
 // retryWhileStarting calls open until the broker has started or ctx ends. It returns all other
 // errors at once.
@@ -127,7 +128,7 @@ func retryWhileStarting[T any](ctx context.Context, logger *slog.Logger, open fu
 		}
 		lastErr = err
 		return opened, err
-	}, backoff.WithBackOff(backoff.NewConstantBackOff(startRetryPause)), backoff.WithMaxElapsedTime(0))
+	}, backoff.WithBackOff(backoff.NewConstantBackOff(startBackoff)), backoff.WithMaxElapsedTime(0))
 	if err != nil {
 		return opened, lastErr // it says more than the end of ctx
 	}
@@ -151,7 +152,8 @@ func (b *Broker) Log() *rabbitmq.Log { return b.log }
 // RunBridge moves events from publishers that do not know shards to the streams, until ctx ends.
 func (b *Broker) RunBridge(ctx context.Context) error { return b.bridge.Run(ctx) }
 
-// Flush returns once all events that now wait in the unsharded queue are in the logs of their shards.
+// Flush returns once all events that now wait in the unsharded queue are in the logs of their
+// shards.
 func (b *Broker) Flush(ctx context.Context) error {
 	if err := b.bridge.Flush(ctx); err != nil {
 		return fmt.Errorf("events of publishers that name no shard wait in %s: %w", b.topology.UnshardedName(), err)
@@ -159,7 +161,8 @@ func (b *Broker) Flush(ctx context.Context) error {
 	return nil
 }
 
-// Backlog returns how many messages wait in the unsharded queue, how long the oldest one has waited, and whether this node moves them.
+// Backlog returns how many messages wait in the unsharded queue, how long the oldest one has
+// waited, and whether this node moves them.
 func (b *Broker) Backlog() (waiting int, oldest time.Duration, active bool) {
 	waiting, oldest = b.bridge.Backlog()
 	return waiting, oldest, b.bridge.Status().State == rabbitmq.BridgeActive
@@ -187,23 +190,25 @@ func (b *Broker) Close() error {
 	return errors.Join(errs...)
 }
 
-// DeadLetters are dead letters in a store or a queue. Process is that of [rabbitmq.DeadLetterQueue].
+// DeadLetters are dead letters in a store or a queue. Process works as in
+// [rabbitmq.DeadLetterQueue].
 type DeadLetters interface {
 	Process(ctx context.Context, do func(*footfallv1.DeadLetter) (messages.DeadLetterAction, error)) error
 }
 
 // DeadLetters returns the dead letters that are still in the store, followed by those in the queue.
-func (b *Broker) DeadLetters(store DeadLetters) DeadLetters { return inOrder{store, b.queue} }
+func (b *Broker) DeadLetters(store DeadLetters) DeadLetters { return deadLetterChain{store, b.queue} }
 
-// inOrder processes the dead letters of several places, one place after the other.
-type inOrder []DeadLetters
+// deadLetterChain processes the dead letters of several sources, one after the other.
+type deadLetterChain []DeadLetters
 
-// Process implements [DeadLetters]. While a dead letter moves from one place to the next, it may be in both: it is processed once.
-func (places inOrder) Process(ctx context.Context, do func(*footfallv1.DeadLetter) (messages.DeadLetterAction, error)) error {
+// Process implements [DeadLetters]. While a dead letter moves from one source to the next, it may
+// be in both: it is processed once.
+func (sources deadLetterChain) Process(ctx context.Context, do func(*footfallv1.DeadLetter) (messages.DeadLetterAction, error)) error {
 	stopped := false
 	actions := map[string]messages.DeadLetterAction{}
-	for _, place := range places {
-		err := place.Process(ctx, func(l *footfallv1.DeadLetter) (messages.DeadLetterAction, error) {
+	for _, source := range sources {
+		err := source.Process(ctx, func(l *footfallv1.DeadLetter) (messages.DeadLetterAction, error) {
 			if action, known := actions[l.GetId()]; known {
 				return action, nil
 			}

@@ -1,4 +1,4 @@
-// Package broker holds together what a node has on RabbitMQ. Its main type is [Broker]:
+// Package broker wires a node's parts on RabbitMQ together. Its main type is [Broker]:
 // connections, topology, the log on streams, the bridge for publishers that do not know shards, and
 // the queue of dead letters. It promises:
 //

@@ -11,8 +11,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// relayRetryPause is the pause after a failure to move dead letters.
-const relayRetryPause = time.Second
+// relayBackoff is the backoff after a failure to move dead letters.
+const relayBackoff = time.Second
 
 // ShardDeadLetters are the dead letters in a store, by shard.
 type ShardDeadLetters interface {
@@ -57,7 +57,7 @@ func (r *DeadLetterRelay) Run(ctx context.Context, shard int, epoch uint64) {
 		}
 		next, retry := written, (<-chan time.Time)(nil)
 		if err != nil {
-			next, retry = nil, time.After(relayRetryPause)
+			next, retry = nil, time.After(relayBackoff)
 			if !failed {
 				logger.Warn("dead letters stay in the store until they can be moved to the queue", "error", err)
 			}

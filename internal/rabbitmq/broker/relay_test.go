@@ -100,10 +100,10 @@ func TestDeadLetterRelay(t *testing.T) {
 
 		// A dead letter that the store could not remove is moved again.
 		f.fail(nil, errors.New("the store is unreachable"))
-		<-time.After(relayRetryPause)
+		<-time.After(relayBackoff)
 		synctest.Wait()
 		f.fail(nil, nil)
-		<-time.After(relayRetryPause)
+		<-time.After(relayBackoff)
 		synctest.Wait()
 		require.Equal(t, []string{"3-1-0", "3-1-0", "3-2-0"}, f.queue)
 		require.Empty(t, f.store[3])
@@ -135,7 +135,7 @@ func TestInOrder(t *testing.T) {
 	}
 	for stopAt, want := range map[string][]string{"": {"a", "b", "c"}, "a": {"a"}, "b": {"a", "b"}} {
 		var processed []string
-		err := inOrder{newPlace("a", "b"), newPlace("c")}.Process(t.Context(), func(l *footfallv1.DeadLetter) (messages.DeadLetterAction, error) {
+		err := deadLetterChain{newPlace("a", "b"), newPlace("c")}.Process(t.Context(), func(l *footfallv1.DeadLetter) (messages.DeadLetterAction, error) {
 			processed = append(processed, l.GetId())
 			if l.GetId() == stopAt {
 				return messages.StopProcessing, nil

@@ -10,8 +10,9 @@ import (
 	"footfall/internal/rabbitmq"
 )
 
-// PublishTransition publishes a transition and returns nil once the broker has stored it. It is also delivered if no queue is bound for its key:
-// then nobody wants it. After an error it may be stored or not, and the caller should publish it again with the same ID.
+// PublishTransition publishes a transition and returns nil once the broker has stored it, or has no
+// queue bound for its key. After an error it may or may not be stored, and the caller should retry
+// with the same ID.
 func (b *Broker) PublishTransition(ctx context.Context, id, key string, body []byte) error {
 	return b.publish(ctx, b.topology.TransitionsExchange(), "transition", id, key, body)
 }
