@@ -67,11 +67,6 @@ func viewJSON(customer, id string) string {
 
 const publisherUser = "shop"
 
-func testBroker(t *testing.T) *local.Broker {
-	t.Helper()
-	return local.TestBroker(t, brokerOptions())
-}
-
 // brokerOptions configure a broker with one user for nodes and one for publishers.
 func brokerOptions(vhosts ...string) local.BrokerOptions {
 	return local.BrokerOptions{VHosts: vhosts, Users: []local.User{
@@ -80,14 +75,49 @@ func brokerOptions(vhosts ...string) local.BrokerOptions {
 	}}
 }
 
-// TestIngestFromAPIAndBroker publishes valid and invalid events to a node's API, to the streams of its
-// shards, and to the queue for publishers that do not know the shards.
-func TestIngestFromAPIAndBroker(t *testing.T) {
-	b := testBroker(t)
+// TestWithBroker runs the cases whose log is on RabbitMQ. Starting a broker takes longer than most
+// cases, so they share one, each with its own virtual host.
+func TestWithBroker(t *testing.T) {
+	tests := []struct {
+		name string
+		run  func(t *testing.T, b *local.Broker, vhost string)
+	}{
+		{"Ingest", testIngestFromAPIAndBroker},
+		{"Erase", withBrokerConfig(testErase)},
+		{"EraseFindsOthersDeadLetters", withBrokerConfig(testEraseFindsOthersDeadLetters)},
+		{"BrokerStartsLate", testBrokerStartsLate},
+		{"ConnectionLost", testConnectionLost},
+		{"Alarms", testAlarms},
+		{"LogTrimmed", testLogTrimmed},
+		{"Duplicates", testDuplicates},
+		{"LargeCustomer", testLargeCustomer},
+		{"ForgedMessages", testForgedMessages},
+	}
+	var vhosts []string
+	for _, test := range tests {
+		vhosts = append(vhosts, test.name)
+	}
+	b := local.TestBroker(t, brokerOptions(vhosts...))
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) { test.run(t, b, test.name) })
+	}
+}
+
+// withBrokerConfig adapts a test that takes any configuration to a case of TestWithBroker.
+func withBrokerConfig(test func(*testing.T, *config.Config)) func(*testing.T, *local.Broker, string) {
+	return func(t *testing.T, b *local.Broker, vhost string) {
+		test(t, brokerConfig(t.TempDir(), b.URLIn(vhost, "node")))
+	}
+}
+
+// testIngestFromAPIAndBroker publishes valid and invalid events to a node's API, to the streams of
+// its shards, and to the queue for publishers that do not know the shards.
+func testIngestFromAPIAndBroker(t *testing.T, b *local.Broker, vhost string) {
+	nodeURL := b.URLIn(vhost, "node")
 	dir := t.TempDir()
-	n := startNode(t, brokerConfig(dir, b.URL()))
+	n := startNode(t, brokerConfig(dir, nodeURL))
 	require.Equal(t, http.StatusOK, n.get(t, "/readyz", nil))
-	shop := newExternalPublisher(t, b.URLOf(publisherUser))
+	shop := newExternalPublisher(t, b.URLIn(vhost, publisherUser))
 	shard := messages.ShardOf("900", 4)
 	key, wrong := strconv.Itoa(shard), strconv.Itoa((shard+1)%4)
 
@@ -99,8 +129,8 @@ func TestIngestFromAPIAndBroker(t *testing.T) {
 	require.NoError(t, err)
 	shop.publish(t, "", amqp.Publishing{ContentType: messages.ContentProtobuf, Type: messages.TypeBatch, Body: body})
 
-	// The shard rejects a customer of another shard, an invalid event beside a valid one, a tick that is
-	// not from a node, and a message with an unknown content type.
+	// The shard rejects a customer of another shard, an invalid event beside a valid one, a tick
+	// that is not from a node, and a message with an unknown content type.
 	tick, err := (&footfallv1.Control{Node: "forger", Kind: &footfallv1.Control_Tick{Tick: &footfallv1.Tick{Date: "2030-01-01"}}}).MarshalVT()
 	require.NoError(t, err)
 	shop.publish(t, wrong, jsonMessage(viewJSON("900", "wrong-shard")))
@@ -142,7 +172,7 @@ func TestIngestFromAPIAndBroker(t *testing.T) {
 		require.True(t, slices.ContainsFunc(slices.Collect(maps.Values(reasons)), func(have string) bool { return strings.HasPrefix(have, want) }), "%s: %v", want, reasons)
 	}
 	require.Eventually(t, func() bool {
-		q, err := newExternalPublisher(t, b.URL()).ch.QueueDeclarePassive("footfall.dead", true, false, false, false, nil)
+		q, err := newExternalPublisher(t, nodeURL).ch.QueueDeclarePassive("footfall.dead", true, false, false, false, nil)
 		return err == nil && q.Messages == 7
 	}, time.Minute, 100*time.Millisecond)
 	require.Len(t, n.listDeadLetters(t), 7)
@@ -150,7 +180,7 @@ func TestIngestFromAPIAndBroker(t *testing.T) {
 	// After a restart the node continues at its log position.
 	n.stop(t)
 	shop.publish(t, key, jsonMessage(viewJSON("900", "while-away")))
-	n = startNode(t, brokerConfig(dir, b.URL()))
+	n = startNode(t, brokerConfig(dir, nodeURL))
 	n.waitIdle(t)
 	require.EqualValues(t, 7, wait("900", "while-away").GetLifetime().GetPageViews())
 	require.EqualValues(t, 11, n.replayAll(t))

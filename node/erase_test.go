@@ -46,7 +46,7 @@ func (n *testNode) unknown(t *testing.T, id string) {
 	require.Equal(t, codes.NotFound, status.Code(err), "history of %s: %v", id, err)
 }
 
-func places(r *footfallv1.EraseReceipt) map[string]*footfallv1.DataLocation {
+func locations(r *footfallv1.EraseReceipt) map[string]*footfallv1.DataLocation {
 	out := map[string]*footfallv1.DataLocation{}
 	for _, p := range r.GetLocations() {
 		out[p.GetName()] = p
@@ -56,8 +56,7 @@ func places(r *footfallv1.EraseReceipt) map[string]*footfallv1.DataLocation {
 
 // TestEraseFindsOthersDeadLetters erases a customer whom refused events of others name.
 func TestEraseFindsOthersDeadLetters(t *testing.T) {
-	t.Run("Pebble", func(t *testing.T) { testEraseFindsOthersDeadLetters(t, testConfig(t.TempDir())) })
-	t.Run("RabbitMQ", func(t *testing.T) { testEraseFindsOthersDeadLetters(t, brokerConfig(t.TempDir(), testBroker(t).URL())) })
+	testEraseFindsOthersDeadLetters(t, testConfig(t.TempDir()))
 }
 
 func testEraseFindsOthersDeadLetters(t *testing.T, c *config.Config) {
@@ -72,7 +71,7 @@ func testEraseFindsOthersDeadLetters(t *testing.T, c *config.Config) {
 	require.Eventually(t, func() bool { return len(n.listDeadLetters(t)) == 3 }, 10*time.Second, 10*time.Millisecond)
 	erased, err := n.EraseCustomer(t.Context(), &footfallv1.EraseCustomerRequest{CustomerId: "900"})
 	require.NoError(t, err)
-	require.EqualValues(t, 2, places(erased)["dead_letters"].GetCount())
+	require.EqualValues(t, 2, locations(erased)["dead_letters"].GetCount())
 	left := n.listDeadLetters(t)
 	require.Len(t, left, 1)
 	require.Contains(t, string(left[0].GetBody()), other)
@@ -80,8 +79,7 @@ func testEraseFindsOthersDeadLetters(t *testing.T, c *config.Config) {
 
 // TestErase erases a person with three IDs in three shards, and sends everything again.
 func TestErase(t *testing.T) {
-	t.Run("log on disk", func(t *testing.T) { testErase(t, testConfig(t.TempDir())) })
-	t.Run("RabbitMQ", func(t *testing.T) { testErase(t, brokerConfig(t.TempDir(), testBroker(t).URL())) })
+	testErase(t, testConfig(t.TempDir()))
 }
 
 func testErase(t *testing.T, c *config.Config) {
@@ -119,10 +117,10 @@ func testErase(t *testing.T, c *config.Config) {
 	require.ElementsMatch(t, []string{main, guest, tablet}, dry.GetIds())
 	require.Equal(t, before, n.lifetimeEvents(t, main, "o2"))
 	require.Len(t, n.listDeadLetters(t), 2)
-	require.Equal(t, before, places(dry)["state"].GetCount())
-	require.GreaterOrEqual(t, places(dry)["log"].GetCount(), uint64(len(events)))
-	require.EqualValues(t, 1, places(dry)["dead_letters"].GetCount())
-	require.Contains(t, places(dry)["dead_letters"].GetAction(), "1 more message")
+	require.Equal(t, before, locations(dry)["state"].GetCount())
+	require.GreaterOrEqual(t, locations(dry)["log"].GetCount(), uint64(len(events)))
+	require.EqualValues(t, 1, locations(dry)["dead_letters"].GetCount())
+	require.Contains(t, locations(dry)["dead_letters"].GetAction(), "1 more message")
 
 	receipt := erase(guest, false)
 	require.ElementsMatch(t, []string{main, guest, tablet}, receipt.GetIds())
@@ -131,10 +129,10 @@ func testErase(t *testing.T, c *config.Config) {
 	}
 	require.Len(t, n.listDeadLetters(t), 1)
 	require.GreaterOrEqual(t, len(receipt.GetLocations()), 8)
-	require.Equal(t, time.Now().UTC().AddDate(0, 0, 8).Format(time.DateOnly), places(receipt)["transitions"].GetDeletionDate())
-	require.Contains(t, places(receipt)["destinations"].GetAction(), "crm")
+	require.Equal(t, time.Now().UTC().AddDate(0, 0, 8).Format(time.DateOnly), locations(receipt)["transitions"].GetDeletionDate())
+	require.Contains(t, locations(receipt)["destinations"].GetAction(), "crm")
 	if n.warehouse != nil {
-		require.Equal(t, time.Now().UTC().AddDate(0, 0, 1).Format(time.DateOnly), places(receipt)["warehouse"].GetDeletionDate())
+		require.Equal(t, time.Now().UTC().AddDate(0, 0, 1).Format(time.DateOnly), locations(receipt)["warehouse"].GetDeletionDate())
 	}
 	for _, p := range receipt.GetLocations() {
 		require.NotEqual(t, p.GetDeletionDate() == "", p.GetAction() == "", "%v", p)
@@ -169,8 +167,8 @@ func testErase(t *testing.T, c *config.Config) {
 	n.unknown(t, main)
 	r := erase("unheard of", true)
 	require.Equal(t, []string{"unheard of"}, r.GetIds())
-	require.Zero(t, places(r)["state"].GetCount())
-	var got struct{ Locations []struct{ Place string } }
+	require.Zero(t, locations(r)["state"].GetCount())
+	var got struct{ Locations []struct{ Name string } }
 	require.Equal(t, http.StatusOK, n.do(t, http.MethodDelete, customerPath("901")+"?dry_run=true", &got))
 	require.EqualValues(t, 1, n.lifetimeEvents(t, "901", "o1"))
 	require.Equal(t, http.StatusOK, n.do(t, http.MethodDelete, customerPath("901")+"?reason=asked", &got))

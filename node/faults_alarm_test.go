@@ -43,6 +43,9 @@ func testAlarms(t *testing.T, b *local.Broker, vhost string) {
 		{"memory", []string{"set_vm_memory_high_watermark", "0"}, []string{"set_vm_memory_high_watermark", "0.6"}, false},
 		{"disk", []string{"set_disk_free_limit", "1000000000000000"}, []string{"set_disk_free_limit", "100MB"}, true},
 	} {
+		if !alarm.restart && !local.Heavy() { // the other alarm makes the same checks, and more
+			continue
+		}
 		t.Log(alarm.name)
 		l.awaitBatches(20)
 		_, err := b.Control(t.Context(), alarm.on...)

@@ -59,7 +59,7 @@ func TestKillOnBroker(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	seed := rand.Uint64()
 	rng := rand.New(rand.NewPCG(seed, 1<<32))
-	b := testBroker(t)
+	b := local.TestBroker(t, brokerOptions())
 	t.Cleanup(func() {
 		if t.Failed() {
 			for _, what := range []string{"list_exchanges", "list_queues"} {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"net/url"
 	"sync"
 	"testing"
 
@@ -219,8 +220,8 @@ func testConnectionLost(t *testing.T, b *local.Broker, vhost string) {
 	rng := rand.New(rand.NewPCG(seed, 1<<32))
 	p := newProxy(t, local.Address(0), b.Address())
 	const late = "no bytes, which then arrive late"
-	url := throughProxy(t, b.URLIn(vhost, "node"), p.listener.Addr().String())
-	n := startNode(t, brokerConfig(t.TempDir(), url))
+	proxyURL := throughProxy(t, b.URLIn(vhost, "node"), p.listener.Addr().String())
+	n := startNode(t, brokerConfig(t.TempDir(), proxyURL))
 	l := newLoad(t, seed, b.URLIn(vhost, publisherUser), n.GRPCAddr(), n.cfg.Shards)
 	l.start()
 
@@ -237,6 +238,8 @@ func testConnectionLost(t *testing.T, b *local.Broker, vhost string) {
 	rounds := 1
 	if local.Heavy() {
 		rounds = 6
+	} else { // each delay lasts until the heartbeats time out, so keep only the hardest one
+		faults = append(faults[:1], faults[len(faults)-1])
 	}
 	for range rounds {
 		rng.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
@@ -261,4 +264,13 @@ func testConnectionLost(t *testing.T, b *local.Broker, vhost string) {
 	l.awaitBatches(10)
 	l.finish()
 	l.check(n)
+}
+
+// throughProxy returns a broker's URL with the proxy's address, and with short heartbeats.
+func throughProxy(t *testing.T, broker, addr string) string {
+	t.Helper()
+	u, err := url.Parse(broker)
+	require.NoError(t, err)
+	u.Host, u.RawQuery = addr, "heartbeat=1"
+	return u.String()
 }

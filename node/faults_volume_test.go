@@ -13,14 +13,15 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// testDuplicates publishes the same events with each transport, 100,000 duplicates in all. The node
-// recognizes them by the event IDs in the customer's record or by the producer's sequence, also after a
-// restart.
+// testDuplicates publishes the same events with each transport, 100,000 duplicates in a heavy run.
+// The node recognizes them by the event IDs in the customer's record or by the producer's sequence,
+// also after a restart.
 func testDuplicates(t *testing.T, b *local.Broker, vhost string) {
-	const (
+	const each = 32 // event IDs that a record keeps
+	customers := 120
+	if local.Heavy() {
 		customers = 1050
-		each      = 32 // event IDs that a record keeps
-	)
+	}
 	cfg := brokerConfig(t.TempDir(), b.URLIn(vhost, "node"))
 	n := startNode(t, cfg)
 	publisher := b.URLIn(vhost, publisherUser)
@@ -51,7 +52,7 @@ func testDuplicates(t *testing.T, b *local.Broker, vhost string) {
 			require.NoError(t, w.send(t.Context()))
 		}
 	}
-	const sent = customers * each
+	sent := customers * each
 	send(direct)
 	n.waitIdle(t)
 	require.EqualValues(t, sent, n.appliedEvents(t))
@@ -79,8 +80,8 @@ func testDuplicates(t *testing.T, b *local.Broker, vhost string) {
 	t.Logf("%d events, %d duplicates", sent, duplicates)
 }
 
-// testLargeCustomer publishes as many events of one customer as a shop has of all. Answers must stay
-// correct and the record small.
+// testLargeCustomer publishes as many events of one customer as a shop has of all. Answers must
+// stay correct and the record small.
 func testLargeCustomer(t *testing.T, b *local.Broker, vhost string) {
 	const customer = "large"
 	total := 100_000

@@ -243,7 +243,7 @@ func mustZone(name string) *time.Location {
 	return l
 }
 
-func TestOrderlyStop(t *testing.T) {
+func TestGracefulShutdown(t *testing.T) {
 	c := testConfig(t.TempDir())
 	n := startNode(t, c)
 	n.publish(t, view("1", "e1", monday))

@@ -69,8 +69,8 @@ func TestEventsOfTrackersThatAreRefused(t *testing.T) {
 	require.Equal(t, "purchase.currency", letters["o-2"].GetField())
 	erased, err := n.EraseCustomer(t.Context(), &footfallv1.EraseCustomerRequest{CustomerId: "901", Reason: "asked by mail"})
 	require.NoError(t, err)
-	require.EqualValues(t, 1, places(erased)["dead_letters"].GetCount())
-	require.EqualValues(t, 1, places(erased)["log"].GetCount())
+	require.EqualValues(t, 1, locations(erased)["dead_letters"].GetCount())
+	require.EqualValues(t, 1, locations(erased)["log"].GetCount())
 
 	found, err := n.GetDeadLetter(t.Context(), &footfallv1.GetDeadLetterRequest{Id: letters["o-2"].GetId()})
 	require.NoError(t, err)
