@@ -15,6 +15,7 @@ import (
 	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/behavior/behaviortest"
+	"footfall/deploy/local"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -44,7 +45,7 @@ func settle(t *testing.T, host *Host) {
 // have come up, in both orders.
 func TestPeopleAgainstModel(t *testing.T) {
 	pairs := map[[2]behaviortest.Happening]int{}
-	for seed := range uint64(250) {
+	for seed := range seedCount(60, 250) {
 		ids := []string{"guest:a", "guest:b", "k", "l", "shop-guest"}
 		rnd := rand.New(rand.NewPCG(seed, 7))
 		g := behaviortest.Generator{Rand: rnd, Zone: newYork, Customers: ids}
@@ -62,7 +63,9 @@ func TestPeopleAgainstModel(t *testing.T) {
 	}
 	walkIn = append(walkIn, purchase("guest:a", "c", day1, "2.00"), identify("guest:a", "i", "k", day1.AddDate(0, 0, 3), false))
 	require.Empty(t, peopleDifference(t, walkIn, []string{"guest:a", "k"}, pairs))
-	require.Empty(t, behaviortest.Missing(pairs, behaviortest.Happenings))
+	if local.Heavy() { // only all seeds together cover every pair
+		require.Empty(t, behaviortest.Missing(pairs, behaviortest.Happenings))
+	}
 }
 
 // peopleDifference folds events on a new node and returns the first difference between its people
