@@ -136,8 +136,8 @@ func (c *Client) NewPublisher(ctx context.Context, o PublisherOptions) (*Publish
 	return NewPublisher(ctx, c, o), nil
 }
 
-// NewPublisher starts a publisher that sends to any destination; the caller must close it. When
-// ctx ends, Add and Flush return its cause. Most callers use [Client.NewPublisher].
+// NewPublisher starts a publisher that sends to any destination; the caller must close it. When ctx
+// ends, Add and Flush return its cause. Most callers use [Client.NewPublisher].
 func NewPublisher(ctx context.Context, ingest Ingest, o PublisherOptions) *Publisher {
 	p := &Publisher{
 		ingest: ingest, shards: max(o.Shards, 1), retryTimeout: cmp.Or(o.RetryTimeout, DefaultRetryTimeout),

@@ -41,8 +41,9 @@ func blocks(t *testing.T, page, language string) (out []string) {
 	return out
 }
 
-// TestAnalysis publishes random histories to a node: repeats, corrections, voids, refunds and guests who log in. The orders in the warehouse must
-// be those that the node says. Then it runs what docs/guides/query-the-warehouse.md has to paste.
+// TestAnalysis publishes random histories to a node: repeats, corrections, voids, refunds and
+// guests who log in. The orders in the warehouse must be those that the node says. Then it runs
+// what docs/guides/query-the-warehouse.md has to paste.
 func TestAnalysis(t *testing.T) {
 	dir := t.TempDir()
 	c := clitest.NodeConfig(dir, footfallv1.ClockMode_CLOCK_MODE_WALL)
@@ -121,7 +122,8 @@ func TestAnalysis(t *testing.T) {
 	require.Contains(t, features.out, "rows of warehouse")
 }
 
-// onSpark defines the views as the page says and runs queries, which must have rows. It returns the orders of each customer.
+// onSpark defines the views as the page says and runs queries, which must have rows. It returns the
+// orders of each customer.
 func onSpark(t *testing.T, code string, queries []string) (out warehousetest.Table) {
 	script := `
 import json, sys

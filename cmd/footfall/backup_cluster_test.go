@@ -17,8 +17,8 @@ import (
 	"footfall/node/config"
 )
 
-// The data of a single node are restored into a cluster on RabbitMQ and PostgreSQL. The cluster is then backed up, restored
-// and resharded.
+// The data of a single node are restored into a cluster on RabbitMQ and PostgreSQL. The cluster is
+// then backed up, restored and resharded.
 func TestBackupOfCluster(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	dir := t.TempDir()

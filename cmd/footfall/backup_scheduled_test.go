@@ -16,8 +16,8 @@ import (
 	"footfall/deploy/local"
 )
 
-// The chart's scheduled backup dumps the database of a running cluster. Once the database is lost, its newest backup and the
-// log together have every event, also later ones.
+// The chart's scheduled backup dumps the database of a running cluster. Once the database is lost,
+// its newest backup and the log together have every event, also later ones.
 func TestScheduledBackup(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	broker := local.TestBroker(t, local.BrokerOptions{})

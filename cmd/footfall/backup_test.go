@@ -119,8 +119,8 @@ func TestBackupRejectsWrongUsage(t *testing.T) {
 		{"backup f --data x --no-log", cli.ExitUsage, "--no-log needs --config"},
 		{"restore no-such --data " + dir + "/x", cli.ExitFailed, "no such file"},
 		{"restore " + nonsense + " --data " + dir + "/x", cli.ExitFailed, "the backup cannot be read: 'footfall backup' did not write this file"},
-		{"reshard --data no/such --into x", cli.ExitFailed, "is not the data folder of a node"},
-		{"reshard --data x", cli.ExitUsage, "set either --into or --into-config"},
+		{"cluster reshard --data no/such --into x", cli.ExitFailed, "is not the data folder of a node"},
+		{"cluster reshard --data x", cli.ExitUsage, "set either --into or --into-config"},
 	} {
 		r := footfall(t, "", strings.Fields(tt.args)...)
 		require.Equal(t, tt.code, r.code, "%s: %s", tt.args, r.err)

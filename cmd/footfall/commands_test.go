@@ -134,7 +134,8 @@ func TestClusterListsMembers(t *testing.T) {
 	require.Regexp(t, `n2         missing +0 *\n`, out)
 }
 
-// An error is one line that says what to do. The exit code is 2 for wrong usage and 1 for a failure.
+// An error is one line that names the remedy. The exit code is 2 for wrong usage and 1 for a
+// failure.
 func TestErrors(t *testing.T) {
 	addr := clitest.Serve(t, &clitest.Fake{Cluster: &footfallv1.Cluster{Shards: 4, Timezone: "UTC"}})
 	for _, tt := range []struct {
@@ -152,7 +153,7 @@ func TestErrors(t *testing.T) {
 		{"models canary churn_risk --share 2", 2, "footfall: --share \"2\" is not a share; write 10% or 0.1 (see 'footfall models canary --help')\n"},
 		{"models canary churn_risk --max-errors 0", 2, "footfall: --max-errors 0: use a number above 0, or leave the flag out for the default (see 'footfall models canary --help')\n"},
 		{"models shadow churn_risk --min-rows 0", 2, "footfall: --min-rows 0: use a number above 0, or leave the flag out for the default (see 'footfall models shadow --help')\n"},
-		{"deadletters mend", 2, "footfall: unknown command 'footfall deadletters mend' (see 'footfall deadletters --help')\n"},
+		{"deadletters bogus", 2, "footfall: unknown command 'footfall deadletters bogus' (see 'footfall deadletters --help')\n"},
 		{"deadletters show", 2, "footfall: the dead letter ID is missing (see 'footfall deadletters show --help')\n"},
 		{"deadletters replay", 2, "footfall: the dead letter ID is missing; use IDs or --all (see 'footfall deadletters replay --help')\n"},
 		{"deadletters replay 1-2-3 --all", 2, "footfall: use either IDs or --all, not both (see 'footfall deadletters replay --help')\n"},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/clitest"
 	"footfall/cmd/footfall/internal/customers"
@@ -16,7 +17,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestCustomers lists customers as a table and writes them to files: more than one call returns, and in order.
+// TestCustomers lists customers as a table and writes them to files: more than one call returns,
+// and in order.
 func TestCustomers(t *testing.T) {
 	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
 	const all = customers.PageSize + 500
@@ -26,15 +28,21 @@ func TestCustomers(t *testing.T) {
 	}
 	events.WriteString(`{"event_id":"1","customer_id":"guest:x","time":"2026-03-02T12:00:00Z","purchase":{"lines":[{"amount":9999}]}}`)
 	require.Equal(t, cli.ExitOK, footfall(t, events.String(), "publish", "-", "--wait", "--node", addr).code)
+	// Audiences are evaluated in the background; wait, so that their column is complete.
+	c, err := client.Dial(addr, client.Options{})
+	require.NoError(t, err)
+	defer c.Close()
+	_, err = c.WaitIdle(t.Context(), &footfallv1.WaitIdleRequest{Scored: true})
+	require.NoError(t, err)
 	run := func(args ...string) result {
 		return footfall(t, "", append([]string{"customers", "--node", addr}, args...)...)
 	}
 
 	r := run("--where", "spend > 100", "--order", "spend / purchases", "--limit", "2")
 	require.Equal(t, result{cli.ExitOK, `Customer  Last purchase  Orders  Spend USD  In 84 days  Segment  Audiences
-────────────────────────────────────────────────────────────────────────────
-c2500     2026-03-02          1    2500.00     2500.00
-c2499     2026-03-02          1    2499.00     2499.00
+──────────────────────────────────────────────────────────────────────────────
+c2500     2026-03-02          1    2500.00     2500.00           first_order
+c2499     2026-03-02          1    2499.00     2499.00           first_order
 2,400 customers, of whom 2 are listed; --out FILE.csv writes all
 `, ""}, r)
 	require.Contains(t, run("--order", "spend", "--guests", "--limit", "1").out, "\nguest:x ")

@@ -19,8 +19,8 @@ import (
 	"footfall/store/pebblelog"
 )
 
-// nodeWithDeadLetters starts a node whose log contains invalid messages: records are appended directly to the shard of
-// customer 900. It returns the IDs of the dead letters.
+// nodeWithDeadLetters starts a node whose log contains invalid messages: records are appended
+// directly to the shard of customer 900. It returns the IDs of the dead letters.
 func nodeWithDeadLetters(t *testing.T, records ...messages.Record) (addr string, ids []string) {
 	t.Helper()
 	dir := t.TempDir()

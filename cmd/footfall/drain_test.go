@@ -58,7 +58,7 @@ func TestDrainTakesTooLong(t *testing.T) {
 	addr := clitest.Serve(t, f)
 	r := footfall(t, "", "cluster", "drain", "n2", "--timeout", "200ms", "--node", addr)
 	require.Equal(t, cli.ExitFailed, r.code)
-	require.Contains(t, r.err, "after 200ms, 0 of 2 shards are active on other members; the drain goes on: see 'footfall cluster shards'\n")
+	require.Contains(t, r.err, "after 200ms, 0 of 2 shards are active on other members; the drain continues: see 'footfall cluster shards'\n")
 	r = footfall(t, "", "cluster", "drain", "n2", "--watch=false", "--node", addr)
 	require.Equal(t, cli.ExitOK, r.code)
 	require.Equal(t, "cluster shop, n2: the other members take over 2 shards; 'footfall cluster' shows when it is done. No shard returns until 'footfall cluster admit n2'\n", r.out)

@@ -17,7 +17,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// terminal opens a terminal: what a person types is written to keyboard, and the program has the screen.
+// terminal opens a terminal: what a person types is written to keyboard, and the program has the
+// screen.
 func terminal(t *testing.T) (keyboard, screen *os.File) {
 	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
@@ -32,7 +33,8 @@ func terminal(t *testing.T) (keyboard, screen *os.File) {
 	return keyboard, screen
 }
 
-// typeAnswer types an answer while do runs with a terminal, and returns what the terminal has shown.
+// typeAnswer types an answer while do runs with a terminal, and returns what the terminal has
+// shown.
 func typeAnswer(t *testing.T, answer string, do func(screen *os.File)) string {
 	t.Helper()
 	keyboard, screen := terminal(t)
@@ -75,7 +77,8 @@ func TestImportAsks(t *testing.T) {
 	}
 }
 
-// What cannot be undone needs a yes in a terminal, but not in scripts. The question names the cluster.
+// What cannot be undone needs a yes in a terminal, but not in scripts. The question names the
+// cluster.
 func TestEraseAsks(t *testing.T) {
 	addr := clitest.Serve(t, clusterToDrain()) // it does not know the call, so that its error shows that the command has gone on
 	for _, tt := range []struct {

@@ -1,11 +1,11 @@
-// Footfall is the command line of Footfall. It starts nodes, sends events to them, queries customers,
-// shards and models, and operates a cluster.
+// Footfall is the command line of Footfall. It starts nodes, sends events to them, queries
+// customers, shards and models, and operates a cluster.
 //
 // It does not link TensorFlow, so it is small and starts fast; `footfall node` runs the separate
 // binary footfall-node, which does.
 //
-// Every command has --help and --output table or json. It exits with 0 on success, 1 on failure and 2
-// on wrong usage. An error is one line that says what to do.
+// Every command has --help and --output table or json. It exits with 0 on success, 1 on failure and
+// 2 on wrong usage. An error is one line that names the remedy.
 package main
 
 import (

@@ -12,7 +12,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// planned returns a cluster with three members and sixteen shards, each on the member that placement chooses.
+// planned returns a cluster with three members and sixteen shards, each on the member that
+// placement chooses.
 func planned() *clitest.Fake {
 	f := &clitest.Fake{Cluster: &footfallv1.Cluster{Shards: 16, Timezone: "UTC"}, Shards: &footfallv1.ListShardsResponse{}}
 	names := []string{"n1", "n2", "n3"}

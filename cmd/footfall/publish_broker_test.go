@@ -15,7 +15,8 @@ import (
 	"footfall/store/storage"
 )
 
-// TestPublishToBroker publishes without a node: to the streams of the shards, and to the queue for unsharded events.
+// TestPublishToBroker publishes without a node: to the streams of the shards, and to the queue for
+// unsharded events.
 func TestPublishToBroker(t *testing.T) {
 	b := local.TestBroker(t, local.BrokerOptions{})
 	file := filepath.Join(t.TempDir(), "events.ndjson")

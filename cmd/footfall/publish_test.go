@@ -15,7 +15,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Valid events are accepted and invalid ones listed by line. Publishing the file again changes nothing.
+// Valid events are accepted and invalid ones listed by line. Publishing the file again changes
+// nothing.
 func TestPublishFile(t *testing.T) {
 	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
 	path := clitest.WriteFile(t, "events.ndjson", strings.Join([]string{
@@ -47,8 +48,9 @@ func TestPublishFile(t *testing.T) {
 	require.Equal(t, ingest.Rejection{4, "e3", "tyme", "no such field"}, p.Rejected[1])
 }
 
-// Publishing and replaying the same sorted file applies each event once, in either order, even if there are more events than
-// IDs that a customer remembers. An unsorted file gets different producers, so that no event is lost.
+// Publishing and replaying the same sorted file applies each event once, in either order, even if
+// there are more events than IDs that a customer remembers. An unsorted file gets different
+// producers, so that no event is lost.
 func TestPublishAndReplayOfTheSameFile(t *testing.T) {
 	const events = 100
 	lines := func(order func(i int) int) string {
@@ -79,7 +81,7 @@ func TestPublishAndReplayOfTheSameFile(t *testing.T) {
 					r := footfall(t, "", command, path, "--node", addr)
 					require.Equal(t, map[string]int{"publish": cli.ExitFailed, "replay": cli.ExitOK}[command], r.code, r.err)
 					if i > 0 && !tt.ordered {
-						return // only the remembered event IDs protect against duplicates here
+						return // only the cached event IDs protect against duplicates here
 					}
 					last := fmt.Sprint("e", events-1)
 					if command == "publish" && !tt.ordered {

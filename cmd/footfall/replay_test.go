@@ -14,8 +14,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Replaying a file ends its days on the node, and replaying it again changes nothing. Verify works on the running node and on
-// its data folder afterwards.
+// Replaying a file ends its days on the node, and replaying it again changes nothing. Verify works
+// on the running node and on its data folder afterwards.
 func TestReplayFile(t *testing.T) {
 	dir := t.TempDir()
 	addr, stop := clitest.StartNode(t, dir, footfallv1.ClockMode_CLOCK_MODE_DRIVEN)

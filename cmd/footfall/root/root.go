@@ -1,6 +1,9 @@
+// Package root assembles the commands of footfall, and turns their errors into messages and exit
+// codes.
 package root
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"runtime"
@@ -43,9 +46,9 @@ func NewCommand() *cobra.Command {
 func newRootCommand(app *cli.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "footfall",
-		Short: "Keep a live picture of every customer",
-		Long: `Footfall keeps a live picture of every customer of a retailer. It reads the events of shops,
-computes how each customer behaves, scores that with models, and answers queries on any node.
+		Short: "Keep a live profile of every customer",
+		Long: `Footfall keeps a live profile of every customer of a retailer. It reads events from shops, computes
+features of each customer, scores them with models, and answers queries on any node.
 
 Try it: 'footfall demo' starts one node and replays real retail data into it.`,
 		SilenceErrors: true,
@@ -67,10 +70,7 @@ Try it: 'footfall demo' starts one node and replays real retail data into it.`,
 		Args: cli.SubcommandsOnly(),
 	}
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return cli.Usagef("%w", err) })
-	address := "127.0.0.1:8081"
-	if v := app.Getenv("FOOTFALL_NODE"); v != "" {
-		address = v
-	}
+	address := cmp.Or(app.Getenv("FOOTFALL_NODE"), cli.DefaultNode)
 	flags := root.PersistentFlags()
 	flags.StringVar(&app.Node, "node", address, "gRPC address of a node; https://HOST:PORT if it uses TLS (FOOTFALL_NODE)")
 	flags.Lookup("node").DefValue = redact.Text(address, address) // --help prints it
@@ -93,10 +93,22 @@ Try it: 'footfall demo' starts one node and replays real retail data into it.`,
 			root.AddCommand(c)
 		}
 	}
-	add(groupStart, demo.NewCommand(app), node.NewCommand(app))
-	add(groupSend, ingest.NewImportCommand(app), trackers.NewCommand(app), ingest.NewPublishCommand(app), ingest.NewReplayCommand(app))
-	add(groupQuery, customers.NewShowCommand(app), customers.NewListCommand(app), audiences.NewCommand(app), report.NewCommand(app), features.NewCommand(app), models.NewTrainCommand(app), models.NewCommand(app))
-	add(groupOperate, cluster.NewCommand(app), node.NewHealthCommand(app), deadletters.NewCommand(app), destinations.NewCommand(app), warehouse.NewCommand(app), customers.NewEraseCommand(app), offline.NewVerifyCommand(app), offline.NewBackupCommand(app), offline.NewRestoreCommand(app), auth.NewCommand(app), newVersionCommand(app))
+	add(groupStart, demo.NewCommand(app), node.NewCommand())
+	add(groupSend,
+		ingest.NewImportCommand(app), trackers.NewCommand(app), ingest.NewPublishCommand(app),
+		ingest.NewReplayCommand(app),
+	)
+	add(groupQuery,
+		customers.NewShowCommand(app), customers.NewListCommand(app), audiences.NewCommand(app),
+		report.NewCommand(app), features.NewCommand(app), models.NewTrainCommand(app),
+		models.NewCommand(app),
+	)
+	add(groupOperate,
+		cluster.NewCommand(app), node.NewHealthCommand(app), deadletters.NewCommand(app),
+		destinations.NewCommand(app), warehouse.NewCommand(app), customers.NewEraseCommand(app),
+		offline.NewVerifyCommand(app), offline.NewBackupCommand(app),
+		offline.NewRestoreCommand(app), auth.NewCommand(app), newVersionCommand(app),
+	)
 	return root
 }
 

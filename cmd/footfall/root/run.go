@@ -16,29 +16,29 @@ import (
 )
 
 // Run executes one command line and returns its exit code.
-func Run(ctx context.Context, a *cli.App, args []string) int {
-	defer a.Close()
-	root := newRootCommand(a)
+func Run(ctx context.Context, app *cli.App, args []string) int {
+	defer app.Close()
+	root := newRootCommand(app)
 	root.SetArgs(args)
-	root.SetIn(a.In)
-	root.SetOut(a.Out)
-	root.SetErr(a.Err)
-	if !a.UseColors(a.Out) {
+	root.SetIn(app.In)
+	root.SetOut(app.Out)
+	root.SetErr(app.Err)
+	if !app.UseColors(app.Out) {
 		text.DisableColors()
 	}
 	cmd, err := root.ExecuteContextC(ctx)
 	var usage cli.UsageError
-	safe := func(message string) string { return redact.Text(message, append(redact.Arguments(args), a.Node)...) }
+	safe := func(message string) string { return redact.Text(message, append(redact.Arguments(args), app.Node)...) }
 	switch {
 	case err == nil:
 		return cli.ExitOK
 	case errors.Is(err, cli.ErrReported):
 		return cli.ExitFailed
-	case errors.As(err, &usage) || !a.Started:
-		fmt.Fprintf(a.Err, "footfall: %s (see '%s --help')\n", safe(usageErrorText(err)), cmd.CommandPath())
+	case errors.As(err, &usage) || !app.Started:
+		fmt.Fprintf(app.Err, "footfall: %s (see '%s --help')\n", safe(usageErrorText(err)), cmd.CommandPath())
 		return cli.ExitUsage
 	default:
-		fmt.Fprintf(a.Err, "footfall: %s\n", safe(errorText(ctx, a, err)))
+		fmt.Fprintf(app.Err, "footfall: %s\n", safe(errorText(ctx, app, err)))
 		return cli.ExitFailed
 	}
 }
@@ -49,7 +49,7 @@ func usageErrorText(err error) string {
 	return strings.ReplaceAll(text, "\n", "; ")
 }
 
-// errorText describes an error in one line and says what to do about it.
+// errorText describes an error and its remedy in one line.
 func errorText(ctx context.Context, app *cli.App, err error) string {
 	if ctx.Err() != nil {
 		if e, ok := errors.AsType[cli.InterruptedError](err); ok {

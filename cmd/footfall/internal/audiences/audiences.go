@@ -1,3 +1,4 @@
+// Package audiences implements 'footfall audiences'.
 package audiences
 
 import (
@@ -18,13 +19,14 @@ import (
 	"footfall/messages/footfallv1"
 )
 
+// NewCommand returns the command 'footfall audiences'.
 func NewCommand(app *cli.App) *cobra.Command {
 	list := func(cmd *cobra.Command, _ []string) error { return listAudiences(cmd.Context(), app) }
 	cmd := &cobra.Command{
 		Use:   "audiences",
-		Short: "List audiences with their sizes; try, save and delete rules",
-		Long: `List audiences with their sizes; try, save and delete rules. An audience has all customers for whom a rule is
-true. They enter and leave by themselves, and each node can tell other programs about it.`,
+		Short: "List audiences with their sizes; test, save and delete rules",
+		Long: `List audiences with their sizes; test, save and delete rules. An audience contains all customers who
+match a rule. Customers enter and leave automatically, and destinations are notified.`,
 		Example: `  footfall audiences                                    # all audiences and their sizes
   footfall audiences test 'since(purchase) > days(60) && spend > 500'
   footfall audiences save sleeping --title 'Good customers asleep' --where 'since(purchase) > days(60) && spend > 500'
@@ -67,7 +69,8 @@ func listAudiences(ctx context.Context, app *cli.App) error {
 	return nil
 }
 
-// countEvaluating returns the number of shards that are still comparing their customers with the rules of audiences.
+// countEvaluating returns the number of shards that are still evaluating the rules of the
+// audiences.
 func countEvaluating(list ...*footfallv1.Audience) int {
 	shards := map[uint32]bool{}
 	for _, audience := range list {
@@ -78,10 +81,10 @@ func countEvaluating(list ...*footfallv1.Audience) int {
 	return len(shards)
 }
 
-// printIncomplete says why counts may still change.
+// printIncomplete explains why the counts may still change.
 func printIncomplete(app *cli.App, evaluating int, missing []uint32) {
 	if evaluating > 0 {
-		fmt.Fprintf(app.Out, "%s still comparing all customers with a new rule; ask again in a few seconds.\n", isOrAre(evaluating, "shard"))
+		fmt.Fprintf(app.Out, "%s still evaluating a new rule; ask again in a few seconds.\n", isOrAre(evaluating, "shard"))
 	}
 	if len(missing) > 0 {
 		fmt.Fprintf(app.Out, "The customers of %s are missing, because the owner did not answer; 'footfall cluster shards' shows the state.\n", format.Plural(len(missing), "shard"))
@@ -173,13 +176,13 @@ func printAudience(app *cli.App, audience *footfallv1.Audience) {
 	printIncomplete(app, countEvaluating(audience), audience.GetMissing())
 }
 
-// precisionText says in words how soon customers enter and leave an audience.
+// precisionText describes how soon customers enter and leave an audience.
 var precisionText = map[string]string{
 	"minute": "at each event, and at most a minute after time alone changes the rule",
 	"day":    "at each event, and at the end of each day",
 }
 
-// basisText says in words what a rule estimates from.
+// basisText describes the source of the estimates in a rule.
 var basisText = map[string]string{
 	audiences.BasisRhythm: "the customer's own rhythm, not a model",
 	audiences.BasisModel:  "the score of a model",
@@ -194,8 +197,8 @@ func newTestCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "test EXPRESSION",
 		Short: "Count the customers of a rule and show some of them, without saving it",
-		Long: `Count the customers of a rule and show some of them, without saving it. All names that a rule can use are in
-docs/reference/expressions.md.`,
+		Long: `Count the customers of a rule and show some of them, without saving it. All names that a rule can
+use are in docs/reference/expressions.md.`,
 		Example: `  footfall audiences test 'since(purchase) > days(60) && spend > 500'
   footfall audiences test 'attributes.city == "Bonn" && visit_days_28 >= 3' --limit 50`,
 		Args: cli.ExactArgs("a rule in quotes"),
@@ -231,7 +234,7 @@ func runTest(ctx context.Context, app *cli.App, opts *testOptions, args []string
 type saveOptions struct {
 	file    string
 	request *footfallv1.SaveAudienceRequest
-	restore *bool
+	restore bool
 }
 
 func newSaveCommand(app *cli.App) *cobra.Command {
@@ -240,11 +243,11 @@ func newSaveCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "save [NAME]",
 		Short: "Create or replace an audience, or all audiences of a YAML file",
-		Long: `Create or replace an audience, or all audiences of a YAML file. Flags that are not set keep their value. All nodes
-use the rule within a second, and then compare all customers with it.`,
+		Long: `Create or replace an audience, or all audiences of a YAML file. Flags that are not set keep their
+value. All nodes use the rule within a second, and then evaluate it for all customers.`,
 		Example: `  footfall audiences save sleeping --where 'since(purchase) > days(60) && spend > 500' --reentry '30 days'
   footfall audiences save about_to_leave --stay ''      # one threshold instead of two
-  footfall audiences save about_to_leave --restore      # as it was shipped
+  footfall audiences save about_to_leave --restore      # the built-in definition
   footfall audiences save --file audiences.yaml`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if opts.file != "" {
@@ -256,11 +259,11 @@ use the rule within a second, and then compare all customers with it.`,
 	f := cmd.Flags()
 	f.StringVar(&opts.request.Where, "where", "", "customers enter when this `RULE` becomes true")
 	f.StringVar(&opts.request.Stay, "stay", "", "members stay while this `RULE` or that of --where is true")
-	f.StringVar(&opts.request.Reentry, "reentry", "", "who has left may enter again: always, once, daily, or after a `TIME` such as 48h or '30 days'")
-	f.StringVar(&opts.request.Title, "title", "", "name for people")
-	f.StringVar(&opts.request.Description, "description", "", "what the audience is for")
+	f.StringVar(&opts.request.Reentry, "reentry", "", "when a customer who has left may enter again: always, once, daily, or after a `TIME` such as 48h or '30 days'")
+	f.StringVar(&opts.request.Title, "title", "", "display name")
+	f.StringVar(&opts.request.Description, "description", "", "purpose of the audience")
 	f.StringVar(&opts.file, "file", "", "save all audiences of this YAML `FILE`")
-	opts.restore = f.Bool("restore", false, "return to the definition of the nodes' file, or to the shipped one")
+	f.BoolVar(&opts.restore, "restore", false, "restore the definition from the nodes' file, or the built-in one")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return runSave(cmd, app, &opts, args)
 	}
@@ -276,7 +279,7 @@ func runSave(cmd *cobra.Command, app *cli.App, opts *saveOptions, args []string)
 		return saveFile(cmd.Context(), app, c, opts.file)
 	}
 	opts.request.Name = args[0]
-	if !*opts.restore {
+	if !opts.restore {
 		if err := fillUnsetFields(cmd, c, opts.request); err != nil {
 			return err
 		}
@@ -287,7 +290,8 @@ func runSave(cmd *cobra.Command, app *cli.App, opts *saveOptions, args []string)
 	return saveAudience(cmd.Context(), app, c, opts.request)
 }
 
-// fillUnsetFields sets the fields whose flags are not set to those of the present audience.
+// fillUnsetFields copies the current values of the audience into the fields whose flags are not
+// set.
 func fillUnsetFields(cmd *cobra.Command, c *client.Client, r *footfallv1.SaveAudienceRequest) error {
 	list, err := c.ListAudiences(cmd.Context(), &footfallv1.ListAudiencesRequest{})
 	if err != nil {
@@ -298,14 +302,14 @@ func fillUnsetFields(cmd *cobra.Command, c *client.Client, r *footfallv1.SaveAud
 			continue
 		}
 		for flag, field := range map[string]struct {
-			value *string
-			now   string
+			value   *string
+			current string
 		}{
 			"where": {&r.Where, current.GetWhere()}, "stay": {&r.Stay, current.GetStay()}, "reentry": {&r.Reentry, current.GetReentry()},
 			"title": {&r.Title, current.GetTitle()}, "description": {&r.Description, current.GetDescription()},
 		} {
 			if !cmd.Flags().Changed(flag) {
-				*field.value = field.now
+				*field.value = field.current
 			}
 		}
 		if current.GetSource() == "saved" {

@@ -1,3 +1,4 @@
+// Package auth implements 'footfall auth', which creates tokens, certificates and gossip keys.
 package auth
 
 import (
@@ -6,6 +7,7 @@ import (
 	"footfall/cmd/footfall/internal/cli"
 )
 
+// NewCommand returns the command 'footfall auth'.
 func NewCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "auth",

@@ -40,19 +40,14 @@ yet, the command creates one. Use it if you have no CA of your own. NODE is the 
 Run the command again to renew the certificates; running nodes load the new files within seconds.`,
 		Example: `  footfall auth certs n1 n2 n3
   footfall auth certs --dir /etc/footfall --host n1.shop.example,192.0.2.7 n1`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cli.Usagef("NODE is missing")
-			}
-			return nil
-		},
+		Args: cli.OneOrMoreArgs("NODE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return runCerts(app, &opts, args)
 		},
 	}
 	cmd.Flags().StringVar(&opts.dir, "dir", "certs", "folder for the certificates")
 	cmd.Flags().StringVar(&opts.domain, "trust-domain", "footfall", "value of tls.trust_domain on the nodes")
-	cmd.Flags().StringSliceVar(&opts.hosts, "host", nil, "further host names and addresses that clients use for the nodes, beside localhost")
+	cmd.Flags().StringSliceVar(&opts.hosts, "host", nil, "further host names and addresses that clients use for the nodes, besides localhost")
 	cmd.Flags().IntVar(&opts.days, "days", 365, "days until the certificates expire")
 	return cmd
 }

@@ -26,17 +26,18 @@ func newTokenCommand(app *cli.App) *cobra.Command {
 		Use:   "token NAME --roles ROLES",
 		Short: "Create an access token",
 		Long: `Create an access token for a client of the API. Nodes accept it once its line is in the file that
-auth.tokens_file names; --file adds the line, and running nodes load it within seconds. The file has only
-the SHA-256 of the token, so the command prints the token once and nothing can show it again.
+auth.tokens_file names; --file adds the line, and running nodes load it within seconds. The file has
+only the SHA-256 of the token, so the command prints the token once and nothing can show it again.
 
 Roles (none includes another):
   ingest   send events
   read     query customers, shards and models
   operate  drain members, repair dead letters, set the clock
-  merge    publish events that join two known customers
+  merge    publish events that merge two known customers
 
-With --origins the token is a write key for the trackers in web pages and apps. Everybody can read it there, so
-it only adds events and identifies guests. Only pages of these origins may use it; "*" allows every page and app.`,
+With --origins the token is a write key for the trackers in web pages and apps. It is public there,
+so it only adds events and identifies guests. Only pages of these origins may use it; "*" allows
+every page and app.`,
 		Example: `  footfall auth token shop --roles ingest --file tokens.yaml
   footfall auth token grafana --roles read --expires 2160h
   footfall auth token web --origins https://www.shop.example --rate 100 --file tokens.yaml`,
@@ -45,7 +46,7 @@ it only adds events and identifies guests. Only pages of these origins may use i
 			return runToken(app, &opts, args)
 		},
 	}
-	cmd.Flags().StringSliceVar(&opts.roles, "roles", nil, "what the token permits: ingest, read, operate, merge")
+	cmd.Flags().StringSliceVar(&opts.roles, "roles", nil, "roles of the token: ingest, read, operate, merge")
 	cmd.Flags().DurationVar(&opts.expires, "expires", 0, "lifetime of the token, such as 2160h; 0 means that it does not expire")
 	cmd.Flags().StringVar(&opts.file, "file", "", "add the token to this file")
 	cmd.Flags().StringSliceVar(&opts.origins, "origins", nil, "make a write key for web pages of these origins, such as https://www.shop.example")

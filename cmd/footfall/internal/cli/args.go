@@ -17,7 +17,7 @@ func ExactArgs(names ...string) cobra.PositionalArgs {
 	}
 }
 
-// OneOrMoreArgs requires one or more arguments with a name.
+// OneOrMoreArgs requires at least one argument. name describes it in the error.
 func OneOrMoreArgs(name string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) == 0 {

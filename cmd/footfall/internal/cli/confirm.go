@@ -14,7 +14,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// IsInteractive reports whether somebody can answer a question that is written to w.
+// IsInteractive reports whether both standard input and w are terminals.
 func (a *App) IsInteractive(w io.Writer) bool {
 	in, ok := a.In.(*os.File)
 	if ok {
@@ -41,19 +41,21 @@ func (a *App) Ask(ctx context.Context, w io.Writer, question string) (bool, erro
 	}
 }
 
-// Confirmation asks people before a command does what cannot be undone. Scripts are not asked.
+// Confirmation prompts the user before an irreversible action, unless --yes is set or there is no
+// terminal.
 type Confirmation struct {
 	app *App
 	yes bool
 }
 
+// AddConfirmFlag adds --yes to a command.
 func (a *App) AddConfirmFlag(cmd *cobra.Command) *Confirmation {
 	c := &Confirmation{app: a}
-	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "do not prompt for confirmation")
 	return c
 }
 
-// confirm returns nil if the command may go on.
+// confirm returns nil if the command may proceed.
 func (c *Confirmation) confirm(ctx context.Context, question string) error {
 	if c.yes || !c.app.IsInteractive(c.app.Err) {
 		return nil
@@ -66,7 +68,8 @@ func (c *Confirmation) confirm(ctx context.Context, question string) error {
 	return err
 }
 
-// ConfirmInCluster adds the name of the cluster to the question, since people may have chosen the wrong one.
+// ConfirmInCluster prompts the user, and returns nil if the command may proceed. The prompt names
+// the cluster, in case the user has chosen the wrong one.
 func (c *Confirmation) ConfirmInCluster(ctx context.Context, node *client.Client, question string) error {
 	if c.yes || !c.app.IsInteractive(c.app.Err) {
 		return nil

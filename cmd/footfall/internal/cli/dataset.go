@@ -9,16 +9,16 @@ import (
 	"footfall/internal/datasets"
 )
 
-// OpenDataset opens a data set by name and reports downloads and invalid rows on standard error. change
-// may set more options; it may be nil.
-func (a *App) OpenDataset(ctx context.Context, name, timezone, currency string, change func(*datasets.Options)) (*datasets.Dataset, error) {
+// OpenDataset opens a data set by name, and reports downloads and invalid rows on standard error.
+// configure may set more options, or be nil.
+func (a *App) OpenDataset(ctx context.Context, name, timezone, currency string, configure func(*datasets.Options)) (*datasets.Dataset, error) {
 	loc, err := time.LoadLocation(timezone)
 	if err != nil {
 		return nil, Usagef("--timezone %s is unknown; use a name such as Europe/Berlin", timezone)
 	}
 	o := datasets.Options{Progress: a.Err, Location: loc, Currency: currency}
-	if change != nil {
-		change(&o)
+	if configure != nil {
+		configure(&o)
 	}
 	data, err := datasets.Open(ctx, name, o)
 	if err != nil {

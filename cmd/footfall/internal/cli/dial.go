@@ -11,6 +11,9 @@ import (
 	"footfall/client"
 )
 
+// DefaultNode is the gRPC address of a node with default settings on this machine.
+const DefaultNode = "127.0.0.1:8081"
+
 // callTimeout limits calls without a deadline of their own, so that a hung node becomes an error.
 const callTimeout = time.Minute
 
@@ -52,7 +55,7 @@ func (a *App) readToken() (string, error) {
 
 // NodeFlag returns the flag that other commands need to find the node, if any.
 func (a *App) NodeFlag() string {
-	if a.Node == "" || a.Node == "127.0.0.1:8081" {
+	if a.Node == "" || a.Node == DefaultNode {
 		return ""
 	}
 	return " --node " + a.Node

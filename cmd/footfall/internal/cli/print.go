@@ -52,11 +52,13 @@ func (a *App) PrintJSON(v any) error {
 	return enc.Encode(v)
 }
 
+// PrintTable prints a table to standard output.
 func (a *App) PrintTable(t table.Writer) error {
 	_, err := fmt.Fprintln(a.Out, t.Render())
 	return err
 }
 
+// Ago formats the time since t, such as "3 min ago".
 func (a *App) Ago(t *timestamppb.Timestamp) string {
 	return format.Duration(max(a.Now().Sub(t.AsTime()), 0)) + " ago"
 }

@@ -10,8 +10,8 @@ import (
 	"footfall/cmd/footfall/internal/format"
 )
 
-// Progress reports the progress of a command on standard error: as a bar on a terminal, otherwise as a line
-// every few seconds. It is not safe for concurrent use.
+// Progress reports the progress of a command on standard error: as a bar on a terminal, otherwise
+// as a line every few seconds. It is not safe for concurrent use.
 type Progress struct {
 	w        io.Writer
 	label    string
@@ -25,7 +25,7 @@ type Progress struct {
 // lineInterval is the time between two lines.
 const lineInterval = 5 * time.Second
 
-// NewProgress starts to report; total is -1 if it is unknown.
+// NewProgress starts a progress report; total is -1 if it is unknown.
 func (a *App) NewProgress(label string, total int64) *Progress {
 	p := &Progress{w: a.Err, label: label, total: total, now: a.Now, start: a.Now()}
 	p.lastLine = p.start

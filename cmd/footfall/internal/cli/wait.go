@@ -11,8 +11,8 @@ import (
 // pollInterval is how often --watch checks the cluster.
 const pollInterval = 100 * time.Millisecond
 
-// Poll calls check at once and then every pollInterval until it reports done. It returns false if that
-// takes longer than timeout.
+// Poll calls check at once, and then every pollInterval until it reports done. inTime is false if
+// the timeout expires first.
 func Poll(ctx context.Context, timeout time.Duration, check func() (done bool, err error)) (inTime bool, err error) {
 	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
@@ -32,8 +32,8 @@ func Poll(ctx context.Context, timeout time.Duration, check func() (done bool, e
 	}
 }
 
-// WaitIdle waits until the shards have applied all events in the log and, with scored, until the models have scored
-// the changed customers.
+// WaitIdle waits until the shards have applied all events in the log and, with scored, until the
+// models have scored the changed customers.
 func (a *App) WaitIdle(ctx context.Context, c *client.Client, scored bool) error {
 	return client.Retry(ctx, 2*client.DefaultRetryTimeout, func(ctx context.Context) error {
 		_, err := c.WaitIdle(ctx, &footfallv1.WaitIdleRequest{Scored: scored})

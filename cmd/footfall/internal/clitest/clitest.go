@@ -1,3 +1,4 @@
+// Package clitest has the test helpers of the commands: golden files, a fake node and a real one.
 package clitest
 
 import (
@@ -28,6 +29,7 @@ func Golden(t *testing.T, name, have string) {
 	require.Equal(t, string(want), have, "if the new output is right, run the test with -rewrite")
 }
 
+// WriteFile writes a file in a temporary directory and returns its path.
 func WriteFile(t *testing.T, name, body string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
@@ -35,6 +37,7 @@ func WriteFile(t *testing.T, name, body string) string {
 	return path
 }
 
+// ViewLine returns the JSON of a page view.
 func ViewLine(id, customer, time string) string {
 	return fmt.Sprintf(`{"event_id":%q,"customer_id":%q,"time":%q,"page_view":{"url":"/"}}`, id, customer, time)
 }

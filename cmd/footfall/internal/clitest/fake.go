@@ -22,6 +22,7 @@ import (
 
 func timestamp(t time.Time) *timestamppb.Timestamp { return timestamppb.New(t) }
 
+// Example returns a fake node with the data of the golden files.
 func Example() *Fake {
 	monday := time.Date(2017, 1, 2, 17, 0, 0, 0, time.UTC)
 	state := &footfallv1.Customer{
@@ -185,6 +186,7 @@ type Fake struct {
 	IngestOnly bool
 }
 
+// GetCluster implements the gRPC service.
 func (f *Fake) GetCluster(context.Context, *footfallv1.GetClusterRequest) (*footfallv1.Cluster, error) {
 	if f.IngestOnly {
 		return nil, status.Error(codes.PermissionDenied, "the token lacks the role read: it has ingest")
@@ -192,14 +194,17 @@ func (f *Fake) GetCluster(context.Context, *footfallv1.GetClusterRequest) (*foot
 	return f.Cluster, nil
 }
 
+// Publish implements the gRPC service.
 func (f *Fake) Publish(_ context.Context, b *footfallv1.EventBatch) (*footfallv1.PublishResponse, error) {
 	return &footfallv1.PublishResponse{Accepted: uint32(len(b.GetEvents()))}, nil
 }
 
+// DrainMembers implements the gRPC service.
 func (f *Fake) DrainMembers(_ context.Context, r *footfallv1.DrainMembersRequest) (*footfallv1.DrainMembersResponse, error) {
 	return &footfallv1.DrainMembersResponse{}, f.setState(r.GetMembers(), "drained")
 }
 
+// AdmitMembers implements the gRPC service.
 func (f *Fake) AdmitMembers(_ context.Context, r *footfallv1.AdmitMembersRequest) (*footfallv1.AdmitMembersResponse, error) {
 	return &footfallv1.AdmitMembersResponse{}, f.setState(r.GetMembers(), "active")
 }
@@ -215,6 +220,7 @@ func (f *Fake) setState(names []string, state string) error {
 	return nil
 }
 
+// GetReport implements the gRPC service.
 func (f *Fake) GetReport(_ context.Context, r *footfallv1.GetReportRequest) (*footfallv1.Report, error) {
 	out := proto.CloneOf(f.report)
 	if r.GetParameters()["by"] != "cell" {
@@ -223,21 +229,25 @@ func (f *Fake) GetReport(_ context.Context, r *footfallv1.GetReportRequest) (*fo
 	return out, nil
 }
 
+// ListWarehouseFiles implements the gRPC service.
 func (f *Fake) ListWarehouseFiles(_ context.Context, r *footfallv1.ListWarehouseFilesRequest) (*footfallv1.ListWarehouseFilesResponse, error) {
 	return &footfallv1.ListWarehouseFilesResponse{Location: "/data", Files: []*footfallv1.WarehouseFile{
 		{Path: r.GetTable() + "/month=2026-12/a.parquet", Rows: 1200, Bytes: 20_000}, {Path: r.GetTable() + "/month=2026-12/b.parquet", Rows: 3, Bytes: 900},
 	}}, nil
 }
 
+// GetRules implements the gRPC service.
 func (f *Fake) GetRules(context.Context, *footfallv1.GetRulesRequest) (*footfallv1.EventRules, error) {
 	return f.rules, nil
 }
 
+// SetRules implements the gRPC service.
 func (f *Fake) SetRules(_ context.Context, r *footfallv1.SetRulesRequest) (*footfallv1.EventRules, error) {
 	f.LastSetRules = r
 	return f.rules, nil
 }
 
+// ListShards implements the gRPC service.
 func (f *Fake) ListShards(context.Context, *footfallv1.ListShardsRequest) (*footfallv1.ListShardsResponse, error) {
 	if f.OnListShards != nil {
 		f.OnListShards()
@@ -245,22 +255,32 @@ func (f *Fake) ListShards(context.Context, *footfallv1.ListShardsRequest) (*foot
 	return f.Shards, nil
 }
 
+// ListHotCustomers implements the gRPC service.
 func (f *Fake) ListHotCustomers(context.Context, *footfallv1.ListHotCustomersRequest) (*footfallv1.ListHotCustomersResponse, error) {
 	return f.Hot, nil
 }
 
+// ListModels implements the gRPC service.
 func (f *Fake) ListModels(context.Context, *footfallv1.ListModelsRequest) (*footfallv1.ListModelsResponse, error) {
 	return f.models, nil
 }
 
+// ListTrainings implements the gRPC service.
+func (f *Fake) ListTrainings(context.Context, *footfallv1.ListTrainingsRequest) (*footfallv1.Trainings, error) {
+	return &footfallv1.Trainings{}, nil
+}
+
+// ListDeadLetters implements the gRPC service.
 func (f *Fake) ListDeadLetters(context.Context, *footfallv1.ListDeadLettersRequest) (*footfallv1.ListDeadLettersResponse, error) {
 	return f.letters, nil
 }
 
+// ListTrackers implements the gRPC service.
 func (f *Fake) ListTrackers(context.Context, *footfallv1.ListTrackersRequest) (*footfallv1.ListTrackersResponse, error) {
 	return f.Trackers, nil
 }
 
+// GetCustomer implements the gRPC service.
 func (f *Fake) GetCustomer(_ context.Context, r *footfallv1.GetCustomerRequest) (*footfallv1.Customer, error) {
 	f.LastQuery = r
 	if r.GetWaitFor() == "never" {
@@ -276,6 +296,7 @@ func (f *Fake) GetCustomer(_ context.Context, r *footfallv1.GetCustomerRequest) 
 	return c, nil
 }
 
+// BatchGetCustomers implements the gRPC service.
 func (f *Fake) BatchGetCustomers(_ context.Context, r *footfallv1.BatchGetCustomersRequest) (*footfallv1.BatchGetCustomersResponse, error) {
 	answer := &footfallv1.BatchGetCustomersResponse{}
 	for _, id := range r.GetCustomerIds() {
@@ -288,15 +309,18 @@ func (f *Fake) BatchGetCustomers(_ context.Context, r *footfallv1.BatchGetCustom
 	return answer, nil
 }
 
+// WaitIdle implements the gRPC service.
 func (f *Fake) WaitIdle(_ context.Context, r *footfallv1.WaitIdleRequest) (*footfallv1.WaitIdleResponse, error) {
 	f.OnWaitIdle(r.GetScored())
 	return &footfallv1.WaitIdleResponse{}, nil
 }
 
+// GetHistory implements the gRPC service.
 func (f *Fake) GetHistory(context.Context, *footfallv1.GetHistoryRequest) (*footfallv1.GetHistoryResponse, error) {
 	return f.history, nil
 }
 
+// Verify implements the gRPC service.
 func (f *Fake) Verify(_ *footfallv1.VerifyRequest, s grpc.ServerStreamingServer[footfallv1.VerifyProgress]) error {
 	for _, p := range f.VerifyProgress {
 		if err := s.Send(p); err != nil {

@@ -38,7 +38,8 @@ func RunNode(t *testing.T, c *config.Config) (n *node.Node, stop func()) {
 	return n, stop
 }
 
-// StartNode starts a node without models in this process. It returns the gRPC address and a function that stops the node.
+// StartNode starts a node without models in this process. It returns the gRPC address and a
+// function that stops the node.
 func StartNode(t *testing.T, dir string, clock footfallv1.ClockMode, shards ...int) (addr string, stop func()) {
 	t.Helper()
 	c := NodeConfig(dir, clock)

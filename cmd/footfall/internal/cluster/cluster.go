@@ -1,3 +1,4 @@
+// Package cluster implements 'footfall cluster' and its subcommands.
 package cluster
 
 import (
@@ -14,6 +15,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
+// NewCommand returns the command 'footfall cluster'.
 func NewCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "cluster",
@@ -56,7 +58,7 @@ func printCluster(app *cli.App, c *footfallv1.Cluster) error {
 	for _, m := range c.GetMembers() {
 		name, up := m.GetName(), "no answer"
 		if m.GetGrpcAddress() == "" {
-			up = "" // it does not run
+			up = "" // the member is not running
 		}
 		if m.GetZone() != "" {
 			name += " (" + m.GetZone() + ")"

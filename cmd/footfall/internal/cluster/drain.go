@@ -25,20 +25,21 @@ func newDrainCommand(app *cli.App) *cobra.Command {
 	var opts drainOptions
 	cmd := &cobra.Command{
 		Use:   "drain MEMBER…",
-		Short: "Take the shards from members, and keep them out",
-		Long: `Take the shards from members. The others get them, each shard in one move, also if you name several members.
-The members get no shards again, even after a restart, until 'footfall cluster admit'.
+		Short: "Move all shards off members, until they are admitted again",
+		Long: `Move all shards off members. Each shard moves once, even if you name several members. Drained
+members get no shards, even after a restart, until 'footfall cluster admit'.
 
-A drained member still answers and forwards calls. Stop its process whenever you like. A member that has
-crashed or does not answer can be drained, too.
+A drained member still answers and forwards calls. You can stop its process at any time. A member
+that has crashed or does not answer can be drained, too.
 
-The command waits until the shards are active on other members. You can interrupt it: the drain goes on.
+The command waits until the shards are active on other members. If you interrupt it, the drain
+continues.
 
-It refuses to leave no active member that owns shards, because no customer would be served. --force does it
-anyway.
+It refuses to drain the last active member that owns shards, because no customer would be served.
+--force overrides this check.
 
-To restart a member, do not drain it. Stop it with SIGTERM: it hands its shards over as well, and gets them
-back after the restart.`,
+To restart a member, do not drain it. Stop it with SIGTERM: it hands its shards over as well, and
+gets them back after the restart.`,
 		Example: "  footfall cluster drain n3\n  footfall cluster drain n3 n4 n5\n  footfall cluster drain n3 --watch=false",
 		Args:    cli.OneOrMoreArgs("MEMBER"),
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -48,7 +49,7 @@ back after the restart.`,
 	f := cmd.Flags()
 	f.BoolVar(&opts.watch, "watch", true, "wait until the shards are active on other members")
 	f.BoolVar(&opts.force, "force", false, "drain them even if no other member can take their shards")
-	f.DurationVar(&opts.timeout, "timeout", 2*time.Minute, "how long --watch waits")
+	f.DurationVar(&opts.timeout, "timeout", 2*time.Minute, "maximum time that --watch waits")
 	return cmd
 }
 
@@ -86,7 +87,7 @@ func newAdmitCommand(app *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:     "admit MEMBER…",
 		Short:   "Let drained members own shards again",
-		Long:    "Let drained members own shards again. Those that run get their shards within seconds, the others when they start.",
+		Long:    "Let drained members own shards again. Running members get their shards within seconds, the others when they start.",
 		Example: "  footfall cluster admit n3",
 		Args:    cli.OneOrMoreArgs("MEMBER"),
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -114,7 +115,7 @@ func runAdmit(ctx context.Context, app *cli.App, names []string) error {
 	return err
 }
 
-// drain is what 'footfall cluster drain' does and prints.
+// drain is the state and the output of 'footfall cluster drain'.
 type drain struct {
 	Cluster string   `json:"cluster"`
 	Members []string `json:"members"`
@@ -139,7 +140,8 @@ func (d *drain) String() string {
 	}
 }
 
-// forecastDrain records which shards the members own. It returns a warning if the others lack the memory for them.
+// forecastDrain records which shards the members own. It returns a warning if the others lack the
+// memory for them.
 func forecastDrain(ctx context.Context, app *cli.App, c *client.Client, d *drain) (warning string, err error) {
 	members, err := c.GetCluster(ctx, &footfallv1.GetClusterRequest{})
 	if err != nil {
@@ -187,11 +189,11 @@ func watchDrain(ctx context.Context, app *cli.App, c *client.Client, d *drain, t
 	})
 	switch {
 	case ctx.Err() != nil:
-		return cli.InterruptedError("the drain goes on; 'footfall cluster' shows it, and 'footfall cluster admit " + strings.Join(d.Members, " ") + "' ends it")
+		return cli.InterruptedError("the drain continues; 'footfall cluster' shows it, and 'footfall cluster admit " + strings.Join(d.Members, " ") + "' ends it")
 	case err != nil:
 		return err
 	case !inTime:
-		return fmt.Errorf("after %s, %d of %s are active on other members; the drain goes on: see 'footfall cluster shards'", timeout, handed, format.Plural(d.Shards, "shard"))
+		return fmt.Errorf("after %s, %d of %s are active on other members; the drain continues: see 'footfall cluster shards'", timeout, handed, format.Plural(d.Shards, "shard"))
 	}
 	return nil
 }

@@ -29,16 +29,17 @@ type scalePlan struct {
 	Members []string  `json:"members"`
 	Joining []string  `json:"joining"`
 	Leaving []string  `json:"leaving"`
-	// Moves are the shards that get another owner; Least is the minimum that any placement needs.
+	// Moves are the shards that get another owner; MinMoves is the minimum that any placement
+	// needs.
 	Moves    []planMove `json:"moves"`
-	MinMoves int        `json:"least"`
-	// HandOver is the median duration of a hand-over and Duration that of all moves together, in seconds.
-	// Assumed is set if the cluster has not measured a hand-over yet.
+	MinMoves int        `json:"min_moves"`
+	// HandOver is the median duration of a hand-over and Duration that of all moves together, in
+	// seconds. Assumed is set if the cluster has not measured a hand-over yet.
 	HandOver float64     `json:"hand_over_seconds"`
 	Duration float64     `json:"duration_seconds"`
 	Assumed  bool        `json:"assumed"`
 	Shares   []planShare `json:"shares"`
-	// Warning says whose memory is too small.
+	// Warning names the members that would run out of memory.
 	Warning string `json:"warning,omitempty"`
 	// Owners has the planned owner of each shard, Epochs its current epoch.
 	Owners []string `json:"owners"`
@@ -64,7 +65,7 @@ type planLoads struct {
 	Rate      float64 `json:"events_per_second"`
 }
 
-// assumedHandOver is the duration of a hand-over while the cluster has not measured one.
+// assumedHandOver is the estimated duration of a hand-over until the cluster has measured one.
 const assumedHandOver = 100 * time.Millisecond
 
 type planOptions struct {
@@ -82,15 +83,16 @@ func newPlanCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "plan",
 		Short: "Preview which shards move when members join or leave",
-		Long: `Preview what happens when members join or leave: which shards move, how long that takes, and the load of
-each member afterwards. The forecast uses the current load. The command changes nothing.
+		Long: `Preview the effect of members joining or leaving: which shards move, how long that takes, and the
+load of each member afterwards. The forecast uses the current load. The command changes nothing.
 
---members sets the new number of members. As in Kubernetes, new members continue the numbering (footfall-3
-after footfall-2), and those with the highest numbers leave first; --with and --without choose others. The
-same shards move whether a member is stopped or drained ('footfall cluster drain').
+--members sets the new number of members. As in Kubernetes, new members continue the numbering
+(footfall-3 after footfall-2), and those with the highest numbers leave first; --with and --without
+choose others. The same shards move whether a member is stopped or drained
+('footfall cluster drain').
 
-After you have scaled, compare the result with the forecast: --watch waits for it, and --save FILE with a
-later --compare FILE does it without waiting.`,
+After you have scaled, compare the result with the forecast: --watch waits for it, and --save FILE
+with a later --compare FILE does it without waiting.`,
 		Example: `  footfall cluster plan --members 5
   footfall cluster plan --members 5 --watch
   footfall cluster plan --members 2 --without n1 --save plan.json
@@ -107,7 +109,7 @@ later --compare FILE does it without waiting.`,
 	f.StringVar(&opts.save, "save", "", "save the plan to this file")
 	f.StringVar(&opts.compare, "compare", "", "compare the cluster with the plan in this file")
 	f.BoolVar(&opts.watch, "watch", false, "wait until the cluster matches the plan, then compare")
-	f.DurationVar(&opts.timeout, "timeout", 10*time.Minute, "how long --watch waits")
+	f.DurationVar(&opts.timeout, "timeout", 10*time.Minute, "maximum time that --watch waits")
 	return cmd
 }
 
@@ -225,7 +227,8 @@ func owningMembers(c *footfallv1.Cluster) (names []string) {
 	return names
 }
 
-// forecast computes what changes when the given members own the shards. All others keep their places.
+// forecast computes the shard moves and loads if only the given members own shards. The other
+// members keep their slots in the placement.
 func forecast(info *footfallv1.Cluster, list *footfallv1.ListShardsResponse, members []string) cluster.Forecast {
 	var away []string
 	for _, m := range info.GetMembers() {
@@ -270,8 +273,8 @@ func compareByNumber(a, b string) int {
 	return cmp.Or(cmp.Compare(len(x[2]), len(y[2])), cmp.Compare(x[2], y[2]))
 }
 
-// membersAfterScaling returns the names of the members after scaling. With members = 0 their number follows from
-// with and without.
+// membersAfterScaling returns the names of the members after scaling. With members = 0 their number
+// follows from with and without.
 func membersAfterScaling(current []string, members int, with, without []string) ([]string, error) {
 	out := slices.Clone(current)
 	slices.SortFunc(out, compareByNumber)

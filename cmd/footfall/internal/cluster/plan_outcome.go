@@ -29,7 +29,7 @@ type planOutcome struct {
 	Missing  int     `json:"missing_moves"`
 	HandOver int     `json:"hand_overs"`
 	// SlowestHandOver is the duration of the slowest hand-over, in seconds.
-	SlowestHandOver float64        `json:"longest_take_over_seconds"`
+	SlowestHandOver float64        `json:"slowest_hand_over_seconds"`
 	Shares          []outcomeShare `json:"shares"`
 }
 
@@ -39,7 +39,8 @@ type outcomeShare struct {
 	Now     planLoads `json:"now"`
 }
 
-// comparePlan compares a plan with the cluster. With wait it first waits until the cluster matches the plan.
+// comparePlan compares a plan with the cluster. With wait it first waits until the cluster matches
+// the plan.
 func comparePlan(ctx context.Context, app *cli.App, c *client.Client, p *scalePlan, wait bool, timeout time.Duration) error {
 	var (
 		first, last time.Time

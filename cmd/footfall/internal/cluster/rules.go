@@ -23,11 +23,13 @@ func newRulesCommand(app *cli.App) *cobra.Command {
 		Use:   "rules",
 		Short: "Show or change the rules that decide whether, and on which day, an event counts",
 		Long: `Show or change the rules that decide whether, and on which day, an event counts. The rules are part
-of the log: a change applies to the events after it, on all nodes. Days that have ended stay as they are.
+of the log: a change applies to the events after it, on all nodes. Days that have ended stay as they
+are.
 
-Governments change time zones, and system updates bring the new offsets to a machine. Footfall does not use
-them by itself, because nodes could disagree. The command shows the first day on which the offsets of the
-node differ from the rules. --update-timezone changes the rules to the node's offsets.`,
+Governments change time zones, and system updates bring the new offsets to a machine. Footfall does
+not use them by itself, because nodes could disagree. The command shows the first day on which the
+offsets of the node differ from the rules. --update-timezone changes the rules to the node's
+offsets.`,
 		Example: `  footfall cluster rules
   footfall cluster rules --update-timezone
   footfall cluster rules --earliest-date 2005-01-01 --missing-ids nan,none,unknown`,

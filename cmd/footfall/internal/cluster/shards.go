@@ -58,7 +58,8 @@ func runShards(cmd *cobra.Command, app *cli.App, opts *shardsOptions) error {
 	return app.PrintTable(shardsTable(app, list.GetShards()))
 }
 
-// printOutages prints what is not served, since when and why, and whether events without a shard wait. It prints nothing if all is well.
+// printOutages prints the unavailable shards with start time and reason, and the backlog of
+// unrouted events. It prints nothing for a healthy cluster.
 func printOutages(app *cli.App, shards int, outages []*footfallv1.Outage, unsharded *footfallv1.UnshardedQueue) {
 	for _, o := range outages {
 		if len(o.GetShards()) == 0 {
@@ -85,7 +86,7 @@ func printOutages(app *cli.App, shards int, outages []*footfallv1.Outage, unshar
 	}
 }
 
-// maxNormalWait is how long an event without a shard may take to its log.
+// maxNormalWait is the longest normal delay until an unrouted event reaches its shard.
 const maxNormalWait = time.Second
 
 // printHotCustomers lists the customers with the most events.

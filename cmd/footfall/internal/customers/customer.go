@@ -1,3 +1,4 @@
+// Package customers implements the commands customer, customers and erase.
 package customers
 
 import (
@@ -34,6 +35,7 @@ type showOptions struct {
 	limit      uint32
 }
 
+// NewShowCommand returns the command 'footfall customer'.
 func NewShowCommand(app *cli.App) *cobra.Command {
 	var opts showOptions
 	cmd := &cobra.Command{
@@ -42,7 +44,7 @@ func NewShowCommand(app *cli.App) *cobra.Command {
 		Example: `  footfall customer 900
   footfall customer 900 --history                # its events, and the state after each
   footfall customer 900 --explain churn_risk     # how much each feature contributes to that score
-  footfall customer 900 --at 2026-10-30          # as it was at the end of that day, by what is known today
+  footfall customer 900 --at 2026-10-30          # as of the end of that day, with later corrections
   footfall customer 900 --wait-for b-31198570044 # after that event has been applied
   footfall customer 900 --allow-stale            # even if the owner of its shard is not available`,
 		Args: cli.ExactArgs("the customer ID"),
@@ -97,7 +99,7 @@ func runShow(ctx context.Context, app *cli.App, opts *showOptions, args []string
 	return printCustomer(app, customer, loc, cluster.GetCurrency())
 }
 
-// maxHistory is the largest limit that nodes accept for a history.
+// maxHistory is the maximum number of events in a history response.
 const maxHistory = 10_000
 
 // customerExport holds all data that Footfall stores about one customer.
@@ -157,7 +159,7 @@ func parseAt(s string, loc *time.Location) (time.Time, error) {
 	return time.Time{}, cli.Usagef("--at %s: write a time such as 2017-12-31T18:00:00Z or a date such as 2017-12-31", s)
 }
 
-// featureText explains the features that people understand. JSON has all.
+// featureText describes the features that the table shows. The JSON output has all features.
 var featureText = map[string]func(v float64, currency string) string{
 	"recency_days":  func(v float64, _ string) string { return markCapped(v, 84, "days since the last purchase") },
 	"visit_days_7":  func(float64, string) string { return "shopping days in the last 7 days" },
@@ -308,11 +310,11 @@ func printBusyDays(app *cli.App, c *footfallv1.Customer, currency string) error 
 // segmentationModel is the model whose value is a segment number, not a probability.
 const segmentationModel = "customer_segmentation"
 
-// amountKind is the kind of scores that are money.
+// amountKind is the kind of the scores that are amounts of money.
 const amountKind = string(inference.Amount)
 
-// printSequence prints the last shopping days, newest last. It skips the padding rows of customers with
-// fewer shopping days than the sequence is long.
+// printSequence prints the last shopping days, newest last. It skips the padding rows of customers
+// with fewer shopping days than the sequence is long.
 func printSequence(app *cli.App, c *footfallv1.Customer, currency string) error {
 	days := slices.DeleteFunc(slices.Clone(c.GetSequence()), func(d *footfallv1.ShoppingDay) bool {
 		return d.GetAgeDays() >= 84 && d.GetGapDays() >= 84 && d.GetLogSpend() == 0 && d.GetDepartments() == 0 && d.GetDiscountShare() == 0

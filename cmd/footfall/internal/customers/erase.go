@@ -19,18 +19,20 @@ type eraseOptions struct {
 	confirmation *cli.Confirmation
 }
 
+// NewEraseCommand returns the command 'footfall erase'.
 func NewEraseCommand(app *cli.App) *cobra.Command {
 	var opts eraseOptions
 	opts.request = &footfallv1.EraseCustomerRequest{}
 	cmd := &cobra.Command{
 		Use:   "erase ID",
-		Short: "Forget a customer, and list where their data are and until when",
-		Long: `Forget a customer under all IDs of the person. Events from before, if they arrive again or late, are refused
-from now on. A new order later is that of a new customer.
+		Short: "Erase a customer, and list where data remains and until when",
+		Long: `Erase a customer and all merged IDs. Earlier events that arrive again or late are refused from now
+on. A later order creates a new customer.
 
-The command prints a receipt: each place with data of the customer, and the day by which they are gone. Keep it
-until then. If you restore a backup from before the erase, erase the customer again.`,
-		Example: `  footfall erase 900 --dry-run               # only list what is stored where
+The command prints a receipt: each place that holds the customer's data, and the day by which the
+data is gone. Keep it until then. If you restore a backup from before the erase, erase the customer
+again.`,
+		Example: `  footfall erase 900 --dry-run               # only list where data is stored
   footfall erase 900 --reason "mail of 3 May"
   footfall erase 900 -o json > receipt-900.json`,
 		Args: cli.ExactArgs("the customer ID"),
@@ -39,7 +41,7 @@ until then. If you restore a backup from before the erase, erase the customer ag
 		},
 	}
 	opts.confirmation = app.AddConfirmFlag(cmd)
-	cmd.Flags().BoolVar(&opts.request.DryRun, "dry-run", false, "only list what is stored where")
+	cmd.Flags().BoolVar(&opts.request.DryRun, "dry-run", false, "only list where data is stored")
 	cmd.Flags().StringVar(&opts.request.Reason, "reason", "", "`TEXT` that the log keeps with the event")
 	return cmd
 }

@@ -16,8 +16,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// printExplanation lists the contribution of each feature to a score, the largest first. A bar to the
-// left lowers the score, a bar to the right raises it.
+// printExplanation lists the contribution of each feature to a score, the largest first. A bar to
+// the left lowers the score, a bar to the right raises it.
 func printExplanation(app *cli.App, c *footfallv1.Customer, currency string) error {
 	e := c.GetExplanation()
 	if e == nil {

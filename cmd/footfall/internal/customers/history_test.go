@@ -18,8 +18,8 @@ func TestDescribeEvent(t *testing.T) {
 		`{"consent":{"purpose":"email","granted":true}}`:  "email granted",
 		`{"consent":{"purpose":"email","granted":false}}`: "email refused",
 	} {
-		ev, fault := messages.DecodeJSONEvent([]byte(event))
-		require.Nil(t, fault)
+		ev, invalid := messages.DecodeJSONEvent([]byte(event))
+		require.Nil(t, invalid)
 		require.Equal(t, want, describeEvent(ev))
 	}
 }

@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/google/renameio/v2"
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
@@ -25,23 +25,25 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// listOptions are the flags of the command customers.
+// listOptions are the flags of 'footfall customers'.
 type listOptions struct {
 	where, order, out string
 	limit             int
 	guests            bool
 }
 
-// PageSize is how many customers one call returns at most.
+// PageSize is the maximum number of customers in one response.
 const PageSize = 2000
 
+// NewListCommand returns the command 'footfall customers'.
 func NewListCommand(app *cli.App) *cobra.Command {
 	var opts listOptions
 	cmd := &cobra.Command{
 		Use:   "customers",
 		Short: "List the customers for whom an expression is true",
-		Long: `List the customers for whom an expression is true, on all nodes. An expression may use features, totals,
-attributes, scores, the segment and audiences; see docs/reference/expressions.md for all names.`,
+		Long: `List the customers for whom an expression is true, on all nodes. An expression may use features,
+totals, attributes, scores, the segment and audiences; see docs/reference/expressions.md for all
+names.`,
 		Example: `  footfall customers --where 'spend_84 > 200 && since(purchase) > days(30)'
   footfall customers --where 'churn_risk > 0.7' --order spend_84        # the highest spend first
   footfall customers --where '"first_order" in audiences' --out new.csv # all of them, into a file
@@ -133,7 +135,7 @@ func (q *listOptions) table(list []*footfallv1.ListedCustomer, cluster *footfall
 // variables returns the names of the variables of both expressions.
 func (q *listOptions) variables() (out []string) {
 	add := func(e *expression.Expression, err error) {
-		if err != nil { // the node has accepted it, so it is newer
+		if err != nil { // the node has validated it; the table only loses some columns
 			return
 		}
 		for _, name := range e.Variables() {
@@ -159,8 +161,8 @@ func variableText(c *footfallv1.ListedCustomer, name string) string {
 	return c.GetTexts()[name]
 }
 
-// exportCustomers writes all customers to a file. The file gets its name once it is complete.
-func exportCustomers(ctx context.Context, app *cli.App, c *client.Client, q *listOptions) (err error) {
+// exportCustomers writes all matching customers to a file, atomically.
+func exportCustomers(ctx context.Context, app *cli.App, c *client.Client, q *listOptions) error {
 	var newWriter func(io.Writer, []string) customerWriter
 	switch filepath.Ext(q.out) {
 	case ".csv":
@@ -170,17 +172,11 @@ func exportCustomers(ctx context.Context, app *cli.App, c *client.Client, q *lis
 	default:
 		return cli.Usagef("--out %s: the name must end with .csv or .ndjson", q.out)
 	}
-	partial := q.out + ".partial"
-	f, err := os.OpenFile(partial, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	f, err := renameio.NewPendingFile(q.out, renameio.WithTempDir(filepath.Dir(q.out)), renameio.WithStaticPermissions(0o600))
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			_ = f.Close()
-			_ = os.Remove(partial)
-		}
-	}()
+	defer func() { _ = f.Cleanup() }() // the error of the write matters more
 	w := newWriter(f, q.variables())
 	p := app.NewProgress("customers", -1)
 	defer p.End()
@@ -194,10 +190,7 @@ func exportCustomers(ctx context.Context, app *cli.App, c *client.Client, q *lis
 		err = w.flush()
 	}
 	if err == nil {
-		err = f.Close()
-	}
-	if err == nil {
-		err = os.Rename(partial, q.out)
+		err = f.CloseAtomicallyReplace()
 	}
 	if err != nil {
 		return err
@@ -207,7 +200,8 @@ func exportCustomers(ctx context.Context, app *cli.App, c *client.Client, q *lis
 	return cli.MissingShardsError(missing)
 }
 
-// forEach calls do with every customer in order, and progress with the number of those that were read.
+// forEach calls do for every customer in order, and progress with the number of customers read so
+// far.
 func (q *listOptions) forEach(ctx context.Context, c *client.Client, do func(*footfallv1.ListedCustomer) error, progress func(int)) (missing []uint32, err error) {
 	r := q.request()
 	// A node would read all customers for each page of a long sorted list.
@@ -330,7 +324,7 @@ func (j jsonCustomers) write(customer *footfallv1.ListedCustomer) error {
 
 func (jsonCustomers) flush() error { return nil }
 
-// PrintList prints customers of a list.
+// PrintList prints customers as a table, with the variables of the expressions where and order.
 func PrintList(ctx context.Context, app *cli.App, c *client.Client, where, order string, list []*footfallv1.ListedCustomer) error {
 	if len(list) == 0 {
 		return nil

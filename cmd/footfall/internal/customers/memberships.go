@@ -17,7 +17,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// formatVariables formats the variables of a rule, in order of name.
+// formatVariables formats the variables of a rule, sorted by name.
 func formatVariables(numbers map[string]float64, texts map[string]string) string {
 	parts := make([]string, 0, len(numbers)+len(texts))
 	for name, v := range numbers {
@@ -64,7 +64,7 @@ func printMemberships(app *cli.App, c *footfallv1.Customer, loc *time.Location) 
 	return nil
 }
 
-// causeText says in words what made a customer enter an audience.
+// causeText describes why a customer entered an audience.
 var causeText = map[string]string{
-	"event": "an event", "time": "time passing", "rule": "a new rule", "merge": "a joined ID", "correction": "a correction", "import": "an import",
+	"event": "an event", "time": "time passing", "rule": "a new rule", "merge": "merged IDs", "correction": "a correction", "import": "an import",
 }

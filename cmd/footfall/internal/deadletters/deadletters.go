@@ -1,3 +1,4 @@
+// Package deadletters implements 'footfall deadletters'.
 package deadletters
 
 import (
@@ -22,13 +23,14 @@ import (
 	"footfall/messages/footfallv1"
 )
 
+// NewCommand returns the command 'footfall deadletters'.
 func NewCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "deadletters",
 		Short: "Inspect and repair events that were rejected after publishing",
-		Long: `Inspect and repair dead letters. A dead letter is an event, or a whole message, that was published to
-RabbitMQ directly and turned out to be invalid when a node read it. Footfall keeps it, with the invalid
-field and the reason, until you do one of three things:
+		Long: `Inspect and repair dead letters. A dead letter is an event, or a whole message, that was published
+to RabbitMQ directly and turned out to be invalid when a node read it. Footfall keeps it, with the
+invalid field and the reason, until you do one of three things:
 
   replay  publish it again unchanged, if the reason no longer applies
   fix     publish a corrected event instead
@@ -162,7 +164,7 @@ func runShow(ctx context.Context, app *cli.App, opts *showOptions, args []string
 	return printDeadLetter(app, letter)
 }
 
-// maxDump bounds the hex dump of a body that cannot be decoded.
+// maxDump is the maximum number of bytes in the hex dump of an undecodable body.
 const maxDump = 1 << 10
 
 func printDeadLetter(app *cli.App, letter *footfallv1.GetDeadLetterResponse) error {
@@ -216,10 +218,10 @@ func deadLetterError(id string, err error) error {
 	}
 }
 
-// bulkTimeout bounds a call that may process all dead letters.
+// bulkTimeout limits a call that may process all dead letters.
 const bulkTimeout = time.Hour
 
-// letterSelection is the choice between IDs as arguments, and --all with filters.
+// letterSelection selects dead letters either by ID, or with --all and filters.
 type letterSelection struct {
 	all    bool
 	filter letterFilter
@@ -247,9 +249,9 @@ func newReplayCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replay ID… | --all",
 		Short: "Publish dead letters again, unchanged",
-		Long: `Publish dead letters again, unchanged. Use it once their reason no longer applies, for example if the time
-of an event was too far in the future. Dead letters that are still invalid are kept and listed with the
-reason; the exit code is then 1.`,
+		Long: `Publish dead letters again, unchanged. Use it once their reason no longer applies, for example if
+the time of an event was too far in the future. Dead letters that are still invalid are kept and
+listed with the reason; the exit code is then 1.`,
 		Example: `  footfall deadletters replay 3-1041-0 3-1042-0
   footfall deadletters replay --all --reason "past the end of the last day"`,
 		RunE: func(cmd *cobra.Command, ids []string) error {

@@ -24,7 +24,8 @@ type step struct {
 	key string
 	// index is the element of an array, or -1 if the step can only be a field.
 	index int
-	// bracket is set for ["key"]: a key of a map, such as the name of an attribute, and not a field name.
+	// bracket is set for ["key"]: a key of a map, such as the name of an attribute, and not a field
+	// name.
 	bracket bool
 }
 
@@ -58,8 +59,8 @@ func parseEdits(sets, unsets []string) ([]edit, error) {
 	return edits, nil
 }
 
-// parseValue returns an object or array if s is the JSON of one, and otherwise s itself: the decoder of events
-// accepts numbers as text.
+// parseValue returns an object or array if s is the JSON of one, and otherwise s itself: the
+// decoder of events accepts numbers as text.
 func parseValue(s string) any {
 	if strings.HasPrefix(s, "{") || strings.HasPrefix(s, "[") {
 		if v, err := decodeAny([]byte(s)); err == nil {
@@ -134,7 +135,8 @@ func applyEdits(raw []byte, edits []edit) ([]byte, error) {
 	return json.Marshal(v)
 }
 
-// setPath sets the value at the end of steps and returns the changed v. It creates missing objects and arrays.
+// setPath sets the value at the end of steps and returns the changed v. It creates missing objects
+// and arrays.
 func setPath(v any, steps []step, value any) (any, error) {
 	if len(steps) == 0 {
 		return value, nil
@@ -180,7 +182,8 @@ func setPath(v any, steps []step, value any) (any, error) {
 	}
 }
 
-// fieldName returns the spelling that an object uses for a field: JSON may have eventId for event_id.
+// fieldName returns the spelling that an object uses for a field: JSON may have eventId for
+// event_id.
 func fieldName(object map[string]any, s step) string {
 	if _, ok := object[s.key]; ok || s.bracket {
 		return s.key

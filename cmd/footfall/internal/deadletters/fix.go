@@ -32,8 +32,8 @@ func newFixCommand(app *cli.App) *cobra.Command {
 		Long: `Publish a corrected event instead of a dead letter, and delete the dead letter.
 
 For a small correction use --set and --unset. FIELD is the path that the reason names, such as
-purchase.lines[0].amount; missing fields and lines are added. VALUE is text, a number, or JSON for an object
-or array.
+purchase.lines[0].amount; missing fields and lines are added. VALUE is text, a number, or JSON for
+an object or array.
 
 For larger corrections, or if the dead letter is a whole message, save its events to a file
 ('footfall deadletters show ID --body'), edit them, and use --file.`,
@@ -83,7 +83,8 @@ func runFix(ctx context.Context, app *cli.App, opts *fixOptions, args []string) 
 	return err
 }
 
-// readEvents reads all events of a file, or of standard input for "-". It fails at the first invalid one.
+// readEvents reads all events of a file, or of standard input for "-". It fails at the first
+// invalid one.
 func readEvents(app *cli.App, name string) ([]*footfallv1.Event, error) {
 	in := app.In
 	if name != "-" {

@@ -1,3 +1,5 @@
+// Package demo implements 'footfall demo', which starts a node and loads sample data or the user's
+// orders into it.
 package demo
 
 import (
@@ -24,7 +26,6 @@ import (
 	"footfall/cmd/footfall/internal/format"
 	"footfall/cmd/footfall/internal/ingest"
 	"footfall/cmd/footfall/internal/node"
-	"footfall/deploy/local"
 	"footfall/internal/datasets"
 	"footfall/internal/datasets/replay"
 	"footfall/internal/warehouse/export"
@@ -32,11 +33,12 @@ import (
 )
 
 type demoOptions struct {
-	data string
-	once bool
-	o    ingest.ImportOptions
+	data   string
+	once   bool
+	orders ingest.ImportOptions
 }
 
+// NewCommand returns the command 'footfall demo'.
 func NewCommand(app *cli.App) *cobra.Command {
 	var opts demoOptions
 	cmd := &cobra.Command{
@@ -68,7 +70,7 @@ FOOTFALL_GRPC_LISTEN.`,
 			return runDemo(cmd, app, &opts, args)
 		},
 	}
-	opts.o.AddFlags(cmd)
+	opts.orders.AddFlags(cmd)
 	cmd.Flags().StringVar(&opts.data, "data", filepath.Join("data", "demo"), "folder for the data and the log file of the node")
 	cmd.Flags().BoolVar(&opts.once, "once", false, "stop after the summary")
 	return cmd
@@ -76,12 +78,12 @@ FOOTFALL_GRPC_LISTEN.`,
 
 func runDemo(cmd *cobra.Command, app *cli.App, opts *demoOptions, args []string) error {
 	d := demo{App: app, dir: opts.data, once: opts.once, began: app.Now()}
-	if opts.o.Files = args; len(args) > 0 {
-		d.orders = &ingest.Importer{App: app, ImportOptions: &opts.o}
+	if opts.orders.Files = args; len(args) > 0 {
+		d.orders = &ingest.Importer{App: app, ImportOptions: &opts.orders}
 		if err := d.openOrders(cmd.Context(), cmd.Flags().Changed("data")); err != nil {
 			return err
 		}
-	} else if opts.o.MappingName != "" {
+	} else if opts.orders.MappingName != "" {
 		return cli.Usagef("--map needs a file with orders")
 	}
 	return d.run(cmd.Context())
@@ -112,7 +114,7 @@ type demo struct {
 	began time.Time
 
 	http, grpc string
-	node       *local.Process
+	node       *nodeProcess
 	client     *client.Client
 	data       *datasets.Dataset
 	// orders imports the user's files; nil for the demo data.
@@ -129,11 +131,11 @@ func (d *demo) run(ctx context.Context) (err error) {
 	defer func() {
 		d.step("stopping the node")
 		// An earlier error explains more than one from stopping.
-		if stopErr := stopNode(d.node); err == nil {
+		if stopErr := d.node.stop(); err == nil {
 			err = stopErr
 		}
 	}()
-	nodeCtx, cancel := d.node.Watch(ctx)
+	nodeCtx, cancel := d.node.watch(ctx)
 	defer cancel(nil)
 	err = d.present(nodeCtx)
 	if err == nil && !d.once {
@@ -181,23 +183,8 @@ func (d *demo) prepare(ctx context.Context) error {
 	}
 	log := filepath.Join(d.dir, "node.log")
 	d.step("starting a node with data in %s and its log in %s", d.dir, log)
-	if err := os.Remove(log); err != nil && !errors.Is(err, os.ErrNotExist) { // it is about this run only
-		return err
-	}
-	d.node, err = local.StartProcess(local.Command{Title: "the node", Path: path, Args: args, Env: os.Environ(), Log: log, OrphanSignal: syscall.SIGTERM})
+	d.node, err = startProcess(path, args, log)
 	return err
-}
-
-// stopTimeout bounds a graceful shutdown. The limit that the node sets itself is shorter.
-const stopTimeout = 45 * time.Second
-
-func stopNode(node *local.Process) error {
-	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
-	defer cancel()
-	if err := node.Stop(ctx, syscall.SIGTERM); err != nil || node.ExitCode() == 0 {
-		return err
-	}
-	return node.Ended()
 }
 
 // models returns the directory of the demo models, from the working directory or next to the

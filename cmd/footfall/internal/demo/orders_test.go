@@ -68,7 +68,7 @@ func TestDemoWithOrders(t *testing.T) {
 func TestDemoWithOrdersHasNoModels(t *testing.T) {
 	env := map[string]string{"FOOTFALL_MODELS_URL": "file:models", "FOOTFALL_CURRENCY": "CHF"}
 	a := cli.New(nil, io.Discard, io.Discard, func(name string) string { return env[name] })
-	d := demo{App: a, dir: "data/demo", orders: &ingest.Importer{App: a, ImportOptions: &ingest.ImportOptions{Files: []string{filepath.Join("testdata", "orders.csv")}}}}
+	d := demo{App: a, dir: "data/demo", orders: &ingest.Importer{App: a, ImportOptions: &ingest.ImportOptions{Files: []string{filepath.Join("..", "..", "testdata", "orders.csv")}}}}
 	require.NoError(t, d.openOrders(t.Context(), false))
 	require.Regexp(t, `^data/orders-[0-9a-f]{8}$`, d.dir)
 	require.Equal(t, []string{"--clock", "wall", "--models-url", "file:" + d.dir + "/models", "--timezone", "UTC"}, d.ordersArgs())

@@ -1,3 +1,4 @@
+// Package destinations implements 'footfall destinations'.
 package destinations
 
 import (
@@ -20,12 +21,13 @@ import (
 	"footfall/messages/footfallv1"
 )
 
+// NewCommand returns the command 'footfall destinations'.
 func NewCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "destinations",
-		Short: "Show where changes of audiences are sent, pause and replay them",
-		Long: `Show the destinations to which the nodes send every customer who enters or leaves an audience, and how far
-each one has got. The key destinations of the nodes' configuration defines them.`,
+		Short: "List, pause and replay the destinations of audience transitions",
+		Long: `List the destinations that are notified when a customer enters or leaves an audience, with the
+backlog of each. The configuration key 'destinations' defines them.`,
 		Example: `  footfall destinations
   footfall destinations pause crm
   footfall destinations resume crm
@@ -50,10 +52,10 @@ each one has got. The key destinations of the nodes' configuration defines them.
 			Use: "list", Short: "List destinations with state, lag and last error", Example: "  footfall destinations list --output json", Args: cli.ExactArgs(),
 			RunE: func(cmd *cobra.Command, _ []string) error { return listDestinations(cmd.Context(), app) },
 		},
-		change("pause", "Stop the calls to a destination; its transitions wait", func(ctx context.Context, c *client.Client, name string) (*footfallv1.Destination, error) {
+		change("pause", "Pause delivery to a destination; its transitions are queued", func(ctx context.Context, c *client.Client, name string) (*footfallv1.Destination, error) {
 			return c.PauseDestination(ctx, &footfallv1.PauseDestinationRequest{Name: name})
 		}),
-		change("resume", "End a pause", func(ctx context.Context, c *client.Client, name string) (*footfallv1.Destination, error) {
+		change("resume", "Resume delivery to a paused destination", func(ctx context.Context, c *client.Client, name string) (*footfallv1.Destination, error) {
 			return c.ResumeDestination(ctx, &footfallv1.ResumeDestinationRequest{Name: name})
 		}),
 		newReplayCommand(app), newFailedCommand(app), newRetryCommand(app),
@@ -130,7 +132,7 @@ func formatSuppressed(byReason map[string]uint64) string {
 	return cmp.Or(strings.Join(parts, ", "), "0")
 }
 
-// printMissing says that a list lacks the data of some shards.
+// printMissing warns that a list lacks the data of some shards.
 func printMissing(app *cli.App, shards int) error {
 	if shards == 0 {
 		return nil
@@ -242,14 +244,9 @@ func runFailed(ctx context.Context, app *cli.App, r *footfallv1.ListFailedCallsR
 func newRetryCommand(app *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:     "retry NAME [TRANSITION…]",
-		Short:   "Send refused calls again: all, or those of some transitions",
+		Short:   "Retry all failed calls, or the calls of the given transitions",
 		Example: "  footfall destinations retry crm",
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cli.Usagef("NAME is missing")
-			}
-			return nil
-		},
+		Args:    cli.OneOrMoreArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runRetry(cmd.Context(), app, args)
 		},

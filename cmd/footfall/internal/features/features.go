@@ -1,3 +1,4 @@
+// Package features implements 'footfall features', which exports training data.
 package features
 
 import (
@@ -24,14 +25,16 @@ import (
 	"footfall/messages/footfallv1"
 )
 
+// NewCommand returns the command 'footfall features'.
 func NewCommand(app *cli.App) *cobra.Command {
 	var opts Options
 	cmd := &cobra.Command{
 		Use:   "features SOURCE",
 		Short: "Export customer features for model training",
-		Long: `Export one row per customer and week: the features at the end of each Sunday, and what the customer did next
-(bought within 7 days, stayed away for 28 days, redeemed a coupon, paid for the next order). Models are trained on these rows. The code
-that computes the features is the same as in a running node.
+		Long: `Export one row per customer and week: the features at the end of each Sunday, and the customer's
+subsequent outcomes (bought within 7 days, stayed away for 28 days, redeemed a coupon, paid for the
+next order). Models are trained on these rows. The code that computes the features is the same as in
+a running node.
 
 SOURCE is one of:
   completejourney, cdnow, cdnow-sample, synthetic  see 'footfall replay --help'
@@ -41,8 +44,8 @@ SOURCE is one of:
   node                                             the warehouse of the running node that --node names, with its
                                                    time zone and currency
 
---format lifetimes exports one row per customer with frequency, recency, T and monetary_value, as the Python
-package lifetimes needs them.`,
+--format lifetimes exports one row per customer with frequency, recency, T and monetary_value, as
+the Python package lifetimes needs them.`,
 		Example: `  footfall features completejourney --out build/features.parquet
   footfall features completejourney --out build/daily.parquet --every day --from 2017-06-01 --to 2017-06-30
   footfall features data/warehouse --timezone Europe/Berlin --currency EUR --out build/own.parquet
@@ -84,6 +87,7 @@ func runFeatures(cmd *cobra.Command, app *cli.App, opts *Options, args []string)
 	return ExportNode(cmd.Context(), app, c, opts)
 }
 
+// Options are the flags of 'footfall features'.
 type Options struct {
 	Out, format, Every, from, to, Unit, Part, Timezone, Currency string
 
@@ -155,7 +159,7 @@ type exportResult struct {
 	Rows   int    `json:"rows"`
 }
 
-// ExportSource exports the features of a source other than a log.
+// ExportSource exports the features of a data set, an event file or a warehouse.
 func ExportSource(ctx context.Context, app *cli.App, name string, f *Options) error {
 	if info, err := os.Stat(name); err == nil && info.IsDir() || strings.Contains(name, "://") {
 		return exportWarehouse(ctx, app, name, f)
@@ -183,7 +187,8 @@ func ExportNode(ctx context.Context, app *cli.App, c *client.Client, f *Options)
 	if err != nil {
 		return err
 	}
-	// The node sends the options of an object store, but no credentials: this machine needs its own.
+	// The node sends the options of an object store, but no credentials: this machine needs its
+	// own.
 	location := cmp.Or(list.GetUrl(), list.GetLocation())
 	if info, err := os.Stat(location); list.GetUrl() == "" && (err != nil || !info.IsDir()) {
 		return fmt.Errorf("the warehouse of the node at %s is its folder %s, which this machine does not have: run the command there, or name a copy as the source", app.Node, location)
@@ -215,7 +220,7 @@ func exportWarehouse(ctx context.Context, app *cli.App, dir string, f *Options) 
 	}, past.Events), export.History{FirstDay: past.FirstDay, LastDay: past.LastDay}, f)
 }
 
-// exportDataset exports the features of a data set. src may have its days.
+// exportDataset exports the features of a data set. src may set the first and last day.
 func exportDataset(ctx context.Context, app *cli.App, data *datasets.Dataset, src export.History, f *Options) error {
 	src.Name, src.Location, src.Currency, src.Events = data.Name, data.Location, data.Currency, data.Events(ctx)
 	result := exportResult{File: f.Out, Source: data.Name, Digest: data.Digest}
@@ -231,7 +236,7 @@ func exportDataset(ctx context.Context, app *cli.App, data *datasets.Dataset, sr
 	return err
 }
 
-// writeOutput writes the output file and describes it.
+// writeOutput writes the output file and prints a summary.
 func writeOutput(app *cli.App, f *Options, result *exportResult, write func(io.Writer) (rows int, err error)) error {
 	to := func(w io.Writer) (err error) {
 		result.Rows, err = write(w)
@@ -257,7 +262,8 @@ func writeOutput(app *cli.App, f *Options, result *exportResult, write func(io.W
 	return err
 }
 
-// newWriter returns a writer for the format. Parquet files also get the source of the rows as metadata.
+// newWriter returns a writer for the format. Parquet files also get the source of the rows as
+// metadata.
 func (f *Options) newWriter(w io.Writer, source, digest string, loc *time.Location, more ...export.Metadata) export.Writer {
 	if f.format == "csv" {
 		return export.NewCSV(w)

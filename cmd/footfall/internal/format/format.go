@@ -1,3 +1,4 @@
+// Package format formats numbers, times and tables for a terminal.
 package format
 
 import (
@@ -9,6 +10,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/dustin/go-humanize"
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 	"google.golang.org/protobuf/proto"
@@ -24,8 +26,8 @@ func JSON(m proto.Message) (json.RawMessage, error) {
 	return messages.Marshaler{FeatureIndex: behavior.FeatureIndex}.Marshal(m)
 }
 
-// NewTable creates a table in the style of all commands. A leading ">" in a column name aligns the column
-// to the right.
+// NewTable creates a table in the style of all commands. A leading ">" in a column name aligns the
+// column to the right.
 func NewTable(columns ...string) table.Writer {
 	t := table.NewWriter()
 	style := table.StyleLight
@@ -52,28 +54,11 @@ func NewTable(columns ...string) table.Writer {
 
 // Count formats a whole number with thousands separators.
 func Count[T ~int | ~int64 | ~uint64 | ~uint32](n T) string {
-	s := strconv.FormatInt(int64(n), 10)
-	sign := ""
-	if s[0] == '-' {
-		sign, s = "-", s[1:]
-	}
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return sign + s
+	return humanize.Comma(int64(n))
 }
 
-// Bytes formats a number of bytes.
-func Bytes(n uint64) string {
-	if n < 1024 {
-		return fmt.Sprintf("%d B", n)
-	}
-	v, units := float64(n)/1024, []string{"KiB", "MiB", "GiB", "TiB"}
-	for len(units) > 1 && v >= 1024 {
-		v, units = v/1024, units[1:]
-	}
-	return fmt.Sprintf("%.1f %s", v, units[0])
-}
+// Bytes formats a size, such as "4.0 MiB".
+func Bytes(n uint64) string { return humanize.IBytes(n) }
 
 // Bar draws a share from 0 to 1 as a bar of at most width characters, padded to width.
 func Bar(share float64, width int) string {
@@ -123,6 +108,7 @@ func Duration(d time.Duration) string {
 	}
 }
 
+// OneLine replaces each run of white space with one space.
 func OneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
 // Plural returns "1 shard" or "2 shards".
@@ -133,6 +119,7 @@ func Plural(n int, noun string) string {
 	return fmt.Sprintf("%s %ss", Count(n), noun)
 }
 
+// Time formats a timestamp in a time zone, or returns "-" for nil.
 func Time(t *timestamppb.Timestamp, loc *time.Location) string {
 	if t == nil {
 		return "-"
@@ -156,8 +143,10 @@ func Rate(r float64) string {
 	return Count(int64(r + .5))
 }
 
+// Seconds formats seconds with one decimal.
 func Seconds(s float64) string { return strconv.FormatFloat(s, 'f', 1, 64) + " s" }
 
+// ClockName returns the name of a clock mode as the configuration spells it.
 func ClockName(m footfallv1.ClockMode) string {
 	return strings.ToLower(strings.TrimPrefix(m.String(), "CLOCK_MODE_"))
 }
@@ -170,7 +159,8 @@ func Timezone(c *footfallv1.Cluster) *time.Location {
 	return time.UTC
 }
 
-// Printable quotes text with control characters: it comes from publishers, and a terminal would execute it.
+// Printable quotes text that contains control characters. Such text comes from publishers, and a
+// terminal would interpret it.
 func Printable(s string) string {
 	if strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }) {
 		return strconv.Quote(s)
@@ -178,6 +168,7 @@ func Printable(s string) string {
 	return s
 }
 
+// Days formats a number of days to follow "every". Features are capped at 84 days.
 func Days(v float64) string {
 	switch {
 	case v >= 84:

@@ -26,30 +26,27 @@ import (
 	"footfall/messages/footfallv1"
 )
 
+// NewImportCommand returns the command 'footfall import'.
 func NewImportCommand(app *cli.App) *cobra.Command {
 	var o ImportOptions
 	cmd := &cobra.Command{
 		Use:   "import FILE…",
 		Short: "Load the orders of a shop from its export",
-		Long: `Load the orders of a shop from tables of orders or order lines: CSV, XLSX, Parquet or NDJSON files, also
-compressed with gzip or zstd. The lines of an order may stand anywhere in the files.
+		Long: `Load the orders of a shop from tables of orders or order lines: CSV, XLSX, Parquet or NDJSON files,
+also compressed with gzip or zstd. The lines of an order may appear anywhere in the files.
 
-The command finds out what the columns mean, shows how it reads them, ten converted orders and the rows that it
-would skip, and asks before it imports anything. --save writes what it found out into a file. Correct that file
-where it is wrong, and use it with --map.
+The command detects the column mapping. It shows the mapping, ten converted orders and the rows that
+it would skip, and asks before it imports anything. --save writes the mapping to a file, which you
+can correct and pass to --map.
 
-You can import again at any time: an order that is known changes nothing, and one that has changed since then
-is corrected. So an interrupted import is simply run again, and next month's export may contain the old orders.`,
+You can import again at any time: an unchanged order has no effect, and a changed order is
+corrected. So you can rerun an interrupted import, and next month's export may contain the old
+orders.`,
 		Example: `  footfall import orders.csv
   footfall import orders.csv --save mapping.yaml
   footfall import 2025.csv 2026.csv --map mapping.yaml --yes
   footfall import orders_export_1.csv --map shopify`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cli.Usagef("the file is missing")
-			}
-			return nil
-		},
+		Args: cli.OneOrMoreArgs("the file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Files = args
 			return runImport(cmd.Context(), app, &o)
@@ -62,7 +59,7 @@ is corrected. So an interrupted import is simply run again, and next month's exp
 	return cmd
 }
 
-// ImportOptions say what to import and how.
+// ImportOptions are the arguments and flags of 'footfall import'.
 type ImportOptions struct {
 	Files             []string
 	MappingName       string
@@ -70,11 +67,12 @@ type ImportOptions struct {
 	Yes               bool
 }
 
+// AddFlags adds the flags that import and demo share.
 func (o *ImportOptions) AddFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&o.MappingName, "map", "", "what the columns mean: a file, or "+strings.Join(orders.Ready(), ", "))
+	cmd.Flags().StringVar(&o.MappingName, "map", "", "column mapping: a file, or "+strings.Join(orders.Ready(), ", "))
 }
 
-// Importer is one import.
+// Importer runs one import.
 type Importer struct {
 	*cli.App
 	*ImportOptions
@@ -98,7 +96,7 @@ func runImport(ctx context.Context, app *cli.App, o *ImportOptions) (err error) 
 		return err
 	}
 	err = i.Convert(ctx)
-	if o.save != "" { // also if a column is missing, so that one can correct it
+	if o.save != "" { // even if a column is missing, so that the user can correct the mapping
 		err = errors.Join(err, os.WriteFile(o.save, i.Mapping.YAML(), 0o644))
 	}
 	if err != nil {
@@ -120,7 +118,7 @@ func runImport(ctx context.Context, app *cli.App, o *ImportOptions) (err error) 
 	} else {
 		err = PrintImportResult(app, result)
 	}
-	if err == nil && result.Faults > 0 {
+	if err == nil && result.Errors > 0 {
 		return cli.ErrReported
 	}
 	return err
@@ -147,7 +145,8 @@ func (i *Importer) Open(ctx context.Context) (err error) {
 	return nil
 }
 
-// readCluster gets the time zone, the currency and the number of shards. A token for ingest alone may not read them.
+// readCluster gets the time zone, the currency and the number of shards. A token for ingest alone
+// may not read them.
 func (i *Importer) readCluster(ctx context.Context) error {
 	err := client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) (err error) {
 		i.cluster, err = i.Client.GetCluster(ctx, &footfallv1.GetClusterRequest{})
@@ -163,7 +162,8 @@ func (i *Importer) readCluster(ctx context.Context) error {
 	return nil
 }
 
-// Convert reads all rows. Nothing is published before all are converted, so that the preview is complete.
+// Convert reads all rows. Nothing is published before all are converted, so that the preview is
+// complete.
 func (i *Importer) Convert(ctx context.Context) (err error) {
 	if err := i.readCluster(ctx); err != nil {
 		return err
@@ -182,7 +182,7 @@ func (i *Importer) Convert(ctx context.Context) (err error) {
 	return err
 }
 
-// Confirm shows what would be imported, and asks whether to do it.
+// Confirm prints the preview, and asks whether to import.
 func (i *Importer) Confirm(ctx context.Context) error {
 	for _, s := range i.History.Skipped {
 		if strings.HasSuffix(s.Reason, string(tables.FileDamaged)) {
@@ -222,10 +222,11 @@ func (i *Importer) Confirm(ctx context.Context) error {
 	return err
 }
 
-// Publish sends the events and waits until they count.
+// Publish sends the events and waits until they are applied.
 func (i *Importer) Publish(ctx context.Context) (*ImportResult, error) {
-	// The producer tells the audiences that the events are from an import. It is another one each time: orders are known by their
-	// numbers, and a shard would take a changed order for a repeat if it came with the sequence of an old one.
+	// The producer name marks the events as imported, for audiences. Each import has a new one:
+	// orders are identified by their numbers, and a shard would drop a changed order as a duplicate
+	// if it reused an old sequence number.
 	producer := make([]byte, 6)
 	_, _ = rand.Read(producer)
 	name := "import-" + hex.EncodeToString(producer)
@@ -270,17 +271,18 @@ func (i *Importer) Publish(ctx context.Context) (*ImportResult, error) {
 	result.Seconds = i.Now().Sub(began).Seconds()
 	for reason, n := range refused {
 		result.Refused = append(result.Refused, refusal{reason, n})
-		result.Faults += n
+		result.Errors += n
 	}
 	for _, s := range i.History.Skipped {
 		if s.Invalid {
-			result.Faults += s.Rows
+			result.Errors += s.Rows
 		}
 	}
 	return result, i.writeSkipped(ctx, result)
 }
 
-// writeSkipped writes the rows that were left out into a file, so that somebody can correct them and import only those.
+// writeSkipped writes the skipped rows to a file, so that the user can correct them and import that
+// file.
 func (i *Importer) writeSkipped(ctx context.Context, result *ImportResult) error {
 	if len(i.History.Skipped) == 0 {
 		return nil
@@ -292,7 +294,7 @@ func (i *Importer) writeSkipped(ctx context.Context, result *ImportResult) error
 		path = cmp.Or(name, base) + "-skipped.csv"
 	}
 	if err := export.WriteFile(path, func(w io.Writer) error { return i.History.WriteSkipped(ctx, w) }); err != nil {
-		return fmt.Errorf("the orders were imported, but not the list of skipped rows written: %w", err)
+		return fmt.Errorf("the orders were imported, but writing the skipped rows failed: %w", err)
 	}
 	result.SkippedFile = path
 	return nil

@@ -16,7 +16,7 @@ import (
 	"footfall/messages"
 )
 
-// preview says what an import would do. It is also the beginning of the final output.
+// preview describes an import before it runs. The final output includes it.
 type preview struct {
 	Files     []string     `json:"files"`
 	Mapping   string       `json:"mapping,omitempty"`
@@ -27,8 +27,8 @@ type preview struct {
 	Orders    int64 `json:"orders"`
 	Refunds   int64 `json:"refunds"`
 	Cancelled int64 `json:"cancelled"`
-	// Customers have an order or a refund, and OnlyCancelled counts others, all of whose orders were cancelled. Both are 0 if there are more than
-	// four million.
+	// Customers have an order or a refund, and OnlyCancelled counts others, all of whose orders
+	// were cancelled. Both are 0 if there are more than four million.
 	Customers     int64  `json:"customers"`
 	OnlyCancelled int64  `json:"customers_only_cancelled"`
 	First         string `json:"first_day"`
@@ -63,15 +63,15 @@ type exampleOrder struct {
 	Cancelled bool   `json:"cancelled"`
 }
 
-// ImportResult is the output of the command.
+// ImportResult is the output of 'footfall import'.
 type ImportResult struct {
 	preview
-	// Outcomes counts the events by what became of them.
+	// Outcomes counts the events by outcome.
 	Outcomes map[string]int64 `json:"outcomes"`
-	// Refused are events that the node did not take.
+	// Refused counts the events that the node rejected, by reason.
 	Refused []refusal `json:"refused,omitempty"`
-	// Faults counts the rows that cannot be read, and refused events.
-	Faults      int64        `json:"faults"`
+	// Errors counts the unreadable rows and the refused events.
+	Errors      int64        `json:"errors"`
 	SkippedFile string       `json:"skipped_file,omitempty"`
 	Seconds     float64      `json:"seconds"`
 	Shop        *ShopSummary `json:"shop,omitempty"`
@@ -164,15 +164,15 @@ func (i *Importer) printPreview() error {
 	}
 	i.PrintHeading("Together")
 	if p.First != "" {
-		what := format.Plural(int(p.Orders), "order")
+		summary := format.Plural(int(p.Orders), "order")
 		if p.Refunds > 0 {
-			what += " and " + format.Plural(int(p.Refunds), "refund")
+			summary += " and " + format.Plural(int(p.Refunds), "refund")
 		}
-		fmt.Fprintf(i.Out, "%s of %s, %s to %s\n", what, i.describeCustomers(&p), p.First, p.Last)
+		fmt.Fprintf(i.Out, "%s of %s, %s to %s\n", summary, i.describeCustomers(&p), p.First, p.Last)
 	}
 	if p.ShiftDays > 0 {
 		fmt.Fprintf(i.Out, "These orders are old. They move by %s, as if the files were from today.\n", format.Plural(p.ShiftDays/7, "week"))
-		fmt.Fprintln(i.Out, "So do not import a newer file into this node: start the demonstration with it.")
+		fmt.Fprintln(i.Out, "So do not import a newer file into this node: start the demo with it.")
 	}
 	if p.Cancelled > 0 {
 		fmt.Fprintf(i.Out, "%s cancelled\n", format.Plural(int(p.Cancelled), "order"))
@@ -199,15 +199,15 @@ func (i *Importer) printSkipped(p *preview) error {
 	for _, s := range p.Skipped {
 		reason := s.Reason
 		if s.Invalid {
-			reason += " (fault)"
+			reason += " (error)"
 		}
 		t.AppendRow(table.Row{format.Count(s.Rows), reason, fmt.Sprintf("%s:%d", s.File, s.Line)})
 	}
 	return i.PrintTable(t)
 }
 
-// describeOutcomes sums up what became of the events. A refund or void that is held is new, too: it waits for its order, which mostly
-// comes right after it.
+// describeOutcomes summarizes the outcomes of the events. A held refund or void counts as new,
+// because its order usually follows at once.
 func describeOutcomes(outcomes map[string]int64) string {
 	rest := maps.Clone(outcomes)
 	var parts []string
@@ -235,6 +235,8 @@ func describeOutcomes(outcomes map[string]int64) string {
 	return strings.Join(parts, ", ")
 }
 
+// PrintImportResult prints the outcomes, the revenue by month and the customers who are about to
+// leave.
 func PrintImportResult(app *cli.App, r *ImportResult) error {
 	app.PrintHeading("Imported")
 	total := int64(0)

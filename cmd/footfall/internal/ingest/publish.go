@@ -1,3 +1,4 @@
+// Package ingest implements the commands that send events: import, publish and replay.
 package ingest
 
 import (
@@ -20,7 +21,7 @@ import (
 	"footfall/messages"
 )
 
-// maxShown bounds the list of rejected events.
+// maxShown is the maximum number of events that the output lists.
 const maxShown = 1_000
 
 type publishOptions struct {
@@ -28,28 +29,29 @@ type publishOptions struct {
 	wait   bool
 }
 
+// NewPublishCommand returns the command 'footfall publish'.
 func NewPublishCommand(app *cli.App) *cobra.Command {
 	var opts publishOptions
 	cmd := &cobra.Command{
 		Use:   "publish FILE|-",
 		Short: "Publish events from a file or standard input",
-		Long: `Publish events to a node. The input is JSON: one event per line (NDJSON), a sequence of objects,
-an array, or {"events": […]}; it may be compressed with gzip or zstd.
-The command lists invalid events with their line and exits with 1; valid events are published anyway.
+		Long: `Publish events to a node. The input is JSON: one event per line (NDJSON), a sequence of objects, an
+array, or {"events": […]}; it may be compressed with gzip or zstd. The command lists invalid events
+with their line and exits with 1; valid events are published anyway.
 
-Publishing the same file again changes nothing: events without a producer get one from the content of the
-file, and their row as sequence number. If the events are sorted by time, 'footfall replay' of the same file
-also changes nothing. Events from standard input or a pipe are sent immediately; there, the event IDs protect
-against duplicates.
+Publishing the same file again changes nothing: events without a producer get one from the content
+of the file, and their row as sequence number. If the events are sorted by time, 'footfall replay'
+of the same file also changes nothing. Events from standard input or a pipe are sent immediately;
+there, the event IDs protect against duplicates.
 
-With --wait the node answers once it has counted the events, and the command lists all that are not simply
-applied: repeated (it was there), corrected (it replaces an earlier version), held (its order has not come
-yet), too_late (its order is too old to change), early (its day has not come yet), refused, or accepted (the
-result was not known in time). The guide has all outcomes: docs/reference/events.md.
+With --wait the node responds once it has applied the events, and the command lists every other
+outcome: repeated (a duplicate), corrected (it replaces an earlier version), held (its order has not
+come yet), too_late (its order is too old to change), early (its day has not come yet), refused, or
+accepted (the result was not known in time). The guide has all outcomes: docs/reference/events.md.
 
-With --broker the command publishes to RabbitMQ, without a node. Set --shards to write to the stream of each
-event's shard; otherwise the nodes route the events. Errors that only a node can find, such as the wrong
-currency, then become dead letters (see 'footfall deadletters').`,
+With --broker the command publishes to RabbitMQ, without a node. Set --shards to write to the stream
+of each event's shard; otherwise the nodes route the events. Errors that only a node can find, such
+as the wrong currency, then become dead letters (see 'footfall deadletters').`,
 		Example: `  footfall publish events.ndjson
   footfall publish corrections.ndjson --wait
   tail -f events.ndjson | footfall publish -
@@ -59,7 +61,7 @@ currency, then become dead letters (see 'footfall deadletters').`,
 			return runPublish(cmd.Context(), app, &opts, args)
 		},
 	}
-	cmd.Flags().BoolVar(&opts.wait, "wait", false, "wait until the events are counted, and show what became of them")
+	cmd.Flags().BoolVar(&opts.wait, "wait", false, "wait until the events are applied, and show their outcomes")
 	opts.broker.addFlags(cmd.Flags())
 	return cmd
 }
@@ -107,23 +109,25 @@ func isRegular(f *os.File) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// PublishResult is the output of the command.
+// PublishResult is the output of 'footfall publish'.
 type PublishResult struct {
 	Accepted uint64      `json:"accepted"`
 	Rejected []Rejection `json:"rejected"`
-	// Omitted counts the rejected events that the list does not have.
+	// Omitted counts the rejected events beyond maxShown.
 	Omitted int `json:"omitted,omitempty"`
-	// Outcomes counts the events by what became of them, Others lists the first that are accepted, but not simply applied. Only with --wait.
+	// Outcomes counts the events by outcome, and Others lists the first accepted events that were
+	// not applied. Both need --wait.
 	Outcomes map[string]int `json:"outcomes,omitempty"`
 	Others   []otherOutcome `json:"others,omitempty"`
 }
 
-// otherOutcome is an accepted event that is not simply applied.
+// otherOutcome is an accepted event whose outcome is not "applied".
 type otherOutcome struct {
 	Rejection
 	Outcome string `json:"outcome"`
 }
 
+// Rejection is an invalid event of the input.
 type Rejection struct {
 	Line    int    `json:"line"`
 	EventID string `json:"event_id"`
@@ -142,7 +146,7 @@ func (p *PublishResult) reject(r Rejection) {
 func publish(ctx context.Context, app *cli.App, in io.Reader, producer string, newPublisher func(client.PublisherOptions) (*client.Publisher, error)) error {
 	result := PublishResult{Rejected: []Rejection{}}
 	var refused []client.Rejection // by the node; complete after p.Close
-	var others []client.Result     // the same
+	var others []client.Result     // also complete after p.Close
 	outcomes := map[string]int{}
 	p, err := newPublisher(client.PublisherOptions{
 		OnRejected: func(r client.Rejection) { refused = append(refused, r) },

@@ -63,8 +63,8 @@ func publishToBroker(ctx context.Context, app *cli.App, f *brokerFlags, in io.Re
 	})
 }
 
-// brokerIngest implements client.Ingest on a broker. It validates events as a node does,
-// except for rules that need the node's settings: an event with another currency, or too far in the future,
+// brokerIngest implements client.Ingest on a broker. It validates events as a node does, except for
+// rules that need the node's settings: an event with another currency, or too far in the future,
 // later becomes a dead letter.
 type brokerIngest struct {
 	conn     *rabbitmq.Conn
@@ -73,8 +73,8 @@ type brokerIngest struct {
 	shards int
 
 	mu sync.Mutex // guards publishers
-	// publishers has one publisher for each routing key. RabbitMQ before 4.0 may lose confirmed messages if one
-	// channel publishes to several streams and the leader of a stream changes.
+	// publishers has one publisher for each routing key. RabbitMQ before 4.0 may lose confirmed
+	// messages if one channel publishes to several streams and the leader of a stream changes.
 	publishers map[string]*rabbitmq.Publisher
 }
 
@@ -177,8 +177,8 @@ func (b *brokerIngest) Publish(ctx context.Context, batch *footfallv1.EventBatch
 	return response, nil
 }
 
-// grpcError converts an error to the gRPC status that a node would return, so that client.Retry knows whether to
-// try again.
+// grpcError converts an error to the gRPC status that a node would return, so that client.Retry
+// knows whether to try again.
 func grpcError(err error) error {
 	var returned *rabbitmq.ReturnedError
 	switch {

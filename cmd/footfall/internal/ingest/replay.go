@@ -21,14 +21,15 @@ import (
 	"footfall/messages/footfallv1"
 )
 
+// NewReplayCommand returns the command 'footfall replay'.
 func NewReplayCommand(app *cli.App) *cobra.Command {
 	opts := replayOptions{synthetic: map[string]*int64{}}
 	cmd := &cobra.Command{
 		Use:   "replay completejourney|cdnow|synthetic|FILE",
 		Short: "Replay a history of retail events, day by day",
-		Long: `Replay a history of retail events: publish them in order of time. On a node with 'clock: driven' the replay
-also ends each day once all its events are in the log. Replaying a history again changes nothing. If a replay
-is interrupted, run it again to continue.
+		Long: `Replay a history of retail events: publish them in order of time. On a node with 'clock: driven' the
+replay also ends each day once all its events are in the log. Replaying a history again changes
+nothing. If a replay is interrupted, run it again to continue.
 
 Histories:
   completejourney  one year of 2,469 households of a grocery chain (downloads 32 MB)
@@ -124,7 +125,7 @@ func (f *replayOptions) validate() error {
 	return nil
 }
 
-// ReplayResult is the result of a replay.
+// ReplayResult is the output of 'footfall replay'.
 type ReplayResult struct {
 	Source   string `json:"source"`
 	Accepted uint64 `json:"accepted"`

@@ -15,12 +15,13 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// leavingAudience has the customers who are about to leave.
+// leavingAudience is the built-in audience of customers who are about to leave.
 const leavingAudience = "about_to_leave"
 
-// ShopSummary answers who is about to leave, and why.
+// ShopSummary lists the customers who are about to leave.
 type ShopSummary struct {
-	// Leaving is the number of customers who are about to leave, and AboutToLeave those of them with most at stake.
+	// Leaving is the number of customers who are about to leave, and AboutToLeave lists the ones
+	// with the highest recent spend.
 	Leaving      uint64   `json:"leaving"`
 	AboutToLeave []leaver `json:"about_to_leave"`
 }
@@ -28,7 +29,8 @@ type ShopSummary struct {
 // leaver is a customer who is about to leave.
 type leaver struct {
 	CustomerID string `json:"customer_id"`
-	// Spend84 is what the customer has spent in the last 84 days, and Spend in all. Both are decimals.
+	// Spend84 is the customer's spend in the last 84 days, and Spend the lifetime spend. Both are
+	// decimals.
 	Spend84 string `json:"spend_84"`
 	Spend   string `json:"spend"`
 	Why     string `json:"why"`
@@ -39,16 +41,18 @@ const maxLeaving = 10
 const (
 	// whereLeaving selects the customers who are about to leave.
 	whereLeaving = `"` + leavingAudience + `" in audiences`
-	// withValues holds for all of them. It names variables so that the list has their values.
+	// withValues is true for all of them. It names variables so that the response includes their
+	// values.
 	withValues = "gap_ewma > 0 && since(purchase) > days(0) && return_28 < 1"
-	// leavingOrder is the order of the list: revenue of now comes first, not that of former years.
+	// leavingOrder sorts the list by recent spend, which matters more than lifetime spend.
 	leavingOrder = "spend_84"
 )
 
-// SummarizeShop asks a node who is about to leave. It returns nil if the token may not ask, or if the shop has removed the audience.
+// SummarizeShop queries the customers who are about to leave. It returns nil if the token lacks the
+// role read, or if the audience was deleted.
 func SummarizeShop(ctx context.Context, app *cli.App, c *client.Client) (*ShopSummary, error) {
 	var list *footfallv1.ListCustomersResponse
-	err := app.WaitIdle(ctx, c, true) // until the shards have decided about all customers
+	err := app.WaitIdle(ctx, c, true) // until the shards have evaluated all audiences
 	if err == nil {
 		err = client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) (err error) {
 			list, err = c.ListCustomers(ctx, &footfallv1.ListCustomersRequest{
@@ -59,7 +63,7 @@ func SummarizeShop(ctx context.Context, app *cli.App, c *client.Client) (*ShopSu
 	}
 	switch status.Code(err) {
 	case codes.OK:
-	case codes.InvalidArgument, codes.Unimplemented, codes.PermissionDenied:
+	case codes.InvalidArgument, codes.PermissionDenied:
 		return nil, nil
 	default:
 		return nil, err
@@ -71,13 +75,14 @@ func SummarizeShop(ctx context.Context, app *cli.App, c *client.Client) (*ShopSu
 	return s, nil
 }
 
-// whyLeaving says in words what made a customer one who is about to leave.
+// whyLeaving explains why a customer is about to leave.
 func whyLeaving(c *footfallv1.ListedCustomer) string {
 	v := c.GetValues()
 	return fmt.Sprintf("usually buys every %s, last order %.0f days ago; %.0f%% chance to come back within 4 weeks",
 		format.Days(v["gap_ewma"]), math.Floor(v["since(purchase)"]), v["return_28"]*100)
 }
 
+// PrintShop prints the customers who are about to leave. s may be nil.
 func PrintShop(app *cli.App, s *ShopSummary, currency string) error {
 	if s == nil {
 		return nil

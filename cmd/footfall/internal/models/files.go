@@ -38,8 +38,9 @@ func newPublishCommand(app *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "publish FOLDER...",
 		Short: "Store trained models as new versions",
-		Long: `Send complete versions, such as those of 'make train', to a node. It stores each as the next version of its
-model in models.url, and the version starts as a canary if the nodes are configured to (models.canary).
+		Long: `Send complete versions, such as those of 'make train', to a node. It stores each as the next version
+of its model in models.url, and the version starts as a canary if the nodes are configured to
+(models.canary).
 
 A folder has saved_model.pb and model.yaml, which names the model.`,
 		Example: "  footfall models publish data/models/churn_risk/1",
@@ -83,7 +84,7 @@ func publishModel(ctx context.Context, c *client.Client, folder string) (p store
 		return p, err
 	}
 	err = modelstore.Pack(folder, func(part []byte) error { return stream.Send(&footfallv1.PublishModelRequest{Archive: part}) })
-	if err != nil && !errors.Is(err, io.EOF) { // else the error of the node explains why
+	if err != nil && !errors.Is(err, io.EOF) { // on EOF, CloseAndRecv returns the node's error
 		return p, err
 	}
 	r, err := stream.CloseAndRecv()
@@ -137,7 +138,7 @@ func runDownload(ctx context.Context, app *cli.App, opts *downloadOptions, args 
 	return err
 }
 
-// downloadModel writes a version to a new folder, completely or not at all.
+// downloadModel writes a version to a new folder, atomically.
 func downloadModel(ctx context.Context, c *client.Client, r *footfallv1.DownloadModelRequest, out string) (*inference.Contract, error) {
 	if files, err := os.ReadDir(out); err == nil && len(files) > 0 {
 		return nil, cli.Usagef("--out %s: the folder has files; name a new one", out)
@@ -167,7 +168,8 @@ func downloadModel(ctx context.Context, c *client.Client, r *footfallv1.Download
 	return contract, os.Rename(part, out)
 }
 
-// dialInferenceNode connects to the node of --node, or, if some members run no models, to one that does.
+// dialInferenceNode connects to --node, or to a member with the role inference if some members lack
+// that role.
 func dialInferenceNode(ctx context.Context, app *cli.App) (*client.Client, error) {
 	c, err := app.Dial()
 	if err != nil {

@@ -1,3 +1,4 @@
+// Package models implements 'footfall models' and 'footfall train'.
 package models
 
 import (
@@ -14,12 +15,13 @@ import (
 	"footfall/messages/footfallv1"
 )
 
+// NewCommand returns the command 'footfall models'.
 func NewCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "models",
 		Short: "List the models with their versions, traffic and quality",
 		Example: `  footfall models
-  footfall models --output json               # with all measures and the history of decisions
+  footfall models --output json               # with all metrics and the history of decisions
   footfall models canary churn_risk 2         # try a new version on 10% of the customers
   footfall models promote churn_risk 2        # serve it to all customers`,
 		Args: cli.SubcommandsOnly(),
@@ -57,7 +59,7 @@ func runModels(ctx context.Context, app *cli.App) error {
 	return printOpenTrainings(ctx, app, c)
 }
 
-// metricColumns are the columns of the table; --output json has all measures of the evaluation.
+// metricColumns are the evaluation metrics in the table. The JSON output has all of them.
 var metricColumns = []string{"auc", "average_precision", "log_loss", "ece", "silhouette"}
 
 // printModels prints a table, and below it the running trials and the errors of versions.
@@ -121,7 +123,7 @@ func trialLine(model string, v *footfallv1.ModelVersion) string {
 // formatPercent formats a share with three significant digits, so that 0.5% does not become 0%.
 func formatPercent(share float64) string { return strconv.FormatFloat(share*100, 'g', 3, 64) + "%" }
 
-// formatMetric formats a measure of an evaluation, or returns "" if the evaluation does not have it.
+// formatMetric formats a metric, or returns "" if the evaluation lacks it.
 func formatMetric(evaluation map[string]float64, name string) string {
 	v, ok := evaluation[name]
 	if !ok {

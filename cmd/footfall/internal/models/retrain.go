@@ -23,10 +23,12 @@ func newRetrainCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "retrain [NAME...]",
 		Short: "Ask a worker to train models now (default: all)",
-		Long: `Ask for new versions of models. A worker trains them on the history in the warehouse, and publishes those that
-are better than the serving ones. Without RabbitMQ there are no workers: run 'footfall train' instead.
+		Long: `Ask for new versions of models. A worker trains them on the history in the warehouse, and publishes
+a version if it is better than the serving one. Without RabbitMQ there are no workers: run
+'footfall train' instead.
 
-Nodes ask by themselves when that is due. 'footfall models history NAME' shows why, and what became of it.`,
+Nodes request trainings automatically when they are due. 'footfall models history NAME' shows the
+reason and the outcome.`,
 		Example: "  footfall models retrain churn_risk --reason 'a new shop has opened'",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return runRetrain(cmd.Context(), app, r, names)
@@ -53,7 +55,7 @@ func runRetrain(ctx context.Context, app *cli.App, r *footfallv1.RequestTraining
 	return err
 }
 
-// trainCommandLine is the command line that does what a request asks for.
+// trainCommandLine returns the command line that fulfils a training request.
 func trainCommandLine(r *footfallv1.TrainingRequest) string {
 	return strings.Join(append([]string{"footfall train"}, r.GetModels()...), " ")
 }
@@ -61,7 +63,7 @@ func trainCommandLine(r *footfallv1.TrainingRequest) string {
 func newHistoryCommand(app *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "history NAME",
-		Short: "Show how the versions of a model came to be, from data to decision",
+		Short: "Show the trainings and rollout decisions of a model",
 		Example: `  footfall models history churn_risk
   footfall models history churn_risk --output json`,
 		Args: cli.ExactArgs("NAME"),
@@ -104,7 +106,7 @@ type modelStep struct {
 	Result *footfallv1.TrainingResult `json:"result,omitempty"`
 }
 
-// fetchHistory returns the requests, trainings and roll-out decisions of a model in order of time.
+// fetchHistory returns the requests, trainings and rollout decisions of a model, oldest first.
 func fetchHistory(ctx context.Context, c *client.Client, model string) (steps []modelStep, err error) {
 	trainings, err := c.ListTrainings(ctx, &footfallv1.ListTrainingsRequest{})
 	if err != nil {
@@ -163,7 +165,7 @@ func isAnswered(ctx context.Context, c *client.Client, request string) (bool, er
 	return slices.ContainsFunc(t.GetResults(), func(r *footfallv1.TrainingResult) bool { return r.GetId() == request }), err
 }
 
-// reportTraining reports to the nodes what became of a model.
+// reportTraining sends the outcome of a training to the cluster.
 func reportTraining(ctx context.Context, c *client.Client, request string, t *trainResult) error {
 	r := &footfallv1.TrainingResult{
 		Id: request, Model: t.Model, Version: t.Version, Parent: t.Parent, Reasons: t.Reasons, Evaluation: t.Evaluation, Champion: t.Champion, Data: map[string]string{},
@@ -175,11 +177,12 @@ func reportTraining(ctx context.Context, c *client.Client, request string, t *tr
 	return err
 }
 
-// printOpenTrainings says which trainings wait, and what to do if there is no worker.
+// printOpenTrainings lists the pending training requests, with the command that runs each without a
+// worker.
 func printOpenTrainings(ctx context.Context, app *cli.App, c *client.Client) error {
 	t, err := c.ListTrainings(ctx, &footfallv1.ListTrainingsRequest{})
 	if err != nil {
-		return nil //nolint:nilerr // an older node, which knows no trainings
+		return err
 	}
 	for _, r := range t.GetRequests() {
 		if !retraining.Open(t, r) {

@@ -72,14 +72,14 @@ func newTrialCommand(app *cli.App, action, defaultShare string) *cobra.Command {
 version. The same customers are chosen every time.`
 	if action == "shadow" {
 		short = "Compare a version with the serving one without using its scores"
-		long = `Compare a version with the serving one. It scores a share of the customers as well, but nothing uses its
-scores.`
+		long = `Compare a version with the serving one. It scores a share of the customers as well, but nothing uses
+its scores.`
 	}
 	long += `
 
-Without VERSION it is the version already on trial, or else the newest. The nodes end the trial automatically
-if the version exceeds one of the limits. 'footfall models' shows the comparison; then 'promote' or 'rollback'
-the version.`
+Without VERSION it is the version already on trial, or else the newest. The nodes end the trial
+automatically if the version exceeds one of the limits. 'footfall models' shows the comparison; then
+'promote' or 'rollback' the version.`
 	cmd := &cobra.Command{
 		Use:     action + " NAME [VERSION]",
 		Short:   short,

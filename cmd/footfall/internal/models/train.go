@@ -24,21 +24,24 @@ import (
 	"footfall/messages/footfallv1"
 )
 
+// NewTrainCommand returns the command 'footfall train'.
 func NewTrainCommand(app *cli.App) *cobra.Command {
 	var f trainOptions
 	cmd := &cobra.Command{
 		Use:   "train [MODEL...]",
-		Short: "Train models on the shop's own history, and publish those that are better",
-		Long: `Train models on the history of the shop that the node belongs to. Each new version is compared with the one that
-serves, on the newest weeks whose outcomes are known. Only a version that is certainly better is published. A first
-version has to beat the best single feature.
+		Short: "Train models on the shop's own history, and publish the better ones",
+		Long: `Train models on the history of the shop that the node belongs to. Each new version is compared with
+the one that serves, on the newest weeks whose outcomes are known. Only a version that is
+significantly better is published. A first version has to beat the best single feature.
 
-The command exports the features of the warehouse and runs the Python package 'training', whose config.yaml has the
-models, their inputs and networks. It looks for the package in the working directory, beside this binary, and in the
-Python that FOOTFALL_PYTHON names. The image footfall:training has everything.
+The command exports the features of the warehouse and runs the Python package 'training', whose
+config.yaml has the models, their inputs and networks. It looks for the package in the working
+directory, beside this binary, and in the Python that FOOTFALL_PYTHON names. The image
+footfall:training has everything.
 
-With --source it learns from other data: whatever 'footfall features' accepts, or what it has written. With --out it needs
-no node: it compares with the newest versions in that folder, and writes new ones there.`,
+With --source it learns from other data: any source or output file of 'footfall features'. With
+--out it needs no node: it compares with the newest versions in that folder, and writes new ones
+there.`,
 		Example: `  footfall train                                # all models, from the warehouse of the node
   footfall train churn_risk --set models.churn_risk.schedule.epochs=30
   footfall train --source orders.ndjson --timezone Europe/Berlin --out data/models
@@ -62,7 +65,7 @@ type trainOptions struct {
 	set                                                       []string
 }
 
-// trainResult is what became of a model.
+// trainResult is the outcome of training one model.
 type trainResult struct {
 	Model    string   `json:"model"`
 	Accepted bool     `json:"accepted"`
@@ -131,7 +134,7 @@ func runTrain(ctx context.Context, app *cli.App, models []string, f *trainOption
 	run.WaitDelay = 10 * time.Second
 	if err := run.Run(); err != nil {
 		if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && ctx.Err() == nil {
-			return cli.ErrReported // the package has said why
+			return cli.ErrReported // the package has printed the error
 		}
 		return fmt.Errorf("run %s: %w", python, err)
 	}
@@ -187,7 +190,8 @@ func printTrained(app *cli.App, all []*trainResult) error {
 	return err
 }
 
-// downloadChampions downloads the serving versions of models, of all if there are no names, to dir/<name>/<version>. It returns the versions.
+// downloadChampions downloads the serving version of each named model, or of all models, to
+// dir/<name>/<version>. It returns the versions by model.
 func downloadChampions(ctx context.Context, app *cli.App, c *client.Client, names []string, dir string) (map[string]string, error) {
 	list, err := c.ListModels(ctx, &footfallv1.ListModelsRequest{})
 	if err != nil {
@@ -209,7 +213,8 @@ func downloadChampions(ctx context.Context, app *cli.App, c *client.Client, name
 	return serving, nil
 }
 
-// trainingSource returns a file with features: that of --source, or a new one in dir.
+// trainingSource returns the path of a features file: --source if it is one, or else a new export
+// in dir.
 func trainingSource(ctx context.Context, app *cli.App, dir string, f *trainOptions) (string, error) {
 	if parts, _ := filepath.Glob(filepath.Join(f.source, "*.parquet")); strings.HasSuffix(f.source, ".parquet") || f.source != "" && len(parts) > 0 {
 		return f.source, nil

@@ -23,16 +23,17 @@ type healthOptions struct {
 	timeout time.Duration
 }
 
+// NewHealthCommand returns the command 'footfall health'.
 func NewHealthCommand(app *cli.App) *cobra.Command {
 	var opts healthOptions
 	cmd := &cobra.Command{
 		Use:   "health",
 		Short: "Check whether a node is alive or ready",
-		Long: `Check whether a node is alive (/healthz) or, with --ready, ready for traffic (/readyz). The exit code is 0
-for yes and 1 for no.
+		Long: `Check whether a node is alive (/healthz) or, with --ready, ready for traffic (/readyz). The exit
+code is 0 for yes and 1 for no.
 
-It is the health check of the container images, which have no curl. It uses TLS if the node does, and does
-not verify the certificate.`,
+It is the health check of the container images, which have no curl. It uses TLS if the node does,
+and does not verify the certificate.`,
 		Example: `  footfall health
   footfall health --ready --http 127.0.0.1:8080`,
 		Args: cli.ExactArgs(),
@@ -87,8 +88,9 @@ func dialAddress(listen string) string {
 	return listen
 }
 
-// fetchHealth requests a page over TLS, or in plain text if the node does not use TLS. It does not verify the
-// certificate: it sends no secret, and a health check inside the container has no CA file.
+// fetchHealth requests a page over TLS, or in plain text if the node does not use TLS. It does not
+// verify the certificate: it sends no secret, and a health check inside the container has no CA
+// file.
 func fetchHealth(ctx context.Context, address, page string) (status int, body string, err error) {
 	transport := &http.Transport{
 		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12},

@@ -1,3 +1,4 @@
+// Package node implements 'footfall node' and 'footfall health'.
 package node
 
 import (
@@ -9,28 +10,27 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
-
-	"footfall/cmd/footfall/internal/cli"
 )
 
 const nodeBinary = "footfall-node"
 
-func NewCommand(app *cli.App) *cobra.Command {
+// NewCommand returns the command 'footfall node'.
+func NewCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "node [FLAGS]",
 		Short: "Start a node (runs footfall-node)",
-		Long: `Start a node. The command runs the binary footfall-node, from the folder of this binary or from PATH, with
-all flags after 'node'. 'footfall node --help' lists them.`,
+		Long: `Start a node. The command runs the binary footfall-node, from the folder of this binary or from
+PATH, with all flags after 'node'. 'footfall node --help' lists them.`,
 		Example: `  footfall node
   footfall node --config footfall.yaml --clock driven`,
 		DisableFlagParsing: true,
 		RunE: func(_ *cobra.Command, args []string) error {
-			return runNode(app, args)
+			return runNode(args)
 		},
 	}
 }
 
-func runNode(app *cli.App, args []string) error {
+func runNode(args []string) error {
 	path, err := FindBinary()
 	if err != nil {
 		return err

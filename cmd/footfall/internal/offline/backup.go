@@ -15,7 +15,7 @@ import (
 	"footfall/internal/backup"
 )
 
-// CopyResult is what backup, restore and reshard print.
+// CopyResult is the output of backup, restore and reshard.
 type CopyResult struct {
 	Shards    int     `json:"shards"`
 	Customers uint64  `json:"customers"`
@@ -60,18 +60,19 @@ type backupOptions struct {
 	noLog bool
 }
 
+// NewBackupCommand returns the command 'footfall backup'.
 func NewBackupCommand(app *cli.App) *cobra.Command {
 	var opts backupOptions
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
 		Short: "Back up all customers to a file (nodes must be stopped)",
-		Long: `Back up the state of all customers and the dead letters to one file. 'footfall restore' creates a node
-or a cluster from it that continues at the same point. Stop all nodes first. The file appears only once
-it is complete.
+		Long: `Back up the state of all customers and the dead letters to one file. 'footfall restore' creates a
+node or a cluster from it that continues at the same point. Stop all nodes first. The file appears
+only once it is complete.
 
-The backup does not contain the log. If the log has messages that no checkpoint covers yet, the command
-fails and names them. With --no-log it does not read the log and saves the last checkpoints: use this for
-a copy of the database if the broker is lost.`,
+The backup does not contain the log. If the log has messages that no checkpoint covers yet, the
+command fails and names them. With --no-log it does not read the log and saves the last checkpoints:
+use this for a copy of the database if the broker is lost.`,
 		Example: `  footfall backup monday.footfall --data ./data
   footfall backup monday.footfall --config footfall.yaml
   footfall backup monday.footfall --config footfall.yaml --no-log`,
@@ -114,14 +115,15 @@ func runBackup(ctx context.Context, app *cli.App, opts *backupOptions, args []st
 	return printCopyResult(app, sum, args[0]+", "+format.Bytes(uint64(info.Size())))
 }
 
+// NewRestoreCommand returns the command 'footfall restore'.
 func NewRestoreCommand(app *cli.App) *cobra.Command {
 	var opts dataLocation
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Restore a backup into a new node or cluster",
-		Long: `Restore a backup into a new node (--data, a folder that does not exist yet) or a new cluster (--config, a
-configuration whose log and store are empty). The command then reads the new data back and compares it
-with the backup byte for byte.
+		Long: `Restore a backup into a new node (--data, a folder that does not exist yet) or a new cluster
+(--config, a configuration whose log and store are empty). The command then reads the new data back
+and compares it with the backup byte for byte.
 
 If the command is interrupted, run it again to continue.`,
 		Example: `  footfall restore monday.footfall --data ./restored
@@ -140,7 +142,8 @@ func runRestore(ctx context.Context, app *cli.App, opts *dataLocation, args []st
 		return err
 	}
 	start := app.Now()
-	// The file can only be read from start to end, so there is one pass to write and one to compare.
+	// The file can only be read from start to end, so there is one pass to write and one to
+	// compare.
 	readArchive := func(do func(*backup.Archive) error) error {
 		archive, err := backup.OpenArchive(args[0])
 		if err != nil {

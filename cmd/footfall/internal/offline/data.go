@@ -1,3 +1,5 @@
+// Package offline implements the commands that open the log and the store of a stopped node:
+// backup, restore, 'cluster reshard' and verify, which can also check a running cluster.
 package offline
 
 import (
@@ -30,7 +32,7 @@ type dataLocation struct {
 	folderFlag, configFlag string
 }
 
-// addFlags adds the two flags. what completes "folder of …" in their help texts.
+// addFlags adds the two flags. subject completes "folder of …" in their help texts.
 func (l *dataLocation) addFlags(cmd *cobra.Command, folder, config, subject string) {
 	l.folderFlag, l.configFlag = folder, config
 	cmd.Flags().StringVar(&l.folder, folder, "", "data folder of "+subject)
@@ -75,7 +77,7 @@ func (d *offlineData) backupSource() *backup.StoreSource {
 	return &backup.StoreSource{Log: d.Log, Store: d.Store, ID: d.id}
 }
 
-// brokerTimeout bounds the wait for a connection to the broker.
+// brokerTimeout limits the wait for a connection to the broker.
 const brokerTimeout = 30 * time.Second
 
 // openSource opens existing data. With storeOnly it does not open the log.
@@ -112,8 +114,8 @@ func openSource(ctx context.Context, app *cli.App, l dataLocation, storeOnly boo
 	return openConfigured(ctx, app, cfg, id, l.config)
 }
 
-// openTarget opens a place for new data. origin identifies their source, so that an interrupted command can
-// continue.
+// openTarget opens the location for new data. origin identifies the source, so that an interrupted
+// command can resume.
 func openTarget(ctx context.Context, app *cli.App, l dataLocation, origin string, id messages.Identity) (*offlineData, error) {
 	if l.folder != "" {
 		f, err := backup.OpenFolder(l.folder, origin, id)
@@ -170,7 +172,7 @@ func openConfigured(ctx context.Context, app *cli.App, cfg *config.Config, id me
 	return d, nil
 }
 
-// discardLogs is the logger of packages whose log messages would only repeat their errors.
+// discardLogs returns a logger for packages whose log messages would only repeat their errors.
 func discardLogs() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // offlineConfig returns the settings that a shard needs to fold the log of these data.
@@ -178,8 +180,8 @@ func offlineConfig(id messages.Identity, loc *time.Location) fold.Config {
 	return fold.Config{Shards: id.Shards, Location: loc, Currency: id.Currency}
 }
 
-// openFolder opens the log and the store in the data folder of a stopped node, and returns the identity with
-// which they were created.
+// openFolder opens the log and the store in the data folder of a stopped node, and returns the
+// identity with which they were created.
 func openFolder(dir string) (*storage.Storage, messages.Identity, error) {
 	o := storage.Options{
 		LogDir: filepath.Join(dir, "log"), StoreDir: filepath.Join(dir, "store"),
@@ -206,8 +208,8 @@ func openFolder(dir string) (*storage.Storage, messages.Identity, error) {
 	return nil, o.Identity, fmt.Errorf("%s: the log and the store were created with different settings", dir)
 }
 
-// correctIdentity takes over the field that the data were created with, as an IdentityError reports it. It
-// returns false for the fold version, which cannot be chosen.
+// correctIdentity updates id with the stored value that an IdentityError reports. It returns false
+// for the fold version, which cannot be chosen.
 func correctIdentity(id messages.Identity, err error) (messages.Identity, bool) {
 	var fixed *messages.IdentityError
 	if !errors.As(err, &fixed) {

@@ -18,20 +18,22 @@ type reshardOptions struct {
 	into dataLocation
 }
 
+// NewReshardCommand returns the command 'footfall cluster reshard'.
 func NewReshardCommand(app *cli.App) *cobra.Command {
 	var opts reshardOptions
 	cmd := &cobra.Command{
 		Use:   "reshard",
 		Short: "Double the number of shards (nodes must be stopped)",
-		Long: `Double the number of shards, so that more nodes can share the work. Stop all nodes first. The command
-writes a new copy of the data, in which shard s of n has become the shards s and s + n, and leaves the old
-data unchanged. Then set the new number of shards and the new location in the configuration of every node.
+		Long: `Double the number of shards, so that more nodes can share the work. Stop all nodes first. The
+command writes a new copy of the data, in which shard s of n has become the shards s and s + n, and
+leaves the old data unchanged. Then set the new number of shards and the new location in the
+configuration of every node.
 
-It verifies the old data first, as 'footfall verify' does, and compares every customer of the new data
-with the old state byte for byte. If the command is interrupted, run it again to continue.
+It verifies the old data first, as 'footfall verify' does, and compares every customer of the new
+data with the old state byte for byte. If the command is interrupted, run it again to continue.
 
-Each new log begins with a base snapshot. Customer histories and feature exports start there, so keep the
-old data for as long as you need earlier ones.`,
+Each new log begins with a base snapshot. Customer histories and feature exports start there, so
+keep the old data for as long as you need earlier ones.`,
 		Example: `  footfall cluster reshard --data ./data --into ./data-128
   footfall cluster reshard --config footfall.yaml --into-config footfall-128.yaml`,
 		Args: cli.ExactArgs(),
@@ -48,7 +50,7 @@ func runReshard(ctx context.Context, app *cli.App, opts *reshardOptions) (err er
 	if err := errors.Join(opts.from.validate(), opts.into.validate()); err != nil {
 		return err
 	}
-	ctx, start := ctx, app.Now()
+	start := app.Now()
 	source, err := openSource(ctx, app, opts.from, false)
 	if err != nil {
 		return err

@@ -22,16 +22,18 @@ type verifyOptions struct {
 	data   string
 }
 
+// NewVerifyCommand returns the command 'footfall verify'.
 func NewVerifyCommand(app *cli.App) *cobra.Command {
 	var opts verifyOptions
 	cmd := &cobra.Command{
 		Use:   "verify",
-		Short: "Prove that the state of every customer matches the log",
-		Long: `Prove that the state of every customer matches the log. Each shard writes a checkpoint; then its log
-is folded again from its base snapshot, or from the beginning if it has none, and both results are
-compared byte for byte. The command lists every difference and exits with 1 if there is one.
+		Short: "Verify that the state of every customer matches the log",
+		Long: `Verify that the state of every customer matches the log. Each shard writes a checkpoint; then its
+log is folded again from its base snapshot, or from the beginning if it has none, and both results
+are compared byte for byte. The command lists every difference and exits with 1 if there is one.
 
-The cluster keeps serving meanwhile. With --data the command verifies the data folder of a stopped node.`,
+The cluster keeps serving meanwhile. With --data the command verifies the data folder of a stopped
+node.`,
 		Example: `  footfall verify
   footfall verify --shard 3,17
   footfall verify --data ./data          # the node must be stopped`,
@@ -72,10 +74,11 @@ type difference struct {
 	What  string `json:"what"`
 }
 
-// maxDifferences bounds the differences that the table output lists.
+// maxDifferences is the maximum number of differences in the table output.
 const maxDifferences = 20
 
-// printVerification prints what run reports: one VerifyProgress for each shard.
+// printVerification calls run, which reports one VerifyProgress for each shard, and prints the
+// totals.
 func printVerification(app *cli.App, run func(report func(*footfallv1.VerifyProgress)) error) error {
 	sum := verifyResult{Equal: true, Differences: []difference{}}
 	var p *cli.Progress
@@ -125,7 +128,7 @@ func printVerifyResult(app *cli.App, r *verifyResult) {
 	fmt.Fprintf(app.Out, "%s, %s, %s: %s\n", format.Plural(r.Shards, "shard"), format.Plural(int(r.Customers), "customer"), format.Plural(int(r.Events), "event"), outcome)
 }
 
-// verifyCluster lets the owners verify their shards. No shards means all.
+// verifyCluster asks the owners to verify the given shards, or all if there are none.
 func verifyCluster(ctx context.Context, app *cli.App, shards []uint32, report func(*footfallv1.VerifyProgress)) error {
 	c, err := app.Dial()
 	if err != nil {

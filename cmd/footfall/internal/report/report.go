@@ -1,3 +1,4 @@
+// Package report implements 'footfall report'.
 package report
 
 import (
@@ -19,12 +20,13 @@ import (
 	"footfall/messages/footfallv1"
 )
 
+// NewCommand returns the command 'footfall report'.
 func NewCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "report",
 		Short: "Print a report about all customers",
-		Long: `Print a report about all customers, computed from their whole history. With --help, each report lists its parameters.
-docs/guides/customer-reports.md explains the numbers.`,
+		Long: `Print a report about all customers, computed from their whole history. With --help, each report
+lists its parameters. docs/guides/customer-reports.md explains the numbers.`,
 		Example: reportExamples,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		Args:    cli.SubcommandsOnly(),

@@ -1,3 +1,4 @@
+// Package trackers implements 'footfall trackers'.
 package trackers
 
 import (
@@ -13,15 +14,17 @@ import (
 	"footfall/messages/footfallv1"
 )
 
+// NewCommand returns the command 'footfall trackers'.
 func NewCommand(app *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "trackers",
-		Short: "List what the trackers of the shop send, and what of it is used",
-		Long: `List the calls that trackers sent in the last seven days, such as "Order Completed", with the events that Footfall
-makes of them; calls without a meaning for Footfall are counted, but not used. Requests that were refused follow, with the
-reason.
+		Short: "List the calls that the shop's trackers send, and the resulting events",
+		Long: `List the calls that trackers sent in the last seven days, such as "Order Completed", with the events
+that Footfall derives from them. Unsupported calls are counted, but not used. A second table lists
+the refused requests with their reasons.
 
-docs/start/connect-a-shop.md shows how to connect a tracker; so does the page "Connect your shop" of any node.`,
+docs/start/connect-a-shop.md shows how to connect a tracker; so does the page "Connect your shop" of
+any node.`,
 		Example: "  footfall trackers\n  footfall trackers --output json",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -1,3 +1,4 @@
+// Package warehouse implements 'footfall warehouse'.
 package warehouse
 
 import (
@@ -16,6 +17,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
+// NewCommand returns the command 'footfall warehouse'.
 func NewCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "warehouse", Short: "List the files with the history of all customers",
@@ -36,8 +38,8 @@ func newFilesCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "files [TABLE]",
 		Short: "List the valid files of the warehouse",
-		Long: `List the valid files of the warehouse, or those of one table. While a node replaces files, the folder has the same
-rows twice for some seconds; this list never does.`,
+		Long: `List the valid files of the warehouse, or those of one table. While a node replaces files, the
+folder has the same rows twice for some seconds; this list never does.`,
 		Example: `  footfall warehouse files
   duckdb -c "SELECT sum(amount) FROM read_parquet($(footfall warehouse files order_lines --sql))"`,
 		Args: cobra.MaximumNArgs(1),
@@ -86,8 +88,8 @@ func newViewsCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "views",
 		Short: "Print SQL that opens the warehouse in DuckDB or Spark",
-		Long: `Print SQL that defines the tables of the warehouse, from exactly the valid files, and views such as valid_orders.
-docs/guides/query-the-warehouse.md has queries for them.`,
+		Long: `Print SQL that defines the tables of the warehouse, from exactly the valid files, and views such as
+valid_orders. docs/guides/query-the-warehouse.md has queries for them.`,
 		Example: `  footfall warehouse views > warehouse.sql && duckdb -init warehouse.sql
   footfall warehouse views --spark > spark.sql`,
 		Args: cobra.NoArgs,
