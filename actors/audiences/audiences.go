@@ -325,7 +325,7 @@ type Change struct {
 	Entered  bool
 	// Values are the variables of the rule and their values.
 	Values []expression.Value
-	// Routing is that of the transition; nil if all destinations may get it.
+	// Routing is stored with the transition; nil if all destinations may get it.
 	Routing *footfallv1.TransitionRouting
 }
 

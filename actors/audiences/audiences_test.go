@@ -108,7 +108,7 @@ func TestReentry(t *testing.T) {
 		if want == "" {
 			require.Empty(t, c.decide(entry.AddDate(9, 0, 0)))
 			require.Zero(t, c.due)
-			require.NotEmpty(t, c.state, "the entry is remembered")
+			require.NotEmpty(t, c.state, "the past entry is kept")
 			continue
 		}
 		allowed, err := time.ParseInLocation("2006-01-02 15:04", want, berlin)

@@ -13,7 +13,7 @@ import (
 type reentry struct {
 	once  bool
 	hours int64 // after the last entry
-	days  int32 // calendar days after that of the last entry
+	days  int32 // calendar days after the day of the last entry
 }
 
 // never is the time of a re-entry that is not allowed.

@@ -176,7 +176,8 @@ func TestNoSecretInOutput(t *testing.T) {
 // The errors of real servers have no secrets either.
 func TestNoSecretInErrorsOfServers(t *testing.T) {
 	local.SkipUnlessHeavy(t)
-	broker, postgres := local.TestServers(t, local.BrokerOptions{}, local.PostgresOptions{})
+	servers := local.TestCluster(t, local.BrokerOptions{}, local.PostgresOptions{})
+	broker, postgres := servers.Broker, servers.Postgres
 	u, err := url.Parse(postgres.URL("none"))
 	require.NoError(t, err)
 	database := "--store-url=postgres://nobody:MARKER@" + u.Host + "/none"

@@ -70,7 +70,7 @@ func findErased(customers Customers, shard int, all ...*footfallv1.Transition) (
 	return out, nil
 }
 
-// publicForm returns a stored transition as it may leave the node. That of an erased customer keeps
+// publicForm returns a stored transition as it may leave the node. For an erased customer it keeps
 // only the ID that the receiver has to forget.
 func publicForm(t *footfallv1.Transition, isErased bool) *footfallv1.Transition {
 	if isErased {

@@ -240,7 +240,7 @@ func (s *Service) expire(ctx context.Context, t *term) error {
 		for _, w := range t.all() {
 			s.metrics.lost.WithLabelValues(w.d.Name).Add(float64(w.expire(found[:n])))
 		}
-		s.writePositions(ctx, []*term{t}) // first, so that a crash does not hide what was lost
+		s.writePositions(ctx, []*term{t}) // first, so that a crash does not hide the loss
 		if err := s.o.Store.DeleteTransitions(ctx, t.shard, t.epoch, after); err != nil {
 			return err
 		}

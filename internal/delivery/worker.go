@@ -120,10 +120,13 @@ func (w *worker) session(ctx context.Context) error {
 		}
 	}
 	for {
-		grown := w.log.nextCommit()
+		grown, end := w.log.nextCommit(), w.log.known.Load()
 		found, err := w.log.read(ctx, w.through(), maxPending)
 		if err != nil {
 			return err
+		}
+		if len(found) == 0 {
+			w.skipGap(end)
 		}
 		if state.GetPaused() {
 			w.peek(found)
@@ -281,6 +284,16 @@ func (w *worker) peek(found []*footfallv1.Transition) {
 	defer w.mu.Unlock()
 	if w.next = nil; len(found) > 0 {
 		w.next = found[0]
+	}
+}
+
+// skipGap moves the position to the end of a log whose last sequences have no transitions, as after
+// a reshard. Otherwise they would count as waiting.
+func (w *worker) skipGap(end uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if end > w.position.GetThrough() {
+		w.position.Through, w.written = end, false
 	}
 }
 

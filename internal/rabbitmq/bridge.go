@@ -28,7 +28,7 @@ const (
 // BridgeOptions configures a [Bridge].
 type BridgeOptions struct {
 	// Conn should be used by few others: the bridge drops this connection when a call hangs in it.
-	// Its user must be that of the nodes.
+	// Its user must be the nodes' user.
 	Conn *Conn
 	// Topology must be declared already. Events are sharded and validated according to its
 	// identity.
@@ -69,7 +69,7 @@ type BridgeOptions struct {
 //     consumes on a new channel, whose first delivery proves that all messages before it are gone.
 //  3. A customer's events have the same order in the stream as in the queue. The bridge publishes
 //     to each stream in order on a channel of its own (see bridgeTarget). All channels belong to
-//     one connection, and those for publishing are closed before the one that consumes. So a
+//     one connection, and the publishing channels are closed before the one that consumes. So a
 //     message that the queue delivers to another bridge can no longer reach a stream through this
 //     one.
 //  4. The bridge never nacks or requeues, since that would change the order. To hand over, and
@@ -81,7 +81,7 @@ type BridgeOptions struct {
 //     events exchange would route a batch whose stream is not bound back to the queue, and confirm
 //     it.
 //  6. The broker decides which bridge is active: it closes the connection of a node that sends no
-//     heartbeats, such as a suspended one. What that node sends when it continues does not arrive.
+//     heartbeats, such as a suspended one. Messages that it sends after resuming do not arrive.
 //  7. An invalid message never delays the ones behind it. A problem of the broker, such as a
 //     missing stream, delays all of them: no message is dropped because of it.
 type Bridge struct {
@@ -117,7 +117,7 @@ const (
 	BridgeActive
 )
 
-// BridgeStatus reports what a bridge does. The counters begin with the process and count settled
+// BridgeStatus is the status of a bridge. The counters begin with the process and count settled
 // messages only.
 type BridgeStatus struct {
 	State BridgeState

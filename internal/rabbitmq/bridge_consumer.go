@@ -26,7 +26,8 @@ type bridgeConsumer struct {
 	// trace is the trace context of the current message. Its batches carry it on.
 	trace string
 
-	// published and confirmed count publishes in order; unconfirmed holds those between.
+	// published and confirmed count publishes in order; unconfirmed holds the publishes between
+	// them.
 	published, confirmed uint64
 	unconfirmed          []unconfirmed
 	// unacked are the received messages, oldest first. The last one may still be the current
@@ -189,7 +190,7 @@ func (c *bridgeConsumer) receive(d *amqp.Delivery) {
 	c.batchesSent, c.rejectedSent = 0, 0
 	c.trace, _ = d.Headers[messages.HeaderTraceParent].(string)
 	if !c.recent.add(d.DeliveryTag, c.current.batches) {
-		// The new channel receives this message first, which proves that those before it are gone.
+		// The new channel receives this message first, which proves that earlier messages are gone.
 		c.current, c.stopping = &splitResult{}, forNewChannel
 		return
 	}

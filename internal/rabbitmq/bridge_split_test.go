@@ -136,9 +136,9 @@ func TestSplit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		gen := &traffic{rng: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0)), customers: rapid.IntRange(1, 50).Draw(t, "customers")}
 		events := make([]*footfallv1.Event, rapid.SampledFrom([]int{1, 2, 10, 100, 1000, 1001, 2500}).Draw(t, "events"))
-		faults := rapid.SampledFrom([]float64{0, 0.1, 1}).Draw(t, "faults")
+		invalidShare := rapid.SampledFrom([]float64{0, 0.1, 1}).Draw(t, "invalidShare")
 		for i := range events {
-			events[i] = gen.event(gen.rng.Float64() < faults)
+			events[i] = gen.event(gen.rng.Float64() < invalidShare)
 		}
 		m := gen.message(events)
 		out := testSplitter().split(m)

@@ -69,7 +69,7 @@ type bridgeTargets struct {
 	conn *Conn
 	// gen is the generation of the connection that all targets belong to.
 	gen uint64
-	// byIndex has the target of each shard, and that of the dead letters behind them; nil before
+	// byIndex has the target of each shard, followed by the dead letters' target; nil before
 	// the first message.
 	byIndex []*bridgeTarget
 	open    int

@@ -22,11 +22,11 @@ import (
 //
 //  1. A dead letter stays in the queue until it was processed with RemoveDeadLetter and acked.
 //     After a failure it is still there, or there twice with the same ID.
-//  2. Dead letters keep their order. Process consumes them without ack, and returns those to keep
+//  2. Dead letters keep their order. Process consumes them without ack, and returns the kept ones
 //     by closing the channel. (If the process dies meanwhile, dead letters of different windows may
 //     change places.)
 //  3. The queue may also hold messages of other programs, and messages that a policy of the broker
-//     moved there. Process reports what is known of them. Only the ID of a message from a node is
+//     moved there. Process reports their known fields. Only the ID of a message from a node is
 //     trusted; any other gets a digest as its ID.
 type DeadLetterQueue struct {
 	o DeadLetterQueueOptions

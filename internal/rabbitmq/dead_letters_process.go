@@ -29,9 +29,9 @@ const (
 )
 
 // Process calls do with the dead letters that are in the queue now, oldest first, until do returns
-// messages.StopProcessing or an error, which Process returns. It removes those for which do
-// returned messages.RemoveDeadLetter. Dead letters with the same ID are processed once, and removed
-// together.
+// messages.StopProcessing or an error, which Process returns. It removes the dead letters for which
+// do returned messages.RemoveDeadLetter. Dead letters with the same ID are processed once, and
+// removed together.
 //
 // Process receives all dead letters even if do stops early: another one with a removed ID may be
 // anywhere in the queue, and only dead letters that are returned together keep their order.

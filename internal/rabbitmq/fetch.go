@@ -162,7 +162,7 @@ func (l *Log) lastBefore(ctx context.Context, shard int, offset uint64) (message
 	}
 }
 
-// readError converts the errors of a connection into those of a log.
+// readError converts the errors of a connection into errors of a log.
 func (l *Log) readError(ctx context.Context, err error) error {
 	var (
 		disconnected *ConnectError

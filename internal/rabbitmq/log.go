@@ -318,7 +318,7 @@ func (l *Log) Append(ctx context.Context, shard int, records []messages.Record) 
 		return err
 	}
 	// Each record waits for the confirm of the one before. A broker that starts may return one
-	// message and store the next. The log would then hold an event without those before it, and if
+	// message and store the next. The log would then hold an event without its predecessors, and if
 	// its producer numbers events, the fold would refuse the missing ones as duplicates
 	// permanently.
 	for i := range records {
@@ -365,7 +365,7 @@ func (l *Log) discardPublisher(shard int, p *Publisher) {
 	}
 }
 
-// appendError converts the errors of a publisher into those of a log.
+// appendError converts the errors of a publisher into errors of a log.
 func appendError(err error) error {
 	var (
 		lost     *LostError

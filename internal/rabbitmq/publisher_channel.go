@@ -76,8 +76,8 @@ func (c *publisherChannel) writeLoop() error {
 	}
 }
 
-// writeBatch sends a message, which has its place in the window, and those behind it in the queue.
-// The other publishers of the connection wait meanwhile: see invariant 4 of [Publisher].
+// writeBatch sends a message, which has its slot in the window, and the messages behind it in the
+// queue. The other publishers of the connection wait meanwhile: see invariant 4 of [Publisher].
 func (c *publisherChannel) writeBatch(first *outgoing) (err error) {
 	c.p.conn.writing.Lock()
 	defer c.p.conn.writing.Unlock()

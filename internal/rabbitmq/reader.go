@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxFillBytes and maxFillRecords bound what one Next returns: it stops after the record that
+	// maxFillBytes and maxFillRecords bound the result of one Next: it stops after the record that
 	// reaches either.
 	maxFillBytes   = 256 << 10
 	maxFillRecords = 8192

@@ -10,7 +10,7 @@ import (
 
 // TLSFiles names PEM files for TLS. The zero value names none.
 type TLSFiles struct {
-	// CA has the authorities that may sign the broker's certificate; "" means those of the system.
+	// CA has the authorities that may sign the broker's certificate; "" means the system's CAs.
 	CA string
 	// Cert and Key are the client certificate and its key; both or none.
 	Cert, Key string

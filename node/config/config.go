@@ -150,7 +150,7 @@ type Config struct {
 	LogFormat string
 
 	// TraceEndpoint is the destination of traces, see [ParseTraceEndpoint]; empty turns tracing
-	// off. TraceSample is the share of calls that get a trace, among those that come without one.
+	// off. TraceSample is the share of calls that get a trace, among the calls that have none.
 	TraceEndpoint string
 	TraceSample   float64
 
@@ -163,7 +163,7 @@ type Config struct {
 
 // TLSFiles are the files of one side of a TLS connection, in PEM. Each may be empty.
 type TLSFiles struct {
-	// CA holds the CAs for the other side's certificate; empty means those of the system.
+	// CA holds the CAs for the other side's certificate; empty means the system's CAs.
 	CA string
 	// Cert and Key are this side's certificate.
 	Cert, Key string

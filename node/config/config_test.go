@@ -227,7 +227,7 @@ func TestWriteYAMLRoundTrip(t *testing.T) {
 	require.NoError(t, err)
 	var out strings.Builder
 	require.NoError(t, c.WriteYAML(&out))
-	require.Contains(t, out.String(), "budget: 1536MiB # memory of resident customers (FOOTFALL_MEMORY_BUDGET)")
+	require.Contains(t, out.String(), "budget: 1536MiB # "+keyByName["memory.budget"].Usage+" (FOOTFALL_MEMORY_BUDGET)")
 	again, err := load(t, out.String(), nil)
 	require.NoError(t, err)
 	c.sources, again.sources = nil, nil

@@ -58,7 +58,7 @@ func (v *flagValue) Set(s string) error { v.text = s; return nil }
 func (v *flagValue) String() string     { return v.text }
 func (*flagValue) Type() string         { return "value" }
 
-// Load reads a configuration. The error is [FieldErrors], or that of reading the file.
+// Load reads a configuration. The error is [FieldErrors], or the error of reading the file.
 func Load(from Sources) (*Config, error) {
 	c := Default()
 	l := loader{config: c}
@@ -121,7 +121,7 @@ func environ(list []string) map[string]string {
 }
 
 // unknown returns the variables that begin with a section of the configuration but name no key.
-// They are probably misspelled, and not those of another program.
+// They are probably misspelled, and not another program's.
 func unknown(env map[string]string) []string {
 	sections, known := map[string]bool{"WAREHOUSE": true}, map[string]bool{}
 	for _, k := range keys {

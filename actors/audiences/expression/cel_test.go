@@ -374,8 +374,8 @@ func FuzzCondition(f *testing.F) {
 		for _, compile := range []func(string, []string) (*Expression, error){Condition, Number} {
 			e, err := compile(text, AnyModel)
 			if err != nil {
-				fault, ok := err.(*Error) //nolint:errorlint // never wrapped
-				require.True(t, ok && fault.Line > 0 && fault.Column > 0 && fault.Reason != "", "%#v", err)
+				invalid, ok := err.(*Error) //nolint:errorlint // never wrapped
+				require.True(t, ok && invalid.Line > 0 && invalid.Column > 0 && invalid.Reason != "", "%#v", err)
 				continue
 			}
 			var facts Facts

@@ -22,7 +22,7 @@ type Expression struct {
 	daily   bool
 }
 
-// Error says what is wrong with an expression, and where. Line and Column count from 1.
+// Error is an error in an expression, with its position. Line and Column count from 1.
 type Error struct {
 	Line, Column int
 	Reason       string

@@ -15,7 +15,7 @@ import (
 
 var models = []string{"churn_risk", "purchase_prediction"}
 
-// TestErrors has the mistakes that people make, and the answers.
+// TestErrors has common errors and their messages.
 func TestErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                  "line 1, column 1: the expression is empty",
@@ -45,9 +45,9 @@ func TestErrors(t *testing.T) {
 		`shopping_days_in("DAIRY", 28) > 28`:                        `line 1, column 1: shopping_days_in("DAIRY", 28) > 28 never holds: shopping_days_in("DAIRY", 28) is a whole number from 0 to 28`,
 	} {
 		_, err := expression.Condition(text, models)
-		var fault *expression.Error
-		if assert.ErrorAs(t, err, &fault, text) {
-			assert.Equal(t, want, fault.Error(), text)
+		var invalid *expression.Error
+		if assert.ErrorAs(t, err, &invalid, text) {
+			assert.Equal(t, want, invalid.Error(), text)
 		}
 	}
 }

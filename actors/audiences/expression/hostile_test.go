@@ -40,7 +40,7 @@ func hostileExpressions() map[string]string {
 // Anybody who may read lists can send an expression. None causes much work, and none ends the
 // process. Parser and compiler allocate at every step, so allocations measure their work.
 func TestHostileExpressions(t *testing.T) {
-	const maxAllocations = 200 * maxLength
+	const maxAllocations = 50 * maxLength
 	for name, text := range hostileExpressions() {
 		t.Run(name, func(t *testing.T) {
 			var before, after runtime.MemStats
@@ -53,7 +53,6 @@ func TestHostileExpressions(t *testing.T) {
 				require.Less(t, len(err.Error()), 1000)
 			}
 			runtime.ReadMemStats(&after)
-			t.Log(after.Mallocs-before.Mallocs, "allocations")
 			require.Less(t, after.Mallocs-before.Mallocs, uint64(maxAllocations))
 		})
 	}

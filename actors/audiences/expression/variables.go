@@ -17,7 +17,7 @@ type Needs uint32
 
 // The groups of variables.
 const (
-	needOrders   Needs = 1 << iota // the features of the last 84 days, and what was spent
+	needOrders   Needs = 1 << iota // the features of the last 84 days, and the spend
 	needFeatures                   // all other features
 	needLifetime
 	needBaskets
@@ -159,7 +159,7 @@ type Name struct {
 	Daily bool
 }
 
-// Names returns all names but those of models, for documentation and for completion in editors.
+// Names returns all names except model names, for documentation and for completion in editors.
 func Names() (out []Name) {
 	for _, s := range sinces {
 		out = append(out, Name{"since(" + s.name + ")", "time since " + s.meaning, false})
@@ -174,7 +174,7 @@ func Names() (out []Name) {
 		Name{"shopping_days_until(\"2026-09-30\")", "shopping days up to the end of a day, however long ago", false},
 		Name{"recency_on(\"2026-09-30\")", "days since the last purchase at the end of a day; missing if there was none", false},
 		Name{"consent(\"email\")", "whether the customer consents to a purpose; false if the consent is missing, withdrawn or expired", false},
-		Name{"customer_id", "the ID; of joined customers, the one that sorts first", false},
+		Name{"customer_id", "the ID; for merged IDs, the one that sorts first", false},
 		Name{"segment", "the name of the segment", true},
 		Name{"attributes.NAME", "an attribute of the customer's profile, a text; `double(attributes.NAME)` is its number", false},
 		Name{"\"NAME\" in audiences", "whether the customer is in an audience; not in rules of audiences", false},

@@ -196,7 +196,7 @@ type DeadLetters interface {
 	Process(ctx context.Context, do func(*footfallv1.DeadLetter) (messages.DeadLetterAction, error)) error
 }
 
-// DeadLetters returns the dead letters that are still in the store, followed by those in the queue.
+// DeadLetters returns the dead letters that are still in the store, followed by the queue's.
 func (b *Broker) DeadLetters(store DeadLetters) DeadLetters { return deadLetterChain{store, b.queue} }
 
 // deadLetterChain processes the dead letters of several sources, one after the other.

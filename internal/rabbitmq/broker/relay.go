@@ -16,15 +16,15 @@ const relayBackoff = time.Second
 
 // ShardDeadLetters are the dead letters in a store, by shard.
 type ShardDeadLetters interface {
-	// ProcessShard calls do with the dead letters of a shard, oldest first, and removes those for
+	// ProcessShard calls do with the dead letters of a shard, oldest first, and removes each for
 	// which do returns messages.RemoveDeadLetter.
 	ProcessShard(ctx context.Context, shard int, do func(*footfallv1.DeadLetter) (messages.DeadLetterAction, error)) error
 }
 
 // DeadLetterRelay moves the dead letters of shards from the store to the queue, where operators
-// find those of the whole cluster. A checkpoint writes them to the store. The relay removes a dead
-// letter there only after the broker has confirmed it. So a crash may duplicate it, with the same
-// ID, and never loses it.
+// find all dead letters of the cluster. A checkpoint writes them to the store. The relay removes a
+// dead letter there only after the broker has confirmed it. So a crash may duplicate it, with the
+// same ID, and never loses it.
 type DeadLetterRelay struct {
 	Store ShardDeadLetters
 	Queue interface {
