@@ -60,7 +60,7 @@ func TestBinariesUseObjectStores(t *testing.T) {
 					return local.Command{Path: node, Args: []string{"--config", file}, Env: env, Dir: dir}
 				},
 				Settings: map[string]string{
-					"node.roles": "shards", "shards": "1", "cluster.listen": "", "warehouse.url": location, "warehouse.interval": "1s",
+					"node.roles": "shards", "shards": "1", "warehouse.url": location, "warehouse.interval": "1s",
 				},
 			})
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
