@@ -156,8 +156,8 @@ func (n *testNode) checkMembers(customers []string, should func(a *Answer) []str
 
 // TestMembershipIsTheFoldOfTransitions has customers change, join and be erased while rules change,
 // commits fail before or after they are written, and owners crash or release their shards, with
-// memory for few customers. The memberships must always be those of the stored transitions, and in
-// the end those of the rules.
+// memory for few customers. The memberships must always match the stored transitions, and in
+// the end the rules.
 func TestMembershipIsTheFoldOfTransitions(t *testing.T) {
 	eachSeed(t, 6, 3, testMembership)
 }

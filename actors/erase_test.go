@@ -56,7 +56,7 @@ func (s heldScorer) Score(r *messages.ScoreRequest) bool {
 }
 
 // TestEraseWhileScoring erases a customer while its features are at the scorer. The scores must not
-// become those of the new customer.
+// belong to the new customer.
 func TestEraseWhileScoring(t *testing.T) {
 	for _, again := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -99,7 +99,7 @@ func TestEraseDropsDeadLetters(t *testing.T) {
 		require.NoError(t, n.host.Checkpoint(t.Context()))
 		require.Len(t, n.store.dead, 1)
 		require.Equal(t, "901", n.store.dead[0].CustomerID)
-		// Sent again, the event leaves nothing either. A later one is that of a new customer.
+		// Sent again, the event leaves nothing either. A later one creates a new customer.
 		n.publish(purchase("900", "o1", day1, "1,00"), purchase("900", "o2", day1.Add(time.Hour), "1,00"))
 		n.settle()
 		require.NoError(t, n.host.Checkpoint(t.Context()))

@@ -25,7 +25,7 @@ import (
 type foldedReader struct {
 	node *testNode
 	at   [4]messages.LogPosition
-	// all has a line for each event, published those of published events, relayed the outcomes of
+	// all has a line for each event, published the lines of published events, relayed the outcomes of
 	// relays.
 	all, published [4][]string
 	relayed        map[string]string

@@ -153,7 +153,8 @@ func TestSelectEqualsAnswers(t *testing.T) {
 	require.Equal(t, highest.Customers[0].Order, highest.Customers[0].Values[0].Number)
 }
 
-// Sales equal those of all customers, today and before, also of customers who were evicted since.
+// Sales equal the sums over all customers, today and before, also of customers who were evicted
+// since.
 func TestSales(t *testing.T) {
 	const customers = 1500
 	n := crowd(t, customers)

@@ -9,7 +9,7 @@ import (
 type Connection struct {
 	// Title is such as "Segment for Python".
 	Title string `json:"title"`
-	// Language is that of the lines: js, python, java or go.
+	// Language is the language of the snippet: js, python, java or go.
 	Language string `json:"language"`
 	// Lines contain the placeholders https://footfall.example.com and WRITE_KEY.
 	Lines string `json:"lines"`

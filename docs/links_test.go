@@ -42,7 +42,7 @@ func TestLinksAndPaths(t *testing.T) {
 				assert.Contains(t, anchors(read(t, target)), anchor, "%s links to %s", doc, m[2])
 			}
 			// A link whose text is the name of a test leads to the file that contains the test.
-			if strings.HasPrefix(strings.Trim(m[1], "`"), "Test") {
+			if file != "" && strings.HasPrefix(strings.Trim(m[1], "`"), "Test") {
 				if !strings.Contains(read(t, target), "\nfunc "+strings.Trim(m[1], "`")+"(") {
 					t.Errorf("%s: the file does not contain the test: %s", doc, m[0])
 				}

@@ -26,7 +26,8 @@ func TestKindsTable(t *testing.T) {
 	require.Equal(t, kinds, firstColumn(section(t, read(t, "reference/events.md"), "## Kinds of events")))
 }
 
-// TestOutcomesTable compares the outcomes in events.md with those of package behavior. Only endpoints say accepted.
+// TestOutcomesTable compares the outcomes in events.md with package behavior. Only endpoints say
+// accepted.
 func TestOutcomesTable(t *testing.T) {
 	outcomes := []string{"accepted"}
 	for o := behavior.Applied; o.String() != "unknown"; o++ {
@@ -35,7 +36,7 @@ func TestOutcomesTable(t *testing.T) {
 	require.ElementsMatch(t, outcomes, firstColumn(section(t, read(t, "reference/events.md"), "## Outcomes")))
 }
 
-// TestFeaturesTable compares the features in models.md with those of package behavior.
+// TestFeaturesTable compares the features in models.md with package behavior.
 func TestFeaturesTable(t *testing.T) {
 	fed := section(t, read(t, "reference/models.md"), "## Features")
 	require.Equal(t, slices.Concat(behavior.FeatureNames, behavior.SequenceNames[:]), firstColumn(fed))

@@ -13,24 +13,37 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// retired are words that Footfall once used in a sense of its own, and the words to use instead. The test finds them in
-// text and in identifiers, such as "keeper" in seatKeeper. Names on the wire and on disk (snake_case) do not match.
-// The glossary in architecture.md explains the words in use.
+// retired lists words that have a more usual technical term, and that term. The test finds them in
+// text and in identifiers, such as "keeper" in seatKeeper. Names on the wire and on disk
+// (snake_case) do not match. CONTRIBUTING.md describes the style.
 var retired = []struct{ word, better string }{
 	{`(?:am|are|be|is|was|were) told`, "is notified, or say who reports it"},
 	{`arrivals`, "incoming hand-overs"},
 	{`census`, "histogram scan"},
 	{`doors?`, "endpoint"},
 	{`for good`, "permanently"},
-	{`in turns`, "alternating"},
+	{`former (?:owner|process|term|version)s?`, "previous"},
+	{`in turns?`, "interleaved, alternating or one at a time"},
+	{`joined IDs`, "merged IDs"},
 	{`keepers?`, "supervisor"},
+	{`mend(?:s|ed|ing)?`, "fix"},
+	{`orderly`, "graceful"},
 	{`outsourced`, "remote"},
+	{`patience`, "timeout"},
+	{`pictures? of (?:a |the |every )?customers?`, "profile"},
 	{`refold\w*`, "replay"},
 	{`seats?`, "device supervisor"},
+	{`(?:stops|stopped|restarts) in order`, "shuts down gracefully"},
 	{`strangers`, "rejected packets"},
 	{`strikes?`, "consecutive failure"},
+	{`that of|those of`, "the noun"},
 	{`those who`, "the actor: clients, nodes, customers who"},
 	{`whoever`, "the actor: client, node, owner"},
+}
+
+// allowed reports whether a retired word is the established term in a file.
+func allowed(file, word string) bool {
+	return word == "patience" && strings.HasPrefix(file, root+"/training/") // Keras' early stopping
 }
 
 // TestVocabulary finds retired words in Go, protobuf, Python, Markdown and YAML.
@@ -46,7 +59,7 @@ func TestVocabulary(t *testing.T) {
 		for _, m := range find.FindAllSubmatchIndex(text, -1) {
 			line := 1 + bytes.Count(text[:m[0]], []byte("\n"))
 			for i, r := range retired {
-				if m[2+2*i] >= 0 {
+				if m[2+2*i] >= 0 && !allowed(file, r.word) {
 					found = append(found, fmt.Sprintf("%s:%d: %s: write %s", strings.TrimPrefix(file, root+"/"), line, text[m[0]:m[1]], r.better))
 				}
 			}
@@ -55,7 +68,7 @@ func TestVocabulary(t *testing.T) {
 	require.Empty(t, found, "retired words:\n%s", strings.Join(found, "\n"))
 }
 
-// written returns the files that people write: Go, protobuf, Python, Markdown and YAML, but no generated code and no history.
+// written returns the checkout's Go, protobuf, Python, Markdown and YAML files, without generated code.
 func written(t *testing.T) []string {
 	t.Helper()
 	var all []string
@@ -64,9 +77,11 @@ func written(t *testing.T) []string {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && path != root && (strings.HasPrefix(name, ".") || slices.Contains([]string{"bin", "build", "data"}, name)):
+		case path == root+"/models": // written by the training
 			return filepath.SkipDir
-		case name == "vocabulary_test.go" || name == "CHANGELOG.md" || strings.HasSuffix(name, ".pb.go") || strings.HasSuffix(name, ".pb.gw.go"):
+		case entry.IsDir() && path != root && (strings.HasPrefix(name, ".") || slices.Contains([]string{"bin", "build", "data", "node_modules"}, name)):
+			return filepath.SkipDir
+		case name == "vocabulary_test.go" || strings.HasSuffix(name, ".pb.go") || strings.HasSuffix(name, ".pb.gw.go"):
 		case slices.Contains([]string{".go", ".proto", ".py", ".md", ".yml", ".yaml"}, filepath.Ext(name)):
 			all = append(all, path)
 		}

@@ -11,8 +11,8 @@ import (
 // CallScorer scores rows for API calls, which wait for the answer. It limits their rows so that
 // they leave room for the shards, which use the same devices; calls beyond the limit fail at once.
 //
-// Invariant: the rows between offer and reply never exceed Limit, including those of callers that
-// have gone.
+// Invariant: the rows between offer and reply never exceed Limit, including the rows of callers
+// that have gone.
 type CallScorer struct {
 	// Offer passes a request on; it returns false if the queue is full: [Pool.Score].
 	Offer func(*messages.ScoreRequest) bool

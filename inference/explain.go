@@ -92,7 +92,7 @@ func players(c *Contract) []player {
 // Explain explains the score of one customer, given the customer's rows. score runs the contract's
 // version: [CallScorer.Score].
 //
-// Errors: [*ExplainError], [*BaselineError], and those of score.
+// Errors: [*ExplainError], [*BaselineError], and the errors of score.
 func Explain(ctx context.Context, c *Contract, features, sequence []float32, score func(context.Context, messages.ScoreRequest) (messages.ModelScores, error)) (*Explanation, error) {
 	if c.Outputs[0].Kind == SegmentID {
 		return nil, &ExplainError{c.Name, c.VersionString(), fmt.Sprintf("its output is a %s, not a number", c.Outputs[0].Kind)}

@@ -61,7 +61,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		}, []string{"model", "version", "device", "reason"}),
 		input: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_model_input_total",
-			Help: "Input values of a model, by the bins of its training data.",
+			Help: "Input values of a model, by the bins of its training data. Above 10,000 rows/s they are sampled.",
 		}, []string{"model", "feature", "bin"}),
 		quality: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "footfall_model_quality",
@@ -73,7 +73,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		}, []string{"device"}),
 		failures: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_inference_device_failures_total",
-			Help: "Times that a device went out of service, by reason.",
+			Help: "Times that a device was taken out of service, by reason: run, hang or load.",
 		}, []string{"device", "reason"}),
 		retried: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_inference_retried_rows_total",

@@ -66,9 +66,9 @@ type Checkpoint struct {
 	Epoch     uint64
 	Meta      *footfallv1.CheckpointMeta
 	Customers []CustomerRecord
-	// Dead has the new dead letters, in order of position. Their positions are higher than those of
-	// all earlier checkpoints. The store ignores a dead letter with a lower position: it was
-	// written before, even if it has been removed since.
+	// Dead has the new dead letters, in order of position. Their positions are higher than the
+	// positions of all earlier checkpoints. The store ignores a dead letter with a lower position: it
+	// was written before, even if it has been removed since.
 	Dead []DeadLetter
 	// DueThrough, if above 0, deletes the shard's due times up to and including it, before Due is
 	// written.

@@ -49,8 +49,8 @@ type ScoreReply struct {
 }
 
 // ModelScores has one value of one model version for each row, in the order of the request. A
-// second element of the same model comes from a canary: its values replace those of the first for
-// the rows that it names.
+// second element of the same model comes from a canary: its values replace the first element's
+// values for the rows that it names.
 type ModelScores struct {
 	Model, Version string
 	Values         []float32

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The checksums are those of zlib's crc32 over the UTF-8 of the ID, as other languages compute them.
+// The checksums come from zlib's crc32 over the UTF-8 of the ID, as other languages compute them.
 func TestShardOf(t *testing.T) {
 	for id, sum := range map[string]uint32{
 		"900":                    761528658,

@@ -24,7 +24,7 @@ func identify(customer, id, as string, at time.Time) *footfallv1.Event {
 	}
 }
 
-// idElsewhere returns an ID with a prefix whose shard is another one than that of other IDs.
+// idElsewhere returns an ID with a prefix that is in a different shard from the other IDs.
 func idElsewhere(prefix string, shards int, others ...string) string {
 	taken := map[int]bool{}
 	for _, id := range others {

@@ -17,7 +17,8 @@ import (
 )
 
 // testForgedMessages publishes messages that claim to be from the bridge or from a node, under load. Their
-// events count as those of any publisher; forged control records and invalid messages become dead letters.
+// events count like any publisher's; forged control records and invalid messages become dead
+// letters.
 func testForgedMessages(t *testing.T, b *local.Broker, vhost string) {
 	const times = 5
 	seed := rand.Uint64()

@@ -27,7 +27,7 @@ func login(customer, id, as string, at time.Time, merge bool) *footfallv1.Event 
 	}
 }
 
-// guestOf returns the ID of a guest whose shard is that of a customer, or another one.
+// guestOf returns the ID of a guest in the same shard as a customer, or in another one.
 func guestOf(customer string, same bool) string {
 	for i := 0; ; i++ {
 		if id := fmt.Sprintf("guest:%s-%d", customer, i); (messages.ShardOf(id, 4) == messages.ShardOf(customer, 4)) == same {

@@ -28,7 +28,7 @@ func runProcess(ctx context.Context, configFile string) error {
 }
 
 // testProcess configures a node that runs as a child process, so that the test can kill it. Its settings
-// are those of testConfig, but with so little memory that it evicts customers. changes override them.
+// come from testConfig, but with so little memory that it evicts customers. changes override them.
 func testProcess(t *testing.T, dir string, changes map[string]string) *local.Node {
 	t.Helper()
 	settings := map[string]string{

@@ -92,7 +92,7 @@ func TestTrackedCustomers(t *testing.T) {
 	n.replayAll(t)
 }
 
-// The counts of what trackers send outlive an orderly stop.
+// The counts of what trackers send outlive a graceful shutdown.
 func TestTrackerCountsOfARestartedNode(t *testing.T) {
 	c := testConfig(t.TempDir())
 	for want := range uint64(2) {

@@ -18,7 +18,7 @@ STAGES = ("all", "features", "train", "evaluate", "package")
 
 
 def arguments(argv: list[str] | None = None) -> argparse.Namespace:
-    """Parses the command line, by default that of the process."""
+    """Parses the command line, by default the process's arguments."""
     parser = argparse.ArgumentParser(
         prog="python -m training",
         description="Train the models that Footfall serves, on features that Footfall exports.",

@@ -16,7 +16,7 @@ from training.table import Table, TableError
 
 # The number of further clusterings, which show how much the segments depend on the seed.
 OTHER_SEEDS = 3
-# The feature whose values grow beyond those of the training rows as time goes by: the time away, without a limit.
+# The feature whose values grow beyond the training range as time goes by: the time away, without a limit.
 AWAY = "log_away"
 
 
@@ -50,7 +50,7 @@ def fit(model: Model, train: Table, validate: Table, folder: Path, seed: int) ->
     network = networks.forecast(tensors)
     if model.kind == "amount":
         rows = (tensors, np.log1p(labels)), (held_out, np.log1p(labels_held_out))
-        # The median of the logarithms is that of the amounts; the mean is not.
+        # The median of the logarithms is the logarithm of the median amount; the mean is not.
         facts = {"epochs": networks.fit(network, model.schedule, *rows, seed, loss="mean_absolute_error")}
         network = networks.amounts(network)
     else:

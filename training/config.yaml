@@ -1,7 +1,7 @@
 # The models to train, and their data. Options of `python -m training` and of `footfall train` replace single values:
 # --set splits.test_weeks=8. README.md explains the keys; unknown keys are errors.
 
-# A source of `footfall features`: a data set, a file of events, a warehouse, node for that of the running node; or a table
+# A source of `footfall features`: a data set, a file of events, a warehouse, node for the running node's warehouse; or a table
 # that it has written, as a file (.parquet) or a folder of parts.
 source: completejourney
 rows: 500000            # of larger shops, only some customers are used

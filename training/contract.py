@@ -145,7 +145,7 @@ def read(folder: Path) -> dict[str, Any]:
 
 HEADER = """\
 # The contract of this model: its inputs, its outputs and its evaluation. The training writes it.
-# evaluation has measures on weeks after the training data, and those of simpler models on the same rows.
+# evaluation has measures on weeks after the training data, also for simpler models on the same rows.
 """
 
 
@@ -177,7 +177,7 @@ def _figure(value: float) -> float | int:
 
 
 def _code() -> str:
-    """Returns the version of this code: that of the checkout, or of the program that has started the training."""
+    """Returns the version of this code, from the checkout or from the program that has started the training."""
     script = Path(__file__).parents[1] / "tools" / "scripts" / "version.sh"
     if version := os.environ.get("FOOTFALL_VERSION"):
         return version

@@ -90,7 +90,7 @@ def auc_difference(
     draws: int = 200,
     seed: int = 0,
 ) -> tuple[float, float, float]:
-    """Returns by how much the AUC of new predictions [n] is above that of old ones, and its 95% interval.
+    """Returns by how much the AUC of new predictions [n] is above the AUC of old ones, and its 95% interval.
 
     Customers are resampled as in :func:`interval`.
     """

@@ -32,11 +32,11 @@ RESOURCE_LOCKED = 405
 
 
 def arguments(argv: list[str] | None = None) -> argparse.Namespace:
-    """Parses the command line, by default that of the process."""
+    """Parses the command line, by default the process's arguments."""
     parser = argparse.ArgumentParser(prog="python -m training.worker", description=__doc__.partition("\n")[0])
     parser.add_argument("url", nargs="?", help="the broker of the nodes, amqp://USER:PASSWORD@HOST (FOOTFALL_LOG_URL)")
     parser.add_argument("--node", help="gRPC address of a node (FOOTFALL_NODE)")
-    parser.add_argument("--config", help="configuration of the training (default: that of the package)")
+    parser.add_argument("--config", help="configuration of the training (default: the package's)")
     parser.add_argument("--footfall", default="footfall", help="path of the footfall binary (default: %(default)s)")
     parser.add_argument(
         "--backoff", type=float, default=10, help="seconds to wait before a retry (default: %(default)s)"

@@ -28,7 +28,7 @@ func (m *simpleQueue) grant() (granted []int) {
 	}
 }
 
-// TestLimiterAgainstModel compares the permits that a Limiter grants with those of
+// TestLimiterAgainstModel compares the permits that a Limiter grants with the permits of
 // simpleQueue.
 func TestLimiterAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

@@ -112,10 +112,10 @@ func (m *Metrics) assignLabels() {
 
 var (
 	kindsDesc  = prometheus.NewDesc("footfall_events_applied_total", "Events that shards of this node have folded, by kind; events folded again after a crash count again.", []string{"kind"}, nil)
-	lateDesc   = prometheus.NewDesc("footfall_late_events_total", "Folded events whose day had already ended in their shard, by days since then.", []string{"days"}, nil)
+	lateDesc   = prometheus.NewDesc("footfall_late_events_total", "Folded events whose day had already ended, by days since then: 1, 2-7, 8-28 or 29-.", []string{"days"}, nil)
 	lastDesc   = prometheus.NewDesc("footfall_events_last_applied_timestamp_seconds", "When an event of the kind was last folded; no series before the first.", []string{"kind"}, nil)
 	newestDesc = prometheus.NewDesc("footfall_events_newest_timestamp_seconds", "The latest event time of the kind.", []string{"kind"}, nil)
-	salesDesc  = prometheus.NewDesc("footfall_sales_total", "Amount of purchases, in the currency, by department, without lines below zero.", []string{"department"}, nil)
+	salesDesc  = prometheus.NewDesc("footfall_sales_total", "Amount of purchases without negative lines, by department: the top 30, other, and none for lines without one.", []string{"department"}, nil)
 )
 
 // Collect sends the series.

@@ -226,6 +226,6 @@ func TestModelsFollowCustomers(t *testing.T) {
 	var mean, low, high float64
 	_, err = fmt.Sscan(result, &mean, &low, &high)
 	require.NoError(t, err, result)
-	t.Logf("the log-loss of version %s is lower than that of version %s by %.4f [%.4f, %.4f]", next, old, mean, low, high)
+	t.Logf("version %s has a lower log-loss than version %s, by %.4f [%.4f, %.4f]", next, old, mean, low, high)
 	require.Positive(t, low)
 }

@@ -7,7 +7,7 @@
 //   - The committed JSON is what the code generates.
 //   - Every panel has a description of what it shows and what is normal, and a unit.
 //   - Every query returns data from a cluster under load.
-//   - Colours are those of a palette that people with any colour vision can distinguish. States are
+//   - Colours come from a palette that people with any colour vision can distinguish. States are
 //     also shown as words.
 //
 // Links between dashboards keep the chosen node, shard, model and version.

@@ -13,7 +13,7 @@ import (
 func removeInterlock(data string) {
 	b, err := os.ReadFile(filepath.Join(data, "postmaster.pid"))
 	if err != nil {
-		return // the server stopped in order
+		return // the server shut down gracefully
 	}
 	const line = 6 // holds the segment's key and ID
 	lines := strings.Split(string(b), "\n")

@@ -37,7 +37,7 @@ func says(t *testing.T, log, line string) {
 	}))
 }
 
-func TestProcessStopsInOrder(t *testing.T) {
+func TestProcessShutsDownGracefully(t *testing.T) {
 	p, log := shell(t, `trap 'kill $!; echo stopped; exit 0' TERM; sleep 1000 & echo ready; wait`)
 	says(t, log, "ready")
 	require.NoError(t, p.Ended())

@@ -32,7 +32,7 @@ func digest(entries []entry) string {
 }
 
 // Digest returns the digest of a version's files for the key files of model.yaml. It leaves out
-// model.yaml and hidden files and directories. The result is equal to that of
+// model.yaml and hidden files and directories. The result equals the output of
 //
 //	find . -type f ! -name model.yaml ! -path '*/.*' -printf '%P\n' | LC_ALL=C sort | xargs sha256sum | sha256sum
 //

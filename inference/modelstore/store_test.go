@@ -31,7 +31,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const model = "purchase_prediction"
 
-// exported returns a directory like that of a training.
+// exported returns a directory as a training writes it.
 func exported(tb testing.TB, about string) string {
 	tb.Helper()
 	dir := tb.TempDir()

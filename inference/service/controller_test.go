@@ -136,7 +136,7 @@ func TestNodesAgree(t *testing.T) {
 	require.Equal(t, "bad magic number", s.Refused[0].Reason)
 	require.Equal(t, "b", s.Events[0].Node)
 	require.NoError(t, testutil.GatherAndCompare(b.reg, strings.NewReader(`
-# HELP footfall_model_rollbacks_total Versions that this node has rolled back, by reason; asked means by an operator.
+# HELP footfall_model_rollbacks_total Versions that this node has rolled back, by reason: errors, latency, shift, hang, load, or asked (by an operator).
 # TYPE footfall_model_rollbacks_total counter
 footfall_model_rollbacks_total{model="purchase_prediction",reason="load"} 1
 `), "footfall_model_rollbacks_total"))

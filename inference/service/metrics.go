@@ -34,11 +34,11 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		}, []string{"model", "version", "part"}),
 		trial: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "footfall_model_trial",
-			Help: "Comparison of a version on trial with the champion on this node, by measure.",
+			Help: "This node's comparison of a canary or shadow with the champion, by measure: rows, errors, shift, difference, absolute_difference, seconds or champion_seconds.",
 		}, []string{"model", "version", "measure"}),
 		rollbacks: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_model_rollbacks_total",
-			Help: "Versions that this node has rolled back, by reason; asked means by an operator.",
+			Help: "Versions that this node has rolled back, by reason: errors, latency, shift, hang, load, or asked (by an operator).",
 		}, []string{"model", "reason"}),
 		errors: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_models_watch_errors_total",

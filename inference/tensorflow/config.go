@@ -75,7 +75,7 @@ func New(o Options) (*Runner, error) {
 		return nil, fmt.Errorf("tensorflow: visible gpus: %q is not a list of numbers", o.GPU.Visible)
 	}
 	// From Ampere on, GPUs multiply matrices with ten bits of precision by default (TF32): scores
-	// would differ from those of other devices.
+	// would differ from the scores of other devices.
 	if _, set := os.LookupEnv(fullPrecision); !set {
 		if err := os.Setenv(fullPrecision, "0"); err != nil {
 			return nil, err

@@ -88,7 +88,7 @@ func (c *cases) batch(from, to, piece int) inference.Batch {
 	return b
 }
 
-// customers returns rows of customers whose first ten features are those of a test model.
+// customers returns rows of customers whose first ten features are the inputs of a test model.
 func customers(features []float32) []float32 {
 	p, err := inference.NewPicker(inference.Columns(inference.Features)[:10])
 	if err != nil {

@@ -154,7 +154,7 @@ func TestABadVersionIsRolledBack(t *testing.T) {
 			t.Log(s.Refused[0].Reason)
 			require.Equal(t, []messages.ModelScores{{Model: "dense", Version: "1"}}, r.Visible())
 			require.NoError(t, testutil.GatherAndCompare(r.reg, strings.NewReader(fmt.Sprintf(`
-# HELP footfall_model_rollbacks_total Versions that this node has rolled back, by reason; asked means by an operator.
+# HELP footfall_model_rollbacks_total Versions that this node has rolled back, by reason: errors, latency, shift, hang, load, or asked (by an operator).
 # TYPE footfall_model_rollbacks_total counter
 footfall_model_rollbacks_total{model="dense",reason=%q} 1
 `, reason)), "footfall_model_rollbacks_total"))

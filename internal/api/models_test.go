@@ -34,7 +34,7 @@ func (threeMembers) Members() []cluster.Member {
 
 func (c threeMembers) Conn(string) (grpc.ClientConnInterface, error) { return c.newerNode, nil }
 
-// A node without models lists those of the others and names members that do not respond. A
+// A node without models lists the other nodes' models and names members that do not respond. A
 // forwarded call returns only the node's own models.
 func TestListModelsInCluster(t *testing.T) {
 	c := threeMembers{&newerNode{answers: map[string]proto.Message{

@@ -16,7 +16,7 @@ import (
 // Endless yields the events of a shop that never closes, for the demo. Every reading yields the
 // same events with the same sequence numbers.
 //
-// Events before firstDay are those of [Dataset.Events]. From firstDay on, each day's orders are
+// Events before firstDay come from [Dataset.Events]. From firstDay on, each day's orders are
 // spread evenly over the whole day, the first at midnight, so that the shop sells at any hour.
 // After the given number of weeks, the orders of those weeks repeat forever under new IDs.
 func (d *Dataset) Endless(ctx context.Context, firstDay int32, weeks int) iter.Seq2[*footfallv1.Event, error] {

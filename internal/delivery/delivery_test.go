@@ -18,7 +18,7 @@ import (
 	"footfall/store"
 )
 
-// commitRounds commits n transitions of each customer in alternation, those of one round together.
+// commitRounds commits n transitions of each customer in alternation, one round at a time.
 func commitRounds(o *owner, shard int, after uint64, from, n int, customers ...string) uint64 {
 	for i := from; i < from+n; i++ {
 		var round []*footfallv1.Transition

@@ -127,7 +127,7 @@ func (d *Destination) validate() error {
 		}
 	}
 	if p := d.Purpose; len(p) > messages.MaxPurpose || p != strings.TrimSpace(p) || strings.ContainsFunc(p, unicode.IsControl) {
-		return fmt.Errorf("purpose: must be that of consent events, such as email: at most %d bytes, without control characters or surrounding spaces", messages.MaxPurpose)
+		return fmt.Errorf("purpose: must match the purpose of consent events, such as email: at most %d bytes, without control characters or surrounding spaces", messages.MaxPurpose)
 	}
 	if len(d.Causes) == 0 {
 		d.Causes = DefaultCauses

@@ -23,7 +23,7 @@ func NewBridgeMetrics(reg prometheus.Registerer) *BridgeMetrics {
 			Name: "footfall_bridge_active", Help: "1 while this node receives the messages of the unsharded queue.",
 		}),
 		messages: counter("footfall_bridge_messages_total", "Messages of the unsharded queue that were split and acked."),
-		events:   counter("footfall_bridge_events_total", "Events of these messages that were published to their shards."),
+		events:   counter("footfall_bridge_events_total", "Events from the unsharded queue that were published to their shards."),
 		restarts: counter("footfall_bridge_restarts_total", "Failures that interrupted the bridge."),
 	}
 	rejected := with.NewCounterVec(prometheus.CounterOpts{

@@ -45,7 +45,7 @@ type Reader = interface {
 //	 ▲                                                          │
 //	 └──────────── connection or channel lost ──────────────────┘
 //
-// It checks that each record follows the one before: see [Log]. The bodies of records are those of
+// It checks that each record follows the one before: see [Log]. Records share their bodies with
 // the deliveries, without a copy.
 type reader struct {
 	log    *Log
@@ -290,7 +290,7 @@ func (r *reader) describePosition() string {
 	return fmt.Sprintf("log shard %d offset %d", r.shard, r.at.Next)
 }
 
-// Next implements [Reader]. All errors but those of ctx and *messages.UnavailableError are
+// Next implements [Reader]. All errors except context errors and *messages.UnavailableError are
 // permanent.
 func (r *reader) Next(ctx context.Context, into *messages.RecordBatch) error {
 	into.Reset()

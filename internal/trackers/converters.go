@@ -18,8 +18,8 @@ var segmentConverters = map[string]converter{
 	"Consent Management Interaction":     (*call).consent,
 }
 
-// segmentAliases maps other names of the same calls: those of Segment's first specification, and a
-// variant spelling.
+// segmentAliases maps other names of the same calls: the names in Segment's first specification,
+// and a variant spelling.
 var segmentAliases = map[string]string{
 	"Completed Order": "Order Completed",
 	"Added Product":   "Product Added",

@@ -134,7 +134,8 @@ func TestOrderEvents(t *testing.T) {
 	}
 }
 
-// TestLinesAddUp makes random orders: the lines add up to what was paid, and their discounts to that of the order.
+// TestLinesAddUp makes random orders: the lines add up to what was paid, and their discounts to the
+// order's discount.
 func TestLinesAddUp(t *testing.T) {
 	amount := func(t *rapid.T, name string, limit int64) (int64, string) {
 		v := rapid.Int64Range(0, limit).Draw(t, name)

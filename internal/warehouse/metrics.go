@@ -18,7 +18,7 @@ type metrics struct {
 var (
 	lateDesc  = prometheus.NewDesc("footfall_warehouse_late_seconds", "How long events have waited to be written into the warehouse although they were due.", nil, nil)
 	filesDesc = prometheus.NewDesc("footfall_warehouse_files", "Valid files of the warehouse with rows of this node's shards.", nil, nil)
-	sizeDesc  = prometheus.NewDesc("footfall_warehouse_size_bytes", "Size of these files.", nil, nil)
+	sizeDesc  = prometheus.NewDesc("footfall_warehouse_size_bytes", "Size of the valid warehouse files with rows of this node's shards.", nil, nil)
 )
 
 func newMetrics(w *Writer, reg prometheus.Registerer) *metrics {
@@ -35,7 +35,7 @@ func newMetrics(w *Writer, reg prometheus.Registerer) *metrics {
 		}),
 		errors: factory.NewCounter(prometheus.CounterOpts{
 			Name: "footfall_warehouse_errors_total",
-			Help: "Failed attempts to write into the warehouse; the node tries again.",
+			Help: "Failed attempts to write to the warehouse; the node retries.",
 		}),
 	}
 	for table := range layouts {

@@ -29,7 +29,7 @@ type Past struct {
 	Host interface {
 		ReadCustomerEvents(ctx context.Context, shard int, from messages.LogPosition, customers map[string]bool, each func(*logscan.Event) error) error
 	}
-	// ShardCount is that of the cluster.
+	// ShardCount is the cluster's number of shards.
 	ShardCount int
 }
 

@@ -165,7 +165,7 @@ func (t Table[R]) encode(rows []R, order []int32, yield yieldFunc) ([]byte, erro
 }
 
 // sort returns indexes of rows by customer, then in the order of the table. Most rows follow one of
-// the same customer, and those of a customer are mostly in order, so this is much faster than
+// the same customer, and a customer's rows are mostly in order, so this is much faster than
 // comparing all rows.
 func (t Table[R]) sort(rows []R, order []int32) []int32 {
 	byCustomer := map[string]*[]int32{}

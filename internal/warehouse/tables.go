@@ -121,7 +121,7 @@ type Customer struct {
 }
 
 // Score is a row of the table scores: the score of a customer at the end of a day. Each customer
-// has one a week, on the same day of the week, so the rows of a week are those of all customers.
+// has one a week, on the same day of the week, so the rows of a week cover all customers.
 type Score struct {
 	CustomerID string    `parquet:"customer_id,dict"`
 	Day        int32     `parquet:"day,date"`

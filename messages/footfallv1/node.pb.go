@@ -337,7 +337,7 @@ type ReportCube struct {
 	// The latest current day of these shards, in days since 1970-01-01.
 	Today int32    `protobuf:"varint,2,opt,name=today,proto3" json:"today,omitempty"`
 	Keys  []string `protobuf:"bytes,3,rep,name=keys,proto3" json:"keys,omitempty"`
-	// The sums of the first key, then those of the next one: the same number for each.
+	// The sums of the first key, then the sums of the next key: the same number for each.
 	Sums []int64 `protobuf:"zigzag64,4,rep,packed,name=sums,proto3" json:"sums,omitempty"`
 	// Whether many of the node's events, such as an import, are not in the warehouse yet.
 	Incomplete bool `protobuf:"varint,5,opt,name=incomplete,proto3" json:"incomplete,omitempty"`

@@ -48,7 +48,7 @@ type Transition struct {
 	// Earlier transitions of the customer that this destination refused: their IDs. Only destinations
 	// get it.
 	Missed []string `protobuf:"bytes,12,rep,name=missed,proto3" json:"missed,omitempty"`
-	// The time for which the rule was evaluated: that of the log if its clock is driven, else the
+	// The time for which the rule was evaluated: the log's time if its clock is driven, else the
 	// same as time.
 	AsOf *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
 	// The customer ID of the last identify event, by which answers and lists call the customer.

@@ -192,7 +192,7 @@ var (
 	accessToken = regexp.MustCompile(`footfall_[\w-]{43,}`)
 )
 
-// Text returns a text without the secrets that it recognizes: those of URLs and DSNs, access
+// Text returns a text without the secrets that it recognizes: credentials in URLs and DSNs, access
 // tokens, webhook secrets and private keys. values are settings or arguments that the text may
 // quote. They are found even if they contain spaces or lack a scheme.
 func Text(text string, values ...string) string {

@@ -138,7 +138,7 @@ func post(client http.RoundTripper, url, kind string, body []byte) error {
 }
 
 const (
-	// trackedCalls is the number of calls in a request, and visitCalls that of a visit.
+	// trackedCalls is the number of calls in a request, and visitCalls the number in a visit.
 	trackedCalls, visitCalls = 100, 5
 	trackedRounds            = 3
 )

@@ -90,7 +90,7 @@ def test_losses_by_hand() -> None:
 
 def test_the_interval_draws_customers() -> None:
     random = np.random.default_rng(5)
-    # Each of 400 customers has 25 equal rows, so the mean varies as much as that of 400 values.
+    # Each of 400 customers has 25 equal rows, so the mean varies as much as the mean of 400 values.
     values = np.repeat(random.normal(size=400), 25)
     mean, low, high = measures.interval(np.repeat(np.arange(400), 25), values, draws=1000)
     assert low < mean < high

@@ -62,7 +62,7 @@ def test_extreme_inputs_count_as_the_largest_of_the_training_rows() -> None:
     rows = tensors(500, seed=5)
     network = networks.forecast(rows)
     largest = {name: values.max(axis=0, keepdims=True) for name, values in rows.items()}
-    # The quantiles of a sequence are those of all its days.
+    # The quantiles of a sequence cover all its days.
     largest["sequence"] = np.broadcast_to(largest["sequence"].max(axis=1, keepdims=True), (1, 10, 5))
     extreme = {name: values * np.float32(1e6) for name, values in largest.items()}
     np.testing.assert_allclose(networks.answer(network, extreme), networks.answer(network, largest), rtol=1e-4)

@@ -243,7 +243,7 @@ func textCondition(a, b *node, is func(a, b string) bool) condition {
 	}
 }
 
-// numberCondition compares numbers or durations. The most frequent comparison is that of a variable
+// numberCondition compares numbers or durations. The most frequent comparison involves a variable
 // with a constant.
 func numberCondition(op string, a, b *node) condition {
 	x, y := a.number, b.number

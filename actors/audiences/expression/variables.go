@@ -91,7 +91,7 @@ var known = withFeatures([variables]variable{
 	return7:  {name: "return_7", need: needReturns, daily: true, max: 1, meaning: "chance of a purchase in the next 7 days, by the customer's own rhythm; needs no model"},
 	return28: {name: "return_28", need: needReturns, daily: true, max: 1, meaning: "the same for 28 days"},
 
-	expectedOrders: {name: "expected_orders", need: needValue, daily: true, max: value.Year, meaning: "orders to expect in the next 365 days; those of one day count once"},
+	expectedOrders: {name: "expected_orders", need: needValue, daily: true, max: value.Year, meaning: "orders to expect in the next 365 days; orders on the same day count once"},
 	expectedSpend:  {name: "expected_spend", need: needValue, daily: true, meaning: "money to expect in the next 365 days"},
 
 	events:           {name: "events", need: needLifetime, whole: true, meaning: "events of all kinds"},

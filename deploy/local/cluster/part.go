@@ -231,7 +231,7 @@ func (p *part) thaw(context.Context) (string, error) {
 
 func (p *part) fill(ctx context.Context, full bool) error {
 	if p.setFull == nil {
-		return fmt.Errorf("the disk of %s cannot seem full, only that of rabbitmq", p.name)
+		return fmt.Errorf("the disk of %s cannot seem full, only the disk of rabbitmq", p.name)
 	}
 	if !p.alive() {
 		return p.errDown()

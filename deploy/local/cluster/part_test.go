@@ -108,7 +108,7 @@ func TestPartThatLeavesInOrderStaysDown(t *testing.T) {
 	require.False(t, f.crashed.Load())
 }
 
-func TestFrozenPartIsStoppedInOrder(t *testing.T) {
+func TestFrozenPartShutsDownGracefully(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, "n1", "trap 'exit 0' TERM; "+forever)
 	_, err := f.run(t.Context())

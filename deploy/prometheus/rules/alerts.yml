@@ -11,7 +11,7 @@ groups:
         annotations:
           summary: '{{ $labels.cluster }}: {{ $labels.member }} is missing'
           description: >-
-            {{ $labels.member }} left the cluster without an orderly stop, more than a minute ago: its process has crashed or
+            {{ $labels.member }} left the cluster without a graceful shutdown, more than a minute ago: its process has crashed or
             hangs, or its machine is unreachable. The other nodes serve its shards.
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallNodeDown
       # The second part finds a cluster whose targets have vanished.
@@ -35,14 +35,14 @@ groups:
           description: >-
             {{ $labels.instance }} answers, but its /readyz returns 503 for two minutes. The response lists the reasons.
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallNodeNotReady
-      # Orderly restarts do not count. Each loss and each return is a change.
+      # Graceful restarts do not count. Each loss and each return is a change.
       - alert: FootfallMemberFlapping
         expr: max by (cluster) (changes(footfall_cluster_members{state="missing"}[10m])) > 3
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.cluster }}: members are lost and return repeatedly'
           description: >-
-            Within ten minutes members have been lost or have returned {{ $value | humanize }} times, without an orderly stop.
+            Within ten minutes members have been lost or have returned {{ $value | humanize }} times, without a graceful shutdown.
             Shards move each time.
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallMemberFlapping
       - alert: FootfallLeaseLapsed

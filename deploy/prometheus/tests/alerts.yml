@@ -21,7 +21,7 @@ tests:
             exp_annotations:
               summary: 'staging: n1 is missing'
               description: >-
-                n1 left the cluster without an orderly stop, more than a minute ago: its process has crashed or hangs, or its
+                n1 left the cluster without a graceful shutdown, more than a minute ago: its process has crashed or hangs, or its
                 machine is unreachable. The other nodes serve its shards.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallNodeDown
 
@@ -81,7 +81,7 @@ tests:
             exp_annotations:
               summary: 'staging: members are lost and return repeatedly'
               description: >-
-                Within ten minutes members have been lost or have returned 10 times, without an orderly stop. Shards move
+                Within ten minutes members have been lost or have returned 10 times, without a graceful shutdown. Shards move
                 each time.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallMemberFlapping
 

@@ -39,7 +39,7 @@ def lstm() -> keras.Model:
 
 
 def both() -> keras.Model:
-    """Features and sequence: the order of the inputs differs from that of their names."""
+    """Features and sequence: the inputs are not in alphabetical order."""
     s = keras.Input((STEPS, COLUMNS), name="sequence")
     f = keras.Input((FEATURES,), name="features")
     h = keras.layers.Concatenate()([keras.layers.GRU(8)(s), keras.layers.Dense(4)(f)])

@@ -91,7 +91,7 @@ func TestLimitsBehindProxies(t *testing.T) {
 	require.ErrorContains(t, overHTTP("198.51.100.1:4000", "192.0.2.5"), "limits.requests_per_second")
 }
 
-// The connections of a trusted proxy are those of many clients.
+// The connections of a trusted proxy carry many clients.
 func TestConnectionsOfProxies(t *testing.T) {
 	for _, trusted := range [][]netip.Prefix{nil, proxies} {
 		a, err := New(Config{

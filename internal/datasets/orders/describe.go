@@ -114,9 +114,9 @@ func (m *Mapping) Decisions(t *tables.Table, sample []tables.Row, loc *time.Loca
 		say("Rows are skipped if %s.", ruleText(m.Skip))
 	}
 	if len(c.Guest) > 0 {
-		say("Orders without %s are those of the guest %s, who joins the customer that later orders in the same browser.", either(c.Customer), either(c.Guest))
+		say("Orders without %s belong to the guest %s, who joins the customer that later orders in the same browser.", either(c.Customer), either(c.Guest))
 	} else if m.Guests {
-		say("An order without a customer is that of a guest.")
+		say("An order without a customer belongs to a guest.")
 	} else {
 		say("Orders without %s are skipped.", either(c.Customer))
 	}

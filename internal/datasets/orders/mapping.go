@@ -58,7 +58,7 @@ type Mapping struct {
 // The values of several columns for Order or Time belong together, such as a date and a time of
 // day. For all others, the first column with a value counts.
 type Columns struct {
-	// The following columns describe the whole order. A row without a value has that of the order's
+	// The following columns describe the whole order. A row without a value takes it from the order's
 	// other rows.
 
 	Order    Names `yaml:"order,omitempty" json:"order,omitempty"`

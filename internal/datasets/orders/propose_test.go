@@ -83,7 +83,7 @@ dates: day first
 refunds:
   Type: refund
 `},
-	{"a price that grows with the quantity is that of the line", `order no,customer no,order date,article,quantity,price
+	{"a price that grows with the quantity applies to the line", `order no,customer no,order date,article,quantity,price
 1,5,2026-03-02,A,1,10.00
 2,5,2026-03-03,A,3,30.00
 3,6,2026-03-04,A,2,20.00
@@ -95,7 +95,7 @@ refunds:
   quantity: quantity
   amount: price
 `},
-	{"an amount that does not is that of a piece", `order no,customer no,order date,article,quantity,amount
+	{"an amount that does not applies to a piece", `order no,customer no,order date,article,quantity,amount
 1,5,2026-03-02,A,1,10.00
 2,5,2026-03-03,A,3,10.00
 3,6,2026-03-04,A,2,10.00
@@ -107,7 +107,7 @@ refunds:
   quantity: quantity
   price: amount
 `},
-	{"a total that is repeated in each row is that of the order", `order id,customer id,date,sku,total
+	{"a total that is repeated in each row applies to the order", `order id,customer id,date,sku,total
 1,5,2026-03-02,A,30.00
 1,5,2026-03-02,B,30.00
 2,5,2026-03-03,A,10.00
@@ -118,7 +118,7 @@ refunds:
   total: total
   product: sku
 `},
-	{"a total that differs is that of the line", `order id,customer id,date,sku,total
+	{"a total that differs applies to the line", `order id,customer id,date,sku,total
 1,5,2026-03-02,A,30.00
 1,5,2026-03-02,B,20.00
 2,5,2026-03-03,A,10.00

@@ -94,7 +94,7 @@ func qualityFindings(c *inference.Contract, quality *footfallv1.Report) []Findin
 		loss, avoidable := r.number("log_loss"), r.number("avoidable_loss")
 		return []Finding{{
 			Model: c.Name, Version: c.VersionString(), Kind: Quality, Since: r.day("from"), Through: r.day("to"), Value: loss, Limit: loss - avoidable,
-			Text: fmt.Sprintf("From %s to %s, what customers did no longer fits the scores of %s: their log-loss is %.3f, that of right scores %.3f",
+			Text: fmt.Sprintf("From %s to %s, what customers did no longer fits the scores of %s: their log-loss is %.3f, calibrated scores would have %.3f",
 				r.text("from"), r.text("to"), strings.ReplaceAll(c.Name, "_", " "), loss, loss-avoidable),
 		}}
 	}

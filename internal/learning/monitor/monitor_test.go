@@ -55,7 +55,7 @@ func TestFindings(t *testing.T) {
 		{"churn_risk", "2", Drift, "spend", day - 6, day, .05, .03, "Since 2026-05-02 customers spend 24% more on a shopping day than in the weeks before"},
 		{
 			"churn_risk", "2", Quality, "", day - 55, day - 28, loss, loss - avoidable,
-			"From 2026-03-14 to 2026-04-10, what customers did no longer fits the scores of churn risk: their log-loss is 0.350, that of right scores 0.330",
+			"From 2026-03-14 to 2026-04-10, what customers did no longer fits the scores of churn risk: their log-loss is 0.350, calibrated scores would have 0.330",
 		},
 	}, found)
 	require.Equal(t, 3, testutil.CollectAndCount(reg))

@@ -128,7 +128,7 @@ func TestDeadLetterRelay(t *testing.T) {
 	})
 }
 
-// The dead letters of the store come before those of the queue, and StopProcessing ends both.
+// The store's dead letters come before the queue's, and StopProcessing ends both.
 func TestInOrder(t *testing.T) {
 	newPlace := func(ids ...string) *fakeDeadLetters {
 		return &fakeDeadLetters{store: map[int][]*footfallv1.DeadLetter{0: deadLetters(ids...)}}

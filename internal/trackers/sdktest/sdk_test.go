@@ -28,7 +28,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// programs are those of shops, by the title of their SDK in docs/start/connect-a-shop.md.
+// programs are the shops' programs, by the title of their SDK in docs/start/connect-a-shop.md.
 var programs = map[string]string{
 	"Segment for web pages":         "browser/calls.mjs",
 	"Segment with a script tag":     "browser/calls.mjs",
@@ -139,7 +139,7 @@ func done(t *testing.T, n *local.Node, customers []string) map[string]totals {
 // cluster is a node that requires keys, and the web server of all shops with web pages.
 type cluster struct {
 	node *local.Node
-	// token is that of the shops' programs, writeKey that of their web pages.
+	// token is for the shops' programs, writeKey for their web pages.
 	token, writeKey string
 	site            *httptest.Server
 	// sites has a folder for each shop.
@@ -223,7 +223,7 @@ type step struct {
 
 type item struct {
 	Product string `json:"product"`
-	// Price is that of one; nil if the shop does not know it.
+	// Price is the unit price; nil if the shop does not know it.
 	Price    *float64 `json:"price"`
 	Quantity int      `json:"quantity"`
 }

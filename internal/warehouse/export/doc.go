@@ -5,6 +5,6 @@
 // [behavior.Apply], the code that serves customers, so that models are trained on the features that they see in
 // production. [Summaries] returns the lifetime totals for models of customer lifetime value.
 //
-// The features of a day are those of its last millisecond. One millisecond later it is the next day, and all
-// windows of calendar days would have moved.
+// The features of a day are computed at its last millisecond. One millisecond later it is the next
+// day, and all windows of calendar days would have moved.
 package export

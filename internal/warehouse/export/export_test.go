@@ -284,8 +284,9 @@ func TestLifetimesOfCDNOW(t *testing.T) {
 	}
 }
 
-// The forecasts are learned from the first 39 weeks and compared with the next 39. The parameters are those of the literature: Fader and Hardie,
-// "A Note on Deriving the Pareto/NBD Model and Related Expressions" and "The Gamma-Gamma Model of Monetary Value", on the same customers.
+// The forecasts are learned from the first 39 weeks and compared with the next 39. The parameters
+// match the literature: Fader and Hardie, "A Note on Deriving the Pareto/NBD Model and Related
+// Expressions" and "The Gamma-Gamma Model of Monetary Value", on the same customers.
 func TestValueOfCDNOW(t *testing.T) {
 	data := datasetstest.Open(t, "cdnow-sample")
 	src := History{Name: data.Name, Location: data.Location, Currency: data.Currency, Events: data.Events(t.Context())}

@@ -241,8 +241,8 @@ func (p *Past) list(ctx context.Context) error {
 	return nil
 }
 
-// days finds the first and the last day with events of customers. Refused events may have any date. Control records have that of the clock, which
-// is not in the history if that was replayed.
+// days finds the first and the last day with events of customers. Refused events may have any date.
+// Control records have the date of the clock, which is not in the history if that was replayed.
 func (p *Past) days(ctx context.Context, cal *behavior.Calendar) error {
 	type row struct {
 		CustomerID string `parquet:"customer_id,dict"`

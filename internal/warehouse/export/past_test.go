@@ -224,7 +224,8 @@ func TestPartsHaveTheRowsOfTheWhole(t *testing.T) {
 	require.ElementsMatch(t, want, got)
 }
 
-// TestSparkGivesTheSameFiles exports features with a Spark job, and compares its files with those of the command.
+// TestSparkGivesTheSameFiles exports features with a Spark job, and compares its files with the
+// command's.
 func TestSparkGivesTheSameFiles(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	data, err := datasets.Open(t.Context(), "synthetic?customers=40&events=2000&days=90&seed=7", datasets.Options{})

@@ -92,7 +92,8 @@ func appendSequence(to []parquet.Value, r *Row) []parquet.Value {
 	return to
 }
 
-// schema is that of the columns. Parquet sorts the columns of a group by name, but keeps the order of a struct.
+// schema describes the columns. Parquet sorts the columns of a group by name, but keeps the order
+// of a struct.
 func schema() *parquet.Schema {
 	fields := make([]reflect.StructField, len(columns))
 	for i, c := range columns {

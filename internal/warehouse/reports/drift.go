@@ -46,7 +46,7 @@ const (
 )
 
 // habits are the features that are compared, in the order of the report. limit is the population stability index that a change exceeds at
-// least, above that of every clean week of a grocer.
+// least, above the index of every clean week of a grocer.
 var habits = []struct {
 	feature string
 	limit   float64

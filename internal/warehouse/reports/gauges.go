@@ -18,7 +18,7 @@ type Gauges struct {
 	values map[string][]prometheus.Metric // by report
 }
 
-var cellDesc = prometheus.NewDesc("footfall_report_cell", "A number of a report about all customers, by the row of the report. In a grid, column is that of the grid.",
+var cellDesc = prometheus.NewDesc("footfall_report_cell", "A number of a report about all customers, by the row of the report. In a grid, column names the grid's column.",
 	[]string{"report", "row", "column", "value"}, nil)
 
 // Describe implements prometheus.Collector.

@@ -47,7 +47,7 @@ func (c *compared) holidays() (notes []string) {
 		}
 		switch {
 		case in[thisTime] != 0 && in[yearAgo] == 0:
-			notes = append(notes, fmt.Sprintf("%s (%s) is in these four weeks, but not in those of last year. Set year_ago to compare other weeks.", h.name, behavior.FormatDate(in[thisTime])))
+			notes = append(notes, fmt.Sprintf("%s (%s) is in these four weeks, but not in the same weeks of last year. Set year_ago to compare other weeks.", h.name, behavior.FormatDate(in[thisTime])))
 		case in[thisTime] == 0 && in[yearAgo] != 0:
 			notes = append(notes, fmt.Sprintf("%s (%s) is in the four weeks of last year, but not in these. Set year_ago to compare other weeks.", h.name, behavior.FormatDate(in[yearAgo])))
 		}

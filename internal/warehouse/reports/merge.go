@@ -32,8 +32,9 @@ func (c *cursors[R]) Pop() any {
 	return last
 }
 
-// rowsOf calls each with the rows of each customer in some files, in order of the IDs. Those of a file are in the file's order. With customers it
-// reads only theirs. The rows are valid until each returns.
+// rowsOf calls each with the rows of each customer in some files, in order of the IDs. The rows of
+// a file are in the file's order. With customers it reads only theirs. The rows are valid until
+// each returns.
 func rowsOf[R any](ctx context.Context, w *warehouse.Warehouse, files []warehouse.File, customers []string, id func(*R) string, each func(id string, rows []R) error) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

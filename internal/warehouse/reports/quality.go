@@ -192,7 +192,8 @@ type measured struct {
 	happened float64
 	// auc is the probability that such a customer has a higher score than another one; equal scores count one half.
 	auc, aucError float64
-	// loss is the log-loss; without its avoidable part it is that of scores corrected to the outcomes, in ten equally wide bins.
+	// loss is the log-loss; without its avoidable part it is the log-loss of scores corrected to the
+	// outcomes, in ten equally wide bins.
 	loss, avoidable float64
 	// calibration is the mean difference of score and outcome, over these bins.
 	calibration float64

@@ -12,7 +12,8 @@ import (
 	"footfall/internal/warehouse"
 )
 
-// scored returns the rows of the table quality for a week of customers. The true chance is that of a logit which changed turns into another one.
+// scored returns the rows of the table quality for a week of customers. The true chance comes from
+// a logit which changed turns into another one.
 func scored(random *rand.Rand, day int32, customers int, known bool, changed func(logit float64) float64) (rows []warehouse.Quality, p []float64, y []bool) {
 	for range customers {
 		logit := 1.5 * random.NormFloat64()

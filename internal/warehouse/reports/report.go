@@ -97,7 +97,7 @@ func (c Cube) Add(key string, sums ...int64) {
 
 // Query is a call for a report.
 type Query struct {
-	// Today is the current day: that of the newest event, unless the cluster uses the wall clock.
+	// Today is the current day: the day of the newest event, unless the cluster uses the wall clock.
 	Today    int32
 	Currency string
 	// Parameters has the parameters of the call. Table adds the values of missing ones, so that the reader sees what applied.

@@ -141,7 +141,7 @@ func (r *Reports) Make(ctx context.Context, request *footfallv1.GetReportRequest
 		return nil, err
 	}
 	if incomplete {
-		table.Notes = append(table.Notes, "Many events, such as those of an import, are not in the warehouse yet: the numbers will still change.")
+		table.Notes = append(table.Notes, "Many events, for example from an import, are not in the warehouse yet: the numbers will still change.")
 	}
 	last, dated := behavior.FormatDate(q.Today), false
 	for _, name := range [...]string{"date", "to"} {

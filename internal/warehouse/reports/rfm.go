@@ -55,7 +55,7 @@ type group struct {
 	recency, frequency [2]int
 }
 
-// groups cover each cell of the grid once. The order is that of reports.
+// groups cover each cell of the grid once. Reports list them in this order.
 var groups = []group{
 	{"Champions", "Thank them: early access and good service, not discounts.", [2]int{0, 0}, [2]int{3, 4}},
 	{"Loyal customers", "Show them what goes with their usual purchases.", [2]int{1, 1}, [2]int{3, 4}},
@@ -130,7 +130,7 @@ func parseBands(p Parameters) (b bands, err error) {
 // standing is what a customer's orders until a day say.
 type standing struct {
 	days, last int32 // last is valid if there are days
-	// spend is that of the year until the day.
+	// spend covers the year until the day.
 	spend Money
 }
 
@@ -158,7 +158,7 @@ func (b *bands) cell(day int32, s standing) (recency, frequency int) {
 const (
 	// longest bounds the days and the numbers of shopping days that rhythmCube distinguishes.
 	longest = 3000
-	// weight is that of a customer, over whose gaps it is divided.
+	// weight is one customer's weight, divided over the customer's gaps.
 	weight = 1_000_000
 )
 

@@ -75,7 +75,7 @@ func (j *journey) testCustomers(t *testing.T) {
 	require.Greater(t, found, 15)
 
 	moves, _ := j.table(t, flow, Parameters{"from": before, "to": date})
-	// The limits are those of the second day, as above.
+	// The limits come from the second day, as above.
 	names := map[string]string{"": newcomer}
 	for r := range bandsOfGrid {
 		for f := range bandsOfGrid {

@@ -14,7 +14,8 @@ type orderVersion struct {
 	void bool
 	// alone: no other row says something about the same order.
 	alone bool
-	// id is a hash of the event_id. number is one of the order's number; for a refund that of the order that it names, or 0.
+	// id is a hash of the event_id. number is one of the order's number; for a refund, of the order
+	// that it names, or 0.
 	id, number uint64
 	revision   int32
 	// at is the time in Unix milliseconds.
@@ -46,8 +47,9 @@ func (p *logPosition) compare(other *logPosition) int {
 	return cmp.Or(cmp.Compare(p.written, other.written), cmp.Compare(p.offset, other.offset), cmp.Compare(p.index, other.index))
 }
 
-// settle appends the orders of a person that count to a list, the oldest first. The rules are those of docs/reference/events.md, but for changes that came too
-// late for the customer's record: they do not count there. It modifies versions.
+// settle appends the orders of a person that count to a list, the oldest first. It follows
+// docs/reference/events.md, except for changes that came too late for the customer's record: they
+// do not count there. It modifies versions.
 func settle(versions []orderVersion, cal *behavior.Calendar, to []Order) []Order {
 	orders, refunds := latest(versions)
 	slices.SortFunc(orders, func(a, b orderVersion) int { return cmp.Or(cmp.Compare(a.at, b.at), a.compare(&b.logPosition)) })
@@ -108,7 +110,7 @@ func repay(refunds, orders []orderVersion, paid []Order) {
 		days[paid[i].Day]++
 		maxOrders = max(maxOrders, days[paid[i].Day])
 	}
-	served := map[uint64]bool{} // the orders of which servers have reported refunds: those of web pages do not count
+	served := map[uint64]bool{} // the orders of which servers have reported refunds: refunds from web pages do not count
 	for i := range refunds {
 		served[refunds[i].number] = served[refunds[i].number] || refunds[i].revision > 0
 	}

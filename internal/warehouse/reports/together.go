@@ -120,7 +120,7 @@ func ordersOf(all []*baskets, by level, w window) Cube {
 	g := all[0].goods
 	type counts struct {
 		*reader
-		orders []int64 // the last one is that of all orders
+		orders []int64 // the last one counts all orders
 	}
 	_, names := g.by(by)
 	sum := addUp(all, func() counts { return counts{newReader(g, by), make([]int64, len(names)+1)} }, func(c counts, b *baskets) {
@@ -248,7 +248,7 @@ func sizeKey(i, size int) string { return strconv.Itoa(i) + "/" + strconv.Itoa(s
 type pair struct {
 	First, Second string
 	orders        int64
-	// share is that of all orders, confidence that of the orders with First.
+	// share is relative to all orders, confidence to the orders with First.
 	share, confidence float64
 	// expected is the number of orders that chance explains.
 	expected float64

@@ -21,7 +21,7 @@ type bought struct {
 	customer, order     string
 	day                 int32
 	department, product string
-	amount, repaid      int64 // repaid is that of the order
+	amount, repaid      int64 // repaid is for the whole order
 }
 
 // shardsOf divides lines into shards by customer.
@@ -72,7 +72,7 @@ func randomSales(rnd *rand.Rand, customers int) (out []bought) {
 	return out
 }
 
-// TestTrends compares the sums with those of a plain loop over the lines.
+// TestTrends compares the sums with a plain loop over the lines.
 func TestTrends(t *testing.T) {
 	for seed := range uint64(20) {
 		lines := randomSales(rand.New(rand.NewPCG(seed, 1)), 40)
@@ -241,5 +241,5 @@ func TestHolidays(t *testing.T) {
 	until, err := behavior.ParseDate("2026-04-12")
 	require.NoError(t, err)
 	c := compared{until, until - periodDays, until - yearDays}
-	require.Equal(t, []string{"Easter Sunday (2026-04-05) is in these four weeks, but not in those of last year. Set year_ago to compare other weeks."}, c.holidays())
+	require.Equal(t, []string{"Easter Sunday (2026-04-05) is in these four weeks, but not in the same weeks of last year. Set year_ago to compare other weeks."}, c.holidays())
 }

@@ -258,7 +258,7 @@ value. All nodes use the rule within a second, and then evaluate it for all cust
 	}
 	f := cmd.Flags()
 	f.StringVar(&opts.request.Where, "where", "", "customers enter when this `RULE` becomes true")
-	f.StringVar(&opts.request.Stay, "stay", "", "members stay while this `RULE` or that of --where is true")
+	f.StringVar(&opts.request.Stay, "stay", "", "members stay while this `RULE` or the --where rule is true")
 	f.StringVar(&opts.request.Reentry, "reentry", "", "when a customer who has left may enter again: always, once, daily, or after a `TIME` such as 48h or '30 days'")
 	f.StringVar(&opts.request.Title, "title", "", "display name")
 	f.StringVar(&opts.request.Description, "description", "", "purpose of the audience")

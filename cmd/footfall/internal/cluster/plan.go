@@ -33,7 +33,7 @@ type scalePlan struct {
 	// needs.
 	Moves    []planMove `json:"moves"`
 	MinMoves int        `json:"min_moves"`
-	// HandOver is the median duration of a hand-over and Duration that of all moves together, in
+	// HandOver is the median duration of a hand-over and Duration the total of all moves, in
 	// seconds. Assumed is set if the cluster has not measured a hand-over yet.
 	HandOver float64     `json:"hand_over_seconds"`
 	Duration float64     `json:"duration_seconds"`

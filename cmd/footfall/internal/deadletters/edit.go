@@ -32,7 +32,7 @@ type step struct {
 // removed is the value of an edit that deletes a field.
 type removed struct{}
 
-// parseEdits parses the values of --set FIELD=VALUE, then those of --unset FIELD.
+// parseEdits parses the values of --set FIELD=VALUE, then the values of --unset FIELD.
 func parseEdits(sets, unsets []string) ([]edit, error) {
 	var edits []edit
 	for _, set := range sets {

@@ -53,7 +53,7 @@ These orders are spread evenly over each day, so that there are some at any hour
 
 With files, it loads your own orders instead, as 'footfall import' does, and says who is about to leave. Orders
 of an old export move by whole weeks, too, as if it were from today. The node has its own folder for each
-content of the files, time zone and currency, and no models: those of the demonstration know only that grocery
+content of the files, time zone and currency, and no models: the demo's models know only that grocery
 chain.
 
 Then the node keeps running until Ctrl-C. Start the demo again to continue with the same data at once; the

@@ -32,7 +32,7 @@ func (d *demo) openOrders(ctx context.Context, chosen bool) error {
 		}
 	}
 	_, _ = h.Write(i.Mapping.YAML())
-	for _, name := range []string{"FOOTFALL_TIMEZONE", "FOOTFALL_CURRENCY"} { // a node keeps those of its first start
+	for _, name := range []string{"FOOTFALL_TIMEZONE", "FOOTFALL_CURRENCY"} { // a node keeps the values of its first start
 		if v := d.Getenv(name); v != "" {
 			fmt.Fprintf(h, "%s=%s\n", name, v)
 		}
@@ -65,7 +65,7 @@ func (d *demo) ordersArgs() []string {
 		d.step("the files name no currency: taking USD; for another one, start again with FOOTFALL_CURRENCY=EUR")
 	}
 	if d.orders.Mapping.Timezone == "" && d.Getenv("FOOTFALL_TIMEZONE") == "" {
-		d.step("days and months are those of UTC; for another time zone, start again with FOOTFALL_TIMEZONE=Europe/Berlin")
+		d.step("days and months are in UTC; for another time zone, start again with FOOTFALL_TIMEZONE=Europe/Berlin")
 	}
 	for _, setting := range [][3]string{
 		{"--timezone", "FOOTFALL_TIMEZONE", cmp.Or(d.orders.Mapping.Timezone, "UTC")}, {"--currency", "FOOTFALL_CURRENCY", cmp.Or(currency, "USD")},

@@ -33,10 +33,10 @@ type preview struct {
 	OnlyCancelled int64  `json:"customers_only_cancelled"`
 	First         string `json:"first_day"`
 	Last          string `json:"last_day"`
-	// ShiftDays is by how many days the orders are moved. All dates here are those of the files.
+	// ShiftDays is by how many days the orders are moved. All dates here are unshifted.
 	ShiftDays int    `json:"shift_days,omitempty"`
 	Currency  string `json:"currency"`
-	// Months has the revenue, and Total that of all months.
+	// Months has the revenue, and Total its sum.
 	Months   []month        `json:"months"`
 	Total    month          `json:"total"`
 	Skipped  []orders.Skip  `json:"skipped"`

@@ -38,7 +38,7 @@ func newPublishCommand(app *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "publish FOLDER...",
 		Short: "Store trained models as new versions",
-		Long: `Send complete versions, such as those of 'make train', to a node. It stores each as the next version
+		Long: `Send complete versions, for example from 'make train', to a node. It stores each as the next version
 of its model in models.url, and the version starts as a canary if the nodes are configured to
 (models.canary).
 

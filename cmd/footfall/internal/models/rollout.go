@@ -24,7 +24,7 @@ func (l *limitFlags) addFlags(cmd *cobra.Command) {
 	f.Uint64Var(&l.minRows, "min-rows", 0, "rows to score before limits other than --max-errors apply (default 1000)")
 	f.Float64Var(&l.errorShare, "max-errors", 0, "end the trial if this share of rows has no valid score (default 0.01)")
 	f.Float64Var(&l.slowdown, "max-slowdown", 0, "end the trial if the version is this many times slower than the serving one (default 3)")
-	f.Float64Var(&l.shift, "max-shift", 0, "end the trial if the score distribution differs this much from that of the serving version (default 0.25)")
+	f.Float64Var(&l.shift, "max-shift", 0, "end the trial if the score distribution differs this much from the serving version's (default 0.25)")
 }
 
 func (l *limitFlags) proto() *footfallv1.RolloutLimits {
@@ -68,7 +68,7 @@ type trialOptions struct {
 func newTrialCommand(app *cli.App, action, defaultShare string) *cobra.Command {
 	var opts trialOptions
 	short := "Try a version on a share of the customers"
-	long := `Try a version on a share of the customers. They get its scores; all others keep those of the serving
+	long := `Try a version on a share of the customers. They get its scores; all others keep the scores of the serving
 version. The same customers are chosen every time.`
 	if action == "shadow" {
 		short = "Compare a version with the serving one without using its scores"

@@ -38,7 +38,7 @@ func newFilesCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "files [TABLE]",
 		Short: "List the valid files of the warehouse",
-		Long: `List the valid files of the warehouse, or those of one table. While a node replaces files, the
+		Long: `List the valid files of the warehouse, or of one table. While a node replaces files, the
 folder has the same rows twice for some seconds; this list never does.`,
 		Example: `  footfall warehouse files
   duckdb -c "SELECT sum(amount) FROM read_parquet($(footfall warehouse files order_lines --sql))"`,

@@ -16,7 +16,7 @@ KEY = base64.b64decode(os.environ["WEBHOOK_SECRET"].removeprefix("whsec_"))
 
 
 def is_signed(headers, body: bytes) -> bool:
-    """Compares the signatures with that of the ID, the time and the body."""
+    """Compares the signatures with the signature of the ID, the time and the body."""
     message_id, sent = headers.get("webhook-id", ""), headers.get("webhook-timestamp", "")
     if not sent.isdigit() or abs(time.time() - int(sent)) > 300:
         return False  # an old call, repeated by somebody else
