@@ -2,7 +2,6 @@ package actors
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -270,8 +269,7 @@ func (c *checkpointer) onWritten(cp *messages.Checkpoint, at messages.LogPositio
 		return
 	}
 	c.deadLetters, c.values = append(cp.Dead, c.deadLetters...), cp.Values
-	var stale *messages.StaleEpochError
-	if errors.As(err, &stale) || s.state == messages.ShardDraining {
+	if messages.IsFenced(err) || s.state == messages.ShardDraining {
 		s.fail(err)
 		return
 	}

@@ -3,7 +3,6 @@ package actors
 import (
 	"cmp"
 	"crypto/rand"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -416,9 +415,8 @@ func (d *decisions) commit(now time.Time) {
 func (d *decisions) onCommitted(err error) {
 	s := d.shard
 	d.commitInFlight = false
-	var stale *messages.StaleEpochError
 	switch {
-	case errors.As(err, &stale):
+	case messages.IsFenced(err):
 		s.fail(err)
 		return
 	case err != nil && s.state == messages.ShardDraining:

@@ -107,9 +107,8 @@ func (d *decisions) onClockRegression() {
 
 func (d *decisions) onDueRead(rows []messages.DueCustomer, err error) {
 	s, q := d.shard, &d.due
-	var stale *messages.StaleEpochError
 	switch {
-	case errors.As(err, &stale):
+	case messages.IsFenced(err):
 		s.fail(err)
 		return
 	case err != nil:

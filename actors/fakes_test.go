@@ -161,6 +161,10 @@ func (s *memStore) fenced(shard int, epoch uint64, do func()) error {
 	return nil
 }
 
+func (s *memStore) CheckFence(_ context.Context, shard int, epoch uint64) error {
+	return s.fenced(shard, epoch, func() {})
+}
+
 func (s *memStore) Load(_ context.Context, shard int, epoch uint64) (meta *footfallv1.CheckpointMeta, err error) {
 	err = s.fenced(shard, epoch, func() {
 		if m := s.metas[shard]; m != nil {

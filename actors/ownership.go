@@ -243,6 +243,7 @@ func (s *shard) startOwnedWork() {
 	t, epoch := s.term, s.epoch
 	ctx, cancel := context.WithCancel(s.host.ctx)
 	t.owned, t.stopWork, t.working = ctx, cancel, len(s.host.ownedWork)
+	s.background.Go(func() { s.watchFence(ctx, t, epoch) })
 	for _, work := range s.host.ownedWork {
 		s.background.Go(func() {
 			work(ctx, s.id, epoch)

@@ -225,6 +225,11 @@ type (
 		inTerm
 		err error
 	}
+	// storeRegressed reports that the store has lost writes of the shard. See fence.go.
+	storeRegressed struct {
+		inTerm
+		err error
+	}
 	// ownedWorkEnded reports that one function of [Host.WhileOwned] has returned.
 	ownedWorkEnded struct{ inTerm }
 	// released reports that the store has released a shard that had nothing to checkpoint.
@@ -366,6 +371,8 @@ func (s *shard) handle(m message) {
 	case tickFailed:
 		s.onTickFailed(m.err)
 	case logFailed:
+		s.fail(m.err)
+	case storeRegressed:
 		s.fail(m.err)
 	case ownedWorkEnded:
 		s.term.working--

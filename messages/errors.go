@@ -1,6 +1,7 @@
 package messages
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 )
@@ -49,6 +50,26 @@ type StaleEpochError struct {
 
 func (e *StaleEpochError) Error() string {
 	return fmt.Sprintf("stale_epoch: shard %d is at epoch %d in the store, not %d", e.Shard, e.Stored, e.Epoch)
+}
+
+// StoreRegressedError reports that the store has lost writes that it had confirmed, as after a
+// failover to a lagging replica. The owner must acquire the shard again and replay its log.
+type StoreRegressedError struct {
+	Shard int
+	// Epoch is the owner's epoch. Stored is lower if the store has lost the acquisition, too.
+	Epoch, Stored uint64
+}
+
+func (e *StoreRegressedError) Error() string {
+	return fmt.Sprintf("store_regressed: the store has lost committed writes of shard %d (epoch %d, stored epoch %d): the shard reloads and replays its log", e.Shard, e.Epoch, e.Stored)
+}
+
+// IsFenced reports whether the store refuses all further calls of the caller's epoch, so that a
+// retry is pointless: err is a [StaleEpochError] or a [StoreRegressedError].
+func IsFenced(err error) bool {
+	_, stale := errors.AsType[*StaleEpochError](err)
+	_, regressed := errors.AsType[*StoreRegressedError](err)
+	return stale || regressed
 }
 
 // IdentityError reports that a log or store was created with other settings: see [Identity].

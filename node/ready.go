@@ -114,9 +114,6 @@ func (n *Node) isLoading(complete bool) bool {
 // failedHere reports whether a shard failed because of this node: not because of a broker or
 // database outage, and not because another member owns it.
 func failedHere(st actors.Status) bool {
-	var (
-		held  *messages.HeldError
-		stale *messages.StaleEpochError
-	)
-	return st.State == messages.ShardFailed && !errors.As(st.Err, &held) && !errors.As(st.Err, &stale) && !isTransient(st.Err)
+	var held *messages.HeldError
+	return st.State == messages.ShardFailed && !errors.As(st.Err, &held) && !messages.IsFenced(st.Err) && !isTransient(st.Err)
 }

@@ -60,7 +60,8 @@ type Reader = interface {
 // methods may be called from any goroutine.
 //
 // An epoch fences a shard: methods that take one fail with *messages.StaleEpochError unless it is
-// the epoch of the last Acquire.
+// the epoch of the last Acquire. Except for Release, they fail with *messages.StoreRegressedError
+// if the store has lost a write that it confirmed under that epoch.
 type CheckpointStore interface {
 	// Acquire makes owner the owner of a shard and returns its new epoch, higher than all before.
 	// Stores with leases fail with *messages.HeldError while the lease of another owner lasts.
@@ -69,6 +70,8 @@ type CheckpointStore interface {
 	Release(ctx context.Context, shard int, epoch uint64) error
 	// Owner returns a shard's owner, "" after a release, and its epoch, 0 before the first Acquire.
 	Owner(ctx context.Context, shard int) (owner string, epoch uint64, err error)
+	// CheckFence returns the error with which a read or write under epoch would be refused.
+	CheckFence(ctx context.Context, shard int, epoch uint64) error
 
 	// Checkpoint writes the whole checkpoint durably, or nothing. A customer with an empty value is
 	// deleted. The store keeps nothing of c: the caller uses its memory again.

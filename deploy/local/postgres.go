@@ -167,19 +167,27 @@ func (p *Postgres) init(ctx context.Context, o PostgresOptions) error {
 	if o.Unsynced {
 		args = append(args, "--no-sync")
 	}
-	initdb, err := p.start("initdb", args, syscall.SIGKILL)
+	if err := p.run(ctx, "initdb", args...); err != nil {
+		return err
+	}
+	return os.WriteFile(made, nil, 0o600)
+}
+
+// run runs a program of PostgreSQL to its end.
+func (p *Postgres) run(ctx context.Context, name string, args ...string) error {
+	process, err := p.start(name, args, syscall.SIGKILL)
 	if err != nil {
 		return err
 	}
 	select {
-	case <-initdb.Done():
+	case <-process.Done():
 	case <-ctx.Done():
-		return errors.Join(context.Cause(ctx), initdb.Kill())
+		return errors.Join(context.Cause(ctx), process.Kill())
 	}
-	if initdb.err != nil {
-		return initdb.Ended()
+	if process.err != nil {
+		return process.Ended()
 	}
-	return os.WriteFile(made, nil, 0o600)
+	return nil
 }
 
 // configure sets the server's parameters.

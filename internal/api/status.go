@@ -61,7 +61,6 @@ func statusOf(err error) *status.Status {
 		blocked   *messages.BlockedError
 		notActive *actors.NotActiveError
 		closed    *messages.UnavailableError
-		stale     *messages.StaleEpochError
 		corrupt   *messages.CorruptError
 		gap       *messages.LogGapError
 		regressed *messages.LogRegressedError
@@ -87,7 +86,7 @@ func statusOf(err error) *status.Status {
 		return status.New(codes.FailedPrecondition, err.Error())
 	case errors.As(err, &notOwner):
 		return withDetails(codes.Unavailable, err.Error(), routing.NotOwnerDetail(notOwner), retryDetail())
-	case errors.As(err, &notActive), errors.As(err, &stale), errors.As(err, &closed),
+	case errors.As(err, &notActive), messages.IsFenced(err), errors.As(err, &closed),
 		errors.Is(err, inference.ErrClosed), errors.Is(err, inference.ErrNoDevice):
 		return withDetails(codes.Unavailable, err.Error(), retryDetail())
 	case errors.As(err, &corrupt), errors.As(err, &gap), errors.As(err, &regressed):

@@ -321,7 +321,7 @@ func (s *Service) writePositions(ctx context.Context, terms []*term) {
 		for _, w := range written[i] {
 			w.markUnwritten()
 		}
-		if _, stale := errors.AsType[*messages.StaleEpochError](err); !stale && ctx.Err() == nil {
+		if !messages.IsFenced(err) && ctx.Err() == nil {
 			s.o.Logger.Warn("the positions of destinations could not be written: the node retries", "shard", batches[i].Shard, "error", err)
 		}
 	}

@@ -80,7 +80,7 @@ func (w *worker) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		_ = retry(ctx, backoff.NewConstantBackOff(storeBackoff), func() error { // fails only when ctx ends
 			err := w.session(ctx)
-			if _, stale := errors.AsType[*messages.StaleEpochError](err); err != nil && !stale && ctx.Err() == nil {
+			if err != nil && !messages.IsFenced(err) && ctx.Err() == nil {
 				w.logger.Warn("transitions cannot be read: the node retries", "error", err)
 			}
 			return err

@@ -13,6 +13,9 @@
 //  6. A full or damaged disk refuses writes with *messages.UnavailableError and loses nothing that
 //     was written before.
 //
+// The store never returns *messages.StoreRegressedError. It locks its directory, so its data can be
+// replaced by an older copy only while it is closed, and the next owner then loads that copy.
+//
 // # Layout
 //
 // Keys begin with the shard (2 bytes, big endian) and a kind (1 byte):

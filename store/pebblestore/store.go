@@ -340,6 +340,15 @@ func release(b *pebble.Batch, sh *shard, shard int, epoch uint64) error {
 	return setOwner(b, shard, epoch, "")
 }
 
+// CheckFence implements store.CheckpointStore.
+func (s *Store) CheckFence(ctx context.Context, shard int, epoch uint64) error {
+	_, leave, err := s.enterFenced(ctx, shard, epoch)
+	if err == nil {
+		leave()
+	}
+	return err
+}
+
 // Owner implements store.CheckpointStore.
 func (s *Store) Owner(ctx context.Context, shard int) (owner string, epoch uint64, err error) {
 	sh, leave, err := s.enter(ctx, shard)

@@ -35,9 +35,10 @@ func (s *Store) SnapshotBase(ctx context.Context, shard int, epoch uint64) error
 	if err != nil {
 		return err
 	}
+	f := s.newWriteFence(shard, epoch)
 	return db.retryWithin(ctx, db.pool, baseTimeout, baseTimeout, func(ctx context.Context, conn *pgx.Conn, try int) error {
 		var generation int64
-		err := inTxOnConn(ctx, conn, shard, lockWrite, try, s.fenced(shard, epoch, func(ctx context.Context, tx pgx.Tx, _ *shardRow, _ int) error {
+		err := inTxOnConn(ctx, conn, shard, lockWrite, try, f.guard(func(ctx context.Context, tx pgx.Tx, _ *shardRow, _ int) error {
 			return tx.QueryRow(ctx, `UPDATE footfall_shards SET generation = generation + 1 WHERE shard = $1 RETURNING generation`, shard).
 				Scan(&generation)
 		}))
@@ -52,7 +53,7 @@ func (s *Store) SnapshotBase(ctx context.Context, shard int, epoch uint64) error
 		if err != nil {
 			return err
 		}
-		err = inTxOnConn(ctx, conn, shard, lockWrite, try, s.fenced(shard, epoch, func(ctx context.Context, tx pgx.Tx, _ *shardRow, _ int) error {
+		err = inTxOnConn(ctx, conn, shard, lockWrite, try, f.guard(func(ctx context.Context, tx pgx.Tx, _ *shardRow, _ int) error {
 			_, err := tx.Exec(ctx, `
 				INSERT INTO footfall_bases (shard, generation, meta) VALUES ($1, $2, $3)
 				ON CONFLICT (shard) DO UPDATE SET generation = excluded.generation, meta = excluded.meta

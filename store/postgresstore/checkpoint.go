@@ -36,9 +36,13 @@ func (s *Store) Checkpoint(ctx context.Context, c *messages.Checkpoint) error {
 	if err != nil {
 		return err
 	}
+	chained, err := s.beginWrite(ctx, c.Shard, c.Epoch, checkpointChain)
+	if err != nil {
+		return err
+	}
 	write := rand.Int64()
 	var dropped uint64
-	err = s.writeFenced(ctx, c.Shard, c.Epoch, lockWrite, func(ctx context.Context, tx pgx.Tx, row *shardRow, try int) error {
+	err = s.inTx(ctx, c.Shard, lockWrite, chained.guard(func(ctx context.Context, tx pgx.Tx, row *shardRow, try int) error {
 		if try > 0 {
 			switch stored, err := lastWrite(ctx, tx, c.Shard); {
 			case err != nil:
@@ -61,13 +65,15 @@ func (s *Store) Checkpoint(ctx context.Context, c *messages.Checkpoint) error {
 			INSERT INTO footfall_checkpoints (shard, write_id, meta) VALUES ($1, $2, $3)
 			ON CONFLICT (shard) DO UPDATE SET write_id = excluded.write_id, meta = excluded.meta`,
 			c.Shard, write, withChecksum(metaKind, c.Shard, nil, meta))
+		w.writeNumbers(chained)
 		w.due(c)
 		w.values(c.Shard, c.Values)
 		if c.Release {
 			w.queue(0, release, c.Shard)
 		}
 		return w.flush(ctx)
-	})
+	}))
+	chained.end(err, appended{})
 	if err != nil {
 		return err
 	}

@@ -36,6 +36,7 @@ type database struct {
 	// failed is the reason why the last call failed; nil after a successful one.
 	failed            atomic.Pointer[messages.UnavailableError]
 	retries, failures atomic.Uint64
+	regressions       atomic.Uint64
 	errors            [reasons]atomic.Uint64
 	// seconds and leaseSeconds observe the duration of attempts, by pool.
 	seconds, leaseSeconds prometheus.Observer

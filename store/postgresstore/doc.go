@@ -17,6 +17,8 @@
 //     conflict of transactions. When that fails for too long, the error is
 //     *messages.UnavailableError. No attempt takes effect once a later call of the same epoch has.
 //  8. No error and no log line contains a password.
+//  9. Once a database has lost a confirmed write of an epoch, the reads and writes of that epoch
+//     fail with *messages.StoreRegressedError.
 //
 // # Fenced writes
 //
@@ -42,6 +44,25 @@
 // table followed by an INSERT was up to a third faster, but temporary tables are slow on some
 // servers, and an ordinary table would double the bytes written.
 //
+// # Lost writes
+//
+// A database goes back in time when it fails over to a lagging replica, or is restored. Checkpoints
+// are incremental, so writing the next one on top of an older one would lose the changes between
+// them. The store prevents that:
+//
+//  1. It numbers the writes of each shard in two chains, and stores the number in the write's
+//     transaction. The epoch's [grant] remembers the last confirmed numbers.
+//  2. Every fenced read and write checks that the database has reached both numbers. The database
+//     may be ahead, since a write that returned an error may have been committed.
+//  3. After a failed check the owner acquires the shard again, loads the older checkpoint, and
+//     replays the log.
+//  4. Transitions, deliveries and values do not follow from the log. Acquire and Release write the
+//     lost ones again from the grant's [journal], unless another node has acquired the shard since.
+//
+// Base snapshots and deletions of transitions are checked but not numbered: they depend on no
+// earlier write, and their owner repeats them. Documents and removals of dead letters have no
+// owner, so their loss is not detected.
+//
 // # Several databases
 //
 // Shard s is in database s mod n of the list, together with its owner's lease: each member renews
@@ -51,8 +72,7 @@
 // # Requirements on the server
 //
 // Commits must be durable; the store switches synchronous_commit on where it is off. They should
-// survive a failover: with asynchronous replication, the last epochs may be lost with the primary.
-// The store distinguishes a lost epoch from a later one with the same number, so two owners never
-// write. But checkpoints may be lost, and the shards then replay the log. The clocks of primary and
-// standby must differ by less than the duration of a lease.
+// survive a failover: see "Lost writes" for what happens if they do not. The store distinguishes a
+// lost epoch from a later one with the same number, so two owners never write. The clocks of primary
+// and standby must differ by less than the duration of a lease.
 package postgresstore

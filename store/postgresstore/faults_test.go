@@ -346,6 +346,7 @@ func TestServerRestarts(t *testing.T) {
 // Calls fail once the server is down for longer than retryFor, and succeed again after its restart.
 func TestServerDown(t *testing.T) {
 	own := local.TestPostgres(t, local.PostgresOptions{Unsynced: true})
+	open(t, Options{}, own.URL("")) // creating the tables may take longer than the short timeout below
 	s := open(t, Options{retryFor: 200 * time.Millisecond}, own.URL(""))
 	epoch, err := s.Acquire(t.Context(), 1, "node-a")
 	require.NoError(t, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -22,20 +23,38 @@ const (
 	lockExclusive rowLock = "FOR UPDATE"
 )
 
+// storedFence is the part of a shard's state that every fenced call checks. It is the zero value
+// for a shard that was never acquired.
+type storedFence struct {
+	epoch  uint64
+	token  int64
+	writes writeNumbers
+}
+
+// fenceColumns selects the storedFence of shard $1 from footfall_shards s. The subqueries run once
+// per statement, not once per row.
+const fenceColumns = `s.epoch, s.token,
+	coalesce((SELECT number FROM footfall_writes WHERE shard = $1 AND chain = 0), 0),
+	coalesce((SELECT number FROM footfall_writes WHERE shard = $1 AND chain = 1), 0)`
+
+// columns returns the scan targets for fenceColumns.
+func (f *storedFence) columns() []any {
+	return []any{&f.epoch, &f.token, &f.writes[checkpointChain], &f.writes[appendChain]}
+}
+
 // shardRow is the row of a shard that a transaction has locked.
 type shardRow struct {
-	epoch uint64
-	token int64
-	dead  deadCounts
+	storedFence
+	dead deadCounts
 }
 
 // lockShard locks a shard's row. It returns nil for a shard that was never acquired.
 func lockShard(ctx context.Context, tx pgx.Tx, shard int, l rowLock) (*shardRow, error) {
 	var r shardRow
 	err := tx.QueryRow(ctx, `
-		SELECT epoch, token, dead_kept, dead_bytes, dead_dropped, floor_offset, floor_index
-		FROM footfall_shards WHERE shard = $1 `+string(l), shard).
-		Scan(&r.epoch, &r.token, &r.dead.kept, &r.dead.bytes, &r.dead.dropped, &r.dead.next.Offset, &r.dead.next.Index)
+		SELECT `+fenceColumns+`, dead_kept, dead_bytes, dead_dropped, floor_offset, floor_index
+		FROM footfall_shards s WHERE s.shard = $1 `+string(l), shard).
+		Scan(append(r.columns(), &r.dead.kept, &r.dead.bytes, &r.dead.dropped, &r.dead.next.Offset, &r.dead.next.Index)...)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}
@@ -71,64 +90,133 @@ func inTxOnConn(ctx context.Context, conn *pgx.Conn, shard int, l rowLock, try i
 	})
 }
 
-// writeFenced is inTx, but fails unless epoch is the shard's current one.
-func (s *Store) writeFenced(ctx context.Context, shard int, epoch uint64, l rowLock, do txFunc) error {
-	return s.inTx(ctx, shard, l, s.fenced(shard, epoch, do))
+// fence holds what a call expects to find in the database.
+type fence struct {
+	store *Store
+	shard int
+	epoch uint64
+	// grant is nil if the epoch was not acquired through this store, as for a reader of another
+	// node's shard. Then only the epoch is checked.
+	grant *grant
+	// confirmed are the writes that had succeeded when the call began.
+	confirmed writeNumbers
+	// superseded is set for a write under an epoch that this store has already replaced. A database
+	// that went back may have that epoch again.
+	superseded bool
 }
 
-// fenced returns a txFunc that checks the epoch before it calls do.
-func (s *Store) fenced(shard int, epoch uint64, do txFunc) txFunc {
+// newFence returns the fence of a call. It must be created before the call's first statement.
+func (s *Store) newFence(shard int, epoch uint64) fence {
+	f := fence{store: s, shard: shard, epoch: epoch}
+	if g := s.grantOf(shard); g != nil && g.epoch == epoch {
+		f.grant, f.confirmed = g, g.confirmedWrites()
+	}
+	return f
+}
+
+// newWriteFence is newFence for a call that changes the shard's data.
+func (s *Store) newWriteFence(shard int, epoch uint64) fence {
+	f := s.newFence(shard, epoch)
+	if f.grant == nil {
+		g := s.grantOf(shard)
+		f.superseded = g != nil && g.epoch > epoch
+	}
+	return f
+}
+
+// check fails with *messages.StaleEpochError if another acquisition has the shard, and with
+// *messages.StoreRegressedError if the database has lost the acquisition or a confirmed write.
+func (f *fence) check(stored storedFence) error {
+	if f.grant != nil && f.grant.lostIn(stored, f.confirmed) {
+		f.store.countRegression(f.shard, f.grant)
+		if stored.epoch < f.epoch || stored.token == f.grant.token {
+			return &messages.StoreRegressedError{Shard: f.shard, Epoch: f.epoch, Stored: stored.epoch}
+		}
+	}
+	return f.checkEpoch(stored)
+}
+
+// checkEpoch fails with *messages.StaleEpochError unless the database has the fence's epoch, from
+// the same acquisition.
+func (f *fence) checkEpoch(stored storedFence) error {
+	if f.epoch == stored.epoch && f.epoch != 0 && !f.superseded && (f.grant == nil || f.grant.token == stored.token) {
+		return nil
+	}
+	f.store.stale.Add(1)
+	return &messages.StaleEpochError{Shard: f.shard, Epoch: f.epoch, Stored: stored.epoch}
+}
+
+// lostIn reports whether a database with the stored fence has lost the grant, or one of the
+// confirmed writes.
+func (g *grant) lostIn(stored storedFence, confirmed writeNumbers) bool {
+	if stored.token != g.token {
+		return stored.epoch <= g.epoch
+	}
+	return stored.writes[checkpointChain] < confirmed[checkpointChain] || stored.writes[appendChain] < confirmed[appendChain]
+}
+
+// countRegression counts and logs that the database has lost writes of a grant, once per grant.
+func (s *Store) countRegression(shard int, g *grant) {
+	if g.regressed.Swap(true) {
+		return
+	}
+	db := s.databases[shard%len(s.databases)]
+	db.regressions.Add(1)
+	s.options.Logger.Error("the database has lost committed writes; the shard reloads and replays its log", "database", db.name, "shard", shard, "epoch", g.epoch)
+}
+
+// guard returns a txFunc that checks the fence before it calls do.
+func (f *fence) guard(do txFunc) txFunc {
 	return func(ctx context.Context, tx pgx.Tx, row *shardRow, try int) error {
 		if row == nil {
 			row = &shardRow{}
 		}
-		if err := s.checkEpoch(shard, epoch, row.epoch, row.token); err != nil {
+		if err := f.check(row.storedFence); err != nil {
 			return err
 		}
 		return do(ctx, tx, row, try)
 	}
 }
 
-// checkEpoch fails with *messages.StaleEpochError unless epoch is the one in the shard's row, from
-// the same acquisition.
-func (s *Store) checkEpoch(shard int, epoch, stored uint64, token int64) error {
-	own := s.tokenOf(shard, epoch)
-	if epoch == stored && epoch != 0 && (own == 0 || own == token) {
-		return nil
+// CheckFence implements store.CheckpointStore.
+func (s *Store) CheckFence(ctx context.Context, shard int, epoch uint64) error {
+	err := s.readFenced(ctx, shard, epoch, `SELECT `+fenceColumns+` FROM footfall_shards s WHERE s.shard = $1`,
+		nil, nil, func() {}, func() error { return nil })
+	if g := s.grantOf(shard); err == nil && g != nil {
+		g.journal.trim(time.Now()) // an idle shard adds no entry, which would trim it
 	}
-	s.stale.Add(1)
-	return &messages.StaleEpochError{Shard: shard, Epoch: epoch, Stored: stored}
+	return err
 }
 
-// readFenced runs a query and checks the epoch, which together with the token must be the query's
-// first columns. It calls begin before the first row of each attempt, and each after it has scanned
-// a row into columns. The query joins the shard's row with other tables by LEFT JOIN: where these
-// have no rows, each is called once with null columns.
+// readFenced runs a query whose first columns are fenceColumns, and checks the fence. It calls
+// begin before the first row of each attempt, and each after it has scanned a row into columns. The
+// query joins the shard's row with other tables by LEFT JOIN: if these have no rows, each is called
+// once with null columns.
 func (s *Store) readFenced(ctx context.Context, shard int, epoch uint64, sql string, args []any, columns []any, begin func(), each func() error) error {
 	db, err := s.databaseOf(shard)
 	if err != nil {
 		return err
 	}
+	f := s.newFence(shard, epoch)
 	return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
 		begin()
 		rows, err := conn.Query(ctx, sql, append([]any{shard}, args...)...)
 		if err != nil {
 			return err
 		}
-		var stored uint64
-		var token int64
+		var stored storedFence
 		checked := false
-		_, err = pgx.ForEachRow(rows, append([]any{&stored, &token}, columns...), func() error {
+		_, err = pgx.ForEachRow(rows, append(stored.columns(), columns...), func() error {
 			if !checked {
 				checked = true
-				if err := s.checkEpoch(shard, epoch, stored, token); err != nil {
+				if err := f.check(stored); err != nil {
 					return err
 				}
 			}
 			return each()
 		})
 		if err == nil && !checked {
-			return s.checkEpoch(shard, epoch, 0, 0)
+			return f.check(storedFence{})
 		}
 		return err
 	})

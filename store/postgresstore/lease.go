@@ -1,6 +1,7 @@
 package postgresstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,8 @@ func (s *Store) Acquire(ctx context.Context, shard int, owner string) (epoch uin
 	incarnation := s.incarnations[owner]
 	s.mu.Unlock()
 	token := rand.Int64N(1<<62) + 1
+	last := s.grantOf(shard)
+	var previous storedFence
 	err = s.acquireTx(ctx, shard, owner, incarnation, func(ctx context.Context, tx pgx.Tx, row *shardRow, _ int) error {
 		if row == nil {
 			// If another member inserts the row first, lockShard waits for that member.
@@ -42,7 +45,14 @@ func (s *Store) Acquire(ctx context.Context, shard int, owner string) (epoch uin
 		if err := checkFree(ctx, tx, shard, owner, incarnation); err != nil {
 			return err
 		}
+		if previous, err = s.restoreWrites(ctx, tx, shard, last); err != nil {
+			return err
+		}
 		epoch = row.epoch + 1
+		if last != nil {
+			// Even if the database has lost epochs, calls of the last grant must not pass for new ones.
+			epoch = max(epoch, last.epoch+1)
+		}
 		_, err := tx.Exec(ctx, `
 			UPDATE footfall_shards SET epoch = $2, token = $3, owner = $4, incarnation = $5 WHERE shard = $1`,
 			shard, epoch, token, owner, incarnation)
@@ -53,8 +63,8 @@ func (s *Store) Acquire(ctx context.Context, shard int, owner string) (epoch uin
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.grants[shard].epoch < epoch {
-		s.grants[shard] = grant{epoch, token}
+	if g := s.grants[shard]; g == nil || g.epoch < epoch {
+		s.grants[shard] = newGrant(epoch, token, previous)
 	}
 	return epoch, nil
 }
@@ -84,12 +94,26 @@ func checkFree(ctx context.Context, tx pgx.Tx, shard int, member, incarnation st
 
 const release = `UPDATE footfall_shards SET owner = '', incarnation = '' WHERE shard = $1`
 
-// Release implements store.CheckpointStore.
+// Release implements store.CheckpointStore. It also releases a shard whose writes the database has
+// lost, and restores the journal for the next owner first.
 func (s *Store) Release(ctx context.Context, shard int, epoch uint64) error {
-	return s.writeFenced(ctx, shard, epoch, lockWrite, func(ctx context.Context, tx pgx.Tx, _ *shardRow, _ int) error {
-		_, err := tx.Exec(ctx, release, shard)
+	f := s.newFence(shard, epoch)
+	var refused error
+	err := s.inTx(ctx, shard, lockExclusive, func(ctx context.Context, tx pgx.Tx, row *shardRow, _ int) error {
+		if row == nil {
+			return f.checkEpoch(storedFence{})
+		}
+		stored, err := s.restoreWrites(ctx, tx, shard, f.grant)
+		if err != nil {
+			return err
+		}
+		if refused = f.checkEpoch(stored); refused != nil {
+			return nil // commit the restored writes
+		}
+		_, err = tx.Exec(ctx, release, shard)
 		return err
 	})
+	return cmp.Or(err, refused)
 }
 
 // Renew implements store.LeaseStore. It also renews a lease that has lapsed. Call Owned afterwards

@@ -71,6 +71,24 @@ func statement(tb testing.TB, url, sql string, args ...any) {
 	require.NoError(tb, err)
 }
 
+// snapshot copies the tables of shards, and returns a function that puts the copies back.
+func snapshot(t *testing.T, urls ...string) (restore func()) {
+	t.Helper()
+	var save, load string
+	for _, table := range []string{"shards", "writes", "checkpoints", "customers", "transitions", "deliveries", "values", "due", "dead_letters"} {
+		save += fmt.Sprintf("DROP TABLE IF EXISTS saved_%[1]s; CREATE TABLE saved_%[1]s AS TABLE footfall_%[1]s;", table)
+		load += fmt.Sprintf("DELETE FROM footfall_%[1]s; INSERT INTO footfall_%[1]s TABLE saved_%[1]s;", table)
+	}
+	for _, url := range urls {
+		statement(t, url, save)
+	}
+	return func() {
+		for _, url := range urls {
+			statement(t, url, load)
+		}
+	}
+}
+
 func conformance(t *testing.T, databases int) {
 	storetest.Run(t, func(t *testing.T) storetest.Harness {
 		var urls []string
@@ -87,7 +105,8 @@ func conformance(t *testing.T, databases int) {
 				s = open(t, o, urls...)
 				return s
 			},
-			Another: func(t *testing.T) store.CheckpointStore { return open(t, o, urls...) },
+			Another:  func(t *testing.T) store.CheckpointStore { return open(t, o, urls...) },
+			Snapshot: func(t *testing.T) func() { return snapshot(t, urls...) },
 			Corrupt: func(t *testing.T, shard int, id string) {
 				statement(t, urls[shard%databases], `
 					UPDATE footfall_customers SET value = set_byte(value, octet_length(value) - 1, get_byte(value, octet_length(value) - 1) # 1)

@@ -18,6 +18,7 @@ var (
 	abandonedDesc   = prometheus.NewDesc("footfall_store_connection_waits_abandoned_total", "Calls that were cancelled while they waited for a connection.", []string{"database", "pool"}, nil)
 	errorsDesc      = prometheus.NewDesc("footfall_store_errors_total", "Failed attempts of calls to a database, by reason.", []string{"database", "reason"}, nil)
 	upDesc          = prometheus.NewDesc("footfall_store_up", "1 if the database answered the last call, else 0.", []string{"database"}, nil)
+	regressionsDesc = prometheus.NewDesc("footfall_store_regressions_total", "Times that a database had lost committed writes of a shard, as after a failover to a lagging replica.", []string{"database"}, nil)
 	replayedDesc    = prometheus.NewDesc("footfall_store_commits_without_answer_total", "Checkpoints whose commit succeeded although its answer was lost.", nil, nil)
 )
 
@@ -51,7 +52,7 @@ func newCallSeconds() *prometheus.HistogramVec {
 
 // Describe implements prometheus.Collector.
 func (s *Store) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{connectionsDesc, limitDesc, waitsDesc, waitedDesc, retriesDesc, failuresDesc, upDesc, replayedDesc, openedDesc, abandonedDesc, errorsDesc} {
+	for _, d := range []*prometheus.Desc{connectionsDesc, limitDesc, waitsDesc, waitedDesc, retriesDesc, failuresDesc, upDesc, replayedDesc, openedDesc, abandonedDesc, errorsDesc, regressionsDesc} {
 		ch <- d
 	}
 	s.calls.Describe(ch)
@@ -85,6 +86,7 @@ func (s *Store) Collect(ch chan<- prometheus.Metric) {
 		for reason := range db.errors {
 			send(errorsDesc, prometheus.CounterValue, float64(db.errors[reason].Load()), database, reasonNames[reason])
 		}
+		send(regressionsDesc, prometheus.CounterValue, float64(db.regressions.Load()), database)
 		send(retriesDesc, prometheus.CounterValue, float64(db.retries.Load()), database)
 		send(failuresDesc, prometheus.CounterValue, float64(db.failures.Load()), database)
 	}

@@ -16,7 +16,7 @@ import (
 func (s *Store) Load(ctx context.Context, shard int, epoch uint64) (meta *footfallv1.CheckpointMeta, err error) {
 	var stored pgtype.DriverBytes
 	err = s.readFenced(ctx, shard, epoch, `
-		SELECT s.epoch, s.token, c.meta FROM footfall_shards s
+		SELECT `+fenceColumns+`, c.meta FROM footfall_shards s
 		LEFT JOIN footfall_checkpoints c ON c.shard = s.shard WHERE s.shard = $1`,
 		nil, []any{&stored}, func() { meta = nil }, func() (err error) {
 			meta, err = decodeMeta(shard, stored, "checkpoint")
@@ -57,7 +57,7 @@ func (s *Store) Get(ctx context.Context, shard int, epoch uint64, ids []string) 
 	var buf []byte
 	hits := 0
 	err := s.readFenced(ctx, shard, epoch, `
-		SELECT s.epoch, s.token, c.id, c.value FROM footfall_shards s
+		SELECT `+fenceColumns+`, c.id, c.value FROM footfall_shards s
 		LEFT JOIN LATERAL (
 			SELECT c.id, c.value FROM unnest($2::bytea[]) AS u(id)
 			JOIN footfall_customers c ON c.shard = s.shard AND c.id = u.id
@@ -107,7 +107,7 @@ func copyInto(buf, v []byte) (copied, rest []byte) {
 func (s *Store) Scan(ctx context.Context, shard int, epoch uint64, after string, limit int) ([]messages.CustomerRecord, error) {
 	return s.scan(shard, after, limit, func(p *page) error {
 		return s.readFenced(ctx, shard, epoch, `
-			SELECT s.epoch, s.token, c.id, c.value FROM footfall_shards s
+			SELECT `+fenceColumns+`, c.id, c.value FROM footfall_shards s
 			LEFT JOIN LATERAL (
 				SELECT id, value FROM footfall_customers
 				WHERE shard = s.shard AND id > $2 ORDER BY id LIMIT $3

@@ -71,7 +71,7 @@ type Store struct {
 
 	mu sync.Mutex // guards grants and incarnations
 	// grants holds the last acquisition of each shard through this store.
-	grants map[int]grant
+	grants map[int]*grant
 	// incarnations holds, for each member, the incarnation that last renewed its lease through this store.
 	incarnations map[string]string
 
@@ -81,13 +81,6 @@ type Store struct {
 	calls *prometheus.HistogramVec
 
 	checkpoints, customers, bytes, stale, gets, hits, scanned, deadDropped, replayed atomic.Uint64
-}
-
-// grant is an acquisition of a shard. The token distinguishes epochs with the same number: see
-// footfall_shards.token.
-type grant struct {
-	epoch uint64
-	token int64
 }
 
 // Open connects to the databases, which must be in the order of creation, and updates their tables.
@@ -121,7 +114,7 @@ func Open(ctx context.Context, urls []string, o Options) (_ *Store, err error) {
 // newStore returns a store without databases.
 func newStore(o Options) *Store {
 	o.defaults()
-	s := &Store{options: o, grants: map[int]grant{}, incarnations: map[string]string{}, calls: newCallSeconds()}
+	s := &Store{options: o, grants: map[int]*grant{}, incarnations: map[string]string{}, calls: newCallSeconds()}
 	const typicalBytes = 800
 	s.valueBytes.Store(typicalBytes)
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
@@ -255,16 +248,6 @@ func (s *Store) databaseOf(shard int) (*database, error) {
 	return s.databases[shard%len(s.databases)], nil
 }
 
-// tokenOf returns the token of an epoch that was acquired through this store; 0 for other epochs.
-func (s *Store) tokenOf(shard int, epoch uint64) int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if g := s.grants[shard]; g.epoch == epoch {
-		return g.token
-	}
-	return 0
-}
-
 // Stats count what a store did since it was opened.
 type Stats struct {
 	// Checkpoints, Customers and CustomerBytes count what became durable.
@@ -278,6 +261,8 @@ type Stats struct {
 	DeadLettersDropped uint64
 	// Retries counts repeated attempts, Failures calls that failed in the end; both by database.
 	Retries, Failures []uint64
+	// Regressions counts the acquisitions of which a database has lost committed writes.
+	Regressions uint64
 	// Replayed counts checkpoints whose commit had succeeded although its answer was lost.
 	Replayed uint64
 }
@@ -298,6 +283,7 @@ func (s *Store) Stats() Stats {
 	for _, db := range s.databases {
 		st.Retries = append(st.Retries, db.retries.Load())
 		st.Failures = append(st.Failures, db.failures.Load())
+		st.Regressions += db.regressions.Load()
 	}
 	return st
 }

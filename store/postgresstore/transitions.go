@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/jackc/pgx/v5"
@@ -29,13 +30,13 @@ func (s *Store) AppendTransitions(ctx context.Context, batches []messages.ShardT
 		}
 	}
 	var wg sync.WaitGroup
-	for d, those := range byDatabase {
-		if len(those) == 0 {
+	for d, indexes := range byDatabase {
+		if len(indexes) == 0 {
 			continue
 		}
 		wg.Go(func() {
-			err := s.appendTransitions(ctx, s.databases[d], batches, those, errs)
-			for _, i := range those {
+			err := s.appendTransitions(ctx, s.databases[d], batches, indexes, errs)
+			for _, i := range indexes {
 				if err != nil {
 					errs[i] = err // nothing was written
 				}
@@ -64,12 +65,43 @@ func checkTransitions(t *messages.ShardTransitions) error {
 	return nil
 }
 
-// appendTransitions writes those batches that belong to a database in one transaction. It sets the
-// errors of batches with a stale epoch, and leaves them out.
-func (s *Store) appendTransitions(ctx context.Context, db *database, batches []messages.ShardTransitions, those []int, errs []error) error {
-	shards := make([]int32, 0, len(those))
-	for _, i := range those {
-		shards = append(shards, int32(batches[i].Shard))
+// appendTransitions writes the batches with the given indexes, which belong to one database, in one
+// transaction. It leaves out batches that fail their fence, and sets their errors.
+func (s *Store) appendTransitions(ctx context.Context, db *database, batches []messages.ShardTransitions, indexes []int, errs []error) (err error) {
+	// Batches of the same shard and epoch form one write.
+	type shardWrite struct {
+		*chainWrite
+		indexes []int
+		content appended
+		err     error
+	}
+	var writes []*shardWrite
+	defer func() {
+		for _, w := range writes {
+			w.end(cmp.Or(err, w.err), w.content)
+			for _, i := range w.indexes {
+				errs[i] = w.err
+			}
+		}
+	}()
+	// All callers begin their writes in the same order, so they cannot deadlock.
+	compare := func(a, b int) int {
+		return cmp.Or(cmp.Compare(batches[a].Shard, batches[b].Shard), cmp.Compare(batches[a].Epoch, batches[b].Epoch))
+	}
+	slices.SortStableFunc(indexes, compare)
+	var shards []int32
+	for n, i := range indexes {
+		b := &batches[i]
+		if n == 0 || compare(indexes[n-1], i) != 0 {
+			chained, err := s.beginWrite(ctx, b.Shard, b.Epoch, appendChain)
+			if err != nil {
+				return err
+			}
+			writes, shards = append(writes, &shardWrite{chainWrite: chained}), append(shards, int32(b.Shard))
+		}
+		w := writes[len(writes)-1]
+		w.indexes = append(w.indexes, i)
+		w.content.rows, w.content.deliveries = append(w.content.rows, b.Rows...), append(w.content.deliveries, b.Deliveries...)
 	}
 	return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, try int) error {
 		lock := lockShared
@@ -82,29 +114,33 @@ func (s *Store) appendTransitions(ctx context.Context, db *database, batches []m
 				return err
 			}
 			var rows transitionRows
-			for _, i := range those {
-				b := &batches[i]
-				row := stored[b.Shard]
-				if errs[i] = s.checkEpoch(b.Shard, b.Epoch, row.epoch, row.token); errs[i] == nil {
-					rows.add(b)
+			var accepted []*chainWrite
+			for _, w := range writes {
+				if w.err = w.check(stored[w.shard]); w.err == nil {
+					rows.add(&messages.ShardTransitions{Shard: w.shard, Rows: w.content.rows, Deliveries: w.content.deliveries})
+					accepted = append(accepted, w.chainWrite)
 				}
 			}
-			return rows.send(ctx, tx)
+			sender := batchSender{tx: tx}
+			sender.writeNumbers(accepted...)
+			sender.transitions(&rows)
+			return sender.flush(ctx)
 		})
 	})
 }
 
-// lockShards locks the rows of shards. Those that were never acquired are missing in the result.
-func lockShards(ctx context.Context, tx pgx.Tx, shards []int32, l rowLock) (map[int]shardRow, error) {
-	rows, err := tx.Query(ctx, `SELECT shard, epoch, token FROM footfall_shards WHERE shard = ANY($1) ORDER BY shard `+string(l), shards)
+// lockShards locks the rows of shards. The result lacks shards that were never acquired.
+func lockShards(ctx context.Context, tx pgx.Tx, shards []int32, l rowLock) (map[int]storedFence, error) {
+	columns := strings.ReplaceAll(fenceColumns, "$1", "s.shard")
+	rows, err := tx.Query(ctx, `SELECT `+columns+`, s.shard FROM footfall_shards s WHERE s.shard = ANY($1) ORDER BY s.shard `+string(l), shards)
 	if err != nil {
 		return nil, err
 	}
-	found := make(map[int]shardRow, len(shards))
+	found := make(map[int]storedFence, len(shards))
 	var shard int
-	var r shardRow
-	_, err = pgx.ForEachRow(rows, []any{&shard, &r.epoch, &r.token}, func() error {
-		found[shard] = r
+	var stored storedFence
+	_, err = pgx.ForEachRow(rows, append(stored.columns(), &shard), func() error {
+		found[shard] = stored
 		return nil
 	})
 	return found, err
@@ -151,8 +187,8 @@ func lastOfEach(rows []transitionRow) []transitionRow {
 	return slices.CompactFunc(rows, func(a, b transitionRow) bool { return compare(a, b) == 0 })
 }
 
-func (r *transitionRows) send(ctx context.Context, tx pgx.Tx) error {
-	w := batchSender{tx: tx}
+// transitions queues the statements that write transitions and deliveries.
+func (w *batchSender) transitions(r *transitionRows) {
 	if rows := lastOfEach(r.transitions); len(rows) > 0 {
 		var shards []int32
 		var seqs []int64
@@ -187,7 +223,6 @@ func (r *transitionRows) send(ctx context.Context, tx pgx.Tx) error {
 			DELETE FROM footfall_deliveries WHERE (shard, destination) IN (
 				SELECT u.shard, u.destination FROM unnest($1::int[], $2::bytea[]) AS u(shard, destination))`, deleted.shards, deleted.destinations)
 	}
-	return w.flush(ctx)
 }
 
 // Transitions implements store.CheckpointStore.
@@ -195,7 +230,7 @@ func (s *Store) Transitions(ctx context.Context, shard int, epoch, after uint64,
 	var seq pgtype.Int8
 	var body pgtype.DriverBytes
 	err = s.readFenced(ctx, shard, epoch, `
-		SELECT s.epoch, s.token, o.seq, o.body FROM footfall_shards s
+		SELECT `+fenceColumns+`, o.seq, o.body FROM footfall_shards s
 		LEFT JOIN LATERAL (
 			SELECT seq, body FROM footfall_transitions
 			WHERE shard = s.shard AND seq > $2 ORDER BY seq LIMIT $3
@@ -218,17 +253,18 @@ func (s *Store) Transitions(ctx context.Context, shard int, epoch, after uint64,
 
 // DeleteTransitions implements store.CheckpointStore.
 func (s *Store) DeleteTransitions(ctx context.Context, shard int, epoch, through uint64) error {
-	return s.writeFenced(ctx, shard, epoch, lockShared, func(ctx context.Context, tx pgx.Tx, _ *shardRow, _ int) error {
+	f := s.newWriteFence(shard, epoch)
+	return s.inTx(ctx, shard, lockShared, f.guard(func(ctx context.Context, tx pgx.Tx, _ *shardRow, _ int) error {
 		_, err := tx.Exec(ctx, `DELETE FROM footfall_transitions WHERE shard = $1 AND seq <= $2`, shard, bigint(through))
 		return err
-	})
+	}))
 }
 
 // Deliveries implements store.CheckpointStore.
 func (s *Store) Deliveries(ctx context.Context, shard int, epoch uint64) (out []messages.DeliveryRow, err error) {
 	var destination, body pgtype.DriverBytes
 	err = s.readFenced(ctx, shard, epoch, `
-		SELECT s.epoch, s.token, d.destination, d.body FROM footfall_shards s
+		SELECT `+fenceColumns+`, d.destination, d.body FROM footfall_shards s
 		LEFT JOIN LATERAL (
 			SELECT destination, body FROM footfall_deliveries WHERE shard = s.shard ORDER BY destination
 		) d ON true WHERE s.shard = $1`,
@@ -281,7 +317,7 @@ func (s *Store) Due(ctx context.Context, shard int, epoch uint64, until int64, a
 	var at pgtype.Int8
 	var id pgtype.DriverBytes
 	err = s.readFenced(ctx, shard, epoch, `
-		SELECT s.epoch, s.token, d.at, d.id FROM footfall_shards s
+		SELECT `+fenceColumns+`, d.at, d.id FROM footfall_shards s
 		LEFT JOIN LATERAL (
 			SELECT at, id FROM footfall_due
 			WHERE shard = s.shard AND (at, id) > ($2, $3) AND at <= $4 ORDER BY at, id LIMIT $5

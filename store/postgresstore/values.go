@@ -57,11 +57,18 @@ func (s *Store) PutValues(ctx context.Context, shard int, epoch uint64, values [
 	if err := checkValues(shard, values); err != nil {
 		return err
 	}
-	return s.writeFenced(ctx, shard, epoch, lockShared, func(ctx context.Context, tx pgx.Tx, _ *shardRow, _ int) error {
+	chained, err := s.beginWrite(ctx, shard, epoch, appendChain)
+	if err != nil {
+		return err
+	}
+	err = s.inTx(ctx, shard, lockShared, chained.guard(func(ctx context.Context, tx pgx.Tx, _ *shardRow, _ int) error {
 		w := batchSender{tx: tx}
+		w.writeNumbers(chained)
 		w.values(shard, values)
 		return w.flush(ctx)
-	})
+	}))
+	chained.end(err, appended{values: values})
+	return err
 }
 
 // Values implements store.CheckpointStore.
@@ -69,7 +76,7 @@ func (s *Store) Values(ctx context.Context, shard int, epoch uint64, prefix, aft
 	var name, body pgtype.DriverBytes
 	end := prefix + "\xff" // no text has this byte
 	err = s.readFenced(ctx, shard, epoch, `
-		SELECT s.epoch, s.token, v.name, v.body FROM footfall_shards s
+		SELECT `+fenceColumns+`, v.name, v.body FROM footfall_shards s
 		LEFT JOIN LATERAL (
 			SELECT name, body FROM footfall_values
 			WHERE shard = s.shard AND name >= $2 AND name < $3 AND name > $4 ORDER BY name LIMIT $5

@@ -28,6 +28,9 @@ type Harness struct {
 	Another func(t *testing.T) store.CheckpointStore
 	// Corrupt changes the stored value of a customer.
 	Corrupt func(t *testing.T, shard int, id string)
+	// Snapshot copies the store's data, and returns a function that puts the copy back while the
+	// store is open. It is nil if only a closed store can be restored.
+	Snapshot func(t *testing.T) (restore func())
 	// DeadLetters is the maximum number of dead letters per shard, at most 200.
 	DeadLetters int
 }
@@ -43,6 +46,10 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 		{"concurrent owners get different epochs", testConcurrentAcquire},
 		{"every call refuses another epoch", testFence},
 		{"only the last of competing owners writes", testFenceRace},
+		{"a lost write fails every call until the shard is acquired again", testLostWrite},
+		{"a lost acquisition is detected, and its epoch is not used again", testLostAcquisition},
+		{"a release restores lost writes for the next owner", testLostHandOver},
+		{"a store that has lost nothing passes the fence", testNothingLost},
 		{"a checkpoint is read as it was written", testCheckpoint},
 		{"a later checkpoint changes only its customers", testOverwrite},
 		{"an empty value deletes the customer", testRemove},
@@ -271,8 +278,16 @@ func testConcurrentAcquire(t *testing.T, h Harness) {
 
 // fenced makes every call that takes an epoch, and returns the errors.
 func fenced(t *testing.T, s store.CheckpointStore, shard int, epoch uint64) map[string]error {
+	out := readAndWrite(t, s, shard, epoch)
+	out["release"] = s.Release(t.Context(), shard, epoch)
+	return out
+}
+
+// readAndWrite is fenced without Release.
+func readAndWrite(t *testing.T, s store.CheckpointStore, shard int, epoch uint64) map[string]error {
 	ctx := t.Context()
 	out := map[string]error{}
+	out["check fence"] = s.CheckFence(ctx, shard, epoch)
 	_, out["load"] = s.Load(ctx, shard, epoch)
 	_, out["get"] = s.Get(ctx, shard, epoch, []string{"c00001"})
 	_, out["scan"] = s.Scan(ctx, shard, epoch, "", 100)
@@ -291,7 +306,6 @@ func fenced(t *testing.T, s store.CheckpointStore, shard int, epoch uint64) map[
 	_, out["deliveries"] = s.Deliveries(ctx, shard, epoch)
 	_, out["due"] = s.Due(ctx, shard, epoch, 1000, messages.DueCustomer{}, 10)
 	out["snapshot base"] = s.SnapshotBase(ctx, shard, epoch)
-	out["release"] = s.Release(ctx, shard, epoch)
 	return out
 }
 

@@ -364,6 +364,15 @@ groups:
             {{ $value | humanize }} calls of {{ $labels.instance }} to database {{ $labels.database }} have failed
             within ten minutes, after several attempts.
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallStoreCallsFailing
+      - alert: FootfallStoreRegressed
+        expr: sum by (cluster, database) (increase(footfall_store_regressions_total[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.cluster }}: database {{ $labels.database }} has lost committed writes'
+          description: >-
+            Database {{ $labels.database }} went back in time, as after a failover to a lagging replica. The shards replay
+            their logs, so no event is lost. Recent changes to audiences, roll-outs and dead letters may be undone.
+          runbook_url: http://127.0.0.1:8080/runbooks/FootfallStoreRegressed
       - alert: FootfallDiskRefusesWrites
         expr: >-
           (max by (cluster, instance, room) (footfall_disk_failed) == 1)

@@ -617,6 +617,25 @@ tests:
                 10 calls of n1 to database 0 have failed within ten minutes, after several attempts.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallStoreCallsFailing
 
+  # A failover has lost writes of shards on two nodes.
+  - interval: 1m
+    input_series:
+      - {series: 'footfall_store_regressions_total{cluster="staging",instance="n1",database="0"}', values: '0x5 8x80'}
+      - {series: 'footfall_store_regressions_total{cluster="staging",instance="n2",database="0"}', values: '0x5 7x80'}
+    alert_rule_test:
+      - {alertname: FootfallStoreRegressed, eval_time: 5m, exp_alerts: []}
+      - alertname: FootfallStoreRegressed
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {cluster: "staging", database: "0", severity: "critical"}
+            exp_annotations:
+              summary: 'staging: database 0 has lost committed writes'
+              description: >-
+                Database 0 went back in time, as after a failover to a lagging replica. The shards replay their logs, so no
+                event is lost. Recent changes to audiences, roll-outs and dead letters may be undone.
+              runbook_url: http://127.0.0.1:8080/runbooks/FootfallStoreRegressed
+      - {alertname: FootfallStoreRegressed, eval_time: 70m, exp_alerts: []}
+
   # The disk is nearly full.
   - interval: 1m
     input_series:

@@ -56,6 +56,7 @@ tests:
       - {series: 'footfall_store_connections{cluster="production",instance="n1",database="0",pool="shards",state="busy"}', values: '3x480'}
       - {series: 'footfall_store_connections_limit{cluster="production",instance="n1",database="0",pool="shards"}', values: '8x480'}
       - {series: 'footfall_store_failures_total{cluster="production",instance="n1",database="0"}', values: '1x480'}
+      - {series: 'footfall_store_regressions_total{cluster="production",instance="n1",database="0"}', values: '0x480'}
       - {series: 'footfall_disk_refused_writes_total{cluster="production",instance="n1",room="log"}', values: '0x480'}
       - {series: 'footfall_disk_failed{cluster="production",instance="n1",room="log"}', values: '0x480'}
       # Models, whose inputs are like the training data.

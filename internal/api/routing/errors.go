@@ -22,10 +22,9 @@ import (
 func IsMoved(err error) bool {
 	var (
 		notActive *actors.NotActiveError
-		stale     *messages.StaleEpochError
 		notOwner  *cluster.NotOwnerError
 	)
-	return errors.As(err, &notActive) || errors.As(err, &stale) || errors.As(err, &notOwner)
+	return errors.As(err, &notActive) || messages.IsFenced(err) || errors.As(err, &notOwner)
 }
 
 // IsUnserved reports whether an error of [Route] means that no owner answered for the shard.

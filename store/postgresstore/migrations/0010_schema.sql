@@ -34,6 +34,14 @@ CREATE TABLE IF NOT EXISTS footfall_shards (
 	generation   bigint NOT NULL DEFAULT 0
 );
 
+-- The number of the last write in each write chain of a shard: see grant.go.
+CREATE TABLE IF NOT EXISTS footfall_writes (
+	shard  int    NOT NULL,
+	chain  int    NOT NULL,
+	number bigint NOT NULL,
+	PRIMARY KEY (shard, chain)
+) WITH (fillfactor = 50);
+
 CREATE TABLE IF NOT EXISTS footfall_checkpoints (
 	shard    int    PRIMARY KEY,
 	-- A random number for each write. A retry uses it to see whether the previous attempt committed.
