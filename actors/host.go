@@ -27,6 +27,13 @@ import (
 	"footfall/store"
 )
 
+// Store is the part of the checkpoint store that shards use.
+type Store interface {
+	logscan.Store
+	store.CheckpointWriter
+	store.TransitionStore
+}
+
 // Scorer runs models over rows of features. It must not block: if its queue is full, it returns
 // false and the shard offers the rows again later.
 type Scorer interface {
@@ -38,7 +45,7 @@ type Scorer interface {
 type Host struct {
 	cfg       Config
 	log       store.Log
-	store     store.CheckpointStore
+	store     Store
 	scorer    Scorer // nil: nothing is scored
 	calendar  *behavior.Calendar
 	system    *actor.ActorSystem
@@ -80,7 +87,7 @@ type Host struct {
 }
 
 // NewHost creates the shards of a node, all idle. If scorer is nil, nothing is scored.
-func NewHost(cfg Config, log store.Log, store store.CheckpointStore, scorer Scorer) (*Host, error) {
+func NewHost(cfg Config, log store.Log, store Store, scorer Scorer) (*Host, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("actors: %w", err)
 	}

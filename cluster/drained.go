@@ -20,7 +20,7 @@ type drainedList struct {
 }
 
 // readDrained returns the names of the drained members.
-func readDrained(ctx context.Context, s store.CheckpointStore) ([]string, error) {
+func readDrained(ctx context.Context, s store.DocumentStore) ([]string, error) {
 	documents, err := s.Documents(ctx, messages.ClusterDocument)
 	for _, d := range documents {
 		if d.Name == drainedName {
@@ -53,13 +53,6 @@ func (e *LastOwnerError) Error() string {
 		strings.Join(e.Names, ", "))
 }
 
-// OlderMemberError reports a member whose version does not know drained members.
-type OlderMemberError struct{ Name, Version string }
-
-func (e *OlderMemberError) Error() string {
-	return fmt.Sprintf("%s has version %s, which does not know drained members: upgrade it first, or just stop the member that should own no shards", e.Name, e.Version)
-}
-
 // DrainMembers makes members hand over their shards, all at once, and get none until AdmitMembers. They need not run. With force, the last member that
 // owns shards can be drained, too. Another call changes nothing.
 func (m *Members) DrainMembers(ctx context.Context, names []string, force bool) error {
@@ -69,9 +62,6 @@ func (m *Members) DrainMembers(ctx context.Context, names []string, force bool) 
 		for _, o := range m.Members() {
 			unknown = slices.DeleteFunc(slices.Clone(unknown), func(name string) bool { return name == o.Name })
 			left = left || o.Owns() && o.State == MemberActive && !slices.Contains(drained, o.Name)
-			if o.Owns() && o.Protocol == 0 {
-				return nil, &OlderMemberError{o.Name, o.Version}
-			}
 		}
 		switch {
 		case len(unknown) > 0:

@@ -48,8 +48,8 @@ func drainable(t *testing.T) (*Members, *documents) {
 	m := &Members{store: d, gossip: gossip, reconciler: r}
 	now := realNow()
 	r.own.Step(now, MembersChanged{[]Member{
-		{Name: "a", State: MemberActive, Roles: RoleShards, Protocol: protocol},
-		{Name: "b", State: MemberActive, Roles: RoleShards, Protocol: protocol},
+		{Name: "a", State: MemberActive, Roles: RoleShards},
+		{Name: "b", State: MemberActive, Roles: RoleShards},
 		{Name: "g", State: MemberActive, Roles: RoleInference},
 	}})
 	r.own.Step(now, PlacesRead{Leases: []messages.Lease{{Member: "c", Incarnation: "c1", Left: -time.Hour}}})
@@ -88,19 +88,12 @@ func TestDrainMembers(t *testing.T) {
 	m.requireDrained(t, "c")
 }
 
-// TestOlderMembers checks that all members place alike while one of them does not know drained members, and keeps places for ten minutes only.
-func TestOlderMembers(t *testing.T) {
+// Drained members, and members whose lease has expired, keep their place.
+func TestAbsentMembersKeepTheirPlace(t *testing.T) {
 	t.Parallel()
-	older := members(MemberActive, MemberActive, MemberActive)
-	newer := members(MemberActive, MemberActive, MemberActive)
-	for i := range newer.Members {
-		newer.Members[i].Protocol = protocol
-	}
 	m := newMachine(t, OwnershipConfig{Shards: 12})
 	m.active()
-	m.Step(m.at(10), newer)
+	m.Step(m.at(10), members(MemberActive, MemberActive, MemberActive))
 	m.Step(m.at(10), PlacesRead{Drained: []string{"b"}, Leases: []messages.Lease{{Member: "d", Left: -time.Hour}}})
 	require.Equal(t, Place(12, []string{"a", "c"}, []string{"b", "d"}), m.Owners())
-	m.Step(m.at(20), older)
-	require.Equal(t, Place(12, []string{"a", "b", "c"}, nil), m.Owners())
 }

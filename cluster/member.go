@@ -19,13 +19,7 @@ type Member struct {
 	// Devices run the models. DevicesLeftOut counts the devices that did not fit into the metadata.
 	Devices        []string
 	DevicesLeftOut int
-	// Protocol is what the member understands, see [protocol]: 0 for version 0.1.0.
-	Protocol int
 }
-
-// protocol 1 keeps the places of members for days instead of ten minutes, and knows drained members. Members must place shards alike, so all of
-// them place as protocol 0 does while one of them has no other.
-const protocol = 1
 
 // Owns reports whether the member has the role to own shards.
 func (m Member) Owns() bool { return m.Roles&RoleShards != 0 }

@@ -83,7 +83,7 @@ func Join(ctx context.Context, o MembersConfig) (_ *Members, err error) {
 	}
 	m.peers = newPeers(o.Credentials, m.nameAt, o.Self.Version)
 	m.peers.options = append(m.peers.options, o.Dial...)
-	m.self.Incarnation, m.self.State, m.self.Protocol = rand.Text(), MemberJoining, protocol
+	m.self.Incarnation, m.self.State = rand.Text(), MemberJoining
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {

@@ -17,7 +17,6 @@ import (
 //	incarnation, gRPC address, HTTP address, program version   each a uvarint length and bytes
 //	devices left out   uvarint
 //	devices            uvarint count, then each a uvarint length and bytes
-//	protocol           uvarint, absent in version 0.1.0
 //	fields that newer versions append, which older ones skip
 //
 // memberlist transmits the name. The version byte changes only if older versions cannot read the rest; then both formats must be in use for a while.
@@ -69,7 +68,6 @@ func encodeMeta(m *Member, limit int) []byte {
 		for _, d := range m.Devices[:n] {
 			out = appendString(out, d)
 		}
-		out = binary.AppendUvarint(out, uint64(m.Protocol))
 		if len(out) <= limit || n == 0 {
 			return out
 		}
@@ -108,15 +106,11 @@ func decodeMeta(b []byte) (m Member, err error) {
 	for i := uint64(0); i < count && !r.failed; i++ {
 		m.Devices = append(m.Devices, r.string())
 	}
-	protocol := uint64(0)
-	if len(r.rest) > 0 {
-		protocol = r.uvarint()
-	}
 	const most = 1 << 24
-	if r.failed || shards > most || leftOut > most || protocol > most {
+	if r.failed || shards > most || leftOut > most {
 		return Member{}, &metaError{"it ends early, or a number is too large"}
 	}
-	m.Shards, m.DevicesLeftOut, m.Protocol = int(shards), int(leftOut), int(protocol)
+	m.Shards, m.DevicesLeftOut = int(shards), int(leftOut)
 	return m, nil
 }
 

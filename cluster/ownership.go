@@ -153,8 +153,6 @@ const (
 	settleMost = 5 * time.Second
 	// lateAfter is how long after the end of its lease a member counts as one that does not reach the store.
 	lateAfter = time.Second
-	// oldPlaceKept is how long members of protocol 0 keep the place of one whose lease has ended.
-	oldPlaceKept = 10 * time.Minute
 )
 
 // NewOwnership returns the state of a node that is joining, without a lease and without shards.
@@ -363,7 +361,7 @@ func (o *Ownership) stateOf(m Member) MemberState {
 	case m.Name == o.cfg.Name:
 		return o.self
 	case m.State == MemberDraining:
-	case slices.Contains(o.drained, m.Name) && !o.olderMember():
+	case slices.Contains(o.drained, m.Name):
 		return MemberDrained
 	case m.State == MemberActive && slices.Contains(o.lapsed, m.Name) && l.Incarnation == m.Incarnation: // not of its former process
 		return MemberMissing
@@ -371,16 +369,6 @@ func (o *Ownership) stateOf(m Member) MemberState {
 		return MemberActive // it is about to announce that
 	}
 	return m.State
-}
-
-// olderMember reports whether a member does not know drained members.
-func (o *Ownership) olderMember() bool {
-	for _, m := range o.members {
-		if m.Owns() && m.Protocol == 0 && m.Name != o.cfg.Name {
-			return true
-		}
-	}
-	return false
 }
 
 // Members returns all members in order of name: the members that gossip knows, and the names that only the store knows.
@@ -433,15 +421,12 @@ func (o *Ownership) place() {
 			p.away = append(p.away, o.cfg.Name)
 		}
 	}
-	older := o.olderMember()
-	for name, l := range o.leased {
-		if !slices.Contains(p.present, name) && (!older || l.Left > -oldPlaceKept) {
+	for name := range o.leased {
+		if !slices.Contains(p.present, name) {
 			p.away = append(p.away, name)
 		}
 	}
-	if !older {
-		p.away = append(p.away, o.drained...)
-	}
+	p.away = append(p.away, o.drained...)
 	p = placed{nameSet(p.present), nameSet(p.away), nameSet(p.joining)}
 	if p.equal(o.placed) {
 		return

@@ -468,7 +468,7 @@ func (n *simNode) gossip() {
 }
 
 func (n *simNode) member() Member {
-	return Member{Name: n.name, Incarnation: n.incarnation, State: n.own.State(), Roles: RoleShards, GRPC: n.name + ":8081", Protocol: protocol}
+	return Member{Name: n.name, Incarnation: n.incarnation, State: n.own.State(), Roles: RoleShards, GRPC: n.name + ":8081"}
 }
 
 func (n *simNode) receive(entries map[string]gossipEntry) {

@@ -34,7 +34,7 @@ func TestTable(t *testing.T) {
 				m := Member{
 					Name: "footfall-node-123", Incarnation: "0f8fad5bd9cb469f", State: MemberActive, Roles: RoleShards | RoleInference,
 					GRPC: "footfall-node-123.footfall.example.internal:8081", HTTP: "footfall-node-123.footfall.example.internal:8080",
-					Version: "v1.12.3", Shards: 16384, Protocol: protocol,
+					Version: "v1.12.3", Shards: 16384,
 				}
 				for i := range n {
 					m.Devices = append(m.Devices, fmt.Sprintf("GPU:%d", i))

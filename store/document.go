@@ -9,7 +9,7 @@ import (
 
 // ChangeDocument replaces a document by what change returns for its present body, which is nil if there is no document yet. If change returns nil, the
 // document stays as it is. If another node replaces the document at the same time, ChangeDocument starts again.
-func ChangeDocument(ctx context.Context, s CheckpointStore, kind messages.DocumentKind, name string, change func(body []byte) ([]byte, error)) error {
+func ChangeDocument(ctx context.Context, s DocumentStore, kind messages.DocumentKind, name string, change func(body []byte) ([]byte, error)) error {
 	for {
 		documents, err := s.Documents(ctx, kind)
 		if err != nil {

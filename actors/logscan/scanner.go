@@ -17,11 +17,19 @@ import (
 	"footfall/store"
 )
 
+// Store is the part of the checkpoint store that log scans use.
+type Store interface {
+	store.OwnerReader
+	store.CheckpointReader
+	store.BaseReader
+	store.ValueStore
+}
+
 // Scanner scans the logs of a cluster. It is safe for concurrent use.
 type Scanner struct {
 	cfg    fold.Config
 	log    store.Log
-	store  store.CheckpointStore
+	store  Store
 	logger *slog.Logger
 
 	// trimLocks has a lock for each shard. Replays hold it for reading, Trim for writing.
@@ -31,7 +39,7 @@ type Scanner struct {
 }
 
 // New returns a scanner for a log and its store.
-func New(cfg fold.Config, log store.Log, checkpoints store.CheckpointStore, logger *slog.Logger) *Scanner {
+func New(cfg fold.Config, log store.Log, checkpoints Store, logger *slog.Logger) *Scanner {
 	return &Scanner{
 		cfg: cfg, log: log, store: checkpoints, logger: logger,
 		trimLocks: make([]sync.RWMutex, cfg.Shards), recovering: make(chan struct{}, 1),

@@ -33,7 +33,7 @@ const maxDifferences = 10
 
 // Verify compares the checkpoint of a shard with the replay of its log. epoch is the shard's epoch
 // in the store. The checkpoint must not change meanwhile, and the log must not be trimmed.
-func Verify(ctx context.Context, cfg fold.Config, shard int, epoch uint64, log store.Log, store store.CheckpointStore) (*Verification, error) {
+func Verify(ctx context.Context, cfg fold.Config, shard int, epoch uint64, log store.Log, store Store) (*Verification, error) {
 	meta, err := store.Load(ctx, shard, epoch)
 	if err != nil {
 		return nil, err
@@ -89,7 +89,7 @@ func (v *Verification) compareMeta(re *replay, meta *footfallv1.CheckpointMeta) 
 	}
 }
 
-func (v *Verification) compareCustomers(ctx context.Context, re *replay, store store.CheckpointStore, epoch uint64) error {
+func (v *Verification) compareCustomers(ctx context.Context, re *replay, store Store, epoch uint64) error {
 	scan := func(after string) ([]messages.CustomerRecord, error) {
 		return store.Scan(ctx, v.Shard, epoch, after, scanBytes)
 	}

@@ -65,7 +65,6 @@ func TestDrainMembers(t *testing.T) {
 		{nil, codes.OK},
 		{&cluster.UnknownMemberError{Names: []string{"n9"}}, codes.NotFound},
 		{&cluster.LastOwnerError{Names: []string{"n1"}}, codes.FailedPrecondition},
-		{&cluster.OlderMemberError{Name: "n1", Version: "0.1.0"}, codes.FailedPrecondition},
 	} {
 		c.err = test.err
 		_, err := s.DrainMembers(t.Context(), &footfallv1.DrainMembersRequest{Members: []string{"n2", "n3"}})

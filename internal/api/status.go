@@ -68,7 +68,6 @@ func statusOf(err error) *status.Status {
 		noLetter  *deadletters.NotFoundError
 		unknown   *cluster.UnknownMemberError
 		last      *cluster.LastOwnerError
-		older     *cluster.OlderMemberError
 	)
 	switch {
 	case errors.As(err, &rejected):
@@ -77,7 +76,7 @@ func statusOf(err error) *status.Status {
 		return withDetails(codes.InvalidArgument, err.Error(), fieldDetail(fieldErr.Field, fieldErr.Reason))
 	case errors.As(err, &notFound), errors.As(err, &unknown), errors.As(err, &noLetter):
 		return status.New(codes.NotFound, err.Error())
-	case errors.As(err, &last), errors.As(err, &older):
+	case errors.As(err, &last):
 		return status.New(codes.FailedPrecondition, err.Error())
 	case errors.As(err, &busy), errors.As(err, &overload), errors.As(err, &blocked), errors.Is(err, inference.ErrBusy),
 		errors.Is(err, feed.ErrTooMany):

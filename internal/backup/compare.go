@@ -123,7 +123,7 @@ func compareShard(ctx context.Context, from Source, to *storage.Storage, shard i
 
 // customerReader reads the customers of a shard one by one.
 type customerReader struct {
-	store store.CheckpointStore
+	store store.CheckpointReader
 	shard int
 	epoch uint64
 	chunk []messages.CustomerRecord

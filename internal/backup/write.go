@@ -57,7 +57,7 @@ func Write(ctx context.Context, from Source, to *storage.Storage, progress Progr
 }
 
 // writeDocuments writes the documents that the target does not have.
-func writeDocuments(ctx context.Context, from Source, to store.CheckpointStore) error {
+func writeDocuments(ctx context.Context, from Source, to store.DocumentStore) error {
 	documents, err := from.Documents(ctx)
 	if err != nil {
 		return err

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"footfall/messages/footfallv1"
-	"footfall/store"
 )
 
 // maxRecent is the number of a shard's newest transitions that are cached.
@@ -23,7 +22,7 @@ const pageSize = 1000
 type shardLog struct {
 	shard int
 	epoch uint64
-	store store.CheckpointStore
+	store Store
 
 	mu sync.Mutex
 	// opened: end is known.
@@ -40,7 +39,7 @@ type shardLog struct {
 	grown chan struct{}
 }
 
-func newShardLog(s store.CheckpointStore, shard int, epoch uint64) *shardLog {
+func newShardLog(s Store, shard int, epoch uint64) *shardLog {
 	return &shardLog{shard: shard, epoch: epoch, store: s, behind: true, grown: make(chan struct{})}
 }
 

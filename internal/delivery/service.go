@@ -17,6 +17,13 @@ import (
 	"footfall/store"
 )
 
+// Store is the part of the checkpoint store that delivery uses.
+type Store interface {
+	store.CheckpointReader
+	store.TransitionStore
+	store.DocumentStore
+}
+
 const (
 	// syncInterval is how often positions are written and destination states are read.
 	syncInterval = time.Second
@@ -35,7 +42,7 @@ const (
 // Options configure a [Service]. All fields but Broker and Backoff are required.
 type Options struct {
 	Destinations []Destination
-	Store        store.CheckpointStore
+	Store        Store
 	Customers    Customers
 	// Committed returns a channel that receives a value after a shard has committed transitions. It
 	// has one reader: this service.

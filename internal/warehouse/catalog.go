@@ -23,7 +23,7 @@ import (
 //
 // A commit changes all of them in one transaction, under the owner's epoch.
 type catalog struct {
-	store store.CheckpointStore
+	store store.ValueStore
 	shard int
 	epoch uint64
 
@@ -60,7 +60,7 @@ const (
 )
 
 // loadCatalog reads the state of a group.
-func loadCatalog(ctx context.Context, from store.CheckpointStore, shard int, epoch uint64) (*catalog, error) {
+func loadCatalog(ctx context.Context, from store.ValueStore, shard int, epoch uint64) (*catalog, error) {
 	c := &catalog{
 		store: from, shard: shard, epoch: epoch,
 		files: map[string]FileInfo{}, garbage: map[string]time.Time{}, positions: map[int]position{}, erasures: map[string]erasure{},

@@ -22,6 +22,14 @@ import (
 	"footfall/store"
 )
 
+// Store is the part of the checkpoint store that the writer uses.
+type Store interface {
+	store.OwnerReader
+	store.CheckpointReader
+	store.TransitionReader
+	store.ValueStore
+}
+
 // Shards are the shards of a node. *actors.Host implements it.
 type Shards interface {
 	// ReadFolded calls each for the events that a shard has folded, in order, from a log position
@@ -40,7 +48,7 @@ type Shards interface {
 type Options struct {
 	Warehouse *Warehouse
 	Shards    Shards
-	Store     store.CheckpointStore
+	Store     Store
 	// Log is the UUID of the log.
 	Log string
 	// SingleNode means that this node always owns all shards, so one file may hold rows of all of

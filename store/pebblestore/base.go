@@ -18,7 +18,7 @@ import (
 // baseChunk is the size, in bytes, of the batches in which a base snapshot is written.
 const baseChunk = 1 << 20
 
-// SnapshotBase implements store.CheckpointStore. It copies the customers under a new generation,
+// SnapshotBase implements store.BaseWriter. It copies the customers under a new generation,
 // then makes that generation the base in one step.
 func (s *Store) SnapshotBase(ctx context.Context, shard int, epoch uint64) error {
 	sh, leave, err := s.enterFenced(ctx, shard, epoch)
@@ -127,7 +127,7 @@ func (s *Store) copyRows(ctx context.Context, it *pebble.Iterator, shard int, pr
 	return flush()
 }
 
-// Base implements store.CheckpointStore.
+// Base implements store.BaseReader.
 func (s *Store) Base(ctx context.Context, shard int) (generation uint64, meta *footfallv1.CheckpointMeta, err error) {
 	_, leave, err := s.enter(ctx, shard)
 	if err != nil {
@@ -154,7 +154,7 @@ func (s *Store) base(shard int) (generation uint64, meta *footfallv1.CheckpointM
 	return binary.BigEndian.Uint64(v), meta, nil
 }
 
-// ScanBase implements store.CheckpointStore.
+// ScanBase implements store.BaseReader.
 func (s *Store) ScanBase(ctx context.Context, shard int, generation uint64, after string, limit int) ([]messages.CustomerRecord, error) {
 	_, leave, err := s.enter(ctx, shard)
 	if err != nil {
@@ -175,7 +175,7 @@ func (s *Store) ScanBase(ctx context.Context, shard int, generation uint64, afte
 	return out, nil
 }
 
-// NeededFrom implements store.CheckpointStore.
+// NeededFrom implements store.BaseWriter.
 func (s *Store) NeededFrom(ctx context.Context, shard int) (uint64, error) {
 	_, leave, err := s.enter(ctx, shard)
 	if err != nil {

@@ -113,7 +113,7 @@ func (s *Store) addDeadLetters(b *pebble.Batch, sh *shard, dead []messages.DeadL
 	return c, set(b, key(sh.id, deadCountsKind), c.encode())
 }
 
-// DeadLetters implements store.CheckpointStore.
+// DeadLetters implements store.DeadLetterStore.
 func (s *Store) DeadLetters(ctx context.Context, shard int, from messages.Position, limit int) ([]messages.DeadLetter, error) {
 	_, leave, err := s.enter(ctx, shard)
 	if err != nil {
@@ -132,7 +132,7 @@ func (s *Store) DeadLetters(ctx context.Context, shard int, from messages.Positi
 	return out, err
 }
 
-// RemoveDeadLetters implements store.CheckpointStore.
+// RemoveDeadLetters implements store.DeadLetterStore.
 func (s *Store) RemoveDeadLetters(ctx context.Context, shard int, positions []messages.Position) error {
 	sh, leave, err := s.enter(ctx, shard)
 	if err != nil {
@@ -189,7 +189,7 @@ func (s *Store) deleteDeadLetters(b *pebble.Batch, sh *shard, positions []messag
 	return nil
 }
 
-// DeadLetterCounts implements store.CheckpointStore.
+// DeadLetterCounts implements store.DeadLetterStore.
 func (s *Store) DeadLetterCounts(ctx context.Context, shard int) (kept, dropped uint64, err error) {
 	sh, leave, err := s.enter(ctx, shard)
 	if err != nil {

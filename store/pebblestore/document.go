@@ -19,7 +19,7 @@ func documentPrefix(kind messages.DocumentKind) ([]byte, error) {
 	return []byte("\x00" + string(kind) + "/"), nil
 }
 
-// Documents implements store.CheckpointStore.
+// Documents implements store.DocumentStore.
 func (s *Store) Documents(ctx context.Context, kind messages.DocumentKind) ([]messages.Document, error) {
 	prefix, err := documentPrefix(kind)
 	if err != nil {
@@ -49,7 +49,7 @@ func (s *Store) Documents(ctx context.Context, kind messages.DocumentKind) ([]me
 	return out, nil
 }
 
-// PutDocument implements store.CheckpointStore.
+// PutDocument implements store.DocumentStore.
 func (s *Store) PutDocument(ctx context.Context, kind messages.DocumentKind, name string, generation uint64, body []byte) error {
 	prefix, err := documentPrefix(kind)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"footfall/messages"
 )
 
-// Get implements store.CheckpointStore.
+// Get implements store.CheckpointReader.
 func (s *Store) Get(ctx context.Context, shard int, epoch uint64, ids []string) ([][]byte, error) {
 	sh, leave, err := s.enterFenced(ctx, shard, epoch)
 	if err != nil {
@@ -95,7 +95,7 @@ func copyInto(buf, v []byte) (copied, rest []byte) {
 	return buf[at:len(buf):len(buf)], buf
 }
 
-// Scan implements store.CheckpointStore.
+// Scan implements store.CheckpointReader.
 func (s *Store) Scan(ctx context.Context, shard int, epoch uint64, after string, limit int) ([]messages.CustomerRecord, error) {
 	sh, leave, err := s.enterFenced(ctx, shard, epoch)
 	if err != nil {

@@ -127,10 +127,10 @@ func tune(o *Options) *pebble.Options {
 	return p
 }
 
-// CheckIdentity implements store.CheckpointStore.
+// CheckIdentity implements store.Lifecycle.
 func (s *Store) CheckIdentity(want messages.Identity) error { return s.db.CheckIdentity(want) }
 
-// CheckLog implements store.CheckpointStore.
+// CheckLog implements store.Lifecycle.
 func (s *Store) CheckLog(uuid string) error {
 	leave, err := s.db.Enter()
 	if err != nil {
@@ -293,7 +293,7 @@ func (s *Store) writeFenced(sh *shard, epoch uint64, b *pebble.Batch, more func(
 	return s.db.Wait(b)
 }
 
-// Acquire implements store.CheckpointStore. It takes the shard from any owner.
+// Acquire implements store.CheckpointWriter. It takes the shard from any owner.
 func (s *Store) Acquire(ctx context.Context, shard int, owner string) (epoch uint64, err error) {
 	sh, leave, err := s.enter(ctx, shard)
 	if err != nil {
@@ -323,7 +323,7 @@ func (s *Store) Acquire(ctx context.Context, shard int, owner string) (epoch uin
 	return epoch, nil
 }
 
-// Release implements store.CheckpointStore.
+// Release implements store.CheckpointWriter.
 func (s *Store) Release(ctx context.Context, shard int, epoch uint64) error {
 	sh, leave, err := s.enter(ctx, shard)
 	if err != nil {
@@ -340,7 +340,7 @@ func release(b *pebble.Batch, sh *shard, shard int, epoch uint64) error {
 	return setOwner(b, shard, epoch, "")
 }
 
-// CheckFence implements store.CheckpointStore.
+// CheckFence implements store.CheckpointWriter.
 func (s *Store) CheckFence(ctx context.Context, shard int, epoch uint64) error {
 	_, leave, err := s.enterFenced(ctx, shard, epoch)
 	if err == nil {
@@ -349,7 +349,7 @@ func (s *Store) CheckFence(ctx context.Context, shard int, epoch uint64) error {
 	return err
 }
 
-// Owner implements store.CheckpointStore.
+// Owner implements store.OwnerReader.
 func (s *Store) Owner(ctx context.Context, shard int) (owner string, epoch uint64, err error) {
 	sh, leave, err := s.enter(ctx, shard)
 	if err != nil {
@@ -365,7 +365,7 @@ func setOwner(b *pebble.Batch, shard int, epoch uint64, owner string) error {
 	return set(b, key(shard, ownerKind), append(binary.BigEndian.AppendUint64(nil, epoch), owner...))
 }
 
-// Checkpoint implements store.CheckpointStore.
+// Checkpoint implements store.CheckpointWriter.
 func (s *Store) Checkpoint(ctx context.Context, c *messages.Checkpoint) error {
 	if c.Meta == nil {
 		return fmt.Errorf("store shard %d: the checkpoint has no meta", c.Shard)
@@ -438,7 +438,7 @@ func encode(b *pebble.Batch, c *messages.Checkpoint) error {
 	return encodeDue(b, c)
 }
 
-// Load implements store.CheckpointStore.
+// Load implements store.CheckpointReader.
 func (s *Store) Load(ctx context.Context, shard int, epoch uint64) (*footfallv1.CheckpointMeta, error) {
 	sh, leave, err := s.enterFenced(ctx, shard, epoch)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"footfall/messages"
 )
 
-// AppendTransitions implements store.CheckpointStore. All batches are one write and share its sync.
+// AppendTransitions implements store.TransitionStore. All batches are one write and share its sync.
 func (s *Store) AppendTransitions(ctx context.Context, batches []messages.ShardTransitions) []error {
 	errs := make([]error, len(batches))
 	leave, err := s.db.Enter()
@@ -151,7 +151,7 @@ func encodeTransitions(b *pebble.Batch, t *messages.ShardTransitions) error {
 	return nil
 }
 
-// Transitions implements store.CheckpointStore. It returns durable transitions only: a webhook that has got one cannot forget it after a crash.
+// Transitions implements store.TransitionReader. It returns durable transitions only: a webhook that has got one cannot forget it after a crash.
 func (s *Store) Transitions(ctx context.Context, shard int, epoch, after uint64, limit int) ([]messages.TransitionRow, error) {
 	if after == math.MaxUint64 {
 		after-- // there is none above
@@ -177,7 +177,7 @@ func (s *Store) Transitions(ctx context.Context, shard int, epoch, after uint64,
 	return out, nil
 }
 
-// DeleteTransitions implements store.CheckpointStore.
+// DeleteTransitions implements store.TransitionStore.
 func (s *Store) DeleteTransitions(ctx context.Context, shard int, epoch, through uint64) error {
 	sh, leave, err := s.enterFenced(ctx, shard, epoch)
 	if err != nil {
@@ -195,7 +195,7 @@ func (s *Store) DeleteTransitions(ctx context.Context, shard int, epoch, through
 	return s.writeFenced(sh, epoch, b, nil) // on a full disk, too: this frees space
 }
 
-// Deliveries implements store.CheckpointStore.
+// Deliveries implements store.TransitionReader.
 func (s *Store) Deliveries(ctx context.Context, shard int, epoch uint64) ([]messages.DeliveryRow, error) {
 	var out []messages.DeliveryRow
 	from := key(shard, deliveryKind)
@@ -229,7 +229,7 @@ func encodeDue(b *pebble.Batch, c *messages.Checkpoint) error {
 	return nil
 }
 
-// Due implements store.CheckpointStore.
+// Due implements store.CheckpointReader.
 func (s *Store) Due(ctx context.Context, shard int, epoch uint64, until int64, after messages.DueCustomer, limit int) ([]messages.DueCustomer, error) {
 	lower := append(dueKey(nil, shard, after), 0) // the lowest key above that of after
 	upper := dueKey(nil, shard, messages.DueCustomer{At: min(until, math.MaxInt64-1) + 1})

@@ -32,7 +32,7 @@ func encodeValues(b *pebble.Batch, shard int, values []messages.ShardValue) erro
 	return nil
 }
 
-// PutValues implements store.CheckpointStore.
+// PutValues implements store.ValueStore.
 func (s *Store) PutValues(ctx context.Context, shard int, epoch uint64, values []messages.ShardValue) error {
 	sh, leave, err := s.enterFenced(ctx, shard, epoch)
 	if err != nil {
@@ -46,7 +46,7 @@ func (s *Store) PutValues(ctx context.Context, shard int, epoch uint64, values [
 	return s.commitFenced(sh, epoch, b, nil)
 }
 
-// Values implements store.CheckpointStore.
+// Values implements store.ValueStore.
 func (s *Store) Values(ctx context.Context, shard int, epoch uint64, prefix, after string, limit int) ([]messages.ShardValue, error) {
 	lower, upper := append(key(shard, valueKind), prefix...), append(key(shard, valueKind), prefix+"\xff"...) // no text has this byte
 	if after >= prefix {

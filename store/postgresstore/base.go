@@ -21,7 +21,7 @@ const (
 	baseTimeout = time.Hour
 )
 
-// SnapshotBase implements store.CheckpointStore in four steps:
+// SnapshotBase implements store.BaseWriter in four steps:
 //
 //  1. With the shard's row locked, take a new generation.
 //  2. Without the lock, so that another member can acquire the shard, copy one consistent view of
@@ -114,7 +114,7 @@ func deleteBases(ctx context.Context, conn *pgx.Conn, shard int, below int64) er
 	}
 }
 
-// Base implements store.CheckpointStore.
+// Base implements store.BaseReader.
 func (s *Store) Base(ctx context.Context, shard int) (generation uint64, meta *footfallv1.CheckpointMeta, err error) {
 	generation, meta, _, err = s.base(ctx, shard)
 	return generation, meta, err
@@ -147,7 +147,7 @@ func (s *Store) base(ctx context.Context, shard int) (generation uint64, base, c
 	return generation, base, checkpoint, err
 }
 
-// ScanBase implements store.CheckpointStore.
+// ScanBase implements store.BaseReader.
 func (s *Store) ScanBase(ctx context.Context, shard int, generation uint64, after string, limit int) ([]messages.CustomerRecord, error) {
 	db, err := s.databaseOf(shard)
 	if err != nil {
@@ -175,7 +175,7 @@ func (s *Store) ScanBase(ctx context.Context, shard int, generation uint64, afte
 	})
 }
 
-// NeededFrom implements store.CheckpointStore.
+// NeededFrom implements store.BaseWriter.
 func (s *Store) NeededFrom(ctx context.Context, shard int) (uint64, error) {
 	_, base, checkpoint, err := s.base(ctx, shard)
 	next := min(base.GetNextOffset(), checkpoint.GetNextOffset())

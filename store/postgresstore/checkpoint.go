@@ -16,7 +16,7 @@ import (
 // sendBytes is the approximate size of a batch of statements.
 const sendBytes = 2 << 20
 
-// Checkpoint implements store.CheckpointStore. If the answer to the commit is lost, the next
+// Checkpoint implements store.CheckpointWriter. If the answer to the commit is lost, the next
 // attempt reads whether the commit succeeded, so the checkpoint is written once.
 func (s *Store) Checkpoint(ctx context.Context, c *messages.Checkpoint) error {
 	if c.Meta == nil {

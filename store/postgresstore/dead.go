@@ -127,7 +127,7 @@ func (s *Store) dropDeadLetters(ctx context.Context, tx pgx.Tx, shard int, c *de
 	return nil
 }
 
-// DeadLetters implements store.CheckpointStore.
+// DeadLetters implements store.DeadLetterStore.
 func (s *Store) DeadLetters(ctx context.Context, shard int, from messages.Position, limit int) (out []messages.DeadLetter, err error) {
 	db, err := s.databaseOf(shard)
 	if err != nil {
@@ -170,7 +170,7 @@ func decodeDeadLetter(shard int, at messages.Position, stored []byte) (messages.
 	return messages.DeadLetterOf(&l), nil
 }
 
-// RemoveDeadLetters implements store.CheckpointStore.
+// RemoveDeadLetters implements store.DeadLetterStore.
 func (s *Store) RemoveDeadLetters(ctx context.Context, shard int, positions []messages.Position) error {
 	offsets, events := make([]int64, len(positions)), make([]int64, len(positions))
 	for i, at := range positions {
@@ -201,7 +201,7 @@ func (s *Store) RemoveDeadLetters(ctx context.Context, shard int, positions []me
 	})
 }
 
-// DeadLetterCounts implements store.CheckpointStore.
+// DeadLetterCounts implements store.DeadLetterStore.
 func (s *Store) DeadLetterCounts(ctx context.Context, shard int) (kept, dropped uint64, err error) {
 	db, err := s.databaseOf(shard)
 	if err != nil {

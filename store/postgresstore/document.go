@@ -19,7 +19,7 @@ func checkKind(kind messages.DocumentKind) error {
 	return nil
 }
 
-// Documents implements store.CheckpointStore. The first database keeps all documents.
+// Documents implements store.DocumentStore. The first database keeps all documents.
 func (s *Store) Documents(ctx context.Context, kind messages.DocumentKind) (out []messages.Document, err error) {
 	if err := checkKind(kind); err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func (s *Store) Documents(ctx context.Context, kind messages.DocumentKind) (out 
 	return out, err
 }
 
-// PutDocument implements store.CheckpointStore.
+// PutDocument implements store.DocumentStore.
 func (s *Store) PutDocument(ctx context.Context, kind messages.DocumentKind, name string, generation uint64, body []byte) error {
 	if err := checkKind(kind); err != nil {
 		return err

@@ -178,7 +178,7 @@ func (f *fence) guard(do txFunc) txFunc {
 	}
 }
 
-// CheckFence implements store.CheckpointStore.
+// CheckFence implements store.CheckpointWriter.
 func (s *Store) CheckFence(ctx context.Context, shard int, epoch uint64) error {
 	err := s.readFenced(ctx, shard, epoch, `SELECT `+fenceColumns+` FROM footfall_shards s WHERE s.shard = $1`,
 		nil, nil, func() {}, func() error { return nil })

@@ -14,7 +14,7 @@ import (
 	"footfall/messages"
 )
 
-// Acquire implements store.CheckpointStore. The shard belongs to the incarnation that last renewed
+// Acquire implements store.CheckpointWriter. The shard belongs to the incarnation that last renewed
 // the owner's lease through this store. An owner without a lease keeps its shards until another
 // member acquires them.
 func (s *Store) Acquire(ctx context.Context, shard int, owner string) (epoch uint64, err error) {
@@ -94,7 +94,7 @@ func checkFree(ctx context.Context, tx pgx.Tx, shard int, member, incarnation st
 
 const release = `UPDATE footfall_shards SET owner = '', incarnation = '' WHERE shard = $1`
 
-// Release implements store.CheckpointStore. It also releases a shard whose writes the database has
+// Release implements store.CheckpointWriter. It also releases a shard whose writes the database has
 // lost, and restores the journal for the next owner first.
 func (s *Store) Release(ctx context.Context, shard int, epoch uint64) error {
 	f := s.newFence(shard, epoch)

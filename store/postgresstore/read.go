@@ -12,7 +12,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Load implements store.CheckpointStore.
+// Load implements store.CheckpointReader.
 func (s *Store) Load(ctx context.Context, shard int, epoch uint64) (meta *footfallv1.CheckpointMeta, err error) {
 	var stored pgtype.DriverBytes
 	err = s.readFenced(ctx, shard, epoch, `
@@ -42,7 +42,7 @@ func decodeMeta(shard int, stored []byte, of string) (*footfallv1.CheckpointMeta
 	return meta, nil
 }
 
-// Get implements store.CheckpointStore.
+// Get implements store.CheckpointReader.
 func (s *Store) Get(ctx context.Context, shard int, epoch uint64, ids []string) ([][]byte, error) {
 	out := make([][]byte, len(ids))
 	first := make(map[string]int, len(ids)) // the first index of each ID
@@ -103,7 +103,7 @@ func copyInto(buf, v []byte) (copied, rest []byte) {
 	return buf[at:len(buf):len(buf)], buf
 }
 
-// Scan implements store.CheckpointStore.
+// Scan implements store.CheckpointReader.
 func (s *Store) Scan(ctx context.Context, shard int, epoch uint64, after string, limit int) ([]messages.CustomerRecord, error) {
 	return s.scan(shard, after, limit, func(p *page) error {
 		return s.readFenced(ctx, shard, epoch, `

@@ -168,7 +168,7 @@ func (db *database) setOnce(ctx context.Context, name, value string) (have strin
 	return have, err
 }
 
-// CheckIdentity implements store.CheckpointStore.
+// CheckIdentity implements store.Lifecycle.
 func (s *Store) CheckIdentity(want messages.Identity) error {
 	v, err := json.Marshal(want)
 	if err != nil {
@@ -190,7 +190,7 @@ func (s *Store) CheckIdentity(want messages.Identity) error {
 	return nil
 }
 
-// CheckLog implements store.CheckpointStore.
+// CheckLog implements store.Lifecycle.
 func (s *Store) CheckLog(uuid string) error {
 	for _, db := range s.databases {
 		have, err := db.setOnce(s.ctx, "log", uuid)
@@ -288,7 +288,7 @@ func (s *Store) Stats() Stats {
 	return st
 }
 
-// Owner implements store.CheckpointStore. The owner's lease may have lapsed.
+// Owner implements store.OwnerReader. The owner's lease may have lapsed.
 func (s *Store) Owner(ctx context.Context, shard int) (owner string, epoch uint64, err error) {
 	db, err := s.databaseOf(shard)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"footfall/messages"
 )
 
-// AppendTransitions implements store.CheckpointStore. Where the answer to a commit is lost, the
+// AppendTransitions implements store.TransitionStore. Where the answer to a commit is lost, the
 // next attempt writes the same rows again; one that was deleted meanwhile comes back then.
 func (s *Store) AppendTransitions(ctx context.Context, batches []messages.ShardTransitions) []error {
 	errs := make([]error, len(batches))
@@ -225,7 +225,7 @@ func (w *batchSender) transitions(r *transitionRows) {
 	}
 }
 
-// Transitions implements store.CheckpointStore.
+// Transitions implements store.TransitionReader.
 func (s *Store) Transitions(ctx context.Context, shard int, epoch, after uint64, limit int) (out []messages.TransitionRow, err error) {
 	var seq pgtype.Int8
 	var body pgtype.DriverBytes
@@ -251,7 +251,7 @@ func (s *Store) Transitions(ctx context.Context, shard int, epoch, after uint64,
 	return out, err
 }
 
-// DeleteTransitions implements store.CheckpointStore.
+// DeleteTransitions implements store.TransitionStore.
 func (s *Store) DeleteTransitions(ctx context.Context, shard int, epoch, through uint64) error {
 	f := s.newWriteFence(shard, epoch)
 	return s.inTx(ctx, shard, lockShared, f.guard(func(ctx context.Context, tx pgx.Tx, _ *shardRow, _ int) error {
@@ -260,7 +260,7 @@ func (s *Store) DeleteTransitions(ctx context.Context, shard int, epoch, through
 	}))
 }
 
-// Deliveries implements store.CheckpointStore.
+// Deliveries implements store.TransitionReader.
 func (s *Store) Deliveries(ctx context.Context, shard int, epoch uint64) (out []messages.DeliveryRow, err error) {
 	var destination, body pgtype.DriverBytes
 	err = s.readFenced(ctx, shard, epoch, `
@@ -312,7 +312,7 @@ func (w *batchSender) due(c *messages.Checkpoint) {
 		ON CONFLICT (shard, at, id) DO NOTHING`, c.Shard, moments, ids)
 }
 
-// Due implements store.CheckpointStore.
+// Due implements store.CheckpointReader.
 func (s *Store) Due(ctx context.Context, shard int, epoch uint64, until int64, after messages.DueCustomer, limit int) (out []messages.DueCustomer, err error) {
 	var at pgtype.Int8
 	var id pgtype.DriverBytes

@@ -52,7 +52,7 @@ func (w *batchSender) values(shard int, values []messages.ShardValue) {
 	}
 }
 
-// PutValues implements store.CheckpointStore. It does not wait for a checkpoint that is being written.
+// PutValues implements store.ValueStore. It does not wait for a checkpoint that is being written.
 func (s *Store) PutValues(ctx context.Context, shard int, epoch uint64, values []messages.ShardValue) error {
 	if err := checkValues(shard, values); err != nil {
 		return err
@@ -71,7 +71,7 @@ func (s *Store) PutValues(ctx context.Context, shard int, epoch uint64, values [
 	return err
 }
 
-// Values implements store.CheckpointStore.
+// Values implements store.ValueStore.
 func (s *Store) Values(ctx context.Context, shard int, epoch uint64, prefix, after string, limit int) (out []messages.ShardValue, err error) {
 	var name, body pgtype.DriverBytes
 	end := prefix + "\xff" // no text has this byte

@@ -16,7 +16,7 @@ const deadLetterPage = 16
 
 // DeadLetters reads and removes the dead letters in a checkpoint store.
 type DeadLetters struct {
-	store  store.CheckpointStore
+	store  store.DeadLetterStore
 	shards int
 }
 

@@ -177,5 +177,6 @@ func (s *Storage) LogErr(ctx context.Context) error {
 var (
 	_ store.Log             = (*pebblelog.Log)(nil)
 	_ store.CheckpointStore = (*pebblestore.Store)(nil)
+	_ store.CheckpointStore = (*postgresstore.Store)(nil)
 	_ store.LeaseStore      = (*postgresstore.Store)(nil)
 )

@@ -10,6 +10,12 @@ import (
 	"footfall/store"
 )
 
+// sharedStore is a store that several nodes can use.
+type sharedStore interface {
+	store.CheckpointStore
+	store.LeaseStore
+}
+
 const (
 	// longLease outlasts every test.
 	longLease = time.Hour
@@ -19,7 +25,7 @@ const (
 
 // member is a process with a store of its own.
 type member struct {
-	store.LeaseStore
+	sharedStore
 	name, incarnation string
 }
 
@@ -30,7 +36,7 @@ func newMember(t *testing.T, h Harness, name, incarnation string) *member {
 	if h.Another == nil {
 		t.Skip("this store has no Another")
 	}
-	s, ok := h.Another(t).(store.LeaseStore)
+	s, ok := h.Another(t).(sharedStore)
 	if !ok {
 		t.Skip("this store has no leases")
 	}

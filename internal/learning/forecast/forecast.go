@@ -28,7 +28,7 @@ type Host interface {
 // Service keeps the parameters of one node up to date.
 type Service struct {
 	Host   Host
-	Store  store.CheckpointStore
+	Store  store.DocumentStore
 	Logger *slog.Logger
 	Now    func() time.Time
 

@@ -52,7 +52,7 @@ type Finding struct {
 
 // Service keeps the findings of a cluster.
 type Service struct {
-	Store store.CheckpointStore
+	Store store.DocumentStore
 	// Serving returns the contracts of the serving versions, the champion of each model first.
 	Serving func() []*inference.Contract
 

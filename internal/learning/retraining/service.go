@@ -38,7 +38,7 @@ type Service struct {
 	// Node names this node in decisions.
 	Node  string
 	Host  Host
-	Store store.CheckpointStore
+	Store store.DocumentStore
 	// Findings returns the findings of [monitor.Service].
 	Findings func(ctx context.Context) ([]monitor.Finding, error)
 	// Send publishes a message about models to RabbitMQ and returns once it is stored; nil without

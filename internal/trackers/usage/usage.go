@@ -44,7 +44,7 @@ const (
 // Service counts the calls of trackers.
 type Service struct {
 	node   string
-	store  store.CheckpointStore
+	store  store.DocumentStore
 	logger *slog.Logger
 	now    func() time.Time
 	// used, unused and refused are metrics.
@@ -58,7 +58,7 @@ type Service struct {
 }
 
 // New returns the service of a node. The caller must call Run.
-func New(node string, s store.CheckpointStore, logger *slog.Logger, now func() time.Time, reg prometheus.Registerer) *Service {
+func New(node string, s store.DocumentStore, logger *slog.Logger, now func() time.Time, reg prometheus.Registerer) *Service {
 	total := promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
 		Name: "footfall_tracker_calls_total", Help: "Calls in the requests of trackers: used, not_used, or refused.",
 	}, []string{"use"})
