@@ -130,7 +130,7 @@ func (r Record) extendOrders(ev *Event, at stamp, pages Pages) (Record, bool) {
 	h := r.head()
 	f := h.form()
 	paid, discount := clampMoney(ev.Spend), clampMoney(ev.Discount)
-	if ev.Order != 0 && !f.numbers || uint64(max(paid, discount)) > f.most {
+	if ev.Order != 0 && !f.numbers || uint64(max(paid, discount)) > f.limit {
 		return r, false
 	}
 	n, day, last := int(h.u32(hOrders)), at.day(), int32(noDay)

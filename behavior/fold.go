@@ -493,8 +493,8 @@ func (p *person) expire() {
 }
 
 // leaving calls leave for the events before a day, and for those beyond the largest number. It returns how many they are.
-func leaving[E any, P hasEntry[E]](list []E, before int32, most int, leave func(P)) (n int) {
-	for n < len(list) && (P(&list[n]).ref().at.day() < before || len(list)-n > most) {
+func leaving[E any, P hasEntry[E]](list []E, before int32, limit int, leave func(P)) (n int) {
+	for n < len(list) && (P(&list[n]).ref().at.day() < before || len(list)-n > limit) {
 		leave(P(&list[n]))
 		n++
 	}

@@ -343,7 +343,7 @@ func (p *person) load(r Record) bool {
 		p.touches = append(p.touches, t)
 	}
 	f := h.form()
-	p.numbers, p.long = f.numbers, f.most > shortAmount
+	p.numbers, p.long = f.numbers, f.limit > shortAmount
 	for all := orderView(r[h.ordersAt():]); len(all) > 0; all = all[f.stride:] {
 		b := all[:f.stride]
 		o := order{

@@ -5,7 +5,7 @@ import (
 	"math"
 )
 
-// FoldVersion changes whenever the same log would give other pictures of customers.
+// FoldVersion changes whenever the same log would give different customer state.
 const FoldVersion = 2
 
 // Record is the canonical encoding of one customer's folded state; it does not name the customer.
@@ -235,7 +235,7 @@ func (o orderView) digest() uint32 { return binary.LittleEndian.Uint32(o[11:]) }
 type form struct {
 	stride  int    // bytes of an order
 	amount  int    // bytes of an amount
-	most    uint64 // the largest amount
+	limit   uint64 // the largest amount
 	words   int    // of a mask
 	numbers bool
 }
@@ -245,9 +245,9 @@ const shortAmount = 1<<32 - 1
 func (h *header) form() form { return formOf(h.u8(hForm), h.u8(hWords)) }
 
 func formOf(bits, words int) form {
-	f := form{amount: 4, most: shortAmount, words: words}
+	f := form{amount: 4, limit: shortAmount, words: words}
 	if bits&formLong != 0 {
-		f.amount, f.most = 6, maxMoney
+		f.amount, f.limit = 6, maxMoney
 	}
 	f.stride = orderBase + 2*f.amount + 4*words
 	if bits&formNumbers != 0 {
@@ -261,11 +261,11 @@ func formOf(bits, words int) form {
 func (f *form) last(orders orderView) orderView { return orders[len(orders)-f.stride:] }
 
 func (f *form) paid(o orderView) int64 {
-	return int64(binary.LittleEndian.Uint64(o[orderBase:]) & f.most)
+	return int64(binary.LittleEndian.Uint64(o[orderBase:]) & f.limit)
 }
 
 func (f *form) discount(o orderView) int64 {
-	return int64(binary.LittleEndian.Uint64(o[orderBase+f.amount:]) & f.most)
+	return int64(binary.LittleEndian.Uint64(o[orderBase+f.amount:]) & f.limit)
 }
 
 func (f *form) mask(o orderView, word int) uint32 {

@@ -37,7 +37,7 @@ type replicaCount struct {
 	n  int
 }
 
-// decide returns the wanted number of replicas; n is the present one.
+// decide returns the wanted number of replicas; n is the current one.
 func (h *autoscaler) decide(now time.Duration, n int, cpu, lag float64) int {
 	want := 0
 	for _, ratio := range []float64{cpu / h.cpu, lag / h.lag} {
@@ -99,10 +99,10 @@ type simulatedDay struct {
 }
 
 type simulatedHour struct {
-	rate           float64
-	fewest, most   int
-	cpu, lag       float64
-	moves, changes int
+	rate                   float64
+	minMembers, maxMembers int
+	cpu, lag               float64
+	moves, changes         int
 }
 
 func (d *simulatedDay) run(seed uint64) {
@@ -128,7 +128,7 @@ func (d *simulatedDay) run(seed uint64) {
 	lastUp, lastDown := -time.Hour, -time.Hour
 	d.hours = make([]simulatedHour, 24)
 	for i := range d.hours {
-		d.hours[i].fewest = math.MaxInt
+		d.hours[i].minMembers = math.MaxInt
 	}
 
 	for second := range 24 * 3600 {
@@ -179,7 +179,7 @@ func (d *simulatedDay) run(seed uint64) {
 		hour.rate += rate / 3600
 		hour.cpu += cpu / 3600
 		hour.lag = max(hour.lag, lag)
-		hour.fewest, hour.most = min(hour.fewest, members), max(hour.most, members)
+		hour.minMembers, hour.maxMembers = min(hour.minMembers, members), max(hour.maxMembers, members)
 		// The autoscaler counts starting replicas as if they shared the load.
 		cpuWindow, lagWindow = append(cpuWindow, busy/(float64(max(members, wanted))*d.capacity)), append(lagWindow, wait)
 		// Every 15 s the autoscaler evaluates the last minute.
@@ -257,7 +257,7 @@ func TestAutoscaling(t *testing.T) {
 		var b strings.Builder
 		fmt.Fprintf(&b, "%4s %9s %7s %5s %7s %6s %6s\n", "hour", "events/s", "members", "cpu", "lag s", "scaled", "moved")
 		for i, h := range d.hours {
-			fmt.Fprintf(&b, "%4d %9.0f %7s %4.0f%% %7.1f %6d %6d\n", i, h.rate, fmt.Sprintf("%d-%d", h.fewest, h.most), h.cpu*100, h.lag, h.changes, h.moves)
+			fmt.Fprintf(&b, "%4d %9.0f %7s %4.0f%% %7.1f %6d %6d\n", i, h.rate, fmt.Sprintf("%d-%d", h.minMembers, h.maxMembers), h.cpu*100, h.lag, h.changes, h.moves)
 		}
 		fmt.Fprintf(&b, "scaled %d times, %d shards moved, %d reversals within 30 minutes, lag at most %.1f s\n", d.scaled, d.moves, d.reversals, d.worstLag)
 		return b.String()

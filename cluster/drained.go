@@ -11,10 +11,11 @@ import (
 	"footfall/store"
 )
 
-// drainedName is the name of the document that lists the drained members. It is one for all, so that draining several is one change.
+// drainedName is the name of the document that lists the drained members. One document lists them
+// all, so draining several members is atomic.
 const drainedName = "drained"
 
-// drainedList is its content.
+// drainedList is the content of that document.
 type drainedList struct {
 	Members []string `json:"members"`
 }
@@ -38,7 +39,7 @@ func decodeDrained(body []byte) ([]string, error) {
 	return list.Members, nil
 }
 
-// UnknownMemberError reports names that no member has or had in the last days.
+// UnknownMemberError reports names that belong to no current or recent member.
 type UnknownMemberError struct{ Names []string }
 
 func (e *UnknownMemberError) Error() string {
@@ -53,8 +54,9 @@ func (e *LastOwnerError) Error() string {
 		strings.Join(e.Names, ", "))
 }
 
-// DrainMembers makes members hand over their shards, all at once, and get none until AdmitMembers. They need not run. With force, the last member that
-// owns shards can be drained, too. Another call changes nothing.
+// DrainMembers makes members hand over all their shards and get no new ones until AdmitMembers. The
+// members need not be running. With force, the last member that owns shards can be drained, too.
+// The call is idempotent.
 func (m *Members) DrainMembers(ctx context.Context, names []string, force bool) error {
 	return m.changeDrained(ctx, func(drained []string) ([]string, error) {
 		drained = nameSet(append(drained, names...))

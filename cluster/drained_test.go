@@ -11,7 +11,8 @@ import (
 	"footfall/store"
 )
 
-// documents is a store that has only documents of one kind. Between a read and a write, another operator may write.
+// documents is a store that has only documents of one kind. Between a read and a write, another
+// operator may write.
 type documents struct {
 	store.LeaseStore
 	stored  messages.Document

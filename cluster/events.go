@@ -7,35 +7,39 @@ import (
 	"footfall/messages"
 )
 
-// Event is an input of [Ownership]. The types below are all there are.
+// Event is an input of [Ownership]. Only the types below implement it.
 type Event interface{ event() }
 
 // Events of the node and its members.
 type (
-	// MembersChanged has all members that gossip knows, with or without this node.
+	// MembersChanged lists all members that gossip knows, with or without this node.
 	MembersChanged struct{ Members []Member }
-	// PlacesRead has what the store knows of the members: their leases, which they keep as their place for days after the end, and the names of
-	// the members that operators have drained.
+	// PlacesRead holds the store's view of the members: their leases, and the names of the drained
+	// members. An expired lease reserves a member's place for days.
 	PlacesRead struct {
 		Leases  []messages.Lease
 		Drained []string
 	}
-	// Ready reports that the node can serve shards. Its log and its store answer, and it has tried to join.
+	// Ready reports that the node can serve shards. Its log and its store answer, and it has tried
+	// to join.
 	Ready struct{}
-	// DrainRequested reports that the node shall hand over all its shards and stop.
+	// DrainRequested reports that the node must hand over all its shards and stop.
 	DrainRequested struct{}
-	// Ticked reports that time has passed. It should come every [TickEvery].
+	// Ticked reports that time has passed. It should come every [TickInterval].
 	Ticked struct{}
 )
 
-// Answers of the store.
+// Responses of the store.
 type (
-	// LeaseRenewed has the end of this member's lease in each database: the instant at which the request was sent, plus the requested
-	// duration. The zero time means that it was not renewed there.
+	// LeaseRenewed holds the expiry of this member's lease in each database: the time at which the
+	// request was sent, plus the requested duration. The zero time means that it was not renewed
+	// there.
 	LeaseRenewed struct{ Until []time.Time }
-	// LeaseLost reports that another process has this member's name and lease. This one owns nothing any more.
+	// LeaseLost reports that another process has this member's name and lease. This one owns
+	// nothing any more.
 	LeaseLost struct{}
-	// OwnedRead answers a ReadOwned: the shards that the store has for this member, with their epochs. Nil means that the read failed.
+	// OwnedRead answers a ReadOwned: the shards that the store has for this member, with their
+	// epochs. Nil means that the read failed.
 	OwnedRead struct {
 		Seq   uint64
 		Owned map[int]uint64
@@ -44,7 +48,8 @@ type (
 
 // Events of a shard.
 type (
-	// ShardChanged is a state transition on this node. Term is that of the command that led to it; transitions of former terms are ignored.
+	// ShardChanged is a state transition on this node. Term is the term of the command that caused
+	// it; transitions of previous terms are ignored.
 	ShardChanged struct {
 		Shard int
 		Term  uint64
@@ -65,7 +70,7 @@ func (OwnedRead) event()      {}
 func (ShardChanged) event()   {}
 func (ReleasedByPeer) event() {}
 
-// Command is an output of [Ownership]. The types below are all there are.
+// Command is an output of [Ownership]. Only the types below implement it.
 type Command interface {
 	command()
 	fmt.Stringer
@@ -77,13 +82,14 @@ type (
 		Shard int
 		Term  uint64
 	}
-	// Drain checkpoints and releases a shard in whatever state it is. Epoch is 0 if it is not known; then the store may have the shard for
-	// this member all the same.
+	// Drain checkpoints and releases a shard in whatever state it is. Epoch is 0 if it is not
+	// known; then the store may have the shard for this member anyway.
 	Drain struct {
 		Shard       int
 		Term, Epoch uint64
 	}
-	// Drop ends a shard without a write to the store: another member has it. No ShardChanged follows.
+	// Drop ends a shard without a write to the store: another member has it. No ShardChanged
+	// follows.
 	Drop struct{ Shard int }
 	// Announce gossips the state of this node.
 	Announce struct{ State MemberState }
@@ -92,9 +98,11 @@ type (
 		Shard int
 		To    string
 	}
-	// LeaseLapsed means that the node must not answer as owner of the shards of a database any more.
+	// LeaseLapsed means that the node must not answer as owner of the shards of a database any
+	// more.
 	LeaseLapsed struct{ Database int }
-	// ReadOwned asks the store which shards it has for this member. OwnedRead answers with the same Seq.
+	// ReadOwned asks the store which shards it has for this member. OwnedRead answers with the same
+	// Seq.
 	ReadOwned struct{ Seq uint64 }
 	// LeaseRestored means that the node answers again for the shards that no other node has taken.
 	LeaseRestored struct{ Database int }

@@ -4,7 +4,7 @@ import (
 	"time"
 )
 
-// Load is the present load of a shard, and its owner.
+// Load is the current load of a shard, and its owner.
 type Load struct {
 	Owner     string
 	Customers uint64
@@ -35,14 +35,16 @@ type Move struct {
 type Forecast struct {
 	// Owners are the new owners, by shard.
 	Owners []string
-	// Moves are in the order of the shards. Least is the minimum number of moves for an even distribution.
-	Moves []Move
-	Least int
+	// Moves are in the order of the shards. MinMoves is the minimum number of moves for an even
+	// distribution.
+	Moves    []Move
+	MinMoves int
 	// Before and After are the shares, by member.
 	Before, After map[string]Share
 }
 
-// NewForecast computes what changes when the given members, at least one, own the shards. away are all others that have a place.
+// NewForecast computes the moves that make the given members, at least one, own the shards. away
+// lists all other members that have a place.
 func NewForecast(loads []Load, members, away []string) Forecast {
 	f := Forecast{
 		Owners: Place(len(loads), members, away),
@@ -61,14 +63,15 @@ func NewForecast(loads []Load, members, away []string) Forecast {
 		}
 	}
 	for name, after := range f.After {
-		f.Least += max(0, after.Shards-f.Before[name].Shards)
+		f.MinMoves += max(0, after.Shards-f.Before[name].Shards)
 	}
 	return f
 }
 
 // Pace is the speed of hand-overs.
 type Pace struct {
-	// HandOver is the duration of one hand-over, Gap the least time between two releases of one member.
+	// HandOver is the duration of one hand-over, Gap the minimum interval between two releases of
+	// one member.
 	HandOver, Gap time.Duration
 	// Outgoing and Incoming are how many shards a member releases and takes over at once.
 	Outgoing, Incoming int

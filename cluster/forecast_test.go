@@ -12,7 +12,7 @@ import (
 )
 
 // TestNewForecast compares a forecast with the placement: each shard is counted once, and the moves
-// lead from the present owners to the new ones.
+// lead from the current owners to the new ones.
 func TestNewForecast(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		names := func(label string) (out []string) {
@@ -35,14 +35,14 @@ func TestNewForecast(t *testing.T) {
 		f := NewForecast(loads, names("after"), nil)
 
 		var after Share
-		least, most := shards, 0
+		lowest, highest := shards, 0
 		for _, share := range f.After {
 			after = Share{after.Shards + share.Shards, after.Customers + share.Customers, after.Bytes + share.Bytes, after.Rate + share.Rate}
-			least, most = min(least, share.Shards), max(most, share.Shards)
+			lowest, highest = min(lowest, share.Shards), max(highest, share.Shards)
 		}
 		require.Equal(t, all, after)
-		require.LessOrEqual(t, most-least, 1)
-		require.GreaterOrEqual(t, len(f.Moves), f.Least)
+		require.LessOrEqual(t, highest-lowest, 1)
+		require.GreaterOrEqual(t, len(f.Moves), f.MinMoves)
 
 		now := make([]string, shards)
 		for s := range now {

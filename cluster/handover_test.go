@@ -13,7 +13,8 @@ import (
 	"footfall/messages"
 )
 
-// recordingHost records the calls that a Reconciler makes. prepare has the results of Prepare by shard.
+// recordingHost records the calls that a Reconciler makes. prepare has the results of Prepare by
+// shard.
 type recordingHost struct {
 	Host
 	mu      sync.Mutex
@@ -69,8 +70,8 @@ func TestHandOver(t *testing.T) {
 	})
 }
 
-// TestIncomingHandOvers checks that a shard keeps its permit until it has arrived, has timed out, or
-// could not be prepared.
+// TestIncomingHandOvers checks that a shard keeps its permit until it has arrived, has timed out,
+// or could not be prepared.
 func TestIncomingHandOvers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := &recordingHost{prepare: map[int]error{3: errors.New("its log is unavailable")}}
@@ -106,8 +107,8 @@ func TestIncomingHandOvers(t *testing.T) {
 	})
 }
 
-// TestIncomingHandOverOfferedAgain checks that a shard that is offered again keeps its prepared reader, and uses
-// only one permit.
+// TestIncomingHandOverOfferedAgain checks that a shard that is offered again keeps its prepared
+// reader, and uses only one permit.
 func TestIncomingHandOverOfferedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := &recordingHost{}

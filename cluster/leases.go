@@ -8,7 +8,7 @@ import (
 	"footfall/store"
 )
 
-// leases implements [Leases], and records since when this member has not been sure of its lease.
+// leases implements [Leases], and records when this member's lease last lapsed.
 type leases struct {
 	store.LeaseStore
 	now func() time.Time
@@ -65,7 +65,8 @@ func (l *leases) held() bool {
 	return true
 }
 
-// stale returns how long ago this member was last sure that it owns a shard: since its lease lapsed, or, if it holds again, since the last lapse.
+// stale returns the time since this member's ownership of a shard was last certain, which is when
+// its lease last lapsed.
 func (l *leases) stale(shard int) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -40,7 +40,8 @@ func TestLeases(t *testing.T) {
 	s.err = errors.New("the store is down")
 	renew()
 	require.Equal(t, 250*time.Millisecond, l.stale(0))
-	// The lease is renewed, but another node may have taken shards meanwhile: stale counts from the lapse.
+	// The lease is renewed, but another node may have taken shards meanwhile: stale counts from the
+	// lapse.
 	s.err = nil
 	renew()
 	require.True(t, l.held())

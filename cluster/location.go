@@ -11,15 +11,18 @@ import (
 // Location is where a shard is served.
 type Location struct {
 	Shard int
-	// State is that of the shard on this node.
+	// State is the shard's state on this node.
 	State messages.ShardState
-	// Here: this node answers as owner now.
+	// Here is set if this node currently serves the shard as its owner.
 	Here bool
-	// Leaving: the shard is being handed over, and no other node can have it yet. This node may answer until the shard has stopped.
+	// Leaving is set if the shard is being handed over, and no other node can have it yet. This
+	// node may answer until the shard has stopped.
 	Leaving bool
-	// Coming: this node does not answer yet, but will. Callers should wait, within their deadline.
+	// Coming is set if this node will serve the shard soon. Callers should wait, within their
+	// deadline.
 	Coming bool
-	// Owner is the member that has the shard or will have it soon; Address is where its gRPC API listens.
+	// Owner is the member that has the shard or will have it soon; Address is where its gRPC API
+	// listens.
 	Owner, Address string
 }
 
@@ -36,7 +39,7 @@ type NotOwnerError struct {
 	Shard int
 	// Owner and Address are empty if no owner is known.
 	Owner, Address string
-	// Why says why a node does not answer for a shard that it has.
+	// Why is the reason why a node does not serve a shard that it owns.
 	Why string
 }
 

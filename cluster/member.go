@@ -2,17 +2,17 @@ package cluster
 
 import "fmt"
 
-// Member is one node as gossip describes it.
+// Member describes a node as gossip reports it.
 type Member struct {
 	// Name is stable over restarts.
 	Name string
-	// Incarnation identifies one process among all that had the name.
+	// Incarnation identifies one process among all processes that have used the name.
 	Incarnation string
 	State       MemberState
 	Roles       Roles
 	// GRPC and HTTP are the addresses of its API, host:port.
 	GRPC, HTTP string
-	// Version is that of its program.
+	// Version is the version of its binary.
 	Version string
 	// Shards is the number of shards in its configuration.
 	Shards int
@@ -48,11 +48,11 @@ const (
 	// MemberDrained gets no shards until an operator admits it, whether it runs or not.
 	MemberDrained
 
-	// A member does not gossip the following states of itself: others conclude them from its lease.
+	// The following states are not gossiped. Other members infer them from the member's lease.
 
 	// MemberStopped has handed over its shards and stopped.
 	MemberStopped
-	// MemberMissing has ended without that, or does not reach the store.
+	// MemberMissing has exited without a hand-over, or cannot reach the store.
 	MemberMissing
 )
 

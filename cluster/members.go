@@ -24,7 +24,8 @@ import (
 type MembersConfig struct {
 	// Self is this member, without incarnation and state.
 	Self Member
-	// Cluster identifies the cluster: see [MembershipConfig], which also explains Listen, Advertise, Join and KeysFile.
+	// Cluster identifies the cluster: see [MembershipConfig], which also explains Listen,
+	// Advertise, Join and KeysFile.
 	Cluster           string
 	Listen, Advertise string
 	Join              []string
@@ -34,12 +35,14 @@ type MembersConfig struct {
 
 	Host  Host
 	Store store.LeaseStore
-	// Now must not go back, and should advance while the process is suspended: the lease ends by it.
+	// Now must be monotonic, and should advance while the process is suspended: the lease expires
+	// by this clock.
 	Now func() time.Time
 	// Changed, if set, is called with the other members after each change. It must not block.
 	Changed func([]Member)
-	// Credentials, if set, returns those of a connection to another node, nil for an unencrypted one. expected returns the node's name as gossip has
-	// it at the time of the handshake, "" if there is none.
+	// Credentials, if set, returns the credentials of a connection to another node, nil for an
+	// unencrypted one. expected returns the node's name as gossip has it at the time of the
+	// handshake, "" if there is none.
 	Credentials func(expected func() string) credentials.TransportCredentials
 	// Dial is added to the options of connections to other nodes.
 	Dial     []grpc.DialOption
@@ -47,13 +50,15 @@ type MembersConfig struct {
 	Registry prometheus.Registerer
 }
 
-// Members is this node among the other members of its cluster: gossip, lease, reconciler, and connections to the others.
+// Members is this node among the other members of its cluster: gossip, lease, reconciler, and
+// connections to the others.
 //
 //	Join ──► joining ──Ready, lease──► active or drained ──Drain──► draining ──Leave──► stopped
 //
 // Invariants:
 //  1. Only the reconciler, which Run runs, acquires, drains and drops shards.
-//  2. The lease is renewed from Run until Leave. It ends when nothing is owned any more, or when the time for draining is over.
+//  2. The lease is renewed from Run until Leave. It ends when nothing is owned any more, or when
+//     the drain times out.
 type Members struct {
 	self       Member
 	store      store.LeaseStore
@@ -111,7 +116,7 @@ func Join(ctx context.Context, o MembersConfig) (_ *Members, err error) {
 func (m *Members) observe(e Event, commands []Command) {
 	switch e := e.(type) {
 	case MembersChanged:
-		m.peers.keep(func(address string) bool {
+		m.peers.retain(func(address string) bool {
 			return slices.ContainsFunc(e.Members, func(member Member) bool { return member.GRPC == address })
 		})
 		if m.changed != nil {
@@ -129,7 +134,8 @@ func (m *Members) observe(e Event, commands []Command) {
 	}
 }
 
-// Run runs the reconciler until Leave. *NameTakenError reports that another node has this one's name.
+// Run runs the reconciler until Leave. *NameTakenError reports that another node has this one's
+// name.
 func (m *Members) Run() error {
 	m.started.Store(true)
 	defer close(m.ended)
@@ -139,7 +145,8 @@ func (m *Members) Run() error {
 // Ready reports that this node can serve shards.
 func (m *Members) Ready() { m.reconciler.Ready() }
 
-// Active returns a channel that is closed once the member is active, or would be if it were not drained.
+// Active returns a channel that is closed once the member is active, or would be if it were not
+// drained.
 func (m *Members) Active() <-chan struct{} { return m.active }
 
 // Drain hands over every shard. It returns once nothing is owned, or with the error of ctx.
@@ -156,8 +163,9 @@ func (m *Members) Drain(ctx context.Context) error {
 	return m.reconciler.Drain(ctx)
 }
 
-// leaveWithin bounds the calls that announce to the store and to the other members that this one leaves.
-const leaveWithin = 2 * time.Second
+// leaveTimeout bounds the calls that announce to the store and to the other members that this one
+// leaves.
+const leaveTimeout = 2 * time.Second
 
 // Leave ends the lease and the gossip, and announces that to the others. It is idempotent.
 func (m *Members) Leave() {
@@ -167,7 +175,7 @@ func (m *Members) Leave() {
 			<-m.ended
 			m.endLease()
 		}
-		if err := m.gossip.Leave(leaveWithin); err != nil {
+		if err := m.gossip.Leave(leaveTimeout); err != nil {
 			m.logger.Warn("the other members do not know yet that this node leaves", "error", err)
 		}
 		m.peers.close()
@@ -176,14 +184,15 @@ func (m *Members) Leave() {
 
 // endLease ends the lease at once. The member keeps its place.
 func (m *Members) endLease() {
-	ctx, cancel := context.WithTimeout(context.Background(), leaveWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
 	if err := m.store.GiveUp(ctx, m.self.Name, m.self.Incarnation); err != nil {
 		m.logger.Warn("the lease was not ended: it lapses by itself", "error", err)
 	}
 }
 
-// Close closes what Join opened, unless Leave has. To the other members this one looks as if it had been killed.
+// Close releases the resources of Join, unless Leave already has. To the other members this one
+// looks as if it had been killed.
 func (m *Members) Close() error {
 	var err error
 	m.left.Do(func() {
@@ -236,7 +245,7 @@ func (m *Members) Prepare(ctx context.Context, shard int, at messages.LogPositio
 	return m.incoming.prepare(ctx, shard, at)
 }
 
-// offer offers a shard to its next owner, and returns once that has prepared for it.
+// offer offers a shard to its next owner, and returns once that member is prepared.
 func (m *Members) offer(ctx context.Context, shard int, at messages.LogPosition) error {
 	to := m.reconciler.Owners()[shard]
 	for _, member := range m.gossip.Members() {
@@ -270,8 +279,8 @@ func (m *Members) State() MemberState { return m.reconciler.State() }
 // Address returns the address of the gossip.
 func (m *Members) Address() string { return m.gossip.Address() }
 
-// Missing returns why this member cannot serve requests, and notes what it has to do without. Its
-// shards are not considered.
+// Missing returns the reasons why this member cannot serve requests, and notes on degraded service.
+// Its shards are not considered.
 func (m *Members) Missing() (reasons, notes []string) {
 	switch m.State() {
 	case MemberJoining:

@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
 	"github.com/hashicorp/memberlist"
 
 	"footfall/messages"
@@ -26,30 +27,31 @@ import (
 
 // MembershipConfig configures a [Membership]. Zero durations mean the defaults in parentheses.
 type MembershipConfig struct {
-	// Self is this member, in its first state.
+	// Self is this member in its initial state.
 	Self Member
-	// Cluster identifies the cluster, so that members of different clusters ignore each other. It may be anything that only the nodes of one cluster
-	// have in common.
+	// Cluster identifies the cluster, so that members of different clusters ignore each other. It
+	// may be anything that only the nodes of one cluster have in common.
 	Cluster string
 	// Listen is the address to listen on, TCP and UDP, host:port; port 0 takes a free one.
 	Listen string
-	// Advertise is the address at which other members reach it, host or host:port. Empty means that of Listen, or a private address of this machine if
-	// it listens on all addresses.
+	// Advertise is the address at which other members reach it, host or host:port. Empty means that
+	// of Listen, or a private address of this machine if it listens on all addresses.
 	Advertise string
-	// Join are the seeds, each host:port. Host names are resolved at each attempt, and all their addresses are tried. A seed that does not answer is
-	// tried again until it does.
+	// Join are the seeds, each host:port. Host names are resolved at each attempt, and all their
+	// addresses are tried. A seed is retried until it responds.
 	Join []string
 	// KeysFile holds the keys of the gossip, see readKeys; empty means no encryption.
 	KeysFile string
-	// KeysEvery is how often the file is read (2 s).
-	KeysEvery time.Duration
-	// RejoinEvery is how often missing seeds and lost members are tried (10 s).
-	RejoinEvery time.Duration
-	// LostFor is how long a lost member is tried (1 h).
+	// KeysInterval is how often the file is read (2 s).
+	KeysInterval time.Duration
+	// RejoinInterval is how often missing seeds and lost members are retried (10 s).
+	RejoinInterval time.Duration
+	// LostFor is how long a lost member is retried (1 h).
 	LostFor time.Duration
-	// ConflictPatience is how long a start waits for another node of the same name to disappear (5 s): it may be this node's former process, at another
-	// address, whose end is not noticed yet.
-	ConflictPatience time.Duration
+	// ConflictTimeout is how long a start waits for another node of the same name to disappear (5
+	// s): it may be this node's previous process at another address, whose exit is not detected
+	// yet.
+	ConflictTimeout time.Duration
 
 	Now    func() time.Time
 	Logger *slog.Logger
@@ -61,10 +63,10 @@ func (c MembershipConfig) withDefaults() MembershipConfig {
 			*d = to
 		}
 	}
-	set(&c.KeysEvery, 2*time.Second)
-	set(&c.RejoinEvery, 10*time.Second)
+	set(&c.KeysInterval, 2*time.Second)
+	set(&c.RejoinInterval, 10*time.Second)
 	set(&c.LostFor, time.Hour)
-	set(&c.ConflictPatience, 5*time.Second)
+	set(&c.ConflictTimeout, 5*time.Second)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -72,10 +74,10 @@ func (c MembershipConfig) withDefaults() MembershipConfig {
 }
 
 func (c *MembershipConfig) validate() error {
-	faults := c.Self.checkMeta()
+	errs := c.Self.checkMeta()
 	address := func(field, s string) {
 		if _, _, err := splitAddress(s); err != nil {
-			faults = append(faults, fmt.Errorf("%s: %w", field, err))
+			errs = append(errs, fmt.Errorf("%s: %w", field, err))
 		}
 	}
 	address("Listen", c.Listen)
@@ -83,9 +85,9 @@ func (c *MembershipConfig) validate() error {
 		address(fmt.Sprintf("Join[%d]", i), s)
 	}
 	if c.Now == nil {
-		faults = append(faults, &messages.FieldError{Field: "Now", Reason: "is nil"})
+		errs = append(errs, &messages.FieldError{Field: "Now", Reason: "is nil"})
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 // splitAddress splits host:port.
@@ -101,16 +103,18 @@ func splitAddress(s string) (host string, port int, err error) {
 	return host, int(n), nil
 }
 
-// Membership is the gossip of this node: the members of the cluster and their states. It is a hint: the end of a killed member is noticed after about a
-// second, and a member on a busy machine may be considered lost although it runs.
+// Membership is the gossip of this node: the members of the cluster and their states. It is a hint:
+// a killed member is detected after about a second, and a member on a busy machine may be
+// considered lost although it runs.
 //
-// What it promises:
+// Guarantees:
 //
 //  1. It exchanges nothing with members of another cluster, or without the right key.
-//  2. It never stops trying to join missing seeds and lost members, so that the halves of a split cluster find each other.
+//  2. It never stops trying to join missing seeds and lost members, so that the halves of a split
+//     cluster find each other.
 //  3. The callbacks of memberlist, which hold its lock, only copy and signal.
 //
-// Any goroutine may call it.
+// It is safe for concurrent use.
 type Membership struct {
 	cfg    MembershipConfig
 	logger *slog.Logger
@@ -144,8 +148,8 @@ type peer struct {
 	node   memberlist.Node
 }
 
-// NewMembership listens and tries to join once; later attempts run in the background. It fails if the configuration is wrong, if it cannot listen, or with
-// *NameTakenError.
+// NewMembership listens and tries to join once; later attempts run in the background. It fails if
+// the configuration is wrong, if it cannot listen, or with *NameTakenError.
 func NewMembership(ctx context.Context, cfg MembershipConfig) (*Membership, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("cluster: %w", err)
@@ -178,8 +182,8 @@ func NewMembership(ctx context.Context, cfg MembershipConfig) (*Membership, erro
 	return m, nil
 }
 
-// config returns memberlist's configuration. With these times the end of a killed member is noticed after about 1.1 s, at the cost of a probe every
-// 250 ms, whatever the number of members.
+// config returns memberlist's configuration. With these times a killed member is detected after
+// about 1.1 s, at the cost of a probe every 250 ms, whatever the number of members.
 func (m *Membership) config(ctx context.Context) (mc *memberlist.Config, keys [][]byte, err error) {
 	mc = memberlist.DefaultLANConfig()
 	mc.Name = m.cfg.Self.Name
@@ -189,7 +193,8 @@ func (m *Membership) config(ctx context.Context) (mc *memberlist.Config, keys []
 	mc.TCPTimeout = 2 * time.Second
 	mc.PushPullInterval = 10 * time.Second
 	mc.EnableCompression = false // small packets, often
-	// A node that returns at another address gets its name back at once: the lease in the store decides who owns what, not the name.
+	// A node that returns at another address gets its name back at once: the lease in the store
+	// decides who owns what, not the name.
 	mc.DeadNodeReclaimTime = time.Millisecond
 	mc.Label = label(m.cfg.Cluster)
 	host, port, err := splitAddress(m.cfg.Listen)
@@ -244,9 +249,10 @@ func resolve(ctx context.Context, host string) (string, error) {
 	return found[0], nil
 }
 
-// firstJoin tries to join, and makes sure that no other node has this name. Seeds that do not answer are no error.
+// firstJoin tries to join, and makes sure that no other node has this name. Unreachable seeds are
+// not an error.
 func (m *Membership) firstJoin(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, m.cfg.ConflictPatience)
+	ctx, cancel := context.WithTimeout(ctx, m.cfg.ConflictTimeout)
 	defer cancel()
 	taken := ""
 	for {
@@ -263,30 +269,30 @@ func (m *Membership) firstJoin(ctx context.Context) error {
 		if at != "" {
 			taken = at
 		}
-		if !pause(ctx, 250*time.Millisecond) {
+		if !sleep(ctx, 250*time.Millisecond) {
 			return &NameTakenError{m.cfg.Self.Name, "at " + taken}
 		}
 	}
 }
 
-// While a member has been missing for less than missingFor, attempts to join follow each other in a time that doubles from rejoinFirst to rejoinMax. After
-// that they come every RejoinEvery.
+// While a member has been missing for less than missingFor, join attempts back off exponentially
+// from minRejoinBackoff to maxRejoinBackoff. After that they run every RejoinInterval.
 const (
-	rejoinFirst = 250 * time.Millisecond
-	rejoinMax   = 2 * time.Second
-	missingFor  = time.Minute
+	minRejoinBackoff = 250 * time.Millisecond
+	maxRejoinBackoff = 2 * time.Second
+	missingFor       = time.Minute
 )
 
-// keepJoined tries to join missing members, more often after a member was lost: when the network is whole again, its halves should find each other quickly.
+// keepJoined tries to join missing members, more often after a member was lost: when a partition
+// heals, both sides should find each other quickly.
 func (m *Membership) keepJoined(ctx context.Context) {
-	quick := rejoinFirst
+	quick := &backoff.ExponentialBackOff{InitialInterval: minRejoinBackoff, Multiplier: 2, MaxInterval: maxRejoinBackoff}
 	for {
-		wait := m.cfg.RejoinEvery
+		wait := m.cfg.RejoinInterval
 		if m.missing() {
-			wait = min(quick, wait)
-			quick = min(2*quick, rejoinMax)
+			wait = min(quick.NextBackOff(), wait)
 		} else {
-			quick = rejoinFirst
+			quick.Reset()
 		}
 		timer := time.NewTimer(wait)
 		select {
@@ -301,7 +307,8 @@ func (m *Membership) keepJoined(ctx context.Context) {
 	}
 }
 
-// missing reports whether this member is alone although it has seeds, or has lost another one recently.
+// missing reports whether this member is alone although it has seeds, or has lost another one
+// recently.
 func (m *Membership) missing() bool {
 	now := m.cfg.Now()
 	m.mu.Lock()
@@ -317,18 +324,18 @@ func (m *Membership) missing() bool {
 	return false
 }
 
-// joinAtOnce bounds how many addresses are tried at a time: one that does not answer takes seconds.
-const joinAtOnce = 16
+// maxConcurrentJoins limits the concurrent join attempts, each of which may take seconds.
+const maxConcurrentJoins = 16
 
 // join tries every seed and every lost member that is not known; with again, known ones too.
 func (m *Membership) join(ctx context.Context, again bool) {
-	there := map[string]bool{}
+	known := map[string]bool{}
 	now := m.cfg.Now()
 	m.mu.Lock()
 	for _, p := range m.peers {
-		there[p.node.Address()] = true
+		known[p.node.Address()] = true
 	}
-	maps.DeleteFunc(m.lost, func(addr string, at time.Time) bool { return there[addr] || now.Sub(at) > m.cfg.LostFor })
+	maps.DeleteFunc(m.lost, func(addr string, at time.Time) bool { return known[addr] || now.Sub(at) > m.cfg.LostFor })
 	try := slices.Collect(maps.Keys(m.lost))
 	m.mu.Unlock()
 
@@ -339,7 +346,7 @@ func (m *Membership) join(ctx context.Context, again bool) {
 		}
 		found, err := net.DefaultResolver.LookupHost(ctx, host)
 		if err != nil {
-			m.logger.Debug("seed not resolved; trying again", "seed", seed, "error", err)
+			m.logger.Debug("seed not resolved; retrying", "seed", seed, "error", err)
 			continue
 		}
 		for _, ip := range found {
@@ -349,9 +356,9 @@ func (m *Membership) join(ctx context.Context, again bool) {
 	slices.Sort(try)
 	var tries sync.WaitGroup
 	defer tries.Wait()
-	free := make(chan struct{}, joinAtOnce)
+	free := make(chan struct{}, maxConcurrentJoins)
 	for _, addr := range slices.Compact(try) {
-		if there[addr] && !again {
+		if known[addr] && !again {
 			continue
 		}
 		select {
@@ -362,7 +369,7 @@ func (m *Membership) join(ctx context.Context, again bool) {
 		tries.Go(func() {
 			defer func() { <-free }()
 			if _, err := m.list.Join([]string{addr}); err != nil {
-				m.logger.Debug("not joined; trying again", "address", addr, "error", err)
+				m.logger.Debug("not joined; retrying", "address", addr, "error", err)
 			}
 		})
 	}
@@ -385,10 +392,11 @@ func (m *Membership) gossipUpdates(ctx context.Context) {
 	}
 }
 
-// watchKeys applies the keys of the file when it changes. If it cannot be read, the present keys stay in use.
+// watchKeys applies the keys of the file when it changes. If it cannot be read, the current keys
+// stay in use.
 func (m *Membership) watchKeys(ctx context.Context, last [][]byte) {
 	failing := ""
-	for pause(ctx, m.cfg.KeysEvery) {
+	for sleep(ctx, m.cfg.KeysInterval) {
 		keys, err := readKeys(m.cfg.KeysFile)
 		if err == nil && !slices.EqualFunc(keys, last, func(a, b []byte) bool { return string(a) == string(b) }) {
 			if err = useKeys(m.ring, keys); err == nil {
@@ -401,7 +409,7 @@ func (m *Membership) watchKeys(ctx context.Context, last [][]byte) {
 			failing = ""
 		case err.Error() != failing:
 			failing = err.Error()
-			m.logger.Error("gossip keys not read: the present ones stay in use", "error", err)
+			m.logger.Error("gossip keys not read: the current ones stay in use", "error", err)
 		}
 	}
 }
@@ -451,7 +459,7 @@ func (m *Membership) Members() []Member {
 	return out
 }
 
-// Changed receives a signal after changes of the members; several may share one.
+// Changed receives a signal after changes of the members; several changes may share one signal.
 func (m *Membership) Changed() <-chan struct{} { return m.changed }
 
 // Releases receives the shards that other members have released for this one.
@@ -470,7 +478,8 @@ const (
 	placesMessage   = 2
 )
 
-// NotifyReleased notifies a member that a shard has been released for it. It does not block; the packet may be lost.
+// NotifyReleased notifies a member that a shard has been released for it. It does not block; the
+// packet may be lost.
 func (m *Membership) NotifyReleased(member string, shard int) {
 	m.mu.Lock()
 	p, ok := m.peers[member]
@@ -483,7 +492,8 @@ func (m *Membership) NotifyReleased(member string, shard int) {
 	}
 }
 
-// NotifyPlaces notifies all members that the store has something new about them. It does not block; packets may be lost.
+// NotifyPlaces notifies all members that the store's data about members has changed. It does not
+// block; packets may be lost.
 func (m *Membership) NotifyPlaces() {
 	m.mu.Lock()
 	peers := slices.Collect(maps.Values(m.peers))
@@ -498,14 +508,16 @@ func (m *Membership) NotifyPlaces() {
 	}
 }
 
-// Leave announces that this member leaves, and ends the gossip. Its shards should be released before.
+// Leave announces that this member leaves, and ends the gossip. Its shards should be released
+// before.
 func (m *Membership) Leave(timeout time.Duration) error {
 	var err error
 	m.end(func() { err = m.list.Leave(timeout) })
 	return err
 }
 
-// Close ends the gossip without leaving: to the other members this one looks as if it had been killed.
+// Close ends the gossip without leaving: to the other members this one looks as if it had been
+// killed.
 func (m *Membership) Close() error {
 	m.end(func() {})
 	return nil
@@ -565,7 +577,7 @@ func (d *delegate) seen(n *memberlist.Node) {
 	signal(d.m.changed)
 }
 
-// maxLost bounds the lost members that are tried.
+// maxLost limits the number of lost members that are retried.
 const maxLost = 1024
 
 func (d *delegate) NotifyLeave(n *memberlist.Node) {
@@ -573,7 +585,7 @@ func (d *delegate) NotifyLeave(n *memberlist.Node) {
 	d.m.mu.Lock()
 	p := d.m.peers[n.Name]
 	delete(d.m.peers, n.Name)
-	// A member that leaves has announced it before; memberlist does not say it here.
+	// A member that leaves has announced it before; memberlist does not report that here.
 	if p.member.State != MemberDraining && len(d.m.lost) < maxLost {
 		d.m.lost[n.Address()] = now
 		signal(d.m.memberLost)

@@ -26,8 +26,8 @@ func memberConfig(name string, seeds ...string) MembershipConfig {
 			Name: name, Incarnation: name + "-1", State: MemberActive, Roles: RoleShards, Shards: 64,
 			GRPC: name + ":8081", HTTP: name + ":8080", Version: "test",
 		},
-		Cluster: "test", Listen: "127.0.0.1:0", Join: seeds, RejoinEvery: 200 * time.Millisecond,
-		KeysEvery: 20 * time.Millisecond, ConflictPatience: time.Second, Now: realNow,
+		Cluster: "test", Listen: "127.0.0.1:0", Join: seeds, RejoinInterval: 200 * time.Millisecond,
+		KeysInterval: 20 * time.Millisecond, ConflictTimeout: time.Second, Now: realNow,
 	}
 }
 
@@ -121,8 +121,8 @@ func TestMembershipJoinsByName(t *testing.T) {
 	waitMembers(t, []*Membership{a, b}, "a", "b")
 }
 
-// TestMembershipJoinsAgainAfterSplit starts two halves of a cluster with different keys, each with a
-// seed in the other. They join once both have both keys.
+// TestMembershipJoinsAgainAfterSplit starts two halves of a cluster with different keys, each with
+// a seed in the other. They join once both have both keys.
 func TestMembershipJoinsAgainAfterSplit(t *testing.T) {
 	t.Parallel()
 	keys := [2]string{newKey(t), newKey(t)}
@@ -175,8 +175,8 @@ func TestMembershipKeyRotation(t *testing.T) {
 	otherKey := start("other", next, a.Address())
 	noKey := startMember(t, memberConfig("no-key", a.Address()))
 
-	// Rotate the key on one member after the other: add the new one, use it, remove the old one. After
-	// each step the members still see each other.
+	// Rotate the key on one member after the other: add the new one, use it, remove the old one.
+	// After each step the members still see each other.
 	for _, step := range [][]string{{old, next}, {next, old}, {next}} {
 		for i, m := range ms {
 			writeKeys(t, paths[m.self.Name], step...)

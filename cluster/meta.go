@@ -19,7 +19,8 @@ import (
 //	devices            uvarint count, then each a uvarint length and bytes
 //	fields that newer versions append, which older ones skip
 //
-// memberlist transmits the name. The version byte changes only if older versions cannot read the rest; then both formats must be in use for a while.
+// memberlist transmits the name. The version byte changes only if older versions cannot read the
+// rest; then both formats must be in use for a while.
 const metaVersion = 1
 
 // metaLimit is memberlist's limit, in bytes.
@@ -34,15 +35,15 @@ const (
 	maxDevice      = 64
 )
 
-// checkMeta returns the faults of metadata that cannot be gossiped.
-func (m *Member) checkMeta() (faults []error) {
-	check := func(what, value string, most int) {
-		if len(value) > most {
-			faults = append(faults, fmt.Errorf("%s has %d bytes, at most %d can be gossiped", what, len(value), most))
+// checkMeta returns a validation error for each field that cannot be gossiped.
+func (m *Member) checkMeta() (errs []error) {
+	check := func(field, value string, limit int) {
+		if len(value) > limit {
+			errs = append(errs, fmt.Errorf("%s has %d bytes, at most %d can be gossiped", field, len(value), limit))
 		}
 	}
 	if m.Name == "" {
-		faults = append(faults, &messages.FieldError{Field: "Name", Reason: "is empty"})
+		errs = append(errs, &messages.FieldError{Field: "Name", Reason: "is empty"})
 	}
 	check("Name", m.Name, maxName)
 	check("Incarnation", m.Incarnation, maxIncarnation)
@@ -52,10 +53,11 @@ func (m *Member) checkMeta() (faults []error) {
 	for i, d := range m.Devices {
 		check(fmt.Sprintf("Devices[%d]", i), d, maxDevice)
 	}
-	return faults
+	return errs
 }
 
-// encodeMeta encodes a member's metadata in at most limit bytes. Devices that do not fit are only counted.
+// encodeMeta encodes a member's metadata in at most limit bytes. Devices that do not fit are only
+// counted.
 func encodeMeta(m *Member, limit int) []byte {
 	b := []byte{metaVersion, byte(m.State), byte(m.Roles)}
 	b = binary.AppendUvarint(b, uint64(m.Shards))
@@ -83,7 +85,8 @@ type metaError struct{ reason string }
 
 func (e *metaError) Error() string { return "cluster: metadata of a member: " + e.reason }
 
-// decodeMeta decodes what encodeMeta has written; the name is not part of it. An unknown state counts as joining, so that the member gets no shards.
+// decodeMeta is the inverse of encodeMeta. The metadata does not include the name. An unknown state
+// counts as joining, so that the member gets no shards.
 func decodeMeta(b []byte) (m Member, err error) {
 	if len(b) < 3 {
 		return m, &metaError{fmt.Sprintf("%d bytes are too few", len(b))}
@@ -106,8 +109,8 @@ func decodeMeta(b []byte) (m Member, err error) {
 	for i := uint64(0); i < count && !r.failed; i++ {
 		m.Devices = append(m.Devices, r.string())
 	}
-	const most = 1 << 24
-	if r.failed || shards > most || leftOut > most {
+	const limit = 1 << 24
+	if r.failed || shards > limit || leftOut > limit {
 		return Member{}, &metaError{"it ends early, or a number is too large"}
 	}
 	m.Shards, m.DevicesLeftOut = int(shards), int(leftOut)

@@ -10,8 +10,8 @@ import (
 )
 
 func drawMember(t *rapid.T) Member {
-	text := func(label string, most int) string {
-		return rapid.StringN(0, -1, most).Draw(t, label)
+	text := func(label string, limit int) string {
+		return rapid.StringN(0, -1, limit).Draw(t, label)
 	}
 	return Member{
 		Incarnation: text("incarnation", maxIncarnation), State: MemberState(rapid.IntRange(0, 3).Draw(t, "state")),
@@ -65,9 +65,9 @@ func TestMetaLeavesDevicesOut(t *testing.T) {
 }
 
 func TestCheckMeta(t *testing.T) {
-	faults := (&Member{GRPC: strings.Repeat("x", 151), Devices: []string{"ok", strings.Repeat("d", 65)}}).checkMeta()
-	require.Len(t, faults, 3)
-	require.EqualError(t, faults[1], "GRPC has 151 bytes, at most 150 can be gossiped")
+	errs := (&Member{GRPC: strings.Repeat("x", 151), Devices: []string{"ok", strings.Repeat("d", 65)}}).checkMeta()
+	require.Len(t, errs, 3)
+	require.EqualError(t, errs[1], "GRPC has 151 bytes, at most 150 can be gossiped")
 }
 
 func FuzzMeta(f *testing.F) {

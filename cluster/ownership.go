@@ -10,8 +10,9 @@ import (
 	"footfall/messages"
 )
 
-// Ownership is the state machine of one node: it compares what the node should own with what it owns. It is pure: [Ownership.Step] takes an
-// event and the time, and returns commands. It belongs to one goroutine.
+// Ownership is the state machine of one node: it compares the shards that the node should own with
+// the shards that it owns. It is pure: [Ownership.Step] takes an event and the time, and returns
+// commands. It belongs to one goroutine.
 //
 // The states of a shard:
 //
@@ -23,8 +24,9 @@ import (
 //	 │                                           ▼                   │
 //	 └────────────── released ──────────────── draining ◄────────────┘
 //
-// A recovering or active shard that fails is acquired again after a while. After a permanent failure it stays failed until it is not wanted and
-// drains. A higher epoch leads from any state to idle. The states of the node:
+// A recovering or active shard that fails is acquired again after a while. After a permanent
+// failure it stays failed until it is not wanted and drains. A higher epoch leads from any state to
+// idle. The states of the node:
 //
 //	joining ── ready, lease ──► active ── stop ──► draining ── all idle ──► (leaves)
 //	                            │    ▲                ▲
@@ -34,21 +36,26 @@ import (
 //
 // Invariants:
 //
-//  1. A shard is acquired only while this node is active, the placement gives it the shard, and its lease holds.
-//  2. An acquired shard is released by a Drain; a Drop follows only if the store has another owner. A Drain is repeated until the shard is
-//     idle.
-//  3. The node answers for a shard only while the shard is active, the lease holds, and the ownership is confirmed: since the last lapse the node
-//     has acquired the shard, or the store has said that it still owns it. No other node can take a shard while the lease holds.
-//  4. The lease has lapsed if the answer to a renewal comes after the end of the lease before, whenever it was sent: in between another member
-//     may have taken shards.
-//  5. A shard that the store may have for this member is drained once it is not wanted, whatever happened to it here: one whose Acquire ended in a
-//     lost connection does not stay without a serving owner.
-//  6. At most maxDraining shards drain at once; the others serve meanwhile. At most acquiresPerTick are tried per tick, so that a node that
-//     disagrees with the others does not overload the store.
-//  7. A member that gossip knows and the store does not hear counts as missing, and others stand in for it. Only a node whose own lease has held for
-//     a while concludes that, since after an outage of the store every lease has lapsed.
-//  8. A shard that this node serves is handed over only once the members have not changed for a while, so that several that start, stop or are
-//     drained together move each shard once.
+//  1. A shard is acquired only while this node is active, the placement gives it the shard, and its
+//     lease holds.
+//  2. An acquired shard is released by a Drain; a Drop follows only if the store has another owner.
+//     A Drain is repeated until the shard is idle.
+//  3. The node answers for a shard only while the shard is active, the lease holds, and the
+//     ownership is confirmed: since the last lapse the node has acquired the shard, or the store
+//     has said that it still owns it. No other node can take a shard while the lease holds.
+//  4. The lease has lapsed if the answer to a renewal comes after the end of the lease before,
+//     whenever it was sent: in between another member may have taken shards.
+//  5. A shard that the store may have for this member is drained once it is not wanted, whatever
+//     happened to it here: a shard whose Acquire ended in a lost connection does not stay without a
+//     serving owner.
+//  6. At most maxDraining shards drain at once; the others serve meanwhile. At most acquiresPerTick
+//     are tried per tick, so that a node that disagrees with the others does not overload the
+//     store.
+//  7. A member that gossip knows and the store does not hear counts as missing, and others stand in
+//     for it. Only a node whose own lease has held for a while concludes that, since after an
+//     outage of the store every lease has lapsed.
+//  8. A shard that this node serves is handed over only once the members have not changed for a
+//     while, so that several that start, stop or are drained together move each shard once.
 type Ownership struct {
 	cfg OwnershipConfig
 
@@ -63,13 +70,15 @@ type Ownership struct {
 	owners  []string // by shard
 	dirty   bool     // placed may have changed
 
-	// Shards are not handed over before settled. The members began to change at unsettled, when former were the owners.
+	// Shards are not handed over before settled. The members began to change at unsettled, when the
+	// owners were previous.
 	settled, unsettled time.Time
-	former             []string
+	previous           []string
 
 	leases []lease // by database; shard s has that of s mod their number
 
-	// The last ReadOwned: when it was returned, its number, whether its answer is missing, and the step since which it says nothing.
+	// The last ReadOwned: when it was returned, its number, whether its answer is missing, and the
+	// step since which it says nothing.
 	readAt  time.Time
 	readSeq uint64
 	reading bool
@@ -84,18 +93,19 @@ type Ownership struct {
 	out []Command
 }
 
-// placed are the members by which owners was computed, by name.
-type placed struct{ present, away, joining []string }
+// placed lists the names of the members from which owners was computed.
+type placed struct{ available, away, joining []string }
 
 func (p placed) equal(q placed) bool {
-	return slices.Equal(p.present, q.present) && slices.Equal(p.away, q.away) && slices.Equal(p.joining, q.joining)
+	return slices.Equal(p.available, q.available) && slices.Equal(p.away, q.away) && slices.Equal(p.joining, q.joining)
 }
 
 // lease is this node's lease in one database.
 type lease struct {
 	until time.Time
 	since time.Time // it has not lapsed
-	// lapsed: it has lapsed, and the store has not yet said what this node still owns. lapses counts the times.
+	// lapsed: it has lapsed, and the store has not yet confirmed which shards this node still owns.
+	// lapses counts the lapses.
 	lapsed bool
 	lapses uint64
 }
@@ -105,20 +115,22 @@ type ownedShard struct {
 	state messages.ShardState
 	// term is the number of the term of ownership, 0 for none.
 	term uint64
-	// held: the store has, or may have, the shard for this member, under epoch; 0 if that is not known.
+	// held: the store has, or may have, the shard for this member, under epoch; 0 if that is not
+	// known.
 	held  bool
 	epoch uint64
 	// confirmed: no other node can have it, see invariant 3.
 	confirmed bool
 	// changed is the step at which held or epoch changed last.
 	changed uint64
-	// pending: a command is under way, given after so many lapses. Otherwise the next is due at retryAt.
+	// pending: a command is in flight, and lapses is the lease's lapse count when it was issued.
+	// Otherwise the next is due at retryAt.
 	pending   bool
 	lapses    uint64
 	retryAt   time.Time
-	refusals  int  // in a row
-	failures  int  // in a row, whatever was refused in between
-	released  bool // by a peer, while an acquisition was under way
+	refusals  int  // consecutive
+	failures  int  // consecutive, ignoring refusals in between
+	released  bool // by a peer, while an acquisition was in flight
 	refusedBy string
 }
 
@@ -128,30 +140,34 @@ type OwnershipConfig struct {
 	Name string
 	// Shards is the number of shards of the cluster.
 	Shards int
-	// Databases is the number of databases of the store: shard s is in s mod Databases, and this node has a lease in each. 0 means 1.
+	// Databases is the number of databases of the store: shard s is in s mod Databases, and this
+	// node has a lease in each. 0 means 1.
 	Databases int
 	// NoShards: this node does not have the role to own shards.
 	NoShards bool
 }
 
 const (
-	// TickEvery is how often an [Ownership] expects a Ticked.
-	TickEvery = 50 * time.Millisecond
+	// TickInterval is how often an [Ownership] expects a Ticked.
+	TickInterval = 50 * time.Millisecond
 	// MaxDraining is how many shards a member drains at once.
 	MaxDraining = 4
 
 	acquiresPerTick = 32
-	// A refused shard is tried again after a time that doubles from retryFirst to retryMax, or at once when its owner reports the release.
-	retryFirst = 40 * time.Millisecond
-	retryMax   = 500 * time.Millisecond
-	// A failed shard is tried again after failedRetry, which doubles twice.
-	failedRetry = 250 * time.Millisecond
-	// readOwnedEvery is how often the store is asked what it has for this member.
-	readOwnedEvery = 5 * time.Second
-	// settleFor is how long the members must not have changed before a shard is handed over. While they change all the time, it is settleMost.
-	settleFor  = time.Second
-	settleMost = 5 * time.Second
-	// lateAfter is how long after the end of its lease a member counts as one that does not reach the store.
+	// A refused shard is retried with exponential backoff from minRefusedBackoff to
+	// maxRefusedBackoff, or at once when its owner reports the release.
+	minRefusedBackoff = 40 * time.Millisecond
+	maxRefusedBackoff = 500 * time.Millisecond
+	// A failed shard is retried after failedBackoff, which doubles twice.
+	failedBackoff = 250 * time.Millisecond
+	// readOwnedInterval is how often the store is asked which shards this member owns.
+	readOwnedInterval = 5 * time.Second
+	// settleTime is how long the membership must be stable before a shard is handed over. If it
+	// keeps changing, the hand-over starts after maxSettleTime.
+	settleTime    = time.Second
+	maxSettleTime = 5 * time.Second
+	// lateAfter is how long after the end of its lease a member counts as one that does not reach
+	// the store.
 	lateAfter = time.Second
 )
 
@@ -163,7 +179,7 @@ func NewOwnership(cfg OwnershipConfig) *Ownership {
 	}
 }
 
-// Step takes one event and returns the commands that follow, in order. now must not go back.
+// Step takes one event and returns the commands that follow, in order. now must be monotonic.
 func (o *Ownership) Step(now time.Time, e Event) []Command {
 	o.now, o.out = now, nil
 	o.step++
@@ -220,7 +236,7 @@ func (o *Ownership) become(s MemberState) {
 // lease returns the lease that a shard depends on.
 func (o *Ownership) lease(s int) *lease { return &o.leases[s%len(o.leases)] }
 
-// holds reports whether it holds.
+// holds reports whether the lease of a shard is valid.
 func (o *Ownership) holds(s int) bool { return o.now.Before(o.lease(s).until) }
 
 // leasedAny reports whether the node has a lease in any database.
@@ -228,8 +244,8 @@ func (o *Ownership) leasedAny() bool {
 	return slices.ContainsFunc(o.leases, func(l lease) bool { return o.now.Before(l.until) })
 }
 
-// steadyFor is how long a lease must have held before a node concludes that other members have none: by then all that come back after an outage of
-// the store have renewed theirs.
+// steadyFor is how long a lease must have held before a node concludes that other members have
+// none: by then all that come back after an outage of the store have renewed theirs.
 const steadyFor = 3 * time.Second
 
 // steady reports whether the lease in every database has held for steadyFor.
@@ -246,7 +262,7 @@ func (o *Ownership) checkLeases() {
 		}
 		l.lapsed = true
 		l.lapses++
-		o.reading = false // an answer under way is outdated
+		o.reading = false // a response in flight is outdated
 		for s := i; s < len(o.shards); s += len(o.leases) {
 			o.shards[s].confirmed = false
 		}
@@ -254,9 +270,10 @@ func (o *Ownership) checkLeases() {
 	}
 }
 
-// leaseRenewed takes the new ends of the leases. After a lapse, and from time to time, the store is asked what it has for this node.
+// leaseRenewed takes the new ends of the leases. After a lapse, and from time to time, the store is
+// asked which shards this node owns.
 func (o *Ownership) leaseRenewed(until []time.Time) {
-	read := o.now.Sub(o.readAt) >= readOwnedEvery
+	read := o.now.Sub(o.readAt) >= readOwnedInterval
 	for i := range min(len(until), len(o.leases)) {
 		if l := &o.leases[i]; until[i].After(l.until) {
 			if !o.now.Before(l.until) {
@@ -273,8 +290,8 @@ func (o *Ownership) leaseRenewed(until []time.Time) {
 	}
 }
 
-// ownedRead compares what the store has for this node with what the node assumes. The answer is valid only for shards that have not changed since it
-// was requested.
+// ownedRead compares the store's list of this node's shards with the node's own view. The answer is
+// valid only for shards that have not changed since it was requested.
 func (o *Ownership) ownedRead(e OwnedRead) {
 	if !o.reading || e.Seq != o.readSeq {
 		return
@@ -342,7 +359,7 @@ func (o *Ownership) membersChanged(members []Member) {
 	}
 }
 
-// placesRead takes what the store knows of the members.
+// placesRead applies the store's view of the members.
 func (o *Ownership) placesRead(e PlacesRead) {
 	o.drained, o.lapsed, o.dirty = nameSet(e.Drained), nil, true
 	clear(o.leased)
@@ -363,7 +380,7 @@ func (o *Ownership) stateOf(m Member) MemberState {
 	case m.State == MemberDraining:
 	case slices.Contains(o.drained, m.Name):
 		return MemberDrained
-	case m.State == MemberActive && slices.Contains(o.lapsed, m.Name) && l.Incarnation == m.Incarnation: // not of its former process
+	case m.State == MemberActive && slices.Contains(o.lapsed, m.Name) && l.Incarnation == m.Incarnation: // not the lease of its previous process
 		return MemberMissing
 	case m.State == MemberJoining && l.Left > 0 && l.Incarnation == m.Incarnation:
 		return MemberActive // it is about to announce that
@@ -371,7 +388,8 @@ func (o *Ownership) stateOf(m Member) MemberState {
 	return m.State
 }
 
-// Members returns all members in order of name: the members that gossip knows, and the names that only the store knows.
+// Members returns all members in order of name: the members that gossip knows, and the names that
+// only the store knows.
 func (o *Ownership) Members() []Member {
 	var out []Member
 	for _, m := range o.members {
@@ -395,8 +413,8 @@ func (o *Ownership) Members() []Member {
 	return out
 }
 
-// place computes the owners if the members have changed. Every member that is not present keeps its place: others stand in for it, and its return or
-// its end move no other shard.
+// place computes the owners if the members have changed. Every unavailable member keeps its place:
+// others stand in for it, and its return or its end move no other shard.
 func (o *Ownership) place() {
 	var p placed
 	for name, m := range o.members {
@@ -405,7 +423,7 @@ func (o *Ownership) place() {
 		}
 		switch o.stateOf(m) {
 		case MemberActive:
-			p.present = append(p.present, name)
+			p.available = append(p.available, name)
 		case MemberJoining: // away only if it has a place from before
 			p.joining = append(p.joining, name)
 		default:
@@ -415,31 +433,32 @@ func (o *Ownership) place() {
 	if !o.cfg.NoShards {
 		switch o.self {
 		case MemberActive:
-			p.present = append(p.present, o.cfg.Name)
+			p.available = append(p.available, o.cfg.Name)
 		case MemberJoining:
 		default:
 			p.away = append(p.away, o.cfg.Name)
 		}
 	}
 	for name := range o.leased {
-		if !slices.Contains(p.present, name) {
+		if !slices.Contains(p.available, name) {
 			p.away = append(p.away, name)
 		}
 	}
 	p.away = append(p.away, o.drained...)
-	p = placed{nameSet(p.present), nameSet(p.away), nameSet(p.joining)}
+	p = placed{nameSet(p.available), nameSet(p.away), nameSet(p.joining)}
 	if p.equal(o.placed) {
 		return
 	}
 	if !o.now.Before(o.settled) {
-		o.unsettled, o.former = o.now, o.owners
+		o.unsettled, o.previous = o.now, o.owners
 	}
-	o.settled = o.now.Add(min(settleFor, settleMost-o.now.Sub(o.unsettled)))
+	o.settled = o.now.Add(min(settleTime, maxSettleTime-o.now.Sub(o.unsettled)))
 	o.placed = p
-	o.owners = Place(o.cfg.Shards, p.present, p.away)
+	o.owners = Place(o.cfg.Shards, p.available, p.away)
 }
 
-// shardChanged handles a state transition on this node. One that does not fit the present state is late and has no effect.
+// shardChanged handles a state transition on this node. One that does not fit the current state is
+// late and has no effect.
 func (o *Ownership) shardChanged(e ShardChanged) {
 	if e.Shard < 0 || e.Shard >= len(o.shards) || o.shards[e.Shard].term != e.Term {
 		return
@@ -492,9 +511,9 @@ func (o *Ownership) shardFailed(e ShardChanged) {
 	case k.state == messages.ShardIdle || k.state == messages.ShardFailed:
 		return
 	}
-	// An acquisition that failed may have been carried out all the same.
+	// An acquisition that failed may have taken effect anyway.
 	next := ownedShard{state: k.state, term: k.term, held: true, epoch: k.epoch, failures: k.failures + 1}
-	next.retryAt = o.now.Add(failedRetry << min(k.failures, 2))
+	next.retryAt = o.now.Add(failedBackoff << min(k.failures, 2))
 	switch {
 	case k.state == messages.ShardDraining:
 	case messages.IsPermanent(e.Err):
@@ -505,7 +524,8 @@ func (o *Ownership) shardFailed(e ShardChanged) {
 	o.set(e.Shard, next)
 }
 
-// refused handles a shard that another member has: it is tried again later, or does not have to be drained any more.
+// refused handles a shard that another member has: it is retried later, or does not have to be
+// drained any more.
 func (o *Ownership) refused(s int, held *messages.HeldError) {
 	switch k := &o.shards[s]; {
 	case k.state == messages.ShardDraining:
@@ -513,7 +533,7 @@ func (o *Ownership) refused(s int, held *messages.HeldError) {
 	case k.state == messages.ShardAcquiring && k.pending:
 		next := ownedShard{state: messages.ShardAcquiring, refusals: k.refusals + 1, refusedBy: held.Owner, retryAt: o.now}
 		if !k.released {
-			next.retryAt = o.now.Add(o.backOff(s, held))
+			next.retryAt = o.now.Add(o.refusalBackoff(s, held))
 		}
 		o.set(s, next)
 	}
@@ -532,14 +552,15 @@ func (o *Ownership) shard(s int, state messages.ShardState) *ownedShard {
 	return &o.shards[s]
 }
 
-// backOff returns the time until the next attempt: short while the owner runs, since it will release the shard; otherwise the rest of its lease. The
-// jitter differs by shard, attempt and member, but not by run.
-func (o *Ownership) backOff(s int, held *messages.HeldError) time.Duration {
+// refusalBackoff returns the time until the next attempt: short while the owner runs, since it will
+// release the shard; otherwise the rest of its lease. The jitter differs by shard, attempt and
+// member, but not by run.
+func (o *Ownership) refusalBackoff(s int, held *messages.HeldError) time.Duration {
 	refusals := o.shards[s].refusals
-	d := min(retryFirst<<min(refusals, 8), retryMax)
+	d := min(minRefusedBackoff<<min(refusals, 8), maxRefusedBackoff)
 	jitter := weight(shardHash(s)+uint64(refusals), nameHash(o.cfg.Name)) % 256
 	if !o.known(held.Owner) && held.For > 0 {
-		return held.For + retryFirst*time.Duration(jitter)/256
+		return held.For + minRefusedBackoff*time.Duration(jitter)/256
 	}
 	return d*3/4 + d*time.Duration(jitter)/512
 }
@@ -583,7 +604,7 @@ func (o *Ownership) reconcile() {
 		case k.state == messages.ShardIdle:
 		case k.state == messages.ShardAcquiring && !k.pending && !k.held:
 			o.set(s, ownedShard{})
-		case k.state == messages.ShardActive && k.confirmed && o.now.Before(o.settled) && len(o.placed.present) > 0: // it serves meanwhile
+		case k.state == messages.ShardActive && k.confirmed && o.now.Before(o.settled) && len(o.placed.available) > 0: // it serves meanwhile
 		case draining < MaxDraining || k.state == messages.ShardAcquiring:
 			draining++
 			k.state, k.failures = messages.ShardDraining, 0
@@ -620,7 +641,7 @@ func (o *Ownership) drain(s int) {
 	o.do(Drain{s, k.term, k.epoch})
 }
 
-// Term returns the number of the present term of ownership of a shard, 0 if it has none.
+// Term returns the number of the current term of ownership of a shard, 0 if it has none.
 func (o *Ownership) Term(s int) uint64 { return o.shards[s].term }
 
 // Locate returns where a shard is served at an instant.
@@ -637,8 +658,8 @@ func (o *Ownership) Locate(s int, now time.Time) Location {
 	case k.state == messages.ShardAcquiring || k.state == messages.ShardRecovering || k.state == messages.ShardActive:
 		l.Coming, l.Owner = true, o.cfg.Name
 	}
-	if k.state == messages.ShardIdle && now.Before(o.settled) && o.serves(o.former[s]) {
-		l.Owner = o.former[s]
+	if k.state == messages.ShardIdle && now.Before(o.settled) && o.serves(o.previous[s]) {
+		l.Owner = o.previous[s]
 	}
 	l.Address = o.members[l.Owner].GRPC
 	return l

@@ -48,7 +48,7 @@ func (m *machine) renewed(until ...int) LeaseRenewed {
 	return e
 }
 
-// change returns a state transition in the present term of a shard.
+// change returns a state transition in the current term of a shard.
 func (m *machine) change(shard int, state messages.ShardState, err error) ShardChanged {
 	term := uint64(0)
 	if shard < len(m.shards) {
@@ -107,8 +107,8 @@ func TestOwnershipStart(t *testing.T) {
 	m.step(1100, Ticked{}, "acquire 1")
 }
 
-// TestOwnershipLapse checks invariant 4: the lease has lapsed if the answer to a renewal comes after
-// the end of the previous lease.
+// TestOwnershipLapse checks invariant 4: the lease has lapsed if the answer to a renewal comes
+// after the end of the previous lease.
 func TestOwnershipLapse(t *testing.T) {
 	m := newMachine(t, OwnershipConfig{Shards: 3})
 	m.active()
@@ -178,7 +178,8 @@ func TestOwnershipDrainsAfterLostAnswer(t *testing.T) {
 	m.step(10, OwnedRead{1, map[int]uint64{0: 3}}, "drain 0")
 }
 
-// TestOwnershipAcquiresFailedShardsAgain checks that only a permanent failure leaves a shard failed.
+// TestOwnershipAcquiresFailedShardsAgain checks that only a permanent failure leaves a shard
+// failed.
 func TestOwnershipAcquiresFailedShardsAgain(t *testing.T) {
 	m := newMachine(t, OwnershipConfig{Shards: 2})
 	m.active()
@@ -256,8 +257,8 @@ func TestOwnershipLimitsAcquisitions(t *testing.T) {
 	require.Equal(t, 1, acquired(m.Step(m.at(100), Ticked{})))
 }
 
-// TestLocateDrainingShard checks that a node may still serve a draining shard while its lease holds,
-// but does not report itself as the owner.
+// TestLocateDrainingShard checks that a node may still serve a draining shard while its lease
+// holds, but does not report itself as the owner.
 func TestLocateDrainingShard(t *testing.T) {
 	m := newMachine(t, OwnershipConfig{Shards: 2})
 	m.active()

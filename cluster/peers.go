@@ -22,12 +22,14 @@ const maxReply = 256 << 20
 // ForwardedKey is the metadata key of calls that a node makes for a caller, with the node's name.
 const ForwardedKey = "footfall-forwarded-by"
 
-// Forward returns the context of a call from one node to another, which must not forward it again. It keeps the deadline.
+// Forward returns the context of a call from one node to another, which must not forward it again.
+// It keeps the deadline.
 func Forward(ctx context.Context, node string) context.Context {
 	return metadata.NewOutgoingContext(ctx, metadata.Pairs(ForwardedKey, node))
 }
 
-// peers keeps a gRPC connection to each member that was called, until the member leaves. Calls under way end with the connection.
+// peers keeps a gRPC connection to each member that was called, until the member leaves. Calls in
+// flight end with the connection.
 type peers struct {
 	options     []grpc.DialOption
 	credentials func(address string) credentials.TransportCredentials
@@ -37,7 +39,7 @@ type peers struct {
 }
 
 func newPeers(secure func(expected func() string) credentials.TransportCredentials, nameAt func(address string) string, version string) *peers {
-	of := func(address string) credentials.TransportCredentials {
+	credentialsOf := func(address string) credentials.TransportCredentials {
 		if secure != nil {
 			if c := secure(func() string { return nameAt(address) }); c != nil {
 				return c
@@ -47,7 +49,7 @@ func newPeers(secure func(expected func() string) credentials.TransportCredentia
 	}
 	retry := backoff.DefaultConfig
 	retry.BaseDelay, retry.MaxDelay = 50*time.Millisecond, time.Second
-	return &peers{conns: map[string]*peerConn{}, credentials: of, options: []grpc.DialOption{
+	return &peers{conns: map[string]*peerConn{}, credentials: credentialsOf, options: []grpc.DialOption{
 		grpc.WithUserAgent("footfall-node/" + version),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: retry, MinConnectTimeout: time.Second}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 15 * time.Second, Timeout: 2 * time.Second}),
@@ -75,7 +77,8 @@ func (p *peers) dial(address string) (*grpc.ClientConn, error) {
 	return grpc.NewClient(address, append(slices.Clip(p.options), grpc.WithTransportCredentials(p.credentials(address)))...)
 }
 
-// renew makes later calls use new connections: this node has a new certificate, and the others may soon reject the old one.
+// renew makes later calls use new connections: this node has a new certificate, and the others may
+// soon reject the old one.
 func (p *peers) renew() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,21 +89,21 @@ func (p *peers) renew() {
 	}
 }
 
-// keep closes the connections to all other addresses.
-func (p *peers) keep(there func(address string) bool) {
+// retain closes the connections to all addresses that are not wanted.
+func (p *peers) retain(wanted func(address string) bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for address, c := range p.conns {
-		if !there(address) {
+		if !wanted(address) {
 			delete(p.conns, address)
 			c.close()
 		}
 	}
 }
 
-func (p *peers) close() { p.keep(func(string) bool { return false }) }
+func (p *peers) close() { p.retain(func(string) bool { return false }) }
 
-// peerConn is the connection to one member. It can be replaced while calls are under way.
+// peerConn is the connection to one member. It can be replaced while calls are in flight.
 //
 // Invariant: a replaced connection is closed once, when the last of its calls has ended.
 type peerConn struct {

@@ -9,27 +9,32 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Place returns the member that should own each shard, by shard; "" if no member is present. It depends only on the two sets of names, so that nodes
-// that know the same members agree without communication.
+// Place returns the member that should own each shard, by shard; "" if no member is available. It
+// depends only on the two sets of names, so that nodes that know the same members agree without
+// communication.
 //
-// present are the members that can own shards now. away are all others that have a place: stopped, drained and missing ones. A name in both is present.
+// available lists the members that can own shards now. away lists all other members that have a
+// place: stopped, drained and missing ones. A name in both lists counts as available.
 //
-// Every pair of shard and member has a weight: a hash of both. Pairs are considered from the heaviest to the lightest, and a member gets the shard if the
-// shard has no owner yet and the member has room. While no member is full, that is rendezvous hashing. Room is exact: with n members each has
-// ⌊shards/n⌋, and the first shards mod n members that reach it get one more.
+// Every pair of shard and member has a weight: a hash of both. Pairs are considered from the
+// heaviest to the lightest, and a member gets the shard if the shard has no owner yet and the
+// member has room. While no member is full, that is rendezvous hashing. Room is exact: with n
+// members each has ⌊shards/n⌋, and the first shards mod n members that reach it get one more.
 //
-// Properties, which tests hold:
+// Properties that tests check:
 //
-//  1. The loads of present members differ by at most 1.
-//  2. While a member is away, only its shards move, and its return moves the same ones back: a rolling restart moves each shard exactly twice.
-//  3. A member that joins moves its own share and little more, the price of exact loads: see TestTable. Members that are away do not raise it.
-func Place(shards int, present, away []string) []string {
+//  1. The loads of available members differ by at most 1.
+//  2. While a member is away, only its shards move, and its return moves the same ones back: a
+//     rolling restart moves each shard exactly twice.
+//  3. A member that joins moves its own share and little more, the price of exact loads: see
+//     TestTable. Members that are away do not raise it.
+func Place(shards int, available, away []string) []string {
 	owners := make([]string, shards)
-	here := nameSet(present)
+	here := nameSet(available)
 	if len(here) == 0 {
 		return owners
 	}
-	all := nameSet(append(slices.Clone(present), away...))
+	all := nameSet(append(slices.Clone(available), away...))
 	todo := make([]int, shards)
 	for s := range todo {
 		todo[s] = s
@@ -44,8 +49,9 @@ func Place(shards int, present, away []string) []string {
 		return owners
 	}
 
-	// The shards of members that are away are distributed over the present ones, in addition to their own. They have room: no member's own load is above
-	// ⌈shards/all⌉, and no more of them are above ⌊shards/present⌋ than allowed.
+	// The shards of members that are away are distributed over the available ones, in addition to
+	// their own. They have room: no member's own load is above ⌈shards/all⌉, and no more of them
+	// are above ⌊shards/available⌋ than allowed.
 	f = newAssignment(shards, here)
 	todo = todo[:0]
 	for s, m := range homes {
@@ -69,8 +75,9 @@ func nameSet(names []string) []string {
 	return slices.Compact(out)
 }
 
-// weight returns the weight of a pair of shard and member. The exclusive or of their hashes is not enough: members whose hashes begin with the same bits
-// would win and lose together. The finalizer of splitmix64 makes the pairs independent.
+// weight returns the weight of a pair of shard and member. The exclusive or of their hashes is not
+// enough: members whose hashes begin with the same bits would win and lose together. The finalizer
+// of splitmix64 makes the pairs independent.
 func weight(shard, name uint64) uint64 { return mix(shard ^ name) }
 
 func mix(x uint64) uint64 {
@@ -101,8 +108,8 @@ func (c choice) before(d choice) int {
 	return cmp.Or(cmp.Compare(d.weight, c.weight), cmp.Compare(c.member, d.member))
 }
 
-// choices is how many of a shard's heaviest members are computed at once. Few shards need more, so that the cost is S×M hashes and S×log S steps instead of
-// a sort of S×M pairs.
+// choices is how many of a shard's heaviest members are computed at once. Few shards need more, so
+// that the cost is S×M hashes and S×log S steps instead of a sort of S×M pairs.
 const choices = 6
 
 // assignment assigns shards to members, the heaviest pair first.
@@ -110,12 +117,12 @@ type assignment struct {
 	names  []uint64 // hashes of the members' names
 	owners []int    // of each shard; -1 for none
 	load   []int    // of each member
-	floor  int      // what every member may have
+	floor  int      // how many shards every member may have
 	extra  int      // how many members may have one more
 	next   []upcoming
 }
 
-// upcoming are the heaviest choices of a shard that have not been considered.
+// upcoming holds the heaviest choices of a shard that have not been considered.
 type upcoming struct {
 	shard uint64
 	list  []choice
@@ -149,7 +156,8 @@ func (f *assignment) assign(shard, m int) {
 	f.owners[shard] = m
 }
 
-// fill assigns the shards. A heap holds the heaviest remaining choice of each shard, so that pairs come in the order of a sort of all pairs.
+// fill assigns the shards. A heap holds the heaviest remaining choice of each shard, so that pairs
+// come in the order of a sort of all pairs.
 func (f *assignment) fill(shards []int) {
 	f.next = make([]upcoming, len(f.owners))
 	room := make([]choice, len(shards)*choices)
@@ -182,8 +190,8 @@ func (f *assignment) pop(shard int) choice {
 	return c
 }
 
-// refill fills the list with the heaviest members after the last one that have room. There is at least one: the shard has no owner, so not every member is
-// full.
+// refill fills the list with the heaviest members after the last one that have room. There is at
+// least one: the shard has no owner, so not every member is full.
 func (f *assignment) refill(u *upcoming) {
 	list := u.list[:0:cap(u.list)]
 	if cap(list) < choices {

@@ -10,7 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// placeBySorting is the simple algorithm that the comment of Place describes: it sorts all pairs and assigns them in order.
+// placeBySorting is the simple algorithm that the comment of Place describes: it sorts all pairs
+// and assigns them in order.
 func placeBySorting(owners, members []string) []string {
 	var all []pair
 	load := map[string]int{}
@@ -50,8 +51,8 @@ func placeBySorting(owners, members []string) []string {
 	return owners
 }
 
-func names(t *rapid.T, label string, least, most int) []string {
-	return rapid.SliceOfNDistinct(rapid.StringMatching(`[a-z]{1,4}-?[0-9]{0,3}`), least, most, rapid.ID[string]).Draw(t, label)
+func names(t *rapid.T, label string, lowest, highest int) []string {
+	return rapid.SliceOfNDistinct(rapid.StringMatching(`[a-z]{1,4}-?[0-9]{0,3}`), lowest, highest, rapid.ID[string]).Draw(t, label)
 }
 
 func loads(owners []string) map[string]int {
@@ -78,7 +79,7 @@ func TestPlaceAgainstSorting(t *testing.T) {
 		shards := rapid.IntRange(1, 200).Draw(t, "shards")
 		all := names(t, "members", 1, 24)
 		gone := rapid.IntRange(0, len(all)-1).Draw(t, "away")
-		present, away := all[gone:], all[:gone]
+		available, away := all[gone:], all[:gone]
 
 		homes := placeBySorting(make([]string, shards), nameSet(all))
 		for s, o := range homes {
@@ -86,18 +87,18 @@ func TestPlaceAgainstSorting(t *testing.T) {
 				homes[s] = ""
 			}
 		}
-		want := placeBySorting(homes, nameSet(present))
-		require.Equal(t, want, Place(shards, present, away))
+		want := placeBySorting(homes, nameSet(available))
+		require.Equal(t, want, Place(shards, available, away))
 	})
 }
 
 func TestPlaceIgnoresOrderAndDuplicates(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		shards := rapid.IntRange(0, 128).Draw(t, "shards")
-		present, away := names(t, "present", 1, 12), names(t, "away", 0, 4)
-		want := Place(shards, present, away)
-		again := rapid.Permutation(append(slices.Clone(present), present[0])).Draw(t, "order")
-		gone := rapid.Permutation(append(slices.Clone(away), present[0])).Draw(t, "order of away")
+		available, away := names(t, "present", 1, 12), names(t, "away", 0, 4)
+		want := Place(shards, available, away)
+		again := rapid.Permutation(append(slices.Clone(available), available[0])).Draw(t, "order")
+		gone := rapid.Permutation(append(slices.Clone(away), available[0])).Draw(t, "order of away")
 		require.Equal(t, want, Place(shards, again, gone))
 	})
 	require.Equal(t, []string{"", ""}, Place(2, nil, []string{"a"}))
@@ -108,14 +109,14 @@ func TestPlaceIgnoresOrderAndDuplicates(t *testing.T) {
 func TestPlaceBalancesShards(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		shards := rapid.IntRange(1, 1024).Draw(t, "shards")
-		present := names(t, "present", 1, 40)
+		available := names(t, "present", 1, 40)
 		away := names(t, "away", 0, 10)
-		got := loads(Place(shards, present, away))
-		for _, m := range nameSet(present) {
-			require.GreaterOrEqual(t, got[m], shards/len(present), m)
-			require.LessOrEqual(t, got[m], (shards+len(present)-1)/len(present), m)
+		got := loads(Place(shards, available, away))
+		for _, m := range nameSet(available) {
+			require.GreaterOrEqual(t, got[m], shards/len(available), m)
+			require.LessOrEqual(t, got[m], (shards+len(available)-1)/len(available), m)
 		}
-		require.LessOrEqual(t, len(got), len(present))
+		require.LessOrEqual(t, len(got), len(available))
 	})
 }
 
@@ -126,8 +127,8 @@ func TestRollingRestartMovesEachShardTwice(t *testing.T) {
 		members := names(t, "members", 2, 24)
 		first := Place(shards, members, nil)
 		now, moves := first, make([]int, shards)
-		step := func(present, away []string) {
-			next := Place(shards, present, away)
+		step := func(available, away []string) {
+			next := Place(shards, available, away)
 			for _, s := range moved(now, next) {
 				moves[s]++
 			}
@@ -162,8 +163,8 @@ func TestAwayMembersMoveNoOtherShards(t *testing.T) {
 	})
 }
 
-// TestJoinMovesFewShards checks invariant 3: a member that joins gets its share, and few shards move
-// between other members. The bounds are measured; testdata/table.txt has the means.
+// TestJoinMovesFewShards checks invariant 3: a member that joins gets its share, and few shards
+// move between other members. The bounds are measured; testdata/table.txt has the means.
 func TestJoinMovesFewShards(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, c := range []struct {

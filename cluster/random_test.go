@@ -104,7 +104,8 @@ func TestRandomFaults(t *testing.T) {
 	})
 }
 
-// TestSimulationOfLargeCluster runs 12 nodes with 256 shards through a crash, a drain and a restart.
+// TestSimulationOfLargeCluster runs 12 nodes with 256 shards through a crash, a drain and a
+// restart.
 func TestSimulationOfLargeCluster(t *testing.T) {
 	s := newSim(256, 7)
 	for i := range 12 {

@@ -11,33 +11,39 @@ import (
 	"footfall/messages"
 )
 
-// Host runs the shards of this process. Its methods must not block. They are called by one goroutine; notify may be called from any.
+// Host runs the shards of this process. Its methods must not block. They are called by one
+// goroutine; notify may be called from any.
 type Host interface {
-	// Acquire acquires and recovers a shard. notify is called with every state transition until the next command.
+	// Acquire acquires and recovers a shard. notify is called with every state transition until the
+	// next command.
 	Acquire(shard int, notify func(messages.ShardChange))
-	// Drain checkpoints and releases a shard, in whatever state it is: also while it is being acquired, or after an acquisition that the store
-	// may have carried out although it failed. epoch is the one under which it was acquired, 0 if that is not known. notify is called with
+	// Drain checkpoints and releases a shard, in whatever state it is: also while it is being
+	// acquired, or after an acquisition that the store may have carried out although it failed.
+	// epoch is the one under which it was acquired, 0 if that is not known. notify is called with
 	// ShardIdle or ShardFailed.
 	Drain(shard int, epoch uint64, notify func(messages.ShardChange))
 	// Drop ends a shard without a write to the store.
 	Drop(shard int)
 
-	// CheckpointShard writes a checkpoint of a shard, Checkpointed returns the log position of the last one.
+	// CheckpointShard writes a checkpoint of a shard, Checkpointed returns the log position of the
+	// last one.
 	CheckpointShard(ctx context.Context, shard int) error
 	Checkpointed(shard int) messages.LogPosition
-	// Prepare prepares for taking over a shard, whose log is read from a position. Forget undoes that.
+	// Prepare prepares for taking over a shard, whose log is read from a position. Forget cancels
+	// the preparation.
 	Prepare(ctx context.Context, shard int, at messages.LogPosition) error
 	Forget(shard int)
 }
 
-// Leases keeps this member's lease, by the clock of the store. Any goroutine may call it.
+// Leases keeps this member's lease, by the clock of the store. It is safe for concurrent use.
 type Leases interface {
-	// Renew extends the lease to ttl from now. It returns how long it lasts in each database, counted from the moment of the call; 0 where the
-	// renewal failed, for which err is the reason. *messages.LeaseHeldError: another incarnation has the lease.
+	// Renew extends the lease to ttl from now. It returns how long it lasts in each database,
+	// counted from the moment of the call; 0 if the renewal failed, for which err is the reason.
+	// *messages.LeaseHeldError: another incarnation has the lease.
 	Renew(ctx context.Context, member, incarnation string, ttl time.Duration) (lasts []time.Duration, err error)
 	// Owned returns the epochs of the shards that the incarnation owns.
 	Owned(ctx context.Context, member, incarnation string) (map[int]uint64, error)
-	// Places returns what the store knows of the members.
+	// Places returns the store's view of the members.
 	Places(ctx context.Context) (PlacesRead, error)
 }
 
@@ -48,33 +54,36 @@ type Gossip interface {
 	SetState(MemberState)
 	NotifyReleased(member string, shard int)
 	Releases() <-chan int
-	// PlacesChanged receives a signal when another member has changed what the store knows of the members.
+	// PlacesChanged receives a signal when another member has changed the store's data about
+	// members.
 	PlacesChanged() <-chan struct{}
 }
 
 // ReconcilerConfig configures a [Reconciler].
 type ReconcilerConfig struct {
 	Ownership OwnershipConfig
-	// Incarnation identifies this process among all that had its name.
+	// Incarnation identifies this process among all processes that have used its name.
 	Incarnation string
-	// PlacesEvery is how often the store is asked for the places of members; 0 means 2 s.
-	PlacesEvery time.Duration
-	// Now must not go back, and should advance while the process is suspended.
+	// PlacesInterval is how often the store is asked for the places of members; 0 means 2 s.
+	PlacesInterval time.Duration
+	// Now must be monotonic, and should advance while the process is suspended.
 	Now    func() time.Time
 	Logger *slog.Logger
 	// Observe, if set, is called by the loop with every event and its commands.
 	Observe func(Event, []Command)
-	// Offer, if set, offers a shard to its next owner and returns once that has prepared for it.
+	// Offer, if set, offers a shard to its next owner and returns once that member is prepared.
 	Offer func(ctx context.Context, shard int, at messages.LogPosition) error
 }
 
 const (
-	// leaseTTL is how long a lease lasts, renewEvery how often it is renewed. On a busy machine, one attempt may time out and another take as long.
-	leaseTTL   = 1500 * time.Millisecond
-	renewEvery = leaseTTL / 5
+	// leaseTTL is how long a lease lasts, renewInterval how often it is renewed. On a busy machine,
+	// one attempt may time out and another take as long.
+	leaseTTL      = 1500 * time.Millisecond
+	renewInterval = leaseTTL / 5
 )
 
-// NameTakenError reports that another process runs under this member's name: two nodes are configured with one name.
+// NameTakenError reports that another process runs under this member's name: two nodes are
+// configured with one name.
 type NameTakenError struct {
 	Member string
 	// By identifies the other process: "at 10.0.0.7:7946".
@@ -85,8 +94,8 @@ func (e *NameTakenError) Error() string {
 	return fmt.Sprintf("name_taken: another node is running under the name %q, %s: give each node a node.name of its own", e.Member, e.By)
 }
 
-// Reconciler is the loop that drives an [Ownership]: it feeds it with events and carries out its commands. Calls that block run beside the loop and
-// report back.
+// Reconciler is the loop that drives an [Ownership]: it feeds it with events and carries out its
+// commands. Blocking calls run in their own goroutines and report back with events.
 //
 //	gossip ──► members ─┐                        ┌─► host: acquire, drain, drop
 //	store ───► lease ───┤   queue    one loop    ├─► gossip: state, released shards
@@ -117,21 +126,21 @@ type Reconciler struct {
 
 // NewReconciler returns a reconciler; Run starts it.
 func NewReconciler(cfg ReconcilerConfig, host Host, leases Leases, gossip Gossip) (*Reconciler, error) {
-	var faults []error
+	var errs []error
 	check := func(ok bool, text string) {
 		if !ok {
-			faults = append(faults, errors.New(text))
+			errs = append(errs, errors.New(text))
 		}
 	}
 	check(cfg.Ownership.Name != "", "Ownership.Name is empty")
 	check(cfg.Ownership.Shards > 0, "Ownership.Shards must be above 0")
 	check(cfg.Incarnation != "", "Incarnation is empty")
 	check(cfg.Now != nil, "Now is nil")
-	if len(faults) > 0 {
-		return nil, fmt.Errorf("cluster: %w", errors.Join(faults...))
+	if len(errs) > 0 {
+		return nil, fmt.Errorf("cluster: %w", errors.Join(errs...))
 	}
-	if cfg.PlacesEvery == 0 {
-		cfg.PlacesEvery = 2 * time.Second
+	if cfg.PlacesInterval == 0 {
+		cfg.PlacesInterval = 2 * time.Second
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -144,8 +153,8 @@ func NewReconciler(cfg ReconcilerConfig, host Host, leases Leases, gossip Gossip
 	}, nil
 }
 
-// Run reconciles until ctx is done, or until another process turns out to have the name: *NameTakenError. In the first case shards stay as they are,
-// in the second they are dropped.
+// Run reconciles until ctx is done, or until another process turns out to have the name:
+// *NameTakenError. In the first case shards stay as they are, in the second they are dropped.
 func (r *Reconciler) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	r.done.Go(func() { r.renew(ctx, cancel) })
@@ -177,7 +186,7 @@ func (r *Reconciler) Drain(ctx context.Context) error {
 	}
 }
 
-// post adds an event to the queue of the loop. Any goroutine may call it.
+// post adds an event to the queue of the loop. It is safe for concurrent use.
 func (r *Reconciler) post(e Event) { r.postFunc(func(ctx context.Context) { r.step(ctx, e) }) }
 
 func (r *Reconciler) postFunc(run func(context.Context)) {
@@ -188,7 +197,7 @@ func (r *Reconciler) postFunc(run func(context.Context)) {
 }
 
 func (r *Reconciler) loop(ctx context.Context) {
-	tick := time.NewTicker(TickEvery)
+	tick := time.NewTicker(TickInterval)
 	defer tick.Stop()
 	r.step(ctx, MembersChanged{r.gossip.Members()})
 	for {
@@ -262,7 +271,8 @@ func (r *Reconciler) notify(shard int, term uint64) func(messages.ShardChange) {
 	return func(c messages.ShardChange) { r.post(ShardChanged{shard, term, c}) }
 }
 
-// drain releases a shard. One that runs here is first offered to its next owner, while this node still serves it.
+// drain releases a shard. One that runs here is first offered to its next owner, while this node
+// still serves it.
 func (r *Reconciler) drain(ctx context.Context, c Drain) {
 	if c.Epoch == 0 {
 		r.host.Drain(c.Shard, 0, r.notify(c.Shard, c.Term))
@@ -278,8 +288,9 @@ func (r *Reconciler) drain(ctx context.Context, c Drain) {
 	})
 }
 
-// renew keeps the lease, which a member without the role to own shards does not have: it has no place, either. It begins once the node can own shards: the others place shards on a member that has a lease. A call that hangs must leave
-// time for another one before the lease ends.
+// renew keeps the lease, which a member without the role to own shards does not have: it has no
+// place, either. It begins once the node can own shards: the others place shards on a member that
+// has a lease. A call that hangs must leave time for another one before the lease ends.
 func (r *Reconciler) renew(ctx context.Context, end context.CancelCauseFunc) {
 	if r.cfg.Ownership.NoShards {
 		return
@@ -312,7 +323,7 @@ func (r *Reconciler) renew(ctx context.Context, end context.CancelCauseFunc) {
 			r.post(LeaseRenewed{until})
 		}
 		var held *messages.LeaseHeldError
-		wait := renewEvery - r.cfg.Now().Sub(sent)
+		wait := renewInterval - r.cfg.Now().Sub(sent)
 		switch {
 		case err == nil:
 			failing = false
@@ -320,7 +331,8 @@ func (r *Reconciler) renew(ctx context.Context, end context.CancelCauseFunc) {
 			if refused.IsZero() {
 				refused = sent
 			}
-			// The lease of a process that has ended lapses. One that took ours while we were suspended, or keeps renewing, is alive.
+			// The lease of a process that has ended lapses. One that took ours while we were
+			// suspended, or keeps renewing, is alive.
 			if had || r.cfg.Now().Sub(refused) > 3*leaseTTL {
 				end(&NameTakenError{r.cfg.Ownership.Name, "incarnation " + held.Incarnation})
 				return
@@ -329,12 +341,12 @@ func (r *Reconciler) renew(ctx context.Context, end context.CancelCauseFunc) {
 			r.logger.Info("waiting for the lease of an earlier process of this name", "incarnation", held.Incarnation, "for", held.For)
 		default:
 			if !failing {
-				r.logger.Warn("lease not renewed; trying again", "error", err)
+				r.logger.Warn("lease not renewed; retrying", "error", err)
 			}
 			failing = true
-			wait = min(wait, renewEvery/5)
+			wait = min(wait, renewInterval/5)
 		}
-		if !pause(ctx, max(wait, renewEvery/50)) {
+		if !sleep(ctx, max(wait, renewInterval/50)) {
 			return
 		}
 	}
@@ -355,13 +367,14 @@ func (r *Reconciler) readOwned(seq uint64) {
 	r.post(OwnedRead{seq, owned})
 }
 
-// readPlaces reads the places of members periodically, and at once when another member has changed them.
+// readPlaces reads the places of members periodically, and at once when another member has changed
+// them.
 func (r *Reconciler) readPlaces(ctx context.Context) {
-	tick := time.NewTicker(r.cfg.PlacesEvery)
+	tick := time.NewTicker(r.cfg.PlacesInterval)
 	defer tick.Stop()
 	var first sync.Once
 	for {
-		call, cancel := context.WithTimeout(ctx, r.cfg.PlacesEvery)
+		call, cancel := context.WithTimeout(ctx, r.cfg.PlacesInterval)
 		read, err := r.leases.Places(call)
 		cancel()
 		switch {
@@ -382,8 +395,8 @@ func (r *Reconciler) readPlaces(ctx context.Context) {
 	}
 }
 
-// pause waits, and reports whether ctx is still alive.
-func pause(ctx context.Context, d time.Duration) bool {
+// sleep waits for d, and returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

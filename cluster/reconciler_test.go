@@ -130,7 +130,7 @@ func startNode(t *testing.T, store *sharedStore, name, incarnation string, seeds
 	var err error
 	n.Reconciler, err = NewReconciler(ReconcilerConfig{
 		Ownership:   OwnershipConfig{Name: name, Shards: reconcilerShards},
-		Incarnation: incarnation, PlacesEvery: 200 * time.Millisecond, Now: realNow,
+		Incarnation: incarnation, PlacesInterval: 200 * time.Millisecond, Now: realNow,
 	}, n.host, store, n.members)
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -174,8 +174,8 @@ func waitServed(t *testing.T, nodes ...*reconcilerNode) {
 	}, timeout, 5*time.Millisecond)
 }
 
-// TestReconciler runs three nodes with real gossip and a store in memory: they start, restart, crash,
-// and survive an outage of the store.
+// TestReconciler runs three nodes with real gossip and a store in memory: they start, restart,
+// crash, and survive an outage of the store.
 func TestReconciler(t *testing.T) {
 	t.Parallel()
 	store := newSharedStore(reconcilerShards)
@@ -220,7 +220,8 @@ func TestReconciler(t *testing.T) {
 	c.kill()
 	waitServed(t, a, b)
 
-	// While the store is down, no node serves a shard. Afterwards all keep their shards, under the same epochs.
+	// While the store is down, no node serves a shard. Afterwards all keep their shards, under the
+	// same epochs.
 	var epochs [reconcilerShards]uint64
 	for s := range reconcilerShards {
 		_, epochs[s] = store.owner(s)
@@ -242,8 +243,8 @@ func TestReconciler(t *testing.T) {
 	}
 }
 
-// TestReconcilerNameTaken checks that the lease in the store ends the second process with a name, even
-// if gossip does not connect the two.
+// TestReconcilerNameTaken checks that the lease in the store ends the second process with a name,
+// even if gossip does not connect the two.
 func TestReconcilerNameTaken(t *testing.T) {
 	t.Parallel()
 	store := newSharedStore(reconcilerShards)

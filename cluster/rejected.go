@@ -7,14 +7,15 @@ import (
 	"time"
 )
 
-// rejectedPackets counts packets and streams without the key or the label of this cluster. memberlist reports them only in its log; one line in ten
-// seconds of that is kept, so that an attacker cannot fill the disk.
+// rejectedPackets counts packets and streams without the key or the label of this cluster.
+// memberlist reports them only in its log; only one such line is logged every ten seconds, so that
+// an attacker cannot fill the disk.
 type rejectedPackets struct {
 	now   func() time.Time
 	count atomic.Uint64
 
 	mu     sync.Mutex // guards logged
-	logged time.Time  // when a line was kept
+	logged time.Time  // when a line was last logged
 }
 
 // rejections are parts of memberlist's log lines about rejected packets.

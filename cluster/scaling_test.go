@@ -17,7 +17,8 @@ type scaling struct {
 	t *testing.T
 }
 
-// step changes the members and waits until the cluster has settled. Then these members have all shards, evenly.
+// step changes the members and waits until the cluster has settled. Then these members have all
+// shards, evenly.
 func (s *scaling) step(what string, do func(), members ...string) (moves int) {
 	s.t.Helper()
 	s.logf("=== %s", what)
@@ -88,7 +89,8 @@ func TestScalingMovesShardsOnce(t *testing.T) {
 	})
 }
 
-// TestDrainedMembersStayOut drains members that run, have crashed and are frozen, restarts them, and admits them.
+// TestDrainedMembersStayOut drains members that run, have crashed and are frozen, restarts them,
+// and admits them.
 func TestDrainedMembersStayOut(t *testing.T) {
 	eachSeed(t, func(t *testing.T, s *scaling) {
 		s.step("two join", s.startAll("n4", "n5"), "n1", "n2", "n3", "n4", "n5")

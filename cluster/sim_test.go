@@ -28,7 +28,8 @@ type sim struct {
 	runs  map[string]int // processes started by name
 	// blocked are the connections that are cut, from a node to a node or to "store".
 	blocked map[[2]string]bool
-	// lossy: one in so many answers of the store is lost, after the store has done its work; 0 for none.
+	// lossy: one in so many answers of the store is lost, after the store has done its work; 0 for
+	// none.
 	lossy int
 
 	// Results.
@@ -146,7 +147,8 @@ func (s *sim) watch() {
 //
 //  1. At most one node serves a shard, and the store has that node as the owner.
 //  2. While nothing is disturbed, a shard is unserved for at most simMaxDowntime.
-//  3. No shard oscillates: between two changes from outside, a node takes over a shard at most twice.
+//  3. No shard oscillates: between two changes from outside, a node takes over a shard at most
+//     twice.
 func (s *sim) check() {
 	canServe := false
 	for _, n := range s.nodes {
@@ -366,7 +368,7 @@ func (n *simNode) whenThawed(do func()) {
 
 func (n *simNode) tick() {
 	n.step(Ticked{})
-	n.after(TickEvery, n.tick)
+	n.after(TickInterval, n.tick)
 }
 
 // callStore sends a request to the store. It calls do in the store, and then done on this node with
@@ -576,8 +578,8 @@ func (n *simNode) acquire(c Acquire) {
 	})
 }
 
-// drain checkpoints and releases a shard. Without an epoch it waits for the result of an acquisition,
-// or acquires the shard once more.
+// drain checkpoints and releases a shard. Without an epoch it waits for the result of an
+// acquisition, or acquires the shard once more.
 func (n *simNode) drain(c Drain) {
 	r, incarnation := &n.hosted[c.Shard], n.incarnation
 	r.term = c.Term
@@ -612,8 +614,8 @@ func (n *simNode) release(shard int, term, epoch uint64) {
 	})
 }
 
-// drainFailed reports that a shard could not be acquired in order to release it. If another node owns
-// the shard, it counts as released.
+// drainFailed reports that a shard could not be acquired in order to release it. If another node
+// owns the shard, it counts as released.
 func (n *simNode) drainFailed(shard int, term uint64, err error) {
 	if _, held := errors.AsType[*messages.HeldError](err); held {
 		n.change(shard, term, messages.ShardIdle, nil)

@@ -13,8 +13,8 @@ import (
 //
 //	go test ./cluster -run TestTable -rewrite
 //
-// least is the number of shards that must move: the share of the member that joins, or the shards of
-// the member that leaves. BenchmarkPlace measures the time.
+// least is the number of shards that must move: the share of the member that joins, or the shards
+// of the member that leaves. BenchmarkPlace measures the time.
 func TestTable(t *testing.T) {
 	datadriven.RunTest(t, "testdata/table.txt", func(t *testing.T, d *datadriven.TestData) string {
 		var b strings.Builder
@@ -59,7 +59,7 @@ func TestTable(t *testing.T) {
 // tableRow averages over clusters whose members have different names.
 func tableRow(members, shards, trials int) string {
 	var join, leave [2]int // least, moved
-	least, most := shards, 0
+	lowest, highest := shards, 0
 	for trial := range trials {
 		all := make([]string, members+1)
 		for i := range all {
@@ -67,7 +67,7 @@ func tableRow(members, shards, trials int) string {
 		}
 		before, after := Place(shards, all[1:], nil), Place(shards, all, nil)
 		for _, n := range loads(before) {
-			least, most = min(least, n), max(most, n)
+			lowest, highest = min(lowest, n), max(highest, n)
 		}
 		join[0] += loads(after)[all[0]]
 		join[1] += len(moved(before, after))
@@ -79,5 +79,5 @@ func tableRow(members, shards, trials int) string {
 	cell := func(c [2]int) string {
 		return fmt.Sprintf("%5.1f %5.1f %5.2f", float64(c[0])/float64(trials), float64(c[1])/float64(trials), float64(c[1])/float64(c[0]))
 	}
-	return fmt.Sprintf("%7d %7d %4d-%-4d | %s | %s\n", members, shards, least, most, cell(join), cell(leave))
+	return fmt.Sprintf("%7d %7d %4d-%-4d | %s | %s\n", members, shards, lowest, highest, cell(join), cell(leave))
 }

@@ -55,11 +55,11 @@ type CheckpointWriter interface {
 type CheckpointReader interface {
 	// Load returns the checkpoint's metadata, or nil before the first checkpoint.
 	Load(ctx context.Context, shard int, epoch uint64) (*footfallv1.CheckpointMeta, error)
-	// Get returns the values of customers, with nil for each customer that is not stored. The values
-	// share a buffer: copy a value to keep it longer than the others.
+	// Get returns the values of customers, with nil for each customer that is not stored. The
+	// values share a buffer: copy a value to keep it longer than the others.
 	Get(ctx context.Context, shard int, epoch uint64, ids []string) ([][]byte, error)
-	// Scan returns the customers with IDs above after, sorted by ID, until their values exceed limit
-	// bytes. It returns none at the end. IDs and values share a buffer, as in Get.
+	// Scan returns the customers with IDs above after, sorted by ID, until their values exceed
+	// limit bytes. It returns none at the end. IDs and values share a buffer, as in Get.
 	Scan(ctx context.Context, shard int, epoch uint64, after string, limit int) ([]messages.CustomerRecord, error)
 	// Due returns at most limit customers whose due time is at or before until, sorted by time and
 	// ID, starting after the given one. Only Checkpoint.DueThrough deletes due times, so the result
@@ -130,8 +130,8 @@ type BaseWriter interface {
 	// continue meanwhile. Readers see the previous snapshot until the new one is complete.
 	// SnapshotBase fails before the first checkpoint.
 	SnapshotBase(ctx context.Context, shard int, epoch uint64) error
-	// NeededFrom returns the oldest log offset that a replay of the shard needs, or 0 without a base
-	// snapshot. Never trim the log past this offset.
+	// NeededFrom returns the oldest log offset that a replay of the shard needs, or 0 without a
+	// base snapshot. Never trim the log past this offset.
 	NeededFrom(ctx context.Context, shard int) (uint64, error)
 }
 

@@ -7,25 +7,26 @@ import (
 	"footfall/messages"
 )
 
-// ChangeDocument replaces a document by what change returns for its present body, which is nil if there is no document yet. If change returns nil, the
-// document stays as it is. If another node replaces the document at the same time, ChangeDocument starts again.
+// ChangeDocument replaces a document with the result of change. change gets the current body, or
+// nil if the document does not exist; if it returns nil, nothing is written. ChangeDocument retries
+// if another node replaces the document concurrently.
 func ChangeDocument(ctx context.Context, s DocumentStore, kind messages.DocumentKind, name string, change func(body []byte) ([]byte, error)) error {
 	for {
 		documents, err := s.Documents(ctx, kind)
 		if err != nil {
 			return err
 		}
-		var present messages.Document
+		var current messages.Document
 		for _, d := range documents {
 			if d.Name == name {
-				present = d
+				current = d
 			}
 		}
-		body, err := change(present.Body)
+		body, err := change(current.Body)
 		if err != nil || body == nil {
 			return err
 		}
-		err = s.PutDocument(ctx, kind, name, present.Generation, body)
+		err = s.PutDocument(ctx, kind, name, current.Generation, body)
 		if _, replaced := errors.AsType[*messages.GenerationError](err); !replaced {
 			return err
 		}

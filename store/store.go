@@ -1,10 +1,10 @@
-// Package store declares what a node keeps durably: the log of events ([Log]) and the state folded
-// from it ([CheckpointStore]).
+// Package store declares the interfaces of a node's durable storage: the log of events ([Log]) and
+// the state folded from it ([CheckpointStore]).
 //
 // There are two implementations of each. On the node's own disk they are packages pebblelog and
 // pebblestore; shared by the nodes of a cluster they are streams of RabbitMQ (package rabbitmq) and
 // PostgreSQL databases (postgresstore). The suites logtest and storetest check that each
-// implementation does what the interfaces here promise. Package storage opens a log together with
+// implementation keeps the contracts of these interfaces. Package storage opens a log together with
 // its checkpoint store.
 package store
 
@@ -16,16 +16,17 @@ import (
 	"footfall/messages"
 )
 
-// Log is the ordered, durable log of every shard. All methods may be called from any goroutine.
+// Log is the ordered, durable log of every shard. All methods are safe for concurrent use.
 type Log interface {
 	// Append adds records to a shard's log, in order, and returns once all of them are durable.
 	// Other appends may come between them. After an error some of the records may be in the log
-	// nevertheless. The log may keep the bodies: do not change them.
+	// nevertheless. The log may retain the bodies, so do not modify them.
 	Append(ctx context.Context, shard int, records []messages.Record) error
-	// AppendShards is Append for several shards at once, which costs less than a call for each. It
-	// takes them in ascending order. errs[i] is the error of appends[i]; errs is nil where none failed.
+	// AppendShards is Append for several shards at once, which is cheaper than one call per shard.
+	// The shards must be in ascending order. errs[i] is the error of appends[i]; errs is nil if
+	// none failed.
 	AppendShards(ctx context.Context, appends []messages.ShardRecords) (errs []error)
-	// Open returns a reader that begins at a log position. Where at.Next is above 0, message
+	// Open returns a reader that begins at a log position. If at.Next is above 0, message
 	// at.Next-1 must be in the log with checksum at.Sum, else Open fails with *messages.LogGapError
 	// or *messages.LogRegressedError.
 	Open(ctx context.Context, shard int, at messages.LogPosition) (Reader, error)
@@ -35,12 +36,12 @@ type Log interface {
 	// Seen returns the next offset to be written as far as this process knows, without a call to a
 	// server: never above the true one, and at most seconds behind it.
 	Seen(shard int) (next uint64)
-	// UUID names the log. The checkpoint store remembers it, to refuse another log.
+	// UUID identifies the log. The checkpoint store saves it, so that it can refuse another log.
 	UUID() string
-	// CheckIdentity stores want in a new log. It fails with *messages.IdentityError where the log
+	// CheckIdentity stores want in a new log. It fails with *messages.IdentityError if the log
 	// was created with another identity.
 	CheckIdentity(want messages.Identity) error
-	// Err returns why the log refuses appends; nil while it accepts them.
+	// Err returns the reason why the log refuses appends, or nil while it accepts them.
 	Err() error
 	Close() error
 }
@@ -54,11 +55,11 @@ type Reader = interface {
 	Close() error
 }
 
-// Retention bounds what the log of a shard keeps. A zero field sets no bound.
+// Retention limits the age and size of a shard's log. A zero field means no limit.
 type Retention struct {
 	// MaxAge bounds the age of the oldest message, by the clocks of its writers.
 	MaxAge time.Duration
-	// MaxBytes bounds what the shard's log takes on disk, approximately.
+	// MaxBytes limits the approximate size of the shard's log on disk.
 	MaxBytes int64
 }
 

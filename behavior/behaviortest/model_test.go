@@ -58,7 +58,7 @@ func TestPeopleInAnyOrder(t *testing.T) {
 			Pairs(pairs, p.Model(id).Happened)
 		}
 	}
-	// An ID with a busy day is not joined with another one.
+	// An ID with a busy day is not merged with another one.
 	require.Equal(t, [][2]Happening{{Collapse, Identify}}, Missing(pairs, Happenings))
 }
 

@@ -13,7 +13,7 @@ import (
 type Buyer struct {
 	// Repeats is the number of shopping days after the first.
 	Repeats int32
-	// Last is the last shopping day and Age the present day, both counted from the first shopping day.
+	// Last is the last shopping day and Age the current day, both counted from the first shopping day.
 	Last, Age int32
 	// Spend is what the customer paid on the days after the first, in ten-thousandths.
 	Spend int64
@@ -208,20 +208,20 @@ func (m *Model) Widen(tried []Tried) {
 	fits := make([]float64, len(tried)) // the highest Tail at which the range holds what happened
 	for i := range tried {
 		t := &tried[i]
-		least, more := 1.0, 0.0 // the chances of at least so many shopping days, and of more
+		atLeast, more := 1.0, 0.0 // the chances of at least so many shopping days, and of more
 		m.eachOrder(t.Buyer, int(t.Days), func(n int, chance float64) bool {
 			switch int32(n) {
 			case t.Shopped:
-				least = chance
+				atLeast = chance
 			case t.Shopped + 1:
 				more = chance
 			}
 			return int32(n) <= t.Shopped
 		})
-		if t.Shopped > 0 && least == 1 { // so many had no chance at all
-			least = 0
+		if t.Shopped > 0 && atLeast == 1 { // so many had no chance at all
+			atLeast = 0
 		}
-		fits[i] = min(least, 1-more)
+		fits[i] = min(atLeast, 1-more)
 	}
 	slices.Sort(fits)
 	m.Tail = max(negligible, min(tail, fits[len(fits)/5]))

@@ -11,7 +11,7 @@ import (
 	"footfall/behavior"
 )
 
-// shopper is a made customer: what is known on the present day, and what follows in a year.
+// shopper is a made customer: what is known on the current day, and what follows in a year.
 type shopper struct {
 	Buyer
 	orders  int

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/google/renameio/v2"
 	"github.com/klauspost/compress/zstd"
 	"google.golang.org/protobuf/proto"
 
@@ -29,8 +30,8 @@ import (
 //	last                                     once: without it the archive is incomplete
 //
 // A customer is: length of ID uvarint │ ID │ value. A dead letter is: record type byte │
-// footfall.v1.DeadLetter. A transition is: sequence uvarint │ footfall.v1.Transition. A delivery is:
-// length of destination uvarint │ destination │ footfall.v1.Delivery.
+// footfall.v1.DeadLetter. A transition is: sequence uvarint │ footfall.v1.Transition. A delivery
+// is: length of destination uvarint │ destination │ footfall.v1.Delivery.
 const (
 	frameHeader     = 'H'
 	frameMeta       = 'M'
@@ -60,7 +61,7 @@ type Header struct {
 	By      string `json:"by"`
 }
 
-// ArchiveError says that a file is not a complete archive.
+// ArchiveError reports that a file is not a complete archive.
 type ArchiveError struct {
 	Reason string
 	Err    error
@@ -81,24 +82,15 @@ func WriteArchive(ctx context.Context, from Source, path string, h Header, progr
 	if _, err := os.Lstat(path); err == nil {
 		return fmt.Errorf("%s already exists: choose another name", path)
 	}
-	partial := path + ".partial"
-	f, err := os.OpenFile(partial, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	f, err := renameio.NewPendingFile(path, renameio.WithTempDir(filepath.Dir(path)), renameio.WithPermissions(0o600))
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(partial))
-		}
-	}()
-	err = writeFrames(ctx, from, f, h, progress)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err := errors.Join(err, f.Close()); err != nil {
+	defer func() { err = errors.Join(err, f.Cleanup()) }()
+	if err := writeFrames(ctx, from, f, h, progress); err != nil {
 		return err
 	}
-	if err := os.Rename(partial, path); err != nil {
+	if err := f.CloseAtomicallyReplace(); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
@@ -164,7 +156,8 @@ func writeFrames(ctx context.Context, from Source, w io.Writer, h Header, progre
 					if err != nil {
 						return err
 					}
-					// The record type goes first, since the protobuf message does not name every type.
+					// The record type goes first, since the protobuf message does not name every
+					// type.
 					out.frame(frameDeadLetter, append([]byte{byte(chunk[i].Type)}, b...))
 				}
 				return out.err
@@ -235,7 +228,7 @@ type Archive struct {
 	zstd *zstd.Decoder
 	r    *bufio.Reader
 	next int
-	// documents are those before the first shard.
+	// documents holds the documents that precede the first shard.
 	documents []messages.Document
 }
 
@@ -358,7 +351,7 @@ func (a *Archive) Read(ctx context.Context, shard int, into Sink) error {
 		chunk     []messages.CustomerRecord
 		bytes     int
 		began     bool
-		moves     transitions
+		buffered  transitions
 		customers = func() error {
 			if len(chunk) == 0 {
 				return nil
@@ -410,11 +403,11 @@ func (a *Archive) Read(ctx context.Context, shard int, into Sink) error {
 				return err
 			}
 		case (kind == frameTransition || kind == frameDelivery) && began:
-			if err := errors.Join(customers(), moves.read(kind, body)); err != nil {
+			if err := errors.Join(customers(), buffered.read(kind, body)); err != nil {
 				return err
 			}
-			if len(moves.rows) == maxTransitions {
-				if err := moves.pass(into); err != nil {
+			if len(buffered.rows) == maxTransitions {
+				if err := buffered.pass(into); err != nil {
 					return err
 				}
 			}
@@ -424,7 +417,7 @@ func (a *Archive) Read(ctx context.Context, shard int, into Sink) error {
 					return err
 				}
 			}
-			if err := errors.Join(customers(), moves.pass(into)); err != nil {
+			if err := errors.Join(customers(), buffered.pass(into)); err != nil {
 				return err
 			}
 			return a.checkEnd()
@@ -434,7 +427,7 @@ func (a *Archive) Read(ctx context.Context, shard int, into Sink) error {
 	}
 }
 
-// transitions are those that are read but not passed on yet, and their delivery.
+// transitions buffers the transitions and deliveries that were read but not yet passed to the sink.
 type transitions struct {
 	rows       []messages.TransitionRow
 	deliveries []messages.DeliveryRow

@@ -108,8 +108,8 @@ func (p pages) Page(n int) behavior.Record { return p[n] }
 
 func (p pages) ChangePage(n int, do func(behavior.Record) behavior.Record) { p[n] = do(p[n]) }
 
-// addWalkIn writes the customer "till" with so many orders that it has pages, a guest, and another ID of a customer. It returns the number of
-// pages.
+// addWalkIn writes the customer "till" with so many orders that it has pages, a guest, and another
+// ID of a customer. It returns the number of pages.
 func addWalkIn(t *testing.T, s *storage.Storage, shards int) int {
 	t.Helper()
 	cal := behavior.NewCalendar(time.UTC)
@@ -146,7 +146,8 @@ func addWalkIn(t *testing.T, s *storage.Storage, shards int) int {
 	return len(paged)
 }
 
-// addTransitions writes two transitions of each of some customers, a destination that has had all but the last, and a document of each kind.
+// addTransitions writes two transitions of each of some customers, a destination that has had all
+// but the last, and a document of each kind.
 func addTransitions(t *testing.T, s *storage.Storage, shards, customers int) {
 	t.Helper()
 	next := make([]uint64, shards)
@@ -172,8 +173,8 @@ func addTransitions(t *testing.T, s *storage.Storage, shards, customers int) {
 	}
 }
 
-// requireTransitions requires that each transition is in the shard of its customer, once and in order, and that the destination waits for as many
-// as before. It returns the numbers of both.
+// requireTransitions requires that each transition is in the shard of its customer, once and in
+// order, and that the destination waits for as many as before. It returns the numbers of both.
 func requireTransitions(t *testing.T, s *storage.Storage, shards int, restored bool) (all, waiting int) {
 	t.Helper()
 	seen := map[string]bool{}
@@ -221,7 +222,8 @@ func stored(s *storage.Storage, shards int) *StoreSource {
 // noProgress is a Progress that reports nothing.
 func noProgress(int, uint64) {}
 
-// verifyAll requires that each shard equals the fold of its log, and returns the number of customers.
+// verifyAll requires that each shard equals the fold of its log, and returns the number of
+// customers.
 func verifyAll(t *testing.T, s *storage.Storage, shards int) (customers uint64) {
 	t.Helper()
 	for shard := range shards {
@@ -299,7 +301,8 @@ func TestArchiveAndSplit(t *testing.T) {
 	require.Equal(t, 3*2, deadLetters)
 }
 
-// A Write that fails at any point leaves shards that no node can serve. The next Write completes them.
+// A Write that fails at any point leaves shards that no node can serve. The next Write completes
+// them.
 func TestInterruptedWrite(t *testing.T) {
 	dir := t.TempDir()
 	old := open(t, filepath.Join(dir, "old"), 2)
@@ -523,14 +526,17 @@ func TestRefuses(t *testing.T) {
 	require.ErrorAs(t, WriteArchive(t.Context(), stored(old, 1), filepath.Join(dir, "b"), Header{}, noProgress), &behind)
 	require.Equal(t, BehindError{Shard: 0, Messages: 2}, *behind)
 	require.NoFileExists(t, filepath.Join(dir, "b"))
-	require.NoFileExists(t, filepath.Join(dir, "b.partial"))
+	temporary, globErr := filepath.Glob(filepath.Join(dir, ".b*"))
+	require.NoError(t, globErr)
+	require.Empty(t, temporary)
 
 	// Without the log, the backup has the last checkpoints.
 	alone := &StoreSource{Store: old.Store, ID: identity(1)}
 	require.NoError(t, WriteArchive(t.Context(), alone, filepath.Join(dir, "b"), Header{}, noProgress))
 }
 
-// OpenFolder continues a partial directory with the same source, and replaces one with another source.
+// OpenFolder continues a partial directory with the same source, and replaces one with another
+// source.
 func TestFolder(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new")
 	marker := filepath.Join(path+".partial", "marker")

@@ -15,7 +15,7 @@ import (
 	"footfall/store/storage"
 )
 
-// DifferentError says how the target differs from the source.
+// DifferentError reports how the target differs from the source.
 type DifferentError struct {
 	Shard    int
 	Customer string

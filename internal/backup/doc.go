@@ -1,7 +1,7 @@
 // Package backup copies the state of all shards to a new log and store: through a file ([Archive]),
 // or into twice as many shards ([Split]). No node may use either side meanwhile. Its main functions
 // are [Write], which copies, and [Compare], which reads both sides and proves that they are equal.
-// They promise:
+// They guarantee:
 //
 //  1. The source is not changed.
 //  2. Every customer arrives with the same folded state, byte for byte, and no other customer does.

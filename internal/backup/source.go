@@ -26,9 +26,10 @@ type Source interface {
 	Read(ctx context.Context, shard int, into Sink) error
 }
 
-// Sink receives the state of a shard: first the meta, then customers in order of ID, dead letters in
-// order of position, transitions in order of sequence, and how far their delivery has got. For a shard that was never owned, the meta is nil and nothing
-// follows. The functions must not keep the slices.
+// Sink receives the state of a shard: first the meta, then customers in order of ID, dead letters
+// in order of position, transitions in order of sequence, and the positions of destinations. For a
+// shard that was never owned, the meta is nil and nothing follows. The functions must not retain
+// the slices.
 type Sink struct {
 	Meta        func(*footfallv1.CheckpointMeta) error
 	Customers   func([]messages.CustomerRecord) error
@@ -46,7 +47,8 @@ var discard = Sink{
 	Deliveries:  func([]messages.DeliveryRow) error { return nil },
 }
 
-// StoreSource is a Source that reads a checkpoint store. Shards may be read in any order and repeatedly.
+// StoreSource is a Source that reads a checkpoint store. Shards may be read in any order and
+// repeatedly.
 type StoreSource struct {
 	// Log is the log of the store. Read then fails if a checkpoint is behind the log. Without a
 	// log, Read returns the last checkpoints.
@@ -55,7 +57,7 @@ type StoreSource struct {
 	ID    messages.Identity
 }
 
-// BehindError says that the last checkpoint of a shard does not cover all messages of the log.
+// BehindError reports that the last checkpoint of a shard does not cover all messages of the log.
 type BehindError struct {
 	Shard    int
 	Messages uint64
@@ -232,8 +234,8 @@ func (s Split) Read(ctx context.Context, shard int, into Sink) error {
 		DeadLetters: func(chunk []messages.DeadLetter) error {
 			var kept []messages.DeadLetter
 			for _, l := range chunk {
-				// The lower shard keeps dead letters without a customer, and those whose customer
-				// belongs to another shard.
+				// The lower shard keeps dead letters without a customer, and dead letters whose
+				// customer belongs to another shard.
 				at := shard % before
 				if l.CustomerID != "" && messages.ShardOf(l.CustomerID, before) == at {
 					at = messages.ShardOf(l.CustomerID, 2*before)
@@ -261,10 +263,11 @@ func (s Split) Read(ctx context.Context, shard int, into Sink) error {
 	})
 }
 
-// transitionsOfHalf divides the transitions of a shard, and their delivery, by customer. They keep their sequences: each half has gaps.
+// transitionsOfHalf divides the transitions of a shard, and their delivery, by customer. They keep
+// their sequences: each half has gaps.
 type transitionsOfHalf struct {
 	shard, shards int
-	// kept are the sequences of this half, last is the last one that it has had.
+	// kept holds the sequences of this half, and last is its highest sequence.
 	kept map[uint64]bool
 	last uint64
 }

@@ -18,14 +18,16 @@ import (
 	"footfall/store/storage"
 )
 
-// owner is the owner of the shards during Write. The first message of each log names it as its node.
+// owner is the owner of the shards during Write. The first message of each log names it as its
+// node.
 const owner = "transfer"
 
-// Progress is called with the number of complete shards and of their customers, by one goroutine at a time.
+// Progress is called with the number of complete shards and of their customers, by one goroutine at
+// a time.
 type Progress func(shards int, customers uint64)
 
 // Write copies every shard of a source to a new log and store. After an interrupted Write it copies
-// only the incomplete shards. It fails where the target has other data.
+// only the incomplete shards. It fails if the target has other data.
 //
 // Write reads the source in order. As many goroutines as there are cores write the chunks, which
 // also bounds the number of chunks in memory. A shard is complete once all of its chunks are
@@ -51,7 +53,7 @@ func Write(ctx context.Context, from Source, to *storage.Storage, progress Progr
 		}
 	}
 	if failed := writes.Wait(); failed != nil {
-		return failed // err only follows from it
+		return failed // err is only a consequence of it
 	}
 	return err
 }
@@ -64,7 +66,7 @@ func writeDocuments(ctx context.Context, from Source, to store.DocumentStore) er
 	}
 	for _, d := range documents {
 		err := to.PutDocument(ctx, d.Kind, d.Name, 0, d.Body)
-		if _, there := errors.AsType[*messages.GenerationError](err); err != nil && !there {
+		if _, exists := errors.AsType[*messages.GenerationError](err); err != nil && !exists {
 			return fmt.Errorf("%s %s: %w", d.Kind, d.Name, err)
 		}
 	}
@@ -103,7 +105,7 @@ func (w *writer) complete(ctx context.Context, shard int) (bool, error) {
 	return base != nil, err
 }
 
-// begin writes the meta of an incomplete shard, unless the shard is complete. It fails where the
+// begin writes the meta of an incomplete shard, unless the shard is complete. It fails if the
 // shard has other data.
 func (w *writer) begin(ctx context.Context, shard int) error {
 	done, err := w.complete(ctx, shard)
@@ -224,7 +226,8 @@ func (w *writer) shard(ctx context.Context, from Source, shard int) error {
 	if err != nil {
 		return err
 	}
-	// This goroutine waits for the chunks. It cannot block them, since all of them have started before it.
+	// This goroutine waits for the chunks. It cannot block them, since all of them have started
+	// before it.
 	background(func() error {
 		if chunks.Wait(); failed.Load() {
 			return ctx.Err() // the chunk has returned the cause

@@ -25,7 +25,7 @@ type Harness struct {
 	Reopen func(t *testing.T) store.Log
 	// Replace returns a new, empty log.
 	Replace func(t *testing.T) store.Log
-	// Trim removes the records before an offset. It may keep more, where the log can only remove
+	// Trim removes the records before an offset. It may keep more, if the log can only remove
 	// larger parts.
 	Trim func(t *testing.T, shard int, before uint64)
 	// Corrupt changes the stored body of a record.

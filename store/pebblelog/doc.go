@@ -1,11 +1,12 @@
 // Package pebblelog keeps the logs of all shards of one node in one Pebble database. Its main type
-// is [Log], which promises:
+// is [Log], which guarantees:
 //
 //  1. Append returns after its records are on disk, with consecutive offsets. Concurrent appends
 //     share one sync of the disk.
 //  2. A reader gets records in order, only once they are durable, and each with the bytes that were
 //     written; anything else is an error.
-//  3. Offsets are never reused: the log keeps its first and next offset even when all records are trimmed.
+//  3. Offsets are never reused: the log keeps its first and next offset even when all records are
+//     trimmed.
 //  4. A reader opened at a log position continues the same log that the position was taken from.
 //  5. A full or damaged disk refuses appends with *messages.UnavailableError and loses nothing that
 //     was appended before.

@@ -15,7 +15,8 @@ import (
 	"footfall/store/logtest"
 )
 
-// crashDirKey is the environment variable that makes the test binary run as the process that is killed.
+// crashDirKey is the environment variable that makes the test binary run as the process that is
+// killed.
 const crashDirKey = "PEBBLELOG_TEST_CRASH_DIR"
 
 // appendUntilKilled appends to one shard and prints each offset once it is acknowledged.

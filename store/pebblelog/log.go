@@ -19,28 +19,29 @@ import (
 // MaxBody is the largest body of a record, in bytes.
 const MaxBody = 16 << 20
 
-// Options say how to open a [Log].
+// Options configure a [Log].
 type Options struct {
 	// Logger gets the messages of Pebble; nil discards them.
 	Logger *slog.Logger
 	// Reserve is the free disk space, in bytes, below which appends are refused; 0 means none.
 	Reserve int64
 
-	// Only tests set the rest. fs is the file system; nil means the disk.
+	// Only tests set the remaining fields. fs is the file system; nil means the disk.
 	fs vfs.FS
 	// cacheBytes bounds the memory for records that slow readers read from disk (64 MiB).
 	cacheBytes int64
-	// memTableBytes is the size of each of Pebble's write buffers, of which there are up to four (64 MiB).
+	// memTableBytes is the size of each of Pebble's write buffers, of which there are up to four
+	// (64 MiB).
 	memTableBytes uint64
 }
 
-// Log is the log of every shard. All methods may be called from any goroutine.
+// Log is the log of every shard. All methods are safe for concurrent use.
 //
 // An append takes these steps:
 //
 //  1. Encode the records in the caller's goroutine: checksums and compression.
-//  2. Under the mutexes of the shards, take the next offsets and write one batch to Pebble's log, so
-//     that the order of offsets is the order on disk.
+//  2. Under the mutexes of the shards, take the next offsets and write one batch to Pebble's log,
+//     so that the order of offsets is the order on disk.
 //  3. Without the mutex, wait for the sync, which all waiting appends share.
 //  4. Publish: raise the durable ends of the shards and wake their readers.
 //
@@ -71,7 +72,7 @@ type shard struct {
 	// trimMu orders trims.
 	trimMu sync.Mutex
 
-	// readMu guards what readers see: the records with first ≤ offset < durable, and trimSum, the
+	// readMu guards the readers' view: the records with first ≤ offset < durable, and trimSum, the
 	// checksum of record first-1. wake is closed when durable grows; nil while no reader waits.
 	readMu  sync.Mutex
 	first   uint64
@@ -162,7 +163,7 @@ func (l *Log) Err() error { return l.db.Err() }
 // Close waits for running appends, fails waiting readers, and closes the log. It is idempotent.
 func (l *Log) Close() error { return l.db.Close() }
 
-// Append adds records to a shard's log and returns once all of them are durable. Where ctx ends
+// Append adds records to a shard's log and returns once all of them are durable. If ctx ends
 // before they are written, none of them is. The log keeps the bodies in memory for its readers: do
 // not change them.
 func (l *Log) Append(ctx context.Context, shard int, records []messages.Record) error {
@@ -229,8 +230,8 @@ func (l *Log) append(ctx context.Context, appends []messages.ShardRecords) error
 	return nil
 }
 
-// write gives the records their offsets and writes them to Pebble's log. It locks the shards in ascending order, so that appends never wait for
-// each other in a circle.
+// write gives the records their offsets and writes them to Pebble's log. It locks the shards in
+// ascending order, so that appends cannot deadlock.
 func (l *Log) write(b *pebble.Batch, appends []messages.ShardRecords, e *encoder) error {
 	for _, s := range e.shards {
 		s.appendMu.Lock()
@@ -282,7 +283,7 @@ func (l *Log) Bounds(ctx context.Context, shard int) (first, next uint64, err er
 	return first, next, nil
 }
 
-// Seen implements store.Log. It returns 0 where the log cannot be read.
+// Seen implements store.Log. It returns 0 if the log cannot be read.
 func (l *Log) Seen(shard int) uint64 {
 	_, next, err := l.Bounds(context.Background(), shard)
 	if err != nil {
@@ -313,17 +314,17 @@ func (l *Log) shard(id int) (*shard, error) {
 		}
 		s.first, s.trimSum = binary.BigEndian.Uint64(t), binary.BigEndian.Uint32(t[8:])
 	}
-	what := fmt.Sprintf("log shard %d", id)
+	subject := fmt.Sprintf("log shard %d", id)
 	it, err := l.db.Pebble.NewIter(&pebble.IterOptions{LowerBound: recordKey(id, 0), UpperBound: recordsEnd(id)})
 	if err != nil {
-		return nil, l.db.ReadError(what, err)
+		return nil, l.db.ReadError(subject, err)
 	}
 	s.durable = s.first
 	if it.Last() {
 		s.durable = keyOffset(it.Key()) + 1
 	}
 	if err := it.Close(); err != nil {
-		return nil, l.db.ReadError(what, err)
+		return nil, l.db.ReadError(subject, err)
 	}
 	s.next = s.durable
 	l.shards[id] = s
@@ -361,7 +362,7 @@ func (s *shard) publish(end uint64) {
 	}
 }
 
-// boundsOrWake returns the bounds for readers and, where there is no record at next yet, a channel
+// boundsOrWake returns the bounds for readers and, if there is no record at next yet, a channel
 // that is closed when durable grows.
 func (s *shard) boundsOrWake(next uint64) (first, durable uint64, wake <-chan struct{}) {
 	s.readMu.Lock()
@@ -372,10 +373,10 @@ func (s *shard) boundsOrWake(next uint64) (first, durable uint64, wake <-chan st
 	return s.first, s.durable, s.wake
 }
 
-// Stats count what a log did since it was opened.
+// Stats holds a log's counters since it was opened.
 type Stats struct {
 	pebbledb.Stats
-	// Appends and Records count what became durable. RawBytes is the size of the bodies,
+	// Appends and Records count durable writes. RawBytes is the size of the bodies,
 	// StoredBytes their size on disk: compressed, with headers.
 	Appends, Records, RawBytes, StoredBytes uint64
 	// Read counts the records that readers got.

@@ -24,9 +24,9 @@ type reader struct {
 	lower [keyLen]byte
 }
 
-// Open returns a reader that begins at a log position. Where at.Next is above 0, Open compares the
-// checksum of the record before it. It fails with *messages.LogGapError where the log begins later,
-// and with *messages.LogRegressedError where the log is shorter or holds another record.
+// Open returns a reader that begins at a log position. If at.Next is above 0, Open compares the
+// checksum of the record before it. It fails with *messages.LogGapError if the log begins later,
+// and with *messages.LogRegressedError if the log is shorter or holds another record.
 func (l *Log) Open(ctx context.Context, shard int, at messages.LogPosition) (store.Reader, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -67,20 +67,20 @@ func (l *Log) Open(ctx context.Context, shard int, at messages.LogPosition) (sto
 
 // record reads one record, which must exist. The caller must have called Enter.
 func (l *Log) record(shard int, offset uint64, r *messages.Record) error {
-	what := fmt.Sprintf("log shard %d offset %d", shard, offset)
+	subject := fmt.Sprintf("log shard %d offset %d", shard, offset)
 	v, err := l.db.GetCopy(recordKey(shard, offset))
 	if err != nil {
 		return err
 	}
 	if v == nil {
-		return l.db.FailCorrupt(what, "the record is missing")
+		return l.db.FailCorrupt(subject, "the record is missing")
 	}
-	h, stored, fault := parseHeader(v)
-	if fault == "" {
-		r.Body, fault = h.appendBody(nil, stored)
+	h, stored, damage := parseHeader(v)
+	if damage == "" {
+		r.Body, damage = h.appendBody(nil, stored)
 	}
-	if fault != "" {
-		return l.db.FailCorrupt(what, fault)
+	if damage != "" {
+		return l.db.FailCorrupt(subject, damage)
 	}
 	h.fill(r, offset)
 	return nil
@@ -113,7 +113,7 @@ func (r *reader) Next(ctx context.Context, into *messages.RecordBatch) error {
 	}
 }
 
-// fill reads the records from next to end, which are durable: from the shard's tail where that
+// fill reads the records from next to end, which are durable: from the shard's tail if that
 // still has next, else from the database.
 func (r *reader) fill(end uint64, into *messages.RecordBatch) error {
 	r.shard.readMu.Lock()
@@ -135,11 +135,11 @@ func (r *reader) fill(end uint64, into *messages.RecordBatch) error {
 	// reader waits.
 	it, err := r.log.db.Pebble.NewIter(&pebble.IterOptions{LowerBound: r.lower[:], UpperBound: r.upper[:]})
 	if err != nil {
-		return r.log.db.ReadError(r.what(), err)
+		return r.log.db.ReadError(r.location(), err)
 	}
 	next, err := r.copyRecords(it, into)
 	if cerr := it.Close(); cerr != nil && err == nil {
-		err = r.log.db.ReadError(r.what(), cerr)
+		err = r.log.db.ReadError(r.location(), cerr)
 	}
 	if err == nil && next == r.next {
 		err = r.missing(end)
@@ -162,15 +162,15 @@ func (r *reader) copyRecords(it *pebble.Iterator, into *messages.RecordBatch) (n
 		}
 		v, err := it.ValueAndErr()
 		if err != nil {
-			return 0, r.log.db.ReadError(r.what(), err)
+			return 0, r.log.db.ReadError(r.location(), err)
 		}
-		h, stored, fault := parseHeader(v)
+		h, stored, damage := parseHeader(v)
 		at := len(into.Buf)
-		if fault == "" {
-			into.Buf, fault = h.appendBody(into.Buf, stored)
+		if damage == "" {
+			into.Buf, damage = h.appendBody(into.Buf, stored)
 		}
-		if fault != "" {
-			return 0, r.log.db.FailCorrupt(fmt.Sprintf("log shard %d offset %d", r.shard.id, next), fault)
+		if damage != "" {
+			return 0, r.log.db.FailCorrupt(fmt.Sprintf("log shard %d offset %d", r.shard.id, next), damage)
 		}
 		into.Records = append(into.Records, messages.Record{Body: into.Buf[at:len(into.Buf):len(into.Buf)]})
 		h.fill(&into.Records[len(into.Records)-1], next)
@@ -188,10 +188,10 @@ func (r *reader) missing(found uint64) error {
 	if first, _, _ := r.shard.bounds(); r.next < first {
 		return &messages.LogGapError{Shard: r.shard.id, Want: r.next, First: first}
 	}
-	return r.log.db.FailCorrupt(r.what(), fmt.Sprintf("records are missing before offset %d", found))
+	return r.log.db.FailCorrupt(r.location(), fmt.Sprintf("records are missing before offset %d", found))
 }
 
-func (r *reader) what() string { return fmt.Sprintf("log shard %d offset %d", r.shard.id, r.next) }
+func (r *reader) location() string { return fmt.Sprintf("log shard %d offset %d", r.shard.id, r.next) }
 
 // Close does nothing: no iterator outlives a call of Next.
 func (r *reader) Close() error { return nil }

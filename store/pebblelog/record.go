@@ -56,9 +56,9 @@ func headerSum(b []byte) uint32 {
 	return crc32.Update(crc32.Checksum(b[8:headerLen], castagnoli), castagnoli, b[:4])
 }
 
-// parseHeader splits a stored record into header and body. fault describes a damaged header; it is
-// empty where there is none.
-func parseHeader(v []byte) (h header, body []byte, fault string) {
+// parseHeader splits a stored record into header and body. damage describes a damaged header, and
+// is empty for an intact one.
+func parseHeader(v []byte) (h header, body []byte, damage string) {
 	if len(v) < headerLen {
 		return h, nil, fmt.Sprintf("it has %d bytes, less than a header", len(v))
 	}
@@ -81,9 +81,9 @@ func parseHeader(v []byte) (h header, body []byte, fault string) {
 	return h, v[headerLen:], ""
 }
 
-// appendBody appends the uncompressed body to buf and verifies its checksum. fault describes a
-// damaged body; it is empty where there is none.
-func (h header) appendBody(buf, stored []byte) (out []byte, fault string) {
+// appendBody appends the uncompressed body to buf and verifies its checksum. damage describes a
+// damaged body, and is empty for an intact one.
+func (h header) appendBody(buf, stored []byte) (out []byte, damage string) {
 	n := len(buf)
 	if h.flags&flagCompressed == 0 {
 		if len(stored) != int(h.size) {
@@ -111,7 +111,7 @@ type encoder struct {
 	buf  []byte
 	ends []int
 	sums []uint32
-	// shards are those of the append, firsts the offsets of their first records.
+	// shards are the shards of the append, and firsts the offsets of their first records.
 	shards []*shard
 	firsts []uint64
 }
@@ -129,8 +129,8 @@ func (e *encoder) add(r *messages.Record) {
 	at := len(e.buf)
 	body := at + headerLen
 	if len(r.Body) >= compressAbove {
-		most := s2.MaxEncodedLen(len(r.Body))
-		e.buf = slices.Grow(e.buf, headerLen+most)[:body+most]
+		maxLen := s2.MaxEncodedLen(len(r.Body))
+		e.buf = slices.Grow(e.buf, headerLen+maxLen)[:body+maxLen]
 		packed := s2.Encode(e.buf[body:], r.Body)
 		if len(packed) < len(r.Body)-len(r.Body)/8 {
 			h.flags |= flagCompressed

@@ -33,11 +33,11 @@ func TestEncoderRoundTrip(t *testing.T) {
 		at := 0
 		buf := []byte("before")
 		for i, end := range e.ends {
-			h, stored, fault := parseHeader(e.buf[at:end])
-			require.Empty(rt, fault)
+			h, stored, damage := parseHeader(e.buf[at:end])
+			require.Empty(rt, damage)
 			n := len(buf)
-			buf, fault = h.appendBody(buf, stored)
-			require.Empty(rt, fault)
+			buf, damage = h.appendBody(buf, stored)
+			require.Empty(rt, damage)
 			var got messages.Record
 			h.fill(&got, 0)
 			got.Body = buf[n:]
@@ -71,13 +71,13 @@ func FuzzRecord(f *testing.F) {
 			// Without a valid header checksum the decoder never reaches the body.
 			binary.BigEndian.PutUint32(v[4:], headerSum(v))
 		}
-		h, stored, fault := parseHeader(v)
-		if fault != "" {
+		h, stored, damage := parseHeader(v)
+		if damage != "" {
 			return
 		}
-		out, fault := h.appendBody([]byte("before"), stored)
+		out, damage := h.appendBody([]byte("before"), stored)
 		require.True(t, bytes.HasPrefix(out, []byte("before")))
-		if fault == "" {
+		if damage == "" {
 			require.Equal(t, h.sum, messages.RecordSum(h.typ, out[len("before"):]))
 		}
 	})

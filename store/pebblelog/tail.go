@@ -33,7 +33,7 @@ func (t *tail) add(r messages.Record) {
 }
 
 // from appends the records with next ≤ offset < end to into, about fillBytes at most. It appends
-// none where record next is no longer in the tail.
+// none if record next is no longer in the tail.
 func (t *tail) from(next, end uint64, into []messages.Record) []messages.Record {
 	kept := t.records[t.head:]
 	if len(kept) == 0 || next < kept[0].Offset {

@@ -18,7 +18,7 @@ const (
 	rewriteAge = 10 * time.Minute
 )
 
-// Trim removes the records of a shard before an offset, or all of them where the offset is past the
+// Trim removes the records of a shard before an offset, or all of them if the offset is past the
 // end. Offsets are not reused, and Open still verifies a log position at the new beginning.
 func (l *Log) Trim(ctx context.Context, shard int, before uint64) error {
 	if err := ctx.Err(); err != nil {
@@ -76,7 +76,7 @@ func (l *Log) Retain(ctx context.Context, shard int, r store.Retention, now time
 	return first, err
 }
 
-// retainedFrom returns the first offset that the retention keeps. It searches by halves, since
+// retainedFrom returns the first offset that the retention keeps. It uses binary search, since
 // times and sizes grow with the offset except for small clock adjustments.
 func (l *Log) retainedFrom(ctx context.Context, shard int, r store.Retention, now time.Time, limit uint64) (uint64, error) {
 	if err := ctx.Err(); err != nil {

@@ -67,27 +67,27 @@ func (s *Store) copyBase(ctx context.Context, shard int, generation uint64) (met
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, fmt.Errorf("store shard %d: a base snapshot needs a checkpoint, and there is none yet", shard)
 	}
-	what := fmt.Sprintf("store shard %d checkpoint", shard)
+	subject := fmt.Sprintf("store shard %d checkpoint", shard)
 	if err != nil {
-		return nil, s.db.ReadError(what, err)
+		return nil, s.db.ReadError(subject, err)
 	}
-	v, fault := verify(k, stored)
+	v, damage := verify(k, stored)
 	meta = append(meta, v...)
 	if err := closer.Close(); err != nil {
-		return nil, s.db.ReadError(what, err)
+		return nil, s.db.ReadError(subject, err)
 	}
-	if fault != "" {
-		return nil, s.db.FailCorrupt(what, fault)
+	if damage != "" {
+		return nil, s.db.FailCorrupt(subject, damage)
 	}
 
 	prefix := key(shard, customerKind)
 	it, err := view.NewIterWithContext(ctx, &pebble.IterOptions{LowerBound: prefix, UpperBound: prefixEnd(prefix)})
 	if err != nil {
-		return nil, s.db.ReadError(what, err)
+		return nil, s.db.ReadError(subject, err)
 	}
 	err = s.copyRows(ctx, it, shard, baseRowPrefix(shard, generation))
 	if cerr := it.Close(); err == nil {
-		err = s.db.ReadError(what, cerr)
+		err = s.db.ReadError(subject, cerr)
 	}
 	return meta, err
 }
@@ -111,9 +111,9 @@ func (s *Store) copyRows(ctx context.Context, it *pebble.Iterator, shard int, pr
 			return s.db.ReadError(fmt.Sprintf("store shard %d customers", shard), err)
 		}
 		id := it.Key()[prefixLen:]
-		v, fault := verify(it.Key(), stored)
-		if fault != "" {
-			return s.db.FailCorrupt(fmt.Sprintf("store shard %d customer %q", shard, id), fault)
+		v, damage := verify(it.Key(), stored)
+		if damage != "" {
+			return s.db.FailCorrupt(fmt.Sprintf("store shard %d customer %q", shard, id), damage)
 		}
 		if err := set(b, append(slices.Clip(prefix), id...), v); err != nil {
 			return err
@@ -139,17 +139,17 @@ func (s *Store) Base(ctx context.Context, shard int) (generation uint64, meta *f
 
 // base returns the base snapshot's generation and meta. The caller must have called Enter.
 func (s *Store) base(shard int) (generation uint64, meta *footfallv1.CheckpointMeta, err error) {
-	what := fmt.Sprintf("store shard %d base snapshot", shard)
-	v, err := s.get(key(shard, baseKind), what)
+	subject := fmt.Sprintf("store shard %d base snapshot", shard)
+	v, err := s.get(key(shard, baseKind), subject)
 	if err != nil || v == nil {
 		return 0, nil, err
 	}
 	if len(v) < 8 {
-		return 0, nil, s.db.FailCorrupt(what, fmt.Sprintf("it has %d bytes, less than a generation", len(v)))
+		return 0, nil, s.db.FailCorrupt(subject, fmt.Sprintf("it has %d bytes, less than a generation", len(v)))
 	}
 	meta = &footfallv1.CheckpointMeta{}
 	if err := proto.Unmarshal(v[8:], meta); err != nil {
-		return 0, nil, s.db.FailCorrupt(what, err.Error())
+		return 0, nil, s.db.FailCorrupt(subject, err.Error())
 	}
 	return binary.BigEndian.Uint64(v), meta, nil
 }

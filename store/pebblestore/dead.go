@@ -13,7 +13,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// deadCounts counts the dead letters of a shard, and remembers which ones were already written.
+// deadCounts counts the dead letters of a shard, and records which ones were already written.
 //
 // Invariants:
 //  1. A shard writes its dead letters in log order. So one at next or later is new, and one before
@@ -38,20 +38,20 @@ func (c deadCounts) encode() []byte {
 }
 
 func (s *Store) readDeadCounts(shard int) (c deadCounts, err error) {
-	what := fmt.Sprintf("store shard %d dead letter counts", shard)
-	v, err := s.get(key(shard, deadCountsKind), what)
+	subject := fmt.Sprintf("store shard %d dead letter counts", shard)
+	v, err := s.get(key(shard, deadCountsKind), subject)
 	if err != nil || v == nil {
 		return c, err
 	}
 	if len(v) != deadCountsLen {
-		return c, s.db.FailCorrupt(what, fmt.Sprintf("it has %d bytes instead of %d", len(v), deadCountsLen))
+		return c, s.db.FailCorrupt(subject, fmt.Sprintf("it has %d bytes instead of %d", len(v), deadCountsLen))
 	}
 	c.kept, c.bytes, c.dropped = binary.BigEndian.Uint64(v), binary.BigEndian.Uint64(v[8:]), binary.BigEndian.Uint64(v[16:])
 	c.next = messages.Position{Offset: binary.BigEndian.Uint64(v[24:]), Index: binary.BigEndian.Uint32(v[32:])}
 	return c, nil
 }
 
-// addDeadLetters adds the new ones of some dead letters to a batch, deletes the oldest beyond the
+// addDeadLetters adds the dead letters that are new to a batch, deletes the oldest beyond the
 // bounds, and returns the counts after that. The caller holds the shard's mutex.
 func (s *Store) addDeadLetters(b *pebble.Batch, sh *shard, dead []messages.DeadLetter) (deadCounts, error) {
 	c := sh.dead
@@ -121,7 +121,7 @@ func (s *Store) DeadLetters(ctx context.Context, shard int, from messages.Positi
 	}
 	defer leave()
 	var out []messages.DeadLetter
-	err = s.forEach(ctx, deadKey(shard, from), prefixEnd(key(shard, deadKind)), limit, func(_, v []byte) (fault string) {
+	err = s.forEach(ctx, deadKey(shard, from), prefixEnd(key(shard, deadKind)), limit, func(_, v []byte) (damage string) {
 		var l footfallv1.DeadLetter
 		if err := proto.Unmarshal(v, &l); err != nil {
 			return err.Error()
@@ -150,7 +150,7 @@ func (s *Store) RemoveDeadLetters(ctx context.Context, shard int, positions []me
 }
 
 // deleteDeadLetters writes a batch that deletes the dead letters at positions. The batch stays
-// empty where there is none. The caller holds the shard's mutex.
+// empty if there is none. The caller holds the shard's mutex.
 func (s *Store) deleteDeadLetters(b *pebble.Batch, sh *shard, positions []messages.Position) error {
 	if err := s.db.CheckWritable(0); err != nil {
 		return err

@@ -1,5 +1,5 @@
 // Package pebblestore keeps the checkpoints of all shards of one node in one Pebble database. Its
-// main type is [Store], which promises:
+// main type is [Store], which guarantees:
 //
 //  1. A checkpoint is written whole and durably, or not at all. So are the transitions of a shard.
 //  2. Only the shard's current epoch can write or read. Other epochs get *messages.StaleEpochError,
@@ -29,7 +29,7 @@
 //	0x18 generation (8) ID       a customer of the base snapshot
 //	0x19 sequence (8)            footfall.v1.Transition
 //	0x1a destination             footfall.v1.Delivery
-//	0x1b Unix ms (8) ID          a due moment of a customer, without a value
+//	0x1b Unix ms (8) ID          a due time of a customer, without a value
 //	0x1c name                    a value of the shard
 //
 // The kinds 0x12 to 0x18 are the folded state.

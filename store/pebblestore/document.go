@@ -66,15 +66,15 @@ func (s *Store) PutDocument(ctx context.Context, kind messages.DocumentKind, nam
 	s.documentMu.Lock()
 	defer s.documentMu.Unlock()
 	k := append(prefix, name...)
-	what := fmt.Sprintf("store %s %s", kind, name)
-	stored, err := s.get(k, what)
+	subject := fmt.Sprintf("store %s %s", kind, name)
+	stored, err := s.get(k, subject)
 	if err != nil {
 		return err
 	}
 	var have uint64
 	if stored != nil {
 		if len(stored) < 8 {
-			return s.db.FailCorrupt(what, "it has no generation")
+			return s.db.FailCorrupt(subject, "it has no generation")
 		}
 		have = binary.LittleEndian.Uint64(stored)
 	}

@@ -76,9 +76,9 @@ func set(b *pebble.Batch, key, value []byte) error {
 	return d.Finish()
 }
 
-// verify returns a stored value without its checksum. fault describes a damaged value; it is empty
-// where there is none.
-func verify(key, stored []byte) (value []byte, fault string) {
+// verify returns a stored value without its checksum. damage describes a damaged value, and is
+// empty for an intact one.
+func verify(key, stored []byte) (value []byte, damage string) {
 	if len(stored) < sumLen {
 		return nil, fmt.Sprintf("it has %d bytes, less than a checksum", len(stored))
 	}

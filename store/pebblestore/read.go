@@ -30,14 +30,15 @@ func (s *Store) Get(ctx context.Context, shard int, epoch uint64, ids []string) 
 	out := make([][]byte, len(ids))
 	var buf, k []byte
 	hits := 0
-	what := fmt.Sprintf("store shard %d customers", shard)
+	subject := fmt.Sprintf("store shard %d customers", shard)
 	prefix := key(shard, customerKind)
-	// Most customers asked for are new. Filters at every level find that out without reading a block.
+	// Most customers asked for are new. Filters at every level find that out without reading a
+	// block.
 	it, err := s.db.Pebble.NewIterWithContext(ctx, &pebble.IterOptions{
 		LowerBound: prefix, UpperBound: prefixEnd(prefix), UseL6Filters: true,
 	})
 	if err != nil {
-		return nil, s.db.ReadError(what, err)
+		return nil, s.db.ReadError(subject, err)
 	}
 	for _, i := range order {
 		k = customerKey(k, shard, ids[i])
@@ -51,15 +52,15 @@ func (s *Store) Get(ctx context.Context, shard int, epoch uint64, ids []string) 
 		if stored, err = it.ValueAndErr(); err != nil {
 			break
 		}
-		v, fault := verify(k, stored)
-		if fault != "" {
-			err = s.db.FailCorrupt(fmt.Sprintf("store shard %d customer %q", shard, ids[i]), fault)
+		v, damage := verify(k, stored)
+		if damage != "" {
+			err = s.db.FailCorrupt(fmt.Sprintf("store shard %d customer %q", shard, ids[i]), damage)
 			break
 		}
 		out[i], buf = copyInto(buf, v)
 		hits++
 	}
-	if err := s.finishRead(sh, epoch, s.closeIter(ctx, it, what, err)); err != nil {
+	if err := s.finishRead(sh, epoch, s.closeIter(ctx, it, subject, err)); err != nil {
 		return nil, err
 	}
 	s.gets.Add(uint64(len(ids)))
@@ -68,7 +69,7 @@ func (s *Store) Get(ctx context.Context, shard int, epoch uint64, ids []string) 
 }
 
 // closeIter closes an iterator and returns the first error of its use, converted by ReadError.
-func (s *Store) closeIter(ctx context.Context, it *pebble.Iterator, what string, err error) error {
+func (s *Store) closeIter(ctx context.Context, it *pebble.Iterator, subject string, err error) error {
 	if cerr := it.Close(); err == nil {
 		err = cerr
 	}
@@ -79,11 +80,11 @@ func (s *Store) closeIter(ctx context.Context, it *pebble.Iterator, what string,
 	case ctx.Err() != nil:
 		return ctx.Err()
 	default:
-		return s.db.ReadError(what, err)
+		return s.db.ReadError(subject, err)
 	}
 }
 
-// copyInto copies v to the end of buf and returns the copy. Where buf is full, it begins a new one,
+// copyInto copies v to the end of buf and returns the copy. If buf is full, it begins a new one,
 // so that earlier copies do not move.
 func copyInto(buf, v []byte) (copied, rest []byte) {
 	const chunk = 64 << 10
@@ -116,10 +117,10 @@ func (s *Store) scan(ctx context.Context, shard int, prefix []byte, after string
 		// The lowest key above the customer's.
 		lower = append(append(lower, after...), 0)
 	}
-	what := fmt.Sprintf("store shard %d customers after %q", shard, after)
+	subject := fmt.Sprintf("store shard %d customers after %q", shard, after)
 	it, err := s.db.Pebble.NewIterWithContext(ctx, &pebble.IterOptions{LowerBound: lower, UpperBound: prefixEnd(prefix)})
 	if err != nil {
-		return nil, s.db.ReadError(what, err)
+		return nil, s.db.ReadError(subject, err)
 	}
 	var (
 		out  []messages.CustomerRecord
@@ -131,9 +132,9 @@ func (s *Store) scan(ctx context.Context, shard int, prefix []byte, after string
 		if stored, err = it.ValueAndErr(); err != nil {
 			break
 		}
-		v, fault := verify(it.Key(), stored)
-		if fault != "" {
-			err = s.db.FailCorrupt(fmt.Sprintf("store shard %d customer %q", shard, it.Key()[len(prefix):]), fault)
+		v, damage := verify(it.Key(), stored)
+		if damage != "" {
+			err = s.db.FailCorrupt(fmt.Sprintf("store shard %d customer %q", shard, it.Key()[len(prefix):]), damage)
 			break
 		}
 		r := messages.CustomerRecord{}
@@ -146,14 +147,15 @@ func (s *Store) scan(ctx context.Context, shard int, prefix []byte, after string
 			break
 		}
 	}
-	if err := s.closeIter(ctx, it, what, err); err != nil {
+	if err := s.closeIter(ctx, it, subject, err); err != nil {
 		return nil, err
 	}
 	s.scanned.Add(uint64(len(out)))
 	return out, nil
 }
 
-// prefixEnd returns the lowest key above all keys with a prefix. The prefix must have a byte below 0xff.
+// prefixEnd returns the lowest key above all keys with a prefix. The prefix must have a byte below
+// 0xff.
 func prefixEnd(prefix []byte) []byte {
 	end := slices.Clone(prefix)
 	for i := len(end) - 1; i >= 0; i-- {

@@ -20,18 +20,19 @@ import (
 	"footfall/store/internal/pebbledb"
 )
 
-// Options say how to open a [Store].
+// Options configure a [Store].
 type Options struct {
 	// Logger gets the messages of Pebble; nil discards them.
 	Logger *slog.Logger
 	// Reserve is the free disk space, in bytes, below which writes are refused; 0 means none.
 	Reserve int64
 
-	// Only tests set the rest. fs is the file system; nil means the disk.
+	// Only tests set the remaining fields. fs is the file system; nil means the disk.
 	fs vfs.FS
 	// cacheBytes bounds the memory for blocks read from disk (64 MiB).
 	cacheBytes int64
-	// memTableBytes is the size of each of Pebble's write buffers, of which there are up to four (64 MiB).
+	// memTableBytes is the size of each of Pebble's write buffers, of which there are up to four
+	// (64 MiB).
 	memTableBytes uint64
 	// deadLetters and deadLetterBytes bound the dead letters of each shard (10,000 and 16 MiB).
 	deadLetters, deadLetterBytes uint64
@@ -70,7 +71,8 @@ type shard struct {
 	epoch uint64
 	owner string
 	dead  deadCounts
-	// syncing has the first sequence of each write of transitions that is not durable yet. Pebble already returns them.
+	// syncing holds the first sequence of each transition write that is not durable yet, although
+	// Pebble already returns its rows.
 	syncing []uint64
 
 	// baseMu orders base snapshots.
@@ -221,7 +223,8 @@ func (s *Store) checkEpoch(sh *shard, epoch uint64) error {
 	return &messages.StaleEpochError{Shard: sh.id, Epoch: epoch, Stored: sh.epoch}
 }
 
-// shard returns a shard and reads it from the database on first use. The caller must have called Enter.
+// shard returns a shard and reads it from the database on first use. The caller must have called
+// Enter.
 func (s *Store) shard(id int) (*shard, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -229,14 +232,14 @@ func (s *Store) shard(id int) (*shard, error) {
 		return sh, nil
 	}
 	sh := &shard{id: id}
-	what := fmt.Sprintf("store shard %d owner", id)
-	v, err := s.get(key(id, ownerKind), what)
+	subject := fmt.Sprintf("store shard %d owner", id)
+	v, err := s.get(key(id, ownerKind), subject)
 	if err != nil {
 		return nil, err
 	}
 	if v != nil {
 		if len(v) < 8 {
-			return nil, s.db.FailCorrupt(what, fmt.Sprintf("it has %d bytes, less than an epoch", len(v)))
+			return nil, s.db.FailCorrupt(subject, fmt.Sprintf("it has %d bytes, less than an epoch", len(v)))
 		}
 		sh.epoch, sh.owner = binary.BigEndian.Uint64(v), string(v[8:])
 	}
@@ -249,14 +252,14 @@ func (s *Store) shard(id int) (*shard, error) {
 
 // get returns a copy of a value whose checksum is right; nil if there is no value. The caller must
 // have called Enter.
-func (s *Store) get(key []byte, what string) ([]byte, error) {
+func (s *Store) get(key []byte, subject string) ([]byte, error) {
 	stored, err := s.db.GetCopy(key)
 	if err != nil || stored == nil {
 		return nil, err
 	}
-	v, fault := verify(key, stored)
-	if fault != "" {
-		return nil, s.db.FailCorrupt(what, fault)
+	v, damage := verify(key, stored)
+	if damage != "" {
+		return nil, s.db.FailCorrupt(subject, damage)
 	}
 	return v, nil
 }
@@ -271,8 +274,8 @@ func (s *Store) commitFenced(sh *shard, epoch uint64, b *pebble.Batch, more func
 	})
 }
 
-// writeFenced writes a batch durably if epoch is the shard's current one. It calls more, where
-// set, under the shard's mutex, to add what depends on the shard's state.
+// writeFenced writes a batch durably if epoch is the shard's current one. It calls more, if
+// set, under the shard's mutex, to add the changes that depend on the shard's state.
 func (s *Store) writeFenced(sh *shard, epoch uint64, b *pebble.Batch, more func(*pebble.Batch) error) error {
 	sh.mu.Lock()
 	err := s.checkEpoch(sh, epoch)
@@ -455,27 +458,27 @@ func (s *Store) Load(ctx context.Context, shard int, epoch uint64) (*footfallv1.
 // meta returns the meta of the last checkpoint; nil before the first. The caller must have called
 // Enter.
 func (s *Store) meta(shard int) (*footfallv1.CheckpointMeta, error) {
-	what := fmt.Sprintf("store shard %d checkpoint", shard)
-	v, err := s.get(key(shard, metaKind), what)
+	subject := fmt.Sprintf("store shard %d checkpoint", shard)
+	v, err := s.get(key(shard, metaKind), subject)
 	if err != nil || v == nil {
 		return nil, err
 	}
 	m := &footfallv1.CheckpointMeta{}
 	if err := proto.Unmarshal(v, m); err != nil {
-		return nil, s.db.FailCorrupt(what, err.Error())
+		return nil, s.db.FailCorrupt(subject, err.Error())
 	}
 	return m, nil
 }
 
-// Stats count what a store did since it was opened.
+// Stats holds a store's counters since it was opened.
 type Stats struct {
 	pebbledb.Stats
-	// Checkpoints, Customers and CustomerBytes count what became durable.
+	// Checkpoints, Customers and CustomerBytes count durable writes.
 	Checkpoints, Customers, CustomerBytes uint64
 	// Stale counts calls that failed with *messages.StaleEpochError.
 	Stale uint64
-	// Gets counts the customers that Get was asked for, Hits the ones it found, Scanned the ones that
-	// scans returned.
+	// Gets counts the customers that Get was asked for, Hits the ones it found, Scanned the ones
+	// that scans returned.
 	Gets, Hits, Scanned uint64
 	// DeadLettersDropped counts dead letters that were dropped to stay within the bounds.
 	DeadLettersDropped uint64

@@ -25,7 +25,7 @@ func (s *Store) AppendTransitions(ctx context.Context, batches []messages.ShardT
 	if err := ctx.Err(); err != nil {
 		return failOthers(errs, err)
 	}
-	var lock []*shard // those of the batches, each once
+	var lock []*shard // the distinct shards of the batches
 	for i := range batches {
 		var sh *shard
 		if errs[i] = checkShard(batches[i].Shard); errs[i] == nil {
@@ -35,7 +35,7 @@ func (s *Store) AppendTransitions(ctx context.Context, batches []messages.ShardT
 			lock = append(lock, sh)
 		}
 	}
-	// All callers lock in the same order, so that none waits for another one forever.
+	// All callers lock in the same order, so they cannot deadlock.
 	slices.SortFunc(lock, func(a, b *shard) int { return cmp.Compare(a.id, b.id) })
 	lock = slices.Compact(lock)
 	b, err := s.writeTransitions(lock, batches, errs)
@@ -66,7 +66,7 @@ func shardIn(sorted []*shard, id int) *shard {
 	return sorted[at]
 }
 
-// failOthers sets the errors that are nil.
+// failOthers sets every nil error to err.
 func failOthers(errs []error, err error) []error {
 	for i := range errs {
 		if errs[i] == nil {
@@ -76,8 +76,8 @@ func failOthers(errs []error, err error) []error {
 	return errs
 }
 
-// writeTransitions writes the batches without an error to Pebble's log, and returns what to wait for; nil for nothing. It sets the errors of
-// batches that it leaves out.
+// writeTransitions writes the batches without an error to Pebble's log, and returns the batch to
+// wait for, or nil if nothing was written. It sets the errors of batches that it leaves out.
 func (s *Store) writeTransitions(lock []*shard, batches []messages.ShardTransitions, errs []error) (*pebble.Batch, error) {
 	for _, sh := range lock {
 		sh.mu.Lock()
@@ -151,7 +151,8 @@ func encodeTransitions(b *pebble.Batch, t *messages.ShardTransitions) error {
 	return nil
 }
 
-// Transitions implements store.TransitionReader. It returns durable transitions only: a webhook that has got one cannot forget it after a crash.
+// Transitions implements store.TransitionReader. It returns durable transitions only: a transition
+// that a webhook has received must survive a crash.
 func (s *Store) Transitions(ctx context.Context, shard int, epoch, after uint64, limit int) ([]messages.TransitionRow, error) {
 	if after == math.MaxUint64 {
 		after-- // there is none above
@@ -209,7 +210,7 @@ func (s *Store) Deliveries(ctx context.Context, shard int, epoch uint64) ([]mess
 	return out, nil
 }
 
-// encodeDue adds the due moments of a checkpoint to a batch.
+// encodeDue adds the due times of a checkpoint to a batch.
 func encodeDue(b *pebble.Batch, c *messages.Checkpoint) error {
 	if c.DueThrough > 0 {
 		if err := b.DeleteRange(key(c.Shard, dueKind), dueKey(nil, c.Shard, messages.DueCustomer{At: c.DueThrough + 1}), nil); err != nil {
@@ -231,7 +232,7 @@ func encodeDue(b *pebble.Batch, c *messages.Checkpoint) error {
 
 // Due implements store.CheckpointReader.
 func (s *Store) Due(ctx context.Context, shard int, epoch uint64, until int64, after messages.DueCustomer, limit int) ([]messages.DueCustomer, error) {
-	lower := append(dueKey(nil, shard, after), 0) // the lowest key above that of after
+	lower := append(dueKey(nil, shard, after), 0) // the lowest key above the key of after
 	upper := dueKey(nil, shard, messages.DueCustomer{At: min(until, math.MaxInt64-1) + 1})
 	if until <= 0 || after.At > until {
 		upper = lower // none
@@ -251,7 +252,7 @@ func (s *Store) Due(ctx context.Context, shard int, epoch uint64, until int64, a
 }
 
 // readFenced is forEach, but fails unless epoch is the shard's current one before and after.
-func (s *Store) readFenced(ctx context.Context, shard int, epoch uint64, lower, upper []byte, limit int, do func(k, v []byte) (fault string)) error {
+func (s *Store) readFenced(ctx context.Context, shard int, epoch uint64, lower, upper []byte, limit int, do func(k, v []byte) (damage string)) error {
 	sh, leave, err := s.enterFenced(ctx, shard, epoch)
 	if err != nil {
 		return err
@@ -260,27 +261,27 @@ func (s *Store) readFenced(ctx context.Context, shard int, epoch uint64, lower, 
 	return s.finishRead(sh, epoch, s.forEach(ctx, lower, upper, limit, do))
 }
 
-// forEach calls do with at most limit values between two keys, in order. do returns what is wrong
-// with a value, or "". The caller must have called Enter.
-func (s *Store) forEach(ctx context.Context, lower, upper []byte, limit int, do func(k, v []byte) (fault string)) error {
-	what := fmt.Sprintf("store keys from %x", lower)
+// forEach calls do with at most limit values between two keys, in order. do returns a description
+// of a damaged value, or "". The caller must have called Enter.
+func (s *Store) forEach(ctx context.Context, lower, upper []byte, limit int, do func(k, v []byte) (damage string)) error {
+	subject := fmt.Sprintf("store keys from %x", lower)
 	it, err := s.db.Pebble.NewIterWithContext(ctx, &pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
-		return s.db.ReadError(what, err)
+		return s.db.ReadError(subject, err)
 	}
 	for n, ok := 0, it.First(); ok && n < limit; n, ok = n+1, it.Next() {
 		var stored []byte
 		if stored, err = it.ValueAndErr(); err != nil {
 			break
 		}
-		v, fault := verify(it.Key(), stored)
-		if fault == "" {
-			fault = do(it.Key(), v)
+		v, damage := verify(it.Key(), stored)
+		if damage == "" {
+			damage = do(it.Key(), v)
 		}
-		if fault != "" {
-			err = s.db.FailCorrupt(fmt.Sprintf("store key %x", it.Key()), fault)
+		if damage != "" {
+			err = s.db.FailCorrupt(fmt.Sprintf("store key %x", it.Key()), damage)
 			break
 		}
 	}
-	return s.closeIter(ctx, it, what, err)
+	return s.closeIter(ctx, it, subject, err)
 }

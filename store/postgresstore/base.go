@@ -27,7 +27,7 @@ const (
 //  2. Without the lock, so that another member can acquire the shard, copy one consistent view of
 //     the customers under that generation.
 //  3. With the lock, make that generation the base, unless a higher one already is.
-//  4. Delete the customers of lower generations: the former base and interrupted copies.
+//  4. Delete the customers of lower generations: the previous base and interrupted copies.
 //
 // Each attempt takes a new generation.
 func (s *Store) SnapshotBase(ctx context.Context, shard int, epoch uint64) error {

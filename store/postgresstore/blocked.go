@@ -39,7 +39,7 @@ func (s *Store) acquireTx(ctx context.Context, shard int, member, incarnation st
 	})
 }
 
-// checkHeld fails with *messages.HeldError where another member, or another incarnation of this
+// checkHeld fails with *messages.HeldError if another member, or another incarnation of this
 // one, holds the shard. It takes no lock, so the transaction checks again: see checkFree.
 func checkHeld(ctx context.Context, conn *pgx.Conn, shard int, member, incarnation string) error {
 	held := messages.HeldError{Shard: shard}

@@ -40,15 +40,15 @@ func withChecksum(kind byte, shard int, key, value []byte) []byte {
 	return appendWithChecksum(make([]byte, 0, sumLen+len(value)), kind, shard, key, value)
 }
 
-// verify returns a stored value without its checksum, or *messages.CorruptError, in which what
+// verify returns a stored value without its checksum, or *messages.CorruptError, in which subject
 // names the value.
-func verify(kind byte, shard int, key, stored []byte, what func() string) ([]byte, error) {
+func verify(kind byte, shard int, key, stored []byte, subject func() string) ([]byte, error) {
 	if len(stored) < sumLen {
-		return nil, &messages.CorruptError{What: what(), Reason: fmt.Sprintf("it has %d bytes, less than a checksum", len(stored))}
+		return nil, &messages.CorruptError{What: subject(), Reason: fmt.Sprintf("it has %d bytes, less than a checksum", len(stored))}
 	}
 	value := stored[sumLen:]
 	if have, want := sum(kind, shard, key, value), binary.LittleEndian.Uint32(stored); have != want {
-		return nil, &messages.CorruptError{What: what(), Reason: fmt.Sprintf("it has checksum %08x, but was written with %08x", have, want)}
+		return nil, &messages.CorruptError{What: subject(), Reason: fmt.Sprintf("it has checksum %08x, but was written with %08x", have, want)}
 	}
 	return value, nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"net/url"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -69,7 +69,8 @@ func openDatabase(s *Store, index int, addr string) (*database, error) {
 		"application_name":  "footfall",
 		"statement_timeout": timeout,
 		"lock_timeout":      timeout,
-		// The server ends the transactions of a dead node after 2 s, which frees the rows of its shards.
+		// The server ends the transactions of a dead node after 2 s, which frees the rows of its
+		// shards.
 		"idle_in_transaction_session_timeout": "2000",
 	} {
 		if _, set := cc.RuntimeParams[name]; !set {
@@ -134,15 +135,15 @@ func (db *database) close() {
 	db.pool.Close()
 }
 
-// The pause between two attempts. It doubles each time; the actual pause is a random part of it,
-// half at least.
-const (
-	minPause = 10 * time.Millisecond
-	maxPause = time.Second
-)
+// newBackoff returns the backoff between the attempts of a call: from about 10 ms to at most 1 s.
+func newBackoff() backoff.BackOff {
+	return &backoff.ExponentialBackOff{
+		InitialInterval: 7500 * time.Microsecond, MaxInterval: 750 * time.Millisecond, Multiplier: 2, RandomizationFactor: 1.0 / 3,
+	}
+}
 
 // retry calls do with a connection until it succeeds, fails permanently, or options.retryFor or ctx
-// ends. try counts attempts from 0. do must be repeatable: an earlier attempt may have succeeded,
+// ends. try counts attempts from 0. do must be idempotent: an earlier attempt may have succeeded,
 // and if its connection was lost during a commit, that commit may still be running.
 func (db *database) retry(ctx context.Context, pool *pgxpool.Pool, do func(ctx context.Context, conn *pgx.Conn, try int) error) error {
 	return db.retryWithin(ctx, pool, db.store.options.timeout, db.store.options.retryFor, do)
@@ -163,13 +164,14 @@ func (db *database) retryWithin(ctx context.Context, pool *pgxpool.Pool, timeout
 	defer done()
 
 	var last error
-	for try, pause := 0, minPause; ; try, pause = try+1, min(2*pause, maxPause) {
+	delays := newBackoff()
+	for try := 0; ; try++ {
 		err := db.attempt(retrying, pool, timeout, func(ctx context.Context, conn *pgx.Conn) error { return do(ctx, conn, try) })
 		failed := db.classify(err)
 		if !failed.retry {
 			return failed.err
 		}
-		// An error from before the deadline says more than the one that the deadline caused.
+		// An error from before the deadline is more informative than the deadline error.
 		if last == nil || retrying.Err() == nil {
 			last = err
 		}
@@ -179,13 +181,13 @@ func (db *database) retryWithin(ctx context.Context, pool *pgxpool.Pool, timeout
 		if retrying.Err() == nil {
 			if lost, ok := errors.AsType[*lostError](err); failed.reset || ok && lost.used && try > 0 {
 				// The other connections of the pool are as old and probably lost, too. Reset keeps
-				// those that are just being opened, which may take longer than an attempt on a busy
-				// machine.
+				// the connections that are still being opened, which may take longer than an
+				// attempt on a busy machine.
 				pool.Reset()
 			}
 			db.retries.Add(1)
 			db.store.options.Logger.Debug("retrying a call to the database", "database", db.name, "try", try+1, "error", err)
-			timer := time.NewTimer(pause/2 + rand.N(pause/2))
+			timer := time.NewTimer(delays.NextBackOff())
 			select {
 			case <-timer.C:
 				continue
@@ -224,7 +226,7 @@ func (db *database) attempt(ctx context.Context, pool *pgxpool.Pool, timeout tim
 	return err
 }
 
-// lostError says that no connection could be opened or, where used is true, that it was lost during
+// lostError reports that no connection could be opened or, if used is true, that it was lost during
 // the call.
 type lostError struct {
 	err  error
@@ -237,11 +239,11 @@ func (e *lostError) Unwrap() error { return e.err }
 // failure is a classified error.
 type failure struct {
 	err error
-	// retry is true where another attempt may succeed, reset where it needs a new connection.
+	// retry is true if another attempt may succeed, reset if it needs a new connection.
 	retry, reset bool
 }
 
-// classify decides whether to repeat a call that returned err, and converts permanent errors.
+// classify decides whether to retry a call that returned err, and converts permanent errors.
 func (db *database) classify(err error) failure {
 	if err == nil {
 		db.failed.Store(nil)

@@ -12,7 +12,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// deadCounts counts the dead letters of a shard, and remembers which ones were already written. It
+// deadCounts counts the dead letters of a shard, and records which ones were already written. It
 // is part of the shard's row, and only a transaction that has locked that row uses it.
 //
 // Invariants:
@@ -23,7 +23,8 @@ import (
 //     durable.
 type deadCounts struct {
 	kept, bytes, dropped uint64
-	// next is the position after the last dead letter written: the columns floor_offset and floor_index.
+	// next is the position after the last dead letter written: the columns floor_offset and
+	// floor_index.
 	next messages.Position
 }
 
@@ -47,7 +48,7 @@ func (c *deadCounts) update(shard int) []any {
 	return []any{shard, c.kept, c.bytes, c.dropped, c.next.Offset, c.next.Index}
 }
 
-// addDeadLetters sends the new ones of some dead letters, drops the oldest beyond the bounds, and
+// addDeadLetters sends the dead letters that are new, drops the oldest beyond the bounds, and
 // returns the counts after that.
 func (s *Store) addDeadLetters(ctx context.Context, tx pgx.Tx, w *batchSender, shard int, c deadCounts, dead []messages.DeadLetter) (deadCounts, error) {
 	type entry struct {
@@ -158,14 +159,14 @@ func (s *Store) DeadLetters(ctx context.Context, shard int, from messages.Positi
 }
 
 func decodeDeadLetter(shard int, at messages.Position, stored []byte) (messages.DeadLetter, error) {
-	what := func() string { return fmt.Sprintf("store shard %d dead letter at %d/%d", shard, at.Offset, at.Index) }
-	v, err := verify(deadKind, shard, deadKey(at), stored, what)
+	subject := func() string { return fmt.Sprintf("store shard %d dead letter at %d/%d", shard, at.Offset, at.Index) }
+	v, err := verify(deadKind, shard, deadKey(at), stored, subject)
 	if err != nil {
 		return messages.DeadLetter{}, err
 	}
 	var l footfallv1.DeadLetter
 	if err := proto.Unmarshal(v, &l); err != nil {
-		return messages.DeadLetter{}, &messages.CorruptError{What: what(), Reason: err.Error()}
+		return messages.DeadLetter{}, &messages.CorruptError{What: subject(), Reason: err.Error()}
 	}
 	return messages.DeadLetterOf(&l), nil
 }

@@ -1,6 +1,6 @@
 // Package postgresstore keeps the checkpoints of a cluster's shards, and the leases of its members,
 // in one or more databases of PostgreSQL or a server that speaks its protocol and SQL. Its main
-// type is [Store], which promises:
+// type is [Store], which guarantees:
 //
 //  1. A checkpoint is written whole and durably, or not at all.
 //  2. Only the shard's current epoch can write or read. Other epochs get *messages.StaleEpochError,
@@ -13,7 +13,7 @@
 //  5. The number and size of dead letters are bounded. The store drops the oldest and counts them.
 //     A dead letter that was dropped or removed does not come back.
 //  6. A base snapshot is a copy of a whole checkpoint. A new one replaces the old one in one step.
-//  7. The store repeats a call after a lost connection, a restart or failover of the server, or a
+//  7. The store retries a call after a lost connection, a restart or failover of the server, or a
 //     conflict of transactions. When that fails for too long, the error is
 //     *messages.UnavailableError. No attempt takes effect once a later call of the same epoch has.
 //  8. No error and no log line contains a password.
@@ -26,19 +26,21 @@
 // epoch. The store sends the changes only after the answer, so a transaction with changes always
 // holds the lock. When a connection is lost, there are three cases:
 //
-//   - The transaction did not get the lock. Then it never writes, because its changes are never sent.
+//   - The transaction did not get the lock. Then it never writes, because its changes are never
+//     sent.
 //   - It holds the lock. Then the next attempt waits for the lock until the database has committed
 //     or rolled back.
 //   - It has ended.
 //
-// So no attempt takes effect after a later one. Each checkpoint carries a random number, by which the
-// next attempt sees whether the previous commit succeeded.
+// So no attempt takes effect after a later one. Each checkpoint carries a random number, by which
+// the next attempt sees whether the previous commit succeeded.
 //
 // The locks are row locks of PostgreSQL. Writes of transitions take FOR KEY SHARE, which allows a
-// checkpoint at the same time. One transaction writes those of many shards; it locks the shards' rows
-// in order, so that two of them never wait for each other. Checkpoints take FOR NO KEY UPDATE, one at a time. Acquire takes FOR
-// UPDATE and waits for all others, and so does every repeated attempt. Acquire does not wait
-// forever: it terminates the server processes that hold the row for an owner without a lease.
+// checkpoint at the same time. One transaction writes the transitions of many shards; it locks the
+// shards' rows in order, so that two such transactions cannot deadlock. Checkpoints take FOR NO KEY
+// UPDATE, one at a time. Acquire takes FOR UPDATE and waits for all others, and so does every
+// retry. Acquire does not wait forever: it terminates the server processes that hold the row for an
+// owner without a lease.
 //
 // Customers are sent as two arrays, which one INSERT ... ON CONFLICT unpacks. COPY into a temporary
 // table followed by an INSERT was up to a third faster, but temporary tables are slow on some
@@ -71,8 +73,8 @@
 //
 // # Requirements on the server
 //
-// Commits must be durable; the store switches synchronous_commit on where it is off. They should
+// Commits must be durable; the store switches synchronous_commit on if it is off. They should
 // survive a failover: see "Lost writes" for what happens if they do not. The store distinguishes a
-// lost epoch from a later one with the same number, so two owners never write. The clocks of primary
-// and standby must differ by less than the duration of a lease.
+// lost epoch from a later one with the same number, so two owners never write. The clocks of
+// primary and standby must differ by less than the duration of a lease.
 package postgresstore

@@ -84,8 +84,8 @@ func requireTransitions(t *testing.T, s *Store, shard int, epoch, n uint64) {
 // isCommit reports whether a client sends a commit.
 func isCommit(piece []byte) bool { return bytes.Contains(piece, []byte("commit\x00")) }
 
-// Each checkpoint is written once and no transition is missing, although connections are lost at any
-// point.
+// Each checkpoint is written once and no transition is missing, although connections are lost at
+// any point.
 func TestLostConnections(t *testing.T) {
 	addr := newDatabase(t)
 	direct := open(t, Options{}, addr)
@@ -234,8 +234,8 @@ func awaitAnyLock(t *testing.T, conn *pgx.Conn, table string) error {
 	})
 }
 
-// A renewal of a lapsed lease waits for a running Acquire of one of its shards, so that the former
-// owner sees afterwards that it lost the shard.
+// A renewal of a lapsed lease waits for a running Acquire of one of its shards, so that the
+// previous owner sees afterwards that it lost the shard.
 func TestRenewDuringAcquire(t *testing.T) {
 	addr := newDatabase(t)
 	var armed atomic.Bool

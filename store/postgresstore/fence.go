@@ -222,5 +222,6 @@ func (s *Store) readFenced(ctx context.Context, shard int, epoch uint64, sql str
 	})
 }
 
-// bigint converts a number to the type of the database, whose largest value stands for all above it.
+// bigint converts a number to the type of the database, whose largest value stands for all above
+// it.
 func bigint(n uint64) int64 { return int64(min(n, math.MaxInt64)) }

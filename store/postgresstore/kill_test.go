@@ -13,11 +13,12 @@ import (
 	"footfall/messages"
 )
 
-// crashURLKey is the environment variable that makes the test binary run as the process that is killed.
+// crashURLKey is the environment variable that makes the test binary run as the process that is
+// killed.
 const crashURLKey = "POSTGRESSTORE_TEST_CRASH_URL"
 
-// checkpointUntilKilled writes transitions and checkpoints of one shard and prints the number of each once it is
-// acknowledged.
+// checkpointUntilKilled writes transitions and checkpoints of one shard and prints the number of
+// each once it is acknowledged.
 func checkpointUntilKilled() {
 	ctx := context.Background()
 	s, err := Open(ctx, []string{os.Getenv(crashURLKey)}, Options{})
@@ -45,7 +46,8 @@ func checkpointUntilKilled() {
 	}
 }
 
-// After kill -9 of an owner, the next owner finds its last acknowledged checkpoint or the one after it.
+// After kill -9 of an owner, the next owner finds its last acknowledged checkpoint or the one after
+// it.
 func TestKill(t *testing.T) {
 	addr := newDatabase(t)
 	s := open(t, Options{}, addr)

@@ -50,7 +50,8 @@ func (s *Store) Acquire(ctx context.Context, shard int, owner string) (epoch uin
 		}
 		epoch = row.epoch + 1
 		if last != nil {
-			// Even if the database has lost epochs, calls of the last grant must not pass for new ones.
+			// Even if the database has lost epochs, calls of the last grant must not pass for new
+			// ones.
 			epoch = max(epoch, last.epoch+1)
 		}
 		_, err := tx.Exec(ctx, `
@@ -69,8 +70,8 @@ func (s *Store) Acquire(ctx context.Context, shard int, owner string) (epoch uin
 	return epoch, nil
 }
 
-// checkFree fails with *messages.HeldError where another member, or another incarnation of this
-// one, holds the shard. It locks the lapsed lease of the former owner until the transaction ends.
+// checkFree fails with *messages.HeldError if another member, or another incarnation of this
+// one, holds the shard. It locks the lapsed lease of the previous owner until the transaction ends.
 // So if that owner renews its lease, it sees afterwards that it has lost the shard.
 func checkFree(ctx context.Context, tx pgx.Tx, shard int, member, incarnation string) error {
 	var owner, holder string

@@ -34,7 +34,7 @@ const (
 	reasonServer            // it is stopping, starting, full, or a standby
 	reasonConflict          // between two transactions
 	reasonTimeout
-	reasonRefused // an error that a repetition cannot fix, such as a missing privilege
+	reasonRefused // an error that a retry cannot fix, such as a missing privilege
 	reasons
 )
 

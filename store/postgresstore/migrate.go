@@ -95,10 +95,10 @@ func (db *database) migrate(ctx context.Context, all []migration) error {
 // tooOld reports whether no migration starts from a version. Version 0 is an empty database.
 func tooOld(version int, all []migration) bool { return version > 0 && version < all[0].version }
 
-// usableKey names the row of footfall_identity that says which older programs can use the tables:
-// those that know this version or a later one. Without the row, none can. A migration that does not
-// disturb older programs (a new table, a column with a default) keeps the row or creates it. Then a
-// rolling upgrade can start with any node.
+// usableKey names the row of footfall_identity that holds the lowest schema version that a program
+// must know to use the tables. Without the row, no older program can use them. A migration that
+// does not disturb older programs (a new table, a column with a default) keeps the row or creates
+// it. Then a rolling upgrade can start with any node.
 const usableKey = "tables usable from version"
 
 // usableFrom returns the value of usableKey; 0 without one.
@@ -117,7 +117,8 @@ func (db *database) usableFrom(ctx context.Context) (version int, err error) {
 	return version, err
 }
 
-// migrateOnce runs the first migration that is missing, and returns the version of the tables after it.
+// migrateOnce runs the first migration that is missing, and returns the version of the tables after
+// it.
 func (db *database) migrateOnce(ctx context.Context, conn *pgx.Conn, all []migration) (version int, err error) {
 	const selectVersion = `SELECT version FROM footfall_schema WHERE one = 1`
 	err = conn.QueryRow(ctx, selectVersion).Scan(&version)

@@ -204,7 +204,7 @@ func TestSpread(t *testing.T) {
 func TestErrorsHidePasswords(t *testing.T) {
 	good, err := url.Parse(server.URL(""))
 	require.NoError(t, err)
-	const password = "s3cr%t/p@ss" // not escaped, a common mistake
+	const password = "s3cr%t/p@ss" // not escaped, a common error
 	ports, err := local.ReservePorts(1)
 	require.NoError(t, err)
 	defer ports.Release()

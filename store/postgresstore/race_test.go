@@ -66,7 +66,8 @@ func (c *contender) begin(t *testing.T, ttl time.Duration) {
 	c.mu.Unlock()
 }
 
-// useShard acquires a shard, increments its counter a few times, and releases the shard or leaves it.
+// useShard acquires a shard, increments its counter a few times, and releases the shard or leaves
+// it.
 func (c *contender) useShard(t *testing.T, shard int) {
 	epoch, err := c.Acquire(t.Context(), shard, c.name)
 	if _, held := errors.AsType[*messages.HeldError](err); held {
@@ -78,8 +79,8 @@ func (c *contender) useShard(t *testing.T, shard int) {
 	}
 	now := time.Now()
 	c.world.mu.Lock()
-	if former := c.world.holders[shard]; former != nil && former != c && former.holdsLease(now) {
-		t.Errorf("%s acquired shard %d during the lease of %s", c.name, shard, former.name)
+	if previous := c.world.holders[shard]; previous != nil && previous != c && previous.holdsLease(now) {
+		t.Errorf("%s acquired shard %d during the lease of %s", c.name, shard, previous.name)
 	}
 	key := [2]uint64{uint64(shard), epoch}
 	if by := c.world.epochs[key]; by != "" {

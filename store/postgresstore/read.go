@@ -25,19 +25,19 @@ func (s *Store) Load(ctx context.Context, shard int, epoch uint64) (meta *footfa
 	return meta, err
 }
 
-// decodeMeta decodes a stored meta; nil where stored is nil.
+// decodeMeta decodes a stored meta, or nil if stored is nil.
 func decodeMeta(shard int, stored []byte, of string) (*footfallv1.CheckpointMeta, error) {
 	if stored == nil {
 		return nil, nil
 	}
-	what := fmt.Sprintf("store shard %d %s", shard, of)
-	v, err := verify(metaKind, shard, nil, stored, func() string { return what })
+	subject := fmt.Sprintf("store shard %d %s", shard, of)
+	v, err := verify(metaKind, shard, nil, stored, func() string { return subject })
 	if err != nil {
 		return nil, err
 	}
 	meta := &footfallv1.CheckpointMeta{}
 	if err := proto.Unmarshal(v, meta); err != nil {
-		return nil, &messages.CorruptError{What: what, Reason: err.Error()}
+		return nil, &messages.CorruptError{What: subject, Reason: err.Error()}
 	}
 	return meta, nil
 }
@@ -91,7 +91,7 @@ func verifyCustomer(shard int, id, stored []byte) ([]byte, error) {
 	return verify(customerKind, shard, id, stored, func() string { return fmt.Sprintf("store shard %d customer %q", shard, id) })
 }
 
-// copyInto copies v to the end of buf and returns the copy. Where buf is full, it begins a new one,
+// copyInto copies v to the end of buf and returns the copy. If buf is full, it begins a new one,
 // so that earlier copies do not move.
 func copyInto(buf, v []byte) (copied, rest []byte) {
 	const chunk = 64 << 10

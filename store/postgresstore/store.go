@@ -21,18 +21,18 @@ import (
 	"footfall/store"
 )
 
-// Options say how to open a [Store].
+// Options configure a [Store].
 type Options struct {
 	// Logger gets warnings about the databases; nil discards them.
 	Logger *slog.Logger
 
-	// Only tests set the rest. maxConns bounds the connections to each database (16), in addition
-	// to two for leases. pool_max_conns in the URL overrides it.
+	// Only tests set the remaining fields. maxConns bounds the connections to each database (16),
+	// in addition to two for leases. pool_max_conns in the URL overrides it.
 	maxConns int
 	// timeout bounds each attempt of a call, and each statement (15 s). statement_timeout in the
 	// URL overrides the latter.
 	timeout time.Duration
-	// retryFor bounds how long the store repeats a call that fails temporarily (30 s).
+	// retryFor bounds how long the store retries a call that fails temporarily (30 s).
 	retryFor time.Duration
 	// deadLetters and deadLetterBytes bound the dead letters of each shard (10,000 and 16 MiB).
 	deadLetters, deadLetterBytes uint64
@@ -72,7 +72,8 @@ type Store struct {
 	mu sync.Mutex // guards grants and incarnations
 	// grants holds the last acquisition of each shard through this store.
 	grants map[int]*grant
-	// incarnations holds, for each member, the incarnation that last renewed its lease through this store.
+	// incarnations holds, for each member, the incarnation that last renewed its lease through this
+	// store.
 	incarnations map[string]string
 
 	// valueBytes estimates the size of a customer's value, from previous scans.
@@ -121,7 +122,7 @@ func newStore(o Options) *Store {
 	return s
 }
 
-// checkDatabases fails unless the databases are those with which the store was created, in the same order.
+// checkDatabases fails unless the store was created with these databases, in this order.
 func (s *Store) checkDatabases(ctx context.Context) error {
 	name := uuid.NewString()
 	for i, db := range s.databases {
@@ -248,18 +249,19 @@ func (s *Store) databaseOf(shard int) (*database, error) {
 	return s.databases[shard%len(s.databases)], nil
 }
 
-// Stats count what a store did since it was opened.
+// Stats holds a store's counters since it was opened.
 type Stats struct {
-	// Checkpoints, Customers and CustomerBytes count what became durable.
+	// Checkpoints, Customers and CustomerBytes count durable writes.
 	Checkpoints, Customers, CustomerBytes uint64
 	// Stale counts calls that failed with *messages.StaleEpochError.
 	Stale uint64
-	// Gets counts the customers that Get was asked for, Hits the ones it found, Scanned the ones that
-	// scans returned.
+	// Gets counts the customers that Get was asked for, Hits the ones it found, Scanned the ones
+	// that scans returned.
 	Gets, Hits, Scanned uint64
 	// DeadLettersDropped counts dead letters that were dropped to stay within the bounds.
 	DeadLettersDropped uint64
-	// Retries counts repeated attempts, Failures calls that failed in the end; both by database.
+	// Retries counts retried attempts, and Failures the calls that failed after all retries, per
+	// database.
 	Retries, Failures []uint64
 	// Regressions counts the acquisitions of which a database has lost committed writes.
 	Regressions uint64

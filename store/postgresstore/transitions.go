@@ -15,7 +15,7 @@ import (
 	"footfall/messages"
 )
 
-// AppendTransitions implements store.TransitionStore. Where the answer to a commit is lost, the
+// AppendTransitions implements store.TransitionStore. If the answer to a commit is lost, the
 // next attempt writes the same rows again; one that was deleted meanwhile comes back then.
 func (s *Store) AppendTransitions(ctx context.Context, batches []messages.ShardTransitions) []error {
 	errs := make([]error, len(batches))
@@ -146,7 +146,7 @@ func lockShards(ctx context.Context, tx pgx.Tx, shards []int32, l rowLock) (map[
 	return found, err
 }
 
-// transitionRows has the rows of a transaction. If a key occurs twice, the last row counts.
+// transitionRows holds the rows of a transaction. If a key occurs twice, the last row counts.
 type transitionRows struct {
 	transitions, deliveries []transitionRow
 }
@@ -176,8 +176,8 @@ func (r *transitionRows) add(b *messages.ShardTransitions) {
 	}
 }
 
-// lastOfEach returns the last row of each key, in order of key, so that two transactions never wait for
-// each other's rows.
+// lastOfEach returns the last row of each key, in order of key, so that two transactions cannot
+// deadlock.
 func lastOfEach(rows []transitionRow) []transitionRow {
 	compare := func(a, b transitionRow) int {
 		return cmp.Or(cmp.Compare(a.shard, b.shard), cmp.Compare(a.seq, b.seq), cmp.Compare(a.destination, b.destination))
@@ -284,7 +284,7 @@ func (s *Store) Deliveries(ctx context.Context, shard int, epoch uint64) (out []
 	return out, err
 }
 
-// checkDue fails for due moments that cannot be stored.
+// checkDue fails for due times that cannot be stored.
 func checkDue(c *messages.Checkpoint) error {
 	for i := range c.Due {
 		if c.Due[i].At <= 0 {
@@ -294,7 +294,7 @@ func checkDue(c *messages.Checkpoint) error {
 	return nil
 }
 
-// due sends the due moments of a checkpoint.
+// due sends the due times of a checkpoint.
 func (w *batchSender) due(c *messages.Checkpoint) {
 	if c.DueThrough > 0 {
 		w.queue(0, `DELETE FROM footfall_due WHERE shard = $1 AND at <= $2`, c.Shard, c.DueThrough)

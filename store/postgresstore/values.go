@@ -24,7 +24,7 @@ func checkValues(shard int, values []messages.ShardValue) error {
 
 // values sends changes of a shard's values. If a name occurs twice, the last value counts.
 func (w *batchSender) values(shard int, values []messages.ShardValue) {
-	// In order of name, so that two transactions never wait for each other's rows.
+	// In order of name, so that two transactions cannot deadlock.
 	values = slices.Clone(values)
 	slices.Reverse(values)
 	byName := func(a, b messages.ShardValue) int { return strings.Compare(a.Name, b.Name) }

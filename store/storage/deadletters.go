@@ -9,9 +9,8 @@ import (
 	"footfall/store"
 )
 
-// deadLetterPage is how many dead letters are read at once, and so the most whose removal a crash
-// can undo. They are then processed again. The repeated events count once, because a customer's
-// record remembers the last 32 event IDs.
+// deadLetterPage is how many dead letters are read at once. A crash can undo the removal of at most
+// one page. Those dead letters are processed again, and the fold counts their events once.
 const deadLetterPage = 16
 
 // DeadLetters reads and removes the dead letters in a checkpoint store.
@@ -26,8 +25,8 @@ func (s *Storage) DeadLetters() *DeadLetters {
 }
 
 // Process calls do with every dead letter in order of shard and position, until do returns
-// StopProcessing or an error. It removes those for which do returned RemoveDeadLetter, at the
-// latest 16 dead letters later, also when an error follows.
+// StopProcessing or an error. It removes the dead letters for which do returned RemoveDeadLetter,
+// at the latest 16 dead letters later, also when an error follows.
 func (d *DeadLetters) Process(ctx context.Context, do func(*footfallv1.DeadLetter) (messages.DeadLetterAction, error)) error {
 	for shard := range d.shards {
 		more, err := d.processShard(ctx, shard, do)
@@ -65,8 +64,8 @@ func (d *DeadLetters) processShard(ctx context.Context, shard int, do func(*foot
 	}
 }
 
-// processPage calls do with each dead letter and returns the positions of those to be removed, also
-// together with an error.
+// processPage calls do with each dead letter and returns the positions to remove, even if it also
+// returns an error.
 func processPage(shard int, page []messages.DeadLetter, do func(*footfallv1.DeadLetter) (messages.DeadLetterAction, error)) (more bool, remove []messages.Position, err error) {
 	for i := range page {
 		action, err := do(page[i].Proto(shard))

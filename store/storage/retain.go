@@ -11,12 +11,12 @@ import (
 )
 
 // Retain applies a retention to a shard's log, as of now, and returns how many messages it removed.
-// It always keeps the messages that a replay of the shard needs: those since the base snapshot, or
-// all of them without one. epoch is the shard's current one, unread the first offset that the warehouse
-// has not read.
+// It always keeps the messages that a replay of the shard needs: all messages since the base
+// snapshot, or all of them without one. epoch is the shard's current epoch, and unread is the first
+// offset that the warehouse has not read.
 //
-//   - Retain trims a log on Pebble, but never past the base snapshot or unread. Where the retention allows
-//     more, Retain first makes a new base snapshot of the last checkpoint.
+//   - Retain trims a log on Pebble, but never past the base snapshot or unread. If the retention
+//     allows more, Retain first makes a new base snapshot of the last checkpoint.
 //   - RabbitMQ trims its streams itself. So Retain makes a new base snapshot long before the broker
 //     can remove a message that the old one needs.
 //
@@ -105,7 +105,7 @@ func (s *Storage) needsNewBase(ctx context.Context, shard int, r store.Retention
 	case from < first, first > 0 && from-first < (next-first)/2:
 		return true, nil
 	case r.MaxBytes > 0 && base == nil:
-		// Nothing announces the first removal by size.
+		// The broker gives no warning before it first trims by size.
 		return true, nil
 	case r.MaxAge <= 0:
 		return false, nil

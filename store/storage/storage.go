@@ -1,5 +1,5 @@
 // Package storage opens the log of a node together with its checkpoint store. Its main type is
-// [Storage], which promises:
+// [Storage], which guarantees:
 //
 //  1. Log and store belong together. Open refuses a store with checkpoints of another log, and a
 //     log or store with another identity.
@@ -25,7 +25,7 @@ import (
 	"footfall/store/postgresstore"
 )
 
-// Storage is a log and the store of its checkpoints.
+// Storage combines a log with the store of its checkpoints.
 type Storage struct {
 	Log   store.Log
 	Store store.CheckpointStore
@@ -33,7 +33,7 @@ type Storage struct {
 	shards int
 }
 
-// Options say what to open.
+// Options select the log and the store to open.
 type Options struct {
 	// LogDir is the directory of a log on Pebble. Without it, Log must be an open log.
 	// Storage.Close closes either.
@@ -44,7 +44,8 @@ type Options struct {
 	StoreDir  string
 	Databases []string
 	Identity  messages.Identity
-	// Reserve is the free disk space, in bytes, below which log and store refuse writes; 0 means none.
+	// Reserve is the free disk space, in bytes, below which log and store refuse writes; 0 means
+	// none.
 	Reserve int64
 	Logger  *slog.Logger
 }
@@ -59,7 +60,7 @@ func Identity(shards int, location *time.Location, currency string) messages.Ide
 	}
 }
 
-// Open opens log and store, and creates them where they do not exist.
+// Open opens log and store, and creates them if they do not exist.
 func Open(o Options) (_ *Storage, err error) {
 	s := &Storage{shards: o.Identity.Shards}
 	defer func() {
@@ -132,7 +133,7 @@ func openStore(o Options) (store.CheckpointStore, error) {
 	return s, nil
 }
 
-// openIn creates the directory where it does not exist, and calls open with its absolute path. key
+// openIn creates the directory if it does not exist, and calls open with its absolute path. key
 // is the setting that errors name.
 func openIn[T any](key, dir string, open func(string) (T, error)) (opened T, err error) {
 	abs, err := filepath.Abs(dir)

@@ -1,4 +1,4 @@
 // Package storetest is the conformance suite of checkpoint stores. [Run] tests an implementation of
-// store.CheckpointStore, and of store.LeaseStore where it is one, against everything that shards
+// store.CheckpointStore, and of store.LeaseStore if it is one, against everything that shards
 // and nodes rely on.
 package storetest

@@ -29,7 +29,7 @@ type member struct {
 	name, incarnation string
 }
 
-// newMember opens the store's data for a member. It skips the test where the store is not a
+// newMember opens the store's data for a member. It skips the test if the store is not a
 // store.LeaseStore.
 func newMember(t *testing.T, h Harness, name, incarnation string) *member {
 	t.Helper()

@@ -31,7 +31,8 @@ var (
 	catalogue = []messages.ShardValue{{Name: "file", Body: []byte("2")}}
 )
 
-// writeAppends writes transitions, a delivery and a value. requireAppends checks that they are stored.
+// writeAppends writes transitions, a delivery and a value. requireAppends checks that they are
+// stored.
 func writeAppends(t *testing.T, s store.CheckpointStore, shard int, epoch uint64) {
 	t.Helper()
 	appendTransitions(t, s, messages.ShardTransitions{Shard: shard, Epoch: epoch, Rows: rows(1, 2)})

@@ -83,7 +83,8 @@ func testTransitions(t *testing.T, h Harness) {
 	require.Equal(t, rows(2000, 2001), read(0, 100))
 }
 
-// testManyTransitions writes batches of many shards in one call. Some of them are refused, each for its own reason.
+// testManyTransitions writes batches of many shards in one call. Some of them are refused, each for
+// its own reason.
 func testManyTransitions(t *testing.T, h Harness) {
 	s := h.Store
 	const shards = 20
@@ -128,7 +129,8 @@ func testManyTransitions(t *testing.T, h Harness) {
 	}
 }
 
-// testTransitionRace writes transitions of the same shards from several goroutines, in different orders, while checkpoints are written.
+// testTransitionRace writes transitions of the same shards from several goroutines, in different
+// orders, while checkpoints are written.
 func testTransitionRace(t *testing.T, h Harness) {
 	s := h.Store
 	const shards, writers, rounds = 4, 3, 15
@@ -211,7 +213,8 @@ func testDue(t *testing.T, h Harness) {
 		paged = append(paged, page...)
 	}
 	require.Equal(t, []messages.DueCustomer{a, b, c, d}, paged)
-	// A customer's new moment does not delete the old one; a checkpoint without DueThrough deletes none.
+	// A customer's new moment does not delete the old one; a checkpoint without DueThrough deletes
+	// none.
 	later := messages.DueCustomer{At: day + 5, ID: "b"}
 	write(0, later)
 	write(0, later)

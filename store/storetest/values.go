@@ -58,7 +58,8 @@ func testValues(t *testing.T, h Harness) {
 	require.Equal(t, []messages.ShardValue{v("a/1", "one"), v("b", "b"), v("b/2", "new"), v("c", "c"), v("ü", "\x00\xff")}, values(t, s, 1, e, ""))
 }
 
-// testValuesRace writes and deletes values from several goroutines, in different orders, while checkpoints write others.
+// testValuesRace writes and deletes values from several goroutines, in different orders, while
+// checkpoints write others.
 func testValuesRace(t *testing.T, h Harness) {
 	s := h.Store
 	e := acquire(t, s, 1)

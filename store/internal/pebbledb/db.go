@@ -22,16 +22,17 @@ import (
 // spaceCheckBytes is how many bytes may be written between two checks of the free disk space.
 const spaceCheckBytes = 1 << 20
 
-// After a sync that several commits have waited for, Pebble pauses, so that more of them share the next one: a sync costs as much CPU as folding
-// fifty events. Few commits are not worth the wait.
+// After a sync that several commits have waited for, Pebble delays the next sync so that more
+// commits share it. A sync costs as much CPU as folding fifty events. With few commits, the delay
+// is not worth it.
 const (
-	syncPause  = 500 * time.Microsecond
+	syncDelay  = 500 * time.Microsecond
 	fewCommits = 4
 )
 
-// Options say how to open a [DB].
+// Options configure a [DB].
 type Options struct {
-	// Name is "log" or "store": what errors and log lines call the database.
+	// Name is "log" or "store": the database's name in errors and log lines.
 	Name string
 	// Pebble holds the caller's tuning. Open sets FS, Logger, EventListener and Lock.
 	Pebble *pebble.Options
@@ -44,7 +45,7 @@ type Options struct {
 	Reserve int64
 }
 
-// DB is an open database. All methods may be called from any goroutine.
+// DB is an open database. All methods are safe for concurrent use.
 type DB struct {
 	// Pebble is the database itself, for reads between Enter and leave and for building batches. To
 	// write a batch, call Write and Wait, or Commit.
@@ -62,7 +63,7 @@ type DB struct {
 	unchecked atomic.Int64
 	refused   atomic.Uint64
 	commits   atomic.Uint64
-	// waiting counts the present calls of Wait.
+	// waiting counts the running calls of Wait.
 	waiting atomic.Int64
 
 	// mu is locked for reading by every call that uses Pebble, and for writing by Close.
@@ -73,7 +74,7 @@ type DB struct {
 	done    chan struct{}
 }
 
-// Open opens or creates the database in dir. It fails with *messages.UnavailableError where the
+// Open opens or creates the database in dir. It fails with *messages.UnavailableError if the
 // directory is in use, full or damaged.
 func Open(dir string, o Options) (*DB, error) {
 	fs := o.FS
@@ -114,7 +115,7 @@ func Open(dir string, o Options) (*DB, error) {
 		if db.waiting.Load() < fewCommits {
 			return 0
 		}
-		return syncPause
+		return syncDelay
 	}
 	po.LoggerAndTracer = nil
 	po.Logger = logger{db}
@@ -175,9 +176,9 @@ func (db *DB) Close() error {
 	return err
 }
 
-// CheckWritable fails with *messages.UnavailableError where n more bytes cannot be written: the
-// database has failed, or the free disk space is below the reserve. The latter passes once space is
-// freed.
+// CheckWritable fails with *messages.UnavailableError if n more bytes cannot be written: the
+// database has failed, or the free disk space is below the reserve. The second condition ends once
+// space is freed.
 func (db *DB) CheckWritable(n int) error {
 	if f := db.failed.Load(); f != nil {
 		return f
@@ -188,7 +189,8 @@ func (db *DB) CheckWritable(n int) error {
 	u, err := db.guard.GetDiskUsage(db.dir)
 	switch {
 	case err != nil:
-		// Some file systems do not report it; there the first failed write shows that the disk is full.
+		// Some file systems do not report it; there the first failed write shows that the disk is
+		// full.
 		db.unchecked.Store(0)
 		return nil
 	case u.AvailBytes < db.reserve:
@@ -266,22 +268,22 @@ func (db *DB) Err() error {
 }
 
 // ReadError converts an error of a read from Pebble to *messages.CorruptError, which also fails the
-// database, or to *messages.UnavailableError. what names the value that was read.
-func (db *DB) ReadError(what string, err error) error {
+// database, or to *messages.UnavailableError. subject names the value that was read.
+func (db *DB) ReadError(subject string, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case pebble.IsCorruptionError(err):
-		return db.FailCorrupt(what, err.Error())
+		return db.FailCorrupt(subject, err.Error())
 	default:
-		return &messages.UnavailableError{What: db.name, Reason: "reading " + what + " failed: check the disk of " + db.dir, Err: err}
+		return &messages.UnavailableError{What: db.name, Reason: "reading " + subject + " failed: check the disk of " + db.dir, Err: err}
 	}
 }
 
 // FailCorrupt fails the database, because its disk returned a value that was never written, and
 // returns *messages.CorruptError.
-func (db *DB) FailCorrupt(what, reason string) error {
-	c := &messages.CorruptError{What: what, Reason: reason}
+func (db *DB) FailCorrupt(subject, reason string) error {
+	c := &messages.CorruptError{What: subject, Reason: reason}
 	db.Fail(c)
 	return c
 }
@@ -312,9 +314,10 @@ func (db *DB) ErrClosed() error {
 	return &messages.UnavailableError{What: db.name, Reason: "it is closed", Err: os.ErrClosed}
 }
 
-// Stats count what a database did since it was opened.
+// Stats holds a database's counters since it was opened.
 type Stats struct {
-	// Commits counts durable batches, Refused the writes that were refused to keep the reserve free.
+	// Commits counts durable batches, Refused the writes that were refused to keep the reserve
+	// free.
 	Commits, Refused uint64
 	// DiskBytes is the size of the database on disk.
 	DiskBytes uint64
@@ -357,7 +360,8 @@ func (db *DB) Stats() Stats {
 	}
 }
 
-// logger forwards the messages of Pebble to slog. Unlike Pebble's own logger, it never ends the process.
+// logger forwards the messages of Pebble to slog. Unlike Pebble's own logger, it never ends the
+// process.
 type logger struct{ db *DB }
 
 func (l logger) Infof(format string, args ...any) {
@@ -370,7 +374,7 @@ func (l logger) Errorf(format string, args ...any) {
 	l.db.log.Warn("pebble reports an error", "database", l.db.name, "text", fmt.Sprintf(format, args...))
 }
 
-// Fatalf fails the database where Pebble expects the process to exit. Pebble continues on the
+// Fatalf fails the database if Pebble expects the process to exit. Pebble continues on the
 // frozen directory.
 func (l logger) Fatalf(format string, args ...any) {
 	err := fmt.Errorf(format, args...)

@@ -21,14 +21,14 @@ import (
 //   - opening: errors pass through, and Pebble's Open returns them.
 //   - working: the first failed write calls onFreeze and freezes the guard.
 //   - frozen: the directory stays as it is, and every change reports success. Writes to the log and
-//     the manifest are dropped. Files are not removed. What a flush writes is kept in memory, so
+//     the manifest are dropped. Files are not removed. The output of a flush is kept in memory, so
 //     that the flush ends and its tables can be read. Compactions block, since no caller waits for
 //     them and their output would fill the memory.
 //   - closing: blocked compactions continue, and their output is dropped.
 //
 // Reporting success for a lost write is safe because every commit asks for the failure afterwards
-// (promise 1 of the package): the guard is frozen before any write or sync that depends on the lost
-// one returns.
+// (guarantee 1 of the package): the guard is frozen before any write or sync that depends on the
+// lost one returns.
 type guard struct {
 	vfs.FS
 	onFreeze func(error)
@@ -66,7 +66,7 @@ func (g *guard) freeze(err error) {
 	})
 }
 
-// try runs a write and freezes the guard where the write fails.
+// try runs a write and freezes the guard if the write fails.
 func (g *guard) try(op, name string, do func() error) error {
 	err := do()
 	if err != nil && g.armed.Load() {

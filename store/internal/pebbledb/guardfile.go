@@ -14,11 +14,13 @@ type file struct {
 	vfs.File
 	g    *guard
 	name string
-	// table is true for files that this process reads back; it does not read back logs and manifests.
+	// table is true for files that this process reads back; it does not read back logs and
+	// manifests.
 	table bool
-	// compaction is true where a compaction writes the file.
+	// compaction is true if a compaction writes the file.
 	compaction bool
-	// size counts the bytes written to the disk; tail has those written after the guard froze.
+	// size counts the bytes written to the disk; tail holds the bytes written after the guard
+	// froze.
 	size int64
 	tail *tail
 }
@@ -91,7 +93,7 @@ func (f *file) SyncTo(length int64) (full bool, err error) {
 	return full, err
 }
 
-// Close always closes the file. Where that fails, bytes may be lost, so the guard freezes.
+// Close always closes the file. If that fails, bytes may be lost, so the guard freezes.
 func (f *file) Close() error {
 	if err := f.g.try("close", f.name, f.File.Close); err != nil && f.g.frozen() == nil {
 		return err

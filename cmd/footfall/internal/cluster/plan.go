@@ -191,7 +191,7 @@ func computePlan(ctx context.Context, app *cli.App, c *client.Client, members in
 		}
 	}
 	f := forecast(info, list, p.Members)
-	p.Owners, p.MinMoves, p.Warning = f.Owners, f.Least, memoryWarning(info, f)
+	p.Owners, p.MinMoves, p.Warning = f.Owners, f.MinMoves, memoryWarning(info, f)
 	for _, m := range f.Moves {
 		p.Moves = append(p.Moves, planMove{m.Shard, m.From, m.To})
 	}
@@ -201,7 +201,7 @@ func computePlan(ctx context.Context, app *cli.App, c *client.Client, members in
 		p.HandOver = handOvers[len(handOvers)/2]
 	}
 	p.Duration = f.Duration(cluster.Pace{
-		HandOver: time.Duration(p.HandOver * float64(time.Second)), Gap: cluster.ReleaseEvery,
+		HandOver: time.Duration(p.HandOver * float64(time.Second)), Gap: cluster.ReleaseInterval,
 		Outgoing: cluster.MaxDraining, Incoming: cluster.MinIncoming,
 	}).Seconds()
 	all := slices.Collect(maps.Keys(f.After))
