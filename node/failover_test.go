@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,9 +30,10 @@ func TestFailoverToLaggingReplica(t *testing.T) {
 	c := withHook(t, brokerConfig(t.TempDir(), broker.URL()), receiver)
 	c.StoreDir, c.StoreDatabases, c.ClusterListen = "", []string{postgres.URL("")}, "127.0.0.1:0"
 	c.Shards, c.MemoryBudget, c.WarehouseInterval, c.DrainDelay = 2, 1, 100*time.Millisecond, 0
+	c.WarehouseURL, c.Destinations[0].Audiences = t.TempDir(), []string{"vips"}
 	n := startWithVIPs(t, c)
 
-	const customers, busyShard = 1500, 0 // more customers than fit in memory
+	const customers, busyShard = 1800, 0 // more customers than fit in memory
 	orders := map[string]uint64{}
 	order := func(round int, wanted func(id string) bool) {
 		var events []*footfallv1.Event
@@ -108,6 +110,9 @@ func TestFailoverToLaggingReplica(t *testing.T) {
 	n.replayAll(t)
 	n.unknown(t, erased)
 	for id, count := range orders {
+		if !local.Heavy() && !strings.HasSuffix(id, "7") {
+			continue // replayAll has compared all customers with the log
+		}
 		customer, err := n.GetCustomer(t.Context(), &footfallv1.GetCustomerRequest{CustomerId: id})
 		require.NoError(t, err)
 		require.Equal(t, count, customer.GetLifetime().GetPurchases(), id)
