@@ -219,7 +219,7 @@ func TestValidateErrors(t *testing.T) {
 		{"identify.known_as", "missing ID", identified("undefined")},
 		{"identify.known_as", "another customer", identified("c1")},
 		{"identify.known_as", "not a guest", identified("guest:1")},
-		{"void.kind", "nobody can withdraw an event of the kind erase", voided("erase")},
+		{"void.kind", "an event of the kind erase cannot be voided", voided("erase")},
 		{"void.kind", `not "order"`, voided("order")},
 		{"consent.purpose", "required", consented(&pb.Consent{Granted: new(true)})},
 		{"consent.purpose", "65 bytes", consented(&pb.Consent{Purpose: strings.Repeat("p", 65), Granted: new(true)})},

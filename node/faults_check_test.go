@@ -64,15 +64,16 @@ func (l *load) check(n *testNode) int {
 	return total
 }
 
-// sample returns the customers of publishers that do not send again, and eight others.
+// sample returns the customers whose history is read, which takes one scan of the log each: all
+// whose number of events is uncertain because some were never confirmed, and eight others.
 func (l *load) sample(all map[string]map[*loadPublisher][]string) (look []string) {
 	var others []string
 	for customer, sent := range all {
-		once := false
-		for publisher := range sent {
-			once = once || publisher.sendOnce
+		uncertain := false
+		for publisher, ids := range sent {
+			uncertain = uncertain || slices.ContainsFunc(ids, func(id string) bool { return publisher.unconfirmed[id] })
 		}
-		if once || local.Heavy() {
+		if uncertain || local.Heavy() {
 			look = append(look, customer)
 		} else {
 			others = append(others, customer)

@@ -63,7 +63,7 @@ func TestIngestAndQuery(t *testing.T) {
 	text, err := io.ReadAll(resp.Body)
 	require.NoError(t, err)
 	require.NoError(t, resp.Body.Close())
-	require.JSONEq(t, `{"accepted":2,"rejected":[{"index":1,"event_id":"b2","field":"purchase.lines","reason":"add up to -1.00, below zero: send what you paid back as a refund"}]}`, string(text))
+	require.JSONEq(t, `{"accepted":2,"rejected":[{"index":1,"event_id":"b2","field":"purchase.lines","reason":"add up to -1.00, below zero: send the repaid amount as a refund"}]}`, string(text))
 
 	var c customerView
 	require.Equal(t, http.StatusOK, n.get(t, customerPath("a:b c")+"?wait_for=b3", &c))

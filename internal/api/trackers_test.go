@@ -388,7 +388,7 @@ func TestWriteKeysOnlyAdd(t *testing.T) {
 	require.Equal(t, "POST /v1/batch\n\nx", string(host.refused[len(host.refused)-1].GetBody()))
 }
 
-// All users of a write key share its rate, wherever they send the key. SDKs send the same again after 503.
+// All users of a write key share its rate, wherever they send the key. SDKs retry after 503.
 func TestRateOfWriteKeys(t *testing.T) {
 	g := guard(t, access.Limits{RequestsPerSecond: 100, RequestBurst: 100})
 	g.publish(t, "web", 3, "*")

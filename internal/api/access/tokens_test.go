@@ -41,7 +41,7 @@ func TestDecodeTokens(t *testing.T) {
 		{"unknown field", "- {name: shop, roles: [read], sha256: " + goodSum + ", rights: all}", 0, `"rights": no such field`},
 		{"write key", "- {name: web, roles: [ingest], sha256: " + goodSum + ", origins: [\"https://*.shop.example\", \"*\"], rate: 100}", 1, ""},
 		{"write key that reads", "- {name: web, roles: [ingest, read], sha256: " + goodSum + ", origins: [\"*\"]}", 0, "line 1: origins: everybody can read the key"},
-		{"origin with a path", "- {name: web, roles: [ingest], sha256: " + goodSum + ", origins: [\"https://www.shop.example/\"]}", 0, "is no origin"},
+		{"origin with a path", "- {name: web, roles: [ingest], sha256: " + goodSum + ", origins: [\"https://www.shop.example/\"]}", 0, "is not an origin"},
 		{"no origins", "- {name: web, roles: [ingest], sha256: " + goodSum + ", origins: []}", 0, "origins: must name 1 to 100"},
 		{"rate without origins", "- {name: web, roles: [ingest], sha256: " + goodSum + ", rate: 5}", 0, "rate: only tokens with origins have one"},
 		{"field twice", "- {name: shop, name: b, roles: [read], sha256: " + goodSum + "}", 0, `"name" is given twice`},
