@@ -130,7 +130,7 @@ func (c *Calendar) Offsets() (starts []int64, offsets []int32) {
 }
 
 // Splice returns a calendar with the days of before up to and including ended, the last day that
-// has ended, and those of after from then on. No later time belongs to an ended day: if after
+// has ended, and the offsets of after from then on. No later time belongs to an ended day: if after
 // returns to it, the offset of before applies until after reaches the next day.
 func Splice(before, after *Calendar, ended int32) *Calendar {
 	cut := max(before.EndOfDay(ended).UnixMilli(), after.EndOfDay(ended).UnixMilli())

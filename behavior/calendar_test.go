@@ -20,7 +20,7 @@ var hardZones = []string{
 	"America/St_Johns", "America/Sao_Paulo", "America/Havana", "Africa/Casablanca", "Asia/Gaza", "America/Scoresbysund", "Antarctica/Troll",
 }
 
-// TestCalendarDay compares days with those of package time, mostly near transitions. Outside the
+// TestCalendarDay compares days with package time, mostly near transitions. Outside the
 // years 1970 to 2200 the nearest offset applies.
 func TestCalendarDay(t *testing.T) {
 	for _, name := range hardZones {

@@ -61,7 +61,7 @@ type Attribute struct{ Key, Value string }
 // Event is the flat form of an event, for [Apply]. [Flatten] reuses the memory of its slices, so
 // one Event can serve for many.
 type Event struct {
-	// ID is the [EventID] of the event's ID. With the kind it identifies the event among those of
+	// ID is the [EventID] of the event's ID. With the kind it identifies the event among the events of
 	// its customer.
 	ID uint64
 	// Digest is a hash of the content, without revision, producer and sequence. Two events with the
@@ -94,7 +94,7 @@ type Event struct {
 	Campaign uint32
 	Until    int64
 
-	// Attributes are those of a profile event, sorted by key. Name is the customer ID of an identify
+	// Attributes come from a profile event, sorted by key. Name is the customer ID of an identify
 	// event, or the purpose of a consent. Their strings are valid as long as the message that they
 	// come from.
 	Attributes []Attribute

@@ -308,7 +308,7 @@ func weightsAfter(days int32) (w [len(halfLives)]float64) {
 type shopping struct {
 	// rates are shares of the days since the first purchase with one, weighted by half-lives.
 	rates [len(halfLives)]float64
-	// count is the number of shopping days, known that of the days since the first one.
+	// count is the number of shopping days, known the number of days since the first one.
 	count, known int32
 	rhythm       Rhythm
 }

@@ -390,7 +390,7 @@ func (p *person) settle() {
 }
 
 // rankRefunds finds the refunds that don't count. Shops report a refund from a web page, with revision 0, and from a server, each under an ID of its
-// own. So once a server has reported refunds of an order, only those of servers count.
+// own. So once a server has reported refunds of an order, only server refunds count.
 func (p *person) rankRefunds() {
 	public := func(r *refund) bool { return r.revision == 0 && r.number != 0 }
 	if !slices.ContainsFunc(p.refunds, func(r refund) bool { return public(&r) }) {

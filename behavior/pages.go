@@ -40,7 +40,7 @@ func (r Record) Paged() bool { return len(r) > 0 && r.head().u8(hFlags)&flagPage
 // IsPage reports whether the record is a page, not a customer.
 func (r Record) IsPage() bool { return len(r) > 0 && r.head().u8(hFlags)&flagPage != 0 }
 
-// PageOwner returns the customer to whom a stored ID belongs: itself, or that of a page.
+// PageOwner returns the customer to whom a stored ID belongs: itself, or a page's owner.
 func PageOwner(id string) string {
 	owner, _, _ := strings.Cut(id, pageMark)
 	return owner

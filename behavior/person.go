@@ -701,7 +701,7 @@ func (p *person) appendParts(b []byte) []byte {
 }
 
 // tidyDepartments removes the departments that no order has, brings the others into the order in which the orders name
-// them, those of one order ascending, and chooses the smallest masks.
+// them, ascending within each order, and chooses the smallest masks.
 func (p *person) tidyDepartments() {
 	var (
 		seen [maxWords]uint32

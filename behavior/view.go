@@ -331,7 +331,8 @@ func (v *View) Redeemed(after, through int32) bool {
 type Rhythm struct {
 	// Days is the number of days since the last shopping day; negative without one.
 	Days int32
-	// Longer is the number of gaps of at least as many days; Within7 and Within28 are those of at most 7 and 28 days more.
+	// Longer is the number of gaps of at least as many days; Within7 and Within28 count the gaps of at
+	// most 7 and 28 days more.
 	Longer, Within7, Within28 uint32
 }
 

@@ -75,7 +75,7 @@ type Ownership struct {
 	settled, unsettled time.Time
 	previous           []string
 
-	leases []lease // by database; shard s has that of s mod their number
+	leases []lease // by database; shard s uses leases[s mod len(leases)]
 
 	// The last ReadOwned: when it was returned, its number, whether its answer is missing, and the
 	// step since which it says nothing.

@@ -199,7 +199,7 @@ func TestReconciler(t *testing.T) {
 		}
 	}
 
-	// After an orderly restart b gets the same shards.
+	// After a graceful restart b gets the same shards.
 	require.NoError(t, b.Drain(t.Context()))
 	require.NoError(t, b.members.Leave(timeout))
 	b.kill()

@@ -87,7 +87,7 @@ type fact struct {
 	key
 	revision  int
 	withdrawn bool
-	// contents are those of this revision, in log order. The last one counts.
+	// contents belong to this revision, in log order. The last one counts.
 	contents []string
 	event    *footfallv1.Event
 
@@ -467,7 +467,7 @@ func money(s string) int64 {
 	return v
 }
 
-// keyOf returns the key of an event; for a void, that of the event that it withdraws.
+// keyOf returns the key of an event; for a void, the key of the event that it withdraws.
 func keyOf(ev *footfallv1.Event) key {
 	if v := ev.GetVoid(); v != nil {
 		return key{cmp.Or(v.Kind, "purchase"), ev.EventId}

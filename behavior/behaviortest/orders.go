@@ -9,7 +9,7 @@ import (
 
 const (
 	windowDays   = 84  // orders this old, relative to the newest one, stay in the window
-	windowVisits = 10  // and so do those of the last shopping days
+	windowVisits = 10  // and so do the orders of the last shopping days
 	dayLimit     = 200 // a day with more orders collapses
 )
 

@@ -92,7 +92,7 @@ func maximize(l likelihood, start []float64) ([]float64, error) {
 // maxLog bounds the logarithms of parameters. Where all customers are alike, the best ones would be infinite.
 const maxLog = 15
 
-// ordersLikelihood is that of BG/NBD.
+// ordersLikelihood is the likelihood of BG/NBD.
 type ordersLikelihood struct {
 	rows  []orderRow
 	count float64
@@ -179,7 +179,8 @@ func scaled(sum float64, gradient []float64, count float64) float64 {
 	return sum / count
 }
 
-// amountsLikelihood is that of Gamma-Gamma. Its second parameter is Q - 1, so that Q stays above 1 and the mean finite.
+// amountsLikelihood is the likelihood of Gamma-Gamma. Its second parameter is Q - 1, so that Q
+// stays above 1 and the mean finite.
 type amountsLikelihood struct {
 	rows []amountRow
 }

@@ -132,7 +132,7 @@ func testDeadRemove(t *testing.T, h Harness) {
 	}
 	left, err := s.DeadLetters(ctx, 2, messages.Position{}, 10)
 	require.NoError(t, err)
-	require.Equal(t, all[:1], left, "those of another shard")
+	require.Equal(t, all[:1], left, "another shard is unaffected")
 
 	if h.Reopen != nil {
 		s = h.Reopen(t)

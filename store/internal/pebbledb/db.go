@@ -164,8 +164,8 @@ func (db *DB) Close() error {
 	db.closed = true
 	var err error
 	if db.failed.Load() == nil {
-		// The checksums of tables cover every byte; those of Pebble's log do not cover its end. And
-		// the next start is faster without a log to replay.
+		// The checksums of tables cover every byte; the checksums of Pebble's log do not cover its end.
+		// And the next start is faster without a log to replay.
 		err = db.Pebble.Flush()
 	}
 	err = errors.Join(err, db.Pebble.Close(), db.lock.Close())
