@@ -144,7 +144,7 @@ func TestNoSecretInOutput(t *testing.T) {
 		withSecret("list of destinations", "--destinations=https://u:MARKER@h/MARKER"),
 		withSecret("inference.servers", "--inference-servers=a:1,MARKER@h:1"),
 		withSecret("trace.endpoint", "--trace-endpoint=https://h:4318?token=MARKER"),
-		withSecret("auth.tokens_file", "--auth-tokens-file="+token),
+		withSecret("footfall_xxxxx", "--auth-tokens-file="+token),
 		withSecret("no such file", "--tls-cert-file=cert.pem", "--tls-key-file="+key),
 		withSecret("no such file", "--config=https://u:MARKER@h/footfall.yaml"),
 		withSecret("unexpected argument", "--log-url=amqp://a", "amqp://u:MARKER MARKER@b"),
