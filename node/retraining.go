@@ -30,7 +30,7 @@ func (n *Node) openRetraining(reg prometheus.Registerer) *retraining.Service {
 		s.Send = n.broker.PublishModelNews
 	}
 	if n.warehouse != nil {
-		s.Outcomes = n.outcomes
+		s.Outcomes, s.WrittenThrough = n.outcomes, n.warehouse.LastDay
 	}
 	n.host.WhileOwned(s.Own)
 	s.Register(reg)

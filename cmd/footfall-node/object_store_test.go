@@ -125,10 +125,7 @@ func TestTrainingReadsSeaweedFS(t *testing.T) {
 		s.publishWeek()
 	}
 	const trained = `(published|rejected).*log-loss .* the best single feature .*trained on [0-9]+ rows`
-	for range 2 {
-		s.week()
-	}
-	require.Regexp(t, trained, s.run(s.command, "models", "history", trainedModel))
+	require.Regexp(t, trained, s.awaitFirstTraining())
 
 	out := s.run(s.command, "train", "--source", s3.URL("warehouse"), "--timezone", s.timezone,
 		"--config", filepath.Join(s.dir, "config.yaml"), "--out", t.TempDir())

@@ -130,6 +130,24 @@ func (s *trainedShop) week() {
 	}
 }
 
+// awaitFirstTraining publishes the two weeks that make the history long enough, waits for the result
+// of the training, and returns the model's history.
+func (s *trainedShop) awaitFirstTraining() string {
+	s.t.Helper()
+	s.publishWeek()
+	s.publishWeek()
+	ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Minute)
+	defer cancel()
+	require.NoError(s.t, local.Await(ctx, func(ctx context.Context) error {
+		trainings, err := s.ListTrainings(ctx, &footfallv1.ListTrainingsRequest{})
+		if err == nil && len(trainings.GetResults()) == 0 {
+			err = fmt.Errorf("no result yet for the requests %v", trainings.GetRequests())
+		}
+		return err
+	}))
+	return s.run(s.command, "models", "history", trainedModel)
+}
+
 func (s *trainedShop) publishWeek() {
 	s.t.Helper()
 	ctx := s.t.Context()
@@ -185,9 +203,7 @@ func TestNewShopIsTrained(t *testing.T) {
 	for range enoughWeeks {
 		s.publishWeek()
 	}
-	s.week()
-	s.week()
-	history := s.run(s.command, "models", "history", trainedModel)
+	history := s.awaitFirstTraining()
 	require.Regexp(t, `training requested.*days of history suffice for first versions`, history)
 	require.Regexp(t, `(published|rejected).*log-loss .* the best single feature .*trained on [0-9]+ rows`, history)
 }

@@ -256,3 +256,20 @@ func TestOutcomesDecide(t *testing.T) {
 		})
 	}
 }
+
+// No training is requested before the warehouse has the history that the worker will read.
+func TestRequestWaitsForWarehouse(t *testing.T) {
+	s := open(t)
+	s.day = 100
+	o, written := s.owner(), int32(68)
+	o.WrittenThrough = func(int) string { return behavior.FormatDate(firstDay + written) }
+	check := func() []string {
+		for range 3 {
+			require.NoError(t, o.check(t.Context()))
+		}
+		return s.messages
+	}
+	require.Empty(t, check())
+	written = s.day
+	require.Equal(t, []string{"retrain.requested 2026-04-11-first"}, check())
+}
