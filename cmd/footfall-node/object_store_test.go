@@ -69,7 +69,7 @@ func TestBinariesUseObjectStores(t *testing.T) {
 			footfall := func(stdin string, args ...string) (string, error) {
 				var stderr strings.Builder
 				cmd := exec.CommandContext(ctx, cli, append(args, "--node", n.GRPC)...)
-				cmd.Env, cmd.Stdin, cmd.Stderr = env, strings.NewReader(stdin), &stderr
+				cmd.Dir, cmd.Env, cmd.Stdin, cmd.Stderr = dir, env, strings.NewReader(stdin), &stderr
 				out, err := cmd.Output()
 				if err != nil {
 					err = fmt.Errorf("%w: %s", err, stderr.String())
