@@ -68,6 +68,10 @@ func testLogTrimmed(t *testing.T, b *local.Broker, vhost string) {
 	n.replayAll(t)
 	n.stop(t)
 
+	if !local.Heavy() { // package rabbitmq has a quick test of a gap
+		return
+	}
+
 	// The node is frozen while the broker trims the log.
 	p := testProcess(t, dir, map[string]string{
 		"log.url": cfg.LogBroker, "log.retention.size": strconv.FormatInt(cfg.LogSize, 10), "shards": strconv.Itoa(cfg.Shards),

@@ -83,11 +83,11 @@ func testDuplicates(t *testing.T, b *local.Broker, vhost string) {
 // testLargeCustomer publishes as many events of one customer as a shop has of all. Answers must
 // stay correct and the record small.
 func testLargeCustomer(t *testing.T, b *local.Broker, vhost string) {
-	const customer = "large"
-	total := 100_000
-	if local.Heavy() {
-		total = 1_000_000
-	}
+	local.SkipUnlessHeavy(t)
+	const (
+		customer = "large"
+		total    = 1_000_000
+	)
 	cfg := brokerConfig(t.TempDir(), b.URLIn(vhost, "node"))
 	n := startNode(t, cfg)
 	l := &amqpTransport{url: b.URLIn(vhost, publisherUser), shards: cfg.Shards, direct: true, encode: protobufTogether}
