@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/behavior"
+	"footfall/deploy/local"
 	"footfall/internal/backup"
 	"footfall/internal/datasets/datasetstest"
 	"footfall/messages"
@@ -25,11 +26,15 @@ import (
 	"footfall/store/storage"
 )
 
-// households loads the purchases of some households of Complete Journey.
+// households loads the purchases of some households of Complete Journey: 120 days, which is longer
+// than a record keeps single orders, or the whole year in a heavy run.
 func households(t *testing.T) (orders []*footfallv1.Event, location *time.Location) {
 	d := datasetstest.Open(t, "completejourney")
 	for ev, err := range d.Events(t.Context()) {
 		require.NoError(t, err)
+		if !local.Heavy() && len(orders) > 0 && ev.GetTime().AsTime().Sub(orders[0].GetTime().AsTime()) > 120*24*time.Hour {
+			break
+		}
 		if ev.GetPurchase() != nil && behavior.EventID(ev.GetCustomerId())%200 == 0 {
 			ev.Producer, ev.Sequence = "", 0 // else a second version counts as sent before
 			orders = append(orders, ev)
@@ -38,7 +43,7 @@ func households(t *testing.T) (orders []*footfallv1.Event, location *time.Locati
 	return orders, d.Location
 }
 
-// TestCustomerAt publishes a year of real orders. Some come late, some are corrected, withdrawn or refunded later, and a part of each customer's orders
+// TestCustomerAt publishes real orders. Some come late, some are corrected, withdrawn or refunded later, and a part of each customer's orders
 // is of a guest who is identified in the end. At any earlier time, each customer is as if only what counts today had been published up to then. One part
 // of the events is in files, the other only in the log.
 func TestCustomerAt(t *testing.T) {
