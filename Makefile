@@ -180,7 +180,7 @@ test-go: test-prerequisites
 .PHONY: test-race
 test-race: setup rabbitmq-install postgres-install
 	@echo "footfall: Go tests of actors and cluster with the race detector" >&2
-	@$(WITH_ENV) go test -vet=off -race -timeout 15m ./actors ./cluster
+	@$(WITH_ENV) go test -vet=off -race -timeout 15m ./actors ./actors/limiter ./cluster
 
 .PHONY: test-python
 test-python: build
