@@ -118,7 +118,7 @@ func (j *journal) since(stored uint64) ([]journalEntry, bool) {
 }
 
 // restoreWrites checks whether the database has lost writes of a shard's last grant, and repeats
-// the journal's. It returns the shard's fence after that. The transaction must hold
+// them from the journal. It returns the shard's fence after that. The transaction must hold
 // lockExclusive.
 func (s *Store) restoreWrites(ctx context.Context, tx pgx.Tx, shard int, g *grant) (storedFence, error) {
 	var confirmed writeNumbers
