@@ -76,12 +76,15 @@ func anchors(text string) []string {
 
 // TestMakeTargets checks that every "make TARGET" in the documents exists.
 func TestMakeTargets(t *testing.T) {
-	makefile := read(t, filepath.Join(root, "Makefile"))
+	var targets []string
+	for _, m := range regexp.MustCompile(`(?m)^([a-z][a-z -]*):`).FindAllStringSubmatch(read(t, filepath.Join(root, "Makefile")), -1) {
+		targets = append(targets, strings.Fields(m[1])...)
+	}
 	named := regexp.MustCompile("(?m)(?:`(?:[A-Z]+=\\w+ )*|^)make ([a-z-]+)")
 	found := 0
 	for _, doc := range documents(t) {
 		for _, m := range named.FindAllStringSubmatch(read(t, doc), -1) {
-			require.Regexp(t, `(?m)^`+m[1]+`:`, makefile, "%s: %s", doc, m[0])
+			assert.Contains(t, targets, m[1], doc)
 			found++
 		}
 	}

@@ -62,7 +62,7 @@ grocery chain then catches up on the orders that it has missed.
 All settings of 'footfall node' can be set in the environment, such as FOOTFALL_HTTP_LISTEN and
 FOOTFALL_GRPC_LISTEN.`,
 		Example: `  footfall demo
-  footfall demo --once --data /tmp/footfall
+  footfall demo --once --data demo-data
   footfall demo orders.csv
   FOOTFALL_CURRENCY=EUR FOOTFALL_TIMEZONE=Europe/Berlin footfall demo orders.csv --map mapping.yaml`,
 		Args: cobra.ArbitraryArgs,

@@ -105,7 +105,7 @@ func newDownloadCommand(app *cli.App) *cobra.Command {
 		Use:   "download NAME [VERSION]",
 		Short: "Copy the files of a version (default: the one that serves)",
 		Example: `  footfall models download churn_risk
-  footfall models download churn_risk 2 --out /tmp/churn_risk`,
+  footfall models download churn_risk 2 --out churn_risk-2`,
 		Args: cli.OptionalLastArg("NAME", "VERSION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runDownload(cmd.Context(), app, &opts, args)
