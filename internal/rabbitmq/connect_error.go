@@ -49,7 +49,8 @@ func wasCut(err error, reply *amqp.Error) bool {
 	if reply != nil {
 		return reply == amqp.ErrClosed || reply.Reason == io.EOF.Error() || strings.Contains(reply.Reason, "reset by peer")
 	}
-	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
+		errors.Is(err, net.ErrClosed) // amqp091-go's reader has closed the socket before the write
 }
 
 // connectError explains why connecting failed. dialled says that a TCP connection was open, secure
