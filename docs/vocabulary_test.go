@@ -1,11 +1,9 @@
 package docs_test
 
 import (
-	"bytes"
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,56 +14,73 @@ import (
 // retired lists words that have a more usual technical term, and that term. The test finds them in
 // text and in identifiers, such as "keeper" in seatKeeper. Names on the wire and on disk
 // (snake_case) do not match. CONTRIBUTING.md describes the style.
-var retired = []struct{ word, better string }{
-	{`(?:am|are|be|is|was|were) told`, "is notified, or say who reports it"},
-	{`arrivals`, "incoming hand-overs"},
-	{`census`, "histogram scan"},
-	{`doors?`, "endpoint"},
-	{`for good`, "permanently"},
-	{`former (?:owner|process|term|version)s?`, "previous"},
-	{`in turns?`, "interleaved, alternating or one at a time"},
-	{`joined IDs`, "merged IDs"},
-	{`keepers?`, "supervisor"},
-	{`mend(?:s|ed|ing)?`, "fix"},
-	{`orderly`, "graceful"},
-	{`outsourced`, "remote"},
-	{`patience`, "timeout"},
-	{`pictures? of (?:a |the |every )?customers?`, "profile"},
-	{`refold\w*`, "replay"},
-	{`seats?`, "device supervisor"},
-	{`(?:stops|stopped|restarts) in order`, "shuts down gracefully"},
-	{`strangers`, "rejected packets"},
-	{`strikes?`, "consecutive failure"},
-	{`that of|those of`, "the noun"},
-	{`those who`, "the actor: clients, nodes, customers who"},
-	{`whoever`, "the actor: client, node, owner"},
+var retired = []struct{ phrases, better string }{
+	{"am told|are told|be told|is told|was told|were told", "is notified, or say who reports it"},
+	{"arrivals", "incoming hand-overs"},
+	{"census", "histogram scan"},
+	{"door|doors", "endpoint"},
+	{"for good", "permanently"},
+	{"former owner|former owners|former process|former term|former terms|former version", "previous"},
+	{"in turn|in turns", "interleaved, alternating or one at a time"},
+	{"joined ids", "merged IDs"},
+	{"keeper|keepers", "supervisor"},
+	{"mend|mends|mended|mending", "fix"},
+	{"orderly", "graceful"},
+	{"outsourced", "remote"},
+	{"patience", "timeout"},
+	{"picture of a customer|picture of every customer|pictures of customers", "profile"},
+	{"refold|refolds|refolded|refolding", "replay"},
+	{"seat|seats", "device supervisor"},
+	{"stops in order|stopped in order|restarts in order", "shuts down gracefully"},
+	{"strangers", "rejected packets"},
+	{"strike|strikes", "consecutive failure"},
+	{"that of|those of", "the noun"},
+	{"those who", "the actor: clients, nodes, customers who"},
+	{"whoever", "the actor: client, node, owner"},
 }
 
-// allowed reports whether a retired word is the established term in a file.
-func allowed(file, word string) bool {
-	return word == "patience" && strings.HasPrefix(file, root+"/training/") // Keras' early stopping
+// allowed reports whether a retired phrase is the established term in a file.
+func allowed(file, phrase string) bool {
+	return phrase == "patience" && strings.HasPrefix(file, root+"/training/") // Keras' early stopping
 }
 
 // TestVocabulary finds retired words in Go, protobuf, Python, Markdown and YAML.
 func TestVocabulary(t *testing.T) {
-	words := make([]string, len(retired))
-	for i, r := range retired {
-		words[i] = "(" + r.word + ")"
-	}
-	find := regexp.MustCompile(`(?i)\b(?:` + strings.Join(words, "|") + `)\b`)
 	var found []string
 	for _, file := range written(t) {
-		text := splitIdentifiers([]byte(read(t, file)))
-		for _, m := range find.FindAllSubmatchIndex(text, -1) {
-			line := 1 + bytes.Count(text[:m[0]], []byte("\n"))
-			for i, r := range retired {
-				if m[2+2*i] >= 0 && !allowed(file, r.word) {
-					found = append(found, fmt.Sprintf("%s:%d: %s: write %s", strings.TrimPrefix(file, root+"/"), line, text[m[0]:m[1]], r.better))
+		text := strings.ToLower(string(splitIdentifiers([]byte(read(t, file)))))
+		for _, r := range retired {
+			for phrase := range strings.SplitSeq(r.phrases, "|") {
+				if allowed(file, phrase) {
+					continue
+				}
+				for _, line := range linesWithPhrase(text, phrase) {
+					found = append(found, fmt.Sprintf("%s:%d: %s: write %s", strings.TrimPrefix(file, root+"/"), line, phrase, r.better))
 				}
 			}
 		}
 	}
 	require.Empty(t, found, "retired words:\n%s", strings.Join(found, "\n"))
+	require.Equal(t, []int{1, 3}, linesWithPhrase("mend\ncommend mend_x mends\n(mend)", "mend"))
+}
+
+// linesWithPhrase returns the line numbers at which a lower-case text has a phrase as whole words.
+// A regular expression over the whole checkout takes seconds.
+func linesWithPhrase(text, phrase string) (lines []int) {
+	inWord := func(i int) bool {
+		return i >= 0 && i < len(text) && strings.IndexByte("abcdefghijklmnopqrstuvwxyz0123456789_", text[i]) >= 0
+	}
+	for end := 0; ; {
+		i := strings.Index(text[end:], phrase)
+		if i < 0 {
+			return lines
+		}
+		start := end + i
+		end = start + len(phrase)
+		if !inWord(start-1) && !inWord(end) {
+			lines = append(lines, 1+strings.Count(text[:start], "\n"))
+		}
+	}
 }
 
 // written returns the checkout's Go, protobuf, Python, Markdown and YAML files, without generated code.
