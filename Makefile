@@ -251,18 +251,15 @@ linters:
 	@tools/scripts/tool.sh actionlint github.com/rhysd/actionlint/cmd/actionlint v1.7.12
 
 .PHONY: generate
-generate: setup ## generate code from messages/proto
+generate: setup ## generate code from messages/proto, the dashboards, and docs/reference
 	@$(WITH_ENV) tools/scripts/generate.sh
+	@$(WITH_ENV) go run ./deploy/grafana/generate
+	@$(WITH_ENV) go test ./docs -run TestReference -rewrite
 
 .PHONY: generate-check
 generate-check: setup
 	@echo "footfall: comparing the generated code with its sources" >&2
 	@$(WITH_ENV) tools/scripts/generate.sh --check
-
-# Generates the Grafana dashboards. make test checks that they are up to date.
-.PHONY: dashboards
-dashboards:
-	@go run ./deploy/grafana/generate
 
 .PHONY: tidy-check
 tidy-check:

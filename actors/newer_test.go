@@ -59,6 +59,7 @@ func TestRecordsOfNewerNodes(t *testing.T) {
 		write(messages.ControlRecord, true, encode(&footfallv1.Control{
 			Node: "newer", Kind: &footfallv1.Control_Epoch{Epoch: &footfallv1.EpochBegin{Epoch: 0}},
 		}, field(903, "a field of a control record")...))
+		write(messages.ControlRecord, true, field(15, "a filler, which is not from a newer version"))
 		write(messages.EventRecord, true, encode(purchase(id, "b-3", day1, "2.50")))
 		require.NoError(t, n.host.WaitIdle(t.Context(), false))
 

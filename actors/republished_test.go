@@ -14,8 +14,8 @@ import (
 )
 
 // TestRepublishedMessagesAreFoldedOnce checks that a message that a node has republished twice is
-// folded once, even with more events of a customer than its record remembers. Message IDs from
-// other publishers are ignored.
+// folded once, even with more events of a customer than its record keeps. Message IDs from other
+// publishers are ignored.
 func TestRepublishedMessagesAreFoldedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t, nil)

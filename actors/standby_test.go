@@ -13,7 +13,7 @@ import (
 	"footfall/store"
 )
 
-// countedLog counts its readers: all that were opened, and those still open.
+// countedLog counts its readers: all that were opened, and the ones still open.
 type countedLog struct {
 	*memLog
 	opened, open atomic.Int32

@@ -72,8 +72,8 @@ func nextPurchase(ev *Event, rng *rand.Rand) {
 	}
 }
 
-// BenchmarkApplyWalkIn adds orders and refunds to the number that a small shop's till uses for everybody: 150 orders a day, every tenth
-// with a refund.
+// BenchmarkApplyWalkIn adds orders and refunds to the number that a small shop's till uses for
+// everybody: 150 orders a day, every tenth with a refund.
 func BenchmarkApplyWalkIn(b *testing.B) {
 	cal := NewCalendar(location(b))
 	var rec Record

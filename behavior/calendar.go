@@ -69,8 +69,8 @@ func NewCalendar(loc *time.Location) *Calendar {
 	return newCalendar(spans)
 }
 
-// CalendarOf returns the calendar with the offsets of rules. It fails with *messages.FieldError if they
-// are invalid.
+// CalendarOf returns the calendar with the offsets of rules. It fails with *messages.FieldError if
+// they are invalid.
 func CalendarOf(rules *footfallv1.Rules) (*Calendar, error) {
 	starts, offsets := rules.GetZoneStarts(), rules.GetZoneOffsets()
 	switch {

@@ -133,7 +133,8 @@ func TestExtendManyViews(t *testing.T) {
 	require.EqualValues(t, maxTouches+200, fast.Lifetime().Events)
 }
 
-// An order that was reported under two IDs of a person counts once, also if it has left only one of the two records.
+// An order that was reported under two IDs of a person counts once, also if it has left only one of
+// the two records.
 func TestMergeKnowsOrdersThatLeft(t *testing.T) {
 	cal := NewCalendar(time.UTC)
 	old := Event{ID: 1, Digest: 1, Revision: 1, Kind: Purchase, Time: benchStart, Spend: 100, Discount: 10}
@@ -173,7 +174,8 @@ func TestPagesInOrder(t *testing.T) {
 	require.EqualValues(t, 12_000, rec.Lifetime().Purchases)
 }
 
-// A walk-in customer with very many orders needs little memory in its record, and still recognises each order.
+// A walk-in customer with very many orders needs little memory in its record, and still recognises
+// each order.
 func TestPages(t *testing.T) {
 	cal := NewCalendar(time.UTC)
 	pages, rnd := memoryPages{}, rand.New(rand.NewPCG(1, 1))

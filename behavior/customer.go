@@ -6,7 +6,8 @@ import (
 )
 
 // Lifetime has totals over all events of a customer. Money is in ten-thousandths, times are in Unix
-// milliseconds, days are days since 1970-01-01. An order that was repaid in full counts in Events only.
+// milliseconds, days are days since 1970-01-01. An order that was repaid in full counts in Events
+// only.
 type Lifetime struct {
 	// Events is the number of events of all kinds.
 	Events    uint64
@@ -152,8 +153,8 @@ func (r Record) Attributes() (out []Attribute) {
 	return out
 }
 
-// Decision says whether a customer agrees to a purpose. Times are in Unix milliseconds; Until is 0 if the
-// consent does not end.
+// Decision says whether a customer agrees to a purpose. Times are in Unix milliseconds; Until is 0
+// if the consent does not end.
 type Decision struct {
 	Purpose   string
 	Granted   bool
@@ -234,7 +235,8 @@ func (r Record) Aliases() (out []string) {
 	return out
 }
 
-// Redirect returns the ID under which the customer is known; "" if the record has the history itself.
+// Redirect returns the ID under which the customer is known; "" if the record has the history
+// itself.
 func (r Record) Redirect() string {
 	part := r.part(partRedirect)
 	return strings.Clone(part.name().id)
@@ -246,8 +248,8 @@ func (r Record) RedirectedAt() int64 {
 	return part.name().at
 }
 
-// RedirectTo returns the record of an ID whose customer is known under another ID, since a time in Unix
-// milliseconds.
+// RedirectTo returns the record of an ID whose customer is known under another ID, since a time in
+// Unix milliseconds.
 func RedirectTo(id string, at int64, cal *Calendar) Record {
 	p := decoded(nil)
 	defer p.release()
@@ -256,8 +258,8 @@ func RedirectTo(id string, at int64, cal *Calendar) Record {
 	return slices.Clone(p.encode())
 }
 
-// Merge adds the history of another ID of the same person to a record. The result depends only on the
-// events of both, as far as both records have them one by one. It owns rec as Apply does.
+// Merge adds the history of another ID of the same person to a record. The result depends only on
+// the events of both, as far as both records have them one by one. It owns rec as Apply does.
 func Merge(rec, other Record, id string) Record { return MergePaged(rec, other, id, nil) }
 
 // MergePaged is Merge for a customer who may have pages. The other record must have none.
@@ -400,8 +402,8 @@ func (p *person) removeLeft(q *person) {
 	}
 }
 
-// addAlias records another ID of the person, with the day of its last event. Guests that were silent for so long
-// that they are forgotten make room when there are too many.
+// addAlias records another ID of the person, with the day of its last event. Guests that were
+// silent for so long that they are forgotten make room when there are too many.
 func (p *person) addAlias(id string, day int32) {
 	i, ok := slices.BinarySearchFunc(p.aliases, id, func(a alias, id string) int { return strings.Compare(a.id, id) })
 	if ok {
@@ -420,8 +422,9 @@ func (p *person) addAlias(id string, day int32) {
 	}
 }
 
-// Forget returns a record without what happened up to a time, in Unix milliseconds, and nil if nothing remains. Where it removes
-// something, it also removes what has left the record, whose times are not known one by one.
+// Forget returns a record without what happened up to a time, in Unix milliseconds, and nil if
+// nothing remains. Where it removes something, it also removes what has left the record, whose
+// times are not known one by one.
 func Forget(rec Record, until int64) Record {
 	p := decoded(rec)
 	defer p.release()

@@ -115,14 +115,15 @@ const keyMask = 1<<40 - 1
 // orderNumber is the kind of the keys of order numbers.
 const orderNumber = Kinds
 
-// keyOf returns the key under which records store an event: 40 bits of its ID, changed by the kind. So
-// the same ID has different keys for a purchase and a refund. Only the lowest bits are the same: see
-// pageOf.
+// keyOf returns the key under which records store an event: 40 bits of its ID, changed by the kind.
+// So the same ID has different keys for a purchase and a refund. Only the lowest bits are the same:
+// see pageOf.
 func keyOf(kind Kind, id uint64) uint64 {
 	return (id ^ uint64(kind)*0x9E3779B9<<pageBits) & keyMask
 }
 
-// numberKey returns the key of a purchase's order number, which is the event's ID where it names none.
+// numberKey returns the key of a purchase's order number, which is the event's ID where it names
+// none.
 func (e *Event) numberKey() uint64 {
 	if e.Order == 0 {
 		return keyOf(orderNumber, e.ID)

@@ -6,11 +6,11 @@ import (
 	"slices"
 )
 
-// Nearly all events are the newest of their customer, and new. extend adds them to the record's bytes, which
-// takes a tenth of the time of decoding it.
+// Nearly all events are the newest of their customer, and new. extend adds them to the record's
+// bytes, which takes a tenth of the time of decoding it.
 
-// extend adds an event in place. ok is false, and nothing has changed, if the event needs a closer look. That
-// depends on record and event only, so that every node takes the same way.
+// extend adds an event in place. ok is false, and nothing has changed, if the event needs a closer
+// look. That depends on record and event only, so that every node takes the same way.
 func (r Record) extend(ev *Event, at stamp, pages Pages) (_ Record, ok bool) {
 	if ev.Revision > 1 {
 		return r, false
@@ -55,7 +55,8 @@ func (r Record) create(ev *Event) Record {
 
 func touchAt(b []byte) stamp { return stamp(binary.LittleEndian.Uint64(b) & (1<<48 - 1) >> 3) }
 
-// agesTouches reports whether an event of a day may let touches, campaigns or redemptions leave the record.
+// agesTouches reports whether an event of a day may let touches, campaigns or redemptions leave the
+// record.
 func (r Record) agesTouches(day int32) bool {
 	h := r.head()
 	if h.u8(hFlags)&flagDated == 0 && (h.u32(hTouches) == 0 || touchAt(r[h.touchesAt():]).day() >= day-TouchDays) {
@@ -99,7 +100,8 @@ func (r Record) extendTouches(ev *Event, at stamp) (Record, bool) {
 	return r, true
 }
 
-// leaveTouches adds touches to the totals. It reports false, and changes nothing, if there is no total yet for one of their kinds.
+// leaveTouches adds touches to the totals. It reports false, and changes nothing, if there is no
+// total yet for one of their kinds.
 func (r Record) leaveTouches(touches []byte) bool {
 	totals := r.part(partActivity).b
 	of := func(touch []byte) []byte {
@@ -275,8 +277,8 @@ func findDepartment(table []byte, name uint32) int {
 	return -1
 }
 
-// oldDays returns how many of the orders leave when a day becomes the newest shopping day, and how many of the given days
-// stay. ok is false if one of them is a busy day.
+// oldDays returns how many of the orders leave when a day becomes the newest shopping day, and how
+// many of the given days stay. ok is false if one of them is a busy day.
 func (r Record) oldDays(orders orderView, stride int, newest int32, days int) (leave, kept int, ok bool) {
 	for ; days > SequenceDays && len(orders) > 0; days-- {
 		day := orders.at().day()
@@ -350,7 +352,8 @@ func (r Record) leaveOrders(n int) Record {
 		newKeys = slices.CompactFunc(newKeys, func(a, b newKey) bool { return a.key == b.key })
 	}
 
-	// The sections grow into the memory of the orders: keys and days take less than they did. The last section moves first.
+	// The sections grow into the memory of the orders: keys and days take less than they did. The
+	// last section moves first.
 	keysAt, partsAt, more := h.leftAt()+headerSize, h.partsAt(), keySize*len(newKeys)
 	daysAt := keysAt + len(keys)
 	end := ordersAt + more + len(newDays)

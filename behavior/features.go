@@ -8,18 +8,21 @@ import (
 	"sync"
 )
 
-// Feature is a number that describes a customer at a time. Each model names the features that it reads.
+// Feature is a number that describes a customer at a time. Each model names the features that it
+// reads.
 type Feature struct {
 	Name string
-	// Group says what the feature is about. Where a model takes many features, the features of a group have one contribution to a score.
+	// Group says what the feature is about. Where a model takes many features, the features of a
+	// group have one contribution to a score.
 	Group string
 	// Meaning is its description for people.
 	Meaning string
 	value   func(s *Snapshot) float64
 }
 
-// FeatureTable has all features. New ones are appended, and none changes: files and models of earlier versions stay valid. A record answers each of
-// them exactly, however old the customer's days are.
+// FeatureTable has all features. New ones are appended, and none changes: files and models of
+// earlier versions stay valid. A record answers each of them exactly, however old the customer's
+// days are.
 var FeatureTable = [...]Feature{
 	RecencyDays:     {"recency_days", "recency", "days since the last purchase, at most 84", (*Snapshot).recency},
 	VisitDays7:      {"visit_days_7", "visits", "shopping days in the last 7 days", func(s *Snapshot) float64 { return float64(s.windows().visits7) }},
@@ -94,11 +97,12 @@ const (
 	minGap     = 0.5
 )
 
-// Snapshot is a customer at a time. It computes the features that are asked for, and what several of them need only once. Its memory is used again
-// for the next customer.
+// Snapshot is a customer at a time. It computes the features that are asked for, and what several
+// of them need only once. Its memory is used again for the next customer.
 //
-// Features are exact for times from the customer's latest event on. For an earlier time, windows ignore the days after it, but recency_days is 0 and
-// gap_ewma includes all days. A customer without a purchase has a recency of 84, like one whose last purchase was long ago.
+// Features are exact for times from the customer's latest event on. For an earlier time, windows
+// ignore the days after it, but recency_days is 0 and gap_ewma includes all days. A customer
+// without a purchase has a recency of 84, like one whose last purchase was long ago.
 type Snapshot struct {
 	View
 	at    int64
@@ -126,7 +130,8 @@ func (r Record) Features(at int64, cal *Calendar, out *Features) {
 	snapshots.Put(s)
 }
 
-// Load turns to a customer at a time in Unix milliseconds. The record must not change until the next Load or Close.
+// Load turns to a customer at a time in Unix milliseconds. The record must not change until the
+// next Load or Close.
 func (s *Snapshot) Load(r Record, at int64, cal *Calendar) {
 	s.Close()
 	s.View, s.at, s.today = r.View(), clampMillis(at), cal.Day(at)
@@ -150,7 +155,8 @@ func (s *Snapshot) Spend() (spend28, spend84 int64) {
 	return w.spend28, w.spend84
 }
 
-// Row writes all features to features, and the sequence to sequence, row by row: the inputs of models.
+// Row writes all features to features, and the sequence to sequence, row by row: the inputs of
+// models.
 func (s *Snapshot) Row(features, sequence []float32) {
 	features = features[:len(FeatureTable)]
 	for i := range features {
@@ -199,7 +205,8 @@ type windows struct {
 	departments28                int
 }
 
-// windows computes all windows in one pass over the orders, newest first. Each window contains the narrower ones, so its sums continue theirs.
+// windows computes all windows in one pass over the orders, newest first. Each window contains the
+// narrower ones, so its sums continue theirs.
 func (s *Snapshot) windows() *windows {
 	if s.haveWindows {
 		return &s.sums
@@ -230,7 +237,8 @@ type window struct {
 
 func newWindow(f *form) window { return window{words: f.words, last: -1} }
 
-// add adds the orders after a day, newest first, and returns the other orders. The usual form has a path of its own, which takes half the time.
+// add adds the orders after a day, newest first, and returns the other orders. The usual form has a
+// path of its own, which takes half the time.
 func (w *window) add(f *form, orders orderView, after int32) orderView {
 	from := uint64(max(0, after+1+stampBias)) << (stampDayBits + 3)
 	usual := f.amount == 4 && f.words == 1
@@ -282,8 +290,9 @@ func (w *window) departments() (n int) {
 // halfLives are the half-lives of the visit rates, in days.
 var halfLives = [...]float64{3.5, 7, 14, 28, 56, 112}
 
-// weights has the weight of a shopping day for each half-life, by the days that have passed since. Most customers are known for less than its
-// eleven years. Programs that need no features do not compute it.
+// weights has the weight of a shopping day for each half-life, by the days that have passed since.
+// Most customers are known for less than its eleven years. Programs that need no features do not
+// compute it.
 var weights = sync.OnceValue(func() *[4096][len(halfLives)]float64 {
 	var w [4096][len(halfLives)]float64
 	for days := range w {
@@ -362,8 +371,10 @@ func (s *Snapshot) shopping() *shopping {
 	return d
 }
 
-// gapEnds returns the share of the customer's gaps that ended within some days more than have passed since the last shopping day, among those that
-// were at least as long. Most customers have few gaps: so three are added, as if the chance to come back fell in inverse proportion to the time away.
+// gapEnds returns the share of the customer's gaps that ended within some days more than have
+// passed since the last shopping day, among the gaps that were at least as long. Most customers
+// have few gaps: so three are added, as if the chance to come back fell in inverse proportion to
+// the time away.
 func (s *Snapshot) gapEnds(ended uint32, within float64) float64 {
 	const added = 3
 	r := &s.shopping().rhythm
@@ -379,7 +390,8 @@ type offers struct {
 	redeemed, redeemed84, redemptionDays84, redemptionAge float64
 }
 
-// offers returns what follows from campaigns and redeemed coupons. A campaign runs for at most 84 days after the customer has received it.
+// offers returns what follows from campaigns and redeemed coupons. A campaign runs for at most 84
+// days after the customer has received it.
 func (s *Snapshot) offers() *offers {
 	o := &s.campaigns
 	if s.haveOffers {

@@ -70,8 +70,9 @@ func Apply(rec Record, ev *Event, cal *Calendar) (Record, Outcome) {
 	return r, out
 }
 
-// ApplyPaged is Apply for customers who may have so many orders that their keys are kept in pages. changed reports whether the
-// record has other bytes than before: a repeated event may do that, too, such as a withdrawn order that is the newest.
+// ApplyPaged is Apply for customers who may have so many orders that their keys are kept in pages.
+// changed reports whether the record has other bytes than before: a repeated event may do that,
+// too, such as a withdrawn order that is the newest.
 func ApplyPaged(rec Record, ev *Event, cal *Calendar, pages Pages) (_ Record, out Outcome, changed bool) {
 	if ev.Kind == Erase {
 		clear(rec[:cap(rec)]) // no erased data stays in memory
@@ -186,8 +187,8 @@ func put[E any, P hasEntry[E]](p *person, list *[]E, ev E) Outcome {
 	return out
 }
 
-// replace compares a version of an event with the one that the record has, and keeps the digests
-// by which it recognises earlier contents. The caller replaces the event if the outcome is Corrected.
+// replace compares a version of an event with the one that the record has, and keeps the digests by
+// which it recognises earlier contents. The caller replaces the event if the outcome is Corrected.
 //
 // Revision 0 replaces nothing: it comes from web pages, which report an order again when a customer
 // opens its page again.
@@ -348,7 +349,8 @@ func (p *person) void(v entry, kind Kind) Outcome {
 	return out
 }
 
-// removeSettings removes the attributes and consents that an event has set. What they were before is not known.
+// removeSettings removes the attributes and consents that an event has set. What they were before
+// is not known.
 func (p *person) removeSettings(source uint64) bool {
 	n := len(p.attributes) + len(p.consents)
 	p.attributes = slices.DeleteFunc(p.attributes, func(a attribute) bool { return a.source == source })
@@ -366,8 +368,8 @@ func (p *person) remove(key uint64) {
 	p.redemptions = slices.DeleteFunc(p.redemptions, func(e entry) bool { return e.key == key })
 }
 
-// settle assigns the refunds to the orders. One that names an order reduces it, at most to zero. Then,
-// by time, each of the others reduces the newest order up to its time that is large enough.
+// settle assigns the refunds to the orders. One that names an order reduces it, at most to zero.
+// Then, by time, each of the others reduces the newest order up to its time that is large enough.
 func (p *person) settle() {
 	p.repaid = append(p.repaid[:0], make([]int64, len(p.orders))...)
 	p.match = append(p.match[:0], make([]int32, len(p.refunds))...)
@@ -389,8 +391,9 @@ func (p *person) settle() {
 	}
 }
 
-// rankRefunds finds the refunds that don't count. Shops report a refund from a web page, with revision 0, and from a server, each under an ID of its
-// own. So once a server has reported refunds of an order, only server refunds count.
+// rankRefunds finds the refunds that don't count. Shops report a refund from a web page, with
+// revision 0, and from a server, each under an ID of its own. So once a server has reported refunds
+// of an order, only server refunds count.
 func (p *person) rankRefunds() {
 	public := func(r *refund) bool { return r.revision == 0 && r.number != 0 }
 	if !slices.ContainsFunc(p.refunds, func(r refund) bool { return public(&r) }) {
@@ -410,7 +413,8 @@ func (p *person) rankRefunds() {
 	}
 }
 
-// findNamed finds the orders that refunds name. It looks at each order once: a till's number may have thousands of both.
+// findNamed finds the orders that refunds name. It looks at each order once: a till's number may
+// have thousands of both.
 func (p *person) findNamed() {
 	var named [1 << 14 / 64]uint64 // a set of the numbers' lowest bits
 	bit := func(number uint64) (word *uint64, mask uint64) {
@@ -481,7 +485,8 @@ func (p *person) gaps() (gap float64, days int) {
 	return gap, days
 }
 
-// expire removes the events that are too old for the record. It depends only on the customer's events.
+// expire removes the events that are too old for the record. It depends only on the customer's
+// events.
 func (p *person) expire() {
 	today := p.newest
 	p.touches = p.touches[leaving(p.touches, today-TouchDays, maxTouches, func(t *touch) { p.leaveActivity(&t.entry, t.kind) }):]
@@ -492,7 +497,8 @@ func (p *person) expire() {
 	p.expireOrders()
 }
 
-// leaving calls leave for the events before a day, and for those beyond the largest number. It returns how many they are.
+// leaving calls leave for the events before a day, and for those beyond the largest number. It
+// returns how many they are.
 func leaving[E any, P hasEntry[E]](list []E, before int32, limit int, leave func(P)) (n int) {
 	for n < len(list) && (P(&list[n]).ref().at.day() < before || len(list)-n > limit) {
 		leave(P(&list[n]))
@@ -666,8 +672,8 @@ func firstDay(b []byte) int32 {
 	return noDay
 }
 
-// collapse replaces the orders of a day by their sum if they are too many. Orders that come later are added to
-// the sum at once.
+// collapse replaces the orders of a day by their sum if they are too many. Orders that come later
+// are added to the sum at once.
 func (p *person) collapse(day int32) {
 	from, _ := slices.BinarySearchFunc(p.orders, stampOf(day, (int64(day)-1)*dayMillis), func(o order, at stamp) int {
 		if o.at < at {
@@ -725,8 +731,8 @@ func (p *person) collapse(day int32) {
 	p.settle()
 }
 
-// shortDigest returns the part of a digest that stays when an event leaves: 1 to 255. 0 stands for a
-// withdrawn event, and for one whose content is not known.
+// shortDigest returns the part of a digest that stays when an event leaves: 1 to 255. 0 stands for
+// a withdrawn event, and for one whose content is not known.
 func shortDigest(digest uint32) byte { return byte(digest%255) + 1 }
 
 // leftKey finds a key among the keys that have left.
@@ -766,8 +772,8 @@ func putLeftKey(b []byte, key uint64, digest byte) {
 	b[4], b[5] = byte(key>>32), digest
 }
 
-// findKey returns the place of a key in a record's section of keys, or where it belongs. Keys are hashes, so
-// their values say where they are, nearly.
+// findKey returns the place of a key in a record's section of keys, or where it belongs. Keys are
+// hashes, so their values say where they are, nearly.
 func findKey(keys []byte, key uint64) (at int, ok bool) {
 	n := len(keys) / keySize
 	value := func(i int) uint64 {
@@ -804,8 +810,9 @@ func findKey(keys []byte, key uint64) (at int, ok bool) {
 	return from * keySize, from < n && value(from) == key
 }
 
-// setAttributes applies the attributes of a profile event. Each follows the newest event that names it, where
-// revision 0 counts as older than all others. A correction also removes what the event no longer says.
+// setAttributes applies the attributes of a profile event. Each follows the newest event that names
+// it, where revision 0 counts as older than all others. A correction also removes what the event no
+// longer says.
 func (p *person) setAttributes(ev *Event, source uint64, corrected bool) {
 	if corrected {
 		p.attributes = slices.DeleteFunc(p.attributes, func(a attribute) bool { return a.source == source })
@@ -853,8 +860,8 @@ func (a *attribute) leavesBefore(b *attribute) bool {
 	}
 }
 
-// setConsent applies a decision unless there is a newer one. Of two at the same time, the refusal counts. A
-// correction replaces what the event said before.
+// setConsent applies a decision unless there is a newer one. Of two at the same time, the refusal
+// counts. A correction replaces what the event said before.
 func (p *person) setConsent(ev *Event, source uint64, corrected bool) {
 	if corrected {
 		p.consents = slices.DeleteFunc(p.consents, func(c consent) bool { return c.source == source })

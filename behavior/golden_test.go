@@ -18,7 +18,8 @@ import (
 
 var update = flag.Bool("rewrite", false, "write the golden files again")
 
-// goldens returns short histories. Within a fold version, the bytes of their records must never change.
+// goldens returns short histories. Within a fold version, the bytes of their records must never
+// change.
 func goldens() map[string][]Event {
 	at := func(day, h int64) int64 {
 		return time.Date(2017, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli() + day*dayMillis + h*hour
@@ -59,7 +60,8 @@ func goldens() map[string][]Event {
 	return histories
 }
 
-// TestGolden compares the bytes of records with those stored under version 2, which must still load.
+// TestGolden compares the bytes of records with those stored under version 2, which must still
+// load.
 func TestGolden(t *testing.T) {
 	cal := NewCalendar(zone(t, "America/New_York"))
 	for name, events := range goldens() {

@@ -9,7 +9,8 @@ import (
 	"footfall/messages"
 )
 
-// Load checks a stored record and returns it, in the memory of b. Errors are *messages.CorruptError.
+// Load checks a stored record and returns it, in the memory of b. Errors are
+// *messages.CorruptError.
 func Load(b []byte) (Record, error) {
 	r := Record(b)
 	if len(r) == 0 {
@@ -24,9 +25,9 @@ func Load(b []byte) (Record, error) {
 	return r, nil
 }
 
-// Validate checks that a record is the canonical encoding of a customer's state. After orders have left, it
-// may name departments that no order has, and be longer than the others need: see [Record.Tidy]. An empty record is
-// valid. Errors are *messages.CorruptError.
+// Validate checks that a record is the canonical encoding of a customer's state. After orders have
+// left, it may name departments that no order has, and be longer than the others need: see
+// [Record.Tidy]. An empty record is valid. Errors are *messages.CorruptError.
 func (r Record) Validate() error {
 	if len(r) == 0 {
 		return nil
@@ -48,7 +49,8 @@ func (r Record) Validate() error {
 	return nil
 }
 
-// Tidy returns a record without what only orders needed that have left. The same state has one tidy record.
+// Tidy returns a record without what only orders needed that have left. The same state has one tidy
+// record.
 func (r Record) Tidy() Record {
 	if len(r) == 0 {
 		return nil

@@ -26,8 +26,9 @@ func heavy(n int) int {
 	return n
 }
 
-// TestFoldAgainstModel folds random histories. After each event, the record must say what a model says that keeps all
-// events. Every pair of things that can happen to a customer must have come up, in both orders.
+// TestFoldAgainstModel folds random histories. After each event, the record must say what a model
+// says that keeps all events. Every pair of things that can happen to a customer must have come up,
+// in both orders.
 func TestFoldAgainstModel(t *testing.T) {
 	pairs := map[[2]behaviortest.Happening]int{}
 	for _, c := range []struct {
@@ -89,8 +90,8 @@ func TestAnyOrderGivesTheSameBytes(t *testing.T) {
 	}
 }
 
-// TestMerge folds each event into one of two records, some into both, and merges them. The result must be the person that
-// the model has of all events.
+// TestMerge folds each event into one of two records, some into both, and merges them. The result
+// must be the person that the model has of all events.
 func TestMerge(t *testing.T) {
 	for _, shape := range []behaviortest.Shape{behaviortest.Week, behaviortest.Season} {
 		for seed := range uint64(heavy(300)) {
@@ -129,7 +130,8 @@ func TestMerge(t *testing.T) {
 	}
 }
 
-// A merged record recognises a retry of an order's earlier content, and [Forget] leaves what is newer than a time.
+// A merged record recognises a retry of an order's earlier content, and [Forget] leaves what is
+// newer than a time.
 func TestMergeAndForget(t *testing.T) {
 	cal := NewCalendar(time.UTC)
 	order := func(id uint64, day int64, digest uint32) *Event {
@@ -163,8 +165,8 @@ func TestMergeAndForget(t *testing.T) {
 	require.EqualValues(t, 20, Forget(long, benchStart).Lifetime().Spend)
 }
 
-// A shop's page and its server report the same refund, each under its own ID. The server's counts, in any order of arrival, and the page's again once
-// the server has withdrawn its own.
+// A shop's page and its server report the same refund, each under its own ID. The server's counts,
+// in any order of arrival, and the page's again once the server has withdrawn its own.
 func TestRefundsOfPagesAndServers(t *testing.T) {
 	cal := NewCalendar(time.UTC)
 	event := func(id uint64, kind Kind, revision uint32, spend int64) *Event {
@@ -190,7 +192,8 @@ func TestRefundsOfPagesAndServers(t *testing.T) {
 	}
 }
 
-// A void takes back what a profile or consent event has set, also long after the record has forgotten the event itself.
+// A void takes back what a profile or consent event has set, also long after the record has
+// forgotten the event itself.
 func TestVoidOfSettings(t *testing.T) {
 	cal := NewCalendar(time.UTC)
 	var rec Record
@@ -216,8 +219,8 @@ func TestVoidOfSettings(t *testing.T) {
 	require.Equal(t, []Decision{{Purpose: "sms", Granted: true, At: benchStart}}, rec.Consents())
 }
 
-// TestFoldInPlace applies a history to a record in a cell of an arena, and to copies without spare capacity. The bytes
-// are equal, and none is written outside the cell.
+// TestFoldInPlace applies a history to a record in a cell of an arena, and to copies without spare
+// capacity. The bytes are equal, and none is written outside the cell.
 func TestFoldInPlace(t *testing.T) {
 	loc := zone(t, "America/New_York")
 	cal := NewCalendar(loc)
@@ -253,7 +256,8 @@ func foldEvents(events []*footfallv1.Event, cal *Calendar) (rec Record) {
 	return rec
 }
 
-// failsNever fails the test if check returns a failure. It shows the smallest history for which check does so.
+// failsNever fails the test if check returns a failure. It shows the smallest history for which
+// check does so.
 func failsNever(t *testing.T, seed uint64, events []*footfallv1.Event, check func([]*footfallv1.Event) string) {
 	t.Helper()
 	if check(events) == "" {

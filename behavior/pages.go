@@ -5,10 +5,11 @@ import (
 	"strings"
 )
 
-// A "walk-in customer" may have millions of orders. Beyond maxKeys, the keys by which a record recognises events
-// that have left it are kept in pages: records of their own, beside the customer's. An event needs at most the two
-// pages of its ID and of its order's number. So that this is enough, a page has the keys of all events from their
-// arrival on, not only of events that have left.
+// A "walk-in customer" may have millions of orders. Beyond maxKeys, the keys by which a record
+// recognises events that have left it are kept in pages: records of their own, beside the
+// customer's. An event needs at most the two pages of its ID and of its order's number. So that
+// this is enough, a page has the keys of all events from their arrival on, not only of events that
+// have left.
 
 // Pages gives access to the pages of one customer.
 type Pages interface {
@@ -62,7 +63,8 @@ func (r Record) pageKeys() []byte {
 	return keys
 }
 
-// fillPages adds the keys of an event to the pages. Once a record has too many keys, it moves all of them there.
+// fillPages adds the keys of an event to the pages. Once a record has too many keys, it moves all
+// of them there.
 func (p *person) fillPages(ev *Event, out Outcome) {
 	if p.pages == nil {
 		return
@@ -102,7 +104,8 @@ func (p *person) movePages() {
 	p.dirty++
 }
 
-// mergePages adds the keys of another record. A key that is there keeps its digest, unless the other record has corrected the event.
+// mergePages adds the keys of another record. A key that is there keeps its digest, unless the
+// other record has corrected the event.
 func (p *person) mergePages(q *person) {
 	q.eachKey(func(key uint64, digest byte) {
 		if e := p.find(key); e != nil {
@@ -113,7 +116,8 @@ func (p *person) mergePages(q *person) {
 	})
 }
 
-// eachKey calls do with the keys that a page would have of the record: the keys of events that have left it, or may leave it.
+// eachKey calls do with the keys that a page would have of the record: the keys of events that have
+// left it, or may leave it.
 func (p *person) eachKey(do func(key uint64, digest byte)) {
 	for keys := p.keys; len(keys) > 0; keys = keys[keySize:] {
 		do(leftKeyOf(keys))

@@ -10,8 +10,9 @@ import (
 )
 
 // person is the decoded form of a record. [Apply] changes it where the record's bytes cannot simply
-// be extended. It holds only facts: what follows from them, such as gaps and the order that a refund
-// belongs to, is computed when it is needed. So the order in which events arrive leaves no trace.
+// be extended. It holds only facts: what follows from them, such as gaps and the order that a
+// refund belongs to, is computed when it is needed. So the order in which events arrive leaves no
+// trace.
 type person struct {
 	known bool
 	// paged: keys is empty, and pages has the keys. page: the record is a page itself.
@@ -19,8 +20,9 @@ type person struct {
 	pages       Pages // nil if the caller has none
 	tooLate     uint32
 	left        totals
-	// newest and newestOrder are the days of the newest event and order that ever arrived. What is kept depends
-	// on them, also after their event was corrected or withdrawn: so it does not depend on the order of arrival.
+	// newest and newestOrder are the days of the newest event and order that ever arrived. What is
+	// kept depends on them, also after their event was corrected or withdrawn: so it does not
+	// depend on the order of arrival.
 	newest, newestOrder int32
 
 	// keys and days are the sections of the record, in the person's own memory.
@@ -121,7 +123,8 @@ type campaign struct {
 	kind  uint32
 }
 
-// change is kept for an event with a revision above 1 or with earlier contents of the same revision.
+// change is kept for an event with a revision above 1 or with earlier contents of the same
+// revision.
 type change struct {
 	key      uint64
 	revision uint32
@@ -167,8 +170,8 @@ type name struct {
 
 var people = sync.Pool{New: func() any { return new(person) }}
 
-// decoded returns the decoded form of a valid record. The caller must call release. Its strings point
-// into the record.
+// decoded returns the decoded form of a valid record. The caller must call release. Its strings
+// point into the record.
 func decoded(r Record) *person {
 	p, _ := people.Get().(*person)
 	if !p.load(r) {
@@ -185,7 +188,8 @@ func (p *person) release() {
 	people.Put(p)
 }
 
-// partsReader reads the bytes of parts. After a read beyond the end, all reads return 0 and bad is true.
+// partsReader reads the bytes of parts. After a read beyond the end, all reads return 0 and bad is
+// true.
 type partsReader struct {
 	b   []byte
 	bad bool
@@ -487,8 +491,8 @@ func insert[E any, P hasEntry[E]](list []E, e E) []E {
 	return slices.Insert(list, i, e)
 }
 
-// encode returns the canonical bytes, in the person's own memory. settle must have been called since
-// the last change.
+// encode returns the canonical bytes, in the person's own memory. settle must have been called
+// since the last change.
 func (p *person) encode() Record {
 	p.tidyDepartments()
 	p.long = slices.ContainsFunc(p.orders, func(o order) bool { return max(o.paid, o.discount) > shortAmount })
@@ -496,7 +500,8 @@ func (p *person) encode() Record {
 	return p.bytes()
 }
 
-// bytes is encode for a person who has not changed, or whose departments, numbers and amounts are as encode chooses them.
+// bytes is encode for a person who has not changed, or whose departments, numbers and amounts are
+// as encode chooses them.
 func (p *person) bytes() Record {
 	bits := 0
 	if p.numbers {
@@ -700,8 +705,8 @@ func (p *person) appendParts(b []byte) []byte {
 	return b
 }
 
-// tidyDepartments removes the departments that no order has, brings the others into the order in which the orders name
-// them, ascending within each order, and chooses the smallest masks.
+// tidyDepartments removes the departments that no order has, brings the others into the order in
+// which the orders name them, ascending within each order, and chooses the smallest masks.
 func (p *person) tidyDepartments() {
 	var (
 		seen [maxWords]uint32
@@ -751,8 +756,8 @@ func (p *person) tidyDepartments() {
 	p.masks, p.words = masks, words
 }
 
-// bitOf returns the bit of a department, which it adds to the table if needed. When the table is full,
-// departments share bits.
+// bitOf returns the bit of a department, which it adds to the table if needed. When the table is
+// full, departments share bits.
 func (p *person) bitOf(name uint32) int {
 	if i := slices.Index(p.departments, name); i >= 0 {
 		return i

@@ -188,7 +188,8 @@ var nothingLeft = func() (l header) {
 	return l
 }()
 
-// left returns the header, the keys and the shopping days of what has left the record. They must not be changed if there is no such section.
+// left returns the header, the keys and the shopping days of what has left the record. They must
+// not be changed if there is no such section.
 func (r Record) left() (l *header, keys, days []byte) {
 	h := r.head()
 	n := int(h.u32(hLeftBytes))
@@ -305,8 +306,8 @@ func (f *form) put(o orderView, bits, key uint64, digest uint32, paid, discount 
 	}
 }
 
-// Exists reports whether the record has a customer's history: false for an empty record, for a page, and
-// for an ID that redirects to another one.
+// Exists reports whether the record has a customer's history: false for an empty record, for a
+// page, and for an ID that redirects to another one.
 func (r Record) Exists() bool { return len(r) > 0 && r.head().u8(hFlags)&(flagRedirect|flagPage) == 0 }
 
 // LastEvent returns the time of the newest event, in Unix milliseconds.

@@ -7,7 +7,8 @@ import (
 	"math/bits"
 )
 
-// View reads a record, mostly without decoding it. It decodes records with refunds, voids or corrections, once for all that is read.
+// View reads a record, mostly without decoding it. It decodes records with refunds, voids or
+// corrections, once for all that is read.
 type View struct {
 	record Record
 	form   form
@@ -15,7 +16,8 @@ type View struct {
 	person *person   // nil unless the record had to be decoded
 }
 
-// View returns a view of a record. The caller must call Close, and must not change the record before.
+// View returns a view of a record. The caller must call Close, and must not change the record
+// before.
 func (r Record) View() (v View) {
 	v.record = r
 	if len(r) == 0 {
@@ -177,7 +179,8 @@ func (r Record) part(id byte) partsReader {
 	return partsReader{}
 }
 
-// countDays returns the number of days in a record's section of days: each varint has one byte without the highest bit.
+// countDays returns the number of days in a record's section of days: each varint has one byte
+// without the highest bit.
 func countDays(b []byte) (n uint64) {
 	const high = 0x8080808080808080
 	for ; len(b) >= 8; b = b[8:] {
@@ -189,14 +192,15 @@ func countDays(b []byte) (n uint64) {
 	return n
 }
 
-// Baskets compares the last order with those before. Money is in ten-thousandths. A field is negative if it is not known.
+// Baskets compares the last order with those before. Money is in ten-thousandths. A field is
+// negative if it is not known.
 type Baskets struct {
 	// Last is the last order.
 	Last int64
 	// Gap is the number of days between the last two shopping days.
 	Gap int32
-	// NewDepartments counts the departments of the last shopping day that no other order of the record has. These are at least the orders of the
-	// [KeptDays] before.
+	// NewDepartments counts the departments of the last shopping day that no other order of the
+	// record has. These are at least the orders of the [KeptDays] before.
 	NewDepartments int
 }
 
@@ -230,8 +234,9 @@ func (v *View) Baskets() Baskets {
 	return out
 }
 
-// DepartmentDays counts the shopping days of a range, both ends included, with an order of a department; see [Department]. It is negative if one of
-// the shopping days is so old that the record has its date only.
+// DepartmentDays counts the shopping days of a range, both ends included, with an order of a
+// department; see [Department]. It is negative if one of the shopping days is so old that the
+// record has its date only.
 func (v *View) DepartmentDays(department uint32, from, to int32) (n int32) {
 	r := v.record
 	if len(r) == 0 {
@@ -262,7 +267,8 @@ func (v *View) DepartmentDays(department uint32, from, to int32) (n int32) {
 	return n
 }
 
-// Sales calls add with the orders of each day after one, newest first, and with what was paid for them in the end, in ten-thousandths.
+// Sales calls add with the orders of each day after one, newest first, and with what was paid for
+// them in the end, in ten-thousandths.
 func (v *View) Sales(after int32, add func(day int32, orders uint64, paid int64)) {
 	if len(v.orders) == 0 {
 		return
@@ -288,8 +294,9 @@ func (v *View) Sales(after int32, add func(day int32, orders uint64, paid int64)
 	}
 }
 
-// ShoppingDays calls add with each shopping day after one, newest first: with what was paid in the end and the discount, in ten-thousandths, and
-// the number of departments. It knows the days of the last [KeptDays].
+// ShoppingDays calls add with each shopping day after one, newest first: with what was paid in the
+// end and the discount, in ten-thousandths, and the number of departments. It knows the days of the
+// last [KeptDays].
 func (v *View) ShoppingDays(after int32, add func(day int32, spend, discount int64, departments int)) {
 	for orders := v.orders; len(orders) > 0; {
 		day := v.form.last(orders).at().day()
@@ -302,7 +309,8 @@ func (v *View) ShoppingDays(after int32, add func(day int32, spend, discount int
 	}
 }
 
-// FirstOrder returns what was paid for the first order after one day and up to another, in ten-thousandths. ok is false without one.
+// FirstOrder returns what was paid for the first order after one day and up to another, in
+// ten-thousandths. ok is false without one.
 func (v *View) FirstOrder(after, through int32) (paid int64, ok bool) {
 	for b := v.orders; len(b) > 0; b = b[v.form.stride:] {
 		if day := b.at().day(); day > through {
@@ -317,7 +325,8 @@ func (v *View) FirstOrder(after, through int32) (paid int64, ok bool) {
 	return 0, false
 }
 
-// Redeemed reports whether the customer redeemed a coupon after one day and up to another, which are at most [KeptDays] ago.
+// Redeemed reports whether the customer redeemed a coupon after one day and up to another, which
+// are at most [KeptDays] ago.
 func (v *View) Redeemed(after, through int32) bool {
 	for b := v.record.part(partRedemptions).b; len(b) > 0; b = b[redemptionSize:] {
 		if day := touchAt(b).day(); day > after && day <= through {
@@ -327,7 +336,8 @@ func (v *View) Redeemed(after, through int32) bool {
 	return false
 }
 
-// Rhythm compares the days since the last shopping day with the gaps between the customer's shopping days.
+// Rhythm compares the days since the last shopping day with the gaps between the customer's
+// shopping days.
 type Rhythm struct {
 	// Days is the number of days since the last shopping day; negative without one.
 	Days int32
@@ -371,7 +381,8 @@ func (v *View) lastDay() int32 {
 	return max(l.i32(lDay), v.form.last(v.orders).at().day())
 }
 
-// DaysUntil returns the number of shopping days up to a day, and the last one of them. However old the days are, they are exact.
+// DaysUntil returns the number of shopping days up to a day, and the last one of them. However old
+// the days are, they are exact.
 func (v *View) DaysUntil(day int32) (days, last int32) {
 	if len(v.record) == 0 {
 		return 0, noDay
@@ -446,7 +457,8 @@ func (v *View) Gaps(add func(days int32)) {
 	}
 }
 
-// Attribute returns an attribute of the customer; "" if there is none. The text is valid as long as the record does not change.
+// Attribute returns an attribute of the customer; "" if there is none. The text is valid as long as
+// the record does not change.
 func (r Record) Attribute(key string) string {
 	for part := r.part(partAttributes); len(part.b) > 0; {
 		if a := part.attribute(); a.key == key {

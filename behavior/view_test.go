@@ -12,7 +12,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestView compares what views read from the bytes of random records with what follows from the decoded ones.
+// TestView compares what views read from the bytes of random records with what follows from the
+// decoded ones.
 func TestView(t *testing.T) {
 	fast, slow := 0, 0
 	for seed := range uint64(heavy(400)) {

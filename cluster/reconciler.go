@@ -433,7 +433,7 @@ func (r *Reconciler) Wait(ctx context.Context, shard int) (Location, error) {
 	}
 }
 
-// Members returns all members in order of name. Those that do not run have no addresses.
+// Members returns all members in order of name. Stopped members have no addresses.
 func (r *Reconciler) Members() []Member {
 	r.state.RLock()
 	defer r.state.RUnlock()

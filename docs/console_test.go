@@ -28,8 +28,9 @@ import (
 // output. One node serves them, configured as in guides/run-a-node.md but without models and on
 // free ports.
 //
-// A command begins with "$ ", its continuation with "> ". The lines after it are the expected output on both streams. …
-// matches anything, and white space is ignored. The comment <!-- node: stop --> stops the node.
+// A command begins with "$ ", its continuation with "> ". The lines after it are the expected
+// output on both streams. … matches anything, and white space is ignored. The comment <!-- node:
+// stop --> stops the node.
 func TestConsole(t *testing.T) {
 	configuration := blocks(read(t, "guides/run-a-node.md"), "yaml")[0]
 	for _, c := range []struct {
@@ -108,7 +109,8 @@ func commands(block string) []command {
 
 var space = regexp.MustCompile(`[\s─]+`)
 
-// squeeze removes white space and the rules of tables, because they depend on the width of the values.
+// squeeze removes white space and the rules of tables, because they depend on the width of the
+// values.
 func squeeze(s string) string { return space.ReplaceAllString(s, "") }
 
 func pattern(output string) *regexp.Regexp {
@@ -189,8 +191,8 @@ func (r *running) get(t *testing.T, path string) (code int, body string) {
 	return resp.StatusCode, string(b)
 }
 
-// curl stands in for curl, which a machine may lack. It supports the options that the documents use: -s, --cacert, -H, -d,
-// --data-binary (with @FILE) and -w.
+// curl stands in for curl, which a machine may lack. It supports the options that the documents
+// use: -s, --cacert, -H, -d, --data-binary (with @FILE) and -w.
 func curl(args []string) int {
 	var url, body, write string
 	header := http.Header{}

@@ -17,11 +17,13 @@ import (
 var (
 	link    = regexp.MustCompile(`\[([^\]]*)\]\(([^)\s]+)\)`)
 	heading = regexp.MustCompile(`(?m)^#+ (.+)$`)
-	// inCheckout matches paths that start with a top folder of the checkout, and some files at its top.
+	// inCheckout matches paths that start with a top folder of the checkout, and some files at its
+	// top.
 	inCheckout = regexp.MustCompile(`^(actors|behavior|client|cluster|cmd|deploy|docs|findings|inference|internal|messages|models|node|store|tools|training)/[\w./-]*$|^(Makefile|go\.mod|\.golangci\.yml)$`)
 )
 
-// TestLinksAndPaths checks that linked files, anchors and tests exist, and so do paths in backticks.
+// TestLinksAndPaths checks that linked files, anchors and tests exist, and so do paths in
+// backticks.
 func TestLinksAndPaths(t *testing.T) {
 	for _, doc := range documents(t) {
 		text := read(t, doc)

@@ -29,7 +29,8 @@ import (
 	"footfall/node/config"
 )
 
-// TestScalingTables compares the tables of scale.md with the results of the tests of package cluster.
+// TestScalingTables compares the tables of scale.md with the results of the tests of package
+// cluster.
 func TestScalingTables(t *testing.T) {
 	computed := read(t, filepath.Join(root, "cluster", "testdata", "table.txt")) + "\n" + read(t, filepath.Join(root, "cluster", "testdata", "autoscaling.txt"))
 	text := read(t, "operate/scale.md")
@@ -69,7 +70,8 @@ func serve(args []string) int {
 	return 0
 }
 
-// TestScalingWalk runs the walk-through of scale.md step by step, with real processes and under load.
+// TestScalingWalk runs the walk-through of scale.md step by step, with real processes and under
+// load.
 func TestScalingWalk(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	steps := walked(section(t, read(t, "operate/scale.md"), "## Walk-through"))
@@ -120,7 +122,8 @@ func newLoad(t *testing.T) *load {
 // customersPerPublisher is the number of customers of each publisher.
 const customersPerPublisher = 200
 
-// start starts a client that publishes through one node and queries through another, and a client that only queries.
+// start starts a client that publishes through one node and queries through another, and a client
+// that only queries.
 func (l *load) start(through, other *grpc.ClientConn) {
 	ctx := l.ctx
 	ingest, customers := footfallv1.NewIngestServiceClient(through), footfallv1.NewCustomerServiceClient(other)
@@ -162,8 +165,8 @@ func (l *load) start(through, other *grpc.ClientConn) {
 	})
 }
 
-// startBalanced starts clients that reach the nodes through a load balancer, over HTTP and gRPC. They keep their connections open as long as
-// the nodes do, and repeat no call.
+// startBalanced starts clients that reach the nodes through a load balancer, over HTTP and gRPC.
+// They keep their connections open as long as the nodes do, and repeat no call.
 func (l *load) startBalanced(t *testing.T, nodes ...*local.Node) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(l.ctx))
@@ -203,7 +206,8 @@ func (l *load) record(call string, err error, succeeded func()) {
 	}
 }
 
-// query asks for a customer, after the event waitFor if it is set, and reports whether that succeeded.
+// query asks for a customer, after the event waitFor if it is set, and reports whether that
+// succeeded.
 func (l *load) query(customers footfallv1.CustomerServiceClient, customer, waitFor string) bool {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(l.ctx, 10*time.Second)

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSecurity runs every console block of secure.md in order, in one folder: first the blocks that create files, then,
-// with a node that uses them, the others.
+// TestSecurity runs every console block of secure.md in order, in one folder: first the blocks that
+// create files, then, with a node that uses them, the others.
 func TestSecurity(t *testing.T) {
 	text := read(t, "operate/secure.md")
 	bin := binDir(t)

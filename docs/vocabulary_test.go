@@ -83,7 +83,8 @@ func linesWithPhrase(text, phrase string) (lines []int) {
 	}
 }
 
-// written returns the checkout's Go, protobuf, Python, Markdown and YAML files, without generated code.
+// written returns the checkout's Go, protobuf, Python, Markdown and YAML files, without generated
+// code.
 func written(t *testing.T) []string {
 	t.Helper()
 	var all []string
@@ -105,7 +106,8 @@ func written(t *testing.T) []string {
 	return all
 }
 
-// splitIdentifiers inserts a space between the words of an identifier: seatKeeper becomes "seat Keeper".
+// splitIdentifiers inserts a space between the words of an identifier: seatKeeper becomes "seat
+// Keeper".
 func splitIdentifiers(text []byte) []byte {
 	out := make([]byte, 0, len(text)+len(text)/16)
 	var before byte

@@ -23,8 +23,8 @@ import (
 	"footfall/node/config"
 )
 
-// walk is a cluster, started as by `make cluster`, on which a test runs the commands of a page. Its nodes are this binary,
-// without TensorFlow.
+// walk is a cluster, started as by `make cluster`, on which a test runs the commands of a page. Its
+// nodes are this binary, without TensorFlow.
 type walk struct{ dir string }
 
 func newWalk(t *testing.T, nodes int) *walk {
@@ -96,8 +96,8 @@ func (w *walk) dial(t *testing.T, name string) *grpc.ClientConn {
 	return conn
 }
 
-// load runs `build/cluster load` until the returned function is called, which returns its output. No confirmed order may be
-// lost.
+// load runs `build/cluster load` until the returned function is called, which returns its output.
+// No confirmed order may be lost.
 func (w *walk) load(t *testing.T) (stop func() string) {
 	t.Helper()
 	log := filepath.Join(t.TempDir(), "load")
@@ -115,8 +115,8 @@ func (w *walk) load(t *testing.T) (stop func() string) {
 	}
 }
 
-// step is a block of commands: a console block, whose output must match, or an sh block with a marker. Afterwards so many
-// members must share the shards; 0: any number.
+// step is a block of commands: a console block, whose output must match, or an sh block with a
+// marker. Afterwards so many members must share the shards; 0: any number.
 type step struct {
 	text    string
 	console bool
@@ -157,8 +157,8 @@ func (w *walk) run(t *testing.T, s step) {
 // readOnly matches commands that change nothing.
 var readOnly = regexp.MustCompile(`(?m)^(build/cluster (status|alerts)|footfall (cluster|cluster shards|health|deadletters list|customer \S+)($| [|>-]))`)
 
-// runCommand runs a command and compares its output. A read-only command is retried until the output matches: an
-// alert needs a minute.
+// runCommand runs a command and compares its output. A read-only command is retried until the
+// output matches: an alert needs a minute.
 func (w *walk) runCommand(t *testing.T, c command) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
@@ -182,7 +182,8 @@ func (w *walk) runCommand(t *testing.T, c command) {
 	require.NoError(t, try(ctx))
 }
 
-// settle waits until all shards are active and evenly spread over so many members, unchanged in two polls.
+// settle waits until all shards are active and evenly spread over so many members, unchanged in two
+// polls.
 func (w *walk) settle(t *testing.T, members int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

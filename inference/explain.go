@@ -151,7 +151,7 @@ func coalitions(base, own []float32, input string, active []player) []float32 {
 	rows := make([]float32, width<<len(active))
 	copy(rows, base)
 	for i, p := range active {
-		// The rows with this player are copies of those without it.
+		// The rows with this player are copies of the rows without it.
 		with := rows[width<<i : width<<(i+1)]
 		copy(with, rows)
 		if p.input != input {

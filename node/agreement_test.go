@@ -28,8 +28,9 @@ func (e exported) Write(rows []export.Row) error {
 
 func (exported) Close() error { return nil }
 
-// TestExportHistoryAndCustomerAgree publishes a mixed history, and compares what a node says of each customer with the end of the customer's
-// history, and with an export of the same events from a file.
+// TestExportHistoryAndCustomerAgree publishes a mixed history, and compares what a node says of
+// each customer with the end of the customer's history, and with an export of the same events from
+// a file.
 func TestExportHistoryAndCustomerAgree(t *testing.T) {
 	c := testConfig(t.TempDir())
 	n := startNode(t, c)
@@ -103,7 +104,8 @@ func TestExportHistoryAndCustomerAgree(t *testing.T) {
 	n.unknown(t, "901")
 	n.stop(t)
 
-	// The same events from a file, sorted by time as a file must be: an erase forgets what was before it.
+	// The same events from a file, sorted by time as a file must be: an erase forgets what was
+	// before it.
 	file := slices.Clone(events)
 	slices.SortStableFunc(file, func(a, b *footfallv1.Event) int { return a.GetTime().AsTime().Compare(b.GetTime().AsTime()) })
 	source := export.History{Name: "file", Location: c.Location, Currency: c.Currency, Events: func(yield func(*footfallv1.Event, error) bool) {

@@ -31,7 +31,8 @@ func (n *testNode) memberOf(t *testing.T, id string, want ...string) []*footfall
 	return c.GetAudiences()
 }
 
-// TestAudiences follows customers through shipped, saved and deleted audiences. Profile, list and size must agree.
+// TestAudiences follows customers through shipped, saved and deleted audiences. Profile, list and
+// size must agree.
 func TestAudiences(t *testing.T) {
 	c := testConfig(t.TempDir())
 	c.AudiencesFile = filepath.Join(t.TempDir(), "audiences.yaml")

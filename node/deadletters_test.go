@@ -14,8 +14,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// appendRecords appends messages to a shard's log without the API's checks, and waits until their dead
-// letters are in the store.
+// appendRecords appends messages to a shard's log without the API's checks, and waits until their
+// dead letters are in the store.
 func (n *testNode) appendRecords(t *testing.T, shard int, records ...messages.Record) {
 	t.Helper()
 	require.NoError(t, n.storage.Log.Append(t.Context(), shard, records))
@@ -38,7 +38,8 @@ func (n *testNode) listDeadLetters(t *testing.T) []*footfallv1.DeadLetter {
 	return got.GetLetters()
 }
 
-// lifetimeEvents waits until the event waitFor is folded, and returns the customer's number of events.
+// lifetimeEvents waits until the event waitFor is folded, and returns the customer's number of
+// events.
 func (n *testNode) lifetimeEvents(t *testing.T, customer, waitFor string) uint64 {
 	t.Helper()
 	c, err := n.GetCustomer(t.Context(), &footfallv1.GetCustomerRequest{CustomerId: customer, WaitFor: waitFor})
@@ -46,8 +47,8 @@ func (n *testNode) lifetimeEvents(t *testing.T, customer, waitFor string) uint64
 	return c.GetLifetime().GetEvents()
 }
 
-// TestDeadLettersAreListed checks that events that cannot be folded are listed with the reason, and that
-// the other events are folded.
+// TestDeadLettersAreListed checks that events that cannot be folded are listed with the reason, and
+// that the other events are folded.
 func TestDeadLettersAreListed(t *testing.T) {
 	n := startNode(t, testConfig(t.TempDir()))
 	other := "1"
@@ -96,14 +97,15 @@ func TestDeadLettersAreListed(t *testing.T) {
 	n.replayAll(t)
 }
 
-// TestDeadLettersAreRepaired checks that a replayed or fixed dead letter reaches its customer's shard, and
-// counts once.
+// TestDeadLettersAreRepaired checks that a replayed or fixed dead letter reaches its customer's
+// shard, and counts once.
 func TestDeadLettersAreRepaired(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, testConfig(dir))
 	home := messages.ShardOf("900", n.cfg.Shards)
 	unavailable := (home + 1) % n.cfg.Shards
-	// The lost event is in the log of another shard. Its producer has published a later event meanwhile.
+	// The lost event is in the log of another shard. Its producer has published a later event
+	// meanwhile.
 	lost := view("900", "lost", monday)
 	lost.Producer, lost.Sequence = "till", 3
 	wrong := purchase("900", "wrong", monday, "1.50")
@@ -154,8 +156,8 @@ func TestDeadLettersAreRepaired(t *testing.T) {
 	n.replayAll(t)
 }
 
-// TestCrashBetweenReplayAndRemoval checks that a dead letter can be replayed again if the node crashed
-// after the event was appended and before the dead letter was removed.
+// TestCrashBetweenReplayAndRemoval checks that a dead letter can be replayed again if the node
+// crashed after the event was appended and before the dead letter was removed.
 func TestCrashBetweenReplayAndRemoval(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, testConfig(dir))
@@ -186,7 +188,8 @@ func TestCrashBetweenReplayAndRemoval(t *testing.T) {
 	n.replayAll(t)
 }
 
-// TestProcessManyDeadLetters checks that Process visits dead letters in order, across pages, until it is stopped.
+// TestProcessManyDeadLetters checks that Process visits dead letters in order, across pages, until
+// it is stopped.
 func TestProcessManyDeadLetters(t *testing.T) {
 	n := startNode(t, testConfig(t.TempDir()))
 	const each = 50

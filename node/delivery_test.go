@@ -82,7 +82,8 @@ type footfallTransition struct {
 	CustomerID           string `json:"customer_id"`
 }
 
-// members sets the attribute by which the test's audience is chosen: customers enter and leave it by events.
+// members sets the attribute by which the test's audience is chosen: customers enter and leave it
+// by events.
 func (n *testNode) members(t *testing.T, vip string, customers ...string) {
 	t.Helper()
 	var batch []*footfallv1.Event
@@ -180,7 +181,8 @@ func (e *events) next(t *testing.T) (tr footfallTransition, ok bool) {
 	return tr, false
 }
 
-// TestTransitionFeed reads the transitions of all shards over HTTP and gRPC, and continues after a break.
+// TestTransitionFeed reads the transitions of all shards over HTTP and gRPC, and continues after a
+// break.
 func TestTransitionFeed(t *testing.T) {
 	n := startWithVIPs(t, testConfig(t.TempDir()))
 	feed := n.watch(t, "", "")
@@ -264,8 +266,8 @@ func TestDestinationCalls(t *testing.T) {
 	require.ErrorContains(t, err, "future")
 }
 
-// TestDeliveryOfKilledNode kills a node at random moments while customers enter and leave an audience. The receiver gets every committed
-// transition under one ID, in order for each customer.
+// TestDeliveryOfKilledNode kills a node at random moments while customers enter and leave an
+// audience. The receiver gets every committed transition under one ID, in order for each customer.
 func TestDeliveryOfKilledNode(t *testing.T) {
 	rounds := 3
 	if local.Heavy() {

@@ -41,8 +41,8 @@ func (s *failingSession) Run(in inference.Batch, out []float32) error {
 	return s.Session.Run(in, out)
 }
 
-// TestNodeScoresWhileDeviceFails checks that a node with two devices continues to score when one of them
-// fails, and reports the state of both.
+// TestNodeScoresWhileDeviceFails checks that a node with two devices continues to score when one of
+// them fails, and reports the state of both.
 func TestNodeScoresWhileDeviceFails(t *testing.T) {
 	c := testConfig(t.TempDir())
 	c.Roles = append(c.Roles, "inference")

@@ -18,8 +18,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// testAlarms raises the broker's memory alarm and its disk alarm under load. Publishers must be asked to
-// retry, queries answered, and no event lost. During the disk alarm the node restarts.
+// testAlarms raises the broker's memory alarm and its disk alarm under load. Publishers must be
+// asked to retry, queries answered, and no event lost. During the disk alarm the node restarts.
 func testAlarms(t *testing.T, b *local.Broker, vhost string) {
 	seed := rand.Uint64()
 	ports, err := local.ReservePorts(2)

@@ -19,12 +19,12 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// check ends a test after finish. It waits until n is idle, and checks that its state equals the fold of
-// its log, and that the state has every confirmed event exactly once, in its publisher's order. It returns
-// the number of events.
+// check ends a test after finish. It waits until n is idle, and checks that its state equals the
+// fold of its log, and that the state has every confirmed event exactly once, in its publisher's
+// order. It returns the number of events.
 //
-// It checks the number of events of all customers, but each single event only of some (see sample): that
-// replays a log for each customer.
+// It checks the number of events of all customers, but each single event only of some (see sample):
+// that replays a log for each customer.
 func (l *load) check(n *testNode) int {
 	t := l.t
 	t.Helper()
@@ -134,8 +134,8 @@ func (n *testNode) appliedIDs(t *testing.T, customers []string) map[string]map[s
 	return out
 }
 
-// drainBridge waits until the bridge has processed its queue: it publishes an event for each shard, and
-// waits until they are folded. It returns their number.
+// drainBridge waits until the bridge has processed its queue: it publishes an event for each shard,
+// and waits until they are folded. It returns their number.
 func (n *testNode) drainBridge(t *testing.T, url string) int {
 	t.Helper()
 	var events []*footfallv1.Event

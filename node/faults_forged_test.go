@@ -16,9 +16,9 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// testForgedMessages publishes messages that claim to be from the bridge or from a node, under load. Their
-// events count like any publisher's; forged control records and invalid messages become dead
-// letters.
+// testForgedMessages publishes messages that claim to be from the bridge or from a node, under
+// load. Their events count like any publisher's; forged control records and invalid messages become
+// dead letters.
 func testForgedMessages(t *testing.T, b *local.Broker, vhost string) {
 	const times = 5
 	seed := rand.Uint64()

@@ -53,8 +53,8 @@ func (v *killTest) killNodeAndBroker() {
 	require.NoError(v.t, <-killed)
 }
 
-// TestKillOnBroker kills the node and the broker with kill -9 in every order, under load, and checks
-// guarantees 2 to 4 of docs/design/guarantees.md.
+// TestKillOnBroker kills the node and the broker with kill -9 in every order, under load, and
+// checks guarantees 2 to 4 of docs/design/guarantees.md.
 func TestKillOnBroker(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	seed := rand.Uint64()

@@ -31,8 +31,9 @@ const (
 	retryEvery   = 50 * time.Millisecond
 )
 
-// load runs publishers of every kind. They follow the rules of docs/guides/publish-events.md: they send unconfirmed events
-// again, in order, and those without a sequence never have more than 32 unconfirmed events of a customer.
+// load runs publishers of every kind. They follow the rules of docs/guides/publish-events.md: they
+// send unconfirmed events again, in order, and those without a sequence never have more than 32
+// unconfirmed events of a customer.
 //
 //	start ─► faults, with awaitBatches in between ─► finish ─► check
 type load struct {
@@ -172,8 +173,8 @@ type loadPublisher struct {
 	transport transport
 	rng       *rand.Rand
 	next      uint64
-	// published has the event IDs of each customer, in order. unconfirmed has those that a sendOnce
-	// publisher has given up.
+	// published has the event IDs of each customer, in order. unconfirmed has the IDs that a
+	// sendOnce publisher has given up.
 	published   map[string][]string
 	unconfirmed map[string]bool
 }
@@ -200,7 +201,8 @@ func (s *loadPublisher) run(ctx context.Context) {
 	}
 }
 
-// publish reports whether the events were confirmed. It sends them again until then, unless sendOnce is set.
+// publish reports whether the events were confirmed. It sends them again until then, unless
+// sendOnce is set.
 func (s *loadPublisher) publish(ctx context.Context, events []*footfallv1.Event) bool {
 	s.transport.take(events)
 	for ctx.Err() == nil {
@@ -226,7 +228,8 @@ func (s *loadPublisher) publish(ctx context.Context, events []*footfallv1.Event)
 var errNotSent = errors.New("not sent")
 
 // batch creates random events. Publishers without sequences have their own customers, so that other
-// publishers' events do not displace their event IDs, of which a customer's record keeps only a few.
+// publishers' events do not displace their event IDs, of which a customer's record keeps only a
+// few.
 func (s *loadPublisher) batch() []*footfallv1.Event {
 	events := make([]*footfallv1.Event, 1+s.rng.IntN(s.maxBatch))
 	customer := 0
@@ -259,8 +262,8 @@ func sharedCustomer(i int) string { return fmt.Sprintf("shared-%d", i) }
 type transport interface {
 	// take sets the next batch.
 	take(events []*footfallv1.Event)
-	// send returns nil when the whole batch is confirmed. After an error, the next call sends the events
-	// that are not confirmed, in order.
+	// send returns nil when the whole batch is confirmed. After an error, the next call sends the
+	// events that are not confirmed, in order.
 	send(ctx context.Context) error
 	// close cancels send. Any goroutine may call it.
 	close()
@@ -325,7 +328,8 @@ func protobufTogether(events []*footfallv1.Event) []amqp.Publishing {
 	return []amqp.Publishing{{ContentType: messages.ContentProtobuf, Type: messages.TypeBatch, Body: body}}
 }
 
-// amqpTransport publishes to the broker's exchange. If direct, the routing keys are the events' shards.
+// amqpTransport publishes to the broker's exchange. If direct, the routing keys are the events'
+// shards.
 type amqpTransport struct {
 	url    string
 	shards int
@@ -336,7 +340,8 @@ type amqpTransport struct {
 	pending []*pendingMessage
 
 	conn *amqp.Connection
-	// channels has a channel for each routing key, which keeps the order: see docs/guides/publish-to-rabbitmq.md.
+	// channels has a channel for each routing key, which keeps the order: see
+	// docs/guides/publish-to-rabbitmq.md.
 	channels map[string]*confirmChannel
 
 	mu     sync.Mutex

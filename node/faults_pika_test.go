@@ -17,8 +17,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// addPika adds the publisher of docs/recipes, which uses Python and pika. Its events are confirmed only
-// once it has ended without an error.
+// addPika adds the publisher of docs/recipes, which uses Python and pika. Its events are confirmed
+// only once it has ended without an error.
 func (l *load) addPika() {
 	t := l.t
 	t.Helper()

@@ -212,9 +212,9 @@ func (w logTrigger) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// testConnectionLost injects faults into the connections between a node and its broker under load. It cuts
-// them, or delays all bytes in one direction or both until each side times out. In one case the delayed
-// bytes arrive after the node has connected again.
+// testConnectionLost injects faults into the connections between a node and its broker under load.
+// It cuts them, or delays all bytes in one direction or both until each side times out. In one case
+// the delayed bytes arrive after the node has connected again.
 func testConnectionLost(t *testing.T, b *local.Broker, vhost string) {
 	seed := rand.Uint64()
 	rng := rand.New(rand.NewPCG(seed, 1<<32))

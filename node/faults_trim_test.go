@@ -39,8 +39,9 @@ func (f *flood) send(t *testing.T, n int) {
 	}
 }
 
-// testLogTrimmed checks that a node warns before the broker trims events that a shard has not checkpointed.
-// If it trims them all the same, the shard fails permanently with the reason, and the others continue.
+// testLogTrimmed checks that a node warns before the broker trims events that a shard has not
+// checkpointed. If it trims them all the same, the shard fails permanently with the reason, and the
+// others continue.
 func testLogTrimmed(t *testing.T, b *local.Broker, vhost string) {
 	dir := t.TempDir()
 	cfg := brokerConfig(dir, b.URLIn(vhost, "node"))

@@ -12,7 +12,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestForecast learns from 300 customers, of whom the first come most often, and asks what to expect of them.
+// TestForecast learns from 300 customers, of whom the first come most often, and asks what to
+// expect of them.
 func TestForecast(t *testing.T) {
 	c := testConfig(t.TempDir())
 	n := startNode(t, c)

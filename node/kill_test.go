@@ -16,8 +16,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// publisher publishes events of its own customers, in order. It sends each batch again until the node
-// accepts it: only then it is certainly in the log.
+// publisher publishes events of its own customers, in order. It sends each batch again until the
+// node accepts it: only then it is certainly in the log.
 type publisher struct {
 	id      int
 	rng     *rand.Rand
@@ -60,8 +60,8 @@ func (p *publisher) run(ctx context.Context, c footfallv1.IngestServiceClient, a
 	}
 }
 
-// TestKill kills a node with kill -9 at random moments under load. Every accepted event must be in the state
-// of its customer exactly once, and the state must equal the fold of the log.
+// TestKill kills a node with kill -9 at random moments under load. Every accepted event must be in
+// the state of its customer exactly once, and the state must equal the fold of the log.
 func TestKill(t *testing.T) {
 	rounds := 3
 	if local.Heavy() {

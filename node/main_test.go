@@ -67,7 +67,8 @@ func withRunner(r inference.Runner) option { return func(o *Options) { o.Runner 
 
 func withNow(now func() time.Time) option { return func(o *Options) { o.Now = now } }
 
-// startNode starts a node, and waits until it has started. It stops at the end of the test at the latest.
+// startNode starts a node, and waits until it has started. It stops at the end of the test at the
+// latest.
 func startNode(t testing.TB, c *config.Config, options ...option) *testNode {
 	t.Helper()
 	n := beginNode(t, c, options...)
@@ -165,7 +166,8 @@ func (n *testNode) waitIdle(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// replayAll checks that every shard's state equals the fold of its log, and returns the number of events.
+// replayAll checks that every shard's state equals the fold of its log, and returns the number of
+// events.
 func (n *testNode) replayAll(t *testing.T) (events uint64) {
 	t.Helper()
 	stream, err := n.Verify(t.Context(), &footfallv1.VerifyRequest{})

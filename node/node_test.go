@@ -52,7 +52,8 @@ type customerView struct {
 	}
 }
 
-// TestIngestAndQuery publishes events, and reads the customer's state, history and the cluster's clock.
+// TestIngestAndQuery publishes events, and reads the customer's state, history and the cluster's
+// clock.
 func TestIngestAndQuery(t *testing.T) {
 	n := startNode(t, testConfig(t.TempDir()))
 	body := `{"event_id":"b1","customer_id":"a:b c","time":"2017-01-02T12:00:00Z","purchase":{"lines":[{"amount":"12.50"}]}}
@@ -543,8 +544,8 @@ func TestAudienceListsCurrentValues(t *testing.T) {
 	require.Equal(t, map[string]float64{"spend": 3}, list.Customers[0].Values)
 }
 
-// TestNodeServesWithoutModels checks that a node without models is ready, notes that it has none, and
-// serves a model that is trained later.
+// TestNodeServesWithoutModels checks that a node without models is ready, notes that it has none,
+// and serves a model that is trained later.
 func TestNodeServesWithoutModels(t *testing.T) {
 	for name, prepare := range map[string]func(dir string){
 		"no directory": func(string) {},
@@ -598,8 +599,8 @@ func TestNodeMetrics(t *testing.T) {
 	}
 }
 
-// TestStopBeforeStart checks that a node that is stopped while it starts does not start shards afterwards. Only the
-// race detector finds such a start, and not each time.
+// TestStopBeforeStart checks that a node that is stopped while it starts does not start shards
+// afterwards. Only the race detector finds such a start, and not each time.
 func TestStopBeforeStart(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	c := testConfig(t.TempDir())

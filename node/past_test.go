@@ -43,9 +43,10 @@ func households(t *testing.T) (orders []*footfallv1.Event, location *time.Locati
 	return orders, d.Location
 }
 
-// TestCustomerAt publishes real orders. Some come late, some are corrected, withdrawn or refunded later, and a part of each customer's orders
-// is of a guest who is identified in the end. At any earlier time, each customer is as if only what counts today had been published up to then. One part
-// of the events is in files, the other only in the log.
+// TestCustomerAt publishes real orders. Some come late, some are corrected, withdrawn or refunded
+// later, and a part of each customer's orders is of a guest who is identified in the end. At any
+// earlier time, each customer is as if only what counts today had been published up to then. One
+// part of the events is in files, the other only in the log.
 func TestCustomerAt(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -157,7 +158,8 @@ func TestCustomerAt(t *testing.T) {
 	require.Equal(t, http.StatusOK, n.get(t, customerPath(orders[0].GetCustomerId())+"?at="+last.In(location).Format("2006-01-02"), &struct{}{}))
 }
 
-// TestWarehouseOfRestoredNode restores a backup. The new warehouse does not know what customers were like before, and says so.
+// TestWarehouseOfRestoredNode restores a backup. The new warehouse does not know what customers
+// were like before, and says so.
 func TestWarehouseOfRestoredNode(t *testing.T) {
 	old, restored := testConfig(t.TempDir()), testConfig(t.TempDir())
 	n := startNode(t, old)

@@ -46,7 +46,8 @@ func (n *testNode) applied(t *testing.T, ev *footfallv1.Event) string {
 	return strings.TrimSuffix(r.GetResults()[0].GetOutcome()+" "+r.GetResults()[0].GetField(), " ")
 }
 
-// TestGuestLogsIn has guests who log in: before and after it they are one person with the customer, under each ID and in each call.
+// TestGuestLogsIn has guests who log in: before and after it they are one person with the customer,
+// under each ID and in each call.
 func TestGuestLogsIn(t *testing.T) {
 	n := startNode(t, testConfig(t.TempDir()))
 	for _, same := range []bool{true, false} {
@@ -95,7 +96,8 @@ func TestGuestLogsIn(t *testing.T) {
 	n.replayAll(t)
 }
 
-// TestOneOfManyIDs merges a chain of three IDs, leaves two customers of one tablet two, and merges them on request.
+// TestOneOfManyIDs merges a chain of three IDs, leaves two customers of one tablet two, and merges
+// them on request.
 func TestOneOfManyIDs(t *testing.T) {
 	n := startNode(t, testConfig(t.TempDir()))
 	at := monday
@@ -169,7 +171,8 @@ func TestResultsOverHTTP(t *testing.T) {
 	}
 }
 
-// TestKillAfterIdentify kills the node right after it has accepted the login of a guest: the guest's history is neither lost nor there twice.
+// TestKillAfterIdentify kills the node right after it has accepted the login of a guest: the
+// guest's history is neither lost nor there twice.
 func TestKillAfterIdentify(t *testing.T) {
 	dir := t.TempDir()
 	const rounds = 4

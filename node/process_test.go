@@ -27,8 +27,9 @@ func runProcess(ctx context.Context, configFile string) error {
 	return n.Run(ctx)
 }
 
-// testProcess configures a node that runs as a child process, so that the test can kill it. Its settings
-// come from testConfig, but with so little memory that it evicts customers. changes override them.
+// testProcess configures a node that runs as a child process, so that the test can kill it. Its
+// settings come from testConfig, but with so little memory that it evicts customers. changes
+// override them.
 func testProcess(t *testing.T, dir string, changes map[string]string) *local.Node {
 	t.Helper()
 	settings := map[string]string{

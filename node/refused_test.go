@@ -24,14 +24,15 @@ func (n *testNode) sendBatch(t *testing.T, calls ...string) {
 	require.Equal(t, http.StatusOK, resp.StatusCode)
 }
 
-// orderCall is an order as Segment's SDKs report it. The node of the test refuses other currencies than USD.
+// orderCall is an order as Segment's SDKs report it. The node of the test refuses other currencies
+// than USD.
 func orderCall(customer, number, currency string) string {
 	return `{"type":"track","event":"Order Completed","messageId":"m` + number + `","userId":"` + customer + `","timestamp":"2017-01-02T12:00:00Z",` +
 		`"properties":{"order_id":"` + number + `","revenue":12.5,"currency":"` + currency + `"}}`
 }
 
-// TestEventsOfTrackersThatAreRefused follows an order that cannot count through log, dead letters, history, warehouse, verify and a restart,
-// until it is repaired or its customer erased.
+// TestEventsOfTrackersThatAreRefused follows an order that cannot count through log, dead letters,
+// history, warehouse, verify and a restart, until it is repaired or its customer erased.
 func TestEventsOfTrackersThatAreRefused(t *testing.T) {
 	dir := t.TempDir()
 	c := testConfig(dir)

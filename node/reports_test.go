@@ -12,8 +12,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestReportOfNode publishes orders of customers, some of them first as guests. The report is made from the warehouse that the node writes, and its rows lead to
-// customers.
+// TestReportOfNode publishes orders of customers, some of them first as guests. The report is made
+// from the warehouse that the node writes, and its rows lead to customers.
 func TestReportOfNode(t *testing.T) {
 	c := testConfig(t.TempDir())
 	c.WarehouseInterval = time.Millisecond

@@ -44,8 +44,8 @@ func addVersion(t *testing.T, dir, version, about string) {
 	require.NoError(t, os.Rename(part, filepath.Join(dir, "churn_risk", version)))
 }
 
-// TestRollouts tries a version on some customers, promotes it and rolls it back. Each time the node scores all
-// customers again, even without new events. A restart keeps the serving version.
+// TestRollouts tries a version on some customers, promotes it and rolls it back. Each time the node
+// scores all customers again, even without new events. A restart keeps the serving version.
 func TestRollouts(t *testing.T) {
 	c := testConfig(t.TempDir())
 	c.Roles = append(c.Roles, "inference")

@@ -40,8 +40,8 @@ func (linearSession) Run(in inference.Batch, out []float32) error {
 	return nil
 }
 
-// TestExplainAndModelInfer checks that the models that the shards use also explain a customer's score, and
-// score rows for other programs.
+// TestExplainAndModelInfer checks that the models that the shards use also explain a customer's
+// score, and score rows for other programs.
 func TestExplainAndModelInfer(t *testing.T) {
 	c := testConfig(t.TempDir())
 	c.Roles = config.Roles{config.RoleShards, config.RoleInference}

@@ -35,8 +35,8 @@ func readSpans(t *testing.T, path string) (all []span) {
 	return all
 }
 
-// TestTraces checks that calls with a trace have their spans in the trace file, and their trace IDs in the
-// exemplars of the histograms.
+// TestTraces checks that calls with a trace have their spans in the trace file, and their trace IDs
+// in the exemplars of the histograms.
 func TestTraces(t *testing.T) {
 	c := testConfig(t.TempDir())
 	file := filepath.Join(t.TempDir(), "spans.json")

@@ -34,8 +34,9 @@ func (n *testNode) track(t *testing.T, browser bool, at time.Time, call string) 
 	}
 }
 
-// TestTrackedCustomers sends what shops track in realistic orders of events. Each step is a call of a web page (w) or a server (s), an hour
-// after the one before. In the end the customers have spent the amounts.
+// TestTrackedCustomers sends what shops track in realistic orders of events. Each step is a call of
+// a web page (w) or a server (s), an hour after the one before. In the end the customers have spent
+// the amounts.
 func TestTrackedCustomers(t *testing.T) {
 	const order = `"type":"track","event":"Order Completed","properties":{"order_id":"1001","subtotal":%s}`
 	bought := func(amount string) string { return fmt.Sprintf(order, amount) }

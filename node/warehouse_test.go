@@ -70,8 +70,8 @@ func (n *testNode) logRows(t *testing.T) (out []logRow) {
 	return out
 }
 
-// warehouseRows reads the table events from its valid files. It leaves out the second rows of early events, which have the offset of the control
-// record that let them count.
+// warehouseRows reads the table events from its valid files. It leaves out the second rows of early
+// events, which have the offset of the control record that let them count.
 func (n *testNode) warehouseRows(t require.TestingT) (out []logRow) {
 	_, shards := n.warehouse.Files()
 	assert.Len(t, shards, n.cfg.Shards)
@@ -86,8 +86,8 @@ func (n *testNode) warehouseRows(t require.TestingT) (out []logRow) {
 	})
 }
 
-// TestWarehouseOfKilledNode kills a node with kill -9 while it writes and merges files. In the end the table events equals the log, row for row,
-// and no other files are left.
+// TestWarehouseOfKilledNode kills a node with kill -9 while it writes and merges files. In the end
+// the table events equals the log, row for row, and no other files are left.
 func TestWarehouseOfKilledNode(t *testing.T) {
 	rounds := 2
 	if local.Heavy() {
@@ -137,7 +137,8 @@ func TestWarehouseOfKilledNode(t *testing.T) {
 	t.Logf("%d rounds, %d rows, %d files", rounds, len(want), files)
 }
 
-// rowsOf reads a table from its valid files. If merging removes one meanwhile, it begins again with the new files.
+// rowsOf reads a table from its valid files. If merging removes one meanwhile, it begins again with
+// the new files.
 func rowsOf[R any](t require.TestingT, n *testNode, table string) []R {
 	for {
 		var out []R
@@ -158,7 +159,8 @@ func rowsOf[R any](t require.TestingT, n *testNode, table string) []R {
 	}
 }
 
-// TestWarehouseDays checks the rows that the end of a day writes: customers, their scores, and a week later what became of these.
+// TestWarehouseDays checks the rows that the end of a day writes: customers, their scores, and a
+// week later what became of these.
 func TestWarehouseDays(t *testing.T) {
 	c := testConfig(t.TempDir())
 	c.Roles = config.Roles{config.RoleShards, config.RoleInference}
@@ -212,7 +214,8 @@ func TestWarehouseDays(t *testing.T) {
 	}
 }
 
-// TestFoldOfWarehouse makes a log from the rows of a warehouse. A node that folds it gives the same answers.
+// TestFoldOfWarehouse makes a log from the rows of a warehouse. A node that folds it gives the same
+// answers.
 func TestFoldOfWarehouse(t *testing.T) {
 	c := testConfig(t.TempDir())
 	c.WarehouseInterval = time.Millisecond
@@ -283,7 +286,8 @@ func TestFoldOfWarehouse(t *testing.T) {
 	}
 }
 
-// TestWarehouseFails checks that a warehouse that cannot be written stops nothing else, shows, and goes on once it can be written.
+// TestWarehouseFails checks that a warehouse that cannot be written stops nothing else, shows, and
+// goes on once it can be written.
 func TestWarehouseFails(t *testing.T) {
 	c := testConfig(t.TempDir())
 	c.WarehouseInterval = time.Millisecond

@@ -509,7 +509,9 @@ func (f *Fold) applyControl(c *footfallv1.Control, to Customers) error {
 		}
 		return f.receiveRelay(k.Relay, to)
 	default:
-		f.UnknownControls++ // the log keeps it for nodes that know it
+		if c.GetNode() != "" { // a filler record of the log has neither a kind nor a node
+			f.UnknownControls++ // the log keeps it for nodes that know it
+		}
 	}
 	return nil
 }

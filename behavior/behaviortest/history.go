@@ -39,8 +39,9 @@ type Generator struct {
 	Shape Shape
 	// Customers are the IDs that events have. With more than one, some events join or erase customers.
 	Customers []string
-	// Exact makes only histories that are within the window of all their events, so that any order gives the same bytes.
-	// Their events may have equal times; otherwise a model would have to know which of two orders comes first.
+	// Exact makes only histories that are within the window of all their events, so that any order
+	// gives the same bytes. Their events may have equal times; otherwise a model would have to know
+	// which of two orders comes first.
 	Exact bool
 
 	first  time.Time // noon of the first day
@@ -81,8 +82,8 @@ func (g *Generator) Events(n int) []*footfallv1.Event {
 	return g.events
 }
 
-// People returns a history of several customers within a week, in the order of the log. Some have days with
-// hundreds of orders of the first customer.
+// People returns a history of several customers within a week, in the order of the log. Some have
+// days with hundreds of orders of the first customer.
 func (g *Generator) People(n int) []*footfallv1.Event {
 	g.Shape = Week
 	log := g.Shuffle(g.Events(n / 2))
@@ -247,7 +248,8 @@ func (g *Generator) changeable() []string {
 	return kinds
 }
 
-// sameCustomer has a customer change an own order where it matters which of both comes first: on a collapsed day.
+// sameCustomer has a customer change an own order where it matters which of both comes first: on a
+// collapsed day.
 func (g *Generator) sameCustomer(ev, order *footfallv1.Event) {
 	if strings.HasPrefix(order.GetEventId(), crowdPrefix) {
 		ev.CustomerId = order.CustomerId
@@ -282,7 +284,8 @@ func (g *Generator) correct(at time.Time) {
 	ev := proto.CloneOf(old)
 	ev.Revision = nil
 	g.revise(ev)
-	// A record does not know which value an older event gave to an attribute. So corrections change only values.
+	// A record does not know which value an older event gave to an attribute. So corrections change
+	// only values.
 	if p := ev.GetProfile(); p != nil {
 		for _, name := range slices.Sorted(maps.Keys(p.Attributes)) {
 			p.Attributes[name] = []string{"", "x", "y", "z"}[g.IntN(4)]
@@ -368,8 +371,8 @@ func (g *Generator) other(at time.Time) {
 	}
 }
 
-// Shuffle changes the order of the log: a few events come late, or all in any order. Reports of equal revision with
-// different contents keep their order, since there the log decides.
+// Shuffle changes the order of the log: a few events come late, or all in any order. Reports of
+// equal revision with different contents keep their order, since there the log decides.
 func (g *Generator) Shuffle(events []*footfallv1.Event) []*footfallv1.Event {
 	out := slices.Clone(events)
 	if g.IntN(2) == 0 {
@@ -415,7 +418,8 @@ func keepOrder(log, shuffled []*footfallv1.Event) []*footfallv1.Event {
 	return shuffled
 }
 
-// Shrink returns a short list of events for which fails still returns true. It must do so for the given ones.
+// Shrink returns a short list of events for which fails still returns true. It must do so for the
+// given ones.
 func Shrink(events []*footfallv1.Event, fails func([]*footfallv1.Event) bool) []*footfallv1.Event {
 	for size := (len(events) + 1) / 2; size > 0; {
 		shorter := false

@@ -1,6 +1,8 @@
-// Package behaviortest has a naive model of a customer and a generator of histories, for tests of the fold.
+// Package behaviortest has a naive model of a customer and a generator of histories, for tests of
+// the fold.
 //
-// The model keeps every event and computes everything from all of them. It shares no code with package behavior.
+// The model keeps every event and computes everything from all of them. It shares no code with
+// package behavior.
 package behaviortest
 
 import (
@@ -22,10 +24,12 @@ import (
 type Model struct {
 	zone  *time.Location
 	facts map[key]*fact
-	// past has the orders that have left the window, and crowds the sums of the days with more than 200 orders.
+	// past has the orders that have left the window, and crowds the sums of the days with more than
+	// 200 orders.
 	past   []*fact
 	crowds map[int]*fact
-	// newestOrder is the latest day of an order, and newestEvent the latest time of an event, in any report.
+	// newestOrder is the latest day of an order, and newestEvent the latest time of an event, in
+	// any report.
 	newestOrder int
 	newestEvent int64
 	// refundedLate is the sum of refunds of orders that had left before.
@@ -73,7 +77,8 @@ func Missing(pairs map[[2]Happening]int, all []Happening) (missing [][2]Happenin
 	return missing
 }
 
-// Consent is the answer of a person to one purpose. Until is in Unix milliseconds; 0 means that it does not end.
+// Consent is the answer of a person to one purpose. Until is in Unix milliseconds; 0 means that it
+// does not end.
 type Consent struct {
 	Granted bool
 	Until   int64
@@ -91,8 +96,8 @@ type fact struct {
 	contents []string
 	event    *footfallv1.Event
 
-	// left: only the key is known, since the order has left the window or its day has collapsed, or the refund belongs to
-	// such an order.
+	// left: only the key is known, since the order has left the window or its day has collapsed, or
+	// the refund belongs to such an order.
 	left bool
 
 	// The following fields repeat what event says.
@@ -133,7 +138,8 @@ func NewModel(zone *time.Location) *Model {
 	}
 }
 
-// Apply adds an event and returns its result, such as "applied". An identify changes nothing: see [People].
+// Apply adds an event and returns its result, such as "applied". An identify changes nothing: see
+// [People].
 func (m *Model) Apply(ev *footfallv1.Event) string {
 	if ev.GetIdentify() != nil {
 		m.Happened = append(m.Happened, Identify)
@@ -349,7 +355,8 @@ func share(discount, spend float64) float64 {
 	return discount / (discount + spend)
 }
 
-// Totals are sums over a person's whole history. Money is in ten-thousandths, times are in Unix milliseconds.
+// Totals are sums over a person's whole history. Money is in ten-thousandths, times are in Unix
+// milliseconds.
 type Totals struct {
 	Purchases, ShoppingDays     int
 	FirstDay, LastDay           int
@@ -402,8 +409,8 @@ func (m *Model) Totals() (t Totals) {
 	return t
 }
 
-// Attributes returns the attributes that are set. The newest event decides; of two at the same time, the greater value. Events of
-// revision 0 only set what no other event has set.
+// Attributes returns the attributes that are set. The newest event decides; of two at the same
+// time, the greater value. Events of revision 0 only set what no other event has set.
 func (m *Model) Attributes() map[string]string {
 	values, times := map[string]string{}, map[string]int64{}
 	for _, f := range m.facts {
@@ -421,7 +428,8 @@ func (m *Model) Attributes() map[string]string {
 	return values
 }
 
-// Consents returns the consents by purpose. The newest event decides; of two at the same time, the stricter one.
+// Consents returns the consents by purpose. The newest event decides; of two at the same time, the
+// stricter one.
 func (m *Model) Consents() map[string]Consent {
 	consents, times := map[string]Consent{}, map[string]int64{}
 	for _, f := range m.facts {
@@ -477,8 +485,8 @@ func keyOf(ev *footfallv1.Event) key {
 	return key{string(kind.Name()), ev.EventId}
 }
 
-// Content returns what two reports of an event must have in common to be the same: everything but who sent it, its
-// revision, the spelling of amounts, and the order of lines.
+// Content returns what two reports of an event must have in common to be the same: everything but
+// who sent it, its revision, the spelling of amounts, and the order of lines.
 func Content(ev *footfallv1.Event) string {
 	at := fmt.Sprint(millis(ev), " ")
 	switch k := ev.Kind.(type) {

@@ -13,7 +13,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestModelInAnyOrder checks the rules themselves: within the window, the order of the log changes nothing.
+// TestModelInAnyOrder checks the rules themselves: within the window, the order of the log changes
+// nothing.
 func TestModelInAnyOrder(t *testing.T) {
 	for _, shape := range []Shape{Week, Season, Visits} {
 		for seed := range uint64(300) {
@@ -37,7 +38,8 @@ func state(events []*footfallv1.Event) string {
 	return m.String()
 }
 
-// TestPeopleInAnyOrder checks that shards may fold the events of a step in any order among each other.
+// TestPeopleInAnyOrder checks that shards may fold the events of a step in any order among each
+// other.
 func TestPeopleInAnyOrder(t *testing.T) {
 	customers := []string{"guest:a", "guest:b", "k", "l", "shop-guest"}
 	pairs := map[[2]Happening]int{}
@@ -62,7 +64,8 @@ func TestPeopleInAnyOrder(t *testing.T) {
 	require.Equal(t, [][2]Happening{{Collapse, Identify}}, Missing(pairs, Happenings))
 }
 
-// people describes all persons. With reverse, the shards fold the events of each step in reverse order.
+// people describes all persons. With reverse, the shards fold the events of each step in reverse
+// order.
 func people(events []*footfallv1.Event, reverse bool) string {
 	p := NewPeople(time.UTC)
 	for _, step := range Steps(events) {

@@ -19,8 +19,8 @@ func (f *fact) rest() int64 { return f.paid - f.refunded }
 // counts reports whether the order makes its day a shopping day.
 func (f *fact) counts() bool { return f.refunded == 0 || f.rest() > 0 }
 
-// orders returns the orders in the window, sorted by time, and the order that each refund reduces. A collapsed day is
-// one order.
+// orders returns the orders in the window, sorted by time, and the order that each refund reduces.
+// A collapsed day is one order.
 func (m *Model) orders() ([]*fact, map[*fact]*fact) {
 	orders, refunds := slices.Collect(maps.Values(m.crowds)), []*fact{}
 	for _, f := range m.facts {
@@ -82,7 +82,8 @@ func (m *Model) refundLate(r *fact) bool {
 	return false
 }
 
-// expire collapses the days with too many orders, and removes the orders that are too old for the window.
+// expire collapses the days with too many orders, and removes the orders that are too old for the
+// window.
 func (m *Model) expire() {
 	orders, refunds := m.orders()
 	leave := func(o *fact) {

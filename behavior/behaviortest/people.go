@@ -10,7 +10,8 @@ import (
 
 const guestPrefix = "guest:"
 
-// People models customers with several IDs. It keeps the events of each person and builds a [Model] from them.
+// People models customers with several IDs. It keeps the events of each person and builds a [Model]
+// from them.
 type People struct {
 	zone *time.Location
 	// of has the person to whom an ID's events go.
@@ -23,8 +24,8 @@ type People struct {
 	known map[string]bool
 	// forgotten has, for each erased ID, the time up to which its events are refused.
 	forgotten map[string]int64
-	// Unclear: an event or identify, dated before an erase, came after it under another ID than the erased one. Then it
-	// depends on the order of arrival what is forgotten.
+	// Unclear: an event or identify, dated before an erase, came after it under another ID than the
+	// erased one. Then it depends on the order of arrival what is forgotten.
 	Unclear bool
 }
 
@@ -157,8 +158,9 @@ func (p *People) IDs() (ids []string) {
 	return ids
 }
 
-// Steps divides a log into parts. Shards fold the events of one part in any order among each other, and the result is
-// the same. An erase, and an identify that might be refused, are a part each; so is a day with hundreds of orders.
+// Steps divides a log into parts. Shards fold the events of one part in any order among each other,
+// and the result is the same. An erase, and an identify that might be refused, are a part each; so
+// is a day with hundreds of orders.
 func Steps(events []*footfallv1.Event) (steps [][]*footfallv1.Event) {
 	before := ""
 	for i, ev := range events {

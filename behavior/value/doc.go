@@ -1,7 +1,8 @@
 // Package value predicts how often a customer will come back, and how much they will spend.
 //
-// [Fit] estimates the parameters from the totals of many customers. [Model.Forecast] predicts the orders and the revenue of one customer. The
-// models are the standard ones for shops whose customers leave without notice:
+// [Fit] estimates the parameters from the totals of many customers. [Model.Forecast] predicts the
+// orders and the revenue of one customer. The models are the standard ones for shops whose
+// customers leave without notice:
 //
 //   - BG/NBD for orders (Fader, Hardie, Lee: "Counting Your Customers" the Easy Way, 2005). Each customer buys at a rate of their own, and may
 //     stop permanently after any order.

@@ -11,7 +11,8 @@ import (
 	"gonum.org/v1/gonum/optimize"
 )
 
-// MinRepeatBuyers is the smallest number of customers with two shopping days from which [Fit] learns.
+// MinRepeatBuyers is the smallest number of customers with two shopping days from which [Fit]
+// learns.
 const MinRepeatBuyers = 100
 
 // maxRepeats bounds the shopping days of a customer, and so the tables of [Fit].
@@ -20,7 +21,8 @@ const maxRepeats = 10_000
 // ErrTooFew says that a shop has too few customers who came back.
 var ErrTooFew = fmt.Errorf("fewer than %d customers have come back: too few for a forecast", MinRepeatBuyers)
 
-// Fit returns the most likely parameters for the customers. It sorts them. A million customers take about a second.
+// Fit returns the most likely parameters for the customers. It sorts them. A million customers take
+// about a second.
 func Fit(buyers []Buyer) (*Model, error) {
 	slices.SortFunc(buyers, func(a, b Buyer) int {
 		return cmp.Or(cmp.Compare(a.Repeats, b.Repeats), cmp.Compare(a.Last, b.Last), cmp.Compare(a.Age, b.Age), cmp.Compare(a.Spend, b.Spend))
@@ -52,7 +54,8 @@ type likelihood interface {
 	at(parameters, gradient []float64) float64
 }
 
-// maximize returns the parameters at which a likelihood is largest. It varies their logarithms, so that they stay above zero.
+// maximize returns the parameters at which a likelihood is largest. It varies their logarithms, so
+// that they stay above zero.
 func maximize(l likelihood, start []float64) ([]float64, error) {
 	var at []float64 // where value and gradient are known
 	var value float64
@@ -89,7 +92,8 @@ func maximize(l likelihood, start []float64) ([]float64, error) {
 	return parameters, nil
 }
 
-// maxLog bounds the logarithms of parameters. Where all customers are alike, the best ones would be infinite.
+// maxLog bounds the logarithms of parameters. Where all customers are alike, the best ones would be
+// infinite.
 const maxLog = 15
 
 // ordersLikelihood is the likelihood of BG/NBD.

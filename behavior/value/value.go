@@ -19,7 +19,8 @@ type Buyer struct {
 	Spend int64
 }
 
-// BuyerOf returns what the models know of a customer on a day. ok is false for customers without a purchase.
+// BuyerOf returns what the models know of a customer on a day. ok is false for customers without a
+// purchase.
 func BuyerOf(l *behavior.Lifetime, today int32) (b Buyer, ok bool) {
 	if l.ShoppingDays == 0 {
 		return b, false
@@ -32,10 +33,11 @@ func BuyerOf(l *behavior.Lifetime, today int32) (b Buyer, ok bool) {
 	}, true
 }
 
-// Model has the parameters for all customers of a shop. Time is in weeks, as in the literature, and money in units of the currency.
+// Model has the parameters for all customers of a shop. Time is in weeks, as in the literature, and
+// money in units of the currency.
 type Model struct {
-	// R and Alpha are the shape and rate of the gamma distribution of buying rates; A and B are the parameters of the beta distribution of the chance
-	// to stop after an order.
+	// R and Alpha are the shape and rate of the gamma distribution of buying rates; A and B are the
+	// parameters of the beta distribution of the chance to stop after an order.
 	R, Alpha, A, B float64
 	// P, Q and V describe the money of one shopping day.
 	P, Q, V float64
@@ -43,7 +45,8 @@ type Model struct {
 	Tail float64
 }
 
-// Forecast is what to expect of a customer. Low and high are the ends of a range: see [Model.Widen].
+// Forecast is what to expect of a customer. Low and high are the ends of a range: see
+// [Model.Widen].
 type Forecast struct {
 	// Orders are days with a purchase.
 	Orders                float64
@@ -64,7 +67,8 @@ const (
 	negligible = 1e-4
 )
 
-// active returns the chance that a customer has not left. It is 1 for every customer who bought once; compare these by [Model.Orders].
+// active returns the chance that a customer has not left. It is 1 for every customer who bought
+// once; compare these by [Model.Orders].
 func (m *Model) active(b Buyer) float64 {
 	if b.Repeats == 0 {
 		return 1
@@ -76,11 +80,12 @@ func (m *Model) active(b Buyer) float64 {
 
 func weeks(days int32) float64 { return float64(days) / daysPerWeek }
 
-// eachOrder calls do with the chance that a customer comes at least n times in the next days, for n = 1, 2 …, until it returns false. The
-// chances decrease.
+// eachOrder calls do with the chance that a customer comes at least n times in the next days, for n
+// = 1, 2 …, until it returns false. The chances decrease.
 //
-// A customer who is active would come N times if they never stopped, and N has a negative binomial distribution. They come at least n times if
-// N is at least n and they do not stop after one of the first n-1.
+// A customer who is active would come N times if they never stopped, and N has a negative binomial
+// distribution. They come at least n times if N is at least n and they do not stop after one of the
+// first n-1.
 func (m *Model) eachOrder(b Buyer, days int, do func(n int, atLeast float64) bool) {
 	x := float64(b.Repeats)
 	shape, now, more := m.R+x, m.Alpha+weeks(b.Age), float64(days)/daysPerWeek
@@ -114,8 +119,8 @@ func (m *Model) Orders(b Buyer, days int) (sum float64) {
 	return sum
 }
 
-// Spend returns the expected money of one shopping day, in units of the currency. The fewer orders a customer has, the closer it is to the mean of
-// all customers.
+// Spend returns the expected money of one shopping day, in units of the currency. The fewer orders
+// a customer has, the closer it is to the mean of all customers.
 func (m *Model) Spend(b Buyer) float64 {
 	return m.P * (m.V + money(b)) / (m.P*float64(b.Repeats) + m.Q - 1)
 }
@@ -145,7 +150,8 @@ func (m *Model) Forecast(b Buyer, days int) Forecast {
 	return f
 }
 
-// revenueAbove returns the amount that a customer exceeds with a chance. The money of n orders has a beta prime distribution.
+// revenueAbove returns the amount that a customer exceeds with a chance. The money of n orders has
+// a beta prime distribution.
 func (m *Model) revenueAbove(b Buyer, atLeast []float64, chance float64) float64 {
 	if atLeast[1] <= chance {
 		return 0
@@ -170,14 +176,15 @@ func (m *Model) revenueAbove(b Buyer, atLeast []float64, chance float64) float64
 	return v * low / (1 - low)
 }
 
-// Tried is what was known of a customer some days ago, and on how many of them they have shopped since.
+// Tried is what was known of a customer some days ago, and on how many of them they have shopped
+// since.
 type Tried struct {
 	Buyer
 	Days, Shopped int32
 }
 
-// TriedOf returns what was known of a customer at the middle of the time since the first order, at most a year ago. ok is false if that says
-// little.
+// TriedOf returns what was known of a customer at the middle of the time since the first order, at
+// most a year ago. ok is false if that says little.
 func TriedOf(v *behavior.View, l *behavior.Lifetime, today int32) (t Tried, ok bool) {
 	if l.ShoppingDays == 0 || today-l.FirstShoppingDay < leastTried {
 		return t, false
@@ -198,8 +205,9 @@ func TriedOf(v *behavior.View, l *behavior.Lifetime, today int32) (t Tried, ok b
 // leastTried is the age from which a customer is a trial.
 const leastTried = 56
 
-// Widen makes the ranges so wide that they would have held for 8 of 10 customers. People change their habits, which the models do not know: of the
-// households of a grocer, two thirds were in the ranges of the models.
+// Widen makes the ranges so wide that they would have held for 8 of 10 customers. People change
+// their habits, which the models do not know: of the households of a grocer, two thirds were in the
+// ranges of the models.
 func (m *Model) Widen(tried []Tried) {
 	m.Tail = tail
 	if len(tried) < MinRepeatBuyers {

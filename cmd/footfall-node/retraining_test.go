@@ -130,8 +130,8 @@ func (s *trainedShop) week() {
 	}
 }
 
-// awaitFirstTraining publishes the two weeks that make the history long enough, waits for the result
-// of the training, and returns the model's history.
+// awaitFirstTraining publishes the two weeks that make the history long enough, waits for the
+// result of the training, and returns the model's history.
 func (s *trainedShop) awaitFirstTraining() string {
 	s.t.Helper()
 	s.publishWeek()

@@ -42,8 +42,8 @@ func blocks(t *testing.T, page, language string) (out []string) {
 }
 
 // TestAnalysis publishes random histories to a node: repeats, corrections, voids, refunds and
-// guests who log in. The orders in the warehouse must be those that the node says. Then it runs
-// what docs/guides/query-the-warehouse.md has to paste.
+// guests who log in. The orders in the warehouse must match the node's. Then it runs what
+// docs/guides/query-the-warehouse.md has to paste.
 func TestAnalysis(t *testing.T) {
 	dir := t.TempDir()
 	c := clitest.NodeConfig(dir, footfallv1.ClockMode_CLOCK_MODE_WALL)

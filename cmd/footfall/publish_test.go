@@ -49,7 +49,7 @@ func TestPublishFile(t *testing.T) {
 }
 
 // Publishing and replaying the same sorted file applies each event once, in either order, even if
-// there are more events than IDs that a customer remembers. An unsorted file gets different
+// there are more events than IDs that a customer's record keeps. An unsorted file gets different
 // producers, so that no event is lost.
 func TestPublishAndReplayOfTheSameFile(t *testing.T) {
 	const events = 100

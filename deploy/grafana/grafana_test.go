@@ -129,7 +129,7 @@ func TestCommittedFiles(t *testing.T) {
 	var names []string
 	for _, d := range all {
 		same := string(d.JSON) == read(t, filepath.Join("dashboards", d.File)) // a diff of thousands of lines would not help
-		require.True(t, same, "%s is not what the code generates: run make dashboards", d.File)
+		require.True(t, same, "%s is not what the code generates: run make generate", d.File)
 		names = append(names, filepath.Join("dashboards", d.File))
 	}
 	files, err := filepath.Glob("dashboards/*")

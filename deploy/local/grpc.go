@@ -39,7 +39,8 @@ func awaitConnection(ctx context.Context, conn *grpc.ClientConn) error {
 	}
 }
 
-// ServeGRPC serves on a listener until the test ends, which may be before the server has begun to serve.
+// ServeGRPC serves on a listener until the test ends, which may be before the server has begun to
+// serve.
 func ServeGRPC(t TB, server *grpc.Server, l net.Listener) {
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(l) }()

@@ -64,8 +64,8 @@ func (r *Replica) Disconnect(ctx context.Context) error {
 	return r.server.awaitTrue(ctx, `SELECT count(*) = 0 FROM pg_stat_wal_receiver`)
 }
 
-// FailOver crashes the primary and promotes the replica, which then serves at the primary's address.
-// From then on the methods of the primary control the promoted server.
+// FailOver crashes the primary and promotes the replica, which then serves at the primary's
+// address. From then on the methods of the primary control the promoted server.
 func (r *Replica) FailOver(ctx context.Context) error {
 	if err := r.primary.process.Stop(ctx, syscall.SIGQUIT); err != nil {
 		return err

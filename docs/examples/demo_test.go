@@ -55,7 +55,7 @@ type demo struct {
 	program, http, grpc string
 	conn                *grpc.ClientConn
 	calendar            *behavior.Calendar
-	// events has the events of the demo, also of the next hours, and those that the test has
+	// events has the events of the demo, also of the next hours, and the events that the test has
 	// published.
 	events []*footfallv1.Event
 	// amounts has the total of each order among them, in ten-thousandths.

@@ -66,7 +66,7 @@ const (
 	maxBackoff   = 10 * time.Second
 )
 
-// Remotes supervises inference servers and reports those in service, for
+// Remotes supervises inference servers and reports the servers in service, for
 // [inference.Pool.SetRemote]. Each server has a supervisor:
 //
 //	loading ──ready, and has models──► serving ──fails, or not ready──► out

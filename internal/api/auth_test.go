@@ -615,7 +615,8 @@ func TestWithoutTokens(t *testing.T) {
 	}
 }
 
-// TestMergeNeedsItsRole publishes an event that merges two customers with and without the role, by gRPC and HTTP.
+// TestMergeNeedsItsRole publishes an event that merges two customers with and without the role, by
+// gRPC and HTTP.
 func TestMergeNeedsItsRole(t *testing.T) {
 	g := guard(t, access.Limits{})
 	conn := g.dial(t)

@@ -63,8 +63,8 @@ func indent(t *testing.T, b []byte) []byte {
 	return append(out.Bytes(), '\n')
 }
 
-// scripted implements the host interfaces with the responses and errors that a test sets. The tests of package node use
-// the real one.
+// scripted implements the host interfaces with the responses and errors that a test sets. The tests
+// of package node use the real one.
 type scripted struct {
 	mu       sync.Mutex
 	appended map[int][]*footfallv1.Event

@@ -33,7 +33,8 @@ func (judged) AudiencesAt(*actors.Answer, int64) []audiences.Member {
 	return []audiences.Member{{Name: "computed"}, {Name: "outside"}, {Name: "stored"}}
 }
 
-// TestPast asks for a customer at earlier times. What was stored then comes before what today's models and rules say.
+// TestPast asks for a customer at earlier times. What was stored then comes before what today's
+// models and rules say.
 func TestPast(t *testing.T) {
 	host := &scripted{answer: customer(t, "900")}
 	then := time.Date(2017, 1, 2, 12, 0, 0, 0, time.UTC)

@@ -74,7 +74,8 @@ func TestReport(t *testing.T) {
 	require.Contains(t, serve(t, &scripted{}).get(t, "/v1/reports").err(t).Message, "warehouse.url")
 }
 
-// movingShard is a cluster in which this node has shards 0 and 1, and another one 2 and 3. When it is asked first, shard 3 has just moved here.
+// movingShard is a cluster in which this node has shards 0 and 1, and another one 2 and 3. When it
+// is asked first, shard 3 has just moved here.
 type movingShard struct {
 	newerNode
 	moved atomic.Bool

@@ -389,7 +389,8 @@ func TestVerifyStreams(t *testing.T) {
 	require.Equal(t, "shards: must be from 0 to 3, not 4", status.Convert(err).Message())
 }
 
-// TestStoppingNodeClosesConnections checks that a client's next call uses another connection, over HTTP/1.1 and HTTP/2.
+// TestStoppingNodeClosesConnections checks that a client's next call uses another connection, over
+// HTTP/1.1 and HTTP/2.
 func TestStoppingNodeClosesConnections(t *testing.T) {
 	var stopping atomic.Bool
 	s := serve(t, &scripted{}, func(o *Options) {

@@ -17,7 +17,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// silentOwner is a cluster whose other node owns every shard and answers calls with an error, or not before their deadline.
+// silentOwner is a cluster whose other node owns every shard and answers calls with an error, or
+// not before their deadline.
 type silentOwner struct {
 	newerNode
 	answer   error
@@ -35,7 +36,8 @@ func (o *silentOwner) Invoke(ctx context.Context, _ string, _, _ any, _ ...grpc.
 	return status.FromContextError(ctx.Err()).Err()
 }
 
-// TestDeadlineSaysWhy checks that a query that reaches its deadline says why its shard is not served.
+// TestDeadlineSaysWhy checks that a query that reaches its deadline says why its shard is not
+// served.
 func TestDeadlineSaysWhy(t *testing.T) {
 	away := &messages.UnavailableError{What: "store", Reason: "database db:5432/shop: it does not answer", Err: errors.New("timeout")}
 	lapsed := statusOf(&cluster.NotOwnerError{Shard: 3, Owner: "n2", Address: "n2:8081", Why: "n2 has lost the database"}).Err()

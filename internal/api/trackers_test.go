@@ -88,7 +88,8 @@ func packed(t *testing.T, body string) io.Reader {
 	return &b
 }
 
-// Whatever SDKs say about the body, the body counts. Only 200 with a JSON object is a success for all of them.
+// Whatever SDKs say about the body, the body counts. Only 200 with a JSON object is a success for
+// all of them.
 func TestTrackerBodies(t *testing.T) {
 	for name, tt := range map[string]struct {
 		path, contentType string
@@ -326,7 +327,8 @@ func TestUncheckedKeysPublishNothing(t *testing.T) {
 	}
 }
 
-// TestWriteKeysOnlyAdd tries what an attacker with the key of a web page may want to do, through every way in.
+// TestWriteKeysOnlyAdd tries what an attacker with the key of a web page may want to do, through
+// every way in.
 func TestWriteKeysOnlyAdd(t *testing.T) {
 	host := &scripted{}
 	g := guard(t, access.Limits{}, withHost(host))
@@ -373,7 +375,8 @@ func TestWriteKeysOnlyAdd(t *testing.T) {
 	_, err = footfallv1.NewCustomerServiceClient(g.dial(t)).GetCustomer(as(t, key), &footfallv1.GetCustomerRequest{CustomerId: "900"})
 	require.Equal(t, codes.PermissionDenied, status.Code(err))
 
-	// What a write key may not do never becomes a dead letter, which an operator could replay. Others do, with revision 0.
+	// What a write key may not do never becomes a dead letter, which an operator could replay.
+	// Others do, with revision 0.
 	cancel := strings.NewReplacer("Order Completed", "Order Cancelled").Replace(trackedOrder)
 	require.Equal(t, http.StatusOK, g.track(t, "/v1/batch", basic(key), "", batchOf(cancel, badCall)).code)
 	require.Len(t, host.refused, 1)

@@ -89,7 +89,7 @@ func TestPublisherKeepsOrder(t *testing.T) {
 	}
 }
 
-// Messages with a key that has no queue are returned, and only those get a *ReturnedError.
+// Messages with a key that has no queue are returned, and only they get a *ReturnedError.
 func TestPublisherReportsReturned(t *testing.T) {
 	for _, window := range []int{1, 50} {
 		r := newPublisherTest(t, sharedBroker(t).URL(), PublisherOptions{Window: window})

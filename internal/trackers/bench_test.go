@@ -9,7 +9,8 @@ import (
 	"footfall/messages"
 )
 
-// BenchmarkDecode compares 100 purchases of Segment's Python SDK with the same as POST /v1/events takes them.
+// BenchmarkDecode compares 100 purchases of Segment's Python SDK with the same as POST /v1/events
+// takes them.
 func BenchmarkDecode(b *testing.B) {
 	var batch, events bytes.Buffer
 	batch.WriteString(`{"batch": [`)

@@ -14,7 +14,8 @@ import (
 	"footfall/messages"
 )
 
-// TestDocumentedUses sends each call in the table of docs/start/connect-a-shop.md, and compares what becomes of it. No other call is used.
+// TestDocumentedUses sends each call in the table of docs/start/connect-a-shop.md, and compares
+// what becomes of it. No other call is used.
 func TestDocumentedUses(t *testing.T) {
 	page, err := os.ReadFile("../../docs/start/connect-a-shop.md")
 	require.NoError(t, err)

@@ -93,7 +93,7 @@ func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (
 	return rec, scores, members, err
 }
 
-// checkWhole fails with *messages.FieldError if the warehouse lacks purchases that the present
+// checkWhole fails with *messages.FieldError if the warehouse lacks purchases that the current
 // state has: it may be younger than the customer.
 func checkWhole(today *actors.Answer, events []*footfallv1.Event) error {
 	rec, err := fold.RecordOf(today.CustomerID, today.Calendar, events)

@@ -3,6 +3,6 @@
 // the documentation states, TestSoak restarts nodes for half an hour.
 //
 // Nodes, RabbitMQ and PostgreSQL are real processes. All traffic between them passes proxies of the
-// test, which can block each direction. docs/design/fault-tests.md lists the faults and the checks, and says
-// how to run longer tests.
+// test, which can block each direction. docs/design/fault-tests.md lists the faults and the checks,
+// and says how to run longer tests.
 package chaos

@@ -302,9 +302,9 @@ func answers(r *footfallv1.BatchGetCustomersRequest, all *footfallv1.BatchGetCus
 	}
 }
 
-// publishToBroker publishes events to the broker directly, as docs/guides/publish-to-rabbitmq.md describes: with
-// the number of the shard, or without a shard, so that the nodes' bridge moves them to one. It
-// sends each event once. Steps that need a node go through one.
+// publishToBroker publishes events to the broker directly, as docs/guides/publish-to-rabbitmq.md
+// describes: with the number of the shard, or without a shard, so that the nodes' bridge moves them
+// to one. It sends each event once. Steps that need a node go through one.
 func (l *load) publishToBroker(sharded bool) func(context.Context, int, *rand.Rand) {
 	p := &brokerPublisher{url: l.c.Broker.URL()}
 	return func(ctx context.Context, client int, rng *rand.Rand) {

@@ -1,5 +1,5 @@
-// Package nodetest lets a test binary act as a node without TensorFlow, which starts much faster than
-// footfall-node. TestMain passes [Serve] to local.NodeMain.
+// Package nodetest lets a test binary act as a node without TensorFlow, which starts much faster
+// than footfall-node. TestMain passes [Serve] to local.NodeMain.
 package nodetest
 
 import (

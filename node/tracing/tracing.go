@@ -28,8 +28,8 @@ type Options struct {
 	// Endpoint is an OTLP collector (HTTP or gRPC) or a file for JSON lines, see
 	// [config.ParseTraceEndpoint]. Empty turns tracing off.
 	Endpoint string
-	// Sample is the share, from 0 to 1, of calls that get a trace, among those that come without
-	// one.
+	// Sample is the share, from 0 to 1, of calls that get a trace, among the calls that come
+	// without one.
 	Sample float64
 	// Node and Version identify the process in its traces.
 	Node, Version string

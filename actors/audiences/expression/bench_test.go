@@ -37,7 +37,7 @@ func shop(n, refunds int, cal *behavior.Calendar) (records []behavior.Record, en
 	return records, end
 }
 
-// rules are like those that ship.
+// rules resemble the shipped rules.
 var rules = []string{
 	"return_28 < 0.3 && spend_84 > 200",
 	"overdue > 2 && purchases >= 4",

@@ -158,8 +158,8 @@ func count(v int32) float64 {
 const longestGap = 365
 
 // Gaps counts the gaps between the shopping days of many customers. Element n is the number of gaps
-// of at least n days that ended with a purchase. The second half has those that have not ended: the
-// days since the last purchase of each customer. Sums of several Gaps are Gaps.
+// of at least n days that ended with a purchase. The second half has the gaps that have not ended:
+// the days since the last purchase of each customer. Sums of several Gaps are Gaps.
 type Gaps [2 * (longestGap + 1)]uint64
 
 // Add counts the gaps of a customer, as they are on a day.
@@ -182,7 +182,7 @@ func raise(counts []uint64, days int32) {
 const priorGaps = 3
 
 // returns estimates the chances that a customer buys within 7 and 28 days: the share of the own
-// gaps that ended so soon, among those that were at least as long as today's. A few gaps of the
+// gaps that ended so soon, among the gaps that were at least as long as today's. A few gaps of the
 // population are added, since most customers have few. They are missing without a purchase.
 func (g *Gaps) returns(r behavior.Rhythm) (within7, within28 float64) {
 	if r.Days < 0 {

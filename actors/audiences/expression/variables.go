@@ -95,7 +95,7 @@ var known = withFeatures([variables]variable{
 	expectedSpend:  {name: "expected_spend", need: needValue, daily: true, meaning: "money to expect in the next 365 days"},
 
 	events:           {name: "events", need: needLifetime, whole: true, meaning: "events of all kinds"},
-	purchases:        {name: "purchases", need: needLifetime, whole: true, meaning: "orders, without those that were refunded in full"},
+	purchases:        {name: "purchases", need: needLifetime, whole: true, meaning: "orders, excluding fully refunded ones"},
 	shoppingDays:     {name: "shopping_days", need: needLifetime, whole: true, meaning: "days with a purchase"},
 	spend:            {name: "spend", need: needLifetime, meaning: "money spent, without what was refunded"},
 	discount:         {name: "discount", need: needLifetime, meaning: "money saved by discounts"},

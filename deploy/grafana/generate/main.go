@@ -1,4 +1,4 @@
-// Generate writes Grafana's dashboards into a folder: `make dashboards`.
+// Generate writes Grafana's dashboards into a folder: `make generate`.
 package main
 
 import (

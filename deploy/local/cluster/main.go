@@ -142,8 +142,8 @@ type options struct {
 const (
 	// spareNodes get a configuration file but are not started, so that you can add them later.
 	spareNodes = 2
-	// minNodes is the minimum number of configuration files: docs/operate/scale.md grows a cluster from one
-	// node to five.
+	// minNodes is the minimum number of configuration files: docs/operate/scale.md grows a cluster
+	// from one node to five.
 	minNodes = 5
 	// defaultPort and gossipPort are the first node's, and the defaults of a node.
 	defaultPort = 8080

@@ -1,4 +1,5 @@
-// Package publisher_test runs the recipes against a real broker, with the users and permissions of docs/guides/publish-to-rabbitmq.md.
+// Package publisher_test runs the recipes against a real broker, with the users and permissions of
+// docs/guides/publish-to-rabbitmq.md.
 package publisher_test
 
 import (
@@ -57,7 +58,8 @@ var recipes = []recipe{
 
 const recipeShards = 8
 
-// TestPublisherRecipes publishes with every recipe, as the user in publish-to-rabbitmq.md, and checks where each event arrives.
+// TestPublisherRecipes publishes with every recipe, as the user in publish-to-rabbitmq.md, and
+// checks where each event arrives.
 func TestPublisherRecipes(t *testing.T) {
 	tracer := local.User{Name: "tracer", Password: "secret", Configure: ".*", Write: ".*", Read: ".*"}
 	b := local.TestBroker(t, local.BrokerOptions{Users: append(documentedUsers(t), tracer)})
@@ -132,7 +134,8 @@ func TestPublisherRecipes(t *testing.T) {
 	require.Equal(t, unsharded, queued)
 }
 
-// TestPublisherMayOnlyPublish checks that the permissions in publish-to-rabbitmq.md allow publishing events and nothing else.
+// TestPublisherMayOnlyPublish checks that the permissions in publish-to-rabbitmq.md allow
+// publishing events and nothing else.
 func TestPublisherMayOnlyPublish(t *testing.T) {
 	b := local.TestBroker(t, local.BrokerOptions{Users: documentedUsers(t)})
 	topology := declareTopology(t, b.URL())
@@ -178,8 +181,9 @@ func trace(t *testing.T, b *local.Broker, exchange string) <-chan amqp.Delivery 
 	return deliveries
 }
 
-// requireChannelForEachStream reads the traces of n messages of one program and checks that each stream had its own
-// channel. Brokers before 4.0 may lose messages published to several streams on one channel.
+// requireChannelForEachStream reads the traces of n messages of one program and checks that each
+// stream had its own channel. Brokers before 4.0 may lose messages published to several streams on
+// one channel.
 func requireChannelForEachStream(t *testing.T, traces <-chan amqp.Delivery, n int) {
 	t.Helper()
 	keys := map[string]any{}
@@ -215,8 +219,8 @@ func declareTopology(t *testing.T, url string) rabbitmq.Topology {
 	return topology
 }
 
-// prepare installs the dependencies of a recipe, once per checkout, and returns the folder to run it in. It skips the test if
-// the machine lacks the language.
+// prepare installs the dependencies of a recipe, once per checkout, and returns the folder to run
+// it in. It skips the test if the machine lacks the language.
 func (r *recipe) prepare(t *testing.T) string {
 	t.Helper()
 	for _, program := range r.needs {

@@ -61,7 +61,8 @@ func FuzzClientAddr(f *testing.F) {
 	})
 }
 
-// Each client of a trusted proxy has its own limit, and none passes for a program on this machine, which has no limit.
+// Each client of a trusted proxy has its own limit, and none passes for a program on this machine,
+// which has no limit.
 func TestLimitsBehindProxies(t *testing.T) {
 	a, err := New(Config{
 		Limits: Limits{RequestsPerSecond: 1, RequestBurst: 1}, TrustedProxies: proxies,

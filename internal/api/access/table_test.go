@@ -52,7 +52,8 @@ func TestRoleOfRoute(t *testing.T) {
 	}
 }
 
-// TestProxiesPassTrackers compares the paths that proxies pass to nodes, in the documentation and the Helm chart, with the table.
+// TestProxiesPassTrackers compares the paths that proxies pass to nodes, in the documentation and
+// the Helm chart, with the table.
 func TestProxiesPassTrackers(t *testing.T) {
 	read := func(path string) string {
 		b, err := os.ReadFile(path)

@@ -216,7 +216,7 @@ func (c *converter) convert(ctx context.Context, t *tables.Table) (err error) {
 const guestKey = 0
 
 // identify joins a guest who has ordered with the customers that have ordered in the same browser.
-// The lines are those orders.
+// Each line is such an order.
 func (c *converter) identify(guest string, lines []line) error {
 	if !slices.ContainsFunc(lines, func(l line) bool { return string(l.customer) == guest }) {
 		return nil

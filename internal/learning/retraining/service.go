@@ -49,8 +49,8 @@ type Service struct {
 	// Outcomes compares a version with the champion, per customer, on the outcomes since the end of
 	// a day. It is nil without a warehouse.
 	Outcomes func(ctx context.Context, c *inference.Contract, champion string, since int32) ([]Outcome, error)
-	// WrittenThrough returns the last day that the warehouse has written for a shard. It is nil without
-	// a warehouse.
+	// WrittenThrough returns the last day that the warehouse has written for a shard. It is nil
+	// without a warehouse.
 	WrittenThrough func(shard int) string
 	// Promote lets a canary serve all customers once its outcomes are known and not worse.
 	// Otherwise an operator decides.
@@ -155,7 +155,8 @@ func (s *Service) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Workers read the warehouse. While it lags, as after an import, they would see too short a history.
+	// Workers read the warehouse. While it lags, as after an import, they would see too short a
+	// history.
 	if s.WrittenThrough == nil || s.WrittenThrough(0) >= last {
 		if err := s.requestIfDue(ctx, t, states, last); err != nil {
 			return err

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// link is the network between an SDK and the node. If the node is down, or a response is to be lost, it cuts the connection.
+// link is the network between an SDK and the node. If the node is down, or a response is to be
+// lost, it cuts the connection.
 type link struct {
 	*httptest.Server
 	lose   atomic.Bool

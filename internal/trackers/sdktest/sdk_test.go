@@ -47,8 +47,8 @@ var programs = map[string]string{
 	"Snowplow for Java":             "java/SnowplowShop.java",
 }
 
-// TestSDKs has a shop for each SDK report what its customers do, while answers are lost, the network fails, and the node is killed. Afterwards
-// each customer has done exactly that.
+// TestSDKs has a shop for each SDK report what its customers do, while answers are lost, the
+// network fails, and the node is killed. Afterwards each customer has done exactly that.
 func TestSDKs(t *testing.T) {
 	if os.Getenv("FOOTFALL_TRACKERS_PYTHON") == "" {
 		local.SkipMissing(t, `FOOTFALL_TRACKERS_PYTHON is not set: run make tracker-sdks, then eval "$(make -s env)"`)
@@ -80,7 +80,8 @@ func TestSDKs(t *testing.T) {
 		wg.Wait()
 		require.NoError(t, errors.Join(errs...))
 	}
-	// sell has all shops sell for some time, and until the network or the node has failed each of them.
+	// sell has all shops sell for some time, and until the network or the node has failed each of
+	// them.
 	sell := func(least time.Duration) {
 		t.Helper()
 		end := time.Now().Add(least)
@@ -260,7 +261,8 @@ func (s *shop) sellUntil(ctx context.Context, done func() bool) error {
 	return nil
 }
 
-// visit has the next customer look around, log in, buy, and return something. Every fourth one does not log in, every third one keeps everything.
+// visit has the next customer look around, log in, buy, and return something. Every fourth one does
+// not log in, every third one keeps everything.
 func (s *shop) visit() error {
 	i := len(s.want)
 	name := strings.ToLower(strings.ReplaceAll(s.title, " ", "-"))
@@ -313,7 +315,8 @@ func (s *shop) visit() error {
 
 var marker = regexp.MustCompile(`(?m)^[ \t]*(?:#|//) (CONNECT|END)$`)
 
-// openShop starts the program or page of a shop, with the lines that the documentation gives for its SDK.
+// openShop starts the program or page of a shop, with the lines that the documentation gives for
+// its SDK.
 func (c *cluster) openShop(t *testing.T, sdk docs.Connection, program string) *shop {
 	t.Helper()
 	s := &shop{title: sdk.Title, link: newLink(t, c.node.HTTP), want: map[string]totals{}}

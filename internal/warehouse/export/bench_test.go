@@ -12,7 +12,8 @@ import (
 	"footfall/behavior"
 )
 
-// BenchmarkRows writes the rows of customers with a year of about sixty shopping days, as a training on the history of a large shop does.
+// BenchmarkRows writes the rows of customers with a year of about sixty shopping days, as a
+// training on the history of a large shop does.
 func BenchmarkRows(b *testing.B) {
 	cal := behavior.NewCalendar(newYork)
 	const start, customers = int32(19_000), 4000

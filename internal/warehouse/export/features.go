@@ -13,8 +13,9 @@ type LabelFunc func(customerID string, day int32) Labels
 // ProgressFunc receives the last exported day and the number of rows so far.
 type ProgressFunc func(day int32, rows int)
 
-// Features folds h and writes one row for every customer with a purchase, at the end of each selected day, in order
-// of day and customer ID. It returns the number of rows and does not close w. labels and progress may be nil.
+// Features folds h and writes one row for every customer with a purchase, at the end of each
+// selected day, in order of day and customer ID. It returns the number of rows and does not close
+// w. labels and progress may be nil.
 func Features(ctx context.Context, h History, days Days, labels LabelFunc, w Writer, progress ProgressFunc) (int, error) {
 	out := rowWriter{w: w, labels: labels, progress: progress}
 	_, err := FoldHistory(ctx, h, days, func(f *Fold, first, day int32) error {
@@ -37,7 +38,8 @@ type rowWriter struct {
 // batchRows is how many rows are written at once.
 const batchRows = 1024
 
-// write writes the rows of one day. customers are in order of ID; first is the first day of the history.
+// write writes the rows of one day. customers are in order of ID; first is the first day of the
+// history.
 func (o *rowWriter) write(customers iter.Seq2[string, behavior.Record], first, day int32, cal *behavior.Calendar) error {
 	defer o.snapshot.Close()
 	date, at := behavior.FormatDate(day), cal.LastMilli(day)

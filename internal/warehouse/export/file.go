@@ -9,8 +9,8 @@ import (
 	"github.com/google/renameio/v2"
 )
 
-// WriteFile writes a file atomically: it writes a temporary file in the same folder, syncs it, and renames it. It
-// creates the folder if necessary.
+// WriteFile writes a file atomically: it writes a temporary file in the same folder, syncs it, and
+// renames it. It creates the folder if necessary.
 func WriteFile(path string, write func(w io.Writer) error) error {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o755); err != nil {

@@ -32,8 +32,8 @@ type Fold struct {
 	rows     uint64
 }
 
-// apply applies one event. An invalid event is an error, because a node would reject it and training data must not
-// silently differ from production.
+// apply applies one event. An invalid event is an error, because a node would reject it and
+// training data must not silently differ from production.
 func (f *Fold) apply(ev *footfallv1.Event) error {
 	f.rows++
 	if err := f.events.Apply(ev); err != nil {
@@ -60,7 +60,8 @@ func sorted(customers iter.Seq2[string, behavior.Record]) iter.Seq2[string, beha
 // Days selects the days to export.
 type Days struct {
 	Every Interval
-	// From and To are the first and last day, as days since 1970-01-01. 0 means the first and last of the history.
+	// From and To are the first and last day, as days since 1970-01-01. 0 means the first and last
+	// of the history.
 	From, To int32
 }
 
@@ -81,8 +82,9 @@ func (d Days) includes(day int32) bool {
 // isSunday relies on 1970-01-01 being a Thursday.
 func isSunday(day int32) bool { return day%7 == 3 }
 
-// FoldHistory applies all events of h. At the end of each selected day it calls dayEnded, which may be nil; first is
-// the day of the first event. An event of a day that has already ended is an error.
+// FoldHistory applies all events of h. At the end of each selected day it calls dayEnded, which may
+// be nil; first is the day of the first event. An event of a day that has already ended is an
+// error.
 func FoldHistory(ctx context.Context, h History, days Days, dayEnded func(f *Fold, first, day int32) error) (*Fold, error) {
 	events, err := fold.NewMemory(h.Location, h.Currency)
 	if err != nil {

@@ -7,21 +7,21 @@ import (
 	"footfall/behavior"
 )
 
-// Summary is the input for models of customer lifetime value. It has the columns of the summary in the Python
-// package lifetimes, which does not count the first purchase.
+// Summary is the input for models of customer lifetime value. It has the columns of the summary in
+// the Python package lifetimes, which does not count the first purchase.
 type Summary struct {
 	CustomerID string
 	// Frequency is the number of shopping days after the first.
 	Frequency uint64
-	// Recency is the time from the first to the last shopping day, and T from the first one to the end of the
-	// observation. [Summaries] sets the unit.
+	// Recency is the time from the first to the last shopping day, and T from the first one to the
+	// end of the observation. [Summaries] sets the unit.
 	Recency, T float64
 	// MonetaryValue is the mean spend per shopping day after the first; 0 without such days.
 	MonetaryValue float64
 }
 
-// Summaries returns the summary of each customer with a purchase up to the end of day, in order of ID. unit is in
-// days: 1, or 7 for weeks.
+// Summaries returns the summary of each customer with a purchase up to the end of day, in order of
+// ID. unit is in days: 1, or 7 for weeks.
 func Summaries(f *Fold, day int32, unit float64) []Summary {
 	var all []Summary
 	for id, rec := range f.Customers() {

@@ -23,8 +23,9 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Past is the history in a warehouse, or one part of it: the customers who would be in shard Part if there were Parts shards. It has what
-// features and labels need: orders, refunds and campaigns that count, under the ID that the customer has today.
+// Past is the history in a warehouse, or one part of it: the customers who would be in shard Part
+// if there were Parts shards. It has what features and labels need: orders, refunds and campaigns
+// that count, under the ID that the customer has today.
 type Past struct {
 	// FirstDay and LastDay are the first day of the whole warehouse, and its last one that has ended.
 	FirstDay, LastDay int32
@@ -51,7 +52,8 @@ type source struct {
 	own bool
 }
 
-// owner is the customer to whom belongs what an ID did after since and up to until, in Unix microseconds.
+// owner is the customer to whom belongs what an ID did after since and up to until, in Unix
+// microseconds.
 type owner struct {
 	customer     string
 	since, until int64
@@ -113,13 +115,15 @@ func counts(result string) bool {
 	return result == "applied" || result == "corrected" || result == "held"
 }
 
-// slack is what clocks of two nodes, and a message on its way between them, may differ by. An ID has nothing new for weeks after it has joined.
+// slack is what clocks of two nodes, and a message on its way between them, may differ by. An ID
+// has nothing new for weeks after it has joined.
 const slack = int64(24 * time.Hour / time.Microsecond)
 
 // survey is what a first reading finds out about some IDs.
 type survey struct {
 	past *Past
-	// joins are the IDs that were merged into a customer, with the time; ends are the times at which an ID joined others.
+	// joins are the IDs that were merged into a customer, with the time; ends are the times at
+	// which an ID joined others.
 	joins   map[string][]owner
 	ends    map[string][]int64
 	changes []change
@@ -132,7 +136,8 @@ type change struct {
 	report
 }
 
-// OpenPast reads a warehouse once, to learn which events count. Nodes may write and merge files meanwhile.
+// OpenPast reads a warehouse once, to learn which events count. Nodes may write and merge files
+// meanwhile.
 func OpenPast(ctx context.Context, w *warehouse.Warehouse, loc *time.Location, number, parts int) (p *Past, err error) {
 	err = warehouse.Retry(func() error {
 		p, err = openPast(ctx, w, loc, number, parts)
@@ -325,7 +330,8 @@ func (s *survey) read(wanted func(id string) bool) func([]surveyed) error {
 	}
 }
 
-// missing returns the IDs that were merged into customers, but were not read yet, sorted. It adds them to asked.
+// missing returns the IDs that were merged into customers, but were not read yet, sorted. It adds
+// them to asked.
 func (s *survey) missing(asked map[string]bool) (ids []string) {
 	for _, joins := range s.joins {
 		for _, j := range joins {
@@ -462,7 +468,8 @@ func (p *Past) read(ctx context.Context, m *month) ([]dated, error) {
 	}), nil
 }
 
-// readOf reads the rows of a file, or only the rows of merged IDs if the file has no other customers of this part.
+// readOf reads the rows of a file, or only the rows of merged IDs if the file has no other
+// customers of this part.
 func readOf[R any](ctx context.Context, p *Past, f source, each func([]R) error) error {
 	switch {
 	case f.own:

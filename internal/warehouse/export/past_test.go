@@ -81,7 +81,8 @@ func (l *logs) open(part, parts int) *Past {
 	return p
 }
 
-// TestPastHasWhatCounts reports a history with all that can go wrong, and reads it from the warehouse as it was.
+// TestPastHasWhatCounts reports a history with all that can go wrong, and reads it from the
+// warehouse as it was.
 func TestPastHasWhatCounts(t *testing.T) {
 	data, err := datasets.Open(t.Context(), "synthetic?customers=50&events=3000&days=120&seed=7", datasets.Options{})
 	require.NoError(t, err)
@@ -148,8 +149,9 @@ func TestPastHasWhatCounts(t *testing.T) {
 	}
 }
 
-// content describes an event. Amounts may be written in another way.
-// TestPastOfMergedFiles replaces all files by others with the same rows after the past was opened, as nodes do when they merge files.
+// content describes an event. Amounts may be written in another way. TestPastOfMergedFiles replaces
+// all files by others with the same rows after the past was opened, as nodes do when they merge
+// files.
 func TestPastOfMergedFiles(t *testing.T) {
 	l := newLogs(t)
 	data, err := datasets.Open(t.Context(), "synthetic?customers=5&events=200&days=70&seed=7", datasets.Options{})
@@ -186,7 +188,8 @@ func content(ev *footfallv1.Event) string {
 	return fmt.Sprint(ev.CustomerId, ev.EventId, ev.Time.AsTime(), flat.Digest)
 }
 
-// TestPartsHaveTheRowsOfTheWhole exports features in parts, which have the rows that an export of the data set has.
+// TestPartsHaveTheRowsOfTheWhole exports features in parts, which have the rows that an export of
+// the data set has.
 func TestPartsHaveTheRowsOfTheWhole(t *testing.T) {
 	data, err := datasets.Open(t.Context(), "synthetic?customers=40&events=2000&days=90&seed=7", datasets.Options{})
 	require.NoError(t, err)

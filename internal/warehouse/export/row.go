@@ -22,7 +22,8 @@ type Row struct {
 	Labels
 }
 
-// Labels say what a customer did after the end of a day. A label is nil if the history ends too early.
+// Labels say what a customer did after the end of a day. A label is nil if the history ends too
+// early.
 type Labels struct {
 	Purchase7d, Churn28d *bool
 	// Redeem28d is also nil if the customer had no active campaign.

@@ -13,7 +13,8 @@ import (
 	"footfall/behavior"
 )
 
-// Writer writes rows in one file format. Close completes the file; it does not close the underlying io.Writer.
+// Writer writes rows in one file format. Close completes the file; it does not close the underlying
+// io.Writer.
 type Writer interface {
 	Write(rows []Row) error
 	Close() error
@@ -25,8 +26,9 @@ type Metadata struct{ Key, Value string }
 // groupRows is the number of rows in a row group, which a reader has in memory.
 const groupRows = 1 << 16
 
-// NewParquet returns a writer for Parquet, compressed with Zstandard. The metadata footfall.features and footfall.groups have the names of the
-// features and of their groups in order, with commas between them.
+// NewParquet returns a writer for Parquet, compressed with Zstandard. The metadata
+// footfall.features and footfall.groups have the names of the features and of their groups in
+// order, with commas between them.
 func NewParquet(w io.Writer, metadata ...Metadata) Writer {
 	var names, groups []string
 	for i := range behavior.FeatureTable {
@@ -77,8 +79,8 @@ func (p *parquetWriter) Write(rows []Row) error {
 
 func (p *parquetWriter) Close() error { return p.w.Close() }
 
-// NewCSV returns a writer for CSV with a header. It has the columns of the Parquet file, with the sequence as 50
-// columns s<day>_<name>. Unknown labels are empty.
+// NewCSV returns a writer for CSV with a header. It has the columns of the Parquet file, with the
+// sequence as 50 columns s<day>_<name>. Unknown labels are empty.
 func NewCSV(w io.Writer) Writer {
 	c := &csvWriter{w: csv.NewWriter(w)}
 	var header []string

@@ -63,7 +63,8 @@ func (g *goods) pair(names [levels]string) uint32 {
 	return n
 }
 
-// by returns the numbers of departments or products by pair, and their names. Later pairs do not change them.
+// by returns the numbers of departments or products by pair, and their names. Later pairs do not
+// change them.
 func (g *goods) by(l level) (of []uint32, names []string) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -78,11 +79,13 @@ func (g *goods) number(l level, name string) (n uint32, ok bool) {
 	return n, ok
 }
 
-// baskets has the valid orders of many customers on some days, with their lines. A line takes about six bytes.
+// baskets has the valid orders of many customers on some days, with their lines. A line takes about
+// six bytes.
 type baskets struct {
 	goods     *goods
 	customers []string
-	// ends has the end of each customer's orders in data, which are two or three numbers and their lines.
+	// ends has the end of each customer's orders in data, which are two or three numbers and their
+	// lines.
 	ends []int
 	data packed
 	// lines is a reused buffer for the lines of one order.
@@ -148,7 +151,8 @@ func (b *baskets) each(wanted func(day int32) bool, visit func(customer string, 
 	}
 }
 
-// addUp calls add for all baskets, on as many cores as there are, each with a sum of its own, and returns the sum of these sums.
+// addUp calls add for all baskets, on as many cores as there are, each with a sum of its own, and
+// returns the sum of these sums.
 func addUp[S any](all []*baskets, empty func() S, add func(S, *baskets), merge func(into, from S)) S {
 	var (
 		wg    sync.WaitGroup

@@ -14,7 +14,8 @@ import (
 	"footfall/internal/warehouse"
 )
 
-// TestSlowReading checks that the history is read once, although the first callers give up, and that reports do not wait for changes of a large one.
+// TestSlowReading checks that the history is read once, although the first callers give up, and
+// that reports do not wait for changes of a large one.
 func TestSlowReading(t *testing.T) {
 	var names, readings atomic.Int32
 	ready := make(chan struct{})

@@ -35,7 +35,8 @@ func firstDay(month int32) int32 {
 	return int32(time.Date(int(month/12), time.Month(month%12+1), 1, 0, 0, 0, 0, time.UTC).Unix() / 86_400)
 }
 
-// monthsCube sums customers and their spend by the month of the first order and the months since, such as "24299 3".
+// monthsCube sums customers and their spend by the month of the first order and the months since,
+// such as "24299 3".
 func monthsCube(ctx context.Context, h *History, p Parameters) (Cube, error) {
 	last, err := p.Day("date", h.Today)
 	if err != nil {

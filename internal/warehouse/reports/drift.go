@@ -39,14 +39,15 @@ const (
 	// normalAfter is how many days a change lasts until it is normal.
 	normalAfter = 84
 	driftDays   = normalAfter + 7*(usualWeeks+1)
-	// A change must be larger than that by chance, and than the largest among the usual weeks, by these factors.
+	// A change must be larger than that by chance, and than the largest among the usual weeks, by
+	// these factors.
 	overChance, overUsual = 3, 2
 	// leastEvents is the number of events whose absence is no chance.
 	leastEvents = 20
 )
 
-// habits are the features that are compared, in the order of the report. limit is the population stability index that a change exceeds at
-// least, above the index of every clean week of a grocer.
+// habits are the features that are compared, in the order of the report. limit is the population
+// stability index that a change exceeds at least, above the index of every clean week of a grocer.
 var habits = []struct {
 	feature string
 	limit   float64
@@ -184,12 +185,14 @@ func (w *weeks) between(after, through int) []int64 {
 type verdict struct {
 	week, usual []int64
 	psi, limit  float64
-	// since is the first day of the change, -1 if there is none. missing: most of the change is that values are missing.
+	// since is the first day of the change, -1 if there is none. missing: most of the change is
+	// that values are missing.
 	since   int
 	missing bool
 }
 
-// judge goes through all days: once a week is different, the weeks before remain the usual ones until the change ends or has become normal.
+// judge goes through all days: once a week is different, the weeks before remain the usual ones
+// until the change ends or has become normal.
 func (w *weeks) judge(minLimit float64) (v verdict, ok bool) {
 	v.since = -1
 	for day := w.first + 7*(leastWeeks+1) - 1; day < driftDays; day++ {
@@ -240,8 +243,8 @@ func (w *weeks) mean(week []int64) float64 {
 // minShare is the minimum share of a bin: an empty one has a large weight, but not an infinite one.
 const minShare = 1e-4
 
-// stability returns the population stability index of counts by value. Its bins end at the deciles of the usual counts; a value on an edge belongs
-// to the bin above.
+// stability returns the population stability index of counts by value. Its bins end at the deciles
+// of the usual counts; a value on an edge belongs to the bin above.
 func stability(usual, now []int64) (psi float64) {
 	before, after := float64(total(usual)), float64(total(now))
 	if before == 0 || after == 0 {
@@ -299,8 +302,9 @@ func silentFeeds(cube Cube) (out []silence) {
 	return out
 }
 
-// isSilent reports whether something stopped suddenly, unlike a season that fades, and has been away more than twice as long as ever before, although
-// [leastEvents] should have come meanwhile. last is the last day on which it came.
+// isSilent reports whether something stopped suddenly, unlike a season that fades, and has been
+// away more than twice as long as ever before, although [leastEvents] should have come meanwhile.
+// last is the last day on which it came.
 func isSilent(days []int64) (last int, ok bool) {
 	first, longest := -1, closedDays-1
 	for day, n := range days {

@@ -79,7 +79,8 @@ func (s *grocer) until(t *testing.T, last int32, change func(*footfallv1.Purchas
 	}
 }
 
-// unusual returns the features of the report of the last day that are not as usual, with their states.
+// unusual returns the features of the report of the last day that are not as usual, with their
+// states.
 func (s *grocer) unusual(t *testing.T) map[string]string {
 	table := driftOf(t, s.counts.Rows(), s.day-1)
 	out := map[string]string{}
@@ -103,7 +104,8 @@ func driftOf(t *testing.T, rows []warehouse.Distribution, last int32) *Table {
 	return table
 }
 
-// TestDrift begins changes in the middle of a year of real purchases. A week later, the report has found each, and nothing in the unchanged year.
+// TestDrift begins changes in the middle of a year of real purchases. A week later, the report has
+// found each, and nothing in the unchanged year.
 func TestDrift(t *testing.T) {
 	scale := func(text *string, by float64) {
 		v, err := messages.ParseMoney(*text)
@@ -188,7 +190,8 @@ func TestSilentFeeds(t *testing.T) {
 	}
 }
 
-// TestShopWithoutDiscounts checks that a feature without values is no change, and a number that JSON can have.
+// TestShopWithoutDiscounts checks that a feature without values is no change, and a number that
+// JSON can have.
 func TestShopWithoutDiscounts(t *testing.T) {
 	const last = 20_000
 	var rows []warehouse.Distribution

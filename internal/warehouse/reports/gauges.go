@@ -12,7 +12,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Gauges exports numbers of reports for dashboards, a few hundred in all. It implements prometheus.Collector.
+// Gauges exports numbers of reports for dashboards, a few hundred in all. It implements
+// prometheus.Collector.
 type Gauges struct {
 	mu     sync.Mutex
 	values map[string][]prometheus.Metric // by report
@@ -90,7 +91,8 @@ func numberIn(v *structpb.Value) (float64, bool) {
 	return v.GetNumberValue(), ok
 }
 
-// textIn returns the label for a cell. Numbers such as the months of a cohort have two digits, so that they sort as texts.
+// textIn returns the label for a cell. Numbers such as the months of a cohort have two digits, so
+// that they sort as texts.
 func textIn(v *structpb.Value) string {
 	if n, ok := v.GetKind().(*structpb.Value_NumberValue); ok {
 		return fmt.Sprintf("%02v", n.NumberValue)

@@ -49,8 +49,8 @@ type Order struct {
 	Offset       int64
 }
 
-// Sum calls cube with the customers of each shard, at most GOMAXPROCS at once, and adds the results up. Guests are left out. A customer is valid
-// until the next one.
+// Sum calls cube with the customers of each shard, at most GOMAXPROCS at once, and adds the results
+// up. Guests are left out. A customer is valid until the next one.
 func (h *History) Sum(ctx context.Context, cube func(iter.Seq[*Customer]) Cube) (Cube, error) {
 	var (
 		wg     sync.WaitGroup

@@ -17,7 +17,8 @@ import (
 	"footfall/messages"
 )
 
-// TestHistory writes random histories into a warehouse and compares the orders that count, and their lines, with the records of the customers.
+// TestHistory writes random histories into a warehouse and compares the orders that count, and
+// their lines, with the records of the customers.
 func TestHistory(t *testing.T) {
 	zone, err := time.LoadLocation("America/New_York")
 	require.NoError(t, err)

@@ -24,7 +24,8 @@ func date(year int, month time.Month, day int) time.Time {
 	return time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
 }
 
-// easter returns Easter Sunday in the Gregorian calendar, by the algorithm of Meeus, Jones and Butcher.
+// easter returns Easter Sunday in the Gregorian calendar, by the algorithm of Meeus, Jones and
+// Butcher.
 func easter(year int) time.Time {
 	a, b, c := year%19, year/100, year%100
 	h := (19*a + b - b/4 - (b-(b+8)/25+1)/3 + 15) % 30

@@ -107,7 +107,8 @@ func TestAgainstSQL(t *testing.T) {
 	t.Run("customers", j.testCustomers)
 }
 
-// testProducts compares the reports trends and together with plain SQL, and the customers of their rows with the expressions.
+// testProducts compares the reports trends and together with plain SQL, and the customers of their
+// rows with the expressions.
 func (j *journey) testProducts(t *testing.T) {
 	sql := func(text string, p Parameters) warehousetest.Table {
 		pairs := []string{"$name", map[string]string{"department": "department", "product": "product_id"}[p["by"]]}

@@ -40,7 +40,8 @@ func (p *people) add(id string, orders []Order) {
 	p.data = data.closed()
 }
 
-// sorted yields the customers with one ID, in order; several those with several IDs; all yields both. Each is valid until the next one.
+// sorted yields the customers with one ID, in order; several those with several IDs; all yields
+// both. Each is valid until the next one.
 func (p *people) sorted() iter.Seq[*Customer]  { return p.between(0, p.joined) }
 func (p *people) several() iter.Seq[*Customer] { return p.between(p.joined, len(p.data)-slack) }
 func (p *people) all() iter.Seq[*Customer]     { return p.between(0, len(p.data)-slack) }
@@ -221,7 +222,8 @@ type join struct {
 type loader struct {
 	calendar *behavior.Calendar
 	shards   map[int32]*people
-	// ended has the lives of IDs that joined others, and joined the customers who have the history of others.
+	// ended has the lives of IDs that joined others, and joined the customers who have the history
+	// of others.
 	ended  map[string][]life
 	joined map[string]life
 	// elsewhere: the files belong to other nodes.
@@ -233,7 +235,8 @@ type loader struct {
 // past is the history of the customers of some shards.
 type past struct {
 	shards map[int32]*people
-	// elsewhere are IDs that were merged into customers of these shards, and have orders in the shards of other nodes.
+	// elsewhere are IDs that were merged into customers of these shards, and have orders in the
+	// shards of other nodes.
 	elsewhere []string
 }
 
@@ -358,7 +361,8 @@ func (l *loader) missing(asked map[string]bool) (ids []string) {
 	return ids
 }
 
-// gather appends all order versions of a person. Of the lives of an ID, a customer has the one that ended when the two were joined.
+// gather appends all order versions of a person. Of the lives of an ID, a customer has the one that
+// ended when the two were joined.
 func (l *loader) gather(own *life, to []orderVersion) []orderVersion {
 	to = append(to, own.versions...)
 	for _, j := range own.joins {

@@ -5,7 +5,8 @@ import (
 	"math/bits"
 )
 
-// packed has numbers in twos: a byte with their lengths, then their lower bytes. That takes as little memory as varints, and a fraction of their time.
+// packed has numbers in twos: a byte with their lengths, then their lower bytes. That takes as
+// little memory as varints, and a fraction of their time.
 type packed []byte
 
 // slack is how many bytes must follow the last numbers, since next reads eight at a time.

@@ -33,10 +33,12 @@ var quality = &Report{
 }
 
 const (
-	// qualityWeeks are the weeks of the report; judgedWeeks of them decide whether a model has become worse.
+	// qualityWeeks are the weeks of the report; judgedWeeks of them decide whether a model has
+	// become worse.
 	qualityWeeks, judgedWeeks = 16, 4
-	// A model has become worse if right scores would save this much log-loss: twice as much as in any four weeks of an unchanged grocer. For few
-	// customers it must be more than chance, which is overOne divided by their number.
+	// A model has become worse if right scores would save this much log-loss: twice as much as in
+	// any four weeks of an unchanged grocer. For few customers it must be more than chance, which
+	// is overOne divided by their number.
 	leastLoss, overOne = .007, 30
 )
 
@@ -145,7 +147,8 @@ func qualityTable(ctx context.Context, q *Query) (*Table, error) {
 			}
 			t.Add(append([]any{name, period, Day(last - int32(7*from) - 6), Day(last - int32(7*to)), state}, cells...)...)
 		}
-		// Of the weeks from known on, all outcomes are known. Some scores have none, such as those for coupons without a campaign.
+		// Of the weeks from known on, all outcomes are known. Some scores have none, such as those
+		// for coupons without a campaign.
 		weeks, known := versions[v], int(warehouse.Horizon(v.label)+6)/7
 		judged := slices.Concat(weeks[known : known+judgedWeeks]...)
 		if slices.ContainsFunc(judged, func(p part) bool { return p.customers > 0 }) {
@@ -190,7 +193,8 @@ type measured struct {
 	customers int64
 	// happened is the share of customers for whom it came true.
 	happened float64
-	// auc is the probability that such a customer has a higher score than another one; equal scores count one half.
+	// auc is the probability that such a customer has a higher score than another one; equal scores
+	// count one half.
 	auc, aucError float64
 	// loss is the log-loss; without its avoidable part it is the log-loss of scores corrected to the
 	// outcomes, in ten equally wide bins.
@@ -207,7 +211,8 @@ func entropy(p float64) float64 {
 	return -p*math.Log(p) - (1-p)*math.Log(1-p)
 }
 
-// measure returns the quality of a version. Each customer has one score a week, so the standard error of several weeks is somewhat too small.
+// measure returns the quality of a version. Each customer has one score a week, so the standard
+// error of several weeks is somewhat too small.
 func measure(parts []part) (m measured) {
 	parts = slices.Clone(parts)
 	slices.SortFunc(parts, func(a, b part) int { return cmp.Compare(a.bin, b.bin) })
@@ -237,8 +242,8 @@ func measure(parts []part) (m measured) {
 		m.avoidable += t.customers / n * (-right*math.Log(score) - (1-right)*math.Log(1-score) - entropy(right))
 	}
 	m.customers, m.happened, m.loss = int64(math.Round(n)), hits/n, m.loss/n
-	// The share of the others below a customer for whom it came true, and above one for whom it did not, has the mean AUC. DeLong's standard error
-	// follows from the variance of these shares.
+	// The share of the others below a customer for whom it came true, and above one for whom it did
+	// not, has the mean AUC. DeLong's standard error follows from the variance of these shares.
 	var below, above, squares, squaresAbove float64
 	for _, p := range merged {
 		miss := p.customers - p.happened

@@ -46,7 +46,8 @@ func qualityOf(t *testing.T, rows []warehouse.Quality, last int32) *Table {
 	return table
 }
 
-// TestQuality compares the report with the measures of single predictions, and checks that it warns of a model whose scores no longer hold.
+// TestQuality compares the report with the measures of single predictions, and checks that it warns
+// of a model whose scores no longer hold.
 func TestQuality(t *testing.T) {
 	const last = 20_000
 	random := rand.New(rand.NewPCG(1, 2))
@@ -85,7 +86,8 @@ func TestQuality(t *testing.T) {
 	}
 }
 
-// Few customers have a campaign, or order soon. Their outcomes count, and an amount has no estimate before.
+// Few customers have a campaign, or order soon. Their outcomes count, and an amount has no estimate
+// before.
 func TestQualityOfRareOutcomes(t *testing.T) {
 	const last = 20_000
 	var rows []warehouse.Quality

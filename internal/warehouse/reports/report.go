@@ -20,9 +20,11 @@ type Report struct {
 	// Description says in a sentence or two which question the report answers.
 	Description string
 	Parameters  []Parameter
-	// Cubes compute sums over the customers of some shards, by name. The owner of the shards calls them.
+	// Cubes compute sums over the customers of some shards, by name. The owner of the shards calls
+	// them.
 	Cubes map[string]func(context.Context, *History, Parameters) (Cube, error)
-	// Table makes the table from the cubes that it asks for. The node that was called for the report calls it.
+	// Table makes the table from the cubes that it asks for. The node that was called for the
+	// report calls it.
 	Table func(context.Context, *Query) (*Table, error)
 	// Gauges are the numbers that [Gauges] export: without parameters, the report has few rows.
 	Gauges []string
@@ -57,7 +59,8 @@ func (p Parameters) Day(name string, otherwise int32) (int32, error) {
 	return day, nil
 }
 
-// Count returns a parameter with a whole number from minValue to maxValue. It sets a missing one to otherwise.
+// Count returns a parameter with a whole number from minValue to maxValue. It sets a missing one to
+// otherwise.
 func (p Parameters) Count(name string, otherwise, minValue, maxValue int) (int, error) {
 	if p[name] == "" {
 		p[name] = strconv.Itoa(otherwise)
@@ -100,7 +103,8 @@ type Query struct {
 	// Today is the current day: the day of the newest event, unless the cluster uses the wall clock.
 	Today    int32
 	Currency string
-	// Parameters has the parameters of the call. Table adds the values of missing ones, so that the reader sees what applied.
+	// Parameters has the parameters of the call. Table adds the values of missing ones, so that the
+	// reader sees what applied.
 	Parameters Parameters
 	// Cube returns one of the report's cubes for all customers. more has further parameters.
 	Cube func(ctx context.Context, name string, more Parameters) (Cube, error)
@@ -109,7 +113,8 @@ type Query struct {
 // Table is the result of a report.
 type Table struct {
 	Columns []Column
-	// Rows have a cell for each column: a string, int, int64, float64, Money or Day; nil if it is missing.
+	// Rows have a cell for each column: a string, int, int64, float64, Money or Day; nil if it is
+	// missing.
 	Rows [][]any
 	// Grid shows the rows as the cells of a grid; nil for a plain table.
 	Grid *Grid
@@ -120,7 +125,8 @@ type Table struct {
 // Add adds a row.
 func (t *Table) Add(cells ...any) { t.Rows = append(t.Rows, cells) }
 
-// Grid has names of columns: those whose values are the headers of the grid's rows and columns, and those that a cell can show.
+// Grid has names of columns: those whose values are the headers of the grid's rows and columns, and
+// those that a cell can show.
 type Grid struct {
 	Rows, Columns string
 	Cells         []string
@@ -144,8 +150,8 @@ const (
 	Amount Type = "money"
 	Share  Type = "share" // 1 is all
 	Date   Type = "date"
-	// Where has an expression for customers of the row, as lists of customers and audiences take it: those that the last column of type Count
-	// before it counts.
+	// Where has an expression for customers of the row, as lists of customers and audiences take
+	// it: those that the last column of type Count before it counts.
 	Where Type = "where"
 )
 

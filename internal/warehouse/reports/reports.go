@@ -149,7 +149,8 @@ func (r *Reports) Make(ctx context.Context, request *footfallv1.GetReportRequest
 			last, dated = q.Parameters[name], true
 		}
 	}
-	// Shops are closed on some days, but not for longer: then orders are missing, and all customers seem to have stayed away.
+	// Shops are closed on some days, but not for longer: then orders are missing, and all customers
+	// seem to have stayed away.
 	if until := behavior.FormatDate(lastOrder); lastOrder > 0 && behavior.FormatDate(lastOrder+closedDays) < last {
 		note := "The latest order is from " + until + ". The days since count as days without sales"
 		if dated {

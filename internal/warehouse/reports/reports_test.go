@@ -10,7 +10,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestLatestOrder checks that a report says if its last days have no orders, as after the import of an older export.
+// TestLatestOrder checks that a report says if its last days have no orders, as after the import of
+// an older export.
 func TestLatestOrder(t *testing.T) {
 	const today = 20_089 // 2025-01-01
 	for _, c := range []struct {

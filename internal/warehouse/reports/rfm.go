@@ -48,8 +48,8 @@ the customers of a row had spent in the year before the first day: this is at st
 	Gauges: []string{"customers", "spend"},
 }
 
-// group is a named part of the grid. The numbers are the first and the last of its bands; band 0 of recency has the latest buyers, band 0 of
-// frequency those with one shopping day.
+// group is a named part of the grid. The numbers are the first and the last of its bands; band 0 of
+// recency has the latest buyers, band 0 of frequency those with one shopping day.
 type group struct {
 	name, advice       string
 	recency, frequency [2]int
@@ -162,7 +162,8 @@ const (
 	weight = 1_000_000
 )
 
-// rhythmCube counts customers by the days between their shopping days ("gap 7"), and by the number of these ("days 12").
+// rhythmCube counts customers by the days between their shopping days ("gap 7"), and by the number
+// of these ("days 12").
 func rhythmCube(ctx context.Context, h *History, p Parameters) (Cube, error) {
 	day, err := p.Day("date", h.Today)
 	if err != nil {
@@ -209,8 +210,9 @@ var (
 	roundTimes = []int32{3, 4, 5, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 75, 100, 125, 150, 200, 250, 300, 400, 500, 750, 1000, 2000, longest}
 )
 
-// bandsOn returns the limits that fit the customers as they were on a day: most come back within the first band of recency, and hardly anybody
-// after the fourth. Customers with several shopping days are divided into quarters.
+// bandsOn returns the limits that fit the customers as they were on a day: most come back within
+// the first band of recency, and hardly anybody after the fourth. Customers with several shopping
+// days are divided into quarters.
 func bandsOn(ctx context.Context, q *Query, day int32) (*bands, error) {
 	rhythm, err := q.Cube(ctx, "rhythm", Parameters{"date": behavior.FormatDate(day)})
 	if err != nil {
@@ -222,7 +224,8 @@ func bandsOn(ctx context.Context, q *Query, day int32) (*bands, error) {
 	return b, nil
 }
 
-// limits finds the quantiles of a histogram, and the next larger round numbers. They differ, and the first ones are used without data.
+// limits finds the quantiles of a histogram, and the next larger round numbers. They differ, and
+// the first ones are used without data.
 func limits(into []int32, histogram Cube, key string, lowest int, quantiles []float64, round []int32) {
 	var total, sum int64
 	counts := make([]int64, longest+1)
@@ -387,7 +390,8 @@ func (b *bands) where(g *group, day int32) string {
 	return b.expression(g, fmt.Sprintf("recency_on(%q)", behavior.FormatDate(day)), "%d", shoppingDaysUntil(day))
 }
 
-// shoppingDaysUntil returns an expression for the number of a customer's shopping days up to the end of a day.
+// shoppingDaysUntil returns an expression for the number of a customer's shopping days up to the
+// end of a day.
 func shoppingDaysUntil(day int32) string {
 	return fmt.Sprintf("shopping_days_until(%q)", behavior.FormatDate(day))
 }
@@ -420,8 +424,8 @@ func (b *bands) expression(g *group, recency, days, frequency string) string {
 	return strings.Join(parts, " && ")
 }
 
-// movesCube sums customers and their money by the groups on two days, such as "0 4"; -1 stands for newcomers. The key "later" has the
-// customers who are in a later band of recency than before.
+// movesCube sums customers and their money by the groups on two days, such as "0 4"; -1 stands for
+// newcomers. The key "later" has the customers who are in a later band of recency than before.
 func movesCube(ctx context.Context, h *History, p Parameters) (Cube, error) {
 	from, err := p.Day("from", h.Today)
 	if err != nil {

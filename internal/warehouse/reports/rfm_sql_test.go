@@ -12,7 +12,8 @@ import (
 	"footfall/messages"
 )
 
-// testCustomers compares the reports rfm, flow and cohorts with plain SQL, and the customers of their rows with the expressions.
+// testCustomers compares the reports rfm, flow and cohorts with plain SQL, and the customers of
+// their rows with the expressions.
 func (j *journey) testCustomers(t *testing.T) {
 	const date, before = "2017-11-30", "2017-09-15"
 
@@ -26,7 +27,8 @@ func (j *journey) testCustomers(t *testing.T) {
 		recency[i], _ = strconv.Atoi(last[len(last)-1])
 		frequency[i+1], _ = strconv.Atoi(digits(grid.Rows[i+1][1])[0])
 	}
-	// The first limit of recency is just long enough for 55% of the time between shopping days, and so on.
+	// The first limit of recency is just long enough for 55% of the time between shopping days, and
+	// so on.
 	rhythm := strings.NewReplacer("$date", date, "$0", strconv.Itoa(recency[0]), "$1", strconv.Itoa(recency[1]), "$2", strconv.Itoa(recency[2]), "$3", strconv.Itoa(recency[3])).Replace(`
 		WITH days AS (SELECT DISTINCT customer_id, day FROM valid_orders WHERE day <= '$date'),
 		gaps AS (SELECT customer_id, day - lag(day) OVER (PARTITION BY customer_id ORDER BY day) AS gap FROM days),

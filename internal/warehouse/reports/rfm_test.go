@@ -22,7 +22,8 @@ type shop struct {
 	records   []behavior.Record
 }
 
-// newShop makes customers, of whom each has a usual gap between orders around some days. About one in ten never buys.
+// newShop makes customers, of whom each has a usual gap between orders around some days. About one
+// in ten never buys.
 func newShop(t *testing.T, customers int, gap float64) *shop {
 	t.Helper()
 	rnd := rand.New(rand.NewPCG(7, uint64(gap)))
@@ -56,7 +57,8 @@ func (s *shop) query(r *Report, p Parameters) *Query {
 	return q
 }
 
-// TestRowsListTheirCustomers checks for all reports of this package that the expression of each row finds as many customers as the row says.
+// TestRowsListTheirCustomers checks for all reports of this package that the expression of each row
+// finds as many customers as the row says.
 func TestRowsListTheirCustomers(t *testing.T) {
 	for _, gap := range []float64{7, 90} {
 		s := newShop(t, 3000, gap)

@@ -37,7 +37,8 @@ func compareKnown(a, b *orderVersion) int {
 	return cmp.Or(p.compare(&q), a.compare(&b.logPosition))
 }
 
-// logPosition is where a row comes from. Rows of the logs of different shards, or of a restored cluster, are in the order in which they were written.
+// logPosition is where a row comes from. Rows of the logs of different shards, or of a restored
+// cluster, are in the order in which they were written.
 type logPosition struct {
 	written, offset int64
 	shard, index    int32
@@ -71,8 +72,8 @@ func settle(versions []orderVersion, cal *behavior.Calendar, to []Order) []Order
 	return kept
 }
 
-// latest returns the last version of each order and refund, except for withdrawn ones. Of equal revisions a void counts, or else what came
-// last.
+// latest returns the last version of each order and refund, except for withdrawn ones. Of equal
+// revisions a void counts, or else what came last.
 func latest(versions []orderVersion) (orders, refunds []orderVersion) {
 	if !slices.ContainsFunc(versions, func(c orderVersion) bool { return !c.alone }) {
 		return versions, nil

@@ -37,11 +37,13 @@ var together = &Report{
 }
 
 const (
-	// mostPaired bounds the departments or products whose pairs are counted. A counter for each pair takes 2 MB for 500.
+	// mostPaired bounds the departments or products whose pairs are counted. A counter for each
+	// pair takes 2 MB for 500.
 	mostPaired = 500
 	// chance is the probability that a table has even one pair that chance alone explains.
 	chance = .05
-	// sizes is the number of classes of orders by the number of their different products: 1, 2 to 3, 4 to 7, and so on.
+	// sizes is the number of classes of orders by the number of their different products: 1, 2 to
+	// 3, 4 to 7, and so on.
 	sizes = 15
 	// mostWeeks is how many weeks the report covers at most.
 	mostWeeks = 12
@@ -84,7 +86,8 @@ type reader struct {
 	// last is the order that had a department or product last; lastProduct that for products.
 	last, lastProduct []int32
 	order             int32
-	// items are the different departments or products of the order, and size is the class of the order.
+	// items are the different departments or products of the order, and size is the class of the
+	// order.
 	items []uint32
 	size  int
 }
@@ -149,7 +152,8 @@ func ordersOf(all []*baskets, by level, w window) Cube {
 	return out
 }
 
-// pairCounts counts pairs of a list of departments or products. The pair of places i < j has the counter i·n + j.
+// pairCounts counts pairs of a list of departments or products. The pair of places i < j has the
+// counter i·n + j.
 type pairCounts struct {
 	*reader
 	// orders and customers have the pair; last is the customer who had it last.
@@ -198,7 +202,8 @@ func placesOf(g *goods, by level, list []string) []int {
 	return place
 }
 
-// pairsOf counts the orders and the customers with each pair of a list. Its other keys have the orders by size: see pairCounts.sized.
+// pairsOf counts the orders and the customers with each pair of a list. Its other keys have the
+// orders by size: see pairCounts.sized.
 func pairsOf(all []*baskets, by level, w window, list []string) Cube {
 	g := all[0].goods
 	n, place := len(list), placesOf(g, by, list)
@@ -254,11 +259,14 @@ type pair struct {
 	expected float64
 }
 
-// strongest returns the pairs that more orders have than chance explains. names are the list that the cube was made with.
+// strongest returns the pairs that more orders have than chance explains. names are the list that
+// the cube was made with.
 //
-// Large orders have a bit of everything, so that any two products seem to attract each other. Hence chance is computed among orders of about the same
-// size, then added up; where that is less than among all orders, the latter counts. A few customers who always buy the same are no rule either: the
-// number of customers decides how sure a pair is, and the bound is so strict that all pairs together have a small chance of a wrong one.
+// Large orders have a bit of everything, so that any two products seem to attract each other. Hence
+// chance is computed among orders of about the same size, then added up; where that is less than
+// among all orders, the latter counts. A few customers who always buy the same are no rule either:
+// the number of customers decides how sure a pair is, and the bound is so strict that all pairs
+// together have a small chance of a wrong one.
 func strongest(c Cube, names []string) (out []pair) {
 	n := len(names)
 	var sized [][sizes]float64
@@ -303,13 +311,14 @@ func strongest(c Cube, names []string) (out []pair) {
 	return out
 }
 
-// lowerBound returns the lower confidence bound of a count as a share of it, by Byar's approximation of the Poisson distribution. z is the quantile of
-// the normal distribution.
+// lowerBound returns the lower confidence bound of a count as a share of it, by Byar's
+// approximation of the Poisson distribution. z is the quantile of the normal distribution.
 func lowerBound(count, z float64) float64 {
 	return math.Pow(max(0, 1-1/(9*count)-z/(3*math.Sqrt(count))), 3)
 }
 
-// buyersOf counts for each pair the customers with the first and without the second. For products it also names those with the most orders.
+// buyersOf counts for each pair the customers with the first and without the second. For products
+// it also names those with the most orders.
 func buyersOf(all []*baskets, by level, w window, pairs []pair) Cube {
 	g := all[0].goods
 	type buyers struct {

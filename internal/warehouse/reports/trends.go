@@ -62,7 +62,8 @@ func comparedIn(p Parameters, today int32) (c compared, err error) {
 	return c, err
 }
 
-// trendCube makes a cube of what was bought in the periods, and in the weeks for which the report together needs it.
+// trendCube makes a cube of what was bought in the periods, and in the weeks for which the report
+// together needs it.
 func trendCube(compute func([]*baskets, level, compared, Parameters) (Cube, error)) func(context.Context, *History, Parameters) (Cube, error) {
 	return func(ctx context.Context, h *History, p Parameters) (Cube, error) {
 		c, err := comparedIn(p, h.Today)
@@ -238,7 +239,8 @@ type cause struct {
 	Fell    bool
 }
 
-// causesOf finds the customers who have changed the spend on products the most, and the departments of the products.
+// causesOf finds the customers who have changed the spend on products the most, and the departments
+// of the products.
 func causesOf(all []*baskets, of []cause, c compared) Cube {
 	g := all[0].goods
 	type causes struct {
@@ -358,10 +360,12 @@ type trendMaker struct {
 	weeks trendRow
 }
 
-// known reports whether the history has begun before a period. Otherwise a comparison with it would show a rise that there was not.
+// known reports whether the history has begun before a period. Otherwise a comparison with it would
+// show a rise that there was not.
 func (m *trendMaker) known(period int) bool { return m.weeks[period*periodWeeks+periodWeeks-1] > 0 }
 
-// compare puts the largest change of money first, and the largest spend if there is nothing to compare with.
+// compare puts the largest change of money first, and the largest spend if there is nothing to
+// compare with.
 func (m *trendMaker) compare(a, b trendItem) int {
 	size := func(i *trendItem) int64 {
 		if !m.known(timeBefore) {
@@ -475,7 +479,8 @@ func (m *trendMaker) department(i *trendItem) []any {
 	return m.row(i.name, "", i.sums, by)
 }
 
-// products adds the rows of products. Expressions know no products, so each row names the customers with the largest part in the change.
+// products adds the rows of products. Expressions know no products, so each row names the customers
+// with the largest part in the change.
 func (m *trendMaker) products(ctx context.Context, q *Query, items []trendItem, out *Table) error {
 	list := make([]cause, len(items))
 	for i := range items {
@@ -507,7 +512,8 @@ func (m *trendMaker) products(ctx context.Context, q *Query, items []trendItem, 
 	return nil
 }
 
-// notes say what is compared, and what would mislead: weeks without data, and holidays of only one period.
+// notes say what is compared, and what would mislead: weeks without data, and holidays of only one
+// period.
 func (m *trendMaker) notes() []string {
 	with, missing := []string(nil), []string(nil)
 	for period, name := range [...]string{timeBefore: "the four weeks before", yearAgo: dates(m.first(yearAgo), m.compared[yearAgo])} {

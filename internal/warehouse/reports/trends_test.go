@@ -161,7 +161,8 @@ func tableOf(t testing.TB, r *Report, shards []*baskets, p Parameters) *Table {
 	return table
 }
 
-// TestTrendRows checks the table: order of the rows, what is new, gone or missing, and who caused a change.
+// TestTrendRows checks the table: order of the rows, what is new, gone or missing, and who caused a
+// change.
 func TestTrendRows(t *testing.T) {
 	day := func(ago int32) int32 { return lastDay - ago }
 	lines := []bought{
@@ -202,7 +203,8 @@ func TestTrendRows(t *testing.T) {
 	require.Len(t, table.Rows, 3)
 }
 
-// TestTogether shuffles products between orders: then no pair may be left, though large orders have many of them. Pairs that are made must be found.
+// TestTogether shuffles products between orders: then no pair may be left, though large orders have
+// many of them. Pairs that are made must be found.
 func TestTogether(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	var lines []bought

@@ -28,7 +28,8 @@ var lifetimeValue = &Report{
 	Gauges: []string{"customers", "spend"},
 }
 
-// expected sums up customers, thousandths of orders and money of the next year, and money of the last year, by [step] of the expected money.
+// expected sums up customers, thousandths of orders and money of the next year, and money of the
+// last year, by [step] of the expected money.
 func (h *History) expected(customers iter.Seq[*Customer]) Cube {
 	out := Cube{}
 	for c := range customers {

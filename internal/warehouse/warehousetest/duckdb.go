@@ -1,4 +1,5 @@
-// Package warehousetest reads a warehouse with the engines that analysts use, as an oracle for tests.
+// Package warehousetest reads a warehouse with the engines that analysts use, as an oracle for
+// tests.
 package warehousetest
 
 import (
@@ -53,7 +54,8 @@ func DuckDB(t testing.TB, dir, timezone string, queries ...string) []Table {
 	return out
 }
 
-// Query runs queries with DuckDB after the statements that define their tables. It fails if a node has replaced one of the files.
+// Query runs queries with DuckDB after the statements that define their tables. It fails if a node
+// has replaced one of the files.
 func Query(t testing.TB, views string, queries ...string) (out []Table, err error) {
 	t.Helper()
 	in, err := json.Marshal([]any{views, queries})

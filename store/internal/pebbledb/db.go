@@ -321,8 +321,8 @@ type Stats struct {
 	Commits, Refused uint64
 	// DiskBytes is the size of the database on disk.
 	DiskBytes uint64
-	// WALBytes counts bytes written to Pebble's log, WrittenBytes those written to its tables by
-	// flushes and compactions.
+	// WALBytes counts bytes written to Pebble's log, WrittenBytes the bytes written to its tables
+	// by flushes and compactions.
 	WALBytes, WrittenBytes uint64
 	// ReadAmplification is how many tables a read may have to search.
 	ReadAmplification int

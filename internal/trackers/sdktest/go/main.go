@@ -1,4 +1,5 @@
-// Command go is a shop's server with Segment's SDK. Each line of standard input is one thing that a customer does.
+// Command go is a shop's server with Segment's SDK. Each line of standard input is one thing that a
+// customer does.
 package main
 
 import (
