@@ -41,7 +41,7 @@ var FeatureTable = [...]Feature{
 	{"visit_rate_28", "visits", "the same for 28 days", rate(3)},
 	{"visit_rate_56", "visits", "the same for 56 days", rate(4)},
 	{"visit_rate_112", "visits", "the same for 112 days", rate(5)},
-	{"gap_ends_7", "rhythm", "of the customer's gaps between shopping days that took at least as long as the present one, the share that ended within 7 more days", (*Snapshot).gapEnds7},
+	{"gap_ends_7", "rhythm", "of the customer's gaps between shopping days that took at least as long as the current one, the share that ended within 7 more days", (*Snapshot).gapEnds7},
 	{"gap_ends_28", "rhythm", "the same for 28 days", (*Snapshot).gapEnds28},
 	{"log_away", "recency", "ln(1 + days since the last purchase), without a limit", func(s *Snapshot) float64 { return math.Log1p(s.away()) }},
 	{"log_known", "history", "ln(1 + days since the first purchase)", func(s *Snapshot) float64 { return math.Log1p(float64(s.shopping().known)) }},
