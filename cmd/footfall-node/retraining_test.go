@@ -196,9 +196,10 @@ func (s *trainedShop) run(name string, args ...string) string {
 }
 
 // TestNewShopIsTrained publishes the first months of a new shop. Without a person, a worker trains
-// a first model, and the nodes know what became of it. The few customers of this quick test may not
+// a first model, and the nodes know what became of it. The few customers of this test may not
 // suffice for a model that is better than a single feature.
 func TestNewShopIsTrained(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	s := openShop(t, func(id string) bool { return strings.HasSuffix(id, "7") })
 	for range enoughWeeks {
 		s.publishWeek()

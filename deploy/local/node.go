@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 
 	"footfall/client"
 )
@@ -158,6 +159,8 @@ func (n *Node) Start(ctx context.Context) error {
 	if err := n.WriteConfig(); err != nil {
 		return err
 	}
+	// The client may not have noticed yet that the previous process has ended.
+	n.Conn.WaitForStateChange(ctx, connectivity.Ready)
 	c := n.command(n.ConfigFile())
 	c.Title, c.Log = n.Name, n.Log()
 	p, err := StartProcess(c)

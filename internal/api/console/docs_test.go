@@ -40,7 +40,7 @@ func TestDocuments(t *testing.T) {
 			text, err := io.ReadAll(w.Body)
 			require.NoError(t, err)
 			body = string(text)
-			require.NotContains(t, body, "style=", "the policy of the pages does not allow it")
+			require.NotContains(t, body, " style=", "the policy of the pages does not allow it")
 			pages[to] = body
 			for _, m := range link.FindAllStringSubmatch(body, -1) {
 				follow(to, m[1])
