@@ -12,6 +12,8 @@ import (
 type Cluster struct {
 	Broker   *Broker
 	Postgres *Postgres
+	// LogURL and StoreURL name the cluster's virtual host and database.
+	LogURL, StoreURL string
 }
 
 // StartCluster starts a broker and a PostgreSQL server concurrently, and returns once both answer.
@@ -27,6 +29,7 @@ func StartCluster(ctx context.Context, b BrokerOptions, p PostgresOptions) (*Clu
 	if err := errors.Join(brokerErr, postgresErr); err != nil {
 		return nil, errors.Join(err, c.Stop(context.WithoutCancel(ctx)))
 	}
+	c.LogURL, c.StoreURL = c.Broker.URL(), c.Postgres.URL("")
 	return &c, nil
 }
 
@@ -43,12 +46,26 @@ func TestCluster(tb TB, b BrokerOptions, p PostgresOptions) *Cluster {
 	if tb.Failed() { // Fatalf in another goroutine ends only that goroutine
 		tb.Fatalf("the broker did not start")
 	}
+	c.LogURL, c.StoreURL = c.Broker.URL(), c.Postgres.URL("")
 	return &c
+}
+
+// Sibling returns an empty cluster on the same servers, with a virtual host and a database of the
+// given name. That is much faster than starting new servers.
+func (c *Cluster) Sibling(ctx context.Context, name string) (_ *Cluster, err error) {
+	sibling := *c
+	if sibling.LogURL, err = c.Broker.VHost(ctx, name); err != nil {
+		return nil, err
+	}
+	if sibling.StoreURL, err = c.Postgres.CreateDatabase(ctx, name); err != nil {
+		return nil, err
+	}
+	return &sibling, nil
 }
 
 // Settings returns the node settings that connect a node to the cluster, plus the overrides.
 func (c *Cluster) Settings(overrides map[string]string) map[string]string {
-	settings := map[string]string{"log.url": c.Broker.URL(), "store.url": c.Postgres.URL("")}
+	settings := map[string]string{"log.url": c.LogURL, "store.url": c.StoreURL}
 	maps.Copy(settings, overrides)
 	return settings
 }

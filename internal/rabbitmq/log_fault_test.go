@@ -193,6 +193,7 @@ func progress(t *testing.T, l *Log) {
 }
 
 func TestAlarm(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	broker := local.TestBroker(t, local.BrokerOptions{})
 	l := openLog(t, logOptions(t, broker.URL(), newTopology(4)))
 	record := []messages.Record{{Type: messages.EventRecord, FromNode: true, Body: make([]byte, 1<<20)}}

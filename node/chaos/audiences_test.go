@@ -94,7 +94,7 @@ func (l *load) checkAudiences() {
 		if _, err := n.WaitIdle(ctx, &footfallv1.WaitIdleRequest{}); err != nil {
 			return fmt.Errorf("%s waits until the shards have folded their logs: %w", n.Name, err)
 		}
-		if found, err = c.memberships(); err != nil {
+		if found, err = c.memberships(l.erasedIDs()); err != nil {
 			return err
 		}
 		if err := l.compareAnswers(ctx, n, found); err != nil {
@@ -110,6 +110,19 @@ func (l *load) checkAudiences() {
 	require.NoError(t, err)
 	t.Logf("  %d transitions received, %d of them repeatedly; %d memberships, equal everywhere after %.1f s",
 		found.transitions, found.repeated, found.count(), time.Since(began).Seconds())
+}
+
+// erasedIDs returns all IDs of the people whose steps include an erase.
+func (l *load) erasedIDs() map[string]bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	erased := map[string]bool{}
+	for _, p := range slices.Concat(l.completed, l.active) {
+		for _, id := range append([]string{p.id}, p.others...) {
+			erased[id] = p.erased
+		}
+	}
+	return erased
 }
 
 // memberships are the customers of each audience, by the transitions.
@@ -138,12 +151,12 @@ func (m *memberships) of(customer string) (names []string) {
 }
 
 // memberships reads the transitions that the database and the webhook have. Both must have the
-// same.
-func (c *cluster) memberships() (*memberships, error) {
+// same, except that an erase suppresses the earlier entries that were not sent yet.
+func (c *cluster) memberships(erased map[string]bool) (*memberships, error) {
 	t := c.t
 	t.Helper()
 	all, repeated := c.hook.read(t) // first, so that the database has them
-	stored, causes := c.storedTransitions()
+	stored, causes, beforeErase := c.storedTransitions()
 	m := &memberships{members: map[string]map[string]bool{}, causes: causes, transitions: len(all), repeated: repeated}
 	got := map[string][]received{}
 	for _, one := range all {
@@ -162,6 +175,9 @@ func (c *cluster) memberships() (*memberships, error) {
 			}
 		}
 		has := got[customer]
+		want = slices.DeleteFunc(want, func(one received) bool {
+			return erased[customer] && beforeErase[one.ID] && one.Change == "entered" && !slices.Contains(has, one)
+		})
 		require.LessOrEqual(t, len(has), len(want), "%s: the webhook has transitions that the database has not: %v, %v", customer, has, want)
 		require.True(t, slices.Equal(want[:len(has)], has), "%s: the webhook has other transitions than the database, or in another order: %v, %v", customer, has, want)
 		if len(has) < len(want) {
@@ -174,16 +190,17 @@ func (c *cluster) memberships() (*memberships, error) {
 }
 
 // storedTransitions returns the transitions in the database by customer, and counts their causes.
-func (c *cluster) storedTransitions() (all map[string][]received, causes map[string]int) {
+// beforeErase has the IDs of the transitions whose customer had not been erased at that time.
+func (c *cluster) storedTransitions() (all map[string][]received, causes map[string]int, beforeErase map[string]bool) {
 	t := c.t
 	t.Helper()
-	conn, err := pgx.Connect(t.Context(), c.db)
+	conn, err := pgx.Connect(t.Context(), c.StoreURL)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close(t.Context())) }()
 	rows, err := conn.Query(t.Context(), `SELECT body FROM footfall_transitions ORDER BY shard, seq`)
 	require.NoError(t, err)
 	var body []byte
-	all, causes = map[string][]received{}, map[string]int{}
+	all, causes, beforeErase = map[string][]received{}, map[string]int{}, map[string]bool{}
 	_, err = pgx.ForEachRow(rows, []any{&body}, func() error {
 		const checksum = 4 // bytes
 		var tr footfallv1.Transition
@@ -191,12 +208,13 @@ func (c *cluster) storedTransitions() (all map[string][]received, causes map[str
 			return err
 		}
 		causes[tr.GetCause()]++
+		beforeErase[tr.GetId()] = tr.GetRouting().GetErasure() == 0
 		id := tr.GetCustomerId()
 		all[id] = append(all[id], received{tr.GetId(), tr.GetAudience(), tr.GetChange(), id})
 		return nil
 	})
 	require.NoError(t, err)
-	return all, causes
+	return all, causes, beforeErase
 }
 
 // compareAnswers compares the memberships with the customers, the lists and the sizes that a node

@@ -39,7 +39,7 @@ INSERT INTO chaos_audit (what, shard, epoch, owner, writer) SELECT 'before', sha
 // audit starts to record acquisitions and checkpoints. A node must have created the tables.
 func (c *cluster) audit() {
 	c.t.Helper()
-	conn, err := pgx.Connect(c.t.Context(), c.db)
+	conn, err := pgx.Connect(c.t.Context(), c.StoreURL)
 	require.NoError(c.t, err)
 	defer func() { require.NoError(c.t, conn.Close(c.t.Context())) }()
 	_, err = conn.Exec(c.t.Context(), auditTriggers, pgx.QueryExecModeSimpleProtocol)
@@ -53,7 +53,7 @@ func (c *cluster) audit() {
 func (c *cluster) checkFence() {
 	t := c.t
 	t.Helper()
-	conn, err := pgx.Connect(t.Context(), c.db)
+	conn, err := pgx.Connect(t.Context(), c.StoreURL)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close(t.Context())) }()
 	rows, err := conn.Query(t.Context(), `SELECT n, what, shard, epoch, owner, writer, meta FROM chaos_audit ORDER BY n`)

@@ -51,7 +51,6 @@ type cluster struct {
 	subnet  string // loopback addresses of this test, with a final dot
 	disk    *disk
 	hook    *receiver
-	db      string // the URL of the database, past the network
 	nodes   [maxNodes]*local.Node
 	spared  *local.Node // gets no faults; nil if all do
 	drained []string
@@ -68,7 +67,6 @@ func newCluster(t *testing.T, seed uint64, nodes int) *cluster {
 	c.Cluster = local.TestCluster(t, local.BrokerOptions{}, local.PostgresOptions{Dir: c.disk.dir, Unsynced: true, Settings: map[string]string{
 		"max_wal_size": "48MB", "min_wal_size": "32MB", "shared_buffers": "32MB",
 	}})
-	c.db = c.Postgres.URL("")
 	c.hook = newReceiver(t, c.dir, c.subnet+"201:9000")
 	for i := range maxNodes {
 		c.nodes[i] = c.node(i)
@@ -113,7 +111,7 @@ func (c *cluster) node(i int) *local.Node {
 			"node.roles":  config.RoleShards,
 			"http.listen": own + ":8080", "grpc.listen": own + ":8081", "cluster.listen": own + ":7946",
 			"grpc.advertise": proxy + ":8081", "cluster.advertise": proxy + ":7946", "cluster.join": strings.Join(others, ","),
-			"log.url": through(broker, c.Broker.URL()), "store.url": through(postgres, c.db),
+			"log.url": through(broker, c.LogURL), "store.url": through(postgres, c.StoreURL),
 			"audiences.file": c.audiencesFile(), "destinations": destination(through(webhook, c.hook.url())),
 			"shards": strconv.Itoa(shards), "checkpoint.interval": "500ms", "drain.timeout": "10s",
 		},

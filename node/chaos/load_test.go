@@ -26,7 +26,7 @@ import (
 // load is clients that publish and read concurrently, and records their history. They call any
 // node, running or not, and repeat failed calls at random.
 //
-// A customer that has all its events is replaced by a new one, and still read for a given duration.
+// A customer that has all its events is replaced by a new one, and still read for a while.
 //
 // The events come again, are corrected and withdrawn, customers turn out to be one person, and are
 // erased: see person.

@@ -40,8 +40,15 @@ type cluster struct {
 
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
-	servers := local.TestCluster(t, local.BrokerOptions{}, local.PostgresOptions{Unsynced: true})
-	return &cluster{Cluster: servers, accepted: map[string]int{}}
+	if servers == nil {
+		var err error
+		servers, err = local.StartCluster(context.WithoutCancel(t.Context()), local.BrokerOptions{}, local.PostgresOptions{Unsynced: true})
+		require.NoError(t, err)
+	}
+	clusters++
+	own, err := servers.Sibling(t.Context(), fmt.Sprint("cluster", clusters))
+	require.NoError(t, err)
+	return &cluster{Cluster: own, accepted: map[string]int{}}
 }
 
 const customers = 60

@@ -28,7 +28,28 @@ func TestMain(m *testing.M) {
 		}
 		return n.Run(ctx)
 	})
-	goleak.VerifyTestMain(m)
+	goleak.VerifyTestMain(stopServers{m})
+}
+
+var (
+	// servers are shared by all tests, which run sequentially. The first test starts them.
+	servers *local.Cluster
+	// clusters counts the clusters on these servers.
+	clusters int
+)
+
+// stopServers stops the shared servers after the tests, before the check for leaked goroutines.
+type stopServers struct{ m *testing.M }
+
+func (s stopServers) Run() int {
+	code := s.m.Run()
+	if servers != nil {
+		if err := servers.Stop(context.Background()); err != nil {
+			slog.Error("stopping the servers failed", "error", err)
+			return 1
+		}
+	}
+	return code
 }
 
 // scoresEnv is an environment variable of child processes: what the models of the node answer, a

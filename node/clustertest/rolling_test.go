@@ -107,7 +107,7 @@ func TestRollingRestart(t *testing.T) {
 func TestRollingUpgrade(t *testing.T) {
 	c, nodes, balanced := threeNodes(t)
 	owners := awaitBalance(t, nodes...)
-	db, err := pgx.Connect(t.Context(), c.Postgres.URL(""))
+	db, err := pgx.Connect(t.Context(), c.StoreURL)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) }()
 	for _, sql := range []string{
@@ -121,7 +121,7 @@ func TestRollingUpgrade(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	conn, err := amqp.Dial(c.Broker.URL())
+	conn, err := amqp.Dial(c.LogURL)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close()) }()
 	ch, err := conn.Channel()

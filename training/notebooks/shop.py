@@ -46,7 +46,7 @@ class Shop:
         return self._warehouse.sql(query).df()
 
     def report(self, name: str, **parameters: object) -> pd.DataFrame:
-        """Returns a report, with money as numbers. docs/guides/customer-reports.md lists the reports and their parameters."""
+        """Returns a report, with money as numbers. `footfall report --help` lists the reports."""
         options = [f"--{key}={value}" for key, value in parameters.items()]
         report = json.loads(self.run("report", name, *options, "--output", "json"))
         rows = pd.DataFrame(report["rows"], columns=[c["name"] for c in report["columns"]])
