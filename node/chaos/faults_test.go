@@ -226,7 +226,7 @@ func (c *cluster) plan(rounds int) (plan [][]fault) {
 	return plan
 }
 
-// inject causes faults, lets them last for a given duration, ends them, and waits until the cluster
+// inject causes faults, lets them last for a while, ends them, and waits until the cluster
 // has recovered.
 func (c *cluster) inject(l *load, all []fault) {
 	c.t.Helper()

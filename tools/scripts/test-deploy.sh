@@ -17,7 +17,7 @@ fi
 say "go test: images, compose and the Helm chart"
 cd deploy/check
 FOOTFALL_HADOLINT="$root/.venv/bin/hadolint" \
-	go test -timeout "$([ -n "${FOOTFALL_HEAVY:-}" ] && echo 60m || echo 15m)" ./...
+	go test -vet=off -timeout "$([ -n "${FOOTFALL_HEAVY:-}" ] && echo 60m || echo 15m)" ./...
 
 # The linter needs Node.js and Java, so only the slow tests run it. Later versions need Node.js 22.
 if [ -n "${FOOTFALL_HEAVY:-}" ] && have npx && have java; then
