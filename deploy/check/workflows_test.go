@@ -132,5 +132,5 @@ func requireTarget(t *testing.T, command string) {
 	require.True(t, ok, command)
 	makefile, err := os.ReadFile(filepath.Join(top(t), "Makefile"))
 	require.NoError(t, err)
-	require.Regexp(t, `(?m)^([a-z-]+ )*`+target+`( [a-z-]+)*: `, string(makefile))
+	require.Regexp(t, `(?m)^([a-z-]+ )*`+target+`( [a-z-]+)*:( |$)`, string(makefile))
 }

@@ -46,8 +46,13 @@ func newCluster(t *testing.T) *cluster {
 		require.NoError(t, err)
 	}
 	clusters++
-	own, err := servers.Sibling(t.Context(), fmt.Sprint("cluster", clusters))
+	name := fmt.Sprint("cluster", clusters)
+	own, err := servers.Sibling(t.Context(), name)
 	require.NoError(t, err)
+	t.Cleanup(func() { // otherwise the streams of earlier tests keep the broker busy
+		_, err := own.Broker.Control(context.WithoutCancel(t.Context()), "delete_vhost", name)
+		require.NoError(t, err)
+	})
 	return &cluster{Cluster: own, accepted: map[string]int{}}
 }
 
