@@ -361,8 +361,7 @@ func (r Record) leaveOrders(n int) Record {
 	copy(r[daysAt+more:], r[daysAt:partsAt])
 	copy(r[partsAt+more:], newDays)
 	keysEnd := daysAt
-	for i := len(newKeys) - 1; i >= 0; i-- {
-		k := &newKeys[i]
+	for i, k := range slices.Backward(newKeys) {
 		at := keysAt + k.at
 		copy(r[at+keySize*(i+1):], r[at:keysEnd])
 		putLeftKey(r[at+keySize*i:], k.key, k.digest)

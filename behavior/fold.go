@@ -142,7 +142,7 @@ func (p *person) apply(ev *Event, at stamp) (out Outcome) {
 			p.setName(ev.Name, ev.Time)
 		}
 	case Void:
-		out = p.void(entry{at: at, key: keyOf(ev.Voids, ev.ID), revision: ev.Revision}, ev.Voids)
+		out = p.void(entry{at: at, key: keyOf(ev.Voids, ev.ID), revision: ev.Revision})
 	default:
 		return Repeated // Flatten gives every event a kind
 	}
@@ -231,7 +231,7 @@ func (p *person) note(key uint64, revision uint32, earlier []uint32) {
 // putOrder adds or corrects an order.
 func (p *person) putOrder(o order, departments []uint32) Outcome {
 	if position(p.orders, o.key) < 0 && position(p.voids, o.key) < 0 {
-		if out := p.afterLeaving(&o.entry, Purchase); out != 0 {
+		if out := p.afterLeaving(&o.entry); out != 0 {
 			return out
 		}
 	}
@@ -247,7 +247,7 @@ func (p *person) putOrder(o order, departments []uint32) Outcome {
 // putRefund adds or corrects a refund.
 func (p *person) putRefund(r refund) Outcome {
 	if position(p.refunds, r.key) < 0 && position(p.voids, r.key) < 0 {
-		if out := p.afterLeaving(&r.entry, Refund); out != 0 {
+		if out := p.afterLeaving(&r.entry); out != 0 {
 			return out
 		}
 	}
@@ -293,7 +293,7 @@ func (p *person) hasLeft(key uint64, kind Kind) bool {
 func rekey(key uint64, from, to Kind) uint64 { return key ^ keyOf(from, 0) ^ keyOf(to, 0) }
 
 // afterLeaving returns the outcome of an event that has left the record, 0 for another one.
-func (p *person) afterLeaving(e *entry, kind Kind) Outcome {
+func (p *person) afterLeaving(e *entry) Outcome {
 	digest, ok := p.leftKey(e.key)
 	switch {
 	case !ok:
@@ -313,8 +313,8 @@ func (p *person) late() Outcome {
 	return TooLate
 }
 
-// void withdraws an event of a kind. v has the time of the void and the key of the event.
-func (p *person) void(v entry, kind Kind) Outcome {
+// void withdraws an event. v has the time of the void and the key of the event.
+func (p *person) void(v entry) Outcome {
 	if i := position(p.voids, v.key); i >= 0 {
 		old := p.voids[i]
 		if v.revision < old.revision || v.revision == old.revision && v.at <= old.at {

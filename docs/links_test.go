@@ -36,7 +36,8 @@ func TestLinksAndPaths(t *testing.T) {
 			if file != "" {
 				target = filepath.Join(filepath.Dir(doc), file)
 				_, err := os.Stat(target)
-				if !assert.NoError(t, err, "%s links to %s", doc, m[2]) {
+				if err != nil {
+					t.Errorf("%s links to %s: %v", doc, m[2], err)
 					continue
 				}
 			}

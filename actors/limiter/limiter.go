@@ -33,9 +33,10 @@ type permitQueue struct {
 }
 
 const (
-	// MaxDue limits the due checkpoints per database, MaxWrites all checkpoints including requested
-	// ones. The remaining connections are left for reads.
-	MaxDue    = 4
+	// MaxDue limits the due checkpoints per database.
+	MaxDue = 4
+	// MaxWrites limits all checkpoints per database, including requested ones. The remaining
+	// connections are left for reads.
 	MaxWrites = 8
 )
 

@@ -107,4 +107,6 @@ func (c Cell) Record() behavior.Record {
 }
 
 // Value returns the customer's value, in the memory of the cell.
-func (c Cell) Value() fold.Value { return fold.Value{c.Scores(), c.Memberships(), c.Record()} }
+func (c Cell) Value() fold.Value {
+	return fold.Value{Scores: c.Scores(), Memberships: c.Memberships(), Record: c.Record()}
+}

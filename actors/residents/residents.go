@@ -309,7 +309,7 @@ func (r *Table) copyCell(c Cell, capacity int) Cell {
 func (r *Table) SetRecord(slot uint32, c Cell, rec behavior.Record) Cell {
 	at, size := c.recordStart(), c.RecordLen()
 	if len(rec) > len(c)-at {
-		return r.move(slot, c, fold.Value{c.Scores(), c.Memberships(), rec})
+		return r.move(slot, c, fold.Value{Scores: c.Scores(), Memberships: c.Memberships(), Record: rec})
 	}
 	if len(rec) > 0 && &rec[0] != &c[at] {
 		copy(c[at:], rec)
@@ -328,7 +328,7 @@ func (r *Table) SetScores(slot uint32, scores []byte) {
 		copy(c.Scores(), scores)
 		return
 	}
-	r.move(slot, c, fold.Value{scores, c.Memberships(), c.Record()})
+	r.move(slot, c, fold.Value{Scores: scores, Memberships: c.Memberships(), Record: c.Record()})
 }
 
 // SetMemberships sets the memberships of a slot.
@@ -338,7 +338,7 @@ func (r *Table) SetMemberships(slot uint32, state audiences.State) {
 		copy(c.Memberships(), state)
 		return
 	}
-	r.move(slot, c, fold.Value{c.Scores(), state, c.Record()})
+	r.move(slot, c, fold.Value{Scores: c.Scores(), Memberships: state, Record: c.Record()})
 }
 
 // move rewrites the cell of a slot in a new location and returns it.

@@ -51,7 +51,7 @@ func TestResidentsAgainstMap(t *testing.T) {
 					r.SetRecord(slot, r.At(slot), behavior.Record(rec))
 				} else {
 					c.scores, c.state = bytes("scores", fold.ScoreBytes, 4), bytes("memberships", 1, 300)
-					slots[id] = r.Add(id, fold.Value{c.scores, c.state, rec})
+					slots[id] = r.Add(id, fold.Value{Scores: c.scores, Memberships: c.state, Record: rec})
 				}
 				c.rec = rec
 				want[id] = c

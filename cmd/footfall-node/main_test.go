@@ -175,7 +175,7 @@ func TestSecondSignalStopsImmediately(t *testing.T) {
 		}
 	}
 	require.NoError(t, cmd.Process.Signal(syscall.SIGINT))
-	for range lines {
+	for range lines { //nolint:revive // drains the output
 	}
 	require.NoError(t, end.Close())
 	<-done

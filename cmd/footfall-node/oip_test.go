@@ -101,7 +101,7 @@ func TestInferenceProtocolWithTritonClient(t *testing.T) {
 		}
 	}
 	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
-	for range lines {
+	for range lines { //nolint:revive // drains the output
 	}
 	require.NoError(t, cmd.Wait())
 }

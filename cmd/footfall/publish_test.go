@@ -45,7 +45,7 @@ func TestPublishFile(t *testing.T) {
 	r := footfall(t, "", "publish", path, "--node", addr, "-o", "json")
 	require.NoError(t, json.Unmarshal([]byte(r.out), &p))
 	require.EqualValues(t, 2, p.Accepted)
-	require.Equal(t, ingest.Rejection{4, "e3", "tyme", "no such field"}, p.Rejected[1])
+	require.Equal(t, ingest.Rejection{Line: 4, EventID: "e3", Field: "tyme", Reason: "no such field"}, p.Rejected[1])
 }
 
 // Publishing and replaying the same sorted file applies each event once, in either order, even if

@@ -47,10 +47,11 @@ func summary(s State) string {
 	if c := s.Challenger; c != nil {
 		text += fmt.Sprintf(", %s %s %g", c.Mode, c.Version, c.Share)
 	}
+	parts := []string{text}
 	for _, r := range s.Refused {
-		text += ", refused " + r.Version
+		parts = append(parts, "refused "+r.Version)
 	}
-	return text
+	return strings.Join(parts, ", ")
 }
 
 func TestScenarios(t *testing.T) {

@@ -64,7 +64,7 @@ func fetchOn(ch *amqp.Channel, stream string, at any, n int) ([]messageInfo, err
 	if err := ch.Cancel("a", false); err != nil {
 		return nil, err
 	}
-	for range b { // messages that were written meanwhile
+	for range b { //nolint:revive // drains the messages that were written meanwhile
 	}
 	var got []messageInfo
 	for d := range a {

@@ -121,11 +121,11 @@ func TestSnowplow(t *testing.T) {
 				require.NotEqual(t, "invalid", call.Name)
 				for _, ev := range call.Events {
 					require.Empty(t, validationError(ev.Event))
-					text := ev.EventID + " " + messages.KindName(ev.Event)
+					words := []string{ev.EventID, messages.KindName(ev.Event)}
 					for _, line := range ev.Event.GetPurchase().GetLines() {
-						text += " " + line.GetAmount()
+						words = append(words, line.GetAmount())
 					}
-					got = append(got, text)
+					got = append(got, strings.Join(words, " "))
 				}
 			}
 			require.Equal(t, c.want, strings.Join(got, ", "))

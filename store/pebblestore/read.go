@@ -158,7 +158,7 @@ func (s *Store) scan(ctx context.Context, shard int, prefix []byte, after string
 // 0xff.
 func prefixEnd(prefix []byte) []byte {
 	end := slices.Clone(prefix)
-	for i := len(end) - 1; i >= 0; i-- {
+	for i := range slices.Backward(end) {
 		if end[i]++; end[i] != 0 {
 			return end[:i+1]
 		}

@@ -89,7 +89,10 @@ func hostOf(addr net.Addr) (key string, loopback bool) {
 }
 
 func ipOf(addr net.Addr) (netip.Addr, bool) {
-	at, err := netip.AddrPort{}, error(nil)
+	var (
+		at  netip.AddrPort
+		err error
+	)
 	if tcp, ok := addr.(*net.TCPAddr); ok {
 		at = tcp.AddrPort()
 	} else {

@@ -59,7 +59,7 @@ func runDrain(ctx context.Context, app *cli.App, opts *drainOptions, names []str
 		return err
 	}
 	d := &drain{Members: names, State: "draining"}
-	warning, err := forecastDrain(ctx, app, c, d)
+	warning, err := forecastDrain(ctx, c, d)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (d *drain) String() string {
 
 // forecastDrain records which shards the members own. It returns a warning if the others lack the
 // memory for them.
-func forecastDrain(ctx context.Context, app *cli.App, c *client.Client, d *drain) (warning string, err error) {
+func forecastDrain(ctx context.Context, c *client.Client, d *drain) (warning string, err error) {
 	members, err := c.GetCluster(ctx, &footfallv1.GetClusterRequest{})
 	if err != nil {
 		return "", err

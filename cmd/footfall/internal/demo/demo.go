@@ -218,7 +218,7 @@ func checkFree(ctx context.Context, addr string) error {
 // selling.
 func (d *demo) present(ctx context.Context) error {
 	var err error
-	d.App.Node = d.grpc
+	d.Node = d.grpc
 	if d.client, err = d.Dial(); err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ func demoAt(t *testing.T, f *clitest.Fake, state demoState) *demo {
 	data, err := datasets.Open(t.Context(), path, datasets.Options{})
 	require.NoError(t, err)
 	d := &demo{App: cli.New(nil, nil, nil, func(string) string { return "" }), dir: t.TempDir(), data: data, state: state}
-	d.App.Node = clitest.Serve(t, f)
+	d.Node = clitest.Serve(t, f)
 	d.client, err = d.Dial()
 	require.NoError(t, err)
 	t.Cleanup(d.Close)

@@ -3,6 +3,7 @@ package demo
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,16 +41,16 @@ func shoppers() []*footfallv1.Customer {
 }
 
 func TestInteresting(t *testing.T) {
-	have := ""
+	var have strings.Builder
 	for _, i := range interestingOf(shoppers(), "USD") {
-		have += i.CustomerID + ": " + i.Why + "\n"
+		have.WriteString(i.CustomerID + ": " + i.Why + "\n")
 	}
 	require.Equal(t, `rich: highest spend: 9000 USD on 200 shopping days
 overdue: most overdue regular: shopped every 3 days, absent for 21 days
 rising: fastest-growing spend: from 51 to 499 USD in 4 weeks
 lapsing: likely to leave: shopped within 4 weeks, 80% risk of staying away for the next 4
 new: newest customer: first purchase on 2017-12-30
-`, have)
+`, have.String())
 	require.Empty(t, interestingOf(nil, "USD"))
 }
 

@@ -226,7 +226,7 @@ func exportDataset(ctx context.Context, app *cli.App, data *datasets.Dataset, sr
 	result := exportResult{File: f.Out, Source: data.Name, Digest: data.Digest}
 	err := writeOutput(app, f, &result, func(w io.Writer) (int, error) {
 		if f.format == "lifetimes" {
-			return writeLifetimes(ctx, app, src, data, f, w)
+			return writeLifetimes(ctx, src, data, f, w)
 		}
 		return writeRows(ctx, app, src, data, f, w)
 	})
@@ -295,7 +295,7 @@ func writeRows(ctx context.Context, app *cli.App, src export.History, data *data
 	return n, out.Close()
 }
 
-func writeLifetimes(ctx context.Context, app *cli.App, src export.History, data *datasets.Dataset, f *Options, w io.Writer) (int, error) {
+func writeLifetimes(ctx context.Context, src export.History, data *datasets.Dataset, f *Options, w io.Writer) (int, error) {
 	day := data.LastDay
 	if f.days.To != 0 {
 		day = f.days.To

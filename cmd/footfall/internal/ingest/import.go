@@ -126,8 +126,8 @@ func runImport(ctx context.Context, app *cli.App, o *ImportOptions) (err error) 
 
 // Open opens the files and finds the mapping.
 func (i *Importer) Open(ctx context.Context) (err error) {
-	if i.ImportOptions.MappingName != "" {
-		if i.Mapping, err = orders.Load(i.ImportOptions.MappingName); err != nil {
+	if i.MappingName != "" {
+		if i.Mapping, err = orders.Load(i.MappingName); err != nil {
 			return cli.Usagef("%w", err)
 		}
 	}

@@ -103,7 +103,7 @@ func runTrain(ctx context.Context, app *cli.App, models []string, f *trainOption
 		if answered, err := isAnswered(ctx, node, f.request); answered || err != nil {
 			return err
 		}
-		if parents, err = downloadChampions(ctx, app, node, models, champions); err != nil {
+		if parents, err = downloadChampions(ctx, node, models, champions); err != nil {
 			return err
 		}
 	}
@@ -192,7 +192,7 @@ func printTrained(app *cli.App, all []*trainResult) error {
 
 // downloadChampions downloads the serving version of each named model, or of all models, to
 // dir/<name>/<version>. It returns the versions by model.
-func downloadChampions(ctx context.Context, app *cli.App, c *client.Client, names []string, dir string) (map[string]string, error) {
+func downloadChampions(ctx context.Context, c *client.Client, names []string, dir string) (map[string]string, error) {
 	list, err := c.ListModels(ctx, &footfallv1.ListModelsRequest{})
 	if err != nil {
 		return nil, err

@@ -90,7 +90,7 @@ func openSource(ctx context.Context, app *cli.App, l dataLocation, storeOnly boo
 		name, err := filepath.Abs(l.folder)
 		return &offlineData{Storage: s, id: id, name: name}, err
 	}
-	cfg, err := loadConfig(app, l.config)
+	cfg, err := loadConfig(l.config)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func openSource(ctx context.Context, app *cli.App, l dataLocation, storeOnly boo
 		}
 		return &offlineData{Storage: &storage.Storage{Store: store}, id: id, name: l.config}, nil
 	}
-	return openConfigured(ctx, app, cfg, id, l.config)
+	return openConfigured(ctx, cfg, id, l.config)
 }
 
 // openTarget opens the location for new data. origin identifies the source, so that an interrupted
@@ -124,7 +124,7 @@ func openTarget(ctx context.Context, app *cli.App, l dataLocation, origin string
 		}
 		return &offlineData{Storage: f.Storage, id: id, name: l.folder, folder: f}, nil
 	}
-	cfg, err := loadConfig(app, l.config)
+	cfg, err := loadConfig(l.config)
 	if err != nil {
 		return nil, err
 	}
@@ -133,16 +133,16 @@ func openTarget(ctx context.Context, app *cli.App, l dataLocation, origin string
 		return nil, fmt.Errorf("%s does not match the data: it has shards: %d, timezone: %s, currency: %s; set shards: %d, timezone: %s, currency: %s",
 			l.config, have.Shards, have.Timezone, have.Currency, id.Shards, id.Timezone, id.Currency)
 	}
-	return openConfigured(ctx, app, cfg, id, l.config)
+	return openConfigured(ctx, cfg, id, l.config)
 }
 
 // loadConfig loads a configuration as a node would, including the environment.
-func loadConfig(app *cli.App, file string) (*config.Config, error) {
+func loadConfig(file string) (*config.Config, error) {
 	return config.Load(config.Sources{File: file, Environ: os.Environ()})
 }
 
 // openConfigured opens the log and the store that a configuration names.
-func openConfigured(ctx context.Context, app *cli.App, cfg *config.Config, id messages.Identity, name string) (*offlineData, error) {
+func openConfigured(ctx context.Context, cfg *config.Config, id messages.Identity, name string) (*offlineData, error) {
 	d := &offlineData{id: id, name: name}
 	o := storage.Options{LogDir: cfg.LogDir, StoreDir: cfg.StoreDir, Databases: cfg.StoreDatabases, Identity: id, Logger: discardLogs()}
 	if cfg.LogBroker != "" {
