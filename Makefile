@@ -176,11 +176,13 @@ test-go: test-prerequisites
 	@echo "footfall: Go tests (each package reports when it is done)" >&2
 	@$(WITH_BUILD) go test -vet=off -p 4 -timeout 20m ./...
 
-# The packages with the most concurrency. The suite "race" covers all others.
+# The packages with the most concurrency, without their longest simulations, which take minutes under
+# the race detector. The suite "race" runs everything.
+LONG_SIMULATIONS = TestPeopleAgainstModel|TestErasedWhileJoining|TestOnePerson|TestReentryOutlastsOwners|TestMembershipIsTheFoldOfTransitions|TestNoMomentIsLost|TestRandomFaults
 .PHONY: test-race
 test-race: setup rabbitmq-install postgres-install
 	@echo "footfall: Go tests of actors and cluster with the race detector" >&2
-	@$(WITH_ENV) go test -vet=off -race -timeout 15m ./actors ./actors/limiter ./cluster
+	@$(WITH_ENV) go test -vet=off -race -timeout 20m -skip '$(LONG_SIMULATIONS)' ./actors ./actors/limiter ./cluster
 
 .PHONY: test-python
 test-python: build
