@@ -94,7 +94,7 @@ func runBackup(ctx context.Context, app *cli.App, opts *backupOptions, args []st
 		return cli.Usagef("--no-log needs --config")
 	}
 	start := app.Now()
-	source, err := openSource(ctx, app, opts.from, opts.noLog)
+	source, err := openSource(ctx, opts.from, opts.noLog)
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func runRestore(ctx context.Context, app *cli.App, opts *dataLocation, args []st
 			return fmt.Errorf("%s has fold version %d, and this program has %d: restore it with the version of Footfall that wrote it (%s)",
 				args[0], v, behavior.FoldVersion, header.By)
 		}
-		if target, err = openTarget(ctx, app, *opts, fmt.Sprintf("restore %+v", header), archive.Identity()); err != nil {
+		if target, err = openTarget(ctx, *opts, fmt.Sprintf("restore %+v", header), archive.Identity()); err != nil {
 			return err
 		}
 		return writeData(ctx, app, archive, target, &sum)

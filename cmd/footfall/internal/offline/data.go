@@ -81,7 +81,7 @@ func (d *offlineData) backupSource() *backup.StoreSource {
 const brokerTimeout = 30 * time.Second
 
 // openSource opens existing data. With storeOnly it does not open the log.
-func openSource(ctx context.Context, app *cli.App, l dataLocation, storeOnly bool) (*offlineData, error) {
+func openSource(ctx context.Context, l dataLocation, storeOnly bool) (*offlineData, error) {
 	if l.folder != "" {
 		s, id, err := openFolder(l.folder)
 		if err != nil {
@@ -116,7 +116,7 @@ func openSource(ctx context.Context, app *cli.App, l dataLocation, storeOnly boo
 
 // openTarget opens the location for new data. origin identifies the source, so that an interrupted
 // command can resume.
-func openTarget(ctx context.Context, app *cli.App, l dataLocation, origin string, id messages.Identity) (*offlineData, error) {
+func openTarget(ctx context.Context, l dataLocation, origin string, id messages.Identity) (*offlineData, error) {
 	if l.folder != "" {
 		f, err := backup.OpenFolder(l.folder, origin, id)
 		if err != nil {

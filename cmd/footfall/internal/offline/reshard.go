@@ -51,7 +51,7 @@ func runReshard(ctx context.Context, app *cli.App, opts *reshardOptions) (err er
 		return err
 	}
 	start := app.Now()
-	source, err := openSource(ctx, app, opts.from, false)
+	source, err := openSource(ctx, opts.from, false)
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func runReshard(ctx context.Context, app *cli.App, opts *reshardOptions) (err er
 		return err
 	}
 	split := backup.Split{From: source.backupSource()}
-	target, err := openTarget(ctx, app, opts.into, "reshard "+source.name+" "+before.digest, split.Identity())
+	target, err := openTarget(ctx, opts.into, "reshard "+source.name+" "+before.digest, split.Identity())
 	if err != nil {
 		return err
 	}
