@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 from pathlib import Path
 
@@ -38,7 +39,7 @@ def test_training_works_without_mlflow(tmp_path: Path, monkeypatch: pytest.Monke
     assert not list(tmp_path.iterdir())
 
 
-@pytest.mark.skipif(not LAB.exists(), reason="MLflow is not installed: run make lab")
+@pytest.mark.skipif(os.environ.get("FOOTFALL_HEAVY") != "1", reason="it needs MLflow: make test-all SUITE=training")
 def test_a_training_becomes_a_run(tmp_path: Path) -> None:
     (tmp_path / "model").mkdir()
     (tmp_path / "model" / "model.yaml").write_text("name: churn_risk\n")
