@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"net/http"
 	"net/url"
@@ -14,6 +15,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -67,7 +69,7 @@ func TestOnCluster(t *testing.T) {
 		}
 		return errors.Join(missing...)
 	})
-	require.NoError(t, err)
+	require.NoError(t, err, "queries without data: %v", slices.Sorted(maps.Keys(checks)))
 	t.Logf("all queries have returned data %s after the load began", time.Since(began).Round(time.Second))
 	c.checkRules(t)
 	c.checkAlerts(t)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs suites of slow tests; make test-all calls it. Each suite takes at most 15 minutes on two cores with
-# warm caches. Together they run every test of every package.
+# Runs suites of slow tests; make test-all calls it. A suite should take at most 15 minutes on two cores
+# with warm caches; split one that takes longer. Together they run every test of every package.
 #
 #	tools/scripts/test-all.sh [list | SUITE…]
 set -euo pipefail
@@ -19,9 +19,12 @@ leases    |                                          | leases on a machine that 
 chaos     | ./node/chaos                             | 20 rounds of random faults under load
 models    | ./inference/... ./internal/learning/... ./cmd/footfall-node | roll-outs, retraining, the inference protocol
 training  |                                          | the Python tests with full training runs
-commands  | ./cmd/footfall/... ./internal/warehouse/... | the command line, backups, object stores, Spark
+commands  | ./cmd/footfall/...                       | the command line, backups, and the SQL of the guides in Spark
+warehouse | ./internal/warehouse/...                 | crashes of the writer, reports, and features in Spark
 trackers  | ./internal/trackers/...                  | all tracker SDKs against a node
-docs      | ./docs/... ./deploy/grafana/...          | walkthroughs, recipes and dashboards against a cluster
+docs      | ./docs/...                               | examples, recipes, and the scaling guide against a cluster
+gameday   |                                          | the game day against a cluster
+grafana   | ./deploy/grafana/...                     | every dashboard query against a cluster
 deploy    |                                          | a release, and the chart in a Kubernetes API server
 notebooks |                                          | every notebook against the demo
 bench     | ./tools/bench                            | a small run of every benchmark
@@ -52,9 +55,10 @@ run_suite() {
 	chaos) FOOTFALL_CHAOS_ROUNDS=20 go_test $(column 2 chaos) ;;
 	models) make oip-client && tools/scripts/seaweedfs.sh && go_test $(column 2 models) ;;
 	training) make lab test-python ;;
-	commands) make spark && go_test $(column 2 commands) ;;
+	commands | warehouse) make spark && go_test $(column 2 "$1") ;;
 	trackers) make tracker-sdks-all && go_test $(column 2 trackers) ;;
-	docs) tools/scripts/servers.sh maven && go_test $(column 2 docs) ;;
+	docs) tools/scripts/servers.sh maven && go_test -skip TestGameDay $(column 2 docs) ;;
+	gameday) go_test -run TestGameDay ./docs ;;
 	deploy) make test-deploy ;;
 	notebooks) make notebooks ;;
 	race) FOOTFALL_HEAVY='' go_test -race $(packages_without_tensorflow) ;;
