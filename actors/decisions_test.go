@@ -119,8 +119,8 @@ func (n *testNode) committed() (all []*footfallv1.Transition, members map[string
 	return all, members
 }
 
-// checkMembers compares the memberships in answers, and the sizes of the audiences, with those that
-// follow from the transitions. should says in which audiences a customer belongs.
+// checkMembers compares the memberships in answers, and the sizes of the audiences, with the ones
+// that follow from the transitions. should says in which audiences a customer belongs.
 func (n *testNode) checkMembers(customers []string, should func(a *Answer) []string) {
 	n.t.Helper()
 	require.NoError(n.t, n.host.WaitIdle(n.t.Context(), true))

@@ -172,7 +172,7 @@ func (c *customer) since(kind string) float64 {
 }
 
 // shoppingDays returns the days with an order from one day to another; with a department, only
-// those with a line item of it.
+// the orders with a line item of it.
 func (c *customer) shoppingDays(from, to int32, department string) (days []int32) {
 	for _, o := range c.orders {
 		if from <= o.day && o.day <= to && (department == "" || slices.ContainsFunc(o.lines, func(l *footfallv1.Line) bool { return l.GetDepartment() == department })) {

@@ -225,7 +225,7 @@ func (s *splitter) splitLines() error {
 			}
 		}
 		if events == nil && len(text) > 0 && string(text) != "[]" {
-			events = [][]byte{text} // the decoder reports what is wrong with a malformed line
+			events = [][]byte{text} // the decoder reports the error of a malformed line
 		}
 		for _, ev := range events {
 			if err := s.emit(ev, s.line); err != nil {
