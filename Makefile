@@ -231,13 +231,10 @@ spark: setup
 	@tools/scripts/servers.sh java
 	@tools/scripts/python-tools.sh spark
 
-# golangci-lint caches issues with their absolute paths but not by them. A cache shared with another
-# checkout would return that checkout's files, which the path-based exclusions do not match.
 .PHONY: lint
-lint: export GOLANGCI_LINT_CACHE ?= $(CURDIR)/.tools/lint-cache
 lint: setup linters ## run the linters, which also check the import directions between packages
 	@echo "footfall: linters" >&2
-	@$(WITH_ENV) golangci-lint run ./...
+	@$(WITH_ENV) tools/scripts/lint-go.sh
 	@.venv/bin/buf lint
 	@actionlint .github/workflows/*.yml
 	@.venv/bin/check-jsonschema --quiet --builtin-schema vendor.gitlab-ci --data-transform gitlab-ci .gitlab-ci.yml

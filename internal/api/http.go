@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -42,7 +43,7 @@ func newGateway(conn *inProcess) (*runtime.ServeMux, error) {
 		runtime.SetQueryParameterParser(queryParser{}),
 		runtime.WithMiddlewares(func(next runtime.HandlerFunc) runtime.HandlerFunc {
 			return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
-				if !acceptsQuery(r) {
+				if r.URL.RawQuery != "" && !acceptsQuery(r) {
 					if f := rejectQuery(r); f != nil {
 						writeError(w, statusOf(f))
 						return
@@ -110,19 +111,33 @@ func (p queryParser) Parse(msg proto.Message, values url.Values, filter *utiliti
 	return nil
 }
 
-// acceptsQuery reports whether an endpoint has query parameters. [queryParser] parses them.
+// endpointsWithQuery returns the endpoints that have query parameters according to the OpenAPI
+// document, such as "GET /v1/audiences/{name}/customers".
+var endpointsWithQuery = sync.OnceValue(func() map[string]bool {
+	var doc struct {
+		Paths map[string]map[string]struct{ Parameters []struct{ In string } }
+	}
+	if err := json.Unmarshal(messages.OpenAPI, &doc); err != nil {
+		panic(err) // the document is generated and embedded
+	}
+	endpoints := map[string]bool{}
+	for path, operations := range doc.Paths {
+		for method, operation := range operations {
+			for _, parameter := range operation.Parameters {
+				if parameter.In == "query" {
+					endpoints[strings.ToUpper(method)+" "+path] = true
+				}
+			}
+		}
+	}
+	return endpoints
+})
+
+// acceptsQuery reports whether the endpoint that the gateway has matched has query parameters. The
+// gateway calls [queryParser] only for these endpoints, and would ignore a query on the others.
 func acceptsQuery(r *http.Request) bool {
-	if strings.HasPrefix(r.URL.Path, "/v1/customers/") {
-		return r.Method == http.MethodGet || r.Method == http.MethodDelete
-	}
-	if r.Method != http.MethodGet {
-		return false
-	}
-	switch r.URL.Path {
-	case "/v1/customers", "/v1/customers:hot", "/v1/sales", "/v1/deadletters", "/v1/warehouse/files":
-		return true
-	}
-	return strings.HasPrefix(r.URL.Path, reportsPath) || strings.HasPrefix(r.URL.Path, "/v1/audiences/") || strings.HasPrefix(r.URL.Path, "/v1/destinations/")
+	pattern, _ := runtime.HTTPPattern(r.Context())
+	return endpointsWithQuery()[r.Method+" "+strings.ReplaceAll(pattern.String(), "=*}", "}")]
 }
 
 // rejectQuery returns an error if a request to an endpoint without parameters has a query.

@@ -546,8 +546,8 @@ func TestOpenAPIMatchesTheEndpoints(t *testing.T) {
 	walk(whole)
 }
 
-// Every query parameter that the OpenAPI document promises is accepted.
-func TestDocumentedQueryParametersAreAccepted(t *testing.T) {
+// Every endpoint accepts the query parameters that the OpenAPI document lists, and refuses others.
+func TestQueryParametersMatchOpenAPI(t *testing.T) {
 	s := serve(t, &scripted{}, withModelsAndDeadLetters)
 	var doc struct {
 		Paths map[string]map[string]struct{ Parameters []struct{ Name, In string } }
@@ -557,6 +557,10 @@ func TestDocumentedQueryParametersAreAccepted(t *testing.T) {
 	checked := 0
 	for path, methods := range doc.Paths {
 		for method, operation := range methods {
+			got := s.do(t, strings.ToUpper(method), fill.Replace(path)+"?unheard_of=1", typeJSON, nil)
+			if !strings.HasPrefix(path, reportsPath) { // the service checks a report's parameters
+				require.Contains(t, got.body, "unheard_of: no such parameter", "%s %s", method, path)
+			}
 			for _, p := range operation.Parameters {
 				if p.In == "query" {
 					got := s.do(t, strings.ToUpper(method), fill.Replace(path)+"?"+p.Name+"=1", typeJSON, nil)

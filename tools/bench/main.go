@@ -61,11 +61,12 @@ func run(ctx context.Context, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if err := s.Run(ctx, flags.Args()...); err != nil {
+	err := s.Run(ctx, flags.Args()...)
+	if len(s.Rows) == 0 {
 		return err
 	}
-	printRows(os.Stdout, s.Rows)
-	return s.WriteJSON(*results, time.Now())
+	printRows(os.Stdout, s.Rows) // also after an error: the finished rows took minutes
+	return errors.Join(err, s.WriteJSON(*results, time.Now()))
 }
 
 // printRows prints a description of the machine and the results as a table.

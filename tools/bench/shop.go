@@ -65,31 +65,46 @@ func (s *Suite) shop(ctx context.Context) error {
 	if s.Shop.Against != "" {
 		builds = append(builds, s.Shop.Against)
 	}
+	var failures []error
 	runs := make([][][]Row, len(builds)) // by build, round and row
 	for range max(s.Shop.Rounds, 1) {
 		for i, bin := range builds {
 			rows, err := s.runShop(ctx, bin, file)
 			if err != nil {
-				return fmt.Errorf("the build in %s: %w", bin, err)
+				failures = append(failures, fmt.Errorf("the build in %s: %w", bin, err))
 			}
 			runs[i] = append(runs[i], rows)
 		}
 	}
+	for _, row := range compareRuns(runs) {
+		s.add(row)
+	}
+	return errors.Join(failures...)
+}
+
+// compareRuns returns the median rows of the first build, with the second build's medians as their
+// baseline. runs is indexed by build, round and row. A failed round has only its first rows.
+func compareRuns(runs [][][]Row) []Row {
 	medianValue := func(build, row int) float64 {
 		var values []float64
 		for _, rows := range runs[build] {
-			values = append(values, rows[row].Value)
+			if row < len(rows) {
+				values = append(values, rows[row].Value)
+			}
+		}
+		if len(values) == 0 {
+			return 0
 		}
 		return medianOf(values)
 	}
-	for i, row := range runs[0][0] {
-		row.Value = medianValue(0, i)
-		if len(builds) > 1 {
-			row.Limit, row.Against = medianValue(1, i), "the other build"
+	rows := slices.Clone(slices.MaxFunc(runs[0], func(a, b []Row) int { return len(a) - len(b) }))
+	for i := range rows {
+		rows[i].Value = medianValue(0, i)
+		if len(runs) > 1 {
+			rows[i].Limit, rows[i].Against = medianValue(1, i), "the other build"
 		}
-		s.add(row)
 	}
-	return nil
+	return rows
 }
 
 // generateShop writes the order file into dir and measures DuckDB on it.
@@ -119,7 +134,8 @@ print(duckdb.execute(sys.argv[1]).fetchone()[0], time.process_time_ns() - start)
 	return result, cpu, err
 }
 
-// runShop measures one build on a new node and returns the same rows for every build.
+// runShop measures one build on a new node and returns the same rows for every build. With an error
+// it returns the rows of the finished phases.
 func (s *Suite) runShop(ctx context.Context, bin string, file shopFile) (rows []Row, err error) {
 	dir, remove, err := s.dir("shop-node")
 	if err != nil {
@@ -140,7 +156,7 @@ func (s *Suite) runShop(ctx context.Context, bin string, file shopFile) (rows []
 		s.say("shop: %s, live orders, %s", bin, load.name)
 		more, err := s.sendLiveOrders(ctx, n, load)
 		if err != nil {
-			return nil, fmt.Errorf("live orders, %s: %w", load.name, err)
+			return rows, fmt.Errorf("live orders, %s: %w", load.name, err)
 		}
 		rows = append(rows, more...)
 	}

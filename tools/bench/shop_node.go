@@ -138,7 +138,8 @@ func (n *shopNode) finishWork(ctx context.Context, before processSample, quiet t
 			return cost, err
 		}
 		if restarts[i].warehouse == 0 {
-			return cost, fmt.Errorf("the warehouse does not have exactly the %d accepted order lines after a restart", n.lines)
+			lines, err := n.warehouseLines(ctx)
+			return cost, errors.Join(fmt.Errorf("after a restart the warehouse has %d order lines, but the node accepted %d", lines, n.lines), err)
 		}
 	}
 	cost.cpu += max(restarts[0].cpu-restarts[1].cpu, 0)

@@ -82,13 +82,20 @@ say "setting up .venv from $lock (about half a minute beyond the download of 300
 # Go's binding links with -ltensorflow, but the wheel has two libraries with other names. A linker script named
 # libtensorflow.so refers to both. Binaries find them in the wheel through their run path, so that the libraries also
 # find theirs, such as CUDA's.
+#
+# The linker gets stub libraries with only the 600 functions of the C API. The real ones export half a million C++
+# symbols, which cost GNU ld half a minute for every binary and test.
 wheel=$(.venv/bin/python -c 'import importlib.util; print(importlib.util.find_spec("tensorflow").submodule_search_locations[0])')
-for library in libtensorflow_cc.so.2 libtensorflow_framework.so.2; do
-	[ -e "$wheel/$library" ] || die "the TensorFlow wheel of $lock has no $library: choose another version of TensorFlow"
-done
 mkdir -p .venv/tensorflow/lib
+libraries=(libtensorflow_cc.so.2 libtensorflow_framework.so.2)
+for library in "${libraries[@]}"; do
+	[ -e "$wheel/$library" ] || die "the TensorFlow wheel of $lock has no $library: choose another version of TensorFlow"
+	nm --dynamic --defined-only --no-sort "$wheel/$library" |
+		awk '$3 ~ /^TFE?_/ { sub(/@.*/, "", $3); print "void " $3 "(void) {}" }' |
+		$cc -shared -fPIC -x c - -Wl,-soname,"$library" -o ".venv/tensorflow/lib/$library"
+done
+printf 'INPUT(%s)\n' "${libraries[*]}" >.venv/tensorflow/lib/libtensorflow.so
 ln -sfn "$wheel/include" .venv/tensorflow/include
-printf 'INPUT("%s" "%s")\n' "$wheel/libtensorflow_cc.so.2" "$wheel/libtensorflow_framework.so.2" >.venv/tensorflow/lib/libtensorflow.so
 printf '%s\n' "$wheel" >.venv/tensorflow/wheel
 
 sync .venv/tensorflow/wheel
