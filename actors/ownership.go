@@ -24,7 +24,7 @@ import (
 //	 │                  └──────► failed ◄────┴────────────── draining
 //	 └──────────────────────────────────────── released ─────────┘
 //
-// In a cluster the reconciler is notified of a failure and decides what follows. On a standalone
+// In a cluster the reconciler is notified of a failure and decides how to recover. On a standalone
 // node the shard restarts by itself after retryBackoff, unless the failure is permanent.
 
 // term is one term of ownership. The results of background work name the term that started it, and

@@ -194,7 +194,7 @@ func (m *Membership) config(ctx context.Context) (mc *memberlist.Config, keys []
 	mc.PushPullInterval = 10 * time.Second
 	mc.EnableCompression = false // small packets, often
 	// A node that returns at another address gets its name back at once: the lease in the store
-	// decides who owns what, not the name.
+	// decides who owns a shard, not the name.
 	mc.DeadNodeReclaimTime = time.Millisecond
 	mc.Label = label(m.cfg.Cluster)
 	host, port, err := splitAddress(m.cfg.Listen)

@@ -494,7 +494,7 @@ func (o *Ownership) released(s int) {
 	}
 }
 
-// shardFailed decides what follows the failure of a shard.
+// shardFailed handles the failure of a shard.
 func (o *Ownership) shardFailed(e ShardChanged) {
 	k := &o.shards[e.Shard]
 	var (

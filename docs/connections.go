@@ -13,8 +13,7 @@ type Connection struct {
 	Language string `json:"language"`
 	// Lines contain the placeholders https://footfall.example.com and WRITE_KEY.
 	Lines string `json:"lines"`
-	// End is what a program has to call before it ends, so that the SDK sends everything; empty for
-	// web pages.
+	// End is the call that flushes the SDK's queue before a program exits; empty for web pages.
 	End string `json:"end,omitempty"`
 }
 

@@ -8,7 +8,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// DeadLetterAction says what happens to a dead letter that was processed.
+// DeadLetterAction is the action to take on a processed dead letter.
 type DeadLetterAction int
 
 // The actions.

@@ -12,7 +12,7 @@ type Document struct {
 	Body       []byte
 }
 
-// DocumentKind says what a [Document] describes. Stores use it in their keys.
+// DocumentKind is the type of a [Document]. Stores use it in their keys.
 type DocumentKind string
 
 const (

@@ -24,7 +24,7 @@ type LogRegressedError struct {
 	Shard int
 	// Want is the offset that the checkpoint has reached, Next the end of the log.
 	Want, Next uint64
-	// Reason says what does not match.
+	// Reason describes the mismatch.
 	Reason string
 }
 
@@ -137,7 +137,7 @@ func (e *BlockedError) Error() string { return fmt.Sprintf("blocked: %s: %s", e.
 type UnavailableError struct {
 	// What is the component that refuses: "log" or "store".
 	What string
-	// Reason says what happened and what to do about it.
+	// Reason gives the cause and the remedy.
 	Reason string
 	Err    error
 }

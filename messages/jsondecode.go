@@ -61,7 +61,7 @@ func PeekJSONEvent(raw []byte) (eventID, customerID string) {
 }
 
 // UnmarshalJSON decodes an event, or a request of the REST API, into an empty message. It accepts
-// canonical protobuf JSON and, beyond that, what programs and databases write:
+// canonical protobuf JSON and, beyond that, common formats of programs and databases:
 //
 //   - names in snake_case, and order_id for basket_id;
 //   - amounts as numbers: 12.5, 0.30000000000000004, 1.25E7;
@@ -241,7 +241,7 @@ func (d *jsonReader) scalar(field protoreflect.FieldDescriptor) (v protoreflect.
 		if !ok {
 			return wrong("a decimal such as 0.50")
 		}
-		if amount, err := ParseMoney(s); err == nil { // otherwise the validator says what is wrong
+		if amount, err := ParseMoney(s); err == nil { // otherwise the validator reports the error
 			s = FormatMoney(amount)
 		}
 		return protoreflect.ValueOfString(s), nil

@@ -60,7 +60,7 @@ func (r *jsonScanner) take(c byte) {
 }
 
 // member moves to the value of the next member of an object and returns the member's name, "" at
-// the end of the object. before is what precedes the member: { or a comma.
+// the end of the object. before is the byte that precedes the member: { or a comma.
 func (r *jsonScanner) member(before byte) string {
 	if before == ',' && r.next() == '}' {
 		r.at++

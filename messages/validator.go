@@ -37,7 +37,7 @@ const (
 )
 
 // Validator checks the rules of an event. The result depends only on the event and on the fields
-// below, so every reader of a log gets the same, and every reader can fold what the validator
+// below, so every reader of a log gets the same result, and can fold any event that the validator
 // accepts. Of several errors it returns the first in the order of the fields and, among a profile's
 // attributes, of the sorted names.
 //

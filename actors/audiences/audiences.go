@@ -201,7 +201,7 @@ const (
 	BasisModel  = "model"
 )
 
-// Basis says what the rule estimates the future from: [BasisModel] for the score of a model,
+// Basis returns the source of the rule's predictions: [BasisModel] for the score of a model,
 // [BasisRhythm] for the customer's own gaps between shopping days, and "" if it reads facts only.
 func (a *Audience) Basis() string {
 	if len(a.Models()) > 0 {

@@ -4,8 +4,8 @@
 //
 // Tests check for each dashboard:
 //
-//   - The committed JSON is what the code generates.
-//   - Every panel has a description of what it shows and what is normal, and a unit.
+//   - The committed JSON equals the output of the code.
+//   - Every panel has a unit, and a description of its data and their normal values.
 //   - Every query returns data from a cluster under load.
 //   - Colours come from a palette that people with any colour vision can distinguish. States are
 //     also shown as words.

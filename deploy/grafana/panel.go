@@ -81,8 +81,7 @@ func logSource() common.DataSourceRef {
 	return common.DataSourceRef{Type: new("victoriametrics-logs-datasource"), Uid: new("footfall-logs")}
 }
 
-// The following functions make panels. about is the description: what the panel shows, and what is
-// normal.
+// The following functions make panels. about describes the panel's data and their normal values.
 
 // series makes a panel with lines over time.
 func series(title, about, unit string, queries ...query) *panel {

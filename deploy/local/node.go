@@ -58,7 +58,7 @@ type Node struct {
 	started func(pid int)
 	ports   *Ports
 
-	mu sync.Mutex // guards what follows
+	mu sync.Mutex // guards the fields below
 	// process is the last one that was started; running says that it was neither killed nor stopped
 	// since.
 	process *Process

@@ -36,7 +36,7 @@ type Command struct {
 type Process struct {
 	title, log string
 	cmd        *exec.Cmd
-	// done is closed once the process has ended; err is what Wait returned, valid from then on.
+	// done is closed once the process has ended; err is the result of Wait, valid from then on.
 	done chan struct{}
 	err  error
 }

@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// ErrNoRabbitMQ says that no RabbitMQ is installed, and what to do.
+// ErrNoRabbitMQ reports that RabbitMQ is not installed, and how to install it.
 var ErrNoRabbitMQ = errors.New("RabbitMQ is missing: run make rabbitmq-install")
 
 // rabbitmq is an installation of RabbitMQ.

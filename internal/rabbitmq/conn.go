@@ -121,7 +121,7 @@ type link struct {
 	dropped sync.Once
 }
 
-// Open connects to the broker. An error is a *ConnectError that says in one line what is wrong.
+// Open connects to the broker. An error is a *ConnectError that gives the cause in one line.
 // After Open has succeeded, the connection reconnects by itself until Close.
 func Open(ctx context.Context, o Options) (*Conn, error) {
 	if err := redact.CheckURL(o.URL); errors.Is(err, redact.ErrList) {

@@ -20,7 +20,7 @@ import (
 type ConnectError struct {
 	// Addr is host and port of the broker.
 	Addr string
-	// Reason says what is wrong and, if known, what to do.
+	// Reason gives the cause and, if known, the remedy.
 	Reason string
 	// Err is the cause; nil if Reason is complete.
 	Err error

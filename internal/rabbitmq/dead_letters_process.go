@@ -52,9 +52,9 @@ func (q *DeadLetterQueue) Process(ctx context.Context, do func(*footfallv1.DeadL
 // deadLetterPass is one call of Process.
 //
 // The broker delivers returned messages before all others, in the order in which they were
-// returned. So the pass receives the whole queue and returns what it keeps in order: when a channel
-// closes, the broker returns the messages of its consumer in order. (It does not do so for messages
-// received with basic.get.)
+// returned. So the pass receives the whole queue and returns the kept messages in order: when a
+// channel closes, the broker returns the messages of its consumer in order. (It does not do so for
+// messages received with basic.get.)
 //
 // To bound memory, the pass consumes in windows, each with a channel of its own. It opens the next
 // window when the last one is full, since a full one receives no more.
@@ -222,8 +222,8 @@ func (p *deadLetterPass) close() {
 	}
 }
 
-// cancelConsumer ends the consumer of the last window, which would receive what the other windows
-// return. It returns the number of kept dead letters of all windows.
+// cancelConsumer ends the consumer of the last window, which would receive the messages that the
+// other windows return. It returns the number of kept dead letters of all windows.
 func (p *deadLetterPass) cancelConsumer(ctx context.Context) (kept int) {
 	for i, w := range p.windows {
 		if i == len(p.windows)-1 && w.deliveries != nil {

@@ -23,7 +23,7 @@ type messageInfo struct {
 //
 // The proof relies on the order of messages between the broker's processes:
 //
-//  1. The channel registers consumer a. The stream sends what it has for a at once.
+//  1. The channel registers consumer a. The stream sends the available messages to a at once.
 //  2. The channel registers consumer b, and waits for the stream's answer. The messages for a reach
 //     the channel before that answer.
 //  3. The channel cancels b only after that answer, and the client cancels a only after that. So

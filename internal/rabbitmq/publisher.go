@@ -41,7 +41,7 @@ type PublisherOptions struct {
 //  2. Each message has exactly one outcome: confirmed, nacked, returned, or lost with its channel.
 //     A message that was sent and lost may be stored or not.
 //  3. When a channel is lost, the messages in the queue fail with it. They are not sent on the next
-//     channel: the caller decides what to send again, in order.
+//     channel: the caller decides which messages to resend, in order.
 //  4. The publishers of one connection take turns writing. Each writes all that waits in its queue,
 //     sorted by key, in one piece. The broker writes a stream in chunks, a chunk for all messages
 //     that have arrived by then. If messages of many streams alternated, each would become a chunk

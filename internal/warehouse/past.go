@@ -25,7 +25,7 @@ import (
 // Past answers for customers as of earlier times.
 type Past struct {
 	*Writer
-	// Host reads what is not in files yet.
+	// Host reads the events that are not in files yet.
 	Host interface {
 		ReadCustomerEvents(ctx context.Context, shard int, from messages.LogPosition, customers map[string]bool, each func(*logscan.Event) error) error
 	}
@@ -50,7 +50,7 @@ const attempts = 5
 
 // CustomerAt returns the state that a customer had at a time, Unix milliseconds: from all events
 // dated up to then, as they are known today, under all IDs of the person. today is the current
-// answer. scores and members are what was stored at that time; members has nil for audiences that
+// answer. scores and members are the values stored at that time; members has nil for audiences that
 // the customer was not in. Any node can ask for any customer.
 func (p *Past) CustomerAt(ctx context.Context, today *actors.Answer, at int64) (rec behavior.Record, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, err error) {
 	for try := 1; ; try++ {
@@ -67,7 +67,7 @@ func (p *Past) CustomerAt(ctx context.Context, today *actors.Answer, at int64) (
 func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (rec behavior.Record, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, err error) {
 	person := person{Past: p, ids: append(today.Record.Aliases(), today.CustomerID), byID: map[string][]pastEvent{}}
 	slices.Sort(person.ids)
-	// The log comes first: what is written into files meanwhile is read twice, and counts once.
+	// The log comes first: an event written to a file meanwhile is read twice, and counts once.
 	if err := person.readLog(ctx); err != nil {
 		return nil, nil, nil, err
 	}
@@ -121,7 +121,7 @@ type person struct {
 
 func (p *person) add(e pastEvent) { p.byID[e.customer] = append(p.byID[e.customer], e) }
 
-// readLog reads what the shards of the person have folded since their files were written.
+// readLog reads the events that the person's shards have folded since their files were written.
 func (p *person) readLog(ctx context.Context) error {
 	shards := map[int]map[string]bool{}
 	for _, id := range p.ids {
@@ -264,7 +264,7 @@ func (p *person) join(to []pastEvent, id string) []pastEvent {
 		if e.outcome == behavior.Joined.String() {
 			to = p.join(to, e.from)
 		}
-		if e.event.GetErase() != nil && e.outcome == applied { // what follows is a new customer
+		if e.event.GetErase() != nil && e.outcome == applied { // later events belong to a new customer
 			to = to[:begin]
 			continue
 		}
@@ -335,8 +335,8 @@ func (p *person) scores(ctx context.Context, id string, at int64, cal *behavior.
 	return out, nil
 }
 
-// members returns what the transitions say about the audiences of a customer at a time: the last
-// one before, or else the reverse of the first one after.
+// members derives a customer's audiences at a time from the transitions: the last one before, or
+// else the reverse of the first one after.
 func (p *person) members(ctx context.Context, id string, at int64) (map[string]*footfallv1.Membership, error) {
 	var all []Transition
 	for _, f := range p.files {

@@ -35,8 +35,8 @@ type Event struct {
 	OrderID  *string `parquet:"order_id,optional"`
 	Currency *string `parquet:"currency,optional,dict"`
 	StoreID  *string `parquet:"store_id,optional,dict"`
-	// Amount is what was paid for a purchase, or repaid by a refund. Discount is what the purchase
-	// saved. Lines counts its order lines.
+	// Amount is the total of a purchase or a refund. Discount is the total discount of a purchase,
+	// and Lines counts its line items.
 	Amount   *int64 `parquet:"amount,optional,decimal(4:18)"`
 	Discount *int64 `parquet:"discount,optional,dict,decimal(4:18)"`
 	Lines    *int32 `parquet:"lines,optional,dict"`
@@ -143,7 +143,7 @@ type Outcome struct {
 	Label    string  `parquet:"label,dict"`
 	Score    float32 `parquet:"score"`
 	Happened bool    `parquet:"happened"`
-	// Paid is what was paid for the order whose amount Score predicts.
+	// Paid is the actual amount of the order that Score predicts.
 	Paid  *int64 `parquet:"paid,optional,decimal(4:18)"`
 	Shard int32  `parquet:"shard"`
 }

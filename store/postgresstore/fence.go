@@ -90,7 +90,7 @@ func inTxOnConn(ctx context.Context, conn *pgx.Conn, shard int, l rowLock, try i
 	})
 }
 
-// fence holds what a call expects to find in the database.
+// fence holds the values that a call expects to find in the database.
 type fence struct {
 	store *Store
 	shard int

@@ -345,8 +345,8 @@ func testFence(t *testing.T, h Harness) {
 	require.Equal(t, e, stored)
 }
 
-// testFenceRace lets owners acquire the shard from each other while they write. What an owner reads
-// must not change until the store refuses its epoch.
+// testFenceRace lets owners acquire the shard from each other while they write. The data that an
+// owner reads must not change until the store refuses its epoch.
 func testFenceRace(t *testing.T, h Harness) {
 	var wg sync.WaitGroup
 	for w := range 6 {

@@ -293,7 +293,7 @@ type probe struct {
 	stop context.CancelFunc
 	done sync.WaitGroup
 
-	mu sync.Mutex // guards what follows
+	mu sync.Mutex // guards the fields below
 	// slowest is the longest time to an answer of each shard.
 	slowest [shards]time.Duration
 	// killedAt is when a node was killed, and recovered when each shard first answered a query that

@@ -129,7 +129,8 @@ func gatherOrders(ctx context.Context, dir, path string, n int) (cpu time.Durati
 	return cpu, err
 }
 
-// convertOrders does what `footfall import` does, except publishing, and returns the CPU time.
+// convertOrders converts orders like `footfall import`, without publishing, and returns the CPU
+// time.
 func convertOrders(ctx context.Context, dir, path string, n int) (cpu time.Duration, err error) {
 	u := measure()
 	t, err := tables.Open(ctx, []string{path}, tables.Options{})

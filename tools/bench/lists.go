@@ -46,7 +46,7 @@ func (s *Suite) lists(ctx context.Context) (err error) {
 		return err
 	}
 	cfg := s.hostConfig()
-	cfg.MemoryBudget = 1 // each shard keeps what it must
+	cfg.MemoryBudget = 1 // each shard gets its minimum budget
 	if r, err = s.openWith(ctx, dir, cfg, nil); err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ import (
 // Part is the work of one process in the benchmark threads. Each size of TensorFlow's thread pools
 // needs its own process, since the first session of a process fixes them.
 type Part struct {
-	// Fold and Score say what the process does, as fast as it can.
+	// Fold and Score select the work that the process does at full speed.
 	Fold, Score bool
 	// Threads is the number of threads for an operation of a model.
 	Threads int
@@ -199,9 +199,9 @@ func together(parts ...*Running) ([]Done, error) {
 // and compares that with the best static split of the cores, where some only fold and the others
 // only score.
 //
-// It counts work as a share of what the whole machine does if it only folds, or only scores: half
-// of the events and half of the rows add up to 1. Other processes on the machine distort that. The
-// same share by CPU time then still shows how much the two slow each other down.
+// It counts work as a share of the whole machine's throughput when it only folds, or only scores:
+// half of the events and half of the rows add up to 1. Other processes on the machine distort that.
+// The same share by CPU time then still shows how much the two slow each other down.
 func (s *Suite) threads(ctx context.Context) error {
 	all, err := cores()
 	if err != nil {

@@ -97,7 +97,7 @@ var known = withFeatures([variables]variable{
 	events:           {name: "events", need: needLifetime, whole: true, meaning: "events of all kinds"},
 	purchases:        {name: "purchases", need: needLifetime, whole: true, meaning: "orders, excluding fully refunded ones"},
 	shoppingDays:     {name: "shopping_days", need: needLifetime, whole: true, meaning: "days with a purchase"},
-	spend:            {name: "spend", need: needLifetime, meaning: "money spent, without what was refunded"},
+	spend:            {name: "spend", need: needLifetime, meaning: "money spent, net of refunds"},
 	discount:         {name: "discount", need: needLifetime, meaning: "money saved by discounts"},
 	firstDaySpend:    {name: "first_day_spend", need: needLifetime, meaning: "money spent on the first shopping day"},
 	firstShoppingDay: {name: "first_shopping_day", need: needLifetime, date: true, meaning: "a date, such as `\"2017-12-31\"`"},

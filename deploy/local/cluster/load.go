@@ -45,7 +45,7 @@ type load struct {
 	run             string
 	orders, queries *calls
 
-	mu        sync.Mutex     // guards what follows
+	mu        sync.Mutex     // guards the fields below
 	confirmed map[string]int // orders by customer
 	newest    []newest
 }
@@ -57,7 +57,7 @@ type newest struct{ customer, order string }
 type calls struct {
 	name, again string
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	begun map[int]time.Time
 	why   string
 	// longest is the longest wait for an answer, and sinceReport the longest since the last report.

@@ -37,7 +37,7 @@ type part struct {
 	running atomic.Pointer[local.Process]
 	crashed atomic.Bool
 
-	mu sync.Mutex // held by commands; guards what follows
+	mu sync.Mutex // held by commands; guards the fields below
 	// unwatch ends the goroutine that starts the part again; watched is closed at its end.
 	unwatch context.CancelFunc
 	watched chan struct{}
@@ -160,7 +160,7 @@ func (p *part) run(ctx context.Context) (string, error) {
 	first := make(chan error, 1)
 	p.unwatch, p.watched = unwatch, make(chan struct{})
 	go p.watch(watching, first)
-	p.mu.Unlock() // so that others can kill what does not start
+	p.mu.Unlock() // so that others can kill a process that hangs at startup
 	select {
 	case err := <-first:
 		return "runs", err

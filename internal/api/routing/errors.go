@@ -100,7 +100,7 @@ func (r *Router) describeLapse(shard int) string {
 	return since + Reason(err)
 }
 
-// Reason returns the part of a [Cluster.ShardErr] that says what happened and what to do.
+// Reason returns the part of a [Cluster.ShardErr] that gives the cause and the remedy.
 func Reason(err error) string {
 	if unavailable, ok := errors.AsType[*messages.UnavailableError](err); ok {
 		return unavailable.Reason

@@ -70,7 +70,7 @@ func (l *line) encode(b []byte) []byte {
 	return b
 }
 
-// decode reads what encode has written.
+// decode is the inverse of encode.
 func (l *line) decode(b []byte) {
 	unsigned := func() uint64 {
 		v, n := binary.Uvarint(b)

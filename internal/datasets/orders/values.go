@@ -228,7 +228,7 @@ func (s *scanner) month() int {
 	return 0
 }
 
-// timeOfDay reads what follows a date: nothing, or a time with or without a zone.
+// timeOfDay reads the text after a date: nothing, or a time with or without a zone.
 func (s *scanner) timeOfDay(m *timestamp) bool {
 	s.skip("T ,")
 	if s.at == len(s.b) {

@@ -63,7 +63,7 @@ func due(t *footfallv1.Trainings, now situation) *footfallv1.TrainingRequest {
 				continue
 			case t.GetTrials()[f.Model] != nil: // its canary decides first
 				continue
-			case kind == monitor.Drift && now.day-f.Since < 2*(last-f.Since): // the last version has learned most of what is known about the change
+			case kind == monitor.Drift && now.day-f.Since < 2*(last-f.Since): // the last version was trained on most of the days since the change
 				continue
 			}
 			if !slices.Contains(r.Models, f.Model) {

@@ -3,6 +3,6 @@
 // the queue of dead letters. It promises:
 //
 //  1. The topology is declared again after every reconnect. Until that has succeeded, Err of the
-//     log says what is missing.
+//     log names the missing part.
 //  2. A dead letter of a shard leaves the store only after it is in the queue ([DeadLetterRelay]).
 package broker

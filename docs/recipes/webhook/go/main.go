@@ -36,7 +36,7 @@ func main() {
 			w.WriteHeader(http.StatusBadRequest)
 			return
 		}
-		// The same ID may come again: write it together with what you do, and skip what you have.
+		// The same ID may come again: store it with your work, and skip known IDs.
 		fmt.Println(message.Data.ID, message.Data.CustomerID, message.Data.Change, message.Data.Audience)
 		w.WriteHeader(http.StatusNoContent)
 	})}

@@ -24,7 +24,7 @@ createServer(async (request, response) => {
   const body = Buffer.concat(chunks);
   if (!isSigned(request.headers, body)) return response.writeHead(401).end();
   const transition = JSON.parse(body).data;
-  // The same ID may come again: write it together with what you do, and skip what you have.
+  // The same ID may come again: store it with your work, and skip known IDs.
   console.log(transition.id, transition.customer_id, transition.change, transition.audience);
   response.writeHead(204).end();
 }).listen(Number(process.argv[2]), "127.0.0.1");

@@ -33,7 +33,7 @@ class Receiver(BaseHTTPRequestHandler):
         valid = is_signed(self.headers, body)
         if valid:
             transition = json.loads(body)["data"]
-            # The same ID may come again: write it together with what you do, and skip what you have.
+            # The same ID may come again: store it with your work, and skip known IDs.
             print(transition["id"], transition["customer_id"], transition["change"], transition["audience"], flush=True)
         self.send_response(204 if valid else 401)
         self.send_header("content-length", "0")
