@@ -276,6 +276,29 @@ func TestPauseAndReplay(t *testing.T) {
 	require.True(t, isFieldError)
 }
 
+// A position may name a replay that its owner does not know, after a hand-over or a failover of the
+// store. That repeats nothing, and the next replay works.
+func TestPositionAheadOfState(t *testing.T) {
+	r := receive(t, nil)
+	s := openStore(t)
+	o := own(t, s, 1, nil) // without destinations, so that it writes no position
+	after := commitRounds(o, 0, 0, 0, 2, "ann")
+	position, err := (&footfallv1.Delivery{Through: after, Replay: 1}).MarshalVT()
+	require.NoError(t, err)
+	require.NoError(t, s.AppendTransitions(t.Context(), []messages.ShardTransitions{
+		{Epoch: o.epochs[0], Deliveries: []messages.DeliveryRow{{Destination: "crm", Body: position}}},
+	})[0])
+	o.stop()
+
+	o = own(t, s, 1, nil, r.destination("crm"))
+	commitRounds(o, 0, after, 2, 1, "ann")
+	require.Eventually(t, func() bool { return len(r.got("ann")) > 0 }, within, time.Millisecond)
+	require.Equal(t, []string{"ann-0002"}, r.got("ann"))
+
+	require.NoError(t, o.service.Replay(t.Context(), "crm", time.Now().Add(-time.Hour)))
+	require.Eventually(t, func() bool { return len(r.got("ann")) == 3 }, within, time.Millisecond)
+}
+
 // Transitions are deleted after their retention. What a paused destination loses by that is
 // counted.
 func TestRetention(t *testing.T) {

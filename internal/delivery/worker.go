@@ -207,6 +207,11 @@ func (w *worker) markLost(sequence uint64) {
 func (w *worker) locate(ctx context.Context, state *footfallv1.DestinationState) error {
 	w.mu.Lock()
 	position := w.position
+	if position.GetReplay() > state.GetReplay() {
+		// The previous owner knew a newer state, or the store has lost it. Seeking would repeat an
+		// earlier replay, or all transitions if there was none.
+		position.Replay, w.written = state.GetReplay(), false
+	}
 	w.mu.Unlock()
 	if position == nil || position.GetReplay() != state.GetReplay() {
 		through, err := w.log.lastSequence(ctx)
