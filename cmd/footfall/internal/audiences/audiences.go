@@ -43,30 +43,22 @@ match a rule. Customers enter and leave automatically, and destinations are noti
 }
 
 func listAudiences(ctx context.Context, app *cli.App) error {
-	c, err := app.Dial()
-	if err != nil {
-		return err
-	}
-	list, err := c.ListAudiences(ctx, &footfallv1.ListAudiencesRequest{})
-	if err != nil {
-		return err
-	}
-	if app.Output == "json" {
-		return app.PrintJSON(list)
-	}
-	t := format.NewTable("audience", ">customers", "title", "source")
-	for _, audience := range list.GetAudiences() {
-		title := format.OneLine(audience.GetTitle())
-		if audience.GetError() != "" {
-			title = "ERROR " + format.OneLine(audience.GetError())
+	request := &footfallv1.ListAudiencesRequest{}
+	return cli.Call(ctx, app, (*client.Client).ListAudiences, request, func(list *footfallv1.ListAudiencesResponse) error {
+		t := format.NewTable("audience", ">customers", "title", "source")
+		for _, audience := range list.GetAudiences() {
+			title := format.OneLine(audience.GetTitle())
+			if audience.GetError() != "" {
+				title = "ERROR " + format.OneLine(audience.GetError())
+			}
+			t.AppendRow(table.Row{audience.GetName(), format.Count(audience.GetCustomers()), title, audience.GetSource()})
 		}
-		t.AppendRow(table.Row{audience.GetName(), format.Count(audience.GetCustomers()), title, audience.GetSource()})
-	}
-	if err := app.PrintTable(t); err != nil {
-		return err
-	}
-	printIncomplete(app, countEvaluating(list.GetAudiences()...), list.GetMissing())
-	return nil
+		if err := app.PrintTable(t); err != nil {
+			return err
+		}
+		printIncomplete(app, countEvaluating(list.GetAudiences()...), list.GetMissing())
+		return nil
+	})
 }
 
 // countEvaluating returns the number of shards that are still evaluating the rules of the

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"os"
 	"strings"
@@ -38,6 +39,27 @@ func (a *App) Dial() (*client.Client, error) {
 	}
 	a.conns = append(a.conns, c)
 	return c, nil
+}
+
+// Call makes one call to the node and prints the response: as JSON if --output asks for it,
+// otherwise with printText. method is a method of the client, such as (*client.Client).GetCluster.
+func Call[Request, Response any](
+	ctx context.Context, app *App,
+	method func(*client.Client, context.Context, Request, ...grpc.CallOption) (Response, error),
+	request Request, printText func(Response) error,
+) error {
+	c, err := app.Dial()
+	if err != nil {
+		return err
+	}
+	response, err := method(c, ctx, request)
+	if err != nil {
+		return err
+	}
+	if app.Output == "json" {
+		return app.PrintJSON(response)
+	}
+	return printText(response)
 }
 
 // readToken returns the value of --token, or the content of the file if the value is @FILE.

@@ -9,6 +9,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
 	"footfall/cmd/footfall/internal/offline"
@@ -32,18 +33,10 @@ func NewCommand(app *cli.App) *cobra.Command {
 }
 
 func runCluster(ctx context.Context, app *cli.App) error {
-	c, err := app.Dial()
-	if err != nil {
-		return err
-	}
-	cluster, err := c.GetCluster(ctx, &footfallv1.GetClusterRequest{})
-	if err != nil {
-		return err
-	}
-	if app.Output == "json" {
-		return app.PrintJSON(cluster)
-	}
-	return printCluster(app, cluster)
+	request := &footfallv1.GetClusterRequest{}
+	return cli.Call(ctx, app, (*client.Client).GetCluster, request, func(cluster *footfallv1.Cluster) error {
+		return printCluster(app, cluster)
+	})
 }
 
 func printCluster(app *cli.App, c *footfallv1.Cluster) error {

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
 	"footfall/messages"
@@ -72,20 +73,12 @@ func newListCommand(app *cli.App) *cobra.Command {
 }
 
 func runList(ctx context.Context, app *cli.App, opts *listOptions) error {
-	c, err := app.Dial()
-	if err != nil {
-		return err
-	}
-	letters, err := c.ListDeadLetters(ctx, &footfallv1.ListDeadLettersRequest{
+	request := &footfallv1.ListDeadLettersRequest{
 		Limit: opts.limit, Reason: opts.filter.reason, CustomerId: opts.filter.customer, Source: opts.filter.source,
+	}
+	return cli.Call(ctx, app, (*client.Client).ListDeadLetters, request, func(letters *footfallv1.ListDeadLettersResponse) error {
+		return printDeadLetters(app, letters, opts.filter)
 	})
-	if err != nil {
-		return err
-	}
-	if app.Output == "json" {
-		return app.PrintJSON(letters)
-	}
-	return printDeadLetters(app, letters, opts.filter)
 }
 
 // letterFilter selects dead letters; an empty field matches all.

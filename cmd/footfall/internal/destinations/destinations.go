@@ -83,22 +83,14 @@ func changeDestination(ctx context.Context, app *cli.App, change func(context.Co
 }
 
 func listDestinations(ctx context.Context, app *cli.App) error {
-	c, err := app.Dial()
-	if err != nil {
-		return err
-	}
-	list, err := c.ListDestinations(ctx, &footfallv1.ListDestinationsRequest{})
-	if err != nil {
-		return err
-	}
-	if app.Output == "json" {
-		return app.PrintJSON(list)
-	}
-	if len(list.GetDestinations()) == 0 {
-		_, err = fmt.Fprintln(app.Out, "No destinations. The key destinations of the nodes' configuration defines them.")
-		return err
-	}
-	return printDestinations(app, list.GetDestinations())
+	request := &footfallv1.ListDestinationsRequest{}
+	return cli.Call(ctx, app, (*client.Client).ListDestinations, request, func(list *footfallv1.ListDestinationsResponse) error {
+		if len(list.GetDestinations()) == 0 {
+			_, err := fmt.Fprintln(app.Out, "No destinations. The key destinations of the nodes' configuration defines them.")
+			return err
+		}
+		return printDestinations(app, list.GetDestinations())
+	})
 }
 
 func printDestinations(app *cli.App, all []*footfallv1.Destination) error {
@@ -209,36 +201,27 @@ func newFailedCommand(app *cli.App) *cobra.Command {
 }
 
 func runFailed(ctx context.Context, app *cli.App, r *footfallv1.ListFailedCallsRequest, args []string) error {
-	c, err := app.Dial()
-	if err != nil {
-		return err
-	}
 	r.Name = args[0]
-	list, err := c.ListFailedCalls(ctx, r)
-	if err != nil {
-		return err
-	}
-	if app.Output == "json" {
-		return app.PrintJSON(list)
-	}
-	if len(list.GetCalls()) == 0 {
-		fmt.Fprintf(app.Out, "%s has refused no calls.\n", args[0])
+	return cli.Call(ctx, app, (*client.Client).ListFailedCalls, r, func(list *footfallv1.ListFailedCallsResponse) error {
+		if len(list.GetCalls()) == 0 {
+			fmt.Fprintf(app.Out, "%s has refused no calls.\n", args[0])
+			return printMissing(app, len(list.GetMissing()))
+		}
+		t := format.NewTable("transition", "customer", "audience", "change", "refused", ">attempts", "reason")
+		for _, call := range list.GetCalls() {
+			tr := call.GetTransition()
+			t.AppendRow(table.Row{
+				tr.GetId(), format.Printable(tr.GetCustomerId()), tr.GetAudience(), tr.GetChange(), format.Time(call.GetTime(), time.Local), call.GetAttempts(), format.Printable(format.OneLine(call.GetReason())),
+			})
+		}
+		if err := app.PrintTable(t); err != nil {
+			return err
+		}
+		if list.GetMore() {
+			fmt.Fprintln(app.Out, "There are more; raise --limit to see them.")
+		}
 		return printMissing(app, len(list.GetMissing()))
-	}
-	t := format.NewTable("transition", "customer", "audience", "change", "refused", ">attempts", "reason")
-	for _, call := range list.GetCalls() {
-		tr := call.GetTransition()
-		t.AppendRow(table.Row{
-			tr.GetId(), format.Printable(tr.GetCustomerId()), tr.GetAudience(), tr.GetChange(), format.Time(call.GetTime(), time.Local), call.GetAttempts(), format.Printable(format.OneLine(call.GetReason())),
-		})
-	}
-	if err := app.PrintTable(t); err != nil {
-		return err
-	}
-	if list.GetMore() {
-		fmt.Fprintln(app.Out, "There are more; raise --limit to see them.")
-	}
-	return printMissing(app, len(list.GetMissing()))
+	})
 }
 
 func newRetryCommand(app *cli.App) *cobra.Command {
@@ -254,17 +237,9 @@ func newRetryCommand(app *cli.App) *cobra.Command {
 }
 
 func runRetry(ctx context.Context, app *cli.App, args []string) error {
-	c, err := app.Dial()
-	if err != nil {
-		return err
-	}
-	r, err := c.RetryFailedCalls(ctx, &footfallv1.RetryFailedCallsRequest{Name: args[0], Ids: args[1:]})
-	if err != nil {
-		return err
-	}
-	if app.Output == "json" {
-		return app.PrintJSON(r)
-	}
-	fmt.Fprintf(app.Out, "%s will be sent again.\n", format.Plural(int(r.GetRetried()), "call"))
-	return printMissing(app, len(r.GetMissing()))
+	request := &footfallv1.RetryFailedCallsRequest{Name: args[0], Ids: args[1:]}
+	return cli.Call(ctx, app, (*client.Client).RetryFailedCalls, request, func(r *footfallv1.RetryFailedCallsResponse) error {
+		fmt.Fprintf(app.Out, "%s will be sent again.\n", format.Plural(int(r.GetRetried()), "call"))
+		return printMissing(app, len(r.GetMissing()))
+	})
 }

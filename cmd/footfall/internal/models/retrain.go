@@ -39,20 +39,11 @@ reason and the outcome.`,
 }
 
 func runRetrain(ctx context.Context, app *cli.App, r *footfallv1.RequestTrainingRequest, names []string) error {
-	c, err := app.Dial()
-	if err != nil {
-		return err
-	}
 	r.Models = names
-	request, err := c.RequestTraining(ctx, r)
-	if err != nil {
+	return cli.Call(ctx, app, (*client.Client).RequestTraining, r, func(request *footfallv1.TrainingRequest) error {
+		_, err := fmt.Fprintf(app.Out, "Request %s waits for a worker. To train without one: %s\n", request.GetId(), trainCommandLine(request))
 		return err
-	}
-	if app.Output == "json" {
-		return app.PrintJSON(request)
-	}
-	_, err = fmt.Fprintf(app.Out, "Request %s waits for a worker. To train without one: %s\n", request.GetId(), trainCommandLine(request))
-	return err
+	})
 }
 
 // trainCommandLine returns the command line that fulfils a training request.

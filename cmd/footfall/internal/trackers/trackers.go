@@ -9,6 +9,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
 	"footfall/messages/footfallv1"
@@ -34,18 +35,10 @@ any node.`,
 }
 
 func runTrackers(ctx context.Context, app *cli.App) error {
-	c, err := app.Dial()
-	if err != nil {
-		return err
-	}
-	list, err := c.ListTrackers(ctx, &footfallv1.ListTrackersRequest{})
-	if err != nil {
-		return err
-	}
-	if app.Output == "json" {
-		return app.PrintJSON(list)
-	}
-	return printTrackers(app, list)
+	request := &footfallv1.ListTrackersRequest{}
+	return cli.Call(ctx, app, (*client.Client).ListTrackers, request, func(list *footfallv1.ListTrackersResponse) error {
+		return printTrackers(app, list)
+	})
 }
 
 func printTrackers(app *cli.App, list *footfallv1.ListTrackersResponse) error {

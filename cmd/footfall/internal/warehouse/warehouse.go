@@ -11,6 +11,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
 	"footfall/internal/warehouse"
@@ -52,31 +53,23 @@ folder has the same rows twice for some seconds; this list never does.`,
 }
 
 func runFiles(ctx context.Context, app *cli.App, opts *filesOptions, args []string) error {
-	c, err := app.Dial()
-	if err != nil {
-		return err
-	}
-	list, err := c.ListWarehouseFiles(ctx, &footfallv1.ListWarehouseFilesRequest{Table: strings.Join(args, "")})
-	if err != nil {
-		return err
-	}
-	if app.Output == "json" {
-		return app.PrintJSON(list)
-	}
-	if err := cli.CheckWarehouseComplete(list); err != nil {
-		return err
-	}
-	if opts.sql {
-		return printSQL(app, list)
-	}
-	t := format.NewTable("file", ">rows", ">size")
-	var rows, bytes uint64
-	for _, f := range list.GetFiles() {
-		t.AppendRow(table.Row{f.GetPath(), format.Count(f.GetRows()), format.Bytes(f.GetBytes())})
-		rows, bytes = rows+f.GetRows(), bytes+f.GetBytes()
-	}
-	t.AppendFooter(table.Row{fmt.Sprintf("%s in %s", format.Plural(len(list.GetFiles()), "file"), list.GetLocation()), format.Count(rows), format.Bytes(bytes)})
-	return app.PrintTable(t)
+	request := &footfallv1.ListWarehouseFilesRequest{Table: strings.Join(args, "")}
+	return cli.Call(ctx, app, (*client.Client).ListWarehouseFiles, request, func(list *footfallv1.ListWarehouseFilesResponse) error {
+		if err := cli.CheckWarehouseComplete(list); err != nil {
+			return err
+		}
+		if opts.sql {
+			return printSQL(app, list)
+		}
+		t := format.NewTable("file", ">rows", ">size")
+		var rows, bytes uint64
+		for _, f := range list.GetFiles() {
+			t.AppendRow(table.Row{f.GetPath(), format.Count(f.GetRows()), format.Bytes(f.GetBytes())})
+			rows, bytes = rows+f.GetRows(), bytes+f.GetBytes()
+		}
+		t.AppendFooter(table.Row{fmt.Sprintf("%s in %s", format.Plural(len(list.GetFiles()), "file"), list.GetLocation()), format.Count(rows), format.Bytes(bytes)})
+		return app.PrintTable(t)
+	})
 }
 
 type viewsOptions struct {
