@@ -145,9 +145,12 @@ func destinationsRow() row {
 		series("Calls, by result", "Calls per second. accepted: the destination has it. failed: repeated later. refused: set aside.", unitCalls,
 			q(`sum by (destination, result) (rate(footfall_destination_calls_total[$__rate_interval]))`, "{{destination}}: {{result}}")),
 		ranks("Calls set aside", "Calls that the destination refused. They wait until you send them again. Normal: 0.", unitShort,
-			q(`sort_desc(sum by (destination) (footfall_destination_failed_calls))`, "{{destination}}")).wide(12).anyIsOdd().runbook("FootfallCallsSetAside"),
+			q(`sort_desc(sum by (destination) (footfall_destination_failed_calls))`, "{{destination}}")).wide(8).anyIsOdd().runbook("FootfallCallsSetAside"),
 		ranks("Lost transitions", "Transitions that were deleted in the chosen time range, before the destination had received them. Normal: 0.", unitShort,
 			q(`sort_desc(sum by (destination) (increase(footfall_destination_lost_transitions_total[$__range])))`, "{{destination}}")).
-			wide(12).anyIsWrong().digits(0).runbook("FootfallTransitionsLost"),
+			wide(8).anyIsWrong().digits(0).runbook("FootfallTransitionsLost"),
+		ranks("Suppressed entries", "Entries that were not sent in the chosen time range. no_consent: the customer did not consent to the destination's purpose. erased, merged: the ID ended before the entry was sent.", unitShort,
+			q(`sort_desc(sum by (destination, reason) (increase(footfall_destination_suppressed_entries_total[$__range])))`, "{{destination}}: {{reason}}")).
+			wide(8).digits(0),
 	)
 }
