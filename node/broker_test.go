@@ -85,6 +85,7 @@ func TestWithBroker(t *testing.T) {
 		{"Ingest", testIngestFromAPIAndBroker},
 		{"Erase", withBrokerConfig(testErase)},
 		{"EraseFindsOthersDeadLetters", withBrokerConfig(testEraseFindsOthersDeadLetters)},
+		{"Destination", testBrokerDestination},
 		{"BrokerStartsLate", testBrokerStartsLate},
 		{"ConnectionLost", testConnectionLost},
 		{"Alarms", testAlarms},

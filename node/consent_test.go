@@ -16,11 +16,13 @@ import (
 	"testing"
 	"time"
 
+	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/deploy/local"
 	"footfall/internal/backup"
 	"footfall/internal/delivery"
 	"footfall/messages/footfallv1"
@@ -354,6 +356,64 @@ func TestConsentOfDestination(t *testing.T) {
 	_, err = footfallv1.NewAdminServiceClient(s.conn).Tick(t.Context(), &footfallv1.TickRequest{Date: monday.Format(time.DateOnly)})
 	require.NoError(t, err)
 	s.expect("gus left consent")
+}
+
+// testBrokerDestination checks that consent and erasure also apply to a destination on RabbitMQ.
+func testBrokerDestination(t *testing.T, b *local.Broker, vhost string) {
+	c := brokerConfig(t.TempDir(), b.URLIn(vhost, "node"))
+	c.AudiencesFile = reachableAudience(t)
+	var err error
+	c.Destinations, err = delivery.ParseDestinations("[{name: bus, url: rabbitmq, audiences: [reachable], purpose: email}]")
+	require.NoError(t, err)
+	n := startNode(t, c)
+	awaitDestinations(t, n.conn)
+	s := &shop{t: t, conn: n.conn}
+	s.publish()
+
+	ch := newExternalPublisher(t, c.LogBroker).ch
+	queue, err := ch.QueueDeclare("", false, true, true, false, nil)
+	require.NoError(t, err)
+	require.NoError(t, ch.QueueBind(queue.Name, "reachable.*", "footfall.transitions", false, nil))
+	received, err := ch.Consume(queue.Name, "", true, false, false, false, nil)
+	require.NoError(t, err)
+	// expect reads the next messages. Those about an erased customer must have no values.
+	expect := func(want ...string) {
+		t.Helper()
+		var got []string
+		for range want {
+			var m amqp.Delivery
+			select {
+			case m = <-received:
+			case <-time.After(time.Minute):
+				require.FailNow(t, "a message is missing", "got %v, want %v", got, want)
+			}
+			var tr struct {
+				Change, Cause string
+				CustomerID    string `json:"customer_id"`
+			}
+			require.NoError(t, json.Unmarshal(m.Body, &tr))
+			require.NotContains(t, string(m.Body), "routing")
+			if tr.Cause == "erase" {
+				require.NotContains(t, string(m.Body), "@example.com")
+			}
+			got = append(got, tr.CustomerID+" "+tr.Change+" "+tr.Cause)
+		}
+		require.ElementsMatch(t, want, got)
+	}
+
+	s.publish(consent("ann", true), enter("ann"), enter("bob"), consent("cid", true), enter("cid"))
+	expect("ann entered event", "cid entered event")
+	s.publish(consent("ann", false), leave("bob"))
+	expect("ann left consent")
+	_, err = n.EraseCustomer(t.Context(), &footfallv1.EraseCustomerRequest{CustomerId: "cid"})
+	require.NoError(t, err)
+	expect("cid left erase")
+
+	s.replay("bus")
+	expect("ann left consent", "cid left erase")
+	s.await(func(d *footfallv1.Destination) bool { // bob twice, ann and cid in the replay
+		return d.GetWaiting() == 0 && d.GetSuppressed()["no_consent"] == 3 && d.GetSuppressed()["erased"] == 1
+	})
 }
 
 func suppressedMetric(t *testing.T, n *testNode, destination, reason string) float64 {
