@@ -111,12 +111,15 @@ func TestNoSecretInOutput(t *testing.T) {
 	defer server.Close()
 	t.Setenv("AWS_ACCESS_KEY_ID", "id")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", marker)
+	t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "10") // milliseconds until spans are sent
 	host := server.Listener.Addr().String()
 	const (
-		broker = "--log-url=amqp://127.0.0.1:1"
-		secret = "whsec_MARKERMARKERMARKERMARKERMARKER00"
-		token  = "footfall_MARKERMARKERMARKERMARKERMARKERMARKERMARKER0"
-		key    = "-----BEGIN PRIVATE KEY-----\nMARKER\n-----END PRIVATE KEY-----"
+		broker  = "--log-url=amqp://127.0.0.1:1"
+		secret  = "whsec_MARKERMARKERMARKERMARKERMARKER00"
+		token   = "footfall_MARKERMARKERMARKERMARKERMARKERMARKERMARKER0"
+		key     = "-----BEGIN PRIVATE KEY-----\nMARKER\n-----END PRIVATE KEY-----"
+		rawKey  = "MARKERMARKERMARKERMARKER/MARKERMARKERMARKE0="
+		notPath = "must be the path of a file"
 	)
 	webhook := func(url, more string) string {
 		return fmt.Sprintf(`--destinations=[{name: crm, url: %q, %s}]`, url, more)
@@ -129,7 +132,8 @@ func TestNoSecretInOutput(t *testing.T) {
 		withSecret("percent-encode", "--log-url=amqp://u:12/MARKER@a"),
 		withSecret("log.url", "--log-url=amqp://u:%zzMARKER@a"),
 		withSecret("does not speak TLS", "--log-url=amqps://u:MARKER@"+host+"/?token=MARKER"),
-		withSecret("log.url: ", "--log-url=amqps://u:MARKER@"+host, "--log-tls-cert=cert.pem", "--log-tls-key="+key),
+		withSecret("log.url: ", "--log-url=amqps://u:MARKER@"+host, "--log-tls-cert=cert.pem", "--log-tls-key=key.pem"),
+		withSecret(notPath, "--log-url=amqps://u:MARKER@"+host, "--log-tls-cert=cert.pem", "--log-tls-key="+key),
 		withSecret("store.url", broker, "--store-url=host=db password=MARKER"),
 		withSecret("store.url", broker, "--store-url=postgres://u:MARKER,MARKER@db/a"),
 		withSecret("by commas", broker, "--store-url=postgres://u:MARKER1@a/a postgres://u:MARKER2@b/b"),
@@ -144,8 +148,11 @@ func TestNoSecretInOutput(t *testing.T) {
 		withSecret("list of destinations", "--destinations=https://u:MARKER@h/MARKER"),
 		withSecret("inference.servers", "--inference-servers=a:1,MARKER@h:1"),
 		withSecret("trace.endpoint", "--trace-endpoint=https://h:4318?token=MARKER"),
-		withSecret("footfall_xxxxx", "--auth-tokens-file="+token),
-		withSecret("no such file", "--tls-cert-file=cert.pem", "--tls-key-file="+key),
+		withSecret("cannot send traces", "--trace-endpoint="+server.URL+"/otlp/MARKER", "--trace-sample=1"),
+		withSecret(notPath, "--cluster-keys-file="+rawKey),
+		withSecret(notPath, webhook("https://h", "secret_file: "+rawKey)),
+		withSecret(notPath, "--auth-tokens-file="+token),
+		withSecret(notPath, "--tls-cert-file=cert.pem", "--tls-key-file="+key),
 		withSecret("no such file", "--config=https://u:MARKER@h/footfall.yaml"),
 		withSecret("unexpected argument", "--log-url=amqp://a", "amqp://u:MARKER MARKER@b"),
 		withSecret("bad flag syntax", "---log-url=amqp://u:MARKER@b"),

@@ -90,7 +90,7 @@ func FormatDestinations(all []Destination) string {
 		if shown[i].Secret != "" {
 			shown[i].Secret = "whsec_" + strings.Repeat("x", 32)
 		}
-		shown[i].URL, shown[i].SecretFile = shown[i].shownURL(), redact.Text(shown[i].SecretFile)
+		shown[i].URL = shown[i].shownURL()
 	}
 	text, err := yaml.Marshal(shown)
 	if err != nil {
@@ -144,8 +144,8 @@ func (d *Destination) validate() error {
 	if (d.Secret == "") == (d.SecretFile == "") {
 		return errors.New("secret: set either secret or secret_file; 'echo whsec_$(openssl rand -base64 32)' creates a secret")
 	}
-	if strings.HasPrefix(d.SecretFile, "whsec_") {
-		return errors.New("secret_file: must be the path of a file; put the secret itself into secret")
+	if err := redact.CheckPath(d.SecretFile); err != nil {
+		return fmt.Errorf("secret_file: %w, which goes into secret", err)
 	}
 	if d.Secret != "" {
 		return validateSecret(d.Secret)

@@ -169,7 +169,7 @@ func (w *webhook) classify(r *http.Response, text []byte) (retryAfter time.Durat
 }
 
 // describe returns a receiver's text, or an error, without secrets and fit for display.
-func (w *webhook) describe(text string) string { return readable(redact.WebhookText(text, w.d.URL)) }
+func (w *webhook) describe(text string) string { return readable(redact.ResponseText(text, w.d.URL)) }
 
 // readable shortens a receiver's text and removes control characters, which would change the
 // operator's terminal.

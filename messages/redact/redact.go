@@ -7,10 +7,12 @@ package redact
 
 import (
 	"cmp"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/url"
+	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -90,6 +92,26 @@ var listedURL = regexp.MustCompile(`[,;\s][a-z0-9]+://`)
 // ErrList is the error of [CheckURL] for a list.
 var ErrList = errors.New("must be one URL, not a list")
 
+// CheckPath returns an error if a setting that names a file holds a secret instead, which errors
+// about the file would quote. The error does not contain the value.
+func CheckPath(path string) error {
+	if Text(path) == path && !slices.ContainsFunc(strings.Fields(strings.ReplaceAll(path, ",", " ")), isKey) {
+		return nil
+	}
+	if _, err := os.Stat(path); err == nil {
+		return nil // a name that only looks like a secret
+	}
+	return errors.New("must be the path of a file, not the secret itself")
+}
+
+// isKey reports whether s looks like 16 or more random bytes in Base64. Many paths are valid
+// Base64, too, so a value with a slash needs padding, or the length of 24 bytes and a capital.
+func isKey(s string) bool {
+	key, err := base64.StdEncoding.DecodeString(s)
+	return err == nil && len(key) >= 16 &&
+		(!strings.Contains(s, "/") || strings.HasSuffix(s, "=") || len(key) == 24 && s != strings.ToLower(s))
+}
+
 // URL returns a URL without its password, its fragment and the values of unknown query parameters.
 // Of an ambiguous URL only the scheme remains.
 func URL(s string) string {
@@ -128,8 +150,8 @@ func isPublic(name, value string) bool {
 	return slices.Contains(publicParameters, name) && (name == "user" || !strings.ContainsAny(unescape(value), "@?;"))
 }
 
-// Origin returns a URL with only its scheme and host. It is for webhooks, whose path is often a
-// token.
+// Origin returns a URL with only its scheme and host. It is for webhooks and trace collectors,
+// whose path is often a token.
 func Origin(s string) string {
 	p := split(s)
 	if p.path != "" && p.path != "/" || p.query != "" {
@@ -145,11 +167,12 @@ func Origin(s string) string {
 // match ordinary words and numbers.
 const minSecret = 6
 
-// WebhookText is [Text] for a response of a webhook, which may quote any part of the request's URL.
-func WebhookText(text, webhook string) string {
-	p := split(webhook)
+// ResponseText is [Text] for the result of a request to a URL whose path may be a token. Servers
+// and HTTP clients quote any part of that URL.
+func ResponseText(text, rawURL string) string {
+	p := split(rawURL)
 	secrets := strings.FieldsFunc(p.path+"/"+p.userinfo, func(r rune) bool { return r == '/' || r == ':' })
-	return Text(replaceAll(text, append(secrets, secretsOf(p)...)), webhook)
+	return Text(replaceAll(text, append(secrets, secretsOf(p)...)), rawURL)
 }
 
 // secretsOf returns the password and the secret parameters of a URL.

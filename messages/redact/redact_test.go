@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"strings"
 	"testing"
 
@@ -47,6 +48,24 @@ func TestTextKeepsOrdinaryMessages(t *testing.T) {
 	} {
 		require.Equal(t, text, Text(text, "ann@example.com", "./data", "127.0.0.1:80"))
 	}
+}
+
+func TestCheckPath(t *testing.T) {
+	const key = "q0Zr/7Lw+Xb3mT9a/Vc1Hk5sPd8uYe2G" // 24 bytes
+	for _, secret := range []string{
+		key, key + "Nf4jRi6oWx0=", key[:22] + "==", "# gossip\n" + key + "\n", key + "," + key,
+		"0123456789abcdef0123456789abcdef", "whsec_" + key, "-----BEGIN PRIVATE KEY-----\nMARKER",
+	} {
+		require.EqualError(t, CheckPath(secret), "must be the path of a file, not the secret itself", secret)
+	}
+	for _, path := range []string{"", "keys", "gossip.keys", "/run/secrets/footfall/gossipkeys", "/Users/ann/footfall/keys", "my keys/node-key.pem"} {
+		require.NoError(t, CheckPath(path), path)
+	}
+	t.Chdir(t.TempDir())
+	const name = "GossipKeysOfTheFirstShop"
+	require.Error(t, CheckPath(name))
+	require.NoError(t, os.WriteFile(name, nil, 0o600))
+	require.NoError(t, CheckPath(name))
 }
 
 func TestErrorAndLog(t *testing.T) {

@@ -33,22 +33,22 @@ var keys = []Key{
 	{"insecure", "listen beyond loopback without TLS, tokens or gossip keys", func(c *Config) value { return boolean(&c.Insecure) }},
 	{"trusted_proxies", "addresses or networks (CIDR) of proxies whose X-Forwarded-For names the client, for limits and logs", func(c *Config) value { return networks(&c.TrustedProxies) }},
 
-	{"tls.cert_file", "certificate of http.listen and grpc.listen, in PEM; empty: no TLS", func(c *Config) value { return text(&c.TLS.Cert, anyText) }},
-	{"tls.key_file", "private key of tls.cert_file", func(c *Config) value { return text(&c.TLS.Key, anyText) }},
-	{"tls.ca_file", "CAs that sign the nodes of the cluster, and nothing else", func(c *Config) value { return text(&c.TLS.CA, anyText) }},
+	{"tls.cert_file", "certificate of http.listen and grpc.listen, in PEM; empty: no TLS", func(c *Config) value { return text(&c.TLS.Cert, parsePath) }},
+	{"tls.key_file", "private key of tls.cert_file", func(c *Config) value { return text(&c.TLS.Key, parsePath) }},
+	{"tls.ca_file", "CAs that sign the nodes of the cluster, and nothing else", func(c *Config) value { return text(&c.TLS.CA, parsePath) }},
 	{"tls.trust_domain", "domain in the certificates of nodes: footfall://TRUST-DOMAIN/node/NAME", func(c *Config) value { return text(&c.TrustDomain, parseName) }},
-	{"auth.tokens_file", "file with the tokens of callers and their roles; empty: no token is needed", func(c *Config) value { return text(&c.TokensFile, anyText) }},
+	{"auth.tokens_file", "file with the tokens of callers and their roles; empty: no token is needed", func(c *Config) value { return text(&c.TokensFile, parsePath) }},
 
 	{"cluster.name", "name of the cluster, the same on all its nodes; the label cluster of all metrics", func(c *Config) value { return text(&c.ClusterName, parseClusterName) }},
 	{"cluster.listen", "address of gossip (TCP and UDP); used if the store is shared", func(c *Config) value { return text(&c.ClusterListen, parseListen) }},
 	{"cluster.advertise", "HOST:PORT at which other nodes reach cluster.listen; empty: cluster.listen", func(c *Config) value { return text(&c.ClusterAdvertise, optional(parseAddress)) }},
 	{"cluster.join", "members to join: HOST:PORT, a list of them, or a DNS name with several addresses", func(c *Config) value { return optionalList(&c.ClusterJoin, parseAddress) }},
-	{"cluster.keys_file", "file with the keys that encrypt gossip; empty: no encryption", func(c *Config) value { return text(&c.ClusterKeysFile, anyText) }},
+	{"cluster.keys_file", "file with the keys that encrypt gossip; empty: no encryption", func(c *Config) value { return text(&c.ClusterKeysFile, parsePath) }},
 
 	{"log.url", "location of the log: pebble:DIR, or RabbitMQ as amqp:// or amqps://USER:PASSWORD@HOST:PORT/VHOST", func(c *Config) value { return &logValue{&c.LogDir, &c.LogBroker} }},
-	{"log.tls.ca", "CA of an amqps broker; empty: the CAs of the system", func(c *Config) value { return text(&c.LogTLS.CA, anyText) }},
-	{"log.tls.cert", "client certificate for an amqps broker", func(c *Config) value { return text(&c.LogTLS.Cert, anyText) }},
-	{"log.tls.key", "private key of log.tls.cert", func(c *Config) value { return text(&c.LogTLS.Key, anyText) }},
+	{"log.tls.ca", "CA of an amqps broker; empty: the CAs of the system", func(c *Config) value { return text(&c.LogTLS.CA, parsePath) }},
+	{"log.tls.cert", "client certificate for an amqps broker", func(c *Config) value { return text(&c.LogTLS.Cert, parsePath) }},
+	{"log.tls.key", "private key of log.tls.cert", func(c *Config) value { return text(&c.LogTLS.Key, parsePath) }},
 	{"log.retention.age", "how long the log keeps events; 0: no limit", func(c *Config) value { return durationOrZero(&c.LogAge) }},
 	{"log.retention.size", "maximum size of each shard's log; 0: no limit", func(c *Config) value { return sizeOrZero(&c.LogSize) }},
 	{"store.url", "location of checkpoints: pebble:DIR, or one or more postgres://USER:PASSWORD@HOST:PORT/DATABASE", func(c *Config) value { return &storeValue{&c.StoreDir, &c.StoreDatabases} }},
@@ -100,7 +100,9 @@ var keys = []Key{
 
 	{"logging.level", "debug, info, warn or error", func(c *Config) value { return text(&c.LogLevel, oneOf("debug", "info", "warn", "error")) }},
 	{"logging.format", "text or json", func(c *Config) value { return text(&c.LogFormat, oneOf("text", "json")) }},
-	{"trace.endpoint", "destination of traces: OTLP over http://, https://, grpc:// or grpcs://HOST:PORT, or file:PATH; empty: off", func(c *Config) value { return text(&c.TraceEndpoint, optional(parseTraceEndpoint)) }},
+	{"trace.endpoint", "destination of traces: OTLP over http://, https://, grpc:// or grpcs://HOST:PORT, or file:PATH; empty: off", func(c *Config) value {
+		return field[string]{&c.TraceEndpoint, optional(parseTraceEndpoint), formatTraceEndpoint}
+	}},
 	{"trace.sample", "share of calls that start a trace, if the caller has not started one", func(c *Config) value { return share(&c.TraceSample, true) }},
 }
 

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+
+	"footfall/messages/redact"
 )
 
 // ParseTraceEndpoint splits trace.endpoint into its scheme and the rest. For http, https, grpc and
@@ -30,4 +32,12 @@ func ParseTraceEndpoint(endpoint string) (scheme, rest string, err error) {
 func parseTraceEndpoint(s string) (string, error) {
 	_, _, err := ParseTraceEndpoint(s)
 	return s, err
+}
+
+// formatTraceEndpoint hides the path of a collector, which may be a token.
+func formatTraceEndpoint(s string) string {
+	if strings.HasPrefix(s, "http") {
+		return redact.Origin(s)
+	}
+	return s
 }

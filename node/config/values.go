@@ -53,6 +53,9 @@ func text(p *string, parse func(string) (string, error)) value {
 
 func anyText(s string) (string, error) { return s, nil }
 
+// parsePath parses the path of a file with secrets or certificates.
+func parsePath(s string) (string, error) { return s, redact.CheckPath(s) }
+
 // optional also accepts the empty string.
 func optional(parse func(string) (string, error)) func(string) (string, error) {
 	return func(s string) (string, error) {

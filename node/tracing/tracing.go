@@ -20,6 +20,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 
+	"footfall/messages/redact"
 	"footfall/node/config"
 )
 
@@ -58,6 +59,7 @@ func Open(ctx context.Context, o Options) (*Tracing, error) {
 	}
 	t := &Tracing{metrics: newMetrics(o.Registry)}
 	var exporter sdktrace.SpanExporter
+	var collectorURL string
 	switch scheme {
 	case "file":
 		file, err := os.OpenFile(rest, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
@@ -70,6 +72,7 @@ func Open(ctx context.Context, o Options) (*Tracing, error) {
 			return nil, errors.Join(err, file.Close())
 		}
 	case "http", "https":
+		collectorURL = o.Endpoint
 		host, path, _ := strings.Cut(rest, "/")
 		options := []otlptracehttp.Option{otlptracehttp.WithEndpoint(host), otlptracehttp.WithTimeout(sendTimeout)}
 		if path != "" {
@@ -90,7 +93,7 @@ func Open(ctx context.Context, o Options) (*Tracing, error) {
 		return nil, fmt.Errorf("trace.endpoint: %w", err)
 	}
 	t.provider = sdktrace.NewTracerProvider(
-		sdktrace.WithBatcher(&countingExporter{SpanExporter: exporter, metrics: t.metrics, logger: o.Logger}),
+		sdktrace.WithBatcher(&countingExporter{SpanExporter: exporter, url: collectorURL, metrics: t.metrics, logger: o.Logger}),
 		sdktrace.WithSampler(newLimitedSampler(o.Sample, o.Now, t.metrics.limited)),
 		sdktrace.WithResource(resource.NewSchemaless(
 			attribute.String("service.name", "footfall"),
@@ -136,6 +139,8 @@ func (t *Tracing) Close(ctx context.Context) error {
 // succeed again.
 type countingExporter struct {
 	sdktrace.SpanExporter
+	// url is the URL of an HTTP collector. Errors quote its path, which may be a token.
+	url     string
 	metrics *metrics
 	logger  *slog.Logger
 	failing atomic.Bool
@@ -147,7 +152,7 @@ func (c *countingExporter) ExportSpans(ctx context.Context, spans []sdktrace.Rea
 	if err != nil {
 		c.metrics.failed.Add(float64(len(spans)))
 		if !c.failing.Swap(true) {
-			c.logger.Warn("cannot send traces: dropping them", "error", err)
+			c.logger.Warn("cannot send traces: dropping them", "error", redact.ResponseText(err.Error(), c.url))
 		}
 		return nil // the SDK would print the error
 	}
