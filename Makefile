@@ -31,8 +31,10 @@ SHELL := bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 
-# Targets run sequentially, also with make -j: the tests use all cores.
+# Targets run sequentially, also with make -j: the tests use all cores. Only `test` runs two at once.
+ifndef PARALLEL
 .NOTPARALLEL:
+endif
 
 # Variables for the scripts.
 export TENSORFLOW ?= cpu
@@ -48,8 +50,9 @@ FUZZTIME ?= 30s
 # WITH_ENV sets the environment that `make env` prints. Every Go command uses it, so that each package
 # is compiled once.
 WITH_ENV = eval "$$(tools/scripts/env.sh)" &&
-# WITH_BUILD also tells tests that the binaries are built and all prerequisites are installed.
-WITH_BUILD = $(WITH_ENV) FOOTFALL_BUILT=1
+# GO_TEST also tells tests that the binaries are built and all prerequisites are installed. The random
+# tests have small heaps and much garbage, so a higher GOGC saves a third of their time.
+GO_TEST = $(WITH_ENV) FOOTFALL_BUILT=1 GOGC=400 go test -vet=off -timeout 20m
 
 # PROGRESS prints a line every minute while a long command runs.
 PROGRESS = tools/scripts/progress.sh
@@ -160,8 +163,15 @@ clean: ## remove build results (not data/, .venv/ and .tools/)
 # --- For contributors ---------------------------------------------------------------------------------
 
 .PHONY: test
-test: test-go test-race test-python test-deploy generate-check tidy-check $(if $(filter 0,$(LINT)),,lint) ## run the quick tests and all checks, as CI does (LINT=0: without the linters)
+test: test-prerequisites ## run the quick tests and all checks, as CI does (LINT=0: without the linters)
+	@$(MAKE) --jobs 2 --keep-going PARALLEL=1 --assume-old test-prerequisites test-go test-checks
 	@echo "footfall: all tests passed (make test-all runs the slow ones, too)" >&2
+
+# Runs beside test-go, and prints its output in one piece at the end.
+.PHONY: test-checks
+test-checks:
+	@out=$$($(MAKE) --keep-going PARALLEL= --assume-old build test-python test-race test-deploy generate-check tidy-check \
+		$(if $(filter 0,$(LINT)),,lint) 2>&1) || status=$$?; echo "$$out"; exit $${status:-0}
 
 .PHONY: test-all
 test-all: test-prerequisites ## run the slow tests, in suites of at most 15 minutes (SUITE=NAME runs one, SUITE=list lists them)
@@ -170,11 +180,13 @@ test-all: test-prerequisites ## run the slow tests, in suites of at most 15 minu
 .PHONY: test-prerequisites
 test-prerequisites: build build-cluster rabbitmq-install postgres-install prometheus-install chromium-install tracker-sdks
 
-# Most test binaries wait for servers and timers, so more of them run at once than there are cores.
+# Many test binaries wait for servers and timers, so more of them run at once than there are cores, and
+# the longest start first.
+LONG_PACKAGES = ./node/clustertest ./node ./docs/examples ./internal/rabbitmq
 .PHONY: test-go
 test-go: test-prerequisites
 	@echo "footfall: Go tests (each package reports when it is done)" >&2
-	@$(WITH_BUILD) go test -vet=off -p 4 -timeout 20m ./...
+	@$(GO_TEST) -p 4 $(LONG_PACKAGES) ./...
 
 # The packages with the most concurrency, without their longest simulations, which take minutes under
 # the race detector. The suite "race" runs everything.
@@ -182,7 +194,7 @@ LONG_SIMULATIONS = TestPeopleAgainstModel|TestErasedWhileJoining|TestOnePerson|T
 .PHONY: test-race
 test-race: setup rabbitmq-install postgres-install
 	@echo "footfall: Go tests of actors and cluster with the race detector" >&2
-	@$(WITH_ENV) go test -vet=off -race -timeout 20m -skip '$(LONG_SIMULATIONS)' ./actors ./actors/limiter ./cluster
+	@$(GO_TEST) -race -skip '$(LONG_SIMULATIONS)' ./actors ./actors/limiter ./cluster
 
 .PHONY: test-python
 test-python: build

@@ -159,7 +159,7 @@ func (n *testNode) checkMembers(customers []string, should func(a *Answer) []str
 // memory for few customers. The memberships must always match the stored transitions, and in
 // the end the rules.
 func TestMembershipIsTheFoldOfTransitions(t *testing.T) {
-	eachSeed(t, 6, 3, testMembership)
+	eachSeed(t, seedCount(3, 12), 3, testMembership)
 }
 
 func testMembership(t *testing.T, rnd *rand.Rand) {
@@ -499,7 +499,7 @@ func TestSequencesGoOn(t *testing.T) {
 // again, owners crash or release their shards, and most customers are passivated. Nobody enters
 // again too early, and in the end everybody is where the rules say.
 func TestReentryOutlastsOwners(t *testing.T) {
-	eachSeed(t, 4, 5, testReentry)
+	eachSeed(t, seedCount(2, 8), 5, testReentry)
 }
 
 func testReentry(t *testing.T, rnd *rand.Rand) {

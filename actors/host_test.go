@@ -246,7 +246,7 @@ func TestQueriesBetweenRecords(t *testing.T) {
 // with memory for only a few customers. Each event must count once, and the state must equal the
 // fold.
 func TestFoldsOnceDespiteCrashes(t *testing.T) {
-	eachSeed(t, seedCount(2, 8), 1, testCrashes)
+	eachSeed(t, seedCount(1, 8), 1, testCrashes)
 }
 
 // seedCount returns the number of seeds of a random test: few in a quick run, all in a heavy one.

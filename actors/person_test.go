@@ -44,7 +44,7 @@ func (n *testNode) settle() {
 // TestOnePerson publishes the events of a person under several IDs in random order, with identify
 // events among them and crashes. There is one person in the end, with each event once.
 func TestOnePerson(t *testing.T) {
-	for seed := range uint64(60) {
+	for seed := range seedCount(20, 120) {
 		synctest.Test(t, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 3))
 			n := newTestNode(t, nil)
@@ -129,7 +129,7 @@ func TestGuestsAsGuests(t *testing.T) {
 // events and crashes. Only what happened after the erase remains, under whichever ID something old
 // came.
 func TestErasedWhileJoining(t *testing.T) {
-	for seed := range uint64(60) {
+	for seed := range seedCount(20, 120) {
 		synctest.Test(t, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 4))
 			n := newTestNode(t, nil)

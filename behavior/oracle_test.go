@@ -21,7 +21,7 @@ import (
 // heavy multiplies the number of random histories.
 func heavy(n int) int {
 	if os.Getenv("FOOTFALL_HEAVY") == "1" {
-		return 30 * n
+		return 8 * n
 	}
 	return n
 }

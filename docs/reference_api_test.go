@@ -168,8 +168,7 @@ func (w *apiWriter) writeTypes() {
 // bodyName matches the definition of a request's body, and captures the name of the method.
 var bodyName = regexp.MustCompile(`^\w+Service(\w+)Body$`)
 
-// fieldNames returns the fields of a definition in the order of the proto file, where a comment
-// may also describe the fields that follow.
+// fieldNames returns the fields of a definition in the order of the proto file.
 func (w *apiWriter) fieldNames(definition string) []string {
 	names := slices.Sorted(maps.Keys(w.definitions[definition].Properties))
 	fullName := "footfall.v1." + bodyName.ReplaceAllString(typeName(definition), "${1}Request")

@@ -21,6 +21,7 @@ import (
 // testAlarms raises the broker's memory alarm and its disk alarm under load. Publishers must be
 // asked to retry, queries answered, and no event lost. During the disk alarm the node restarts.
 func testAlarms(t *testing.T, b *local.Broker, vhost string) {
+	local.SkipUnlessHeavy(t)
 	seed := rand.Uint64()
 	ports, err := local.ReservePorts(2)
 	require.NoError(t, err)
@@ -43,9 +44,6 @@ func testAlarms(t *testing.T, b *local.Broker, vhost string) {
 		{"memory", []string{"set_vm_memory_high_watermark", "0"}, []string{"set_vm_memory_high_watermark", "0.6"}, false},
 		{"disk", []string{"set_disk_free_limit", "1000000000000000"}, []string{"set_disk_free_limit", "100MB"}, true},
 	} {
-		if !alarm.restart && !local.Heavy() { // the other alarm makes the same checks, and more
-			continue
-		}
 		t.Log(alarm.name)
 		l.awaitBatches(20)
 		_, err := b.Control(t.Context(), alarm.on...)

@@ -23,6 +23,7 @@ func TestForecast(t *testing.T) {
 		return one.GetNextYear()
 	}
 	n.publish(t, purchase("c0", "first", monday, "20"))
+	n.waitIdle(t)
 	require.Nil(t, ask("c0"), "nobody has come back yet")
 
 	rnd := rand.New(rand.NewPCG(1, 2))

@@ -105,6 +105,7 @@ func TestBrokersShareNothing(t *testing.T) {
 }
 
 func TestBrokerWithTLS(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	t.Parallel()
 	ca := local.TestAuthority(t)
 	own := ca.Issue(t, "broker")
@@ -142,6 +143,7 @@ func TestBrokerWithoutRabbitMQ(t *testing.T) {
 
 // A broker ends with the process that started it, even if that is killed.
 func TestBrokerEndsWithItsKilledParent(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	t.Parallel()
 	dir := t.TempDir()
 	self, err := os.Executable()

@@ -129,8 +129,12 @@ func (b *Broker) Settle(ctx context.Context) error {
 
 // VHost creates a virtual host, in which the users have the same permissions as in "/", and returns
 // the first user's URL for it. Tests that share a broker use a virtual host each, so that they can
-// use the same names.
+// use the same names. A name in [BrokerOptions.VHosts] exists already, which saves seconds.
 func (b *Broker) VHost(ctx context.Context, name string) (string, error) {
+	url := b.URLIn(name, b.options.Users[0].Name)
+	if slices.Contains(b.options.VHosts, name) {
+		return url, nil
+	}
 	if _, err := b.Control(ctx, "add_vhost", name); err != nil {
 		return "", err
 	}
@@ -142,5 +146,5 @@ func (b *Broker) VHost(ctx context.Context, name string) (string, error) {
 			return "", err
 		}
 	}
-	return b.amqpURL("amqp", b.options.Users[0].Name, b.port.amqp, name), nil
+	return url, nil
 }

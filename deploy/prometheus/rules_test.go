@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
+
+	"footfall/deploy/local"
 )
 
 // rule has the fields of a rule that the tests check.
@@ -130,10 +132,11 @@ func TestPromtool(t *testing.T) {
 	if err != nil {
 		t.Fatal("promtool is missing: run make prometheus-install") // a skipped check would look like a passed one
 	}
-	for _, args := range [][]string{
-		{"check", "config", "prometheus.yml"},
-		{"test", "rules", "tests/healthy.yml", besideHealthy(t, "tests/alerts.yml"), besideHealthy(t, "tests/days.yml")},
-	} {
+	files := []string{"tests/healthy.yml", "tests/alerts.yml"}
+	if local.Heavy() {
+		files = append(files, besideHealthy(t, "tests/alerts.yml"), besideHealthy(t, "tests/days.yml"))
+	}
+	for _, args := range [][]string{{"check", "config", "prometheus.yml"}, append([]string{"test", "rules"}, files...)} {
 		out, err := exec.CommandContext(t.Context(), path, args...).CombinedOutput()
 		require.NoError(t, err, string(out))
 	}

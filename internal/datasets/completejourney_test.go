@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/behavior"
+	"footfall/deploy/local"
 	"footfall/internal/datasets"
 	"footfall/internal/datasets/datasetstest"
 	"footfall/messages"
@@ -167,6 +168,7 @@ func TestCompleteJourney(t *testing.T) {
 
 // A moved history keeps the weekday, the local time of day, the order and everything else.
 func TestShift(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	plain := datasetstest.Open(t, "completejourney")
 	opt := datasetstest.Options(t)
 	now := time.Date(2026, 7, 29, 9, 0, 0, 0, plain.Location) // a Wednesday

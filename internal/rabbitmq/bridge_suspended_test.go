@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"footfall/deploy/local"
 )
 
 // suspendable is a connection of a process that can be suspended: its reads and writes wait until
@@ -35,6 +37,7 @@ func (s *suspendable) Write(b []byte) (int, error) {
 // and not moved. Another bridge takes over after a few missed heartbeats, and nothing is lost,
 // doubled or out of order, also when the first node continues.
 func TestBridgeSuspended(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	r := newBridgeTest(t, sharedBroker(t), 32) // with few shards a bridge often changes its channel, and another one takes over at once
 	var running sync.RWMutex
 	conn, err := Open(t.Context(), Options{

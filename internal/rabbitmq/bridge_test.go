@@ -408,6 +408,7 @@ func TestBridgeMissingStream(t *testing.T) {
 // TestBridgeBlocked makes the broker block publishers: the bridge waits, and still stops when its
 // context ends.
 func TestBridgeBlocked(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	r := newBridgeTest(t, sharedBroker(t), 2)
 	p, gen := newPublished(), &traffic{rng: rand.New(rand.NewPCG(6, 6)), customers: 10}
 	b := r.bridge("bridge")

@@ -165,6 +165,7 @@ func TestDeclareReportsDifferences(t *testing.T) {
 }
 
 func TestDeclareNeedsPermission(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	broker := local.TestBroker(t, local.BrokerOptions{Users: []local.User{
 		{Name: "footfall", Password: "footfall", Configure: ".*", Write: ".*", Read: ".*"},
 		{Name: "shop", Password: "shop", Configure: "^$", Write: `^footfall\.events$`, Read: "^$"},

@@ -58,20 +58,28 @@ func (*GetClusterRequest) Descriptor() ([]byte, []int) {
 	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{0}
 }
 
+// Cluster has the members and the settings of a cluster.
 type Cluster struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Members     []*Member              `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
-	Shards      uint32                 `protobuf:"varint,2,opt,name=shards,proto3" json:"shards,omitempty"`
-	Timezone    string                 `protobuf:"bytes,3,opt,name=timezone,proto3" json:"timezone,omitempty"`
-	Currency    string                 `protobuf:"bytes,4,opt,name=currency,proto3" json:"currency,omitempty"`
-	Clock       ClockMode              `protobuf:"varint,5,opt,name=clock,proto3,enum=footfall.v1.ClockMode" json:"clock,omitempty"`
-	FoldVersion uint32                 `protobuf:"varint,6,opt,name=fold_version,json=foldVersion,proto3" json:"fold_version,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The nodes of the cluster.
+	Members []*Member `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
+	// The number of shards.
+	Shards uint32 `protobuf:"varint,2,opt,name=shards,proto3" json:"shards,omitempty"`
+	// The retailer's time zone, in which days end, such as America/New_York.
+	Timezone string `protobuf:"bytes,3,opt,name=timezone,proto3" json:"timezone,omitempty"`
+	// The currency of all amounts, ISO 4217.
+	Currency string `protobuf:"bytes,4,opt,name=currency,proto3" json:"currency,omitempty"`
+	// Whether the wall clock or Tick ends days.
+	Clock ClockMode `protobuf:"varint,5,opt,name=clock,proto3,enum=footfall.v1.ClockMode" json:"clock,omitempty"`
+	// The version of the fold. It changes whenever the same log would give different customer state.
+	FoldVersion uint32 `protobuf:"varint,6,opt,name=fold_version,json=foldVersion,proto3" json:"fold_version,omitempty"`
 	// The last day that has ended on all shards; empty before the first tick.
 	LastTick string `protobuf:"bytes,7,opt,name=last_tick,json=lastTick,proto3" json:"last_tick,omitempty"`
 	// The configured name of the cluster, which is also the label cluster of all metrics.
-	Name    string    `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
+	// The current outages; empty if there are none.
 	Outages []*Outage `protobuf:"bytes,9,rep,name=outages,proto3" json:"outages,omitempty"`
-	// Not set if the log is not on RabbitMQ.
+	// The queue of events without a shard; not set if the log is not on RabbitMQ.
 	Unsharded     *UnshardedQueue `protobuf:"bytes,10,opt,name=unsharded,proto3" json:"unsharded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -183,9 +191,10 @@ type Outage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The unserved shards; empty if the outage is that events are not accepted.
 	Shards []uint32 `protobuf:"varint,1,rep,packed,name=shards,proto3" json:"shards,omitempty"`
-	// Not set if it is not known.
-	Since         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
-	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// When the outage began; not set if that is not known.
+	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
+	// The cause of the outage.
+	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -306,18 +315,26 @@ func (x *UnshardedQueue) GetMember() string {
 	return ""
 }
 
+// Member is a node of the cluster.
 type Member struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The name of the node, unique in the cluster.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// joining, active, draining, drained, stopped (shut down gracefully), or missing.
-	State       string   `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	Roles       []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
-	Devices     []string `protobuf:"bytes,4,rep,name=devices,proto3" json:"devices,omitempty"`
-	HttpAddress string   `protobuf:"bytes,5,opt,name=http_address,json=httpAddress,proto3" json:"http_address,omitempty"`
-	GrpcAddress string   `protobuf:"bytes,6,opt,name=grpc_address,json=grpcAddress,proto3" json:"grpc_address,omitempty"`
-	Version     string   `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
-	Shards      uint32   `protobuf:"varint,8,opt,name=shards,proto3" json:"shards,omitempty"`
-	// Not set if the member does not answer.
+	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	// The roles of the node: shards, inference or both.
+	Roles []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
+	// The devices on which it runs models, such as CPU:0.
+	Devices []string `protobuf:"bytes,4,rep,name=devices,proto3" json:"devices,omitempty"`
+	// The address of its HTTP API, as host:port.
+	HttpAddress string `protobuf:"bytes,5,opt,name=http_address,json=httpAddress,proto3" json:"http_address,omitempty"`
+	// The address of its gRPC API, as host:port.
+	GrpcAddress string `protobuf:"bytes,6,opt,name=grpc_address,json=grpcAddress,proto3" json:"grpc_address,omitempty"`
+	// The version of Footfall that it runs.
+	Version string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
+	// The number of active shards that it owns.
+	Shards uint32 `protobuf:"varint,8,opt,name=shards,proto3" json:"shards,omitempty"`
+	// When the node started; not set if it does not answer.
 	Started *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=started,proto3" json:"started,omitempty"`
 	// The availability zone, as configured.
 	Zone string `protobuf:"bytes,10,opt,name=zone,proto3" json:"zone,omitempty"`
@@ -525,8 +542,9 @@ func (*DrainMembersResponse) Descriptor() ([]byte, []int) {
 }
 
 type AdmitMembersRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Members       []string               `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The names of the members.
+	Members       []string `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -640,11 +658,14 @@ func (*ListShardsRequest) Descriptor() ([]byte, []int) {
 	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
+// ListShardsResponse has the status of all shards.
 type ListShardsResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Shards  []*Shard               `protobuf:"bytes,1,rep,name=shards,proto3" json:"shards,omitempty"`
-	Outages []*Outage              `protobuf:"bytes,2,rep,name=outages,proto3" json:"outages,omitempty"`
-	// Not set if the log is not on RabbitMQ.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In order of shard number.
+	Shards []*Shard `protobuf:"bytes,1,rep,name=shards,proto3" json:"shards,omitempty"`
+	// The current outages; empty if there are none.
+	Outages []*Outage `protobuf:"bytes,2,rep,name=outages,proto3" json:"outages,omitempty"`
+	// The queue of events without a shard; not set if the log is not on RabbitMQ.
 	Unsharded     *UnshardedQueue `protobuf:"bytes,3,opt,name=unsharded,proto3" json:"unsharded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -701,40 +722,52 @@ func (x *ListShardsResponse) GetUnsharded() *UnshardedQueue {
 	return nil
 }
 
+// Shard is the owner, state and load of one shard.
 type Shard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Shard uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
-	Owner string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	// The number of the shard, from 0.
+	Shard uint32 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The name of the node that owns the shard; empty if there is none.
+	Owner string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	// idle, acquiring, recovering, active, draining or failed; lapsed if the owner runs the shard but
 	// may not answer for it, because its lease has ended; unknown if the owner does not answer.
 	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	// The fencing token of the owner. It increases each time a node acquires the shard.
 	Epoch uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// The offset of the last folded message; -1 before the first.
 	Offset int64 `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
 	// The number of messages in the log that are not folded yet.
-	Lag       int64  `protobuf:"varint,6,opt,name=lag,proto3" json:"lag,omitempty"`
+	Lag int64 `protobuf:"varint,6,opt,name=lag,proto3" json:"lag,omitempty"`
+	// The number of customers in the shard.
 	Customers uint64 `protobuf:"varint,7,opt,name=customers,proto3" json:"customers,omitempty"`
-	Resident  uint64 `protobuf:"varint,8,opt,name=resident,proto3" json:"resident,omitempty"`
+	// The number of customers in memory.
+	Resident uint64 `protobuf:"varint,8,opt,name=resident,proto3" json:"resident,omitempty"`
 	// Events per second over the last ten seconds.
-	Rate     float64 `protobuf:"fixed64,9,opt,name=rate,proto3" json:"rate,omitempty"`
-	Events   uint64  `protobuf:"varint,10,opt,name=events,proto3" json:"events,omitempty"`
-	Rejected uint64  `protobuf:"varint,12,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	Rate float64 `protobuf:"fixed64,9,opt,name=rate,proto3" json:"rate,omitempty"`
+	// The number of folded events since the start of the log.
+	Events uint64 `protobuf:"varint,10,opt,name=events,proto3" json:"events,omitempty"`
+	// The number of events and messages that became dead letters, since the start of the log.
+	Rejected uint64 `protobuf:"varint,12,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	// The number of customers whose latest state is not scored yet.
-	Unscored       uint64                 `protobuf:"varint,13,opt,name=unscored,proto3" json:"unscored,omitempty"`
-	LastTick       string                 `protobuf:"bytes,14,opt,name=last_tick,json=lastTick,proto3" json:"last_tick,omitempty"`
+	Unscored uint64 `protobuf:"varint,13,opt,name=unscored,proto3" json:"unscored,omitempty"`
+	// The last day that has ended in this shard, ISO 8601; empty before the first tick.
+	LastTick string `protobuf:"bytes,14,opt,name=last_tick,json=lastTick,proto3" json:"last_tick,omitempty"`
+	// When the last checkpoint was written; not set if that is not known.
 	LastCheckpoint *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=last_checkpoint,json=lastCheckpoint,proto3" json:"last_checkpoint,omitempty"`
 	// Why the shard failed, or why its lease has ended.
-	Error         string `protobuf:"bytes,16,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,16,opt,name=error,proto3" json:"error,omitempty"`
+	// The memory that the resident customers use, in bytes.
 	ResidentBytes uint64 `protobuf:"varint,17,opt,name=resident_bytes,json=residentBytes,proto3" json:"resident_bytes,omitempty"`
 	// Whether a sweep is running: all customers are scored again after a day has ended.
 	Sweeping bool `protobuf:"varint,18,opt,name=sweeping,proto3" json:"sweeping,omitempty"`
 	// How long the owner took to take the shard over: to load its state and catch up with the log.
 	TookOverSeconds float64 `protobuf:"fixed64,19,opt,name=took_over_seconds,json=tookOverSeconds,proto3" json:"took_over_seconds,omitempty"`
-	// The load over the last ten seconds: the share of one core that folding took, the bytes of
-	// folded messages per second, and the answered queries per second.
+	// The share of one core that folding took over the last ten seconds.
 	ApplyShare float64 `protobuf:"fixed64,20,opt,name=apply_share,json=applyShare,proto3" json:"apply_share,omitempty"`
-	BytesRate  float64 `protobuf:"fixed64,21,opt,name=bytes_rate,json=bytesRate,proto3" json:"bytes_rate,omitempty"`
-	QueryRate  float64 `protobuf:"fixed64,22,opt,name=query_rate,json=queryRate,proto3" json:"query_rate,omitempty"`
+	// Bytes of folded messages per second over the last ten seconds.
+	BytesRate float64 `protobuf:"fixed64,21,opt,name=bytes_rate,json=bytesRate,proto3" json:"bytes_rate,omitempty"`
+	// Answered queries per second over the last ten seconds.
+	QueryRate float64 `protobuf:"fixed64,22,opt,name=query_rate,json=queryRate,proto3" json:"query_rate,omitempty"`
 	// The number of events that had been applied before and were ignored.
 	Repeated uint64 `protobuf:"varint,23,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	// Since when the node has owned the shard without serving it.
@@ -988,6 +1021,7 @@ func (x *ListHotCustomersRequest) GetShards() []uint32 {
 	return nil
 }
 
+// ListHotCustomersResponse has the customers with the highest event rates.
 type ListHotCustomersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In descending order of rate.
@@ -1044,15 +1078,18 @@ func (x *ListHotCustomersResponse) GetMissing() []uint32 {
 
 // HotCustomer is a heavy hitter: a customer with a large share of a shard's events.
 type HotCustomer struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	CustomerId string                 `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
-	Shard      uint32                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
-	Owner      string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the customer.
+	CustomerId string `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
+	// The customer's shard.
+	Shard uint32 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The name of the node that owns the shard.
+	Owner string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Events per second over the last one or two minutes.
 	Rate float64 `protobuf:"fixed64,4,opt,name=rate,proto3" json:"rate,omitempty"`
 	// The estimated number of events in that time, with events of the previous minute counted half.
-	// It overestimates by at most error.
-	Events        uint64 `protobuf:"varint,5,opt,name=events,proto3" json:"events,omitempty"`
+	Events uint64 `protobuf:"varint,5,opt,name=events,proto3" json:"events,omitempty"`
+	// The maximum amount by which events overestimates.
 	Error         uint64 `protobuf:"varint,6,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1166,6 +1203,7 @@ func (*ListModelsRequest) Descriptor() ([]byte, []int) {
 	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
+// ListModelsResponse has the models of the cluster.
 type ListModelsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The models of all members with the role inference, in order of name.
@@ -1220,10 +1258,13 @@ func (x *ListModelsResponse) GetMissing() []string {
 	return nil
 }
 
+// Model is a model with its versions and its rollout history.
 type Model struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Versions []*ModelVersion        `protobuf:"bytes,2,rep,name=versions,proto3" json:"versions,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the model, such as churn_risk.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The versions of the model, with their states.
+	Versions []*ModelVersion `protobuf:"bytes,2,rep,name=versions,proto3" json:"versions,omitempty"`
 	// The latest decisions about its versions, newest first, at most 20.
 	Events []*RolloutEvent `protobuf:"bytes,3,rep,name=events,proto3" json:"events,omitempty"`
 	// Counts the changes of its rollout; 0 before the first.
@@ -1293,11 +1334,14 @@ func (x *Model) GetGeneration() uint64 {
 // RolloutEvent is one decision about a model's versions.
 type RolloutEvent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Time  *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
+	// When the decision was made.
+	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
 	// first, canary, shadow, promote, rollback or refuse.
-	Action  string `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
+	Action string `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
+	// The version that the decision is about.
 	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	Reason  string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Why the decision was made.
+	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The node that decided or received the command.
 	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
 	// The share of customers of a canary or shadow.
@@ -1382,18 +1426,21 @@ func (x *RolloutEvent) GetShare() float64 {
 // errors are sums, means are over all rows, and shift is the maximum.
 type ModelTrial struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
+	// When the trial began.
 	Since *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
-	// Rows that both versions scored, and rows that only the champion scored.
-	Rows   uint64 `protobuf:"varint,2,opt,name=rows,proto3" json:"rows,omitempty"`
+	// The number of rows that both versions scored.
+	Rows uint64 `protobuf:"varint,2,opt,name=rows,proto3" json:"rows,omitempty"`
+	// The number of rows that only the champion scored.
 	Errors uint64 `protobuf:"varint,3,opt,name=errors,proto3" json:"errors,omitempty"`
 	// The population stability index of its values against the champion's.
 	Shift float64 `protobuf:"fixed64,4,opt,name=shift,proto3" json:"shift,omitempty"`
-	// The mean difference between its values and the champion's, and the mean absolute difference.
-	// For segments the latter is the share of rows with another segment.
-	Difference         float64 `protobuf:"fixed64,5,opt,name=difference,proto3" json:"difference,omitempty"`
+	// The mean difference between its values and the champion's.
+	Difference float64 `protobuf:"fixed64,5,opt,name=difference,proto3" json:"difference,omitempty"`
+	// The mean absolute difference. For segments it is the share of rows with another segment.
 	AbsoluteDifference float64 `protobuf:"fixed64,6,opt,name=absolute_difference,json=absoluteDifference,proto3" json:"absolute_difference,omitempty"`
-	// The mean duration of a run, in seconds.
-	Seconds         float64 `protobuf:"fixed64,7,opt,name=seconds,proto3" json:"seconds,omitempty"`
+	// The mean duration of a run of the version on trial, in seconds.
+	Seconds float64 `protobuf:"fixed64,7,opt,name=seconds,proto3" json:"seconds,omitempty"`
+	// The mean duration of a run of the champion, in seconds.
 	ChampionSeconds float64 `protobuf:"fixed64,8,opt,name=champion_seconds,json=championSeconds,proto3" json:"champion_seconds,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1566,7 +1613,8 @@ type CanaryModelRequest struct {
 	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	// The share of customers that see its scores, above 0 and below 1; 0 means 0.1. A larger share
 	// includes all customers of a smaller one.
-	Share         float64        `protobuf:"fixed64,3,opt,name=share,proto3" json:"share,omitempty"`
+	Share float64 `protobuf:"fixed64,3,opt,name=share,proto3" json:"share,omitempty"`
+	// The limits that end the canary automatically; if unset, the defaults apply.
 	Limits        *RolloutLimits `protobuf:"bytes,4,opt,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1636,7 +1684,8 @@ type ShadowModelRequest struct {
 	// Empty means the version on trial or, without one, the highest version.
 	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	// The share of customers that it also scores; 0 means all.
-	Share         float64        `protobuf:"fixed64,3,opt,name=share,proto3" json:"share,omitempty"`
+	Share float64 `protobuf:"fixed64,3,opt,name=share,proto3" json:"share,omitempty"`
+	// The limits that end the shadow automatically; if unset, the defaults apply.
 	Limits        *RolloutLimits `protobuf:"bytes,4,opt,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1806,9 +1855,11 @@ func (x *RollbackModelRequest) GetReason() string {
 	return ""
 }
 
+// ModelVersion is the state of one version of a model.
 type ModelVersion struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Version string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of the version.
+	Version string `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
 	// serving, canary, shadow, loading, refused, failed or idle. Over several nodes, it is the first
 	// of these states that a node with the latest decision reports.
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
@@ -1821,7 +1872,8 @@ type ModelVersion struct {
 	// The number of rows it has scored, on all nodes.
 	Rows uint64 `protobuf:"varint,6,opt,name=rows,proto3" json:"rows,omitempty"`
 	// Why the version fails to serve. It includes node names if the errors differ between nodes.
-	Error       string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	// The description from the version's model.yaml.
 	Description string `protobuf:"bytes,8,opt,name=description,proto3" json:"description,omitempty"`
 	// Set while it is on trial.
 	Trial *ModelTrial `protobuf:"bytes,9,opt,name=trial,proto3" json:"trial,omitempty"`
@@ -1934,12 +1986,16 @@ func (x *ModelVersion) GetNodes() []*ModelPlacement {
 // ModelPlacement is the state of a version on one node.
 type ModelPlacement struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// The name of the node.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// As ModelVersion.state.
-	State         string   `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	Devices       []string `protobuf:"bytes,3,rep,name=devices,proto3" json:"devices,omitempty"`
-	Rows          uint64   `protobuf:"varint,4,opt,name=rows,proto3" json:"rows,omitempty"`
-	Error         string   `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
+	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	// The node's devices that the version runs on, such as CPU:0.
+	Devices []string `protobuf:"bytes,3,rep,name=devices,proto3" json:"devices,omitempty"`
+	// The number of rows that the version has scored on this node.
+	Rows uint64 `protobuf:"varint,4,opt,name=rows,proto3" json:"rows,omitempty"`
+	// Why the version fails to serve on this node; empty if there is no error.
+	Error         string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2054,6 +2110,7 @@ func (x *TickRequest) GetDate() string {
 	return ""
 }
 
+// TickResponse reports whether a tick was appended.
 type TickResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// False if every shard had this tick already.
@@ -2100,8 +2157,9 @@ func (x *TickResponse) GetAppended() bool {
 }
 
 type SetClockRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Mode          ClockMode              `protobuf:"varint,1,opt,name=mode,proto3,enum=footfall.v1.ClockMode" json:"mode,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whether the wall clock or Tick ends days from now on.
+	Mode          ClockMode `protobuf:"varint,1,opt,name=mode,proto3,enum=footfall.v1.ClockMode" json:"mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2222,7 +2280,8 @@ type EventRules struct {
 	EarliestDate string `protobuf:"bytes,1,opt,name=earliest_date,json=earliestDate,proto3" json:"earliest_date,omitempty"`
 	// Placeholders for a missing ID, such as "nan".
 	MissingIds []string `protobuf:"bytes,2,rep,name=missing_ids,json=missingIds,proto3" json:"missing_ids,omitempty"`
-	Timezone   string   `protobuf:"bytes,3,opt,name=timezone,proto3" json:"timezone,omitempty"`
+	// The retailer's time zone, such as America/New_York.
+	Timezone string `protobuf:"bytes,3,opt,name=timezone,proto3" json:"timezone,omitempty"`
 	// The first date from which the time zone data of this node differ from the rules; empty if they
 	// are equal.
 	TimezoneDiffersFrom string `protobuf:"bytes,4,opt,name=timezone_differs_from,json=timezoneDiffersFrom,proto3" json:"timezone_differs_from,omitempty"`
@@ -2291,8 +2350,9 @@ func (x *EventRules) GetTimezoneDiffersFrom() string {
 // SetRulesRequest changes the rules for events appended from now on. Unset fields keep their
 // values.
 type SetRulesRequest struct {
-	state        protoimpl.MessageState `protogen:"open.v1"`
-	EarliestDate *string                `protobuf:"bytes,1,opt,name=earliest_date,json=earliestDate,proto3,oneof" json:"earliest_date,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// ISO 8601. Earlier events are refused. If unset, the date does not change.
+	EarliestDate *string `protobuf:"bytes,1,opt,name=earliest_date,json=earliestDate,proto3,oneof" json:"earliest_date,omitempty"`
 	// Replaces the list, unless it is empty.
 	MissingIds []string `protobuf:"bytes,2,rep,name=missing_ids,json=missingIds,proto3" json:"missing_ids,omitempty"`
 	// Replace the list with missing_ids even if missing_ids is empty.
@@ -2663,9 +2723,11 @@ func (x *ListDeadLettersRequest) GetSource() string {
 	return ""
 }
 
+// ListDeadLettersResponse has the dead letters that match the filters.
 type ListDeadLettersResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Letters []*DeadLetter          `protobuf:"bytes,1,rep,name=letters,proto3" json:"letters,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The dead letters, the oldest of each log first.
+	Letters []*DeadLetter `protobuf:"bytes,1,rep,name=letters,proto3" json:"letters,omitempty"`
 	// Whether there are more dead letters.
 	More          bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2723,16 +2785,19 @@ type DeadLetter struct {
 	Id string `protobuf:"bytes,9,opt,name=id,proto3" json:"id,omitempty"`
 	// The log or queue that it comes from: footfall.events.<shard> or footfall.unsharded.
 	Source string `protobuf:"bytes,10,opt,name=source,proto3" json:"source,omitempty"`
-	// For a dead letter from a shard's log: the shard, the offset of the message, and the index of
-	// the event in it.
-	Shard  uint32 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
-	Offset int64  `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
-	Index  uint32 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	// The shard, for a dead letter from a shard's log.
+	Shard uint32 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The offset of the message, for a dead letter from a shard's log.
+	Offset int64 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	// The index of the event in that message, from 0.
+	Index uint32 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	// The invalid field; empty if the whole event or message is invalid.
-	Field  string `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
+	Field string `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
+	// Why the event or message was not accepted.
 	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The IDs of the event and the customer; empty if they cannot be read.
-	EventId    string `protobuf:"bytes,6,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
+	// The ID of the event; empty if it cannot be read.
+	EventId string `protobuf:"bytes,6,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
+	// The ID of the customer; empty if it cannot be read.
 	CustomerId string `protobuf:"bytes,7,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
 	// application/x-protobuf, application/json, another type from the publisher, or empty if it is
 	// unknown.
@@ -2904,9 +2969,11 @@ func (x *GetDeadLetterRequest) GetId() string {
 	return ""
 }
 
+// GetDeadLetterResponse is a dead letter with its decoded events.
 type GetDeadLetterResponse struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Letter *DeadLetter            `protobuf:"bytes,1,opt,name=letter,proto3" json:"letter,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The dead letter.
+	Letter *DeadLetter `protobuf:"bytes,1,opt,name=letter,proto3" json:"letter,omitempty"`
 	// The events of the body as JSON, one per line; empty if it cannot be read as events.
 	EventsJson string `protobuf:"bytes,2,opt,name=events_json,json=eventsJson,proto3" json:"events_json,omitempty"`
 	// Why the body cannot be read as events.
@@ -2969,11 +3036,15 @@ func (x *GetDeadLetterResponse) GetUnreadable() string {
 // ReplayDeadLettersRequest selects dead letters by ID or, with all, by filters.
 type ReplayDeadLettersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Ids   []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
-	All   bool                   `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"`
-	// Filters as in ListDeadLettersRequest; only with all.
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	CustomerId    string `protobuf:"bytes,4,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
+	// The IDs of the dead letters. Set either ids or all.
+	Ids []string `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	// Select all dead letters that match the filters.
+	All bool `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"`
+	// With all: only dead letters whose "field: reason" contains this text.
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// With all: only dead letters of this customer.
+	CustomerId string `protobuf:"bytes,4,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
+	// With all: only dead letters from this log or queue.
 	Source        string `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3044,6 +3115,7 @@ func (x *ReplayDeadLettersRequest) GetSource() string {
 	return ""
 }
 
+// ReplayDeadLettersResponse counts the replayed and the refused dead letters.
 type ReplayDeadLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of dead letters that were appended to the log and removed.
@@ -3109,11 +3181,15 @@ func (x *ReplayDeadLettersResponse) GetRefusals() []*DeadLetterRefusal {
 
 // DeadLetterRefusal says why a dead letter was not replayed. The dead letter stays unchanged.
 type DeadLetterRefusal struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	EventId       string                 `protobuf:"bytes,2,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
-	Field         string                 `protobuf:"bytes,3,opt,name=field,proto3" json:"field,omitempty"`
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the dead letter.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The ID of the invalid event, if it is known.
+	EventId string `protobuf:"bytes,2,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
+	// The invalid field, if there is one.
+	Field string `protobuf:"bytes,3,opt,name=field,proto3" json:"field,omitempty"`
+	// Why the dead letter was refused.
+	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3229,6 +3305,7 @@ func (x *FixDeadLetterRequest) GetEvents() []*Event {
 	return nil
 }
 
+// FixDeadLetterResponse confirms that the corrected events are in the log.
 type FixDeadLetterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of events that were appended to the log. The dead letter is removed.
@@ -3276,12 +3353,17 @@ func (x *FixDeadLetterResponse) GetAccepted() uint32 {
 
 // DropDeadLettersRequest selects dead letters like ReplayDeadLettersRequest.
 type DropDeadLettersRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
-	All           bool                   `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"`
-	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	CustomerId    string                 `protobuf:"bytes,4,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
-	Source        string                 `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The IDs of the dead letters. Set either ids or all.
+	Ids []string `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	// Select all dead letters that match the filters.
+	All bool `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"`
+	// With all: only dead letters whose "field: reason" contains this text.
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// With all: only dead letters of this customer.
+	CustomerId string `protobuf:"bytes,4,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
+	// With all: only dead letters from this log or queue.
+	Source        string `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3351,9 +3433,11 @@ func (x *DropDeadLettersRequest) GetSource() string {
 	return ""
 }
 
+// DropDeadLettersResponse counts the removed dead letters.
 type DropDeadLettersResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Dropped uint32                 `protobuf:"varint,1,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of dead letters that were removed.
+	Dropped uint32 `protobuf:"varint,1,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	// Requested IDs that match no dead letter.
 	Missing       []string `protobuf:"bytes,2,rep,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3605,7 +3689,8 @@ func (x *DownloadModelResponse) GetArchive() []byte {
 // TrainingRequest asks for new versions of models. It is also the message retrain.requested.
 type TrainingRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The ID of the request, made of through and reason, such as 2026-03-01-drift.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Empty: every model that training is configured for.
 	Models []string `protobuf:"bytes,2,rep,name=models,proto3" json:"models,omitempty"`
 	// first, drift, quality, age or asked.
@@ -3613,7 +3698,8 @@ type TrainingRequest struct {
 	// The reason in a sentence.
 	Text string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
 	// The last day that had ended, such as 2026-03-01.
-	Through       string                 `protobuf:"bytes,5,opt,name=through,proto3" json:"through,omitempty"`
+	Through string `protobuf:"bytes,5,opt,name=through,proto3" json:"through,omitempty"`
+	// When the request was made.
 	Requested     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=requested,proto3" json:"requested,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3696,7 +3782,8 @@ func (x *TrainingRequest) GetRequested() *timestamppb.Timestamp {
 type TrainingResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ID of the request; empty if the model was trained without one.
-	Id    string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The name of the model.
 	Model string `protobuf:"bytes,2,opt,name=model,proto3" json:"model,omitempty"`
 	// The published version; empty if none is better than the serving one.
 	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
@@ -3704,11 +3791,13 @@ type TrainingResult struct {
 	Parent string `protobuf:"bytes,4,opt,name=parent,proto3" json:"parent,omitempty"`
 	// Why it was published or rejected.
 	Reasons []string `protobuf:"bytes,5,rep,name=reasons,proto3" json:"reasons,omitempty"`
-	// The quality of the new and of the serving version on the newest weeks.
+	// The quality of the new version on the newest weeks, by measure.
 	Evaluation map[string]float64 `protobuf:"bytes,6,rep,name=evaluation,proto3" json:"evaluation,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	Champion   map[string]float64 `protobuf:"bytes,7,rep,name=champion,proto3" json:"champion,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	// The quality of the serving version on the same weeks, by measure.
+	Champion map[string]float64 `protobuf:"bytes,7,rep,name=champion,proto3" json:"champion,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// The training data: source, digest, rows, days.
-	Data          map[string]string      `protobuf:"bytes,8,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Data map[string]string `protobuf:"bytes,8,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// When the cluster recorded the result.
 	Time          *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=time,proto3" json:"time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3809,10 +3898,12 @@ func (x *TrainingResult) GetTime() *timestamppb.Timestamp {
 
 // AwaitedTrial is a canary whose outcomes are not known yet.
 type AwaitedTrial struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Version string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
-	// The last day that had ended when it was first seen, and when its outcomes were last compared.
-	Since    string `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The version of the canary.
+	Version string `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
+	// The last day that had ended when the canary was first seen, ISO 8601.
+	Since string `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
+	// The last day that had ended when its outcomes were last compared; empty if they never were.
 	Compared string `protobuf:"bytes,3,opt,name=compared,proto3" json:"compared,omitempty"`
 	// The result of the last comparison.
 	Text          string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
@@ -3881,9 +3972,10 @@ func (x *AwaitedTrial) GetText() string {
 // Trainings is the cluster's history of training requests and results.
 type Trainings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Newest first.
+	// The training requests, newest first.
 	Requests []*TrainingRequest `protobuf:"bytes,1,rep,name=requests,proto3" json:"requests,omitempty"`
-	Results  []*TrainingResult  `protobuf:"bytes,2,rep,name=results,proto3" json:"results,omitempty"`
+	// The training results, newest first.
+	Results []*TrainingResult `protobuf:"bytes,2,rep,name=results,proto3" json:"results,omitempty"`
 	// IDs of requests that RabbitMQ has not confirmed yet.
 	Unsent []string `protobuf:"bytes,3,rep,name=unsent,proto3" json:"unsent,omitempty"`
 	// By model.
@@ -3998,8 +4090,9 @@ func (*ListTrainingsRequest) Descriptor() ([]byte, []int) {
 type RequestTrainingRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty: every model that training is configured for.
-	Models        []string `protobuf:"bytes,1,rep,name=models,proto3" json:"models,omitempty"`
-	Text          string   `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	Models []string `protobuf:"bytes,1,rep,name=models,proto3" json:"models,omitempty"`
+	// The reason in a sentence. It is recorded with the request.
+	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4173,6 +4266,7 @@ func (x *ListWarehouseFilesRequest) GetTable() string {
 	return ""
 }
 
+// ListWarehouseFilesResponse has the location and the committed files of the warehouse.
 type ListWarehouseFilesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The directory or the URL of the object store.
@@ -4250,11 +4344,14 @@ func (x *ListWarehouseFilesResponse) GetUrl() string {
 type WarehouseFile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Relative to the location.
-	Path  string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// The table that the file belongs to, such as events.
 	Table string `protobuf:"bytes,2,opt,name=table,proto3" json:"table,omitempty"`
 	// The month of the rows, such as 2026-12.
-	Month         string `protobuf:"bytes,3,opt,name=month,proto3" json:"month,omitempty"`
-	Rows          uint64 `protobuf:"varint,4,opt,name=rows,proto3" json:"rows,omitempty"`
+	Month string `protobuf:"bytes,3,opt,name=month,proto3" json:"month,omitempty"`
+	// The number of rows.
+	Rows uint64 `protobuf:"varint,4,opt,name=rows,proto3" json:"rows,omitempty"`
+	// The size of the file, in bytes.
 	Bytes         uint64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4361,6 +4458,7 @@ func (*ListTrackersRequest) Descriptor() ([]byte, []int) {
 	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
+// ListTrackersResponse summarises the calls of trackers.
 type ListTrackersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The tracker calls of the last seven days by name, most frequent first: at most 500 names.
@@ -4418,17 +4516,21 @@ func (x *ListTrackersResponse) GetRefusals() []*TrackerRefusal {
 // TrackerCalls counts the calls of one name, such as "Order Completed".
 type TrackerCalls struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The name of the calls.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The kinds of events that these calls map to, such as purchase; empty if the calls are ignored.
 	Kinds []string `protobuf:"bytes,2,rep,name=kinds,proto3" json:"kinds,omitempty"`
-	Count uint64   `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// The number of calls in the last seven days.
+	Count uint64 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	// Events that were refused and are dead letters now.
 	Refused uint64 `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`
 	// The invalid field of the latest refused event.
-	RefusedField string                 `protobuf:"bytes,5,opt,name=refused_field,json=refusedField,proto3" json:"refused_field,omitempty"`
-	LastTime     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
-	// The SDKs (with versions) and the names of the keys that sent the calls, newest first.
-	Sdks          []string `protobuf:"bytes,7,rep,name=sdks,proto3" json:"sdks,omitempty"`
+	RefusedField string `protobuf:"bytes,5,opt,name=refused_field,json=refusedField,proto3" json:"refused_field,omitempty"`
+	// When the latest call arrived.
+	LastTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
+	// The SDKs that sent the calls, with their versions, newest first.
+	Sdks []string `protobuf:"bytes,7,rep,name=sdks,proto3" json:"sdks,omitempty"`
+	// The names of the keys that sent the calls, newest first.
 	Keys          []string `protobuf:"bytes,8,rep,name=keys,proto3" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4525,9 +4627,12 @@ func (x *TrackerCalls) GetKeys() []string {
 type TrackerRefusal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The origin of the web page, or the name of the program.
-	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	Count         uint64                 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	// Why the requests were refused.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The number of refused requests in the last seven days.
+	Count uint64 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// When the latest request was refused.
 	LastTime      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

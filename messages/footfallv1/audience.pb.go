@@ -27,8 +27,10 @@ const (
 type Audience struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 64 lower-case letters, digits and underscores, beginning with a letter.
-	Name        string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Title       string `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The display name.
+	Title string `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
+	// A description for people. It does not affect the rule.
 	Description string `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
 	// An expression. A customer for whom it is true enters.
 	Where string `protobuf:"bytes,4,opt,name=where,proto3" json:"where,omitempty"`
@@ -41,17 +43,18 @@ type Audience struct {
 	// shipped, file (audiences.file of the nodes) or saved.
 	Source string `protobuf:"bytes,10,opt,name=source,proto3" json:"source,omitempty"`
 	// Counts the changes of a saved audience; 0 for others.
-	Generation uint64                 `protobuf:"varint,11,opt,name=generation,proto3" json:"generation,omitempty"`
-	Changed    *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=changed,proto3" json:"changed,omitempty"`
+	Generation uint64 `protobuf:"varint,11,opt,name=generation,proto3" json:"generation,omitempty"`
+	// When the audience was last saved; not set for other sources.
+	Changed *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=changed,proto3" json:"changed,omitempty"`
 	// The number of members.
 	Customers uint64 `protobuf:"varint,13,opt,name=customers,proto3" json:"customers,omitempty"`
 	// minute if customers enter and leave at most a minute after time alone makes them, day if some
 	// parts of the rule are evaluated at changes and at the end of each day only.
 	Precision string `protobuf:"bytes,14,opt,name=precision,proto3" json:"precision,omitempty"`
-	// Shards that are still comparing their customers with a changed rule, and shards whose owner did
-	// not answer.
+	// Shards that are still comparing their customers with a changed rule.
 	Evaluating []uint32 `protobuf:"varint,15,rep,packed,name=evaluating,proto3" json:"evaluating,omitempty"`
-	Missing    []uint32 `protobuf:"varint,16,rep,packed,name=missing,proto3" json:"missing,omitempty"`
+	// Shards whose owner did not answer: their members are not counted.
+	Missing []uint32 `protobuf:"varint,16,rep,packed,name=missing,proto3" json:"missing,omitempty"`
 	// The validation error of the definition. The last valid definition applies until it is fixed. If
 	// the node has none, nobody enters or leaves.
 	Error string `protobuf:"bytes,17,opt,name=error,proto3" json:"error,omitempty"`
@@ -233,6 +236,7 @@ func (*ListAudiencesRequest) Descriptor() ([]byte, []int) {
 	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{1}
 }
 
+// ListAudiencesResponse has all audiences.
 type ListAudiencesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In order of name.
@@ -334,13 +338,18 @@ func (x *GetAudienceRequest) GetName() string {
 // SaveAudienceRequest creates or replaces an audience. If where, stay and reentry are all empty,
 // the definition from the file or the shipped one applies again.
 type SaveAudienceRequest struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Title       string                 `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
-	Description string                 `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
-	Where       string                 `protobuf:"bytes,4,opt,name=where,proto3" json:"where,omitempty"`
-	Stay        string                 `protobuf:"bytes,5,opt,name=stay,proto3" json:"stay,omitempty"`
-	Reentry     string                 `protobuf:"bytes,6,opt,name=reentry,proto3" json:"reentry,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The display name.
+	Title string `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
+	// A description for people. It does not affect the rule.
+	Description string `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
+	// An expression. A customer for whom it is true enters.
+	Where string `protobuf:"bytes,4,opt,name=where,proto3" json:"where,omitempty"`
+	// An expression. A member stays while this or where is true; empty means where alone.
+	Stay string `protobuf:"bytes,5,opt,name=stay,proto3" json:"stay,omitempty"`
+	// When a customer who has left may enter again, as in Audience; empty means always.
+	Reentry string `protobuf:"bytes,6,opt,name=reentry,proto3" json:"reentry,omitempty"`
 	// Replace only this generation, or fail with ABORTED (409); if unset, replace any.
 	Generation    *uint64 `protobuf:"varint,7,opt,name=generation,proto3,oneof" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -509,7 +518,8 @@ func (*DeleteAudienceResponse) Descriptor() ([]byte, []int) {
 // TestAudienceRequest counts the customers of a rule without saving it.
 type TestAudienceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Where string                 `protobuf:"bytes,1,opt,name=where,proto3" json:"where,omitempty"`
+	// The rule: an expression that is true or false. Required.
+	Where string `protobuf:"bytes,1,opt,name=where,proto3" json:"where,omitempty"`
 	// The maximum number of examples; 0 means 10.
 	Limit         uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -560,14 +570,18 @@ func (x *TestAudienceRequest) GetLimit() uint32 {
 	return 0
 }
 
+// TestAudienceResponse has the number of customers who match a rule, and examples.
 type TestAudienceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The number of customers for whom the rule is true now, and the number of all customers.
-	Customers uint64            `protobuf:"varint,1,opt,name=customers,proto3" json:"customers,omitempty"`
-	Total     uint64            `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
-	Examples  []*ListedCustomer `protobuf:"bytes,3,rep,name=examples,proto3" json:"examples,omitempty"`
+	// The number of customers for whom the rule is true now.
+	Customers uint64 `protobuf:"varint,1,opt,name=customers,proto3" json:"customers,omitempty"`
+	// The number of all customers, guests included.
+	Total uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
+	// Customers for whom the rule is true, at most limit.
+	Examples []*ListedCustomer `protobuf:"bytes,3,rep,name=examples,proto3" json:"examples,omitempty"`
 	// As in Audience.
-	Precision     string   `protobuf:"bytes,4,opt,name=precision,proto3" json:"precision,omitempty"`
+	Precision string `protobuf:"bytes,4,opt,name=precision,proto3" json:"precision,omitempty"`
+	// Shards whose owner did not answer: their customers are not counted.
 	Missing       []uint32 `protobuf:"varint,5,rep,packed,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -641,9 +655,12 @@ func (x *TestAudienceResponse) GetMissing() []uint32 {
 type ListAudienceCustomersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// As in ListCustomersRequest.
-	Order         string `protobuf:"bytes,2,opt,name=order,proto3" json:"order,omitempty"`
-	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// A numeric expression to sort by, descending; append " asc" for ascending. Empty means by shard
+	// and ID.
+	Order string `protobuf:"bytes,2,opt,name=order,proto3" json:"order,omitempty"`
+	// The maximum number of customers, up to 2,000; 0 means 100.
+	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// next_page of the previous response.
 	Page          string `protobuf:"bytes,4,opt,name=page,proto3" json:"page,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -764,24 +781,30 @@ func (x *WatchTransitionsRequest) GetAudiences() []string {
 // Destination is a receiver of transitions. It is defined in the nodes' configuration.
 type Destination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The name of the destination in the configuration.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// webhook or rabbitmq.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	// Without credentials.
+	// The URL of the receiver, without credentials.
 	Url string `protobuf:"bytes,3,opt,name=url,proto3" json:"url,omitempty"`
-	// Only these; empty means all.
+	// It gets only transitions of these audiences; empty means all.
 	Audiences []string `protobuf:"bytes,4,rep,name=audiences,proto3" json:"audiences,omitempty"`
-	Changes   []string `protobuf:"bytes,5,rep,name=changes,proto3" json:"changes,omitempty"`
-	Causes    []string `protobuf:"bytes,6,rep,name=causes,proto3" json:"causes,omitempty"`
+	// It gets only these changes, entered or left; empty means both.
+	Changes []string `protobuf:"bytes,5,rep,name=changes,proto3" json:"changes,omitempty"`
+	// It gets only transitions with these causes. The default leaves out rule and import.
+	Causes []string `protobuf:"bytes,6,rep,name=causes,proto3" json:"causes,omitempty"`
 	// running, paused or failing.
 	State string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
-	// Transitions that are not delivered yet, also those that the destination leaves out, and the age
-	// of the oldest in seconds.
-	Waiting       uint64  `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// The number of transitions that are not delivered yet, including transitions that the
+	// destination's filters will skip.
+	Waiting uint64 `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// The age of the oldest waiting transition, in seconds; 0 if none waits.
 	OldestSeconds float64 `protobuf:"fixed64,9,opt,name=oldest_seconds,json=oldestSeconds,proto3" json:"oldest_seconds,omitempty"`
-	Delivered     uint64  `protobuf:"varint,10,opt,name=delivered,proto3" json:"delivered,omitempty"`
+	// The number of delivered transitions.
+	Delivered uint64 `protobuf:"varint,10,opt,name=delivered,proto3" json:"delivered,omitempty"`
 	// Calls that were set aside.
-	Failed    uint64 `protobuf:"varint,11,opt,name=failed,proto3" json:"failed,omitempty"`
+	Failed uint64 `protobuf:"varint,11,opt,name=failed,proto3" json:"failed,omitempty"`
+	// The error of the latest failed call, even if later calls succeeded.
 	LastError string `protobuf:"bytes,12,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	// Shards whose owner did not answer.
 	Missing []uint32 `protobuf:"varint,13,rep,packed,name=missing,proto3" json:"missing,omitempty"`
@@ -973,9 +996,11 @@ func (*ListDestinationsRequest) Descriptor() ([]byte, []int) {
 	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{12}
 }
 
+// ListDestinationsResponse has the status of all destinations.
 type ListDestinationsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Destinations  []*Destination         `protobuf:"bytes,1,rep,name=destinations,proto3" json:"destinations,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The configured destinations.
+	Destinations  []*Destination `protobuf:"bytes,1,rep,name=destinations,proto3" json:"destinations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1212,12 +1237,15 @@ func (x *ListFailedCallsRequest) GetLimit() uint32 {
 	return 0
 }
 
+// ListFailedCallsResponse has the calls that a destination refused.
 type ListFailedCallsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Oldest first.
-	Calls         []*FailedCall `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
-	More          bool          `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
-	Missing       []uint32      `protobuf:"varint,3,rep,packed,name=missing,proto3" json:"missing,omitempty"`
+	Calls []*FailedCall `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
+	// Whether there are more failed calls than the limit.
+	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	// Shards whose owner did not answer: their calls are missing.
+	Missing       []uint32 `protobuf:"varint,3,rep,packed,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1275,10 +1303,14 @@ func (x *ListFailedCallsResponse) GetMissing() []uint32 {
 
 // FailedCall is a transition that a destination refused, so that it was set aside.
 type FailedCall struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Transition    *Transition            `protobuf:"bytes,1,opt,name=transition,proto3" json:"transition,omitempty"`
-	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	Attempts      uint32                 `protobuf:"varint,3,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The transition. Only its IDs, shard and sequence are set once its retention has ended.
+	Transition *Transition `protobuf:"bytes,1,opt,name=transition,proto3" json:"transition,omitempty"`
+	// Why the call failed, such as the receiver's response.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The number of delivery attempts.
+	Attempts uint32 `protobuf:"varint,3,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	// When the call was set aside.
 	Time          *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1344,9 +1376,10 @@ func (x *FailedCall) GetTime() *timestamppb.Timestamp {
 
 // RetryFailedCallsRequest sends set aside calls again; without IDs all of them.
 type RetryFailedCallsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Ids           []string               `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The IDs of the transitions to resend; empty means all failed calls.
+	Ids           []string `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1395,10 +1428,13 @@ func (x *RetryFailedCallsRequest) GetIds() []string {
 	return nil
 }
 
+// RetryFailedCallsResponse counts the calls that will be sent again.
 type RetryFailedCallsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Retried       uint64                 `protobuf:"varint,1,opt,name=retried,proto3" json:"retried,omitempty"`
-	Missing       []uint32               `protobuf:"varint,2,rep,packed,name=missing,proto3" json:"missing,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of calls that were queued again.
+	Retried uint64 `protobuf:"varint,1,opt,name=retried,proto3" json:"retried,omitempty"`
+	// Shards whose owner did not answer: their calls may not have been queued.
+	Missing       []uint32 `protobuf:"varint,2,rep,packed,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -434,8 +434,8 @@ func (x *EvaluatedAudience) GetCustomers() uint64 {
 // Delivery is how far a destination has got with the transitions of a shard.
 type Delivery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// All transitions up to this sequence were delivered, set aside, left out or lost, except those
-	// in waiting.
+	// All transitions up to this sequence were delivered, set aside, skipped or lost, unless waiting
+	// lists them.
 	Through   uint64      `protobuf:"varint,1,opt,name=through,proto3" json:"through,omitempty"`
 	SetAside  []*SetAside `protobuf:"bytes,2,rep,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
 	Delivered uint64      `protobuf:"varint,3,opt,name=delivered,proto3" json:"delivered,omitempty"`
@@ -454,7 +454,8 @@ type Delivery struct {
 	SuppressedCounts map[string]uint64 `protobuf:"bytes,9,rep,name=suppressed_counts,json=suppressedCounts,proto3" json:"suppressed_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Entries whose consent ended between their decision and their call. Their exits are not sent.
 	Suppressed []*SuppressedEntry `protobuf:"bytes,10,rep,name=suppressed,proto3" json:"suppressed,omitempty"`
-	// Transitions up to this sequence may have reached the destination even if they are not delivered.
+	// Transitions up to this sequence may have reached the destination even if they are not
+	// delivered.
 	MaybeSent uint64 `protobuf:"varint,11,opt,name=maybe_sent,json=maybeSent,proto3" json:"maybe_sent,omitempty"`
 	// No call has started since this position was written.
 	Idle          bool `protobuf:"varint,12,opt,name=idle,proto3" json:"idle,omitempty"`
@@ -639,7 +640,7 @@ func (x *SuppressedEntry) GetExit() uint64 {
 	return 0
 }
 
-// DestinationState is what operators have decided about a destination.
+// DestinationState records an operator's commands for a destination: pause and replay.
 type DestinationState struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Paused bool                   `protobuf:"varint,1,opt,name=paused,proto3" json:"paused,omitempty"`

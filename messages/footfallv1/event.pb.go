@@ -252,50 +252,62 @@ type isEvent_Kind interface {
 }
 
 type Event_Purchase struct {
+	// The customer paid an order.
 	Purchase *Purchase `protobuf:"bytes,10,opt,name=purchase,proto3,oneof"`
 }
 
 type Event_Refund struct {
+	// The customer got money back.
 	Refund *Refund `protobuf:"bytes,11,opt,name=refund,proto3,oneof"`
 }
 
 type Event_PageView struct {
+	// The customer viewed a page.
 	PageView *PageView `protobuf:"bytes,12,opt,name=page_view,json=pageView,proto3,oneof"`
 }
 
 type Event_CartAdd struct {
+	// The customer added a product to the cart.
 	CartAdd *CartChange `protobuf:"bytes,13,opt,name=cart_add,json=cartAdd,proto3,oneof"`
 }
 
 type Event_CartRemove struct {
+	// The customer removed a product from the cart.
 	CartRemove *CartChange `protobuf:"bytes,14,opt,name=cart_remove,json=cartRemove,proto3,oneof"`
 }
 
 type Event_CampaignReceived struct {
+	// The customer received a campaign.
 	CampaignReceived *CampaignReceived `protobuf:"bytes,15,opt,name=campaign_received,json=campaignReceived,proto3,oneof"`
 }
 
 type Event_CouponRedeemed struct {
+	// The customer redeemed a coupon.
 	CouponRedeemed *CouponRedeemed `protobuf:"bytes,16,opt,name=coupon_redeemed,json=couponRedeemed,proto3,oneof"`
 }
 
 type Event_Profile struct {
+	// Sets attributes of the customer.
 	Profile *Profile `protobuf:"bytes,17,opt,name=profile,proto3,oneof"`
 }
 
 type Event_Identify struct {
+	// Merges a guest into a known customer.
 	Identify *Identify `protobuf:"bytes,18,opt,name=identify,proto3,oneof"`
 }
 
 type Event_Erase struct {
+	// Deletes all data of the customer.
 	Erase *Erase `protobuf:"bytes,19,opt,name=erase,proto3,oneof"`
 }
 
 type Event_Void struct {
+	// Withdraws the customer's event with the same event_id.
 	Void *Void `protobuf:"bytes,20,opt,name=void,proto3,oneof"`
 }
 
 type Event_Consent struct {
+	// The customer granted or withdrew a consent.
 	Consent *Consent `protobuf:"bytes,21,opt,name=consent,proto3,oneof"`
 }
 
@@ -376,8 +388,9 @@ type Purchase struct {
 	// ISO 4217 in any case; empty means the currency of the cluster.
 	Currency string `protobuf:"bytes,2,opt,name=currency,proto3" json:"currency,omitempty"`
 	// 1 to 10,000. Their amounts add up to 0 or more.
-	Lines         []*Line `protobuf:"bytes,3,rep,name=lines,proto3" json:"lines,omitempty"`
-	StoreId       string  `protobuf:"bytes,4,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
+	Lines []*Line `protobuf:"bytes,3,rep,name=lines,proto3" json:"lines,omitempty"`
+	// The ID of the store that sold the order.
+	StoreId       string `protobuf:"bytes,4,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -442,10 +455,12 @@ func (x *Purchase) GetStoreId() string {
 
 // Line is a line item of an order.
 type Line struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	ProductId  string                 `protobuf:"bytes,1,opt,name=product_id,json=productId,proto3" json:"product_id,omitempty"`
-	Department string                 `protobuf:"bytes,2,opt,name=department,proto3" json:"department,omitempty"`
-	Quantity   uint32                 `protobuf:"varint,3,opt,name=quantity,proto3" json:"quantity,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the product, such as its SKU.
+	ProductId string `protobuf:"bytes,1,opt,name=product_id,json=productId,proto3" json:"product_id,omitempty"`
+	// The department or category of the product.
+	Department string `protobuf:"bytes,2,opt,name=department,proto3" json:"department,omitempty"`
+	Quantity   uint32 `protobuf:"varint,3,opt,name=quantity,proto3" json:"quantity,omitempty"`
 	// The amount paid for the whole line, a decimal such as "0.50"; below zero for a returned
 	// product. It is rounded to four places. In JSON, amounts may be numbers.
 	Amount string `protobuf:"bytes,4,opt,name=amount,proto3" json:"amount,omitempty"`
@@ -533,11 +548,14 @@ func (x *Line) GetQuantityThousandths() uint32 {
 // Refund is a repaid amount. It reduces the order with this basket_id or, without one, the newest
 // order up to its time that is large enough.
 type Refund struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	BasketId string                 `protobuf:"bytes,1,opt,name=basket_id,json=basketId,proto3" json:"basket_id,omitempty"`
-	Currency string                 `protobuf:"bytes,2,opt,name=currency,proto3" json:"currency,omitempty"`
-	// Above zero.
-	Amount        string `protobuf:"bytes,3,opt,name=amount,proto3" json:"amount,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The order's basket_id or, if it has none, its event_id.
+	BasketId string `protobuf:"bytes,1,opt,name=basket_id,json=basketId,proto3" json:"basket_id,omitempty"`
+	// ISO 4217 in any case; empty means the currency of the cluster.
+	Currency string `protobuf:"bytes,2,opt,name=currency,proto3" json:"currency,omitempty"`
+	// The repaid amount, a decimal above zero.
+	Amount string `protobuf:"bytes,3,opt,name=amount,proto3" json:"amount,omitempty"`
+	// Why the amount was repaid, at most 1,024 bytes.
 	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -601,11 +619,15 @@ func (x *Refund) GetReason() string {
 	return ""
 }
 
+// PageView is a customer's view of a page.
 type PageView struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
-	ProductId     string                 `protobuf:"bytes,2,opt,name=product_id,json=productId,proto3" json:"product_id,omitempty"`
-	Department    string                 `protobuf:"bytes,3,opt,name=department,proto3" json:"department,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The URL of the page, at most 2,048 bytes.
+	Url string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	// The ID of the product that the page shows, if any.
+	ProductId string `protobuf:"bytes,2,opt,name=product_id,json=productId,proto3" json:"product_id,omitempty"`
+	// The department or category that the page shows, if any.
+	Department    string `protobuf:"bytes,3,opt,name=department,proto3" json:"department,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -663,10 +685,12 @@ func (x *PageView) GetDepartment() string {
 
 // CartChange is a product put into a cart or taken out of it.
 type CartChange struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	ProductId  string                 `protobuf:"bytes,1,opt,name=product_id,json=productId,proto3" json:"product_id,omitempty"`
-	Department string                 `protobuf:"bytes,2,opt,name=department,proto3" json:"department,omitempty"`
-	Quantity   uint32                 `protobuf:"varint,3,opt,name=quantity,proto3" json:"quantity,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the product, such as its SKU.
+	ProductId string `protobuf:"bytes,1,opt,name=product_id,json=productId,proto3" json:"product_id,omitempty"`
+	// The department or category of the product.
+	Department string `protobuf:"bytes,2,opt,name=department,proto3" json:"department,omitempty"`
+	Quantity   uint32 `protobuf:"varint,3,opt,name=quantity,proto3" json:"quantity,omitempty"`
 	// As in Line.
 	QuantityThousandths uint32 `protobuf:"varint,4,opt,name=quantity_thousandths,json=quantityThousandths,proto3" json:"quantity_thousandths,omitempty"`
 	unknownFields       protoimpl.UnknownFields
@@ -731,10 +755,13 @@ func (x *CartChange) GetQuantityThousandths() uint32 {
 	return 0
 }
 
+// CampaignReceived says that a customer received a marketing campaign.
 type CampaignReceived struct {
-	state        protoimpl.MessageState `protogen:"open.v1"`
-	CampaignId   string                 `protobuf:"bytes,1,opt,name=campaign_id,json=campaignId,proto3" json:"campaign_id,omitempty"`
-	CampaignType string                 `protobuf:"bytes,2,opt,name=campaign_type,json=campaignType,proto3" json:"campaign_type,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the campaign.
+	CampaignId string `protobuf:"bytes,1,opt,name=campaign_id,json=campaignId,proto3" json:"campaign_id,omitempty"`
+	// The type of the campaign, in the retailer's own terms.
+	CampaignType string `protobuf:"bytes,2,opt,name=campaign_type,json=campaignType,proto3" json:"campaign_type,omitempty"`
 	// The last moment at which its coupons are accepted.
 	Ends          *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=ends,proto3" json:"ends,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -792,11 +819,15 @@ func (x *CampaignReceived) GetEnds() *timestamppb.Timestamp {
 	return nil
 }
 
+// CouponRedeemed says that a customer used a coupon.
 type CouponRedeemed struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	CouponId      string                 `protobuf:"bytes,1,opt,name=coupon_id,json=couponId,proto3" json:"coupon_id,omitempty"`
-	CampaignId    string                 `protobuf:"bytes,2,opt,name=campaign_id,json=campaignId,proto3" json:"campaign_id,omitempty"`
-	BasketId      string                 `protobuf:"bytes,3,opt,name=basket_id,json=basketId,proto3" json:"basket_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the coupon.
+	CouponId string `protobuf:"bytes,1,opt,name=coupon_id,json=couponId,proto3" json:"coupon_id,omitempty"`
+	// The ID of the campaign that the coupon came from.
+	CampaignId string `protobuf:"bytes,2,opt,name=campaign_id,json=campaignId,proto3" json:"campaign_id,omitempty"`
+	// The number of the order in which the coupon was used.
+	BasketId      string `protobuf:"bytes,3,opt,name=basket_id,json=basketId,proto3" json:"basket_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -854,8 +885,9 @@ func (x *CouponRedeemed) GetBasketId() string {
 
 // Profile sets attributes of a customer; an empty value removes one.
 type Profile struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Attributes    map[string]string      `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 64 attributes, with names of up to 64 bytes and values of up to 256.
+	Attributes    map[string]string `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -899,8 +931,9 @@ func (x *Profile) GetAttributes() map[string]string {
 
 // Identify says that this customer, until now a guest, is a known customer.
 type Identify struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	KnownAs string                 `protobuf:"bytes,1,opt,name=known_as,json=knownAs,proto3" json:"known_as,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the known customer. It must not begin with "guest:".
+	KnownAs string `protobuf:"bytes,1,opt,name=known_as,json=knownAs,proto3" json:"known_as,omitempty"`
 	// Merge the IDs even if both are known customers. Requires the role merge.
 	Merge         bool `protobuf:"varint,2,opt,name=merge,proto3" json:"merge,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -953,8 +986,9 @@ func (x *Identify) GetMerge() bool {
 
 // Erase deletes all data of a customer.
 type Erase struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Why the customer is erased, at most 1,024 bytes.
+	Reason        string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1045,9 +1079,10 @@ func (x *Void) GetKind() string {
 
 // Consent says whether a customer agrees to a purpose, such as "email".
 type Consent struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Purpose string                 `protobuf:"bytes,1,opt,name=purpose,proto3" json:"purpose,omitempty"`
-	// Required.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The purpose, 1 to 64 bytes.
+	Purpose string `protobuf:"bytes,1,opt,name=purpose,proto3" json:"purpose,omitempty"`
+	// True grants the consent, false withdraws it. Required.
 	Granted *bool `protobuf:"varint,2,opt,name=granted,proto3,oneof" json:"granted,omitempty"`
 	// When the consent expires; if unset, it never does.
 	Until         *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`

@@ -21,10 +21,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// PublishResponse reports which events of a request were accepted.
 type PublishResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of events that were appended to the log.
-	Accepted uint32       `protobuf:"varint,1,opt,name=accepted,proto3" json:"accepted,omitempty"`
+	Accepted uint32 `protobuf:"varint,1,opt,name=accepted,proto3" json:"accepted,omitempty"`
+	// The invalid events, which were not appended.
 	Rejected []*Rejection `protobuf:"bytes,2,rep,name=rejected,proto3" json:"rejected,omitempty"`
 	// The outcome of each event, in request order. Only PublishApplied returns them.
 	Results       []*EventResult `protobuf:"bytes,3,rep,name=results,proto3" json:"results,omitempty"`
@@ -87,13 +89,15 @@ func (x *PublishResponse) GetResults() []*EventResult {
 type EventResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The index of the event in the request, from 0.
-	Index   uint32 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	Index uint32 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	// The ID of the event.
 	EventId string `protobuf:"bytes,2,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
 	// applied, repeated, corrected, held, too_late, refused; early if the event's day has not come
 	// yet; accepted if the event is in the log, but its outcome was not known in time.
 	Outcome string `protobuf:"bytes,3,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	// The field that kept the event from being applied, if there is one.
+	Field string `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
 	// Why the event was not applied.
-	Field         string `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
 	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -168,9 +172,12 @@ func (x *EventResult) GetReason() string {
 type Rejection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The index of the event in the request, from 0.
-	Index         uint32 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	EventId       string `protobuf:"bytes,2,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
-	Field         string `protobuf:"bytes,3,opt,name=field,proto3" json:"field,omitempty"`
+	Index uint32 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	// The ID of the event; empty if it cannot be read.
+	EventId string `protobuf:"bytes,2,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
+	// The invalid field, such as purchase.lines[2].amount.
+	Field string `protobuf:"bytes,3,opt,name=field,proto3" json:"field,omitempty"`
+	// Why the event is invalid.
 	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

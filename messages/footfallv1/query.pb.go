@@ -179,19 +179,28 @@ func (x *AsOf) GetStaleMs() int64 {
 
 // Customer is the current state of a customer.
 type Customer struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	CustomerId    string                 `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
-	Shard         uint32                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
-	Owner         string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
-	AsOf          *AsOf                  `protobuf:"bytes,4,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the customer: identified_as, if that is set.
+	CustomerId string `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
+	// The shard that holds the customer's state.
+	Shard uint32 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The name of the node that answered for the shard.
+	Owner string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
+	// The time and the log position of this answer.
+	AsOf *AsOf `protobuf:"bytes,4,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
+	// The time of the customer's latest event.
 	LastEventTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_event_time,json=lastEventTime,proto3" json:"last_event_time,omitempty"`
 	// All features, by name.
 	Features map[string]float64 `protobuf:"bytes,6,rep,name=features,proto3" json:"features,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// The last ten shopping days, oldest first. Missing ones come first.
-	Sequence   []*ShoppingDay    `protobuf:"bytes,7,rep,name=sequence,proto3" json:"sequence,omitempty"`
-	Segment    string            `protobuf:"bytes,8,opt,name=segment,proto3" json:"segment,omitempty"`
-	Scores     []*Score          `protobuf:"bytes,9,rep,name=scores,proto3" json:"scores,omitempty"`
-	Lifetime   *Lifetime         `protobuf:"bytes,11,opt,name=lifetime,proto3" json:"lifetime,omitempty"`
+	Sequence []*ShoppingDay `protobuf:"bytes,7,rep,name=sequence,proto3" json:"sequence,omitempty"`
+	// The name of the customer's segment; empty without a score from a segmentation model.
+	Segment string `protobuf:"bytes,8,opt,name=segment,proto3" json:"segment,omitempty"`
+	// The latest score of each model.
+	Scores []*Score `protobuf:"bytes,9,rep,name=scores,proto3" json:"scores,omitempty"`
+	// Totals over all events of the customer.
+	Lifetime *Lifetime `protobuf:"bytes,11,opt,name=lifetime,proto3" json:"lifetime,omitempty"`
+	// The attributes that profile events have set, by name.
 	Attributes map[string]string `protobuf:"bytes,12,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The customer ID of the last identify event.
 	IdentifiedAs string `protobuf:"bytes,13,opt,name=identified_as,json=identifiedAs,proto3" json:"identified_as,omitempty"`
@@ -380,13 +389,17 @@ func (x *Customer) GetNextYear() *Forecast {
 // ranges held for 8 of 10 customers.
 type Forecast struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The number of orders; orders on the same day count as one.
-	Orders     float64 `protobuf:"fixed64,1,opt,name=orders,proto3" json:"orders,omitempty"`
-	OrdersLow  uint32  `protobuf:"varint,2,opt,name=orders_low,json=ordersLow,proto3" json:"orders_low,omitempty"`
-	OrdersHigh uint32  `protobuf:"varint,3,opt,name=orders_high,json=ordersHigh,proto3" json:"orders_high,omitempty"`
-	// In the currency of the cluster.
-	Revenue       string `protobuf:"bytes,4,opt,name=revenue,proto3" json:"revenue,omitempty"`
-	RevenueLow    string `protobuf:"bytes,5,opt,name=revenue_low,json=revenueLow,proto3" json:"revenue_low,omitempty"`
+	// The expected number of orders; orders on the same day count as one.
+	Orders float64 `protobuf:"fixed64,1,opt,name=orders,proto3" json:"orders,omitempty"`
+	// The lower end of the range of orders.
+	OrdersLow uint32 `protobuf:"varint,2,opt,name=orders_low,json=ordersLow,proto3" json:"orders_low,omitempty"`
+	// The upper end of the range of orders.
+	OrdersHigh uint32 `protobuf:"varint,3,opt,name=orders_high,json=ordersHigh,proto3" json:"orders_high,omitempty"`
+	// The expected revenue, a decimal in the currency of the cluster.
+	Revenue string `protobuf:"bytes,4,opt,name=revenue,proto3" json:"revenue,omitempty"`
+	// The lower end of the range of revenue, a decimal.
+	RevenueLow string `protobuf:"bytes,5,opt,name=revenue_low,json=revenueLow,proto3" json:"revenue_low,omitempty"`
+	// The upper end of the range of revenue, a decimal.
 	RevenueHigh   string `protobuf:"bytes,6,opt,name=revenue_high,json=revenueHigh,proto3" json:"revenue_high,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -466,17 +479,19 @@ func (x *Forecast) GetRevenueHigh() string {
 
 // Membership says since when and why a customer is in an audience.
 type Membership struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Audience string                 `protobuf:"bytes,1,opt,name=audience,proto3" json:"audience,omitempty"`
-	// as_of of the transition.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the audience.
+	Audience string `protobuf:"bytes,1,opt,name=audience,proto3" json:"audience,omitempty"`
+	// When the customer entered: as_of of the transition.
 	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
 	// The offset of the last folded message when the owner decided.
 	Offset int64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
-	// As in Transition.
+	// Why the customer entered, as in Transition.
 	Cause string `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`
-	// The variables of the rule and the values that made it true, numbers and texts.
+	// The numeric variables of the rule, with the values that made it true.
 	Values map[string]float64 `protobuf:"bytes,5,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	Texts  map[string]string  `protobuf:"bytes,6,rep,name=texts,proto3" json:"texts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The text variables of the rule, with the values that made it true.
+	Texts map[string]string `protobuf:"bytes,6,rep,name=texts,proto3" json:"texts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// As in Audience.
 	Basis string `protobuf:"bytes,7,opt,name=basis,proto3" json:"basis,omitempty"`
 	// Set for a past time whose membership was not recorded: the current rule was applied instead.
@@ -672,12 +687,14 @@ func (x *ListCustomersRequest) GetUnsorted() bool {
 	return false
 }
 
+// ListCustomersResponse is one page of a list of customers.
 type ListCustomersResponse struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Customers []*ListedCustomer      `protobuf:"bytes,1,rep,name=customers,proto3" json:"customers,omitempty"`
-	// Empty at the end.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The customers of this page, in the requested order.
+	Customers []*ListedCustomer `protobuf:"bytes,1,rep,name=customers,proto3" json:"customers,omitempty"`
+	// The value of page for the next request; empty at the end.
 	NextPage string `protobuf:"bytes,2,opt,name=next_page,json=nextPage,proto3" json:"next_page,omitempty"`
-	// Set if the request has count.
+	// The number of all matching customers; set if the request has count.
 	Total *uint64 `protobuf:"varint,3,opt,name=total,proto3,oneof" json:"total,omitempty"`
 	// Shards whose owner did not answer: their customers are missing.
 	Missing       []uint32 `protobuf:"varint,4,rep,packed,name=missing,proto3" json:"missing,omitempty"`
@@ -743,20 +760,27 @@ func (x *ListCustomersResponse) GetMissing() []uint32 {
 	return nil
 }
 
+// ListedCustomer is the summary of a customer in a list.
 type ListedCustomer struct {
-	state        protoimpl.MessageState `protogen:"open.v1"`
-	CustomerId   string                 `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the customer; after an identify event, the ID that it named.
+	CustomerId string `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
+	// The time of the latest order; not set without one.
 	LastPurchase *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=last_purchase,json=lastPurchase,proto3" json:"last_purchase,omitempty"`
-	Purchases    uint64                 `protobuf:"varint,3,opt,name=purchases,proto3" json:"purchases,omitempty"`
-	// Decimals: the spend on all orders, and on the orders of the last 84 days.
-	Spend    string `protobuf:"bytes,4,opt,name=spend,proto3" json:"spend,omitempty"`
+	// The number of orders.
+	Purchases uint64 `protobuf:"varint,3,opt,name=purchases,proto3" json:"purchases,omitempty"`
+	// The spend on all orders, a decimal, net of refunds.
+	Spend string `protobuf:"bytes,4,opt,name=spend,proto3" json:"spend,omitempty"`
+	// The spend on the orders of the last 84 days, a decimal.
 	Spend_84 string `protobuf:"bytes,5,opt,name=spend_84,json=spend84,proto3" json:"spend_84,omitempty"`
-	Segment  string `protobuf:"bytes,6,opt,name=segment,proto3" json:"segment,omitempty"`
-	// Names, in order.
+	// The name of the customer's segment; empty without a score from a segmentation model.
+	Segment string `protobuf:"bytes,6,opt,name=segment,proto3" json:"segment,omitempty"`
+	// The names of the customer's audiences, sorted.
 	Audiences []string `protobuf:"bytes,7,rep,name=audiences,proto3" json:"audiences,omitempty"`
-	// The variables of where and order and their values, numbers and texts.
+	// The numeric variables of where and order, with their values.
 	Values map[string]float64 `protobuf:"bytes,8,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	Texts  map[string]string  `protobuf:"bytes,9,rep,name=texts,proto3" json:"texts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The text variables of where and order, with their values.
+	Texts map[string]string `protobuf:"bytes,9,rep,name=texts,proto3" json:"texts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The value of order; not set without one.
 	Order         *float64 `protobuf:"fixed64,10,opt,name=order,proto3,oneof" json:"order,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1034,12 +1058,15 @@ func (x *GetSalesRequest) GetDays() uint32 {
 	return 0
 }
 
+// Sales has the orders and revenue of the last days.
 type Sales struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Oldest first; the last one is today.
-	Days          []*DaySales `protobuf:"bytes,1,rep,name=days,proto3" json:"days,omitempty"`
-	Currency      string      `protobuf:"bytes,2,opt,name=currency,proto3" json:"currency,omitempty"`
-	Missing       []uint32    `protobuf:"varint,3,rep,packed,name=missing,proto3" json:"missing,omitempty"`
+	Days []*DaySales `protobuf:"bytes,1,rep,name=days,proto3" json:"days,omitempty"`
+	// The currency of the revenue, ISO 4217.
+	Currency string `protobuf:"bytes,2,opt,name=currency,proto3" json:"currency,omitempty"`
+	// Shards whose owner did not answer: their sales are missing.
+	Missing       []uint32 `protobuf:"varint,3,rep,packed,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1095,10 +1122,12 @@ func (x *Sales) GetMissing() []uint32 {
 	return nil
 }
 
+// DaySales has the sales of one day.
 type DaySales struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ISO 8601.
-	Date   string `protobuf:"bytes,1,opt,name=date,proto3" json:"date,omitempty"`
+	Date string `protobuf:"bytes,1,opt,name=date,proto3" json:"date,omitempty"`
+	// The number of orders on that day.
 	Orders uint64 `protobuf:"varint,2,opt,name=orders,proto3" json:"orders,omitempty"`
 	// Decimal, net of refunds.
 	Revenue string `protobuf:"bytes,3,opt,name=revenue,proto3" json:"revenue,omitempty"`
@@ -1166,11 +1195,15 @@ func (x *DaySales) GetCustomers() uint64 {
 	return 0
 }
 
+// ConsentState is a customer's latest decision about a purpose.
 type ConsentState struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Purpose string                 `protobuf:"bytes,1,opt,name=purpose,proto3" json:"purpose,omitempty"`
-	Granted bool                   `protobuf:"varint,2,opt,name=granted,proto3" json:"granted,omitempty"`
-	Until   *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The purpose, such as "email".
+	Purpose string `protobuf:"bytes,1,opt,name=purpose,proto3" json:"purpose,omitempty"`
+	// True if the customer granted the consent, false if the customer withdrew it.
+	Granted bool `protobuf:"varint,2,opt,name=granted,proto3" json:"granted,omitempty"`
+	// When the consent expires; if unset, it never does.
+	Until *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
 	// When the customer decided.
 	Time          *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1240,9 +1273,10 @@ func (x *ConsentState) GetTime() *timestamppb.Timestamp {
 type BusyDay struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ISO 8601.
-	Date   string `protobuf:"bytes,1,opt,name=date,proto3" json:"date,omitempty"`
+	Date string `protobuf:"bytes,1,opt,name=date,proto3" json:"date,omitempty"`
+	// The number of orders on that day.
 	Orders uint64 `protobuf:"varint,2,opt,name=orders,proto3" json:"orders,omitempty"`
-	// Decimal.
+	// The spend on these orders, a decimal.
 	Spend         string `protobuf:"bytes,3,opt,name=spend,proto3" json:"spend,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1302,9 +1336,11 @@ func (x *BusyDay) GetSpend() string {
 // Explanation has the contribution of each feature to a model's value, compared
 // with the model's baseline customer. The contributions add up to value - baseline_value.
 type Explanation struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Model   string                 `protobuf:"bytes,1,opt,name=model,proto3" json:"model,omitempty"`
-	Version string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the model.
+	Model string `protobuf:"bytes,1,opt,name=model,proto3" json:"model,omitempty"`
+	// The version of the model that was explained.
+	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	// The model's value for the features in the answer.
 	Value float64 `protobuf:"fixed64,3,opt,name=value,proto3" json:"value,omitempty"`
 	// The model's value for the baseline customer.
@@ -1380,13 +1416,20 @@ func (x *Explanation) GetContributions() map[string]float64 {
 	return nil
 }
 
+// ShoppingDay is a day with an order, as sequence models read it. A missing day has 84 for age_days
+// and gap_days, and 0 for the other fields.
 type ShoppingDay struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	AgeDays       float64                `protobuf:"fixed64,1,opt,name=age_days,json=ageDays,proto3" json:"age_days,omitempty"`
-	GapDays       float64                `protobuf:"fixed64,2,opt,name=gap_days,json=gapDays,proto3" json:"gap_days,omitempty"`
-	LogSpend      float64                `protobuf:"fixed64,3,opt,name=log_spend,json=logSpend,proto3" json:"log_spend,omitempty"`
-	Departments   float64                `protobuf:"fixed64,4,opt,name=departments,proto3" json:"departments,omitempty"`
-	DiscountShare float64                `protobuf:"fixed64,5,opt,name=discount_share,json=discountShare,proto3" json:"discount_share,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of days since that day, at most 84.
+	AgeDays float64 `protobuf:"fixed64,1,opt,name=age_days,json=ageDays,proto3" json:"age_days,omitempty"`
+	// The number of days since the previous shopping day, at most 84; 0 for a customer's first.
+	GapDays float64 `protobuf:"fixed64,2,opt,name=gap_days,json=gapDays,proto3" json:"gap_days,omitempty"`
+	// ln(1 + the spend of that day).
+	LogSpend float64 `protobuf:"fixed64,3,opt,name=log_spend,json=logSpend,proto3" json:"log_spend,omitempty"`
+	// The number of different departments of that day.
+	Departments float64 `protobuf:"fixed64,4,opt,name=departments,proto3" json:"departments,omitempty"`
+	// The share of the regular price that discounts saved on that day, 0 to 1.
+	DiscountShare float64 `protobuf:"fixed64,5,opt,name=discount_share,json=discountShare,proto3" json:"discount_share,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1458,12 +1501,17 @@ func (x *ShoppingDay) GetDiscountShare() float64 {
 
 // Score is a model's value for a customer at a position of the log.
 type Score struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Model   string                 `protobuf:"bytes,1,opt,name=model,proto3" json:"model,omitempty"`
-	Version string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	Value   float64                `protobuf:"fixed64,3,opt,name=value,proto3" json:"value,omitempty"`
-	Offset  int64                  `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
-	Time    *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the model.
+	Model string `protobuf:"bytes,1,opt,name=model,proto3" json:"model,omitempty"`
+	// The version of the model that computed the value.
+	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The output of the model; kind says how to read it.
+	Value float64 `protobuf:"fixed64,3,opt,name=value,proto3" json:"value,omitempty"`
+	// The offset in the shard's log of the state that was scored.
+	Offset int64 `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
+	// The time for which the features were computed.
+	Time *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
 	// Set for a past time whose score was not recorded: the current model version scored the past
 	// state instead.
 	Computed *bool `protobuf:"varint,6,opt,name=computed,proto3,oneof" json:"computed,omitempty"`
@@ -1555,27 +1603,39 @@ func (x *Score) GetKind() string {
 
 // Lifetime has totals over all events of a customer.
 type Lifetime struct {
-	state             protoimpl.MessageState `protogen:"open.v1"`
-	Events            uint64                 `protobuf:"varint,1,opt,name=events,proto3" json:"events,omitempty"`
-	Purchases         uint64                 `protobuf:"varint,2,opt,name=purchases,proto3" json:"purchases,omitempty"`
-	ShoppingDays      uint64                 `protobuf:"varint,3,opt,name=shopping_days,json=shoppingDays,proto3" json:"shopping_days,omitempty"`
-	Refunds           uint64                 `protobuf:"varint,4,opt,name=refunds,proto3" json:"refunds,omitempty"`
-	PageViews         uint64                 `protobuf:"varint,5,opt,name=page_views,json=pageViews,proto3" json:"page_views,omitempty"`
-	CartAdds          uint64                 `protobuf:"varint,6,opt,name=cart_adds,json=cartAdds,proto3" json:"cart_adds,omitempty"`
-	CartRemoves       uint64                 `protobuf:"varint,7,opt,name=cart_removes,json=cartRemoves,proto3" json:"cart_removes,omitempty"`
-	CampaignsReceived uint64                 `protobuf:"varint,8,opt,name=campaigns_received,json=campaignsReceived,proto3" json:"campaigns_received,omitempty"`
-	CouponsRedeemed   uint64                 `protobuf:"varint,9,opt,name=coupons_redeemed,json=couponsRedeemed,proto3" json:"coupons_redeemed,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of events of all kinds.
+	Events uint64 `protobuf:"varint,1,opt,name=events,proto3" json:"events,omitempty"`
+	// The number of orders.
+	Purchases uint64 `protobuf:"varint,2,opt,name=purchases,proto3" json:"purchases,omitempty"`
+	// The number of days with an order.
+	ShoppingDays uint64 `protobuf:"varint,3,opt,name=shopping_days,json=shoppingDays,proto3" json:"shopping_days,omitempty"`
+	// The number of refunds that were matched to an order.
+	Refunds uint64 `protobuf:"varint,4,opt,name=refunds,proto3" json:"refunds,omitempty"`
+	// The number of page_view events.
+	PageViews uint64 `protobuf:"varint,5,opt,name=page_views,json=pageViews,proto3" json:"page_views,omitempty"`
+	// The number of cart_add events.
+	CartAdds uint64 `protobuf:"varint,6,opt,name=cart_adds,json=cartAdds,proto3" json:"cart_adds,omitempty"`
+	// The number of cart_remove events.
+	CartRemoves uint64 `protobuf:"varint,7,opt,name=cart_removes,json=cartRemoves,proto3" json:"cart_removes,omitempty"`
+	// The number of campaign_received events.
+	CampaignsReceived uint64 `protobuf:"varint,8,opt,name=campaigns_received,json=campaignsReceived,proto3" json:"campaigns_received,omitempty"`
+	// The number of coupon_redeemed events.
+	CouponsRedeemed uint64 `protobuf:"varint,9,opt,name=coupons_redeemed,json=couponsRedeemed,proto3" json:"coupons_redeemed,omitempty"`
 	// Corrections and voids of orders that had left the record.
 	TooLate uint64 `protobuf:"varint,10,opt,name=too_late,json=tooLate,proto3" json:"too_late,omitempty"`
-	// Decimals.
-	Spend         string `protobuf:"bytes,11,opt,name=spend,proto3" json:"spend,omitempty"`
-	Discount      string `protobuf:"bytes,12,opt,name=discount,proto3" json:"discount,omitempty"`
+	// The spend on all orders, a decimal, net of refunds.
+	Spend string `protobuf:"bytes,11,opt,name=spend,proto3" json:"spend,omitempty"`
+	// The sum of the discounts of all orders, a decimal.
+	Discount string `protobuf:"bytes,12,opt,name=discount,proto3" json:"discount,omitempty"`
+	// The spend on the first shopping day, a decimal, net of refunds.
 	FirstDaySpend string `protobuf:"bytes,13,opt,name=first_day_spend,json=firstDaySpend,proto3" json:"first_day_spend,omitempty"`
-	// ISO 8601 dates; empty before the first purchase.
+	// The day of the first order, ISO 8601; empty without one.
 	FirstShoppingDay string `protobuf:"bytes,14,opt,name=first_shopping_day,json=firstShoppingDay,proto3" json:"first_shopping_day,omitempty"`
-	LastShoppingDay  string `protobuf:"bytes,15,opt,name=last_shopping_day,json=lastShoppingDay,proto3" json:"last_shopping_day,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The day of the latest order, ISO 8601; empty without one.
+	LastShoppingDay string `protobuf:"bytes,15,opt,name=last_shopping_day,json=lastShoppingDay,proto3" json:"last_shopping_day,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Lifetime) Reset() {
@@ -1716,7 +1776,8 @@ func (x *Lifetime) GetLastShoppingDay() string {
 type BatchGetCustomersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At most 1,000.
-	CustomerIds   []string               `protobuf:"bytes,1,rep,name=customer_ids,json=customerIds,proto3" json:"customer_ids,omitempty"`
+	CustomerIds []string `protobuf:"bytes,1,rep,name=customer_ids,json=customerIds,proto3" json:"customer_ids,omitempty"`
+	// Compute the features as of this time, which must not be before any customer's last event.
 	At            *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1766,9 +1827,11 @@ func (x *BatchGetCustomersRequest) GetAt() *timestamppb.Timestamp {
 	return nil
 }
 
+// BatchGetCustomersResponse has the profiles of several customers.
 type BatchGetCustomersResponse struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Customers []*Customer            `protobuf:"bytes,1,rep,name=customers,proto3" json:"customers,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The customers that exist, in the order of the request.
+	Customers []*Customer `protobuf:"bytes,1,rep,name=customers,proto3" json:"customers,omitempty"`
 	// Requested customers without any event.
 	NotFound      []string `protobuf:"bytes,2,rep,name=not_found,json=notFound,proto3" json:"not_found,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1872,15 +1935,20 @@ func (x *GetHistoryRequest) GetLimit() uint32 {
 	return 0
 }
 
+// HistoryEntry is an event of a customer, with its outcome and the resulting state.
 type HistoryEntry struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Offset int64                  `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
-	Index  uint32                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	Event  *Event                 `protobuf:"bytes,3,opt,name=event,proto3" json:"event,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The offset of the event's message in the shard's log.
+	Offset int64 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	// The index of the event in that message, from 0.
+	Index uint32 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	// The event.
+	Event *Event `protobuf:"bytes,3,opt,name=event,proto3" json:"event,omitempty"`
 	// applied, repeated, corrected, held, too_late, refused or early; joined for the history of
 	// another ID.
 	Outcome string `protobuf:"bytes,4,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	Reason  string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The validation error of a refused event.
+	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The state right after the event, as of the event's time.
 	State         *Customer `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1959,9 +2027,11 @@ func (x *HistoryEntry) GetState() *Customer {
 	return nil
 }
 
+// GetHistoryResponse has the events of a customer.
 type GetHistoryResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Entries []*HistoryEntry        `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The events, oldest first.
+	Entries []*HistoryEntry `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
 	// Whether older events are missing, because the log was trimmed or because of the limit.
 	Truncated     bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2076,13 +2146,15 @@ func (x *EraseCustomerRequest) GetReason() string {
 
 // EraseReceipt lists where a customer's data was stored, and by when it is deleted there.
 type EraseReceipt struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	CustomerId string                 `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the customer.
+	CustomerId string `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
 	// All IDs of the person, customer_id included.
 	Ids []string `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
 	// When the customer was erased; not set for a dry run.
-	Erased        *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=erased,proto3" json:"erased,omitempty"`
-	Locations     []*DataLocation        `protobuf:"bytes,4,rep,name=locations,proto3" json:"locations,omitempty"`
+	Erased *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=erased,proto3" json:"erased,omitempty"`
+	// The locations of the customer's data.
+	Locations     []*DataLocation `protobuf:"bytes,4,rep,name=locations,proto3" json:"locations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2157,7 +2229,7 @@ type DataLocation struct {
 	Count uint64 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	// ISO 8601: the day by which the data is deleted; empty if the operator has to delete it.
 	DeletionDate string `protobuf:"bytes,4,opt,name=deletion_date,json=deletionDate,proto3" json:"deletion_date,omitempty"`
-	// What the operator has to do, if anything.
+	// The action that the operator has to take; empty if there is none.
 	Action        string `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

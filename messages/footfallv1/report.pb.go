@@ -58,9 +58,11 @@ func (*ListReportsRequest) Descriptor() ([]byte, []int) {
 	return file_footfall_v1_report_proto_rawDescGZIP(), []int{0}
 }
 
+// ListReportsResponse has the available reports.
 type ListReportsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Reports       []*ReportInfo          `protobuf:"bytes,1,rep,name=reports,proto3" json:"reports,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The reports, with their parameters.
+	Reports       []*ReportInfo `protobuf:"bytes,1,rep,name=reports,proto3" json:"reports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -104,11 +106,15 @@ func (x *ListReportsResponse) GetReports() []*ReportInfo {
 
 // ReportInfo describes a report.
 type ReportInfo struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Title         string                 `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
-	Description   string                 `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
-	Parameters    []*ReportParameter     `protobuf:"bytes,4,rep,name=parameters,proto3" json:"parameters,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name by which GetReport selects the report.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The display name.
+	Title string `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
+	// An explanation of the report's contents.
+	Description string `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
+	// The parameters that the report accepts.
+	Parameters    []*ReportParameter `protobuf:"bytes,4,rep,name=parameters,proto3" json:"parameters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -171,10 +177,13 @@ func (x *ReportInfo) GetParameters() []*ReportParameter {
 	return nil
 }
 
+// ReportParameter describes a parameter of a report.
 type ReportParameter struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Description string                 `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the parameter.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The meaning of the parameter.
+	Description string `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
 	// The default, in words.
 	Default string `protobuf:"bytes,3,opt,name=default,proto3" json:"default,omitempty"`
 	// The possible values, if there are only a few.
@@ -297,14 +306,18 @@ func (x *GetReportRequest) GetParameters() map[string]string {
 // Report is a table about all customers.
 type Report struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Title string                 `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
+	// The name of the report.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The display name.
+	Title string `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
 	// The last day of the report: an ISO 8601 date.
-	AsOf     string `protobuf:"bytes,3,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
+	AsOf string `protobuf:"bytes,3,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
+	// The currency of the money columns, ISO 4217.
 	Currency string `protobuf:"bytes,4,opt,name=currency,proto3" json:"currency,omitempty"`
 	// All parameters, with the values that applied.
 	Parameters map[string]string `protobuf:"bytes,5,rep,name=parameters,proto3" json:"parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Columns    []*ReportColumn   `protobuf:"bytes,6,rep,name=columns,proto3" json:"columns,omitempty"`
+	// The columns, in display order.
+	Columns []*ReportColumn `protobuf:"bytes,6,rep,name=columns,proto3" json:"columns,omitempty"`
 	// By the names of the columns. Values are numbers or texts; missing ones are null.
 	Rows []*structpb.Struct `protobuf:"bytes,7,rep,name=rows,proto3" json:"rows,omitempty"`
 	// Caveats, such as missing history.
@@ -420,9 +433,9 @@ func (x *Report) GetGrid() *ReportGrid {
 // ReportGrid names the report columns that make up a grid.
 type ReportGrid struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The values of these columns are the headers of the grid's rows and columns, in the order in
-	// which they occur.
-	Rows    string `protobuf:"bytes,1,opt,name=rows,proto3" json:"rows,omitempty"`
+	// The column whose values are the headers of the grid's rows, in order of occurrence.
+	Rows string `protobuf:"bytes,1,opt,name=rows,proto3" json:"rows,omitempty"`
+	// The column whose values are the headers of the grid's columns, in order of occurrence.
 	Columns string `protobuf:"bytes,2,opt,name=columns,proto3" json:"columns,omitempty"`
 	// The columns that a cell can show; the first is the default.
 	Cells         []string `protobuf:"bytes,3,rep,name=cells,proto3" json:"cells,omitempty"`
@@ -481,10 +494,13 @@ func (x *ReportGrid) GetCells() []string {
 	return nil
 }
 
+// ReportColumn describes a column of a report.
 type ReportColumn struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Title string                 `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
+	// The key of the column in each row.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The header to display.
+	Title string `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
 	// text, count, number, money (a decimal, as text), share (1 is all), date (ISO 8601), or where:
 	// an expression for the customers of the row.
 	Type          string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`

@@ -26,23 +26,27 @@ const (
 type Transition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unique, and the same in every copy.
-	Id         string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Audience   string `protobuf:"bytes,2,opt,name=audience,proto3" json:"audience,omitempty"`
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The name of the audience.
+	Audience string `protobuf:"bytes,2,opt,name=audience,proto3" json:"audience,omitempty"`
+	// The ID of the customer. Unlike identified_as, it is the same in all of a customer's
+	// transitions.
 	CustomerId string `protobuf:"bytes,3,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
 	// entered or left.
 	Change string `protobuf:"bytes,4,opt,name=change,proto3" json:"change,omitempty"`
 	// The trigger: event, time (time passing), rule (a changed rule), merge, correction, import or
-	// erase.
-	// Destinations with a purpose also get consent: a member has granted or withdrawn it.
+	// erase. Destinations with a purpose also get consent: a member has granted or withdrawn it.
 	Cause string `protobuf:"bytes,5,opt,name=cause,proto3" json:"cause,omitempty"`
 	// When the owner decided.
 	Time *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=time,proto3" json:"time,omitempty"`
-	// The state that the decision is based on: all messages of the shard's log up to this offset.
-	Shard  uint32 `protobuf:"varint,7,opt,name=shard,proto3" json:"shard,omitempty"`
-	Offset int64  `protobuf:"varint,8,opt,name=offset,proto3" json:"offset,omitempty"`
-	// The variables of the rule and their values, numbers and texts.
+	// The customer's shard.
+	Shard uint32 `protobuf:"varint,7,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The decision is based on all messages of the shard's log up to this offset.
+	Offset int64 `protobuf:"varint,8,opt,name=offset,proto3" json:"offset,omitempty"`
+	// The numeric variables of the rule, with their values.
 	Values map[string]float64 `protobuf:"bytes,9,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	Texts  map[string]string  `protobuf:"bytes,10,rep,name=texts,proto3" json:"texts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The text variables of the rule, with their values.
+	Texts map[string]string `protobuf:"bytes,10,rep,name=texts,proto3" json:"texts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Counts the transitions of the shard.
 	Sequence uint64 `protobuf:"varint,11,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// Earlier transitions of the customer that this destination refused: their IDs. Only destinations
@@ -52,7 +56,6 @@ type Transition struct {
 	// same as time.
 	AsOf *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
 	// The customer ID of the last identify event, by which answers and lists call the customer.
-	// customer_id is the same in all transitions of a customer.
 	IdentifiedAs string `protobuf:"bytes,14,opt,name=identified_as,json=identifiedAs,proto3" json:"identified_as,omitempty"`
 	// Internal: stored with the transition, and never set in a response or a call.
 	Routing       *TransitionRouting `protobuf:"bytes,15,opt,name=routing,proto3" json:"routing,omitempty"`
@@ -205,8 +208,9 @@ type TransitionRouting struct {
 	// If set, the membership is unchanged: the member has granted (entered) or withdrawn (left) the
 	// consent to this purpose. Only destinations with the purpose get the transition.
 	Purpose string `protobuf:"bytes,3,opt,name=purpose,proto3" json:"purpose,omitempty"`
-	// The sequence and the cause of the entry that began the membership.
-	Entry         uint64 `protobuf:"varint,4,opt,name=entry,proto3" json:"entry,omitempty"`
+	// The sequence of the entry that began the membership.
+	Entry uint64 `protobuf:"varint,4,opt,name=entry,proto3" json:"entry,omitempty"`
+	// The cause of that entry.
 	EntryCause    string `protobuf:"bytes,5,opt,name=entry_cause,json=entryCause,proto3" json:"entry_cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

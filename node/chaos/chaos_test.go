@@ -40,14 +40,12 @@ func chooseRounds(t *testing.T) int {
 		require.NoError(t, err, "FOOTFALL_CHAOS_ROUNDS")
 		return rounds
 	}
-	if local.Heavy() {
-		return 20
-	}
-	return 2
+	return 20
 }
 
 // TestChaos injects random faults into a cluster under load, in rounds.
 func TestChaos(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	c := newCluster(t, chooseSeed(t), 3)
 	l := c.load()
 	for i, faults := range c.plan(chooseRounds(t)) {

@@ -41,8 +41,12 @@ type cluster struct {
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	if servers == nil {
+		var broker local.BrokerOptions
+		for i := range 10 { // further ones are created on demand
+			broker.VHosts = append(broker.VHosts, fmt.Sprint("cluster", i+1))
+		}
 		var err error
-		servers, err = local.StartCluster(context.WithoutCancel(t.Context()), local.BrokerOptions{}, local.PostgresOptions{Unsynced: true})
+		servers, err = local.StartCluster(context.WithoutCancel(t.Context()), broker, local.PostgresOptions{Unsynced: true})
 		require.NoError(t, err)
 	}
 	clusters++

@@ -105,6 +105,7 @@ func TestRollingRestart(t *testing.T) {
 // the logs: tables of a newer schema that older nodes may use, and records of types and with fields
 // that older nodes do not know. No call fails, and no event is lost.
 func TestRollingUpgrade(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	c, nodes, balanced := threeNodes(t)
 	owners := awaitBalance(t, nodes...)
 	db, err := pgx.Connect(t.Context(), c.StoreURL)

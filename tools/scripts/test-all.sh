@@ -36,7 +36,7 @@ column() { awk -F ' *[|] *' -v n="$1" -v suite="${2-}" 'NF && (suite == "" || $1
 
 go_test() (
 	eval "$(tools/scripts/env.sh)"
-	FOOTFALL_BUILT=1 go test -vet=off -count 1 -timeout 30m "$@"
+	FOOTFALL_BUILT=1 GOGC=400 go test -vet=off -count 1 -timeout 30m "$@"
 )
 
 # The race detector cannot check TensorFlow's C code.

@@ -107,6 +107,7 @@ func driftOf(t *testing.T, rows []warehouse.Distribution, last int32) *Table {
 // TestDrift begins changes in the middle of a year of real purchases. A week later, the report has
 // found each, and nothing in the unchanged year.
 func TestDrift(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	scale := func(text *string, by float64) {
 		v, err := messages.ParseMoney(*text)
 		require.NoError(t, err)
