@@ -5,7 +5,6 @@ package audiences
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"hash/fnv"
 	"slices"
@@ -27,6 +26,7 @@ type Set struct {
 	audiences []Audience  // in order of name
 	rules     []*Audience // the same, in order of key
 	removed   []*Audience // audiences that no longer exist, in order of key; see With
+	dependent []*Audience // audiences whose rules name others, each after its parents
 	needs     expression.Needs
 	daily     bool
 	purposes  []string // see WithPurposes
@@ -36,7 +36,7 @@ type Set struct {
 // Audience is one compiled audience.
 type Audience struct {
 	Name string
-	// Digest changes with the rule.
+	// Digest changes with the rule, and with the rules of the audiences that it names.
 	Digest uint64
 	// Key is the hash that represents the name in a [State].
 	Key uint32
@@ -44,6 +44,9 @@ type Audience struct {
 	// then updated at each change of a customer and at the end of each day; otherwise within a
 	// minute of their due time.
 	Daily bool
+	// Basis is the source of the rule's predictions: [BasisModel] for the score of a model,
+	// [BasisRhythm] for the customer's own gaps between shopping days, and "" if it reads facts only.
+	Basis string
 	// Removed says that the audience no longer exists: the cause of its transitions is [Rule].
 	Removed bool
 	// Err says why the rule does not compile. Nobody enters or leaves the audience then.
@@ -51,10 +54,12 @@ type Audience struct {
 
 	where, stay *expression.Expression // stay is nil if where alone counts
 	reentry     reentry
+	parents     []*Audience // the audiences that the rule names
 }
 
-// Compile compiles audiences. An audience whose rule does not compile stays in the set with its
-// error, and nobody enters or leaves it. Each error names its audience.
+// Compile compiles audiences. An audience whose rule does not compile, names an unknown audience or
+// depends on itself stays in the set with its error, and nobody enters or leaves it. Each error
+// names its audience.
 func Compile(definitions []*footfallv1.Audience) (*Set, []error) {
 	s := &Set{audiences: make([]Audience, 0, len(definitions)), complete: true}
 	var errs []error
@@ -72,8 +77,17 @@ func Compile(definitions []*footfallv1.Audience) (*Set, []error) {
 		s.audiences = append(s.audiences, a)
 	}
 	slices.SortFunc(s.audiences, func(a, b Audience) int { return cmp.Compare(a.Name, b.Name) })
+	g := graph{}
+	for i := range s.audiences {
+		g[s.audiences[i].Name] = &s.audiences[i]
+	}
+	wrongReferences := g.check()
 	for i := range s.audiences {
 		a := &s.audiences[i]
+		if invalid := wrongReferences[a.Name]; invalid != nil {
+			a.Err = invalid
+			errs = append(errs, fmt.Errorf("audience %s: %w", a.Name, invalid))
+		}
 		if a.Err == nil {
 			s.needs |= a.where.Needs()
 			if a.stay != nil {
@@ -91,10 +105,12 @@ func Compile(definitions []*footfallv1.Audience) (*Set, []error) {
 		}
 	}
 	s.rules = slices.CompactFunc(s.rules, func(a, b *Audience) bool { return a.Key == b.Key })
-	return s, errs
+	dependent, inherited := g.link()
+	s.dependent = dependent
+	return s, append(errs, inherited...)
 }
 
-// Check validates an audience before it is saved.
+// Check validates an audience on its own, before it is saved. See also [CheckReferences].
 func Check(d *footfallv1.Audience) *messages.FieldError {
 	if invalid := checkName(d.GetName()); invalid != nil {
 		return invalid
@@ -139,41 +155,24 @@ func compile(d *footfallv1.Audience) (a Audience, invalid *messages.FieldError) 
 		return a, &messages.FieldError{Field: "where", Reason: "must not be empty"}
 	}
 	if a.where, err = expression.Condition(d.GetWhere(), expression.AnyModel); err != nil {
-		return a, FaultOf("where", err)
-	}
-	if invalid := checkNoAudiences("where", a.where); invalid != nil {
-		return a, invalid
+		return a, fieldError("where", err)
 	}
 	a.Daily = a.where.Daily()
 	if d.GetStay() != "" {
 		if a.stay, err = expression.Condition(d.GetStay(), expression.AnyModel); err != nil {
-			return a, FaultOf("stay", err)
-		}
-		if invalid := checkNoAudiences("stay", a.stay); invalid != nil {
-			return a, invalid
+			return a, fieldError("stay", err)
 		}
 		a.Daily = a.Daily || a.stay.Daily()
 	}
 	if a.reentry, err = parseReentry(d.GetReentry()); err != nil {
 		return a, &messages.FieldError{Field: "reentry", Reason: err.Error()}
 	}
+	a.Basis = a.ownBasis()
 	return a, nil
 }
 
-// checkNoAudiences returns an error if a rule reads the customer's audiences: its result would
-// depend on the order in which rules are evaluated.
-func checkNoAudiences(field string, rule *expression.Expression) *messages.FieldError {
-	if rule.Needs()&expression.Audiences == 0 {
-		return nil
-	}
-	return &messages.FieldError{Field: field, Reason: "rules of audiences cannot read audiences: write the condition itself"}
-}
-
-// FaultOf returns the invalid of a field with an expression, with line and column.
-func FaultOf(field string, err error) *messages.FieldError {
-	if e, ok := errors.AsType[*expression.Error](err); ok {
-		return &messages.FieldError{Field: field, Reason: e.Error()}
-	}
+// fieldError returns the error of an expression, with line and column, as the error of its field.
+func fieldError(field string, err error) *messages.FieldError {
 	return &messages.FieldError{Field: field, Reason: err.Error()}
 }
 
@@ -186,33 +185,23 @@ func KeyOf(name string) uint32 {
 	return h.Sum32()
 }
 
-// Models returns the models whose scores the rule reads.
-func (a *Audience) Models() (out []string) {
-	for _, rule := range a.expressions() {
-		out = append(out, rule.Models()...)
-	}
-	slices.Sort(out)
-	return slices.Compact(out)
-}
-
 // The values of [Audience.Basis].
 const (
 	BasisRhythm = "own_rhythm"
 	BasisModel  = "model"
 )
 
-// Basis returns the source of the rule's predictions: [BasisModel] for the score of a model,
-// [BasisRhythm] for the customer's own gaps between shopping days, and "" if it reads facts only.
-func (a *Audience) Basis() string {
-	if len(a.Models()) > 0 {
-		return BasisModel
-	}
+// ownBasis returns the basis of the rule, without the audiences that it names.
+func (a *Audience) ownBasis() (basis string) {
 	for _, rule := range a.expressions() {
-		if strings.Contains(rule.String(), "return_") {
-			return BasisRhythm
+		if len(rule.Models()) > 0 {
+			return BasisModel
+		}
+		if slices.ContainsFunc(rule.Variables(), func(name string) bool { return strings.HasPrefix(name, "return_") }) {
+			basis = BasisRhythm
 		}
 	}
-	return ""
+	return basis
 }
 
 func (a *Audience) expressions() []*expression.Expression {
@@ -331,9 +320,12 @@ type Change struct {
 
 // Decide compares a customer with all audiences. It appends the changes to into, and returns the
 // earliest moment at which time alone may change an audience, in Unix milliseconds; 0 for none.
+//
+// A rule that names an audience sees the membership that results from the same call.
 func (s *Set) Decide(st State, f *expression.Facts, cal *behavior.Calendar, into []Change) (changes []Change, due int64) {
 	rest, first := st, len(into)
 	e := rest.next()
+	var next int64
 	for _, a := range s.rules {
 		for ; e.key < a.Key && e.exists(); e = rest.next() {
 			into = s.leaveRemoved(e, into)
@@ -342,24 +334,21 @@ func (s *Set) Decide(st State, f *expression.Facts, cal *behavior.Calendar, into
 		if e.exists() && e.key == a.Key {
 			have, e = e, rest.next()
 		}
-		if a.Err != nil {
-			continue
+		if a.Err == nil && a.parents == nil {
+			into, next = a.decide(have, f, cal, into)
+			due = earliest(due, next)
 		}
-		next := int64(0)
-		if have.member() {
-			var stays bool
-			if stays, next = a.stays(f); !stays {
-				into = append(into, Change{Audience: a, Values: a.where.Values(f, nil)})
-				next = max(0, a.nextEntry(have.since, f, cal))
-			}
-		} else if next = a.nextEntry(have.since, f, cal); next < 0 {
-			into = append(into, Change{Audience: a, Entered: true, Values: a.where.Values(f, nil)})
-			_, next = a.stays(f)
-		}
-		due = earliest(due, max(next, 0))
 	}
 	for ; e.exists(); e = rest.next() {
 		into = s.leaveRemoved(e, into)
+	}
+	for _, a := range s.dependent {
+		for _, parent := range a.parents {
+			changed := indexOfChange(into[first:], parent.Key) >= 0
+			f.SetMember(parent.Name, st.In(parent.Key) != changed)
+		}
+		into, next = a.decide(st.find(a.Key), f, cal, into)
+		due = earliest(due, next)
 	}
 	if len(s.purposes) > 0 {
 		var expires int64
@@ -367,6 +356,22 @@ func (s *Set) Decide(st State, f *expression.Facts, cal *behavior.Calendar, into
 		due = earliest(due, expires)
 	}
 	return into, due
+}
+
+// decide appends the change of a customer with an entry, if there is one, and returns the next
+// moment at which time alone may cause another; 0 for none.
+func (a *Audience) decide(have entry, f *expression.Facts, cal *behavior.Calendar, into []Change) (changes []Change, next int64) {
+	if have.member() {
+		var stays bool
+		if stays, next = a.stays(f); !stays {
+			into = append(into, Change{Audience: a, Values: a.where.Values(f, nil)})
+			next = a.nextEntry(have.since, f, cal)
+		}
+	} else if next = a.nextEntry(have.since, f, cal); next < 0 {
+		into = append(into, Change{Audience: a, Entered: true, Values: a.where.Values(f, nil)})
+		_, next = a.stays(f)
+	}
+	return into, max(next, 0)
 }
 
 // leaveRemoved appends the change of a member whose audience no longer exists.

@@ -189,7 +189,6 @@ func TestLimits(t *testing.T) {
 	}
 	require.Equal(t, "where", audiences.Check(&footfallv1.Audience{Name: "a"}).Field)
 	require.Equal(t, "title", audiences.Check(&footfallv1.Audience{Name: "a", Title: "\x1b[2J", Where: "purchases > 0"}).Field)
-	require.Equal(t, "where: rules of audiences cannot read audiences: write the condition itself", audiences.Check(&footfallv1.Audience{Name: "a", Where: `"b" in audiences`}).Error())
 }
 
 // TestStateAgainstModel applies random transitions to a State and to a naive model of it.

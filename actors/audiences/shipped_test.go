@@ -64,7 +64,7 @@ func TestShipped(t *testing.T) {
 	}
 	for _, a := range audiences.Shipped() {
 		set := compile(t, a)
-		require.Empty(t, set.Audiences()[0].Models(), "%s must work without a model", a.GetName())
+		require.NotEqual(t, audiences.BasisModel, set.Audiences()[0].Basis, "%s must work without a model", a.GetName())
 	}
 }
 

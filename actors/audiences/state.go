@@ -132,12 +132,18 @@ func (st State) Members(each func(*Member) bool) {
 
 // In reports whether the customer is in an audience.
 func (st State) In(key uint32) bool {
-	for e := range st.entries() {
-		if e.key >= key {
-			return e.key == key && e.member()
+	e := st.find(key)
+	return e.member()
+}
+
+// find returns the entry of an audience. If there is none, exists is false for the result.
+func (st State) find(key uint32) entry {
+	for e := st.next(); e.exists() && e.key <= key; e = st.next() {
+		if e.key == key {
+			return e
 		}
 	}
-	return false
+	return entry{}
 }
 
 // Apply returns the state after a transition, without changing st. It is idempotent. After an exit,

@@ -48,6 +48,23 @@ func TestAudiences(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte("audiences:\n  - {name: a, where: purchases > 1}\n  - {name: b, where: purchases >}"), 0o600))
 	require.Contains(t, run("audiences", "save", "--file", file).err, "b: where: line 1, column 12: ")
 	require.NotRegexp(t, `(?m)^a `, run("audiences").out, "all are checked before the first is saved")
+
+	// A rule may name an audience that comes later in the file.
+	require.NoError(t, os.WriteFile(file, []byte(`audiences:
+  - {name: modest, where: '"buyers" in audiences && !("spenders" in audiences)'}
+  - {name: buyers, where: purchases > 0}`), 0o600))
+	r = run("audiences", "save", "--file", file)
+	require.Equal(t, cli.ExitOK, r.code, r.err)
+	require.Eventually(t, func() bool { return strings.Contains(run("audiences", "show", "modest").out, "ann ") }, 20*time.Second, 10*time.Millisecond)
+	require.NotContains(t, run("audiences", "show", "modest").out, "bob ")
+	require.Equal(t, cli.ExitOK, run("audiences", "save", "spenders", "--where", "spend > 10").code)
+	require.Eventually(t, func() bool { return strings.Contains(run("audiences", "show", "modest").out, "customers  0\n") }, 20*time.Second, 10*time.Millisecond)
+	require.Contains(t, run("audiences", "save", "buyers", "--where", `"modest" in audiences`).err, "cannot depend on itself: buyers → modest → buyers")
+	require.Contains(t, run("audiences", "delete", "spenders").err, "spenders is used by modest")
+	require.Contains(t, run("customers", "--where", `"spender" in audiences`).err, `there is no audience "spender"; did you mean spenders?`)
+	require.Contains(t, run("customers", "--where", `store_id == "7"`).err, "there is no store_id")
+	require.Equal(t, cli.ExitOK, run("audiences", "delete", "modest").code)
+
 	require.Equal(t, cli.ExitOK, run("audiences", "delete", "spenders").code)
 	require.Contains(t, run("audiences", "delete", "spenders").err, `there is no audience "spenders"`)
 	require.Equal(t, cli.ExitOK, run("audiences", "delete", "overdue").code)

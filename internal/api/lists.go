@@ -63,17 +63,31 @@ func (s *Customers) compileSelection(ctx context.Context, r *footfallv1.ListCust
 	return sel, nil
 }
 
-// compile compiles an expression. It may use the scores of the cluster's models and of the demo
-// models.
+// compile compiles an expression. It may use the cluster's audiences, and the scores of the
+// cluster's models and of the demo models. The called node checks these names, not the owners of
+// the shards.
 func (s *Customers) compile(ctx context.Context, field, text string, compile func(string, []string) (*expression.Expression, error)) (*expression.Expression, error) {
 	e, err := compile(text, expression.AnyModel)
-	if err == nil && len(e.Models()) > 0 && !routing.IsForwarded(ctx) {
-		e, err = compile(text, s.modelNames(ctx))
+	if !routing.IsForwarded(ctx) {
+		if err != nil || len(e.Models()) > 0 { // an unknown name may be the cause of the error
+			e, err = compile(text, s.modelNames(ctx))
+		}
+		if err == nil && len(e.Audiences()) > 0 {
+			err = e.CheckAudiences(s.audienceNames())
+		}
 	}
 	if fieldErr, ok := errors.AsType[*expression.Error](err); ok {
 		return nil, &messages.FieldError{Field: field, Reason: fieldErr.Error()}
 	}
 	return e, err
+}
+
+// audienceNames returns the names of all audiences.
+func (s *Customers) audienceNames() (names []string) {
+	for _, a := range s.definitions.List() {
+		names = append(names, a.GetName())
+	}
+	return names
 }
 
 // modelNames returns the names of all models.

@@ -1,6 +1,7 @@
 package expression
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -261,6 +262,7 @@ func (w *writer) condition(depth int) string {
 		return w.pick(`segment == "lapsed"`, `segment != "lapsed"`, `segment in ["lapsed", "x"]`, `"first_order" in audiences`)
 	case n == 6:
 		day, _ := w.variables["last_shopping_day"].(string)
+		day = cmp.Or(day, "2026-01-01")
 		return fmt.Sprintf(`%s %s "%s"`, w.pick("first_shopping_day", "last_shopping_day"), w.comparison(), day)
 	case n == 7:
 		return w.pick("true", "false")

@@ -1,6 +1,7 @@
 package expression
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -63,6 +64,10 @@ type node struct {
 	name  string
 	span  span
 	whole bool
+	// date: the node is a text that holds a date, such as first_shopping_day.
+	date bool
+	// assumed: the node is an unknown name, which [AnyModel] takes for the score of a model.
+	assumed bool
 	// slope says how fast a duration grows, in milliseconds per millisecond.
 	slope float64
 
@@ -238,6 +243,7 @@ func (c *compiler) variable(e ast.Expr) (*node, error) {
 		c.read(name, 0, true, n.showText)
 	case slices.Contains(c.models, name), slices.Contains(c.models, AnyModel[0]) && !mistyped(name):
 		n.number = func(f *Facts) float64 { return f.score(name) }
+		n.assumed = !slices.Contains(c.models, name)
 		n.span = span{0, math.Inf(1)} // a probability, or an amount of money
 		if !slices.Contains(c.scores, name) {
 			c.scores = append(c.scores, name)
@@ -270,7 +276,7 @@ func (c *compiler) unknown(n *node) *Error {
 			names = append(names, m)
 		}
 	}
-	return c.errorAt(n, "there is no %s%s", n, suggestNames(n.name, names))
+	return c.errorAt(n, "there is no %s; %s", n, cmp.Or(suggestNames(n.name, names), "the names are in docs/reference/expressions.md"))
 }
 
 // known compiles a variable of the table.
@@ -278,6 +284,7 @@ func (c *compiler) known(e ast.Expr, i int) *node {
 	v := &known[i]
 	if v.date {
 		n := c.node(e, text)
+		n.date = true
 		n.text = func(f *Facts) (string, bool) {
 			if day := f.numbers[i]; !math.IsNaN(day) {
 				return behavior.FormatDate(int32(day)), true
@@ -346,6 +353,11 @@ func (c *compiler) call(e ast.Expr) (*node, error) {
 			return nil, err
 		}
 		all = append(all, n)
+	}
+	if name == "double" || call.IsMemberFunction() { // they need texts, so an unknown name is no score
+		if i := slices.IndexFunc(all, func(n *node) bool { return n.assumed }); i >= 0 {
+			return nil, c.unknown(all[i])
+		}
 	}
 	switch name {
 	case operators.LogicalAnd, operators.LogicalOr, operators.LogicalNot:
@@ -586,7 +598,9 @@ func (c *compiler) in(e ast.Expr, args []ast.Expr) (*node, error) {
 			return nil, c.errorAt(n, `write the name of the audience in quotes: "first_order" in audiences`)
 		}
 		c.needs |= Audiences
-		n.is = func(f *Facts) answer { return answerOf(slices.Contains(f.source.Audiences, string(name))) }
+		at := c.start(args[0])
+		c.audiences = append(c.audiences, audienceName{string(name), at.Line(), at.Column() + 1})
+		n.is = func(f *Facts) answer { return answerOf(slices.Contains(f.audiences, string(name))) }
 		return n, nil
 	}
 	if args[1].Kind() != ast.ListKind || args[1].AsList().Size() == 0 {

@@ -72,6 +72,7 @@ func (c *compiler) conditional(e ast.Expr, args []*node) (*node, error) {
 		return nil, c.errorAt(b, "%s is %s, but %s is %s; both must be of one kind", b, b.typ, a, a.typ)
 	}
 	n := c.node(e, a.typ)
+	n.date = a.date && b.date
 	choose := func(f *Facts) *node {
 		switch first.is(f) {
 		case yes:
@@ -182,6 +183,11 @@ func (c *compiler) compare(e ast.Expr, op string, a, b *node) (*node, error) {
 			return answerOf((x == y) == (op == operators.Equals))
 		}
 	case text:
+		if a.date && b.constant { // texts compare like dates only in this one form
+			if _, err := c.date(b); err != nil {
+				return nil, err
+			}
+		}
 		n.is = textCondition(a, b, func(a, b string) bool { return holds(op, strings.Compare(a, b), 0) })
 	default:
 		n.op, n.args = op, []*node{a, b}
@@ -199,7 +205,11 @@ func (c *compiler) mismatch(a, b *node) *Error {
 	for _, pair := range [...][2]*node{{a, b}, {b, a}} {
 		variable, constant := pair[0], pair[1]
 		switch {
+		case variable.assumed:
+			return c.unknown(variable)
 		case variable.constant || !constant.constant:
+		case variable.date:
+			return c.errorAt(constant, `%s is a date; write one in quotes, such as "2026-11-29"`, variable)
 		case variable.typ == duration && constant.typ == number:
 			return c.errorAt(constant, "%s is a duration; write days(%s) instead of %s", variable, constant, constant)
 		case variable.typ == number && constant.typ == text:

@@ -7,8 +7,10 @@
 package expression
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 )
 
 // Expression is a compiled expression. It is immutable and safe for concurrent use.
@@ -20,6 +22,14 @@ type Expression struct {
 	scores  []string
 	moments []moment
 	daily   bool
+	// audiences are the audiences that the expression names, in the order of the text.
+	audiences []audienceName
+}
+
+// audienceName is the name in "NAME" in audiences, with its position.
+type audienceName struct {
+	name         string
+	line, column int
 }
 
 // Error is an error in an expression, with its position. Line and Column count from 1.
@@ -76,6 +86,25 @@ func (e *Expression) Needs() Needs { return e.needs }
 
 // Models returns the names of the models whose scores the expression reads.
 func (e *Expression) Models() []string { return e.scores }
+
+// Audiences returns the names of the audiences whose membership the expression reads.
+func (e *Expression) Audiences() (names []string) {
+	for _, a := range e.audiences {
+		names = append(names, a.name)
+	}
+	return names
+}
+
+// CheckAudiences returns an *Error if the expression names an audience that is not among existing.
+func (e *Expression) CheckAudiences(existing []string) error {
+	for _, a := range e.audiences {
+		if !slices.Contains(existing, a.name) {
+			return &Error{a.line, a.column, fmt.Sprintf("there is no audience %.64q; %s", a.name,
+				cmp.Or(suggestNames(a.name, existing), "footfall audiences lists them"))}
+		}
+	}
+	return nil
+}
 
 // True reports whether a condition holds. A condition that depends on a missing value, such as the
 // score of a model that does not serve, does not hold.

@@ -2,6 +2,7 @@ package expression
 
 import (
 	"math"
+	"slices"
 
 	"footfall/behavior"
 	"footfall/behavior/value"
@@ -20,6 +21,8 @@ type Facts struct {
 	latest   [len(sinces)]int64
 	source   Source
 	snapshot behavior.Snapshot
+	// audiences are the names of the customer's audiences.
+	audiences []string
 }
 
 // Source holds the inputs from which the facts of a customer are computed.
@@ -59,7 +62,7 @@ type Score struct {
 // Load computes the variables that are needed. An expression must only read facts that were loaded
 // with its Needs.
 func (f *Facts) Load(needs Needs, s *Source) {
-	f.At, f.source = s.At, *s
+	f.At, f.source, f.audiences = s.At, *s, append(f.audiences[:0], s.Audiences...)
 	if needs&^Audiences == 0 {
 		return
 	}
@@ -116,6 +119,14 @@ func (f *Facts) loadLifetime(v *behavior.View, cal *behavior.Calendar) {
 		}
 	}
 	f.latest = [...]int64{l.LastPurchase, l.LastPageView, l.LastCartAdd, l.LastCartRemove, l.LastCampaign, l.LastRedemption, l.LastEvent}
+}
+
+// SetMember overrides whether the customer is in an audience, until the next Load.
+func (f *Facts) SetMember(audience string, member bool) {
+	f.audiences = slices.DeleteFunc(f.audiences, func(name string) bool { return name == audience })
+	if member {
+		f.audiences = append(f.audiences, audience)
+	}
 }
 
 // Consent reports whether the customer consents to a purpose, and until when; 0 means without an

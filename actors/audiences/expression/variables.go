@@ -23,8 +23,7 @@ const (
 	needBaskets
 	needReturns
 	needValue
-	// Audiences means that an expression reads the customer's audiences. Rules of audiences must
-	// not.
+	// Audiences means that an expression reads the customer's audiences.
 	Audiences
 )
 
@@ -177,7 +176,7 @@ func Names() (out []Name) {
 		Name{"customer_id", "the ID; for merged IDs, the one that sorts first", false},
 		Name{"segment", "the name of the segment", true},
 		Name{"attributes.NAME", "an attribute of the customer's profile, a text; `double(attributes.NAME)` is its number", false},
-		Name{"\"NAME\" in audiences", "whether the customer is in an audience; not in rules of audiences", false},
+		Name{"\"NAME\" in audiences", "whether the customer is in an audience", false},
 	)
 }
 
@@ -198,7 +197,8 @@ func mistyped(name string) bool {
 		slices.ContainsFunc(sinces[:], func(s sinceName) bool { return s.name == name })
 }
 
-// suggestNames returns up to three names that resemble an unknown name, as the end of a sentence.
+// suggestNames returns up to three names that resemble an unknown name, as a question; "" if
+// there is none.
 func suggestNames(name string, all []string) string {
 	type candidate struct {
 		name     string
@@ -219,10 +219,10 @@ func suggestNames(name string, all []string) string {
 	}
 	switch len(names) {
 	case 0:
-		return "; the names are in docs/reference/expressions.md"
+		return ""
 	case 1:
-		return "; did you mean " + names[0] + "?"
+		return "did you mean " + names[0] + "?"
 	default:
-		return "; did you mean " + strings.Join(names[:len(names)-1], ", ") + " or " + names[len(names)-1] + "?"
+		return "did you mean " + strings.Join(names[:len(names)-1], ", ") + " or " + names[len(names)-1] + "?"
 	}
 }

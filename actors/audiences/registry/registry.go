@@ -221,10 +221,11 @@ func (r *Registry) update(fileUnread bool) {
 	list := make([]*footfallv1.Audience, 0, len(byName))
 	var all strings.Builder
 	all.WriteString("rules\n")
+	wrongReferences := audiences.CheckReferences(slices.Collect(maps.Values(byName)))
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		a := byName[name]
 		if a.GetError() == "" {
-			if problem := audiences.Check(a); problem != nil {
+			if problem := cmp.Or(audiences.Check(a), wrongReferences[name]); problem != nil {
 				a.Error = problem.Error()
 			}
 		}
@@ -258,7 +259,7 @@ func (r *Registry) update(fileUnread bool) {
 			a.Error = cmp.Or(a.GetError(), fmt.Sprintf("is ignored, because there are more than %d audiences", audiences.MaxAudiences))
 			continue
 		}
-		a.Basis, a.Precision = c.Basis(), Precision(c.Daily)
+		a.Basis, a.Precision = c.Basis, Precision(c.Daily)
 		if c.Err != nil {
 			a.Error = cmp.Or(a.GetError(), c.Err.Error())
 		}
@@ -333,7 +334,10 @@ func (r *Registry) Save(ctx context.Context, a *footfallv1.Audience, generation 
 			return nil, &messages.FieldError{Reason: err.Error()} // a text is not valid UTF-8
 		}
 	}
-	if err := r.put(ctx, a.GetName(), generation, body); err != nil {
+	checkReferences := func(current []*footfallv1.Audience) *messages.FieldError {
+		return audiences.CheckReferences(append(slices.Clip(current), a))[a.GetName()] // the last definition of a name counts
+	}
+	if err := r.put(ctx, a.GetName(), generation, body, checkReferences); err != nil {
 		return nil, err
 	}
 	if saved := r.Get(a.GetName()); saved != nil {
@@ -350,20 +354,31 @@ func (r *Registry) hasDefault(name string) bool {
 	return slices.ContainsFunc(r.file, has) || slices.ContainsFunc(audiences.Shipped(), has)
 }
 
-// Delete removes an audience, whatever its source. Its members leave.
+// Delete removes an audience, whatever its source. Its members leave. It fails if the rule of
+// another audience names it.
 func (r *Registry) Delete(ctx context.Context, name string) error {
 	mark, err := proto.Marshal(&footfallv1.Audience{Changed: timestamppb.New(r.Now())})
 	if err != nil {
 		return err
 	}
-	return r.put(ctx, name, nil, mark)
+	return r.put(ctx, name, nil, mark, func(current []*footfallv1.Audience) *messages.FieldError {
+		users := slices.DeleteFunc(audiences.Dependents(current, name), func(user string) bool { return user == name })
+		if len(users) == 0 {
+			return nil
+		}
+		return &messages.FieldError{Field: "name", Reason: fmt.Sprintf("%s is used by %s; change or delete these audiences first", name, strings.Join(users, ", "))}
+	})
 }
 
-// put stores a document and syncs, so that this node has the change at once.
-func (r *Registry) put(ctx context.Context, name string, generation *uint64, body []byte) error {
+// put stores a document and syncs, so that this node has the change at once. check validates the
+// change against the current definitions.
+func (r *Registry) put(ctx context.Context, name string, generation *uint64, body []byte, check func([]*footfallv1.Audience) *messages.FieldError) error {
 	for attempt := 1; ; attempt++ {
 		if err := r.Sync(ctx); r.List() == nil {
 			return fmt.Errorf("the node does not know the audiences yet: %w", err)
+		}
+		if invalid := check(r.List()); invalid != nil {
+			return invalid
 		}
 		have, err := r.generation(name)
 		if err != nil {

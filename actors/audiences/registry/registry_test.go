@@ -161,6 +161,35 @@ func TestInvalidDefinitions(t *testing.T) {
 	require.Zero(t, n.invalid(t, registry.Saved))
 }
 
+// TestReferences checks that no change leaves a rule with a cycle or an unknown audience in force.
+func TestReferences(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "audiences.yaml")
+	write := func(text string) { require.NoError(t, os.WriteFile(file, []byte(text), 0o600)) }
+	write("audiences: [{name: base, where: purchases > 1}]")
+	n := start(t, openStore(t), file)
+	save := func(name, where string) error {
+		_, err := n.Save(t.Context(), &footfallv1.Audience{Name: name, Where: where}, nil)
+		return err
+	}
+	require.EqualError(t, save("top", `"bass" in audiences`), `where: line 1, column 1: there is no audience "bass"; did you mean base?`)
+	require.NoError(t, save("top", `"base" in audiences && "overdue" in audiences`))
+	require.Equal(t, "day", n.Get("top").GetPrecision())
+	require.ErrorContains(t, save("base", `"top" in audiences`), "cannot depend on itself: base → top → base")
+	require.EqualError(t, n.Delete(t.Context(), "base"), "name: base is used by top; change or delete these audiences first")
+
+	write(`audiences: [{name: base, where: '"top" in audiences'}]`)
+	require.NoError(t, n.Sync(t.Context()))
+	require.Contains(t, n.Get("base").GetError(), "base → top → base")
+	require.Equal(t, "purchases > 1", n.Get("base").GetWhere(), "the last valid rule")
+	require.NoError(t, n.set.Of(audiences.KeyOf("top")).Err)
+
+	write("")
+	require.NoError(t, n.Sync(t.Context()))
+	require.Contains(t, n.Get("top").GetError(), `there is no audience "base"`)
+	require.Error(t, n.set.Of(audiences.KeyOf("top")).Err, "nobody enters or leaves")
+	require.NoError(t, n.Delete(t.Context(), "top"))
+}
+
 // TestStoreIsAway checks a node whose store cannot be read.
 func TestStoreIsAway(t *testing.T) {
 	away := &flaky{Store: openStore(t), err: errors.New("connection refused")}

@@ -325,6 +325,7 @@ func saveFile(ctx context.Context, app *cli.App, c *client.Client, path string) 
 			return fmt.Errorf("%s: %s: %w", path, audience.GetName(), err)
 		}
 	}
+	audiences.SortByDependency(definitions)
 	for _, audience := range definitions {
 		if err := saveAudience(ctx, app, c, &footfallv1.SaveAudienceRequest{
 			Name: audience.GetName(), Title: audience.GetTitle(), Description: audience.GetDescription(), Where: audience.GetWhere(), Stay: audience.GetStay(), Reentry: audience.GetReentry(),
