@@ -17,6 +17,7 @@ import (
 
 	"footfall/actors/audiences"
 	"footfall/actors/fold"
+	"footfall/deploy/local"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/store"
@@ -159,7 +160,7 @@ func (n *testNode) checkMembers(customers []string, should func(a *Answer) []str
 // memory for few customers. The memberships must always match the stored transitions, and in
 // the end the rules.
 func TestMembershipIsTheFoldOfTransitions(t *testing.T) {
-	eachSeed(t, seedCount(3, 12), 3, testMembership)
+	eachSeed(t, local.Size[uint64](3, 12), 3, testMembership)
 }
 
 func testMembership(t *testing.T, rnd *rand.Rand) {
@@ -499,7 +500,7 @@ func TestSequencesGoOn(t *testing.T) {
 // again, owners crash or release their shards, and most customers are passivated. Nobody enters
 // again too early, and in the end everybody is where the rules say.
 func TestReentryOutlastsOwners(t *testing.T) {
-	eachSeed(t, seedCount(2, 8), 5, testReentry)
+	eachSeed(t, local.Size[uint64](2, 8), 5, testReentry)
 }
 
 func testReentry(t *testing.T, rnd *rand.Rand) {

@@ -246,15 +246,7 @@ func TestQueriesBetweenRecords(t *testing.T) {
 // with memory for only a few customers. Each event must count once, and the state must equal the
 // fold.
 func TestFoldsOnceDespiteCrashes(t *testing.T) {
-	eachSeed(t, seedCount(1, 8), 1, testCrashes)
-}
-
-// seedCount returns the number of seeds of a random test: few in a quick run, all in a heavy one.
-func seedCount(quick, heavy uint64) uint64 {
-	if local.Heavy() {
-		return heavy
-	}
-	return quick
+	eachSeed(t, local.Size[uint64](1, 8), 1, testCrashes)
 }
 
 // eachSeed runs a random test with several seeds, each in a bubble with a clock of its own.

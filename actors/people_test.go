@@ -45,7 +45,7 @@ func settle(t *testing.T, host *Host) {
 // have come up, in both orders.
 func TestPeopleAgainstModel(t *testing.T) {
 	pairs := map[[2]behaviortest.Happening]int{}
-	for seed := range seedCount(30, 250) {
+	for seed := range local.Size[uint64](30, 250) {
 		ids := []string{"guest:a", "guest:b", "k", "l", "shop-guest"}
 		rnd := rand.New(rand.NewPCG(seed, 7))
 		g := behaviortest.Generator{Rand: rnd, Zone: newYork, Customers: ids}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/deploy/local"
 	"footfall/messages/footfallv1"
 )
 
@@ -44,7 +45,7 @@ func (n *testNode) settle() {
 // TestOnePerson publishes the events of a person under several IDs in random order, with identify
 // events among them and crashes. There is one person in the end, with each event once.
 func TestOnePerson(t *testing.T) {
-	for seed := range seedCount(20, 120) {
+	for seed := range local.Size[uint64](20, 120) {
 		synctest.Test(t, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 3))
 			n := newTestNode(t, nil)
@@ -129,7 +130,7 @@ func TestGuestsAsGuests(t *testing.T) {
 // events and crashes. Only what happened after the erase remains, under whichever ID something old
 // came.
 func TestErasedWhileJoining(t *testing.T) {
-	for seed := range seedCount(20, 120) {
+	for seed := range local.Size[uint64](20, 120) {
 		synctest.Test(t, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 4))
 			n := newTestNode(t, nil)

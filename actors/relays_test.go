@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/deploy/local"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -22,7 +23,7 @@ import (
 // Everything that a person did under several IDs counts once. The views and most of the orders are
 // so old that a record does not know them one by one: a relay that was folded twice would show.
 func TestRelaysWithFaults(t *testing.T) {
-	for seed := range seedCount(5, 40) {
+	for seed := range local.Size[uint64](5, 40) {
 		synctest.Test(t, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 5))
 			n := newTestNode(t, nil)

@@ -25,10 +25,7 @@ func TestRandomFaults(t *testing.T) {
 		all := []string{"n1", "n2", "n3", "n4", "n5"}
 		s.start("n1")
 		s.start("n2")
-		steps := 12
-		if local.Heavy() {
-			steps = 40
-		}
+		steps := local.Size(12, 40)
 		for range rapid.IntRange(1, steps).Draw(t, "steps") {
 			name := rapid.SampledFrom(all).Draw(t, "node")
 			n := s.nodes[name]

@@ -72,10 +72,7 @@ func newScaling(t *testing.T, seed uint64) *scaling {
 
 // eachSeed runs a case with several seeds.
 func eachSeed(t *testing.T, run func(t *testing.T, s *scaling)) {
-	seeds := 2
-	if local.Heavy() {
-		seeds = 50
-	}
+	seeds := local.Size(2, 50)
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { run(t, newScaling(t, uint64(seed))) })
 	}

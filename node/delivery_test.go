@@ -269,10 +269,7 @@ func TestDestinationCalls(t *testing.T) {
 // TestDeliveryOfKilledNode kills a node at random moments while customers enter and leave an
 // audience. The receiver gets every committed transition under one ID, in order for each customer.
 func TestDeliveryOfKilledNode(t *testing.T) {
-	rounds := 3
-	if local.Heavy() {
-		rounds = 20
-	}
+	rounds := local.Size(3, 20)
 	h, dir, file := newHook(t), t.TempDir(), vips(t)
 	sent := 0
 	batch := func() *footfallv1.EventBatch { // the same until it is accepted

@@ -65,7 +65,7 @@ func (l *load) check(n *testNode) int {
 }
 
 // sample returns the customers whose history is read, which takes one scan of the log each: all
-// whose number of events is uncertain because some were never confirmed, and eight others.
+// whose number of events is uncertain because some were never confirmed, and a few others.
 func (l *load) sample(all map[string]map[*loadPublisher][]string) (look []string) {
 	var others []string
 	for customer, sent := range all {
@@ -73,7 +73,7 @@ func (l *load) sample(all map[string]map[*loadPublisher][]string) (look []string
 		for publisher, ids := range sent {
 			uncertain = uncertain || slices.ContainsFunc(ids, func(id string) bool { return publisher.unconfirmed[id] })
 		}
-		if uncertain || local.Heavy() {
+		if uncertain {
 			look = append(look, customer)
 		} else {
 			others = append(others, customer)
@@ -82,7 +82,7 @@ func (l *load) sample(all map[string]map[*loadPublisher][]string) (look []string
 	slices.Sort(others) // so that the seed determines the order
 	rng := rand.New(rand.NewPCG(l.seed, 2<<32))
 	rng.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-	return append(look, others[:min(8, len(others))]...)
+	return append(look, others[:min(local.Size(8, 24), len(others))]...)
 }
 
 // publishedIDs returns the event IDs of each customer by publisher, in order.

@@ -142,9 +142,6 @@ func TestKillOnBroker(t *testing.T) {
 			v.startNode()
 		}},
 	}
-	if !local.Heavy() {
-		orders = orders[:3]
-	}
 	rng.Shuffle(len(orders), func(i, j int) { orders[i], orders[j] = orders[j], orders[i] })
 	for _, order := range orders {
 		moment()

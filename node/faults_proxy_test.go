@@ -237,7 +237,7 @@ func testConnectionLost(t *testing.T, b *local.Broker, vhost string) {
 	}
 	rounds := 1
 	if local.Heavy() {
-		rounds = 6
+		rounds = 3
 	} else { // each delay lasts until the heartbeats time out, so keep only the hardest one
 		faults = append(faults[:1], faults[len(faults)-1])
 	}

@@ -18,10 +18,7 @@ import (
 // also after a restart.
 func testDuplicates(t *testing.T, b *local.Broker, vhost string) {
 	const each = 32 // event IDs that a record keeps
-	customers := 120
-	if local.Heavy() {
-		customers = 1050
-	}
+	customers := local.Size(120, 1050)
 	cfg := brokerConfig(t.TempDir(), b.URLIn(vhost, "node"))
 	n := startNode(t, cfg)
 	publisher := b.URLIn(vhost, publisherUser)

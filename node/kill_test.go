@@ -63,10 +63,7 @@ func (p *publisher) run(ctx context.Context, c footfallv1.IngestServiceClient, a
 // TestKill kills a node with kill -9 at random moments under load. Every accepted event must be in
 // the state of its customer exactly once, and the state must equal the fold of the log.
 func TestKill(t *testing.T) {
-	rounds := 3
-	if local.Heavy() {
-		rounds = 20
-	}
+	rounds := local.Size(3, 20)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))

@@ -89,10 +89,7 @@ func (n *testNode) warehouseRows(t require.TestingT) (out []logRow) {
 // TestWarehouseOfKilledNode kills a node with kill -9 while it writes and merges files. In the end
 // the table events equals the log, row for row, and no other files are left.
 func TestWarehouseOfKilledNode(t *testing.T) {
-	rounds := 2
-	if local.Heavy() {
-		rounds = 20
-	}
+	rounds := local.Size(2, 20)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))

@@ -171,7 +171,7 @@ func (c *cluster) load(ctx context.Context, i int) {
 		}, ",")+"]")
 		c.call(ctx, http.MethodGet, node+"/v1/customers/"+customer, "")
 		c.call(ctx, http.MethodPost, node+"/v2/models/churn_risk/infer",
-			`{"inputs":[{"name":"features","datatype":"FP32","shape":[1,10],"data":[14.5,0,3,15,4.6,6.1,4.7,3.1,7,0.21]}]}`)
+			`{"inputs":[{"name":"features","datatype":"FP32","shape":[1,21],"data":[`+strings.Repeat("1,", 20)+`1]}]}`)
 	}
 }
 

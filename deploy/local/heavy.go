@@ -8,6 +8,15 @@ import (
 // Heavy reports whether the slow tests should run, too: `make test-all` sets FOOTFALL_HEAVY=1.
 func Heavy() bool { return os.Getenv("FOOTFALL_HEAVY") == "1" }
 
+// Size returns a test's number of rounds, seeds or customers: heavy under `make test-all`, and
+// quick otherwise.
+func Size[T any](quick, heavy T) T {
+	if Heavy() {
+		return heavy
+	}
+	return quick
+}
+
 // SkipUnlessHeavy skips a test that takes long, or that is a variant of a quick test.
 func SkipUnlessHeavy(t TB) {
 	if !Heavy() {

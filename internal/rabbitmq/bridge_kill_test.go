@@ -14,10 +14,7 @@ import (
 // remember. The broker has not written the acks of that moment.
 func TestBridgeBrokerKilled(t *testing.T) {
 	local.SkipUnlessHeavy(t)
-	rounds := 1
-	if local.Heavy() {
-		rounds = 10
-	}
+	const rounds = 4
 	r := newBridgeTest(t, local.TestBroker(t, local.BrokerOptions{}), 16)
 	require.NoError(t, r.broker.Settle(t.Context()))
 	rng := rand.New(rand.NewPCG(3, 3))

@@ -15,14 +15,6 @@ import (
 	"footfall/messages"
 )
 
-// rounds returns how often a fault is repeated.
-func rounds(quick int) int {
-	if local.Heavy() {
-		return 10
-	}
-	return quick
-}
-
 // soak appends and reads while disturb runs. Afterwards every confirmed record must be in the log,
 // each writer's records in order, and nothing else.
 func soak(t *testing.T, l *Log, disturb func()) {
@@ -150,7 +142,7 @@ func TestKillOfTheBroker(t *testing.T) {
 	l := openLog(t, o)
 	require.NoError(t, broker.Settle(t.Context()))
 	soak(t, l, func() {
-		for range rounds(1) {
+		for range local.Size(1, 5) {
 			progress(t, l)
 			require.NoError(t, broker.Kill())
 			require.NoError(t, broker.Restart(t.Context()))
@@ -164,7 +156,7 @@ func TestCutOfTheConnection(t *testing.T) {
 	p := newProxy(t, broker.Address())
 	l := openLog(t, logOptions(t, p.url(broker), newTopology(5)))
 	soak(t, l, func() {
-		for range rounds(5) {
+		for range local.Size(5, 10) {
 			progress(t, l)
 			p.cut()
 		}

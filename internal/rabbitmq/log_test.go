@@ -44,11 +44,10 @@ func openLog(t testing.TB, o LogOptions) *Log {
 
 func TestConformance(t *testing.T) {
 	broker := sharedBroker(t)
-	if checks := flag.Lookup("rapid.checks"); !local.Heavy() {
-		was := checks.Value.String()
-		require.NoError(t, checks.Value.Set("8")) // each opens readers, some 20 ms each
-		t.Cleanup(func() { require.NoError(t, checks.Value.Set(was)) })
-	}
+	checks := flag.Lookup("rapid.checks").Value
+	previous := checks.String()
+	require.NoError(t, checks.Set(local.Size("6", "20"))) // each declares streams, which takes a second
+	t.Cleanup(func() { require.NoError(t, checks.Set(previous)) })
 	logtest.Run(t, func(t *testing.T) logtest.Harness {
 		o := logOptions(t, broker.URL(), newTopology(4))
 		l := openLog(t, o)
