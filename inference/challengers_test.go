@@ -45,8 +45,10 @@ func TestChosen(t *testing.T) {
 			}
 		}
 		n := float64(len(all))
-		require.InDelta(t, small, float64(in)/n, 5*math.Sqrt(small*(1-small)/n)+1e-9)
-		require.InDelta(t, small*large, float64(both)/n, 5*math.Sqrt(small*large*(1-small*large)/n)+1e-9)
+		// Six standard deviations, plus a few customers: tiny counts are far from normal.
+		tolerance := func(share float64) float64 { return 6*math.Sqrt(share*(1-share)/n) + 6/n }
+		require.InDelta(t, small, float64(in)/n, tolerance(small))
+		require.InDelta(t, small*large, float64(both)/n, tolerance(small*large))
 	})
 	require.False(t, Chosen(all[0], 1, 0))
 	require.False(t, Chosen(all[0], 1, math.NaN()))

@@ -96,6 +96,10 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 				}
 				continue
 			}
+			if reports.Partial(report) { // another node is behind: the numbers would stay wrong for a day
+				changed = true
+				break
+			}
 			made[r.Name] = report
 			to.Set(report)
 		}

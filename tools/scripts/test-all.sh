@@ -28,7 +28,8 @@ grafana   | ./deploy/grafana/...                     | every dashboard query aga
 deploy    |                                          | a release, and the chart in a Kubernetes API server
 notebooks |                                          | every notebook against the demo
 bench     | ./tools/bench                            | a small run of every benchmark
-race      |                                          | the quick tests with the race detector
+race      |                                          | the quick tests of actors, stores, inference and API with the race detector
+race-node |                                          | the quick tests of nodes, clusters and RabbitMQ with the race detector
 '
 
 # column N [SUITE] prints a column of the table, for one suite or for all.
@@ -38,12 +39,6 @@ go_test() (
 	eval "$(tools/scripts/env.sh)"
 	FOOTFALL_BUILT=1 GOGC=400 go test -vet=off -count 1 -timeout 30m "$@"
 )
-
-# The race detector cannot check TensorFlow's C code.
-packages_without_tensorflow() {
-	go list -test -f '{{.ImportPath}} {{join .Deps " "}} ' ./... | awk '
-		$1 ~ /\.test$/ && !index($0, " github.com/galeone/tensorflow/tensorflow/go ") { sub(/\.test$/, "", $1); print $1 }'
-}
 
 # shellcheck disable=SC2046 # package lists are split into words
 run_suite() {
@@ -61,7 +56,10 @@ run_suite() {
 	gameday) go_test -run TestGameDay ./docs ;;
 	deploy) make test-deploy ;;
 	notebooks) make notebooks ;;
-	race) FOOTFALL_HEAVY='' go_test -race $(packages_without_tensorflow) ;;
+	# The packages with goroutines of their own. The race detector cannot check TensorFlow's C code.
+	race) FOOTFALL_HEAVY='' go_test -race ./actors ./actors/{audiences/registry,limiter,telemetry} ./cluster ./client ./store/... \
+		./inference ./inference/{oip,service} ./internal/api/{.,lists,routing} ./internal/{backup,delivery,trackers,warehouse} ;;
+	race-node) FOOTFALL_HEAVY='' go_test -race ./node ./node/clustertest ./internal/rabbitmq ;;
 	*) go_test $(column 2 "$1") ;;
 	esac
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 
 	"google.golang.org/protobuf/types/known/structpb"
 
@@ -141,7 +142,7 @@ func (r *Reports) Make(ctx context.Context, request *footfallv1.GetReportRequest
 		return nil, err
 	}
 	if incomplete {
-		table.Notes = append(table.Notes, "Many events, for example from an import, are not in the warehouse yet: the numbers will still change.")
+		table.Notes = append(table.Notes, incompleteNote)
 	}
 	last, dated := behavior.FormatDate(q.Today), false
 	for _, name := range [...]string{"date", "to"} {
@@ -194,4 +195,11 @@ func (t *Table) into(out *footfallv1.Report) error {
 		out.Rows = append(out.Rows, row)
 	}
 	return nil
+}
+
+const incompleteNote = "Many events, for example from an import, are not in the warehouse yet: the numbers will still change."
+
+// Partial reports whether a report lacks shards, or many events of a shard on any node.
+func Partial(r *footfallv1.Report) bool {
+	return len(r.GetMissing()) > 0 || slices.Contains(r.GetNotes(), incompleteNote)
 }
