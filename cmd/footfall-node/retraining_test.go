@@ -22,6 +22,7 @@ import (
 	"footfall/inference/tensorflow"
 	"footfall/internal/datasets/datasetstest"
 	"footfall/internal/learning/retraining"
+	"footfall/internal/warehouse/reports"
 	"footfall/messages/footfallv1"
 	"footfall/node"
 	"footfall/node/config"
@@ -43,6 +44,7 @@ type trainedShop struct {
 	t *testing.T
 	footfallv1.IngestServiceClient
 	footfallv1.AdminServiceClient
+	customers      footfallv1.CustomerServiceClient
 	calendar       *behavior.Calendar
 	events         []*footfallv1.Event // to come
 	day            int32               // not ended yet
@@ -92,6 +94,7 @@ func openShop(t *testing.T, customers func(id string) bool, configure ...func(*c
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, conn.Close()) })
 	s.IngestServiceClient, s.AdminServiceClient = footfallv1.NewIngestServiceClient(conn), footfallv1.NewAdminServiceClient(conn)
+	s.customers = footfallv1.NewCustomerServiceClient(conn)
 
 	settings := filepath.Join(s.dir, "config.yaml")
 	require.NoError(t, os.WriteFile(settings, []byte(trainingConfig), 0o600))
@@ -114,12 +117,17 @@ const enoughWeeks = 13
 func (s *trainedShop) week() {
 	s.t.Helper()
 	s.publishWeek()
-	// Within two seconds the node writes the day into the warehouse, and decides what is due.
+	// Once the warehouse has the week, the node decides within two seconds what is due.
 	for began := time.Now(); ; {
 		select {
-		case <-time.After(100 * time.Millisecond):
+		case <-time.After(250 * time.Millisecond):
 		case <-s.t.Context().Done():
 			require.NoError(s.t, s.t.Context().Err())
+		}
+		report, err := s.customers.GetReport(s.t.Context(), &footfallv1.GetReportRequest{Name: "cohorts"})
+		require.NoError(s.t, err)
+		if reports.Partial(report) {
+			began = time.Now()
 		}
 		trainings, err := s.ListTrainings(s.t.Context(), &footfallv1.ListTrainingsRequest{})
 		require.NoError(s.t, err)

@@ -11,25 +11,26 @@ cd "$root"
 # Each line has a suite's name, its Go packages, and a description. The suite "core" gets every package
 # that no other line names, so a new package needs no entry.
 table='
-core      |                                          | fold, actors, ownership, stores, API: long random histories
-rabbitmq  | ./internal/rabbitmq/... ./deploy/local/... | the log on RabbitMQ: killed brokers, trimming, alarms
-node      | ./node                                   | one node: repeated kill -9, full disks, slow brokers
-cluster   | ./node/clustertest                       | several nodes: hand-overs, rolling upgrades, fail-over
-leases    |                                          | leases on a machine that is overloaded for ten minutes
-chaos     | ./node/chaos                             | 20 rounds of random faults under load
-models    | ./inference/... ./internal/learning/... ./cmd/footfall-node | roll-outs, retraining, the inference protocol
-training  |                                          | the Python tests with full training runs
-commands  | ./cmd/footfall/...                       | the command line, backups, and the SQL of the guides in Spark
-warehouse | ./internal/warehouse/...                 | crashes of the writer, reports, and features in Spark
-trackers  | ./internal/trackers/...                  | all tracker SDKs against a node
-docs      | ./docs/...                               | examples, recipes, and the scaling guide against a cluster
-gameday   |                                          | the game day against a cluster
-grafana   | ./deploy/grafana/...                     | every dashboard query against a cluster
-deploy    |                                          | a release, and the chart in a Kubernetes API server
-notebooks |                                          | every notebook against the demo
-bench     | ./tools/bench                            | a small run of every benchmark
-race      |                                          | the quick tests of actors, stores, inference and API with the race detector
-race-node |                                          | the quick tests of nodes, clusters and RabbitMQ with the race detector
+core       |                                          | fold, actors, ownership, stores, API: long random histories
+rabbitmq   | ./internal/rabbitmq/... ./deploy/local/... | the log on RabbitMQ: killed brokers, trimming, alarms
+node       | ./node                                   | one node: repeated kill -9, full disks, slow brokers
+cluster    | ./node/clustertest                       | several nodes: hand-overs, rolling upgrades, fail-over
+leases     |                                          | leases on a machine that is overloaded for ten minutes
+chaos      | ./node/chaos                             | 20 rounds of random faults under load
+models     | ./inference/... ./internal/learning/... ./cmd/footfall-node | roll-outs, object stores, the inference protocol
+retraining |                                          | a year of a shop whose models are trained and replaced by themselves
+training   |                                          | the Python tests with full training runs
+commands   | ./cmd/footfall/...                       | the command line, backups, and the SQL of the guides in Spark
+warehouse  | ./internal/warehouse/...                 | crashes of the writer, reports, and features in Spark
+trackers   | ./internal/trackers/...                  | all tracker SDKs against a node
+docs       | ./docs/...                               | examples, recipes, and the scaling guide against a cluster
+gameday    |                                          | the game day against a cluster
+grafana    | ./deploy/grafana/...                     | every dashboard query against a cluster
+deploy     |                                          | a release, and the chart in a Kubernetes API server
+notebooks  |                                          | every notebook against the demo
+bench      | ./tools/bench                            | a small run of every benchmark
+race       |                                          | the quick tests of actors, stores, inference and API with the race detector
+race-node  |                                          | the quick tests of nodes, clusters and RabbitMQ with the race detector
 '
 
 # column N [SUITE] prints a column of the table, for one suite or for all.
@@ -48,7 +49,8 @@ run_suite() {
 	cluster) go_test -skip TestLeasesOnBusyMachine $(column 2 cluster) ;;
 	leases) go_test -run TestLeasesOnBusyMachine $(column 2 cluster) ;;
 	chaos) FOOTFALL_CHAOS_ROUNDS=20 go_test $(column 2 chaos) ;;
-	models) make oip-client && tools/scripts/seaweedfs.sh && go_test $(column 2 models) ;;
+	models) make oip-client && tools/scripts/seaweedfs.sh && go_test -skip TestModelsFollowCustomers $(column 2 models) ;;
+	retraining) go_test -run TestModelsFollowCustomers ./cmd/footfall-node ;;
 	training) make lab test-python ;;
 	commands | warehouse) make spark && go_test $(column 2 "$1") ;;
 	trackers) make tracker-sdks-all && go_test $(column 2 trackers) ;;
