@@ -61,7 +61,7 @@ func TestAudiences(t *testing.T) {
 	require.Eventually(t, func() bool { return strings.Contains(run("audiences", "show", "modest").out, "customers  0\n") }, 20*time.Second, 10*time.Millisecond)
 	require.Contains(t, run("audiences", "save", "buyers", "--where", `"modest" in audiences`).err, "cannot depend on itself: buyers → modest → buyers")
 	require.Contains(t, run("audiences", "delete", "spenders").err, "spenders is used by modest")
-	require.Contains(t, run("customers", "--where", `"spender" in audiences`).err, `there is no audience "spender"; did you mean spenders?`)
+	require.Contains(t, run("customers", "--where", `"spender" in audiences`).err, `there is no audience "spender"; did you mean spenders or big_spender_back?`)
 	require.Contains(t, run("customers", "--where", `store_id == "7"`).err, "there is no store_id")
 	require.Equal(t, cli.ExitOK, run("audiences", "delete", "modest").code)
 
