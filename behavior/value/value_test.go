@@ -167,6 +167,13 @@ func TestWiden(t *testing.T) {
 	require.Equal(t, tail, m.Tail)
 }
 
+// With a + b < 1, lifetimes 0.11.3 forecasts NaN for one-time buyers, because it takes the logarithm
+// of a negative term. The expected value is from equation 10 of Fader, Hardie and Lee (2005).
+func TestOneTimeBuyersOfLoyalShop(t *testing.T) {
+	m := Model{R: 1, Alpha: 10. / daysPerWeek, A: .1, B: .5}
+	require.InDelta(t, 3.527, m.Orders(Buyer{Age: 30}, 180), .01)
+}
+
 func TestForecastOfExtremeCustomers(t *testing.T) {
 	m := Model{R: .243, Alpha: 4.414, A: .793, B: 2.426, P: 6.25, Q: 3.74, V: 15.4, Tail: tail}
 	daily := Buyer{Repeats: 9_000, Last: 9_000, Age: 9_001, Spend: 9_000 * 25 * moneyUnit}
