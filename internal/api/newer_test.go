@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -38,6 +39,7 @@ func withUnknown[M proto.Message](m M, fields []byte) M {
 
 // newerNode is a cluster whose other node has a newer version and owns every shard.
 type newerNode struct {
+	mu      sync.Mutex               // guards asked during concurrent calls
 	answers map[string]proto.Message // by method; other methods do not exist any more
 	asked   map[string][]byte        // the unknown fields of requests, by method
 }
@@ -82,7 +84,9 @@ func (n *newerNode) Invoke(_ context.Context, method string, args, reply any, _ 
 	if err := proto.Unmarshal(b, got.Interface()); err != nil {
 		return err
 	}
+	n.mu.Lock()
 	n.asked[method] = got.GetUnknown()
+	n.mu.Unlock()
 	if b, err = proto.Marshal(answer); err != nil {
 		return err
 	}
