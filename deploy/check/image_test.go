@@ -43,6 +43,9 @@ const maxSize = 190_000_000
 
 // TestNodeImage builds the image of a node, checks its content, and runs it.
 func TestNodeImage(t *testing.T) {
+	if os.Getenv("FOOTFALL_HEAVY") == "" {
+		t.Skip("a slow test: make test-all SUITE=deploy runs it")
+	}
 	if err := image.Supported(); err != nil {
 		skipMissing(t, err.Error())
 	}

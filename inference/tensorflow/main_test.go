@@ -39,10 +39,11 @@ func makeModels() (string, error) {
 		return "", err
 	}
 	sum := sha256.Sum256(append(text, tf.Version()...))
-	dir, err := filepath.Abs(fmt.Sprintf("../../build/test-models/%x", sum[:8]))
+	cache, err := os.UserCacheDir() // shared by all checkouts: the script takes a minute
 	if err != nil {
 		return "", err
 	}
+	dir := filepath.Join(cache, "footfall", "test-models", fmt.Sprintf("%x", sum[:8]))
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return dir, err
 	}
@@ -57,7 +58,7 @@ func makeModels() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer os.RemoveAll(part) //nolint:errcheck // in the build directory
+	defer os.RemoveAll(part) //nolint:errcheck // in a cache
 	if out, err := exec.Command(python, script, part).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%s: %w\n%s", script, err, out)
 	}

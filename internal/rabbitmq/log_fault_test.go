@@ -136,13 +136,14 @@ func soak(t *testing.T, l *Log, disturb func()) {
 }
 
 func TestKillOfTheBroker(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	broker := local.TestBroker(t, local.BrokerOptions{})
 	o := logOptions(t, broker.URL(), newTopology(5))
 	o.lagTimeout = 30 * time.Second
 	l := openLog(t, o)
 	require.NoError(t, broker.Settle(t.Context()))
 	soak(t, l, func() {
-		for range local.Size(1, 5) {
+		for range 5 {
 			progress(t, l)
 			require.NoError(t, broker.Kill())
 			require.NoError(t, broker.Restart(t.Context()))

@@ -163,6 +163,7 @@ func (constantBackend) Infer(_ context.Context, r messages.ScoreRequest) (messag
 
 // A server that is no member of the cluster scores if inference.servers names it.
 func TestOutsideServersScore(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	c := newCluster(t)
 	models := modelDir(t)
 	contract, err := inference.ReadContract(filepath.Join(models, "churn_risk", "1"))

@@ -10,12 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/deploy/local"
 	"footfall/messages/footfallv1"
 )
 
 // TestResults publishes through each of three nodes and learns what became of each event, also of
 // guests whose customers other nodes own, and while shards move.
 func TestResults(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	c, nodes, balanced := threeNodes(t)
 	awaitBalance(t, nodes...)
 	outcomes := func(m *member, events ...*footfallv1.Event) (out []string) {

@@ -113,6 +113,8 @@ func (p *proxy) pump(from, to net.Conn, fromClient bool) {
 		switch v {
 		case cutBefore:
 			return
+		case cutAfter:
+			_ = from.Close() // first, or a quick answer could still get through
 		case hold, holdHalf:
 			holding = true
 			half := 0

@@ -64,7 +64,6 @@ func TestPublisherRecipes(t *testing.T) {
 	tracer := local.User{Name: "tracer", Password: "secret", Configure: ".*", Write: ".*", Read: ".*"}
 	b := local.TestBroker(t, local.BrokerOptions{Users: append(documentedUsers(t), tracer)})
 	topology := declareTopology(t, b.URL())
-	t.Run("permissions", func(t *testing.T) { checkPermissions(t, b, topology) })
 	conn, till := dial(t, b.URL()), b.URLOf("till")
 	// In this virtual host no queue is bound to the exchange, so the broker returns every message.
 	bare, err := b.VHost(t.Context(), "bare")
@@ -135,9 +134,12 @@ func TestPublisherRecipes(t *testing.T) {
 	require.Equal(t, unsharded, queued)
 }
 
-// checkPermissions checks that the permissions in publish-to-rabbitmq.md allow publishing events and
-// nothing else. The streams must be empty.
-func checkPermissions(t *testing.T, b *local.Broker, topology rabbitmq.Topology) {
+// TestPublisherMayOnlyPublish checks that the permissions in publish-to-rabbitmq.md allow
+// publishing events and nothing else.
+func TestPublisherMayOnlyPublish(t *testing.T) {
+	local.SkipUnlessHeavy(t)
+	b := local.TestBroker(t, local.BrokerOptions{Users: documentedUsers(t)})
+	topology := declareTopology(t, b.URL())
 	conn := dial(t, b.URLOf("till"))
 	for name, try := range map[string]struct {
 		exchange, key, user string
