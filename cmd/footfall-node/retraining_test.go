@@ -117,7 +117,8 @@ const enoughWeeks = 13
 func (s *trainedShop) week() {
 	s.t.Helper()
 	s.publishWeek()
-	// Once the warehouse has the week, the node decides within two seconds what is due.
+	// The node first writes the week to the warehouse. It then requests any due training within two
+	// seconds.
 	for began := time.Now(); ; {
 		select {
 		case <-time.After(250 * time.Millisecond):

@@ -44,10 +44,8 @@ func newGateway(conn *inProcess) (*runtime.ServeMux, error) {
 		runtime.WithMiddlewares(func(next runtime.HandlerFunc) runtime.HandlerFunc {
 			return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
 				if r.URL.RawQuery != "" && !acceptsQuery(r) {
-					if f := rejectQuery(r); f != nil {
-						writeError(w, statusOf(f))
-						return
-					}
+					writeError(w, statusOf(rejectQuery(r)))
+					return
 				}
 				next(w, r, params)
 			}
@@ -140,11 +138,8 @@ func acceptsQuery(r *http.Request) bool {
 	return endpointsWithQuery()[r.Method+" "+strings.ReplaceAll(pattern.String(), "=*}", "}")]
 }
 
-// rejectQuery returns an error if a request to an endpoint without parameters has a query.
+// rejectQuery returns the error for a query on an endpoint without parameters.
 func rejectQuery(r *http.Request) *messages.FieldError {
-	if r.URL.RawQuery == "" {
-		return nil
-	}
 	for _, name := range slices.Sorted(maps.Keys(r.URL.Query())) {
 		return &messages.FieldError{Field: name, Reason: "no such parameter: the call takes none"}
 	}

@@ -142,10 +142,7 @@ func TestDrift(t *testing.T) {
 	}
 	s := openGrocer(t)
 	first, same := s.day, func(p *footfallv1.Purchase) *footfallv1.Purchase { return p }
-	starts := []int32{160, 182}
-	if local.Heavy() {
-		starts = []int32{150, 160, 170, 180, 190, 200, 210}
-	}
+	starts := []int32{150, 160, 170, 180, 190, 200, 210}
 	s.until(t, first+40, same)
 	for s.day < first+364 {
 		if slices.Contains(starts, s.day-first) {
@@ -156,9 +153,7 @@ func TestDrift(t *testing.T) {
 			}
 		}
 		s.until(t, s.day, same)
-		if local.Heavy() || s.day%3 == 0 {
-			require.Empty(t, s.unusual(t), "day %d", s.day-first)
-		}
+		require.Empty(t, s.unusual(t), "day %d", s.day-first)
 	}
 }
 
