@@ -133,14 +133,14 @@ func TestTransitionsOfMovingShards(t *testing.T) {
 	enough()
 	sender.Wait()
 
-	_, err = n1.WaitIdle(t.Context(), &footfallv1.WaitIdleRequest{})
+	_, err = n1.WaitIdle(t.Context(), &footfallv1.WaitIdleRequest{Scored: true}) // no decision follows
 	require.NoError(t, err)
 	require.NoError(t, local.Await(t.Context(), func(ctx context.Context) error {
 		list, err := client.ListDestinations(ctx, &footfallv1.ListDestinationsRequest{})
 		if err != nil {
 			return err
 		}
-		if d := list.GetDestinations()[0]; d.GetWaiting() > 0 || len(d.GetMissing()) > 0 || feed.count() < hook.count() {
+		if d := list.GetDestinations()[0]; d.GetWaiting() > 0 || len(d.GetMissing()) > 0 || feed.count() != hook.count() {
 			return fmt.Errorf("%v; the feed has %d, the webhook %d", d, feed.count(), hook.count())
 		}
 		return nil
