@@ -69,9 +69,10 @@ help:
 run: build ## run a demo shop, or your own orders (DATA=orders.csv), until Ctrl-C (ONCE=1: until the summary)
 	@exec bin/footfall demo $(DATA) $(if $(MAP),--map "$(MAP)") $(if $(filter-out 0,$(ONCE)),--once)
 
+# A higher GOGC saves the compiler a part of its CPU time.
 .PHONY: build
 build: setup ## build both binaries into bin/
-	@$(WITH_ENV) $(PROGRESS) "building bin/footfall and bin/footfall-node $(FIRST)" \
+	@$(WITH_ENV) GOGC=400 $(PROGRESS) "building bin/footfall and bin/footfall-node $(FIRST)" \
 		go build -ldflags "$(LDFLAGS)" -o bin/ ./cmd/footfall ./cmd/footfall-node
 
 # Builds only the command line.
@@ -186,7 +187,9 @@ LONG_PACKAGES = ./node/clustertest ./node ./docs/examples ./internal/rabbitmq
 .PHONY: test-go
 test-go: test-prerequisites
 	@echo "footfall: Go tests (each package reports when it is done)" >&2
-	@$(GO_TEST) -p 4 $(LONG_PACKAGES) ./...
+	@mkdir -p build
+	@$(GO_TEST) -p 4 $(LONG_PACKAGES) ./... 2>&1 | tee build/test-go.log || \
+		{ echo "footfall: the first failures (all are in build/test-go.log):"; grep -m 4 -A 12 -e '^ *--- FAIL' -e '^panic' build/test-go.log | cut -c -240; exit 1; }
 
 # The packages with the most concurrency, without their longest simulations, which take minutes under
 # the race detector. The suite "race" runs everything.

@@ -94,7 +94,7 @@ func startDemo(t *testing.T) *demo {
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 2*time.Minute)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), timeout)
 		defer cancel()
 		require.NoError(t, p.Stop(ctx, syscall.SIGINT))
 		require.Zero(t, p.ExitCode(), local.Tail(log))
@@ -139,11 +139,14 @@ func parseDate(t require.TestingT, date string) int32 {
 	return day
 }
 
+// timeout only ends a test that hangs. Beside the other tests, one comparison may take a minute.
+const timeout = 5 * time.Minute
+
 // eventually repeats a comparison until it holds. The shop keeps selling and time passes, so the
 // node and the test may briefly disagree.
 func eventually(t *testing.T, compare func(*assert.CollectT)) {
 	t.Helper()
-	require.EventuallyWithT(t, compare, time.Minute, time.Second)
+	require.EventuallyWithT(t, compare, timeout, time.Second)
 }
 
 // The last four weeks have all orders, today's included, and each of them once.
@@ -191,7 +194,7 @@ func (d *demo) checkTrends(t *testing.T) {
 		}
 		require.NotEmpty(c, report.Rows)
 		require.Equal(c, want, report.Rows[0].Orders)
-	}, 10*time.Minute, time.Second)
+	}, 2*timeout, time.Second)
 }
 
 func (d *demo) checkFeedHasRecentTransitions(t *testing.T) {
@@ -299,7 +302,7 @@ type transition struct {
 // openFeed opens a live feed, and returns a function that waits for its next transition.
 func (d *demo) openFeed(t *testing.T, url string) (next func() transition) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	t.Cleanup(cancel)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	require.NoError(t, err)

@@ -122,32 +122,41 @@ type workCost struct {
 // complete, and returns the cost since the sample before.
 //
 // The warehouse writer holds a small remainder back for warehouse.interval, an hour by default, but
-// writes it right after a start. In that case finishWork restarts the node twice and adds the cost
-// by which the first restart exceeds the second.
+// right after a start it writes the remainders of the shards that are active by then. So finishWork
+// restarts the node until the warehouse is complete, and adds the cost by which these restarts exceed
+// a further one.
 func (n *shopNode) finishWork(ctx context.Context, before processSample, quiet time.Duration) (workCost, error) {
 	cost, err := n.awaitIdle(ctx, before, quiet)
 	if err != nil || cost.warehouse > 0 {
 		return cost, err
 	}
-	var restarts [2]workCost
-	for i := range restarts {
+	var restarts []workCost
+	for len(restarts) < 2 || restarts[len(restarts)-2].warehouse == 0 {
+		if len(restarts) == maxRestarts {
+			lines, err := n.warehouseLines(ctx)
+			return cost, errors.Join(fmt.Errorf("after %d restarts the warehouse has %d order lines, but the node accepted %d", maxRestarts, lines, n.lines), err)
+		}
 		if err := n.restart(ctx); err != nil {
 			return cost, err
 		}
-		if restarts[i], err = n.awaitIdle(ctx, processSample{at: time.Now()}, liveQuiet); err != nil {
+		restart, err := n.awaitIdle(ctx, processSample{at: time.Now()}, liveQuiet)
+		if err != nil {
 			return cost, err
 		}
-		if restarts[i].warehouse == 0 {
-			lines, err := n.warehouseLines(ctx)
-			return cost, errors.Join(fmt.Errorf("after a restart the warehouse has %d order lines, but the node accepted %d", lines, n.lines), err)
-		}
+		restarts = append(restarts, restart)
 	}
-	cost.cpu += max(restarts[0].cpu-restarts[1].cpu, 0)
-	cost.written += max(restarts[0].written-restarts[1].written, 0)
-	cost.wall += max(restarts[0].wall-restarts[1].wall, 0)
+	plain := restarts[len(restarts)-1]
+	for _, restart := range restarts {
+		cost.cpu += max(restart.cpu-plain.cpu, 0)
+		cost.written += max(restart.written-plain.written, 0)
+		cost.wall += max(restart.wall-plain.wall, 0)
+	}
 	cost.warehouse = cost.wall
 	return cost, nil
 }
+
+// maxRestarts bounds the restarts of finishWork.
+const maxRestarts = 8
 
 // awaitIdle waits until the node has been idle for the quiet period and reports no backlog. The
 // result's warehouse is 0 if the warehouse is still incomplete.
