@@ -57,7 +57,7 @@ func (h *Host) AudiencesAt(a *Answer, at int64) (out []audiences.Member) {
 	if set == nil {
 		return nil
 	}
-	source := expression.Source{ID: a.CustomerID, Record: a.Record, Calendar: a.Calendar, At: at, Gaps: h.gaps.Load(), Value: h.value.Load()}
+	source := expression.Source{ID: a.CustomerID, History: a.History(), Calendar: a.Calendar, At: at, Gaps: h.gaps.Load(), Value: h.value.Load()}
 	for _, s := range a.Scores {
 		source.AddScore(s.Model, s.Value, h.segmentNames(s.Model, s.Version))
 	}

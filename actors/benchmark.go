@@ -13,7 +13,7 @@ type FeedEvent struct {
 	ID              uint64
 	Time            int64
 	Spend, Discount int64
-	Departments     [3]uint32
+	Departments     [3]string
 }
 
 // Feed folds events that are in no log into a shard, and returns the batch through done. The shard
@@ -24,7 +24,7 @@ func (h *Host) Feed(shard int, events []FeedEvent, done chan<- []FeedEvent) {
 
 func (s *shard) feed(events []FeedEvent) {
 	ev := s.fold.Event()
-	*ev = behavior.Event{Kind: behavior.Purchase, Revision: 1, Departments: ev.Departments}
+	*ev = behavior.Event{Kind: behavior.Purchase, Revision: 1, Lines: make([]behavior.Line, 3)}
 	for i := range events {
 		e := &events[i]
 		if i == 0 {
@@ -34,7 +34,10 @@ func (s *shard) feed(events []FeedEvent) {
 			s.prefetchFed(events, i+fold.PrefetchGroup)
 		}
 		ev.ID, ev.Time, ev.Spend, ev.Discount = e.ID, e.Time, e.Spend, e.Discount
-		ev.Departments = append(ev.Departments[:0], e.Departments[:]...)
+		ev.Lines[0].Amount, ev.Lines[0].Discount = e.Spend, e.Discount
+		for k, name := range e.Departments {
+			ev.Lines[k].Department = name
+		}
 		s.fold.Count(s.Apply(bytesString(e.Customer[:]), ev, i%fold.PrefetchWindow))
 	}
 	s.residents.Compact()

@@ -19,7 +19,7 @@ func (s *shard) Apply(id string, ev *behavior.Event, place int) behavior.Outcome
 	r := s.residents
 	slot, known := r.FindPrefetched(place, id)
 	if !known {
-		rec, out := behavior.Apply(s.scratch[:0], ev, s.fold.Calendar)
+		rec, out, _ := s.fold.Env(s.Pages(id)).Apply(s.scratch[:0], ev)
 		s.scratch = rec[:0]
 		slot = r.Add(id, fold.Value{Record: rec})
 		c := r.At(slot)
@@ -31,30 +31,36 @@ func (s *shard) Apply(id string, ev *behavior.Event, place int) behavior.Outcome
 	}
 	c := r.Reserve(slot)
 	existed := c.RecordLen() > 0
-	rec, out, changed := behavior.ApplyPaged(c.Record(), ev, s.fold.Calendar, s.Pages(id))
+	rec, out, changed := s.fold.Env(s.Pages(id)).Apply(c.Record(), ev)
 	if changed {
 		c = r.SetRecord(slot, c, rec)
 		if !existed {
 			s.countCustomer(id, rec, 1)
 		}
-		s.markChanged(slot, c, id, out)
+		c = s.markChanged(slot, c, id, out)
 	}
 	s.computeFeatures(c, ev.Time)
 	return out
 }
 
 // markChanged queues a changed customer for the next checkpoint, for scoring and for audience
-// evaluation.
-func (s *shard) markChanged(slot uint32, c residents.Cell, id string, out behavior.Outcome) {
+// evaluation. It returns the cell, which may have moved.
+func (s *shard) markChanged(slot uint32, c residents.Cell, id string, out behavior.Outcome) residents.Cell {
+	if rec := c.Record(); !rec.Exists() || rec.Shared() {
+		s.residents.SetScores(slot, nil)
+		s.pipeline.cancel(slot)
+		c = s.residents.At(slot)
+	}
 	c.Set(residents.Used)
 	s.checkpoints.add(slot, c)
-	customer := fold.IsCustomer(id, c.Record())
+	customer := fold.IsPerson(id, c.Record())
 	if customer {
 		s.pipeline.markChanged(slot, c)
 	}
 	if customer || c.MembershipsLen() > 0 {
 		s.decisions.markChanged(slot, c, s.fold.Cause(out))
 	}
+	return c
 }
 
 func (s *shard) countCustomer(id string, rec behavior.Record, by int) {
@@ -63,24 +69,7 @@ func (s *shard) countCustomer(id string, rec behavior.Record, by int) {
 	}
 }
 
-// residentPages implements [behavior.Pages]. The pages of a customer are residents of their own.
-type residentPages struct {
-	shard    *shard
-	customer string
-}
-
-func (p *residentPages) Page(n int) behavior.Record {
-	return p.shard.Record(behavior.PageID(p.customer, n))
-}
-
-func (p *residentPages) ChangePage(n int, do func(behavior.Record) behavior.Record) {
-	p.shard.Update(behavior.PageID(p.customer, n), do)
-}
-
-func (s *shard) Pages(id string) behavior.Pages {
-	s.pages = residentPages{s, id}
-	return &s.pages
-}
+func (s *shard) Pages(id string) behavior.Pages { return s.foldPages.of(s, id) }
 
 func (s *shard) Record(id string) behavior.Record {
 	slot, ok := s.residents.Find(id)
@@ -107,10 +96,6 @@ func (s *shard) Update(id string, do func(behavior.Record) behavior.Record) {
 	}
 	s.countCustomer(id, r.At(slot).Record(), -1)
 	rec := do(r.At(slot).Record())
-	if !rec.Exists() {
-		r.SetScores(slot, nil)
-		s.pipeline.cancel(slot)
-	}
 	c := r.SetRecord(slot, r.At(slot), rec)
 	s.countCustomer(id, c.Record(), 1)
 	s.markChanged(slot, c, id, behavior.Joined)
@@ -140,7 +125,7 @@ func (s *shard) EventFolded(customer, event string, r *fold.Result) {
 			s.waiters.onApplied(customer, s.fold.Event().ID)
 		}
 		if r.Outcome == behavior.Joined {
-			s.waiters.onMerged(customer, s.Record(customer))
+			s.waiters.onMerged(customer, s.history(customer, s.Record(customer)))
 		}
 	}
 }

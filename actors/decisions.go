@@ -166,7 +166,7 @@ func (d *decisions) requestComparison(cause audiences.Cause) {
 // onScored queues or decides a customer whose scores have arrived.
 func (d *decisions) onScored(slot uint32) {
 	c := d.shard.residents.At(slot)
-	if d.disabled() || c.Has(residents.Unscored) || !fold.IsCustomer(bytesString(c.ID()), c.Record()) {
+	if d.disabled() || c.Has(residents.Unscored) || !fold.IsPerson(bytesString(c.ID()), c.Record()) {
 		return
 	}
 	if d.comparison.imports.due == 0 { // else all are decided after the import
@@ -293,12 +293,16 @@ func (d *decisions) clearMemberships(slot uint32) residents.Cell {
 func (d *decisions) evaluate(id string, v fold.Value, cause audiences.Cause) (changes []audiences.Change, due int64) {
 	s := d.shard
 	d.facts.At = s.fold.AsOf(v.Record.LastEvent(), s.host.cfg.Now().UnixMilli())
-	if !fold.IsCustomer(id, v.Record) || cause == audiences.Erase {
+	if !fold.IsPerson(id, v.Record) || cause == audiences.Erase {
 		d.changes = d.set.Leave(v.Memberships, d.changes[:0])
 		return d.changes, 0
 	}
 	defer func() { // a rule must not take the shard down with it
-		if p := recover(); p != nil {
+		p := recover()
+		if _, ok := p.(pageError); ok {
+			panic(p)
+		}
+		if p != nil {
 			s.logger.Error("the audiences of a customer could not be decided", "customer", id, "panic", p)
 			changes, due = nil, 0
 		}
@@ -311,7 +315,7 @@ func (d *decisions) evaluate(id string, v fold.Value, cause audiences.Cause) (ch
 // sourceOf returns the input for a customer's facts at a time. It is valid until the next call.
 func (d *decisions) sourceOf(id string, v fold.Value, at int64) *expression.Source {
 	s := d.shard
-	d.source = expression.Source{ID: id, Record: v.Record, Calendar: s.fold.Calendar, At: at, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Scores: d.source.Scores[:0]}
+	d.source = expression.Source{ID: id, History: s.history(id, v.Record), Calendar: s.fold.Calendar, At: at, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Scores: d.source.Scores[:0]}
 	for scores := v.Scores; len(scores) > 0; scores = scores[fold.ScoreBytes:] {
 		score := fold.ReadScore(scores)
 		if int(score.Model) >= len(s.pipeline.models.Refs) {

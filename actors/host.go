@@ -222,14 +222,7 @@ func (h *Host) forEachShard(do func(*shard) error) error {
 // Ask returns the state of a customer. The error is a *NotFoundError, *BusyError, *NotActiveError,
 // or the error of ctx.
 func (h *Host) Ask(ctx context.Context, customerID string) (*Answer, error) {
-	found, err := h.shardOf(customerID).query(ctx, []string{customerID})
-	if err != nil {
-		return nil, err
-	}
-	if found[0] == nil {
-		return nil, &NotFoundError{customerID}
-	}
-	return found[0], nil
+	return h.shardOf(customerID).ask(ctx, &query{ids: []string{customerID}})
 }
 
 // AskMany returns the states of customers in the order of ids, with nil for unknown and erased
@@ -248,7 +241,7 @@ func (h *Host) AskMany(ctx context.Context, ids []string) ([]*Answer, error) {
 			for i, j := range at {
 				part[i] = ids[j]
 			}
-			found, err := s.query(ctx, part)
+			found, err := s.query(ctx, &query{ids: part})
 			if err == nil {
 				for i, j := range at {
 					out[j] = found[i]

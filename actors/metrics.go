@@ -42,7 +42,6 @@ var (
 	busyDesc      = prometheus.NewDesc("footfall_shard_apply_seconds_total", "Time that the shard has spent folding.", shardLabel, nil)
 	foldedDesc    = prometheus.NewDesc("footfall_shard_bytes_total", "Bytes of the folded messages.", shardLabel, nil)
 	queriesDesc   = prometheus.NewDesc("footfall_shard_queries_total", "Queries that the shard has answered.", shardLabel, nil)
-	lateDesc      = prometheus.NewDesc("footfall_shard_too_late_events_total", "Corrections and voids of orders that had left the record.", shardLabel, nil)
 	earlyDesc     = prometheus.NewDesc("footfall_shard_early_events", "Events that wait because their day has not come yet.", shardLabel, nil)
 	undecidedDesc = prometheus.NewDesc("footfall_shard_undecided_customers", "Approximate number of changed customers that wait for audience evaluation.", shardLabel, nil)
 	oldestDesc    = prometheus.NewDesc("footfall_shard_undecided_seconds", "Longest wait of a changed customer for audience evaluation.", shardLabel, nil)
@@ -130,7 +129,6 @@ func (st *Status) collect(out chan<- prometheus.Metric) {
 	}
 	counter(eventsDesc, float64(st.counted.Events))
 	counter(deadDesc, float64(st.counted.Rejected))
-	counter(lateDesc, float64(st.counted.TooLate))
 	counter(foldedDesc, float64(st.work.Bytes))
 	counter(queriesDesc, float64(st.work.Queries))
 	counter(busyDesc, st.work.Busy.Seconds())
@@ -215,7 +213,6 @@ func (c *processCounter) update(s *shard) {
 	}
 	c.total.Events += now.Events - last.Events
 	c.total.Rejected += now.Rejected - last.Rejected
-	c.total.TooLate += now.TooLate - last.TooLate
 	if m := s.host.cfg.Metrics; m != nil {
 		m.newer.Add(float64(now.UnknownControls - last.UnknownControls))
 		before := byResult(last)
@@ -234,13 +231,12 @@ type resultCount struct {
 }
 
 // byResult splits the counts by the label "result".
-func byResult(t fold.Counts) [7]resultCount {
+func byResult(t fold.Counts) [6]resultCount {
 	return [...]resultCount{
-		{"applied", t.Events - t.Corrected - t.Held - t.TooLate},
+		{"applied", t.Events - t.Corrected - t.Held},
 		{"repeated", t.Repeated},
 		{"corrected", t.Corrected},
 		{"held", t.Held},
-		{"too_late", t.TooLate},
 		{"refused", t.Rejected},
 		{"erased", t.Erased},
 	}

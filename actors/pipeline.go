@@ -150,7 +150,7 @@ func (p *pipeline) sweepCustomer(slot uint32) {
 		p.shard.Update(id, fold.Clear)
 		return
 	}
-	if !p.enabled() || !fold.IsCustomer(id, cell.Record()) {
+	if !p.enabled() || !fold.IsPerson(id, cell.Record()) {
 		return
 	}
 	scores := cell.Scores()

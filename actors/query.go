@@ -13,16 +13,28 @@ import (
 	"footfall/messages"
 )
 
+// ask answers a query for one customer.
+func (s *shard) ask(ctx context.Context, q *query) (*Answer, error) {
+	found, err := s.query(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	if found[0] == nil {
+		return nil, &NotFoundError{q.ids[0]}
+	}
+	return found[0], nil
+}
+
 // query returns the states of customers of the shard, nil for an unknown or erased one. Any
 // goroutine may call it.
-func (s *shard) query(ctx context.Context, ids []string) ([]*Answer, error) {
+func (s *shard) query(ctx context.Context, q *query) ([]*Answer, error) {
 	if s.queries.Add(1) > maxQueries {
 		s.queries.Add(-1)
 		return nil, &BusyError{s.id}
 	}
 	defer s.queries.Add(-1)
-	span := s.startQuerySpan(ctx, len(ids))
-	q := &query{shard: s, ids: ids, reply: make(chan error, 1)}
+	span := s.startQuerySpan(ctx, len(q.ids))
+	q.shard, q.reply = s, make(chan error, 1)
 	if !q.tryInline() {
 		s.send(queryCustomers{query: q})
 	}
@@ -37,11 +49,13 @@ func (s *shard) query(ctx context.Context, ids []string) ([]*Answer, error) {
 // query is a request for the state of customers. Until reply has a value, its fields belong to the
 // goroutine that holds shard.stateMu.
 type query struct {
-	shard   *shard
-	ids     []string
-	absent  map[string]bool // customers that the store does not have
-	answers []*Answer
-	reply   chan error
+	shard *shard
+	ids   []string
+	// withPages adds the resident pages of the order history to the answers.
+	withPages bool
+	absent    map[string]bool // customers that the store does not have
+	answers   []*Answer
+	reply     chan error
 }
 
 // tryInline answers in the caller's goroutine, between two messages of the shard, which saves two
@@ -125,6 +139,9 @@ func (q *query) answer() {
 		q.answers[i] = &Answer{
 			CustomerID: id, Shard: s.id, Epoch: s.epoch, Record: rec, Scores: scores, Calendar: s.fold.Calendar,
 			AsOf: s.fold.AsOf(rec.LastEvent(), now), Next: s.fold.Next,
+		}
+		if q.withPages {
+			q.answers[i].Pages = s.copyResidentPages(id, rec)
 		}
 		if d := &s.decisions; !d.disabled() {
 			q.answers[i].Audiences = d.set.Members(cell.Memberships())

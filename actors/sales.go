@@ -98,7 +98,6 @@ func eachDaySales(rec behavior.Record, after int32, add func(DaySales)) {
 		return
 	}
 	v := rec.View()
-	defer v.Close()
 	v.Sales(after, func(day int32, orders uint64, paid int64) { add(DaySales{day, orders, paid, 1}) })
 }
 

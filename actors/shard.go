@@ -39,7 +39,8 @@ import (
 //     customer is never older than an evicted one.
 //  7. Only customers that are scored and in the last checkpoint are evicted.
 //  8. Memberships change only by transitions that are in the store: see decisions.
-//  9. The mailbox never blocks: log, store and scorer answer by message.
+//  9. The mailbox never blocks: log, store and scorer answer by message. The one exception is a
+//     page of old orders that is not resident: see storedPages.
 type shard struct {
 	id     int
 	host   *Host
@@ -73,9 +74,10 @@ type shard struct {
 	pipeline    pipeline
 	decisions   decisions
 	relays      relayQueue
-	pages       residentPages // of the customer that is being folded
-	scratch     []byte        // buffer for the records of new customers
-	sink        uint64        // keeps the compiler from optimising computeFeatures away
+	foldPages   shardPages // of the customer that is being folded
+	readPages   shardPages // of the customer that is being evaluated
+	scratch     []byte     // buffer for the records of new customers
+	sink        uint64     // keeps the compiler from optimising computeFeatures away
 	waiters     waiters
 	observer    *telemetry.Observer
 	work        telemetry.Work
@@ -113,6 +115,11 @@ func (s *shard) advance() {
 func (s *shard) recoverPanic() {
 	p := recover()
 	if p == nil {
+		return
+	}
+	if failed, ok := p.(pageError); ok { // no fault of the event
+		s.fail(failed.error)
+		s.publishStatus()
 		return
 	}
 	s.logger.Error("shard panicked", "panic", p, "stack", string(debug.Stack()))
@@ -174,7 +181,7 @@ func (s *shard) publishStatus() {
 	st.InactiveSince = s.inactiveSince
 	if f := s.fold; f != nil {
 		st.Next, st.Clock, st.lastTick, st.ticked = f.Next, f.Clock, f.LastTick, f.Ticked
-		st.Events, st.Repeated, st.Rejected, st.TooLate = f.Events, f.Repeated, f.Rejected, f.TooLate
+		st.Events, st.Repeated, st.Rejected = f.Events, f.Repeated, f.Rejected
 		st.Customers, st.Resident, st.ResidentBytes = s.residents.Customers, uint64(s.residents.Len()), s.residents.Allocated()
 		st.Early, st.PendingRelays = uint64(f.EarlyEvents()), uint64(len(s.relays.pending))
 		st.Undecided, st.OldestUndecided, st.DueLag = uint64(s.decisions.queueLen()), s.decisions.oldestAge(), time.Duration(s.decisions.due.lag)*time.Millisecond

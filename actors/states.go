@@ -12,9 +12,9 @@ import (
 // State is the state of a customer in [Host.States]. It is valid until the callback returns.
 type State struct {
 	CustomerID string
-	Record     behavior.Record
-	Scores     []fold.Score
-	Audiences  []string
+	behavior.History
+	Scores    []fold.Score
+	Audiences []string
 	// At is the instant for which features are to be computed, in Unix milliseconds. Calendar has
 	// the days.
 	At       int64
@@ -30,7 +30,7 @@ func (h *Host) States(ctx context.Context, shard int, wanted func(id string) boo
 			return
 		}
 		r.Load(expression.Audiences, id, v)
-		s = State{CustomerID: id, Record: v.Record, Scores: s.Scores[:0], Audiences: r.Source.Audiences, At: r.Source.At, Calendar: r.Calendar}
+		s = State{CustomerID: id, History: r.Source.History, Scores: s.Scores[:0], Audiences: r.Source.Audiences, At: r.Source.At, Calendar: r.Calendar}
 		for scores := v.Scores; len(scores) > 0; scores = scores[fold.ScoreBytes:] {
 			if score := fold.ReadScore(scores); int(score.Model) < len(r.Models) {
 				ref := r.Models[score.Model]

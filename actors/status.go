@@ -27,8 +27,8 @@ type Status struct {
 	// Customers counts all customers of the shard, Resident the ones in memory.
 	Customers, Resident uint64
 	ResidentBytes       int64
-	// Events, Repeated, Rejected and TooLate are the fold's counts since the start of the log.
-	Events, Repeated, Rejected, TooLate uint64
+	// Events, Repeated and Rejected are the fold's counts since the start of the log.
+	Events, Repeated, Rejected uint64
 	// Early counts the events that wait for their day, PendingRelays the relays that are not in the
 	// other shard's log yet.
 	Early, PendingRelays uint64
@@ -80,6 +80,8 @@ type Answer struct {
 	// Record is the folded state, Scores the derived state, in the order of the models' names.
 	Record behavior.Record
 	Scores []fold.Score
+	// Pages has the older orders. Only [Host.AskWithOrders] sets it.
+	Pages behavior.PageMap
 	// Audiences has the customer's memberships, sorted by name. Due is when one of them will change
 	// if no event arrives, in Unix milliseconds; 0 means never.
 	Audiences []audiences.Member
@@ -90,6 +92,11 @@ type Answer struct {
 	AsOf int64
 	// Next is the first offset that the answer does not contain.
 	Next uint64
+}
+
+// History returns the customer's order history.
+func (a *Answer) History() behavior.History {
+	return behavior.History{Record: a.Record, Pages: a.Pages}
 }
 
 // NotFoundError reports that there is no state of a customer: no event arrived, or the latest one

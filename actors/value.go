@@ -32,7 +32,6 @@ func (h *Host) Buyers(ctx context.Context, shard int) (out []value.Buyer, trials
 			return
 		}
 		view := v.Record.View()
-		defer view.Close()
 		l := view.Lifetime()
 		if b, ok := value.BuyerOf(&l, today); ok {
 			out = append(out, b)

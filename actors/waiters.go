@@ -84,7 +84,7 @@ func (s *shard) waitFor(w *eventWaiter) {
 		}
 		if slot, ok := s.residents.Find(w.customer); ok {
 			// The shard of the other ID knows the events of a customer that redirects there.
-			if rec := s.residents.At(slot).Record(); rec.HasEvent(w.id) || rec.Redirect() != "" {
+			if rec := s.residents.At(slot).Record(); s.history(w.customer, rec).HasEvent(w.id) || rec.Redirect() != "" {
 				w.reply <- nil
 				return
 			}
@@ -115,9 +115,9 @@ func (w *waiters) onApplied(customer string, id uint64) {
 }
 
 // onMerged answers the callers that wait for an event that arrived with the state of a merged ID.
-func (w *waiters) onMerged(customer string, rec behavior.Record) {
+func (w *waiters) onMerged(customer string, h behavior.History) {
 	if waiting, ok := w.events[customer]; ok {
-		w.answer(waiting, nil, func(e *eventWaiter) bool { return rec.HasEvent(e.id) })
+		w.answer(waiting, nil, func(e *eventWaiter) bool { return h.HasEvent(e.id) })
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"footfall/actors/fold"
 	"footfall/actors/listing"
 	"footfall/actors/residents"
+	"footfall/behavior"
 	"footfall/messages"
 )
 
@@ -35,6 +36,7 @@ func (s *shard) newReader() listing.Reader {
 	r := listing.Reader{
 		Timeline: s.fold.Timeline,
 		Now:      s.host.cfg.Now().UnixMilli(), Models: s.pipeline.models.Refs, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Audiences: s.decisions.set,
+		History: s.history,
 	}
 	if r.Audiences == nil {
 		r.Audiences = &audiences.Set{}
@@ -144,6 +146,13 @@ func (w *walk) step() {
 		w.reply <- s.notActiveError()
 		return
 	}
+	var err error
+	defer func() {
+		if err != nil {
+			w.reply <- err
+		}
+	}()
+	defer catchPageError(&err)
 	began, n := s.host.cfg.Now(), 0
 	for slot := range w.slots() {
 		if s.residents.InUse(slot) {
@@ -213,12 +222,18 @@ func (w *walk) setSeen() {
 }
 
 // readStore visits the customers in the store that were not resident.
-func (w *walk) readStore() error {
+func (w *walk) readStore() (err error) {
+	defer catchPageError(&err)
 	s := w.shard
 	if w.seen == nil {
 		w.setSeen()
 	}
 	w.inStore = true
+	pages := storedPages{shard: s, epoch: w.epoch}
+	w.reader.History = func(id string, rec behavior.Record) behavior.History {
+		pages.customer, pages.read = id, nil
+		return behavior.History{Record: rec, Pages: &pages}
+	}
 	size := walkBytes
 	if w.stopAt != nil {
 		size = walkFirstBytes
@@ -228,11 +243,12 @@ func (w *walk) readStore() error {
 		if err != nil || len(chunk) == 0 {
 			return err
 		}
+		pages.scanned = chunk
 		for _, c := range chunk {
 			if w.stopAt != nil && w.stopAt(c.ID) {
 				return nil
 			}
-			if _, again := w.seen[residents.Hash(c.ID)]; again {
+			if _, again := w.seen[residents.Hash(c.ID)]; again || behavior.PageOwner(c.ID) != c.ID {
 				continue
 			}
 			v, err := fold.ParseValue(c.ID, c.Value)

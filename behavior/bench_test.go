@@ -54,11 +54,12 @@ func marshal(tb testing.TB, ev *footfallv1.Event) []byte {
 // busy returns the record of a customer with about forty shopping days in the kept period, and the
 // last event.
 func busy(cal *Calendar) (Record, Event) {
-	rec, ev := make(Record, 0, 4096), Event{Kind: Purchase, Time: benchStart, Departments: make([]uint32, 3)}
+	rec, ev := make(Record, 0, 4096), Event{Kind: Purchase, Time: benchStart, Lines: make([]Line, 3)}
 	rng := rand.New(rand.NewPCG(1, 2))
+	env := Env{Calendar: cal, Pages: PageMap{}}
 	for range 400 {
 		nextPurchase(&ev, rng)
-		rec, _ = Apply(rec, &ev, cal)
+		rec, _, _ = env.Apply(rec, &ev)
 	}
 	return rec, ev
 }
@@ -67,29 +68,26 @@ func nextPurchase(ev *Event, rng *rand.Rand) {
 	ev.ID = rng.Uint64()
 	ev.Time += rng.Int64N(2 * dayMillis)
 	ev.Spend, ev.Discount = rng.Int64N(200_000), rng.Int64N(20_000)
-	for i := range ev.Departments {
-		ev.Departments[i] = uint32(rng.IntN(32)) * 0x9E3779B9
+	for i := range ev.Lines {
+		ev.Lines[i].Department = benchDepartments[rng.IntN(len(benchDepartments))]
 	}
 }
 
 // BenchmarkApplyWalkIn adds orders and refunds to the number that a small shop's till uses for
 // everybody: 150 orders a day, every tenth with a refund.
 func BenchmarkApplyWalkIn(b *testing.B) {
-	cal := NewCalendar(location(b))
+	env := Env{Calendar: NewCalendar(location(b)), Pages: PageMap{}}
 	var rec Record
 	ev, back := Event{Kind: Purchase, Revision: 1, Time: benchStart, Spend: 10_000}, Event{Kind: Refund, Revision: 1, Spend: 5_000}
 	add := func(n int) {
 		ev.ID, ev.Time = EventID(fmt.Sprint(n)), ev.Time+dayMillis/150
-		rec, _ = Apply(rec, &ev, cal)
+		rec, _, _ = env.Apply(rec, &ev)
 		if n%10 == 0 {
 			back.ID, back.Order, back.Time = ev.ID, ev.ID, ev.Time+1
-			if n%20 == 0 {
-				back.Order = 0
-			}
-			rec, _ = Apply(rec, &back, cal)
+			rec, _, _ = env.Apply(rec, &back)
 		}
 	}
-	const orders = 150 * KeptDays
+	const orders = 150 * RecentDays
 	for n := range orders {
 		add(n)
 	}
@@ -100,29 +98,23 @@ func BenchmarkApplyWalkIn(b *testing.B) {
 
 func BenchmarkApply(b *testing.B) {
 	cal := NewCalendar(location(b))
-	rec, ev := busy(cal)
-	rng := rand.New(rand.NewPCG(3, 4))
-	events := make([]Event, 1024)
-	for i := range events {
-		nextPurchase(&ev, rng)
-		events[i] = ev
-		events[i].Departments = append([]uint32(nil), ev.Departments...)
-	}
-	saved := append(Record(nil), rec...)
 	run := func(b *testing.B, features bool) {
 		b.ReportAllocs()
-		var f Features
+		env, rng := Env{Calendar: cal}, rand.New(rand.NewPCG(3, 4))
+		var (
+			rec Record
+			ev  Event
+			f   Features
+		)
 		for i := 0; b.Loop(); i++ {
-			e := &events[i%len(events)]
-			if i%len(events) == 0 {
-				rec = append(rec[:0], saved...)
+			if i%1024 == 0 {
+				rec, ev, env.Pages = rec[:0], Event{Kind: Purchase, Revision: 1, Time: benchStart, Lines: make([]Line, 3)}, PageMap{}
 			}
-			rec, _ = Apply(rec, e, cal)
-			if features {
-				rec.Features(e.Time, cal, &f)
+			nextPurchase(&ev, rng)
+			if rec, _, _ = env.Apply(rec, &ev); features {
+				rec.Features(ev.Time, cal, &f)
 			}
 		}
-		b.ReportMetric(float64(rec.head().u32(hOrders)), "orders")
 	}
 	b.Run("only", func(b *testing.B) { run(b, false) })
 	b.Run("features", func(b *testing.B) { run(b, true) })
@@ -236,7 +228,7 @@ func BenchmarkFoldLoop(b *testing.B) {
 				raw[i] = marshal(b, benchEvent(i, distinct))
 			}
 			// Records in cells of an arena.
-			const cell = 1024
+			const cell = 4096
 			arena := make([]byte, customers*cell)
 			records := make([]Record, customers)
 			for i := range records {

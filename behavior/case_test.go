@@ -3,6 +3,7 @@ package behavior
 import (
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -17,66 +18,24 @@ func zone(t require.TestingT, name string) *time.Location {
 	return loc
 }
 
-// Any order of a customer's events within the window gives the same bytes.
-func TestOrderOfArrival(t *testing.T) {
-	cal := NewCalendar(time.UTC)
-	at := func(day, hour int64) int64 { return benchStart + day*dayMillis + hour*3600_000 }
-	events := []Event{
-		{ID: 1, Digest: 1, Revision: 1, Kind: Purchase, Time: at(0, 1), Spend: 100, Discount: 10, Departments: []uint32{5, 9}},
-		{ID: 2, Digest: 2, Revision: 1, Kind: Purchase, Time: at(3, 1), Spend: 50, Departments: []uint32{7}},
-		{ID: 2, Digest: 3, Revision: 2, Kind: Purchase, Time: at(4, 1), Spend: 60, Departments: []uint32{8}},
-		{ID: 3, Digest: 4, Revision: 1, Kind: Purchase, Time: at(9, 1), Spend: 70, Departments: []uint32{1, 2, 3}},
-		{ID: 4, Digest: 5, Revision: 1, Kind: Refund, Time: at(10, 1), Spend: 100, Order: 1},
-		{ID: 5, Digest: 5, Revision: 1, Kind: Refund, Time: at(10, 2), Spend: 20},
-		{ID: 3, Digest: 9, Revision: 1, Kind: Void, Voids: Purchase, Time: at(10, 5)},
-		{ID: 6, Digest: 10, Revision: 1, Kind: PageView, Time: at(10, 5)},
-		{ID: 7, Digest: 11, Revision: 1, Kind: Profile, Time: at(10, 6), Attributes: []Attribute{{"city", "Basel"}}},
-		{ID: 8, Digest: 12, Revision: 1, Kind: Profile, Time: at(9, 6), Attributes: []Attribute{{"city", "Bern"}, {"age", "3"}}},
-		{ID: 9, Digest: 13, Revision: 1, Kind: Consent, Time: at(9, 6), Name: "email", Granted: true},
-		{ID: 10, Digest: 14, Revision: 1, Kind: CampaignReceived, Time: at(9, 7), Until: at(30, 0), Campaign: 8},
-		{ID: 11, Digest: 15, Revision: 1, Kind: CouponRedeemed, Time: at(9, 8)},
+// linesOf returns lines with departments that are named by numbers.
+func linesOf(departments ...int) (lines []Line) {
+	for _, d := range departments {
+		lines = append(lines, Line{ProductID: "p", Department: strconv.Itoa(d)})
 	}
-	var want Record
-	for i := range 500 {
-		rand.New(rand.NewPCG(1, uint64(i))).Shuffle(len(events), func(a, b int) { events[a], events[b] = events[b], events[a] })
-		var rec Record
-		for k := range events {
-			rec, _ = Apply(rec, &events[k], cal)
-			require.NoError(t, rec.Validate())
-			if k%3 == 0 {
-				again, out := Apply(append(Record(nil), rec...), &events[k/2], cal)
-				require.Equal(t, Repeated, out, "%+v", events[k/2])
-				require.Equal(t, rec, again)
-			}
-		}
-		if want == nil {
-			want = rec
-			l := rec.Lifetime()
-			require.Equal(t, []any{uint64(1), uint64(2), int64(40), int64(120)}, []any{l.Purchases, l.Refunds, l.Spend, l.Refunded})
-		}
-		require.Equal(t, want, rec)
-	}
+	return lines
 }
 
-// decodedApply is Apply by the long way: it decodes the record.
-func decodedApply(rec Record, ev *Event, at stamp) Record {
-	p := decoded(rec)
-	defer p.release()
-	p.apply(ev, at)
-	return p.store(rec)
-}
-
-// The usual events give the same record in place as by decoding it.
+// The usual events give the same state in place as by decoding the record.
 func TestExtend(t *testing.T) {
 	cal := NewCalendar(zone(t, "America/New_York"))
-	quick := 0
-	for seed := range uint64(300) {
+	inPlace := 0
+	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(1, seed))
-		var fast, slow Record
-		now := benchStart
+		fast, slow, now := newCustomer(cal), newCustomer(cal), benchStart
 		for i := range 150 {
-			now += rng.Int64N(int64(1+rng.IntN(1+int(seed%20))) * dayMillis)
-			ev := Event{ID: rng.Uint64N(1 << 40), Digest: rng.Uint32(), Revision: 1, Time: now, Kind: Purchase}
+			now += rng.Int64N(int64(1+rng.IntN(1+int(seed%20)))*dayMillis) * min(1, rng.Int64N(9))
+			ev := Event{ID: rng.Uint64(), EventID: strconv.Itoa(i), Digest: rng.Uint32(), Revision: 1, Time: now, Kind: Purchase}
 			switch rng.IntN(12) {
 			case 0:
 				ev.Kind = []Kind{PageView, CartAdd}[rng.IntN(2)]
@@ -84,139 +43,171 @@ func TestExtend(t *testing.T) {
 			case 1:
 				ev.Time -= rng.Int64N(100 * dayMillis)
 			case 2:
-				ev.Kind = CouponRedeemed
+				ev.Kind, ev.Spend = Refund, rng.Int64N(1e6)
 			default:
 				ev.Spend, ev.Discount = rng.Int64N(1e6), rng.Int64N(1e5)
-				for range rng.IntN(4) {
-					ev.Departments = append(ev.Departments, uint32(rng.IntN(1+int(seed%60))))
-				}
+				ev.Lines = linesOf(rng.IntN(1+int(seed%60)), rng.IntN(3))[:rng.IntN(3)]
 			}
-			at := stampOf(cal.Day(ev.Time), ev.Time)
-			slow = decodedApply(slow, &ev, at)
-			if r, ok := fast.extend(&ev, at, nil); ok {
-				fast = r
-				quick++
+			at, ok := stampOf(cal.Day(ev.Time), ev.Time), false
+			slow.rec, _, _ = slow.env.applyDecoded(slow.rec, &ev, at)
+			if fast.rec, ok = fast.env.extend(fast.rec, &ev, at); ok {
+				inPlace++
 			} else {
-				fast, _ = Apply(fast, &ev, cal)
+				fast.rec, _, _ = fast.env.Apply(fast.rec, &ev)
 			}
-			require.NoError(t, fast.Validate(), "seed %d, event %d", seed, i)
-			require.Equal(t, slow, fast.Tidy(), "seed %d, event %d: %+v", seed, i, ev)
+			require.NoError(t, fast.rec.Validate(), "seed %d, event %d", seed, i)
+			if i%10 == 9 {
+				require.Equal(t, slow.String(), fast.String(), "seed %d, event %d", seed, i)
+			}
 		}
 	}
-	require.Greater(t, quick, 150*300/5)
+	require.Greater(t, inPlace, 150*200/2)
 }
 
 // A crawler has one ID and thousands of views: the oldest leave for the newest, in place.
 func TestExtendManyViews(t *testing.T) {
-	cal := NewCalendar(time.UTC)
+	env := Env{Calendar: utc}
 	var fast, slow Record
 	inPlace := 0
 	for i := range maxTouches + 200 {
-		ev := Event{ID: uint64(i) << 12, Digest: uint32(i), Revision: 1, Time: benchStart + int64(i)*60_000, Kind: []Kind{PageView, CartAdd}[i/10%2]}
-		at := stampOf(cal.Day(ev.Time), ev.Time)
+		ev := Event{ID: uint64(i) << 12, Digest: uint32(i), Revision: 1, Time: benchStart + int64(i)*60_000, Kind: PageView}
+		at := stampOf(utc.Day(ev.Time), ev.Time)
 		if i == maxTouches-2 {
 			slow = slices.Clone(fast)
 		}
-		if r, ok := fast.extend(&ev, at, nil); ok {
+		if r, ok := env.extend(fast, &ev, at); ok {
 			fast = r
 			inPlace++
 		} else {
-			fast, _ = Apply(fast, &ev, cal)
+			fast, _ = Apply(fast, &ev, utc)
 		}
-		if slow == nil {
-			continue
+		if slow != nil {
+			slow, _, _ = env.applyDecoded(slow, &ev, at)
+			require.Equal(t, slow, fast, i)
 		}
-		slow = decodedApply(slow, &ev, at)
-		require.Equal(t, slow, fast, i)
 	}
 	require.Greater(t, inPlace, maxTouches+190)
 	require.EqualValues(t, maxTouches+200, fast.Lifetime().Events)
 }
 
-// An order that was reported under two IDs of a person counts once, also if it has left only one of
-// the two records.
-func TestMergeKnowsOrdersThatLeft(t *testing.T) {
-	cal := NewCalendar(time.UTC)
-	old := Event{ID: 1, Digest: 1, Revision: 1, Kind: Purchase, Time: benchStart, Spend: 100, Discount: 10}
-	long, _ := Apply(nil, &old, cal)
-	for i := range int64(20) {
-		long, _ = Apply(long, &Event{ID: uint64(i + 2), Digest: 1, Revision: 1, Kind: Purchase, Time: benchStart + (100+i)*dayMillis, Spend: 1000}, cal)
-	}
-	short, _ := Apply(nil, &old, cal)
-	short, _ = Apply(short, &Event{ID: 99, Digest: 1, Revision: 1, Kind: Refund, Order: 1, Time: benchStart + 1, Spend: 30}, cal)
-	for name, rec := range map[string]Record{
-		"into the short one": Merge(slices.Clone(short), long, "long"),
-		"into the long one":  Merge(slices.Clone(long), short, "short"),
-	} {
-		require.NoError(t, rec.Validate())
-		l := rec.Lifetime()
-		require.Equal(t, []any{uint64(21), uint64(21), int64(20_070), int64(30), int64(10)}, []any{l.Purchases, l.ShoppingDays, l.Spend, l.Refunded, l.Discount}, name)
-	}
+// countedPages counts the bytes that are read and written.
+type countedPages struct {
+	PageMap
+	bytes int
 }
 
-// memoryPages has the pages of one customer.
-type memoryPages map[int]Record
-
-func (p memoryPages) Page(n int) Record { return p[n] }
-
-func (p memoryPages) ChangePage(n int, do func(Record) Record) { p[n] = do(p[n]) }
-
-// The keys of a customer move to pages also if every order comes once and in order of time.
-func TestPagesInOrder(t *testing.T) {
-	cal := NewCalendar(time.UTC)
-	pages, rnd := memoryPages{}, rand.New(rand.NewPCG(1, 1))
-	var rec Record
-	for i := range 12_000 {
-		rec, _, _ = ApplyPaged(rec, &Event{ID: rnd.Uint64(), Kind: Purchase, Time: benchStart + int64(i)*3_600_000, Spend: 10_000}, cal, pages)
-	}
-	require.True(t, rec.Paged())
-	require.NoError(t, rec.Validate())
-	require.EqualValues(t, 12_000, rec.Lifetime().Purchases)
+func (p *countedPages) Page(n int) Record {
+	p.bytes += len(p.PageMap[n])
+	return p.PageMap[n]
 }
 
-// A walk-in customer with very many orders needs little memory in its record, and still recognises
-// each order.
-func TestPages(t *testing.T) {
-	cal := NewCalendar(time.UTC)
-	pages, rnd := memoryPages{}, rand.New(rand.NewPCG(1, 1))
-	var rec, inline Record
-	var orders []Event
-	for i := range 30_000 {
-		ev := Event{ID: rnd.Uint64(), Digest: rnd.Uint32(), Revision: 1, Kind: Purchase, Time: benchStart + int64(i)*5*60_000, Spend: 10_000}
-		if i%2 == 0 {
-			ev.Order = rnd.Uint64()
-		}
-		orders = append(orders, ev)
-		var a, b Outcome
-		rec, a, _ = ApplyPaged(rec, &ev, cal, pages)
-		inline, b = Apply(inline, &ev, cal)
-		require.Equal(t, Applied, a)
-		require.Equal(t, Applied, b)
-		if i%7 == 0 {
-			old := orders[rnd.IntN(len(orders))]
-			switch rnd.IntN(4) {
-			case 0:
-				old.Kind, old.Voids = Void, Purchase
-			case 1:
-				old.Digest++
-			case 2:
-				if old.Order == 0 {
-					old.Order = old.ID
-				}
-				old.Kind, old.ID, old.Spend = Refund, rnd.Uint64(), 5_000
+func (p *countedPages) SetPage(n int, page Record) {
+	p.bytes += len(page)
+	p.PageMap.SetPage(n, page)
+}
+
+// A new order with a random number reads and writes at most three times as many bytes after
+// thousands of orders as after 100, also for a shared ID. Any old order can still be changed.
+func TestCostOfNewOrder(t *testing.T) {
+	cost := func(orders int, gap int64) int {
+		pages, rnd := &countedPages{PageMap: PageMap{}}, rand.New(rand.NewPCG(1, 1))
+		env := Env{Calendar: utc, Pages: pages}
+		var rec Record
+		var sample []Event
+		const measured = 100
+		for i := range orders + measured {
+			if i == orders {
+				pages.bytes = 0
 			}
-			rec, a, _ = ApplyPaged(rec, &old, cal, pages)
-			inline, b = Apply(inline, &old, cal)
-			require.Equal(t, b, a, "%d: %+v", i, old)
+			ev := Event{ID: rnd.Uint64(), EventID: "order-number", Revision: 1, Kind: Purchase, Time: benchStart + int64(i)*gap, Spend: 100, Lines: linesOf(1, 2, i%9)}
+			rec, _, _ = env.Apply(rec, &ev)
+			if pages.bytes += len(rec); i%(orders/50) == 0 && i < orders {
+				sample = append(sample, ev)
+			}
 		}
+		bytes := pages.bytes / measured
+		for _, ev := range sample {
+			for _, step := range []struct {
+				change func()
+				want   Outcome
+			}{
+				{func() {}, Repeated},
+				{func() { ev.Digest, ev.Spend = 1, 50 }, Corrected},
+				{func() { ev.Kind, ev.Order, ev.Spend = Refund, ev.ID, 20 }, Applied},
+			} {
+				step.change()
+				var out Outcome
+				rec, out, _ = env.Apply(rec, &ev)
+				require.Equal(t, step.want, out)
+			}
+		}
+		require.EqualValues(t, 100*(orders+measured)-70*len(sample), rec.Lifetime().Spend)
+		require.Len(t, History{rec, pages}.Orders(nil), orders+measured)
+		require.Equal(t, gap < dayMillis/SharedOrders, rec.Shared())
+		require.Empty(t, env.Clear(rec))
+		require.Empty(t, pages.PageMap)
+		return bytes
 	}
-	require.True(t, rec.Paged())
-	require.Equal(t, inline.Lifetime(), rec.Lifetime())
-	require.NoError(t, rec.Validate())
-	require.Less(t, len(rec), 20_000)
-	require.Greater(t, len(inline), 200_000)
-	for _, page := range pages {
-		require.NoError(t, page.Validate())
-		require.False(t, page.Exists())
+	usual := cost(100, 3*dayMillis)
+	require.LessOrEqual(t, cost(10_000, dayMillis/3), 3*usual)
+	require.LessOrEqual(t, cost(heavy(125_000), dayMillis/3000), 3*usual)
+}
+
+// One receipt with a wrong year does not change the usual gap, and rules get values above the limits
+// of the models' inputs.
+func TestTrueValues(t *testing.T) {
+	c := newCustomer(utc).applyAll(Event{ID: 99, Kind: Purchase, Revision: 1, Time: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()})
+	for week := range int64(3) {
+		c.applyAll(Event{ID: uint64(week + 1), Kind: Purchase, Revision: 1, Time: benchStart + week*7*dayMillis})
 	}
+	var s Snapshot
+	s.Load(c.rec, benchStart+(14+210)*dayMillis, utc)
+	require.Equal(t, []float64{84, 84, 1}, []float64{s.Feature(RecencyDays), s.Feature(GapEWMA), s.Feature(Overdue)})
+	s.Unlimited = true
+	require.Equal(t, []float64{210, 7, 30}, []float64{s.Feature(RecencyDays), s.UsualGap(), s.Overdue()})
+}
+
+// A record keeps the newest custom events of each name, each once.
+func TestCustomEvents(t *testing.T) {
+	c := newCustomer(utc)
+	event := func(id int, name string, day int64) *Event {
+		return &Event{ID: EventID(strconv.Itoa(id)), Digest: uint32(day), Kind: Custom, Revision: 1, Name: name, Value: float64(id), Time: benchStart + day*dayMillis}
+	}
+	values := func(name string) (all []float64) {
+		for _, v := range c.rec.Custom(name) {
+			all = append(all, v)
+		}
+		return all
+	}
+	c.apply(event(-1, "rated", 0))
+	for i := MaxCustom + 50; i > 0; i-- {
+		require.Equal(t, Applied, c.apply(event(i, "opened", int64(i))))
+	}
+	require.Equal(t, Repeated, c.apply(event(100, "opened", 300)), "it cannot be corrected")
+	require.Len(t, values("opened"), MaxCustom)
+	require.EqualValues(t, 51, values("opened")[0])
+	require.Len(t, values("rated"), 1)
+	c.apply(event(-2, "opened", CustomDays+4))
+	require.Empty(t, values("rated"))
+	require.EqualValues(t, MaxCustom+52, c.rec.Lifetime().Events)
+}
+
+// A customer who only has the events of an import is gone after its retract.
+func TestRetractRemovesCustomer(t *testing.T) {
+	c := newCustomer(utc).applyAll(Event{ID: 1, Kind: Consent, Import: 7, Revision: 1, Time: benchStart, Name: "email", Granted: true})
+	for i := range int64(50) {
+		c.applyAll(Event{ID: uint64(i + 1), Kind: Purchase, Import: 7, Revision: 1, Time: benchStart + i*dayMillis, Spend: 5, Lines: linesOf(1)})
+	}
+	require.True(t, c.rec.Paged())
+	require.Equal(t, Applied, c.apply(&Event{Kind: Retract, Import: 7, Time: benchStart}))
+	require.Empty(t, c.rec)
+	require.Empty(t, c.pages)
+	require.Empty(t, c.copies)
+}
+
+func TestSpread(t *testing.T) {
+	require.Equal(t, []int64{33, 34, 33}, Spread(100, []int64{999, 1000, 1000}))
+	require.Equal(t, []int64{12, -2}, Spread(10, []int64{60, -10}))
+	require.Equal(t, []int64{maxMoney - 1, 0}, Spread(maxMoney-1, []int64{maxMoney, 1}))
+	require.Equal(t, []int64{0, 0}, Spread(10, []int64{0, 0}))
 }

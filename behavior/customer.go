@@ -1,6 +1,9 @@
 package behavior
 
 import (
+	"cmp"
+	"iter"
+	"math"
 	"slices"
 	"strings"
 )
@@ -21,11 +24,11 @@ type Lifetime struct {
 	Redemptions uint64
 	// Updates counts profile, consent and identify events.
 	Updates uint64
-	// TooLate counts corrections and voids of orders that had left the record.
-	TooLate uint64
 
 	// Spend is what was paid for all orders, without Refunded, which was repaid.
 	Spend, Refunded, Discount int64
+	// Held is the part of the refunds that reduces no order.
+	Held int64
 
 	// The following fields are 0 without a purchase.
 	ShoppingDays                      uint64
@@ -43,75 +46,43 @@ func (r Record) Lifetime() (l Lifetime) {
 	if len(r) == 0 {
 		return l
 	}
-	v := r.View()
-	defer v.Close()
-	return v.Lifetime()
-}
-
-// lifetime returns the totals of a person but for LastEvent.
-func (p *person) lifetime() (l Lifetime) {
-	left := &p.left
+	h, v := r.head(), r.View()
 	l = Lifetime{
-		Events:    uint64(left.orders) + uint64(left.refunds) + uint64(len(p.refunds)),
-		Purchases: uint64(left.purchases), Refunds: uint64(left.refunds), TooLate: uint64(p.tooLate),
-		Spend: left.spend, Refunded: left.refunded, Discount: left.discount,
+		Purchases: uint64(h.u32(hPurchases)), Spend: h.i64(hSpend), Discount: h.i64(hDiscount), LastEvent: h.i64(hLastEvent),
+		ShoppingDays: uint64(h.u32(hOldDays)) + uint64(h.u16(hRows)), FirstDaySpend: h.i64(hFirstDaySpend),
 	}
-	for day := range leftDays(p.days) {
-		if l.ShoppingDays++; l.ShoppingDays == 1 {
-			l.FirstShoppingDay, l.FirstDaySpend = day, left.firstDaySpend
-		}
-		l.LastShoppingDay = day
+	if len(v.rows) > 0 {
+		last := v.last(v.rows).at()
+		l.FirstShoppingDay, l.LastShoppingDay, l.LastPurchase = v.firstDay(), last.day(), last.time()
 	}
-	for j, i := range p.match {
-		switch {
-		case p.refunds[j].outranked:
-			l.Events--
-		case i >= 0:
-			l.Refunds++
-		}
-	}
-	for i := range p.orders {
-		o, count := &p.orders[i], uint64(1)
-		if o.busy {
-			count = o.number
-		}
-		l.Events += count
-		l.Spend = addSaturated(l.Spend, o.paid)
-		l.Refunded = addSaturated(l.Refunded, p.repaid[i])
-		if !p.counts(i) {
-			continue
-		}
-		l.Purchases += count
-		l.Discount = addSaturated(l.Discount, o.discount)
-		l.LastPurchase = o.at.time()
-		day := o.at.day()
-		if l.ShoppingDays == 0 || day != l.LastShoppingDay {
-			if l.ShoppingDays++; l.ShoppingDays == 1 {
-				l.FirstShoppingDay = day
-			}
-			l.LastShoppingDay = day
-		}
-		if day == l.FirstShoppingDay && len(p.days) == 0 {
-			l.FirstDaySpend = addSaturated(l.FirstDaySpend, o.paid-p.repaid[i])
-		}
-	}
-	l.Spend = subSaturated(l.Spend, l.Refunded)
 	var activity [Kinds]activity
-	copy(activity[:], p.activity[:])
-	for i := range p.touches {
-		activity[p.touches[i].kind].add(p.touches[i].at)
+	for id, content := range r.parts() {
+		for part := (reader{b: content}); part.more() && id <= partActivity; {
+			switch id {
+			case partCampaigns, partRedemptions, partCart, partCustom:
+				n := part.note()
+				activity[n.kind].add(n.at)
+			case partRefundTotals:
+				t := part.refundTotals()
+				l.Refunds, l.Refunded, l.Held = uint64(t.matched), t.refunded, t.held
+				l.Events = uint64(t.matched) + uint64(t.unmatched) + uint64(t.repaidOrders)
+			case partActivity:
+				a, left := &activity[part.number(1)], part.activity()
+				a.count, a.latest = a.count+left.count, max(a.latest, left.latest)
+			default:
+				part.b = nil
+			}
+		}
 	}
-	for i := range p.campaigns {
-		activity[CampaignReceived].add(p.campaigns[i].at)
+	for b := r[h.touchesAt():h.oldDaysAt()]; len(b) > 0; b = b[touchSize:] {
+		activity[b[touchKind]].add(touchAt(b))
 	}
-	for i := range p.redemptions {
-		activity[CouponRedeemed].add(p.redemptions[i].at)
-	}
+	l.Events += l.Purchases
 	l.setActivity(&activity)
 	return l
 }
 
-// setActivity sets what does not follow from orders and refunds.
+// setActivity sets the totals of events other than orders and refunds.
 func (l *Lifetime) setActivity(activity *[Kinds]activity) {
 	for i := range activity {
 		l.Events += uint64(activity[i].count)
@@ -124,342 +95,126 @@ func (l *Lifetime) setActivity(activity *[Kinds]activity) {
 	l.Updates = uint64(activity[Profile].count) + uint64(activity[Consent].count) + uint64(activity[Identify].count)
 }
 
-// HasEvent reports whether the record knows an event with this [EventID], of any kind.
-func (r Record) HasEvent(id uint64) bool {
-	if len(r) == 0 {
-		return false
-	}
-	p := decoded(r)
-	defer p.release()
-	for kind := range Kinds {
-		key := keyOf(kind, id)
-		if p.find(key) != nil || position(p.voids, key) >= 0 {
-			return true
-		}
-		if _, ok := p.leftKey(key); ok {
-			return true
-		}
-	}
-	return false
-}
+// NewestDay returns the day of the newest event that ever arrived.
+func (r Record) NewestDay() int32 { return r.head().i32(hNewestDay) }
 
-// Attributes returns the attributes of the customer, sorted by key.
-func (r Record) Attributes() (out []Attribute) {
-	for part := r.part(partAttributes); len(part.b) > 0; {
-		if a := part.attribute(); a.value != "" {
-			out = append(out, Attribute{strings.Clone(a.key), strings.Clone(a.value)})
-		}
-	}
-	return out
-}
+// HasOrders reports whether the customer has an order or a refund, or a void of one.
+func (r Record) HasOrders() bool { return len(r.items()) > 0 || r.Paged() }
 
-// Decision says whether a customer agrees to a purpose. Times are in Unix milliseconds; Until is 0
-// if the consent does not end.
-type Decision struct {
-	Purpose   string
-	Granted   bool
-	Until, At int64
-}
-
-// Consents returns the decisions of the customer, sorted by purpose.
-func (r Record) Consents() (out []Decision) {
-	for part := r.part(partConsents); len(part.b) > 0; {
-		c := part.consent()
-		out = append(out, Decision{strings.Clone(c.purpose), c.granted, c.until, c.at})
-	}
-	return out
-}
-
-// Consent reports whether the customer consents to a purpose at a time, and until when; 0 means
-// without an end. Times are in Unix milliseconds. A missing decision means no.
-func (r Record) Consent(purpose string, at int64) (granted bool, until int64) {
-	for part := r.part(partConsents); len(part.b) > 0; {
-		if c := part.consent(); c.purpose == purpose && c.granted && (c.until == 0 || at < c.until) {
-			return true, c.until
-		}
-	}
-	return false, 0
-}
-
-// Day is a day whose orders were too many to keep one by one.
+// Day is the sum of the orders of a day. Spend is in ten-thousandths.
 type Day struct {
 	Day    int32
 	Orders uint64
 	Spend  int64
 }
 
-// Busy reports whether there are such days.
-func (r Record) Busy() bool { return len(r) > 0 && r.head().u8(hFlags)&flagBusy != 0 }
-
-// BusyDays returns the kept days of which only the sums are known, oldest first.
+// BusyDays returns the recent days with more than [SharedOrders] orders, oldest first.
 func (r Record) BusyDays() (out []Day) {
-	if !r.Busy() {
+	if !r.Shared() {
 		return nil
 	}
-	p := decoded(r)
-	defer p.release()
-	for i := range p.orders {
-		if o := &p.orders[i]; o.busy {
-			out = append(out, Day{o.at.day(), o.number, o.paid - p.repaid[i]})
+	v := r.View()
+	v.Sales(noDay, func(day int32, orders uint64, paid int64) {
+		if orders > SharedOrders {
+			out = append(out, Day{day, orders, paid})
 		}
-	}
+	})
+	slices.Reverse(out)
 	return out
 }
 
-// KnownAs returns the customer ID of the last identify event; "" for none.
-func (r Record) KnownAs() string {
-	part := r.part(partName)
-	return strings.Clone(part.name().id)
-}
-
-// Known reports whether the customer was identified, or another ID as this customer.
-func (r Record) Known() bool { return len(r) > 0 && r.head().u8(hFlags)&flagKnown != 0 }
-
-// NewestDay returns the day of the newest event that ever arrived.
-func (r Record) NewestDay() int32 { return r.head().i32(hNewestDay) }
-
-// HasOrders reports whether the customer ever had an order.
-func (r Record) HasOrders() bool {
-	if len(r) == 0 {
-		return false
-	}
-	left, _, _ := r.left()
-	return r.head().u32(hOrders) > 0 || left.u32(lOrders) > 0
-}
-
-// Aliases returns the other IDs whose history is part of this record, sorted.
-func (r Record) Aliases() (out []string) {
-	for part := r.part(partAliases); len(part.b) > 0; {
-		out = append(out, strings.Clone(part.alias().id))
-	}
-	return out
-}
-
-// Redirect returns the ID under which the customer is known; "" if the record has the history
-// itself.
-func (r Record) Redirect() string {
-	part := r.part(partRedirect)
-	return strings.Clone(part.name().id)
-}
-
-// RedirectedAt returns since when the record redirects, in Unix milliseconds; 0 if it does not.
-func (r Record) RedirectedAt() int64 {
-	part := r.part(partRedirect)
-	return part.name().at
-}
-
-// RedirectTo returns the record of an ID whose customer is known under another ID, since a time in
-// Unix milliseconds.
-func RedirectTo(id string, at int64, cal *Calendar) Record {
-	p := decoded(nil)
-	defer p.release()
-	p.redirect = name{id, at}
-	p.arrived(cal.Day(at), false)
-	return slices.Clone(p.encode())
-}
-
-// Merge adds the history of another ID of the same person to a record. The result depends only on
-// the events of both, as far as both records have them one by one. It owns rec as Apply does.
-func Merge(rec, other Record, id string) Record { return MergePaged(rec, other, id, nil) }
-
-// MergePaged is Merge for a customer who may have pages. The other record must have none.
-func MergePaged(rec, other Record, id string, pages Pages) Record {
-	p, q := decoded(rec), decoded(other)
-	defer p.release()
-	defer q.release()
-	p.pages = pages
-	p.known = true
-	p.addAlias(id, q.newest)
-	p.arrived(q.newest, false)
-	p.arrived(q.newestOrder, true)
-	for _, a := range q.aliases {
-		p.addAlias(a.id, a.day)
-	}
-	p.tooLate += min(q.tooLate, ^uint32(0)-p.tooLate)
-	p.mergeLeft(q)
-	p.removeLeft(q)
-	for _, v := range q.voids {
-		if e := p.find(v.key); e == nil || e.revision <= v.revision {
-			p.remove(v.key)
-			if i := position(p.voids, v.key); i < 0 {
-				p.voids = insert(p.voids, v)
-			} else if old := &p.voids[i]; v.revision > old.revision || v.revision == old.revision && v.at > old.at {
-				p.voids = insert(slices.Delete(p.voids, i, i+1), v)
+// notes yields the notes of a part, oldest first.
+func (r Record) notes(part byte) iter.Seq[note] {
+	return func(yield func(note) bool) {
+		for list := r.part(part); list.more(); {
+			if !yield(list.note()) {
+				return
 			}
 		}
 	}
-	p.settle()
-	for i := range q.orders {
-		o := q.orders[i]
-		var departments []uint32
-		for bit, name := range q.departments {
-			if q.masks[int(o.mask)+bit>>5]&(1<<(bit&31)) != 0 {
-				departments = append(departments, name)
+}
+
+// Campaign is a campaign that a customer has received. Times are in Unix milliseconds; Ends is 0 if
+// the campaign has no end.
+type Campaign struct {
+	ID             string
+	Received, Ends int64
+}
+
+// Campaigns yields the received campaigns, oldest first. IDs point into the record.
+func (r Record) Campaigns(yield func(Campaign) bool) {
+	for n := range r.notes(partCampaigns) {
+		if !yield(Campaign{n.name, n.at.time(), int64(n.number)}) {
+			return
+		}
+	}
+}
+
+// Redemptions yields the times of the redeemed coupons, in Unix milliseconds, oldest first.
+func (r Record) Redemptions(yield func(int64) bool) {
+	for n := range r.notes(partRedemptions) {
+		if !yield(n.at.time()) {
+			return
+		}
+	}
+}
+
+// Redeemed reports whether the customer redeemed a coupon after one day and up to another.
+func (r Record) Redeemed(after, through int32) bool {
+	for n := range r.notes(partRedemptions) {
+		if day := n.at.day(); day > after && day <= through {
+			return true
+		}
+	}
+	return false
+}
+
+// Custom yields the time, in Unix milliseconds, and the value of the customer's custom events with
+// a name, oldest first. A record has the newest [MaxCustom] of the last [CustomDays].
+func (r Record) Custom(name string) iter.Seq2[int64, float64] {
+	return func(yield func(int64, float64) bool) {
+		for n := range r.notes(partCustom) {
+			if n.name == name && !yield(n.at.time(), math.Float64frombits(n.number)) {
+				return
 			}
 		}
-		if o.busy {
-			o.mask = p.addMask(departments)
-			p.orders = insert(p.orders, o)
-			p.settle()
-			p.collapse(o.at.day())
+	}
+}
+
+// CartItem is a product in a customer's cart. Quantity is in thousandths.
+type CartItem struct {
+	ProductID string
+	Quantity  int64
+}
+
+// Cart returns the products that were added to the cart, and not removed, since the last order. An
+// order empties the cart even if it is refunded later. Without a quantity, an event adds one piece
+// or removes all.
+func (r Record) Cart() (items []CartItem) {
+	if len(r.part(partCart).b) == 0 {
+		return nil
+	}
+	v := r.View()
+	ordered := r.refundTotals().lastRepaidOrder
+	if len(v.rows) > 0 {
+		ordered = max(ordered, v.last(v.rows).at().time())
+	}
+	for n := range r.notes(partCart) {
+		if n.at.time() <= ordered || n.at.day() < r.NewestDay()-CartDays {
 			continue
 		}
-		p.putOrder(o, departments)
-	}
-	for _, r := range q.refunds {
-		p.putRefund(r)
-	}
-	for _, t := range q.touches {
-		put(p, &p.touches, t)
-	}
-	for _, c := range q.campaigns {
-		put(p, &p.campaigns, c)
-	}
-	for _, e := range q.redemptions {
-		put(p, &p.redemptions, e)
-	}
-	for _, c := range q.changes {
-		p.mergeChange(c)
-	}
-	for kind, a := range q.activity {
-		b := &p.activity[kind]
-		b.count += min(a.count, ^uint32(0)-b.count)
-		b.latest = max(b.latest, a.latest)
-	}
-	for _, a := range q.attributes {
-		ev := Event{Revision: 1, Time: a.at, Attributes: []Attribute{{a.key, a.value}}}
-		if a.public {
-			ev.Revision = 0
-		}
-		p.setAttributes(&ev, a.source, false)
-	}
-	for _, c := range q.consents {
-		p.setConsent(&Event{Time: c.at, Name: c.purpose, Granted: c.granted, Until: c.until}, c.source, false)
-	}
-	p.setName(q.name.id, q.name.at)
-	p.expire()
-	if p.paged && p.pages != nil {
-		p.mergePages(q)
-	}
-	return p.store(rec)
-}
-
-// mergeChange adds the earlier contents of an event, so that a repetition of them is still known.
-func (p *person) mergeChange(c change) {
-	e := p.find(c.key)
-	if e == nil || e.revision != c.revision {
-		return
-	}
-	var earlier []uint32
-	if i, ok := p.changeOf(c.key); ok {
-		earlier = slices.Clone(p.changes[i].earlier)
-	}
-	for _, digest := range c.earlier {
-		if digest != e.digest && !slices.Contains(earlier, digest) && len(earlier) < maxEarlier {
-			earlier = append(earlier, digest)
+		i := slices.IndexFunc(items, func(item CartItem) bool { return item.ProductID == n.name })
+		switch quantity := int64(n.number); {
+		case n.kind == CartAdd && i < 0:
+			items = append(items, CartItem{strings.Clone(n.name), cmp.Or(quantity, piece)})
+		case n.kind == CartAdd:
+			items[i].Quantity += cmp.Or(quantity, piece)
+		case i < 0:
+		case quantity == 0 || quantity >= items[i].Quantity:
+			items = slices.Delete(items, i, i+1)
+		default:
+			items[i].Quantity -= quantity
 		}
 	}
-	p.note(c.key, e.revision, earlier)
-}
-
-// mergeLeft adds what has left the other record.
-func (p *person) mergeLeft(q *person) {
-	l, m := &p.left, &q.left
-	l.orders += m.orders
-	l.purchases += m.purchases
-	l.refunds += m.refunds
-	l.spend = addSaturated(l.spend, m.spend)
-	l.refunded = addSaturated(l.refunded, m.refunded)
-	l.discount = addSaturated(l.discount, m.discount)
-	first := m.firstDaySpend
-	for day := range leftDays(q.days) {
-		p.leaveDay(day, first)
-		first = 0
-	}
-	for b := q.keys; len(b) > 0; b = b[keySize:] {
-		p.addKey(leftKeyOf(b))
-	}
-}
-
-// removeLeft removes the orders that have left the other record: they are in its totals.
-func (p *person) removeLeft(q *person) {
-	n := len(p.orders)
-	p.orders = slices.DeleteFunc(p.orders, func(o order) bool {
-		if _, left := q.leftKey(o.key); !left || o.busy {
-			return false
-		}
-		p.note(o.key, 0, nil)
-		return true
-	})
-	if len(p.orders) == n {
-		return
-	}
-	p.settle()
-	for i := range slices.Backward(p.refunds) {
-		if p.match[i] < 0 {
-			p.repayLeft(i)
-		}
-	}
-}
-
-// addAlias records another ID of the person, with the day of its last event. Guests that were
-// silent for so long that they are forgotten make room when there are too many.
-func (p *person) addAlias(id string, day int32) {
-	i, ok := slices.BinarySearchFunc(p.aliases, id, func(a alias, id string) int { return strings.Compare(a.id, id) })
-	if ok {
-		p.aliases[i].day = max(p.aliases[i].day, day)
-		return
-	}
-	p.aliases = slices.Insert(p.aliases, i, alias{id, day})
-	if len(p.aliases) > maxAliases {
-		oldest := 0
-		for i, a := range p.aliases {
-			if a.day < p.aliases[oldest].day {
-				oldest = i
-			}
-		}
-		p.aliases = slices.Delete(p.aliases, oldest, oldest+1)
-	}
-}
-
-// Forget returns a record without what happened up to a time, in Unix milliseconds, and nil if
-// nothing remains. Where it removes something, it also removes what has left the record, whose
-// times are not known one by one.
-func Forget(rec Record, until int64) Record {
-	p := decoded(rec)
-	defer p.release()
-	day := firstDay(p.days)
-	forgot := day != noDay && (int64(day)-1)*dayMillis <= until
-	p.orders = forget(p.orders, until, &forgot)
-	p.refunds = forget(p.refunds, until, &forgot)
-	p.touches = forget(p.touches, until, &forgot)
-	p.campaigns = forget(p.campaigns, until, &forgot)
-	p.redemptions = forget(p.redemptions, until, &forgot)
-	p.voids = forget(p.voids, until, &forgot)
-	for _, a := range p.activity {
-		forgot = forgot || a.count > 0 && a.latest <= until
-	}
-	if !forgot {
-		return rec
-	}
-	if len(p.orders)+len(p.refunds)+len(p.touches)+len(p.campaigns)+len(p.redemptions)+len(p.voids) == 0 {
-		return nil
-	}
-	p.left, p.keys, p.days, p.activity, p.tooLate = totals{baseDay: noDay}, nil, nil, [Kinds]activity{}, 0
-	p.changes = slices.DeleteFunc(p.changes, func(c change) bool { return p.find(c.key) == nil })
-	p.attributes = slices.DeleteFunc(p.attributes, func(a attribute) bool { return a.at <= until })
-	p.consents = slices.DeleteFunc(p.consents, func(c consent) bool { return c.at <= until })
-	if p.name.at <= until {
-		p.name = name{}
-	}
-	p.settle()
-	return slices.Clone(p.encode())
-}
-
-// forget removes the events up to a time from a list, and sets forgot if there are any.
-func forget[E any, P hasEntry[E]](list []E, until int64, forgot *bool) []E {
-	n := len(list)
-	list = slices.DeleteFunc(list, func(e E) bool { return P(&e).ref().at.time() <= until })
-	*forgot = *forgot || len(list) < n
-	return list
+	return items
 }

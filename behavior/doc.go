@@ -1,50 +1,39 @@
-// Package behavior folds a customer's events into a [Record]. [Apply] adds an event to a record;
-// [Record.Features], [Record.Sequence] and [Record.Lifetime] read what models and people need.
+// Package behavior folds a customer's events into a [Record]. [Env.Apply] adds an event to a
+// record; [Record.Features], [Record.Lifetime] and [History] read it. No other package decides which
+// orders count.
 //
-// The package is pure: no clock, no I/O, no randomness. A record is a function of the customer's
-// events and of the [Calendar]. The same events give the same bytes on every machine, because
+// The package is pure: no clock, no I/O, no randomness. The same log gives the same bytes on every
+// machine, because
 //
 //   - money is an integer of ten-thousandths, and sums saturate instead of overflowing;
 //   - products of floats are wrapped in float64(), so that no compiler fuses them with a sum;
 //   - no result depends on the order of a map.
 //
-// # Facts only
+// The same events in another order give the same history and features, in other bytes.
 //
-// A customer's record depends on what happened, not on how often or in which order it was reported.
-// So it keeps facts, above all the recent orders one by one. What follows from them is computed
-// when it is needed: the order that a refund reduces, the sums of a day, the gaps between shopping
-// days. A late order, a correction, a void and a merge of two customers are then the same
-// operation: put an order in, or take it out.
+// # The order history
 //
-// Each event has a key, a hash of its kind and ID, and a digest of its content. An event with a
-// known key is a repeat if the record had that content before, and a correction otherwise.
+// A customer keeps every order and refund with its lines, however old. Each is an item with all the
+// versions that were reported. An event changes the history in four steps:
 //
-// # What leaves a record
+//	item.go     which version of the item applies: repeat, correction, void, restatement
+//	settle.go   which orders the refunds reduce
+//	summary.go  the totals and shopping days from which features are computed
+//	ledger.go   which pages have to be written, and the [Changes] for the warehouse
 //
-// Orders leave the record, whole days at a time, when they are more than [KeptDays] older than the
-// newest order and not on one of the last [SequenceDays] shopping days. Their amounts go into
-// totals. Two things remain of each, so that repeats and shopping days stay exact: six bytes with
-// the key and a short digest, and the day as its distance to the one before. A correction of such
-// an order is [TooLate].
+// Older items lie in pages (pages.go), so the usual event costs the same however long the history
+// is. A refund that names no order, a retract and a merge read the whole history.
 //
+// # Other events
+//
+// Views and cart changes are kept for some days, so that repeats count once, and then only counted.
 // Age is measured against the newest event that ever arrived, never against a clock, so that the
-// order of arrival leaves no trace. Two bounds protect memory from an ID that a till uses for all
-// its customers: a day with more than [BusyOrders] orders becomes one entry with their sums, and
-// the keys of very many orders move to records of their own, the [Pages].
+// order of arrival leaves no trace.
 //
 // # Layout
 //
-// Nearly every event is new, and the newest of its customer. So the orders are the last section of
-// a record, departments have bits in the order in which they appear, and extend adds an event to
-// the bytes in place: nothing that is there changes. All other events take the long way: decode the
-// record into a person, change that, encode it again.
-//
-// A processor waits longer for memory than it computes, and a shop pays for that memory. So all
-// sections lie in one piece without pointers, what an event reads is at the start and at the end,
-// and what few customers have takes no bytes in the records of the others: refunds and consents,
-// what has left, the numbers of orders, and amounts beyond 429,496.
-//
-// A state has one encoding: [Load] refuses a record that would be encoded differently. So bytes can
-// be compared instead of meanings. Only what orders needed that have left stays until the next long
-// way: see [Record.Tidy].
+// A processor waits longer for memory than it computes. So a record is one piece without pointers,
+// and data that few customers have take no bytes in the records of the others. Nearly every event
+// is new and belongs to the customer's newest day: extend.go adds it to the bytes in place. All
+// other events decode the record into a person, change that, and encode it again.
 package behavior

@@ -1,6 +1,7 @@
 package behavior
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/bits"
@@ -31,15 +32,17 @@ const (
 	Erase
 	Void
 	Consent
+	Custom
+	Retract
 
 	// Kinds is the length of a table that has a place for each kind.
-	Kinds = Consent + 1
+	Kinds = Retract + 1
 )
 
 var kindNames = [Kinds]string{
 	Purchase: "purchase", Refund: "refund", PageView: "page_view", CartAdd: "cart_add", CartRemove: "cart_remove",
 	CampaignReceived: "campaign_received", CouponRedeemed: "coupon_redeemed", Profile: "profile", Identify: "identify", Erase: "erase",
-	Void: "void", Consent: "consent",
+	Void: "void", Consent: "consent", Custom: "custom", Retract: "retract",
 }
 
 // String returns the protobuf name of the kind: "page_view".
@@ -58,78 +61,82 @@ func kindOf(name string) Kind {
 // Attribute is an attribute of a customer's profile. An event with an empty Value removes it.
 type Attribute struct{ Key, Value string }
 
-// Event is the flat form of an event, for [Apply]. [Flatten] reuses the memory of its slices, so
-// one Event can serve for many.
+// Line is a line item of an event.
+type Line = messages.ScannedLine
+
+// Event is the flat form of an event, for [Env.Apply]. [Flatten] reuses the memory of its slices,
+// so one Event can serve for many. Its strings are valid as long as the message that they come from.
+// Money is in ten-thousandths of the currency, times are in Unix milliseconds.
 type Event struct {
-	// ID is the [EventID] of the event's ID. With the kind it identifies the event among the events of
-	// its customer.
-	ID uint64
-	// Digest is a hash of the content, without revision, producer and sequence. Two events with the
-	// same content have the same digest, however they were encoded.
+	// ID is the [EventID] of EventID. With the kind it identifies the event among the events of its
+	// customer.
+	ID      uint64
+	EventID string
+	// Digest is a hash of the content, without revision, producer, sequence and import. Two events
+	// with the same content have the same digest, however they were encoded.
 	Digest uint32
 	// Revision orders the versions of an event. Flatten sets 1 where the event has none.
 	Revision uint32
-	// Time is the event's time, in Unix milliseconds.
-	Time int64
-	Kind Kind
+	Time     int64
+	Kind     Kind
 	// Voids is the kind of the event that a void withdraws.
 	Voids Kind
 
-	// Order is the EventID of the order's number, of a purchase and of the order that a refund
-	// names. 0 means the event's own ID for a purchase, and none for a refund.
-	Order uint64
-	// Spend is the total of a purchase or the amount of a refund; Discount is the discount of a
-	// purchase. Both are in ten-thousandths of the currency.
-	Spend, Discount int64
-	// Departments has the [Department] of each line that names one. It may have duplicates.
-	Departments []uint32
-	// Names and Amounts are the department names of those lines and what the lines cost, in
-	// ten-thousandths. Records do not use them; metrics do. The names are valid as long as the
-	// message that they come from.
-	Names   []string
-	Amounts []int64
+	// Import is a hash of the ID of the import that the event belongs to, or that a retract names; 0
+	// for a live event. AsOf says how new the event is: the time of the export, or when the event
+	// was accepted. 0 means Time.
+	Import uint64
+	AsOf   int64
 
-	// Campaign is the [Department] of a received campaign's type, Until its end in Unix milliseconds;
-	// 0 for none. Until is also the end of a consent.
-	Campaign uint32
-	Until    int64
+	// Number is the number of an order, or the one that a refund names, and Order its [EventID].
+	// They are empty and 0 if the number is the order's own ID, or if the refund names none.
+	Order                  uint64
+	Number, Store, Channel string
+	// Spend is the total of a purchase, with Shipping and Tax, or the amount of a refund.
+	Spend, Discount, Shipping, Tax int64
+	Lines                          []Line
 
-	// Attributes come from a profile event, sorted by key. Name is the customer ID of an identify
-	// event, or the purpose of a consent. Their strings are valid as long as the message that they
-	// come from.
+	// Name is the customer ID of an identify event, the purpose of a consent, the ID of a campaign or
+	// of a product in the cart, or the name of a custom event.
+	Name string
+	// Until is the end of a campaign or a consent; 0 for none.
+	Until   int64
+	Granted bool
+	// Quantity is the quantity of a cart change, in thousandths. Value belongs to a custom event.
+	Quantity int64
+	Value    float64
+	// Attributes come from a profile event, sorted by key.
 	Attributes []Attribute
-	Name       string
-	Granted    bool
+
+	// memory is the memory of Lines, unless they belong to a scanned purchase.
+	memory []Line
+}
+
+// itemKind returns Purchase or Refund if the event is one or withdraws one, else 0.
+func (e *Event) itemKind() Kind {
+	kind := e.Kind
+	if kind == Void {
+		kind = e.Voids
+	}
+	if kind != Purchase && kind != Refund {
+		return 0
+	}
+	return kind
 }
 
 // EventID returns a hash of an ID: xxhash64.
 func EventID(id string) uint64 { return xxhash.Sum64String(id) }
 
-// Department returns the form in which records store the name of a department or of a campaign's
-// type: the low 32 bits of xxhash64.
+// Department returns the form in which records store the name of a department: the low 32 bits of
+// xxhash64.
 func Department(name string) uint32 { return uint32(xxhash.Sum64String(name)) }
 
 // keyMask keeps the bits of a key.
 const keyMask = 1<<40 - 1
 
-// orderNumber is the kind of the keys of order numbers.
-const orderNumber = Kinds
-
-// keyOf returns the key under which records store an event: 40 bits of its ID, changed by the kind.
-// So the same ID has different keys for a purchase and a refund. Only the lowest bits are the same:
-// see pageOf.
-func keyOf(kind Kind, id uint64) uint64 {
-	return (id ^ uint64(kind)*0x9E3779B9<<pageBits) & keyMask
-}
-
-// numberKey returns the key of a purchase's order number, which is the event's ID where it names
-// none.
-func (e *Event) numberKey() uint64 {
-	if e.Order == 0 {
-		return keyOf(orderNumber, e.ID)
-	}
-	return keyOf(orderNumber, e.Order)
-}
+// keyOf returns the key under which records store a touch or a note: 40 bits of its ID, changed by
+// the kind.
+func keyOf(kind Kind, id uint64) uint64 { return (id ^ uint64(kind)*0x9E3779B9<<10) & keyMask }
 
 // clampMoney limits an amount to what a record can hold. The validator accepts no other.
 func clampMoney(v int64) int64 { return max(0, min(v, maxMoney)) }
@@ -156,48 +163,39 @@ func Flatten(ev *footfallv1.Event, into *Event) error {
 	if ev.GetTime() == nil {
 		return &messages.FieldError{Field: "time", Reason: "is required"}
 	}
-	into.ID = EventID(ev.EventId)
-	into.Time = millis(ev.Time)
+	into.ID, into.EventID, into.Time = EventID(ev.EventId), ev.EventId, millis(ev.Time)
 	if ev.Revision != nil {
 		into.Revision = *ev.Revision
+	}
+	if from := ev.Import; from != nil {
+		into.Import, into.AsOf = EventID(from.GetId())|1, max(1, from.GetAsOf().AsTime().UnixMilli())
 	}
 	var content uint64
 	switch k := ev.Kind.(type) {
 	case *footfallv1.Event_Purchase:
-		into.Kind = Purchase
-		lines, err := into.lines(k.Purchase.GetLines())
-		if err != nil {
-			return err
-		}
-		into.order(k.Purchase.GetBasketId(), k.Purchase.GetStoreId(), lines)
-		return nil
+		return into.flattenPurchase(k.Purchase)
 	case *footfallv1.Event_Refund:
-		into.Kind = Refund
-		amount, err := messages.ParseMoney(k.Refund.GetAmount())
-		if err != nil {
-			return &messages.FieldError{Field: "refund.amount", Reason: err.Error()}
-		}
-		into.Spend = amount
-		if id := k.Refund.GetBasketId(); id != "" {
-			into.Order = EventID(id)
-		}
-		content = text(into.Order^mix(uint64(amount)), k.Refund.GetReason())
+		return into.flattenRefund(k.Refund)
+	case *footfallv1.Event_Custom:
+		into.Kind, into.Name, into.Value = Custom, k.Custom.GetName(), k.Custom.GetValue()
+		content = text(math.Float64bits(into.Value), into.Name)
+	case *footfallv1.Event_Retract:
+		into.Kind, into.Import = Retract, EventID(k.Retract.GetImportId())|1
+		content = into.Import
 	case *footfallv1.Event_PageView:
 		into.Kind = PageView
 		content = text(text(text(0, k.PageView.GetUrl()), k.PageView.GetProductId()), k.PageView.GetDepartment())
 	case *footfallv1.Event_CartAdd:
-		into.Kind, content = CartAdd, cartContent(k.CartAdd)
+		into.Kind, content = CartAdd, into.flattenCart(k.CartAdd)
 	case *footfallv1.Event_CartRemove:
-		into.Kind, content = CartRemove, cartContent(k.CartRemove)
+		into.Kind, content = CartRemove, into.flattenCart(k.CartRemove)
 	case *footfallv1.Event_CampaignReceived:
 		into.Kind = CampaignReceived
 		if ends := k.CampaignReceived.GetEnds(); ends != nil {
 			into.Until = millis(ends)
 		}
-		if t := k.CampaignReceived.GetCampaignType(); t != "" {
-			into.Campaign = Department(t)
-		}
-		content = text(mix(uint64(into.Campaign)+uint64(into.Until)<<20), k.CampaignReceived.GetCampaignId())
+		into.Name = k.CampaignReceived.GetCampaignId()
+		content = text(text(mix(uint64(into.Until)), k.CampaignReceived.GetCampaignType()), into.Name)
 	case *footfallv1.Event_CouponRedeemed:
 		into.Kind = CouponRedeemed
 		content = text(text(text(0, k.CouponRedeemed.GetCouponId()), k.CouponRedeemed.GetCampaignId()), k.CouponRedeemed.GetBasketId())
@@ -237,80 +235,107 @@ func Flatten(ev *footfallv1.Event, into *Event) error {
 	return nil
 }
 
-func cartContent(c *footfallv1.CartChange) uint64 {
-	return text(text(mix(uint64(c.GetQuantity())<<10|uint64(c.GetQuantityThousandths())), c.GetProductId()), c.GetDepartment())
+// flattenCart converts a cart change and returns a hash of it.
+func (e *Event) flattenCart(c *footfallv1.CartChange) uint64 {
+	e.Name, e.Quantity = c.GetProductId(), int64(c.GetQuantity())*piece+int64(c.GetQuantityThousandths())
+	return text(text(mix(uint64(e.Quantity)), e.Name), c.GetDepartment())
 }
 
-// FlattenScanned converts a scanned purchase.
+func (e *Event) flattenPurchase(p *footfallv1.Purchase) (err error) {
+	e.Kind, e.Store, e.Channel = Purchase, p.GetStoreId(), p.GetChannel()
+	if e.Shipping, err = parseMoney(cmp.Or(p.GetShipping(), "0"), "purchase.shipping"); err != nil {
+		return err
+	}
+	if e.Tax, err = parseMoney(cmp.Or(p.GetTax(), "0"), "purchase.tax"); err != nil {
+		return err
+	}
+	if err := e.flattenLines(p.GetLines(), "purchase"); err != nil {
+		return err
+	}
+	e.completeOrder(p.GetBasketId())
+	return nil
+}
+
+func (e *Event) flattenRefund(r *footfallv1.Refund) (err error) {
+	e.Kind, e.Number = Refund, r.GetBasketId()
+	if e.Spend, err = parseMoney(r.GetAmount(), "refund.amount"); err != nil {
+		return err
+	}
+	if err := e.flattenLines(r.GetLines(), "refund"); err != nil {
+		return err
+	}
+	if e.Number != "" {
+		e.Order = EventID(e.Number)
+	}
+	e.digest(text(e.Order^mix(uint64(e.Spend)), r.GetReason()) + hashLines(e.Lines))
+	return nil
+}
+
+// FlattenScanned converts a scanned purchase. The event shares the purchase's lines.
 func FlattenScanned(p *messages.ScannedPurchase, into *Event) {
 	into.reset()
-	into.ID = EventID(p.EventID)
-	into.Time = millisOf(p.Seconds, p.Nanos)
-	into.Kind, into.Revision = Purchase, p.Revision
-	var lines uint64
-	for i := range p.Lines {
-		lines += into.line(&p.Lines[i])
-	}
-	into.order(p.BasketID, p.StoreID, lines)
+	into.ID, into.EventID, into.Time = EventID(p.EventID), p.EventID, millisOf(p.Seconds, p.Nanos)
+	into.Kind, into.Revision, into.Lines = Purchase, p.Revision, p.Lines
+	into.Store, into.Channel, into.Shipping, into.Tax = p.StoreID, p.Channel, p.Shipping, p.Tax
+	into.completeOrder(p.BasketID)
 }
 
 // reset empties the event and keeps its memory.
-func (e *Event) reset() {
-	*e = Event{Revision: 1, Departments: e.Departments[:0], Names: e.Names[:0], Amounts: e.Amounts[:0], Attributes: e.Attributes[:0]}
-}
+func (e *Event) reset() { *e = Event{Revision: 1, memory: e.memory[:0], Attributes: e.Attributes[:0]} }
 
 // digest sets the digest from a hash of the content beside the time.
 func (e *Event) digest(content uint64) {
 	e.Digest = uint32(mix(content+uint64(e.Time)*0x9E3779B97F4A7C15) >> 32)
 }
 
-// order completes a purchase. lines is the sum of the hashes of its lines.
-func (e *Event) order(number, store string, lines uint64) {
-	if number != "" {
-		if id := EventID(number); id != e.ID {
-			e.Order = id
-		}
+// completeOrder sets the number, the sums and the digest of a purchase.
+func (e *Event) completeOrder(number string) {
+	if number != "" && number != e.EventID {
+		e.Number, e.Order = number, EventID(number)
 	}
-	e.digest(text(lines+e.Order, store))
+	e.Spend = e.Shipping + e.Tax
+	for i := range e.Lines {
+		e.Spend, e.Discount = addSaturated(e.Spend, e.Lines[i].Amount), addSaturated(e.Discount, e.Lines[i].Discount)
+	}
+	charges := uint64(e.Shipping)*0xC2B2AE3D27D4EB4F + uint64(e.Tax)*0x165667B19E3779F9
+	e.digest(text(text(hashLines(e.Lines)+e.Order+charges, e.Store)+1, e.Channel))
 }
 
-// lines adds up the lines of a purchase and returns the sum of their hashes.
-func (e *Event) lines(lines []*footfallv1.Line) (sum uint64, err error) {
+// flattenLines converts the lines of an event of a kind.
+func (e *Event) flattenLines(lines []*footfallv1.Line, kind string) error {
 	for i, l := range lines {
-		flat := messages.ScannedLine{
-			ProductID: l.GetProductId(), Department: l.GetDepartment(),
-			Quantity: l.GetQuantity(), Thousandths: l.GetQuantityThousandths(),
+		flat := Line{ProductID: l.GetProductId(), Department: l.GetDepartment(), Quantity: l.GetQuantity(), Thousandths: l.GetQuantityThousandths()}
+		var err error
+		field := "amount"
+		if flat.Amount, err = messages.ParseMoney(l.GetAmount()); err == nil && l.GetDiscount() != "" {
+			field = "discount"
+			flat.Discount, err = messages.ParseMoney(l.GetDiscount())
 		}
-		if flat.Amount, err = messages.ParseMoney(l.GetAmount()); err != nil {
-			return 0, lineFault(i, "amount", err)
+		if err != nil {
+			return &messages.FieldError{Field: fmt.Sprintf("%s.lines[%d].%s", kind, i, field), Reason: err.Error()}
 		}
-		if d := l.GetDiscount(); d != "" {
-			if flat.Discount, err = messages.ParseMoney(d); err != nil {
-				return 0, lineFault(i, "discount", err)
-			}
-		}
-		sum += e.line(&flat)
+		e.memory = append(e.memory, flat)
 	}
-	return sum, nil
+	e.Lines = e.memory
+	return nil
 }
 
-// line adds a line to the sums and returns a hash of it.
-func (e *Event) line(l *messages.ScannedLine) uint64 {
-	e.Spend = addSaturated(e.Spend, l.Amount)
-	e.Discount = addSaturated(e.Discount, l.Discount)
-	hash := uint64(l.Amount)*0x9E3779B97F4A7C15 ^ uint64(l.Discount)*0xC2B2AE3D27D4EB4F ^ (uint64(l.Quantity)<<10|uint64(l.Thousandths))*0x165667B19E3779F9
-	if l.Department != "" {
-		department := EventID(l.Department)
-		e.Departments = append(e.Departments, uint32(department))
-		e.Names = append(e.Names, l.Department)
-		e.Amounts = append(e.Amounts, l.Amount)
-		hash ^= department
+// hashLines returns a hash of lines that does not depend on their order.
+func hashLines(lines []Line) (sum uint64) {
+	for i := range lines {
+		l := &lines[i]
+		hash := uint64(l.Amount)*0x9E3779B97F4A7C15 ^ uint64(l.Discount)*0xC2B2AE3D27D4EB4F ^ uint64(quantityOf(l))*0x165667B19E3779F9
+		sum += mix(text(text(hash, l.Department)+1, l.ProductID))
 	}
-	return mix(text(hash, l.ProductID))
+	return sum
 }
 
-func lineFault(i int, field string, err error) error {
-	return &messages.FieldError{Field: fmt.Sprintf("purchase.lines[%d].%s", i, field), Reason: err.Error()}
+func parseMoney(amount, field string) (int64, error) {
+	v, err := messages.ParseMoney(amount)
+	if err != nil {
+		return 0, &messages.FieldError{Field: field, Reason: err.Error()}
+	}
+	return v, nil
 }
 
 func millis(t *timestamppb.Timestamp) int64 { return millisOf(t.Seconds, t.Nanos) }

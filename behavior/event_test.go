@@ -51,14 +51,18 @@ func TestFlatten(t *testing.T) {
 			{Department: "GROCERY", Amount: "1.25", Discount: "0.75"},
 		}}), Event{
 			Kind: Purchase, Spend: 47_500, Discount: 7_501,
-			Departments: []uint32{Department("PASTRY"), Department("GROCERY")},
+			Lines: []Line{
+				{Department: "PASTRY", Quantity: 2, Amount: 5000, Discount: 1}, {Amount: 30_000, Quantity: 1}, {Department: "GROCERY", Amount: 12_500, Discount: 7500},
+			},
 		}},
-		{event(&footfallv1.Purchase{Lines: []*footfallv1.Line{{Amount: "0", Quantity: 1 << 31}, {Amount: "0", Quantity: 9}}}), Event{Kind: Purchase}},
+		{event(&footfallv1.Purchase{Lines: []*footfallv1.Line{{Amount: "1"}}, BasketId: "n", StoreId: "s", Channel: "web", Shipping: "2", Tax: "0.5"}), Event{
+			Kind: Purchase, Order: EventID("n"), Number: "n", Store: "s", Channel: "web", Spend: 35_000, Shipping: 20_000, Tax: 5000, Lines: []Line{{Amount: 10_000}},
+		}},
 		{event(&footfallv1.Refund{Amount: "12.34"}), Event{Kind: Refund, Spend: 123_400}},
 		{event(&footfallv1.PageView{}), Event{Kind: PageView}},
-		{cartAdd, Event{Kind: CartAdd}},
-		{cartRemove, Event{Kind: CartRemove}},
-		{event(&footfallv1.CampaignReceived{CampaignId: "c", Ends: timestamppb.New(at.Add(time.Hour))}), Event{Kind: CampaignReceived, Until: ms + hour}},
+		{cartAdd, Event{Kind: CartAdd, Name: "p"}},
+		{cartRemove, Event{Kind: CartRemove, Name: "p"}},
+		{event(&footfallv1.CampaignReceived{CampaignId: "c", Ends: timestamppb.New(at.Add(time.Hour))}), Event{Kind: CampaignReceived, Until: ms + hour, Name: "c"}},
 		{event(&footfallv1.CouponRedeemed{CouponId: "c"}), Event{Kind: CouponRedeemed}},
 		{event(&footfallv1.Profile{Attributes: map[string]string{"b": "2", "a": "1", "c": ""}}), Event{Kind: Profile, Attributes: []Attribute{{"a", "1"}, {"b", "2"}, {"c", ""}}}},
 		{event(&footfallv1.Identify{KnownAs: "anna"}), Event{Kind: Identify, Name: "anna"}},
@@ -66,21 +70,17 @@ func TestFlatten(t *testing.T) {
 	} {
 		t.Run(c.want.Kind.String(), func(t *testing.T) {
 			// Flatten must overwrite everything that the last event has left.
-			got := Event{Departments: []uint32{1, 2, 3}, Names: []string{"x"}, Amounts: []int64{9}, Attributes: []Attribute{{"x", "y"}}, Spend: 1, Discount: 2, Digest: 3, Until: 4, Name: "z"}
+			got := Event{Lines: linesOf(1), Import: 5, Attributes: []Attribute{{"x", "y"}}, Spend: 1, Discount: 2, Digest: 3, Until: 4, Name: "z"}
 			require.NoError(t, Flatten(c.ev, &got))
 			require.NotZero(t, got.Digest)
 			c.want.ID, c.want.Time, c.want.Revision, c.want.Digest = id, ms, 1, got.Digest
-			require.ElementsMatch(t, c.want.Departments, got.Departments)
-			require.Len(t, got.Amounts, len(got.Departments))
-			require.Len(t, got.Names, len(got.Departments))
-			for i, name := range got.Names {
-				require.Equal(t, Department(name), got.Departments[i])
-			}
+			c.want.EventID = "e"
+			require.ElementsMatch(t, c.want.Lines, got.Lines)
 			require.Len(t, got.Attributes, len(c.want.Attributes))
 			if len(c.want.Attributes) > 0 {
 				require.Equal(t, c.want.Attributes, got.Attributes)
 			}
-			c.want.Departments, c.want.Attributes, got.Departments, got.Attributes, got.Names, got.Amounts = nil, nil, nil, nil, nil, nil
+			c.want.Lines, c.want.Attributes, got.Lines, got.Attributes, got.memory = nil, nil, nil, nil, nil
 			require.Equal(t, c.want, got)
 		})
 	}
@@ -112,13 +112,14 @@ func TestFlattenScanned(t *testing.T) {
 		FlattenScanned(&scanned, &got)
 		want := Event{Attributes: []Attribute{}}
 		require.NoError(t, Flatten(ev, &want))
+		want.memory = nil
 		require.Equal(t, want, got)
 	}
 }
 
 func TestFlattenDoesNotAllocate(t *testing.T) {
 	ev, into, cal := benchEvent(0, 1), Event{}, NewCalendar(time.UTC)
-	rec := make(Record, 0, 4096)
+	rec := make(Record, 0, 1<<17)
 	require.NoError(t, Flatten(ev, &into))
 	n, snapshot := int64(0), Snapshot{}
 	require.Zero(t, testing.AllocsPerRun(200, func() {

@@ -1,75 +1,43 @@
 package behavior
 
 import (
-	"cmp"
 	"encoding/binary"
-	"slices"
 )
 
-// Nearly all events are the newest of their customer, and new. extend adds them to the record's
-// bytes, which takes a tenth of the time of decoding it.
+// Nearly all events are new, and belong to the newest day of their customer. extend adds them to
+// the record's bytes, which takes a tenth of the time of decoding it.
 
 // extend adds an event in place. ok is false, and nothing has changed, if the event needs a closer
-// look. That depends on record and event only, so that every node takes the same way.
-func (r Record) extend(ev *Event, at stamp, pages Pages) (_ Record, ok bool) {
-	if ev.Revision > 1 {
+// look. That depends on the customer and the event only, so that every node takes the same path.
+func (e *Env) extend(r Record, ev *Event, at stamp) (_ Record, ok bool) {
+	switch {
+	case r.hasFlag(flagRedirect):
 		return r, false
-	}
-	if len(r) == 0 {
-		if ev.Kind != Purchase {
-			return r, false
-		}
-		r = r.create(ev)
-	} else if r.head().u8(hFlags)&(flagRedirect|flagSettle) != 0 {
-		return r, false
-	}
-	switch ev.Kind {
-	case Purchase:
-		return r.extendOrders(ev, at, pages)
-	case PageView, CartAdd, CartRemove:
+	case ev.Kind == Purchase:
+		return e.extendOrders(r, ev, at)
+	case ev.Kind == PageView && ev.Revision <= 1 && len(r) > 0 && !r.hasFlag(flagChanges):
 		return r.extendTouches(ev, at)
 	default:
 		return r, false
 	}
 }
 
-// create makes a record without events, whose form suits a purchase.
-func (r Record) create(ev *Event) Record {
-	r = r.open(0, headerSize)
-	clear(r)
-	h := r.head()
-	h.setU8(hVersion, recordVersion)
-	h.setU8(hWords, 1)
-	h.setI32(hNewestDay, noDay)
-	h.setI32(hNewestOrder, noDay)
-	form := 0
-	if ev.Order != 0 {
-		form |= formNumbers
-	}
-	if max(ev.Spend, ev.Discount) > shortAmount {
-		form |= formLong
-	}
-	h.setU8(hForm, form)
-	return r
-}
+// touchKind is the offset of the kind in an encoded touch.
+const touchKind = 11
 
 func touchAt(b []byte) stamp { return stamp(binary.LittleEndian.Uint64(b) & (1<<48 - 1) >> 3) }
 
-// agesTouches reports whether an event of a day may let touches, campaigns or redemptions leave the
-// record.
+// agesTouches reports whether an event of a day lets touches leave the record.
 func (r Record) agesTouches(day int32) bool {
 	h := r.head()
-	if h.u8(hFlags)&flagDated == 0 && (h.u32(hTouches) == 0 || touchAt(r[h.touchesAt():]).day() >= day-TouchDays) {
-		return false
-	}
-	return day > h.i32(hNewestDay)
+	return h.u32(hTouches) > 0 && touchAt(r[h.touchesAt():]).day() < day-TouchDays
 }
 
 func (r Record) extendTouches(ev *Event, at stamp) (Record, bool) {
 	h := r.head()
-	n, from, to := int(h.u32(hTouches)), h.touchesAt(), h.ordersAt()
+	n, from, to := int(h.u32(hTouches)), h.touchesAt(), h.oldDaysAt()
 	newest := max(h.i32(hNewestDay), at.day())
-	if at.day() < newest-TouchDays || n > 0 && at <= touchAt(r[to-touchSize:]) || newest > h.i32(hNewestDay) && h.u8(hFlags)&flagDated != 0 {
+	if at.day() < newest-TouchDays || n > 0 && at <= touchAt(r[to-touchSize:]) {
 		return r, false
 	}
 	key := keyOf(ev.Kind, ev.ID)
@@ -89,10 +57,9 @@ func (r Record) extendTouches(ev *Event, at stamp) (Record, bool) {
 		r = r[:from+copy(r[from:], r[from+leave*touchSize:])]
 		to -= leave * touchSize
 	}
-	r = r.open(to, touchSize)
-	e := entry{at: at, revision: ev.Revision}
-	binary.LittleEndian.PutUint64(r[to:], e.pack()|key<<48)
-	binary.LittleEndian.PutUint64(r[to+8:], key>>16|uint64(ev.Kind)<<24|uint64(ev.Digest)<<32)
+	r = r.splice(to, 0, touchSize)
+	t := touch{entry{at, key, ev.Digest, ev.Revision}, ev.Kind}
+	t.put(r[to:])
 	h = r.head()
 	h.setU32(hTouches, uint32(n-leave+1))
 	h.setI32(hNewestDay, newest)
@@ -106,7 +73,7 @@ func (r Record) leaveTouches(touches []byte) bool {
 	totals := r.part(partActivity).b
 	of := func(touch []byte) []byte {
 		for b := totals; len(b) > 0; b = b[activitySize:] {
-			if b[0] == touch[11] {
+			if b[0] == touch[touchKind] {
 				return b
 			}
 		}
@@ -119,7 +86,7 @@ func (r Record) leaveTouches(touches []byte) bool {
 	}
 	for b := touches; len(b) > 0; b = b[touchSize:] {
 		total := of(b)
-		old := partsReader{b: total[1:]}
+		old := reader{b: total[1:]}
 		a := old.activity()
 		a.add(touchAt(b))
 		appendActivity(total[:1], a) // in place
@@ -127,92 +94,137 @@ func (r Record) leaveTouches(touches []byte) bool {
 	return true
 }
 
-// extendOrders adds a purchase.
-func (r Record) extendOrders(ev *Event, at stamp, pages Pages) (Record, bool) {
-	h := r.head()
-	f := h.form()
-	paid, discount := clampMoney(ev.Spend), clampMoney(ev.Discount)
-	if ev.Order != 0 && !f.numbers || uint64(max(paid, discount)) > f.limit {
-		return r, false
-	}
-	n, day, last := int(h.u32(hOrders)), at.day(), int32(noDay)
-	if day < h.i32(hNewestOrder) || r.agesTouches(day) {
-		return r, false
-	}
-	orders := orderView(r[len(r)-n*f.stride:])
-	if n > 0 {
-		newest := f.last(orders)
-		last = newest.at().day()
-		if at <= newest.at() || day == last && (newest.busy() || n >= BusyOrders && orders[(n-BusyOrders)*f.stride:].at().day() == day) {
-			return r, false
-		}
-	} else if h.i32(hNewestOrder) != noDay { // all orders were withdrawn
-		return r, false
-	}
-	key, paged := keyOf(Purchase, ev.ID), r.Paged()
-	if paged && pages == nil || r.knows(key, orders, f.stride, pages) {
-		return r, false
-	}
-	if _, keys, _ := r.left(); len(keys) > maxKeys*keySize { // so many move to pages
-		return r, false
-	}
-	leave, days := 0, h.u16(hShopDays)
-	if day != last {
-		var ok bool
-		if leave, days, ok = r.oldDays(orders, f.stride, day, days+1); !ok {
-			return r, false
-		}
-	}
+// extendOrders adds a new order of the last shopping day or of a later one, which no refund
+// concerns.
+func (e *Env) extendOrders(r Record, ev *Event, at stamp) (Record, bool) {
+	day, last := at.day(), int32(noDay)
 	var m marks
-	if !m.set(r, ev.Departments) {
-		return r, false
-	}
-
-	if leave > 0 {
-		r = r.leaveOrders(leave)
+	if len(r) == 0 {
+		if !m.set(emptyHeader[:], ev.Lines) {
+			return r, false
+		}
+		r = r.replace(0, 0, emptyHeader[:])
+	} else {
+		if v := r.View(); len(v.rows) > 0 {
+			newest := v.last(v.rows)
+			if last = newest.at().day(); day < last || day == last && newest.orders() >= SharedOrders && !r.Shared() {
+				return r, false
+			}
+		}
+		if r.agesTouches(day) || !e.isUnrelated(r, ev, day) || !m.set(r, ev.Lines) {
+			return r, false
+		}
 	}
 	if added := m.added(); len(added) > 0 {
-		known := r.head().u16(hDepartments)
-		at := headerSize + 4*known
-		r = r.open(at, 4*len(added))
+		at := r.head().partsAt()
+		r = r.splice(at, 0, 4*len(added))
 		for i, name := range added {
 			binary.LittleEndian.PutUint32(r[at+4*i:], name)
 		}
-		r.head().setU16(hDepartments, known+len(added))
+		r.head().setU16(hDepartments, r.head().u16(hDepartments)+len(added))
 	}
-	size := len(r)
-	r = r.open(size, f.stride)
-	e := entry{at: at, revision: ev.Revision}
-	f.put(orderView(r[size:]), e.pack(), key, ev.Digest, paid, discount, m.mask[:f.words], ev.numberKey())
-	h = r.head()
-	if last != noDay && day != last {
-		h.setF64(hGap, ewma(h.f64(hGap), day-last))
+	if day != last {
+		r = r.addRow(last, day)
 	}
-	h.setU16(hShopDays, days)
-	h.setU32(hOrders, uint32(n-leave+1))
-	h.setI32(hNewestDay, max(h.i32(hNewestDay), day))
-	h.setI32(hNewestOrder, day)
-	h.setI64(hLastEvent, max(h.i64(hLastEvent), ev.Time))
-	if paged {
-		addToPages(pages, ev)
+	versions := [1]version{versionOf(ev, at, e.content)}
+	r.addToLastRow(&versions[0], &m)
+	e.content, e.item = versions[0].content, appendItem(e.item[:0], &item{id: ev.ID, kind: Purchase, versions: versions[:]})
+	if r = r.replace(len(r), 0, e.item); !e.fillsPage(len(r.items())) {
+		return r, true
 	}
-	return r, true
+	p := decoded(r)
+	defer p.release()
+	e.openLedger(p).commit(nil) // moves the items to a page
+	return p.store(r), true
 }
 
-// knows reports whether the record or its pages have the key of a purchase.
-func (r Record) knows(key uint64, orders orderView, stride int, pages Pages) bool {
-	if r.Paged() {
-		_, known := findKey(pages.Page(pageOf(key)).pageKeys(), key)
-		return known
+// isUnrelated reports whether an order is new, and no refund can reduce it.
+func (e *Env) isUnrelated(r Record, ev *Event, day int32) bool {
+	number := ev.ID
+	if ev.Order != 0 {
+		number = ev.Order
 	}
-	for at := 3; at < len(orders); at += stride {
-		if binary.LittleEndian.Uint64(orders[at:at+8])>>24 == key {
-			return true
+	for items := (reader{b: r.items()}); items.more(); {
+		b := items.bytes()
+		if b[8]&itemRefund == 0 {
+			if binary.LittleEndian.Uint64(b) == ev.ID {
+				return false
+			}
+			continue
+		}
+		var memory [1]version
+		refund := item{versions: memory[:0]}
+		if refund.decode(b); refund.version().number == number {
+			return false
 		}
 	}
-	_, keys, _ := r.left()
-	_, left := findKey(keys, key)
-	return left
+	if r.head().u32(hPartBytes) == 0 {
+		return true
+	}
+	if t := r.refundTotals(); t.unnamed > 0 && day <= t.lastUnnamedDay && !r.Shared() {
+		return false
+	}
+	if c := r.pageCounts(); c.pages > 0 {
+		for _, key := range [...]indexKey{indexKeyOf(keyOrder, ev.ID), indexKeyOf(keyRefunds, number)} {
+			for range pagesWith(e.readPage(bucketPage(c.bucketOf(key))), key) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// addRow adds an empty row for a day after the last shopping day. Rows that are no longer recent
+// become old days.
+func (r Record) addRow(last, day int32) Record {
+	h := r.head()
+	at, size, rows, leaving := h.rowsAt(), h.rowSize(), h.u16(hRows)+1, 0
+	var memory [64]byte
+	days := memory[:0]
+	for ; rows > SequenceDays; rows-- {
+		oldest := row(r[at+leaving*size:])
+		if oldest.at().day() >= day-RecentDays {
+			break
+		}
+		days = appendOldDay(days, h.i32(hLastOldDay), oldest.at().day(), oldest.orders())
+		h.setI32(hLastOldDay, oldest.at().day())
+		leaving++
+	}
+	if last != noDay {
+		h.setF64(hGap, ewma(h.f64(hGap), day-last))
+	}
+	h.setU16(hRows, rows)
+	if leaving > 0 {
+		h.setU32(hOldDays, h.u32(hOldDays)+uint32(leaving))
+		h.setU32(hOldDayBytes, h.u32(hOldDayBytes)+uint32(len(days)))
+		r = r.replace(at, leaving*size, days)
+	}
+	at = r.head().itemsAt() - size
+	r = r.splice(at, 0, size)
+	clear(r[at : at+size])
+	return r
+}
+
+// addToLastRow adds an order to the last row and to the totals.
+func (r Record) addToLastRow(v *version, m *marks) {
+	h := r.head()
+	last := row(r[h.itemsAt()-h.rowSize():])
+	if v.at > last.at() || v.at == last.at() && v.amount > h.i64(hLastPaid) {
+		h.setI64(hLastPaid, v.amount)
+	}
+	last.put(max(v.at, last.at()), last.orders()+1, last.paid()+v.amount, last.discount()+v.discount)
+	for w := range h.u8(hWords) {
+		binary.LittleEndian.PutUint32(last[rowBase+4*w:], last.mask(w)|m.mask[w])
+	}
+	if h.u16(hRows) == 1 {
+		h.setI64(hFirstDaySpend, addSaturated(h.i64(hFirstDaySpend), v.amount))
+	}
+	h.setU32(hPurchases, h.u32(hPurchases)+1)
+	h.setI64(hSpend, addSaturated(h.i64(hSpend), v.amount))
+	h.setI64(hDiscount, addSaturated(h.i64(hDiscount), v.discount))
+	h.setI64(hLastItem, max(h.i64(hLastItem), v.at.time()))
+	h.setI64(hLastEvent, max(h.i64(hLastEvent), v.at.time()))
+	h.setI32(hNewestDay, max(h.i32(hNewestDay), v.at.day()))
 }
 
 // marks is the mask of a new order, with the departments that the record does not know yet.
@@ -226,9 +238,13 @@ type marks struct {
 func (m *marks) added() []uint32 { return m.new[:m.n] }
 
 // set finds the departments in the record. It reports false if there is no room for the new ones.
-func (m *marks) set(r Record, names []uint32) bool {
+func (m *marks) set(r Record, lines []Line) bool {
 	table := r.departments()
-	for _, name := range names {
+	for i := range lines {
+		if lines[i].Department == "" {
+			continue
+		}
+		name := Department(lines[i].Department)
 		bit := findDepartment(table, name)
 		if bit >= 0 {
 			m.mask[bit>>5] |= 1 << (bit & 31)
@@ -275,126 +291,4 @@ func findDepartment(table []byte, name uint32) int {
 		return i / 4
 	}
 	return -1
-}
-
-// oldDays returns how many of the orders leave when a day becomes the newest shopping day, and how
-// many of the given days stay. ok is false if one of them is a busy day.
-func (r Record) oldDays(orders orderView, stride int, newest int32, days int) (leave, kept int, ok bool) {
-	for ; days > SequenceDays && len(orders) > 0; days-- {
-		day := orders.at().day()
-		if day >= newest-KeptDays {
-			break
-		}
-		for len(orders) > 0 && orders.at().day() == day {
-			if orders.busy() {
-				return 0, days, false
-			}
-			leave++
-			orders = orders[stride:]
-		}
-	}
-	return leave, days, true
-}
-
-// leaveOrders moves the first orders to what has left. The caller sets the number of orders.
-func (r Record) leaveOrders(n int) Record {
-	r = r.openLeft()
-	h := r.head()
-	f, paged := h.form(), r.Paged()
-	l, keys, days := r.left()
-	type newKey struct {
-		key    uint64
-		digest byte
-		at     int // where it belongs in the keys
-	}
-	var few struct { // memory for a usual day
-		keys [4]newKey
-		days [8]byte
-	}
-	newKeys, newDays := few.keys[:0], few.days[:0]
-	add := func(key uint64, digest byte) {
-		if at, known := findKey(keys, key); !known {
-			newKeys = append(newKeys, newKey{key, digest, at})
-		}
-	}
-	first, last := firstDay(days), l.i32(lDay)
-	ordersAt := h.ordersAt()
-	next := ordersAt
-	for range n {
-		o := orderView(r[next : next+f.stride])
-		next += f.stride
-		paid, day := f.paid(o), o.at().day()
-		l.setU32(lOrders, l.u32(lOrders)+1)
-		l.setU32(lPurchases, l.u32(lPurchases)+1)
-		l.setI64(lSpend, addSaturated(l.i64(lSpend), paid))
-		l.setI64(lDiscount, addSaturated(l.i64(lDiscount), f.discount(o)))
-		if last == noDay {
-			first = day
-			newDays = binary.AppendUvarint(newDays, uint64(day+stampBias))
-		} else if day != last {
-			newDays = binary.AppendUvarint(newDays, uint64(day-last))
-			l.setF64(lGap, ewma(l.f64(lGap), day-last))
-		}
-		if last = day; day == first {
-			l.setI64(lFirstDaySpend, addSaturated(l.i64(lFirstDaySpend), paid))
-		}
-		if paged {
-			continue // the pages have its keys
-		}
-		add(o.key(), shortDigest(o.digest()))
-		if number := f.number(o); number != rekey(o.key(), Purchase, orderNumber) {
-			add(number, 0)
-		}
-	}
-	l.setI32(lDay, last)
-	if len(newKeys) > 1 {
-		slices.SortFunc(newKeys, func(a, b newKey) int { return cmp.Compare(a.key, b.key) })
-		newKeys = slices.CompactFunc(newKeys, func(a, b newKey) bool { return a.key == b.key })
-	}
-
-	// The sections grow into the memory of the orders: keys and days take less than they did. The
-	// last section moves first.
-	keysAt, partsAt, more := h.leftAt()+headerSize, h.partsAt(), keySize*len(newKeys)
-	daysAt := keysAt + len(keys)
-	end := ordersAt + more + len(newDays)
-	copy(r[partsAt+more+len(newDays):], r[partsAt:ordersAt])
-	copy(r[daysAt+more:], r[daysAt:partsAt])
-	copy(r[partsAt+more:], newDays)
-	keysEnd := daysAt
-	for i, k := range slices.Backward(newKeys) {
-		at := keysAt + k.at
-		copy(r[at+keySize*(i+1):], r[at:keysEnd])
-		putLeftKey(r[at+keySize*i:], k.key, k.digest)
-		keysEnd = at
-	}
-	l.setU32(lKeys, l.u32(lKeys)+uint32(len(newKeys)))
-	h.setU32(hLeftBytes, h.u32(hLeftBytes)+uint32(more+len(newDays)))
-	return r[:end+copy(r[end:], r[next:])]
-}
-
-// openLeft makes sure that the record has a section for what has left.
-func (r Record) openLeft() Record {
-	if r.head().u32(hLeftBytes) > 0 {
-		return r
-	}
-	at := r.head().leftAt()
-	r = r.open(at, headerSize)
-	copy(r[at:], nothingLeft[:])
-	r.head().setU32(hLeftBytes, headerSize)
-	return r
-}
-
-// open inserts n bytes with arbitrary content.
-func (r Record) open(at, n int) Record {
-	size := len(r) + n
-	if size > cap(r) {
-		grown := make(Record, size, grownCapacity(size))
-		copy(grown, r[:at])
-		copy(grown[at+n:], r[at:])
-		return grown
-	}
-	tail := r[at:]
-	r = r[:size]
-	copy(r[at+n:], tail)
-	return r
 }

@@ -1,7 +1,7 @@
 package behavior
 
 import (
-	"encoding/binary"
+	"cmp"
 	"math"
 	"math/bits"
 	"slices"
@@ -105,6 +105,10 @@ const (
 // without a purchase has a recency of 84, like one whose last purchase was long ago.
 type Snapshot struct {
 	View
+	// Unlimited removes the limit of 84 days from recency, gaps and ages. The limit is for models;
+	// rules and people need the true values. Without the event, its age is then infinite.
+	Unlimited bool
+
 	at    int64
 	today int32
 
@@ -139,7 +143,7 @@ func (s *Snapshot) Load(r Record, at int64, cal *Calendar) {
 
 // Close releases the customer.
 func (s *Snapshot) Close() {
-	s.View.Close()
+	s.View = View{}
 	s.haveWindows, s.haveShopping, s.haveOffers = false, false, false
 }
 
@@ -172,29 +176,43 @@ func (s *Snapshot) Row(features, sequence []float32) {
 	}
 }
 
-// away returns the days since the last purchase; 84 without one.
-func (s *Snapshot) away() float64 {
-	if len(s.orders) > 0 {
-		return float64(max(0, s.at-s.form.last(s.orders).at().time())) / dayMillis
-	}
-	if last := s.lastDay(); last != noDay { // all later orders were withdrawn
-		return float64(max(0, s.today-last))
+// limit returns the maximum of recency, gaps and ages, in days.
+func (s *Snapshot) limit() float64 {
+	if s.Unlimited {
+		return math.Inf(1)
 	}
 	return maxAge
 }
 
-func (s *Snapshot) recency() float64 { return min(s.away(), maxAge) }
+// away returns the days since the last purchase; the limit without one.
+func (s *Snapshot) away() float64 {
+	if len(s.rows) == 0 {
+		return s.limit()
+	}
+	return float64(max(0, s.at-s.last(s.rows).at().time())) / dayMillis
+}
+
+func (s *Snapshot) recency() float64 { return min(s.away(), s.limit()) }
 
 func (s *Snapshot) gap() float64 {
 	if len(s.record) > 0 {
 		if m := s.record.head().f64(hGap); m != 0 {
-			return min(m, maxAge)
+			return min(m, s.limit())
 		}
 	}
 	return noGap
 }
 
 func (s *Snapshot) overdue() float64 { return min(s.recency()/max(s.gap(), minGap), maxOverdue) }
+
+// Overdue returns the days since the last purchase divided by [View.UsualGap], without a limit. It
+// is NaN for a customer with fewer than two shopping days.
+func (s *Snapshot) Overdue() float64 {
+	if gap := s.UsualGap(); gap > 0 {
+		return s.away() / gap
+	}
+	return math.NaN()
+}
 
 func (s *Snapshot) discountShare() float64 { return share(s.windows().discount84, s.windows().spend84) }
 
@@ -205,84 +223,62 @@ type windows struct {
 	departments28                int
 }
 
-// windows computes all windows in one pass over the orders, newest first. Each window contains the
+// windows computes all windows in one pass over the days, newest first. Each window contains the
 // narrower ones, so its sums continue theirs.
 func (s *Snapshot) windows() *windows {
 	if s.haveWindows {
 		return &s.sums
 	}
 	s.haveWindows, s.sums = true, windows{}
-	if len(s.orders) == 0 {
+	if len(s.rows) == 0 {
 		return &s.sums
 	}
-	f, today, w := &s.form, s.today, newWindow(&s.form)
-	orders := w.add(f, s.ordersUntil(today), today-7)
+	var w window
+	rows := w.add(&s.View, s.rowsUntil(s.today), s.today-7)
 	s.sums.visits7 = w.visits
-	orders = w.add(f, orders, today-28)
-	s.sums.visits28, s.sums.spend28, s.sums.departments28 = w.visits, w.spend, w.departments()
-	w.words = 0
-	w.add(f, orders, today-84)
+	rows = w.add(&s.View, rows, s.today-28)
+	s.sums.visits28, s.sums.spend28, s.sums.departments28 = w.visits, w.spend, w.departments(&s.View)
+	w.add(&s.View, rows, s.today-84)
 	s.sums.visits84, s.sums.spend84, s.sums.discount84 = w.visits, w.spend, w.discount
 	return &s.sums
 }
 
-// window has sums over orders.
+// window has sums over shopping days.
 type window struct {
 	visits          int
 	spend, discount int64
 	mask            [maxWords]uint32
-	words           int   // of the masks that are wanted
-	last            int64 // the day of the last order that was added, as in a stamp
 }
 
-func newWindow(f *form) window { return window{words: f.words, last: -1} }
-
-// add adds the orders after a day, newest first, and returns the other orders. The usual form has a
-// path of its own, which takes half the time.
-func (w *window) add(f *form, orders orderView, after int32) orderView {
-	from := uint64(max(0, after+1+stampBias)) << (stampDayBits + 3)
-	usual := f.amount == 4 && f.words == 1
-	visits, last, mask, spend, discount := w.visits, w.last, uint32(0), int64(0), int64(0)
-	at := len(orders) - f.stride
-	for ; at >= 0; at -= f.stride {
-		o := orders[at : at+orderBase+12] // of constant length, so that its parts need no checks
-		head := o.bits()
-		if head < from {
+// add adds the rows after a day, and returns the other rows.
+func (w *window) add(v *View, rows row, after int32) row {
+	from := stamp(max(0, after+1+stampBias)) << stampDayBits
+	at := len(rows) - v.size
+	for ; at >= 0; at -= v.size {
+		r := rows[at : at+rowBase+4] // of constant length, so that its parts need no checks
+		if r.at() < from {
 			break
 		}
-		day := int64(head >> (stampDayBits + 3))
-		if day != last {
-			visits++
+		w.visits, w.spend, w.discount = w.visits+1, w.spend+r.paid(), w.discount+r.discount()
+		w.mask[0] |= r.mask(0)
+		for i := 1; i < v.words; i++ {
+			w.mask[i] |= rows[at:].mask(i)
 		}
-		last = day
-		if !usual {
-			w.addAmounts(f, orders[at:])
-			continue
-		}
-		amounts := binary.LittleEndian.Uint64(o[orderBase:])
-		spend += int64(amounts & shortAmount)
-		discount += int64(amounts >> 32)
-		mask |= binary.LittleEndian.Uint32(o[orderBase+8:])
 	}
-	w.visits, w.last = visits, last
-	w.spend += spend
-	w.discount += discount
-	w.mask[0] |= mask
-	return orders[:at+f.stride]
+	return rows[:at+v.size]
 }
 
-// addAmounts adds the amounts and departments of an order.
-func (w *window) addAmounts(f *form, o orderView) {
-	w.spend += f.paid(o)
-	w.discount += f.discount(o)
-	for i := range w.words {
-		w.mask[i] |= f.mask(o, i)
-	}
-}
-
-func (w *window) departments() (n int) {
-	for _, m := range w.mask[:w.words] {
+func (w *window) departments(v *View) (n int) {
+	for _, m := range w.mask[:v.words] {
 		n += bits.OnesCount32(m)
+	}
+	return n
+}
+
+// departments returns the number of departments of a row.
+func (v *View) departments(r row) (n int) {
+	for i := range v.words {
+		n += bits.OnesCount32(r.mask(i))
 	}
 	return n
 }
@@ -342,7 +338,7 @@ func (s *Snapshot) shopping() *shopping {
 		return d
 	}
 	d.rhythm.Days = s.today - last
-	s.visited = s.appendDays(s.visited[:0])
+	s.visited = slices.AppendSeq(s.visited[:0], s.eachDay)
 	first, before := s.visited[0], s.visited[0]
 	d.count = 1
 	weights := weights()
@@ -398,38 +394,32 @@ func (s *Snapshot) offers() *offers {
 		return o
 	}
 	s.haveOffers = true
-	*o = offers{age: maxAge, redemptionAge: maxAge}
-	r := s.record
-	if len(r) == 0 || r.head().u32(hPartBytes) == 0 {
-		return o
-	}
-	age := func(ms int64) float64 { return min(float64(s.at-ms)/dayMillis, maxAge) }
+	*o = offers{age: s.limit(), redemptionAge: s.limit()}
+	age := func(ms int64) float64 { return min(float64(s.at-ms)/dayMillis, s.limit()) }
 	last := int32(noDay)
-	for id, part := range parts(r[r.head().partsAt():r.head().touchesAt()]) {
+	for id, content := range s.record.parts() {
+		part := reader{b: content}
 		switch id {
 		case partCampaigns:
-			for ; len(part) > 0; part = part[campaignSize:] {
-				at := touchAt(part)
-				if at.time() > s.at {
+			for part.more() {
+				n := part.note()
+				if n.at.time() > s.at {
 					break
 				}
 				o.received++
-				o.age = age(at.time())
-				until := int64(binary.LittleEndian.Uint64(part[13:]) >> 16)
-				if until == 0 {
-					until = at.time() + maxAge*dayMillis
-				}
-				if until < s.at || at.day() <= s.today-maxAge {
+				o.age = age(n.at.time())
+				until := cmp.Or(int64(n.number), n.at.time()+maxAge*dayMillis)
+				if until < s.at || n.at.day() <= s.today-maxAge {
 					continue
 				}
-				left := min(float64(until-s.at)/dayMillis, maxAge)
+				left := min(float64(until-s.at)/dayMillis, s.limit())
 				o.running++
 				o.longest = max(o.longest, left)
 				o.left28 += min(left, 28)
 			}
 		case partRedemptions:
-			for ; len(part) > 0; part = part[redemptionSize:] {
-				at := touchAt(part)
+			for part.more() {
+				at := part.note().at
 				if at.time() > s.at {
 					break
 				}
@@ -444,16 +434,13 @@ func (s *Snapshot) offers() *offers {
 					o.redemptionDays84++
 				}
 			}
-		case partActivity: // after both
-			for ; len(part) > 0; part = part[activitySize:] {
-				count, latest := float64(binary.LittleEndian.Uint32(part[1:])), int64(binary.LittleEndian.Uint64(part[3:])>>16)
-				switch Kind(part[0]) {
+		case partActivity: // the events beyond the length of the lists
+			for part.more() {
+				switch kind, a := Kind(part.number(1)), part.activity(); kind {
 				case CampaignReceived:
-					o.received += count
-					o.age = min(o.age, age(latest))
+					o.received += float64(a.count)
 				case CouponRedeemed:
-					o.redeemed += count
-					o.redemptionAge = min(o.redemptionAge, age(latest))
+					o.redeemed += float64(a.count)
 				default: // no offer
 				}
 			}
@@ -473,35 +460,20 @@ func (r Record) Sequence(at int64, cal *Calendar, out *[10][5]float64) {
 
 // Sequence is [Record.Sequence].
 func (s *Snapshot) Sequence(out *[10][5]float64) {
-	row := len(out)
-	if len(s.record) > 0 && s.record.head().u16(hShopDays) > 0 {
-		row = s.sequence(out)
-	}
-	for row > 0 {
-		row--
-		out[row] = [5]float64{maxAge, maxAge, 0, 0, 0}
-	}
-}
-
-// sequence fills the last rows and returns the first of them.
-func (s *Snapshot) sequence(out *[10][5]float64) (row int) {
-	orders := s.ordersUntil(s.today)
-	left, _, _ := s.record.left()
-	for row = len(out); row > 0 && len(orders) > 0; {
-		day := s.form.last(orders).at().day()
-		w := newWindow(&s.form)
-		orders = w.add(&s.form, orders, day-1)
-		gap, before := 0.0, left.i32(lDay)
-		if len(orders) > 0 {
-			before = s.form.last(orders).at().day()
+	rows := s.rowsUntil(s.today)
+	for i := len(out) - 1; i >= 0; i-- {
+		if len(rows) == 0 {
+			out[i] = [5]float64{maxAge, maxAge, 0, 0, 0}
+			continue
 		}
-		if before != noDay {
+		r := s.last(rows)
+		rows = s.withoutLast(rows)
+		day, gap := r.at().day(), 0.0
+		if before := s.dayBefore(rows); before != noDay {
 			gap = min(float64(day-before), maxAge)
 		}
-		row--
-		out[row] = [5]float64{min(float64(s.today-day), maxAge), gap, logSpend(w.spend), float64(w.departments()), share(w.discount, w.spend)}
+		out[i] = [5]float64{min(float64(s.today-day), maxAge), gap, logSpend(r.paid()), float64(s.departments(r)), share(r.discount(), r.paid())}
 	}
-	return row
 }
 
 // logSpend returns ln(1 + amount in units), and 0 if refunds exceed purchases.

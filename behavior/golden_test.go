@@ -25,18 +25,18 @@ func goldens() map[string][]Event {
 		return time.Date(2017, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli() + day*dayMillis + h*hour
 	}
 	event := func(id string, kind Kind, ms int64) Event {
-		return Event{ID: EventID(id), Digest: Department(id), Revision: 1, Kind: kind, Time: ms}
+		return Event{ID: EventID(id), EventID: id, Digest: Department(id), Revision: 1, Kind: kind, Time: ms}
 	}
 	buy := func(id string, ms, spend int64, departments ...string) Event {
 		ev := event(id, Purchase, ms)
 		ev.Spend, ev.Discount = spend, spend/10
 		for _, d := range departments {
-			ev.Departments = append(ev.Departments, Department(d))
+			ev.Lines = append(ev.Lines, Line{ProductID: "p", Department: d, Quantity: 1, Amount: spend / int64(len(departments))})
 		}
 		return ev
 	}
 	campaign, profile, consent, identify := event("c", CampaignReceived, at(2, 0)), event("p", Profile, at(4, 0)), event("n", Consent, at(4, 1)), event("i", Identify, at(6, 0))
-	campaign.Until, campaign.Campaign = at(30, 5), Department("A")
+	campaign.Until, campaign.Name = at(30, 5), "A"
 	profile.Attributes = []Attribute{{"age", "35-44"}, {"city", "Köln"}}
 	consent.Name, consent.Granted = "email", true
 	identify.Name = "anna"
@@ -60,8 +60,7 @@ func goldens() map[string][]Event {
 	return histories
 }
 
-// TestGolden compares the bytes of records with those stored under version 2, which must still
-// load.
+// TestGolden compares the bytes of records with the stored ones, which must still load.
 func TestGolden(t *testing.T) {
 	cal := NewCalendar(zone(t, "America/New_York"))
 	for name, events := range goldens() {
@@ -74,21 +73,21 @@ func TestGolden(t *testing.T) {
 			for line := range slices.Chunk(rec, 32) {
 				fmt.Fprintf(&lines, "%x\n", []byte(line))
 			}
-			path := filepath.Join("testdata", "v2_layout3_"+name+".golden")
+			path := filepath.Join("testdata", "v3_"+name+".golden")
 			if *update {
 				require.NoError(t, os.WriteFile(path, []byte(lines.String()), 0o644))
 			}
 			text, err := os.ReadFile(path)
 			require.NoError(t, err)
 			require.Equal(t, string(text), lines.String())
-			stored := golden(t, "v2_layout3_"+name)
+			stored := golden(t, "v3_"+name)
 			loaded, err := Load(stored)
 			require.NoError(t, err)
-			require.Equal(t, rec.Tidy(), loaded.Tidy())
+			require.Equal(t, rec, loaded)
 			for _, layout := range []byte{recordVersion - 1, recordVersion + 1} {
 				stored[0] = layout
 				_, err = Load(stored)
-				require.ErrorContains(t, err, fmt.Sprintf("has layout %d, this program reads only layout 3", layout))
+				require.ErrorContains(t, err, fmt.Sprintf("has layout %d, this program reads only layout 4", layout))
 			}
 		})
 	}
@@ -125,6 +124,10 @@ func FuzzLoad(f *testing.F) {
 			return
 		}
 		require.Equal(t, b, []byte(rec))
+		if rec.Paged() || rec.IsPage() {
+			return
+		}
+		History{Record: rec}.Past().Advance(maxMillis, cal)
 		var features Features
 		var sequence [10][5]float64
 		for i, kind := range []Kind{Purchase, Refund, Void, PageView, Profile, Purchase, Consent} {
@@ -132,7 +135,7 @@ func FuzzLoad(f *testing.F) {
 			rec.Sequence(rec.LastEvent(), cal, &sequence)
 			rec.Lifetime()
 			rec.Attributes()
-			rec, _ = Apply(rec, &Event{ID: uint64(i) << 30, Revision: 1, Kind: kind, Voids: Purchase, Time: rec.LastEvent() + int64(i)*20*dayMillis, Spend: 1, Departments: []uint32{1, 2}}, cal)
+			rec, _ = Apply(rec, &Event{ID: uint64(i) << 30, Revision: 1, Kind: kind, Voids: Purchase, Time: rec.LastEvent() + int64(i)*20*dayMillis, Spend: 1, Lines: linesOf(1, 2)}, cal)
 		}
 	})
 }

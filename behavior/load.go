@@ -2,6 +2,7 @@ package behavior
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math/bits"
 	"slices"
@@ -25,9 +26,8 @@ func Load(b []byte) (Record, error) {
 	return r, nil
 }
 
-// Validate checks that a record is the canonical encoding of a customer's state. After orders have
-// left, it may name departments that no order has, and be longer than the others need: see
-// [Record.Tidy]. An empty record is valid. Errors are *messages.CorruptError.
+// Validate checks that a record or a page can be read, and is encoded as this package does it. An
+// empty record is valid. Errors are *messages.CorruptError.
 func (r Record) Validate() error {
 	if len(r) == 0 {
 		return nil
@@ -40,87 +40,69 @@ func (r Record) Validate() error {
 	if !p.load(r) {
 		return corrupt("has parts that do not fit into its %d bytes", len(r))
 	}
-	if err := p.check(); err != nil {
+	if r.hasFlag(flagIndex) {
+		if !r.IsPage() || len(p.items)%indexEntrySize != 0 {
+			return corrupt("is a damaged page of the index")
+		}
+		return nil
+	}
+	if err := cmp.Or(p.checkEvents(), p.checkSummary(), checkItems(p.items)); err != nil || r.IsPage() {
 		return err
 	}
-	if again := p.bytes(); !bytes.Equal(again, r) {
+	if again := p.encode(); !bytes.Equal(again, r) {
 		return corrupt("is not canonical: it differs in byte %d", differs(again, r))
 	}
 	return nil
 }
 
-// Tidy returns a record without what only orders needed that have left. The same state has one tidy
-// record.
-func (r Record) Tidy() Record {
-	if len(r) == 0 {
-		return nil
+func (p *person) checkEvents() error {
+	known := func(k Kind) bool { return k > 0 && k < Kinds }
+	valid := sorted(p.touches) && sorted(p.voids) && !slices.ContainsFunc(p.touches, func(t touch) bool { return !known(t.kind) }) &&
+		slices.IsSortedFunc(p.changes, func(a, b change) int { return cmp.Compare(a.key, b.key) })
+	for _, notes := range p.notes {
+		valid = valid && sorted(notes) && !slices.ContainsFunc(notes, func(n note) bool { return !known(n.kind) })
 	}
-	p := decoded(r)
-	defer p.release()
-	return slices.Clone(p.encode())
-}
-
-// check checks what encode relies on.
-func (p *person) check() error {
-	for i := range p.touches {
-		if k := p.touches[i].kind; k == 0 || k >= Kinds {
-			return corrupt("has an event of kind %d", k)
-		}
-	}
-	if !sorted(p.orders) || !sorted(p.touches) || !sorted(p.refunds) || !sorted(p.campaigns) || !sorted(p.redemptions) || !sorted(p.voids) {
-		return corrupt("has events that are not in order")
-	}
-	if !slices.IsSortedFunc(p.changes, func(a, b change) int { return int(int64(a.key) - int64(b.key)) }) {
-		return corrupt("has changes that are not in order")
-	}
-	if len(p.departments) > 32*p.words {
-		return corrupt("has %d departments, and masks of %d", len(p.departments), 32*p.words)
-	}
-	for i, name := range p.departments {
-		if slices.Contains(p.departments[:i], name) {
-			return corrupt("has a department twice")
-		}
-	}
-	for i := range p.orders {
-		for w, m := range p.masks[p.orders[i].mask:][:p.words] {
-			if last := w<<5 + bits.Len32(m); m != 0 && last > len(p.departments) {
-				return corrupt("has an order of department %d, but only %d departments", last, len(p.departments))
-			}
-		}
-	}
-	for last, b := uint64(0), p.keys; len(b) > 0; b = b[keySize:] {
-		key, _ := leftKeyOf(b)
-		if len(b) < len(p.keys) && key <= last {
-			return corrupt("has keys that are not in order")
-		}
-		last = key
-	}
-	last, n := int32(noDay), 0
-	for day := range leftDays(p.days) {
-		if day <= last || day > maxDay {
-			return corrupt("has shopping day %d after day %d", day, last)
-		}
-		last = day
-		n++
-	}
-	if last != p.left.baseDay {
-		return corrupt("has base day %d, its days end with %d", p.left.baseDay, last)
-	}
-	if p.left.baseGap != p.baseGap() {
-		return corrupt("has base gap %v, its days %v", p.left.baseGap, p.baseGap())
+	if !valid {
+		return corrupt("has events of unknown kinds, or events that are not in order")
 	}
 	return nil
 }
 
-func (p *person) baseGap() (gap float64) {
-	last := int32(noDay)
-	for day := range leftDays(p.days) {
-		if last != noDay {
-			gap = ewma(gap, day-last)
-		}
-		last = day
+func (p *person) checkSummary() error {
+	h, departments := &p.header, len(p.departments)/4
+	if departments > 32*h.u8(hWords) {
+		return corrupt("has %d departments, and masks of %d", departments, 32*h.u8(hWords))
 	}
-	return gap
+	last, n, ascending := int32(noDay), uint32(0), true
+	for day := range oldDays(p.oldDays) {
+		ascending, last, n = ascending && day > last && day >= -stampBias, day, n+1
+	}
+	if last != h.i32(hLastOldDay) || n != h.u32(hOldDays) || n > 0 && h.u16(hRows) < SequenceDays {
+		return corrupt("has other old shopping days than its header says")
+	}
+	for r := row(p.rows); len(r) > 0; r = r[h.rowSize():] {
+		ascending, last = ascending && r.at().day() > last, r.at().day()
+		for w := range h.u8(hWords) {
+			if m := r.mask(w); m != 0 && w<<5+bits.Len32(m) > departments {
+				return corrupt("has a day with more than its %d departments", departments)
+			}
+		}
+	}
+	if !ascending || last > maxDay {
+		return corrupt("has shopping days that are not in order")
+	}
+	return nil
+}
+
+func checkItems(b []byte) error {
+	var memory [1]version
+	it := item{versions: memory[:0]}
+	for r := (reader{b: b}); r.more(); {
+		if !it.decode(r.bytes()) {
+			return corrupt("has an order that cannot be read")
+		}
+	}
+	return nil
 }
 
 func sorted[E any, P hasEntry[E]](list []E) bool {

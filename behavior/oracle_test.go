@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -47,7 +48,7 @@ func TestFoldAgainstModel(t *testing.T) {
 				rnd := rand.New(rand.NewPCG(seed, uint64(c.shape)))
 				loc := zone(t, hardZones[seed%uint64(len(hardZones))])
 				cal := NewCalendar(loc)
-				g := behaviortest.Generator{Rand: rnd, Zone: loc, Customers: []string{"900"}, Shape: c.shape}
+				g := behaviortest.Generator{Rand: rnd, Zone: loc, Customers: []string{"900"}, Shape: c.shape, Imports: seed%2 == 0}
 				events := g.Shuffle(g.Events(1 + rnd.IntN(c.limit)))
 				model := behaviortest.NewModel(loc)
 				for _, ev := range events {
@@ -59,29 +60,25 @@ func TestFoldAgainstModel(t *testing.T) {
 		})
 	}
 	require.Empty(t, behaviortest.Missing(pairs, []behaviortest.Happening{
-		behaviortest.Repeat, behaviortest.Correction, behaviortest.Void, behaviortest.Refund, behaviortest.LateOrder, behaviortest.Collapse,
+		behaviortest.Repeat, behaviortest.Correction, behaviortest.Void, behaviortest.Refund, behaviortest.LateOrder, behaviortest.SharedID,
+		behaviortest.Restatement, behaviortest.Retract,
 	}))
 }
 
-// TestAnyOrderGivesTheSameBytes folds histories within the window in several orders.
-func TestAnyOrderGivesTheSameBytes(t *testing.T) {
-	for _, shape := range []behaviortest.Shape{behaviortest.Week, behaviortest.Season, behaviortest.Visits} {
-		for seed := range uint64(heavy(300)) {
+// TestAnyOrderGivesTheSameState folds histories in several orders.
+func TestAnyOrderGivesTheSameState(t *testing.T) {
+	for _, shape := range []behaviortest.Shape{behaviortest.Week, behaviortest.Season, behaviortest.Visits, behaviortest.Years} {
+		for seed := range uint64(heavy(200)) {
 			rnd := rand.New(rand.NewPCG(seed, 100+uint64(shape)))
 			loc := zone(t, hardZones[seed%uint64(len(hardZones))])
 			cal := NewCalendar(loc)
 			g := behaviortest.Generator{Rand: rnd, Zone: loc, Customers: []string{"900"}, Shape: shape, Exact: true}
-			failsNever(t, seed, g.Shuffle(g.Events(1+rnd.IntN(40))), func(events []*footfallv1.Event) (failure string) {
-				defer func() {
-					if p := recover(); p != nil {
-						failure = fmt.Sprint("panic: ", p)
-					}
-				}()
-				want := foldEvents(events, cal)
+			failsNever(t, seed, g.Shuffle(g.Events(1+rnd.IntN(60))), func(events []*footfallv1.Event) string {
+				want := foldEvents(events, cal).String()
 				shuffle := behaviortest.Generator{Rand: rand.New(rand.NewPCG(seed, 1))}
 				for _, other := range [][]*footfallv1.Event{behaviortest.Reverse(events), shuffle.Shuffle(events), shuffle.Shuffle(events)} {
-					if got := foldEvents(other, cal); !slices.Equal(want, got) {
-						return fmt.Sprintf("gives\n%x\nbut in this order:\n%sgives\n%x", want, behaviortest.Format(other), got)
+					if got := foldEvents(other, cal).String(); want != got {
+						return fmt.Sprintf("gives\n%s\nbut in this order:\n%sgives\n%s", want, behaviortest.Format(other), got)
 					}
 				}
 				return ""
@@ -90,16 +87,32 @@ func TestAnyOrderGivesTheSameBytes(t *testing.T) {
 	}
 }
 
+// The past of a customer ends in the current state.
+func TestPastEndsInThePresent(t *testing.T) {
+	cal := NewCalendar(time.UTC)
+	for seed := range uint64(heavy(100)) {
+		g := behaviortest.Generator{Rand: rand.New(rand.NewPCG(seed, 400)), Zone: time.UTC, Customers: []string{"900"}, Shape: behaviortest.Years, Imports: true}
+		c := foldEvents(g.Shuffle(g.Events(120)), cal)
+		past := c.history().Past()
+		past.Advance(c.rec.LastEvent(), cal)
+		var want, got Features
+		c.rec.Features(c.rec.LastEvent(), cal, &want)
+		past.Record.Features(c.rec.LastEvent(), cal, &got)
+		require.Equal(t, want, got, "seed %d", seed)
+		require.Equal(t, ordersOf(c.history()), ordersOf(History{past.Record, past.Pages}), "seed %d", seed)
+	}
+}
+
 // TestMerge folds each event into one of two records, some into both, and merges them. The result
 // must be the person that the model has of all events.
 func TestMerge(t *testing.T) {
-	for _, shape := range []behaviortest.Shape{behaviortest.Week, behaviortest.Season} {
-		for seed := range uint64(heavy(300)) {
+	for _, shape := range []behaviortest.Shape{behaviortest.Week, behaviortest.Season, behaviortest.Years} {
+		for seed := range uint64(heavy(200)) {
 			rnd := rand.New(rand.NewPCG(seed, 200+uint64(shape)))
 			loc := zone(t, hardZones[seed%uint64(len(hardZones))])
 			cal := NewCalendar(loc)
 			g := behaviortest.Generator{Rand: rnd, Zone: loc, Customers: []string{"900"}, Shape: shape}
-			failsNever(t, seed, g.Shuffle(g.Events(1+rnd.IntN(40))), func(events []*footfallv1.Event) (failure string) {
+			failsNever(t, seed, g.Shuffle(g.Events(1+rnd.IntN(60))), func(events []*footfallv1.Event) (failure string) {
 				defer func() {
 					if p := recover(); p != nil {
 						failure = fmt.Sprint("panic: ", p)
@@ -120,49 +133,49 @@ func TestMerge(t *testing.T) {
 						parts[1-part%2] = append(parts[1-part%2], ev)
 					}
 				}
-				rec := Merge(foldEvents(parts[0], cal), foldEvents(parts[1], cal), "guest:a")
-				if err := rec.Validate(); err != nil {
-					return err.Error()
-				}
-				return compare(model, rec, model.Newest(), cal)
+				c := foldEvents(parts[0], cal)
+				c.merge(foldEvents(parts[1], cal), 0)
+				return c.compare(model, model.Newest())
 			})
 		}
 	}
 }
 
-// A merged record recognises a retry of an order's earlier content, and [Forget] leaves what is
-// newer than a time.
-func TestMergeAndForget(t *testing.T) {
-	cal := NewCalendar(time.UTC)
-	order := func(id uint64, day int64, digest uint32) *Event {
-		return &Event{ID: id, Kind: Purchase, Revision: 1, Digest: digest, Time: benchStart + day*dayMillis, Spend: int64(digest)}
+// Of two versions of an order under two IDs, the higher revision counts, then the one that was
+// accepted later. An order that an import has moved from one ID to the other survives.
+func TestMergeConflicts(t *testing.T) {
+	order := func(spend int64, revision uint32, accepted int64) Event {
+		return Event{ID: 1, Kind: Purchase, Revision: revision, Digest: uint32(spend), Time: benchStart, AsOf: benchStart + accepted, Spend: spend}
 	}
-	fold := func(rec Record, events ...*Event) Record {
-		for _, ev := range events {
-			rec, _ = Apply(rec, ev, cal)
+	moved, voided := order(30, 1, 9), Event{ID: 1, Kind: Void, Voids: Purchase, Time: benchStart, Import: 7, AsOf: benchStart + 9}
+	moved.Import = 7
+	for name, c := range map[string]struct {
+		a, b []Event
+		want int64
+	}{
+		"revision": {[]Event{order(10, 2, 1)}, []Event{order(20, 1, 5)}, 10},
+		"accepted": {[]Event{order(10, 1, 5)}, []Event{order(20, 1, 1)}, 10},
+		"retry":    {[]Event{order(10, 1, 1), order(20, 1, 2)}, []Event{order(10, 1, 3)}, 20},
+		"moved":    {[]Event{order(10, 3, 1), voided}, []Event{moved}, 30},
+	} {
+		for _, lists := range [][2][]Event{{c.a, c.b}, {c.b, c.a}} {
+			into := newCustomer(utc).applyAll(lists[0]...)
+			into.merge(newCustomer(utc).applyAll(lists[1]...), 0)
+			require.Equal(t, c.want, into.rec.Lifetime().Spend, name)
 		}
-		return rec
 	}
-	corrected := fold(nil, order(1, 0, 100), order(1, 0, 200), order(2, 5, 7))
-	for name, rec := range map[string]Record{"new": nil, "reported there, too": fold(nil, order(1, 0, 100))} {
-		merged := Merge(rec, corrected, "guest:a")
-		merged, outcome := Apply(merged, order(1, 0, 100), cal)
-		require.Equal(t, Repeated, outcome, name)
-		require.EqualValues(t, 207, merged.Lifetime().Spend, name)
-		require.NoError(t, merged.Validate())
+}
 
-		rest := Forget(merged, benchStart+dayMillis)
-		require.NoError(t, rest.Validate())
-		require.EqualValues(t, 7, rest.Lifetime().Spend)
-		require.EqualValues(t, 1, rest.Lifetime().ShoppingDays)
-		require.Nil(t, Forget(rest, benchStart+5*dayMillis))
-		require.Equal(t, rest, Forget(rest, benchStart+dayMillis))
-	}
-	long := fold(nil, order(1, 0, 100))
+// A merge into an erased person leaves out the events up to the erasure.
+func TestMergeAfterErase(t *testing.T) {
+	other, c := newCustomer(utc), newCustomer(utc)
 	for day := range int64(20) {
-		long = fold(long, order(uint64(10+day), 200+day, 1))
+		other.applyAll(Event{ID: uint64(day + 1), Kind: Purchase, Revision: 1, Time: benchStart + day*30*dayMillis, Spend: 1})
 	}
-	require.EqualValues(t, 20, Forget(long, benchStart).Lifetime().Spend)
+	other.applyAll(Event{ID: 1, Kind: Profile, Revision: 1, Time: benchStart, Attributes: []Attribute{{"city", "Ulm"}}})
+	c.merge(other, benchStart+4*30*dayMillis)
+	require.EqualValues(t, 15, c.rec.Lifetime().Events)
+	require.Empty(t, c.rec.Attributes())
 }
 
 // A shop's page and its server report the same refund, each under its own ID. The server's counts,
@@ -180,13 +193,6 @@ func TestRefundsOfPagesAndServers(t *testing.T) {
 		}
 		l := rec.Lifetime()
 		require.Equal(t, []any{int64(80), uint64(1), uint64(2)}, []any{l.Spend, l.Refunds, l.Events})
-		left := rec
-		for day := range int64(12) {
-			left, _ = Apply(slices.Clone(left), &Event{ID: uint64(10 + day), Kind: Purchase, Revision: 1, Time: benchStart + (200+day)*dayMillis}, cal)
-		}
-		l = left.Lifetime()
-		require.Equal(t, []any{int64(80), uint64(1), uint64(14)}, []any{l.Spend, l.Refunds, l.Events})
-
 		rec, _ = Apply(rec, &Event{ID: 3, Kind: Void, Voids: Refund, Revision: 1, Time: benchStart + 4}, cal)
 		require.EqualValues(t, 70, rec.Lifetime().Spend)
 	}
@@ -245,15 +251,107 @@ func TestFoldInPlace(t *testing.T) {
 	}
 }
 
-func foldEvents(events []*footfallv1.Event, cal *Calendar) (rec Record) {
+var utc = NewCalendar(time.UTC)
+
+// customer is a record with small pages. It keeps a copy of the orders from their changes alone, as
+// the warehouse does.
+type customer struct {
+	env    Env
+	rec    Record
+	pages  PageMap
+	copies map[string]behaviortest.Order
+}
+
+func newCustomer(cal *Calendar) *customer {
+	c := &customer{pages: PageMap{}, copies: map[string]behaviortest.Order{}}
+	c.env = Env{Calendar: cal, Pages: c.pages, Changes: &Changes{}, pageBytes: 400}
+	return c
+}
+
+func (c *customer) history() History { return History{c.rec, c.pages} }
+
+func (c *customer) apply(ev *Event) (out Outcome) {
+	c.rec, out, _ = c.env.Apply(c.rec, ev)
+	if out == Applied && ev.Kind == Purchase && len(c.env.Changes.Orders) == 0 {
+		c.copies[ev.EventID] = orderOf(new(ev.NewOrder()))
+	}
+	c.takeChanges()
+	return out
+}
+
+func (c *customer) applyAll(events ...Event) *customer {
+	for i := range events {
+		events[i].EventID = fmt.Sprint(events[i].ID)
+		c.apply(&events[i])
+	}
+	return c
+}
+
+func (c *customer) merge(other *customer, after int64) {
+	c.rec = c.env.Merge(c.rec, other.history(), "guest:a", after)
+	c.takeChanges()
+}
+
+func (c *customer) takeChanges() {
+	changes, err := DecodeChanges(c.env.Changes.Orders)
+	if err != nil {
+		panic(err)
+	}
+	for _, change := range changes {
+		id := change.Order.EventID
+		if _, known := c.copies[id]; change.Kind != Purchase {
+			continue
+		} else if known != change.Withdraws {
+			panic(fmt.Sprintf("order %s: known %v, withdrawn %v", id, known, change.Withdraws))
+		}
+		if delete(c.copies, id); change.Adds {
+			c.copies[id] = orderOf(&change.Order)
+		}
+	}
+	*c.env.Changes = Changes{}
+}
+
+// String describes the state, except for the order of the lines.
+func (c *customer) String() string {
+	var f Features
+	var s [10][5]float64
+	at, v := int64(1_900_000_000_000), c.rec.View()
+	c.rec.Features(c.rec.LastEvent(), c.env.Calendar, &f)
+	c.rec.Sequence(at, c.env.Calendar, &s)
+	orders := ordersOf(c.history())
+	for id, o := range orders {
+		o.Lines = nil
+		orders[id] = o
+	}
+	return fmt.Sprintf("%+v\n%v\n%v\n%+v %v %v %v\n%v", c.rec.Lifetime(), f, s, v.Baskets(), c.rec.Attributes(), c.rec.Consents(), c.rec.Cart(), orders)
+}
+
+func orderOf(o *Order) behaviortest.Order {
+	out := behaviortest.Order{Store: strings.Clone(o.Store), Channel: strings.Clone(o.Channel), Time: o.Time, Paid: o.Paid, Repaid: o.Repaid}
+	for _, l := range o.Lines(nil) {
+		out.Lines = append(out.Lines, behaviortest.Line{Product: strings.Clone(l.ProductID), Amount: l.Amount, Repaid: l.Repaid})
+	}
+	return out
+}
+
+func ordersOf(h History) map[string]behaviortest.Order {
+	all := map[string]behaviortest.Order{}
+	for _, o := range h.Orders(nil) {
+		all[strings.Clone(o.EventID)] = orderOf(&o)
+	}
+	return all
+}
+
+func foldEvents(events []*footfallv1.Event, cal *Calendar) *customer {
+	c := newCustomer(cal)
 	var flat Event
 	for _, ev := range events {
 		if err := Flatten(ev, &flat); err != nil {
 			panic(err)
 		}
-		rec, _ = Apply(rec, &flat, cal)
+		c.apply(&flat)
 	}
-	return rec
+	return c
 }
 
 // failsNever fails the test if check returns a failure. It shows the smallest history for which
@@ -275,31 +373,45 @@ func difference(events []*footfallv1.Event, loc *time.Location, cal *Calendar) (
 		}
 	}()
 	model := behaviortest.NewModel(loc)
-	var rec Record
+	c := newCustomer(cal)
 	var flat Event
 	for i, ev := range events {
 		if err := Flatten(ev, &flat); err != nil {
 			return err.Error()
 		}
-		var outcome Outcome
-		rec, outcome = Apply(rec, &flat, cal)
+		outcome := c.apply(&flat)
 		if want := model.Apply(ev); !slices.Contains(strings.Split(want, " or "), outcome.String()) {
 			return fmt.Sprintf("event %d is %s, not %s", i+1, outcome, want)
-		}
-		if err := rec.Validate(); err != nil {
-			return fmt.Sprintf("after event %d: %v", i+1, err)
 		}
 		if len(events) > 100 && i%20 > 0 && i < len(events)-1 {
 			continue // the model is slow
 		}
-		if d := compare(model, rec, model.Newest()+int64(i%4)*int64(i)*dayMillis/3, cal); d != "" {
+		if d := c.compare(model, max(0, model.Newest())+int64(i%4)*int64(i)*dayMillis/3); d != "" {
 			return fmt.Sprintf("after event %d: %s", i+1, d)
 		}
 	}
 	return ""
 }
 
-func compare(model *behaviortest.Model, rec Record, at int64, cal *Calendar) string {
+// compare returns the first difference from the model at a time. The model computes everything from
+// the events, so this checks the record's cache of the history, too.
+func (c *customer) compare(model *behaviortest.Model, at int64) string {
+	rec, cal := c.rec, c.env.Calendar
+	for _, r := range append(slices.Collect(maps.Values(c.pages)), rec) {
+		if err := r.Validate(); err != nil {
+			return err.Error()
+		}
+	}
+	if want, got := model.Orders(), ordersOf(c.history()); !reflect.DeepEqual(want, got) || !reflect.DeepEqual(want, c.copies) {
+		return fmt.Sprintf("orders are\n%v, by their changes\n%v, not\n%v", got, c.copies, want)
+	}
+	cart := map[string]int64{}
+	for _, item := range rec.Cart() {
+		cart[item.ProductID] = item.Quantity
+	}
+	if want := model.Cart(); !maps.Equal(want, cart) {
+		return fmt.Sprintf("the cart is %v, not %v", cart, want)
+	}
 	var f Features
 	rec.Features(at, cal, &f)
 	want := model.Features(at)
@@ -323,6 +435,7 @@ func compare(model *behaviortest.Model, rec Record, at int64, cal *Calendar) str
 		Spend: l.Spend, Discount: l.Discount, PageViews: int(l.PageViews), CartAdds: int(l.CartAdds), CartRemoves: int(l.CartRemoves),
 		Campaigns: int(l.Campaigns), Redemptions: int(l.Redemptions), LastPurchase: l.LastPurchase, LastPageView: l.LastPageView,
 		LastCartAdd: l.LastCartAdd, LastRedemption: l.LastRedemption, LastCampaign: l.LastCampaign,
+		Refunded: l.Refunded, Held: l.Held, FirstDaySpend: l.FirstDaySpend, Shared: rec.Shared(),
 	}
 	if want := model.Totals(); want != got {
 		return fmt.Sprintf("totals are\n%+v, not\n%+v", got, want)

@@ -1,45 +1,148 @@
 package behavior
 
 import (
+	"cmp"
+	"encoding/binary"
+	"math/bits"
 	"strconv"
 	"strings"
 )
 
-// A "walk-in customer" may have millions of orders. Beyond maxKeys, the keys by which a record
-// recognises events that have left it are kept in pages: records of their own, beside the
-// customer's. An event needs at most the two pages of its ID and of its order's number. So that
-// this is enough, a page has the keys of all events from their arrival on, not only of events that
-// have left.
+// When the items of a record exceed maxItemBytes, they move to a page: a record of its own, beside
+// the customer's. They stay in that page, so it is only written again if one of them changes.
+//
+// An index finds the pages of an event, an order number or a day. It is a linear hash table
+// (Litwin, 1980) whose buckets are pages, too. So a new order reads one bucket, however long the
+// history is. Entries are never removed: readers check the items that they find.
 
-// Pages gives access to the pages of one customer.
-type Pages interface {
-	// Page returns a page; nil if it has no keys. It is valid until the next call.
+// PageReader reads the pages of one customer.
+type PageReader interface {
+	// Page returns a page, nil if it does not exist. It is valid until that page is set.
 	Page(n int) Record
-	// ChangePage replaces a page by what do returns, which owns its argument.
-	ChangePage(n int, do func(Record) Record)
+}
+
+// Pages reads and writes the pages of one customer.
+type Pages interface {
+	PageReader
+	// SetPage stores a copy of a page. An empty page is deleted.
+	SetPage(n int, page Record)
+}
+
+// PageMap has pages in memory. It implements [Pages].
+type PageMap map[int]Record
+
+// Page implements [PageReader].
+func (m PageMap) Page(n int) Record { return m[n] }
+
+// SetPage implements [Pages].
+func (m PageMap) SetPage(n int, page Record) {
+	if len(page) == 0 {
+		delete(m, n)
+		return
+	}
+	m[n] = append(Record(nil), page...)
 }
 
 const (
-	pageBits = 10
-	// PageCount is the number of pages of a customer.
-	PageCount = 1 << pageBits
-	// maxKeys is the largest number of keys in a record.
-	maxKeys = 8192
+	maxItemBytes = 4 << 10
+	// bucketEntries is the mean number of entries at which the index gets another bucket. An entry
+	// is a key and the number of a page, four bytes each.
+	bucketEntries  = 96
+	indexEntrySize = 8
 	// pageMark separates the customer's ID from the number of a page. No customer's ID has it.
 	pageMark = "\x1f"
 )
 
-// pageOf returns the page of a key. It is the same for the keys that an ID has for different kinds.
-func pageOf(key uint64) int { return int(key & (PageCount - 1)) }
+// fillsPage reports whether items of a size have to move to a page.
+func (e *Env) fillsPage(size int) bool {
+	return e.Pages != nil && size > cmp.Or(e.pageBytes, maxItemBytes)
+}
 
-// PageID returns the ID under which a page is stored.
+// pageCounts describes the pages of a customer.
+type pageCounts struct{ pages, buckets, entries uint32 }
+
+func (r Record) pageCounts() pageCounts {
+	part := r.part(partPages)
+	return part.pageCounts()
+}
+
+func (r *reader) pageCounts() pageCounts {
+	if !r.more() {
+		return pageCounts{}
+	}
+	return pageCounts{uint32(r.number(4)), uint32(r.number(4)), uint32(r.number(4))}
+}
+
+// PageStep is the distance between the numbers of two pages with orders. Buckets lie between them.
+const PageStep = 2
+
+func itemPage(n uint32) int   { return PageStep * int(n) }
+func bucketPage(n uint32) int { return PageStep*int(n) + 1 }
+
+// bucketOf returns the bucket of a key. The customer must have pages.
+func (c pageCounts) bucketOf(key indexKey) uint32 {
+	half := uint32(1) << (bits.Len32(c.buckets|1) - 1)
+	n := uint32(key) & (2*half - 1)
+	if n >= c.buckets {
+		n -= half
+	}
+	return n
+}
+
+// indexKey is a key of the index. The keys of one ID differ only in their highest bits, so they
+// share a bucket.
+type indexKey uint32
+
+// The relations between a key and the items that it finds.
+const (
+	keyOrder   = iota // the order with this ID
+	keyRefund         // the refund with this ID
+	keyNumber         // the orders with this number, unless it is their ID
+	keyRefunds        // the refunds that name this number
+	keyDay            // the orders of this day
+)
+
+func indexKeyOf(relation int, id uint64) indexKey { return indexKey(uint32(id) ^ uint32(relation)<<29) }
+
+func itemKey(kind Kind, id uint64) indexKey { return indexKeyOf(bit(kind == Refund, keyRefund), id) }
+
+func dayKey(day int32) indexKey { return indexKeyOf(keyDay, mix(uint64(day)+1)) }
+
+// indexKeys appends the keys under which the index lists an item.
+func (it *item) indexKeys(keys []indexKey) []indexKey {
+	keys = append(keys, itemKey(it.kind, it.id))
+	if it.isLive(Refund) && it.version().number != 0 {
+		return append(keys, indexKeyOf(keyRefunds, it.version().number))
+	}
+	if !it.isLive(Purchase) {
+		return keys
+	}
+	if number := it.version().number; number != it.id {
+		keys = append(keys, indexKeyOf(keyNumber, number))
+	}
+	return append(keys, dayKey(it.version().at.day()))
+}
+
+// pagesWith yields the pages that a bucket lists under a key.
+func pagesWith(bucket []byte, key indexKey) func(yield func(uint32) bool) {
+	return func(yield func(uint32) bool) {
+		for ; len(bucket) >= indexEntrySize; bucket = bucket[indexEntrySize:] {
+			if entry := binary.LittleEndian.Uint64(bucket); indexKey(entry) == key && !yield(uint32(entry>>32)) {
+				return
+			}
+		}
+	}
+}
+
+// newPage returns a page without content.
+func newPage(b []byte, flags int) Record {
+	page := Record(append(b[:0], emptyHeader[:]...))
+	page.head().setU8(hFlags, flagPage|flags)
+	return page
+}
+
+// PageID returns the ID under which a page is stored. It sorts directly after the customer's ID.
 func PageID(customer string, n int) string { return customer + pageMark + strconv.Itoa(n) }
-
-// Paged reports whether the customer has pages.
-func (r Record) Paged() bool { return len(r) > 0 && r.head().u8(hFlags)&flagPaged != 0 }
-
-// IsPage reports whether the record is a page, not a customer.
-func (r Record) IsPage() bool { return len(r) > 0 && r.head().u8(hFlags)&flagPage != 0 }
 
 // PageOwner returns the customer to whom a stored ID belongs: itself, or a page's owner.
 func PageOwner(id string) string {
@@ -47,116 +150,30 @@ func PageOwner(id string) string {
 	return owner
 }
 
-// PagesOf returns the pages that an event needs, if the customer has pages.
-func PagesOf(ev *Event) (first, second int) {
-	if ev.Order == 0 {
-		return pageOf(ev.ID), pageOf(ev.ID)
-	}
-	return pageOf(ev.ID), pageOf(ev.Order)
-}
+// Paged reports whether the customer has pages.
+func (r Record) Paged() bool { return r.pageCounts().pages > 0 }
 
-func (r Record) pageKeys() []byte {
-	if len(r) == 0 {
-		return nil
-	}
-	_, keys, _ := r.left()
-	return keys
-}
+// IsPage reports whether the record is a page, not a customer.
+func (r Record) IsPage() bool { return r.hasFlag(flagPage) }
 
-// fillPages adds the keys of an event to the pages. Once a record has too many keys, it moves all
-// of them there.
-func (p *person) fillPages(ev *Event, out Outcome) {
-	if p.pages == nil {
-		return
-	}
-	if !p.paged {
-		if len(p.keys) <= maxKeys*keySize {
+// OrderPages yields the numbers of the pages that have the customer's orders and refunds.
+func (r Record) OrderPages(yield func(int) bool) {
+	for n := range r.pageCounts().pages {
+		if !yield(itemPage(n)) {
 			return
 		}
-		p.movePages()
+	}
+}
+
+// PagesFor calls want with the pages that an event reads first. For a new order, these are all the
+// pages that it reads.
+func (r Record) PagesFor(ev *Event, want func(n int)) {
+	c := r.pageCounts()
+	if c.pages == 0 || ev.itemKind() == 0 {
 		return
 	}
-	if out == Repeated || out == TooLate {
-		return
+	want(bucketPage(c.bucketOf(indexKey(ev.ID))))
+	if ev.Order != 0 {
+		want(bucketPage(c.bucketOf(indexKey(ev.Order))))
 	}
-	addToPages(p.pages, ev)
-}
-
-// addToPages adds the keys of an event.
-func addToPages(pages Pages, ev *Event) {
-	switch ev.Kind {
-	case Purchase:
-		addToPage(pages, keyOf(Purchase, ev.ID), shortDigest(ev.Digest))
-		if ev.Order != 0 {
-			addToPage(pages, keyOf(orderNumber, ev.Order), 0)
-		}
-	case Refund:
-		addToPage(pages, keyOf(Refund, ev.ID), shortDigest(ev.Digest))
-	case Void:
-		addToPage(pages, keyOf(ev.Voids, ev.ID), 0)
-	default: // other events leave no keys
-	}
-}
-
-func (p *person) movePages() {
-	p.eachKey(func(key uint64, digest byte) { addToPage(p.pages, key, digest) })
-	p.keys, p.paged = nil, true
-	p.dirty++
-}
-
-// mergePages adds the keys of another record. A key that is there keeps its digest, unless the
-// other record has corrected the event.
-func (p *person) mergePages(q *person) {
-	q.eachKey(func(key uint64, digest byte) {
-		if e := p.find(key); e != nil {
-			addToPage(p.pages, key, shortDigest(e.digest))
-		} else if _, known := p.leftKey(key); !known {
-			addToPage(p.pages, key, digest)
-		}
-	})
-}
-
-// eachKey calls do with the keys that a page would have of the record: the keys of events that have
-// left it, or may leave it.
-func (p *person) eachKey(do func(key uint64, digest byte)) {
-	for keys := p.keys; len(keys) > 0; keys = keys[keySize:] {
-		do(leftKeyOf(keys))
-	}
-	for i := range p.orders {
-		if o := &p.orders[i]; !o.busy {
-			do(o.key, shortDigest(o.digest))
-			if o.number != rekey(o.key, Purchase, orderNumber) {
-				do(o.number, 0)
-			}
-		}
-	}
-	for i := range p.refunds {
-		do(p.refunds[i].key, shortDigest(p.refunds[i].digest))
-	}
-	for i := range p.voids {
-		do(p.voids[i].key, 0)
-	}
-}
-
-// addToPage adds a key to its page, or replaces its digest.
-func addToPage(pages Pages, key uint64, digest byte) {
-	pages.ChangePage(pageOf(key), func(r Record) Record {
-		if len(r) == 0 {
-			q := decoded(nil)
-			defer q.release()
-			q.page = true
-			r = q.store(r).openLeft()
-		}
-		at, known := findKey(r.pageKeys(), key)
-		at += r.head().leftAt() + headerSize
-		if !known {
-			r = r.open(at, keySize)
-			h := r.head()
-			h.setU32(hLeftBytes, h.u32(hLeftBytes)+keySize)
-			l, _, _ := r.left()
-			l.setU32(lKeys, l.u32(lKeys)+1)
-		}
-		putLeftKey(r[at:], key, digest)
-		return r
-	})
 }

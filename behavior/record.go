@@ -6,95 +6,64 @@ import (
 )
 
 // FoldVersion changes whenever the same log would give different customer state.
-const FoldVersion = 2
+const FoldVersion = 3
 
-// Record is the canonical encoding of one customer's folded state; it does not name the customer.
-// nil is a customer without events. All integers are little-endian:
+// Record is the encoding of one customer's folded state; it does not name the customer. nil is a
+// customer without events. All integers are little-endian. The sections are:
 //
-//	 0  u8   version of the layout, 3
-//	 1  u8   flags
-//	 2  u8   form of the orders: 1: they have numbers, 2: their amounts take 6 bytes, not 4
-//	 3  u8   W, the words of an order's department mask: a power of two up to 32
-//	 4  u16  D, the number of departments
-//	 6  u16  the number of shopping days that the orders have
-//	 8  u32  N, the number of orders
-//	12  u32  bytes of what has left the record
-//	16  u32  bytes of the parts that few customers have (person.go)
-//	20  u32  T, the number of views, cart changes and updates of the last seven days
-//	24  i64  time of the newest event, ms
-//	32  f64  gap_ewma over all gaps; 0: none
-//	40  i32  the days of the newest event and of the newest order that ever arrived, whatever became of them
-//	48  u32  × D  departments in the order in which they appeared; a mask has a bit for each
-//	    what has left, see below; no bytes if nothing has
-//	    parts
-//	    16 B × T  touches, by time
-//	    orders, by time
+//	header       see the constants below
+//	departments  u32 each: hashes, in the order of the bits of a row's mask
+//	parts        data that few customers have (person.go)
+//	touches      16 bytes each, by time: views and updates of the last seven days
+//	old days     shopping days without a row, ascending (summary.go)
+//	rows         recent shopping days, ascending (summary.go)
+//	items        the orders and refunds that are not in pages yet (item.go)
 //
-// What has left:
-//
-//	 0  u32  K, the number of keys of orders and refunds
-//	 4  i32  the newest shopping day; none: the lowest i32
-//	 8  f64  gap_ewma over the gaps between these shopping days
-//	16  u32  orders
-//	20  u32  of these, the ones that were not repaid in full
-//	24  i64  sums: paid, discounts, and the spend of the first shopping day
-//	48  6 B × K  keys, ascending
-//	    shopping days, ascending: the first one, then the gaps, as varints
-//
-// An order:
-//
-//	 0  u48  stamp ·8, revision ·2 (0, 1, or 2: see changes), +1 for a busy day
-//	 6  u40  key of the event ID; of a busy day, the number of orders
-//	11  u32  digest of the content
-//	15  u32  paid, in ten-thousandths, then discount; or u48 each
-//	    u32  × W  departments
-//	    u40  key of the order's number, in a record where one differs from the event ID
+// Departments, old days, rows and the sums in the header are a cache of the order history.
 type Record []byte
 
-const recordVersion = 3
+const recordVersion = 4
 
 // The flags of a record.
 const (
 	// flagRedirect: the customer is known under another ID, whose record has the history.
 	flagRedirect = 1 << iota
-	// flagSettle: refunds, voids or changes have to be compared with each new order.
-	flagSettle
-	// flagDated: there are campaigns or redemptions, which leave with time.
-	flagDated
 	// flagKnown: the customer was identified, or another ID was identified as this customer.
 	flagKnown
-	_ // unused
-	// flagPaged: the keys are in pages.
-	flagPaged
-	// flagPage: the record is such a page, not a customer.
+	// flagShared: a day has more than SharedOrders orders.
+	flagShared
+	// flagChanges: there are voids or earlier contents of touches.
+	flagChanges
+	// flagPage: the record is a page of a customer. flagIndex: it is a page of the index.
 	flagPage
-	// flagBusy: there is a busy day.
-	flagBusy
+	flagIndex
 )
 
 const (
-	// KeptDays is the age, relative to the newest order, up to which all orders are kept.
-	KeptDays = 84
-	// SequenceDays is the number of shopping days whose orders are kept whatever their age.
+	// RecentDays is the age, relative to the last shopping day, up to which a record has the sums
+	// of each day.
+	RecentDays = 84
+	// SequenceDays is the number of shopping days whose sums a record has whatever their age.
 	SequenceDays = 10
-	// TouchDays is the age, relative to the newest event, up to which views, cart changes and
-	// updates are kept.
+	// TouchDays is the age, relative to the newest event, up to which views and updates are kept.
 	TouchDays = 7
-	// BusyOrders is the largest number of orders of a day that are kept one by one.
-	BusyOrders = 200
-	// MaxDepartments is the number of departments that a record can distinguish. Further
-	// departments share bits.
+	// CartDays is the age, relative to the newest event, up to which cart changes count.
+	CartDays = 35
+	// CustomDays and MaxCustom bound the custom events of one name that a record keeps.
+	CustomDays, MaxCustom = 400, 200
+	// SharedOrders is the maximum number of orders that one person has on a day. An ID with more is
+	// a shared ID, such as a till's walk-in customer.
+	SharedOrders = 200
+	// MaxDepartments is the number of departments that features distinguish. Further departments
+	// share bits.
 	MaxDepartments = 32 * maxWords
 
 	maxWords   = 32
-	headerSize = 48 // also of what has left
-	orderBase  = 15 // bytes of an order before its amounts
-	numberSize = 5
+	headerSize = 92
 	touchSize  = 16
-	keySize    = 6
 	noDay      = math.MinInt32
 
-	// maxMoney bounds the sums of an order: 2.8·10¹⁰ units.
+	// maxMoney bounds the sums of an order and of a day: 2.8·10¹⁰ units.
 	maxMoney = 1<<48 - 1
 
 	ewmaWeight = 0.15
@@ -110,46 +79,30 @@ type (
 	f64Field int
 )
 
+// The fields of the header. Money is in ten-thousandths, times are in Unix milliseconds.
 const (
-	hVersion u8Field = 0
-	hFlags   u8Field = 1
-	hForm    u8Field = 2
-	hWords   u8Field = 3
-
-	hDepartments u16Field = 4
-	hShopDays    u16Field = 6
-
-	hOrders    u32Field = 8
-	hLeftBytes u32Field = 12
-	hPartBytes u32Field = 16
-	hTouches   u32Field = 20
-
-	hLastEvent i64Field = 24
-	hGap       f64Field = 32
-
-	hNewestDay   i32Field = 40
-	hNewestOrder i32Field = 44
+	hVersion       u8Field  = 0
+	hFlags         u8Field  = 1
+	hWords         u8Field  = 2  // words of a row's mask: a power of two up to maxWords
+	hDepartments   u16Field = 4  // number of departments
+	hRows          u16Field = 6  // number of rows
+	hPartBytes     u32Field = 8  // size of the parts
+	hTouches       u32Field = 12 // number of touches
+	hOldDayBytes   u32Field = 16 // size of the old days
+	hNewestDay     i32Field = 20 // day of the newest event that ever arrived
+	hLastEvent     i64Field = 24 // time of the newest event
+	hGap           f64Field = 32 // gap_ewma over all gaps; 0 without a gap
+	hPurchases     u32Field = 40 // orders that count
+	hLastOldDay    i32Field = 44 // the last of the old days
+	hSpend         i64Field = 48 // paid for all orders, less refunds
+	hDiscount      i64Field = 56
+	hFirstDaySpend i64Field = 64
+	hLastPaid      i64Field = 72 // paid for the last order, less refunds
+	hLastItem      i64Field = 80 // time of the newest order or refund, or void of one
+	hOldDays       u32Field = 88 // number of old days
 )
 
-// The header of what has left.
-const (
-	lKeys          u32Field = 0
-	lDay           i32Field = 4
-	lGap           f64Field = 8
-	lOrders        u32Field = 16
-	lPurchases     u32Field = 20
-	lSpend         i64Field = 24
-	lDiscount      i64Field = 32
-	lFirstDaySpend i64Field = 40
-)
-
-// The bits of hForm.
-const (
-	formNumbers = 1 << iota
-	formLong
-)
-
-// header is a view of a record's header, or of the header of what has left it, with typed fields.
+// header is a view of a record's header with typed fields.
 type header [headerSize]byte
 
 func (r Record) head() *header { return (*header)(r) }
@@ -172,35 +125,34 @@ func (h *header) setF64(f f64Field, v float64) {
 	binary.LittleEndian.PutUint64(h[f:f+8], math.Float64bits(v))
 }
 
-// The offsets of the sections of a record.
-
-func (h *header) leftAt() int    { return headerSize + 4*h.u16(hDepartments) }
-func (h *header) partsAt() int   { return h.leftAt() + int(h.u32(hLeftBytes)) }
-func (h *header) touchesAt() int { return h.partsAt() + int(h.u32(hPartBytes)) }
-func (h *header) ordersAt() int  { return h.touchesAt() + touchSize*int(h.u32(hTouches)) }
-
-// departments returns the record's table of departments.
-func (r Record) departments() []byte { return r[headerSize:r.head().leftAt()] }
-
-// nothingLeft is the header of what has left a record that has no such section.
-var nothingLeft = func() (l header) {
-	l.setI32(lDay, noDay)
-	return l
+// emptyHeader is the header of a record without events.
+var emptyHeader = func() (h header) {
+	h.setU8(hVersion, recordVersion)
+	h.setU8(hWords, 1)
+	h.setI32(hNewestDay, noDay)
+	h.setI32(hLastOldDay, noDay)
+	return h
 }()
 
-// left returns the header, the keys and the shopping days of what has left the record. They must
-// not be changed if there is no such section.
-func (r Record) left() (l *header, keys, days []byte) {
-	h := r.head()
-	n := int(h.u32(hLeftBytes))
-	if n == 0 {
-		return &nothingLeft, nil, nil
+// The offsets of the sections of a record.
+
+func (h *header) partsAt() int   { return headerSize + 4*h.u16(hDepartments) }
+func (h *header) touchesAt() int { return h.partsAt() + int(h.u32(hPartBytes)) }
+func (h *header) oldDaysAt() int { return h.touchesAt() + touchSize*int(h.u32(hTouches)) }
+func (h *header) rowsAt() int    { return h.oldDaysAt() + int(h.u32(hOldDayBytes)) }
+func (h *header) itemsAt() int   { return h.rowsAt() + h.rowSize()*h.u16(hRows) }
+func (h *header) rowSize() int   { return rowBase + 4*h.u8(hWords) }
+
+func (r Record) departments() []byte { return r[headerSize:r.head().partsAt()] }
+
+func (r Record) items() []byte {
+	if len(r) == 0 {
+		return nil
 	}
-	b := r[h.leftAt():][:n]
-	l = (*header)(b)
-	split := headerSize + keySize*int(l.u32(lKeys))
-	return l, b[headerSize:split], b[split:]
+	return r[r.head().itemsAt():]
 }
+
+func (r Record) hasFlag(flags int) bool { return len(r) > 0 && r.head().u8(hFlags)&flags != 0 }
 
 // stamp is a calendar day and a time, in 45 bits. Stamps sort by day, then by time.
 type stamp uint64
@@ -223,92 +175,12 @@ func (s stamp) time() int64 {
 	return (int64(s.day())-1)*dayMillis + int64(s&(1<<stampDayBits-1))
 }
 
-// orderView is a view of an order's bytes.
-type orderView []byte
-
-func (o orderView) bits() uint64   { return binary.LittleEndian.Uint64(o) & (1<<48 - 1) }
-func (o orderView) at() stamp      { return stamp(o.bits() >> 3) }
-func (o orderView) busy() bool     { return o[0]&1 != 0 }
-func (o orderView) key() uint64    { return binary.LittleEndian.Uint64(o[3:]) >> 24 }
-func (o orderView) digest() uint32 { return binary.LittleEndian.Uint32(o[11:]) }
-
-// form says how the orders of a record are laid out.
-type form struct {
-	stride  int    // bytes of an order
-	amount  int    // bytes of an amount
-	limit   uint64 // the largest amount
-	words   int    // of a mask
-	numbers bool
-}
-
-const shortAmount = 1<<32 - 1
-
-func (h *header) form() form { return formOf(h.u8(hForm), h.u8(hWords)) }
-
-func formOf(bits, words int) form {
-	f := form{amount: 4, limit: shortAmount, words: words}
-	if bits&formLong != 0 {
-		f.amount, f.limit = 6, maxMoney
-	}
-	f.stride = orderBase + 2*f.amount + 4*words
-	if bits&formNumbers != 0 {
-		f.numbers = true
-		f.stride += numberSize
-	}
-	return f
-}
-
-// last returns the last one of some orders.
-func (f *form) last(orders orderView) orderView { return orders[len(orders)-f.stride:] }
-
-func (f *form) paid(o orderView) int64 {
-	return int64(binary.LittleEndian.Uint64(o[orderBase:]) & f.limit)
-}
-
-func (f *form) discount(o orderView) int64 {
-	return int64(binary.LittleEndian.Uint64(o[orderBase+f.amount:]) & f.limit)
-}
-
-func (f *form) mask(o orderView, word int) uint32 {
-	return binary.LittleEndian.Uint32(o[orderBase+2*f.amount+4*word:])
-}
-
-func (f *form) setPaid(o orderView, v int64) {
-	for i := range f.amount {
-		o[orderBase+i] = byte(v >> (8 * i))
-	}
-}
-
-// number returns the key of the order's number. o must end with the order.
-func (f *form) number(o orderView) uint64 {
-	if !f.numbers {
-		return rekey(o.key(), Purchase, orderNumber)
-	}
-	return binary.LittleEndian.Uint64(o[f.stride-8:]) >> 24
-}
-
-// put writes an order.
-func (f *form) put(o orderView, bits, key uint64, digest uint32, paid, discount int64, mask []uint32, number uint64) {
-	o = o[:f.stride]
-	binary.LittleEndian.PutUint64(o, bits|key<<48)
-	binary.LittleEndian.PutUint64(o[8:], key>>16|uint64(digest)<<24)
-	// Each of these writes more than its field, which the next one corrects.
-	binary.LittleEndian.PutUint64(o[orderBase:], uint64(paid))
-	binary.LittleEndian.PutUint64(o[orderBase+f.amount:], uint64(discount))
-	o = o[orderBase+2*f.amount:]
-	for _, m := range mask {
-		binary.LittleEndian.PutUint32(o, m)
-		o = o[4:]
-	}
-	if f.numbers {
-		binary.LittleEndian.PutUint32(o, uint32(number))
-		o[4] = byte(number >> 32)
-	}
-}
-
 // Exists reports whether the record has a customer's history: false for an empty record, for a
 // page, and for an ID that redirects to another one.
-func (r Record) Exists() bool { return len(r) > 0 && r.head().u8(hFlags)&(flagRedirect|flagPage) == 0 }
+func (r Record) Exists() bool { return len(r) > 0 && !r.hasFlag(flagRedirect|flagPage) }
+
+// Shared reports whether the ID stands for many people: a day has more than [SharedOrders] orders.
+func (r Record) Shared() bool { return r.hasFlag(flagShared) }
 
 // LastEvent returns the time of the newest event, in Unix milliseconds.
 func (r Record) LastEvent() int64 {
@@ -320,19 +192,29 @@ func (r Record) LastEvent() int64 {
 
 // grownCapacity returns the capacity for a record that has outgrown its memory: one more order and
 // an eighth, in steps of 32.
-func grownCapacity(size int) int { return (size + size/8 + 63) &^ 31 }
+func grownCapacity(size int) int { return (size + size/8 + 127) &^ 31 }
+
+// splice replaces size bytes at an offset by n bytes with arbitrary content.
+func (r Record) splice(at, size, n int) Record {
+	tail, total := r[at+size:], len(r)-size+n
+	if total > cap(r) {
+		r = append(make(Record, 0, grownCapacity(total)), r[:at]...)
+	}
+	r = r[:total]
+	copy(r[at+n:], tail)
+	return r
+}
+
+// replace replaces size bytes at an offset by other bytes.
+func (r Record) replace(at, size int, with []byte) Record {
+	r = r.splice(at, size, len(with))
+	copy(r[at:], with)
+	return r
+}
 
 func addSaturated(a, b int64) int64 {
 	s := a + b
 	if (a^s)&(b^s) < 0 {
-		return math.MaxInt64 ^ (a >> 63)
-	}
-	return s
-}
-
-func subSaturated(a, b int64) int64 {
-	s := a - b
-	if (a^b)&(a^s) < 0 {
 		return math.MaxInt64 ^ (a >> 63)
 	}
 	return s

@@ -13,6 +13,8 @@ http:
       body: "*"
     - selector: footfall.v1.CustomerService.GetHistory
       get: /v1/customers/{customer_id}/history
+    - selector: footfall.v1.CustomerService.ListOrders
+      get: /v1/customers/{customer_id}/orders
     - selector: footfall.v1.CustomerService.ListCustomers
       get: /v1/customers
     - selector: footfall.v1.CustomerService.GetSales

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -230,7 +231,7 @@ func (d *jsonReader) scalar(field protoreflect.FieldDescriptor) (v protoreflect.
 	}
 	switch field.Kind() {
 	case protoreflect.StringKind:
-		money := field.Name() == "amount" || field.Name() == "discount"
+		money := slices.Contains([]protoreflect.Name{"amount", "discount", "shipping", "tax"}, field.Name())
 		if d.s[d.at] == '"' {
 			s, f := d.text()
 			return protoreflect.ValueOfString(s), f

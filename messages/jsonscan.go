@@ -237,6 +237,12 @@ func (r *jsonScanner) purchase(p *footfallv1.Purchase) {
 			r.textOf(&p.Currency)
 		case "store_id", "storeId":
 			r.textOf(&p.StoreId)
+		case "channel":
+			r.textOf(&p.Channel)
+		case "shipping":
+			r.moneyOf(&p.Shipping)
+		case "tax":
+			r.moneyOf(&p.Tax)
 		case "lines":
 			if p.Lines != nil {
 				r.stop()

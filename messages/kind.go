@@ -29,6 +29,10 @@ func KindName(ev *footfallv1.Event) string {
 		return "void"
 	case *footfallv1.Event_Consent:
 		return "consent"
+	case *footfallv1.Event_Custom:
+		return "custom"
+	case *footfallv1.Event_Retract:
+		return "retract"
 	default:
 		return ""
 	}

@@ -29,8 +29,8 @@ type Record struct {
 	// MessageID identifies the message that a node has republished as this record, so that the
 	// record counts once however often it is republished. It is zero for all other records.
 	MessageID MessageID
-	// Time is when the writer appended the record, in Unix milliseconds. Only retention uses it;
-	// folded state does not depend on it.
+	// Time is when the writer appended the record, in Unix milliseconds. If a node wrote the record,
+	// the fold takes it as the time at which the events were accepted.
 	Time int64
 	// TraceParent is the trace context of the record, in the form of [HeaderTraceParent]; "" for
 	// none. Logs may drop it.

@@ -24,6 +24,8 @@ type Rules struct {
 	// first marks the bytes that a placeholder can start with, so that the check costs one lookup
 	// for most IDs.
 	first [256]bool
+	// customNames are the names of custom events; nil allows all.
+	customNames map[string]bool
 }
 
 // DefaultRules returns the rules of a log until an operator sets others. They have no time zone.
@@ -38,7 +40,11 @@ var defaultRules = mustRules(DefaultRules())
 
 // NoRules refuse only events that every log refuses. Code that does not know a log's rules uses
 // them, and leaves the decision to the fold.
-var NoRules = mustRules(&footfallv1.Rules{})
+var NoRules = func() *Rules {
+	r := mustRules(&footfallv1.Rules{})
+	r.customNames = nil
+	return r
+}()
 
 func mustRules(r *footfallv1.Rules) *Rules {
 	rules, err := NewRules(r)
@@ -52,7 +58,16 @@ func mustRules(r *footfallv1.Rules) *Rules {
 // rules' time zone, or of UTC without one; an empty date allows all times since 1970. A blank ID is
 // missing whatever the rules say. The error is a *[FieldError] that names the invalid field.
 func NewRules(r *footfallv1.Rules) (*Rules, error) {
-	rules := new(Rules)
+	rules := &Rules{customNames: map[string]bool{}}
+	if n := len(r.GetCustomNames()); n > MaxCustomNames {
+		return nil, &FieldError{"custom_names", fmt.Sprintf("has %d names, more than %d", n, MaxCustomNames)}
+	}
+	for i, name := range r.GetCustomNames() {
+		if reason := checkRequiredID(name); reason != "" {
+			return nil, &FieldError{fmt.Sprintf("custom_names[%d]", i), reason}
+		}
+		rules.customNames[name] = true
+	}
 	if date := r.GetEarliestDate(); date != "" {
 		day, err := time.Parse(time.DateOnly, date)
 		if err != nil || day.Unix() < minTime || day.Unix() >= endTime {
@@ -146,4 +161,14 @@ func (r *Rules) checkTime(seconds int64) string {
 	}
 	return fmt.Sprintf("%s is before %s, the earliest time that the rules of the log allow: correct it, or change the rules with 'footfall cluster rules'",
 		time.Unix(seconds, 0).UTC().Format(time.RFC3339), time.Unix(r.earliest, 0).UTC().Format(time.RFC3339))
+}
+
+// IsCustom reports whether the rules list a name of custom events.
+func (r *Rules) IsCustom(name string) bool { return r != nil && r.customNames[name] }
+
+func (r *Rules) checkCustomName(name string) string {
+	if r.customNames == nil || r.customNames[name] {
+		return ""
+	}
+	return fmt.Sprintf("%s is not a listed name: list it with 'footfall cluster rules --add-custom %[1]s'", quoteShort(name))
 }

@@ -16,9 +16,11 @@ type ScannedPurchase struct {
 	// Seconds and Nanos are the event's time.
 	Seconds int64
 	Nanos   int32
-	// BasketID and StoreID are empty if the purchase has none.
-	BasketID, StoreID string
-	Lines             []ScannedLine
+	// BasketID, StoreID and Channel are empty if the purchase has none.
+	BasketID, StoreID, Channel string
+	// Shipping and Tax are in ten-thousandths.
+	Shipping, Tax int64
+	Lines         []ScannedLine
 }
 
 // ScannedLine is a line of a purchase. Amounts are in ten-thousandths; Thousandths of a unit come
@@ -69,7 +71,7 @@ func (t *ScannedPurchase) scanTime(s string) bool {
 }
 
 func (v *Validator) scanPurchase(s string, into *ScannedPurchase) bool {
-	var currency, line string
+	var currency, line, shipping, tax string
 	into.BasketID, s = scanText(s, basketIDTag)
 	currency, s = scanText(s, currencyTag)
 	into.Lines = into.Lines[:0]
@@ -81,8 +83,15 @@ func (v *Validator) scanPurchase(s string, into *ScannedPurchase) bool {
 		sum += into.Lines[len(into.Lines)-1].Amount
 	}
 	into.StoreID, s = scanText(s, storeIDTag)
-	return s == "" && len(into.Lines) > 0 && len(into.Lines) <= MaxLines && sum >= 0 && sum <= MaxOrder &&
-		v.isCurrency(currency) && checkName(into.BasketID) == "" && checkName(into.StoreID) == ""
+	into.Channel, s = scanText(s, channelTag)
+	shipping, s = scanText(s, shippingTag)
+	tax, s = scanText(s, taxTag)
+	var badShipping, badTax string
+	into.Shipping, badShipping = parseOptionalAmount(shipping)
+	into.Tax, badTax = parseOptionalAmount(tax)
+	return s == "" && len(into.Lines) > 0 && len(into.Lines) <= MaxLines && sum >= 0 && sum+into.Shipping+into.Tax <= MaxOrder &&
+		badShipping == "" && badTax == "" && v.isCurrency(currency) &&
+		checkName(into.BasketID) == "" && checkName(into.StoreID) == "" && checkName(into.Channel) == ""
 }
 
 func (t *ScannedPurchase) scanLine(s string) bool {
@@ -165,6 +174,9 @@ const (
 	currencyTag = 2<<3 | textTag
 	linesTag    = 3<<3 | textTag
 	storeIDTag  = 4<<3 | textTag
+	channelTag  = 5<<3 | textTag
+	shippingTag = 6<<3 | textTag
+	taxTag      = 7<<3 | textTag
 
 	productIDTag   = 1<<3 | textTag
 	departmentTag  = 2<<3 | textTag

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,6 +29,9 @@ const (
 	MaxAttributeKey   = 64
 	MaxAttributeValue = 256
 	MaxPurpose        = 64
+	MaxRefundLines    = 1000
+	MaxProperties     = 16
+	MaxCustomNames    = 200
 )
 
 // Events happen between 1970 and 2200.
@@ -42,7 +46,8 @@ const (
 // attributes, of the sorted names.
 //
 //	event_id, customer_id     1–128 bytes of UTF-8, no control characters, no placeholder for a
-//	                          missing ID; a customer_id is not "." or ".."
+//	                          missing ID; a customer_id is not "." or "..", and is in lower case
+//	                          if it is an e-mail address
 //	time                      required, from the earliest date of the rules to 2200
 //	producer, sequence        neither, or a name of at most 128 bytes and a number above 0
 //	kind                      exactly one
@@ -52,14 +57,20 @@ const (
 //	  discount                0 or more; empty is 0
 //	  quantity                at most 1,000,000; 0 means not given
 //	  quantity_thousandths    at most 999
+//	purchase.shipping, tax    0 or more; the limit of the lines includes them
 //	refund.amount             required, above 0
+//	refund.lines              at most 1,000, with a product_id; their amounts fit into the amount
 //	page_view                 url at most 2,048 bytes
 //	cart_add, cart_remove     product_id required; quantity as above
 //	campaign_received         campaign_id required; ends, where given, as time
 //	coupon_redeemed           coupon_id required
 //	profile.attributes        at most 64; key 1–64 bytes, value at most 256
 //	identify.known_as         a customer_id, neither a guest's nor the event's own
-//	void.kind                 empty, or another kind than void, identify and erase
+//	void.kind                 empty, or another kind than void, identify, erase, custom and retract
+//	custom                    a name that the rules list; at most 16 properties, as attributes
+//	retract.import_id         required
+//	import                    id and as_of required; only with purchase, refund, a void of either,
+//	                          profile and consent; not with a revision
 //	consent                   purpose 1–64 bytes; granted required; until, where given, as time
 //	other IDs and names       at most 128 bytes without control characters
 //	reason                    at most 1,024 bytes
@@ -100,6 +111,11 @@ func (v Validator) Validate(ev *footfallv1.Event) *FieldError {
 	}
 	if ev.Producer != "" || ev.Sequence != 0 {
 		if f := validateProducer(ev); f != nil {
+			return f
+		}
+	}
+	if ev.Import != nil {
+		if f := validateImport(ev); f != nil {
 			return f
 		}
 	}
@@ -157,7 +173,7 @@ func (v Validator) validateKind(ev *footfallv1.Event) *FieldError {
 		}
 	case *footfallv1.Event_Profile:
 		if k != nil && k.Profile != nil {
-			return validateProfile(k.Profile)
+			return validateAttributes("profile.attributes", k.Profile.Attributes, MaxAttributes)
 		}
 	case *footfallv1.Event_Identify:
 		if k != nil && k.Identify != nil {
@@ -175,11 +191,19 @@ func (v Validator) validateKind(ev *footfallv1.Event) *FieldError {
 		if k != nil && k.Consent != nil {
 			return validateConsent(k.Consent)
 		}
+	case *footfallv1.Event_Custom:
+		if k != nil && k.Custom != nil {
+			return v.validateCustom(k.Custom)
+		}
+	case *footfallv1.Event_Retract:
+		if k != nil && k.Retract != nil {
+			return fieldError("retract.import_id", checkRequiredID(k.Retract.ImportId))
+		}
 	}
 	return &FieldError{"kind", "one kind of event is required: " + kindNames}
 }
 
-const kindNames = "purchase, refund, page_view, cart_add, cart_remove, campaign_received, coupon_redeemed, profile, identify, erase, void or consent"
+const kindNames = "purchase, refund, page_view, cart_add, cart_remove, campaign_received, coupon_redeemed, profile, identify, erase, void, consent, custom or retract"
 
 func (v Validator) validatePurchase(p *footfallv1.Purchase) *FieldError {
 	if r := checkName(p.BasketId); r != "" {
@@ -205,10 +229,26 @@ func (v Validator) validatePurchase(p *footfallv1.Purchase) *FieldError {
 	if sum < 0 {
 		return &FieldError{"purchase.lines", "add up to " + FormatMoney(sum) + ", below zero: send the repaid amount as a refund"}
 	}
-	if sum > MaxOrder {
+	shipping, badShipping := parseOptionalAmount(p.Shipping)
+	tax, badTax := parseOptionalAmount(p.Tax)
+	if sum += shipping + tax; sum > MaxOrder {
 		return &FieldError{"purchase.lines", "add up to " + FormatMoney(sum) + ", more than " + FormatMoney(MaxOrder)}
 	}
-	return fieldError("purchase.store_id", checkName(p.StoreId))
+	return cmp.Or(
+		fieldError("purchase.store_id", checkName(p.StoreId)), fieldError("purchase.channel", checkName(p.Channel)),
+		fieldError("purchase.shipping", badShipping), fieldError("purchase.tax", badTax))
+}
+
+// parseOptionalAmount parses an amount that may be empty, but not below zero.
+func parseOptionalAmount(s string) (amount int64, reason string) {
+	if s == "" {
+		return 0, ""
+	}
+	amount, err := ParseMoney(s)
+	if err != nil || amount < 0 {
+		return 0, describeBadAmount(s, err, "is below zero")
+	}
+	return amount, ""
 }
 
 // validateLine returns the amount of a line or, for an invalid one, the field and the reason.
@@ -232,10 +272,8 @@ func validateLine(l *footfallv1.Line) (amount int64, field, reason string) {
 	if err != nil {
 		return 0, ".amount", describeBadAmount(l.Amount, err, "")
 	}
-	if l.Discount != "" {
-		if v, err := ParseMoney(l.Discount); err != nil || v < 0 {
-			return 0, ".discount", describeBadAmount(l.Discount, err, "is below zero")
-		}
+	if _, r := parseOptionalAmount(l.Discount); r != "" {
+		return 0, ".discount", r
 	}
 	return amount, "", ""
 }
@@ -260,10 +298,62 @@ func (v Validator) validateRefund(r *footfallv1.Refund) *FieldError {
 	if r.Amount == "" {
 		return &FieldError{"refund.amount", isRequired}
 	}
-	if m, err := ParseMoney(r.Amount); err != nil || m <= 0 {
+	amount, err := ParseMoney(r.Amount)
+	if err != nil || amount <= 0 {
 		return &FieldError{"refund.amount", describeBadAmount(r.Amount, err, "is not above zero")}
 	}
-	return fieldError("refund.reason", checkText(r.Reason, MaxText))
+	return cmp.Or(fieldError("refund.reason", checkText(r.Reason, MaxText)), validateRefundLines(r.Lines, amount))
+}
+
+func validateRefundLines(lines []*footfallv1.Line, total int64) *FieldError {
+	if len(lines) > MaxRefundLines {
+		return &FieldError{"refund.lines", fmt.Sprintf("has %d lines, more than %d", len(lines), MaxRefundLines)}
+	}
+	sum := int64(0)
+	for i, l := range lines {
+		amount, field, reason := validateLine(l)
+		switch {
+		case reason != "":
+		case l.ProductId == "":
+			field, reason = ".product_id", isRequired+": it names the line of the order"
+		case amount < 0:
+			field, reason = ".amount", "is below zero: write the repaid amount without a sign"
+		}
+		if reason != "" {
+			return &FieldError{"refund.lines[" + strconv.Itoa(i) + "]" + field, reason}
+		}
+		sum += amount
+	}
+	if sum > total {
+		return &FieldError{"refund.lines", "add up to " + FormatMoney(sum) + ", more than the amount of " + FormatMoney(total)}
+	}
+	return nil
+}
+
+func (v Validator) validateCustom(c *footfallv1.Custom) *FieldError {
+	if r := cmp.Or(checkRequiredID(c.Name), v.rules().checkCustomName(c.Name)); r != "" {
+		return &FieldError{"custom.name", r}
+	}
+	if math.IsNaN(c.Value) || math.IsInf(c.Value, 0) {
+		return &FieldError{"custom.value", "must be a finite number"}
+	}
+	return validateAttributes("custom.properties", c.Properties, MaxProperties)
+}
+
+func validateImport(ev *footfallv1.Event) *FieldError {
+	kind := KindName(ev)
+	if kind == "void" {
+		kind = cmp.Or(ev.GetVoid().GetKind(), "purchase")
+	}
+	switch {
+	case kind != "purchase" && kind != "refund" && ev.GetProfile() == nil && ev.GetConsent() == nil:
+		return &FieldError{"import", "only purchases, refunds, their voids, profiles and consents can be restated: leave it out"}
+	case ev.Revision != nil:
+		return &FieldError{"revision", "a restatement keeps the revision of the event: leave it out"}
+	case ev.Import.AsOf == nil:
+		return &FieldError{"import.as_of", isRequired + ": the time of the export"}
+	}
+	return cmp.Or(fieldError("import.id", checkRequiredID(ev.Import.Id)), fieldError("import.as_of", checkTimestamp(ev.Import.AsOf)))
 }
 
 // isCurrency reports whether an event may name a currency.
@@ -313,18 +403,18 @@ func validateCoupon(c *footfallv1.CouponRedeemed) *FieldError {
 		fieldError("coupon_redeemed.basket_id", checkName(c.BasketId)))
 }
 
-func validateProfile(p *footfallv1.Profile) *FieldError {
-	if len(p.Attributes) > MaxAttributes {
-		return &FieldError{"profile.attributes", fmt.Sprintf("has %d attributes, more than %d", len(p.Attributes), MaxAttributes)}
+func validateAttributes(field string, attributes map[string]string, limit int) *FieldError {
+	if len(attributes) > limit {
+		return &FieldError{field, fmt.Sprintf("has %d attributes, more than %d", len(attributes), limit)}
 	}
-	for k, v := range p.Attributes {
+	for k, v := range attributes {
 		if checkAttribute(k, v) == "" {
 			continue
 		}
 		// Report the same error regardless of map order.
-		for _, k := range slices.Sorted(maps.Keys(p.Attributes)) {
-			if r := checkAttribute(k, p.Attributes[k]); r != "" {
-				return &FieldError{"profile.attributes[" + quoteShort(k) + "]", r}
+		for _, k := range slices.Sorted(maps.Keys(attributes)) {
+			if r := checkAttribute(k, attributes[k]); r != "" {
+				return &FieldError{field + "[" + quoteShort(k) + "]", r}
 			}
 		}
 	}
@@ -364,7 +454,7 @@ func validateVoid(v *footfallv1.Void) *FieldError {
 	switch v.Kind {
 	case "", "purchase", "refund", "page_view", "cart_add", "cart_remove", "campaign_received", "coupon_redeemed", "profile", "consent":
 		return nil
-	case "void", "identify", "erase":
+	case "void", "identify", "erase", "custom", "retract":
 		return &FieldError{"void.kind", "an event of the kind " + v.Kind + " cannot be voided"}
 	}
 	return &FieldError{"void.kind", "must be the kind of the event to void, such as refund, or empty for a purchase, not " + quoteShort(v.Kind)}
@@ -453,7 +543,33 @@ func (r *Rules) checkCustomerID(s string) string {
 	if s == "." || s == ".." { // URLs drop them
 		return `must not be "." or ".."`
 	}
+	if NormalizeID(s) != s {
+		return "is an e-mail address and must be in lower case, which decides its shard"
+	}
 	return r.checkEventID(s)
+}
+
+// NormalizeID returns a customer ID in the form in which IDs are compared: an e-mail address in
+// lower case, any other ID unchanged.
+func NormalizeID(id string) string {
+	at := strings.IndexByte(id, '@')
+	if at < 1 || strings.IndexByte(id[at:], '.') < 2 || !utf8.ValidString(id) {
+		return id
+	}
+	return strings.ToLower(id)
+}
+
+// NormalizeIDs applies [NormalizeID] to the customer IDs of an event, and reports whether one changed.
+func NormalizeIDs(ev *footfallv1.Event) (changed bool) {
+	if id := NormalizeID(ev.GetCustomerId()); id != ev.GetCustomerId() {
+		ev.CustomerId, changed = id, true
+	}
+	if i := ev.GetIdentify(); i != nil {
+		if id := NormalizeID(i.KnownAs); id != i.KnownAs {
+			i.KnownAs, changed = id, true
+		}
+	}
+	return changed
 }
 
 func checkRequiredID(s string) string {

@@ -22,6 +22,7 @@ func (n *Node) openWarehouse(reg prometheus.Registerer) error {
 	}
 	n.warehouse = warehouse.NewWriter(warehouse.Options{
 		Warehouse:  w,
+		Currency:   n.cfg.Currency,
 		Shards:     n.host,
 		Store:      n.storage.Store,
 		Log:        n.storage.Log.UUID(),

@@ -51,8 +51,8 @@ audiences:
 
   - name: cart_abandoned
     title: Cart filled, no order
-    description: Customers who put something into the cart more than two hours ago and have not ordered since.
-    where: since(cart_add) >= hours(2) && since(cart_add) < days(3) && since(cart_add) < since(purchase)
+    description: Customers who put something into the cart more than two hours ago, and have neither ordered nor emptied it since.
+    where: cart_items > 0 && since(cart_add) >= hours(2) && since(cart_add) < days(3)
 
   - name: two_orders_then_nothing
     title: Two orders, then nothing

@@ -4,10 +4,10 @@ import "footfall/behavior"
 
 // Counts are the numbers of folded events by outcome, since the start of the log.
 type Counts struct {
-	// Events counts the events that were accepted. It includes Corrected, Held and TooLate.
-	Events                   uint64
-	Corrected, Held, TooLate uint64
-	Repeated                 uint64
+	// Events counts the events that were accepted. It includes Corrected and Held.
+	Events          uint64
+	Corrected, Held uint64
+	Repeated        uint64
 	// Rejected counts dead letters.
 	Rejected uint64
 	// Erased counts the events that were refused because their customer was erased.
@@ -33,9 +33,6 @@ func (c *Counts) Count(o behavior.Outcome) {
 	case behavior.Held:
 		c.Events++
 		c.Held++
-	case behavior.TooLate:
-		c.Events++
-		c.TooLate++
 	case behavior.Redirected, behavior.Refused, behavior.Early: // counted by the other shard, or before
 	}
 }

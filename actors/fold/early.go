@@ -62,7 +62,7 @@ func (f *Fold) holdEarly(ev header, at int64, to Customers) {
 		return
 	}
 	f.early.add(&footfallv1.EarlyEvent{
-		Offset: f.at.Offset, Index: f.at.Index, Type: uint32(f.eventKind()), Body: bytes.Clone(f.raw), Time: at, FromNode: f.fromNode,
+		Offset: f.at.Offset, Index: f.at.Index, Type: uint32(f.eventKind()), Body: bytes.Clone(f.raw), Time: at, FromNode: f.fromNode, Stamped: f.stamped,
 	})
 	f.result = Result{Outcome: behavior.Early}
 	f.report(f.at, ev.customer, ev.event, to)
@@ -87,7 +87,7 @@ func (f *Fold) releaseEarly(to Customers) {
 				f.foldControl(&messages.Record{Offset: at.Offset, Type: messages.ControlRecord, FromNode: true, Body: e.GetBody()}, at, to)
 				continue
 			}
-			f.kind, f.republished, f.fromNode = messages.RecordType(e.GetType()), false, e.GetFromNode()
+			f.kind, f.republished, f.fromNode, f.stamped = messages.RecordType(e.GetType()), false, e.GetFromNode(), e.GetStamped()
 			f.place = NotPrefetched
 			f.foldEvent(at, e.GetBody(), to)
 		}

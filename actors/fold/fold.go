@@ -47,6 +47,8 @@ type Fold struct {
 	tombstones tombstones
 	// sent and received have the last sequences of the relays to and from other shards.
 	sent, received relaySequences
+	// parts are the relays of merged histories whose last part has not arrived.
+	parts []*footfallv1.Relay
 
 	// The event that is being folded: its position, its bytes, the type of its record, and its
 	// index in the prefetch window.
@@ -57,6 +59,8 @@ type Fold struct {
 	// fromNode is set if a node wrote the record, and did not only move it from the queue of
 	// unsharded events.
 	fromNode bool
+	// stamped is the time that a node has stamped into the record, in Unix milliseconds; 0 for none.
+	stamped int64
 	// republished is set if the same message was folded from an earlier record.
 	republished bool
 	// imported is set if the event comes from an import of the shop's history.
@@ -67,6 +71,8 @@ type Fold struct {
 	decoder decoder
 	event   behavior.Event
 	result  Result
+	env     behavior.Env
+	changes behavior.Changes
 	// raws are the events in the prefetch window, ids the customers of one group of them.
 	raws [PrefetchWindow][]byte
 	ids  [PrefetchGroup]string
@@ -142,6 +148,16 @@ func (f *Fold) LogPosition() messages.LogPosition {
 	return messages.LogPosition{Next: f.Next, Sum: f.Sum}
 }
 
+// Env returns the environment in which a customer with the given pages changes. The next call
+// overwrites it.
+func (f *Fold) Env(pages behavior.Pages) *behavior.Env {
+	f.env.Calendar, f.env.Pages, f.env.Changes = f.Calendar, pages, nil
+	if f.Outcomes != nil {
+		f.env.Changes = &f.changes
+	}
+	return &f.env
+}
+
 // Event returns the event that is being folded. The next event overwrites it.
 func (f *Fold) Event() *behavior.Event { return &f.event }
 
@@ -184,11 +200,10 @@ func (f *Fold) EachCustomer(rec *messages.Record, want func(id string)) {
 	_ = eachEventPrefetched(rec, &f.raws, prefetch, func(uint32, int, []byte) {}) // Apply reports the error
 }
 
-// EachPage calls want with the IDs of the pages that folding a record needs. The customers must
-// already be in from.
+// EachPage calls want with the IDs of the pages that the events of a record read first, so that they
+// can be loaded together. The customers must already be in from.
 func (f *Fold) EachPage(rec *messages.Record, from Customers, want func(id string)) {
 	if rec.Type == messages.ControlRecord {
-		f.eachPageOfControl(rec, from, want)
 		return
 	}
 	var ev behavior.Event
@@ -199,42 +214,9 @@ func (f *Fold) EachPage(rec *messages.Record, from Customers, want func(id strin
 			return
 		}
 		if _, fieldErr := f.decoder.decode(rec.Type, raw, f.shard, &f.validator, &ev); fieldErr == nil {
-			wantPages(id, &ev, want)
+			from.Record(id).PagesFor(&ev, func(n int) { want(behavior.PageID(id, n)) })
 		}
 	})
-}
-
-// wantPages calls want with the pages that an event of a customer needs.
-func wantPages(id string, ev *behavior.Event, want func(id string)) {
-	first, second := behavior.PagesOf(ev)
-	want(behavior.PageID(id, first))
-	want(behavior.PageID(id, second))
-}
-
-func (f *Fold) eachPageOfControl(rec *messages.Record, from Customers, want func(id string)) {
-	var c footfallv1.Control
-	if err := c.UnmarshalVT(rec.Body); err != nil {
-		return
-	}
-	if c.GetRefused() != nil {
-		return
-	}
-	if r := c.GetRelay(); r != nil {
-		var ev behavior.Event
-		switch id := r.GetCustomerId(); {
-		case !from.Record(id).Paged():
-		case r.MergeState != nil:
-			for n := range behavior.PageCount {
-				want(behavior.PageID(id, n))
-			}
-		case behavior.Flatten(r.GetEvent(), &ev) == nil:
-			wantPages(id, &ev, want)
-		}
-		return
-	}
-	for _, e := range f.early.events {
-		f.EachPage(&messages.Record{Type: messages.RecordType(e.GetType()), Body: e.GetBody()}, from, want)
-	}
 }
 
 func (f *Fold) eachCustomerOfControl(rec *messages.Record, want func(id string)) {
@@ -265,6 +247,9 @@ func (f *Fold) Apply(rec *messages.Record, to Customers) error {
 		return &messages.LogGapError{Shard: f.shard, Want: f.Next, First: rec.Offset}
 	}
 	f.fromNode = rec.FromNode && rec.MessageID == messages.MessageID{}
+	if f.stamped = 0; rec.FromNode {
+		f.stamped = rec.Time
+	}
 	if rec.Type == messages.ControlRecord {
 		f.foldControl(rec, messages.Position{Offset: rec.Offset}, to)
 	} else {
@@ -307,7 +292,10 @@ func (f *Fold) foldEvent(at messages.Position, raw []byte, to Customers) {
 		return
 	}
 	ev, fieldErr := f.decoder.decode(f.kind, raw, f.shard, &f.validator, &f.event)
-	f.imported = strings.HasPrefix(ev.producer, ImportProducer)
+	f.imported = strings.HasPrefix(ev.producer, ImportProducer) || f.event.Import != 0
+	if f.event.Import == 0 { // a publisher's own clock may be wrong, but no event is older than the log
+		f.event.AsOf = cmp.Or(f.stamped, max(f.event.Time, f.DayEnd))
+	}
 	switch {
 	case fieldErr != nil:
 		f.reject(f.eventKind(), at, ev, fieldErr, raw, to)
@@ -344,6 +332,10 @@ func (f *Fold) reportRepeated(ev header, to Customers) {
 // report reports the result of the event at a position.
 func (f *Fold) report(at messages.Position, customer, event string, to Customers) {
 	f.Outcomes.add(at, &f.result)
+	if f.changes.Renamed || len(f.changes.Orders) > 0 {
+		f.Outcomes.addChanges(at, &f.changes)
+		f.changes = behavior.Changes{}
+	}
 	to.EventFolded(customer, event, &f.result)
 }
 
@@ -367,7 +359,14 @@ func (f *Fold) applyEvent(customer, event string, to Customers) {
 	case ev.Kind == behavior.Erase:
 		f.erase(customer, to)
 	default:
-		f.result.Outcome = to.Apply(customer, ev, f.place)
+		if ev.Kind == behavior.Retract { // it may remove the customer
+			to.Update(customer, func(rec behavior.Record) behavior.Record {
+				rec, f.result.Outcome, _ = f.Env(to.Pages(customer)).Apply(rec, ev)
+				return rec
+			})
+		} else {
+			f.result.Outcome = to.Apply(customer, ev, f.place)
+		}
 		if f.result.Outcome == behavior.Redirected {
 			from := customer
 			if f.relay != nil {
@@ -418,7 +417,8 @@ func (f *Fold) refuse(field, reason string) {
 	f.result = Result{Outcome: behavior.Refused, FieldError: &messages.FieldError{Field: field, Reason: reason}}
 }
 
-// Clear zeroes and empties a record. Passed to [Customers.Update], it removes a customer.
+// Clear zeroes and empties a record. Passed to [Customers.Update], it removes a page, or a customer
+// without orders.
 func Clear(rec behavior.Record) behavior.Record {
 	clear(rec[:cap(rec)])
 	return rec[:0]
@@ -532,7 +532,7 @@ func (f *Fold) Save(m *footfallv1.CheckpointMeta) {
 	m.Rules, m.NewestEvent = f.rules, f.Newest
 	m.Early, m.Tombstones = slices.Clone(f.early.events), f.tombstones.list()
 	m.Relayed, m.Received = f.sent.list(), f.received.list()
-	m.Events, m.Repeated, m.Rejected, m.TooLate = f.Events, f.Repeated, f.Rejected, f.TooLate
+	m.Events, m.Repeated, m.Rejected, m.Parts = f.Events, f.Repeated, f.Rejected, slices.Clone(f.parts)
 	m.Corrected, m.Held, m.Forgotten = f.Corrected, f.Held, f.Erased
 }
 
@@ -567,7 +567,7 @@ func (f *Fold) Restore(m *footfallv1.CheckpointMeta) error {
 	if err := f.recent.restore(m.GetOrigins()); err != nil {
 		return corrupt(err)
 	}
-	f.Events, f.Repeated, f.Rejected, f.TooLate = m.GetEvents(), m.GetRepeated(), m.GetRejected(), m.GetTooLate()
+	f.Events, f.Repeated, f.Rejected, f.parts = m.GetEvents(), m.GetRepeated(), m.GetRejected(), slices.Clone(m.GetParts())
 	f.Corrected, f.Held, f.Erased = m.GetCorrected(), m.GetHeld(), m.GetForgotten()
 	return nil
 }

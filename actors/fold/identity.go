@@ -34,7 +34,7 @@ func sortsFirst(a, b string) bool {
 func (f *Fold) sendRelay(customer string, r *footfallv1.Relay, to Customers) {
 	shard := messages.ShardOf(customer, f.validator.Shards)
 	r.Source, r.Sequence, r.CustomerId = uint32(f.shard), f.sent.next(shard), strings.Clone(customer)
-	r.From = strings.Clone(r.GetFrom())
+	r.From, r.Accepted = strings.Clone(r.GetFrom()), f.event.AsOf
 	if r.Event == nil {
 		r.Event = f.Message()
 	}
@@ -85,8 +85,8 @@ func (f *Fold) identify(id string, to Customers) {
 		f.sendRelay(primary, &footfallv1.Relay{From: id}, to)
 	case !guest && !merge && rec.Known() && !isSamePerson(id, rec, as):
 		f.refuse("identify.known_as", fmt.Sprintf("%q is a known customer: only a publisher with the role merge can merge it with %q", id, as))
-	case rec.Paged() || rec.Busy():
-		f.refuse("customer_id", fmt.Sprintf("%q had hundreds of orders on one day, so it stands for many people and can't be merged with %q", id, as))
+	case rec.Shared():
+		f.refuseShared(id, as)
 	default:
 		f.link(id, as, to)
 	}
@@ -113,14 +113,80 @@ func (f *Fold) link(id, other string, to Customers) {
 	case sortsFirst(id, other):
 		f.result.Outcome = to.Apply(id, &f.event, f.place)
 		f.sendRelay(other, &footfallv1.Relay{From: id, Link: true}, to)
-	case rec.Paged():
-		f.refuse("customer_id", fmt.Sprintf("%q has thousands of orders, so it stands for many people and can't be merged with %q", id, other))
+	case rec.Shared():
+		f.refuseShared(id, other)
 	default:
+		var pages [][]byte
+		from := to.Pages(id)
+		for n := range rec.OrderPages {
+			pages = append(pages, slices.Clone(from.Page(n)))
+		}
 		state := append([]byte{}, rec...)
-		to.Update(id, func(behavior.Record) behavior.Record { return behavior.RedirectTo(other, f.event.Time, f.Calendar) })
-		f.result.Outcome = behavior.Redirected
-		f.sendRelay(other, &footfallv1.Relay{From: id, MergeState: state}, to)
+		to.Update(id, func(rec behavior.Record) behavior.Record {
+			f.Env(from).Clear(rec)
+			return behavior.RedirectTo(other, f.event.Time, f.Calendar)
+		})
+		f.sendHistory(other, id, state, pages, to)
 	}
+}
+
+func (f *Fold) refuseShared(id, other string) {
+	f.refuse("customer_id", fmt.Sprintf("%q had hundreds of orders on one day, so it stands for many people and can't be merged with %q", id, other))
+}
+
+// maxPartBytes is the size at which the pages of a merged history continue in another relay.
+const maxPartBytes = 256 << 10
+
+// sendHistory sends the record and the pages of an ID to the customer that it is merged into.
+func (f *Fold) sendHistory(customer, from string, state []byte, pages [][]byte, to Customers) {
+	r, size := &footfallv1.Relay{From: from}, 0
+	for _, page := range pages {
+		if size >= maxPartBytes {
+			f.sendRelay(customer, r, to)
+			r, size = &footfallv1.Relay{From: from, Part: r.GetPart() + 1}, 0
+		}
+		r.Pages, size = append(r.Pages, page), size+len(page)
+	}
+	r.MergeState = state
+	f.result.Outcome = behavior.Redirected
+	f.sendRelay(customer, r, to)
+}
+
+// takePages returns the pages of a history whose last part has arrived, and forgets its parts.
+func (f *Fold) takePages(last *footfallv1.Relay) (pages [][]byte, err error) {
+	n := uint32(0)
+	f.parts = slices.DeleteFunc(f.parts, func(r *footfallv1.Relay) bool {
+		if r.GetCustomerId() != last.GetCustomerId() || r.GetFrom() != last.GetFrom() || r.GetPart() != n || n == last.GetPart() {
+			return false
+		}
+		pages, n = append(pages, r.GetPages()...), n+1
+		return true
+	})
+	if n < last.GetPart() {
+		return nil, fmt.Errorf("part %d of the history of %q has not arrived", n, last.GetFrom())
+	}
+	return append(pages, last.GetPages()...), nil
+}
+
+// loadHistory checks the record and the pages of a merged ID.
+func loadHistory(state []byte, pages [][]byte) (h behavior.History, err error) {
+	if len(state) == 0 {
+		return h, nil
+	}
+	if h.Record, err = behavior.Load(state); err != nil {
+		return h, err
+	}
+	numbers, byNumber := slices.Collect(h.Record.OrderPages), behavior.PageMap{}
+	if len(numbers) != len(pages) {
+		return h, fmt.Errorf("a merged history has %d pages, and its record names %d", len(pages), len(numbers))
+	}
+	for i, n := range numbers {
+		if byNumber[n], err = behavior.Load(pages[i]); err != nil {
+			return h, err
+		}
+	}
+	h.Pages = byNumber
+	return h, nil
 }
 
 // receiveRelay folds a relay from another shard.
@@ -134,7 +200,8 @@ func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 		return err
 	}
 	f.relay = r
-	f.imported = strings.HasPrefix(r.GetEvent().GetProducer(), ImportProducer)
+	f.imported = strings.HasPrefix(r.GetEvent().GetProducer(), ImportProducer) || f.event.Import != 0
+	f.event.AsOf = r.GetAccepted()
 	defer func() { f.relay = nil }()
 	f.place = NotPrefetched
 	id, event := r.GetCustomerId(), r.GetEvent().GetEventId()
@@ -156,13 +223,18 @@ func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 		if err := f.mergeState(id, r, to); err != nil {
 			return err
 		}
+	case len(r.GetPages()) > 0:
+		f.parts = append(f.parts, r)
+		f.result = Result{Outcome: behavior.Held}
+		f.Outcomes.add(f.at, &f.result) // it is no event yet
+		return nil
 	default:
 		rec := to.Record(id)
 		_, erased := f.tombstones.erasedUntil(id, f.event.Time)
 		own := f.event.Kind == behavior.Identify && !erased && rec.Redirect() == ""
 		if !own || isSamePerson(id, rec, f.event.Name) {
 			if own {
-				to.Update(id, func(rec behavior.Record) behavior.Record { return behavior.Merge(rec, nil, r.GetFrom()) })
+				f.merge(id, behavior.History{}, r.GetFrom(), 0, to)
 			}
 			f.applyEvent(id, event, to)
 			return nil
@@ -177,36 +249,38 @@ func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 
 // mergeState merges the state of another ID into a customer.
 func (f *Fold) mergeState(id string, r *footfallv1.Relay, to Customers) error {
+	pages, err := f.takePages(r)
+	if err != nil {
+		return err
+	}
 	if primary := to.Record(id).Redirect(); primary != "" {
-		f.result.Outcome = behavior.Redirected
-		f.sendRelay(primary, &footfallv1.Relay{From: r.GetFrom(), MergeState: r.GetMergeState()}, to)
+		f.sendHistory(primary, r.GetFrom(), r.GetMergeState(), pages, to)
 		return nil
 	}
-	var state behavior.Record
-	if len(r.GetMergeState()) > 0 {
-		var err error
-		if state, err = behavior.Load(r.GetMergeState()); err != nil {
-			return err
-		}
+	other, err := loadHistory(r.GetMergeState(), pages)
+	if err != nil {
+		return err
 	}
-	until, erased := f.tombstones.erasedUntil(id, f.event.Time)
-	if erased { // the other ID belonged to the erased person: keep only newer events
-		others := append(state.Aliases(), r.GetFrom())
-		if state = behavior.Forget(state, until); len(state) == 0 {
-			f.Erased++
-			f.eraseAliases(others, id, until, to)
-			f.refuseErased(until)
-			return nil
-		}
-	}
-	to.Update(id, func(rec behavior.Record) behavior.Record {
-		return behavior.MergePaged(rec, state, r.GetFrom(), to.Pages(id))
-	})
-	if !erased {
+	// If the customer was erased, the other ID belonged to that person: only newer events count.
+	switch until, erased := f.tombstones.erasedUntil(id, f.event.Time); {
+	case !erased:
+		f.merge(id, other, r.GetFrom(), 0, to)
 		to.Apply(id, &f.event, f.place) // the name of the last identify
+	case other.Record.LastEvent() > until:
+		f.merge(id, other, r.GetFrom(), until, to)
+	default:
+		f.Erased++
+		f.eraseAliases(append(other.Record.Aliases(), r.GetFrom()), id, until, to)
+		f.refuseErased(until)
+		return nil
 	}
 	f.result.Outcome = behavior.Joined
 	return nil
+}
+
+// merge merges the events of another ID that are dated after a time into a customer.
+func (f *Fold) merge(id string, other behavior.History, from string, after int64, to Customers) {
+	to.Update(id, func(rec behavior.Record) behavior.Record { return f.Env(to.Pages(id)).Merge(rec, other, from, after) })
 }
 
 // erase erases a person under all IDs. A repeat of the event does not erase later events.
@@ -220,12 +294,6 @@ func (f *Fold) erase(id string, to Customers) {
 		f.result.Outcome = behavior.Redirected
 		f.sendRelay(primary, &footfallv1.Relay{From: id}, to)
 		return
-	}
-	if rec.Paged() {
-		for n := range behavior.PageCount {
-			to.Update(behavior.PageID(id, n), Clear)
-		}
-		rec = to.Record(id)
 	}
 	until := max(f.event.Time, rec.LastEvent())
 	aliases := rec.Aliases()
@@ -248,7 +316,7 @@ func (f *Fold) eraseAliases(aliases []string, id string, until int64, to Custome
 // eraseID erases one ID of a person with its early events and dead letters. From now on, its events
 // up to until are refused.
 func (f *Fold) eraseID(id string, until int64, to Customers) {
-	to.Update(id, Clear)
+	to.Update(id, f.Env(to.Pages(id)).Clear)
 	f.tombstones.add(id, until, f.event.ID)
 	f.early.remove(id)
 	to.DropDeadLetters(id)

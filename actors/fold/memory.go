@@ -28,8 +28,11 @@ func NewMemory(loc *time.Location, currency string) (*Memory, error) {
 }
 
 // Apply folds an event. The error is a *messages.FieldError if a node would make the event a dead
-// letter.
+// letter. It ignores custom events, whose names only a log's rules know.
 func (m *Memory) Apply(ev *footfallv1.Event) error {
+	if ev.GetCustom() != nil {
+		return nil
+	}
 	body, err := ev.MarshalVT()
 	if err != nil {
 		return err
@@ -42,9 +45,9 @@ func (m *Memory) EndDay(day int32) error {
 	return m.applyControl(&footfallv1.Control{Kind: &footfallv1.Control_Tick{Tick: &footfallv1.Tick{Date: behavior.FormatDate(day)}}})
 }
 
-// Customers yields the customers, without guests, in no order. A record is valid until the next
-// call of another method.
-func (m *Memory) Customers() iter.Seq2[string, behavior.Record] { return m.replay.eachCustomer }
+// Customers yields the customers under their visible IDs, without guests, in no order. A history is
+// valid until the next event.
+func (m *Memory) Customers() iter.Seq2[string, behavior.History] { return m.replay.eachCustomer }
 
 // Record returns the state of any ID, including guests and redirects. It is valid until the next
 // call of another method.

@@ -30,7 +30,8 @@ type Outcomes struct {
 	reasons  []string
 	numbers  map[string]uint64 // of the reasons
 	released []*footfallv1.EarlyEvent
-	bytes    int // of reasons and released
+	changes  []*footfallv1.EventChanges
+	bytes    int // of reasons, released and changes
 }
 
 type outcomeRun struct {
@@ -95,6 +96,16 @@ func (o *Outcomes) addReleased(at messages.Position, e *footfallv1.EarlyEvent) {
 	o.bytes += len(e.GetBody())
 }
 
+// addChanges records the changes of the event at a position. It keeps their memory.
+func (o *Outcomes) addChanges(at messages.Position, c *behavior.Changes) {
+	stored := &footfallv1.EventChanges{Offset: at.Offset, Index: at.Index, Orders: c.Orders}
+	if c.Renamed {
+		stored.VisibleId = new(c.Name)
+	}
+	o.changes = append(o.changes, stored)
+	o.bytes += stored.SizeVT()
+}
+
 // Size returns the approximate size of the current part in bytes.
 func (o *Outcomes) Size() int {
 	if o == nil {
@@ -123,7 +134,7 @@ func (o *Outcomes) Take(end messages.LogPosition) []messages.ShardValue {
 		return nil
 	}
 	o.closeRun()
-	part := footfallv1.Outcomes{First: o.first.Next, Sum: o.first.Sum, End: end.Next, Runs: o.runs, Reasons: o.reasons, Released: o.released}
+	part := footfallv1.Outcomes{First: o.first.Next, Sum: o.first.Sum, End: end.Next, Runs: o.runs, Reasons: o.reasons, Released: o.released, Changes: o.changes}
 	body, _ := part.MarshalVT() // never fails
 	*o = Outcomes{first: end, runs: o.runs[:0]}
 	return []messages.ShardValue{{Name: OutcomesName(end.Next), Body: body}}
@@ -174,6 +185,20 @@ func (p *OutcomesPart) At(at messages.Position) (outcome, reason string) {
 		reason = p.GetReasons()[n-1]
 	}
 	return behavior.Outcome(p.last.outcome % 16).String(), reason
+}
+
+// ChangesAt returns the changes of the event at a position. Positions must increase from call to
+// call.
+func (p *OutcomesPart) ChangesAt(at messages.Position) behavior.Changes {
+	for ; len(p.Changes) > 0; p.Changes = p.Changes[1:] {
+		c := p.Changes[0]
+		if own := (messages.Position{Offset: c.GetOffset(), Index: c.GetIndex()}); own == at {
+			return behavior.Changes{Orders: c.GetOrders(), Renamed: c.VisibleId != nil, Name: c.GetVisibleId()}
+		} else if at.Before(own) {
+			break
+		}
+	}
+	return behavior.Changes{}
 }
 
 func (p *OutcomesPart) readPosition(after messages.Position) messages.Position {

@@ -75,8 +75,9 @@ func SplitMeta(m *footfallv1.CheckpointMeta, shard, shards int, customers uint64
 		}
 		return messages.ShardOf(id, shards) != shard
 	})
+	out.Parts = slices.DeleteFunc(out.GetParts(), func(r *footfallv1.Relay) bool { return messages.ShardOf(r.GetCustomerId(), shards) != shard })
 	if !lower {
-		out.Events, out.Repeated, out.Rejected, out.TooLate, out.Corrected, out.Held, out.Forgotten = 0, 0, 0, 0, 0, 0, 0
+		out.Events, out.Repeated, out.Rejected, out.Corrected, out.Held, out.Forgotten = 0, 0, 0, 0, 0, 0
 		out.Relayed, out.Pending = nil, nil
 		return out
 	}

@@ -45,7 +45,7 @@ func (r *Replay) Prefetch(int, []string) {}
 // Apply implements [Customers].
 func (r *Replay) Apply(id string, ev *behavior.Event, _ int) (out behavior.Outcome) {
 	r.Update(id, func(rec behavior.Record) behavior.Record {
-		rec, out, _ = behavior.ApplyPaged(rec, ev, r.Fold.Calendar, r.Pages(id))
+		rec, out, _ = r.Fold.Env(r.Pages(id)).Apply(rec, ev)
 		return rec
 	})
 	return out
@@ -61,8 +61,8 @@ func (p *replayPages) Page(n int) behavior.Record {
 	return p.replay.Record(behavior.PageID(p.customer, n))
 }
 
-func (p *replayPages) ChangePage(n int, do func(behavior.Record) behavior.Record) {
-	p.replay.Update(behavior.PageID(p.customer, n), do)
+func (p *replayPages) SetPage(n int, page behavior.Record) {
+	p.replay.Update(behavior.PageID(p.customer, n), func(old behavior.Record) behavior.Record { return append(old[:0], page...) })
 }
 
 // Pages implements [Customers].
@@ -122,15 +122,12 @@ func (r *Replay) EpochBegan(uint64, uint64) {}
 
 // eachCustomer yields the customers under the IDs that the API shows, without guests and in no
 // order.
-func (r *Replay) eachCustomer(yield func(string, behavior.Record) bool) {
+func (r *Replay) eachCustomer(yield func(string, behavior.History) bool) {
 	for id, rec := range r.Records {
 		if !IsCustomer(id, *rec) {
 			continue
 		}
-		if rec.Known() {
-			id = cmp.Or(rec.KnownAs(), id)
-		}
-		if !yield(id, *rec) {
+		if !yield(cmp.Or(rec.KnownAs(), id), behavior.History{Record: *rec, Pages: r.Pages(id)}) {
 			return
 		}
 	}
@@ -144,16 +141,4 @@ func (r *Replay) CountCustomers() (n uint64) {
 		}
 	}
 	return n
-}
-
-// RecordOf folds events into a new record, ignoring the customer IDs in them.
-func RecordOf(id string, cal *behavior.Calendar, events []*footfallv1.Event) (behavior.Record, error) {
-	re := Replay{Fold: &Fold{Timeline: Timeline{Calendar: cal}}, Records: map[string]*behavior.Record{}}
-	for _, ev := range events {
-		if err := behavior.Flatten(ev, &re.Fold.event); err != nil {
-			return nil, err
-		}
-		re.Apply(id, &re.Fold.event, 0)
-	}
-	return re.Record(id), nil
 }

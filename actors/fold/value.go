@@ -89,3 +89,7 @@ func corruptValueError(id, format string, args ...any) error {
 func IsCustomer(id string, rec behavior.Record) bool {
 	return rec.Exists() && !strings.HasPrefix(id, messages.GuestPrefix)
 }
+
+// IsPerson reports whether a record belongs to a customer who gets scores and enters audiences. A
+// shared ID does neither.
+func IsPerson(id string, rec behavior.Record) bool { return IsCustomer(id, rec) && !rec.Shared() }

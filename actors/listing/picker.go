@@ -50,10 +50,11 @@ func (p *Picker) AudienceKey() uint32 { return p.key }
 // a scan in order of ID can start there and stop once the picker is [Picker.Full].
 func (p *Picker) InIDOrder() (after string, ok bool) { return p.after.ID, p.byID() && !p.req.Count }
 
-// candidate is a customer that may be on the page. value is a copy.
+// candidate is a customer that may be on the page. value and pages are copies.
 type candidate struct {
 	Cursor
 	value []byte
+	pages behavior.PageMap
 }
 
 type pickHeap []candidate
@@ -111,6 +112,13 @@ func (p *Picker) Visit(r *Reader, id string, v fold.Value) {
 	}
 	at.ID = strings.Clone(id)
 	one := candidate{Cursor: at}
+	if v.Record.Paged() && !v.Record.Shared() && (p.needs|needsOf(p.rule(r)))&expression.History != 0 {
+		one.pages = behavior.PageMap{}
+		pages := r.History(id, v.Record).Pages
+		for n := range v.Record.OrderPages {
+			one.pages.SetPage(n, pages.Page(n))
+		}
+	}
 	if len(p.best) <= p.req.Limit {
 		one.value = v.Append(nil)
 		if p.best = append(p.best, one); len(p.best) > p.req.Limit {
@@ -138,15 +146,20 @@ func rank(req *Request, f *expression.Facts) float64 {
 	}
 }
 
+// rule returns the rule of the request's audience, or nil.
+func (p *Picker) rule(r *Reader) *expression.Expression {
+	if p.req.Audience == "" {
+		return nil
+	}
+	return r.Audiences.Rule(p.key)
+}
+
 // Page returns the page, once all customers are visited.
 func (p *Picker) Page(r *Reader) *Page {
 	out := &Page{Total: p.total, More: len(p.best) > p.req.Limit}
 	slices.SortFunc(p.best, func(a, b candidate) int { return a.Compare(b.Cursor) })
 	out.Customers = make([]Customer, min(len(p.best), p.req.Limit))
-	var rule *expression.Expression
-	if p.req.Audience != "" {
-		rule = r.Audiences.Rule(p.key)
-	}
+	rule := p.rule(r)
 	for i := range out.Customers {
 		one, c := &p.best[i], &out.Customers[i]
 		v, err := fold.SplitValue(one.ID, one.value)
@@ -154,6 +167,9 @@ func (p *Picker) Page(r *Reader) *Page {
 			panic(err) // it was copied from a valid one
 		}
 		c.Place, c.Record, c.Order = one.Cursor, v.Record, math.NaN()
+		r.History = func(_ string, rec behavior.Record) behavior.History {
+			return behavior.History{Record: rec, Pages: one.pages}
+		}
 		r.Load(p.needs|needsOf(rule), one.ID, v)
 		if rule != nil {
 			c.Values = rule.Values(&r.facts, nil)

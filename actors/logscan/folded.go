@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"footfall/actors/fold"
+	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -29,6 +30,8 @@ type Event struct {
 	// Outcome is the name of a [behavior.Outcome], and Reason says why an event was refused. A
 	// redirected event appears again as a relay in the log of the primary ID's shard.
 	Outcome, Reason string
+	// Changes are the fold's changes of the customer's orders, refunds and visible ID.
+	Changes behavior.Changes
 }
 
 // ReadFolded calls each with a shard's events between two log positions, in order, and returns
@@ -117,6 +120,7 @@ func eachEvent(p *fold.OutcomesPart, rec *messages.Record, do func(*Event) error
 			ev := Event{Position: messages.Position{Offset: rec.Offset, Index: index}, Record: rec, Raw: raw, Type: kind}
 			ev.decode()
 			ev.Outcome, ev.Reason = p.At(ev.Position)
+			ev.Changes = p.ChangesAt(ev.Position)
 			err = do(&ev)
 		}
 	}

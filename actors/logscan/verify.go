@@ -71,7 +71,7 @@ func (v *Verification) compareMeta(re *replay, meta *footfallv1.CheckpointMeta) 
 		{"events", meta.GetEvents(), want.GetEvents()},
 		{"repeated", meta.GetRepeated(), want.GetRepeated()},
 		{"rejected", meta.GetRejected(), want.GetRejected()},
-		{"too late", meta.GetTooLate(), want.GetTooLate()},
+		{"parts of merged histories", len(meta.GetParts()), len(want.GetParts())},
 		{"customers", meta.GetCustomers(), re.CountCustomers()},
 		{"newest event", meta.GetNewestEvent(), want.GetNewestEvent()},
 		{"waiting events", len(meta.GetEarly()), len(want.GetEarly())},
@@ -115,7 +115,7 @@ func (v *Verification) compareCustomers(ctx context.Context, re *replay, store S
 		switch want, ok := re.Records[c.ID]; {
 		case !ok:
 			v.addDifference(c.ID, "is in the checkpoint, but not in the log")
-		case !bytes.Equal(rec, *want) && !bytes.Equal(rec.Tidy(), want.Tidy()): // equal states have equal tidy records
+		case !bytes.Equal(rec, *want):
 			v.addDifference(c.ID, "checkpoint %d bytes, log %d bytes, first difference at byte %d", len(rec), len(*want), firstDifference(rec, *want))
 		}
 		delete(re.Records, c.ID)

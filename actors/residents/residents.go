@@ -280,7 +280,7 @@ func (r *Table) addLive(p ref, by int) {
 }
 
 // typicalEventBytes is the maximum growth of a record through a typical event.
-const typicalEventBytes = 48
+const typicalEventBytes = 128
 
 // Reserve returns the cell of a slot after making room for a typical event. Otherwise
 // behavior.Apply would allocate a larger record, and SetRecord would copy it again.
@@ -359,7 +359,7 @@ func (r *Table) Evict(slot uint32) {
 // Compaction starts when holes and spare bytes exceed 1/waste of the memory. A moved customer keeps
 // up to spare bytes.
 const (
-	wasteBusy, spareBusy = 3, 96
+	wasteBusy, spareBusy = 3, 256
 	wasteIdle, spareIdle = 20, 8
 )
 

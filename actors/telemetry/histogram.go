@@ -92,7 +92,7 @@ func (s *histogramScan) step(now time.Time, residents Residents) {
 
 func (h *Histogram) addCustomer(rec behavior.Record, now int64) {
 	h.customers++
-	if rec.Busy() {
+	if rec.Shared() {
 		h.busy++
 	}
 	days := max(now-rec.LastEvent(), 0)/dayMS + 1

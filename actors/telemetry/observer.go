@@ -154,14 +154,14 @@ const (
 )
 
 func (s *salesTable) add(ev *behavior.Event) {
-	if len(ev.Departments) == 0 {
-		s.unnamed += float64(ev.Spend)
-		return
-	}
 	rest := ev.Spend
-	for i, hash := range ev.Departments {
-		amount := max(0, ev.Amounts[i])
-		rest -= ev.Amounts[i]
+	for i := range ev.Lines {
+		l := &ev.Lines[i]
+		if l.Department == "" {
+			continue
+		}
+		hash, amount := behavior.Department(l.Department), max(0, l.Amount)
+		rest -= l.Amount
 		at := hash % salesSlots
 		for s.entries[at].name != "" && s.entries[at].hash != hash {
 			at = (at + 1) % salesSlots
@@ -173,7 +173,7 @@ func (s *salesTable) add(ev *behavior.Event) {
 				continue
 			}
 			s.n++
-			d.hash, d.name = hash, strings.Clone(ev.Names[i])
+			d.hash, d.name = hash, strings.Clone(l.Department)
 		}
 		d.amount += float64(amount)
 	}

@@ -26,7 +26,7 @@ const (
 	Season
 	// Visits has at most ten shopping days, years apart.
 	Visits
-	// Years is longer than the window.
+	// Years has many shopping days in two and a half years.
 	Years
 	// WalkIn has days with more than 200 orders.
 	WalkIn
@@ -39,10 +39,14 @@ type Generator struct {
 	Shape Shape
 	// Customers are the IDs that events have. With more than one, some events join or erase customers.
 	Customers []string
-	// Exact makes only histories that are within the window of all their events, so that any order
-	// gives the same bytes. Their events may have equal times; otherwise a model would have to know
-	// which of two orders comes first.
+	// Exact makes only histories whose result is the same in any order. Their events may have equal
+	// times.
 	Exact bool
+	// Imports adds restatements and retracts. The result then depends on the order.
+	Imports bool
+	// OnNode dates exports long before or after the present, so that the time at which a node accepts
+	// a live event does not matter.
+	OnNode bool
 
 	first  time.Time // noon of the first day
 	days   []int     // the days with events, from the first one on
@@ -113,13 +117,11 @@ func (g *Generator) report() {
 		g.joinOrErase(at)
 		return
 	}
-	kinds := 20
-	if g.Exact && g.Shape == Visits {
-		kinds = 14
-	} else if g.Exact && g.Shape == Season {
-		kinds = 16
+	if g.Imports && g.IntN(5) == 0 {
+		g.restate(at)
+		return
 	}
-	switch g.IntN(kinds) {
+	switch g.IntN(20) {
 	case 0, 1, 2, 3, 4, 5:
 		g.order(at)
 	case 6, 7, 8:
@@ -197,6 +199,9 @@ func (g *Generator) purchase() *footfallv1.Purchase {
 		}
 		p.Lines = append(p.Lines, l)
 	}
+	if p.StoreId = []string{"", "s1", "s2"}[g.IntN(3)]; g.IntN(4) == 0 {
+		p.Channel, p.Shipping, p.Tax = "web", fmt.Sprint(g.IntN(2)*3), fmt.Sprint(g.IntN(3), ".7")
+	}
 	return p
 }
 
@@ -230,6 +235,9 @@ func (g *Generator) refund(at time.Time) {
 	draw := g.IntN(10)
 	amount := []string{"5", "10", "20", "30", "1000"}[draw%5]
 	ev.Kind = &footfallv1.Event_Refund{Refund: &footfallv1.Refund{BasketId: number, Amount: amount}}
+	if lines := order.GetPurchase().GetLines(); g.IntN(3) == 0 && len(lines) > 0 {
+		ev.GetRefund().Lines = []*footfallv1.Line{{ProductId: lines[g.IntN(len(lines))].ProductId, Quantity: 1, Amount: []string{"3", amount}[g.IntN(2)]}}
+	}
 	if draw > 6 { // a web page reports it
 		ev.Revision = new(uint32(0))
 	}
@@ -237,21 +245,62 @@ func (g *Generator) refund(at time.Time) {
 
 // changeable returns the kinds of events of which the history may have further reports.
 func (g *Generator) changeable() []string {
-	kinds := []string{"purchase", "purchase", "refund"}
-	switch g.Shape {
-	case Week:
-		kinds = append(kinds, "page_view", "cart_add", "cart_remove", "campaign_received", "coupon_redeemed")
-	case Season:
-		kinds = append(kinds, "campaign_received", "coupon_redeemed")
-	case Visits, Years, WalkIn: // a record recognises the others only for some days
+	kinds := []string{"purchase", "purchase", "refund", "campaign_received", "coupon_redeemed"}
+	if g.Shape == Week { // a record recognises these only for some days
+		kinds = append(kinds, "page_view", "cart_add", "cart_remove")
 	}
 	return kinds
 }
 
+// restatable reports whether imports restate an event. Only its own customer changes such an event,
+// because the order of reports under several IDs depends on the nodes' clocks.
+func restatable(ev *footfallv1.Event) bool {
+	id := ev.GetEventId()
+	return id != "" && id[len(id)-1]%2 == 0
+}
+
+// restate adds an event of one of three imports, or retracts one.
+func (g *Generator) restate(at time.Time) {
+	id := fmt.Sprint("import-", g.IntN(3))
+	exported := []time.Time{time.Unix(1e6, 0), time.Unix(7e9, 0), at}[g.IntN(3)]
+	if g.OnNode && exported.Equal(at) {
+		exported = time.Unix(7e9, 0)
+	}
+	from := &footfallv1.Import{Id: id, AsOf: timestamppb.New(exported.Add(time.Duration(g.IntN(2)) * time.Hour))}
+	old := g.pick("purchase", "purchase", "refund")
+	switch draw := g.IntN(10); {
+	case draw < 2:
+		g.add(g.id("x"), at).Kind = &footfallv1.Event_Retract{Retract: &footfallv1.Retract{ImportId: id}}
+	case draw == 2:
+		ev := g.add(g.id("s"), at)
+		if ev.Import, ev.Kind = from, (&footfallv1.Event_Profile{Profile: &footfallv1.Profile{Attributes: map[string]string{"b": id}}}); g.IntN(2) == 0 {
+			ev.Kind = &footfallv1.Event_Consent{Consent: &footfallv1.Consent{Purpose: "email", Granted: new(g.IntN(2) == 0)}}
+		}
+	case draw < 5 || !restatable(old):
+		if g.IntN(2) == 0 {
+			g.order(at)
+		} else {
+			g.refund(at)
+		}
+		if ev := g.events[len(g.events)-1]; restatable(ev) {
+			ev.Import, ev.Revision = from, nil
+		}
+	default:
+		ev := proto.CloneOf(old)
+		ev.Import, ev.Revision = from, nil
+		if draw == 5 {
+			ev.Kind = &footfallv1.Event_Void{Void: &footfallv1.Void{Kind: keyOf(old).kind}}
+		} else if p := ev.GetPurchase(); p != nil && draw > 7 {
+			p.Lines = g.purchase().Lines
+		}
+		g.events = append(g.events, ev)
+	}
+}
+
 // sameCustomer has a customer change an own order where it matters which of both comes first: on a
-// collapsed day.
+// day with hundreds of orders, and if it is restated.
 func (g *Generator) sameCustomer(ev, order *footfallv1.Event) {
-	if strings.HasPrefix(order.GetEventId(), crowdPrefix) {
+	if strings.HasPrefix(order.GetEventId(), crowdPrefix) || g.Imports && restatable(order) {
 		ev.CustomerId = order.CustomerId
 	}
 }
@@ -267,9 +316,7 @@ func (g *Generator) void(at time.Time) {
 	ev := g.add(id, at)
 	g.sameCustomer(ev, old)
 	ev.Kind = &footfallv1.Event_Void{Void: &footfallv1.Void{Kind: kind}}
-	if g.revise(ev); g.Shape > Season {
-		ev.Revision = proto.Uint32(9) // a record forgets the revision after 84 days
-	}
+	g.revise(ev)
 }
 
 func (g *Generator) correct(at time.Time) {
@@ -282,7 +329,10 @@ func (g *Generator) correct(at time.Time) {
 		return
 	}
 	ev := proto.CloneOf(old)
-	ev.Revision = nil
+	if ev.Import != nil && (ev.GetProfile() != nil || ev.GetConsent() != nil) {
+		return
+	}
+	ev.Revision, ev.Import = nil, nil
 	g.revise(ev)
 	// A record does not know which value an older event gave to an attribute. So corrections change
 	// only values.
@@ -292,14 +342,14 @@ func (g *Generator) correct(at time.Time) {
 		}
 	} else if c := ev.GetConsent(); c != nil {
 		c.Granted = new(!c.GetGranted())
-	} else if g.IntN(3) == 0 && (!g.Exact || g.Shape != Visits) { // an older newest event would let others stay
+	} else if g.IntN(3) == 0 {
 		ev.Time = timestamppb.New(at)
 	}
 	if p := ev.GetPurchase(); p != nil {
 		p.Lines = g.purchase().Lines
 	}
 	if r := ev.GetRefund(); r != nil {
-		r.Amount = fmt.Sprint(1 + g.IntN(30))
+		r.Amount, r.Lines = fmt.Sprint(1+g.IntN(30)), nil
 	}
 	g.events = append(g.events, ev)
 }
@@ -348,9 +398,9 @@ func (g *Generator) other(at time.Time) {
 	case 0:
 		ev.Kind = &footfallv1.Event_PageView{PageView: &footfallv1.PageView{Url: "/"}}
 	case 1:
-		ev.Kind = &footfallv1.Event_CartAdd{CartAdd: &footfallv1.CartChange{ProductId: "p"}}
+		ev.Kind = &footfallv1.Event_CartAdd{CartAdd: &footfallv1.CartChange{ProductId: fmt.Sprint("p", g.IntN(2)), Quantity: uint32(g.IntN(3))}}
 	case 2:
-		ev.Kind = &footfallv1.Event_CartRemove{CartRemove: &footfallv1.CartChange{ProductId: "p"}}
+		ev.Kind = &footfallv1.Event_CartRemove{CartRemove: &footfallv1.CartChange{ProductId: fmt.Sprint("p", g.IntN(2)), Quantity: uint32(g.IntN(3))}}
 	case 3:
 		ev.Kind = &footfallv1.Event_CampaignReceived{CampaignReceived: &footfallv1.CampaignReceived{
 			CampaignId: fmt.Sprint("c", g.IntN(3)), CampaignType: "TypeA", Ends: timestamppb.New(at.AddDate(0, 0, g.IntN(40))),

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/proto"
 
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -22,18 +23,15 @@ import (
 
 // Model is one person.
 type Model struct {
-	zone  *time.Location
+	zone *time.Location
+	// log has all events that were not retracted, facts what follows from them for each key.
+	log   []*footfallv1.Event
 	facts map[key]*fact
-	// past has the orders that have left the window, and crowds the sums of the days with more than
-	// 200 orders.
-	past   []*fact
-	crowds map[int]*fact
 	// newestOrder is the latest day of an order, and newestEvent the latest time of an event, in
 	// any report.
 	newestOrder int
 	newestEvent int64
-	// refundedLate is the sum of refunds of orders that had left before.
-	refundedLate int64
+	shared      bool
 	// Happened lists what happened to the person, in log order.
 	Happened []Happening
 }
@@ -43,18 +41,20 @@ type Happening string
 
 // What can happen to a person.
 const (
-	Repeat     Happening = "repeat"
-	Correction Happening = "correction"
-	Void       Happening = "void"
-	Refund     Happening = "refund"
-	Identify   Happening = "identify"
-	LateOrder  Happening = "late order"
-	Collapse   Happening = "collapse"
-	Erase      Happening = "erase"
+	Repeat      Happening = "repeat"
+	Correction  Happening = "correction"
+	Void        Happening = "void"
+	Refund      Happening = "refund"
+	Identify    Happening = "identify"
+	LateOrder   Happening = "late order"
+	SharedID    Happening = "shared ID"
+	Restatement Happening = "restatement"
+	Retract     Happening = "retract"
+	Erase       Happening = "erase"
 )
 
 // Happenings lists all of them.
-var Happenings = []Happening{Repeat, Correction, Void, Refund, Identify, LateOrder, Collapse, Erase}
+var Happenings = []Happening{Repeat, Correction, Restatement, Retract, Void, Refund, Identify, LateOrder, SharedID, Erase}
 
 // Pairs counts the pairs of things that happened to a person, one after the other.
 func Pairs(pairs map[[2]Happening]int, happened []Happening) {
@@ -92,13 +92,10 @@ type fact struct {
 	key
 	revision  int
 	withdrawn bool
-	// contents belong to this revision, in log order. The last one counts.
+	// contents have applied under this revision.
 	contents []string
-	event    *footfallv1.Event
-
-	// left: only the key is known, since the order has left the window or its day has collapsed, or
-	// the refund belongs to such an order.
-	left bool
+	// report is the version that applies, also if it is a void. event is nil then.
+	report, event *footfallv1.Event
 
 	// The following fields repeat what event says.
 	hash           uint64
@@ -106,19 +103,27 @@ type fact struct {
 	day            int
 	paid, discount int64
 	departments    map[string]bool
-	// number is that by which refunds name the order; a refund has the one that it names.
+	// number is the number of an order, or the one that a refund names.
 	number string
-	// orders is 1, or the number of orders of a collapsed day.
-	orders int
-	// refunded is worked out by orders.
-	refunded int64
+
+	// The following fields are set by Model.settle. refunded is the money that an order has got
+	// back, or that a refund has given to orders; returned has the part of it that names lines.
+	refunded           int64
+	returned           []Line
+	matched, outranked bool
 }
 
-// report replaces the event.
-func (f *fact) report(ev *footfallv1.Event, zone *time.Location) {
-	f.event, f.hash, f.time, f.paid, f.discount, f.departments = ev, xxhash.Sum64String(f.id), millis(ev), 0, 0, map[string]bool{}
-	f.day, f.orders, f.number = Day(f.time, zone), 1, cmp.Or(ev.GetPurchase().GetBasketId(), f.id)
-	for _, l := range ev.GetPurchase().GetLines() {
+// set lets a version apply.
+func (f *fact) set(ev *footfallv1.Event, zone *time.Location) {
+	f.report, f.event, f.withdrawn = ev, ev, ev.GetVoid() != nil
+	if f.contents = append(f.contents, Content(ev)); f.withdrawn {
+		f.event = nil
+		return
+	}
+	p := ev.GetPurchase()
+	f.hash, f.time, f.paid, f.discount, f.departments = xxhash.Sum64String(f.id), millis(ev), money(p.GetShipping())+money(p.GetTax()), 0, map[string]bool{}
+	f.day, f.number = Day(f.time, zone), cmp.Or(p.GetBasketId(), f.id)
+	for _, l := range p.GetLines() {
 		f.paid += money(l.Amount)
 		f.discount += money(l.Discount)
 		if l.Department != "" {
@@ -132,86 +137,107 @@ func (f *fact) report(ev *footfallv1.Event, zone *time.Location) {
 
 // NewModel returns a person without events.
 func NewModel(zone *time.Location) *Model {
-	return &Model{
-		zone: zone, facts: map[key]*fact{}, crowds: map[int]*fact{},
-		newestOrder: math.MinInt, newestEvent: math.MinInt64,
-	}
+	return &Model{zone: zone, facts: map[key]*fact{}, newestOrder: math.MinInt, newestEvent: math.MinInt64}
 }
 
-// Apply adds an event and returns its result, such as "applied". An identify changes nothing: see
-// [People].
-func (m *Model) Apply(ev *footfallv1.Event) string {
-	if ev.GetIdentify() != nil {
+// Apply adds an event and returns its outcome, such as "applied", or several with " or " between
+// them. An identify changes nothing: see [People].
+func (m *Model) Apply(ev *footfallv1.Event) (outcome string) {
+	switch {
+	case ev.GetIdentify() != nil:
 		m.Happened = append(m.Happened, Identify)
 		return "applied"
+	case ev.GetRetract() != nil:
+		outcome = m.retract(ev.GetRetract().GetImportId())
+	default:
+		outcome = m.add(ev)
 	}
-	m.newestEvent = max(m.newestEvent, millis(ev))
-	late := false
-	if ev.GetPurchase() != nil {
-		day := m.day(millis(ev))
-		late = day < m.newestOrder
-		m.newestOrder = max(m.newestOrder, day)
+	wasShared := m.shared
+	if m.settle(); m.shared && !wasShared {
+		m.Happened = append(m.Happened, SharedID)
 	}
-	k := keyOf(ev)
-	void := ev.GetVoid() != nil
-	if void {
-		m.Happened = append(m.Happened, Void)
+	if f := m.facts[keyOf(ev)]; ev.GetRefund() != nil && outcome != "repeated" && !f.matched {
+		return "held"
 	}
-	revision, content := 1, Content(ev)
-	if ev.Revision != nil {
-		revision = int(*ev.Revision)
+	return outcome
+}
+
+// retract folds the log again without the events of an import.
+func (m *Model) retract(id string) string {
+	log, happened := m.log, append(m.Happened, Retract) //nolint:gocritic // add appends to Happened again
+	m.log, m.facts = nil, map[key]*fact{}
+	for _, ev := range log {
+		if ev.GetImport().GetId() != id {
+			m.add(ev)
+		}
 	}
+	m.Happened = happened
+	return "applied or repeated"
+}
+
+// asOf returns how new a report is. The model has no node, so a live event is as new as its time.
+func asOf(ev *footfallv1.Event) int64 {
+	if ev.Import != nil {
+		return ev.Import.AsOf.AsTime().UnixMilli()
+	}
+	return millis(ev)
+}
+
+func revisionOf(ev *footfallv1.Event) int {
+	if ev.Revision == nil {
+		return 1
+	}
+	return int(*ev.Revision)
+}
+
+// add adds a report. It returns the outcome as if every refund had its order.
+func (m *Model) add(ev *footfallv1.Event) string {
+	resent := slices.ContainsFunc(m.log, func(old *footfallv1.Event) bool {
+		return ev.Import != nil && proto.Equal(old.Import, ev.Import) && keyOf(old) == keyOf(ev) && Content(old) == Content(ev)
+	})
+	m.log, m.newestEvent = append(m.log, ev), max(m.newestEvent, millis(ev))
+	k, void, revision := keyOf(ev), ev.GetVoid() != nil, revisionOf(ev)
 	f, known := m.facts[k]
 	if !known {
-		f = &fact{key: k, revision: -1}
+		f = &fact{key: k, revision: revision}
 		m.facts[k] = f
 	}
-	switch repeated := slices.Contains(f.contents, content); {
-	case f.left && (f.revision > 1 || revision != f.revision || f.withdrawn || len(f.contents) > 1 || !repeated && !void):
-		return "repeated or too_late" // a record knows only a part of the last content
-	case revision < f.revision, revision == f.revision && (f.withdrawn || (repeated || revision == 0) && !void):
+	outcome := "repeated"
+	switch {
+	case !known:
+		outcome = map[bool]string{false: "applied", true: "held"}[void]
+	case resent || ev.Import != nil && asOf(ev) < asOf(f.report):
+		return "repeated"
+	case ev.Import != nil && (void && f.withdrawn || Content(ev) == Content(f.report)):
+	case ev.Import == nil && revision == f.revision && f.withdrawn && void && millis(ev) > millis(f.report):
+	case ev.Import == nil && (revision < f.revision || k.kind == "custom" ||
+		revision == f.revision && (f.withdrawn || revision == 0 && !void || slices.Contains(f.contents, Content(ev)))):
 		m.Happened = append(m.Happened, Repeat)
 		return "repeated"
-	case f.left:
-		return "too_late"
+	case void:
+		outcome = map[bool]string{false: "applied", true: "held"}[f.withdrawn]
+	default:
+		outcome = "corrected"
 	}
-	if revision > f.revision {
-		f.contents = nil
+	if ev.Import == nil && revision > f.revision {
+		f.revision, f.contents = revision, nil
 	}
-	before := f.event
-	f.revision, f.withdrawn = revision, void
-	if void {
-		f.event, f.contents = nil, nil
-		m.expire()
-		if before == nil {
-			return "held"
+	f.set(ev, m.zone)
+	for happening, is := range map[Happening]bool{
+		Void: void, Restatement: ev.Import != nil, Correction: ev.Import == nil && outcome == "corrected", Refund: ev.GetRefund() != nil,
+		LateOrder: ev.GetPurchase() != nil && f.day < m.newestOrder,
+	} {
+		if is {
+			m.Happened = append(m.Happened, happening)
 		}
-		return "applied"
 	}
-	f.report(ev, m.zone)
-	f.contents = append(f.contents, content)
-	if known {
-		m.Happened = append(m.Happened, Correction)
+	if ev.GetPurchase() != nil {
+		m.newestOrder = max(m.newestOrder, f.day)
 	}
-	if late {
-		m.Happened = append(m.Happened, LateOrder)
+	if ev.Import != nil && (ev.GetProfile() != nil || ev.GetConsent() != nil) {
+		return "applied or repeated" // a newer value may hide it permanently
 	}
-	if ev.GetRefund() != nil {
-		m.Happened = append(m.Happened, Refund)
-	}
-	held := false
-	if k.kind == "refund" {
-		_, refunds := m.orders()
-		held = refunds[f] == nil && !m.refundLate(f)
-	}
-	m.expire()
-	switch {
-	case held:
-		return "held"
-	case known:
-		return "corrected"
-	}
-	return "applied"
+	return outcome
 }
 
 // Features returns the features at a time, by name. They are exact from the newest event on.
@@ -262,9 +288,7 @@ func (m *Model) visitFeatures(f map[string]float64, at int64) {
 	f["log_away"] = math.Log(1 + 84)
 	if len(days) > 0 {
 		away, known = today-days[len(days)-1], today-days[0]
-		f["log_away"] = math.Log(1 + float64(away)) // if the record has only the date
-		kept, _ := m.orders()
-		for _, o := range kept {
+		for _, o := range m.all() {
 			if o.counts() {
 				f["log_away"] = math.Log(1 + float64(at-o.time)/86_400_000)
 			}
@@ -329,10 +353,10 @@ func (m *Model) campaignFeatures(f map[string]float64, at int64) {
 // Sequence returns the last ten shopping days at a time, oldest first.
 func (m *Model) Sequence(at int64) (seq [10][5]float64) {
 	orders := m.all()
-	days, past := shopping(orders), shopping(m.past)
+	days := shopping(orders)
 	for i := range seq {
 		n := len(days) - len(seq) + i
-		if n < len(past) { // of an order that has left, only the day is known
+		if n < 0 {
 			seq[i] = [5]float64{84, 84, 0, 0, 0}
 			continue
 		}
@@ -361,6 +385,9 @@ type Totals struct {
 	Purchases, ShoppingDays     int
 	FirstDay, LastDay           int
 	Spend, Discount             int64
+	Refunded, Held              int64
+	FirstDaySpend               int64
+	Shared                      bool
 	PageViews, CartAdds         int
 	CartRemoves                 int
 	Campaigns, Redemptions      int
@@ -371,7 +398,7 @@ type Totals struct {
 
 // Totals returns the totals.
 func (m *Model) Totals() (t Totals) {
-	t.Spend = -m.refundedLate
+	t.Shared = m.shared
 	orders := m.all()
 	if days := shopping(orders); len(days) > 0 {
 		t.ShoppingDays, t.FirstDay, t.LastDay = len(days), days[0], days[len(days)-1]
@@ -379,9 +406,12 @@ func (m *Model) Totals() (t Totals) {
 	for _, o := range orders {
 		t.Spend += o.rest()
 		if o.counts() {
-			t.Purchases += o.orders
+			t.Purchases++
 			t.Discount += o.discount
 			t.LastPurchase = max(t.LastPurchase, o.time)
+		}
+		if o.day == t.FirstDay {
+			t.FirstDaySpend += o.rest()
 		}
 	}
 	for _, f := range m.facts {
@@ -390,6 +420,10 @@ func (m *Model) Totals() (t Totals) {
 		}
 		at := f.time
 		switch f.kind {
+		case "refund":
+			if !f.outranked {
+				t.Refunded, t.Held = t.Refunded+f.refunded, t.Held+f.rest()
+			}
 		case "page_view":
 			t.PageViews++
 			t.LastPageView = max(t.LastPageView, at)
@@ -449,6 +483,27 @@ func (m *Model) Consents() map[string]Consent {
 	return consents
 }
 
+// Cart returns the quantities in the cart by product, in thousandths.
+func (m *Model) Cart() map[string]int64 {
+	cart, today := map[string]int64{}, m.day(m.newestEvent)
+	for _, f := range m.sorted("purchase", "cart_add", "cart_remove") {
+		change := cmp.Or(f.event.GetCartAdd(), f.event.GetCartRemove())
+		id, quantity := change.GetProductId(), 1000*int64(change.GetQuantity())
+		switch {
+		case f.kind == "purchase":
+			clear(cart)
+		case today-f.day > 35:
+		case f.kind == "cart_add":
+			cart[id] += cmp.Or(quantity, 1000)
+		case quantity == 0 || quantity >= cart[id]:
+			delete(cart, id)
+		default:
+			cart[id] -= quantity
+		}
+	}
+	return cart
+}
+
 // String describes the person at the time of the newest event.
 func (m *Model) String() string {
 	return fmt.Sprintf("%v\n%v\n%+v\n%v\n%v", m.Features(m.newestEvent), m.Sequence(m.newestEvent), m.Totals(), m.Attributes(), m.Consents())
@@ -491,21 +546,26 @@ func Content(ev *footfallv1.Event) string {
 	at := fmt.Sprint(millis(ev), " ")
 	switch k := ev.Kind.(type) {
 	case *footfallv1.Event_Purchase:
-		var lines []string
-		for _, l := range k.Purchase.Lines {
-			lines = append(lines, fmt.Sprintf("%q %q %d.%03d %d %d", l.ProductId, l.Department, l.Quantity, l.QuantityThousandths, money(l.Amount), money(l.Discount)))
-		}
-		slices.Sort(lines)
-		return at + fmt.Sprintf("%q %q ", k.Purchase.BasketId, k.Purchase.StoreId) + strings.Join(lines, ", ")
+		p := k.Purchase
+		return at + fmt.Sprintf("%q %q %q %d %d ", p.BasketId, p.StoreId, p.Channel, money(p.Shipping), money(p.Tax)) + describeLines(p.Lines)
 	case *footfallv1.Event_Refund:
-		return at + fmt.Sprintf("%q %d %q", k.Refund.BasketId, money(k.Refund.Amount), k.Refund.Reason)
+		return at + fmt.Sprintf("%q %d %q", k.Refund.BasketId, money(k.Refund.Amount), k.Refund.Reason) + describeLines(k.Refund.Lines)
 	case *footfallv1.Event_Profile:
 		return at + fmt.Sprint(k.Profile.Attributes) // fmt sorts maps
 	case *footfallv1.Event_Void:
-		return ""
+		return at + "void"
 	default:
 		m := ev.ProtoReflect()
 		kind := m.WhichOneof(m.Descriptor().Oneofs().ByName("kind"))
 		return at + fmt.Sprint(m.Get(kind).Message().Interface())
 	}
+}
+
+func describeLines(all []*footfallv1.Line) string {
+	var lines []string
+	for _, l := range all {
+		lines = append(lines, fmt.Sprintf("%q %q %d.%03d %d %d", l.ProductId, l.Department, l.Quantity, l.QuantityThousandths, money(l.Amount), money(l.Discount)))
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, ", ")
 }

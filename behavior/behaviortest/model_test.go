@@ -60,8 +60,7 @@ func TestPeopleInAnyOrder(t *testing.T) {
 			Pairs(pairs, p.Model(id).Happened)
 		}
 	}
-	// An ID with a busy day is not merged with another one.
-	require.Equal(t, [][2]Happening{{Collapse, Identify}}, Missing(pairs, Happenings))
+	require.Empty(t, Missing(pairs, Happenings))
 }
 
 // people describes all persons. With reverse, the shards fold the events of each step in reverse

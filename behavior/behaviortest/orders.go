@@ -3,148 +3,154 @@ package behaviortest
 import (
 	"cmp"
 	"maps"
-	"math"
 	"slices"
 )
 
-const (
-	windowDays   = 84  // orders this old, relative to the newest one, stay in the window
-	windowVisits = 10  // and so do the orders of the last shopping days
-	dayLimit     = 200 // a day with more orders collapses
-)
+// dayLimit is the maximum number of orders that one person has on a day.
+const dayLimit = 200
 
-// rest returns what refunds have left of an order.
+// rest returns the amount that refunds have left of an order, or the held amount of a refund.
 func (f *fact) rest() int64 { return f.paid - f.refunded }
 
 // counts reports whether the order makes its day a shopping day.
 func (f *fact) counts() bool { return f.refunded == 0 || f.rest() > 0 }
 
-// orders returns the orders in the window, sorted by time, and the order that each refund reduces.
-// A collapsed day is one order.
-func (m *Model) orders() ([]*fact, map[*fact]*fact) {
-	orders, refunds := slices.Collect(maps.Values(m.crowds)), []*fact{}
+// sorted returns the events of some kinds by time, then by the hash of their IDs.
+func (m *Model) sorted(kinds ...string) (out []*fact) {
 	for _, f := range m.facts {
-		switch {
-		case f.event == nil || f.left:
-		case f.kind == "purchase":
-			orders = append(orders, f)
-		case f.kind == "refund":
-			refunds = append(refunds, f)
+		if f.event != nil && slices.Contains(kinds, f.kind) {
+			out = append(out, f)
 		}
 	}
-	slices.SortFunc(orders, older)
-	slices.SortFunc(refunds, older)
-	for _, o := range orders {
-		o.refunded = 0
-	}
-	reduced := map[*fact]*fact{}
-	for _, r := range refunds { // those that name an order, of which there may be several parts
-		amount := r.paid
-		if r.revision == 0 && slices.ContainsFunc(refunds, func(of *fact) bool { return of.revision > 0 && of.number == r.number }) {
-			amount = 0 // a web page has reported what servers know better
-		}
-		for _, o := range slices.Backward(orders) {
-			if r.number == "" || r.number != o.number {
-				continue
-			}
-			if reduced[r] == nil {
-				reduced[r] = o
-			}
-			part := min(amount, o.rest())
-			o.refunded += part
-			amount -= part
-		}
-	}
-	for _, r := range refunds {
-		for _, o := range slices.Backward(orders) {
-			if r.number == "" && o.time <= r.time && o.rest() >= r.paid {
-				reduced[r] = o
-				o.refunded += r.paid
-				break
-			}
-		}
-	}
-	return orders, reduced
+	slices.SortFunc(out, func(a, b *fact) int { return cmp.Or(cmp.Compare(a.time, b.time), cmp.Compare(a.hash, b.hash)) })
+	return out
 }
 
-// older compares events by time, then by the hash of their IDs.
-func older(a, b *fact) int { return cmp.Or(cmp.Compare(a.time, b.time), cmp.Compare(a.hash, b.hash)) }
+// all returns the orders, oldest first.
+func (m *Model) all() []*fact { return m.sorted("purchase") }
 
-// refundLate lets a refund reduce the totals if its order has left, and reports whether it did.
-func (m *Model) refundLate(r *fact) bool {
-	for _, o := range m.facts {
-		if o.kind == "purchase" && o.left && r.number != "" && (o.number == r.number || o.id == r.number) {
-			r.left = true
-			m.refundedLate += r.paid
-			return true
+// settle assigns all refunds to orders.
+func (m *Model) settle() {
+	orders, refunds := m.all(), m.sorted("refund")
+	for _, f := range m.facts {
+		f.refunded, f.matched, f.outranked = 0, false, false
+		f.returned = make([]Line, len(f.event.GetPurchase().GetLines()))
+	}
+	where := func(list []*fact, keep func(*fact) bool) []*fact {
+		return slices.DeleteFunc(slices.Clone(list), func(f *fact) bool { return !keep(f) })
+	}
+	for _, r := range where(refunds, func(r *fact) bool { return r.number != "" }) {
+		same := func(f *fact) bool { return f.number == r.number }
+		parts := where(orders, same)
+		if r.matched, r.outranked = len(parts) > 0, isOutranked(r, where(refunds, same)); !r.outranked {
+			repay(r, parts)
 		}
 	}
-	return false
-}
-
-// expire collapses the days with too many orders, and removes the orders that are too old for the
-// window.
-func (m *Model) expire() {
-	orders, refunds := m.orders()
-	leave := func(o *fact) {
-		o.left = true
-		for r, of := range refunds {
-			r.left = r.left || of == o
-		}
+	perDay := map[int]int{}
+	m.shared = false
+	for _, o := range where(orders, (*fact).counts) {
+		perDay[o.day]++
+		m.shared = m.shared || perDay[o.day] > dayLimit
 	}
-	single := map[int]int{}
-	for _, o := range orders {
-		if m.crowds[o.day] != o {
-			single[o.day]++
+	for _, r := range where(refunds, func(r *fact) bool { return r.number == "" && !m.shared }) {
+		earlier := where(orders, func(o *fact) bool { return o.time <= r.time })
+		if enough := where(earlier, func(o *fact) bool { return o.rest() >= r.paid }); len(enough) > 0 {
+			earlier = enough[len(enough)-1:]
 		}
-	}
-	for day, n := range single {
-		if n <= dayLimit && m.crowds[day] == nil {
-			continue
-		}
-		if m.crowds[day] == nil {
-			m.Happened = append(m.Happened, Collapse)
-		}
-		sum := &fact{day: day, departments: map[string]bool{}, number: "none"}
-		for _, o := range orders {
-			if o.day != day {
-				continue
-			}
-			sum.time = max(sum.time, o.time)
-			sum.paid += o.rest()
-			if o.counts() {
-				sum.orders += o.orders
-				sum.discount += o.discount
-				maps.Copy(sum.departments, o.departments)
-			}
-			leave(o)
-		}
-		m.crowds[day] = sum
-	}
-
-	orders, refunds = m.orders()
-	limit := math.MinInt
-	if days := shopping(orders); len(days) >= windowVisits {
-		limit = min(m.newestOrder-windowDays, days[len(days)-windowVisits])
-	}
-	if days := shopping(m.past); len(days) > 0 {
-		limit = max(limit, days[len(days)-1]+1) // the days that have left are older than all others
-	}
-	for _, o := range orders {
-		if o.day < limit {
-			leave(o)
-			m.past = append(m.past, o)
-			if m.crowds[o.day] == o {
-				delete(m.crowds, o.day)
-			}
-		}
+		repay(r, earlier)
+		r.matched = r.refunded > 0
 	}
 }
 
-// all returns the orders in the window, and those that have left it.
-func (m *Model) all() []*fact {
-	orders, _ := m.orders()
-	return append(slices.Clone(m.past), orders...)
+// isOutranked reports whether others of the refunds of an order count instead of r.
+func isOutranked(r *fact, refunds []*fact) bool {
+	fromPage := func(f *fact) bool { return revisionOf(f.event) == 0 }
+	if slices.ContainsFunc(refunds, func(f *fact) bool { return !fromPage(f) }) && fromPage(r) {
+		return true
+	}
+	var exported, imported, covered int64
+	for _, f := range refunds {
+		if f.event.Import != nil {
+			imported, exported = imported+f.paid, max(exported, asOf(f.event))
+		}
+	}
+	for _, f := range refunds {
+		if f.event.Import == nil && !fromPage(f) && f.time <= exported {
+			covered += f.paid
+		}
+	}
+	if r.event.Import != nil {
+		return covered >= imported
+	}
+	return r.time <= exported && covered < imported
+}
+
+// repay gives a refund to orders: the lines that it names first, and the newest order first.
+func repay(r *fact, orders []*fact) {
+	give := func(o *fact, amount int64) int64 {
+		amount = max(0, min(amount, o.rest(), r.rest()))
+		o.refunded, r.refunded = o.refunded+amount, r.refunded+amount
+		return amount
+	}
+	var named []Line
+	for _, l := range r.event.GetRefund().Lines {
+		named = append(named, Line{Product: l.ProductId, Amount: money(l.Amount)})
+	}
+	for _, o := range slices.Backward(orders) {
+		for k := range named {
+			for i, l := range o.event.GetPurchase().Lines {
+				if l.ProductId == named[k].Product {
+					amount := give(o, min(named[k].Amount, money(l.Amount)-o.returned[i].Repaid))
+					o.returned[i].Repaid += amount
+					named[k].Amount -= amount
+				}
+			}
+		}
+	}
+	for _, o := range slices.Backward(orders) {
+		give(o, r.rest())
+	}
+}
+
+// Order is an order after corrections and refunds. Money is in ten-thousandths, Time in Unix
+// milliseconds.
+type Order struct {
+	Store, Channel     string
+	Time, Paid, Repaid int64
+	Lines              []Line
+}
+
+// Line is a line item with its share of the refunds.
+type Line struct {
+	Product        string
+	Amount, Repaid int64
+}
+
+// Orders returns all orders by event ID, including fully refunded ones.
+func (m *Model) Orders() map[string]Order {
+	out := map[string]Order{}
+	for _, f := range m.all() {
+		p := f.event.GetPurchase()
+		o := Order{Store: p.StoreId, Channel: p.Channel, Time: f.time, Paid: f.paid, Repaid: f.refunded}
+		refund, lines, largest := f.refunded, int64(0), 0
+		rest := func(i int) int64 { return o.Lines[i].Amount - f.returned[i].Repaid }
+		for i, l := range p.Lines {
+			o.Lines = append(o.Lines, Line{l.ProductId, money(l.Amount), f.returned[i].Repaid})
+			if refund, lines = refund-f.returned[i].Repaid, lines+rest(i); rest(i) > rest(largest) {
+				largest = i
+			}
+		}
+		if total := lines + money(p.Shipping) + money(p.Tax); lines > 0 {
+			refund -= money(p.Shipping)*refund/total + money(p.Tax)*refund/total
+			o.Lines[largest].Repaid += refund
+			for i := range o.Lines {
+				o.Lines[i].Repaid += rest(i) * refund / lines
+				o.Lines[largest].Repaid -= rest(i) * refund / lines
+			}
+		}
+		out[f.id] = o
+	}
+	return out
 }
 
 // shopping returns the shopping days, ascending.

@@ -63,7 +63,7 @@ func (p *People) Apply(ev *footfallv1.Event) (refused bool) {
 		}
 	}
 	if as := ev.GetIdentify().GetKnownAs(); as != "" {
-		if until, ok := p.forgotten[as]; ok && millis(ev) <= until && !slices.Contains(p.model(who).Happened, Collapse) {
+		if until, ok := p.forgotten[as]; ok && millis(ev) <= until && !p.model(who).shared {
 			p.Unclear = true
 			return true
 		}
@@ -73,6 +73,9 @@ func (p *People) Apply(ev *footfallv1.Event) (refused bool) {
 		p.erase(who, millis(ev))
 	case *footfallv1.Event_Identify:
 		return !p.identify(ev)
+	case *footfallv1.Event_Retract: // it does not reach the events of IDs that are merged later
+		who.before = append(p.model(who).Happened, Retract)
+		who.events = slices.DeleteFunc(who.events, func(e *footfallv1.Event) bool { return e.GetImport().GetId() == ev.GetRetract().GetImportId() })
 	default:
 		who.events = append(who.events, ev)
 	}
@@ -119,9 +122,10 @@ func (p *People) identify(ev *footfallv1.Event) bool {
 		p.of[id], p.since[id] = to, millis(ev)
 	case !guest && !merge && (first != "" || p.known[id]):
 		return false
-	case slices.Contains(p.model(from).Happened, Collapse): // the ID stands for many people
+	case p.model(from).shared:
 		return false
 	default:
+		p.Unclear = p.Unclear || !guest && p.model(to).shared // it depends on which ID sorts first
 		to.events = append(append(to.events, from.events...), ev)
 		to.before = append(to.before, from.before...)
 		for other, who := range p.of {
@@ -159,14 +163,14 @@ func (p *People) IDs() (ids []string) {
 }
 
 // Steps divides a log into parts. Shards fold the events of one part in any order among each other,
-// and the result is the same. An erase, and an identify that might be refused, are a part each; so
+// and the result is the same. An erase, a retract, and an identify that might be refused, are a part each; so
 // is a day with hundreds of orders.
 func Steps(events []*footfallv1.Event) (steps [][]*footfallv1.Event) {
 	before := ""
 	for i, ev := range events {
 		part := ""
 		switch {
-		case ev.GetErase() != nil, ev.GetIdentify() != nil && !strings.HasPrefix(ev.CustomerId, guestPrefix):
+		case ev.GetErase() != nil, ev.GetRetract() != nil, ev.GetIdentify() != nil && !strings.HasPrefix(ev.CustomerId, guestPrefix):
 			part = ev.EventId
 		case strings.HasPrefix(ev.EventId, crowdPrefix) && ev.GetPurchase() != nil:
 			part, _, _ = strings.Cut(ev.EventId, "-")

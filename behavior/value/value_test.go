@@ -144,7 +144,6 @@ func TestWiden(t *testing.T) {
 		l := v.Lifetime()
 		b, _ := BuyerOf(&l, today)
 		one, ok := TriedOf(&v, &l, today)
-		v.Close()
 		require.True(t, ok)
 		require.Equal(t, []int32{early - 1, late, today - middle, int32(age)}, []int32{one.Repeats, one.Shopped, one.Days, one.Age + one.Days})
 		all, tried = append(all, b), append(tried, one)

@@ -32,8 +32,6 @@ const (
 	// defaultHistory and maxHistory bound the events of one response.
 	defaultHistory = 1000
 	maxHistory     = 10_000
-	// maxBusyDays bounds the busy days in a response.
-	maxBusyDays = 100
 )
 
 // Customers serves the state, features, scores and history of customers. Any node answers: it
@@ -93,7 +91,11 @@ func (s *Customers) get(ctx context.Context, r *footfallv1.GetCustomerRequest) (
 			return nil, err
 		}
 	}
-	a, err := s.host.Ask(ctx, r.GetCustomerId())
+	ask := s.host.Ask
+	if s.past != nil && r.GetAt() != nil {
+		ask = s.host.AskWithOrders
+	}
+	a, err := ask(ctx, r.GetCustomerId())
 	if err != nil {
 		return nil, err
 	}
@@ -101,11 +103,7 @@ func (s *Customers) get(ctx context.Context, r *footfallv1.GetCustomerRequest) (
 		return s.getRedirected(ctx, a.Redirect, r)
 	}
 	if ms := r.GetAt().AsTime().UnixMilli(); s.past != nil && r.GetAt() != nil && ms < a.AsOf {
-		c, err := s.getPast(ctx, r, a, ms)
-		if _, unknown := errors.AsType[*messages.FieldError](err); !unknown || ms < a.Record.Lifetime().LastEvent {
-			return c, err
-		}
-		// The customer has had no event since then, so the current state is valid for that time.
+		return s.getPast(ctx, r, a, ms)
 	}
 	at, err := featureTime(a, r.GetAt())
 	if err != nil {
@@ -398,8 +396,11 @@ func (s *Customers) renderState(rec behavior.Record, cal *behavior.Calendar, cus
 		}
 		c.Consents = append(c.Consents, consent)
 	}
-	busy := rec.BusyDays()
-	for _, d := range busy[max(0, len(busy)-maxBusyDays):] {
+	c.Shared, c.Rhythm = rec.Shared(), renderRhythm(rec, cal, at)
+	for _, item := range rec.Cart() {
+		c.Cart = append(c.Cart, &footfallv1.CartItem{ProductId: item.ProductID, Quantity: float64(item.Quantity) / 1000})
+	}
+	for _, d := range rec.BusyDays() {
 		c.BusyDays = append(c.BusyDays, &footfallv1.BusyDay{Date: behavior.FormatDate(d.Day), Orders: d.Orders, Spend: messages.FormatMoney(d.Spend)})
 	}
 	var features behavior.Features
@@ -419,6 +420,19 @@ func (s *Customers) renderState(rec behavior.Record, cal *behavior.Calendar, cus
 		}
 	}
 	return c
+}
+
+// renderRhythm returns the rhythm of a customer at a time, nil without an order.
+func renderRhythm(rec behavior.Record, cal *behavior.Calendar, at int64) *footfallv1.Rhythm {
+	s := behavior.Snapshot{Unlimited: true}
+	if s.Load(rec, at, cal); !s.Bought() {
+		return nil
+	}
+	r := &footfallv1.Rhythm{RecencyDays: s.Feature(behavior.RecencyDays), UsualGap: s.UsualGap()}
+	if r.GetUsualGap() > 0 {
+		r.Overdue = s.Overdue()
+	}
+	return r
 }
 
 // setIDs sets all IDs of a customer.
@@ -443,7 +457,7 @@ func renderLifetime(l behavior.Lifetime) *footfallv1.Lifetime {
 		CartRemoves:       l.CartRemoves,
 		CampaignsReceived: l.Campaigns,
 		CouponsRedeemed:   l.Redemptions,
-		TooLate:           l.TooLate,
+		Held:              messages.FormatMoney(l.Held),
 		Spend:             messages.FormatMoney(l.Spend),
 		Discount:          messages.FormatMoney(l.Discount),
 		FirstDaySpend:     messages.FormatMoney(l.FirstDaySpend),

@@ -67,7 +67,7 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 // customers get more time.
 func (i *interceptor) timeout(method string) time.Duration {
 	switch method {
-	case "GetHistory", "EraseCustomer", "ListCustomers", "GetSales", "GetReport", "TestAudience", "ListAudienceCustomers":
+	case "GetHistory", "ListOrders", "EraseCustomer", "ListCustomers", "GetSales", "GetReport", "TestAudience", "ListAudienceCustomers":
 		return 6 * i.queryTimeout
 	}
 	return i.queryTimeout

@@ -39,6 +39,8 @@ type IngestHost interface {
 // QueryHost reads the customers of this node's shards.
 type QueryHost interface {
 	Ask(ctx context.Context, customerID string) (*actors.Answer, error)
+	// AskWithOrders is Ask with the whole order history.
+	AskWithOrders(ctx context.Context, customerID string) (*actors.Answer, error)
 	AskMany(ctx context.Context, ids []string) ([]*actors.Answer, error)
 	WaitFor(ctx context.Context, customerID, eventID string) error
 	History(ctx context.Context, customerID string, limit int, each func(logscan.HistoryEntry) error) (truncated bool, err error)

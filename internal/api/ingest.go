@@ -191,7 +191,12 @@ func (g *Ingest) validate(ctx context.Context, events []messages.DecodedEvent) {
 func restrictToWriteKey(ev *footfallv1.Event) *messages.FieldError {
 	ev.Revision, ev.Producer, ev.Sequence = new(uint32(0)), "", 0
 	const needsToken = " needs the token of a server: everybody can read a write key"
+	if ev.GetImport() != nil {
+		return &messages.FieldError{Field: "import", Reason: "restating an order" + needsToken}
+	}
 	switch k := ev.GetKind().(type) {
+	case *footfallv1.Event_Retract:
+		return &messages.FieldError{Field: "retract", Reason: "retracting an import" + needsToken}
 	case *footfallv1.Event_Void:
 		return &messages.FieldError{Field: "void", Reason: "voiding an event" + needsToken}
 	case *footfallv1.Event_Erase:

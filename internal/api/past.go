@@ -23,23 +23,24 @@ import (
 // Past reconstructs past states of customers from the warehouse.
 type Past interface {
 	// CustomerAt returns a customer's state at a time in Unix milliseconds, from all events dated
-	// up to then as they are known today. rec is nil if there were no events. scores has the stored
+	// up to then as they are known today. today must have its orders. The record of the state is empty
+	// if there were no events. scores has the stored
 	// scores of that time, if any. members has the customer's memberships by audience, with nil
 	// where the customer is known not to have been a member.
-	CustomerAt(ctx context.Context, today *actors.Answer, at int64) (rec behavior.Record, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, err error)
+	CustomerAt(ctx context.Context, today *actors.Answer, at int64) (state *behavior.Past, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, err error)
 }
 
 // getPast returns a customer as of a past time.
 func (s *Customers) getPast(ctx context.Context, r *footfallv1.GetCustomerRequest, today *actors.Answer, at int64) (*footfallv1.Customer, error) {
-	rec, scores, members, err := s.past.CustomerAt(ctx, today, at)
+	state, scores, members, err := s.past.CustomerAt(ctx, today, at)
 	if err != nil {
 		return nil, err
 	}
-	if !rec.Exists() {
+	if !state.Record.Exists() {
 		return nil, status.Errorf(codes.NotFound, "customer %q had no events up to %s", r.GetCustomerId(), formatTime(at))
 	}
 	then := &actors.Answer{
-		CustomerID: today.CustomerID, Shard: today.Shard, Record: rec, Calendar: today.Calendar, AsOf: at, Next: today.Next,
+		CustomerID: today.CustomerID, Shard: today.Shard, Record: state.Record, Pages: state.Pages, Calendar: today.Calendar, AsOf: at, Next: today.Next,
 	}
 	c := s.render(then, at)
 	setIDs(c, today.Record, today.CustomerID)

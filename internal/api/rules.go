@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -29,6 +30,7 @@ func (s *Admin) GetRules(ctx context.Context, _ *footfallv1.GetRulesRequest) (*f
 	}
 	out := &footfallv1.EventRules{
 		EarliestDate: log.GetRules().GetEarliestDate(), MissingIds: log.GetRules().GetMissingIds(), Timezone: s.id.Timezone,
+		CustomNames: log.GetRules().GetCustomNames(),
 	}
 	updated := s.id.Calendar
 	if ended, err := behavior.ParseDate(log.GetLastTick()); err == nil { // an empty one is no date
@@ -42,8 +44,8 @@ func (s *Admin) GetRules(ctx context.Context, _ *footfallv1.GetRulesRequest) (*f
 
 // SetRules implements the gRPC service. Of two concurrent calls, one may lose its change.
 func (s *Admin) SetRules(ctx context.Context, r *footfallv1.SetRulesRequest) (*footfallv1.EventRules, error) {
-	if r.EarliestDate == nil && len(r.GetMissingIds()) == 0 && !r.GetSetMissingIds() && !r.GetUpdateTimezone() {
-		return nil, &messages.FieldError{Reason: "nothing to change: set earliest_date, missing_ids or update_timezone"}
+	if r.EarliestDate == nil && len(r.GetMissingIds())+len(r.GetAddCustom())+len(r.GetRemoveCustom()) == 0 && !r.GetSetMissingIds() && !r.GetUpdateTimezone() {
+		return nil, &messages.FieldError{Reason: "nothing to change: set earliest_date, missing_ids, add_custom, remove_custom or update_timezone"}
 	}
 	log, err := s.logRules(ctx)
 	if err != nil {
@@ -60,6 +62,13 @@ func (s *Admin) SetRules(ctx context.Context, r *footfallv1.SetRulesRequest) (*f
 	if len(r.GetMissingIds()) > 0 || r.GetSetMissingIds() {
 		rules.MissingIds = r.GetMissingIds()
 	}
+	for _, name := range r.GetRemoveCustom() {
+		if !slices.Contains(rules.GetCustomNames(), name) {
+			return nil, &messages.FieldError{Field: "remove_custom", Reason: fmt.Sprintf("%q is not listed: 'footfall cluster rules' shows the names", abbreviate(name))}
+		}
+	}
+	names := slices.DeleteFunc(rules.GetCustomNames(), func(name string) bool { return slices.Contains(r.GetRemoveCustom(), name) })
+	rules.CustomNames = slices.Compact(slices.Sorted(slices.Values(append(names, r.GetAddCustom()...))))
 	if r.GetUpdateTimezone() {
 		rules.ZoneStarts, rules.ZoneOffsets = s.id.Calendar.Offsets()
 	}

@@ -1,14 +1,16 @@
 package datasets
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"iter"
+	"maps"
 	"slices"
-	"strings"
 	"time"
 
+	"footfall/actors/fold"
 	"footfall/behavior"
-	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
@@ -49,39 +51,57 @@ type Label struct {
 	Covered7d, Covered28d bool
 }
 
-// NewLabels reads the whole data set.
-func NewLabels(ctx context.Context, d *Dataset) (*Labels, error) {
-	l := &Labels{loc: d.Location, customers: map[string]*activity{}, end: behavior.NewCalendar(d.Location).EndOfDay(d.LastDay)}
-	for ev, err := range d.Events(ctx) {
-		if err != nil {
+// Folded has the customers of a stream of events at its end.
+type Folded struct {
+	// Customers has the histories by visible ID, without guests.
+	Customers map[string]behavior.History
+	// FirstDay and LastDay are the days of the oldest and the newest event; 0 without events.
+	FirstDay, LastDay int32
+}
+
+// FoldEvents folds events as a node does. An invalid event is an error, because a node would refuse
+// it, and training data must not silently differ from production.
+func FoldEvents(ctx context.Context, events iter.Seq2[*footfallv1.Event, error], loc *time.Location, currency string) (*Folded, error) {
+	memory, err := fold.NewMemory(loc, currency)
+	if err != nil {
+		return nil, err
+	}
+	out, cal, n := &Folded{}, behavior.NewCalendar(loc), 0
+	for ev, err := range events {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}
-		c := l.customers[ev.CustomerId]
-		if c == nil {
-			c = &activity{}
-			// Clone: the string shares memory with a large block of events.
-			l.customers[strings.Clone(ev.CustomerId)] = c
+		n++
+		if err := memory.Apply(ev); err != nil {
+			return nil, fmt.Errorf("event %d (%s of customer %s): %w", n, ev.GetEventId(), ev.GetCustomerId(), err)
 		}
-		at := ev.Time.AsTime().UnixMilli()
-		switch k := ev.Kind.(type) {
-		case *footfallv1.Event_Purchase:
-			var paid int64
-			for _, line := range k.Purchase.GetLines() {
-				amount, err := messages.ParseMoney(line.GetAmount())
-				if err != nil {
-					return nil, fmt.Errorf("purchase %s of customer %s: %w", ev.GetEventId(), ev.GetCustomerId(), err)
-				}
-				paid += amount
+		day := cal.DayOf(ev.GetTime().AsTime())
+		out.FirstDay, out.LastDay = min(day, cmp.Or(out.FirstDay, day)), max(day, out.LastDay)
+	}
+	out.Customers = maps.Collect(memory.Customers())
+	return out, nil
+}
+
+// NewLabels folds the whole data set. Only orders that count at its end are outcomes.
+func NewLabels(ctx context.Context, d *Dataset) (*Labels, error) {
+	folded, err := FoldEvents(ctx, d.Events(ctx), d.Location, d.Currency)
+	if err != nil {
+		return nil, err
+	}
+	l := &Labels{loc: d.Location, customers: map[string]*activity{}, end: behavior.NewCalendar(d.Location).EndOfDay(d.LastDay)}
+	var orders []behavior.Order
+	for id, h := range folded.Customers {
+		c := &activity{redemptions: slices.Collect(h.Record.Redemptions)}
+		l.customers[id] = c
+		orders = h.Orders(orders[:0])
+		slices.SortFunc(orders, behavior.CompareOrders)
+		for i := range orders {
+			if o := &orders[i]; o.Counts() {
+				c.purchases, c.paid = append(c.purchases, o.Time), append(c.paid, o.Paid-o.Repaid)
 			}
-			c.purchases, c.paid = append(c.purchases, at), append(c.paid, paid)
-		case *footfallv1.Event_CouponRedeemed:
-			c.redemptions = append(c.redemptions, at)
-		case *footfallv1.Event_CampaignReceived:
-			ends := l.end.UnixMilli()
-			if k.CampaignReceived.Ends != nil {
-				ends = k.CampaignReceived.Ends.AsTime().UnixMilli()
-			}
-			c.campaigns = append(c.campaigns, campaignTime{at, ends})
+		}
+		for k := range h.Record.Campaigns {
+			c.campaigns = append(c.campaigns, campaignTime{k.Received, cmp.Or(k.Ends, l.end.UnixMilli())})
 		}
 	}
 	return l, nil

@@ -97,7 +97,7 @@ func (g *group) endDay(ctx context.Context, d *days, shard int, at position) err
 	if err != nil {
 		return err
 	}
-	before := day - behavior.KeptDays
+	before := day - behavior.RecentDays
 	if at.Customers != "" {
 		if before, err = behavior.ParseDate(at.Customers); err != nil {
 			return err
@@ -196,7 +196,8 @@ func (g *group) outcome(s *actors.State, view *behavior.View, score *Score) (o O
 		Score: score.Score, Shard: score.Shard,
 	}
 	end := score.Day + horizons[o.Label]
-	paid, ordered := view.FirstOrder(score.Day, end)
+	_, last := view.DaysUntil(end)
+	ordered := last > score.Day
 	switch o.Label {
 	case "churn_28d":
 		o.Happened = !ordered
@@ -207,10 +208,11 @@ func (g *group) outcome(s *actors.State, view *behavior.View, score *Score) (o O
 		if then.Feature(campaigns) == 0 {
 			return o, false // nothing to redeem
 		}
-		o.Happened = view.Redeemed(score.Day, end)
+		o.Happened = s.Record.Redeemed(score.Day, end)
 	default:
 		o.Happened = ordered
 		if o.Label == nextOrder && ordered {
+			paid, _ := s.FirstOrder(score.Day, end)
 			o.Paid = &paid
 		}
 	}

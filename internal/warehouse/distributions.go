@@ -32,7 +32,7 @@ const (
 	regularDays, habitDays = 28, 56
 	// daysBack is how many days back distributions can be counted from the customers' records,
 	// which have the last 84 days. The first of these days are compared to four weeks.
-	daysBack = behavior.KeptDays - regularDays - 7
+	daysBack = behavior.RecentDays - regularDays - 7
 	// minHabitDays is the number of shopping days that make a habit.
 	minHabitDays = 2
 )
@@ -51,7 +51,7 @@ func (c Counts) Customer(v *behavior.View, after, through int32) {
 		day      int32
 		logSpend float64
 	}
-	var memory [behavior.KeptDays + 1]shoppingDay
+	var memory [behavior.RecentDays + 1]shoppingDay
 	past := memory[:0]
 	v.ShoppingDays(after-habitDays-6, func(day int32, spend, discount int64, departments int) {
 		if day > through {
@@ -120,10 +120,8 @@ func (c Counts) Events(rows *Rows, cal *behavior.Calendar) {
 			c.add(day, Publisher, *e.Producer)
 		}
 	}
-	for i := range rows.Lines {
-		if l := &rows.Lines[i]; l.Result == applied {
-			c.add(cal.Day(l.Time.UnixMilli()), Department, l.Department)
-		}
+	for _, i := range rows.sold {
+		c.add(cal.Day(rows.Lines[i].Time.UnixMilli()), Department, rows.Lines[i].Department)
 	}
 }
 

@@ -36,8 +36,8 @@ func (e *erasure) covers(customer string, shard int32, offset int64, index int32
 	return customer == e.Customer && shard == e.Shard && (offset < e.Offset || offset == e.Offset && index <= e.Index)
 }
 
-// eraseKind is the kind of erase events. Their rows stay until all files are rewritten, because
-// queries use them to hide the customer's remaining rows.
+// eraseKind is the kind of erase events. These rows and the customer's withdrawals stay until all
+// files are rewritten, because readers use them to hide the customer's remaining rows.
 const eraseKind = "erase"
 
 // dropErasedRows drops the rows of erased customers from a chunk.
@@ -54,6 +54,9 @@ func (g *group) dropErasedRows(c *chunk) {
 	}
 	c.Events = slices.DeleteFunc(c.Events, func(r Event) bool { return r.Kind != eraseKind && gone(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) })
 	c.Lines = slices.DeleteFunc(c.Lines, func(r OrderLine) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) })
+	c.Orders = slices.DeleteFunc(c.Orders, func(r Order) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) })
+	c.Refunds = slices.DeleteFunc(c.Refunds, func(r Refund) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) })
+	c.VisibleIDs = slices.DeleteFunc(c.VisibleIDs, func(r VisibleID) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) })
 	c.transitions = slices.DeleteFunc(c.transitions, func(r Transition) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, 0) })
 }
 
@@ -89,7 +92,7 @@ func (g *group) erase(ctx context.Context) error {
 		tombstones = append(tombstones, tombstone)
 		ch.remove(e.name())
 	}
-	for _, f := range g.catalog.list() {
+	for _, f := range g.catalog.list() { // in order of the tables, so withdrawals come last
 		has, err := g.Warehouse.has(ctx, f.File, customers)
 		if err != nil {
 			return err
@@ -135,10 +138,10 @@ func (w *Warehouse) has(ctx context.Context, f File, customers []string) (bool, 
 }
 
 // dropErased returns a filter for the rows to delete from a table, or nil if there are none. With
-// dropEraseEvents it also matches erase events.
-func (g *group) dropErased(table string, dropEraseEvents bool) func(parquet.Row) bool {
+// dropMarkers it also matches erase events and withdrawals.
+func (g *group) dropErased(table string, dropMarkers bool) func(parquet.Row) bool {
 	schema := layouts[table].schema
-	if len(g.catalog.erasures) == 0 || !hasCustomers(schema) {
+	if len(g.catalog.erasures) == 0 || !hasCustomers(schema) || table == Withdrawals.Name && !dropMarkers {
 		return nil
 	}
 	column := func(name string) int {
@@ -156,7 +159,7 @@ func (g *group) dropErased(table string, dropEraseEvents bool) func(parquet.Row)
 		for _, v := range row {
 			switch v.Column() {
 			case kind:
-				if !dropEraseEvents && string(v.ByteArray()) == eraseKind {
+				if !dropMarkers && string(v.ByteArray()) == eraseKind {
 					return false
 				}
 			case customer:

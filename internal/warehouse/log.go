@@ -1,10 +1,12 @@
 package warehouse
 
 import (
+	"context"
 	"cmp"
 	"encoding/hex"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,14 +22,45 @@ import (
 // LogEvent is an event as the shards have folded it.
 type LogEvent = logscan.Event
 
-// Rows are rows of the tables events and order_lines.
+// Rows are the rows that events of the log add to the tables.
 type Rows struct {
-	Events []Event
-	Lines  []OrderLine
+	// Currency is the currency of the cluster.
+	Currency string
+
+	Events      []Event
+	Orders      []Order
+	Lines       []OrderLine
+	Refunds     []Refund
+	VisibleIDs  []VisibleID
+	Withdrawals []Withdrawal
+
+	// sold has the indexes of the Lines of new orders. event and lines are buffers.
+	sold  []int32
+	event behavior.Event
+	lines []behavior.OrderLine
 }
 
-// Add adds the rows of an event of a shard's log.
-func (r *Rows) Add(shard int, e *logscan.Event) {
+// Len returns the number of rows of all tables.
+func (r *Rows) Len() int {
+	return len(r.Events) + len(r.Orders) + len(r.Lines) + len(r.Refunds) + len(r.VisibleIDs) + len(r.Withdrawals)
+}
+
+// Write writes the rows into new files. in names the files, but for Table and Month.
+func (r *Rows) Write(ctx context.Context, w *Warehouse, in File) error {
+	_, err := w.writeFiles(ctx, r.splitByMonth(in))
+	return err
+}
+
+// splitByMonth returns the new files of all tables. A concurrent reader finds the lines of every
+// order, because they come first.
+func (r *Rows) splitByMonth(in File) []newFile {
+	return slices.Concat(
+		OrderLines.splitByMonth(in, r.Lines), VisibleIDs.splitByMonth(in, r.VisibleIDs), Orders.splitByMonth(in, r.Orders),
+		Refunds.splitByMonth(in, r.Refunds), Withdrawals.splitByMonth(in, r.Withdrawals), Events.splitByMonth(in, r.Events))
+}
+
+// Add adds the rows of an event of a shard's log. It fails if the event's changes are damaged.
+func (r *Rows) Add(shard int, e *logscan.Event) error {
 	if strings.HasPrefix(e.Reason, fold.ErasedReason) { // nothing of the customer may come back
 		e = &logscan.Event{Position: e.Position, Record: e.Record, Outcome: e.Outcome, Reason: e.Reason}
 	}
@@ -60,13 +93,19 @@ func (r *Rows) Add(shard int, e *logscan.Event) {
 	} else if e.Control != nil {
 		row.Kind = controlKind(e.Control)
 	}
-	c.lines = r.Lines
+	if from := ev.GetImport(); from != nil {
+		row.ImportID, row.AsOf = nullIfEmpty(from.GetId()), c.optionalTime(from.GetAsOf())
+	}
 	c.kind(ev)
-	r.Lines = c.lines
-	if e.Raw != nil && (e.Control != nil || !c.exact) {
+	newOrder := ev.GetPurchase() != nil && row.Result == applied && len(e.Changes.Orders) == 0
+	if e.Raw != nil && (e.Control != nil || !c.exact || ev.GetPurchase() != nil && !newOrder) {
 		row.Raw, row.RawType = e.Raw, new(int32(e.Type))
 	}
 	r.Events = append(r.Events, row)
+	if newOrder {
+		return r.addNewOrder(&row, ev)
+	}
+	return r.addChanges(&row, &e.Changes)
 }
 
 func controlKind(c *footfallv1.Control) string {
@@ -86,8 +125,7 @@ func controlKind(c *footfallv1.Control) string {
 
 // columns fills the columns of an event that depend on its kind.
 type columns struct {
-	row   *Event
-	lines []OrderLine
+	row *Event
 	// exact means that the event can be rebuilt from its columns. Otherwise the row also stores the
 	// raw bytes.
 	exact bool
@@ -127,7 +165,7 @@ func (c *columns) kind(ev *footfallv1.Event) {
 	case *footfallv1.Event_Refund:
 		row.OrderID, row.Currency = nullIfEmpty(k.Refund.GetBasketId()), nullIfEmpty(k.Refund.GetCurrency())
 		row.Amount = new(c.money(k.Refund.GetAmount()))
-		c.exact = c.exact && k.Refund.GetReason() == ""
+		c.exact = c.exact && k.Refund.GetReason() == "" && len(k.Refund.GetLines()) == 0
 	case *footfallv1.Event_PageView:
 		row.URL, row.ProductID, row.Department = nullIfEmpty(k.PageView.GetUrl()), nullIfEmpty(k.PageView.GetProductId()), nullIfEmpty(k.PageView.GetDepartment())
 	case *footfallv1.Event_CartAdd:
@@ -136,7 +174,7 @@ func (c *columns) kind(ev *footfallv1.Event) {
 		c.cart(k.CartRemove)
 	case *footfallv1.Event_CampaignReceived:
 		row.CampaignID, row.CampaignType = nullIfEmpty(k.CampaignReceived.GetCampaignId()), nullIfEmpty(k.CampaignReceived.GetCampaignType())
-		c.until(k.CampaignReceived.GetEnds())
+		row.Until = c.optionalTime(k.CampaignReceived.GetEnds())
 	case *footfallv1.Event_CouponRedeemed:
 		row.CouponID, row.CampaignID = nullIfEmpty(k.CouponRedeemed.GetCouponId()), nullIfEmpty(k.CouponRedeemed.GetCampaignId())
 		row.OrderID = nullIfEmpty(k.CouponRedeemed.GetBasketId())
@@ -151,20 +189,23 @@ func (c *columns) kind(ev *footfallv1.Event) {
 		row.VoidKind = nullIfEmpty(k.Void.GetKind())
 	case *footfallv1.Event_Consent:
 		row.Purpose, row.Granted = nullIfEmpty(k.Consent.GetPurpose()), k.Consent.Granted
-		c.until(k.Consent.GetUntil())
+		row.Until = c.optionalTime(k.Consent.GetUntil())
+	case *footfallv1.Event_Custom:
+		row.Name, row.Value, row.Attributes = nullIfEmpty(k.Custom.GetName()), new(k.Custom.GetValue()), k.Custom.GetProperties()
+	case *footfallv1.Event_Retract:
+		row.ImportID = nullIfEmpty(k.Retract.GetImportId())
+		c.exact = c.exact && ev.GetImport() == nil
 	default:
 		c.exact = false
 	}
 }
 
-func (c *columns) until(t *timestamppb.Timestamp) {
-	switch {
-	case t == nil:
-	case t.CheckValid() == nil:
-		c.row.Until = new(c.time(t))
-	default:
-		c.exact = false
+func (c *columns) optionalTime(t *timestamppb.Timestamp) *time.Time {
+	if t.CheckValid() != nil {
+		c.exact = c.exact && t == nil
+		return nil
 	}
+	return new(c.time(t))
 }
 
 func (c *columns) cart(k *footfallv1.CartChange) {
@@ -178,27 +219,26 @@ func (c *columns) purchase(p *footfallv1.Purchase) {
 	if p.GetBasketId() != row.EventID {
 		row.OrderID = nullIfEmpty(p.GetBasketId())
 	}
-	row.Currency, row.StoreID = nullIfEmpty(p.GetCurrency()), nullIfEmpty(p.GetStoreId())
+	row.Currency, row.StoreID, row.Channel = nullIfEmpty(p.GetCurrency()), nullIfEmpty(p.GetStoreId()), nullIfEmpty(p.GetChannel())
 	if !row.counted() {
-		c.exact = false // the lines are in the bytes only
 		return
 	}
-	var amount, discount int64
-	for i, l := range p.GetLines() {
-		line := OrderLine{
-			CustomerID: row.CustomerID, Time: row.Time, Result: row.Result, Line: int32(i),
-			ProductID: l.GetProductId(), Department: l.GetDepartment(), Quantity: quantity(l.GetQuantity(), l.GetQuantityThousandths()),
-			Amount: c.money(l.GetAmount()), Discount: c.money(l.GetDiscount()),
-			Shard: row.Shard, LogOffset: row.LogOffset, LogIndex: row.LogIndex,
-		}
-		c.exact = c.exact && l.GetQuantityThousandths() < 1000 && len(l.ProtoReflect().GetUnknown()) == 0
-		amount, discount = amount+line.Amount, discount+line.Discount
-		c.lines = append(c.lines, line)
+	shipping, tax := c.money(p.GetShipping()), c.money(p.GetTax())
+	amount, discount := shipping+tax, int64(0)
+	for _, l := range p.GetLines() {
+		c.exact = c.exact && len(l.ProtoReflect().GetUnknown()) == 0
+		amount, discount = amount+c.money(l.GetAmount()), discount+c.money(l.GetDiscount())
 	}
 	row.Amount, row.Discount, row.Lines = &amount, &discount, new(int32(len(p.GetLines())))
+	if p.GetShipping() != "" {
+		row.Shipping = new(shipping)
+	}
+	if p.GetTax() != "" {
+		row.Tax = new(tax)
+	}
 }
 
-// counted reports whether the event was folded. Others have no order lines.
+// counted reports whether the event was folded.
 func (r *Event) counted() bool { return r.Result != "refused" && r.Result != "early" }
 
 // month returns the event's month, or the month in which it was written if it was not folded. Such
@@ -211,7 +251,7 @@ func (r *Event) month() Month {
 }
 
 // Message returns the event as it was published, for events that the log has no control record of.
-// lines are the rows of its order lines, in order.
+// lines are the rows of order_lines with its position, in order.
 func (r *Event) Message(lines []OrderLine) (*footfallv1.Event, error) {
 	if r.RawType != nil {
 		decoded, err := messages.DecodeEvents(messages.RecordType(*r.RawType), r.Raw)
@@ -232,6 +272,9 @@ func (r *Event) Message(lines []OrderLine) (*footfallv1.Event, error) {
 	if r.Revision != nil {
 		ev.Revision = new(uint32(*r.Revision))
 	}
+	if r.AsOf != nil {
+		ev.Import = &footfallv1.Import{Id: text(r.ImportID), AsOf: instant(r.AsOf)}
+	}
 	return ev, r.setKind(ev, lines)
 }
 
@@ -240,6 +283,13 @@ func text(s *string) string {
 		return ""
 	}
 	return *s
+}
+
+func optionalMoney(v *int64) string {
+	if v == nil {
+		return ""
+	}
+	return messages.FormatMoney(*v)
 }
 
 func instant(t *time.Time) *timestamppb.Timestamp {
@@ -252,22 +302,13 @@ func instant(t *time.Time) *timestamppb.Timestamp {
 func (r *Event) setKind(ev *footfallv1.Event, lines []OrderLine) error {
 	switch r.Kind {
 	case "purchase":
-		p := &footfallv1.Purchase{BasketId: text(r.OrderID), Currency: text(r.Currency), StoreId: text(r.StoreID)}
 		if r.Lines == nil || int(*r.Lines) != len(lines) {
 			return fmt.Errorf("the order at %d.%d has other lines than %d", r.LogOffset, r.LogIndex, len(lines))
 		}
-		for i := range lines {
-			l := &lines[i]
-			line := &footfallv1.Line{
-				ProductId: l.ProductID, Department: l.Department,
-				Quantity: uint32(l.Quantity / 1000), QuantityThousandths: uint32(l.Quantity % 1000), Amount: messages.FormatMoney(l.Amount),
-			}
-			if l.Discount != 0 {
-				line.Discount = messages.FormatMoney(l.Discount)
-			}
-			p.Lines = append(p.Lines, line)
-		}
-		ev.Kind = &footfallv1.Event_Purchase{Purchase: p}
+		ev.Kind = &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{
+			BasketId: text(r.OrderID), Currency: text(r.Currency), StoreId: text(r.StoreID), Channel: text(r.Channel),
+			Shipping: optionalMoney(r.Shipping), Tax: optionalMoney(r.Tax), Lines: messageLines(lines),
+		}}
 	case "refund":
 		ev.Kind = &footfallv1.Event_Refund{Refund: &footfallv1.Refund{
 			BasketId: text(r.OrderID), Currency: text(r.Currency), Amount: messages.FormatMoney(*r.Amount),
@@ -300,6 +341,10 @@ func (r *Event) setKind(ev *footfallv1.Event, lines []OrderLine) error {
 		ev.Kind = &footfallv1.Event_Consent{Consent: &footfallv1.Consent{
 			Purpose: text(r.Purpose), Granted: r.Granted, Until: instant(r.Until),
 		}}
+	case "custom":
+		ev.Kind = &footfallv1.Event_Custom{Custom: &footfallv1.Custom{Name: text(r.Name), Value: *r.Value, Properties: r.Attributes}}
+	case "retract":
+		ev.Kind = &footfallv1.Event_Retract{Retract: &footfallv1.Retract{ImportId: text(r.ImportID)}}
 	default:
 		return fmt.Errorf("the row at %d.%d is not an event but %q", r.LogOffset, r.LogIndex, r.Kind)
 	}
@@ -311,15 +356,4 @@ func (r *Event) cartChange() *footfallv1.CartChange {
 		ProductId: text(r.ProductID), Department: text(r.Department),
 		Quantity: uint32(*r.Quantity / 1000), QuantityThousandths: uint32(*r.Quantity % 1000),
 	}
-}
-
-// BroughtOrders reports whether a merged ID had orders. raw is the column raw of the row with the
-// result "joined".
-func BroughtOrders(raw []byte) bool {
-	var c footfallv1.Control
-	if err := c.UnmarshalVT(raw); err != nil {
-		return false
-	}
-	rec, err := behavior.Load(c.GetRelay().GetMergeState())
-	return err == nil && rec.HasOrders()
 }

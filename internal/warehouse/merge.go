@@ -20,7 +20,11 @@ type layout struct {
 // layouts are the tables by name. Table.compare sorts their rows.
 var layouts = map[string]layout{
 	Events.Name:          {parquet.SchemaOf(new(Event)), []string{customerColumn, "shard", "log_offset", "log_index"}},
-	OrderLines.Name:      {parquet.SchemaOf(new(OrderLine)), []string{customerColumn, "shard", "log_offset", "log_index", "line"}},
+	Orders.Name:          {parquet.SchemaOf(new(Order)), []string{customerColumn, "shard", "log_offset", "log_index", "ordinal"}},
+	OrderLines.Name:      {parquet.SchemaOf(new(OrderLine)), []string{customerColumn, "shard", "log_offset", "log_index", "ordinal", "line"}},
+	Refunds.Name:         {parquet.SchemaOf(new(Refund)), []string{customerColumn, "shard", "log_offset", "log_index"}},
+	VisibleIDs.Name:      {parquet.SchemaOf(new(VisibleID)), []string{customerColumn, "shard", "log_offset", "log_index"}},
+	Withdrawals.Name:     {parquet.SchemaOf(new(Withdrawal)), []string{customerColumn, "shard", "log_offset", "log_index"}},
 	Customers.Name:       {parquet.SchemaOf(new(Customer)), []string{customerColumn, "day"}},
 	Scores.Name:          {parquet.SchemaOf(new(Score)), []string{customerColumn, "day", "model"}},
 	Outcomes.Name:        {parquet.SchemaOf(new(Outcome)), []string{customerColumn, "day", "model"}},

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -50,21 +51,22 @@ const attempts = 5
 
 // CustomerAt returns the state that a customer had at a time, Unix milliseconds: from all events
 // dated up to then, as they are known today, under all IDs of the person. today is the current
-// answer. scores and members are the values stored at that time; members has nil for audiences that
-// the customer was not in. Any node can ask for any customer.
-func (p *Past) CustomerAt(ctx context.Context, today *actors.Answer, at int64) (rec behavior.Record, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, err error) {
+// answer with its pages. It has the orders, refunds, campaigns and coupons; the warehouse adds the
+// other events. scores and members are the values stored at that time; members has nil for audiences
+// that the customer was not in.
+func (p *Past) CustomerAt(ctx context.Context, today *actors.Answer, at int64) (state *behavior.Past, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, err error) {
 	for try := 1; ; try++ {
-		rec, scores, members, err = p.customerAt(ctx, today, at)
+		state, scores, members, err = p.customerAt(ctx, today, at)
 		switch again := errors.Is(err, logscan.ErrDropped) || errors.Is(err, fs.ErrNotExist); {
 		case !again:
-			return rec, scores, members, err
+			return state, scores, members, err
 		case try == attempts: // as after an upgrade or a restore, until the shard's log was replayed
 			return nil, nil, nil, &messages.UnavailableError{What: "warehouse", Reason: "it is being filled from the log: try again in a minute"}
 		}
 	}
 }
 
-func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (rec behavior.Record, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, err error) {
+func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (state *behavior.Past, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, err error) {
 	person := person{Past: p, ids: append(today.Record.Aliases(), today.CustomerID), byID: map[string][]pastEvent{}}
 	slices.Sort(person.ids)
 	// The log comes first: an event written to a file meanwhile is read twice, and counts once.
@@ -77,38 +79,23 @@ func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (
 	if err := person.readFiles(ctx); err != nil {
 		return nil, nil, nil, err
 	}
-	all := person.join(nil, today.CustomerID)
-	if err := checkWhole(today, effectiveEvents(all, math.MaxInt64)); err != nil {
-		return nil, nil, nil, err
+	state = today.History().Past()
+	state.Advance(at, today.Calendar)
+	var flat behavior.Event
+	for _, ev := range lastVersions(person.join(nil, today.CustomerID), at) {
+		if err := behavior.Flatten(ev, &flat); err != nil {
+			return nil, nil, nil, err
+		}
+		state.Apply(&flat, today.Calendar)
 	}
-	events := effectiveEvents(all, at)
-	if rec, err = fold.RecordOf(today.CustomerID, today.Calendar, events); err != nil || len(rec) == 0 {
-		return nil, nil, nil, err
+	if len(state.Record) == 0 {
+		return state, nil, nil, nil
 	}
-	name := cmp.Or(today.Record.KnownAs(), today.CustomerID) // under which the tables have the customer
-	if scores, err = person.scores(ctx, name, at, today.Calendar); err != nil {
+	if scores, err = person.scores(ctx, today.CustomerID, at, today.Calendar); err != nil {
 		return nil, nil, nil, err
 	}
 	members, err = person.members(ctx, today.CustomerID, at)
-	return rec, scores, members, err
-}
-
-// checkWhole fails with *messages.FieldError if the warehouse lacks purchases that the current
-// state has: it may be younger than the customer.
-func checkWhole(today *actors.Answer, events []*footfallv1.Event) error {
-	rec, err := fold.RecordOf(today.CustomerID, today.Calendar, events)
-	if err != nil {
-		return err
-	}
-	var have uint64
-	if len(rec) > 0 {
-		have = rec.Lifetime().Purchases
-	}
-	if want := today.Record.Lifetime().Purchases; have < want {
-		return &messages.FieldError{Field: "at", Reason: fmt.Sprintf(
-			"earlier states of customer %q are not known: the warehouse has %d of the %d purchases, since it began after the first ones", today.CustomerID, have, want)}
-	}
-	return nil
+	return state, scores, members, err
 }
 
 // person gathers the events of a person.
@@ -168,49 +155,16 @@ func (w *Writer) position(ctx context.Context, shard int) (at position, err erro
 	return at, json.Unmarshal(values[0].Body, &at)
 }
 
-// logPosition identifies a row by its position in the log.
-type logPosition struct {
-	log    string
-	shard  int32
-	offset int64
-	index  int32
-}
-
 // readFiles reads the rows of the person. Files that were merged may still be there, so a row may
 // come twice.
 func (p *person) readFiles(ctx context.Context) error {
-	lines := map[logPosition]map[int32]OrderLine{}
-	for _, f := range p.files {
-		if f.Table != OrderLines.Name {
-			continue
-		}
-		err := Read(ctx, p.Warehouse, f, p.ids, func(rows []OrderLine) error {
-			for _, r := range rows {
-				at := logPosition{f.Log, r.Shard, r.LogOffset, r.LogIndex}
-				if lines[at] == nil {
-					lines[at] = map[int32]OrderLine{}
-				}
-				lines[at][r.Line] = r
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-	}
 	for _, f := range p.files {
 		if f.Table != Events.Name {
 			continue
 		}
 		err := Read(ctx, p.Warehouse, f, p.ids, func(rows []Event) error {
 			for i := range rows {
-				r := &rows[i]
-				var own []OrderLine
-				for _, line := range lines[logPosition{f.Log, r.Shard, r.LogOffset, r.LogIndex}] {
-					own = append(own, line)
-				}
-				slices.SortFunc(own, func(a, b OrderLine) int { return cmp.Compare(a.Line, b.Line) })
-				if err := p.addRow(f.Log, r, own); err != nil {
+				if err := p.addRow(f.Log, &rows[i]); err != nil {
 					return err
 				}
 			}
@@ -224,12 +178,12 @@ func (p *person) readFiles(ctx context.Context) error {
 	return nil
 }
 
-func (p *person) addRow(log string, r *Event, lines []OrderLine) error {
+func (p *person) addRow(log string, r *Event) error {
 	e := pastEvent{
 		log: log, at: messages.Position{Offset: uint64(r.LogOffset), Index: uint32(r.LogIndex)}, written: r.Written, customer: strings.Clone(r.CustomerID),
 		from: text(r.FromID), outcome: r.Result,
 	}
-	if !r.counted() {
+	if !r.counted() || r.Kind == behavior.Purchase.String() {
 		return nil
 	}
 	if r.RawType != nil && messages.RecordType(*r.RawType) == messages.ControlRecord {
@@ -240,7 +194,7 @@ func (p *person) addRow(log string, r *Event, lines []OrderLine) error {
 		e.event = c.GetRelay().GetEvent()
 	} else {
 		var err error
-		if e.event, err = r.Message(lines); err != nil {
+		if e.event, err = r.Message(nil); err != nil {
 			return err
 		}
 	}
@@ -273,25 +227,22 @@ func (p *person) join(to []pastEvent, id string) []pastEvent {
 	return to
 }
 
-// effectiveEvents returns the events that count today and are dated up to a time, in order of time:
-// the last version of each, unless it was withdrawn.
-func effectiveEvents(all []pastEvent, until int64) []*footfallv1.Event {
-	type key struct{ kind, id string }
+// lastVersions returns the views, cart changes, updates and custom events that are dated up to a time,
+// in order of time. Of each it returns the last version that the fold has applied, unless a void or a
+// retract was applied later.
+func lastVersions(all []pastEvent, until int64) []*footfallv1.Event {
+	type key struct{ kind, id, source string }
 	last := map[key]*footfallv1.Event{}
 	for _, e := range all {
-		of := key{messages.KindName(e.event), e.event.GetEventId()}
-		switch e.outcome {
-		case applied, behavior.Corrected.String(), behavior.Held.String():
-		default:
+		if e.outcome != applied && e.outcome != behavior.Corrected.String() {
 			continue
 		}
-		switch of.kind {
+		switch of := (key{messages.KindName(e.event), e.event.GetEventId(), e.event.GetImport().GetId()}); of.kind {
 		case "void":
-			if e.outcome == applied {
-				delete(last, key{cmp.Or(e.event.GetVoid().GetKind(), "purchase"), of.id})
-			}
-		case "identify", "erase": // names come from the current record
-		default:
+			delete(last, key{kind: e.event.GetVoid().GetKind(), id: of.id})
+		case "retract":
+			maps.DeleteFunc(last, func(k key, _ *footfallv1.Event) bool { return k.source == e.event.GetRetract().GetImportId() })
+		case "page_view", "cart_add", "cart_remove", "profile", "consent", "custom":
 			last[of] = e.event
 		}
 	}

@@ -35,10 +35,35 @@ var (
 			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex))
 		},
 	}
+	Orders = Table[Order]{
+		"orders", func(r *Order) string { return r.CustomerID }, func(r *Order) Month { return monthOf(r.Time) },
+		func(a, b *Order) int {
+			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex), cmp.Compare(a.Ordinal, b.Ordinal))
+		},
+	}
 	OrderLines = Table[OrderLine]{
 		"order_lines", func(r *OrderLine) string { return r.CustomerID }, func(r *OrderLine) Month { return monthOf(r.Time) },
 		func(a, b *OrderLine) int {
-			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex), cmp.Compare(a.Line, b.Line))
+			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex),
+				cmp.Compare(a.Ordinal, b.Ordinal), cmp.Compare(a.Line, b.Line))
+		},
+	}
+	Refunds = Table[Refund]{
+		"refunds", func(r *Refund) string { return r.CustomerID }, func(r *Refund) Month { return monthOf(r.Time) },
+		func(a, b *Refund) int {
+			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex))
+		},
+	}
+	VisibleIDs = Table[VisibleID]{
+		"visible_ids", func(r *VisibleID) string { return r.CustomerID }, func(r *VisibleID) Month { return monthOf(r.Time) },
+		func(a, b *VisibleID) int {
+			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex))
+		},
+	}
+	Withdrawals = Table[Withdrawal]{
+		"withdrawals", func(r *Withdrawal) string { return r.CustomerID }, func(r *Withdrawal) Month { return monthOf(r.Time) },
+		func(a, b *Withdrawal) int {
+			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex))
 		},
 	}
 	Customers = Table[Customer]{
@@ -92,7 +117,7 @@ func monthOfDay(day int32) Month { return monthOf(time.Unix(int64(day)*86_400, 0
 // String returns a month as 2026-12.
 func (m Month) String() string { return fmt.Sprintf("%04d-%02d", m/12, m%12+1) }
 
-// rowsPerGroup limits therows that a reader who looks for one customer has to read.
+// rowsPerGroup limits the rows that a reader who looks for one customer has to read.
 const rowsPerGroup = 128 << 10
 
 // newFile is a file that is not written yet. encode returns its content and the number of rows.
@@ -107,8 +132,13 @@ type yieldFunc func() error
 // Write writes rows of any months into new files, one for each month, sorted by customer. in names
 // the files, but for Table and Month.
 func (t Table[R]) Write(ctx context.Context, w *Warehouse, in File, rows []R) ([]File, error) {
+	return w.writeFiles(ctx, t.splitByMonth(in, rows))
+}
+
+// writeFiles writes files in order, and returns the ones that were written.
+func (w *Warehouse) writeFiles(ctx context.Context, files []newFile) ([]File, error) {
 	var out []File
-	for _, f := range t.splitByMonth(in, rows) {
+	for _, f := range files {
 		body, _, err := f.encode(ctx.Err)
 		if err == nil {
 			err = w.files.write(ctx, f.Path(), body)

@@ -29,16 +29,22 @@ type Event struct {
 	Revision *int32  `parquet:"revision,optional,dict"`
 	Producer *string `parquet:"producer,optional,dict"`
 	Sequence *int64  `parquet:"sequence,optional"`
+	// ImportID and AsOf belong to a restatement. A retract has the ImportID, too.
+	ImportID *string    `parquet:"import_id,optional,dict"`
+	AsOf     *time.Time `parquet:"as_of,optional,timestamp(microsecond)"`
 
 	// OrderID is the order's number: of a purchase whose number is not its event_id, and of a
 	// refund or redemption that names its order.
 	OrderID  *string `parquet:"order_id,optional"`
 	Currency *string `parquet:"currency,optional,dict"`
 	StoreID  *string `parquet:"store_id,optional,dict"`
+	Channel  *string `parquet:"channel,optional,dict"`
 	// Amount is the total of a purchase or a refund. Discount is the total discount of a purchase,
 	// and Lines counts its line items.
 	Amount   *int64 `parquet:"amount,optional,decimal(4:18)"`
 	Discount *int64 `parquet:"discount,optional,dict,decimal(4:18)"`
+	Shipping *int64 `parquet:"shipping,optional,dict,decimal(4:18)"`
+	Tax      *int64 `parquet:"tax,optional,dict,decimal(4:18)"`
 	Lines    *int32 `parquet:"lines,optional,dict"`
 
 	URL        *string `parquet:"url,optional"`
@@ -55,9 +61,12 @@ type Event struct {
 	KnownAs *string `parquet:"known_as,optional"`
 	FromID  *string `parquet:"from_id,optional"`
 	// VoidKind is the kind of the event that a void withdraws.
-	VoidKind   *string           `parquet:"void_kind,optional,dict"`
-	Purpose    *string           `parquet:"purpose,optional,dict"`
-	Granted    *bool             `parquet:"granted,optional"`
+	VoidKind *string `parquet:"void_kind,optional,dict"`
+	Purpose  *string `parquet:"purpose,optional,dict"`
+	Granted  *bool   `parquet:"granted,optional"`
+	// Name and Value belong to a custom event, whose properties are in Attributes.
+	Name       *string           `parquet:"name,optional,dict"`
+	Value      *float64          `parquet:"value,optional"`
 	Attributes map[string]string `parquet:"attributes,optional"`
 
 	Shard     int32 `parquet:"shard"`
@@ -69,29 +78,101 @@ type Event struct {
 	// moved from the queue of unsharded events.
 	FromNode  bool    `parquet:"from_node"`
 	MessageID *string `parquet:"message_id,optional"`
-	// Raw has the bytes of control records, and of events that the other columns do not hold
-	// completely, such as unreadable ones. RawType is the messages.RecordType of these bytes.
+	// Raw has the bytes of control records, and of events that the other columns and
+	// order_lines do not hold completely, such as unreadable ones and corrections. RawType is the messages.RecordType of these bytes.
 	Raw     []byte `parquet:"raw,optional"`
 	RawType *int32 `parquet:"raw_type,optional"`
 }
 
-// OrderLine is a row of the table order_lines: one product of a purchase, also of a repeated one.
-// Refused and early purchases have none: their bytes are in the column raw of the table events.
+// The next five tables have the decisions of the fold. Whenever an event changes an order, a refund
+// or a visible ID, a withdrawal ends its previous row, and a new row may follow. Their customer_id is
+// the ID of the person's record, and their position the one of that event.
+
+// Order is a row of the table orders: the state of an order after an event.
+type Order struct {
+	CustomerID string    `parquet:"customer_id,dict"`
+	Time       time.Time `parquet:"time,delta,timestamp(microsecond)"`
+	EventID    string    `parquet:"event_id"`
+	// OrderID is the order's number if that is not its EventID.
+	OrderID  *string `parquet:"order_id,optional"`
+	StoreID  *string `parquet:"store_id,optional,dict"`
+	Channel  *string `parquet:"channel,optional,dict"`
+	Currency string  `parquet:"currency,dict"`
+	Lines    int32   `parquet:"lines,dict"`
+	// Amount is the total with Shipping and Tax. NetSales is the sum of the lines less their refunds.
+	Amount   int64 `parquet:"amount,decimal(4:18)"`
+	Discount int64 `parquet:"discount,dict,decimal(4:18)"`
+	Shipping int64 `parquet:"shipping,dict,decimal(4:18)"`
+	Tax      int64 `parquet:"tax,dict,decimal(4:18)"`
+	Repaid   int64 `parquet:"repaid,dict,decimal(4:18)"`
+	NetSales int64 `parquet:"net_sales,decimal(4:18)"`
+	// Counts is false for a fully refunded order.
+	Counts    bool  `parquet:"counts"`
+	Shard     int32 `parquet:"shard"`
+	LogOffset int64 `parquet:"log_offset,delta"`
+	LogIndex  int32 `parquet:"log_index,dict"`
+	// Ordinal numbers the orders that one event has changed, from 0.
+	Ordinal int32 `parquet:"ordinal,dict"`
+}
+
+// OrderLine is a row of the table order_lines: one product of a row of the table orders.
 type OrderLine struct {
 	CustomerID string    `parquet:"customer_id,dict"`
 	Time       time.Time `parquet:"time,timestamp(microsecond)"`
-	// Result, Shard, LogOffset and LogIndex equal the columns of the purchase's row in events.
-	Result string `parquet:"result,dict"`
-	// Line counts from 0 in the purchase.
+	// Line counts from 0 in the order.
 	Line       int32  `parquet:"line,dict"`
 	ProductID  string `parquet:"product_id,dict"`
 	Department string `parquet:"department,dict"`
 	Quantity   int64  `parquet:"quantity,dict,decimal(3:18)"`
 	Amount     int64  `parquet:"amount,dict,decimal(4:18)"`
 	Discount   int64  `parquet:"discount,dict,decimal(4:18)"`
-	Shard      int32  `parquet:"shard"`
-	LogOffset  int64  `parquet:"log_offset,dict"`
-	LogIndex   int32  `parquet:"log_index"`
+	// Repaid is the line's share of the order's refunds.
+	Repaid int64 `parquet:"repaid,dict,decimal(4:18)"`
+	// Shard, LogOffset, LogIndex and Ordinal equal the columns of the order's row.
+	Shard     int32 `parquet:"shard"`
+	LogOffset int64 `parquet:"log_offset,dict"`
+	LogIndex  int32 `parquet:"log_index"`
+	Ordinal   int32 `parquet:"ordinal,dict"`
+}
+
+// Refund is a row of the table refunds: the state of a refund after an event.
+type Refund struct {
+	CustomerID string    `parquet:"customer_id,dict"`
+	Time       time.Time `parquet:"time,timestamp(microsecond)"`
+	EventID    string    `parquet:"event_id"`
+	// OrderID is the order that the refund names.
+	OrderID *string `parquet:"order_id,optional"`
+	// Held is the part of Amount that reduces no order.
+	Amount    int64 `parquet:"amount,decimal(4:18)"`
+	Held      int64 `parquet:"held,dict,decimal(4:18)"`
+	Shard     int32 `parquet:"shard"`
+	LogOffset int64 `parquet:"log_offset,delta"`
+	LogIndex  int32 `parquet:"log_index"`
+}
+
+// VisibleID is a row of the table visible_ids: the ID under which users see a person with several.
+type VisibleID struct {
+	CustomerID string `parquet:"customer_id"`
+	VisibleID  string `parquet:"visible_id"`
+	// Time is when the row began to hold.
+	Time      time.Time `parquet:"time,timestamp(microsecond)"`
+	Shard     int32     `parquet:"shard"`
+	LogOffset int64     `parquet:"log_offset,delta"`
+	LogIndex  int32     `parquet:"log_index"`
+}
+
+// Withdrawal is a row of the table withdrawals. It ends the rows of an order, a refund or a visible
+// ID that have an earlier position.
+type Withdrawal struct {
+	CustomerID string `parquet:"customer_id,dict"`
+	// Kind is purchase, refund or identify. EventID is empty for identify.
+	Kind    string `parquet:"kind,dict"`
+	EventID string `parquet:"event_id"`
+	// Time is when those rows ceased to hold.
+	Time      time.Time `parquet:"time,timestamp(microsecond)"`
+	Shard     int32     `parquet:"shard"`
+	LogOffset int64     `parquet:"log_offset,delta"`
+	LogIndex  int32     `parquet:"log_index"`
 }
 
 // Customer is a row of the table customers: a customer, but no guest, soon after the end of a day.

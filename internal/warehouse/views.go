@@ -12,11 +12,6 @@ import (
 //go:embed views.sql
 var views string
 
-// lists replaces, in the views for Spark, the steps that Spark has no recursive queries for.
-//
-//go:embed views_spark.sql
-var lists string
-
 // Views returns SQL that defines the tables and views of docs/reference/tables.md for DuckDB. files
 // are paths, patterns or URLs, by table. Days begin at midnight in the time zone.
 func Views(files map[string][]string, timezone string) string {
@@ -44,9 +39,7 @@ func SparkViews(files map[string][]string, timezone string) string {
 		fmt.Fprintf(&out, "CREATE OR REPLACE TEMPORARY VIEW %s USING parquet OPTIONS (mergeSchema 'true', basePath %s, path %s);\n",
 			table, quote(base), quote(base+"/{"+strings.Join(names, ",")+"}"))
 	}
-	before, rest, _ := strings.Cut(views, "rests AS (")
-	_, after, _ := strings.Cut(rest, "all_orders AS (")
-	return out.String() + "\n" + sparkTypes.Replace(withoutRows(files)) + before + lists + "all_orders AS (" + after
+	return out.String() + "\n" + sparkTypes.Replace(withoutRows(files)) + views
 }
 
 // withoutRows defines the tables that have no file yet, so that queries for them work from the

@@ -41,12 +41,15 @@ func logOf(t *testing.T, events []*footfallv1.Event) (out []logscan.Event) {
 // TestRowsKeepEvents checks that the events of a log can be made again from the rows of the tables
 // events and order_lines in files.
 func TestRowsKeepEvents(t *testing.T) {
-	g := behaviortest.Generator{Rand: rand.New(rand.NewPCG(1, 2)), Zone: time.UTC, Customers: []string{"kim", "lee", "guest:1"}}
+	g := behaviortest.Generator{Rand: rand.New(rand.NewPCG(1, 2)), Zone: time.UTC, Customers: []string{"kim", "lee", "guest:1"}, Imports: true}
 	events := g.Events(3000)
 	at := timestamppb.New(time.Date(2026, 3, 1, 0, 0, 0, 123_456_789, time.UTC))
 	events = append(
 		events,
 		&footfallv1.Event{EventId: "r", CustomerId: "kim", Time: at, Kind: &footfallv1.Event_Refund{Refund: &footfallv1.Refund{Amount: "1.00", Reason: "late"}}},
+		&footfallv1.Event{EventId: "c", CustomerId: "kim", Time: timestamppb.New(at.AsTime().Truncate(time.Second)), Kind: &footfallv1.Event_Custom{
+			Custom: &footfallv1.Custom{Name: "Rated", Value: 4.5, Properties: map[string]string{"product": "p1"}},
+		}},
 		&footfallv1.Event{EventId: "i", CustomerId: "kim", Time: at, Kind: &footfallv1.Event_Identify{Identify: &footfallv1.Identify{KnownAs: "lee", Merge: true}}},
 		&footfallv1.Event{EventId: "e", CustomerId: "kim", Time: at, Kind: &footfallv1.Event_Erase{Erase: &footfallv1.Erase{Reason: "asked"}}},
 		&footfallv1.Event{EventId: "p", CustomerId: "kim", Time: at, Kind: &footfallv1.Event_Profile{Profile: &footfallv1.Profile{Attributes: map[string]string{"city": "Ulm"}}}},
@@ -55,15 +58,12 @@ func TestRowsKeepEvents(t *testing.T) {
 	log := logOf(t, events)
 	log[5].Outcome = "refused"
 	for i := range log {
-		rows.Add(7, &log[i])
+		require.NoError(t, rows.Add(7, &log[i]))
 	}
 
 	w := open(t)
 	of := warehouse.File{Log: "a1", Shard: 7, Epoch: 3, Next: log[len(log)-1].Position.Offset + 1}
-	_, err := warehouse.Events.Write(t.Context(), w, of, rows.Events)
-	require.NoError(t, err)
-	_, err = warehouse.OrderLines.Write(t.Context(), w, of, rows.Lines)
-	require.NoError(t, err)
+	require.NoError(t, rows.Write(t.Context(), w, of))
 
 	type position struct {
 		offset int64
@@ -99,6 +99,8 @@ func difference(want, have *footfallv1.Event) string {
 				number(&l.Amount)
 				number(&l.Discount)
 			}
+			number(&p.Shipping)
+			number(&p.Tax)
 			if p.GetBasketId() == ev.GetEventId() {
 				p.BasketId = ""
 			}

@@ -58,6 +58,8 @@ type Options struct {
 	// unknown.
 	Predicts func(model, version string) string
 	Calendar *behavior.Calendar
+	// Currency is the currency of the cluster.
+	Currency string
 	// Interval is the maximum time that a small number of events waits to be written.
 	Interval time.Duration
 	// Reserve is the disk space in bytes that the writer leaves free, because log and store may
@@ -391,9 +393,11 @@ type chunk struct {
 	erasures   []erasure
 }
 
-func (g *group) newChunk() *chunk { return &chunk{positions: map[int]position{}} }
+func (g *group) newChunk() *chunk {
+	return &chunk{Rows: Rows{Currency: g.Currency}, positions: map[int]position{}}
+}
 
-func (c *chunk) rows() int { return len(c.Events) + len(c.Lines) + len(c.transitions) }
+func (c *chunk) rows() int { return c.Len() + len(c.transitions) }
 
 // read adds the events that a shard has folded since the last commit. It writes the chunk whenever
 // it is full.
@@ -401,9 +405,11 @@ func (g *group) read(ctx context.Context, c *chunk, shard int, epoch uint64) err
 	at, yield := g.catalog.positions[shard], g.yield(ctx)
 	for {
 		before := at.Log
-		events, lines, erasures := len(c.Events), len(c.Lines), len(c.erasures)
+		rows, erasures := c.Rows, c.erasures
 		next, err := g.Shards.ReadFolded(ctx, shard, epoch, at.Log, 1<<12, func(e *logscan.Event) error {
-			c.Add(shard, e)
+			if err := c.Add(shard, e); err != nil {
+				return err
+			}
 			if day := e.Control.GetTick().GetDate(); day > at.Day {
 				at.Day = day
 			}
@@ -414,7 +420,7 @@ func (g *group) read(ctx context.Context, c *chunk, shard int, epoch uint64) err
 			return yield()
 		})
 		if g.lostShard(err, epoch, shard) {
-			c.Events, c.Lines, c.erasures = c.Events[:events], c.Lines[:lines], c.erasures[:erasures]
+			c.Rows, c.erasures = rows, erasures
 			return nil // another owner continues
 		}
 		if err != nil {
@@ -466,12 +472,11 @@ func (g *group) write(ctx context.Context, c *chunk) error {
 	if len(c.positions) == 0 {
 		return nil
 	}
-	g.dropErasedRows(c)
-	of := g.nextFile(c.from, c.next)
 	sent := Counts{}
 	sent.Events(&c.Rows, g.Calendar)
-	files := slices.Concat( // lines first, so that a concurrent reader finds every order's lines
-		OrderLines.splitByMonth(of, c.Lines), Events.splitByMonth(of, c.Events), Transitions.splitByMonth(of, c.transitions), Distributions.splitByMonth(of, sent.Rows()))
+	g.dropErasedRows(c)
+	of := g.nextFile(c.from, c.next)
+	files := slices.Concat(c.splitByMonth(of), Transitions.splitByMonth(of, c.transitions), Distributions.splitByMonth(of, sent.Rows()))
 	var ch change
 	for shard, at := range c.positions {
 		ch.position(shard, at)
@@ -556,7 +561,7 @@ func (g *group) deleteGarbage(ctx context.Context) error {
 }
 
 const (
-	// rowsPerFile limits therows of a merged file.
+	// rowsPerFile limits the rows of a merged file.
 	rowsPerFile = 4 << 20
 	// smallFile is the number of rows up to which files are always merged: that takes less than a
 	// second.
@@ -596,8 +601,8 @@ func mergeable(files []FileInfo) []FileInfo {
 }
 
 // replace merges files of one table and month into one, without the rows of erased customers. With
-// dropEraseEvents it also drops the erase events.
-func (g *group) replace(ctx context.Context, files []FileInfo, dropEraseEvents bool) error {
+// dropMarkers it also drops their erase events and withdrawals.
+func (g *group) replace(ctx context.Context, files []FileInfo, dropMarkers bool) error {
 	of := g.nextFile(files[0].From, files[0].Next)
 	of.Table, of.Month = files[0].Table, files[0].Month
 	var (
@@ -610,7 +615,7 @@ func (g *group) replace(ctx context.Context, files []FileInfo, dropEraseEvents b
 		names = append(names, f.File)
 	}
 	return g.commitFiles(ctx, []newFile{{of, func(yield yieldFunc) ([]byte, int64, error) {
-		return g.Warehouse.merge(ctx, names, g.dropErased(of.Table, dropEraseEvents), yield)
+		return g.Warehouse.merge(ctx, names, g.dropErased(of.Table, dropMarkers), yield)
 	}}}, &ch)
 }
 
@@ -623,7 +628,7 @@ func (g *group) expire(ctx context.Context) error {
 	oldest := monthOf(now.Add(-g.Retention)).String()
 	var ch change
 	for _, f := range g.catalog.list() {
-		if f.Month < oldest {
+		if f.Month < oldest && f.Table != VisibleIDs.Name && f.Table != Withdrawals.Name { // newer rows depend on both
 			ch.replace(f.File, now)
 		}
 	}

@@ -2285,8 +2285,10 @@ type EventRules struct {
 	// The first date from which the time zone data of this node differ from the rules; empty if they
 	// are equal.
 	TimezoneDiffersFrom string `protobuf:"bytes,4,opt,name=timezone_differs_from,json=timezoneDiffersFrom,proto3" json:"timezone_differs_from,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// The names of the shop's custom events.
+	CustomNames   []string `protobuf:"bytes,5,rep,name=custom_names,json=customNames,proto3" json:"custom_names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EventRules) Reset() {
@@ -2347,6 +2349,13 @@ func (x *EventRules) GetTimezoneDiffersFrom() string {
 	return ""
 }
 
+func (x *EventRules) GetCustomNames() []string {
+	if x != nil {
+		return x.CustomNames
+	}
+	return nil
+}
+
 // SetRulesRequest changes the rules for events appended from now on. Unset fields keep their
 // values.
 type SetRulesRequest struct {
@@ -2359,8 +2368,12 @@ type SetRulesRequest struct {
 	SetMissingIds bool `protobuf:"varint,3,opt,name=set_missing_ids,json=setMissingIds,proto3" json:"set_missing_ids,omitempty"`
 	// Use the time zone data of the node that receives the call for days that have not ended yet.
 	UpdateTimezone bool `protobuf:"varint,4,opt,name=update_timezone,json=updateTimezone,proto3" json:"update_timezone,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Names to add to the list of custom events.
+	AddCustom []string `protobuf:"bytes,5,rep,name=add_custom,json=addCustom,proto3" json:"add_custom,omitempty"`
+	// Names to remove from that list. Events that customers already have stay.
+	RemoveCustom  []string `protobuf:"bytes,6,rep,name=remove_custom,json=removeCustom,proto3" json:"remove_custom,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetRulesRequest) Reset() {
@@ -2419,6 +2432,20 @@ func (x *SetRulesRequest) GetUpdateTimezone() bool {
 		return x.UpdateTimezone
 	}
 	return false
+}
+
+func (x *SetRulesRequest) GetAddCustom() []string {
+	if x != nil {
+		return x.AddCustom
+	}
+	return nil
+}
+
+func (x *SetRulesRequest) GetRemoveCustom() []string {
+	if x != nil {
+		return x.RemoveCustom
+	}
+	return nil
 }
 
 type WaitIdleRequest struct {
@@ -4871,20 +4898,24 @@ const file_footfall_v1_admin_proto_rawDesc = "" +
 	"\x0fSetClockRequest\x12*\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x16.footfall.v1.ClockModeR\x04mode\"\x12\n" +
 	"\x10SetClockResponse\"\x11\n" +
-	"\x0fGetRulesRequest\"\xa2\x01\n" +
+	"\x0fGetRulesRequest\"\xc5\x01\n" +
 	"\n" +
 	"EventRules\x12#\n" +
 	"\rearliest_date\x18\x01 \x01(\tR\fearliestDate\x12\x1f\n" +
 	"\vmissing_ids\x18\x02 \x03(\tR\n" +
 	"missingIds\x12\x1a\n" +
 	"\btimezone\x18\x03 \x01(\tR\btimezone\x122\n" +
-	"\x15timezone_differs_from\x18\x04 \x01(\tR\x13timezoneDiffersFrom\"\xbf\x01\n" +
+	"\x15timezone_differs_from\x18\x04 \x01(\tR\x13timezoneDiffersFrom\x12!\n" +
+	"\fcustom_names\x18\x05 \x03(\tR\vcustomNames\"\x83\x02\n" +
 	"\x0fSetRulesRequest\x12(\n" +
 	"\rearliest_date\x18\x01 \x01(\tH\x00R\fearliestDate\x88\x01\x01\x12\x1f\n" +
 	"\vmissing_ids\x18\x02 \x03(\tR\n" +
 	"missingIds\x12&\n" +
 	"\x0fset_missing_ids\x18\x03 \x01(\bR\rsetMissingIds\x12'\n" +
-	"\x0fupdate_timezone\x18\x04 \x01(\bR\x0eupdateTimezoneB\x10\n" +
+	"\x0fupdate_timezone\x18\x04 \x01(\bR\x0eupdateTimezone\x12\x1d\n" +
+	"\n" +
+	"add_custom\x18\x05 \x03(\tR\taddCustom\x12#\n" +
+	"\rremove_custom\x18\x06 \x03(\tR\fremoveCustomB\x10\n" +
 	"\x0e_earliest_date\"A\n" +
 	"\x0fWaitIdleRequest\x12\x16\n" +
 	"\x06scored\x18\x01 \x01(\bR\x06scored\x12\x16\n" +

@@ -47,8 +47,8 @@ type CheckpointMeta struct {
 	Sweeping bool `protobuf:"varint,12,opt,name=sweeping,proto3" json:"sweeping,omitempty"`
 	// The highest epoch in the log up to next_offset.
 	EpochRead uint64 `protobuf:"varint,13,opt,name=epoch_read,json=epochRead,proto3" json:"epoch_read,omitempty"`
-	// Purchases and refunds that came too late for the sums of their day.
-	TooLate uint64 `protobuf:"varint,14,opt,name=too_late,json=tooLate,proto3" json:"too_late,omitempty"`
+	// The parts of merged histories whose last part has not arrived.
+	Parts []*Relay `protobuf:"bytes,14,rep,name=parts,proto3" json:"parts,omitempty"`
 	// The IDs of the last republished messages (messages.MessageID), 16 bytes each, oldest first.
 	Origins []byte `protobuf:"bytes,15,opt,name=origins,proto3" json:"origins,omitempty"`
 	// The serving model versions, as last reported by the scorer.
@@ -216,11 +216,11 @@ func (x *CheckpointMeta) GetEpochRead() uint64 {
 	return 0
 }
 
-func (x *CheckpointMeta) GetTooLate() uint64 {
+func (x *CheckpointMeta) GetParts() []*Relay {
 	if x != nil {
-		return x.TooLate
+		return x.Parts
 	}
-	return 0
+	return nil
 }
 
 func (x *CheckpointMeta) GetOrigins() []byte {
@@ -803,10 +803,12 @@ type EarlyEvent struct {
 	Offset uint64                 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
 	Index  uint32                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	// messages.RecordType.
-	Type          uint32 `protobuf:"varint,3,opt,name=type,proto3" json:"type,omitempty"`
-	Body          []byte `protobuf:"bytes,4,opt,name=body,proto3" json:"body,omitempty"`
-	Time          int64  `protobuf:"varint,5,opt,name=time,proto3" json:"time,omitempty"`
-	FromNode      bool   `protobuf:"varint,6,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
+	Type     uint32 `protobuf:"varint,3,opt,name=type,proto3" json:"type,omitempty"`
+	Body     []byte `protobuf:"bytes,4,opt,name=body,proto3" json:"body,omitempty"`
+	Time     int64  `protobuf:"varint,5,opt,name=time,proto3" json:"time,omitempty"`
+	FromNode bool   `protobuf:"varint,6,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
+	// The time that a node has stamped into its record, Unix milliseconds; 0 for none.
+	Stamped       int64 `protobuf:"varint,7,opt,name=stamped,proto3" json:"stamped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -883,6 +885,13 @@ func (x *EarlyEvent) GetFromNode() bool {
 	return false
 }
 
+func (x *EarlyEvent) GetStamped() int64 {
+	if x != nil {
+		return x.Stamped
+	}
+	return 0
+}
+
 // Outcomes records the outcomes of the events in a range of a shard's log. Each checkpoint writes
 // one as a shard value.
 type Outcomes struct {
@@ -897,7 +906,9 @@ type Outcomes struct {
 	// Why events were refused. Runs have an index into this list.
 	Reasons []string `protobuf:"bytes,4,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	// Early events that were applied in this range, each with the position at which it was applied.
-	Released      []*EarlyEvent `protobuf:"bytes,5,rep,name=released,proto3" json:"released,omitempty"`
+	Released []*EarlyEvent `protobuf:"bytes,5,rep,name=released,proto3" json:"released,omitempty"`
+	// The changes that events have made to orders, refunds and visible IDs, in order of position.
+	Changes       []*EventChanges `protobuf:"bytes,7,rep,name=changes,proto3" json:"changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -974,6 +985,83 @@ func (x *Outcomes) GetReleased() []*EarlyEvent {
 	return nil
 }
 
+func (x *Outcomes) GetChanges() []*EventChanges {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+// EventChanges is the stored form of behavior.Changes.
+type EventChanges struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The position of the event.
+	Offset        uint64  `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	Index         uint32  `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	Orders        []byte  `protobuf:"bytes,3,opt,name=orders,proto3" json:"orders,omitempty"`
+	VisibleId     *string `protobuf:"bytes,4,opt,name=visible_id,json=visibleId,proto3,oneof" json:"visible_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EventChanges) Reset() {
+	*x = EventChanges{}
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EventChanges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EventChanges) ProtoMessage() {}
+
+func (x *EventChanges) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EventChanges.ProtoReflect.Descriptor instead.
+func (*EventChanges) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *EventChanges) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *EventChanges) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *EventChanges) GetOrders() []byte {
+	if x != nil {
+		return x.Orders
+	}
+	return nil
+}
+
+func (x *EventChanges) GetVisibleId() string {
+	if x != nil && x.VisibleId != nil {
+		return *x.VisibleId
+	}
+	return ""
+}
+
 // Tombstone refuses late events of an erased customer.
 type Tombstone struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -989,7 +1077,7 @@ type Tombstone struct {
 
 func (x *Tombstone) Reset() {
 	*x = Tombstone{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[8]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1001,7 +1089,7 @@ func (x *Tombstone) String() string {
 func (*Tombstone) ProtoMessage() {}
 
 func (x *Tombstone) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[8]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1014,7 +1102,7 @@ func (x *Tombstone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tombstone.ProtoReflect.Descriptor instead.
 func (*Tombstone) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Tombstone) GetCustomer() uint64 {
@@ -1048,7 +1136,7 @@ type RelayMark struct {
 
 func (x *RelayMark) Reset() {
 	*x = RelayMark{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[9]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1060,7 +1148,7 @@ func (x *RelayMark) String() string {
 func (*RelayMark) ProtoMessage() {}
 
 func (x *RelayMark) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[9]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1073,7 +1161,7 @@ func (x *RelayMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayMark.ProtoReflect.Descriptor instead.
 func (*RelayMark) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RelayMark) GetShard() uint32 {
@@ -1100,7 +1188,7 @@ type PendingRelay struct {
 
 func (x *PendingRelay) Reset() {
 	*x = PendingRelay{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1112,7 +1200,7 @@ func (x *PendingRelay) String() string {
 func (*PendingRelay) ProtoMessage() {}
 
 func (x *PendingRelay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1125,7 +1213,7 @@ func (x *PendingRelay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingRelay.ProtoReflect.Descriptor instead.
 func (*PendingRelay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PendingRelay) GetShard() uint32 {
@@ -1156,7 +1244,7 @@ type ProducerMark struct {
 
 func (x *ProducerMark) Reset() {
 	*x = ProducerMark{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1168,7 +1256,7 @@ func (x *ProducerMark) String() string {
 func (*ProducerMark) ProtoMessage() {}
 
 func (x *ProducerMark) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1181,7 +1269,7 @@ func (x *ProducerMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerMark.ProtoReflect.Descriptor instead.
 func (*ProducerMark) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ProducerMark) GetProducer() string {
@@ -1215,7 +1303,7 @@ type ModelRef struct {
 
 func (x *ModelRef) Reset() {
 	*x = ModelRef{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[12]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1315,7 @@ func (x *ModelRef) String() string {
 func (*ModelRef) ProtoMessage() {}
 
 func (x *ModelRef) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[12]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1328,7 @@ func (x *ModelRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelRef.ProtoReflect.Descriptor instead.
 func (*ModelRef) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ModelRef) GetModel() string {
@@ -1261,7 +1349,7 @@ var File_footfall_v1_checkpoint_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1cfootfall/v1/checkpoint.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\"\x88\n" +
+	"\x1cfootfall/v1/checkpoint.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\"\x97\n" +
 	"\n" +
 	"\x0eCheckpointMeta\x12\x1f\n" +
 	"\vnext_offset\x18\x01 \x01(\x04R\n" +
@@ -1279,8 +1367,8 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\x06models\x18\v \x03(\v2\x15.footfall.v1.ModelRefR\x06models\x12\x1a\n" +
 	"\bsweeping\x18\f \x01(\bR\bsweeping\x12\x1d\n" +
 	"\n" +
-	"epoch_read\x18\r \x01(\x04R\tepochRead\x12\x19\n" +
-	"\btoo_late\x18\x0e \x01(\x04R\atooLate\x12\x18\n" +
+	"epoch_read\x18\r \x01(\x04R\tepochRead\x12(\n" +
+	"\x05parts\x18\x0e \x03(\v2\x12.footfall.v1.RelayR\x05parts\x12\x18\n" +
 	"\aorigins\x18\x0f \x01(\fR\aorigins\x12/\n" +
 	"\aserving\x18\x10 \x03(\v2\x15.footfall.v1.ModelRefR\aserving\x12(\n" +
 	"\x05rules\x18\x11 \x01(\v2\x12.footfall.v1.RulesR\x05rules\x12-\n" +
@@ -1346,7 +1434,7 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1a\n" +
 	"\battempts\x18\x05 \x01(\rR\battempts\x12\x17\n" +
 	"\atime_ms\x18\x06 \x01(\x03R\x06timeMs\x12\x1a\n" +
-	"\breported\x18\a \x01(\bR\breported\"\x93\x01\n" +
+	"\breported\x18\a \x01(\bR\breported\"\xad\x01\n" +
 	"\n" +
 	"EarlyEvent\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x14\n" +
@@ -1354,14 +1442,23 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\x04type\x18\x03 \x01(\rR\x04type\x12\x12\n" +
 	"\x04body\x18\x04 \x01(\fR\x04body\x12\x12\n" +
 	"\x04time\x18\x05 \x01(\x03R\x04time\x12\x1b\n" +
-	"\tfrom_node\x18\x06 \x01(\bR\bfromNode\"\xa7\x01\n" +
+	"\tfrom_node\x18\x06 \x01(\bR\bfromNode\x12\x18\n" +
+	"\astamped\x18\a \x01(\x03R\astamped\"\xdc\x01\n" +
 	"\bOutcomes\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x10\n" +
 	"\x03sum\x18\x02 \x01(\rR\x03sum\x12\x10\n" +
 	"\x03end\x18\x06 \x01(\x04R\x03end\x12\x12\n" +
 	"\x04runs\x18\x03 \x01(\fR\x04runs\x12\x18\n" +
 	"\areasons\x18\x04 \x03(\tR\areasons\x123\n" +
-	"\breleased\x18\x05 \x03(\v2\x17.footfall.v1.EarlyEventR\breleased\"S\n" +
+	"\breleased\x18\x05 \x03(\v2\x17.footfall.v1.EarlyEventR\breleased\x123\n" +
+	"\achanges\x18\a \x03(\v2\x19.footfall.v1.EventChangesR\achanges\"\x87\x01\n" +
+	"\fEventChanges\x12\x16\n" +
+	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\rR\x05index\x12\x16\n" +
+	"\x06orders\x18\x03 \x01(\fR\x06orders\x12\"\n" +
+	"\n" +
+	"visible_id\x18\x04 \x01(\tH\x00R\tvisibleId\x88\x01\x01B\r\n" +
+	"\v_visible_id\"S\n" +
 	"\tTombstone\x12\x1a\n" +
 	"\bcustomer\x18\x01 \x01(\x06R\bcustomer\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x14\n" +
@@ -1392,7 +1489,7 @@ func file_footfall_v1_checkpoint_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_checkpoint_proto_rawDescData
 }
 
-var file_footfall_v1_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_footfall_v1_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_footfall_v1_checkpoint_proto_goTypes = []any{
 	(*CheckpointMeta)(nil),    // 0: footfall.v1.CheckpointMeta
 	(*EvaluatedAudience)(nil), // 1: footfall.v1.EvaluatedAudience
@@ -1402,38 +1499,41 @@ var file_footfall_v1_checkpoint_proto_goTypes = []any{
 	(*SetAside)(nil),          // 5: footfall.v1.SetAside
 	(*EarlyEvent)(nil),        // 6: footfall.v1.EarlyEvent
 	(*Outcomes)(nil),          // 7: footfall.v1.Outcomes
-	(*Tombstone)(nil),         // 8: footfall.v1.Tombstone
-	(*RelayMark)(nil),         // 9: footfall.v1.RelayMark
-	(*PendingRelay)(nil),      // 10: footfall.v1.PendingRelay
-	(*ProducerMark)(nil),      // 11: footfall.v1.ProducerMark
-	(*ModelRef)(nil),          // 12: footfall.v1.ModelRef
-	nil,                       // 13: footfall.v1.Delivery.SuppressedCountsEntry
-	(ClockMode)(0),            // 14: footfall.v1.ClockMode
-	(*Rules)(nil),             // 15: footfall.v1.Rules
+	(*EventChanges)(nil),      // 8: footfall.v1.EventChanges
+	(*Tombstone)(nil),         // 9: footfall.v1.Tombstone
+	(*RelayMark)(nil),         // 10: footfall.v1.RelayMark
+	(*PendingRelay)(nil),      // 11: footfall.v1.PendingRelay
+	(*ProducerMark)(nil),      // 12: footfall.v1.ProducerMark
+	(*ModelRef)(nil),          // 13: footfall.v1.ModelRef
+	nil,                       // 14: footfall.v1.Delivery.SuppressedCountsEntry
+	(ClockMode)(0),            // 15: footfall.v1.ClockMode
 	(*Relay)(nil),             // 16: footfall.v1.Relay
+	(*Rules)(nil),             // 17: footfall.v1.Rules
 }
 var file_footfall_v1_checkpoint_proto_depIdxs = []int32{
-	14, // 0: footfall.v1.CheckpointMeta.clock:type_name -> footfall.v1.ClockMode
-	11, // 1: footfall.v1.CheckpointMeta.producers:type_name -> footfall.v1.ProducerMark
-	12, // 2: footfall.v1.CheckpointMeta.models:type_name -> footfall.v1.ModelRef
-	12, // 3: footfall.v1.CheckpointMeta.serving:type_name -> footfall.v1.ModelRef
-	15, // 4: footfall.v1.CheckpointMeta.rules:type_name -> footfall.v1.Rules
-	6,  // 5: footfall.v1.CheckpointMeta.early:type_name -> footfall.v1.EarlyEvent
-	8,  // 6: footfall.v1.CheckpointMeta.tombstones:type_name -> footfall.v1.Tombstone
-	9,  // 7: footfall.v1.CheckpointMeta.relayed:type_name -> footfall.v1.RelayMark
-	9,  // 8: footfall.v1.CheckpointMeta.received:type_name -> footfall.v1.RelayMark
-	10, // 9: footfall.v1.CheckpointMeta.pending:type_name -> footfall.v1.PendingRelay
-	1,  // 10: footfall.v1.CheckpointMeta.evaluated:type_name -> footfall.v1.EvaluatedAudience
-	5,  // 11: footfall.v1.Delivery.set_aside:type_name -> footfall.v1.SetAside
-	13, // 12: footfall.v1.Delivery.suppressed_counts:type_name -> footfall.v1.Delivery.SuppressedCountsEntry
-	3,  // 13: footfall.v1.Delivery.suppressed:type_name -> footfall.v1.SuppressedEntry
-	6,  // 14: footfall.v1.Outcomes.released:type_name -> footfall.v1.EarlyEvent
-	16, // 15: footfall.v1.PendingRelay.relay:type_name -> footfall.v1.Relay
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	15, // 0: footfall.v1.CheckpointMeta.clock:type_name -> footfall.v1.ClockMode
+	12, // 1: footfall.v1.CheckpointMeta.producers:type_name -> footfall.v1.ProducerMark
+	13, // 2: footfall.v1.CheckpointMeta.models:type_name -> footfall.v1.ModelRef
+	16, // 3: footfall.v1.CheckpointMeta.parts:type_name -> footfall.v1.Relay
+	13, // 4: footfall.v1.CheckpointMeta.serving:type_name -> footfall.v1.ModelRef
+	17, // 5: footfall.v1.CheckpointMeta.rules:type_name -> footfall.v1.Rules
+	6,  // 6: footfall.v1.CheckpointMeta.early:type_name -> footfall.v1.EarlyEvent
+	9,  // 7: footfall.v1.CheckpointMeta.tombstones:type_name -> footfall.v1.Tombstone
+	10, // 8: footfall.v1.CheckpointMeta.relayed:type_name -> footfall.v1.RelayMark
+	10, // 9: footfall.v1.CheckpointMeta.received:type_name -> footfall.v1.RelayMark
+	11, // 10: footfall.v1.CheckpointMeta.pending:type_name -> footfall.v1.PendingRelay
+	1,  // 11: footfall.v1.CheckpointMeta.evaluated:type_name -> footfall.v1.EvaluatedAudience
+	5,  // 12: footfall.v1.Delivery.set_aside:type_name -> footfall.v1.SetAside
+	14, // 13: footfall.v1.Delivery.suppressed_counts:type_name -> footfall.v1.Delivery.SuppressedCountsEntry
+	3,  // 14: footfall.v1.Delivery.suppressed:type_name -> footfall.v1.SuppressedEntry
+	6,  // 15: footfall.v1.Outcomes.released:type_name -> footfall.v1.EarlyEvent
+	8,  // 16: footfall.v1.Outcomes.changes:type_name -> footfall.v1.EventChanges
+	16, // 17: footfall.v1.PendingRelay.relay:type_name -> footfall.v1.Relay
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_checkpoint_proto_init() }
@@ -1442,13 +1542,14 @@ func file_footfall_v1_checkpoint_proto_init() {
 		return
 	}
 	file_footfall_v1_control_proto_init()
+	file_footfall_v1_checkpoint_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_checkpoint_proto_rawDesc), len(file_footfall_v1_checkpoint_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

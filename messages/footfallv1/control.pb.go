@@ -305,7 +305,9 @@ type Rules struct {
 	ZoneStarts  []int64 `protobuf:"zigzag64,3,rep,packed,name=zone_starts,json=zoneStarts,proto3" json:"zone_starts,omitempty"`
 	ZoneOffsets []int32 `protobuf:"zigzag32,4,rep,packed,name=zone_offsets,json=zoneOffsets,proto3" json:"zone_offsets,omitempty"`
 	// The key of the hashes in tombstones. Only the first rules set it.
-	EraseKey      []byte `protobuf:"bytes,5,opt,name=erase_key,json=eraseKey,proto3" json:"erase_key,omitempty"`
+	EraseKey []byte `protobuf:"bytes,5,opt,name=erase_key,json=eraseKey,proto3" json:"erase_key,omitempty"`
+	// The names of the shop's custom events, at most 200. Other names are refused.
+	CustomNames   []string `protobuf:"bytes,6,rep,name=custom_names,json=customNames,proto3" json:"custom_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -375,6 +377,13 @@ func (x *Rules) GetEraseKey() []byte {
 	return nil
 }
 
+func (x *Rules) GetCustomNames() []string {
+	if x != nil {
+		return x.CustomNames
+	}
+	return nil
+}
+
 // Relay carries an event or state from another shard to the shard that holds the customer's record.
 // The source shard's owner appends it.
 type Relay struct {
@@ -395,7 +404,13 @@ type Relay struct {
 	// other.
 	Link bool `protobuf:"varint,7,opt,name=link,proto3" json:"link,omitempty"`
 	// All IDs of an erased person. customer_id stops redirecting to any of them.
-	Erased        []string `protobuf:"bytes,8,rep,name=erased,proto3" json:"erased,omitempty"`
+	Erased []string `protobuf:"bytes,8,rep,name=erased,proto3" json:"erased,omitempty"`
+	// A long history moves in several relays, numbered by part from 0, each with some of its pages.
+	// Only the last one has merge_state, and the history counts when that one arrives.
+	Pages [][]byte `protobuf:"bytes,9,rep,name=pages,proto3" json:"pages,omitempty"`
+	Part  uint32   `protobuf:"varint,10,opt,name=part,proto3" json:"part,omitempty"`
+	// When the event was accepted, Unix milliseconds.
+	Accepted      int64 `protobuf:"varint,11,opt,name=accepted,proto3" json:"accepted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -484,6 +499,27 @@ func (x *Relay) GetErased() []string {
 		return x.Erased
 	}
 	return nil
+}
+
+func (x *Relay) GetPages() [][]byte {
+	if x != nil {
+		return x.Pages
+	}
+	return nil
+}
+
+func (x *Relay) GetPart() uint32 {
+	if x != nil {
+		return x.Part
+	}
+	return 0
+}
+
+func (x *Relay) GetAccepted() int64 {
+	if x != nil {
+		return x.Accepted
+	}
+	return 0
 }
 
 // RefusedEvent becomes a dead letter. A node writes it for an invalid event whose sender would
@@ -676,7 +712,7 @@ const file_footfall_v1_control_proto_rawDesc = "" +
 	"EpochBegin\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x06R\x05token\x12(\n" +
-	"\x05rules\x18\x03 \x01(\v2\x12.footfall.v1.RulesR\x05rules\"\xae\x01\n" +
+	"\x05rules\x18\x03 \x01(\v2\x12.footfall.v1.RulesR\x05rules\"\xd1\x01\n" +
 	"\x05Rules\x12#\n" +
 	"\rearliest_date\x18\x01 \x01(\tR\fearliestDate\x12\x1f\n" +
 	"\vmissing_ids\x18\x02 \x03(\tR\n" +
@@ -684,7 +720,8 @@ const file_footfall_v1_control_proto_rawDesc = "" +
 	"\vzone_starts\x18\x03 \x03(\x12R\n" +
 	"zoneStarts\x12!\n" +
 	"\fzone_offsets\x18\x04 \x03(\x11R\vzoneOffsets\x12\x1b\n" +
-	"\terase_key\x18\x05 \x01(\fR\beraseKey\"\xfc\x01\n" +
+	"\terase_key\x18\x05 \x01(\fR\beraseKey\x12!\n" +
+	"\fcustom_names\x18\x06 \x03(\tR\vcustomNames\"\xc2\x02\n" +
 	"\x05Relay\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x1f\n" +
@@ -695,7 +732,11 @@ const file_footfall_v1_control_proto_rawDesc = "" +
 	"\vmerge_state\x18\x06 \x01(\fH\x00R\n" +
 	"mergeState\x88\x01\x01\x12\x12\n" +
 	"\x04link\x18\a \x01(\bR\x04link\x12\x16\n" +
-	"\x06erased\x18\b \x03(\tR\x06erasedB\x0e\n" +
+	"\x06erased\x18\b \x03(\tR\x06erased\x12\x14\n" +
+	"\x05pages\x18\t \x03(\fR\x05pages\x12\x12\n" +
+	"\x04part\x18\n" +
+	" \x01(\rR\x04part\x12\x1a\n" +
+	"\baccepted\x18\v \x01(\x03R\bacceptedB\x0e\n" +
 	"\f_merge_state\"\x8c\x01\n" +
 	"\fRefusedEvent\x12\x1f\n" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +

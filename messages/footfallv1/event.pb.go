@@ -41,6 +41,9 @@ type Event struct {
 	// An event replaces one with the same customer, kind and event_id and the same or a lower
 	// revision. Default: 1.
 	Revision *uint32 `protobuf:"varint,6,opt,name=revision,proto3,oneof" json:"revision,omitempty"`
+	// Set if the event says how an order, a refund, a void, attributes or a consent stood when a file
+	// was exported.
+	Import *Import `protobuf:"bytes,7,opt,name=import,proto3" json:"import,omitempty"`
 	// Types that are valid to be assigned to Kind:
 	//
 	//	*Event_Purchase
@@ -55,6 +58,8 @@ type Event struct {
 	//	*Event_Erase
 	//	*Event_Void
 	//	*Event_Consent
+	//	*Event_Custom
+	//	*Event_Retract
 	Kind          isEvent_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -130,6 +135,13 @@ func (x *Event) GetRevision() uint32 {
 		return *x.Revision
 	}
 	return 0
+}
+
+func (x *Event) GetImport() *Import {
+	if x != nil {
+		return x.Import
+	}
+	return nil
 }
 
 func (x *Event) GetKind() isEvent_Kind {
@@ -247,6 +259,24 @@ func (x *Event) GetConsent() *Consent {
 	return nil
 }
 
+func (x *Event) GetCustom() *Custom {
+	if x != nil {
+		if x, ok := x.Kind.(*Event_Custom); ok {
+			return x.Custom
+		}
+	}
+	return nil
+}
+
+func (x *Event) GetRetract() *Retract {
+	if x != nil {
+		if x, ok := x.Kind.(*Event_Retract); ok {
+			return x.Retract
+		}
+	}
+	return nil
+}
+
 type isEvent_Kind interface {
 	isEvent_Kind()
 }
@@ -311,6 +341,16 @@ type Event_Consent struct {
 	Consent *Consent `protobuf:"bytes,21,opt,name=consent,proto3,oneof"`
 }
 
+type Event_Custom struct {
+	// An event of the shop's own, such as an opened e-mail.
+	Custom *Custom `protobuf:"bytes,22,opt,name=custom,proto3,oneof"`
+}
+
+type Event_Retract struct {
+	// Takes back all events of an import for this customer.
+	Retract *Retract `protobuf:"bytes,23,opt,name=retract,proto3,oneof"`
+}
+
 func (*Event_Purchase) isEvent_Kind() {}
 
 func (*Event_Refund) isEvent_Kind() {}
@@ -335,6 +375,66 @@ func (*Event_Void) isEvent_Kind() {}
 
 func (*Event_Consent) isEvent_Kind() {}
 
+func (*Event_Custom) isEvent_Kind() {}
+
+func (*Event_Retract) isEvent_Kind() {}
+
+// Import marks an event as a restatement. It replaces the current version of the event whatever its
+// revision, unless that version is newer than as_of.
+type Import struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the import, 1 to 128 bytes.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// When the data were exported. Required.
+	AsOf          *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Import) Reset() {
+	*x = Import{}
+	mi := &file_footfall_v1_event_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Import) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Import) ProtoMessage() {}
+
+func (x *Import) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_event_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Import.ProtoReflect.Descriptor instead.
+func (*Import) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Import) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Import) GetAsOf() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AsOf
+	}
+	return nil
+}
+
 // EventBatch carries several events in one message.
 type EventBatch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -345,7 +445,7 @@ type EventBatch struct {
 
 func (x *EventBatch) Reset() {
 	*x = EventBatch{}
-	mi := &file_footfall_v1_event_proto_msgTypes[1]
+	mi := &file_footfall_v1_event_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -357,7 +457,7 @@ func (x *EventBatch) String() string {
 func (*EventBatch) ProtoMessage() {}
 
 func (x *EventBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[1]
+	mi := &file_footfall_v1_event_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -370,7 +470,7 @@ func (x *EventBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventBatch.ProtoReflect.Descriptor instead.
 func (*EventBatch) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{1}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *EventBatch) GetEvents() []*Event {
@@ -390,14 +490,20 @@ type Purchase struct {
 	// 1 to 10,000. Their amounts add up to 0 or more.
 	Lines []*Line `protobuf:"bytes,3,rep,name=lines,proto3" json:"lines,omitempty"`
 	// The ID of the store that sold the order.
-	StoreId       string `protobuf:"bytes,4,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
+	StoreId string `protobuf:"bytes,4,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
+	// The sales channel, such as "web" or "app".
+	Channel string `protobuf:"bytes,5,opt,name=channel,proto3" json:"channel,omitempty"`
+	// The amount paid for shipping, a decimal. It counts as spend, but not as net sales.
+	Shipping string `protobuf:"bytes,6,opt,name=shipping,proto3" json:"shipping,omitempty"`
+	// The tax that the amounts of the lines do not include, a decimal. It counts like shipping.
+	Tax           string `protobuf:"bytes,7,opt,name=tax,proto3" json:"tax,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Purchase) Reset() {
 	*x = Purchase{}
-	mi := &file_footfall_v1_event_proto_msgTypes[2]
+	mi := &file_footfall_v1_event_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -409,7 +515,7 @@ func (x *Purchase) String() string {
 func (*Purchase) ProtoMessage() {}
 
 func (x *Purchase) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[2]
+	mi := &file_footfall_v1_event_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -422,7 +528,7 @@ func (x *Purchase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purchase.ProtoReflect.Descriptor instead.
 func (*Purchase) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{2}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Purchase) GetBasketId() string {
@@ -453,6 +559,27 @@ func (x *Purchase) GetStoreId() string {
 	return ""
 }
 
+func (x *Purchase) GetChannel() string {
+	if x != nil {
+		return x.Channel
+	}
+	return ""
+}
+
+func (x *Purchase) GetShipping() string {
+	if x != nil {
+		return x.Shipping
+	}
+	return ""
+}
+
+func (x *Purchase) GetTax() string {
+	if x != nil {
+		return x.Tax
+	}
+	return ""
+}
+
 // Line is a line item of an order.
 type Line struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -475,7 +602,7 @@ type Line struct {
 
 func (x *Line) Reset() {
 	*x = Line{}
-	mi := &file_footfall_v1_event_proto_msgTypes[3]
+	mi := &file_footfall_v1_event_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -487,7 +614,7 @@ func (x *Line) String() string {
 func (*Line) ProtoMessage() {}
 
 func (x *Line) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[3]
+	mi := &file_footfall_v1_event_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -500,7 +627,7 @@ func (x *Line) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Line.ProtoReflect.Descriptor instead.
 func (*Line) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{3}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Line) GetProductId() string {
@@ -546,7 +673,7 @@ func (x *Line) GetQuantityThousandths() uint32 {
 }
 
 // Refund is a repaid amount. It reduces the order with this basket_id or, without one, the newest
-// order up to its time that is large enough.
+// order up to its time that is large enough; if there is none, several orders, the newest first.
 type Refund struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The order's basket_id or, if it has none, its event_id.
@@ -556,14 +683,17 @@ type Refund struct {
 	// The repaid amount, a decimal above zero.
 	Amount string `protobuf:"bytes,3,opt,name=amount,proto3" json:"amount,omitempty"`
 	// Why the amount was repaid, at most 1,024 bytes.
-	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The returned products, at most 1,000, with their parts of the amount. The rest of the amount
+	// reduces all lines, shipping and tax in proportion.
+	Lines         []*Line `protobuf:"bytes,5,rep,name=lines,proto3" json:"lines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Refund) Reset() {
 	*x = Refund{}
-	mi := &file_footfall_v1_event_proto_msgTypes[4]
+	mi := &file_footfall_v1_event_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -575,7 +705,7 @@ func (x *Refund) String() string {
 func (*Refund) ProtoMessage() {}
 
 func (x *Refund) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[4]
+	mi := &file_footfall_v1_event_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -588,7 +718,7 @@ func (x *Refund) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refund.ProtoReflect.Descriptor instead.
 func (*Refund) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{4}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Refund) GetBasketId() string {
@@ -619,6 +749,13 @@ func (x *Refund) GetReason() string {
 	return ""
 }
 
+func (x *Refund) GetLines() []*Line {
+	if x != nil {
+		return x.Lines
+	}
+	return nil
+}
+
 // PageView is a customer's view of a page.
 type PageView struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -634,7 +771,7 @@ type PageView struct {
 
 func (x *PageView) Reset() {
 	*x = PageView{}
-	mi := &file_footfall_v1_event_proto_msgTypes[5]
+	mi := &file_footfall_v1_event_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -646,7 +783,7 @@ func (x *PageView) String() string {
 func (*PageView) ProtoMessage() {}
 
 func (x *PageView) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[5]
+	mi := &file_footfall_v1_event_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -659,7 +796,7 @@ func (x *PageView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PageView.ProtoReflect.Descriptor instead.
 func (*PageView) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{5}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PageView) GetUrl() string {
@@ -699,7 +836,7 @@ type CartChange struct {
 
 func (x *CartChange) Reset() {
 	*x = CartChange{}
-	mi := &file_footfall_v1_event_proto_msgTypes[6]
+	mi := &file_footfall_v1_event_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -711,7 +848,7 @@ func (x *CartChange) String() string {
 func (*CartChange) ProtoMessage() {}
 
 func (x *CartChange) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[6]
+	mi := &file_footfall_v1_event_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -724,7 +861,7 @@ func (x *CartChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CartChange.ProtoReflect.Descriptor instead.
 func (*CartChange) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CartChange) GetProductId() string {
@@ -770,7 +907,7 @@ type CampaignReceived struct {
 
 func (x *CampaignReceived) Reset() {
 	*x = CampaignReceived{}
-	mi := &file_footfall_v1_event_proto_msgTypes[7]
+	mi := &file_footfall_v1_event_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -782,7 +919,7 @@ func (x *CampaignReceived) String() string {
 func (*CampaignReceived) ProtoMessage() {}
 
 func (x *CampaignReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[7]
+	mi := &file_footfall_v1_event_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -795,7 +932,7 @@ func (x *CampaignReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CampaignReceived.ProtoReflect.Descriptor instead.
 func (*CampaignReceived) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CampaignReceived) GetCampaignId() string {
@@ -834,7 +971,7 @@ type CouponRedeemed struct {
 
 func (x *CouponRedeemed) Reset() {
 	*x = CouponRedeemed{}
-	mi := &file_footfall_v1_event_proto_msgTypes[8]
+	mi := &file_footfall_v1_event_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -846,7 +983,7 @@ func (x *CouponRedeemed) String() string {
 func (*CouponRedeemed) ProtoMessage() {}
 
 func (x *CouponRedeemed) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[8]
+	mi := &file_footfall_v1_event_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -859,7 +996,7 @@ func (x *CouponRedeemed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CouponRedeemed.ProtoReflect.Descriptor instead.
 func (*CouponRedeemed) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CouponRedeemed) GetCouponId() string {
@@ -894,7 +1031,7 @@ type Profile struct {
 
 func (x *Profile) Reset() {
 	*x = Profile{}
-	mi := &file_footfall_v1_event_proto_msgTypes[9]
+	mi := &file_footfall_v1_event_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -906,7 +1043,7 @@ func (x *Profile) String() string {
 func (*Profile) ProtoMessage() {}
 
 func (x *Profile) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[9]
+	mi := &file_footfall_v1_event_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -919,7 +1056,7 @@ func (x *Profile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Profile.ProtoReflect.Descriptor instead.
 func (*Profile) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Profile) GetAttributes() map[string]string {
@@ -942,7 +1079,7 @@ type Identify struct {
 
 func (x *Identify) Reset() {
 	*x = Identify{}
-	mi := &file_footfall_v1_event_proto_msgTypes[10]
+	mi := &file_footfall_v1_event_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -954,7 +1091,7 @@ func (x *Identify) String() string {
 func (*Identify) ProtoMessage() {}
 
 func (x *Identify) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[10]
+	mi := &file_footfall_v1_event_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -967,7 +1104,7 @@ func (x *Identify) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identify.ProtoReflect.Descriptor instead.
 func (*Identify) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Identify) GetKnownAs() string {
@@ -995,7 +1132,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_footfall_v1_event_proto_msgTypes[11]
+	mi := &file_footfall_v1_event_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1007,7 +1144,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[11]
+	mi := &file_footfall_v1_event_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1020,7 +1157,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Erase) GetReason() string {
@@ -1042,7 +1179,7 @@ type Void struct {
 
 func (x *Void) Reset() {
 	*x = Void{}
-	mi := &file_footfall_v1_event_proto_msgTypes[12]
+	mi := &file_footfall_v1_event_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1054,7 +1191,7 @@ func (x *Void) String() string {
 func (*Void) ProtoMessage() {}
 
 func (x *Void) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[12]
+	mi := &file_footfall_v1_event_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1067,7 +1204,7 @@ func (x *Void) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Void.ProtoReflect.Descriptor instead.
 func (*Void) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Void) GetKind() string {
@@ -1092,7 +1229,7 @@ type Consent struct {
 
 func (x *Consent) Reset() {
 	*x = Consent{}
-	mi := &file_footfall_v1_event_proto_msgTypes[13]
+	mi := &file_footfall_v1_event_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1104,7 +1241,7 @@ func (x *Consent) String() string {
 func (*Consent) ProtoMessage() {}
 
 func (x *Consent) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[13]
+	mi := &file_footfall_v1_event_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1117,7 +1254,7 @@ func (x *Consent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consent.ProtoReflect.Descriptor instead.
 func (*Consent) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Consent) GetPurpose() string {
@@ -1141,11 +1278,121 @@ func (x *Consent) GetUntil() *timestamppb.Timestamp {
 	return nil
 }
 
+// Custom is an event that the shop defines. It cannot be corrected or voided.
+type Custom struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of the names in the rules of the log.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// A number that rules can add up, such as points.
+	Value float64 `protobuf:"fixed64,2,opt,name=value,proto3" json:"value,omitempty"`
+	// At most 16 properties for the warehouse, with names of up to 64 bytes and values of up to 256.
+	Properties    map[string]string `protobuf:"bytes,3,rep,name=properties,proto3" json:"properties,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Custom) Reset() {
+	*x = Custom{}
+	mi := &file_footfall_v1_event_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Custom) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Custom) ProtoMessage() {}
+
+func (x *Custom) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_event_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Custom.ProtoReflect.Descriptor instead.
+func (*Custom) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Custom) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Custom) GetValue() float64 {
+	if x != nil {
+		return x.Value
+	}
+	return 0
+}
+
+func (x *Custom) GetProperties() map[string]string {
+	if x != nil {
+		return x.Properties
+	}
+	return nil
+}
+
+// Retract makes a customer as if the events of an import had never arrived. Merged IDs stay merged.
+type Retract struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the import.
+	ImportId      string `protobuf:"bytes,1,opt,name=import_id,json=importId,proto3" json:"import_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Retract) Reset() {
+	*x = Retract{}
+	mi := &file_footfall_v1_event_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Retract) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Retract) ProtoMessage() {}
+
+func (x *Retract) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_event_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Retract.ProtoReflect.Descriptor instead.
+func (*Retract) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Retract) GetImportId() string {
+	if x != nil {
+		return x.ImportId
+	}
+	return ""
+}
+
 var File_footfall_v1_event_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_event_proto_rawDesc = "" +
 	"\n" +
-	"\x17footfall/v1/event.proto\x12\vfootfall.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf1\x06\n" +
+	"\x17footfall/v1/event.proto\x12\vfootfall.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xff\a\n" +
 	"\x05Event\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12\x1f\n" +
 	"\vcustomer_id\x18\x02 \x01(\tR\n" +
@@ -1153,7 +1400,8 @@ const file_footfall_v1_event_proto_rawDesc = "" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1a\n" +
 	"\bproducer\x18\x04 \x01(\tR\bproducer\x12\x1a\n" +
 	"\bsequence\x18\x05 \x01(\x04R\bsequence\x12\x1f\n" +
-	"\brevision\x18\x06 \x01(\rH\x01R\brevision\x88\x01\x01\x123\n" +
+	"\brevision\x18\x06 \x01(\rH\x01R\brevision\x88\x01\x01\x12+\n" +
+	"\x06import\x18\a \x01(\v2\x13.footfall.v1.ImportR\x06import\x123\n" +
 	"\bpurchase\x18\n" +
 	" \x01(\v2\x15.footfall.v1.PurchaseH\x00R\bpurchase\x12-\n" +
 	"\x06refund\x18\v \x01(\v2\x13.footfall.v1.RefundH\x00R\x06refund\x124\n" +
@@ -1167,17 +1415,25 @@ const file_footfall_v1_event_proto_rawDesc = "" +
 	"\bidentify\x18\x12 \x01(\v2\x15.footfall.v1.IdentifyH\x00R\bidentify\x12*\n" +
 	"\x05erase\x18\x13 \x01(\v2\x12.footfall.v1.EraseH\x00R\x05erase\x12'\n" +
 	"\x04void\x18\x14 \x01(\v2\x11.footfall.v1.VoidH\x00R\x04void\x120\n" +
-	"\aconsent\x18\x15 \x01(\v2\x14.footfall.v1.ConsentH\x00R\aconsentB\x06\n" +
+	"\aconsent\x18\x15 \x01(\v2\x14.footfall.v1.ConsentH\x00R\aconsent\x12-\n" +
+	"\x06custom\x18\x16 \x01(\v2\x13.footfall.v1.CustomH\x00R\x06custom\x120\n" +
+	"\aretract\x18\x17 \x01(\v2\x14.footfall.v1.RetractH\x00R\aretractB\x06\n" +
 	"\x04kindB\v\n" +
-	"\t_revision\"8\n" +
+	"\t_revision\"I\n" +
+	"\x06Import\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12/\n" +
+	"\x05as_of\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\"8\n" +
 	"\n" +
 	"EventBatch\x12*\n" +
-	"\x06events\x18\x01 \x03(\v2\x12.footfall.v1.EventR\x06events\"\x87\x01\n" +
+	"\x06events\x18\x01 \x03(\v2\x12.footfall.v1.EventR\x06events\"\xcf\x01\n" +
 	"\bPurchase\x12\x1b\n" +
 	"\tbasket_id\x18\x01 \x01(\tR\bbasketId\x12\x1a\n" +
 	"\bcurrency\x18\x02 \x01(\tR\bcurrency\x12'\n" +
 	"\x05lines\x18\x03 \x03(\v2\x11.footfall.v1.LineR\x05lines\x12\x19\n" +
-	"\bstore_id\x18\x04 \x01(\tR\astoreId\"\xc8\x01\n" +
+	"\bstore_id\x18\x04 \x01(\tR\astoreId\x12\x18\n" +
+	"\achannel\x18\x05 \x01(\tR\achannel\x12\x1a\n" +
+	"\bshipping\x18\x06 \x01(\tR\bshipping\x12\x10\n" +
+	"\x03tax\x18\a \x01(\tR\x03tax\"\xc8\x01\n" +
 	"\x04Line\x12\x1d\n" +
 	"\n" +
 	"product_id\x18\x01 \x01(\tR\tproductId\x12\x1e\n" +
@@ -1187,12 +1443,13 @@ const file_footfall_v1_event_proto_rawDesc = "" +
 	"\bquantity\x18\x03 \x01(\rR\bquantity\x12\x16\n" +
 	"\x06amount\x18\x04 \x01(\tR\x06amount\x12\x1a\n" +
 	"\bdiscount\x18\x05 \x01(\tR\bdiscount\x121\n" +
-	"\x14quantity_thousandths\x18\x06 \x01(\rR\x13quantityThousandths\"q\n" +
+	"\x14quantity_thousandths\x18\x06 \x01(\rR\x13quantityThousandths\"\x9a\x01\n" +
 	"\x06Refund\x12\x1b\n" +
 	"\tbasket_id\x18\x01 \x01(\tR\bbasketId\x12\x1a\n" +
 	"\bcurrency\x18\x02 \x01(\tR\bcurrency\x12\x16\n" +
 	"\x06amount\x18\x03 \x01(\tR\x06amount\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"[\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x12'\n" +
+	"\x05lines\x18\x05 \x03(\v2\x11.footfall.v1.LineR\x05lines\"[\n" +
 	"\bPageView\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x1d\n" +
 	"\n" +
@@ -1238,7 +1495,18 @@ const file_footfall_v1_event_proto_rawDesc = "" +
 	"\agranted\x18\x02 \x01(\bH\x00R\agranted\x88\x01\x01\x120\n" +
 	"\x05until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05untilB\n" +
 	"\n" +
-	"\b_grantedB)Z'footfall/messages/footfallv1;footfallv1b\x06proto3"
+	"\b_granted\"\xb6\x01\n" +
+	"\x06Custom\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value\x12C\n" +
+	"\n" +
+	"properties\x18\x03 \x03(\v2#.footfall.v1.Custom.PropertiesEntryR\n" +
+	"properties\x1a=\n" +
+	"\x0fPropertiesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"&\n" +
+	"\aRetract\x12\x1b\n" +
+	"\timport_id\x18\x01 \x01(\tR\bimportIdB)Z'footfall/messages/footfallv1;footfallv1b\x06proto3"
 
 var (
 	file_footfall_v1_event_proto_rawDescOnce sync.Once
@@ -1252,49 +1520,59 @@ func file_footfall_v1_event_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_event_proto_rawDescData
 }
 
-var file_footfall_v1_event_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_footfall_v1_event_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_footfall_v1_event_proto_goTypes = []any{
 	(*Event)(nil),                 // 0: footfall.v1.Event
-	(*EventBatch)(nil),            // 1: footfall.v1.EventBatch
-	(*Purchase)(nil),              // 2: footfall.v1.Purchase
-	(*Line)(nil),                  // 3: footfall.v1.Line
-	(*Refund)(nil),                // 4: footfall.v1.Refund
-	(*PageView)(nil),              // 5: footfall.v1.PageView
-	(*CartChange)(nil),            // 6: footfall.v1.CartChange
-	(*CampaignReceived)(nil),      // 7: footfall.v1.CampaignReceived
-	(*CouponRedeemed)(nil),        // 8: footfall.v1.CouponRedeemed
-	(*Profile)(nil),               // 9: footfall.v1.Profile
-	(*Identify)(nil),              // 10: footfall.v1.Identify
-	(*Erase)(nil),                 // 11: footfall.v1.Erase
-	(*Void)(nil),                  // 12: footfall.v1.Void
-	(*Consent)(nil),               // 13: footfall.v1.Consent
-	nil,                           // 14: footfall.v1.Profile.AttributesEntry
-	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+	(*Import)(nil),                // 1: footfall.v1.Import
+	(*EventBatch)(nil),            // 2: footfall.v1.EventBatch
+	(*Purchase)(nil),              // 3: footfall.v1.Purchase
+	(*Line)(nil),                  // 4: footfall.v1.Line
+	(*Refund)(nil),                // 5: footfall.v1.Refund
+	(*PageView)(nil),              // 6: footfall.v1.PageView
+	(*CartChange)(nil),            // 7: footfall.v1.CartChange
+	(*CampaignReceived)(nil),      // 8: footfall.v1.CampaignReceived
+	(*CouponRedeemed)(nil),        // 9: footfall.v1.CouponRedeemed
+	(*Profile)(nil),               // 10: footfall.v1.Profile
+	(*Identify)(nil),              // 11: footfall.v1.Identify
+	(*Erase)(nil),                 // 12: footfall.v1.Erase
+	(*Void)(nil),                  // 13: footfall.v1.Void
+	(*Consent)(nil),               // 14: footfall.v1.Consent
+	(*Custom)(nil),                // 15: footfall.v1.Custom
+	(*Retract)(nil),               // 16: footfall.v1.Retract
+	nil,                           // 17: footfall.v1.Profile.AttributesEntry
+	nil,                           // 18: footfall.v1.Custom.PropertiesEntry
+	(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
 }
 var file_footfall_v1_event_proto_depIdxs = []int32{
-	15, // 0: footfall.v1.Event.time:type_name -> google.protobuf.Timestamp
-	2,  // 1: footfall.v1.Event.purchase:type_name -> footfall.v1.Purchase
-	4,  // 2: footfall.v1.Event.refund:type_name -> footfall.v1.Refund
-	5,  // 3: footfall.v1.Event.page_view:type_name -> footfall.v1.PageView
-	6,  // 4: footfall.v1.Event.cart_add:type_name -> footfall.v1.CartChange
-	6,  // 5: footfall.v1.Event.cart_remove:type_name -> footfall.v1.CartChange
-	7,  // 6: footfall.v1.Event.campaign_received:type_name -> footfall.v1.CampaignReceived
-	8,  // 7: footfall.v1.Event.coupon_redeemed:type_name -> footfall.v1.CouponRedeemed
-	9,  // 8: footfall.v1.Event.profile:type_name -> footfall.v1.Profile
-	10, // 9: footfall.v1.Event.identify:type_name -> footfall.v1.Identify
-	11, // 10: footfall.v1.Event.erase:type_name -> footfall.v1.Erase
-	12, // 11: footfall.v1.Event.void:type_name -> footfall.v1.Void
-	13, // 12: footfall.v1.Event.consent:type_name -> footfall.v1.Consent
-	0,  // 13: footfall.v1.EventBatch.events:type_name -> footfall.v1.Event
-	3,  // 14: footfall.v1.Purchase.lines:type_name -> footfall.v1.Line
-	15, // 15: footfall.v1.CampaignReceived.ends:type_name -> google.protobuf.Timestamp
-	14, // 16: footfall.v1.Profile.attributes:type_name -> footfall.v1.Profile.AttributesEntry
-	15, // 17: footfall.v1.Consent.until:type_name -> google.protobuf.Timestamp
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	19, // 0: footfall.v1.Event.time:type_name -> google.protobuf.Timestamp
+	1,  // 1: footfall.v1.Event.import:type_name -> footfall.v1.Import
+	3,  // 2: footfall.v1.Event.purchase:type_name -> footfall.v1.Purchase
+	5,  // 3: footfall.v1.Event.refund:type_name -> footfall.v1.Refund
+	6,  // 4: footfall.v1.Event.page_view:type_name -> footfall.v1.PageView
+	7,  // 5: footfall.v1.Event.cart_add:type_name -> footfall.v1.CartChange
+	7,  // 6: footfall.v1.Event.cart_remove:type_name -> footfall.v1.CartChange
+	8,  // 7: footfall.v1.Event.campaign_received:type_name -> footfall.v1.CampaignReceived
+	9,  // 8: footfall.v1.Event.coupon_redeemed:type_name -> footfall.v1.CouponRedeemed
+	10, // 9: footfall.v1.Event.profile:type_name -> footfall.v1.Profile
+	11, // 10: footfall.v1.Event.identify:type_name -> footfall.v1.Identify
+	12, // 11: footfall.v1.Event.erase:type_name -> footfall.v1.Erase
+	13, // 12: footfall.v1.Event.void:type_name -> footfall.v1.Void
+	14, // 13: footfall.v1.Event.consent:type_name -> footfall.v1.Consent
+	15, // 14: footfall.v1.Event.custom:type_name -> footfall.v1.Custom
+	16, // 15: footfall.v1.Event.retract:type_name -> footfall.v1.Retract
+	19, // 16: footfall.v1.Import.as_of:type_name -> google.protobuf.Timestamp
+	0,  // 17: footfall.v1.EventBatch.events:type_name -> footfall.v1.Event
+	4,  // 18: footfall.v1.Purchase.lines:type_name -> footfall.v1.Line
+	4,  // 19: footfall.v1.Refund.lines:type_name -> footfall.v1.Line
+	19, // 20: footfall.v1.CampaignReceived.ends:type_name -> google.protobuf.Timestamp
+	17, // 21: footfall.v1.Profile.attributes:type_name -> footfall.v1.Profile.AttributesEntry
+	19, // 22: footfall.v1.Consent.until:type_name -> google.protobuf.Timestamp
+	18, // 23: footfall.v1.Custom.properties:type_name -> footfall.v1.Custom.PropertiesEntry
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_event_proto_init() }
@@ -1315,15 +1593,17 @@ func file_footfall_v1_event_proto_init() {
 		(*Event_Erase)(nil),
 		(*Event_Void)(nil),
 		(*Event_Consent)(nil),
+		(*Event_Custom)(nil),
+		(*Event_Retract)(nil),
 	}
-	file_footfall_v1_event_proto_msgTypes[13].OneofWrappers = []any{}
+	file_footfall_v1_event_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_event_proto_rawDesc), len(file_footfall_v1_event_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

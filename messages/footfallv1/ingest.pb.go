@@ -92,7 +92,7 @@ type EventResult struct {
 	Index uint32 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	// The ID of the event.
 	EventId string `protobuf:"bytes,2,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
-	// applied, repeated, corrected, held, too_late, refused; early if the event's day has not come
+	// applied, repeated, corrected, held, refused; early if the event's day has not come
 	// yet; accepted if the event is in the log, but its outcome was not known in time.
 	Outcome string `protobuf:"bytes,3,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	// The field that kept the event from being applied, if there is one.

@@ -210,14 +210,22 @@ type Customer struct {
 	Consents []*ConsentState `protobuf:"bytes,15,rep,name=consents,proto3" json:"consents,omitempty"`
 	// Other IDs of the same person, whose history is part of this one.
 	AlsoKnownAs []string `protobuf:"bytes,16,rep,name=also_known_as,json=alsoKnownAs,proto3" json:"also_known_as,omitempty"`
-	// The latest days, at most 100, with too many orders to store individually.
+	// The recent days with more than 200 orders.
 	BusyDays []*BusyDay `protobuf:"bytes,17,rep,name=busy_days,json=busyDays,proto3" json:"busy_days,omitempty"`
 	// The audiences that the customer is in, in order of name.
 	Audiences []*Membership `protobuf:"bytes,18,rep,name=audiences,proto3" json:"audiences,omitempty"`
 	// When the customer's audiences are next evaluated if no event arrives before.
 	NextEvaluation *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=next_evaluation,json=nextEvaluation,proto3" json:"next_evaluation,omitempty"`
 	// Set if the request has forecast, once there are enough repeat customers.
-	NextYear      *Forecast `protobuf:"bytes,20,opt,name=next_year,json=nextYear,proto3" json:"next_year,omitempty"`
+	NextYear *Forecast `protobuf:"bytes,20,opt,name=next_year,json=nextYear,proto3" json:"next_year,omitempty"`
+	// Whether the ID stands for many people, because a day has more than 200 orders. It then has no
+	// scores and no audiences.
+	Shared bool `protobuf:"varint,21,opt,name=shared,proto3" json:"shared,omitempty"`
+	// The time since the last order and the usual time between orders; not set without an order.
+	// Unlike features, which are the inputs of models, these values have no upper limit.
+	Rhythm *Rhythm `protobuf:"bytes,22,opt,name=rhythm,proto3" json:"rhythm,omitempty"`
+	// The products in the cart.
+	Cart          []*CartItem `protobuf:"bytes,23,rep,name=cart,proto3" json:"cart,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -385,6 +393,517 @@ func (x *Customer) GetNextYear() *Forecast {
 	return nil
 }
 
+func (x *Customer) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
+func (x *Customer) GetRhythm() *Rhythm {
+	if x != nil {
+		return x.Rhythm
+	}
+	return nil
+}
+
+func (x *Customer) GetCart() []*CartItem {
+	if x != nil {
+		return x.Cart
+	}
+	return nil
+}
+
+// Rhythm compares the time since a customer's last order with the usual time between orders.
+type Rhythm struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The days since the last order.
+	RecencyDays float64 `protobuf:"fixed64,1,opt,name=recency_days,json=recencyDays,proto3" json:"recency_days,omitempty"`
+	// The median of the gaps between the last ten shopping days; 0 without a gap.
+	UsualGap float64 `protobuf:"fixed64,2,opt,name=usual_gap,json=usualGap,proto3" json:"usual_gap,omitempty"`
+	// recency_days divided by usual_gap; 0 without a gap.
+	Overdue       float64 `protobuf:"fixed64,3,opt,name=overdue,proto3" json:"overdue,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rhythm) Reset() {
+	*x = Rhythm{}
+	mi := &file_footfall_v1_query_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rhythm) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rhythm) ProtoMessage() {}
+
+func (x *Rhythm) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rhythm.ProtoReflect.Descriptor instead.
+func (*Rhythm) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Rhythm) GetRecencyDays() float64 {
+	if x != nil {
+		return x.RecencyDays
+	}
+	return 0
+}
+
+func (x *Rhythm) GetUsualGap() float64 {
+	if x != nil {
+		return x.UsualGap
+	}
+	return 0
+}
+
+func (x *Rhythm) GetOverdue() float64 {
+	if x != nil {
+		return x.Overdue
+	}
+	return 0
+}
+
+// CartItem is a product in a cart.
+type CartItem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the product.
+	ProductId string `protobuf:"bytes,1,opt,name=product_id,json=productId,proto3" json:"product_id,omitempty"`
+	// The number of units.
+	Quantity      float64 `protobuf:"fixed64,2,opt,name=quantity,proto3" json:"quantity,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CartItem) Reset() {
+	*x = CartItem{}
+	mi := &file_footfall_v1_query_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CartItem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CartItem) ProtoMessage() {}
+
+func (x *CartItem) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CartItem.ProtoReflect.Descriptor instead.
+func (*CartItem) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *CartItem) GetProductId() string {
+	if x != nil {
+		return x.ProductId
+	}
+	return ""
+}
+
+func (x *CartItem) GetQuantity() float64 {
+	if x != nil {
+		return x.Quantity
+	}
+	return 0
+}
+
+type ListOrdersRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	CustomerId string                 `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
+	// The maximum number of orders, up to 1,000; 0 means 50.
+	Limit uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	// next_page of the previous answer.
+	Page          string `protobuf:"bytes,3,opt,name=page,proto3" json:"page,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListOrdersRequest) Reset() {
+	*x = ListOrdersRequest{}
+	mi := &file_footfall_v1_query_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListOrdersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListOrdersRequest) ProtoMessage() {}
+
+func (x *ListOrdersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListOrdersRequest.ProtoReflect.Descriptor instead.
+func (*ListOrdersRequest) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ListOrdersRequest) GetCustomerId() string {
+	if x != nil {
+		return x.CustomerId
+	}
+	return ""
+}
+
+func (x *ListOrdersRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *ListOrdersRequest) GetPage() string {
+	if x != nil {
+		return x.Page
+	}
+	return ""
+}
+
+// ListOrdersResponse is one page of a customer's orders.
+type ListOrdersResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the customer.
+	CustomerId string `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
+	// The orders, newest first. Voided orders are left out.
+	Orders []*Order `protobuf:"bytes,2,rep,name=orders,proto3" json:"orders,omitempty"`
+	// The number of orders on all pages.
+	Total uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	// Pass it as page to get the next orders; empty on the last page.
+	NextPage      string `protobuf:"bytes,4,opt,name=next_page,json=nextPage,proto3" json:"next_page,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListOrdersResponse) Reset() {
+	*x = ListOrdersResponse{}
+	mi := &file_footfall_v1_query_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListOrdersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListOrdersResponse) ProtoMessage() {}
+
+func (x *ListOrdersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListOrdersResponse.ProtoReflect.Descriptor instead.
+func (*ListOrdersResponse) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ListOrdersResponse) GetCustomerId() string {
+	if x != nil {
+		return x.CustomerId
+	}
+	return ""
+}
+
+func (x *ListOrdersResponse) GetOrders() []*Order {
+	if x != nil {
+		return x.Orders
+	}
+	return nil
+}
+
+func (x *ListOrdersResponse) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *ListOrdersResponse) GetNextPage() string {
+	if x != nil {
+		return x.NextPage
+	}
+	return ""
+}
+
+// Order is an order as it stands after corrections and refunds. Amounts are decimals.
+type Order struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The order number.
+	OrderId string `protobuf:"bytes,1,opt,name=order_id,json=orderId,proto3" json:"order_id,omitempty"`
+	// The ID of the purchase event.
+	EventId string `protobuf:"bytes,2,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
+	// The time of the order.
+	Time *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
+	// The ID of the store.
+	StoreId string `protobuf:"bytes,4,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
+	// The sales channel.
+	Channel string `protobuf:"bytes,5,opt,name=channel,proto3" json:"channel,omitempty"`
+	// The total, with shipping and tax.
+	Amount string `protobuf:"bytes,6,opt,name=amount,proto3" json:"amount,omitempty"`
+	// The sum of the discounts.
+	Discount string `protobuf:"bytes,7,opt,name=discount,proto3" json:"discount,omitempty"`
+	// The amount paid for shipping.
+	Shipping string `protobuf:"bytes,8,opt,name=shipping,proto3" json:"shipping,omitempty"`
+	// The tax on top of the lines.
+	Tax string `protobuf:"bytes,9,opt,name=tax,proto3" json:"tax,omitempty"`
+	// The refunds of the order.
+	Repaid string `protobuf:"bytes,10,opt,name=repaid,proto3" json:"repaid,omitempty"`
+	// False if the order was fully refunded.
+	Counts bool `protobuf:"varint,11,opt,name=counts,proto3" json:"counts,omitempty"`
+	// The line items.
+	Lines         []*OrderLine `protobuf:"bytes,12,rep,name=lines,proto3" json:"lines,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Order) Reset() {
+	*x = Order{}
+	mi := &file_footfall_v1_query_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Order) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Order) ProtoMessage() {}
+
+func (x *Order) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Order.ProtoReflect.Descriptor instead.
+func (*Order) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Order) GetOrderId() string {
+	if x != nil {
+		return x.OrderId
+	}
+	return ""
+}
+
+func (x *Order) GetEventId() string {
+	if x != nil {
+		return x.EventId
+	}
+	return ""
+}
+
+func (x *Order) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *Order) GetStoreId() string {
+	if x != nil {
+		return x.StoreId
+	}
+	return ""
+}
+
+func (x *Order) GetChannel() string {
+	if x != nil {
+		return x.Channel
+	}
+	return ""
+}
+
+func (x *Order) GetAmount() string {
+	if x != nil {
+		return x.Amount
+	}
+	return ""
+}
+
+func (x *Order) GetDiscount() string {
+	if x != nil {
+		return x.Discount
+	}
+	return ""
+}
+
+func (x *Order) GetShipping() string {
+	if x != nil {
+		return x.Shipping
+	}
+	return ""
+}
+
+func (x *Order) GetTax() string {
+	if x != nil {
+		return x.Tax
+	}
+	return ""
+}
+
+func (x *Order) GetRepaid() string {
+	if x != nil {
+		return x.Repaid
+	}
+	return ""
+}
+
+func (x *Order) GetCounts() bool {
+	if x != nil {
+		return x.Counts
+	}
+	return false
+}
+
+func (x *Order) GetLines() []*OrderLine {
+	if x != nil {
+		return x.Lines
+	}
+	return nil
+}
+
+// OrderLine is a line item of an order. Amounts are decimals.
+type OrderLine struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the product.
+	ProductId string `protobuf:"bytes,1,opt,name=product_id,json=productId,proto3" json:"product_id,omitempty"`
+	// The department of the product.
+	Department string `protobuf:"bytes,2,opt,name=department,proto3" json:"department,omitempty"`
+	// The number of units; 0 if it was not given.
+	Quantity float64 `protobuf:"fixed64,3,opt,name=quantity,proto3" json:"quantity,omitempty"`
+	// The amount paid for the line.
+	Amount string `protobuf:"bytes,4,opt,name=amount,proto3" json:"amount,omitempty"`
+	// The discount on the regular price.
+	Discount string `protobuf:"bytes,5,opt,name=discount,proto3" json:"discount,omitempty"`
+	// The line's share of the order's refunds.
+	Repaid        string `protobuf:"bytes,6,opt,name=repaid,proto3" json:"repaid,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OrderLine) Reset() {
+	*x = OrderLine{}
+	mi := &file_footfall_v1_query_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OrderLine) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OrderLine) ProtoMessage() {}
+
+func (x *OrderLine) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OrderLine.ProtoReflect.Descriptor instead.
+func (*OrderLine) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *OrderLine) GetProductId() string {
+	if x != nil {
+		return x.ProductId
+	}
+	return ""
+}
+
+func (x *OrderLine) GetDepartment() string {
+	if x != nil {
+		return x.Department
+	}
+	return ""
+}
+
+func (x *OrderLine) GetQuantity() float64 {
+	if x != nil {
+		return x.Quantity
+	}
+	return 0
+}
+
+func (x *OrderLine) GetAmount() string {
+	if x != nil {
+		return x.Amount
+	}
+	return ""
+}
+
+func (x *OrderLine) GetDiscount() string {
+	if x != nil {
+		return x.Discount
+	}
+	return ""
+}
+
+func (x *OrderLine) GetRepaid() string {
+	if x != nil {
+		return x.Repaid
+	}
+	return ""
+}
+
 // Forecast is a customer's expected orders and revenue in the next 365 days. On past data, the
 // ranges held for 8 of 10 customers.
 type Forecast struct {
@@ -407,7 +926,7 @@ type Forecast struct {
 
 func (x *Forecast) Reset() {
 	*x = Forecast{}
-	mi := &file_footfall_v1_query_proto_msgTypes[3]
+	mi := &file_footfall_v1_query_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -419,7 +938,7 @@ func (x *Forecast) String() string {
 func (*Forecast) ProtoMessage() {}
 
 func (x *Forecast) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[3]
+	mi := &file_footfall_v1_query_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -432,7 +951,7 @@ func (x *Forecast) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forecast.ProtoReflect.Descriptor instead.
 func (*Forecast) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{3}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Forecast) GetOrders() float64 {
@@ -502,7 +1021,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_footfall_v1_query_proto_msgTypes[4]
+	mi := &file_footfall_v1_query_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -514,7 +1033,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[4]
+	mi := &file_footfall_v1_query_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -527,7 +1046,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{4}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Membership) GetAudience() string {
@@ -610,7 +1129,7 @@ type ListCustomersRequest struct {
 
 func (x *ListCustomersRequest) Reset() {
 	*x = ListCustomersRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[5]
+	mi := &file_footfall_v1_query_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -622,7 +1141,7 @@ func (x *ListCustomersRequest) String() string {
 func (*ListCustomersRequest) ProtoMessage() {}
 
 func (x *ListCustomersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[5]
+	mi := &file_footfall_v1_query_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -635,7 +1154,7 @@ func (x *ListCustomersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCustomersRequest.ProtoReflect.Descriptor instead.
 func (*ListCustomersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{5}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListCustomersRequest) GetWhere() string {
@@ -704,7 +1223,7 @@ type ListCustomersResponse struct {
 
 func (x *ListCustomersResponse) Reset() {
 	*x = ListCustomersResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[6]
+	mi := &file_footfall_v1_query_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -716,7 +1235,7 @@ func (x *ListCustomersResponse) String() string {
 func (*ListCustomersResponse) ProtoMessage() {}
 
 func (x *ListCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[6]
+	mi := &file_footfall_v1_query_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -729,7 +1248,7 @@ func (x *ListCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCustomersResponse.ProtoReflect.Descriptor instead.
 func (*ListCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListCustomersResponse) GetCustomers() []*ListedCustomer {
@@ -789,7 +1308,7 @@ type ListedCustomer struct {
 
 func (x *ListedCustomer) Reset() {
 	*x = ListedCustomer{}
-	mi := &file_footfall_v1_query_proto_msgTypes[7]
+	mi := &file_footfall_v1_query_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -801,7 +1320,7 @@ func (x *ListedCustomer) String() string {
 func (*ListedCustomer) ProtoMessage() {}
 
 func (x *ListedCustomer) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[7]
+	mi := &file_footfall_v1_query_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -814,7 +1333,7 @@ func (x *ListedCustomer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedCustomer.ProtoReflect.Descriptor instead.
 func (*ListedCustomer) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListedCustomer) GetCustomerId() string {
@@ -898,7 +1417,7 @@ type ListCursor struct {
 
 func (x *ListCursor) Reset() {
 	*x = ListCursor{}
-	mi := &file_footfall_v1_query_proto_msgTypes[8]
+	mi := &file_footfall_v1_query_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -910,7 +1429,7 @@ func (x *ListCursor) String() string {
 func (*ListCursor) ProtoMessage() {}
 
 func (x *ListCursor) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[8]
+	mi := &file_footfall_v1_query_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -923,7 +1442,7 @@ func (x *ListCursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCursor.ProtoReflect.Descriptor instead.
 func (*ListCursor) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListCursor) GetRank() float64 {
@@ -956,7 +1475,7 @@ type SelectCustomersResponse struct {
 
 func (x *SelectCustomersResponse) Reset() {
 	*x = SelectCustomersResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[9]
+	mi := &file_footfall_v1_query_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -968,7 +1487,7 @@ func (x *SelectCustomersResponse) String() string {
 func (*SelectCustomersResponse) ProtoMessage() {}
 
 func (x *SelectCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[9]
+	mi := &file_footfall_v1_query_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -981,7 +1500,7 @@ func (x *SelectCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SelectCustomersResponse.ProtoReflect.Descriptor instead.
 func (*SelectCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SelectCustomersResponse) GetCustomers() []*ListedCustomer {
@@ -1023,7 +1542,7 @@ type GetSalesRequest struct {
 
 func (x *GetSalesRequest) Reset() {
 	*x = GetSalesRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[10]
+	mi := &file_footfall_v1_query_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1035,7 +1554,7 @@ func (x *GetSalesRequest) String() string {
 func (*GetSalesRequest) ProtoMessage() {}
 
 func (x *GetSalesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[10]
+	mi := &file_footfall_v1_query_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1048,7 +1567,7 @@ func (x *GetSalesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSalesRequest.ProtoReflect.Descriptor instead.
 func (*GetSalesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetSalesRequest) GetDays() uint32 {
@@ -1073,7 +1592,7 @@ type Sales struct {
 
 func (x *Sales) Reset() {
 	*x = Sales{}
-	mi := &file_footfall_v1_query_proto_msgTypes[11]
+	mi := &file_footfall_v1_query_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1085,7 +1604,7 @@ func (x *Sales) String() string {
 func (*Sales) ProtoMessage() {}
 
 func (x *Sales) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[11]
+	mi := &file_footfall_v1_query_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1098,7 +1617,7 @@ func (x *Sales) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sales.ProtoReflect.Descriptor instead.
 func (*Sales) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Sales) GetDays() []*DaySales {
@@ -1139,7 +1658,7 @@ type DaySales struct {
 
 func (x *DaySales) Reset() {
 	*x = DaySales{}
-	mi := &file_footfall_v1_query_proto_msgTypes[12]
+	mi := &file_footfall_v1_query_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1151,7 +1670,7 @@ func (x *DaySales) String() string {
 func (*DaySales) ProtoMessage() {}
 
 func (x *DaySales) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[12]
+	mi := &file_footfall_v1_query_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1164,7 +1683,7 @@ func (x *DaySales) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DaySales.ProtoReflect.Descriptor instead.
 func (*DaySales) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DaySales) GetDate() string {
@@ -1212,7 +1731,7 @@ type ConsentState struct {
 
 func (x *ConsentState) Reset() {
 	*x = ConsentState{}
-	mi := &file_footfall_v1_query_proto_msgTypes[13]
+	mi := &file_footfall_v1_query_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1224,7 +1743,7 @@ func (x *ConsentState) String() string {
 func (*ConsentState) ProtoMessage() {}
 
 func (x *ConsentState) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[13]
+	mi := &file_footfall_v1_query_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1237,7 +1756,7 @@ func (x *ConsentState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsentState.ProtoReflect.Descriptor instead.
 func (*ConsentState) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ConsentState) GetPurpose() string {
@@ -1284,7 +1803,7 @@ type BusyDay struct {
 
 func (x *BusyDay) Reset() {
 	*x = BusyDay{}
-	mi := &file_footfall_v1_query_proto_msgTypes[14]
+	mi := &file_footfall_v1_query_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1296,7 +1815,7 @@ func (x *BusyDay) String() string {
 func (*BusyDay) ProtoMessage() {}
 
 func (x *BusyDay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[14]
+	mi := &file_footfall_v1_query_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1309,7 +1828,7 @@ func (x *BusyDay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BusyDay.ProtoReflect.Descriptor instead.
 func (*BusyDay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *BusyDay) GetDate() string {
@@ -1353,7 +1872,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_footfall_v1_query_proto_msgTypes[15]
+	mi := &file_footfall_v1_query_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1884,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[15]
+	mi := &file_footfall_v1_query_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1897,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Explanation) GetModel() string {
@@ -1436,7 +1955,7 @@ type ShoppingDay struct {
 
 func (x *ShoppingDay) Reset() {
 	*x = ShoppingDay{}
-	mi := &file_footfall_v1_query_proto_msgTypes[16]
+	mi := &file_footfall_v1_query_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1448,7 +1967,7 @@ func (x *ShoppingDay) String() string {
 func (*ShoppingDay) ProtoMessage() {}
 
 func (x *ShoppingDay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[16]
+	mi := &file_footfall_v1_query_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1461,7 +1980,7 @@ func (x *ShoppingDay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShoppingDay.ProtoReflect.Descriptor instead.
 func (*ShoppingDay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{16}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ShoppingDay) GetAgeDays() float64 {
@@ -1524,7 +2043,7 @@ type Score struct {
 
 func (x *Score) Reset() {
 	*x = Score{}
-	mi := &file_footfall_v1_query_proto_msgTypes[17]
+	mi := &file_footfall_v1_query_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1536,7 +2055,7 @@ func (x *Score) String() string {
 func (*Score) ProtoMessage() {}
 
 func (x *Score) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[17]
+	mi := &file_footfall_v1_query_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1549,7 +2068,7 @@ func (x *Score) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Score.ProtoReflect.Descriptor instead.
 func (*Score) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{17}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Score) GetModel() string {
@@ -1622,8 +2141,8 @@ type Lifetime struct {
 	CampaignsReceived uint64 `protobuf:"varint,8,opt,name=campaigns_received,json=campaignsReceived,proto3" json:"campaigns_received,omitempty"`
 	// The number of coupon_redeemed events.
 	CouponsRedeemed uint64 `protobuf:"varint,9,opt,name=coupons_redeemed,json=couponsRedeemed,proto3" json:"coupons_redeemed,omitempty"`
-	// Corrections and voids of orders that had left the record.
-	TooLate uint64 `protobuf:"varint,10,opt,name=too_late,json=tooLate,proto3" json:"too_late,omitempty"`
+	// The part of the refunds that reduces no order, a decimal.
+	Held string `protobuf:"bytes,10,opt,name=held,proto3" json:"held,omitempty"`
 	// The spend on all orders, a decimal, net of refunds.
 	Spend string `protobuf:"bytes,11,opt,name=spend,proto3" json:"spend,omitempty"`
 	// The sum of the discounts of all orders, a decimal.
@@ -1640,7 +2159,7 @@ type Lifetime struct {
 
 func (x *Lifetime) Reset() {
 	*x = Lifetime{}
-	mi := &file_footfall_v1_query_proto_msgTypes[18]
+	mi := &file_footfall_v1_query_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1652,7 +2171,7 @@ func (x *Lifetime) String() string {
 func (*Lifetime) ProtoMessage() {}
 
 func (x *Lifetime) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[18]
+	mi := &file_footfall_v1_query_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1665,7 +2184,7 @@ func (x *Lifetime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lifetime.ProtoReflect.Descriptor instead.
 func (*Lifetime) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Lifetime) GetEvents() uint64 {
@@ -1731,11 +2250,11 @@ func (x *Lifetime) GetCouponsRedeemed() uint64 {
 	return 0
 }
 
-func (x *Lifetime) GetTooLate() uint64 {
+func (x *Lifetime) GetHeld() string {
 	if x != nil {
-		return x.TooLate
+		return x.Held
 	}
-	return 0
+	return ""
 }
 
 func (x *Lifetime) GetSpend() string {
@@ -1785,7 +2304,7 @@ type BatchGetCustomersRequest struct {
 
 func (x *BatchGetCustomersRequest) Reset() {
 	*x = BatchGetCustomersRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[19]
+	mi := &file_footfall_v1_query_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1797,7 +2316,7 @@ func (x *BatchGetCustomersRequest) String() string {
 func (*BatchGetCustomersRequest) ProtoMessage() {}
 
 func (x *BatchGetCustomersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[19]
+	mi := &file_footfall_v1_query_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1810,7 +2329,7 @@ func (x *BatchGetCustomersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchGetCustomersRequest.ProtoReflect.Descriptor instead.
 func (*BatchGetCustomersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{19}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *BatchGetCustomersRequest) GetCustomerIds() []string {
@@ -1840,7 +2359,7 @@ type BatchGetCustomersResponse struct {
 
 func (x *BatchGetCustomersResponse) Reset() {
 	*x = BatchGetCustomersResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[20]
+	mi := &file_footfall_v1_query_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1852,7 +2371,7 @@ func (x *BatchGetCustomersResponse) String() string {
 func (*BatchGetCustomersResponse) ProtoMessage() {}
 
 func (x *BatchGetCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[20]
+	mi := &file_footfall_v1_query_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1865,7 +2384,7 @@ func (x *BatchGetCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchGetCustomersResponse.ProtoReflect.Descriptor instead.
 func (*BatchGetCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{20}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *BatchGetCustomersResponse) GetCustomers() []*Customer {
@@ -1893,7 +2412,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[21]
+	mi := &file_footfall_v1_query_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1905,7 +2424,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[21]
+	mi := &file_footfall_v1_query_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1918,7 +2437,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{21}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetHistoryRequest) GetCustomerId() string {
@@ -1944,7 +2463,7 @@ type HistoryEntry struct {
 	Index uint32 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	// The event.
 	Event *Event `protobuf:"bytes,3,opt,name=event,proto3" json:"event,omitempty"`
-	// applied, repeated, corrected, held, too_late, refused or early; joined for the history of
+	// applied, repeated, corrected, held, refused or early; joined for the history of
 	// another ID.
 	Outcome string `protobuf:"bytes,4,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	// The validation error of a refused event.
@@ -1957,7 +2476,7 @@ type HistoryEntry struct {
 
 func (x *HistoryEntry) Reset() {
 	*x = HistoryEntry{}
-	mi := &file_footfall_v1_query_proto_msgTypes[22]
+	mi := &file_footfall_v1_query_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1969,7 +2488,7 @@ func (x *HistoryEntry) String() string {
 func (*HistoryEntry) ProtoMessage() {}
 
 func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[22]
+	mi := &file_footfall_v1_query_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1982,7 +2501,7 @@ func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEntry.ProtoReflect.Descriptor instead.
 func (*HistoryEntry) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{22}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *HistoryEntry) GetOffset() int64 {
@@ -2040,7 +2559,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[23]
+	mi := &file_footfall_v1_query_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2052,7 +2571,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[23]
+	mi := &file_footfall_v1_query_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2065,7 +2584,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{23}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetHistoryResponse) GetEntries() []*HistoryEntry {
@@ -2095,7 +2614,7 @@ type EraseCustomerRequest struct {
 
 func (x *EraseCustomerRequest) Reset() {
 	*x = EraseCustomerRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[24]
+	mi := &file_footfall_v1_query_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2107,7 +2626,7 @@ func (x *EraseCustomerRequest) String() string {
 func (*EraseCustomerRequest) ProtoMessage() {}
 
 func (x *EraseCustomerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[24]
+	mi := &file_footfall_v1_query_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2120,7 +2639,7 @@ func (x *EraseCustomerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EraseCustomerRequest.ProtoReflect.Descriptor instead.
 func (*EraseCustomerRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{24}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *EraseCustomerRequest) GetCustomerId() string {
@@ -2161,7 +2680,7 @@ type EraseReceipt struct {
 
 func (x *EraseReceipt) Reset() {
 	*x = EraseReceipt{}
-	mi := &file_footfall_v1_query_proto_msgTypes[25]
+	mi := &file_footfall_v1_query_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2692,7 @@ func (x *EraseReceipt) String() string {
 func (*EraseReceipt) ProtoMessage() {}
 
 func (x *EraseReceipt) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[25]
+	mi := &file_footfall_v1_query_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2705,7 @@ func (x *EraseReceipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EraseReceipt.ProtoReflect.Descriptor instead.
 func (*EraseReceipt) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{25}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *EraseReceipt) GetCustomerId() string {
@@ -2237,7 +2756,7 @@ type DataLocation struct {
 
 func (x *DataLocation) Reset() {
 	*x = DataLocation{}
-	mi := &file_footfall_v1_query_proto_msgTypes[26]
+	mi := &file_footfall_v1_query_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2249,7 +2768,7 @@ func (x *DataLocation) String() string {
 func (*DataLocation) ProtoMessage() {}
 
 func (x *DataLocation) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[26]
+	mi := &file_footfall_v1_query_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2262,7 +2781,7 @@ func (x *DataLocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataLocation.ProtoReflect.Descriptor instead.
 func (*DataLocation) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{26}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DataLocation) GetName() string {
@@ -2317,7 +2836,7 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\x04AsOf\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x19\n" +
-	"\bstale_ms\x18\x03 \x01(\x03R\astaleMs\"\x95\b\n" +
+	"\bstale_ms\x18\x03 \x01(\x03R\astaleMs\"\x85\t\n" +
 	"\bCustomer\x12\x1f\n" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +
 	"customerId\x12\x14\n" +
@@ -2340,13 +2859,59 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\tbusy_days\x18\x11 \x03(\v2\x14.footfall.v1.BusyDayR\bbusyDays\x125\n" +
 	"\taudiences\x18\x12 \x03(\v2\x17.footfall.v1.MembershipR\taudiences\x12C\n" +
 	"\x0fnext_evaluation\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\x0enextEvaluation\x122\n" +
-	"\tnext_year\x18\x14 \x01(\v2\x15.footfall.v1.ForecastR\bnextYear\x1a;\n" +
+	"\tnext_year\x18\x14 \x01(\v2\x15.footfall.v1.ForecastR\bnextYear\x12\x16\n" +
+	"\x06shared\x18\x15 \x01(\bR\x06shared\x12+\n" +
+	"\x06rhythm\x18\x16 \x01(\v2\x13.footfall.v1.RhythmR\x06rhythm\x12)\n" +
+	"\x04cart\x18\x17 \x03(\v2\x15.footfall.v1.CartItemR\x04cart\x1a;\n" +
 	"\rFeaturesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc0\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"b\n" +
+	"\x06Rhythm\x12!\n" +
+	"\frecency_days\x18\x01 \x01(\x01R\vrecencyDays\x12\x1b\n" +
+	"\tusual_gap\x18\x02 \x01(\x01R\busualGap\x12\x18\n" +
+	"\aoverdue\x18\x03 \x01(\x01R\aoverdue\"E\n" +
+	"\bCartItem\x12\x1d\n" +
+	"\n" +
+	"product_id\x18\x01 \x01(\tR\tproductId\x12\x1a\n" +
+	"\bquantity\x18\x02 \x01(\x01R\bquantity\"^\n" +
+	"\x11ListOrdersRequest\x12\x1f\n" +
+	"\vcustomer_id\x18\x01 \x01(\tR\n" +
+	"customerId\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x12\n" +
+	"\x04page\x18\x03 \x01(\tR\x04page\"\x94\x01\n" +
+	"\x12ListOrdersResponse\x12\x1f\n" +
+	"\vcustomer_id\x18\x01 \x01(\tR\n" +
+	"customerId\x12*\n" +
+	"\x06orders\x18\x02 \x03(\v2\x12.footfall.v1.OrderR\x06orders\x12\x14\n" +
+	"\x05total\x18\x03 \x01(\x04R\x05total\x12\x1b\n" +
+	"\tnext_page\x18\x04 \x01(\tR\bnextPage\"\xe2\x02\n" +
+	"\x05Order\x12\x19\n" +
+	"\border_id\x18\x01 \x01(\tR\aorderId\x12\x19\n" +
+	"\bevent_id\x18\x02 \x01(\tR\aeventId\x12.\n" +
+	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x19\n" +
+	"\bstore_id\x18\x04 \x01(\tR\astoreId\x12\x18\n" +
+	"\achannel\x18\x05 \x01(\tR\achannel\x12\x16\n" +
+	"\x06amount\x18\x06 \x01(\tR\x06amount\x12\x1a\n" +
+	"\bdiscount\x18\a \x01(\tR\bdiscount\x12\x1a\n" +
+	"\bshipping\x18\b \x01(\tR\bshipping\x12\x10\n" +
+	"\x03tax\x18\t \x01(\tR\x03tax\x12\x16\n" +
+	"\x06repaid\x18\n" +
+	" \x01(\tR\x06repaid\x12\x16\n" +
+	"\x06counts\x18\v \x01(\bR\x06counts\x12,\n" +
+	"\x05lines\x18\f \x03(\v2\x16.footfall.v1.OrderLineR\x05lines\"\xb2\x01\n" +
+	"\tOrderLine\x12\x1d\n" +
+	"\n" +
+	"product_id\x18\x01 \x01(\tR\tproductId\x12\x1e\n" +
+	"\n" +
+	"department\x18\x02 \x01(\tR\n" +
+	"department\x12\x1a\n" +
+	"\bquantity\x18\x03 \x01(\x01R\bquantity\x12\x16\n" +
+	"\x06amount\x18\x04 \x01(\tR\x06amount\x12\x1a\n" +
+	"\bdiscount\x18\x05 \x01(\tR\bdiscount\x12\x16\n" +
+	"\x06repaid\x18\x06 \x01(\tR\x06repaid\"\xc0\x01\n" +
 	"\bForecast\x12\x16\n" +
 	"\x06orders\x18\x01 \x01(\x01R\x06orders\x12\x1d\n" +
 	"\n" +
@@ -2464,7 +3029,7 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\bcomputed\x18\x06 \x01(\bH\x00R\bcomputed\x88\x01\x01\x12\x17\n" +
 	"\x04kind\x18\a \x01(\tH\x01R\x04kind\x88\x01\x01B\v\n" +
 	"\t_computedB\a\n" +
-	"\x05_kind\"\x87\x04\n" +
+	"\x05_kind\"\x80\x04\n" +
 	"\bLifetime\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12\x1c\n" +
 	"\tpurchases\x18\x02 \x01(\x04R\tpurchases\x12#\n" +
@@ -2475,9 +3040,9 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\tcart_adds\x18\x06 \x01(\x04R\bcartAdds\x12!\n" +
 	"\fcart_removes\x18\a \x01(\x04R\vcartRemoves\x12-\n" +
 	"\x12campaigns_received\x18\b \x01(\x04R\x11campaignsReceived\x12)\n" +
-	"\x10coupons_redeemed\x18\t \x01(\x04R\x0fcouponsRedeemed\x12\x19\n" +
-	"\btoo_late\x18\n" +
-	" \x01(\x04R\atooLate\x12\x14\n" +
+	"\x10coupons_redeemed\x18\t \x01(\x04R\x0fcouponsRedeemed\x12\x12\n" +
+	"\x04held\x18\n" +
+	" \x01(\tR\x04held\x12\x14\n" +
 	"\x05spend\x18\v \x01(\tR\x05spend\x12\x1a\n" +
 	"\bdiscount\x18\f \x01(\tR\bdiscount\x12&\n" +
 	"\x0ffirst_day_spend\x18\r \x01(\tR\rfirstDaySpend\x12,\n" +
@@ -2519,12 +3084,14 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\bcontents\x18\x02 \x01(\tR\bcontents\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x04R\x05count\x12#\n" +
 	"\rdeletion_date\x18\x04 \x01(\tR\fdeletionDate\x12\x16\n" +
-	"\x06action\x18\x05 \x01(\tR\x06action2\x83\x05\n" +
+	"\x06action\x18\x05 \x01(\tR\x06action2\xd2\x05\n" +
 	"\x0fCustomerService\x12E\n" +
 	"\vGetCustomer\x12\x1f.footfall.v1.GetCustomerRequest\x1a\x15.footfall.v1.Customer\x12b\n" +
 	"\x11BatchGetCustomers\x12%.footfall.v1.BatchGetCustomersRequest\x1a&.footfall.v1.BatchGetCustomersResponse\x12M\n" +
 	"\n" +
-	"GetHistory\x12\x1e.footfall.v1.GetHistoryRequest\x1a\x1f.footfall.v1.GetHistoryResponse\x12V\n" +
+	"GetHistory\x12\x1e.footfall.v1.GetHistoryRequest\x1a\x1f.footfall.v1.GetHistoryResponse\x12M\n" +
+	"\n" +
+	"ListOrders\x12\x1e.footfall.v1.ListOrdersRequest\x1a\x1f.footfall.v1.ListOrdersResponse\x12V\n" +
 	"\rListCustomers\x12!.footfall.v1.ListCustomersRequest\x1a\".footfall.v1.ListCustomersResponse\x12<\n" +
 	"\bGetSales\x12\x1c.footfall.v1.GetSalesRequest\x1a\x12.footfall.v1.Sales\x12P\n" +
 	"\vListReports\x12\x1f.footfall.v1.ListReportsRequest\x1a .footfall.v1.ListReportsResponse\x12?\n" +
@@ -2543,107 +3110,120 @@ func file_footfall_v1_query_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_query_proto_rawDescData
 }
 
-var file_footfall_v1_query_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_footfall_v1_query_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_footfall_v1_query_proto_goTypes = []any{
 	(*GetCustomerRequest)(nil),        // 0: footfall.v1.GetCustomerRequest
 	(*AsOf)(nil),                      // 1: footfall.v1.AsOf
 	(*Customer)(nil),                  // 2: footfall.v1.Customer
-	(*Forecast)(nil),                  // 3: footfall.v1.Forecast
-	(*Membership)(nil),                // 4: footfall.v1.Membership
-	(*ListCustomersRequest)(nil),      // 5: footfall.v1.ListCustomersRequest
-	(*ListCustomersResponse)(nil),     // 6: footfall.v1.ListCustomersResponse
-	(*ListedCustomer)(nil),            // 7: footfall.v1.ListedCustomer
-	(*ListCursor)(nil),                // 8: footfall.v1.ListCursor
-	(*SelectCustomersResponse)(nil),   // 9: footfall.v1.SelectCustomersResponse
-	(*GetSalesRequest)(nil),           // 10: footfall.v1.GetSalesRequest
-	(*Sales)(nil),                     // 11: footfall.v1.Sales
-	(*DaySales)(nil),                  // 12: footfall.v1.DaySales
-	(*ConsentState)(nil),              // 13: footfall.v1.ConsentState
-	(*BusyDay)(nil),                   // 14: footfall.v1.BusyDay
-	(*Explanation)(nil),               // 15: footfall.v1.Explanation
-	(*ShoppingDay)(nil),               // 16: footfall.v1.ShoppingDay
-	(*Score)(nil),                     // 17: footfall.v1.Score
-	(*Lifetime)(nil),                  // 18: footfall.v1.Lifetime
-	(*BatchGetCustomersRequest)(nil),  // 19: footfall.v1.BatchGetCustomersRequest
-	(*BatchGetCustomersResponse)(nil), // 20: footfall.v1.BatchGetCustomersResponse
-	(*GetHistoryRequest)(nil),         // 21: footfall.v1.GetHistoryRequest
-	(*HistoryEntry)(nil),              // 22: footfall.v1.HistoryEntry
-	(*GetHistoryResponse)(nil),        // 23: footfall.v1.GetHistoryResponse
-	(*EraseCustomerRequest)(nil),      // 24: footfall.v1.EraseCustomerRequest
-	(*EraseReceipt)(nil),              // 25: footfall.v1.EraseReceipt
-	(*DataLocation)(nil),              // 26: footfall.v1.DataLocation
-	nil,                               // 27: footfall.v1.Customer.FeaturesEntry
-	nil,                               // 28: footfall.v1.Customer.AttributesEntry
-	nil,                               // 29: footfall.v1.Membership.ValuesEntry
-	nil,                               // 30: footfall.v1.Membership.TextsEntry
-	nil,                               // 31: footfall.v1.ListedCustomer.ValuesEntry
-	nil,                               // 32: footfall.v1.ListedCustomer.TextsEntry
-	nil,                               // 33: footfall.v1.Explanation.ContributionsEntry
-	(*timestamppb.Timestamp)(nil),     // 34: google.protobuf.Timestamp
-	(*Event)(nil),                     // 35: footfall.v1.Event
-	(*ListReportsRequest)(nil),        // 36: footfall.v1.ListReportsRequest
-	(*GetReportRequest)(nil),          // 37: footfall.v1.GetReportRequest
-	(*ListReportsResponse)(nil),       // 38: footfall.v1.ListReportsResponse
-	(*Report)(nil),                    // 39: footfall.v1.Report
+	(*Rhythm)(nil),                    // 3: footfall.v1.Rhythm
+	(*CartItem)(nil),                  // 4: footfall.v1.CartItem
+	(*ListOrdersRequest)(nil),         // 5: footfall.v1.ListOrdersRequest
+	(*ListOrdersResponse)(nil),        // 6: footfall.v1.ListOrdersResponse
+	(*Order)(nil),                     // 7: footfall.v1.Order
+	(*OrderLine)(nil),                 // 8: footfall.v1.OrderLine
+	(*Forecast)(nil),                  // 9: footfall.v1.Forecast
+	(*Membership)(nil),                // 10: footfall.v1.Membership
+	(*ListCustomersRequest)(nil),      // 11: footfall.v1.ListCustomersRequest
+	(*ListCustomersResponse)(nil),     // 12: footfall.v1.ListCustomersResponse
+	(*ListedCustomer)(nil),            // 13: footfall.v1.ListedCustomer
+	(*ListCursor)(nil),                // 14: footfall.v1.ListCursor
+	(*SelectCustomersResponse)(nil),   // 15: footfall.v1.SelectCustomersResponse
+	(*GetSalesRequest)(nil),           // 16: footfall.v1.GetSalesRequest
+	(*Sales)(nil),                     // 17: footfall.v1.Sales
+	(*DaySales)(nil),                  // 18: footfall.v1.DaySales
+	(*ConsentState)(nil),              // 19: footfall.v1.ConsentState
+	(*BusyDay)(nil),                   // 20: footfall.v1.BusyDay
+	(*Explanation)(nil),               // 21: footfall.v1.Explanation
+	(*ShoppingDay)(nil),               // 22: footfall.v1.ShoppingDay
+	(*Score)(nil),                     // 23: footfall.v1.Score
+	(*Lifetime)(nil),                  // 24: footfall.v1.Lifetime
+	(*BatchGetCustomersRequest)(nil),  // 25: footfall.v1.BatchGetCustomersRequest
+	(*BatchGetCustomersResponse)(nil), // 26: footfall.v1.BatchGetCustomersResponse
+	(*GetHistoryRequest)(nil),         // 27: footfall.v1.GetHistoryRequest
+	(*HistoryEntry)(nil),              // 28: footfall.v1.HistoryEntry
+	(*GetHistoryResponse)(nil),        // 29: footfall.v1.GetHistoryResponse
+	(*EraseCustomerRequest)(nil),      // 30: footfall.v1.EraseCustomerRequest
+	(*EraseReceipt)(nil),              // 31: footfall.v1.EraseReceipt
+	(*DataLocation)(nil),              // 32: footfall.v1.DataLocation
+	nil,                               // 33: footfall.v1.Customer.FeaturesEntry
+	nil,                               // 34: footfall.v1.Customer.AttributesEntry
+	nil,                               // 35: footfall.v1.Membership.ValuesEntry
+	nil,                               // 36: footfall.v1.Membership.TextsEntry
+	nil,                               // 37: footfall.v1.ListedCustomer.ValuesEntry
+	nil,                               // 38: footfall.v1.ListedCustomer.TextsEntry
+	nil,                               // 39: footfall.v1.Explanation.ContributionsEntry
+	(*timestamppb.Timestamp)(nil),     // 40: google.protobuf.Timestamp
+	(*Event)(nil),                     // 41: footfall.v1.Event
+	(*ListReportsRequest)(nil),        // 42: footfall.v1.ListReportsRequest
+	(*GetReportRequest)(nil),          // 43: footfall.v1.GetReportRequest
+	(*ListReportsResponse)(nil),       // 44: footfall.v1.ListReportsResponse
+	(*Report)(nil),                    // 45: footfall.v1.Report
 }
 var file_footfall_v1_query_proto_depIdxs = []int32{
-	34, // 0: footfall.v1.GetCustomerRequest.at:type_name -> google.protobuf.Timestamp
-	34, // 1: footfall.v1.AsOf.time:type_name -> google.protobuf.Timestamp
+	40, // 0: footfall.v1.GetCustomerRequest.at:type_name -> google.protobuf.Timestamp
+	40, // 1: footfall.v1.AsOf.time:type_name -> google.protobuf.Timestamp
 	1,  // 2: footfall.v1.Customer.as_of:type_name -> footfall.v1.AsOf
-	34, // 3: footfall.v1.Customer.last_event_time:type_name -> google.protobuf.Timestamp
-	27, // 4: footfall.v1.Customer.features:type_name -> footfall.v1.Customer.FeaturesEntry
-	16, // 5: footfall.v1.Customer.sequence:type_name -> footfall.v1.ShoppingDay
-	17, // 6: footfall.v1.Customer.scores:type_name -> footfall.v1.Score
-	18, // 7: footfall.v1.Customer.lifetime:type_name -> footfall.v1.Lifetime
-	28, // 8: footfall.v1.Customer.attributes:type_name -> footfall.v1.Customer.AttributesEntry
-	15, // 9: footfall.v1.Customer.explanation:type_name -> footfall.v1.Explanation
-	13, // 10: footfall.v1.Customer.consents:type_name -> footfall.v1.ConsentState
-	14, // 11: footfall.v1.Customer.busy_days:type_name -> footfall.v1.BusyDay
-	4,  // 12: footfall.v1.Customer.audiences:type_name -> footfall.v1.Membership
-	34, // 13: footfall.v1.Customer.next_evaluation:type_name -> google.protobuf.Timestamp
-	3,  // 14: footfall.v1.Customer.next_year:type_name -> footfall.v1.Forecast
-	34, // 15: footfall.v1.Membership.since:type_name -> google.protobuf.Timestamp
-	29, // 16: footfall.v1.Membership.values:type_name -> footfall.v1.Membership.ValuesEntry
-	30, // 17: footfall.v1.Membership.texts:type_name -> footfall.v1.Membership.TextsEntry
-	7,  // 18: footfall.v1.ListCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
-	34, // 19: footfall.v1.ListedCustomer.last_purchase:type_name -> google.protobuf.Timestamp
-	31, // 20: footfall.v1.ListedCustomer.values:type_name -> footfall.v1.ListedCustomer.ValuesEntry
-	32, // 21: footfall.v1.ListedCustomer.texts:type_name -> footfall.v1.ListedCustomer.TextsEntry
-	7,  // 22: footfall.v1.SelectCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
-	8,  // 23: footfall.v1.SelectCustomersResponse.cursors:type_name -> footfall.v1.ListCursor
-	12, // 24: footfall.v1.Sales.days:type_name -> footfall.v1.DaySales
-	34, // 25: footfall.v1.ConsentState.until:type_name -> google.protobuf.Timestamp
-	34, // 26: footfall.v1.ConsentState.time:type_name -> google.protobuf.Timestamp
-	33, // 27: footfall.v1.Explanation.contributions:type_name -> footfall.v1.Explanation.ContributionsEntry
-	34, // 28: footfall.v1.Score.time:type_name -> google.protobuf.Timestamp
-	34, // 29: footfall.v1.BatchGetCustomersRequest.at:type_name -> google.protobuf.Timestamp
-	2,  // 30: footfall.v1.BatchGetCustomersResponse.customers:type_name -> footfall.v1.Customer
-	35, // 31: footfall.v1.HistoryEntry.event:type_name -> footfall.v1.Event
-	2,  // 32: footfall.v1.HistoryEntry.state:type_name -> footfall.v1.Customer
-	22, // 33: footfall.v1.GetHistoryResponse.entries:type_name -> footfall.v1.HistoryEntry
-	34, // 34: footfall.v1.EraseReceipt.erased:type_name -> google.protobuf.Timestamp
-	26, // 35: footfall.v1.EraseReceipt.locations:type_name -> footfall.v1.DataLocation
-	0,  // 36: footfall.v1.CustomerService.GetCustomer:input_type -> footfall.v1.GetCustomerRequest
-	19, // 37: footfall.v1.CustomerService.BatchGetCustomers:input_type -> footfall.v1.BatchGetCustomersRequest
-	21, // 38: footfall.v1.CustomerService.GetHistory:input_type -> footfall.v1.GetHistoryRequest
-	5,  // 39: footfall.v1.CustomerService.ListCustomers:input_type -> footfall.v1.ListCustomersRequest
-	10, // 40: footfall.v1.CustomerService.GetSales:input_type -> footfall.v1.GetSalesRequest
-	36, // 41: footfall.v1.CustomerService.ListReports:input_type -> footfall.v1.ListReportsRequest
-	37, // 42: footfall.v1.CustomerService.GetReport:input_type -> footfall.v1.GetReportRequest
-	24, // 43: footfall.v1.CustomerService.EraseCustomer:input_type -> footfall.v1.EraseCustomerRequest
-	2,  // 44: footfall.v1.CustomerService.GetCustomer:output_type -> footfall.v1.Customer
-	20, // 45: footfall.v1.CustomerService.BatchGetCustomers:output_type -> footfall.v1.BatchGetCustomersResponse
-	23, // 46: footfall.v1.CustomerService.GetHistory:output_type -> footfall.v1.GetHistoryResponse
-	6,  // 47: footfall.v1.CustomerService.ListCustomers:output_type -> footfall.v1.ListCustomersResponse
-	11, // 48: footfall.v1.CustomerService.GetSales:output_type -> footfall.v1.Sales
-	38, // 49: footfall.v1.CustomerService.ListReports:output_type -> footfall.v1.ListReportsResponse
-	39, // 50: footfall.v1.CustomerService.GetReport:output_type -> footfall.v1.Report
-	25, // 51: footfall.v1.CustomerService.EraseCustomer:output_type -> footfall.v1.EraseReceipt
-	44, // [44:52] is the sub-list for method output_type
-	36, // [36:44] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	40, // 3: footfall.v1.Customer.last_event_time:type_name -> google.protobuf.Timestamp
+	33, // 4: footfall.v1.Customer.features:type_name -> footfall.v1.Customer.FeaturesEntry
+	22, // 5: footfall.v1.Customer.sequence:type_name -> footfall.v1.ShoppingDay
+	23, // 6: footfall.v1.Customer.scores:type_name -> footfall.v1.Score
+	24, // 7: footfall.v1.Customer.lifetime:type_name -> footfall.v1.Lifetime
+	34, // 8: footfall.v1.Customer.attributes:type_name -> footfall.v1.Customer.AttributesEntry
+	21, // 9: footfall.v1.Customer.explanation:type_name -> footfall.v1.Explanation
+	19, // 10: footfall.v1.Customer.consents:type_name -> footfall.v1.ConsentState
+	20, // 11: footfall.v1.Customer.busy_days:type_name -> footfall.v1.BusyDay
+	10, // 12: footfall.v1.Customer.audiences:type_name -> footfall.v1.Membership
+	40, // 13: footfall.v1.Customer.next_evaluation:type_name -> google.protobuf.Timestamp
+	9,  // 14: footfall.v1.Customer.next_year:type_name -> footfall.v1.Forecast
+	3,  // 15: footfall.v1.Customer.rhythm:type_name -> footfall.v1.Rhythm
+	4,  // 16: footfall.v1.Customer.cart:type_name -> footfall.v1.CartItem
+	7,  // 17: footfall.v1.ListOrdersResponse.orders:type_name -> footfall.v1.Order
+	40, // 18: footfall.v1.Order.time:type_name -> google.protobuf.Timestamp
+	8,  // 19: footfall.v1.Order.lines:type_name -> footfall.v1.OrderLine
+	40, // 20: footfall.v1.Membership.since:type_name -> google.protobuf.Timestamp
+	35, // 21: footfall.v1.Membership.values:type_name -> footfall.v1.Membership.ValuesEntry
+	36, // 22: footfall.v1.Membership.texts:type_name -> footfall.v1.Membership.TextsEntry
+	13, // 23: footfall.v1.ListCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
+	40, // 24: footfall.v1.ListedCustomer.last_purchase:type_name -> google.protobuf.Timestamp
+	37, // 25: footfall.v1.ListedCustomer.values:type_name -> footfall.v1.ListedCustomer.ValuesEntry
+	38, // 26: footfall.v1.ListedCustomer.texts:type_name -> footfall.v1.ListedCustomer.TextsEntry
+	13, // 27: footfall.v1.SelectCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
+	14, // 28: footfall.v1.SelectCustomersResponse.cursors:type_name -> footfall.v1.ListCursor
+	18, // 29: footfall.v1.Sales.days:type_name -> footfall.v1.DaySales
+	40, // 30: footfall.v1.ConsentState.until:type_name -> google.protobuf.Timestamp
+	40, // 31: footfall.v1.ConsentState.time:type_name -> google.protobuf.Timestamp
+	39, // 32: footfall.v1.Explanation.contributions:type_name -> footfall.v1.Explanation.ContributionsEntry
+	40, // 33: footfall.v1.Score.time:type_name -> google.protobuf.Timestamp
+	40, // 34: footfall.v1.BatchGetCustomersRequest.at:type_name -> google.protobuf.Timestamp
+	2,  // 35: footfall.v1.BatchGetCustomersResponse.customers:type_name -> footfall.v1.Customer
+	41, // 36: footfall.v1.HistoryEntry.event:type_name -> footfall.v1.Event
+	2,  // 37: footfall.v1.HistoryEntry.state:type_name -> footfall.v1.Customer
+	28, // 38: footfall.v1.GetHistoryResponse.entries:type_name -> footfall.v1.HistoryEntry
+	40, // 39: footfall.v1.EraseReceipt.erased:type_name -> google.protobuf.Timestamp
+	32, // 40: footfall.v1.EraseReceipt.locations:type_name -> footfall.v1.DataLocation
+	0,  // 41: footfall.v1.CustomerService.GetCustomer:input_type -> footfall.v1.GetCustomerRequest
+	25, // 42: footfall.v1.CustomerService.BatchGetCustomers:input_type -> footfall.v1.BatchGetCustomersRequest
+	27, // 43: footfall.v1.CustomerService.GetHistory:input_type -> footfall.v1.GetHistoryRequest
+	5,  // 44: footfall.v1.CustomerService.ListOrders:input_type -> footfall.v1.ListOrdersRequest
+	11, // 45: footfall.v1.CustomerService.ListCustomers:input_type -> footfall.v1.ListCustomersRequest
+	16, // 46: footfall.v1.CustomerService.GetSales:input_type -> footfall.v1.GetSalesRequest
+	42, // 47: footfall.v1.CustomerService.ListReports:input_type -> footfall.v1.ListReportsRequest
+	43, // 48: footfall.v1.CustomerService.GetReport:input_type -> footfall.v1.GetReportRequest
+	30, // 49: footfall.v1.CustomerService.EraseCustomer:input_type -> footfall.v1.EraseCustomerRequest
+	2,  // 50: footfall.v1.CustomerService.GetCustomer:output_type -> footfall.v1.Customer
+	26, // 51: footfall.v1.CustomerService.BatchGetCustomers:output_type -> footfall.v1.BatchGetCustomersResponse
+	29, // 52: footfall.v1.CustomerService.GetHistory:output_type -> footfall.v1.GetHistoryResponse
+	6,  // 53: footfall.v1.CustomerService.ListOrders:output_type -> footfall.v1.ListOrdersResponse
+	12, // 54: footfall.v1.CustomerService.ListCustomers:output_type -> footfall.v1.ListCustomersResponse
+	17, // 55: footfall.v1.CustomerService.GetSales:output_type -> footfall.v1.Sales
+	44, // 56: footfall.v1.CustomerService.ListReports:output_type -> footfall.v1.ListReportsResponse
+	45, // 57: footfall.v1.CustomerService.GetReport:output_type -> footfall.v1.Report
+	31, // 58: footfall.v1.CustomerService.EraseCustomer:output_type -> footfall.v1.EraseReceipt
+	50, // [50:59] is the sub-list for method output_type
+	41, // [41:50] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_query_proto_init() }
@@ -2653,17 +3233,17 @@ func file_footfall_v1_query_proto_init() {
 	}
 	file_footfall_v1_event_proto_init()
 	file_footfall_v1_report_proto_init()
-	file_footfall_v1_query_proto_msgTypes[4].OneofWrappers = []any{}
-	file_footfall_v1_query_proto_msgTypes[6].OneofWrappers = []any{}
-	file_footfall_v1_query_proto_msgTypes[7].OneofWrappers = []any{}
-	file_footfall_v1_query_proto_msgTypes[17].OneofWrappers = []any{}
+	file_footfall_v1_query_proto_msgTypes[10].OneofWrappers = []any{}
+	file_footfall_v1_query_proto_msgTypes[12].OneofWrappers = []any{}
+	file_footfall_v1_query_proto_msgTypes[13].OneofWrappers = []any{}
+	file_footfall_v1_query_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_query_proto_rawDesc), len(file_footfall_v1_query_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ const (
 	CustomerService_GetCustomer_FullMethodName       = "/footfall.v1.CustomerService/GetCustomer"
 	CustomerService_BatchGetCustomers_FullMethodName = "/footfall.v1.CustomerService/BatchGetCustomers"
 	CustomerService_GetHistory_FullMethodName        = "/footfall.v1.CustomerService/GetHistory"
+	CustomerService_ListOrders_FullMethodName        = "/footfall.v1.CustomerService/ListOrders"
 	CustomerService_ListCustomers_FullMethodName     = "/footfall.v1.CustomerService/ListCustomers"
 	CustomerService_GetSales_FullMethodName          = "/footfall.v1.CustomerService/GetSales"
 	CustomerService_ListReports_FullMethodName       = "/footfall.v1.CustomerService/ListReports"
@@ -40,6 +41,8 @@ type CustomerServiceClient interface {
 	// GetHistory returns the events of all IDs of a person, oldest first. It returns fewer than the
 	// limit if their states need more than 128 MiB.
 	GetHistory(ctx context.Context, in *GetHistoryRequest, opts ...grpc.CallOption) (*GetHistoryResponse, error)
+	// ListOrders returns all orders of a person with their products, page by page.
+	ListOrders(ctx context.Context, in *ListOrdersRequest, opts ...grpc.CallOption) (*ListOrdersResponse, error)
 	// ListCustomers lists the customers for whom an expression is true, on all nodes.
 	ListCustomers(ctx context.Context, in *ListCustomersRequest, opts ...grpc.CallOption) (*ListCustomersResponse, error)
 	// GetSales returns orders and revenue by day, from the customers' current records. Days before
@@ -85,6 +88,16 @@ func (c *customerServiceClient) GetHistory(ctx context.Context, in *GetHistoryRe
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetHistoryResponse)
 	err := c.cc.Invoke(ctx, CustomerService_GetHistory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *customerServiceClient) ListOrders(ctx context.Context, in *ListOrdersRequest, opts ...grpc.CallOption) (*ListOrdersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListOrdersResponse)
+	err := c.cc.Invoke(ctx, CustomerService_ListOrders_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -152,6 +165,8 @@ type CustomerServiceServer interface {
 	// GetHistory returns the events of all IDs of a person, oldest first. It returns fewer than the
 	// limit if their states need more than 128 MiB.
 	GetHistory(context.Context, *GetHistoryRequest) (*GetHistoryResponse, error)
+	// ListOrders returns all orders of a person with their products, page by page.
+	ListOrders(context.Context, *ListOrdersRequest) (*ListOrdersResponse, error)
 	// ListCustomers lists the customers for whom an expression is true, on all nodes.
 	ListCustomers(context.Context, *ListCustomersRequest) (*ListCustomersResponse, error)
 	// GetSales returns orders and revenue by day, from the customers' current records. Days before
@@ -181,6 +196,9 @@ func (UnimplementedCustomerServiceServer) BatchGetCustomers(context.Context, *Ba
 }
 func (UnimplementedCustomerServiceServer) GetHistory(context.Context, *GetHistoryRequest) (*GetHistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetHistory not implemented")
+}
+func (UnimplementedCustomerServiceServer) ListOrders(context.Context, *ListOrdersRequest) (*ListOrdersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListOrders not implemented")
 }
 func (UnimplementedCustomerServiceServer) ListCustomers(context.Context, *ListCustomersRequest) (*ListCustomersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListCustomers not implemented")
@@ -268,6 +286,24 @@ func _CustomerService_GetHistory_Handler(srv interface{}, ctx context.Context, d
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(CustomerServiceServer).GetHistory(ctx, req.(*GetHistoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _CustomerService_ListOrders_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListOrdersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CustomerServiceServer).ListOrders(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CustomerService_ListOrders_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CustomerServiceServer).ListOrders(ctx, req.(*ListOrdersRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -380,6 +416,10 @@ var CustomerService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetHistory",
 			Handler:    _CustomerService_GetHistory_Handler,
+		},
+		{
+			MethodName: "ListOrders",
+			Handler:    _CustomerService_ListOrders_Handler,
 		},
 		{
 			MethodName: "ListCustomers",

@@ -319,7 +319,7 @@ func (s *customerSource) value(n int) []byte {
 	for i := range s.purchases {
 		rec, _ = behavior.Apply(rec, &behavior.Event{
 			ID: uint64(n*s.purchases+i) + 1, Time: begin*1000 + int64(n)*60_000 + int64(i)*60*day/int64(s.purchases), Kind: behavior.Purchase,
-			Spend: int64(n%90+1) * 10_000, Departments: []uint32{uint32((n + i) % 7), 9},
+			Spend: int64(n%90+1) * 10_000, Lines: []behavior.Line{{Department: strconv.Itoa((n + i) % 7)}, {Department: "9"}},
 		}, s.cal)
 	}
 	return slices.Concat([]byte{1, scores}, make([]byte, scores*scoreBytes), rec)

@@ -130,7 +130,7 @@ func feedPeer(h *actors.Host, p datasets.PeerStream) {
 		}
 		open[i] = make([]actors.FeedEvent, 0, feedEvents)
 	}
-	hashes := peerDepartments()
+	names := peerDepartments()
 	var e datasets.PeerEvent
 	for i := range p.N {
 		p.At(i, &e)
@@ -138,7 +138,7 @@ func feedPeer(h *actors.Host, p datasets.PeerStream) {
 		shard := messages.ShardOf(id, shards)
 		batch := append(open[shard], actors.FeedEvent{
 			ID: e.ID, Time: e.Time, Spend: int64(e.Cents) * 100, Discount: int64(e.Discount) * 100,
-			Departments: [3]uint32{hashes[e.Departments[0]], hashes[e.Departments[1]], hashes[e.Departments[2]]},
+			Departments: [3]string{names[e.Departments[0]], names[e.Departments[1]], names[e.Departments[2]]},
 		})
 		copy(batch[len(batch)-1].Customer[:], id)
 		open[shard] = batch
@@ -155,11 +155,11 @@ func feedPeer(h *actors.Host, p datasets.PeerStream) {
 	}
 }
 
-func peerDepartments() (hashes [32]uint32) {
-	for i := range hashes {
-		hashes[i] = behavior.Department("D" + strconv.Itoa(i))
+func peerDepartments() (names [32]string) {
+	for i := range names {
+		names[i] = "D" + strconv.Itoa(i)
 	}
-	return hashes
+	return names
 }
 
 func (s *Suite) peerOnce(ctx context.Context, p datasets.PeerStream) (rate float64, err error) {

@@ -110,22 +110,16 @@ func writeOrders(ctx context.Context, w *warehouse.Warehouse, customers int) (to
 					p, amount := int(popular*popular*products), int64(1+rnd.IntN(3000))*100
 					sum += amount
 					rows.Lines = append(rows.Lines, warehouse.OrderLine{
-						CustomerID: id, Time: at, Result: "applied", Line: int32(l), ProductID: names[0][p], Department: names[1][p],
+						CustomerID: id, Time: at, Line: int32(l), ProductID: names[0][p], Department: names[1][p],
 						Quantity: 1000, Amount: amount, Shard: shard, LogOffset: offset,
 					})
 				}
-				n := int32(lines)
-				rows.Events = append(rows.Events, warehouse.Event{
-					CustomerID: id, Time: at, Kind: "purchase", EventID: fmt.Sprint(offset), Result: "applied", Amount: &sum, Discount: new(int64), Lines: &n,
-					Shard: shard, LogOffset: offset, Written: at,
+				rows.Orders = append(rows.Orders, warehouse.Order{
+					CustomerID: id, Time: at, EventID: fmt.Sprint(offset), Amount: sum, NetSales: sum, Lines: lines, Counts: true, Shard: shard, LogOffset: offset,
 				})
 			}
 		}
-		of := warehouse.File{Log: "bench", Epoch: 1, Number: part}
-		if _, err := warehouse.Events.Write(ctx, w, of, rows.Events); err != nil {
-			return 0, err
-		}
-		if _, err := warehouse.OrderLines.Write(ctx, w, of, rows.Lines); err != nil {
+		if err := rows.Write(ctx, w, warehouse.File{Log: "bench", Epoch: 1, Number: part}); err != nil {
 			return 0, err
 		}
 	}

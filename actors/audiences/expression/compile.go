@@ -235,7 +235,9 @@ func (c *compiler) variable(e ast.Expr) (*node, error) {
 	switch {
 	case name == "customer_id":
 		n.typ = text
-		n.text = func(f *Facts) (string, bool) { return f.source.ID, f.source.ID != "" }
+		n.text = func(f *Facts) (string, bool) {
+			return cmp.Or(f.source.Record.KnownAs(), f.source.ID), f.source.ID != ""
+		}
 		c.read(name, 0, false, n.showText)
 	case name == "segment":
 		n.typ = text
@@ -262,6 +264,8 @@ func (c *compiler) unknown(n *node) *Error {
 		return c.errorAt(n, "attributes needs the name of one, such as attributes.city")
 	case "consent":
 		return c.errorAt(n, `consent needs a purpose, such as consent("email")`)
+	case "orders":
+		return c.errorAt(n, `orders needs an aggregate, such as orders.count() or orders.product("sku-1").spend()`)
 	case "audiences":
 		return c.errorAt(n, `audiences can only stand after "in", such as "first_order" in audiences`)
 	}
@@ -306,8 +310,15 @@ func (n *node) showText(f *Facts) (Value, bool) {
 	return Value{Text: strings.Clone(s)}, ok
 }
 
-// shownNumber rounds a number to three decimals.
+// showDays shows a duration as days.
+func (n *node) showDays(f *Facts) (Value, bool) { return shownNumber(max(0, n.number(f)) / dayMillis) }
+
+// shownNumber rounds a number to three decimals. An infinite one is the age of an event that never
+// happened.
 func shownNumber(v float64) (Value, bool) {
+	if math.IsInf(v, 1) {
+		return Value{Text: "never"}, true
+	}
 	return Value{Number: math.Round(v*1000) / 1000}, !math.IsNaN(v)
 }
 
@@ -331,6 +342,9 @@ func (c *compiler) attribute(e ast.Expr, key string, test bool) *node {
 func (c *compiler) call(e ast.Expr) (*node, error) {
 	call := e.AsCall()
 	name, args := call.FunctionName(), call.Args()
+	if source, steps := chainOf(e); source != nil {
+		return c.chain(e, source, steps)
+	}
 	switch name {
 	case "since":
 		return c.since(e, args)
@@ -372,13 +386,9 @@ func (c *compiler) call(e ast.Expr) (*node, error) {
 		if !call.IsMemberFunction() {
 			return c.duration(e, name, all)
 		}
-	case "shopping_days_until", "recency_on":
+	case "received":
 		if !call.IsMemberFunction() {
-			return c.asOf(e, name, all)
-		}
-	case "shopping_days_in":
-		if !call.IsMemberFunction() {
-			return c.shoppingDaysIn(e, all)
+			return c.received(e, all)
 		}
 	case "consent":
 		if !call.IsMemberFunction() {
@@ -397,7 +407,7 @@ func (c *compiler) call(e ast.Expr) (*node, error) {
 	if symbol, ok := operators.FindReverse(name); ok && symbol != "" {
 		return nil, c.errorAt(n, "%s cannot be used here: there is no such operator for these values", n)
 	}
-	return nil, c.errorAt(n, "%s cannot be used here; the functions are since, days, hours, minutes, has, double, consent, shopping_days_in, shopping_days_until, recency_on, and startsWith, endsWith and contains of texts", n)
+	return nil, c.errorAt(n, "%s cannot be used here; the functions are since, days, hours, minutes, has, double, consent, received, custom, the filters and aggregates of orders, and startsWith, endsWith and contains of texts", n)
 }
 
 // since compiles since(purchase).
@@ -411,12 +421,7 @@ func (c *compiler) since(e ast.Expr, args []ast.Expr) (*node, error) {
 		}
 		n.name, n.span, n.whole, n.slope = "since("+s.name+")", span{0, math.Inf(1)}, true, 1
 		n.number = func(f *Facts) float64 { return f.since(i) }
-		c.read(n.name, needLifetime, false, func(f *Facts) (Value, bool) {
-			if ms := f.since(i); !math.IsInf(ms, 1) {
-				return shownNumber(max(0, ms) / dayMillis)
-			}
-			return Value{Text: "never"}, true
-		})
+		c.read(n.name, needLifetime, false, n.showDays)
 		return n, nil
 	}
 	return nil, c.errorAt(n, "since() needs a kind of event: %s", strings.Join(names, ", "))
@@ -450,53 +455,24 @@ func (c *compiler) consent(e ast.Expr, args []*node) (*node, error) {
 	return n, nil
 }
 
-// shoppingDaysIn compiles shopping_days_in("DAIRY", 28) and shopping_days_in("DAIRY", "2026-11-02",
-// "2026-11-29").
-func (c *compiler) shoppingDaysIn(e ast.Expr, args []*node) (*node, error) {
-	n := c.node(e, number)
-	wrong := c.errorAt(n, `shopping_days_in() needs a department and either a number of days or two dates, such as shopping_days_in("DAIRY", 28)`)
-	if len(args) < 2 || len(args) > 3 || slices.ContainsFunc(args, func(a *node) bool { return !a.constant }) || args[0].typ != text {
-		return nil, wrong
+// received compiles received("spring").
+func (c *compiler) received(e ast.Expr, args []*node) (*node, error) {
+	n := c.node(e, truth)
+	if len(args) != 1 || !args[0].constant || args[0].typ != text {
+		return nil, c.errorAt(n, `received() needs the ID of a campaign in quotes, such as received("spring")`)
 	}
-	name, _ := args[0].text(nil)
-	department := behavior.Department(name)
-	var window func(f *Facts) (from, to int32)
-	days := args[1].value
-	n.name = fmt.Sprintf("shopping_days_in(%q, %v)", name, days)
-	if len(args) == 2 {
-		if args[1].typ != number || days < 1 || days > behavior.KeptDays || days != math.Trunc(days) {
-			return nil, c.errorAt(args[1], "%s is not a number of days from 1 to %d", args[1], behavior.KeptDays)
-		}
-		window = func(f *Facts) (from, to int32) {
-			today := f.source.Calendar.Day(f.At)
-			return today - int32(days) + 1, today
-		}
-	} else {
-		var dates [2]int32
-		for i, a := range args[1:] {
-			if a.typ != text {
-				return nil, wrong
+	id, _ := args[0].text(nil)
+	n.is = func(f *Facts) answer {
+		for campaign := range f.source.Record.Campaigns {
+			if campaign.ID == id {
+				return yes
 			}
-			day, err := c.date(a)
-			if err != nil {
-				return nil, err
-			}
-			dates[i] = day
 		}
-		if days = float64(dates[1]) - float64(dates[0]) + 1; days < 1 {
-			return nil, c.errorAt(args[2], "%s is before %s; write the earlier date first", args[2], args[1])
-		}
-		window = func(*Facts) (from, to int32) { return dates[0], dates[1] }
-		n.name = fmt.Sprintf("shopping_days_in(%q, %q, %q)", name, behavior.FormatDate(dates[0]), behavior.FormatDate(dates[1]))
+		return no
 	}
-	n.number = func(f *Facts) float64 {
-		from, to := window(f)
-		v := f.source.Record.View()
-		defer v.Close()
-		return count(v.DepartmentDays(department, from, to))
-	}
-	n.span, n.whole = span{0, days}, true
-	c.read(n.name, 0, len(args) == 2, func(f *Facts) (Value, bool) { return shownNumber(n.number(f)) })
+	c.read(fmt.Sprintf("received(%q)", id), 0, false, func(f *Facts) (Value, bool) {
+		return Value{Text: strconv.FormatBool(n.is(f) == yes)}, true
+	})
 	return n, nil
 }
 
@@ -508,35 +484,6 @@ func (c *compiler) date(n *node) (int32, error) {
 		return 0, c.errorAt(n, "%s is not a date such as \"2026-11-29\"", n)
 	}
 	return day, nil
-}
-
-// asOf compiles shopping_days_until("2026-09-30") and recency_on("2026-09-30"), which use the
-// shopping days up to the end of a day.
-func (c *compiler) asOf(e ast.Expr, function string, args []*node) (*node, error) {
-	n := c.node(e, number)
-	if len(args) != 1 || !args[0].constant || args[0].typ != text {
-		return nil, c.errorAt(n, `%s() needs a date, such as %s("2026-11-29")`, function, function)
-	}
-	day, err := c.date(args[0])
-	if err != nil {
-		return nil, err
-	}
-	n.name, n.span, n.whole = fmt.Sprintf("%s(%q)", function, behavior.FormatDate(day)), span{0, math.Inf(1)}, true
-	n.number = func(f *Facts) float64 {
-		v := f.source.Record.View()
-		defer v.Close()
-		days, last := v.DaysUntil(day)
-		switch {
-		case function == "shopping_days_until":
-			return float64(days)
-		case days == 0:
-			return math.NaN()
-		default:
-			return float64(day - last)
-		}
-	}
-	c.read(n.name, 0, false, func(f *Facts) (Value, bool) { return shownNumber(n.number(f)) })
-	return n, nil
 }
 
 var units = [...]struct {

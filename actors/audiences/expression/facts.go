@@ -1,6 +1,7 @@
 package expression
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -21,6 +22,11 @@ type Facts struct {
 	latest   [len(sinces)]int64
 	source   Source
 	snapshot behavior.Snapshot
+	// orders are the orders that count, once haveOrders is set. lines is a buffer.
+	orders     []behavior.Order
+	haveOrders bool
+	lines      []behavior.OrderLine
+	days       []int32
 	// audiences are the names of the customer's audiences.
 	audiences []string
 }
@@ -28,8 +34,8 @@ type Facts struct {
 // Source holds the inputs from which the facts of a customer are computed.
 type Source struct {
 	// ID is the customer ID under which the record is stored.
-	ID       string
-	Record   behavior.Record
+	ID string
+	behavior.History
 	Calendar *behavior.Calendar
 	// At is the time, Unix milliseconds.
 	At int64
@@ -63,7 +69,8 @@ type Score struct {
 // with its Needs.
 func (f *Facts) Load(needs Needs, s *Source) {
 	f.At, f.source, f.audiences = s.At, *s, append(f.audiences[:0], s.Audiences...)
-	if needs&^Audiences == 0 {
+	f.haveOrders, f.snapshot.Unlimited = false, true
+	if needs&^(Audiences|History) == 0 {
 		return
 	}
 	v, n := &f.snapshot, &f.numbers
@@ -77,6 +84,10 @@ func (f *Facts) Load(needs Needs, s *Source) {
 	if needs&needOrders != 0 {
 		money28, money84 := v.Spend()
 		n[spend28], n[spend84] = money(money28), money(money84)
+		n[usualGap], n[behavior.Overdue] = cmp.Or(v.UsualGap(), math.NaN()), v.Overdue()
+	}
+	if needs&needCart != 0 {
+		n[cartItems] = float64(len(s.Record.Cart()))
 	}
 	if needs&needReturns != 0 {
 		n[return7], n[return28] = s.Gaps.returns(v.Rhythm(s.Calendar.Day(s.At)))
@@ -90,7 +101,7 @@ func (f *Facts) Load(needs Needs, s *Source) {
 		}
 	}
 	if needs&(needLifetime|needBaskets) != 0 {
-		f.loadLifetime(&v.View, s.Calendar)
+		f.loadLifetime(&v.View)
 	}
 	if needs&needBaskets != 0 {
 		b := v.Baskets()
@@ -105,18 +116,15 @@ func (f *Facts) Load(needs Needs, s *Source) {
 	}
 }
 
-func (f *Facts) loadLifetime(v *behavior.View, cal *behavior.Calendar) {
+func (f *Facts) loadLifetime(v *behavior.View) {
 	l, n := v.Lifetime(), &f.numbers
 	n[events], n[purchases], n[shoppingDays], n[refunds] = float64(l.Events), float64(l.Purchases), float64(l.ShoppingDays), float64(l.Refunds)
 	n[pageViews], n[cartAdds], n[cartRemoves] = float64(l.PageViews), float64(l.CartAdds), float64(l.CartRemoves)
-	n[couponsRedeemed], n[tooLate] = float64(l.Redemptions), float64(l.TooLate)
+	n[couponsRedeemed] = float64(l.Redemptions)
 	n[spend], n[discount], n[firstDaySpend] = money(l.Spend), money(l.Discount), money(l.FirstDaySpend)
 	n[firstShoppingDay], n[lastShoppingDay] = math.NaN(), math.NaN()
 	if l.ShoppingDays > 0 {
 		n[firstShoppingDay], n[lastShoppingDay] = float64(l.FirstShoppingDay), float64(l.LastShoppingDay)
-		if l.LastPurchase == 0 { // all orders that the record still has were withdrawn or refunded
-			l.LastPurchase = cal.LastMilli(l.LastShoppingDay)
-		}
 	}
 	f.latest = [...]int64{l.LastPurchase, l.LastPageView, l.LastCartAdd, l.LastCartRemove, l.LastCampaign, l.LastRedemption, l.LastEvent}
 }
@@ -176,7 +184,6 @@ type Gaps [2 * (longestGap + 1)]uint64
 // Add counts the gaps of a customer, as they are on a day.
 func (g *Gaps) Add(rec behavior.Record, today int32) {
 	v := rec.View()
-	defer v.Close()
 	v.Gaps(func(days int32) { raise(g[:longestGap+1], days) })
 	if days := v.Rhythm(today).Days; days >= 0 {
 		raise(g[longestGap+1:], days)

@@ -23,6 +23,9 @@ const (
 	needBaskets
 	needReturns
 	needValue
+	needCart
+	// History means that an expression reads the customer's orders, which may lie in pages.
+	History
 	// Audiences means that an expression reads the customer's audiences.
 	Audiences
 )
@@ -47,6 +50,7 @@ type variable struct {
 const (
 	spend28 = len(behavior.Features{}) + iota
 	spend84
+	usualGap
 	return7
 	return28
 	expectedOrders
@@ -68,25 +72,26 @@ const (
 	cartAdds
 	cartRemoves
 	couponsRedeemed
-	tooLate
+	cartItems
 	variables
 )
 
 // known are all variables.
 var known = withFeatures([variables]variable{
-	behavior.RecencyDays:     {need: needOrders, max: 84},
+	behavior.RecencyDays:     {need: needOrders, meaning: "days since the last purchase; infinite without one"},
 	behavior.VisitDays7:      {need: needOrders, max: 7, whole: true},
 	behavior.VisitDays28:     {need: needOrders, max: 28, whole: true},
 	behavior.VisitDays84:     {need: needOrders, max: 84, whole: true},
 	behavior.LogSpend28:      {need: needOrders},
 	behavior.LogSpend84:      {need: needOrders},
-	behavior.GapEWMA:         {need: needOrders, max: 84},
-	behavior.Overdue:         {need: needOrders, max: 20},
+	behavior.GapEWMA:         {need: needOrders, meaning: "moving average of the days between two shopping days; 28 until the second one"},
+	behavior.Overdue:         {need: needOrders, meaning: "`recency_days` / `usual_gap`: 2 is twice the usual time; missing until the second shopping day"},
 	behavior.Departments28:   {need: needOrders, whole: true},
 	behavior.DiscountShare84: {need: needOrders, max: 1},
 
 	spend28:  {name: "spend_28", need: needOrders, daily: true, meaning: "money spent in the last 28 days"},
 	spend84:  {name: "spend_84", need: needOrders, daily: true, meaning: "money spent in the last 84 days"},
+	usualGap: {name: "usual_gap", need: needOrders, meaning: "usual days between two shopping days: the median over the last ten; missing until the second one"},
 	return7:  {name: "return_7", need: needReturns, daily: true, max: 1, meaning: "chance of a purchase in the next 7 days, by the customer's own rhythm; needs no model"},
 	return28: {name: "return_28", need: needReturns, daily: true, max: 1, meaning: "the same for 28 days"},
 
@@ -110,14 +115,14 @@ var known = withFeatures([variables]variable{
 	cartAdds:         {name: "cart_adds", need: needLifetime, whole: true, meaning: "products put into the cart"},
 	cartRemoves:      {name: "cart_removes", need: needLifetime, whole: true, meaning: "products taken out of the cart"},
 	couponsRedeemed:  {name: "coupons_redeemed", need: needLifetime, whole: true, meaning: "redeemed coupons"},
-	tooLate:          {name: "too_late", need: needLifetime, whole: true, meaning: "corrections of orders that were too old to be changed"},
+	cartItems:        {name: "cart_items", need: needCart, whole: true, meaning: "different products in the cart; an order empties it"},
 })
 
 // withFeatures adds the names and descriptions of the features from package behavior.
 func withFeatures(all [variables]variable) [variables]variable {
 	for i, f := range behavior.FeatureTable {
 		v := &all[i]
-		v.name, v.meaning, v.need = f.Name, f.Meaning, cmp.Or(v.need, needFeatures)
+		v.name, v.meaning, v.need = f.Name, cmp.Or(v.meaning, strings.TrimSuffix(f.Meaning, ", at most 84")), cmp.Or(v.need, needFeatures)
 		switch f.Name {
 		case "gap_ewma", "log_shopping_days", "campaigns_received", "redemptions", "redemption_rate": // they change with events only
 		default:
@@ -168,12 +173,11 @@ func Names() (out []Name) {
 		out = append(out, Name{v.name, v.meaning, v.daily})
 	}
 	return append(out,
-		Name{"shopping_days_in(\"NAME\", 28)", "shopping days in the last 28 days with an order of a department", true},
-		Name{"shopping_days_in(\"NAME\", \"2026-11-02\", \"2026-11-29\")", "the same between two dates; missing if the customer's orders of that time are [too old](events.md#old-orders)", false},
-		Name{"shopping_days_until(\"2026-09-30\")", "shopping days up to the end of a day, however long ago", false},
-		Name{"recency_on(\"2026-09-30\")", "days since the last purchase at the end of a day; missing if there was none", false},
+		Name{"orders.count()", "the [order history](#orders), with filters and an aggregate", false},
+		Name{"custom(\"NAME\").within(days(30)).count()", "[custom events](#custom-events) with a name", false},
+		Name{"received(\"spring\")", "whether the customer has received a campaign", false},
 		Name{"consent(\"email\")", "whether the customer consents to a purpose; false if the consent is missing, withdrawn or expired", false},
-		Name{"customer_id", "the ID; for merged IDs, the one that sorts first", false},
+		Name{"customer_id", "the ID; for merged IDs, the one of the last `identify`", false},
 		Name{"segment", "the name of the segment", true},
 		Name{"attributes.NAME", "an attribute of the customer's profile, a text; `double(attributes.NAME)` is its number", false},
 		Name{"\"NAME\" in audiences", "whether the customer is in an audience", false},
@@ -182,7 +186,7 @@ func Names() (out []Name) {
 
 // fixedNames returns the names of variables that are not scores.
 func fixedNames() []string {
-	names := []string{"customer_id", "segment", "attributes", "audiences", "consent"}
+	names := []string{"customer_id", "segment", "attributes", "audiences", "consent", "orders"}
 	for i := range known {
 		names = append(names, known[i].name)
 	}

@@ -12,6 +12,7 @@ var methods = map[string]Role{
 
 	"/footfall.v1.CustomerService/GetCustomer":       Read,
 	"/footfall.v1.CustomerService/BatchGetCustomers": Read,
+	"/footfall.v1.CustomerService/ListOrders":        Read,
 	"/footfall.v1.CustomerService/GetHistory":        Read,
 	"/footfall.v1.CustomerService/ListCustomers":     Read,
 	"/footfall.v1.CustomerService/GetSales":          Read,

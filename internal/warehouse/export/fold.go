@@ -1,6 +1,7 @@
 package export
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -8,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"footfall/actors/fold"
 	"footfall/behavior"
+	"footfall/internal/datasets"
 	"footfall/messages/footfallv1"
 )
 
@@ -19,41 +20,37 @@ type History struct {
 	Name     string
 	Location *time.Location
 	Currency string
-	// Events are sorted by time and end after an error.
+	// Events are in the order of a log, and end after an error.
 	Events iter.Seq2[*footfallv1.Event, error]
 	// FirstDay and LastDay are set for a part of a history, which has the days of the whole; else 0.
 	FirstDay, LastDay int32
 }
 
-// Fold has the customers of a history, as a node would have them.
+// Fold has the customers of a history at the end of a day. They have the events dated up to then, as
+// these are known at the end of the history: a later correction or void applies from the start.
 type Fold struct {
 	calendar *behavior.Calendar
-	events   *fold.Memory
-	rows     uint64
-}
-
-// apply applies one event. An invalid event is an error, because a node would reject it and
-// training data must not silently differ from production.
-func (f *Fold) apply(ev *footfallv1.Event) error {
-	f.rows++
-	if err := f.events.Apply(ev); err != nil {
-		return fmt.Errorf("event %d (%s of customer %s): %w", f.rows, ev.GetEventId(), ev.GetCustomerId(), err)
-	}
-	return nil
+	// ids is sorted, and customers has the same order.
+	ids       []string
+	customers []*behavior.Past
 }
 
 // Customers yields every customer that exists, in order of ID, without guests.
-func (f *Fold) Customers() iter.Seq2[string, behavior.Record] { return sorted(f.events.Customers()) }
-
-// sorted yields customers in order of ID.
-func sorted(customers iter.Seq2[string, behavior.Record]) iter.Seq2[string, behavior.Record] {
+func (f *Fold) Customers() iter.Seq2[string, behavior.Record] {
 	return func(yield func(string, behavior.Record) bool) {
-		all := maps.Collect(customers)
-		for _, id := range slices.Sorted(maps.Keys(all)) {
-			if !yield(id, all[id]) {
+		for i, c := range f.customers {
+			if len(c.Record) > 0 && !yield(f.ids[i], c.Record) {
 				return
 			}
 		}
+	}
+}
+
+// advance applies the events up to the end of a day.
+func (f *Fold) advance(day int32) {
+	until := f.calendar.LastMilli(day)
+	for _, c := range f.customers {
+		c.Advance(until, f.calendar)
 	}
 }
 
@@ -82,56 +79,31 @@ func (d Days) includes(day int32) bool {
 // isSunday relies on 1970-01-01 being a Thursday.
 func isSunday(day int32) bool { return day%7 == 3 }
 
-// FoldHistory applies all events of h. At the end of each selected day it calls dayEnded, which may
-// be nil; first is the day of the first event. An event of a day that has already ended is an
-// error.
+// FoldHistory folds h. At the end of each selected day it calls dayEnded, which may be nil; first is
+// the day of the first event. It returns the customers at the end of the last day.
 func FoldHistory(ctx context.Context, h History, days Days, dayEnded func(f *Fold, first, day int32) error) (*Fold, error) {
-	events, err := fold.NewMemory(h.Location, h.Currency)
+	known, err := datasets.FoldEvents(ctx, h.Events, h.Location, h.Currency)
 	if err != nil {
 		return nil, err
 	}
-	f := &Fold{calendar: behavior.NewCalendar(h.Location), events: events}
-	first, day := h.FirstDay, h.FirstDay
-	end := func() error {
-		if err := f.events.EndDay(day); err != nil || dayEnded == nil || !days.includes(day) {
-			return err
-		}
-		return dayEnded(f, first, day)
-	}
-	for ev, err := range h.Events {
-		if err != nil {
-			return nil, err
-		}
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		d := f.calendar.Day(ev.GetTime().AsTime().UnixMilli())
-		switch {
-		case day == 0:
-			first, day = d, d
-		case d < day:
-			return nil, fmt.Errorf("event %d (%s) is of %s, but that day has ended; sort the events by time",
-				f.rows+1, ev.GetEventId(), behavior.FormatDate(d))
-		}
-		for ; day < d; day++ {
-			if err := end(); err != nil {
-				return nil, err
-			}
-		}
-		if days.To != 0 && day > days.To {
-			return f, nil
-		}
-		if err := f.apply(ev); err != nil {
-			return nil, err
-		}
-	}
-	if day == 0 {
+	first, last := cmp.Or(h.FirstDay, known.FirstDay), max(h.LastDay, known.LastDay)
+	if first == 0 {
 		return nil, fmt.Errorf("%s contains no events", h.Name)
 	}
-	for ; day < h.LastDay; day++ {
-		if err := end(); err != nil {
+	last = min(last, cmp.Or(days.To, last))
+	f := &Fold{calendar: behavior.NewCalendar(h.Location), ids: slices.Sorted(maps.Keys(known.Customers))}
+	for _, id := range f.ids {
+		f.customers = append(f.customers, known.Customers[id].Past())
+	}
+	for day := first; day <= last && dayEnded != nil; day++ {
+		if !days.includes(day) {
+			continue
+		}
+		f.advance(day)
+		if err := cmp.Or(ctx.Err(), dayEnded(f, first, day)); err != nil {
 			return nil, err
 		}
 	}
-	return f, end()
+	f.advance(last)
+	return f, nil
 }

@@ -19,64 +19,21 @@ import (
 	"footfall/behavior"
 	"footfall/deploy/local"
 	"footfall/internal/datasets"
-	"footfall/internal/warehouse"
 	"footfall/internal/warehouse/warehousetest"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
-// logs writes rows of four shards into a warehouse.
+// logs is a cluster of four shards.
 type logs struct {
-	t       *testing.T
-	files   *warehouse.Warehouse
-	written int64
-	next    [4]uint64
-	rows    [4]warehouse.Rows
-	number  int
+	*warehousetest.Cluster
+	t *testing.T
 }
 
-func newLogs(t *testing.T) *logs {
-	w, err := warehouse.Open(t.Context(), t.TempDir())
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, w.Close()) })
-	return &logs{t: t, files: w, written: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()}
-}
-
-// add adds an event with what became of it, and the relay that brought it.
-func (l *logs) add(ev *footfallv1.Event, outcome string, relay *footfallv1.Relay) {
-	id, kind := ev.CustomerId, messages.EventRecord
-	raw, err := ev.MarshalVT()
-	require.NoError(l.t, err)
-	var control *footfallv1.Control
-	if relay != nil {
-		id, kind, control = relay.CustomerId, messages.ControlRecord, &footfallv1.Control{Kind: &footfallv1.Control_Relay{Relay: relay}}
-		raw, err = control.MarshalVT()
-		require.NoError(l.t, err)
-	}
-	shard := messages.ShardOf(id, len(l.rows))
-	l.written += 1000
-	l.rows[shard].Add(shard, &warehouse.LogEvent{
-		CustomerID: id, Type: kind, Position: messages.Position{Offset: l.next[shard]}, Event: ev, Control: control, Raw: raw, Outcome: outcome,
-		Record: &messages.Record{Offset: l.next[shard], Type: kind, Time: l.written, Body: raw},
-	})
-	l.next[shard]++
-}
-
-// write writes the rows into new files.
-func (l *logs) write() {
-	for shard := range l.rows {
-		l.number++
-		of := warehouse.File{Log: "test", Shard: shard, Epoch: 1, Number: l.number, Next: l.next[shard]}
-		_, err := warehouse.Events.Write(l.t.Context(), l.files, of, l.rows[shard].Events)
-		require.NoError(l.t, err)
-		_, err = warehouse.OrderLines.Write(l.t.Context(), l.files, of, l.rows[shard].Lines)
-		require.NoError(l.t, err)
-		l.rows[shard] = warehouse.Rows{}
-	}
-}
+func newLogs(t *testing.T) *logs { return &logs{warehousetest.NewCluster(t, 4, time.UTC), t} }
 
 func (l *logs) open(part, parts int) *Past {
-	p, err := OpenPast(l.t.Context(), l.files, time.UTC, part, parts)
+	p, err := OpenPast(l.t.Context(), l.Warehouse, time.UTC, part, parts)
 	require.NoError(l.t, err)
 	return p
 }
@@ -92,7 +49,7 @@ func TestPastHasWhatCounts(t *testing.T) {
 	for ev, err := range data.Events(t.Context()) {
 		require.NoError(t, err)
 		ev.Producer, ev.Sequence = "", 0
-		ev.Time.Nanos = int32(len(want)%1000) * 1000 // no two at the same time
+		ev.Time.Nanos = int32(len(want)%1000) * 1e6 // no two at the same time
 		if ev.GetPurchase() != nil || ev.GetRefund() != nil || ev.GetCampaignReceived() != nil || ev.GetCouponRedeemed() != nil {
 			want = append(want, ev)
 		}
@@ -103,33 +60,31 @@ func TestPastHasWhatCounts(t *testing.T) {
 		}
 		switch p := reported.GetPurchase(); {
 		case p == nil || rnd.IntN(4) > 0:
-			l.add(reported, "applied", nil)
+			l.Publish(reported)
 		case rnd.IntN(2) == 0: // a wrong amount at a wrong time, corrected later, then sent again
 			wrong := proto.CloneOf(reported)
 			wrong.Time = timestamppb.New(ev.Time.AsTime().AddDate(0, 0, rnd.IntN(30)))
 			wrong.GetPurchase().Lines[0].Amount = "77"
-			l.add(wrong, "applied", nil)
-			l.add(reported, "corrected", nil)
-			l.add(wrong, "repeated", nil)
+			l.Publish(wrong)
+			l.Publish(reported)
+			l.Publish(wrong)
 		default: // an order that was withdrawn
-			l.add(reported, "applied", nil)
+			l.Publish(reported)
 			withdrawn := proto.CloneOf(reported)
 			withdrawn.EventId += "-withdrawn"
-			l.add(withdrawn, "applied", nil)
-			l.add(&footfallv1.Event{EventId: withdrawn.EventId, CustomerId: withdrawn.CustomerId, Time: ev.Time, Kind: &footfallv1.Event_Void{Void: &footfallv1.Void{}}}, "applied", nil)
+			l.Publish(withdrawn)
+			l.Publish(&footfallv1.Event{EventId: withdrawn.EventId, CustomerId: withdrawn.CustomerId, Time: ev.Time, Kind: &footfallv1.Event_Void{Void: &footfallv1.Void{}}})
 		}
 		if rnd.IntN(300) == 0 {
-			l.write()
+			l.Flush()
 		}
 	}
 	require.Greater(t, len(guests), 3)
-	rec, _ := behavior.Apply(nil, &behavior.Event{Kind: behavior.Purchase, ID: 1, Time: 1}, behavior.NewCalendar(time.UTC))
 	for id, last := range guests {
 		identify := &footfallv1.Event{EventId: "i", CustomerId: last.CustomerId, Time: last.Time, Kind: &footfallv1.Event_Identify{Identify: &footfallv1.Identify{KnownAs: id}}}
-		l.add(identify, "redirected", nil)
-		l.add(identify, "joined", &footfallv1.Relay{CustomerId: id, From: last.CustomerId, Event: identify, MergeState: rec})
+		l.Publish(identify)
 	}
-	l.write()
+	l.Flush()
 	for _, parts := range []int{1, 3} {
 		var got []*footfallv1.Event
 		for part := range parts {
@@ -149,18 +104,17 @@ func TestPastHasWhatCounts(t *testing.T) {
 	}
 }
 
-// content describes an event. Amounts may be written in another way. TestPastOfMergedFiles replaces
-// all files by others with the same rows after the past was opened, as nodes do when they merge
-// files.
+// TestPastOfMergedFiles replaces all files by others with the same rows after the past was opened, as
+// nodes do when they merge files.
 func TestPastOfMergedFiles(t *testing.T) {
 	l := newLogs(t)
 	data, err := datasets.Open(t.Context(), "synthetic?customers=5&events=200&days=70&seed=7", datasets.Options{})
 	require.NoError(t, err)
 	for ev, err := range data.Events(t.Context()) {
 		require.NoError(t, err)
-		l.add(ev, "applied", nil)
+		l.Publish(ev)
 	}
-	l.write()
+	l.Flush()
 	read := func(p *Past) (ids []string) {
 		for ev, err := range p.Events(t.Context()) {
 			require.NoError(t, err)
@@ -171,7 +125,7 @@ func TestPastOfMergedFiles(t *testing.T) {
 	want := read(l.open(0, 1))
 	require.NotEmpty(t, want)
 	p := l.open(0, 1)
-	files, err := filepath.Glob(filepath.Join(l.files.Location(), "*", "*", "test-*"))
+	files, err := filepath.Glob(filepath.Join(l.Warehouse.Location(), "*", "*", "test-*"))
 	require.NoError(t, err)
 	require.NotEmpty(t, files)
 	for _, f := range files {
@@ -180,6 +134,7 @@ func TestPastOfMergedFiles(t *testing.T) {
 	require.Equal(t, want, read(p))
 }
 
+// content describes an event. Amounts may be written in another way.
 func content(ev *footfallv1.Event) string {
 	var flat behavior.Event
 	if err := behavior.Flatten(ev, &flat); err != nil {
@@ -196,9 +151,9 @@ func TestPartsHaveTheRowsOfTheWhole(t *testing.T) {
 	l := newLogs(t)
 	for ev, err := range data.Events(t.Context()) {
 		require.NoError(t, err)
-		l.add(ev, "applied", nil)
+		l.Publish(ev)
 	}
-	l.write()
+	l.Flush()
 	csvOf := func(h History) []string {
 		h.Name, h.Location, h.Currency = "test", data.Location, data.Currency
 		var out bytes.Buffer
@@ -236,9 +191,9 @@ func TestSparkGivesTheSameFiles(t *testing.T) {
 	l := newLogs(t)
 	for ev, err := range data.Events(t.Context()) {
 		require.NoError(t, err)
-		l.add(ev, "applied", nil)
+		l.Publish(ev)
 	}
-	l.write()
+	l.Flush()
 	binary, out := local.Binary(t, "footfall"), t.TempDir()
 	run := func(name string, args ...string) {
 		cmd := exec.CommandContext(t.Context(), name, args...)
@@ -246,7 +201,7 @@ func TestSparkGivesTheSameFiles(t *testing.T) {
 		output, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s", output)
 	}
-	dir, options := l.files.Location(), []string{"--every", "day", "--to", "2024-02-20"}
+	dir, options := l.Warehouse.Location(), []string{"--every", "day", "--to", "2024-02-20"}
 	run(warehousetest.Spark(t), append([]string{"training/spark_features.py", dir, out, "--parts", "3", "--footfall", binary}, options...)...)
 	for part := range 3 {
 		one := filepath.Join(t.TempDir(), "one.parquet")

@@ -32,7 +32,6 @@ type historyCache struct {
 // cachedShard is the history of a shard.
 type cachedShard struct {
 	*people
-	elsewhere []string
 	// files is a hash of the names of the files.
 	files uint64
 	// baskets has the orders of some days.
@@ -171,8 +170,8 @@ func (m *historyCache) load(ctx context.Context, shards []int, files map[int32]u
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.took = time.Since(began)
-	for shard, people := range p.shards {
-		m.shards[shard] = &cachedShard{people: people, elsewhere: p.elsewhere, files: files[shard]}
+	for shard, people := range p {
+		m.shards[shard] = &cachedShard{people: people, files: files[shard]}
 	}
 	return nil
 }
@@ -182,14 +181,14 @@ func (m *historyCache) load(ctx context.Context, shards []int, files map[int32]u
 func (m *historyCache) baskets(ctx context.Context, of []*cachedShard, days []window) ([]*baskets, error) {
 	for {
 		m.mu.Lock()
-		p := past{shards: map[int32]*people{}}
+		p := past{}
 		out := make([]*baskets, len(of))
 		for i, r := range of {
 			if out[i] = r.baskets; r.baskets == nil || r.baskets.goods != m.goods || !r.has(days) {
-				p.shards[r.shard], p.elsewhere = r.people, r.elsewhere
+				p[r.shard] = r.people
 			}
 		}
-		if len(p.shards) == 0 {
+		if len(p) == 0 {
 			m.mu.Unlock()
 			return out, nil
 		}

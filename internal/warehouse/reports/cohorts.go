@@ -130,7 +130,7 @@ func cohortsTable(ctx context.Context, q *Query) (*Table, error) {
 			}
 			in := where
 			if month > cohort {
-				in += " && " + shoppingDaysUntil(min(firstDay(int32(month)+1)-1, last)) + " > " + shoppingDaysUntil(firstDay(int32(month))-1)
+				in += " && " + "orders." + window{firstDay(int32(month)), min(firstDay(int32(month)+1)-1, last)}.filter() + ".count() > 0"
 			}
 			t.Add(first[:len("2006-01")], month-cohort, sum[0], share(sum[0], size[0]), Money(sum[1]), cents(float64(sum[1])/float64(size[0])/10_000), in)
 		}

@@ -68,7 +68,7 @@ func (s *grocer) until(t *testing.T, last int32, change func(*footfallv1.Purchas
 			var flat behavior.Event
 			require.NoError(t, behavior.Flatten(ev, &flat))
 			s.records[ev.GetCustomerId()], _ = behavior.Apply(s.records[ev.GetCustomerId()], &flat, s.calendar)
-			rows.Add(0, &warehouse.LogEvent{Event: ev, Outcome: "applied", Record: &messages.Record{}})
+			require.NoError(t, rows.Add(0, &warehouse.LogEvent{Event: ev, Outcome: "applied", Record: &messages.Record{}}))
 		}
 		s.counts.Events(&rows, s.calendar)
 		for _, rec := range s.records {

@@ -44,9 +44,9 @@ type Order struct {
 	Day int32
 	// Paid is what was paid in the end, without refunds.
 	Paid Money
-	// Shard, Offset and Index are the order's position in the log, as in order_lines.
-	Shard, Index int32
-	Offset       int64
+	// Shard, Offset, Index and Ordinal are the order's position in the log, as in order_lines.
+	Shard, Index, Ordinal int32
+	Offset                int64
 }
 
 // Sum calls cube with the customers of each shard, at most GOMAXPROCS at once, and adds the results

@@ -31,26 +31,19 @@ type journey struct {
 
 func openJourney(t *testing.T) *journey {
 	d := datasetstest.Open(t, "completejourney")
-	j := &journey{timezone: d.Location.String(), calendar: behavior.NewCalendar(d.Location), records: map[string]behavior.Record{}}
-	o := Options{Warehouse: openWarehouse(t), Calendar: j.calendar, Currency: d.Currency}
-	var rows warehouse.Rows
-	offset := uint64(0)
+	j := &journey{timezone: d.Location.String(), calendar: behavior.NewCalendar(d.Location)}
+	cluster := warehousetest.NewCluster(t, 1, d.Location)
+	o := Options{Warehouse: cluster.Warehouse, Calendar: j.calendar, Currency: d.Currency}
 	for ev, err := range d.Events(t.Context()) {
 		require.NoError(t, err)
 		if behavior.EventID(ev.GetCustomerId())%4 > 0 {
 			continue
 		}
-		var flat behavior.Event
-		require.NoError(t, behavior.Flatten(ev, &flat))
-		var out behavior.Outcome
-		j.records[ev.GetCustomerId()], out = behavior.Apply(j.records[ev.GetCustomerId()], &flat, j.calendar)
+		cluster.Publish(ev)
 		j.last = ev.GetTime().AsTime().UnixMilli()
-		rows.Add(0, &warehouse.LogEvent{
-			Position: messages.Position{Offset: offset}, Event: ev, Outcome: out.String(), Record: &messages.Record{Offset: offset, Time: j.last},
-		})
-		offset++
 	}
-	write(t, &o, 0, offset, &rows)
+	cluster.Flush()
+	j.records = cluster.Records()
 	files, err := o.Warehouse.List(t.Context(), "")
 	require.NoError(t, err)
 	o.Files = func(_ context.Context, _ []int, table string) (out []warehouse.File, _ error) {

@@ -23,20 +23,25 @@ func (w window) has(day int32) bool { return w.first <= day && day <= w.last }
 
 // shoppingDaysIn returns an expression for the days on which a customer bought from a department.
 func shoppingDaysIn(department string, w window) string {
-	return fmt.Sprintf("shopping_days_in(%q, %q, %q)", department, behavior.FormatDate(w.first), behavior.FormatDate(w.last))
+	return fmt.Sprintf("orders.department(%q).%s.days()", department, w.filter())
+}
+
+// filter returns the filter of expressions for the orders of these days.
+func (w window) filter() string {
+	return fmt.Sprintf("between(%q, %q)", behavior.FormatDate(w.first), behavior.FormatDate(w.last))
 }
 
 // orderLine is what reports need of a row of the table order_lines.
 type orderLine struct {
-	customer string
-	names    [levels]string
-	amount   int64
-	order    Order // its place only
+	customer       string
+	names          [levels]string
+	amount, repaid int64
+	order          Order // its place only
 }
 
 // Columns implements warehouse.Scanner.
 func (*orderLine) Columns() []string {
-	return []string{"customer_id", "department", "product_id", "amount", "shard", "log_offset", "log_index"}
+	return []string{"customer_id", "department", "product_id", "amount", "repaid", "shard", "log_offset", "log_index", "ordinal"}
 }
 
 // Scan implements warehouse.Scanner.
@@ -51,24 +56,24 @@ func (l *orderLine) Scan(column int, v parquet.Value) {
 	case 3:
 		l.amount = v.Int64()
 	case 4:
-		l.order.Shard = v.Int32()
-	case 5:
-		l.order.Offset = v.Int64()
-	case 6:
-		l.order.Index = v.Int32()
+		l.repaid = v.Int64()
+	default:
+		l.order.scanPosition(column-5, v)
 	}
 }
 
 // comparePositions compares orders by shard and position in its log.
 func comparePositions(a, b *Order) int {
-	return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Index, b.Index))
+	return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Index, b.Index), cmp.Compare(a.Ordinal, b.Ordinal))
 }
 
 // sold collects the lines of a customer's orders.
 type sold struct {
 	id     string
 	orders []Order // by place
+	// lines and repaid have the lines of each order, and the sum of their refunds.
 	lines  [][]line
+	repaid []int64
 }
 
 // begin takes the orders of some days.
@@ -80,6 +85,7 @@ func (s *sold) begin(c *Customer, days []window) {
 		}
 	}
 	slices.SortFunc(s.orders, func(a, b Order) int { return comparePositions(&a, &b) })
+	s.repaid = append(s.repaid[:0], make([]int64, len(s.orders))...)
 	for len(s.lines) < len(s.orders) {
 		s.lines = append(s.lines, nil)
 	}
@@ -92,6 +98,7 @@ func (s *sold) begin(c *Customer, days []window) {
 func (s *sold) add(l *orderLine, g *goods) {
 	if i, ok := slices.BinarySearchFunc(s.orders, l.order, func(o, at Order) int { return comparePositions(&o, &at) }); ok {
 		s.lines[i] = append(s.lines[i], line{g.pair(l.names), l.amount})
+		s.repaid[i] += l.repaid
 	}
 }
 
@@ -99,14 +106,9 @@ func (s *sold) add(l *orderLine, g *goods) {
 func (s *sold) finish(b *baskets) {
 	all := make([]basket, 0, len(s.orders))
 	for i, o := range s.orders {
-		if len(s.lines[i]) == 0 {
-			continue
+		if len(s.lines[i]) > 0 {
+			all = append(all, basket{o.Day, s.repaid[i], s.lines[i]})
 		}
-		paid := int64(0)
-		for _, l := range s.lines[i] {
-			paid += l.amount
-		}
-		all = append(all, basket{o.Day, paid - int64(o.Paid), s.lines[i]})
 	}
 	if len(all) > 0 {
 		b.add(s.id, all)
@@ -131,72 +133,37 @@ func (b *beside) find(id string) *Customer {
 }
 
 // baskets reads what the customers have bought on some days. It leaves out guests.
-func (p *past) baskets(ctx context.Context, o *Options, g *goods, days []window) (map[int32]*baskets, error) {
-	var (
-		readers = map[int32]*beside{}
-		out     = map[int32]*baskets{}
-		// joined are the customers whose orders are under several IDs, by the place of each order.
-		joined = map[Order]*sold{}
-		finish []func()
-		own    sold
-	)
-	for shard, all := range p.shards {
-		b := &baskets{goods: g, data: packed{}.closed()}
-		out[shard] = b
-		next, stop := iter.Pull(all.sorted())
+func (p past) baskets(ctx context.Context, o *Options, g *goods, days []window) (map[int32]*baskets, error) {
+	readers, out := map[int32]*beside{}, map[int32]*baskets{}
+	for shard, all := range p {
+		out[shard] = &baskets{goods: g, data: packed{}.closed()}
+		next, stop := iter.Pull(all.all())
 		defer stop()
-		r := &beside{next: next}
-		r.current, _ = next()
-		readers[shard] = r
-		for c := range all.several() {
-			if strings.HasPrefix(c.ID, messages.GuestPrefix) {
-				continue
-			}
-			s := &sold{}
-			s.begin(c, days)
-			for _, order := range s.orders {
-				joined[Order{Shard: order.Shard, Offset: order.Offset, Index: order.Index}] = s
-			}
-			finish = append(finish, func() { s.finish(b) })
-		}
+		readers[shard] = &beside{next: next}
+		readers[shard].current, _ = next()
 	}
-	read := func(id string, lines []orderLine) error {
-		if r := readers[lines[0].order.Shard]; r != nil && !strings.HasPrefix(id, messages.GuestPrefix) {
-			if c := r.find(id); c != nil {
-				own.begin(c, days)
-				for i := range lines {
-					own.add(&lines[i], g)
-				}
-				own.finish(out[lines[0].order.Shard])
-				return nil
-			}
+	files, err := o.Files(ctx, p.numbers(), warehouse.OrderLines.Name)
+	if err != nil {
+		return nil, err
+	}
+	files = slices.DeleteFunc(files, func(f warehouse.File) bool {
+		return !slices.ContainsFunc(days, func(w window) bool { return w.inMonth(f.Month) })
+	})
+	var own sold
+	return out, rowsOf(ctx, o.Warehouse, files, func(l *orderLine) string { return l.customer }, func(id string, lines []orderLine) error {
+		shard := lines[0].order.Shard
+		if readers[shard] == nil || strings.HasPrefix(id, messages.GuestPrefix) {
+			return nil
 		}
-		for i := 0; i < len(lines) && len(joined) > 0; i++ {
-			if s := joined[lines[i].order]; s != nil {
-				s.add(&lines[i], g)
+		if c := readers[shard].find(id); c != nil {
+			own.begin(c, days)
+			for i := range lines {
+				own.add(&lines[i], g)
 			}
+			own.finish(out[shard])
 		}
 		return nil
-	}
-	inDays := func(files []warehouse.File) []warehouse.File {
-		return slices.DeleteFunc(files, func(f warehouse.File) bool {
-			return !slices.ContainsFunc(days, func(w window) bool { return w.inMonth(f.Month) })
-		})
-	}
-	customer := func(l *orderLine) string { return l.customer }
-	files, err := o.Files(ctx, p.numbers(), warehouse.OrderLines.Name)
-	if err == nil {
-		err = rowsOf(ctx, o.Warehouse, inDays(files), nil, customer, read)
-	}
-	if err == nil && len(p.elsewhere) > 0 {
-		if files, err = o.otherFiles(ctx, p.numbers(), warehouse.OrderLines.Name); err == nil {
-			err = rowsOf(ctx, o.Warehouse, inDays(files), p.elsewhere, customer, read)
-		}
-	}
-	for _, f := range finish {
-		f()
-	}
-	return out, err
+	})
 }
 
 // inMonth reports whether events of these days may be in a month, such as 2026-12, in UTC.

@@ -33,9 +33,9 @@ func (c *cursors[R]) Pop() any {
 }
 
 // rowsOf calls each with the rows of each customer in some files, in order of the IDs. The rows of
-// a file are in the file's order. With customers it reads only theirs. The rows are valid until
+// a file are in the file's order. The rows are valid until
 // each returns.
-func rowsOf[R any](ctx context.Context, w *warehouse.Warehouse, files []warehouse.File, customers []string, id func(*R) string, each func(id string, rows []R) error) (err error) {
+func rowsOf[R any](ctx context.Context, w *warehouse.Warehouse, files []warehouse.File, id func(*R) string, each func(id string, rows []R) error) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var open cursors[R]
@@ -59,7 +59,7 @@ func rowsOf[R any](ctx context.Context, w *warehouse.Warehouse, files []warehous
 	}()
 	for _, f := range files {
 		c := &cursor[R]{}
-		c.next, c.stop = iter.Pull2(batches[R](ctx, w, f, customers))
+		c.next, c.stop = iter.Pull2(batches[R](ctx, w, f))
 		more, err := fill(c)
 		if err != nil {
 			return err
@@ -100,9 +100,9 @@ func rowsOf[R any](ctx context.Context, w *warehouse.Warehouse, files []warehous
 var errEnough = errors.New("no more rows are needed")
 
 // batches yields the rows of a file.
-func batches[R any](ctx context.Context, w *warehouse.Warehouse, f warehouse.File, customers []string) iter.Seq2[[]R, error] {
+func batches[R any](ctx context.Context, w *warehouse.Warehouse, f warehouse.File) iter.Seq2[[]R, error] {
 	return func(yield func([]R, error) bool) {
-		err := warehouse.Read(ctx, w, f, customers, func(rows []R) error {
+		err := warehouse.Read(ctx, w, f, nil, func(rows []R) error {
 			if !yield(rows, nil) {
 				return errEnough
 			}

@@ -387,27 +387,40 @@ func (b *bands) frequencyTitle(band int) string {
 
 // where returns an expression for the customers that were in a group on a day.
 func (b *bands) where(g *group, day int32) string {
-	return b.expression(g, fmt.Sprintf("recency_on(%q)", behavior.FormatDate(day)), "%d", shoppingDaysUntil(day))
+	return b.expression(g, shoppingDaysUntil(day), func(days int32, longer bool) string {
+		test := " > 0"
+		if longer {
+			test = " == 0"
+		}
+		return "orders." + window{day - days, day}.filter() + ".count()" + test
+	})
 }
 
 // shoppingDaysUntil returns an expression for the number of a customer's shopping days up to the
 // end of a day.
 func shoppingDaysUntil(day int32) string {
-	return fmt.Sprintf("shopping_days_until(%q)", behavior.FormatDate(day))
+	return "orders." + window{0, day}.filter() + ".days()"
 }
 
 // audience returns a rule for an audience whose members are in the group at any time.
 func (b *bands) audience(g *group) string {
-	return b.expression(g, "since(purchase)", "days(%d)", "shopping_days")
+	return b.expression(g, "shopping_days", func(days int32, longer bool) string {
+		if longer {
+			return fmt.Sprintf("since(purchase) > days(%d)", days)
+		}
+		return fmt.Sprintf("since(purchase) <= days(%d)", days)
+	})
 }
 
-func (b *bands) expression(g *group, recency, days, frequency string) string {
+// expression returns the conditions of a group. frequency is the number of shopping days. away
+// returns a condition that the last order is longer ago than some days, or is not.
+func (b *bands) expression(g *group, frequency string, away func(days int32, longer bool) string) string {
 	var parts []string
 	if first := g.recency[0]; first > 0 {
-		parts = append(parts, fmt.Sprintf("%s > "+days, recency, b.recency[first-1]))
+		parts = append(parts, away(int32(b.recency[first-1]), true))
 	}
 	if last := g.recency[1]; last < bandsOfGrid-1 {
-		parts = append(parts, fmt.Sprintf("%s <= "+days, recency, b.recency[last]))
+		parts = append(parts, away(int32(b.recency[last]), false))
 	}
 	first, last := g.frequency[0], g.frequency[1]
 	switch {

@@ -15,6 +15,8 @@ type rulesOptions struct {
 	earliest string
 	missing  []string
 	timezone bool
+	// addCustom and removeCustom are names of custom events.
+	addCustom, removeCustom []string
 }
 
 func newRulesCommand(app *cli.App) *cobra.Command {
@@ -32,6 +34,7 @@ offsets of the node differ from the rules. --update-timezone changes the rules t
 offsets.`,
 		Example: `  footfall cluster rules
   footfall cluster rules --update-timezone
+  footfall cluster rules --add-custom "Email Opened"
   footfall cluster rules --earliest-date 2005-01-01 --missing-ids nan,none,unknown`,
 		Args: cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -41,6 +44,8 @@ offsets.`,
 	f := cmd.Flags()
 	f.StringVar(&opts.earliest, "earliest-date", "", "refuse events before this date")
 	f.StringSliceVar(&opts.missing, "missing-ids", nil, `text that stands for a missing ID, separated by commas; "" for none`)
+	f.StringArrayVar(&opts.addCustom, "add-custom", nil, "accept custom events with this `NAME`; may be repeated")
+	f.StringArrayVar(&opts.removeCustom, "remove-custom", nil, "refuse custom events with this `NAME` from now on; may be repeated")
 	f.BoolVar(&opts.timezone, "update-timezone", false, "use the node's time zone data for days that have not ended")
 	return cmd
 }
@@ -50,7 +55,7 @@ func runRules(cmd *cobra.Command, app *cli.App, opts *rulesOptions) error {
 	if err != nil {
 		return err
 	}
-	request := &footfallv1.SetRulesRequest{UpdateTimezone: opts.timezone}
+	request := &footfallv1.SetRulesRequest{UpdateTimezone: opts.timezone, AddCustom: opts.addCustom, RemoveCustom: opts.removeCustom}
 	if cmd.Flags().Changed("earliest-date") {
 		request.EarliestDate = &opts.earliest
 	}
@@ -58,7 +63,7 @@ func runRules(cmd *cobra.Command, app *cli.App, opts *rulesOptions) error {
 		request.MissingIds, request.SetMissingIds = opts.missing, true
 	}
 	var rules *footfallv1.EventRules
-	if request.EarliestDate != nil || request.GetSetMissingIds() || opts.timezone {
+	if request.EarliestDate != nil || request.GetSetMissingIds() || opts.timezone || len(opts.addCustom)+len(opts.removeCustom) > 0 {
 		rules, err = c.SetRules(cmd.Context(), request)
 	} else {
 		rules, err = c.GetRules(cmd.Context(), &footfallv1.GetRulesRequest{})
@@ -77,7 +82,8 @@ func printRules(app *cli.App, r *footfallv1.EventRules) error {
 	if day := r.GetTimezoneDiffersFrom(); day != "" {
 		zone += fmt.Sprintf("; from %s on, the time zone data of this node differ: update all nodes, then use --update-timezone", day)
 	}
-	_, err := fmt.Fprintf(app.Out, "earliest date  %s\nmissing IDs    %s\ntime zone      %s\n",
-		cmp.Or(r.GetEarliestDate(), "none"), cmp.Or(strings.Join(r.GetMissingIds(), ", "), "none"), zone)
+	_, err := fmt.Fprintf(app.Out, "earliest date  %s\nmissing IDs    %s\ncustom events  %s\ntime zone      %s\n",
+		cmp.Or(r.GetEarliestDate(), "none"), cmp.Or(strings.Join(r.GetMissingIds(), ", "), "none"),
+		cmp.Or(strings.Join(r.GetCustomNames(), ", "), "none"), zone)
 	return err
 }

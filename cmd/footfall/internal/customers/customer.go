@@ -31,6 +31,8 @@ type showOptions struct {
 	waitFor    string
 	explain    string
 	history    bool
+	orders     bool
+	page       string
 	allowStale bool
 	limit      uint32
 }
@@ -42,6 +44,7 @@ func NewShowCommand(app *cli.App) *cobra.Command {
 		Use:   "customer ID",
 		Short: "Show the behaviour, scores and lifetime totals of one customer",
 		Example: `  footfall customer 900
+  footfall customer 900 --orders                 # every order with its products, newest first
   footfall customer 900 --history                # its events, and the state after each
   footfall customer 900 --explain churn_risk     # how much each feature contributes to that score
   footfall customer 900 --at 2026-10-30          # as of the end of that day, with later corrections
@@ -57,14 +60,22 @@ func NewShowCommand(app *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&opts.explain, "explain", "", "show how much each feature contributes to the score of this `MODEL`")
 	cmd.Flags().BoolVar(&opts.allowStale, "allow-stale", false, "accept an answer from a node that may no longer own the customer; the output says how stale it may be")
 	cmd.Flags().BoolVar(&opts.history, "history", false, "list the events of the customer with the state after each")
-	cmd.Flags().Uint32Var(&opts.limit, "limit", 100, "with --history: maximum number of events, newest first")
+	cmd.Flags().BoolVar(&opts.orders, "orders", false, "list the orders of the customer with their products")
+	cmd.Flags().StringVar(&opts.page, "page", "", "with --orders: continue at this `PAGE`, which the previous output names")
+	cmd.Flags().Uint32Var(&opts.limit, "limit", 100, "with --history or --orders: maximum number of events or orders, newest first")
 	cmd.AddCommand(newExportCommand(app))
 	return cmd
 }
 
 func runShow(ctx context.Context, app *cli.App, opts *showOptions, args []string) error {
-	if opts.history && (opts.at != "" || opts.waitFor != "" || opts.explain != "" || opts.allowStale) {
+	profile := opts.at != "" || opts.waitFor != "" || opts.explain != "" || opts.allowStale
+	switch {
+	case opts.history && profile:
 		return cli.Usagef("--history cannot be combined with --at, --wait-for, --explain or --allow-stale")
+	case opts.orders && (profile || opts.history):
+		return cli.Usagef("--orders cannot be combined with --history, --at, --wait-for, --explain or --allow-stale")
+	case opts.page != "" && !opts.orders:
+		return cli.Usagef("--page needs --orders")
 	}
 	c, err := app.Dial()
 	if err != nil {
@@ -77,6 +88,9 @@ func runShow(ctx context.Context, app *cli.App, opts *showOptions, args []string
 	loc := format.Timezone(cluster)
 	if opts.history {
 		return printHistory(ctx, app, c, args[0], opts.limit, loc)
+	}
+	if opts.orders {
+		return printOrders(ctx, app, c, &footfallv1.ListOrdersRequest{CustomerId: args[0], Limit: opts.limit, Page: opts.page}, cluster)
 	}
 	req := &footfallv1.GetCustomerRequest{CustomerId: args[0], WaitFor: opts.waitFor, Explain: opts.explain, AllowStale: opts.allowStale, Forecast: true}
 	if opts.at != "" {
@@ -104,8 +118,9 @@ const maxHistory = 10_000
 
 // customerExport holds all data that Footfall stores about one customer.
 type customerExport struct {
-	State   json.RawMessage `json:"state"`
-	History json.RawMessage `json:"history"`
+	State   json.RawMessage   `json:"state"`
+	Orders  []json.RawMessage `json:"orders"`
+	History json.RawMessage   `json:"history"`
 }
 
 func newExportCommand(app *cli.App) *cobra.Command {
@@ -113,7 +128,8 @@ func newExportCommand(app *cli.App) *cobra.Command {
 		Use:   "export ID",
 		Short: "Export all data about one customer as JSON",
 		Long: `Export all data about one customer as JSON, for example to answer a request for access to personal
-data. It has the current state, and the events that are still in the log with the state after each.`,
+data. It has the current state, all orders, and the events that are still in the log with the state
+after each.`,
 		Example: "  footfall customer export 900 > customer-900.json",
 		Args:    cli.ExactArgs("the customer ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -142,6 +158,9 @@ func runExport(ctx context.Context, app *cli.App, args []string) error {
 	if e.State, err = format.JSON(state); err != nil {
 		return err
 	}
+	if e.Orders, err = exportOrders(ctx, c, args[0]); err != nil {
+		return err
+	}
 	if e.History, err = format.JSON(events); err != nil {
 		return err
 	}
@@ -161,18 +180,11 @@ func parseAt(s string, loc *time.Location) (time.Time, error) {
 
 // featureText describes the features that the table shows. The JSON output has all features.
 var featureText = map[string]func(v float64, currency string) string{
-	"recency_days":  func(v float64, _ string) string { return markCapped(v, 84, "days since the last purchase") },
 	"visit_days_7":  func(float64, string) string { return "shopping days in the last 7 days" },
 	"visit_days_28": func(float64, string) string { return "shopping days in the last 28 days" },
 	"visit_days_84": func(float64, string) string { return "shopping days in the last 84 days" },
 	"log_spend_28":  func(v float64, c string) string { return spendText(v, c) + " spent in the last 28 days" },
 	"log_spend_84":  func(v float64, c string) string { return spendText(v, c) + " spent in the last 84 days" },
-	"gap_ewma": func(v float64, _ string) string {
-		return markCapped(v, 84, "days between shopping days, on average")
-	},
-	"overdue": func(v float64, _ string) string {
-		return markCapped(v, 20, "time since the last purchase, in average gaps")
-	},
 	"departments_28": func(float64, string) string {
 		return "departments in the last 28 days"
 	},
@@ -243,17 +255,20 @@ func printCustomer(app *cli.App, c *footfallv1.Customer, loc *time.Location, cur
 
 	fmt.Fprintf(app.Out, "\n%s\n", bold("Behaviour"))
 	t := format.NewTable("feature", ">value", "meaning")
+	if r := c.GetRhythm(); r != nil {
+		t.AppendRow(table.Row{"recency_days", format.Value(r.GetRecencyDays()), "days since the last purchase"})
+		if r.GetUsualGap() > 0 {
+			t.AppendRow(table.Row{"usual_gap", format.Value(r.GetUsualGap()), "usual days between two shopping days"})
+			t.AppendRow(table.Row{"overdue", format.Value(r.GetOverdue()), "time since the last purchase, in usual gaps"})
+		}
+	}
 	for _, name := range behavior.FeatureNames {
 		v, ok := c.GetFeatures()[name]
 		explain := featureText[name]
 		if !ok || explain == nil || v == 0 && strings.HasPrefix(name, "campaign") || v == 0 && strings.HasPrefix(name, "redemption") {
 			continue
 		}
-		meaning := explain(v, currency)
-		if name == "gap_ewma" && c.GetLifetime().GetShoppingDays() < 2 {
-			meaning += " (assumed until the second one)"
-		}
-		t.AppendRow(table.Row{name, format.Value(v), meaning})
+		t.AppendRow(table.Row{name, format.Value(v), explain(v, currency)})
 	}
 	if err := app.PrintTable(t); err != nil {
 		return err
@@ -291,15 +306,25 @@ func printCustomer(app *cli.App, c *footfallv1.Customer, loc *time.Location, cur
 		}
 		fmt.Fprintf(app.Out, "%s %s\n", bold("Consent "), strings.Join(parts, ", "))
 	}
+	if cart := c.GetCart(); len(cart) > 0 {
+		parts := make([]string, len(cart))
+		for i, item := range cart {
+			parts[i] = format.Value(item.GetQuantity()) + " × " + item.GetProductId()
+		}
+		fmt.Fprintf(app.Out, "%s %s\n", bold("Cart    "), strings.Join(parts, ", "))
+	}
 	return printBusyDays(app, c, currency)
 }
 
-// printBusyDays prints the days with so many orders that only their sums are kept.
+// printBusyDays explains a shared ID, and prints its recent days with hundreds of orders.
 func printBusyDays(app *cli.App, c *footfallv1.Customer, currency string) error {
+	if !c.GetShared() {
+		return nil
+	}
+	fmt.Fprintf(app.Out, "\n%s  more than %d orders on a day: its orders count as sales, but it has no scores and no audiences\n", text.Bold.Sprint("Shared ID"), behavior.SharedOrders)
 	if len(c.GetBusyDays()) == 0 {
 		return nil
 	}
-	fmt.Fprintf(app.Out, "\n%s  their orders can't be corrected; many people may use this ID\n", text.Bold.Sprint("Busy days"))
 	t := format.NewTable("date", ">orders", ">"+cmp.Or(currency, "spend"))
 	for _, d := range c.GetBusyDays() {
 		t.AppendRow(table.Row{d.GetDate(), d.GetOrders(), d.GetSpend()})
@@ -359,7 +384,6 @@ func printLifetime(app *cli.App, l *footfallv1.Lifetime, currency string) {
 		{l.GetCartRemoves(), "cart removal"},
 		{l.GetCampaignsReceived(), "received campaign"},
 		{l.GetCouponsRedeemed(), "redeemed coupon"},
-		{l.GetTooLate(), "late event"},
 	} {
 		if part.n > 0 {
 			parts = append(parts, format.Plural(int(part.n), part.noun))
@@ -368,5 +392,8 @@ func printLifetime(app *cli.App, l *footfallv1.Lifetime, currency string) {
 	fmt.Fprintf(app.Out, "\n%s %s\n", text.Bold.Sprint("Lifetime"), strings.Join(parts, ", "))
 	if l.GetFirstShoppingDay() != "" {
 		fmt.Fprintf(app.Out, "         %s %s spent, %s saved, from %s to %s\n", l.GetSpend(), currency, l.GetDiscount(), l.GetFirstShoppingDay(), l.GetLastShoppingDay())
+	}
+	if held := l.GetHeld(); !isZero(held) {
+		fmt.Fprintf(app.Out, "         %s %s of refunds are held: they fit no order\n", held, currency)
 	}
 }

@@ -218,7 +218,6 @@ func describeOutcomes(outcomes map[string]int64) string {
 		{"new", []behavior.Outcome{behavior.Applied, behavior.Held, behavior.Redirected}},
 		{"known before", []behavior.Outcome{behavior.Repeated}},
 		{"corrected", []behavior.Outcome{behavior.Corrected}},
-		{"too late to correct an old order", []behavior.Outcome{behavior.TooLate}},
 	} {
 		n := int64(0)
 		for _, o := range x.outcomes {

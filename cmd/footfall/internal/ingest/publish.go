@@ -46,7 +46,7 @@ there, the event IDs protect against duplicates.
 
 With --wait the node responds once it has applied the events, and the command lists every other
 outcome: repeated (a duplicate), corrected (it replaces an earlier version), held (its order has not
-come yet), too_late (its order is too old to change), early (its day has not come yet), refused, or
+come yet), early (its day has not come yet), refused, or
 accepted (the result was not known in time). The guide has all outcomes: docs/reference/events.md.
 
 With --broker the command publishes to RabbitMQ, without a node. Set --shards to write to the stream

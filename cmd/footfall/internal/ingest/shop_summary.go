@@ -43,7 +43,7 @@ const (
 	whereLeaving = `"` + leavingAudience + `" in audiences`
 	// withValues is true for all of them. It names variables so that the response includes their
 	// values.
-	withValues = "gap_ewma > 0 && since(purchase) > days(0) && return_28 < 1"
+	withValues = "usual_gap > 0 && since(purchase) > days(0) && return_28 < 1"
 	// leavingOrder sorts the list by recent spend, which matters more than lifetime spend.
 	leavingOrder = "spend_84"
 )
@@ -79,7 +79,7 @@ func SummarizeShop(ctx context.Context, app *cli.App, c *client.Client) (*ShopSu
 func whyLeaving(c *footfallv1.ListedCustomer) string {
 	v := c.GetValues()
 	return fmt.Sprintf("usually buys every %s, last order %.0f days ago; %.0f%% chance to come back within 4 weeks",
-		format.Days(v["gap_ewma"]), math.Floor(v["since(purchase)"]), v["return_28"]*100)
+		format.Days(v["usual_gap"]), math.Floor(v["since(purchase)"]), v["return_28"]*100)
 }
 
 // PrintShop prints the customers who are about to leave. s may be nil.

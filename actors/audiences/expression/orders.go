@@ -1,0 +1,301 @@
+package expression
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/parser"
+
+	"footfall/behavior"
+)
+
+// A chain begins with orders or custom("NAME"), continues with filters, and ends with an aggregate:
+//
+//	orders.product("sku-1").within(days(365)).spend()
+
+var (
+	orderFilters     = []string{"product", "department", "store", "channel", "within", "between"}
+	orderAggregates  = []string{"count", "days", "quantity", "spend", "since_first", "since_last"}
+	customFilters    = []string{"within"}
+	customAggregates = []string{"count", "sum", "since_last"}
+)
+
+// chainOf returns the beginning and the calls of a chain; nil if the expression is none.
+func chainOf(e ast.Expr) (source ast.Expr, steps []ast.Expr) {
+	for e.Kind() == ast.CallKind && e.AsCall().IsMemberFunction() {
+		steps, e = append(steps, e), e.AsCall().Target()
+	}
+	if e.Kind() == ast.IdentKind && e.AsIdent() == "orders" || e.Kind() == ast.CallKind && e.AsCall().FunctionName() == "custom" {
+		slices.Reverse(steps)
+		return e, steps
+	}
+	return nil, nil
+}
+
+// filter selects orders and their lines, or custom events.
+type filter struct {
+	// The lists have the allowed values, sorted; nil allows all.
+	products, departments, stores, channels []string
+	// window is the maximum age in milliseconds; infinite for any age.
+	window float64
+	// from and to are the first and the last day.
+	from, to int32
+}
+
+// chain compiles a chain.
+func (c *compiler) chain(e, source ast.Expr, steps []ast.Expr) (*node, error) {
+	n := c.node(e, number)
+	isOrders := source.Kind() == ast.IdentKind
+	filters, aggregates := customFilters, customAggregates
+	if isOrders {
+		filters, aggregates = orderFilters, orderAggregates
+	}
+	q := &filter{window: math.Inf(1), from: math.MinInt32, to: math.MaxInt32}
+	var used []string
+	for i, step := range steps {
+		switch name := step.AsCall().FunctionName(); {
+		case slices.Contains(used, name):
+			return nil, c.errorAt(n, `%s() is given twice; for several values write a list, such as product(["a", "b"])`, name)
+		case slices.Contains(filters, name):
+			if err := c.addFilter(q, n, name, step.AsCall().Args()); err != nil {
+				return nil, err
+			}
+			used = append(used, name)
+		case !slices.Contains(aggregates, name):
+			return nil, c.errorAt(n, "there is no %s() here; the filters are %s, and the aggregates %s", name, strings.Join(filters, ", "), strings.Join(aggregates, ", "))
+		case i < len(steps)-1 || len(step.AsCall().Args()) > 0:
+			return nil, c.errorAt(n, "%s() takes no arguments, and must come last", name)
+		default:
+			n.name, _ = parser.Unparse(e, c.info, parser.WrapOnColumn(maxLength)) // it was parsed
+			if isOrders {
+				c.aggregateOrders(n, q, name)
+				return n, nil
+			}
+			return n, c.aggregateCustom(n, q, name, source.AsCall().Args())
+		}
+	}
+	return nil, c.errorAt(n, "%s needs an aggregate at its end: %s()", n, strings.Join(aggregates, "(), "))
+}
+
+// addFilter adds a call such as product("a") to a filter.
+func (c *compiler) addFilter(q *filter, n *node, name string, args []ast.Expr) (err error) {
+	if len(args) == 1 && args[0].Kind() == ast.ListKind && name != "within" && name != "between" {
+		args = args[0].AsList().Elements()
+	} else if len(args) != 1 && name != "between" || len(args) != 2 && name == "between" {
+		args = nil
+	}
+	values := make([]*node, len(args))
+	for i, a := range args {
+		if values[i], err = c.build(a); err != nil {
+			return err
+		}
+	}
+	are := func(typ kind) bool {
+		return len(values) > 0 && !slices.ContainsFunc(values, func(v *node) bool { return !v.constant || v.typ != typ })
+	}
+	switch name {
+	case "within":
+		if !are(duration) || values[0].value <= 0 {
+			return c.errorAt(n, "within() needs a positive duration, such as within(days(365))")
+		}
+		q.window = values[0].value
+	case "between":
+		if !are(text) {
+			return c.errorAt(n, `between() needs two dates, such as between("2026-01-01", "2026-06-30")`)
+		}
+		return c.setDays(q, values[0], values[1])
+	default:
+		if !are(text) {
+			return c.errorAt(n, `%s() needs a text in quotes or a list of texts, such as %[1]s("7") or %[1]s(["7", "8"])`, name)
+		}
+		list := map[string]*[]string{"product": &q.products, "department": &q.departments, "store": &q.stores, "channel": &q.channels}[name]
+		for _, v := range values {
+			s, _ := v.text(nil)
+			*list = append(*list, s)
+		}
+		slices.Sort(*list)
+	}
+	return nil
+}
+
+func (c *compiler) setDays(q *filter, from, to *node) (err error) {
+	if q.from, err = c.date(from); err != nil {
+		return err
+	}
+	if q.to, err = c.date(to); err == nil && q.to < q.from {
+		return c.errorAt(to, "%s is before %s; write the earlier date first", to, from)
+	}
+	return err
+}
+
+// sums are the aggregates of the orders or custom events that pass a filter.
+type sums struct {
+	count, days     int
+	quantity, spend int64
+	value           float64
+	// first and last are Unix milliseconds.
+	first, last int64
+}
+
+func (s *sums) add(at int64) {
+	if s.count++; s.count == 1 {
+		s.first, s.last = at, at
+	}
+	s.first, s.last = min(s.first, at), max(s.last, at)
+}
+
+// aggregateOrders lets a node compute an aggregate of the customer's orders. It is missing for a
+// shared ID, which is no person.
+func (c *compiler) aggregateOrders(n *node, q *filter, aggregate string) {
+	c.aggregate(n, q, aggregate, History, func(f *Facts) (sums, bool) {
+		if f.source.Record.Shared() {
+			return sums{}, false
+		}
+		return f.sumOrders(q, aggregate), true
+	})
+}
+
+// aggregateCustom lets a node compute an aggregate of custom events. It refuses rules that need more
+// events than a record keeps. A sum is missing if the record may lack some of its events.
+func (c *compiler) aggregateCustom(n *node, q *filter, aggregate string, args []ast.Expr) error {
+	var name string
+	if len(args) == 1 && args[0].Kind() == ast.LiteralKind {
+		name, _ = args[0].AsLiteral().Value().(string)
+	}
+	const kept = behavior.CustomDays * dayMillis
+	switch {
+	case name == "":
+		return c.errorAt(n, `custom() needs the name of an event in quotes, such as custom("Email Opened")`)
+	case math.IsInf(q.window, 1) && aggregate == "since_last":
+		q.window = kept
+	case q.window > kept:
+		return c.errorAt(n, "custom events are kept for %d days; write a filter such as within(days(%[1]d))", behavior.CustomDays)
+	}
+	c.aggregate(n, q, aggregate, 0, func(f *Facts) (s sums, ok bool) {
+		for at, value := range f.source.Record.Custom(name) {
+			if float64(f.At-at) < q.window {
+				s.add(at)
+				s.value += value
+			}
+		}
+		return s, aggregate != "sum" || s.count < behavior.MaxCustom
+	})
+	switch aggregate {
+	case "count":
+		n.span.to = behavior.MaxCustom
+	case "sum":
+		n.span.from = math.Inf(-1)
+	}
+	return nil
+}
+
+// aggregate lets a node select one of the sums.
+func (c *compiler) aggregate(n *node, q *filter, aggregate string, needs Needs, sum func(*Facts) (sums, bool)) {
+	var pick func(f *Facts, s *sums) float64
+	n.span, n.whole = span{0, math.Inf(1)}, true
+	show := func(f *Facts) (Value, bool) { return shownNumber(n.number(f)) }
+	since := func(at func(*sums) int64, never float64) {
+		n.typ, n.slope, show = duration, 1, n.showDays
+		pick = func(f *Facts, s *sums) float64 {
+			if s.count == 0 {
+				return never
+			}
+			return float64(f.At - at(s))
+		}
+	}
+	switch aggregate {
+	case "count":
+		pick = func(_ *Facts, s *sums) float64 { return float64(s.count) }
+	case "days":
+		pick = func(_ *Facts, s *sums) float64 { return float64(s.days) }
+	case "quantity":
+		n.whole, pick = false, func(_ *Facts, s *sums) float64 { return float64(s.quantity) / 1000 }
+	case "spend":
+		n.whole, pick = false, func(_ *Facts, s *sums) float64 { return money(s.spend) }
+		if q.selectsLines() { // a line may be negative
+			n.span.from = math.Inf(-1)
+		}
+	case "sum":
+		n.whole, pick = false, func(_ *Facts, s *sums) float64 { return s.value }
+	case "since_first":
+		since(func(s *sums) int64 { return s.first }, math.NaN())
+	default:
+		since(func(s *sums) int64 { return s.last }, math.Inf(1))
+	}
+	n.number = func(f *Facts) float64 {
+		s, ok := sum(f)
+		if !ok {
+			return math.NaN()
+		}
+		return pick(f, &s)
+	}
+	c.read(n.name, needs, false, show)
+	if math.IsInf(q.window, 1) {
+		return
+	}
+	// The aggregate changes when its oldest event leaves the window.
+	age := func(f *Facts) float64 {
+		if s, _ := sum(f); s.count > 0 {
+			return float64(f.At - s.first)
+		}
+		return math.NaN()
+	}
+	c.moments = append(c.moments, moment{age, func(*Facts) float64 { return q.window }, operators.Less, 1})
+}
+
+func (q *filter) selectsLines() bool { return q.products != nil || q.departments != nil }
+
+// allows reports whether a value is in a sorted list. nil allows all values.
+func allows(list []string, value string) bool {
+	if len(list) <= 1 {
+		return list == nil || list[0] == value
+	}
+	_, ok := slices.BinarySearch(list, value)
+	return ok
+}
+
+// sumOrders adds up the orders that count and pass a filter. With a filter for lines, it only adds
+// up those lines, and leaves out the fully refunded ones.
+func (f *Facts) sumOrders(q *filter, aggregate string) (s sums) {
+	if !f.haveOrders {
+		f.orders, f.haveOrders = f.source.Orders(f.orders[:0]), true
+	}
+	f.days = f.days[:0]
+	for i := range f.orders {
+		o := &f.orders[i]
+		if !o.Counts() || o.Day < q.from || o.Day > q.to || float64(f.At-o.Time) >= q.window || !allows(q.stores, o.Store) || !allows(q.channels, o.Channel) {
+			continue
+		}
+		spend, found := o.Paid-o.Repaid, true
+		if q.selectsLines() || aggregate == "quantity" {
+			spend, found = f.sumLines(q, o, &s)
+		}
+		if found {
+			s.add(o.Time)
+			s.spend += spend
+			f.days = append(f.days, o.Day)
+		}
+	}
+	if aggregate == "days" {
+		slices.Sort(f.days)
+		s.days = len(slices.Compact(f.days))
+	}
+	return s
+}
+
+// sumLines adds the quantities of the lines that pass a filter to s, and returns their spend. A line
+// without a quantity counts as one piece.
+func (f *Facts) sumLines(q *filter, o *behavior.Order, s *sums) (spend int64, found bool) {
+	f.lines = o.Lines(f.lines)
+	for i := range f.lines {
+		if l := &f.lines[i]; allows(q.products, l.ProductID) && allows(q.departments, l.Department) && l.Counts() {
+			spend, found = spend+l.Amount-l.Repaid, true
+			s.quantity += cmp.Or(l.Quantity, 1000) - l.Returned
+		}
+	}
+	return spend, found
+}

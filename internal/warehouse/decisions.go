@@ -1,0 +1,157 @@
+package warehouse
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"footfall/behavior"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// addNewOrder adds the rows of an applied purchase that has changed nothing else.
+func (r *Rows) addNewOrder(row *Event, ev *footfallv1.Event) error {
+	if err := behavior.Flatten(ev, &r.event); err != nil {
+		return fmt.Errorf("the order at %d.%d: %w", row.LogOffset, row.LogIndex, err)
+	}
+	first, o := len(r.Lines), r.event.NewOrder()
+	r.addOrder(row, &o, 0)
+	for i := first; i < len(r.Lines); i++ {
+		r.sold = append(r.sold, int32(i))
+	}
+	return nil
+}
+
+// addChanges adds the rows of the changes that an event has made.
+func (r *Rows) addChanges(row *Event, changes *behavior.Changes) error {
+	decoded, err := behavior.DecodeChanges(changes.Orders)
+	if err != nil {
+		return fmt.Errorf("the event at %d.%d: %w", row.LogOffset, row.LogIndex, err)
+	}
+	withdraw := func(kind behavior.Kind, id string) {
+		r.Withdrawals = append(r.Withdrawals, Withdrawal{row.CustomerID, kind.String(), id, row.Written, row.Shard, row.LogOffset, row.LogIndex})
+	}
+	ordinal := int32(0)
+	for i := range decoded {
+		c, o := &decoded[i], &decoded[i].Order
+		if c.Withdraws {
+			withdraw(c.Kind, o.EventID)
+		}
+		switch {
+		case !c.Adds:
+		case c.Kind == behavior.Purchase:
+			r.addOrder(row, o, ordinal)
+			ordinal++
+		default:
+			r.Refunds = append(r.Refunds, Refund{
+				row.CustomerID, time.UnixMilli(o.Time).UTC(), o.EventID, nullIfEmpty(o.Number), o.Paid, o.Paid - o.Repaid, row.Shard, row.LogOffset, row.LogIndex,
+			})
+		}
+	}
+	if changes.Renamed {
+		withdraw(behavior.Identify, "")
+	}
+	if changes.Name != "" && changes.Name != row.CustomerID {
+		r.VisibleIDs = append(r.VisibleIDs, VisibleID{row.CustomerID, changes.Name, row.Written, row.Shard, row.LogOffset, row.LogIndex})
+	}
+	return nil
+}
+
+func (r *Rows) addOrder(row *Event, o *behavior.Order, ordinal int32) {
+	r.lines = o.Lines(r.lines)
+	order := Order{
+		CustomerID: row.CustomerID, Time: time.UnixMilli(o.Time).UTC(), EventID: o.EventID, OrderID: nullIfEmpty(o.Number),
+		StoreID: nullIfEmpty(o.Store), Channel: nullIfEmpty(o.Channel), Currency: r.Currency, Lines: int32(len(r.lines)),
+		Amount: o.Paid, Discount: o.Discount, Shipping: o.Shipping, Tax: o.Tax, Repaid: o.Repaid, Counts: o.Counts(),
+		Shard: row.Shard, LogOffset: row.LogOffset, LogIndex: row.LogIndex, Ordinal: ordinal,
+	}
+	for i, l := range r.lines {
+		order.NetSales += l.Amount - l.Repaid
+		r.Lines = append(r.Lines, OrderLine{
+			CustomerID: row.CustomerID, Time: order.Time, Line: int32(i), ProductID: l.ProductID, Department: l.Department,
+			Quantity: l.Quantity, Amount: l.Amount, Discount: l.Discount, Repaid: l.Repaid,
+			Shard: row.Shard, LogOffset: row.LogOffset, LogIndex: row.LogIndex, Ordinal: ordinal,
+		})
+	}
+	r.Orders = append(r.Orders, order)
+}
+
+// Withdrawn tells the rows of orders, refunds and visible_ids that no longer hold, as the views do.
+type Withdrawn map[uint64]messages.Position
+
+func withdrawnKey(customer, kind, event string) uint64 {
+	var d xxhash.Digest
+	d.Reset()
+	for _, s := range [...]string{customer, "\n", kind, "\n", event} {
+		_, _ = d.WriteString(s) // never fails
+	}
+	return d.Sum64()
+}
+
+// ReadWithdrawn reads files of the table withdrawals.
+func ReadWithdrawn(ctx context.Context, w *Warehouse, files []File) (Withdrawn, error) {
+	all := Withdrawn{}
+	for _, f := range files {
+		err := Read(ctx, w, f, nil, func(rows []Withdrawal) error {
+			for i := range rows {
+				r := &rows[i]
+				key, at := withdrawnKey(r.CustomerID, r.Kind, r.EventID), messages.Position{Offset: uint64(r.LogOffset), Index: uint32(r.LogIndex)}
+				if all[key].Before(at) {
+					all[key] = at
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// Has reports whether the row at a position was withdrawn.
+func (w Withdrawn) Has(customer string, kind behavior.Kind, event string, offset int64, index int32) bool {
+	return len(w) > 0 && messages.Position{Offset: uint64(offset), Index: uint32(index)}.Before(w[withdrawnKey(customer, kind.String(), event)])
+}
+
+// Message returns a purchase that reports the order without its refunds. lines are its rows of
+// order_lines, in order.
+func (o *Order) Message(lines []OrderLine) (*footfallv1.Event, error) {
+	if int(o.Lines) != len(lines) {
+		return nil, fmt.Errorf("the order at %d.%d has %d lines, but order_lines has %d", o.LogOffset, o.LogIndex, o.Lines, len(lines))
+	}
+	return &footfallv1.Event{
+		EventId: o.EventID, CustomerId: o.CustomerID, Time: timestamppb.New(o.Time),
+		Kind: &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{
+			BasketId: text(o.OrderID), StoreId: text(o.StoreID), Channel: text(o.Channel),
+			Shipping: messages.FormatMoney(o.Shipping), Tax: messages.FormatMoney(o.Tax), Lines: messageLines(lines),
+		}},
+	}, nil
+}
+
+// Message returns an event that reports the refund without its lines.
+func (r *Refund) Message() *footfallv1.Event {
+	return &footfallv1.Event{
+		EventId: r.EventID, CustomerId: r.CustomerID, Time: timestamppb.New(r.Time),
+		Kind: &footfallv1.Event_Refund{Refund: &footfallv1.Refund{BasketId: text(r.OrderID), Amount: messages.FormatMoney(r.Amount)}},
+	}
+}
+
+func messageLines(rows []OrderLine) []*footfallv1.Line {
+	lines := make([]*footfallv1.Line, len(rows))
+	for i := range rows {
+		l := &rows[i]
+		lines[i] = &footfallv1.Line{
+			ProductId: l.ProductID, Department: l.Department,
+			Quantity: uint32(l.Quantity / 1000), QuantityThousandths: uint32(l.Quantity % 1000), Amount: messages.FormatMoney(l.Amount),
+		}
+		if l.Discount != 0 {
+			lines[i].Discount = messages.FormatMoney(l.Discount)
+		}
+	}
+	return lines
+}
