@@ -86,11 +86,16 @@ linters:
           files: ["${config-path}/internal/backup/**", "!$test"]
           deny: *ours
           allow: [footfall/actors, footfall/behavior, footfall/internal/backup, footfall/messages, footfall/store]
+        cents:
+          list-mode: lax
+          files: ["${config-path}/internal/cents/**", "!$test"]
+          deny: *ours
+          allow: [footfall/behavior, footfall/messages]
         datasets:
           list-mode: lax
           files: ["${config-path}/internal/datasets/**", "!$test"]
           deny: *ours
-          allow: [footfall/behavior, footfall/client, footfall/internal/datasets, footfall/messages]
+          allow: [footfall/actors/fold, footfall/behavior, footfall/client, footfall/internal/cents, footfall/internal/datasets, footfall/messages]
         delivery:
           list-mode: lax
           files: ["${config-path}/internal/delivery/**", "!$test"]
@@ -110,7 +115,7 @@ linters:
           list-mode: lax
           files: ["${config-path}/internal/trackers/**", "!$test"]
           deny: *ours
-          allow: [footfall/internal/trackers, footfall/messages, footfall/store$]
+          allow: [footfall/internal/cents, footfall/internal/trackers, footfall/messages, footfall/store$]
         warehouse:
           list-mode: lax
           files: ["${config-path}/internal/warehouse/**", "!$test", "!**/warehousetest/**"]

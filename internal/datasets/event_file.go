@@ -16,7 +16,7 @@ import (
 )
 
 // fileVersion must increase whenever the conversion produces different events.
-const fileVersion = 2
+const fileVersion = 4
 
 // openFile opens a file of events in any form that [eventfile.Rows] reads. The events need not be
 // sorted. It skips and reports invalid rows, and replaces the producer and sequence of each event.

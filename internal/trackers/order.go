@@ -2,9 +2,9 @@ package trackers
 
 import (
 	"cmp"
-	"math/bits"
 	"strconv"
 
+	"footfall/internal/cents"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -16,8 +16,8 @@ type order struct {
 	// valid only if known is set.
 	paid  int64
 	known bool
-	// discount is the order-level discount. extra is tax plus shipping.
-	discount, extra int64
+	// discount is the order-level discount. tax is 0 if the prices include it.
+	discount, shipping, tax int64
 }
 
 // item is a line item of an order.
@@ -29,9 +29,9 @@ type item struct {
 	priced      bool
 }
 
-// readOrder reads an order. Shops disagree about whether subtotal is before the discount, and
-// whether revenue includes tax and shipping. So the product prices take precedence if a total
-// agrees with them.
+// readOrder reads an order. Shops disagree about whether subtotal is before the discount,
+// whether revenue includes tax and shipping, and whether prices include tax. So the product prices
+// take precedence if a total agrees with them.
 func readOrder(f *propertyValues, list []propertyValues) *order {
 	o := &order{items: make([]item, max(1, len(list)))}
 	sum, priced := int64(0), len(list) > 0
@@ -46,14 +46,14 @@ func readOrder(f *propertyValues, list []propertyValues) *order {
 		sum, priced = sum+it.cost, priced && it.priced
 	}
 	less, readable := parseAmount(f[discount])
-	taxes, _ := parseAmount(f[tax])
-	freight, _ := parseAmount(f[shipping])
-	o.discount, o.extra = magnitude(less), taxes+freight
-	cost := max(0, sum-o.discount)
-	for _, name := range []property{total, revenue} {
-		if v, ok := parseAmount(f[name]); ok && priced && v == cost+o.extra {
-			o.paid, o.known = cost, true
-		}
+	o.discount, o.shipping, o.tax = magnitude(less), parseCharge(f[shipping]), parseCharge(f[tax])
+	cost, charges := max(0, sum-o.discount), o.shipping+o.tax
+	equals := func(name property, want int64) bool {
+		v, ok := parseAmount(f[name])
+		return ok && v == want
+	}
+	if priced && (equals(total, cost+charges) || equals(revenue, cost+charges) || equals(total, cost+o.shipping) || equals(total, cost)) {
+		o.paid, o.known = cost, true
 	}
 	for _, name := range []property{subtotal, revenue} {
 		if !o.known {
@@ -61,10 +61,13 @@ func readOrder(f *propertyValues, list []propertyValues) *order {
 		}
 	}
 	if !o.known && priced && (readable || f[discount] == "") {
-		o.paid, o.known, o.discount = cost, true, min(o.discount, sum)
+		o.paid, o.known, o.discount = cost, true, min(o.discount, max(0, sum))
 	}
 	if v, ok := parseAmount(f[total]); !o.known && ok {
-		o.paid, o.known = v-o.extra, true
+		o.paid, o.known = v-charges, true
+	}
+	if o.known && equals(total, o.paid+o.shipping) {
+		o.tax = 0
 	}
 	if o.known {
 		o.fillMissingPrices(o.paid + o.discount - sum)
@@ -86,6 +89,12 @@ func parseAmount(s string) (v int64, ok bool) {
 	return v, ok
 }
 
+// parseCharge parses shipping or tax. Text such as "free" counts as 0.
+func parseCharge(s string) int64 {
+	v, _ := parseAmount(s)
+	return magnitude(v)
+}
+
 // fillMissingPrices spreads the rest of the order's amount over the products without a price.
 // Segment's Go SDK sends 0 for them.
 func (o *order) fillMissingPrices(rest int64) {
@@ -98,7 +107,7 @@ func (o *order) fillMissingPrices(rest int64) {
 	if rest <= 0 || !open {
 		return
 	}
-	for i, part := range spread(rest, weights) {
+	for i, part := range cents.Spread(rest, weights) {
 		o.items[i].cost += part
 	}
 }
@@ -138,7 +147,7 @@ func (o *order) applyDiscount(lines []*footfallv1.Line, sum int64) {
 	for i, it := range o.items {
 		costs[i] = it.cost
 	}
-	discounts, paid := spread(o.discount, costs), spread(o.paid, costs)
+	discounts, paid := cents.Spread(o.discount, costs), cents.Spread(o.paid, costs)
 	for i, line := range lines {
 		if o.paid == sum-o.discount {
 			paid[i] = costs[i] - discounts[i]
@@ -155,7 +164,11 @@ func (o *order) applyDiscount(lines []*footfallv1.Line, sum int64) {
 func (c *call) purchase(f *propertyValues, list []propertyValues) {
 	id := c.orderID(f)
 	c.lines = len(list)
-	c.event(id).Kind = &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{Currency: f[currency], Lines: readOrder(f, list).lines(f, list)}}
+	o := readOrder(f, list)
+	c.event(id).Kind = &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{
+		Currency: f[currency], Lines: o.lines(f, list), Shipping: optionalMoney(o.shipping), Tax: optionalMoney(o.tax),
+		StoreId: truncateName(messages.TrimFloatSuffix(f[storeID])), Channel: truncateName(f[channel]),
+	}}
 	if f[coupon] != "" {
 		c.event(id).Kind = &footfallv1.Event_CouponRedeemed{CouponRedeemed: &footfallv1.CouponRedeemed{CouponId: truncateName(f[coupon]), BasketId: id}}
 	}
@@ -166,28 +179,59 @@ func (c *call) orderID(f *propertyValues) string {
 	return cmp.Or(c.normalizeID(f[orderID]), c.callID)
 }
 
-// refund adds a refund. An order may have several, so each gets the ID of its call. A refund that
-// names only the order voids it.
+// refund adds a refund, whose amount includes shipping and tax. An order may have several, so each
+// gets the ID of its call. A refund that names only the order voids it.
 func (c *call) refund(f *propertyValues, list []propertyValues) {
 	o := readOrder(f, list)
-	if v, ok := parseAmount(f[total]); ok { // the product list may cover the whole order
-		o.paid, o.known = v-o.extra, true
-	}
-	if v, ok := parseAmount(f[refundAmount]); ok {
-		o.paid, o.known = v, true
-	}
 	r := &footfallv1.Refund{BasketId: c.normalizeID(f[orderID]), Currency: f[currency], Reason: messages.TruncateText(f[reason], messages.MaxText)}
 	r.Amount = cmp.Or(f[refundAmount], f[total], f[subtotal], f[revenue]) // the validator refuses an unparsable amount
-	if o.known {
-		r.Amount = messages.FormatMoney(magnitude(o.paid))
+	amount := magnitude(o.paid) + o.shipping + o.tax
+	known := o.known || amount > 0 && r.GetAmount() == "" && len(list) == 0
+	for _, name := range []property{total, refundAmount} {
+		if v, ok := parseAmount(f[name]); ok {
+			amount, known = magnitude(v), true
+		}
+	}
+	if known {
+		r.Amount, r.Lines = messages.FormatMoney(amount), o.refundLines(amount, list)
+		c.lines = len(r.Lines)
 	}
 	switch {
-	case o.known && o.paid == 0: // only the shipping was refunded
+	case known && amount == 0:
 	case r.GetAmount() == "" && len(list) == 0 && r.GetBasketId() != "":
 		c.void(f, nil)
 	default:
 		c.event(c.callID).Kind = &footfallv1.Event_Refund{Refund: r}
 	}
+}
+
+// refundLines divides the amount of a refund, less shipping and tax, over the products that it
+// names. If the amount is below their prices, the list may be that of the whole order. Then the
+// lines have no quantities.
+func (o *order) refundLines(amount int64, list []propertyValues) (lines []*footfallv1.Line) {
+	net := amount - o.shipping - o.tax
+	if len(list) == 0 || len(list) > messages.MaxRefundLines || net <= 0 {
+		return nil
+	}
+	costs, units, sum, priced := make([]int64, len(list)), make([]int64, len(list)), int64(0), true
+	for i, it := range o.items {
+		costs[i], units[i] = magnitude(it.cost), magnitude(it.units)
+		sum, priced = sum+costs[i], priced && it.priced
+	}
+	worth := sum - o.discount
+	if !priced || worth <= 0 {
+		costs, worth = units, net
+	}
+	for i, part := range cents.Spread(min(net, worth), costs) {
+		line := &footfallv1.Line{ProductId: truncateName(list[i][productID]), Amount: messages.FormatMoney(part)}
+		if net >= worth {
+			line.Quantity, line.QuantityThousandths = splitUnits(units[i])
+		}
+		if line.ProductId != "" {
+			lines = append(lines, line)
+		}
+	}
+	return lines
 }
 
 // void voids an order and its coupon redemption.
@@ -272,33 +316,11 @@ func multiplyPrice(price, units int64) int64 {
 	return messages.MaxMoney + 1
 }
 
-// spread divides a total in proportion to weights. The parts add up to the total exactly. If the
-// total is whole cents, so are the parts.
-func spread(total int64, weights []int64) []int64 {
-	parts, sum := make([]int64, len(weights)), uint64(0)
-	for _, w := range weights {
-		sum += uint64(max(0, w))
+func optionalMoney(v int64) string {
+	if v == 0 {
+		return ""
 	}
-	if total <= 0 || sum == 0 {
-		parts[0] = total
-		return parts
-	}
-	unit := int64(1)
-	if cent := int64(messages.MoneyScale / 100); total%cent == 0 {
-		unit = cent
-	}
-	before, weight := int64(0), uint64(0)
-	for i, w := range weights {
-		weight += uint64(max(0, w))
-		high, low := bits.Mul64(uint64(total/unit), weight)
-		upTo, rest := bits.Div64(high, low, sum) // at most total/unit
-		if rest >= sum-rest {
-			upTo++
-		}
-		parts[i] = int64(upTo)*unit - before
-		before += parts[i]
-	}
-	return parts
+	return messages.FormatMoney(v)
 }
 
 func magnitude(v int64) int64 { return max(v, -v) }

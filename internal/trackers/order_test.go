@@ -58,7 +58,7 @@ func TestLinesOfOrders(t *testing.T) {
 		"products as an object, as PHP writes": {`{"products":{"0":{"id":"a","price":19},"2":{"id":"b","price":6}}}`, "a 1 19.00, b 1 6.00"},
 		"products as text":                     {`{"products":"[{\"id\":\"a\",\"price\":19}]"}`, "a 1 19.00"},
 		"one product without a list":           {`{"products":{"id":"a","price":19}}`, "a 1 19.00"},
-		"thirds of a cent":                     {`{"subtotal":10,"discount":0.01,"products":[{"id":"c","price":3.34},{"id":"c","price":3.34},{"id":"c","price":3.33}]}`, "c 1 3.34, c 1 3.33 -0.01, c 1 3.33"},
+		"thirds of a cent":                     {`{"subtotal":10,"discount":0.01,"products":[{"id":"c","price":3.34},{"id":"c","price":3.34},{"id":"c","price":3.33}]}`, "c 1 3.33 -0.01, c 1 3.34, c 1 3.33"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			events := track(t, "Order Completed", c.properties)
@@ -112,7 +112,8 @@ func TestOrderEvents(t *testing.T) {
 		{"Order Refunded", `{"order_id":"1001","total":-9}`, "m-1 refund 1001 9.00"},
 		{"Order Refunded", `{"order_id":"1001","products":[{"id":"a","price":3,"quantity":2}]}`, "m-1 refund 1001 6.00"},
 		{"Order Refunded", `{"order_id":"1001","total":2.5,"products":[{"id":"a","price":3,"quantity":2}]}`, "m-1 refund 1001 2.50"},
-		{"Order Refunded", `{"order_id":"1001","total":4.9,"shipping":4.9}`, ""},
+		{"Order Refunded", `{"order_id":"1001","total":4.9,"shipping":4.9}`, "m-1 refund 1001 4.90"},
+		{"Order Refunded", `{"order_id":"1001","total":0}`, ""},
 		{"Order Refunded", `{"total":9}`, "m-1 refund  9.00"},
 		{"Order Refunded", `{"order_id":"1001"}`, "1001 void"},
 		{"Product Added", `{"product_id":"a"}`, "m-1 cart_add"},
@@ -174,24 +175,54 @@ func TestLinesAddUp(t *testing.T) {
 	})
 }
 
-func TestSpread(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		total := rapid.Int64Range(-10, messages.MaxOrder).Draw(t, "total")
-		if rapid.Bool().Draw(t, "cents") {
-			total -= total % 100
+func TestChargesStoreAndChannel(t *testing.T) {
+	const two = `"products":[{"product_id":"a","price":19},{"product_id":"b","price":3,"quantity":2}]`
+	describe := func(ev *footfallv1.Event) string {
+		require.Empty(t, validationError(ev))
+		p := ev.GetPurchase()
+		var amounts []string
+		for _, l := range p.GetLines() {
+			amounts = append(amounts, l.GetAmount())
 		}
-		weights := rapid.SliceOfN(rapid.Int64Range(0, messages.MaxMoney), 1, 20).Draw(t, "weights")
-		sum, all := int64(0), int64(0)
-		for _, w := range weights {
-			all += w
-		}
-		for i, part := range spread(total, weights) {
-			sum += part
-			require.True(t, total%100 != 0 || part%100 == 0)
-			if all > 0 && total > 0 {
-				require.InDelta(t, float64(total)*float64(weights[i])/float64(all), float64(part), 101, "at most a cent from the exact part")
-			}
-		}
-		require.Equal(t, total, sum)
+		return fmt.Sprintf("%v shipping=%s tax=%s store=%s channel=%s", amounts, p.GetShipping(), p.GetTax(), p.GetStoreId(), p.GetChannel())
+	}
+	for properties, want := range map[string]string{
+		`{"total":30,"tax":2,"shipping":3,"store_id":7.0,"affiliation":"x","channel":"pos",` + two + `}`: "[19.00 6.00] shipping=3.00 tax=2.00 store=7 channel=pos",
+		`{"total":28,"tax":4,"shipping":3,"affiliation":"Outlet",` + two + `}`:                           "[19.00 6.00] shipping=3.00 tax= store=Outlet channel=",
+		`{"total":28,"subtotal":25,"tax":4,"shipping":3}`:                                                "[25.00] shipping=3.00 tax= store= channel=",
+		`{"revenue":25,"tax":2}`:                          "[25.00] shipping= tax=2.00 store= channel=",
+		`{"total":30,"tax":2,"shipping":3}`:               "[25.00] shipping=3.00 tax=2.00 store= channel=",
+		`{"total":25,"tax":"included","shipping":"free"}`: "[25.00] shipping= tax= store= channel=",
+	} {
+		require.Equal(t, want, describe(track(t, "Order Completed", properties)[0].Event), properties)
+	}
+	calls := decode(t, Request{
+		Path: "/com.snowplowanalytics.snowplow/tp2",
+		Body: []byte(`{"data":[{"e":"tr","tr_id":"1","tr_tt":"30","tr_tx":"2","tr_sh":"3","tr_af":"Outlet","uid":"kim"}]}`),
 	})
+	require.Equal(t, "[25.00] shipping=3.00 tax=2.00 store=Outlet channel=", describe(calls[0].Events[0].Event))
+}
+
+func TestLinesOfRefunds(t *testing.T) {
+	const two = `"products":[{"id":"a","price":19},{"id":"b","price":3,"quantity":2}]`
+	for properties, want := range map[string]string{
+		`{` + two + `}`:                                                "25.00, a 1 19.00, b 2 6.00",
+		`{"tax":2,"shipping":3,` + two + `}`:                           "30.00, a 1 19.00, b 2 6.00",
+		`{"total":-30,"tax":-5,` + two + `}`:                           "30.00, a 1 19.00, b 2 6.00",
+		`{"total":25,"tax":4,` + two + `}`:                             "25.00, a 1 19.00, b 2 6.00",
+		`{"discount":2.5,` + two + `}`:                                 "22.50, a 1 17.10, b 2 5.40",
+		`{"total":5,` + two + `}`:                                      "5.00, a 0 3.80, b 0 1.20",
+		`{"total":9,"products":[{"id":"a"},{"id":"b","quantity":2}]}`:  "9.00, a 1 3.00, b 2 6.00",
+		`{"products":[{"price":4},{"id":"b","price":3,"quantity":1}]}`: "7.00, b 1 3.00",
+		`{"products":[{"id":"b","price":3,"quantity":-2}],"total":6}`:  "6.00, b 2 6.00",
+		`{"order_id":"1001","shipping":4.9}`:                           "4.90",
+	} {
+		ev := track(t, "Order Refunded", properties)[0].Event
+		require.Empty(t, validationError(ev), properties)
+		got := ev.GetRefund().GetAmount()
+		for _, l := range ev.GetRefund().GetLines() {
+			got += fmt.Sprintf(", %s %d %s", l.GetProductId(), l.GetQuantity(), l.GetAmount())
+		}
+		require.Equal(t, want, got, properties)
+	}
 }

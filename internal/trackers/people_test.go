@@ -37,6 +37,8 @@ func TestPeople(t *testing.T) {
 		"a guest":                     {`{"type":"page","anonymousId":"a"}`, "guest:a page_view"},
 		"a customer":                  {`{"type":"page","userId":"kim"}`, "kim page_view"},
 		"both":                        {`{"type":"page","userId":"kim","anonymousId":"a"}`, "kim page_view, guest:a identify kim"},
+		"an e-mail address":           {`{"type":"page","userId":"Kim@Shop.example","anonymousId":"A"}`, "kim@shop.example page_view, guest:A identify kim@shop.example"},
+		"alias in another case":       {`{"type":"alias","userId":"Kim","previousId":"Kim@Shop.example"}`, "guest:kim@shop.example identify Kim, kim@shop.example identify Kim"},
 		"a number":                    {`{"type":"page","userId":7.0}`, "7 page_view"},
 		"missing IDs as text":         {`{"type":"page","userId":"undefined","anonymousId":"a"}`, "guest:a page_view"},
 		"missing IDs of PHP":          {`{"type":"page","userId":0,"anonymousId":"a"}`, "guest:a page_view"},

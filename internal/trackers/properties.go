@@ -16,6 +16,8 @@ const (
 	discount
 	coupon
 	currency
+	storeID
+	channel
 	refundAmount
 	reason
 	productID
@@ -39,6 +41,8 @@ var propertyNames = [propertyCount][]string{
 	discount:     {"discount", "discount_amount"},
 	coupon:       {"coupon", "discount_code"},
 	currency:     {"currency", "tr_cu"},
+	storeID:      {"store_id", "storeId", "store", "affiliation", "tr_af"},
+	channel:      {"channel", "sales_channel"},
 	refundAmount: {"refund_amount"},
 	reason:       {"refund_reason", "reason"},
 	productID:    {"product_id", "productId", "id", "sku", "sky", "ti_sk", "name", "ti_nm"},

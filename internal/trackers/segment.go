@@ -38,6 +38,7 @@ func (c *call) segment() {
 			f := c.readProperties(c.properties)
 			convert(c, &f, c.readProducts(c.properties.Get("products")))
 		}
+		c.trackCustom()
 	case "page", "screen":
 		if c.url = c.page(); c.url == "" {
 			c.url = c.text(c.body.Get("name"))
@@ -122,20 +123,21 @@ func (c *call) readProducts(v *fastjson.Value) []propertyValues {
 // A trait that is not a valid attribute is skipped.
 func (c *call) profile(traits *fastjson.Value) {
 	attributes := map[string]string{}
-	c.addTraits(attributes, "", traits)
+	c.flatten(attributes, "", traits, messages.MaxAttributes)
 	if len(attributes) > 0 {
 		c.event(c.callID).Kind = &footfallv1.Event_Profile{Profile: &footfallv1.Profile{Attributes: attributes}}
 	}
 }
 
-func (c *call) addTraits(to map[string]string, prefix string, traits *fastjson.Value) {
-	traits.GetObject().Visit(func(key []byte, v *fastjson.Value) {
-		if len(to) == messages.MaxAttributes || len(prefix)+len(key) > messages.MaxAttributeKey {
+// flatten adds the members of an object that are valid attributes, until there are limit.
+func (c *call) flatten(to map[string]string, prefix string, object *fastjson.Value, limit int) {
+	object.GetObject().Visit(func(key []byte, v *fastjson.Value) {
+		if len(to) == limit || len(prefix)+len(key) > messages.MaxAttributeKey {
 			return
 		}
 		name, value := prefix+string(key), c.text(v)
 		if v.Type() == fastjson.TypeObject {
-			c.addTraits(to, name+".", v)
+			c.flatten(to, name+".", v, limit)
 			return
 		}
 		removes := v.Type() == fastjson.TypeNull || v.Type() == fastjson.TypeString
@@ -148,11 +150,11 @@ func (c *call) addTraits(to map[string]string, prefix string, traits *fastjson.V
 // alias merges a previous ID into the user. It is the anonymous ID of a guest or, from a server,
 // possibly one of the shop's own IDs.
 func (c *call) alias(previous string) {
-	if previous == "" || c.user == "" || c.guest == messages.GuestPrefix+previous { // identifyGuests merges them
+	if previous == "" || c.user == "" || c.guest == guestID(previous) { // identifyGuests merges them
 		return
 	}
-	c.addIdentify(messages.GuestPrefix+previous, &c.person)
-	if !c.Browser && previous != c.user {
+	c.addIdentify(guestID(previous), &c.person)
+	if previous = messages.NormalizeID(previous); !c.Browser && previous != c.user {
 		c.addIdentify(previous, &c.person).Revision = nil // the API lets it merge two known customers, if the key has the role
 	}
 }

@@ -55,12 +55,14 @@ func (c *call) snowplow() {
 	switch code := c.text(c.body.Get("e")); code {
 	case "se":
 		c.Name = c.text(c.body.Get("se_ac"))
+		c.structuredCustom()
 		return
 	case "ue":
 		event := c.parseNested(&c.eventParser, "ue_pr", "ue_px").Get("data")
 		schema, own := schemaOf(event)
 		c.Name, c.properties = schema, event.Get("data")
 		if !own {
+			c.trackCustom()
 			return
 		}
 		if schema == "snowplow_ecommerce_action" {
@@ -74,13 +76,23 @@ func (c *call) snowplow() {
 			}
 			c.products = list
 		}
+		c.trackCustom()
 	default:
 		c.Name = snowplowTypes[code]
 		list = c.items[c.text(c.body.Get("tr_id"))]
 	}
 	if convert, ok := snowplowConverters[c.Name]; ok {
 		f := c.readProperties(c.properties)
+		splitRevenue(&f)
 		convert(c, &f, list)
+	}
+}
+
+// splitRevenue converts Snowplow's revenue, which includes tax and shipping, to Segment's total and
+// revenue.
+func splitRevenue(f *propertyValues) {
+	if v, ok := parseAmount(f[revenue]); ok {
+		f[total], f[revenue] = f[revenue], messages.FormatMoney(v-min(max(0, v), parseCharge(f[tax])+parseCharge(f[shipping])))
 	}
 }
 

@@ -31,7 +31,7 @@ type Request struct {
 	// Browser is set if a web page sent the request. Only then are times corrected for the sender's
 	// clock skew.
 	Browser bool
-	// Rules say which texts stand for a missing ID.
+	// Rules say which texts stand for a missing ID, and which calls become custom events.
 	Rules *messages.Rules
 }
 
@@ -243,11 +243,14 @@ func (c *call) setLibrary(name, version []byte) {
 
 // setCustomerIDs sets the user ID and the guest ID of the call.
 func (c *call) setCustomerIDs(user, guest string) {
-	c.user = c.normalizeID(user)
+	c.user = messages.NormalizeID(c.normalizeID(user))
 	if guest = c.normalizeID(guest); guest != "" {
-		c.guest = messages.GuestPrefix + guest
+		c.guest = guestID(guest)
 	}
 }
+
+// guestID returns the customer ID for an anonymous ID.
+func guestID(anonymous string) string { return messages.NormalizeID(messages.GuestPrefix + anonymous) }
 
 // normalizeID normalizes an ID as imports do. It returns "" for a placeholder: one of the rules'
 // missing IDs, or 0 and false, which PHP writes.

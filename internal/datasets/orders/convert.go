@@ -95,6 +95,8 @@ type converter struct {
 	purchase []*footfallv1.Line
 	list     []*footfallv1.Line
 	amounts  []byte
+	// lineAmounts and lineDiscounts are those of the purchase's lines, as the file has them.
+	lineAmounts, lineDiscounts []int64
 }
 
 // errWrongOrder means that the guessed order of day and month is wrong.
@@ -338,6 +340,10 @@ func (c *converter) deduplicate(lines []line) []line {
 			if refund.has &= hasTime; l.has&hasTotal != 0 {
 				refund.amount = l.total
 			}
+			if c.reader.mapping.NetTotal && refund.amount != 0 {
+				refund.amount = magnitude(refund.amount) + magnitude(l.shipping+l.tax)
+			}
+			refund.shipping, refund.tax = 0, 0
 			kept = append(kept, refund)
 		default:
 			c.skip(l, c.repeated)
@@ -392,8 +398,10 @@ func (c *converter) order(number string, customer []byte, lines []line) error {
 // order holds the values that apply to a whole order.
 type order struct {
 	number, customer, currency     string
+	store, channel                 []byte
 	at                             int64
 	total, orderDiscount, refunded int64
+	shipping, tax                  int64
 	has                            values
 	cancelled                      bool
 	// refundAt is the time of the last line that was paid back, -1 for none.
@@ -414,7 +422,13 @@ func (o *order) describe(lines []line) reason {
 		for _, v := range [...]struct {
 			has      values
 			to, from *int64
-		}{{hasTotal, &o.total, &l.total}, {hasOrderDiscount, &o.orderDiscount, &l.orderDiscount}, {hasRefunded, &o.refunded, &l.refunded}} {
+		}{
+			{hasTotal, &o.total, &l.total},
+			{hasOrderDiscount, &o.orderDiscount, &l.orderDiscount},
+			{hasRefunded, &o.refunded, &l.refunded},
+			{hasShipping, &o.shipping, &l.shipping},
+			{hasTax, &o.tax, &l.tax},
+		} {
 			if l.has&v.has != 0 && o.has&v.has == 0 {
 				*v.to = *v.from
 			}
@@ -422,9 +436,26 @@ func (o *order) describe(lines []line) reason {
 		if o.has |= l.has; o.currency == "" && len(l.currency) > 0 {
 			o.currency = string(l.currency)
 		}
+		if len(o.store) == 0 {
+			o.store = l.store
+		}
+		if len(o.channel) == 0 {
+			o.channel = l.channel
+		}
 	}
-	o.refunded, o.orderDiscount = max(o.refunded, -o.refunded), max(o.orderDiscount, -o.orderDiscount)
+	o.refunded, o.orderDiscount = magnitude(o.refunded), magnitude(o.orderDiscount)
 	return 0
+}
+
+// lineCharges returns the shipping and tax of a line, unless the order has its own.
+func (o *order) lineCharges(l *line) (shipping, tax int64) {
+	if o.has&hasShipping == 0 {
+		shipping = l.shipping
+	}
+	if o.has&hasTax == 0 {
+		tax = l.tax
+	}
+	return shipping, tax
 }
 
 // choose applies the rules of the mapping. It returns the lines that remain, or all lines of a
@@ -514,21 +545,25 @@ const (
 
 // sum adds up the lines that remain, and adds the events of the order.
 func (c *converter) sum(o *order, lines []line) error {
-	p := &footfallv1.Purchase{Lines: c.list[:0]}
-	c.amounts = c.amounts[:0]
+	p := &footfallv1.Purchase{Lines: c.list[:0], StoreId: text(o.store), Channel: text(o.channel)}
+	c.amounts, c.lineAmounts, c.lineDiscounts = c.amounts[:0], c.lineAmounts[:0], c.lineDiscounts[:0]
 	defer func() { c.list = p.Lines }()
-	var paid, returned int64 // by the lines of the basket, and for lines that were paid back later
-	all := false             // was paid back
+	b := bill{shipping: o.shipping, tax: o.tax}
+	var returned, returnedCharges int64 // for lines that were paid back later, and their shipping and tax
+	all := false                        // was paid back
 	for i := range lines {
 		l := &lines[i]
+		shipping, tax := o.lineCharges(l)
 		late := l.amount < 0 && l.has&hasTime != 0 && l.at-o.at > sameBasket.Milliseconds()
 		if l.refund != 0 || late {
 			returned -= l.amount
+			returnedCharges += magnitude(shipping + tax)
 			o.refundAt = max(o.refundAt, l.at)
 			all = all || l.amount == 0 && c.reader.whole[l.file]
 			continue
 		}
-		paid += l.amount
+		b.lines, b.lineDiscounts, b.shipping, b.tax = b.lines+l.amount, b.lineDiscounts+l.discount, b.shipping+shipping, b.tax+tax
+		c.lineAmounts, c.lineDiscounts = append(c.lineAmounts, l.amount), append(c.lineDiscounts, l.discount)
 		line := c.purchaseLine(len(p.Lines))
 		line.ProductId, line.Department = text(l.product), text(l.department)
 		line.Quantity, line.QuantityThousandths = uint32(max(l.quantity, 0)/1000), uint32(max(l.quantity, 0)%1000)
@@ -536,26 +571,22 @@ func (c *converter) sum(o *order, lines []line) error {
 		p.Lines = append(p.Lines, line)
 	}
 	if o.has&hasAmount == 0 && returned == 0 && (len(p.Lines) == 0 || o.total < 0) { // a credit note with nothing but its total
-		return c.refundAlone(o, lines, max(o.total, -o.total))
+		return c.refundAlone(o, lines, magnitude(o.total))
 	}
-	if len(p.Lines) == 0 || paid < 0 {
-		return c.refundAlone(o, lines, returned-paid)
+	if len(p.Lines) == 0 || b.lines < 0 {
+		charges := magnitude(b.shipping+b.tax) + returnedCharges
+		if charges > 0 && o.has&hasTotal != 0 { // the lines may include the tax
+			return c.refundAlone(o, lines, magnitude(o.total))
+		}
+		return c.refundAlone(o, lines, returned-b.lines+charges)
 	}
 	if o.has&(hasAmount|hasTotal) == 0 {
 		c.skipAll(lines, c.noValue)
 		return nil
 	}
-	total := paid - o.orderDiscount
-	if o.has&hasTotal != 0 {
-		total = o.total
-	}
-	if total != paid || o.orderDiscount != 0 {
-		if len(p.Lines) == 1 && o.has&hasAmount == 0 {
-			p.Lines[0].Amount, p.Lines[0].Discount = messages.FormatMoney(total), optionalMoney(o.orderDiscount)
-		} else { // shipping, taxes and discounts of the whole order
-			p.Lines = append(p.Lines, &footfallv1.Line{Amount: messages.FormatMoney(total - paid), Discount: optionalMoney(o.orderDiscount)})
-		}
-	}
+	b.reconcile(o, c.reader.mapping, len(p.Lines))
+	b.apply(p, c.lineAmounts, c.lineDiscounts)
+	total := b.total()
 	month := c.month(o.at)
 	if o.customer == "" {
 		if !c.reader.mapping.Guests {
@@ -563,7 +594,7 @@ func (c *converter) sum(o *order, lines []line) error {
 			c.skipAll(lines, c.noCustomer)
 			return nil
 		}
-		o.customer = messages.GuestPrefix + o.number
+		o.customer = messages.NormalizeID(messages.GuestPrefix + o.number)
 	}
 	ev := &footfallv1.Event{
 		EventId: o.number, CustomerId: o.customer, Time: timestamppb.New(time.UnixMilli(o.at)), Kind: &footfallv1.Event_Purchase{Purchase: p},
@@ -571,6 +602,9 @@ func (c *converter) sum(o *order, lines []line) error {
 	if f := c.validator.Validate(ev); f != nil {
 		c.skipAll(lines, c.reasons.invalid("not a valid order: %s", errorText(f)))
 		return nil
+	}
+	if returned > 0 && !c.reader.whole[lines[0].file] {
+		returned += b.taxOf(returned)
 	}
 	if returned += o.refunded; all {
 		returned = total

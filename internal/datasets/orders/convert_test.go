@@ -245,9 +245,8 @@ func TestShuffledLines(t *testing.T) {
 			have.add(t, h)
 			require.Equal(t, want.customers(), have.customers(), name)
 			require.Equal(t, wantMonths, months(h))
-			for id := range want {
-				require.True(t, bytes.Equal(want[id], have[id]), "%s: %s", name, id)
-			}
+			// A record has the lines in the order of the file, so only the fold can compare the events.
+			require.Equal(t, map[string]int{"repeated": int(h.Total())}, want.add(t, h), name)
 		}
 	}
 }

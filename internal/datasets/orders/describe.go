@@ -25,6 +25,8 @@ var roleTexts = map[string]string{
 	"order": "number of the order", "customer": "customer", "guest": "guest", "time": "time of the order", "currency": "currency", "total": "amount of the whole order",
 	"order_discount": "discount on the whole order", "refunded": "refunded so far", "product": "product", "department": "department",
 	"quantity": "quantity", "price": "price of one piece", "amount": "amount of the line", "discount": "discount on the line",
+	"store": "store", "channel": "sales channel", "shipping": "shipping of the order", "tax": "tax of the order",
+	"line_shipping": "shipping of the line", "line_tax": "tax of the line",
 }
 
 // Uses describes the use of each column, in column order.
@@ -95,6 +97,16 @@ func (m *Mapping) Decisions(t *tables.Table, sample []tables.Row, loc *time.Loca
 		say("%s is the amount of a whole line.", either(c.Amount))
 	case len(c.Quantity) > 0:
 		say("%s is the price of one piece: a line costs %s × %s%s.", either(c.Price), either(c.Price), either(c.Quantity), minus(c.Discount))
+	}
+	switch charges := strings.Join(slices.Concat(c.Shipping, c.LineShipping, c.Tax, c.LineTax), " + "); {
+	case charges == "":
+	case len(c.Total) > 0 && !m.NetTotal:
+		say("That includes %s, which counts as spend, but not as net sales.", charges)
+	default:
+		say("%s is added. It counts as spend, but not as net sales.", charges)
+	}
+	if len(c.OrderDiscount) > 0 {
+		say("%s is spread over the order's lines by their amounts.", either(c.OrderDiscount))
 	}
 	if len(c.Currency) == 0 && currency != "" {
 		say("All amounts are in %s.", currency)

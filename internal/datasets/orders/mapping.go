@@ -48,6 +48,8 @@ type Mapping struct {
 	Timezone string `yaml:"timezone,omitempty" json:"timezone,omitempty"`
 	// Currency applies to orders without a currency column; the default is the cluster's.
 	Currency string `yaml:"currency,omitempty" json:"currency,omitempty"`
+	// NetTotal says that the total is without shipping and tax.
+	NetTotal bool `yaml:"net_total,omitempty" json:"net_total,omitempty"`
 	// Guests keeps orders without a customer, each under a new guest ID. Otherwise they are
 	// skipped.
 	Guests bool `yaml:"guests,omitempty" json:"guests,omitempty"`
@@ -56,7 +58,7 @@ type Mapping struct {
 // Columns has the names of the columns for each meaning.
 //
 // The values of several columns for Order or Time belong together, such as a date and a time of
-// day. For all others, the first column with a value counts.
+// day. Those for shipping and tax are added up. For all others, the first column with a value counts.
 type Columns struct {
 	// The following columns describe the whole order. A row without a value takes it from the order's
 	// other rows.
@@ -68,9 +70,13 @@ type Columns struct {
 	Guest    Names `yaml:"guest,omitempty" json:"guest,omitempty"`
 	Time     Names `yaml:"time,omitempty" json:"time,omitempty"`
 	Currency Names `yaml:"currency,omitempty" json:"currency,omitempty"`
-	// Total is the amount paid, including shipping and taxes. OrderDiscount is a discount on the
-	// whole order, which the lines do not have, and Refunded the amount refunded so far.
+	Store    Names `yaml:"store,omitempty" json:"store,omitempty"`
+	Channel  Names `yaml:"channel,omitempty" json:"channel,omitempty"`
+	// Total is the amount paid, including Shipping and Tax. OrderDiscount is a discount on the whole
+	// order, which is spread over its lines, and Refunded the amount refunded so far.
 	Total         Names `yaml:"total,omitempty" json:"total,omitempty"`
+	Shipping      Names `yaml:"shipping,omitempty" json:"shipping,omitempty"`
+	Tax           Names `yaml:"tax,omitempty" json:"tax,omitempty"`
 	OrderDiscount Names `yaml:"order_discount,omitempty" json:"order_discount,omitempty"`
 	Refunded      Names `yaml:"refunded,omitempty" json:"refunded,omitempty"`
 
@@ -84,6 +90,9 @@ type Columns struct {
 	Price    Names `yaml:"price,omitempty" json:"price,omitempty"`
 	Amount   Names `yaml:"amount,omitempty" json:"amount,omitempty"`
 	Discount Names `yaml:"discount,omitempty" json:"discount,omitempty"`
+	// LineShipping and LineTax are added up for an order without Shipping and Tax.
+	LineShipping Names `yaml:"line_shipping,omitempty" json:"line_shipping,omitempty"`
+	LineTax      Names `yaml:"line_tax,omitempty" json:"line_tax,omitempty"`
 }
 
 // role is a meaning of columns, as it is named in a mapping.
@@ -98,7 +107,11 @@ var roles = []role{
 	{"guest", func(c *Columns) *Names { return &c.Guest }},
 	{"time", func(c *Columns) *Names { return &c.Time }},
 	{"currency", func(c *Columns) *Names { return &c.Currency }},
+	{"store", func(c *Columns) *Names { return &c.Store }},
+	{"channel", func(c *Columns) *Names { return &c.Channel }},
 	{"total", func(c *Columns) *Names { return &c.Total }},
+	{"shipping", func(c *Columns) *Names { return &c.Shipping }},
+	{"tax", func(c *Columns) *Names { return &c.Tax }},
 	{"order_discount", func(c *Columns) *Names { return &c.OrderDiscount }},
 	{"refunded", func(c *Columns) *Names { return &c.Refunded }},
 	{"product", func(c *Columns) *Names { return &c.Product }},
@@ -107,6 +120,8 @@ var roles = []role{
 	{"price", func(c *Columns) *Names { return &c.Price }},
 	{"amount", func(c *Columns) *Names { return &c.Amount }},
 	{"discount", func(c *Columns) *Names { return &c.Discount }},
+	{"line_shipping", func(c *Columns) *Names { return &c.LineShipping }},
+	{"line_tax", func(c *Columns) *Names { return &c.LineTax }},
 }
 
 // Names are the names of columns. YAML may have one name instead of a list.

@@ -41,6 +41,23 @@ var commonNames = map[string][]string{
 	"currency": {
 		"currency", "currency code", "order currency", "waehrung", "wahrung", "devise", "moneda", "divisa", "valuta", "moeda", "waluta",
 	},
+	"store": {
+		"store id", "store", "store number", "store no", "store code", "store name", "shop id", "branch id", "branch", "outlet", "location id", "location",
+		"filiale", "filialnummer", "filial nr", "magasin", "boutique", "tienda", "sucursal", "negozio", "punto vendita", "loja", "winkel", "filiaal", "sklep", "butik",
+	},
+	"channel": {
+		"sales channel", "channel", "order channel", "order source", "source name", "vertriebskanal", "verkaufskanal", "kanal", "canal de vente", "canal de venta",
+		"canal", "canale", "verkoopkanaal", "kanaal",
+	},
+	"shipping": {
+		"shipping", "shipping total", "total shipping", "shipping amount", "shipping cost", "shipping costs", "shipping fee", "shipping price", "order shipping",
+		"delivery", "delivery fee", "delivery cost", "freight", "freight value", "postage", "versandkosten", "versand", "porto", "frais de port", "frais de livraison",
+		"gastos de envio", "costo de envio", "envio", "spese di spedizione", "spedizione", "frete", "portes", "verzendkosten", "koszt wysylki", "koszt dostawy", "frakt",
+	},
+	"tax": {
+		"tax", "taxes", "tax total", "total tax", "tax amount", "sales tax", "order tax", "vat", "vat amount", "gst", "mw st", "mwst", "u st", "ust", "mehrwertsteuer",
+		"umsatzsteuer", "steuer", "tva", "montant tva", "iva", "impuestos", "imposte", "imposto", "btw", "podatek", "kwota vat", "moms",
+	},
 	"total": {
 		"order total", "grand total", "total", "total paid", "order amount", "order value", "basket total", "invoice total", "total amount",
 		"gesamtbetrag", "gesamtsumme", "bestellsumme", "rechnungsbetrag", "auftragswert", "bestellwert", "bruttobetrag", "betrag brutto", "gesamt brutto",
@@ -93,6 +110,10 @@ var commonNames = map[string][]string{
 		"type", "transaction type", "event type", "order type", "record type", "kind", "typ", "art", "belegart", "vorgangsart", "tipo", "tipo di documento",
 	},
 }
+
+// exactRoles are the meanings whose column must have one of the common names and nothing more:
+// "shipping zip" and "tax rate" are numbers, too, and "store credit" is no store.
+var exactRoles = []string{"store", "channel", "shipping", "tax"}
 
 // Words in the values of a status or type, as the beginnings of normalized texts.
 var (

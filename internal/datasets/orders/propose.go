@@ -32,6 +32,7 @@ func Propose(t *tables.Table, sample []tables.Row) *Mapping {
 	p.timeOfDay()
 	p.m.guessDates(t, sample)
 	p.amounts()
+	p.charges()
 	p.rules()
 	return p.m
 }
@@ -96,9 +97,9 @@ func (p *proposal) fits(role, column string) bool {
 	case "time":
 		share, n := p.share(column, isTime)
 		return n == 0 || share > .9
-	case "total", "order_discount", "refunded", "quantity", "price", "amount", "discount":
+	case "total", "shipping", "tax", "order_discount", "refunded", "quantity", "price", "amount", "discount":
 		share, n := p.share(column, p.isNumber)
-		return n == 0 || share > .95
+		return n == 0 || share > .95 && (role != "tax" || !p.isRate(column))
 	case "currency":
 		share, _ := p.share(column, func(_ *tables.Row, v []byte) bool { return len(v) == 3 })
 		return share > .9
@@ -108,6 +109,23 @@ func (p *proposal) fits(role, column string) bool {
 	}
 	return true
 }
+
+// isRate reports whether a column has percentages: many rows share up to three values above zero.
+func (p *proposal) isRate(column string) bool {
+	rates, n := map[int64]bool{}, 0
+	for row, v := range p.values(column) {
+		if rate, _ := messages.ParseMoneyText(v, p.table.Files[row.File].DecimalComma); rate != 0 {
+			if rates[rate] = true; len(rates) > 3 || rate > 30*messages.MoneyScale {
+				return false
+			}
+			n++
+		}
+	}
+	return n >= 20
+}
+
+// sparseRoles are the meanings whose column may be empty in most rows.
+var sparseRoles = []string{"refunded", "discount", "order_discount", "store", "shipping", "tax"}
 
 // assign gives each meaning the column with the best name.
 func (p *proposal) assign() {
@@ -120,7 +138,7 @@ func (p *proposal) assign() {
 	for _, r := range roles {
 		for _, column := range p.table.Columns {
 			if score := p.nameScore(r.name, column); score > 0 {
-				if _, n := p.share(column, isTime); n*2 < len(p.sample) && r.name != "refunded" && r.name != "discount" && r.name != "order_discount" {
+				if _, n := p.share(column, isTime); n*2 < len(p.sample) && !slices.Contains(sparseRoles, r.name) {
 					score -= 300 // mostly empty
 				}
 				all = append(all, candidate{score, r, column})
@@ -144,7 +162,7 @@ func (p *proposal) nameScore(role, column string) int {
 		switch {
 		case name == known:
 			return 1000 - i
-		case len(known) > 3 && (strings.HasPrefix(name, known+" ") || strings.HasSuffix(name, " "+known)):
+		case len(known) > 3 && !slices.Contains(exactRoles, role) && (strings.HasPrefix(name, known+" ") || strings.HasSuffix(name, " "+known)):
 			best = max(best, 500-i)
 		}
 	}
@@ -252,22 +270,69 @@ func (p *proposal) amounts() {
 		return
 	}
 	// A total that differs between the rows of an order is a line total.
-	totals, rows, differs := map[string]string{}, 0, 0
-	order := slices.Index(p.table.Columns, c.Order[0])
-	for row, v := range p.values(c.Total[0]) {
-		number := string(row.Fields[order])
-		if before, known := totals[number]; known {
-			if rows++; before != string(v) {
-				differs++
-			}
-		}
-		totals[number] = string(v)
-	}
-	if differs*2 > rows {
+	if p.differing(c.Total[0]) > .5 {
 		if len(c.Amount) == 0 {
 			c.Amount, c.Price = c.Total, nil
 		}
 		c.Total = nil
+	}
+}
+
+// differing returns the share of an order's further rows whose value in a column is another than in
+// the row before.
+func (p *proposal) differing(column string) float64 {
+	last, rows, differs := map[string]string{}, 0, 0
+	order := slices.Index(p.table.Columns, p.m.Columns.Order[0])
+	for row, v := range p.values(column) {
+		number := string(row.Fields[order])
+		if before, known := last[number]; known {
+			if rows++; before != string(v) {
+				differs++
+			}
+		}
+		last[number] = string(v)
+	}
+	return float64(differs) / float64(max(rows, 1))
+}
+
+// charges decides whether shipping and tax are those of the order or of the line. Without a total
+// they are added to the lines, so it replaces an amount that includes them with the one that does
+// not.
+func (p *proposal) charges() {
+	c := &p.m.Columns
+	charges := slices.Concat(c.Shipping, c.Tax)
+	ofLine := func(names Names) bool { return len(names) > 0 && (len(c.Order) == 0 || p.differing(names[0]) > .05) }
+	if ofLine(c.Shipping) {
+		c.Shipping, c.LineShipping = nil, c.Shipping
+	}
+	if ofLine(c.Tax) {
+		c.Tax, c.LineTax = nil, c.Tax
+	}
+	if len(charges) == 0 || len(c.Amount) == 0 || len(c.Total) > 0 {
+		return
+	}
+	amount := func(row *tables.Row, column string) int64 {
+		v, _ := messages.ParseMoneyText(row.Fields[slices.Index(p.table.Columns, column)], p.table.Files[row.File].DecimalComma)
+		return v
+	}
+	for _, column := range p.table.Columns {
+		charged, agree := 0, 0
+		for row := range p.values(c.Amount[0]) {
+			sum := int64(0)
+			for _, name := range charges {
+				sum += amount(row, name)
+			}
+			if sum == 0 {
+				continue
+			}
+			if charged++; amount(row, column)+sum == amount(row, c.Amount[0]) {
+				agree++
+			}
+		}
+		if agree*2 > charged {
+			c.Amount = Names{column}
+			return
+		}
 	}
 }
 

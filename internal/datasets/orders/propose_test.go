@@ -63,6 +63,7 @@ GU-1;20.04.2026;10490;Köln;-84,03;-15,97;-100,00;Versendet
   customer: Kundennr.
   time: Auftragsdatum
   total: Bruttobetrag
+  tax: MwSt.
 cancelled:
   Status: storniert
 dates: day first
@@ -138,6 +139,36 @@ refunds:
   product: line_items.sku
   quantity: line_items.quantity
   price: line_items.price
+`},
+	{"store, channel and charges", `order,customer,date,store credit,store,sales channel,sku,amount,shipping zip,shipping,tax rate,tax
+1,5,2026-03-02,0,7,pos,A,30.00,10115,4.90,10,3.00
+1,5,2026-03-02,0,7,pos,B,20.00,10115,4.90,10,2.00
+`, `columns:
+  order: order
+  customer: customer
+  time: date
+  store: store
+  channel: sales channel
+  shipping: shipping
+  product: sku
+  amount: amount
+  line_tax: tax
+`},
+	{"an amount that includes the tax", `order_number,customer_id,created_at,subtotal_price,total_tax,total_price
+1,ann,2026-03-02 10:00:00,100.00,8.00,108.00
+2,bob,2026-03-03 10:00:00,50.00,4.00,54.00
+`, `columns:
+  order: order_number
+  customer: customer_id
+  time: created_at
+  tax: total_tax
+  amount: subtotal_price
+`},
+	{"a rate is no tax", "order,customer,date,total,VAT\n" + strings.Repeat("1,ann,2026-03-02,119.00,19\n2,ann,2026-03-03,10.70,7\n", 10), `columns:
+  order: order
+  customer: customer
+  time: date
+  total: total
 `},
 	{"no number of the order", `household,day,sales value
 12,2026-03-02,5.00

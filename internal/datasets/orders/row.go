@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/bits"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,11 +30,13 @@ type line struct {
 	at int64
 	// Amounts are in ten-thousandths, the quantity in thousandths.
 	amount, discount, total, orderDiscount, refunded, quantity int64
+	// shipping and tax are those of the whole order if has says so, otherwise those of the line.
+	shipping, tax int64
 	// has tells which of the values above the row has.
 	has values
 
 	// The texts are valid as long as the encoded line.
-	customer, currency, product, department []byte
+	customer, currency, product, department, store, channel []byte
 }
 
 // values is a set of values that a row may lack.
@@ -45,6 +48,8 @@ const (
 	hasTotal
 	hasOrderDiscount
 	hasRefunded
+	hasShipping
+	hasTax
 )
 
 // encode appends the line to b. Most numbers are 0 and take a bit each.
@@ -55,7 +60,7 @@ func (l *line) encode(b []byte) []byte {
 	at, present := len(b)-2, uint16(0)
 	for i, v := range [...]int64{
 		int64(l.refund), int64(l.cancelled), int64(l.skip), int64(l.refundBlank), int64(l.cancelledBlank), int64(l.skipBlank),
-		l.at, l.amount, l.discount, l.total, l.orderDiscount, l.refunded, l.quantity,
+		l.at, l.amount, l.discount, l.total, l.orderDiscount, l.refunded, l.quantity, l.shipping, l.tax,
 	} {
 		if v != 0 {
 			present |= 1 << i
@@ -63,7 +68,7 @@ func (l *line) encode(b []byte) []byte {
 		}
 	}
 	binary.LittleEndian.PutUint16(b[at:], present)
-	for _, text := range [...][]byte{l.customer, l.currency, l.product, l.department} {
+	for _, text := range [...][]byte{l.customer, l.currency, l.product, l.department, l.store, l.channel} {
 		b = binary.AppendUvarint(b, uint64(len(text)))
 		b = append(b, text...)
 	}
@@ -81,14 +86,15 @@ func (l *line) decode(b []byte) {
 	l.invalid, l.has = reason(b[0]), values(b[1])
 	present := binary.LittleEndian.Uint16(b[2:])
 	b = b[4:]
-	var v [13]int64
+	var v [15]int64
 	for ; present != 0; present &= present - 1 {
 		number, n := binary.Varint(b)
 		v[bits.TrailingZeros16(present)], b = number, b[n:]
 	}
 	l.refund, l.cancelled, l.skip, l.refundBlank, l.cancelledBlank, l.skipBlank = uint32(v[0]), uint32(v[1]), uint32(v[2]), uint32(v[3]), uint32(v[4]), uint32(v[5])
 	l.at, l.amount, l.discount, l.total, l.orderDiscount, l.refunded, l.quantity = v[6], v[7], v[8], v[9], v[10], v[11], v[12]
-	for _, text := range [...]*[]byte{&l.customer, &l.currency, &l.product, &l.department} {
+	l.shipping, l.tax = v[13], v[14]
+	for _, text := range [...]*[]byte{&l.customer, &l.currency, &l.product, &l.department, &l.store, &l.channel} {
 		n := unsigned()
 		*text, b = b[:n:n], b[n:]
 	}
@@ -105,9 +111,10 @@ type reader struct {
 
 	order, customer, guest, at, currency, total, orderDiscount, refunded []int
 	product, department, quantity, price, amount, discount               []int
+	store, channel, shipping, tax, lineShipping, lineTax                 []int
 	only, refunds, cancelled, skip                                       ruleSet
 	noOrder, noTime, badTime, badTotal, badRefunded, badQuantity, badSum reason
-	noAmount, roundedOrder, roundedCustomer                              reason
+	noAmount, roundedOrder, roundedCustomer, badShipping, badTax         reason
 
 	// guessed is set while no row has confirmed the mapping's order of day and month.
 	guessed bool
@@ -141,7 +148,11 @@ func newReader(m *Mapping, t *tables.Table, loc *time.Location, reasons *reasons
 		{c.Guest, &r.guest},
 		{c.Time, &r.at},
 		{c.Currency, &r.currency},
+		{c.Store, &r.store},
+		{c.Channel, &r.channel},
 		{c.Total, &r.total},
+		{c.Shipping, &r.shipping},
+		{c.Tax, &r.tax},
 		{c.OrderDiscount, &r.orderDiscount},
 		{c.Refunded, &r.refunded},
 		{c.Product, &r.product},
@@ -150,6 +161,8 @@ func newReader(m *Mapping, t *tables.Table, loc *time.Location, reasons *reasons
 		{c.Price, &r.price},
 		{c.Amount, &r.amount},
 		{c.Discount, &r.discount},
+		{c.LineShipping, &r.lineShipping},
+		{c.LineTax, &r.lineTax},
 	} {
 		for _, name := range x.names {
 			for i, column := range t.Columns {
@@ -173,6 +186,8 @@ func newReader(m *Mapping, t *tables.Table, loc *time.Location, reasons *reasons
 	r.badTime = reasons.invalid("%s is not a time", strings.Join(c.Time, " and "))
 	r.badTotal = reasons.invalid("%s is not an amount", strings.Join(append(append(Names{}, c.Total...), c.OrderDiscount...), " or "))
 	r.badRefunded = reasons.invalid("%s is not an amount", strings.Join(c.Refunded, " or "))
+	r.badShipping = reasons.invalid("%s is not an amount", either(slices.Concat(c.Shipping, c.LineShipping)))
+	r.badTax = reasons.invalid("%s is not an amount", either(slices.Concat(c.Tax, c.LineTax)))
 	r.badQuantity = reasons.invalid("%s is not a number", strings.Join(c.Quantity, " or "))
 	paid := append(append(append(Names{}, c.Price...), c.Amount...), c.Discount...)
 	r.badSum = reasons.invalid("%s is not an amount", strings.Join(paid, " or "))
@@ -219,19 +234,17 @@ func (r *reader) read(row *tables.Row, l *line) (number []byte, invalid reason) 
 	l.skip, l.skipBlank = r.skip.match(row)
 
 	if id := parseID(first(row, r.customer)); !isMissing(id) {
-		l.customer = id
-		if bytes.IndexByte(id, '@') > 0 {
-			l.customer = bytes.ToLower(id) // people write their address in any case
-		}
+		l.customer = normalizeID(id)
 	}
 	r.browser = r.browser[:0]
 	if id := parseID(first(row, r.guest)); !isMissing(id) {
-		r.browser = append(append(r.browser, messages.GuestPrefix...), id...)
+		r.browser = normalizeID(append(append(r.browser, messages.GuestPrefix...), id...))
 		if len(l.customer) == 0 {
 			l.customer = r.browser
 		}
 	}
 	l.currency, l.product, l.department = first(row, r.currency), parseID(first(row, r.product)), first(row, r.department)
+	l.store, l.channel = parseID(first(row, r.store)), first(row, r.channel)
 	if text := r.joined(row, r.at, ' ', bytes.TrimSpace); len(text) > 0 {
 		if !bytes.Equal(text, r.lastTime) {
 			m, ok := parseTime(text, r.mapping.Dates)
@@ -308,6 +321,20 @@ func (r *reader) readAmounts(row *tables.Row, l *line) {
 	number(r.total, &l.total, hasTotal, r.badTotal)
 	number(r.orderDiscount, &l.orderDiscount, hasOrderDiscount, r.badTotal)
 	number(r.refunded, &l.refunded, hasRefunded, r.badRefunded)
+	add := func(columns []int, to *int64, has values, invalid reason) (found bool) {
+		for i := range columns {
+			if v := int64(0); number(columns[i:i+1], &v, has, invalid) {
+				*to, found = *to+v, true
+			}
+		}
+		return found
+	}
+	if !add(r.shipping, &l.shipping, hasShipping, r.badShipping) {
+		add(r.lineShipping, &l.shipping, 0, r.badShipping)
+	}
+	if !add(r.tax, &l.tax, hasTax, r.badTax) {
+		add(r.lineTax, &l.tax, 0, r.badTax)
+	}
 	quantity := int64(messages.MoneyScale)
 	if number(r.quantity, &quantity, 0, r.badQuantity) {
 		l.quantity = quantity / 10

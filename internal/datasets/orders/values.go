@@ -23,6 +23,14 @@ func parseID(b []byte) []byte {
 	return messages.TrimFloatSuffix(bytes.TrimPrefix(trim(b), []byte("'")))
 }
 
+// normalizeID is [messages.NormalizeID] for bytes.
+func normalizeID(id []byte) []byte {
+	if normal := messages.NormalizeID(stringOf(id)); normal != stringOf(id) {
+		return []byte(normal)
+	}
+	return id
+}
+
 // isRounded reports whether a spreadsheet has shown a long number as 1.23E+12. Different numbers
 // look the same then.
 func isRounded(id []byte) bool {

@@ -292,6 +292,9 @@ func (s *shop) visit() error {
 	order.Do, order.Order, order.Items, order.Discount, order.Paid = "order", "order-of-"+user, []item{tea, cup}, 1.2, float64(2*cents+1080)/100
 	steps = append(steps, order)
 	want := totals{views: 2, adds: 1, orders: 1, spend: 2*cents + 1080, discount: 120}
+	if !strings.HasPrefix(s.title, "Snowplow") { // whose shops charge no shipping
+		want.spend += 490
+	}
 	if customer == user && !strings.HasPrefix(s.title, "Snowplow") { // which has no traits
 		want.city = "Bremen"
 	}

@@ -9,6 +9,7 @@ columns:
   guest: user_pseudo_id
   time: event_timestamp
   currency: event_params.currency.string_value
+  channel: platform
   total:
     - event_params.value.double_value
     - event_params.value.int_value
@@ -16,10 +17,13 @@ columns:
     - event_params.value.string_value
     - ecommerce.purchase_revenue
     - ecommerce.refund_value
+  shipping: ecommerce.shipping_value
+  tax: ecommerce.tax_value
   product: [items.item_id, items.item_name]
   department: items.item_category
   quantity: items.quantity
   price: items.price
+net_total: true
 only:
   event_name: [purchase, refund]
 refunds:

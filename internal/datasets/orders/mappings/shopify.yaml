@@ -5,7 +5,11 @@ columns:
   customer: [Email, Phone]
   time: Created at
   currency: Currency
+  store: Location
+  channel: Source
   total: Total
+  shipping: Shipping
+  tax: Taxes
   order_discount: Discount Amount
   refunded: Refunded Amount
   product: [Lineitem sku, Lineitem name]

@@ -6,6 +6,8 @@ columns:
   time: [date, order_date]
   currency: order_currency
   total: order_total
+  shipping: shipping_total
+  tax: [tax_total, shipping_tax_total]
   order_discount: discount_total
   refunded: refunded_total
   product: [item_sku, item_name]
