@@ -15,17 +15,15 @@ func dataQuality() board {
 func qualityGlance() row {
 	return open("At a glance",
 		figure("Rejected", "Share of the events sent over HTTP or gRPC that are invalid. The publisher gets the reason for each. Normal: 0.", unitShare,
-			q(`footfall:events_rejected:ratio_rate5m`, "rejected")).wide(4).limits(0.01, 0.05).runbook("FootfallRejectedRatioHigh"),
-		figure("Too late", "Share of events that correct or void an order more than 84 days older than the customer's newest. They do not count.", unitShare,
-			q(`footfall:events_too_late:ratio_rate5m`, "too late")).wide(4).limits(0.001, 0.01).runbook("FootfallTooLateEvents"),
+			q(`footfall:events_rejected:ratio_rate5m`, "rejected")).wide(5).limits(0.01, 0.05).runbook("FootfallRejectedRatioHigh"),
 		figure("Repeated", "Share of the events that changed nothing, because they were known. Publishers cause some when they repeat events after a failure.", unitShare,
 			q(`sum(rate(footfall_event_results_total{result="repeated"}[5m])) / clamp_min(sum(rate(footfall_event_results_total[5m])), 1e-9)`, "repeated")).
-			wide(4).limits(0.05, 0.5),
+			wide(5).limits(0.05, 0.5),
 		figure("Dead letters, 24 h", "Events of the last 24 hours that could not be folded. Normal: 0.", unitShort,
 			q(`sum(increase(footfall_shard_dead_letters_total[1d])) + (sum(increase(footfall_bridge_rejected_total[1d])) or vector(0))`, "dead")).
-			wide(4).anyIsOdd().digits(0).runbook("FootfallDeadLetters"),
+			wide(5).anyIsOdd().digits(0).runbook("FootfallDeadLetters"),
 		figure("Since the last purchase", "Time since the last purchase was folded.", unitSeconds,
-			q(`time() - max(footfall_events_last_applied_timestamp_seconds{kind="purchase"})`, "ago")).wide(4).limits(1800, 7200).runbook("FootfallNoFeed", "FootfallFeedMissing"),
+			q(`time() - max(footfall_events_last_applied_timestamp_seconds{kind="purchase"})`, "ago")).wide(5).limits(1800, 7200).runbook("FootfallNoFeed", "FootfallFeedMissing"),
 		figure("Largest drift", "Highest population stability index of all model inputs, over a day. Above 0.1 the distribution has shifted, above 0.25 it is a different population.", "none",
 			q(`max(footfall:model_input:psi1d{model=~"$model"})`, "psi")).wide(4).digits(2).limits(0.1, 0.25),
 	)
@@ -56,10 +54,9 @@ func refusedRow() row {
 		series("Rejected, by field", "Events that the API rejected, by invalid field.", unitEvents,
 			q(`sum by (reason) (rate(footfall_events_rejected_total{instance=~"$node"}[$__rate_interval]))`, "{{reason}}")).
 			stacked().wide(12).runbook("FootfallRejectedRatioHigh"),
-		series("Late, by days", "Events of a day that had already ended, by days since then. They count on their own day. Too late: corrections and voids of old orders, which do not count.", unitEvents,
-			q(`sum by (days) (rate(footfall_late_events_total{instance=~"$node"}[$__rate_interval]))`, "{{days}} days"),
-			q(`sum(rate(footfall_shard_too_late_events_total{shard=~"$shard"}[$__rate_interval]))`, "too late")).wide(12).runbook("FootfallTooLateEvents"),
-		series("Not simply applied, by result", "Events that were repeated, corrected others, wait for their order, came too late, or were refused.", unitEvents,
+		series("Late, by days", "Events of a day that had already ended, by days since then. They count on their own day.", unitEvents,
+			q(`sum by (days) (rate(footfall_late_events_total{instance=~"$node"}[$__rate_interval]))`, "{{days}} days")).wide(12),
+		series("Not simply applied, by result", "Events that were repeated, corrected others, wait for their order, or were refused.", unitEvents,
 			q(`sum by (result) (rate(footfall_event_results_total{instance=~"$node",result!="applied"}[$__rate_interval]))`, "{{result}}")).stacked(),
 		series("Dead letters, by shard", "Events in the log that could not be folded, for the five shards with the highest values. Normal: none.", "none",
 			q(`topk(5, sum by (shard) (increase(footfall_shard_dead_letters_total{shard=~"$shard"}[$__rate_interval])))`, "shard {{shard}}")).

@@ -154,7 +154,7 @@ func (d *demo) checkRFM(t require.TestingT, report string) {
 		got += n
 	}
 	for _, c := range d.customersAt(time.Now()) {
-		want += min(1, len(c.shoppingDays(0, c.today-1, "")))
+		want += min(1, len(shoppingDays(c.orders, c.today-1)))
 	}
 	// The warehouse may not have the customers of webShopEvents yet.
 	require.InDelta(t, want, got, 2)

@@ -43,6 +43,8 @@ func TestDemo(t *testing.T) {
 	t.Run("segments", d.checkSegments)
 	t.Run("trends", d.checkTrends)
 
+	_, err := footfallv1.NewAdminServiceClient(d.conn).SetRules(t.Context(), &footfallv1.SetRulesRequest{AddCustom: []string{"Email Opened"}})
+	require.NoError(t, err)
 	d.publish(t, webShopEvents(time.Now())...)
 	examples := findExamples(t, d.today())
 	t.Run("expressions", func(t *testing.T) { d.checkExpressions(t, examples) })
@@ -228,15 +230,17 @@ func (d *demo) checkSegments(t *testing.T) {
 	}
 }
 
-// webShopEvents returns what the examples need and the grocery chain lacks: carts, and the profiles
-// of the customers whom the guides name.
+// webShopEvents returns what the examples need and the grocery chain lacks: carts, custom events,
+// and the profiles, products and stores that the guides name.
 func webShopEvents(now time.Time) []string {
 	event := func(id, customer string, age time.Duration, content string) string {
 		return fmt.Sprintf(`{"event_id":%q,"customer_id":%q,"time":%q,%s}`, id, customer, now.Add(-age).Format(time.RFC3339), content)
 	}
-	const day, order = 24 * time.Hour, `"purchase":{"lines":[{"product_id":"p-1","department":"PRODUCE","amount":"12.50"}]}`
+	const day, order = 24 * time.Hour, `"purchase":{"store_id":"7","lines":[{"product_id":"sku-1","department":"PRODUCE","amount":"12.50"}]}`
 	return []string{
 		event("b-1", "ann", 200*day, order), event("b-2", "ann", 3*day, order), event("b-1", "bob", time.Hour, order), event("b-1", "s1", day, order),
+		event("b-1", "kim", 90*day, order), event("b-2", "kim", 80*day, strings.Replace(order, "sku-1", "sku-2", 1)),
+		event("e", "ann", day, `"custom":{"name":"Email Opened"}`),
 		event("p", "ann", 200*day, `"profile":{"attributes":{"country":"DE","age":"70","email":"ann@example.com"}}`),
 		event("p", "bob", day, `"profile":{"attributes":{"country":"FR","age":"30","email":"bob@example.org"}}`),
 		event("p", "1023", day, `"profile":{"attributes":{"city":"Bonn"}}`),

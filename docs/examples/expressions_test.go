@@ -108,11 +108,15 @@ type customer struct {
 	latest     map[string]time.Time // by kind of event
 	attributes map[string]string
 	consents   map[string]bool
+	cart       map[string]time.Time // when each product was added
+	custom     map[string][]order   // by name; only their times are set
 }
 
 type order struct {
+	at     time.Time
 	day    int32
 	amount int64
+	store  string
 	lines  []*footfallv1.Line
 }
 
@@ -129,6 +133,7 @@ func (d *demo) customersAt(now time.Time) map[string]*customer {
 			c = &customer{
 				id: ev.GetCustomerId(), now: now, today: d.calendar.DayOf(now),
 				latest: map[string]time.Time{}, attributes: map[string]string{}, consents: map[string]bool{},
+				cart: map[string]time.Time{}, custom: map[string][]order{},
 			}
 			all[c.id] = c
 		}
@@ -142,7 +147,13 @@ func (d *demo) customersAt(now time.Time) map[string]*customer {
 			c.consents[consent.GetPurpose()] = consent.GetGranted()
 		}
 		if p := ev.GetPurchase(); p != nil {
-			c.orders = append(c.orders, order{d.calendar.DayOf(at), d.amounts[ev], p.GetLines()})
+			c.orders = append(c.orders, order{at, d.calendar.DayOf(at), d.amounts[ev], p.GetStoreId(), p.GetLines()})
+		}
+		if add := ev.GetCartAdd(); add != nil {
+			c.cart[add.GetProductId()] = at
+		}
+		if custom := ev.GetCustom(); custom != nil {
+			c.custom[custom.GetName()] = append(c.custom[custom.GetName()], order{at: at})
 		}
 	}
 	return all
@@ -171,11 +182,10 @@ func (c *customer) since(kind string) float64 {
 	return math.Inf(1)
 }
 
-// shoppingDays returns the days with an order from one day to another; with a department, only
-// the orders with a line item of it.
-func (c *customer) shoppingDays(from, to int32, department string) (days []int32) {
-	for _, o := range c.orders {
-		if from <= o.day && o.day <= to && (department == "" || slices.ContainsFunc(o.lines, func(l *footfallv1.Line) bool { return l.GetDepartment() == department })) {
+// shoppingDays returns the days with one of the orders, up to a day.
+func shoppingDays(orders []order, to int32) (days []int32) {
+	for _, o := range orders {
+		if o.day <= to {
 			days = append(days, o.day)
 		}
 	}
@@ -245,7 +255,7 @@ func (v *evaluator) evalAll(list []ast.Expr, c *customer) (values []any) {
 }
 
 func (v *evaluator) variable(name string, c *customer) any {
-	days, orders := c.shoppingDays(0, c.today, ""), len(c.orders)
+	days, orders := shoppingDays(c.orders, c.today), len(c.orders)
 	last := func() float64 { return float64(c.orders[orders-1].amount) / messages.MoneyScale }
 	ifAtLeast := func(have, need int, value func() any) any {
 		if have < need {
@@ -272,6 +282,18 @@ func (v *evaluator) variable(name string, c *customer) any {
 		return ifAtLeast(len(days), 2, func() any { return float64(days[len(days)-1] - days[len(days)-2]) })
 	case "first_shopping_day":
 		return ifAtLeast(len(days), 1, func() any { return behavior.FormatDate(days[0]) })
+	case "cart_items":
+		items := 0.0
+		for _, at := range c.cart {
+			if at.After(c.latest["purchase"]) {
+				items++
+			}
+		}
+		return items
+	case "recency_days":
+		return c.since("purchase")
+	case "orders":
+		return c.orders
 	case "customer_id":
 		return c.id
 	}
@@ -284,10 +306,16 @@ func (v *evaluator) derivedVariable(name, id string) any {
 		v.profiles, v.listed = v.demo.profiles(v.ctx, v.t, v.customers), map[string]map[string]*float64{}
 	}
 	profile := v.profiles[id]
-	if value, ok := profile.GetFeatures()[name]; ok {
+	if value, ok := profile.GetFeatures()[name]; ok && name != "overdue" {
 		return value
 	}
 	switch {
+	case (name == "usual_gap" || name == "overdue") && profile.GetRhythm().GetUsualGap() == 0:
+		return nil
+	case name == "usual_gap":
+		return profile.GetRhythm().GetUsualGap()
+	case name == "overdue":
+		return profile.GetRhythm().GetOverdue()
 	case name == "segment":
 		return profile.GetSegment()
 	case name == "audiences":
@@ -321,6 +349,9 @@ func (v *evaluator) call(function string, args []any, c *customer) any {
 		return true
 	case slices.ContainsFunc(args, func(arg any) bool { return arg == nil }):
 		return nil
+	}
+	if orders, ok := args[0].([]order); ok {
+		return v.chain(function, orders, args[1:], c)
 	}
 	a, _ := args[0].(float64)
 	b, _ := args[len(args)-1].(float64)
@@ -368,19 +399,56 @@ func (v *evaluator) call(function string, args []any, c *customer) any {
 		return strings.HasSuffix(s, other)
 	case "consent":
 		return c.consents[s]
-	case "shopping_days_in":
-		if window, ok := args[1].(float64); ok {
-			return float64(len(c.shoppingDays(c.today-int32(window)+1, c.today, s)))
-		}
-		return float64(len(c.shoppingDays(parseDate(v.t, fmt.Sprint(args[1])), parseDate(v.t, other), s)))
-	case "shopping_days_until":
-		return float64(len(c.shoppingDays(0, parseDate(v.t, s), "")))
-	case "recency_on":
-		if days := c.shoppingDays(0, parseDate(v.t, s), ""); len(days) > 0 {
-			return float64(parseDate(v.t, s) - days[len(days)-1])
-		}
-		return nil
+	case "custom":
+		return c.custom[s]
 	}
+	return v.unknown(function)
+}
+
+// chain applies a filter or an aggregate to orders or custom events.
+func (v *evaluator) chain(function string, orders []order, args []any, c *customer) any {
+	age := func(o order) float64 { return c.now.Sub(o.at).Hours() / 24 }
+	keep := func(match func(order) bool) []order {
+		return slices.DeleteFunc(slices.Clone(orders), func(o order) bool { return !match(o) })
+	}
+	isNamed := func(value string) bool {
+		list, _ := args[0].([]any)
+		return args[0] == value || slices.Contains(list, any(value))
+	}
+	withLine := func(field func(*footfallv1.Line) string) []order {
+		return keep(func(o order) bool {
+			return slices.ContainsFunc(o.lines, func(l *footfallv1.Line) bool { return isNamed(field(l)) })
+		})
+	}
+	switch function {
+	case "product":
+		return withLine((*footfallv1.Line).GetProductId)
+	case "department":
+		return withLine((*footfallv1.Line).GetDepartment)
+	case "store":
+		return keep(func(o order) bool { return isNamed(o.store) })
+	case "within":
+		return keep(func(o order) bool { return age(o) < args[0].(float64) })
+	case "between":
+		from, to := parseDate(v.t, fmt.Sprint(args[0])), parseDate(v.t, fmt.Sprint(args[1]))
+		return keep(func(o order) bool { return from <= o.day && o.day <= to })
+	case "count":
+		return float64(len(orders))
+	case "days":
+		return float64(len(shoppingDays(orders, c.today)))
+	case "spend": // of whole orders: no example combines it with a filter for lines
+		return (&customer{orders: orders}).spend(0)
+	case "since_last":
+		since := math.Inf(1)
+		for _, o := range orders {
+			since = min(since, age(o))
+		}
+		return since
+	}
+	return v.unknown(function)
+}
+
+func (v *evaluator) unknown(function string) any {
 	require.FailNow(v.t, "an example uses "+function+": add it to the test's evaluator")
 	return nil
 }

@@ -242,16 +242,6 @@ groups:
             For ten minutes more than 5% of the events that publishers send have been invalid. The API rejects them, and
             returns the field and the reason.
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallRejectedRatioHigh
-      - alert: FootfallTooLateEvents
-        expr: 'footfall:events_too_late:ratio_rate5m > 0.01'
-        for: 15m
-        labels: {severity: warning}
-        annotations:
-          summary: '{{ $labels.cluster }}: {{ $value | humanizePercentage }} of the events correct old orders'
-          description: >-
-            For 15 minutes more than 1% of the events have corrected or voided orders that are more than 84 days older
-            than the customer's newest. Such events do not count.
-          runbook_url: http://127.0.0.1:8080/runbooks/FootfallTooLateEvents
       - alert: FootfallNoFeed
         expr: >-
           (sum by (cluster) (increase(footfall_events_applied_total[30m])) == 0)

@@ -27,9 +27,6 @@ groups:
       # The share of all events sent to the API that it rejected.
       - record: footfall:events_rejected:ratio_rate5m
         expr: sum by (cluster) (footfall:events_rejected:rate5m) / clamp_min(sum by (cluster) (footfall:events_rejected:rate5m) + footfall:events_applied:rate5m, 1e-9)
-      # The share of corrections and voids that came too late, of all applied events.
-      - record: footfall:events_too_late:ratio_rate5m
-        expr: sum by (cluster) (rate(footfall_shard_too_late_events_total[5m])) / clamp_min(footfall:events_applied:rate5m, 1e-9)
       # Events that could not be folded, or could not be moved to a shard.
       - record: footfall:dead_letters:increase15m
         expr: sum by (cluster) (increase(footfall_shard_dead_letters_total[15m]) or increase(footfall_bridge_rejected_total[15m]))

@@ -420,24 +420,6 @@ tests:
                 and returns the field and the reason.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallRejectedRatioHigh
 
-  # One event in fifty is too late.
-  - interval: 1m
-    input_series:
-      - {series: 'footfall_shard_too_late_events_total{cluster="staging",instance="n1",shard="3"}', values: '0+12x60'}
-      - {series: 'footfall_events_applied_total{cluster="staging",instance="n1",kind="page_view"}', values: '0+600x60'}
-    alert_rule_test:
-      - {alertname: FootfallTooLateEvents, eval_time: 10m, exp_alerts: []}
-      - alertname: FootfallTooLateEvents
-        eval_time: 30m
-        exp_alerts:
-          - exp_labels: {cluster: "staging", severity: "warning"}
-            exp_annotations:
-              summary: 'staging: 2% of the events correct old orders'
-              description: >-
-                For 15 minutes more than 1% of the events have corrected or voided orders that are more than 84
-                days older than the customer's newest. Such events do not count.
-              runbook_url: http://127.0.0.1:8080/runbooks/FootfallTooLateEvents
-
   # The second of three connections is down.
   - interval: 1m
     input_series:

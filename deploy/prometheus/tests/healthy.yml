@@ -30,12 +30,11 @@ tests:
       - {series: 'footfall_api_panics_total{cluster="production",instance="n1"}', values: '0x480'}
       - {series: 'process_resident_memory_bytes{cluster="production",job="footfall",instance="n1"}', values: '1500000000x480'}
       - {series: 'go_gc_gomemlimit_bytes{cluster="production",job="footfall",instance="n1"}', values: '2000000000x480'}
-      # Of a thousand events per minute ten are invalid and one is too late.
+      # Of a thousand events per minute ten are invalid.
       - {series: 'footfall_shard_events_total{cluster="production",instance="n1",shard="1"}', values: '0+1000x480'}
       - {series: 'footfall_shard_lag_messages{cluster="production",instance="n1",shard="1"}', values: '0 5 20 3 0 1500 200 0x473'}
       - {series: 'footfall_shard_last_checkpoint_timestamp_seconds{cluster="production",instance="n1",shard="1"}', values: '0+60x480'}
       - {series: 'footfall_shard_dead_letters_total{cluster="production",instance="n1",shard="1"}', values: '3x480'}
-      - {series: 'footfall_shard_too_late_events_total{cluster="production",instance="n1",shard="1"}', values: '0+1x480'}
       - {series: 'footfall_bridge_rejected_total{cluster="production",instance="n1",reason="time"}', values: '1x480'}
       - {series: 'footfall_events_rejected_total{cluster="production",instance="n1",reason="time"}', values: '0+10x480'}
       - {series: 'footfall_log_headroom_messages{cluster="production",instance="n1",shard="1"}', values: '0+1000x240 210000+1000x239'}
@@ -107,5 +106,4 @@ tests:
       - {expr: 'footfall:shards:count', eval_time: 100m, exp_samples: [{labels: 'footfall:shards:count{cluster="production"}', value: 2}]}
       - {expr: 'footfall:shards_active:count', eval_time: 100m, exp_samples: [{labels: 'footfall:shards_active:count{cluster="production"}', value: 2}]}
       - {expr: 'round(footfall:events_rejected:ratio_rate5m * 1e4)', eval_time: 100m, exp_samples: [{labels: '{cluster="production"}', value: 99}]}
-      - {expr: 'round(footfall:events_too_late:ratio_rate5m * 1e4)', eval_time: 100m, exp_samples: [{labels: '{cluster="production"}', value: 10}]}
       - {expr: 'round(footfall:queries_slow:ratio_rate6h * 1e4)', eval_time: 470m, exp_samples: [{labels: '{cluster="production"}', value: 10}]}
