@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -103,6 +104,26 @@ func publishOrders(t *testing.T, c *client.Client, customers ...string) {
 	}
 	require.NoError(t, p.Flush())
 	require.EqualValues(t, len(customers), p.Counts().Accepted)
+}
+
+// batchSizes is a destination that records the sizes of its batches.
+type batchSizes chan int
+
+func (b batchSizes) Publish(_ context.Context, in *footfallv1.EventBatch, _ ...grpc.CallOption) (*footfallv1.PublishResponse, error) {
+	b <- len(in.GetEvents())
+	return &footfallv1.PublishResponse{Accepted: uint32(len(in.GetEvents()))}, nil
+}
+
+// The events of an e-mail address stay in order, however it is written.
+func TestPublisherKeepsAnEmailAddressInOneBatch(t *testing.T) {
+	sizes := make(batchSizes, 3)
+	p := client.NewPublisher(t.Context(), sizes, client.PublisherOptions{Shards: 64})
+	defer p.Close()
+	for _, id := range []string{"ann@shop.example", "Ann@Shop.Example", "ANN@SHOP.EXAMPLE"} {
+		require.NoError(t, p.Add(&footfallv1.Event{CustomerId: id}))
+	}
+	require.NoError(t, p.Flush())
+	require.Equal(t, 3, <-sizes)
 }
 
 func TestDialRejectsInvalidOptions(t *testing.T) {

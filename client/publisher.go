@@ -167,7 +167,7 @@ func (p *Publisher) Add(ev *footfallv1.Event) error {
 		return context.Cause(p.ctx)
 	}
 	p.rows++
-	q := &p.queues[messages.ShardOf(ev.GetCustomerId(), p.shards)%queueCount]
+	q := &p.queues[messages.ShardOf(messages.NormalizeID(ev.GetCustomerId()), p.shards)%queueCount]
 	size := ev.SizeVT()
 	if q.pending.bytes+size > maxBatchBytes {
 		p.dispatch(q)

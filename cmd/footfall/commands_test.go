@@ -33,6 +33,7 @@ func TestOutput(t *testing.T) {
 		"customer": "customer 900", "customer-json": "customer 900 -o json",
 		"history": "customer 900 --history", "history-json": "customer 900 --history -o json",
 		"explain": "customer 900 --explain churn_risk", "explain-json": "customer 900 --explain churn_risk -o json",
+		"orders": "customer 900 --orders", "orders-json": "customer 900 --orders --limit 1 -o json",
 		"export": "customer export 900", "stale": "customer 900 --allow-stale",
 		"verify": "verify", "verify-json": "verify -o json",
 	} {
@@ -63,12 +64,14 @@ func TestNoHotCustomers(t *testing.T) {
 	require.Equal(t, result{cli.ExitOK, "No customer had many events in the last two minutes.\n", ""}, r)
 }
 
-// Before the second shopping day there is no time between purchases; models get an assumed one.
+// Before the second shopping day there is no time between purchases.
 func TestCustomerWithOneShoppingDay(t *testing.T) {
 	f := clitest.Example()
-	f.Customer.Lifetime.ShoppingDays = 1
+	f.Customer.Lifetime.ShoppingDays, f.Customer.Rhythm = 1, &footfallv1.Rhythm{RecencyDays: 400}
 	r := footfall(t, "", "customer", "900", "--node", clitest.Serve(t, f))
-	require.Contains(t, r.out, "days between shopping days, on average (assumed until the second one)\n")
+	require.Regexp(t, `recency_days +400  days since the last purchase\n`, r.out)
+	require.NotContains(t, r.out, "usual_gap")
+	require.NotContains(t, r.out, "overdue")
 }
 
 func TestCustomerAt(t *testing.T) {
@@ -89,10 +92,12 @@ func TestSetRules(t *testing.T) {
 	addr := clitest.Serve(t, f)
 	date := "2005-01-01"
 	for args, want := range map[string]*footfallv1.SetRulesRequest{
-		"--earliest-date 2005-01-01": {EarliestDate: &date},
-		"--missing-ids nan,unknown":  {MissingIds: []string{"nan", "unknown"}, SetMissingIds: true},
-		"--missing-ids=":             {SetMissingIds: true},
-		"--update-timezone":          {UpdateTimezone: true},
+		"--earliest-date 2005-01-01":      {EarliestDate: &date},
+		"--missing-ids nan,unknown":       {MissingIds: []string{"nan", "unknown"}, SetMissingIds: true},
+		"--missing-ids=":                  {SetMissingIds: true},
+		"--update-timezone":               {UpdateTimezone: true},
+		"--add-custom a,b --add-custom c": {AddCustom: []string{"a,b", "c"}},
+		"--remove-custom c":               {RemoveCustom: []string{"c"}},
 	} {
 		require.Equal(t, cli.ExitOK, footfall(t, "", append(strings.Fields("cluster rules "+args), "--node", addr)...).code)
 		require.True(t, proto.Equal(want, f.LastSetRules), "%s: %v", args, f.LastSetRules)
@@ -177,6 +182,8 @@ func TestErrors(t *testing.T) {
 		{"customer", 2, "footfall: the customer ID is missing (see 'footfall customer --help')\n"},
 		{"customer 1 --at noon", 2, "footfall: --at noon: write a time such as 2017-12-31T18:00:00Z or a date such as 2017-12-31 (see 'footfall customer --help')\n"},
 		{"customer 1 --history --at 2017-01-01", 2, "footfall: --history cannot be combined with --at, --wait-for, --explain or --allow-stale (see 'footfall customer --help')\n"},
+		{"customer 1 --orders --history", 2, "footfall: --orders cannot be combined with --history, --at, --wait-for, --explain or --allow-stale (see 'footfall customer --help')\n"},
+		{"customer 1 --page x", 2, "footfall: --page needs --orders (see 'footfall customer --help')\n"},
 		{"features completejourney", 2, "footfall: --out FILE is missing (see 'footfall features --help')\n"},
 		{"features node --out x --currency EUR", 2, "footfall: --currency cannot be set for the source node, which has its own (see 'footfall features --help')\n"},
 		{"features completejourney --out x --from 2017-02-01 --to 2017-01-01", 2, "footfall: --from 2017-02-01 is after --to 2017-01-01 (see 'footfall features --help')\n"},

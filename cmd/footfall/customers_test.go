@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -76,6 +77,47 @@ c2499     2026-03-02          1    2499.00     2499.00           first_order
 	require.Contains(t, r.err, "where: line 1, column 1: ")
 	require.Contains(t, run("--out", "list.xls").err, "--out list.xls: the name must end with .csv or .ndjson")
 	require.Contains(t, run("--limit", "-1").err, "--limit must not be negative")
+}
+
+// TestCustomerOrders pages through the orders of many years, of a customer whose ID is an e-mail
+// address.
+func TestCustomerOrders(t *testing.T) {
+	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+	run := func(args ...string) string {
+		t.Helper()
+		r := footfall(t, "", append(args, "--node", addr)...)
+		require.Equal(t, cli.ExitOK, r.code, r.out+r.err)
+		return r.out
+	}
+	const all = 1100
+	var events strings.Builder
+	for i := range all {
+		fmt.Fprintf(&events, `{"event_id":"o-%04d","customer_id":%q,"time":%q,"purchase":{"lines":[{"product_id":"sku-%[1]d","amount":2}]}}`+"\n",
+			i, []string{"Ann@Shop.Example", "ann@shop.example"}[i%2], time.Date(2012, 1, 1+3*i, 12, 0, 0, 0, time.UTC).Format(time.RFC3339))
+	}
+	events.WriteString(clitest.ViewLine("v", "bob", "2021-02-01T12:00:00Z"))
+	run("publish", clitest.WriteFile(t, "orders.ndjson", events.String()), "--wait")
+
+	first := run("customer", "ANN@shop.example", "--orders", "--limit", "1000")
+	require.Regexp(t, `(?s)\no-1099 .*  sku-1099 .*\no-0100 `, first)
+	_, page, found := strings.Cut(first, "\n1,000 of 1,100 orders; for older ones add --page ")
+	require.True(t, found)
+	rest := run("customer", "ann@shop.example", "--orders", "--page", strings.TrimSpace(page))
+	require.Regexp(t, `(?s)─\no-0099 .*\no-0000 .*  sku-0 .*\n100 of 1,100 orders\n$`, rest)
+	require.Equal(t, all, strings.Count(run("customer", "export", "Ann@Shop.Example"), `"order_id"`))
+	require.Equal(t, "Customer bob has no orders.\n", run("customer", "bob", "--orders"))
+	require.Equal(t, cli.ExitFailed, footfall(t, "", "customer", "cem", "--orders", "--node", addr).code)
+}
+
+// Custom events count once their name is listed.
+func TestAddCustom(t *testing.T) {
+	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+	const opened = `{"event_id":"e","customer_id":"900","time":"2026-03-02T12:00:00Z","custom":{"name":"Email Opened","value":2}}`
+	publish := func() result { return footfall(t, opened, "publish", "-", "--wait", "--node", addr) }
+	require.Contains(t, publish().out, `list it with 'footfall cluster rules --add-custom "Email Opened"'`)
+	require.Contains(t, footfall(t, "", "cluster", "rules", "--add-custom", "Email Opened", "--node", addr).out, "custom events  Email Opened\n")
+	require.Equal(t, result{cli.ExitOK, "1 accepted, 0 rejected\n1 applied\n", ""}, publish())
+	require.Regexp(t, `custom +Email Opened: 2 +applied`, footfall(t, "", "customer", "900", "--history", "--node", addr).out)
 }
 
 func TestNoFormulas(t *testing.T) {

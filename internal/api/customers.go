@@ -54,6 +54,7 @@ type Customers struct {
 
 // GetCustomer implements the gRPC service.
 func (s *Customers) GetCustomer(ctx context.Context, r *footfallv1.GetCustomerRequest) (*footfallv1.Customer, error) {
+	r.CustomerId = messages.NormalizeID(r.GetCustomerId())
 	if f := s.validateIDs(r.GetCustomerId(), r.GetWaitFor()); f != nil {
 		return nil, f
 	}
@@ -168,7 +169,9 @@ func (s *Customers) BatchGetCustomers(ctx context.Context, r *footfallv1.BatchGe
 		return nil, &messages.FieldError{Field: "customer_ids", Reason: fmt.Sprintf("must name 1 to %d customers, not %d", maxBatch, len(ids))}
 	}
 	seen := make(map[string]int, len(ids))
+	r.CustomerIds = make([]string, len(ids))
 	for i, id := range ids {
+		id = messages.NormalizeID(id)
 		field := "customer_ids[" + strconv.Itoa(i) + "]"
 		if f := s.validateIDs(id, ""); f != nil {
 			return nil, &messages.FieldError{Field: field, Reason: f.Reason}
@@ -176,12 +179,16 @@ func (s *Customers) BatchGetCustomers(ctx context.Context, r *footfallv1.BatchGe
 		if first, ok := seen[id]; ok {
 			return nil, &messages.FieldError{Field: field, Reason: fmt.Sprintf("repeats customer_ids[%d]", first)}
 		}
-		seen[id] = i
+		seen[id], r.CustomerIds[i] = i, id
 	}
 	if r.GetAt() != nil && !r.GetAt().IsValid() {
 		return nil, &messages.FieldError{Field: "at", Reason: "is not a valid time"}
 	}
-	return s.router.GetCustomers(ctx, r, s.id.Shards, s.getLocal)
+	out, err := s.router.GetCustomers(ctx, r, s.id.Shards, s.getLocal)
+	for i, id := range out.GetNotFound() {
+		out.NotFound[i] = ids[seen[id]] // as the caller wrote it
+	}
+	return out, err
 }
 
 // getLocal returns customers of shards on this node, in the order of the request.
@@ -219,7 +226,7 @@ func (s *Customers) getLocal(ctx context.Context, r *footfallv1.BatchGetCustomer
 
 // GetHistory implements the gRPC service.
 func (s *Customers) GetHistory(ctx context.Context, r *footfallv1.GetHistoryRequest) (*footfallv1.GetHistoryResponse, error) {
-	id := r.GetCustomerId()
+	id := messages.NormalizeID(r.GetCustomerId())
 	if f := s.validateIDs(id, ""); f != nil {
 		return nil, f
 	}

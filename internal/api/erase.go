@@ -5,11 +5,13 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
 // EraseCustomer implements the gRPC service.
 func (s *Customers) EraseCustomer(ctx context.Context, r *footfallv1.EraseCustomerRequest) (*footfallv1.EraseReceipt, error) {
+	r.CustomerId = messages.NormalizeID(r.GetCustomerId())
 	if f := s.validateIDs(r.GetCustomerId(), ""); f != nil {
 		return nil, f
 	}

@@ -162,13 +162,15 @@ func (g *Ingest) shardOf(ev *messages.DecodedEvent) int {
 // may be wrong, but not by that much.
 const maxAhead = 24 * time.Hour
 
-// validate sets the FieldError of each invalid event.
+// validate normalizes the customer IDs of events, and sets the FieldError of each invalid event.
 func (g *Ingest) validate(ctx context.Context, events []messages.DecodedEvent) {
 	now, validator := g.now(), g.validator
 	validator.Rules = g.host.EventRules()
 	public := access.Public(ctx)
 	for i := range events {
 		ev := &events[i]
+		ev.CustomerID = messages.NormalizeID(ev.CustomerID)
+		messages.NormalizeIDs(ev.Event)
 		if ev.FieldError == nil && public {
 			ev.FieldError = restrictToWriteKey(ev.Event)
 		}

@@ -201,6 +201,10 @@ func (h *scripted) Ask(_ context.Context, id string) (*actors.Answer, error) {
 	return h.answer, nil
 }
 
+func (h *scripted) AskWithOrders(ctx context.Context, id string) (*actors.Answer, error) {
+	return h.Ask(ctx, id)
+}
+
 func (h *scripted) AskMany(ctx context.Context, ids []string) ([]*actors.Answer, error) {
 	out := make([]*actors.Answer, len(ids))
 	for i, id := range ids {

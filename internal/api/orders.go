@@ -29,6 +29,7 @@ const (
 
 // ListOrders implements the gRPC service.
 func (s *Customers) ListOrders(ctx context.Context, r *footfallv1.ListOrdersRequest) (*footfallv1.ListOrdersResponse, error) {
+	r.CustomerId = messages.NormalizeID(r.GetCustomerId())
 	if f := s.validateIDs(r.GetCustomerId(), ""); f != nil {
 		return nil, f
 	}

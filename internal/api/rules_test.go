@@ -33,16 +33,22 @@ func TestRules(t *testing.T) {
 	require.Contains(t, get(), `"timezone":"UTC","timezone_differs_from":"2026-02-28"`)
 
 	answer := set(`{"earliest_date":"2005-01-01","missing_ids":["nan","unknown"]}`, http.StatusOK)
-	require.JSONEq(t, `{"earliest_date":"2005-01-01","missing_ids":["nan","unknown"],"timezone":"UTC","timezone_differs_from":"2026-02-28"}`, answer)
+	require.JSONEq(t, `{"earliest_date":"2005-01-01","missing_ids":["nan","unknown"],"custom_names":[],"timezone":"UTC","timezone_differs_from":"2026-02-28"}`, answer)
 	require.Empty(t, h.rules.GetRules().GetEraseKey(), "each shard keeps its own")
 	require.Equal(t, []int32{3600}, h.rules.GetRules().GetZoneOffsets())
 
 	answer = set(`{"set_missing_ids":true,"update_timezone":true}`, http.StatusOK)
-	require.JSONEq(t, `{"earliest_date":"2005-01-01","missing_ids":[],"timezone":"UTC","timezone_differs_from":""}`, answer)
+	require.JSONEq(t, `{"earliest_date":"2005-01-01","missing_ids":[],"custom_names":[],"timezone":"UTC","timezone_differs_from":""}`, answer)
 	require.Equal(t, []int32{0}, h.rules.GetRules().GetZoneOffsets())
 
+	require.Contains(t, set(`{"add_custom":["Opened","Liked","Opened"]}`, http.StatusOK), `"custom_names":["Liked","Opened"]`)
+	require.Contains(t, set(`{"add_custom":["Clicked"],"remove_custom":["Liked"]}`, http.StatusOK), `"custom_names":["Clicked","Opened"]`)
+	require.Contains(t, set(`{"update_timezone":true}`, http.StatusOK), `"custom_names":["Clicked","Opened"]`)
+
 	for body, want := range map[string]string{
-		`{}`:                             "nothing to change: set earliest_date, missing_ids or update_timezone",
+		`{}`:                             "nothing to change: set earliest_date, missing_ids, add_custom, remove_custom or update_timezone",
+		`{"remove_custom":["Liked"]}`:    `remove_custom: \"Liked\" is not listed`,
+		`{"add_custom":[""]}`:            "custom_names[0]: is required",
 		`{"earliest_date":"1.1.2017"}`:   `earliest_date: must be a date such as \"1990-01-01\", not \"1.1.2017\"`,
 		`{"earliest_date":"2026-03-02"}`: "earliest_date: must not be after 2026-03-01, which is today in UTC, not 2026-03-02",
 		`{"earliest_date":"1960-01-01"}`: "earliest_date: must be a date from 1970 to 2200",

@@ -338,12 +338,14 @@ func TestWriteKeysOnlyAdd(t *testing.T) {
 	require.Eventually(t, func() bool { return g.track(t, "/v1/batch", basic(key), "", batchOf()).code == http.StatusOK }, 10*time.Second, time.Millisecond)
 	const begin = `{"event_id":"1","customer_id":"%s","time":"2026-02-28T12:00:00Z",`
 	for event, field := range map[string]string{
-		fmt.Sprintf(begin, "900") + `"void":{}}`:                                                   "void",
-		fmt.Sprintf(begin, "900") + `"erase":{}}`:                                                  "erase",
-		fmt.Sprintf(begin, "900") + `"identify":{"known_as":"901"}}`:                               "identify",
-		fmt.Sprintf(begin, "guest:a") + `"identify":{"known_as":"901","merge":true}}`:              "identify",
-		fmt.Sprintf(begin, "guest:a") + `"identify":{"known_as":"901"}}`:                           "",
-		fmt.Sprintf(begin, "900") + `"revision":7,"producer":"till","sequence":99,"page_view":{}}`: "",
+		fmt.Sprintf(begin, "900") + `"void":{}}`:                                                                                "void",
+		fmt.Sprintf(begin, "900") + `"retract":{"import_id":"i"}}`:                                                              "retract",
+		fmt.Sprintf(begin, "900") + `"import":{"id":"i","as_of":"2026-02-28T13:00:00Z"},"purchase":{"lines":[{"amount":"1"}]}}`: "import",
+		fmt.Sprintf(begin, "900") + `"erase":{}}`:                                                                               "erase",
+		fmt.Sprintf(begin, "900") + `"identify":{"known_as":"901"}}`:                                                            "identify",
+		fmt.Sprintf(begin, "guest:a") + `"identify":{"known_as":"901","merge":true}}`:                                           "identify",
+		fmt.Sprintf(begin, "guest:a") + `"identify":{"known_as":"901"}}`:                                                        "",
+		fmt.Sprintf(begin, "900") + `"revision":7,"producer":"till","sequence":99,"page_view":{}}`:                              "",
 	} {
 		host.appended = nil
 		r := g.do(t, http.MethodPost, "/v1/events", "Bearer "+key, strings.NewReader(event))

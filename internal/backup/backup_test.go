@@ -101,24 +101,18 @@ func fillWith(t testing.TB, s *storage.Storage, shards, customers int, value fun
 	}
 }
 
-// pages are the pages of a customer, by their number.
-type pages map[int]behavior.Record
-
-func (p pages) Page(n int) behavior.Record { return p[n] }
-
-func (p pages) ChangePage(n int, do func(behavior.Record) behavior.Record) { p[n] = do(p[n]) }
-
 // addWalkIn writes the customer "till" with so many orders that it has pages, a guest, and another
 // ID of a customer. It returns the number of pages.
 func addWalkIn(t *testing.T, s *storage.Storage, shards int) int {
 	t.Helper()
 	cal := behavior.NewCalendar(time.UTC)
 	var rec behavior.Record
-	paged := pages{}
+	paged := behavior.PageMap{}
+	env := behavior.Env{Calendar: cal, Pages: paged}
 	for i := range 12_000 {
-		rec, _, _ = behavior.ApplyPaged(rec, &behavior.Event{
+		rec, _, _ = env.Apply(rec, &behavior.Event{
 			ID: uint64(i+1) * 0x9e3779b97f4a7c15, Time: 1_483_272_000_000 + int64(i)*3_600_000, Kind: behavior.Purchase, Spend: 10_000,
-		}, cal, paged)
+		})
 	}
 	require.True(t, rec.Paged())
 	stored := func(rec behavior.Record) []byte { return slices.Concat([]byte{1, 0}, rec) }
@@ -655,14 +649,14 @@ func FuzzArchive(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, b []byte) { _ = readAll(bytes.NewReader(b)) })
 }
 
-// shopper returns the value of a customer with 20 purchases in two months, about 800 bytes.
+// shopper returns the value of a customer with 20 purchases in two months.
 func shopper(i int) []byte {
 	cal := behavior.NewCalendar(time.UTC)
 	var rec behavior.Record
 	for day := range 20 {
 		rec, _ = behavior.Apply(rec, &behavior.Event{
 			ID: uint64(i*20+day) + 1, Time: 1_483_272_000_000 + int64(day)*3*86_400_000, Kind: behavior.Purchase, Spend: int64(i%90+1) * 10_000,
-			Departments: []uint32{uint32(day % 7), 9},
+			Lines: []behavior.Line{{ProductID: fmt.Sprint("p-", day%7), Department: "DELI", Amount: int64(i%90+1) * 10_000}},
 		}, cal)
 	}
 	return slices.Concat([]byte{1, 4}, make([]byte, 4*32), rec)

@@ -91,8 +91,8 @@ type rejected struct {
 
 // splitter splits messages into batches of one shard each. It belongs to one goroutine.
 //
-// Protobuf events keep their bytes, so that fields of newer versions pass through. JSON events are
-// encoded deterministically.
+// Protobuf events keep their bytes, unless a customer ID has to be normalized. Those and JSON events
+// are encoded deterministically. Fields of newer versions pass through.
 type splitter struct {
 	rules messages.Validator
 	// queue is the source that dead letters name.
@@ -103,7 +103,7 @@ type splitter struct {
 	digest hash.Hash
 	out    splitResult
 	valid  []validEvent
-	// encoded holds the events from JSON, bodies the batches.
+	// encoded holds the events that were encoded here, bodies the batches.
 	encoded, bodies []byte
 }
 
@@ -195,6 +195,7 @@ func (s *splitter) readJSON() (reason rejectReason, f *messages.FieldError) {
 		ev, f := messages.DecodeJSONEvent(raw)
 		reason := rejectUnreadable
 		if f == nil {
+			messages.NormalizeIDs(ev)
 			reason, f = rejectInvalid, s.rules.Validate(ev)
 		}
 		if f != nil {
@@ -207,11 +208,11 @@ func (s *splitter) readJSON() (reason rejectReason, f *messages.FieldError) {
 	return 0, nil
 }
 
-// encode encodes an event deterministically. Only profiles have maps, so only they need the slow
-// encoder.
+// encode encodes an event deterministically. Only profiles and custom events have maps, so only
+// they need the slow encoder.
 func (s *splitter) encode(ev *footfallv1.Event) []byte {
 	start, size := len(s.encoded), ev.SizeVT()
-	if ev.GetProfile() != nil {
+	if ev.GetProfile() != nil || ev.GetCustom() != nil {
 		s.encoded, _ = proto.MarshalOptions{Deterministic: true}.MarshalAppend(s.encoded, ev) // cannot fail: the validator has checked that strings are UTF-8
 		return s.encoded[start:]
 	}
@@ -250,19 +251,23 @@ func (s *splitter) readProtobuf(index int, raw []byte) {
 	// The strings point into the message: dead letters clone them.
 	ev := &footfallv1.Event{}
 	reason, f := rejectUnreadable, (*messages.FieldError)(nil)
+	encoded := raw
 	if err := ev.UnmarshalVTUnsafe(raw); err != nil {
 		f = &messages.FieldError{Reason: "unreadable event: " + err.Error()}
 	} else {
-		reason, f = rejectInvalid, s.rules.Validate(ev)
+		changed := messages.NormalizeIDs(ev)
+		if reason, f = rejectInvalid, s.rules.Validate(ev); f == nil && changed {
+			encoded = s.encode(ev)
+		}
 	}
-	if f == nil && eventField(len(raw)) > maxMessageBytes {
-		reason, f = rejectTooLarge, &messages.FieldError{Reason: fmt.Sprintf("the event has %d bytes and does not fit into a message of the log", len(raw))}
+	if f == nil && eventField(len(encoded)) > maxMessageBytes {
+		reason, f = rejectTooLarge, &messages.FieldError{Reason: fmt.Sprintf("the event has %d bytes and does not fit into a message of the log", len(encoded))}
 	}
 	if f != nil {
 		s.reject(reason, f, index, raw, messages.ContentProtobuf, messages.TypeEvent, ev.EventId, ev.CustomerId)
 		return
 	}
-	s.add(ev.CustomerId, raw)
+	s.add(ev.CustomerId, encoded)
 }
 
 func (s *splitter) add(customerID string, raw []byte) {

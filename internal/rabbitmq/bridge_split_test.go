@@ -230,6 +230,38 @@ func batchOf(events ...[]byte) []byte {
 	return b
 }
 
+func TestSplitNormalizesEmailIDs(t *testing.T) {
+	const written, lower = "Ann@Shop.Example", "ann@shop.example"
+	require.NotEqual(t, messages.ShardOf(written, testShards), messages.ShardOf(lower, testShards))
+	for want, m := range map[string]sourceMessage{
+		string(batchOf(view("e", lower, 0))): {
+			contentType: messages.ContentJSON, body: []byte(`{"event_id":"e","customer_id":"Ann@Shop.Example","time":"2017-07-14T02:40:00Z","erase":{}}`),
+		},
+		string(batchOf(view("e", lower, 7), view("f", lower, 0))): {
+			contentType: messages.ContentProtobuf, typeName: messages.TypeBatch, body: batchOf(view("e", written, 7), view("f", lower, 0)),
+		},
+	} {
+		out := testSplitter().split(m)
+		require.Empty(t, out.rejected)
+		require.Len(t, out.batches, 1)
+		require.Equal(t, messages.ShardOf(lower, testShards), out.batches[0].shard)
+		require.Equal(t, want, string(out.batches[0].body))
+	}
+}
+
+func TestSplitEncodesPropertiesDeterministically(t *testing.T) {
+	m := sourceMessage{contentType: messages.ContentJSON, body: []byte(
+		`{"event_id":"e","customer_id":"c","time":"2017-07-14T02:40:00Z","custom":{"name":"Liked","properties":{"a":"1","b":"2","c":"3","d":"4"}}}`)}
+	split := func() []shardBatch {
+		return newSplitter(messages.Validator{Shards: testShards, Rules: messages.NoRules}, "q").split(m).batches
+	}
+	want := split()
+	require.Len(t, want, 1)
+	for range 20 {
+		require.Equal(t, want, split())
+	}
+}
+
 func TestSplitRejects(t *testing.T) {
 	good := `{"event_id":"e","customer_id":"900","time":"2017-01-01T12:00:00Z","page_view":{}}`
 	huge := make([]byte, maxMessageBytes+1)

@@ -122,6 +122,7 @@ var routes = []route{
 	{http.MethodGet, "/v1/customers/{customer_id}", Read},
 	{http.MethodDelete, "/v1/customers/{customer_id}", Operate},
 	{http.MethodGet, "/v1/customers/{customer_id}/history", Read},
+	{http.MethodGet, "/v1/customers/{customer_id}/orders", Read},
 	{http.MethodGet, "/v1/cluster", Read},
 	{http.MethodGet, "/v1/shards", Read},
 	{http.MethodGet, "/v1/warehouse/files", Read},

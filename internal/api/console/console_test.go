@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/internal/api/access"
+	"footfall/messages/footfallv1"
 )
 
 var (
@@ -119,6 +120,61 @@ func TestConsole(t *testing.T) {
 	for _, complaint := range b.said() {
 		// The browser reports refused calls, too.
 		require.Contains(t, complaint, "status of 400")
+	}
+}
+
+// TestOrders pages through a customer's orders of many years.
+func TestOrders(t *testing.T) {
+	url := startNode(t, "")
+	var events []event
+	for i := range 70 {
+		events = append(events, purchase(fmt.Sprint("o-", i), "ann@shop.example", time.Now().Add(-time.Duration(200+100*(69-i))*24*time.Hour)))
+	}
+	newest := events[69]["purchase"].(map[string]any)
+	newest["shipping"], newest["tax"], newest["store_id"] = "4.00", "1.20", "s7"
+	publish(t, url, events)
+
+	b := open(t, url+"/#/customers/Ann@Shop.Example")
+	b.sees(t, "ann@shop.example")
+	require.Regexp(t, `(?s)(199|200) days ago.*usually buys every 100 days`, b.text(t, ".figures"))
+	require.Contains(t, b.text(t, ".timeline"), "€18.00 for wine")
+	require.Contains(t, b.text(t, ".orders summary"), "€18.00 · wine · store s7")
+	b.click(t, `//ol[@class="orders"]/li[1]//summary`)
+	require.Regexp(t, `(?s)Order o-69.*p-5\s+Wine\s+1\s+€12.80.*Shipping\s+€4.00.*Tax\s+€1.20`, b.text(t, ".orders table"))
+	const shown = `String(document.querySelectorAll('.orders > li').length)`
+	for _, want := range []string{"60", "70"} {
+		b.click(t, `//button[.="Show older orders"]`)
+		b.becomes(t, shown, want)
+	}
+	require.NotContains(t, b.text(t, "main"), "Show older orders")
+
+	publish(t, url, []event{purchase("new", "ann@shop.example", time.Now(), &footfallv1.Line{ProductId: "tea", Department: "Tea", Amount: "3"})})
+	b.becomes(t, `String(document.querySelector('.orders summary').textContent.includes('€3.00 · tea'))`, "true")
+	require.Empty(t, b.said())
+}
+
+// TestPhrases checks the words for the values of a rule.
+func TestPhrases(t *testing.T) {
+	b := open(t, startNode(t, "")+"/#/customers")
+	b.sees(t, "Customers")
+	for _, tt := range []struct{ name, value, want string }{
+		{`recency_days`, `400`, "last order 400 days ago"},
+		{`recency_days`, `"never"`, "no order yet"},
+		{`usual_gap`, `120`, "usually buys every 120 days"},
+		{`since(page_view)`, `"never"`, "no page view yet"},
+		{`orders.count()`, `1`, "1 order"},
+		{`orders.product(["a", "b (x)"]).within(days(365)).spend()`, `12`, "€12.00 spent on a or b (x) in the last 365 days"},
+		{`orders.department("Tea").between("2026-01-01", "2026-06-30").days()`, `3`, "3 shopping days in Tea from 2026-01-01 to 2026-06-30"},
+		{`orders.product("a").channel("web").quantity()`, `2`, "2 units of a via web"},
+		{`orders.store("s7").since_last()`, `61`, "last order in store s7: 61 days ago"},
+		{`orders.store("s7").since_last()`, `"never"`, "no order in store s7"},
+		{`orders.since_first()`, `900`, "first order 900 days ago"},
+		{`custom("Email Opened").within(hours(12)).count()`, `0`, "0 × “Email Opened” in the last 12 hours"},
+		{`custom("Points").within(days(30)).sum()`, `25`, "25 in total for “Points” in the last 30 days"},
+		{`received("spring")`, `"false"`, "did not receive the campaign spring"},
+	} {
+		call := fmt.Sprintf(`import('./console/rule.js').then(({phrase}) => phrase(%q, %s))`, tt.name, tt.value)
+		require.Equal(t, tt.want, eval[string](t, b, call, chromedp.EvalAwaitPromise))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -40,7 +41,7 @@ func (s *Service) Erase(ctx context.Context, ids []string, dryRun bool) (removed
 // matchCustomer reports whether all events of a dead letter belong to one of the IDs (own), and
 // whether any does (named).
 func matchCustomer(l *footfallv1.DeadLetter, ids []string) (own, named bool) {
-	if slices.Contains(ids, l.GetCustomerId()) {
+	if slices.Contains(ids, messages.NormalizeID(l.GetCustomerId())) {
 		return true, true
 	}
 	events, err := Events(l)
@@ -49,19 +50,35 @@ func matchCustomer(l *footfallv1.DeadLetter, ids []string) (own, named bool) {
 	}
 	own = true
 	for _, ev := range events {
-		is := slices.ContainsFunc(ids, ev.Mentions)
+		is := slices.ContainsFunc(ids, func(id string) bool { return mentions(ev, id) })
 		own, named = own && is, named || is
 	}
 	return own, named
 }
 
+// mentions reports whether an event names a customer. An e-mail address matches in any case.
+func mentions(ev messages.DecodedEvent, id string) bool {
+	ev.CustomerID, ev.Raw = messages.NormalizeID(ev.CustomerID), foldCase(ev.Raw, id)
+	messages.NormalizeIDs(ev.Event)
+	return ev.Mentions(id)
+}
+
+// foldCase returns data in lower case if an ID is compared in lower case.
+func foldCase(data []byte, id string) []byte {
+	if upper := strings.ToUpper(id); messages.NormalizeID(upper) == upper {
+		return data
+	}
+	return bytes.ToLower(data)
+}
+
 // containsCustomerID reports whether an undecodable message contains a customer ID in JSON or
 // protobuf encoding.
 func containsCustomerID(body []byte, id string) bool {
+	body = foldCase(body, id)
 	text, _ := json.Marshal(id)                    // a string never fails
 	const knownAs, customerID = 1<<3 | 2, 2<<3 | 2 // field 1 of an identify, field 2 of an event, with a length
 	for _, field := range []byte{knownAs, customerID} {
-		if len(id) < 0x80 && bytes.Contains(body, append([]byte{field, byte(len(id))}, id...)) {
+		if len(id) < 0x80 && bytes.Contains(body, foldCase(append([]byte{field, byte(len(id))}, id...), id)) {
 			return true
 		}
 	}

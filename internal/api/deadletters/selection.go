@@ -14,7 +14,7 @@ type Filter struct{ Reason, CustomerID, Source string }
 func (f *Filter) empty() bool { return *f == Filter{} }
 
 func (f *Filter) matches(l *footfallv1.DeadLetter) bool {
-	if f.CustomerID != "" && f.CustomerID != l.GetCustomerId() || f.Source != "" && f.Source != l.GetSource() {
+	if f.CustomerID != "" && messages.NormalizeID(f.CustomerID) != messages.NormalizeID(l.GetCustomerId()) || f.Source != "" && f.Source != l.GetSource() {
 		return false
 	}
 	if f.Reason == "" {

@@ -30,16 +30,22 @@ type Row struct {
 	Line int
 }
 
-// Decode decodes the event without validating it; see [Validate].
+// Decode decodes the event and normalizes its customer IDs. It does not validate it; see [Validate].
 func (r Row) Decode() (*footfallv1.Event, *messages.FieldError) {
 	if r.JSON == nil {
 		return nil, &messages.FieldError{Reason: fmt.Sprintf("the row is larger than %d bytes", messages.MaxJSONEvent)}
 	}
-	return messages.DecodeJSONEvent(r.JSON)
+	ev, f := messages.DecodeJSONEvent(r.JSON)
+	messages.NormalizeIDs(ev)
+	return ev, f
 }
 
-// Validate checks everything but the currency, which only the receiving cluster knows.
+// Validate checks everything but the currency and the names of custom events, which only the
+// receiving cluster knows.
 func Validate(ev *footfallv1.Event) *messages.FieldError {
+	if ev.GetCustom() != nil {
+		return messages.Validator{Rules: messages.NoRules}.Validate(ev)
+	}
 	currency := ev.GetRefund().GetCurrency()
 	if p := ev.GetPurchase(); p != nil {
 		currency = p.GetCurrency()

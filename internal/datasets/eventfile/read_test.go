@@ -76,3 +76,11 @@ func TestRowsFromPipe(t *testing.T) {
 	require.Equal(t, 2, rows)
 	require.ErrorIs(t, last, context.Canceled)
 }
+
+// A file's events are valid with an e-mail address in any case, and with any custom name.
+func TestValidateAcceptsWhatNodesAccept(t *testing.T) {
+	ev, f := Row{JSON: []byte(`{"event_id":"e","customer_id":"Ann@Shop.Example","time":"2017-01-01T12:00:00Z","custom":{"name":"Liked"}}`)}.Decode()
+	require.Nil(t, f)
+	require.Equal(t, "ann@shop.example", ev.GetCustomerId())
+	require.Nil(t, Validate(ev))
+}

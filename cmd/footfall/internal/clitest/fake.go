@@ -47,6 +47,8 @@ func Example() *Fake {
 			Events: 4, Purchases: 2, ShoppingDays: 2, CampaignsReceived: 1, Spend: "25.00", Discount: "3.75", FirstDaySpend: "10.00",
 			FirstShoppingDay: "2017-01-01", LastShoppingDay: "2017-01-02",
 		},
+		Rhythm:     &footfallv1.Rhythm{RecencyDays: .5, UsualGap: 1, Overdue: .5},
+		Cart:       []*footfallv1.CartItem{{ProductId: "tea", Quantity: 2}},
 		Attributes: map[string]string{"income": "35-49K", "age": "35-44"},
 		Audiences: []*footfallv1.Membership{{
 			Audience: "about_to_leave", Since: timestamp(monday), Offset: 41, Cause: "time", Basis: "own_rhythm",
@@ -102,7 +104,8 @@ func Example() *Fake {
 			{Id: "unsharded-0a1b-0", Source: "footfall.unsharded", Field: "customer_id", Reason: "must not contain control characters", EventId: "b-2", CustomerId: "\x1b[2J"},
 		}, More: true},
 		rules: &footfallv1.EventRules{
-			EarliestDate: "1990-01-01", MissingIds: []string{"nan", "none"}, Timezone: "America/New_York", TimezoneDiffersFrom: "2027-03-14",
+			EarliestDate: "1990-01-01", MissingIds: []string{"nan", "none"}, CustomNames: []string{"Email Opened"},
+			Timezone: "America/New_York", TimezoneDiffersFrom: "2027-03-14",
 		},
 		Customer: state,
 		explanation: &footfallv1.Explanation{
@@ -124,6 +127,21 @@ func Example() *Fake {
 				}}, Outcome: "rejected", Reason: "time: is too far ahead",
 			},
 		}},
+		orders: []*footfallv1.Order{
+			{
+				OrderId: "A-2", EventId: "b-1", Time: timestamp(monday), StoreId: "7", Channel: "web", Counts: true,
+				Amount: "20.00", Discount: "3.75", Shipping: "4.00", Tax: "1.00", Repaid: "5.00",
+				Lines: []*footfallv1.OrderLine{
+					{ProductId: "tea", Department: "DRINKS", Quantity: 2, Amount: "10.00", Discount: "3.75", Repaid: "0.00"},
+					{ProductId: "cup", Amount: "5.00", Discount: "0.00", Repaid: "5.00"},
+				},
+			},
+			{
+				OrderId: "A-1", EventId: "b-0", Time: timestamp(monday.Add(-24 * time.Hour)), Counts: true,
+				Amount: "10.00", Discount: "0.00", Shipping: "0.00", Tax: "0.00", Repaid: "0.00",
+				Lines: []*footfallv1.OrderLine{{Amount: "10.00", Discount: "0.00", Repaid: "0.00"}},
+			},
+		},
 		report:         exampleReport(),
 		VerifyProgress: []*footfallv1.VerifyProgress{{Shard: 0, Events: 1200, Customers: 30, Done: 1, Total: 2}, {Shard: 1, Events: 34, Customers: 4, Done: 2, Total: 2}},
 	}
@@ -176,6 +194,7 @@ type Fake struct {
 	LastSetRules   *footfallv1.SetRulesRequest
 	Customer       *footfallv1.Customer
 	history        *footfallv1.GetHistoryResponse
+	orders         []*footfallv1.Order
 	VerifyProgress []*footfallv1.VerifyProgress
 	LastQuery      *footfallv1.GetCustomerRequest
 	// explanation is added to customers if the request asks for one.
@@ -318,6 +337,17 @@ func (f *Fake) WaitIdle(_ context.Context, r *footfallv1.WaitIdleRequest) (*foot
 // GetHistory implements the gRPC service.
 func (f *Fake) GetHistory(context.Context, *footfallv1.GetHistoryRequest) (*footfallv1.GetHistoryResponse, error) {
 	return f.history, nil
+}
+
+// ListOrders implements the gRPC service. A page is the index of its first order.
+func (f *Fake) ListOrders(_ context.Context, r *footfallv1.ListOrdersRequest) (*footfallv1.ListOrdersResponse, error) {
+	from, _ := strconv.Atoi(r.GetPage()) // 0 without one
+	to := min(from+int(r.GetLimit()), len(f.orders))
+	out := &footfallv1.ListOrdersResponse{CustomerId: r.GetCustomerId(), Orders: f.orders[from:to], Total: uint64(len(f.orders))}
+	if to < len(f.orders) {
+		out.NextPage = strconv.Itoa(to)
+	}
+	return out, nil
 }
 
 // Verify implements the gRPC service.

@@ -30,6 +30,11 @@ func describeEvent(ev *footfallv1.Event) string {
 			}
 			sum += amount
 		}
+		for _, charge := range []string{k.Purchase.GetShipping(), k.Purchase.GetTax()} {
+			if amount, err := messages.ParseMoney(charge); err == nil && sum <= math.MaxInt64-messages.MaxMoney {
+				sum += amount
+			}
+		}
 		return fmt.Sprintf("%s for %s", messages.FormatMoney(sum), format.Plural(len(k.Purchase.GetLines()), "line"))
 	case *footfallv1.Event_Refund:
 		return k.Refund.GetAmount() + " refunded"
@@ -56,6 +61,13 @@ func describeEvent(ev *footfallv1.Event) string {
 			return k.Consent.GetPurpose() + " granted"
 		}
 		return k.Consent.GetPurpose() + " refused"
+	case *footfallv1.Event_Custom:
+		if v := k.Custom.GetValue(); v != 0 {
+			return k.Custom.GetName() + ": " + format.Value(v)
+		}
+		return k.Custom.GetName()
+	case *footfallv1.Event_Retract:
+		return "takes back the import " + k.Retract.GetImportId()
 	}
 	return ""
 }
@@ -66,6 +78,17 @@ func describeCart(c *footfallv1.CartChange) string {
 		quantity = 1
 	}
 	return strconv.FormatFloat(quantity, 'f', -1, 64) + " × " + c.GetProductId()
+}
+
+// formatRhythm formats the values of a rhythm; the missing ones are empty.
+func formatRhythm(r *footfallv1.Rhythm) (recency, gap, overdue string) {
+	if r != nil {
+		recency = fmt.Sprintf("%.1f", r.GetRecencyDays())
+	}
+	if r.GetUsualGap() > 0 {
+		gap, overdue = fmt.Sprintf("%.1f", r.GetUsualGap()), fmt.Sprintf("%.2f", r.GetOverdue())
+	}
+	return recency, gap, overdue
 }
 
 func printHistory(ctx context.Context, app *cli.App, c *client.Client, id string, limit uint32, loc *time.Location) error {
@@ -85,8 +108,8 @@ func printHistory(ctx context.Context, app *cli.App, c *client.Client, id string
 		f := e.GetState().GetFeatures()
 		row := table.Row{e.GetOffset(), format.Time(e.GetEvent().GetTime(), loc), e.GetEvent().GetEventId(), messages.KindName(e.GetEvent()), describeEvent(e.GetEvent()), e.GetOutcome()}
 		if len(f) > 0 {
-			row = append(row, fmt.Sprintf("%.1f", f["recency_days"]), format.Value(f["visit_days_28"]), fmt.Sprintf("%.2f", math.Expm1(f["log_spend_28"])),
-				fmt.Sprintf("%.1f", f["gap_ewma"]), fmt.Sprintf("%.2f", f["overdue"]))
+			recency, gap, overdue := formatRhythm(e.GetState().GetRhythm())
+			row = append(row, recency, format.Value(f["visit_days_28"]), fmt.Sprintf("%.2f", math.Expm1(f["log_spend_28"])), gap, overdue)
 		}
 		if e.GetReason() != "" {
 			for len(row) < len(columns)-1 {

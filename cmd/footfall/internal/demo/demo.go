@@ -92,7 +92,9 @@ func runDemo(cmd *cobra.Command, app *cli.App, opts *demoOptions, args []string)
 // demoState is the content of DIR/demo.json. It lets an interrupted demo continue, and keeps the
 // scores of one Sunday for the summary, because nodes store only the latest scores.
 type demoState struct {
-	Digest string `json:"digest"`
+	// FoldVersion is the fold version of the node's data.
+	FoldVersion int    `json:"fold_version"`
+	Digest      string `json:"digest"`
 	// Shift is the number of days by which the history is moved. A demo that continues next week
 	// needs the same.
 	Shift int `json:"shift_days"`
@@ -170,6 +172,9 @@ func (d *demo) prepare(ctx context.Context) error {
 	if err := os.MkdirAll(d.dir, 0o755); err != nil {
 		return err
 	}
+	if err := d.loadState(); err != nil {
+		return err
+	}
 	args := []string{
 		"--log-url", "pebble:" + filepath.Join(d.dir, "log"), "--store-url", "pebble:" + filepath.Join(d.dir, "store"),
 	}
@@ -220,9 +225,6 @@ func (d *demo) present(ctx context.Context) error {
 	var err error
 	d.Node = d.grpc
 	if d.client, err = d.Dial(); err != nil {
-		return err
-	}
-	if err := d.loadState(); err != nil {
 		return err
 	}
 	if d.orders != nil {
@@ -456,8 +458,12 @@ func getCustomers(ctx context.Context, c *client.Client, ids []string) ([]*footf
 	return all, nil
 }
 
-func (d *demo) statePath() string { return filepath.Join(d.dir, "demo.json") }
+const stateFile = "demo.json"
 
+func (d *demo) statePath() string { return filepath.Join(d.dir, stateFile) }
+
+// loadState reads the state of an earlier run. It sets data of another fold version aside, so the
+// node must not be running yet.
 func (d *demo) loadState() error {
 	body, err := os.ReadFile(d.statePath())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -469,10 +475,31 @@ func (d *demo) loadState() error {
 	if err != nil {
 		return fmt.Errorf("cannot read %s; delete the folder %s to start over: %w", d.statePath(), d.dir, err)
 	}
+	if d.state.FoldVersion != behavior.FoldVersion {
+		d.state = demoState{}
+		return d.setDataAside()
+	}
+	return nil
+}
+
+// setDataAside moves the node's data into a new subfolder, so that the demo starts over.
+func (d *demo) setDataAside() error {
+	aside, err := os.MkdirTemp(d.dir, "previous-")
+	if err != nil {
+		return err
+	}
+	// The state comes last, so that the next start completes an interrupted move.
+	for _, name := range []string{"log", "store", "warehouse", stateFile} {
+		if err := os.Rename(filepath.Join(d.dir, name), filepath.Join(aside, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	d.step("another version of Footfall wrote the data in %s: making new data; the previous data are in %s, which you can delete", d.dir, aside)
 	return nil
 }
 
 func (d *demo) saveState() error {
+	d.state.FoldVersion = behavior.FoldVersion
 	return export.WriteFile(d.statePath(), func(w io.Writer) error { return json.NewEncoder(w).Encode(&d.state) })
 }
 

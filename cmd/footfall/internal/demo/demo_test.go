@@ -1,14 +1,24 @@
 package demo
 
 import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"testing"
+	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"footfall/behavior"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/clitest"
 	"footfall/internal/datasets"
 	"footfall/messages/footfallv1"
+	"footfall/node"
+	"footfall/store/storage"
 )
 
 // demoAt returns a demo at the end of its Sunday.
@@ -79,4 +89,44 @@ func TestNoQuality(t *testing.T) {
 			require.Equal(t, tt.want, noQualityReason(&again.state))
 		})
 	}
+}
+
+// A node refuses data of an earlier fold version, and leaves them as they are. The demo sets them
+// aside and starts over.
+func TestDataOfAnotherFoldVersion(t *testing.T) {
+	dir := t.TempDir()
+	c := clitest.NodeConfig(dir, footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+	previous := storage.Identity(c.Shards, time.UTC, c.Currency)
+	previous.FoldVersion--
+	// acquire opens the data as the earlier version does, and returns the next epoch of a shard.
+	acquire := func(dir string) uint64 {
+		t.Helper()
+		s, err := storage.Open(storage.Options{LogDir: filepath.Join(dir, "log"), StoreDir: filepath.Join(dir, "store"), Identity: previous})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, s.Close()) }()
+		epoch, err := s.Store.Acquire(t.Context(), 0, "old")
+		require.NoError(t, err)
+		return epoch
+	}
+	epoch := acquire(dir)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, stateFile), []byte(`{"digest":"x","replayed":{}}`), 0o600))
+
+	_, err := node.New(node.Options{Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()})
+	require.ErrorContains(t, err, fmt.Sprintf("has fold version %d, and this version of Footfall needs %d: use the older version", previous.FoldVersion, behavior.FoldVersion))
+
+	var steps bytes.Buffer
+	d := demo{App: cli.New(nil, nil, &steps, os.Getenv), dir: dir}
+	require.NoError(t, d.loadState())
+	require.Zero(t, d.state)
+	aside, err := filepath.Glob(filepath.Join(dir, "previous-*"))
+	require.NoError(t, err)
+	require.Len(t, aside, 1)
+	require.Contains(t, steps.String(), "making new data; the previous data are in "+aside[0])
+	require.Equal(t, epoch+1, acquire(aside[0]))
+	_, stop := clitest.StartNodeWith(t, c)
+	stop()
+
+	require.NoError(t, d.saveState())
+	require.NoError(t, d.loadState())
+	require.DirExists(t, filepath.Join(dir, "store"), "data of this version stay")
 }

@@ -95,7 +95,7 @@ func checkModels(scores map[string]map[string]float64, labels *datasets.Labels, 
 	return checks, nil
 }
 
-// segment is a group of customers with the medians of their features.
+// segment is a group of customers with the medians of their values.
 type segment struct {
 	Name      string  `json:"name"`
 	Customers int     `json:"customers"`
@@ -119,7 +119,7 @@ func segments(customers []*footfallv1.Customer) []segment {
 	for name, group := range groups {
 		s := segment{
 			Name: name, Customers: len(group), Share: float64(len(group)) / float64(len(customers)),
-			Recency: median(group, "recency_days"), Gap: median(group, "gap_ewma"), Spend28: math.Expm1(median(group, "log_spend_28")),
+			Recency: median(group, recencyOf), Gap: median(group, usualGapOf), Spend28: math.Expm1(median(group, logSpendOf)),
 		}
 		var sum float64
 		n := 0
@@ -145,20 +145,40 @@ func (s segment) describe(currency string) string {
 	if recency == "day" { // as in "every day"
 		recency = "a day"
 	}
-	d := fmt.Sprintf("shops every %s, spends %.0f %s in 4 weeks, last seen %s ago", format.Days(s.Gap), s.Spend28, currency, recency)
+	d := fmt.Sprintf("spends %.0f %s in 4 weeks, last seen %s ago", s.Spend28, currency, recency)
+	if s.Gap > 0 {
+		d = "shops every " + format.Days(s.Gap) + ", " + d
+	}
 	if s.Returns != nil {
 		d += fmt.Sprintf(", %.0f%% will buy within a week", *s.Returns*100)
 	}
 	return d
 }
 
-func median(customers []*footfallv1.Customer, feature string) float64 {
-	values := make([]float64, len(customers))
-	for i, c := range customers {
-		values[i] = c.GetFeatures()[feature]
+func recencyOf(c *footfallv1.Customer) (float64, bool) {
+	return c.GetRhythm().GetRecencyDays(), c.GetRhythm() != nil
+}
+
+func usualGapOf(c *footfallv1.Customer) (float64, bool) {
+	gap := c.GetRhythm().GetUsualGap()
+	return gap, gap > 0
+}
+
+func logSpendOf(c *footfallv1.Customer) (float64, bool) { return c.GetFeatures()["log_spend_28"], true }
+
+// median returns the median over the customers that have a value; 0 if none has one.
+func median(customers []*footfallv1.Customer, value func(*footfallv1.Customer) (float64, bool)) float64 {
+	var values []float64
+	for _, c := range customers {
+		if v, ok := value(c); ok {
+			values = append(values, v)
+		}
+	}
+	n := len(values)
+	if n == 0 {
+		return 0
 	}
 	slices.Sort(values)
-	n := len(values)
 	return (values[(n-1)/2] + values[n/2]) / 2
 }
 
@@ -191,12 +211,12 @@ var interestingRules = []struct {
 	},
 	{
 		func(c *footfallv1.Customer) (float64, bool) {
-			f := c.GetFeatures()
-			return f["overdue"], f["visit_days_84"] >= 8 && f["gap_ewma"] <= 14 && f["overdue"] > 1
+			r := c.GetRhythm()
+			return r.GetOverdue(), c.GetFeatures()["visit_days_84"] >= 8 && r.GetUsualGap() <= 14 && r.GetOverdue() > 1
 		},
 		func(c *footfallv1.Customer, _ string) string {
-			f := c.GetFeatures()
-			return fmt.Sprintf("most overdue regular: shopped every %s, absent for %s", format.Days(f["gap_ewma"]), format.Days(f["recency_days"]))
+			r := c.GetRhythm()
+			return fmt.Sprintf("most overdue regular: shopped every %s, absent for %s", format.Days(r.GetUsualGap()), format.Days(r.GetRecencyDays()))
 		},
 	},
 	{
@@ -212,7 +232,7 @@ var interestingRules = []struct {
 	{
 		func(c *footfallv1.Customer) (float64, bool) {
 			v, ok := scoreOf(c, churnModel)
-			return v, ok && c.GetLifetime().GetShoppingDays() >= 10 && c.GetFeatures()["recency_days"] < 28
+			return v, ok && c.GetLifetime().GetShoppingDays() >= 10 && c.GetRhythm().GetRecencyDays() < 28
 		},
 		func(c *footfallv1.Customer, _ string) string {
 			v, _ := scoreOf(c, churnModel)

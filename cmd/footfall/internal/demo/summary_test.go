@@ -17,10 +17,13 @@ import (
 )
 
 // shopper returns a customer with the fields that the summary uses.
-func shopper(id, segment string, features map[string]float64, scores map[string]float64, days uint64, spend, first string) *footfallv1.Customer {
+func shopper(id, segment string, recency, gap float64, features map[string]float64, scores map[string]float64, days uint64, spend, first string) *footfallv1.Customer {
 	c := &footfallv1.Customer{
 		CustomerId: id, Segment: segment, Features: features,
 		Lifetime: &footfallv1.Lifetime{ShoppingDays: days, Spend: spend, FirstShoppingDay: first},
+	}
+	if c.Rhythm = (&footfallv1.Rhythm{RecencyDays: recency, UsualGap: gap}); gap > 0 {
+		c.Rhythm.Overdue = recency / gap
 	}
 	for model, v := range scores {
 		c.Scores = append(c.Scores, &footfallv1.Score{Model: model, Value: v})
@@ -31,12 +34,12 @@ func shopper(id, segment string, features map[string]float64, scores map[string]
 func shoppers() []*footfallv1.Customer {
 	type f = map[string]float64
 	return []*footfallv1.Customer{
-		shopper("rich", "regulars", f{"recency_days": 1, "gap_ewma": 2, "log_spend_28": 6, "log_spend_84": 7, "visit_days_28": 12, "visit_days_84": 40, "overdue": .5}, f{"purchase_prediction": .9, churnModel: .01}, 200, "9000.00", "2017-01-01"),
-		shopper("overdue", "regulars", f{"recency_days": 21, "gap_ewma": 3, "log_spend_28": 2, "log_spend_84": 6, "visit_days_28": 1, "visit_days_84": 20, "overdue": 7}, f{"purchase_prediction": .5, churnModel: .3}, 90, "3000.00", "2017-01-02"),
-		shopper("rising", "growing", f{"recency_days": 2, "gap_ewma": 4, "log_spend_28": 6.215, "log_spend_84": 6.400, "visit_days_28": 8, "visit_days_84": 10, "overdue": .5}, f{"purchase_prediction": .8, churnModel: .02}, 30, "2000.00", "2017-02-01"),
-		shopper("lapsing", "regulars", f{"recency_days": 26, "gap_ewma": 20, "log_spend_28": 1, "log_spend_84": 4, "visit_days_28": 1, "visit_days_84": 3, "overdue": 1.3}, f{"purchase_prediction": .1, churnModel: .8}, 12, "400.00", "2017-03-01"),
-		shopper("gone", "regulars", f{"recency_days": 84, "gap_ewma": 28, "visit_days_84": 0, "overdue": 3}, f{"purchase_prediction": .05, churnModel: .99}, 11, "300.00", "2017-03-02"),
-		shopper("new", "", f{"recency_days": 1, "gap_ewma": 28, "log_spend_28": 3, "log_spend_84": 3, "visit_days_28": 1, "visit_days_84": 1}, nil, 1, "19.00", "2017-12-30"),
+		shopper("rich", "regulars", 1, 2, f{"log_spend_28": 6, "log_spend_84": 7, "visit_days_28": 12, "visit_days_84": 40}, f{"purchase_prediction": .9, churnModel: .01}, 200, "9000.00", "2017-01-01"),
+		shopper("overdue", "regulars", 21, 3, f{"log_spend_28": 2, "log_spend_84": 6, "visit_days_28": 1, "visit_days_84": 20}, f{"purchase_prediction": .5, churnModel: .3}, 90, "3000.00", "2017-01-02"),
+		shopper("rising", "growing", 2, 4, f{"log_spend_28": 6.215, "log_spend_84": 6.400, "visit_days_28": 8, "visit_days_84": 10}, f{"purchase_prediction": .8, churnModel: .02}, 30, "2000.00", "2017-02-01"),
+		shopper("lapsing", "regulars", 26, 20, f{"log_spend_28": 1, "log_spend_84": 4, "visit_days_28": 1, "visit_days_84": 3}, f{"purchase_prediction": .1, churnModel: .8}, 12, "400.00", "2017-03-01"),
+		shopper("gone", "regulars", 300, 28, f{"visit_days_84": 0}, f{"purchase_prediction": .05, churnModel: .99}, 11, "300.00", "2017-03-02"),
+		shopper("new", "", 1, 0, f{"log_spend_28": 3, "log_spend_84": 3, "visit_days_28": 1, "visit_days_84": 1}, nil, 1, "19.00", "2017-12-30"),
 	}
 }
 
@@ -63,6 +66,12 @@ func TestSegments(t *testing.T) {
 	require.InDelta(t, 23.5, all[0].Recency, 1e-12, "the mean of the two middle values")
 	require.InDelta(t, .3875, *all[0].Returns, 1e-12)
 	require.Equal(t, "shops every 12 days, spends 3 USD in 4 weeks, last seen 24 days ago, 39% will buy within a week", all[0].describe("USD"))
+
+	// The values have no upper limit, and a customer with one shopping day has no gap.
+	once := shopper("once", "lost", 400, 0, nil, nil, 1, "5.00", "2016-01-01")
+	twice := shopper("twice", "lost", 200, 120, nil, nil, 2, "9.00", "2016-01-01")
+	require.Equal(t, "spends 0 USD in 4 weeks, last seen 400 days ago", segments([]*footfallv1.Customer{once})[0].describe("USD"))
+	require.Equal(t, "shops every 120 days, spends 0 USD in 4 weeks, last seen 300 days ago", segments([]*footfallv1.Customer{once, twice})[0].describe("USD"))
 }
 
 // The scores are compared with what each customer did afterwards.

@@ -168,14 +168,10 @@ func Printable(s string) string {
 	return s
 }
 
-// Days formats a number of days to follow "every". Features are capped at 84 days.
+// Days formats a number of days to follow "every".
 func Days(v float64) string {
-	switch {
-	case v >= 84:
-		return "84+ days"
-	case v < 1.5:
+	if v < 1.5 {
 		return "day"
-	default:
-		return fmt.Sprintf("%.0f days", v)
 	}
+	return fmt.Sprintf("%.0f days", v)
 }

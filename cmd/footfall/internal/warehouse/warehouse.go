@@ -22,7 +22,7 @@ import (
 func NewCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "warehouse", Short: "List the files with the history of all customers",
-		Example: "  footfall warehouse files\n  footfall warehouse files order_lines --sql",
+		Example: "  footfall warehouse files\n  footfall warehouse files events --sql",
 		Args:    cli.SubcommandsOnly(),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -42,7 +42,7 @@ func newFilesCommand(app *cli.App) *cobra.Command {
 		Long: `List the valid files of the warehouse, or of one table. While a node replaces files, the
 folder has the same rows twice for some seconds; this list never does.`,
 		Example: `  footfall warehouse files
-  duckdb -c "SELECT sum(amount) FROM read_parquet($(footfall warehouse files order_lines --sql))"`,
+  duckdb -c "SELECT kind, count(*) FROM read_parquet($(footfall warehouse files events --sql)) GROUP BY kind"`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runFiles(cmd.Context(), app, &opts, args)
@@ -114,7 +114,7 @@ func runViews(ctx context.Context, app *cli.App, opts *viewsOptions) error {
 	for _, f := range list.GetFiles() {
 		files[f.GetTable()] = append(files[f.GetTable()], list.GetLocation()+"/"+f.GetPath())
 	}
-	if len(files[warehouse.OrderLines.Name]) == 0 {
+	if len(files[warehouse.Orders.Name]) == 0 {
 		return errors.New("the warehouse has no orders yet: a node writes them within warehouse.interval")
 	}
 	views := warehouse.Views

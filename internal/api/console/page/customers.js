@@ -70,7 +70,7 @@ async function list(query, signal) {
 
 async function customer(id, signal) {
   const address = `v1/${path('customers', id)}`;
-  const about = el('div'), history = el('section');
+  const about = el('div'), bought = orderList(address, signal), history = el('section');
   let limit = 30;
   async function refresh() {
     const [c, {entries, truncated}, {audiences}] = await Promise.all([
@@ -79,16 +79,56 @@ async function customer(id, signal) {
     const explained = c.scores.filter(({model, value}) => value >= 0 && value <= 1 && model !== 'customer_segmentation');
     const explanations = await Promise.allSettled(explained.map(({model}) => call(`${address}?explain=${model}`, {signal})));
     const titles = Object.fromEntries(audiences.map(({name, title}) => [name, title || name]));
+    await bought.refresh(JSON.stringify([c.lifetime, entries.at(-1)?.offset]));
     update(about, ...profile(c, titles, explanations.map(({value}) => value?.explanation)));
     update(history, el('h2', {}, 'Activity'), timeline(c, entries, titles),
       truncated && entries.length >= limit && el('p', {className: 'buttons'}, el('button', {className: 'quiet', onclick: event => { limit *= 4; event.target.blur(); refresh() }}, 'Show older events')));
   }
   try { await refresh() } catch (err) {
     if (err.code !== 'not_found') throw err;
-    return [el('h1', {}, id), el('p', {className: 'empty'}, 'There is no customer with this ID. IDs are case-sensitive.')];
+    return [el('h1', {}, id), el('p', {className: 'empty'}, 'There is no customer with this ID. Upper and lower case matter, except in e-mail addresses.')];
   }
   repeat(3, signal, refresh);
-  return [about, history];
+  return [about, bought.element, history];
+}
+
+// orderList shows a customer's orders page by page. refresh loads them again when version changes, because that reads the whole history.
+function orderList(address, signal) {
+  const element = el('section', {hidden: true}), pageSize = 10, maxLimit = 1000;
+  let shown = [], next = '', loaded, loading = Promise.resolve();
+  // load appends the next page, or replaces the orders shown. One call runs at a time.
+  const load = more => loading = loading.catch(() => {}).then(async () => {
+    if (more && !next) return;
+    const query = more ? {limit: 5 * pageSize, page: next} : {limit: Math.min(Math.max(pageSize, shown.length), maxLimit)};
+    const answer = await call(`${address}/orders?${new URLSearchParams(query)}`, {signal});
+    shown = [...more ? shown : [], ...answer.orders];
+    next = answer.next_page;
+    element.hidden = !shown.length;
+    update(element, el('h2', {}, 'Orders'), el('ol', {className: 'orders'}, shown.map(order)),
+      next !== '' && el('p', {className: 'buttons'}, el('button', {className: 'quiet', onclick: () => load(true)}, 'Show older orders'),
+        el('span', {className: 'soft'}, `${number(shown.length)} of ${number(answer.total)}`)));
+  });
+  return {element, async refresh(version) {
+    if (version !== loaded) await load(false);
+    loaded = version;
+  }};
+}
+
+// order shows an order as one line that opens to its products.
+function order(o) {
+  const some = amount => Number(amount) ? money(amount) : '';
+  const charges = [['Shipping', o.shipping], ['Tax', o.tax]].filter(([, amount]) => Number(amount)).map(([product_id, amount]) => ({product_id, amount}));
+  const facts = [departments(o.lines), o.store_id && `store ${o.store_id}`, o.channel, Number(o.repaid) > 0 && (o.counts ? `${money(o.repaid)} refunded` : 'fully refunded')];
+  return el('li', {}, el('details', {},
+    el('summary', {}, el('b', {}, `${day(o.time, {day: 'numeric', month: 'short', year: 'numeric'})} · ${money(o.amount)}`), ` · ${facts.filter(Boolean).join(' · ')}`),
+    table(`Order ${o.order_id}`, [
+      ['Product', l => l.product_id || 'Unnamed product'],
+      ['Department', l => l.department ?? '', 'wide'],
+      ['Quantity', l => l.quantity ? String(l.quantity) : '', 'n'],
+      ['Amount', l => money(l.amount), 'n'],
+      ...Number(o.discount) ? [['Discount', l => some(l.discount), 'n wide']] : [],
+      ...Number(o.repaid) ? [['Refunded', l => some(l.repaid), 'n']] : [],
+    ], [...o.lines, ...charges])));
 }
 
 function profile(c, titles, explanations) {
@@ -96,6 +136,9 @@ function profile(c, titles, explanations) {
   // The sequence limits ages to 84 days, so older shopping days have no date.
   const days = c.sequence.filter(d => d.log_spend > 0 && d.age_days < 84).map(d => ({date: new Date(new Date(c.as_of.time) - d.age_days * 86400e3), spend: Math.expm1(d.log_spend)}));
   const names = Object.entries(c.attributes);
+  // These inputs of models have upper limits, so the reasons for a forecast show the true values.
+  const {recency_days, gap_ewma, overdue, ...features} = c.features;
+  const values = {...features, recency_days: 'never', ...c.rhythm};
   const behaviour = [
     el('section', {}, el('h2', {}, 'Audiences'), memberships(c, titles)),
     days.length > 1 && el('section', {}, el('h2', {}, 'Latest shopping days'),
@@ -105,10 +148,10 @@ function profile(c, titles, explanations) {
   ].filter(Boolean);
   return [
     el('div', {className: 'title'}, el('h1', {}, c.customer_id), el('p', {className: 'soft'}, [
-      c.segment, total.first_shopping_day && `customer since ${day(total.first_shopping_day, {month: 'long', year: 'numeric'})}`,
+      c.segment, c.shared && 'shared by many people: no forecasts and no audiences', total.first_shopping_day && `customer since ${day(total.first_shopping_day, {month: 'long', year: 'numeric'})}`,
       c.also_known_as.length > 0 && `also ${c.also_known_as.join(', ')}`].filter(Boolean).join(' · '))),
     el('dl', {className: 'figures'}, [
-      ['Last order', total.last_shopping_day ? c.features.recency_days < 84 ? `${span(c.features.recency_days * 86400)} ago` : ago(total.last_shopping_day) : 'never', total.purchases > 1 ? phrase('gap_ewma', c.features.gap_ewma) : ''],
+      ['Last order', c.rhythm ? `${span(c.rhythm.recency_days * 86400)} ago` : 'never', c.rhythm?.usual_gap ? phrase('usual_gap', c.rhythm.usual_gap) : ''],
       ['Spend, 12 weeks', money(Math.expm1(c.features.log_spend_84)), phrase('visit_days_84', c.features.visit_days_84).replace(/ in .*/, '')],
       ['Lifetime spend', money(total.spend), plural(total.purchases, 'order')],
       ...c.next_year ? [['Next 12 months', money(c.next_year.revenue), `probably ${money(c.next_year.revenue_low)} to ${money(c.next_year.revenue_high)}`]] : [],
@@ -116,7 +159,7 @@ function profile(c, titles, explanations) {
     el('div', {className: 'columns'}, c.scores.length ? el('div', {}, behaviour) : behaviour,
       c.scores.length > 0 && el('section', {}, el('h2', {}, 'Forecasts'),
         el('p', {className: 'soft'}, 'From models that learned from all customers. They can differ from the chances in audiences, which follow this customer’s own rhythm.'),
-        c.scores.filter(s => s.model !== 'customer_segmentation').map(s => forecast(s, explanations.find(e => e?.model === s.model), c.features)))),
+        c.scores.filter(s => s.model !== 'customer_segmentation').map(s => forecast(s, explanations.find(e => e?.model === s.model), values)))),
     names.length > 0 && el('section', {}, el('h2', {}, 'Profile'), el('dl', {className: 'pairs'}, names.flatMap(([name, value]) => [el('dt', {}, name.replaceAll('_', ' ')), el('dd', {}, value)]))),
   ].filter(Boolean);
 }
@@ -133,8 +176,8 @@ function memberships(c, titles) {
     el('span', {className: 'why'}, reasonsThen(m))))), next);
 }
 
-// latest has the inputs of models that read the latest shopping days one by one.
-const latest = {age_days: 'Dates of the latest orders', gap_days: 'Gaps between orders', log_spend: 'Order values', departments: 'Departments', discount_share: 'Discounts', sequence: 'Latest orders'};
+// latest names the inputs of models that are shown without a value.
+const latest = {age_days: 'Dates of the latest orders', gap_days: 'Gaps between orders', gap_ewma: 'Gaps between orders', log_spend: 'Order values', departments: 'Departments', discount_share: 'Discounts', sequence: 'Latest orders'};
 
 // forecast shows a score, and how much each feature adds to it or takes from it.
 function forecast({model, value, version, kind}, explanation, features) {
@@ -150,7 +193,7 @@ function forecast({model, value, version, kind}, explanation, features) {
 }
 
 const kinds = {
-  purchase: ({lines = []}) => ['Order', `${money(lines.reduce((sum, l) => sum + Number(l.amount ?? 0), 0))} for ${departments(lines)}`],
+  purchase: ({lines = [], shipping, tax}) => ['Order', `${money([...lines.map(l => l.amount), shipping, tax].reduce((sum, amount) => sum + Number(amount || 0), 0))} for ${departments(lines)}`],
   refund: r => ['Refund', money(r.amount)],
   page_view: v => ['Viewed', v.url || v.product_id || v.department || 'a page'],
   cart_add: c => ['Added to cart', `${c.quantity ?? 1} × ${c.product_id ?? 'a product'}`],
@@ -161,6 +204,8 @@ const kinds = {
   identify: i => ['Known as', i.known_as],
   void: () => ['Withdrawn', 'an earlier event'],
   consent: c => [c.granted ? 'Opted in' : 'Opted out', c.purpose],
+  custom: c => ['Event', c.value ? `${c.name}: ${number(c.value)}` : c.name],
+  retract: r => ['Import undone', r.import_id],
 };
 
 function departments(lines) {

@@ -6,15 +6,17 @@ const spent = (weeks, read = v => v) => v => `${money(read(v))} in ${weeks}`;
 const days = window => v => `${plural(v, 'shopping day')} in ${windows[window]}`;
 const rate = period => v => `about ${plural(v * 7, 'shopping day')} a week in the last ${period}`;
 const returned = window => v => `came back within ${window} after ${share(v)} of such breaks`;
-const lately = event => v => v < 84 ? `last ${event} ${span(v * 86400)} ago` : `no ${event} in 12 weeks`;
+const last = (event, v) => v === 'never' ? `no ${event} yet` : `last ${event} ${span(v * 86400)} ago`;
+const lately = event => v => v < 84 ? last(event, v) : `no ${event} in 12 weeks`;
 
 // phrases describe the values of variables in a marketer's words.
 const phrases = {
-  recency_days: v => v < 84 ? `last order ${span(v * 86400)} ago` : 'no order in 12 weeks',
+  recency_days: v => last('order', v),
   visit_days_7: days(7), visit_days_28: days(28), visit_days_84: days(84),
   spend_28: spent(windows[28]), spend_84: spent(windows[84]), log_spend_28: spent(windows[28], Math.expm1), log_spend_84: spent(windows[84], Math.expm1),
   spend: v => `${money(v)} lifetime spend`,
-  gap_ewma: v => `usually buys every ${plural(Math.max(1, Math.round(v)), 'day')}`,
+  usual_gap: v => `usually buys every ${plural(Math.max(1, Math.round(v)), 'day')}`,
+  gap_ewma: v => `${plural(Math.round(v), 'day')} between orders on average`,
   overdue: v => v >= 1 ? `${number(v)} times the usual gap since the last order` : '',
   departments_28: v => `${plural(v, 'department')} in 4 weeks`,
   discount_share_84: v => `${share(v)} discount in 12 weeks`,
@@ -26,8 +28,9 @@ const phrases = {
   usual_basket: v => `average order ${money(v)}`,
   gap_before_last: v => `${plural(v, 'day')} between the last two orders`,
   new_departments: v => plural(v, 'new department'),
+  cart_items: v => `${plural(v, 'product')} in the cart`,
   // Inputs of models, which appear in the reasons for a forecast.
-  log_away: v => `last order ${span(Math.expm1(v) * 86400)} ago`,
+  log_away: v => last('order', v === 'never' ? v : Math.expm1(v)),
   log_known: v => `customer for ${span(Math.expm1(v) * 86400)}`,
   log_shopping_days: v => `${plural(Math.round(Math.expm1(v)), 'shopping day')} so far`,
   visit_rate_3: rate('days'), visit_rate_7: rate('week'), visit_rate_14: rate('2 weeks'), visit_rate_28: rate('month'), visit_rate_56: rate('2 months'), visit_rate_112: rate('4 months'),
@@ -43,21 +46,38 @@ const phrases = {
   redemption_rate: v => `${plural(v, 'coupon')} redeemed per campaign`,
 };
 const events = {
-  purchase: 'order', page_view: 'page view', cart_add: 'add to cart', campaign_received: 'campaign', coupon_redeemed: 'coupon redeemed', event: 'event',
+  purchase: 'order', page_view: 'page view', cart_add: 'add to cart', cart_remove: 'removal from the cart', campaign_received: 'campaign', coupon_redeemed: 'coupon redeemed', event: 'event',
 };
+
+// quoted returns the texts in quotes.
+const quoted = source => [...source.matchAll(/"((?:[^"\\]|\\.)*)"/g)].map(([, text]) => text.replace(/\\(["\\])/g, '$1'));
+
+// chainPhrase describes an aggregate such as orders.product("tea").within(days(30)).count().
+function chainPhrase(name, value) {
+  const calls = [...name.matchAll(/(\w+)\(((?:"(?:[^"\\]|\\.)*"|[^()"]|\([^()]*\))*)\)/g)];
+  const args = Object.fromEntries(calls.map(([, method, text]) => [method, text])), aggregate = calls.at(-1)[1];
+  const any = (word, method) => method in args && `${word} ${quoted(args[method]).join(' or ')}`;
+  const filters = [
+    any({quantity: 'of', spend: 'on'}[aggregate] ?? 'with', 'product'), any('in', 'department'), any('in store', 'store'), any('via', 'channel'),
+    args.within && `in the last ${args.within.replace(/(day|hour|minute)s\(([\d.]+)\)/g, (_, unit, n) => plural(Number(n), unit))}`,
+    args.between && `from ${quoted(args.between).join(' to ')}`,
+  ].filter(Boolean).map(text => ` ${text}`).join('');
+  const event = args.custom ? `“${quoted(args.custom)[0]}”` : 'order';
+  if (value === 'never') return `no ${event}${filters || (args.custom ? '' : ' yet')}`;
+  if (aggregate.startsWith('since_')) return `${aggregate.replace('since_', '')} ${event}${filters}${filters && ':'} ${span(value * 86400)} ago`;
+  return {
+    count: args.custom ? `${number(value)} × ${event}` : plural(value, 'order'), days: plural(value, 'shopping day'), quantity: plural(value, 'unit'),
+    spend: `${money(value)} spent`, sum: `${number(value)} in total for ${event}`,
+  }[aggregate] + filters;
+}
 
 // phrase describes the value of a variable. Other numbers from 0 to 1 are scores of models.
 export function phrase(name, value) {
   if (Object.hasOwn(phrases, name)) return phrases[name](value);
   const event = events[name.match(/^since\((\w+)\)$/)?.[1]];
-  if (event) return value === 'never' ? `no ${event} yet` : `last ${event} ${typeof value === 'number' ? span(value * 86400) : value} ago`;
-  const department = name.match(/^shopping_days_in\("(.*?)", (?:(\d+)|"(.+)", "(.+)")\)$/);
-  if (department) {
-    const [, title, window, from, to] = department;
-    return `${plural(value, 'shopping day')} in ${title} ${window ? `in ${window} days` : `from ${from} to ${to}`}`;
-  }
-  const past = name.match(/^(recency_on|shopping_days_until)\("(.+)"\)$/);
-  if (past) return past[1] === 'recency_on' ? `last order ${plural(value, 'day')} before ${past[2]}` : `${plural(value, 'shopping day')} until ${past[2]}`;
+  if (event) return last(event, value);
+  if (/^(orders\.|custom\()/.test(name)) return chainPhrase(name, value);
+  if (name.startsWith('received(')) return `${value === 'true' ? 'received' : 'did not receive'} the campaign ${quoted(name)[0]}`;
   const title = name.replace(/^attributes\./, '').replaceAll('_', ' ');
   return `${title} ${typeof value !== 'number' ? value : value > 0 && value < 1 ? share(value) : number(value)}`;
 }
