@@ -68,7 +68,6 @@ func TestOutcomes(t *testing.T) {
 				s.Record, _ = behavior.Apply(s.Record, &flat, cal)
 			}
 			view := s.Record.View()
-			defer view.Close()
 			happened := map[string]bool{}
 			for label := range horizons {
 				o, ok := g.outcome(s, &view, &Score{Day: day, Model: label})

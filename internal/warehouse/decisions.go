@@ -47,9 +47,7 @@ func (r *Rows) addChanges(row *Event, changes *behavior.Changes) error {
 			r.addOrder(row, o, ordinal)
 			ordinal++
 		default:
-			r.Refunds = append(r.Refunds, Refund{
-				row.CustomerID, time.UnixMilli(o.Time).UTC(), o.EventID, nullIfEmpty(o.Number), o.Paid, o.Paid - o.Repaid, row.Shard, row.LogOffset, row.LogIndex,
-			})
+			r.addRefund(row, o)
 		}
 	}
 	if changes.Renamed {
@@ -73,14 +71,26 @@ func (r *Rows) addOrder(row *Event, o *behavior.Order, ordinal int32) {
 		order.NetSales += l.Amount - l.Repaid
 		r.Lines = append(r.Lines, OrderLine{
 			CustomerID: row.CustomerID, Time: order.Time, Line: int32(i), ProductID: l.ProductID, Department: l.Department,
-			Quantity: l.Quantity, Amount: l.Amount, Discount: l.Discount, Repaid: l.Repaid,
+			Quantity: l.Quantity, Amount: l.Amount, Discount: l.Discount, Repaid: l.Repaid, Counts: l.Counts(),
 			Shard: row.Shard, LogOffset: row.LogOffset, LogIndex: row.LogIndex, Ordinal: ordinal,
 		})
 	}
 	r.Orders = append(r.Orders, order)
 }
 
-// Withdrawn tells the rows of orders, refunds and visible_ids that no longer hold, as the views do.
+func (r *Rows) addRefund(row *Event, o *behavior.Order) {
+	refund := Refund{
+		CustomerID: row.CustomerID, Time: time.UnixMilli(o.Time).UTC(), EventID: o.EventID, OrderID: nullIfEmpty(o.Number),
+		Amount: o.Paid, Held: o.Paid - o.Repaid, Shard: row.Shard, LogOffset: row.LogOffset, LogIndex: row.LogIndex,
+	}
+	r.lines = o.Lines(r.lines)
+	for _, l := range r.lines {
+		refund.Lines = append(refund.Lines, RefundLine{l.ProductID, l.Quantity, l.Amount})
+	}
+	r.Refunds = append(r.Refunds, refund)
+}
+
+// Withdrawn identifies the rows of orders, refunds and visible_ids that no longer hold, as the views do.
 type Withdrawn map[uint64]messages.Position
 
 func withdrawnKey(customer, kind, event string) uint64 {
@@ -92,15 +102,15 @@ func withdrawnKey(customer, kind, event string) uint64 {
 	return d.Sum64()
 }
 
-// ReadWithdrawn reads files of the table withdrawals.
-func ReadWithdrawn(ctx context.Context, w *Warehouse, files []File) (Withdrawn, error) {
+// ReadWithdrawn reads the rows for which wanted is true from files of the table withdrawals.
+func ReadWithdrawn(ctx context.Context, w *Warehouse, files []File, wanted func(*Withdrawal) bool) (Withdrawn, error) {
 	all := Withdrawn{}
 	for _, f := range files {
 		err := Read(ctx, w, f, nil, func(rows []Withdrawal) error {
 			for i := range rows {
 				r := &rows[i]
 				key, at := withdrawnKey(r.CustomerID, r.Kind, r.EventID), messages.Position{Offset: uint64(r.LogOffset), Index: uint32(r.LogIndex)}
-				if all[key].Before(at) {
+				if wanted(r) && all[key].Before(at) {
 					all[key] = at
 				}
 			}
@@ -133,11 +143,15 @@ func (o *Order) Message(lines []OrderLine) (*footfallv1.Event, error) {
 	}, nil
 }
 
-// Message returns an event that reports the refund without its lines.
+// Message returns an event that reports the refund.
 func (r *Refund) Message() *footfallv1.Event {
+	lines := make([]OrderLine, len(r.Lines))
+	for i, l := range r.Lines {
+		lines[i] = OrderLine{ProductID: l.ProductID, Quantity: l.Quantity, Amount: l.Amount}
+	}
 	return &footfallv1.Event{
 		EventId: r.EventID, CustomerId: r.CustomerID, Time: timestamppb.New(r.Time),
-		Kind: &footfallv1.Event_Refund{Refund: &footfallv1.Refund{BasketId: text(r.OrderID), Amount: messages.FormatMoney(r.Amount)}},
+		Kind: &footfallv1.Event_Refund{Refund: &footfallv1.Refund{BasketId: text(r.OrderID), Amount: messages.FormatMoney(r.Amount), Lines: messageLines(lines)}},
 	}
 }
 

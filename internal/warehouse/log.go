@@ -1,8 +1,8 @@
 package warehouse
 
 import (
-	"context"
 	"cmp"
+	"context"
 	"encoding/hex"
 	"fmt"
 	"math"
@@ -95,6 +95,7 @@ func (r *Rows) Add(shard int, e *logscan.Event) error {
 	}
 	if from := ev.GetImport(); from != nil {
 		row.ImportID, row.AsOf = nullIfEmpty(from.GetId()), c.optionalTime(from.GetAsOf())
+		c.exact = c.exact && row.AsOf != nil
 	}
 	c.kind(ev)
 	newOrder := ev.GetPurchase() != nil && row.Result == applied && len(e.Changes.Orders) == 0

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/actors"
-	"footfall/actors/fold"
 	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/messages"
@@ -213,14 +211,15 @@ func (p *person) join(to []pastEvent, id string) []pastEvent {
 		return cmp.Or(cmp.Compare(a.at.Offset, b.at.Offset), cmp.Compare(a.at.Index, b.at.Index))
 	})
 	own = slices.CompactFunc(own, func(a, b pastEvent) bool { return a.log == b.log && a.at == b.at })
-	begin := len(to)
+	for i, e := range slices.Backward(own) {
+		if e.event.GetErase() != nil && e.outcome == applied { // later events belong to a new customer
+			own = own[i+1:]
+			break
+		}
+	}
 	for _, e := range own {
 		if e.outcome == behavior.Joined.String() {
 			to = p.join(to, e.from)
-		}
-		if e.event.GetErase() != nil && e.outcome == applied { // later events belong to a new customer
-			to = to[:begin]
-			continue
 		}
 		to = append(to, e)
 	}

@@ -79,7 +79,8 @@ type Event struct {
 	FromNode  bool    `parquet:"from_node"`
 	MessageID *string `parquet:"message_id,optional"`
 	// Raw has the bytes of control records, and of events that the other columns and
-	// order_lines do not hold completely, such as unreadable ones and corrections. RawType is the messages.RecordType of these bytes.
+	// order_lines do not hold completely, such as unreadable ones and corrections. RawType is the
+	// messages.RecordType of these bytes.
 	Raw     []byte `parquet:"raw,optional"`
 	RawType *int32 `parquet:"raw_type,optional"`
 }
@@ -128,6 +129,8 @@ type OrderLine struct {
 	Discount   int64  `parquet:"discount,dict,decimal(4:18)"`
 	// Repaid is the line's share of the order's refunds.
 	Repaid int64 `parquet:"repaid,dict,decimal(4:18)"`
+	// Counts is false for a fully refunded line.
+	Counts bool `parquet:"counts"`
 	// Shard, LogOffset, LogIndex and Ordinal equal the columns of the order's row.
 	Shard     int32 `parquet:"shard"`
 	LogOffset int64 `parquet:"log_offset,dict"`
@@ -143,11 +146,19 @@ type Refund struct {
 	// OrderID is the order that the refund names.
 	OrderID *string `parquet:"order_id,optional"`
 	// Held is the part of Amount that reduces no order.
-	Amount    int64 `parquet:"amount,decimal(4:18)"`
-	Held      int64 `parquet:"held,dict,decimal(4:18)"`
-	Shard     int32 `parquet:"shard"`
-	LogOffset int64 `parquet:"log_offset,delta"`
-	LogIndex  int32 `parquet:"log_index"`
+	Amount    int64        `parquet:"amount,decimal(4:18)"`
+	Held      int64        `parquet:"held,dict,decimal(4:18)"`
+	Lines     []RefundLine `parquet:"lines,list"`
+	Shard     int32        `parquet:"shard"`
+	LogOffset int64        `parquet:"log_offset,delta"`
+	LogIndex  int32        `parquet:"log_index"`
+}
+
+// RefundLine is a product that a refund names.
+type RefundLine struct {
+	ProductID string `parquet:"product_id"`
+	Quantity  int64  `parquet:"quantity,decimal(3:18)"`
+	Amount    int64  `parquet:"amount,decimal(4:18)"`
 }
 
 // VisibleID is a row of the table visible_ids: the ID under which users see a person with several.

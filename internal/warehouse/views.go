@@ -52,22 +52,26 @@ func withoutRows(files map[string][]string) string {
 		}
 		var columns []string
 		for _, f := range layouts[table].schema.Fields() {
-			columns = append(columns, fmt.Sprintf("CAST(NULL AS %s) AS %s", cmp.Or(types[f.GoType().String()], types[f.Type().String()], f.Type().String()), f.Name()))
+			columns = append(columns, fmt.Sprintf("CAST(NULL AS %s) AS %s", cmp.Or(types[table+"."+f.Name()], types[f.GoType().String()], types[f.Type().String()], f.Type().String()), f.Name()))
 		}
 		fmt.Fprintf(&out, "CREATE OR REPLACE TEMPORARY VIEW %s AS SELECT %s WHERE false;\n", table, strings.Join(columns, ", "))
 	}
 	return out.String()
 }
 
-// types maps types of Parquet and Go to the names that DuckDB uses. sparkTypes replaces the names
-// that Spark writes differently.
+// types maps types of Parquet and Go, and single columns, to the names that DuckDB uses. sparkTypes
+// replaces the names that Spark writes differently.
 var (
 	types = map[string]string{
 		"INT(32,true)": "INTEGER", "INT(64,true)": "BIGINT", "BYTE_ARRAY": "BINARY", "TIMESTAMP(isAdjustedToUTC=true,unit=MICROS)": "TIMESTAMPTZ",
 		"LIST": "STRING[]", "map[string]string": "MAP(STRING, STRING)", "map[string]float64": "MAP(STRING, DOUBLE)",
+		"refunds.lines": refundLines,
 	}
-	sparkTypes = strings.NewReplacer("TIMESTAMPTZ", "TIMESTAMP", "STRING[]", "ARRAY<STRING>", "MAP(STRING, STRING)", "MAP<STRING, STRING>", "MAP(STRING, DOUBLE)", "MAP<STRING, DOUBLE>")
+	sparkTypes = strings.NewReplacer("TIMESTAMPTZ", "TIMESTAMP", "STRING[]", "ARRAY<STRING>", "MAP(STRING, STRING)", "MAP<STRING, STRING>", "MAP(STRING, DOUBLE)", "MAP<STRING, DOUBLE>",
+		refundLines, "ARRAY<STRUCT<product_id: STRING, quantity: DECIMAL(18, 3), amount: DECIMAL(18, 4)>>")
 )
+
+const refundLines = "STRUCT(product_id STRING, quantity DECIMAL(18, 3), amount DECIMAL(18, 4))[]"
 
 func quoted(texts []string, separator string) string {
 	out := make([]string, len(texts))

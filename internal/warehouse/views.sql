@@ -17,12 +17,13 @@ ANTI JOIN withdrawals w ON w.kind = 'purchase' AND w.customer_id = o.customer_id
 LEFT JOIN valid_ids v ON v.record_id = o.customer_id
 WHERE o.counts;
 
--- The products of these orders.
+-- The line items of these orders, except fully refunded ones.
 CREATE OR REPLACE TEMPORARY VIEW valid_order_lines AS
 SELECT o.customer_id, o.order_id, o.event_id, o.time, o.day, o.store_id, o.channel, o.currency,
   l.line, l.product_id, l.department, l.quantity, l.amount, l.discount, l.repaid, CAST(l.amount - l.repaid AS DECIMAL(18, 4)) AS net_sales
 FROM valid_orders o
-JOIN order_lines l ON l.shard = o.shard AND l.log_offset = o.log_offset AND l.log_index = o.log_index AND l.ordinal = o.ordinal;
+JOIN order_lines l ON l.shard = o.shard AND l.log_offset = o.log_offset AND l.log_index = o.log_index AND l.ordinal = o.ordinal
+WHERE l.counts;
 
 -- Every refund that counts. held is the part that reduces no order.
 CREATE OR REPLACE TEMPORARY VIEW valid_refunds AS

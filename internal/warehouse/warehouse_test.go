@@ -131,6 +131,7 @@ func readAll[R any](t *testing.T, w *warehouse.Warehouse, table string) (out []R
 	for _, f := range files {
 		require.NoError(t, warehouse.Read(t.Context(), w, f, nil, func(rows []R) error {
 			out = append(out, rows...)
+			clear(rows) // or the next rows would reuse their memory
 			return nil
 		}))
 	}

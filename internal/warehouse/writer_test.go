@@ -233,8 +233,8 @@ func (w watchedFiles) write(ctx context.Context, path string, body []byte) error
 	return w.files.write(ctx, path, body)
 }
 
-// ownerOf returns a writer that owns the only shard of a log.
-func ownerOf(t *testing.T, house *Warehouse, log shards, now func() time.Time) *group {
+// ownerOf returns a writer that owns all n shards of a log.
+func ownerOf(t *testing.T, house *Warehouse, log Shards, n int, now func() time.Time) *group {
 	t.Helper()
 	kept, err := pebblestore.Open(t.TempDir(), pebblestore.Options{})
 	require.NoError(t, err)
@@ -243,12 +243,21 @@ func ownerOf(t *testing.T, house *Warehouse, log shards, now func() time.Time) *
 		Warehouse: house, Shards: log, Store: kept, Log: "log", SingleNode: true, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
 		Now: now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	})
-	w.epochs[0], err = kept.Acquire(t.Context(), 0, "a")
-	require.NoError(t, err)
+	for shard := range n {
+		w.epochs[shard], err = kept.Acquire(t.Context(), shard, "a")
+		require.NoError(t, err)
+	}
 	g := &group{Writer: w, epoch: w.epochs[0], logger: w.Logger}
 	w.groups[0] = g
 	require.NoError(t, g.loadState(t.Context()))
 	return g
+}
+
+// Rounds returns a function that runs one round of a writer, for tests that import warehousetest.
+func Rounds(t *testing.T, house *Warehouse, log Shards, n int, now func() time.Time) func() {
+	t.Helper()
+	g := ownerOf(t, house, log, n, now)
+	return func() { require.NoError(t, g.writeRound(t.Context())) }
 }
 
 // TestLinesBeforeOrders reads the files while they are written, as queries do: each order has its
@@ -268,13 +277,13 @@ func TestLinesBeforeOrders(t *testing.T) {
 		}
 		orders = 0
 		for _, f := range files {
-			if f.Table == Events.Name {
-				require.NoError(t, Read(t.Context(), house, f, nil, func(rows []Event) error { orders += len(rows); return nil }))
+			if f.Table == Orders.Name {
+				require.NoError(t, Read(t.Context(), house, f, nil, func(rows []Order) error { orders += len(rows); return nil }))
 			}
 		}
 		require.GreaterOrEqual(t, lines, orders)
 	}}
-	g := ownerOf(t, house, shards{{purchaseOf("anna"), purchaseOf("bob")}}, time.Now)
+	g := ownerOf(t, house, shards{{purchaseOf("anna"), purchaseOf("bob")}}, 1, time.Now)
 	require.NoError(t, g.writeRound(t.Context()))
 	require.Equal(t, 2, orders)
 }
@@ -285,7 +294,7 @@ func TestEraseEventStays(t *testing.T) {
 	house, err := Open(t.Context(), t.TempDir())
 	require.NoError(t, err)
 	log, now := shards{{purchaseOf("anna")}}, time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
-	g := ownerOf(t, house, log, func() time.Time { return now })
+	g := ownerOf(t, house, log, 1, func() time.Time { return now })
 	kinds := func() (out []string) {
 		require.NoError(t, g.writeRound(t.Context()))
 		for _, f := range g.catalog.list() {

@@ -78,6 +78,39 @@ func (s *Suite) reports(ctx context.Context) (err error) {
 		s.add(Row{Group: "reports", Name: "  CPU time of that", Value: cpu.Seconds() / times, Unit: "s"})
 		s.add(Row{Group: "reports", Name: "  the first time, with what it has to read", Value: cold, Unit: "s"})
 	}
+	return s.revenueByMonth(ctx, dir, files)
+}
+
+// revenueByMonth compares a query of the view valid_orders in DuckDB with the same query of the table
+// orders, which ignores withdrawals.
+func (s *Suite) revenueByMonth(ctx context.Context, dir string, files []warehouse.File) error {
+	if duckDBVersion(ctx) == "" {
+		s.say("reports: runs without SQL; to measure it, run `$FOOTFALL_PYTHON -m pip install duckdb`")
+		return nil
+	}
+	patterns := map[string][]string{}
+	for _, f := range files {
+		patterns[f.Table] = []string{f.Table + "/*/*.parquet"}
+	}
+	query := func(from string) (float64, error) {
+		return median(3, func() (float64, error) {
+			_, cpu, err := runDuckDB(ctx, dir, warehouse.Views(patterns, "UTC")+
+				"SELECT count(revenue) FROM (SELECT date_trunc('month', time), sum(amount - repaid) AS revenue FROM "+from+" GROUP BY ALL)")
+			return cpu.Seconds(), err
+		})
+	}
+	table, err := query("orders")
+	if err != nil {
+		return err
+	}
+	view, err := query("valid_orders")
+	if err != nil {
+		return err
+	}
+	s.add(Row{
+		Group: "reports", Name: "revenue by month through valid_orders in DuckDB, with 2% of the orders withdrawn", Value: view, Unit: "s of CPU",
+		Limit: table, Against: "the same from the table orders",
+	})
 	return nil
 }
 
@@ -111,12 +144,17 @@ func writeOrders(ctx context.Context, w *warehouse.Warehouse, customers int) (to
 					sum += amount
 					rows.Lines = append(rows.Lines, warehouse.OrderLine{
 						CustomerID: id, Time: at, Line: int32(l), ProductID: names[0][p], Department: names[1][p],
-						Quantity: 1000, Amount: amount, Shard: shard, LogOffset: offset,
+						Quantity: 1000, Amount: amount, Counts: true, Shard: shard, LogOffset: offset,
 					})
 				}
 				rows.Orders = append(rows.Orders, warehouse.Order{
 					CustomerID: id, Time: at, EventID: fmt.Sprint(offset), Amount: sum, NetSales: sum, Lines: lines, Counts: true, Shard: shard, LogOffset: offset,
 				})
+				if offset%50 == 0 {
+					rows.Withdrawals = append(rows.Withdrawals, warehouse.Withdrawal{
+						CustomerID: id, Kind: "purchase", EventID: fmt.Sprint(offset), Time: at, Shard: shard, LogOffset: offset + 1,
+					})
+				}
 			}
 		}
 		if err := rows.Write(ctx, w, warehouse.File{Log: "bench", Epoch: 1, Number: part}); err != nil {

@@ -72,7 +72,7 @@ func (s *Suite) openHistory(ctx context.Context, dir string, with bool) (r histo
 			return r, err
 		}
 		r.writer = warehouse.NewWriter(warehouse.Options{
-			Warehouse: w, Shards: r.host, Store: r.storage.Store, Log: r.storage.Log.UUID(), SingleNode: true, Interval: time.Second, Calendar: behavior.NewCalendar(time.UTC),
+			Warehouse: w, Currency: cfg.Currency, Shards: r.host, Store: r.storage.Store, Log: r.storage.Log.UUID(), SingleNode: true, Interval: time.Second, Calendar: behavior.NewCalendar(time.UTC),
 			Predicts: func(string, string) string { return "" },
 			Now:      time.Now, Logger: s.Logger, Registry: prometheus.NewRegistry(),
 		})

@@ -25,7 +25,8 @@ func BenchmarkRows(b *testing.B) {
 		for day := rng.Float64() * 60; day < 364; day += max(.5, rng.ExpFloat64()*usual) {
 			ev := behavior.Event{
 				ID: rng.Uint64(), Revision: 1, Kind: behavior.Purchase, Time: cal.LastMilli(start) + int64(day*86_400_000),
-				Spend: rng.Int64N(900_000), Discount: rng.Int64N(90_000), Departments: []uint32{rng.Uint32N(20), 20 + rng.Uint32N(5)},
+				Spend: rng.Int64N(900_000), Discount: rng.Int64N(90_000),
+				Lines: []behavior.Line{{Department: fmt.Sprint(rng.IntN(20))}, {Department: fmt.Sprint(20 + rng.IntN(5))}},
 			}
 			records[i], _ = behavior.Apply(records[i], &ev, cal)
 		}

@@ -149,7 +149,6 @@ func TestFeaturesRejectsInvalidHistories(t *testing.T) {
 	}{
 		"no events":     {history(), "test contains no events"},
 		"stream error":  {torn, "torn"},
-		"unsorted":      {history(bought("a", "2017-01-03 00:00:00.000", "1"), bought("a", "2017-01-02 23:59:59.999", "1")), "event 2 (a 2017-01-02 23:59:59.999) is of 2017-01-02, but that day has ended; sort the events by time"},
 		"invalid event": {history(wrong), "event 1 (a 2017-01-03 12:00:00.000 of customer a): purchase.lines[0].amount: "},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -161,6 +160,19 @@ func TestFeaturesRejectsInvalidHistories(t *testing.T) {
 	cancel()
 	_, err := Features(ctx, history(bought("a", "2017-01-03 12:00:00.000", "1")), Days{}, nil, &rowRecorder{}, nil)
 	require.ErrorIs(t, err, context.Canceled)
+}
+
+// A late event counts from its own time on, and a voided order never.
+func TestLateEventsAndVoids(t *testing.T) {
+	first, second, voided := bought("a", "2017-01-02 23:59:59.999", "1"), bought("a", "2017-01-04 00:00:00.000", "2"), bought("a", "2017-01-03 00:00:00.000", "3")
+	void := &footfallv1.Event{EventId: voided.EventId, CustomerId: "a", Time: second.Time, Kind: &footfallv1.Event_Void{Void: &footfallv1.Void{}}}
+	var want, have rowRecorder
+	_, err := Features(t.Context(), history(first, second), Days{Every: Daily}, nil, &want, nil)
+	require.NoError(t, err)
+	_, err = Features(t.Context(), history(voided, second, void, first), Days{Every: Daily}, nil, &have, nil)
+	require.NoError(t, err)
+	require.Len(t, want.rows, 3)
+	require.Equal(t, want.rows, have.rows)
 }
 
 func exampleRows(t *testing.T) []Row {

@@ -33,7 +33,10 @@ type Past struct {
 
 	warehouse   *warehouse.Warehouse
 	part, parts int
-	withdrawn   warehouse.Withdrawn
+	// ends has the end of each shard's log when the past was opened. Later rows are left out, or an
+	// order that changes meanwhile would count twice.
+	ends      map[int32]int64
+	withdrawn warehouse.Withdrawn
 	// visible maps the IDs of records to visible IDs where they differ.
 	visible map[string]string
 	// offers are the campaigns and coupons with their corrections and voids, in the order of the log.
@@ -48,7 +51,7 @@ func counts(result string) bool {
 // meanwhile.
 func OpenPast(ctx context.Context, w *warehouse.Warehouse, loc *time.Location, number, parts int) (p *Past, err error) {
 	err = warehouse.Retry(func() error {
-		p = &Past{warehouse: w, part: number, parts: parts, visible: map[string]string{}}
+		p = &Past{warehouse: w, part: number, parts: parts, ends: map[int32]int64{}, visible: map[string]string{}}
 		return p.open(ctx, behavior.NewCalendar(loc))
 	})
 	return p, err
@@ -66,21 +69,33 @@ func (p *Past) open(ctx context.Context, cal *behavior.Calendar) error {
 	if len(events) == 0 {
 		return fmt.Errorf("%s has no events: 'footfall warehouse files' shows where the nodes write theirs", p.warehouse.Location())
 	}
-	if p.withdrawn, err = warehouse.ReadWithdrawn(ctx, p.warehouse, table(warehouse.Withdrawals.Name)); err != nil {
+	if err := p.days(ctx, events, cal); err != nil {
 		return err
 	}
-	err = readOwn(ctx, p, table(warehouse.VisibleIDs.Name), func(r *warehouse.VisibleID) {
-		if p.has(r.CustomerID) && !p.withdrawn.Has(r.CustomerID, behavior.Identify, "", r.LogOffset, r.LogIndex) {
-			p.visible[r.CustomerID] = r.VisibleID
-		}
+	if err := p.readOffers(ctx, events); err != nil {
+		return err
+	}
+	// A node writes events last, so the other tables are complete up to the ends.
+	p.withdrawn, err = warehouse.ReadWithdrawn(ctx, p.warehouse, table(warehouse.Withdrawals.Name), func(r *warehouse.Withdrawal) bool {
+		return p.hasRow(r.CustomerID, r.Shard, r.LogOffset)
 	})
 	if err != nil {
 		return err
 	}
-	if err := p.days(ctx, events, cal); err != nil {
-		return err
+	err = readOwn(ctx, p, table(warehouse.VisibleIDs.Name), func(r *warehouse.VisibleID) {
+		if p.hasRow(r.CustomerID, r.Shard, r.LogOffset) && !p.withdrawn.Has(r.CustomerID, behavior.Identify, "", r.LogOffset, r.LogIndex) {
+			p.visible[r.CustomerID] = r.VisibleID
+		}
+	})
+	for _, ev := range p.offers {
+		ev.CustomerId = p.visibleID(ev.GetCustomerId())
 	}
-	return p.readOffers(ctx, events)
+	return err
+}
+
+// hasRow reports whether a row belongs to this part, and existed when the past was opened.
+func (p *Past) hasRow(id string, shard int32, offset int64) bool {
+	return offset < p.ends[shard] && p.has(id)
 }
 
 // has reports whether a customer belongs to this part. Guests have no features.
@@ -196,6 +211,7 @@ type offerRow struct {
 	Until        *time.Time `parquet:"until,optional,timestamp(microsecond)"`
 	FromID       string     `parquet:"from_id,optional"`
 	VoidKind     *string    `parquet:"void_kind,optional,dict"`
+	Shard        int32      `parquet:"shard"`
 	LogOffset    int64      `parquet:"log_offset,delta"`
 	LogIndex     int32      `parquet:"log_index"`
 }
@@ -209,7 +225,7 @@ func (r *offerRow) isNeeded() bool {
 }
 
 // readOffers reads the campaigns and coupons of this part's customers under all their IDs, and sets
-// the digest.
+// the digest and the ends.
 func (p *Past) readOffers(ctx context.Context, files []warehouse.File) error {
 	var (
 		sum    uint64
@@ -226,6 +242,7 @@ func (p *Past) readOffers(ctx context.Context, files []warehouse.File) error {
 		}
 	}
 	err := readOwn(ctx, p, files, func(r *offerRow) {
+		p.ends[r.Shard] = max(p.ends[r.Shard], r.LogOffset+1)
 		if p.has(r.CustomerID) && (counts(r.Result) || r.Result == "joined") {
 			sum += xxhash.Sum64String(r.CustomerID) ^ xxhash.Sum64String(r.EventID)*31 ^ uint64(r.LogOffset)*0x9E3779B97F4A7C15
 			add(r)
@@ -253,7 +270,7 @@ func (p *Past) readOffers(ctx context.Context, files []warehouse.File) error {
 		}
 		for _, r := range takeOffers(nil, byID, id) {
 			row := warehouse.Event{
-				CustomerID: p.visibleID(id), Time: r.Time, Kind: r.Kind, EventID: r.EventID, Revision: r.Revision,
+				CustomerID: id, Time: r.Time, Kind: r.Kind, EventID: r.EventID, Revision: r.Revision,
 				CampaignID: r.CampaignID, CampaignType: r.CampaignType, CouponID: r.CouponID, Until: r.Until, VoidKind: r.VoidKind,
 			}
 			ev, err := row.Message(nil)
@@ -269,18 +286,21 @@ func (p *Past) readOffers(ctx context.Context, files []warehouse.File) error {
 // takeOffers removes the rows of an ID from byID, and appends the ones since its last erasure. The
 // rows of a merged ID take the place of the merge.
 func takeOffers(to []offerRow, byID map[string][]offerRow, id string) []offerRow {
-	own, begin := byID[id], len(to)
+	own := byID[id]
 	delete(byID, id)
 	slices.SortFunc(own, func(a, b offerRow) int {
 		return cmp.Or(cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex))
 	})
+	for i, r := range slices.Backward(own) {
+		if r.Kind == "erase" {
+			own = own[i+1:]
+			break
+		}
+	}
 	for _, r := range own {
-		switch {
-		case r.Result == "joined":
+		if r.Result == "joined" {
 			to = takeOffers(to, byID, r.FromID)
-		case r.Kind == "erase":
-			to = to[:begin]
-		default:
+		} else {
 			to = append(to, r)
 		}
 	}
@@ -352,7 +372,7 @@ func (p *Past) readMonth(ctx context.Context, after string) (month string, event
 	}
 	var invalid error
 	err = readOwn(ctx, p, groupByMonth(files[0])[month], func(o *warehouse.Order) {
-		if !p.has(o.CustomerID) || p.withdrawn.Has(o.CustomerID, behavior.Purchase, o.EventID, o.LogOffset, o.LogIndex) {
+		if !p.hasRow(o.CustomerID, o.Shard, o.LogOffset) || p.withdrawn.Has(o.CustomerID, behavior.Purchase, o.EventID, o.LogOffset, o.LogIndex) {
 			return
 		}
 		if ev, err := o.Message(lines[position{o.Shard, o.LogIndex, o.Ordinal, o.LogOffset}]); err != nil {
@@ -365,7 +385,7 @@ func (p *Past) readMonth(ctx context.Context, after string) (month string, event
 		return "", nil, err
 	}
 	err = readOwn(ctx, p, groupByMonth(files[1])[month], func(r *warehouse.Refund) {
-		if p.has(r.CustomerID) && !p.withdrawn.Has(r.CustomerID, behavior.Refund, r.EventID, r.LogOffset, r.LogIndex) {
+		if p.hasRow(r.CustomerID, r.Shard, r.LogOffset) && !p.withdrawn.Has(r.CustomerID, behavior.Refund, r.EventID, r.LogOffset, r.LogIndex) {
 			add(r.Message())
 		}
 	})

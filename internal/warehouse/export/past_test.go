@@ -2,7 +2,10 @@ package export
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
+	"iter"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -17,6 +20,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/behavior"
+	"footfall/behavior/behaviortest"
 	"footfall/deploy/local"
 	"footfall/internal/datasets"
 	"footfall/internal/warehouse/warehousetest"
@@ -54,6 +58,9 @@ func TestPastHasWhatCounts(t *testing.T) {
 			want = append(want, ev)
 		}
 		reported := proto.CloneOf(ev)
+		if r := ev.GetRefund(); r != nil {
+			r.Reason = "" // only the table events has it
+		}
 		if id := ev.CustomerId; len(want) < 500 && messages.ShardOf(id, 5) == 0 {
 			reported.CustomerId = "guest:" + id
 			guests[id] = reported
@@ -132,6 +139,64 @@ func TestPastOfMergedFiles(t *testing.T) {
 		require.NoError(t, os.Rename(f, filepath.Join(filepath.Dir(f), "merged-"+strings.TrimPrefix(filepath.Base(f), "test-"))))
 	}
 	require.Equal(t, want, read(p))
+}
+
+// TestPastOfRandomHistories compares the customers that an export ends with to the nodes' customers.
+// Events that arrive after the past was opened change nothing.
+func TestPastOfRandomHistories(t *testing.T) {
+	l, rnd := newLogs(t), rand.New(rand.NewPCG(3, 4))
+	var later []*footfallv1.Event
+	for i := range 200 {
+		g := behaviortest.Generator{
+			Rand: rnd, Zone: time.UTC, Shape: behaviortest.Shape(i % 2), Imports: true, OnNode: true,
+			Customers: []string{fmt.Sprint("kim-", i), fmt.Sprint("lee-", i), fmt.Sprint("guest:", i)}[:1+i%3],
+		}
+		events := g.Shuffle(g.Events(80))
+		first, people := events[:len(events)*3/4], behaviortest.NewPeople(time.UTC)
+		for _, ev := range first {
+			people.Apply(ev)
+		}
+		if people.Unclear {
+			continue
+		}
+		for _, ev := range first {
+			l.Publish(ev)
+		}
+		later = append(later, events[len(first):]...)
+	}
+	l.Flush()
+	cal := behavior.NewCalendar(time.UTC)
+	rowsOf := func(customers iter.Seq2[string, behavior.Record]) map[string]Row {
+		var rows rowRecorder
+		require.NoError(t, (&rowWriter{w: &rows}).write(customers, 0, day(t, "2018-06-01"), cal))
+		byID := map[string]Row{}
+		for _, r := range rows.rows {
+			byID[r.CustomerID] = r
+		}
+		return byID
+	}
+	live := map[string]behavior.Record{}
+	for id, h := range l.Histories() {
+		if !strings.HasPrefix(id, messages.GuestPrefix) {
+			live[cmp.Or(h.Record.KnownAs(), id)] = h.Record
+		}
+	}
+	want, parts := rowsOf(maps.All(live)), []*Past{l.open(0, 2), l.open(1, 2)}
+	for _, ev := range later {
+		l.Publish(ev)
+	}
+	l.Flush()
+	have := map[string]Row{}
+	for _, p := range parts {
+		f, err := FoldHistory(t.Context(), History{Location: time.UTC, Currency: "USD", Events: p.Events(t.Context())}, Days{}, nil)
+		require.NoError(t, err)
+		maps.Copy(have, rowsOf(f.Customers()))
+	}
+	require.Greater(t, len(want), 80)
+	for id := range want {
+		require.Equal(t, want[id], have[id], id)
+	}
+	require.Len(t, have, len(want))
 }
 
 // content describes an event. Amounts may be written in another way.

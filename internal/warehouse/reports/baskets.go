@@ -95,7 +95,7 @@ type baskets struct {
 // basket is an order.
 type basket struct {
 	day int32
-	// repaid is the part of the order that was refunded. Refunds name no products.
+	// repaid is the part of the lines that was refunded.
 	repaid int64
 	lines  []line
 }

@@ -22,7 +22,9 @@ func TestSlowReading(t *testing.T) {
 	o := Options{Warehouse: openWarehouse(t), Calendar: behavior.NewCalendar(time.UTC)}
 	o.Files = func(ctx context.Context, _ []int, table string) ([]warehouse.File, error) {
 		if _, called := ctx.Deadline(); !called { // to read them
-			readings.Add(1)
+			if table == warehouse.Orders.Name {
+				readings.Add(1)
+			}
 			<-ready
 			return nil, nil
 		}

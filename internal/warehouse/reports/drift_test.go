@@ -74,7 +74,6 @@ func (s *grocer) until(t *testing.T, last int32, change func(*footfallv1.Purchas
 		for _, rec := range s.records {
 			v := rec.View()
 			s.counts.Customer(&v, s.day-1, s.day)
-			v.Close()
 		}
 	}
 }

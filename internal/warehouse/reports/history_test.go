@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -36,13 +37,13 @@ func TestHistory(t *testing.T) {
 		}
 	}
 	cluster.Flush()
-	records := cluster.Records()
+	records := cluster.Histories()
 
 	sql := map[string][]string{}
 	for _, row := range warehousetest.DuckDB(t, o.Warehouse.Location(), zone.String(), `
 		SELECT o.customer_id, count(*), CAST(sum(spend) * 10000 AS BIGINT), count(DISTINCT day), min(day) - DATE '1970-01-01',
-			CAST(sum(l.amount) * 10000 AS BIGINT), CAST(sum(o.net_sales) * 10000 AS BIGINT)
-		FROM valid_orders o JOIN (SELECT customer_id, event_id, sum(net_sales) AS amount FROM valid_order_lines GROUP BY ALL) l USING (customer_id, event_id)
+			CAST(coalesce(sum(l.amount), 0) * 10000 AS BIGINT), CAST(sum(o.net_sales) * 10000 AS BIGINT)
+		FROM valid_orders o LEFT JOIN (SELECT customer_id, event_id, sum(net_sales) AS amount FROM valid_order_lines GROUP BY ALL) l USING (customer_id, event_id)
 		GROUP BY ALL`)[0][1:] {
 		sql[row[0]] = row[1:]
 	}
@@ -61,7 +62,7 @@ func TestHistory(t *testing.T) {
 			}
 		})
 		for c := range all.all() {
-			want, paid, lines, days := records[c.ID].Lifetime(), Money(0), Money(0), map[int32]bool{}
+			want, paid, lines, days := records[c.ID].Record.Lifetime(), Money(0), Money(0), map[int32]bool{}
 			for _, o := range c.Orders {
 				paid += o.Paid
 				days[o.Day] = true
@@ -74,7 +75,10 @@ func TestHistory(t *testing.T) {
 			}
 			require.EqualValues(t, want.Spend, paid, c.ID)
 			require.Len(t, c.Orders, int(want.Purchases), c.ID)
-			require.Len(t, found[c.ID], len(c.Orders))
+			withLines := slices.DeleteFunc(records[c.ID].Orders(nil), func(o behavior.Order) bool {
+				return !o.Counts() || !slices.ContainsFunc(o.Lines(nil), func(l behavior.OrderLine) bool { return l.Counts() })
+			})
+			require.Len(t, found[c.ID], len(withLines))
 			require.Len(t, days, int(want.ShoppingDays))
 			require.Equal(t, want.FirstShoppingDay, c.Orders[0].Day)
 			require.LessOrEqual(t, lines, paid, "shipping and tax are no lines")
@@ -86,8 +90,8 @@ func TestHistory(t *testing.T) {
 	}
 	require.Greater(t, checked, 200)
 	require.Len(t, sql, checked)
-	for id, rec := range records {
-		require.Zero(t, rec.Lifetime().Purchases, id)
+	for id, h := range records {
+		require.Zero(t, h.Record.Lifetime().Purchases, id)
 	}
 }
 

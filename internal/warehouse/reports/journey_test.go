@@ -25,7 +25,7 @@ type journey struct {
 	*Reports
 	timezone string
 	calendar *behavior.Calendar
-	records  map[string]behavior.Record
+	records  map[string]behavior.History
 	last     int64
 }
 
@@ -43,7 +43,7 @@ func openJourney(t *testing.T) *journey {
 		j.last = ev.GetTime().AsTime().UnixMilli()
 	}
 	cluster.Flush()
-	j.records = cluster.Records()
+	j.records = cluster.Histories()
 	files, err := o.Warehouse.List(t.Context(), "")
 	require.NoError(t, err)
 	o.Files = func(_ context.Context, _ []int, table string) (out []warehouse.File, _ error) {
@@ -84,9 +84,9 @@ func (j *journey) table(t *testing.T, r *Report, p Parameters) (*Table, Paramete
 func (j *journey) customers(t *testing.T, where string) (n int64) {
 	rule, err := expression.Condition(where, nil)
 	require.NoError(t, err)
-	for id, rec := range j.records {
+	for id, h := range j.records {
 		var f expression.Facts
-		if f.Load(rule.Needs(), &expression.Source{ID: id, Record: rec, Calendar: j.calendar, At: j.last}); rule.True(&f) {
+		if f.Load(rule.Needs(), &expression.Source{ID: id, History: h, Calendar: j.calendar, At: j.last}); rule.True(&f) {
 			n++
 		}
 	}

@@ -36,12 +36,13 @@ type orderLine struct {
 	customer       string
 	names          [levels]string
 	amount, repaid int64
+	counts         bool
 	order          Order // its place only
 }
 
 // Columns implements warehouse.Scanner.
 func (*orderLine) Columns() []string {
-	return []string{"customer_id", "department", "product_id", "amount", "repaid", "shard", "log_offset", "log_index", "ordinal"}
+	return []string{"customer_id", "department", "product_id", "amount", "repaid", "counts", "shard", "log_offset", "log_index", "ordinal"}
 }
 
 // Scan implements warehouse.Scanner.
@@ -57,8 +58,10 @@ func (l *orderLine) Scan(column int, v parquet.Value) {
 		l.amount = v.Int64()
 	case 4:
 		l.repaid = v.Int64()
+	case 5:
+		l.counts = v.Boolean()
 	default:
-		l.order.scanPosition(column-5, v)
+		l.order.scanPosition(column-6, v)
 	}
 }
 
@@ -94,9 +97,9 @@ func (s *sold) begin(c *Customer, days []window) {
 	}
 }
 
-// add adds a line, unless its order does not count.
+// add adds a line, unless it or its order does not count.
 func (s *sold) add(l *orderLine, g *goods) {
-	if i, ok := slices.BinarySearchFunc(s.orders, l.order, func(o, at Order) int { return comparePositions(&o, &at) }); ok {
+	if i, ok := slices.BinarySearchFunc(s.orders, l.order, func(o, at Order) int { return comparePositions(&o, &at) }); ok && l.counts {
 		s.lines[i] = append(s.lines[i], line{g.pair(l.names), l.amount})
 		s.repaid[i] += l.repaid
 	}

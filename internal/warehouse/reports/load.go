@@ -128,7 +128,7 @@ func (o *Options) load(ctx context.Context, shards []int) (past, error) {
 	if err != nil {
 		return nil, err
 	}
-	withdrawn, err := warehouse.ReadWithdrawn(ctx, o.Warehouse, withdrawals)
+	withdrawn, err := warehouse.ReadWithdrawn(ctx, o.Warehouse, withdrawals, func(w *warehouse.Withdrawal) bool { return slices.Contains(shards, int(w.Shard)) })
 	if err != nil {
 		return nil, err
 	}

@@ -84,7 +84,7 @@ func TestRowsListTheirCustomers(t *testing.T) {
 				n := int64(0)
 				for _, rec := range s.records {
 					var f expression.Facts
-					f.Load(e.Needs(), &expression.Source{Record: rec, Calendar: s.calendar, At: int64(s.today) * 86_400_000})
+					f.Load(e.Needs(), &expression.Source{History: behavior.History{Record: rec}, Calendar: s.calendar, At: int64(s.today) * 86_400_000})
 					if e.True(&f) {
 						n++
 					}

@@ -182,15 +182,15 @@ func TestTrendRows(t *testing.T) {
 		{"all", Money(65_0000), Money(-46_0000), int64(2), int64(-1), int64(2), int64(0), nil, nil, nil, nil},
 		{
 			"DAIRY", Money(25_0000), Money(-85_0000), int64(1), int64(-1), int64(1), int64(-1), nil, 1, Money(-90_0000),
-			`shopping_days_in("DAIRY", ` + old + `) > 0 && shopping_days_in("DAIRY", ` + now + `) == 0`,
+			`orders.department("DAIRY").between(` + old + `).days() > 0 && orders.department("DAIRY").between(` + now + `).days() == 0`,
 		},
 		{
 			"BAKERY", Money(40_0000), Money(40_0000), int64(2), int64(2), int64(2), int64(2), "back", 2, Money(40_0000),
-			`shopping_days_in("BAKERY", ` + now + `) > 0 && shopping_days_in("BAKERY", ` + old + `) == 0`,
+			`orders.department("BAKERY").between(` + now + `).days() > 0 && orders.department("BAKERY").between(` + old + `).days() == 0`,
 		},
 		{
 			"TEA", Money(0), Money(-1_0000), int64(0), int64(-1), int64(0), int64(-1), "gone", 1, Money(-1_0000),
-			`shopping_days_in("TEA", ` + old + `) > 0 && shopping_days_in("TEA", ` + now + `) == 0`,
+			`orders.department("TEA").between(` + old + `).days() > 0 && orders.department("TEA").between(` + now + `).days() == 0`,
 		},
 		{"refunds without a product", Money(0), Money(0), int64(0), int64(0), int64(0), int64(0), nil, nil, nil, nil},
 	}, table.Rows)

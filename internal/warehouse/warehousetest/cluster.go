@@ -21,6 +21,8 @@ type Cluster struct {
 	shards []*shard
 	relays []relay
 	files  int
+	// now is the time of the last record, in Unix milliseconds.
+	now int64
 }
 
 type relay struct {
@@ -31,7 +33,9 @@ type relay struct {
 type shard struct {
 	fold.Replay
 	cluster *Cluster
-	rows    warehouse.Rows
+	log     []*warehouse.LogEvent
+	// flushed is the number of events whose rows are in files.
+	flushed int
 }
 
 func (s *shard) SendRelay(to int, r *footfallv1.Relay) {
@@ -44,9 +48,9 @@ func NewCluster(t testing.TB, shards int, zone *time.Location) *Cluster {
 	w, err := warehouse.Open(t.Context(), t.TempDir())
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, w.Close()) })
-	c := &Cluster{Warehouse: w, t: t}
+	c := &Cluster{Warehouse: w, t: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()}
 	for i := range shards {
-		s := &shard{cluster: c, rows: warehouse.Rows{Currency: "USD"}}
+		s := &shard{cluster: c}
 		s.Reset(i, fold.Config{Shards: shards, Location: zone, Currency: "USD"})
 		require.NoError(t, s.Fold.SetRules(fold.DefaultRules(zone)))
 		s.Fold.Outcomes = &fold.Outcomes{}
@@ -69,37 +73,44 @@ func (c *Cluster) Publish(ev *footfallv1.Event) {
 	}
 }
 
-// accepted is the time of all records, in Unix milliseconds: the beginning of 2026.
-const accepted = 1_767_225_600_000
-
 func (c *Cluster) fold(number int, e *warehouse.LogEvent) {
 	s := c.shards[number]
 	e.Position.Offset = s.Fold.Next
-	e.Record = &messages.Record{Offset: s.Fold.Next, Type: e.Type, FromNode: true, Time: accepted, Body: e.Raw}
+	c.now++
+	e.Record = &messages.Record{Offset: s.Fold.Next, Type: e.Type, FromNode: true, Time: c.now, Body: e.Raw}
 	require.NoError(c.t, s.Fold.Apply(e.Record, s))
 	outcomes, err := fold.ParseOutcomes(number, s.Fold.Outcomes.Take(s.Fold.LogPosition())[0])
 	require.NoError(c.t, err)
 	e.Outcome, e.Reason = outcomes.At(e.Position)
 	e.Changes = outcomes.ChangesAt(e.Position)
-	require.NoError(c.t, s.rows.Add(number, e))
+	s.log = append(s.log, e)
 }
+
+// Log returns the events that a shard has folded. Each has a record of its own.
+func (c *Cluster) Log(shard int) []*warehouse.LogEvent { return c.shards[shard].log }
 
 // Flush writes the new rows into files.
 func (c *Cluster) Flush() {
 	for i, s := range c.shards {
+		rows := warehouse.Rows{Currency: "USD"}
+		for ; s.flushed < len(s.log); s.flushed++ {
+			require.NoError(c.t, rows.Add(i, s.log[s.flushed]))
+		}
 		c.files++
-		require.NoError(c.t, s.rows.Write(c.t.Context(), c.Warehouse, warehouse.File{Log: "test", Shard: i, Epoch: 1, Number: c.files, Next: s.Fold.Next}))
-		s.rows = warehouse.Rows{Currency: s.rows.Currency}
+		require.NoError(c.t, rows.Write(c.t.Context(), c.Warehouse, warehouse.File{Log: "test", Shard: i, Epoch: 1, Number: c.files, Next: s.Fold.Next}))
 	}
 }
 
-// Records returns the records of all IDs that have a history.
-func (c *Cluster) Records() map[string]behavior.Record {
-	all := map[string]behavior.Record{}
+// Records returns the records and pages of a shard.
+func (c *Cluster) Records(shard int) map[string]*behavior.Record { return c.shards[shard].Records }
+
+// Histories returns the histories by the IDs of their records.
+func (c *Cluster) Histories() map[string]behavior.History {
+	all := map[string]behavior.History{}
 	for _, s := range c.shards {
 		for id, rec := range s.Records {
-			if rec.Exists() {
-				all[id] = *rec
+			if !rec.IsPage() && rec.Redirect() == "" {
+				all[id] = behavior.History{Record: *rec, Pages: s.Pages(id)}
 			}
 		}
 	}
