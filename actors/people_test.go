@@ -48,7 +48,7 @@ func TestPeopleAgainstModel(t *testing.T) {
 	for seed := range local.Size[uint64](30, 250) {
 		ids := []string{"guest:a", "guest:b", "k", "l", "shop-guest"}
 		rnd := rand.New(rand.NewPCG(seed, 7))
-		g := behaviortest.Generator{Rand: rnd, Zone: newYork, Customers: ids}
+		g := behaviortest.Generator{Rand: rnd, Zone: newYork, Customers: ids, Imports: seed%2 == 0, OnNode: true}
 		events := g.People(2 + rnd.IntN(80))
 		if peopleDifference(t, events, ids, pairs) != "" {
 			events = behaviortest.Shrink(events, func(events []*footfallv1.Event) bool { return peopleDifference(t, events, ids, nil) != "" })
@@ -58,7 +58,7 @@ func TestPeopleAgainstModel(t *testing.T) {
 	// Rare in random histories: a late order before a day with hundreds of orders, and a guest who
 	// turns out to be that customer.
 	walkIn := []*footfallv1.Event{purchase("k", "a", day1, "1.00"), purchase("k", "b", day1.AddDate(0, 0, -9), "1.00")}
-	for i := range behavior.BusyOrders + 1 {
+	for i := range behavior.SharedOrders + 1 {
 		walkIn = append(walkIn, purchase("k", fmt.Sprint(i), day1.AddDate(0, 0, 2).Add(time.Duration(i)*time.Minute), "1.00"))
 	}
 	walkIn = append(walkIn, purchase("guest:a", "c", day1, "2.00"), identify("guest:a", "i", "k", day1.AddDate(0, 0, 3), false))
@@ -154,7 +154,13 @@ func disagreement(t *testing.T, host *Host, memory *fold.Memory, a *Answer) stri
 	if a == nil {
 		return ""
 	}
-	if exported := memory.Record(a.CustomerID); !bytes.Equal(exported, a.Record) {
+	// The bytes differ, because a node notes when it has accepted an order.
+	describe := func(r behavior.Record) string {
+		var f behavior.Features
+		r.Features(r.LastEvent(), a.Calendar, &f)
+		return fmt.Sprint(r.Lifetime(), f, r.Attributes(), r.Aliases(), r.KnownAs(), r.Shared())
+	}
+	if exported := memory.Record(a.CustomerID); describe(exported) != describe(a.Record) {
 		return fmt.Sprintf("the node has %+v, an export %+v", a.Record.Lifetime(), exported.Lifetime())
 	}
 	var end behavior.Record

@@ -126,7 +126,7 @@ func TestSelectEqualsAnswers(t *testing.T) {
 			a, err := n.host.Ask(t.Context(), fmt.Sprintf("c%05d", i))
 			require.NoError(t, err)
 			var f expression.Facts
-			f.Load(rule.Needs(), &expression.Source{Record: a.Record, Calendar: a.Calendar, At: a.AsOf})
+			f.Load(rule.Needs(), &expression.Source{History: behavior.History{Record: a.Record}, Calendar: a.Calendar, At: a.AsOf})
 			if rule.True(&f) {
 				want[a.CustomerID] = true
 			}

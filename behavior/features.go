@@ -338,7 +338,10 @@ func (s *Snapshot) shopping() *shopping {
 		return d
 	}
 	d.rhythm.Days = s.today - last
-	s.visited = slices.AppendSeq(s.visited[:0], s.eachDay)
+	s.visited = s.visited[:0]
+	for day := range s.eachDay { // slices.AppendSeq allocates
+		s.visited = append(s.visited, day)
+	}
 	first, before := s.visited[0], s.visited[0]
 	d.count = 1
 	weights := weights()

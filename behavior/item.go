@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/binary"
 	"slices"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 // item is an order or a refund with all its versions.
@@ -63,8 +65,9 @@ type effect struct {
 	// live is set unless the item is void. unnamed is set for a refund that names no order.
 	live, unnamed    bool
 	at               stamp
-	digest           uint32
 	amount, discount int64
+	// content is a hash. Unlike the digest, it depends on the order of the lines.
+	content uint64
 	settlement
 }
 
@@ -81,7 +84,7 @@ func (it *item) effect() effect {
 	if v.void {
 		return effect{at: v.at}
 	}
-	return effect{true, it.kind == Refund && v.number == 0, v.at, v.digest, v.amount, v.discount, it.settlement}
+	return effect{true, it.kind == Refund && v.number == 0, v.at, v.amount, v.discount, xxhash.Sum64(v.content), it.settlement}
 }
 
 func (it *item) version() *version { return &it.versions[it.current] }

@@ -48,7 +48,7 @@ func TestFoldAgainstModel(t *testing.T) {
 				rnd := rand.New(rand.NewPCG(seed, uint64(c.shape)))
 				loc := zone(t, hardZones[seed%uint64(len(hardZones))])
 				cal := NewCalendar(loc)
-				g := behaviortest.Generator{Rand: rnd, Zone: loc, Customers: []string{"900"}, Shape: c.shape, Imports: seed%2 == 0}
+				g := behaviortest.Generator{Rand: rnd, Zone: loc, Customers: []string{"900"}, Shape: c.shape, Imports: seed%2 == 0 || c.shape == behaviortest.WalkIn}
 				events := g.Shuffle(g.Events(1 + rnd.IntN(c.limit)))
 				model := behaviortest.NewModel(loc)
 				for _, ev := range events {

@@ -63,7 +63,7 @@ func TestJSONNumbersAndWords(t *testing.T) {
 		{&footfallv1.SetClockRequest{}, `{"mode":"unspecified"}`},
 		{&footfallv1.SetClockRequest{Mode: 17}, `{"mode":"17"}`},
 		{&footfallv1.DeadLetter{Body: []byte{0, 255}, Reason: "a\"b\\\u2028<é\x00"}, `{"id":"","source":"","shard":0,"offset":0,"index":0,"field":"","reason":"a\"b\\\u2028\u003cé\u0000","event_id":"","customer_id":"","content_type":"","type":"","body":"AP8="}`},
-		{&footfallv1.Customer{Features: map[string]float64{"overdue": 1, "zzz": 2, "recency_days": 3}}, `{"customer_id":"","shard":0,"owner":"","features":{"recency_days":3,"overdue":1,"zzz":2},"sequence":[],"segment":"","scores":[],"attributes":{},"identified_as":"","consents":[],"also_known_as":[],"busy_days":[],"audiences":[]}`},
+		{&footfallv1.Customer{Features: map[string]float64{"overdue": 1, "zzz": 2, "recency_days": 3}}, `{"customer_id":"","shard":0,"owner":"","features":{"recency_days":3,"overdue":1,"zzz":2},"sequence":[],"segment":"","scores":[],"attributes":{},"identified_as":"","consents":[],"also_known_as":[],"busy_days":[],"audiences":[],"shared":false,"cart":[]}`},
 		{&footfallv1.Line{Quantity: 1, QuantityThousandths: 250, Amount: "3"}, `{"product_id":"","department":"","quantity":1.25,"amount":"3","discount":""}`},
 		{&footfallv1.Event{Kind: &footfallv1.Event_CartAdd{CartAdd: &footfallv1.CartChange{QuantityThousandths: 5}}}, `{"cart_add":{"quantity":0.005}}`},
 		{&footfallv1.Event{Kind: &footfallv1.Event_CartAdd{CartAdd: &footfallv1.CartChange{Quantity: 100}}}, `{"cart_add":{"quantity":100}}`},

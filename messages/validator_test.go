@@ -14,7 +14,11 @@ import (
 	pb "footfall/messages/footfallv1"
 )
 
-var testValidator = Validator{Shards: 64, Currency: "USD"}
+var testValidator = Validator{Shards: 64, Currency: "USD", Rules: func() *Rules {
+	r := DefaultRules()
+	r.CustomNames = []string{"review"}
+	return mustRules(r)
+}()}
 
 func at(seconds int64) *timestamppb.Timestamp { return &timestamppb.Timestamp{Seconds: seconds} }
 
@@ -117,6 +121,8 @@ func goodEvents() []*pb.Event {
 		profiled(map[string]string{strings.Repeat("k", 64): strings.Repeat("v", 256), "removed": ""}),
 		identified("c2"),
 		event(&pb.Event{Kind: &pb.Event_Erase{Erase: &pb.Erase{Reason: "requested by mail"}}}),
+		event(&pb.Event{Kind: &pb.Event_Custom{Custom: &pb.Custom{Name: "review", Value: 4}}}),
+		event(&pb.Event{Kind: &pb.Event_Retract{Retract: &pb.Retract{ImportId: "import-1"}}}),
 		voided(""), voided("purchase"), voided("consent"),
 		consented(&pb.Consent{Purpose: strings.Repeat("p", 64), Granted: new(false)}),
 		consented(&pb.Consent{Purpose: "email", Granted: new(true), Until: at(1_490_000_000)}),
@@ -325,4 +331,20 @@ func BenchmarkValidate(b *testing.B) {
 			b.Fatal("a valid event was refused")
 		}
 	}
+}
+
+func TestEmailAddressesAreInLowerCase(t *testing.T) {
+	for id, want := range map[string]string{
+		"Ann@Shop.Example": "ann@shop.example", "ÄNNE@shop.example": "änne@shop.example",
+		"Ann": "Ann", "@Ann.Lee": "@Ann.Lee", "Till@7": "Till@7", "A.B@C": "A.B@C",
+	} {
+		require.Equal(t, want, NormalizeID(id))
+	}
+	ev := identified("Bob@shop.example")
+	ev.CustomerId = "Ann@shop.example"
+	require.ErrorContains(t, testValidator.Validate(ev), "customer_id: is an e-mail address and must be in lower case")
+	require.True(t, NormalizeIDs(ev))
+	require.Nil(t, testValidator.Validate(ev))
+	require.Equal(t, "bob@shop.example", ev.GetIdentify().GetKnownAs())
+	require.False(t, NormalizeIDs(ev))
 }

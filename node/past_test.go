@@ -26,8 +26,8 @@ import (
 	"footfall/store/storage"
 )
 
-// households loads the purchases of some households of Complete Journey: 120 days, which is longer
-// than a record keeps single orders, or the whole year in a heavy run.
+// households loads the purchases of some households of Complete Journey: 120 days, or the whole
+// year in a heavy run.
 func households(t *testing.T) (orders []*footfallv1.Event, location *time.Location) {
 	d := datasetstest.Open(t, "completejourney")
 	for ev, err := range d.Events(t.Context()) {
@@ -71,7 +71,7 @@ func TestCustomerAt(t *testing.T) {
 	}
 	begin := orders[0].GetTime().AsTime()
 	for i, ev := range orders {
-		if ev.GetTime().AsTime().Sub(begin) > 30*24*time.Hour { // before the orders are too old to be corrected
+		if ev.GetTime().AsTime().Sub(begin) > 30*24*time.Hour {
 			publish(published)
 			n.waitIdle(t)
 			publish(later)

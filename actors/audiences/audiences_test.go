@@ -1,6 +1,7 @@
 package audiences_test
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -49,7 +50,7 @@ type customer struct {
 
 // decide decides at a time and returns the names of the changed audiences, with + or -.
 func (c *customer) decide(at time.Time) (out []string) {
-	c.facts.Load(c.set.Needs(), &expression.Source{Record: c.rec, Calendar: calendar, At: at.UnixMilli(), Gaps: c.gaps})
+	c.facts.Load(c.set.Needs(), &expression.Source{History: behavior.History{Record: c.rec}, Calendar: calendar, At: at.UnixMilli(), Gaps: c.gaps})
 	changes, due := c.set.Decide(c.state, &c.facts, calendar, nil)
 	for _, change := range changes {
 		t := transition(change.Audience.Name, at, change.Entered)
@@ -166,7 +167,7 @@ func TestRemovedAndInvalidAudiences(t *testing.T) {
 	require.Empty(t, c.decide(at), "before the first definitions")
 
 	c.set = compile(t, a).With("a", "b")
-	c.facts.Load(c.set.Needs(), &expression.Source{Record: c.rec, Calendar: calendar, At: at.UnixMilli()})
+	c.facts.Load(c.set.Needs(), &expression.Source{History: behavior.History{Record: c.rec}, Calendar: calendar, At: at.UnixMilli()})
 	changes, _ := c.set.Decide(c.state, &c.facts, calendar, nil)
 	require.Len(t, changes, 1)
 	require.True(t, changes[0].Audience.Removed)
@@ -289,7 +290,7 @@ func TestDamagedState(t *testing.T) {
 func TestNames(t *testing.T) {
 	long := compile(t, &footfallv1.Audience{Name: "a", Where: "purchases > 0"})
 	for _, n := range expression.Names() {
-		if strings.Contains(n.Name, `"`) || strings.Contains(n.Name, "NAME") { // people choose a part of it
+		if strings.Contains(n.Name, `"`) || strings.Contains(n.Name, "NAME") || strings.HasPrefix(n.Name, "orders.") { // people choose a part of it
 			continue
 		}
 		tr := transition("a", noon("2026-01-01"), true)
@@ -302,12 +303,12 @@ func TestNames(t *testing.T) {
 func BenchmarkDecide(b *testing.B) {
 	c := customer{set: compile(b, audiences.Shipped()...)}
 	for i := range 40 {
-		c.add(behavior.Event{Kind: behavior.Purchase, Time: noon("2026-01-01").AddDate(0, 0, i*3).UnixMilli(), Spend: 100_000, Departments: []uint32{uint32(i % 4)}})
+		c.add(behavior.Event{Kind: behavior.Purchase, Time: noon("2026-01-01").AddDate(0, 0, i*3).UnixMilli(), Spend: 100_000, Lines: linesOf(i % 4)})
 	}
 	at := noon("2026-05-02")
 	c.decide(at)
 	changes := make([]audiences.Change, 0, 8)
-	source := expression.Source{Record: c.rec, Calendar: calendar, At: at.UnixMilli()}
+	source := expression.Source{History: behavior.History{Record: c.rec}, Calendar: calendar, At: at.UnixMilli()}
 	b.ReportAllocs()
 	for b.Loop() {
 		c.facts.Load(c.set.Needs(), &source)
@@ -329,4 +330,12 @@ func TestDecideAllocates(t *testing.T) {
 
 func hasName(name string) func(*footfallv1.Audience) bool {
 	return func(a *footfallv1.Audience) bool { return a.GetName() == name }
+}
+
+// linesOf returns a line for each of some numbered departments.
+func linesOf(departments ...int) (lines []behavior.Line) {
+	for _, d := range departments {
+		lines = append(lines, behavior.Line{Department: fmt.Sprint("d", d)})
+	}
+	return lines
 }

@@ -20,7 +20,7 @@ type step struct {
 	kind        behavior.Kind
 	spend       int64
 	discount    int64
-	departments []uint32
+	departments []int
 }
 
 // every returns orders with a number of days between them.
@@ -34,15 +34,15 @@ func every(days, count int, spend int64) (out []step) {
 // TestShipped plays a history for each shipped audience, and checks when the customer enters and
 // leaves it. The owner decides after each event, at each due moment, and at the end of each day.
 func TestShipped(t *testing.T) {
-	purchase := func(day int, spend int64, departments ...uint32) step {
+	purchase := func(day int, spend int64, departments ...int) step {
 		return step{day: day, kind: behavior.Purchase, spend: spend, departments: departments}
 	}
 	for name, c := range map[string]struct {
 		steps []step
 		want  string
 	}{
-		"about_to_leave":          {append(every(7, 12, 30), purchase(130, 30)), "+04-03 00:00, -05-11 12:00, +07-04 00:00"},
-		"overdue":                 {append(every(7, 12, 30), purchase(100, 30)), "+04-07 00:00, -04-11 12:00, +05-06 00:00, -10-08 12:00"},
+		"about_to_leave":          {append(every(7, 12, 30), purchase(130, 30)), "+04-03 00:00, -05-11 12:00, +05-26 00:00"},
+		"overdue":                 {append(every(7, 12, 30), purchase(100, 30)), "+04-07 00:00, -04-11 12:00, +04-30 00:00, -10-08 12:00"},
 		"spending_falls":          {slices.Concat(every(7, 9, 100), []step{purchase(63, 10), purchase(70, 10), purchase(77, 10), purchase(84, 10), purchase(91, 100), purchase(92, 100)}), "+03-19 00:00, -04-03 12:00"},
 		"big_spender_back":        {[]step{purchase(0, 600), purchase(70, 20), purchase(200, 20), purchase(205, 20)}, "+03-12 12:00, -03-19 12:00, +07-20 12:00, -07-25 12:00"},
 		"first_order":             {[]step{purchase(3, 20), purchase(5, 20)}, "+01-04 12:00, -01-06 12:00"},
@@ -77,7 +77,7 @@ func play(t *testing.T, name string, steps []step) (out []string) {
 	for at, day := start, start; at.Before(start.AddDate(0, 0, 300)); {
 		for len(steps) > 0 && !start.AddDate(0, 0, steps[0].day).After(at) {
 			s := steps[0]
-			c.add(behavior.Event{Kind: s.kind, Time: start.AddDate(0, 0, s.day).UnixMilli(), Spend: s.spend * 10_000, Discount: s.discount * 10_000, Departments: s.departments})
+			c.add(behavior.Event{Kind: s.kind, Time: start.AddDate(0, 0, s.day).UnixMilli(), Spend: s.spend * 10_000, Discount: s.discount * 10_000, Lines: linesOf(s.departments...)})
 			steps = steps[1:]
 		}
 		for _, change := range c.decide(at) {

@@ -233,7 +233,7 @@ var valueNames = [...]string{
 	"since(purchase)", "purchases", "shopping_days", "overdue", "return_28", "return_7", "spend_28", "spend_84", "visit_days_28", "visit_days_84",
 	"last_basket", "usual_basket", "gap_before_last", "new_departments", "spend", "since(cart_add)", "since(page_view)", "discount_share_84", "segment",
 	"recency_days", "visit_days_7", "log_spend_28", "log_spend_84", "gap_ewma", "departments_28", "events", "discount", "first_day_spend",
-	"first_shopping_day", "last_shopping_day", "refunds", "page_views", "cart_adds", "cart_removes", "campaigns_received", "coupons_redeemed", "cart_items", "usual_gap",
+	"first_shopping_day", "last_shopping_day", "refunds", "page_views", "cart_adds", "cart_removes", "campaigns_received", "coupons_redeemed", "cart_items", "usual_gap", "held",
 	"since(campaign_received)", "since(coupon_redeemed)", "since(event)", "since(cart_remove)",
 	"customer_id", "expected_orders", "expected_spend",
 	"visit_rate_3", "visit_rate_7", "visit_rate_14", "visit_rate_28", "visit_rate_56", "visit_rate_112", "gap_ends_7", "gap_ends_28",

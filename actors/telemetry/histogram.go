@@ -126,7 +126,7 @@ type Meaning struct {
 var (
 	segmentDesc = prometheus.NewDesc("footfall_segment_customers", "Customers of this node's shards by segment, at the last scan.", []string{"segment"}, nil)
 	scoreDesc   = prometheus.NewDesc("footfall_score_customers", "Customers of this node's shards by the score of a model, in tenths: bin 0.3 is above 0.2 and up to 0.3.", []string{"model", "bin"}, nil)
-	busyDesc    = prometheus.NewDesc("footfall_busy_customers", "Customers of this node's shards with hundreds of orders on a day, of which only the sums are kept.", nil, nil)
+	busyDesc    = prometheus.NewDesc("footfall_busy_customers", "Customers of this node's shards with hundreds of orders on a day: shared IDs, which are no person.", nil, nil)
 	recencyDesc = prometheus.NewDesc("footfall_recency_customers", "Customers of this node's shards by days since their last event.", []string{"days"}, nil)
 )
 

@@ -52,8 +52,7 @@ func TestDepartmentsAreBounded(t *testing.T) {
 			o.Folded("1", &behavior.Event{
 				Kind: behavior.Purchase, Spend: messages.MoneyScale / 4,
 				// The second line is a returned bottle.
-				Departments: []uint32{behavior.Department(name), behavior.Department("DEPOSIT")}, Names: []string{name, "DEPOSIT"},
-				Amounts: []int64{messages.MoneyScale, -messages.MoneyScale / 4 * 3},
+				Lines: []behavior.Line{{Department: name, Amount: messages.MoneyScale}, {Department: "DEPOSIT", Amount: -messages.MoneyScale / 4 * 3}},
 			}, -1)
 			total++
 		}

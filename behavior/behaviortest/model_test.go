@@ -45,7 +45,7 @@ func TestPeopleInAnyOrder(t *testing.T) {
 	pairs := map[[2]Happening]int{}
 	for seed := range uint64(120) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
-		g := Generator{Rand: rnd, Zone: time.UTC, Customers: customers}
+		g := Generator{Rand: rnd, Zone: time.UTC, Customers: customers, Imports: seed%2 == 0}
 		events := g.People(2 + rnd.IntN(80))
 		differs := func(events []*footfallv1.Event) bool { return people(events, false) != people(events, true) }
 		if differs(events) {

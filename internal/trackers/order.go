@@ -206,7 +206,7 @@ func (c *call) refund(f *propertyValues, list []propertyValues) {
 }
 
 // refundLines divides the amount of a refund, less shipping and tax, over the products that it
-// names. If the amount is below their prices, the list may be that of the whole order. Then the
+// names. If the amount is below their prices, the list may cover the whole order. Then the
 // lines have no quantities.
 func (o *order) refundLines(amount int64, list []propertyValues) (lines []*footfallv1.Line) {
 	net := amount - o.shipping - o.tax

@@ -1787,8 +1787,8 @@ func (x *ConsentState) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
-// BusyDay is a day with hundreds of orders, of which only the totals are stored. Its orders cannot
-// be corrected or voided.
+// BusyDay is a day with hundreds of orders. A customer ID with such a day is a shared ID, such as
+// the card of a till, and no person.
 type BusyDay struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ISO 8601.

@@ -24,7 +24,10 @@ func shop(n, refunds int, cal *behavior.Calendar) (records []behavior.Record, en
 		ev := behavior.Event{Revision: 1, Time: start + rng.Int64N(60*day)}
 		for id := uint64(0); ev.Time < end; id++ {
 			ev.ID, ev.Kind, ev.Spend, ev.Discount = id, behavior.Purchase, rng.Int64N(1_000_000), rng.Int64N(50_000)
-			ev.Departments = append(ev.Departments[:0], uint32(rng.IntN(12)), uint32(rng.IntN(12)))
+			ev.Lines = ev.Lines[:0]
+			for _, amount := range []int64{ev.Spend / 2, ev.Spend - ev.Spend/2} {
+				ev.Lines = append(ev.Lines, behavior.Line{ProductID: fmt.Sprint("p", rng.IntN(50)), Department: fmt.Sprint("d", rng.IntN(12)), Amount: amount})
+			}
 			rec, _ = behavior.Apply(rec, &ev, cal)
 			ev.Time += rng.Int64N(36 * day)
 		}

@@ -34,7 +34,7 @@ func customers(t *testing.T, rng *rand.Rand, n int) (sources []Source, variables
 			require.NoError(t, behavior.Flatten(ev, &flat))
 			rec, _ = behavior.Apply(rec, &flat, cal)
 		}
-		s := Source{Record: rec, Calendar: cal, At: rec.LastEvent() + rng.Int64N(1<<(20+rng.IntN(15))), Gaps: gaps}
+		s := Source{History: behavior.History{Record: rec}, Calendar: cal, At: rec.LastEvent() + rng.Int64N(1<<(20+rng.IntN(15))), Gaps: gaps}
 		if rng.IntN(4) > 0 {
 			s.Segment = []string{"regulars", "lapsed"}[rng.IntN(2)]
 		}
@@ -57,19 +57,25 @@ func customers(t *testing.T, rng *rand.Rand, n int) (sources []Source, variables
 func activation(s *Source) map[string]any {
 	out := map[string]any{"audiences": s.Audiences}
 	var features behavior.Features
-	s.Record.Features(s.At, s.Calendar, &features)
+	snapshot := behavior.Snapshot{Unlimited: true}
+	snapshot.Load(s.Record, s.At, s.Calendar)
 	for i, name := range behavior.FeatureNames {
+		features[i] = snapshot.Feature(i)
 		out[name] = features[i]
+	}
+	if out["overdue"], out["usual_gap"] = snapshot.Overdue(), snapshot.UsualGap(); snapshot.UsualGap() == 0 {
+		delete(out, "overdue")
+		delete(out, "usual_gap")
 	}
 	out["spend_28"], out["spend_84"] = math.Round(math.Expm1(features[behavior.LogSpend28])*100)/100, math.Round(math.Expm1(features[behavior.LogSpend84])*100)/100
 	l := s.Record.Lifetime()
 	for name, v := range map[string]uint64{
 		"events": l.Events, "purchases": l.Purchases, "shopping_days": l.ShoppingDays, "refunds": l.Refunds, "page_views": l.PageViews, "cart_adds": l.CartAdds,
-		"cart_removes": l.CartRemoves, "campaigns_received": l.Campaigns, "coupons_redeemed": l.Redemptions, "too_late": l.TooLate,
+		"cart_removes": l.CartRemoves, "campaigns_received": l.Campaigns, "coupons_redeemed": l.Redemptions,
 	} {
 		out[name] = float64(v)
 	}
-	out["spend"], out["discount"], out["first_day_spend"] = money(l.Spend), money(l.Discount), money(l.FirstDaySpend)
+	out["spend"], out["discount"], out["first_day_spend"], out["held"] = money(l.Spend), money(l.Discount), money(l.FirstDaySpend), money(l.Held)
 	if l.Purchases > 0 {
 		out["first_shopping_day"], out["last_shopping_day"] = behavior.FormatDate(l.FirstShoppingDay), behavior.FormatDate(l.LastShoppingDay)
 	}
@@ -125,11 +131,12 @@ func newReference(t *testing.T, variables map[string]any) *reference {
 		same("since", 1), same("days", dayMillis), same("hours", 3_600_000), same("minutes", 60_000),
 		cel.Variable("churn_risk", cel.DoubleType), cel.Variable("other_model", cel.DoubleType), cel.Variable("segment", cel.StringType),
 		cel.Variable("first_shopping_day", cel.StringType), cel.Variable("last_shopping_day", cel.StringType),
+		cel.Variable("overdue", cel.DoubleType), cel.Variable("usual_gap", cel.DoubleType),
 	}
 	for name, v := range variables {
 		switch v.(type) {
 		case float64:
-			if name != "churn_risk" {
+			if name != "churn_risk" && name != "overdue" && name != "usual_gap" {
 				options = append(options, cel.Variable(name, cel.DoubleType))
 			}
 		case map[string]string:
@@ -193,7 +200,7 @@ func (w *writer) near(v float64) string {
 	if w.IntN(3) == 0 {
 		v += float64(w.IntN(3) - 1)
 	}
-	return fmt.Sprint(v)
+	return fmt.Sprint(min(v, 1e9)) // ages may be infinite
 }
 
 func (w *writer) number(depth int) string {
@@ -210,7 +217,7 @@ func (w *writer) number(depth int) string {
 	case n == 4:
 		return "-" + name
 	case n == 5:
-		return w.near(w.variables[name].(float64))
+		return w.near(v)
 	}
 	return name
 }
@@ -268,10 +275,11 @@ func (w *writer) condition(depth int) string {
 		return w.pick("true", "false")
 	}
 	name := w.variable()
+	v, _ := w.variables[name].(float64)
 	if w.IntN(2) == 0 {
-		return fmt.Sprintf("%s %s %s", w.near(w.variables[name].(float64)), w.comparison(), name)
+		return fmt.Sprintf("%s %s %s", w.near(v), w.comparison(), name)
 	}
-	return fmt.Sprintf("%s %s %s", name, w.comparison(), w.near(w.variables[name].(float64)))
+	return fmt.Sprintf("%s %s %s", name, w.comparison(), w.near(v))
 }
 
 // TestSameAsCEL compares the evaluation with cel-go's, and with what the ranges say, on random

@@ -7,6 +7,8 @@ import (
 
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
+
+	"footfall/messages"
 )
 
 // answer is the value of a condition. As in CEL, a missing value makes it neither true nor false,
@@ -186,6 +188,11 @@ func (c *compiler) compare(e ast.Expr, op string, a, b *node) (*node, error) {
 		if a.date && b.constant { // texts compare like dates only in this one form
 			if _, err := c.date(b); err != nil {
 				return nil, err
+			}
+		}
+		if a.name == "customer_id" && b.constant {
+			if id, _ := b.text(nil); messages.NormalizeID(id) != id {
+				return nil, c.errorAt(b, "e-mail addresses are in lower case; write %q", messages.NormalizeID(id))
 			}
 		}
 		n.is = textCondition(a, b, func(a, b string) bool { return holds(op, strings.Compare(a, b), 0) })

@@ -36,18 +36,22 @@ func TestErrors(t *testing.T) {
 		"return_28 > 1.2":                   "line 1, column 1: return_28 > 1.2 never holds: return_28 is between 0 and 1",
 		"purchases >= 0":                    "line 1, column 1: purchases >= 0 always holds: purchases is 0 or a whole number above it",
 		"purchases > 5 &&\n  purchases < 6": "line 2, column 3: the condition never holds: purchases < 6 contradicts the rest",
-		"since(purchase) > days(30) && since(purchase) < days(7)":   "line 1, column 31: the condition never holds: since(purchase) < days(7) contradicts the rest",
-		"purchases > 3 || purchases <= 3":                           "line 1, column 1: the condition always holds; write true for all customers",
-		`last_shopping_day > "31.12.2025"`:                          `line 1, column 21: "31.12.2025" is not a date such as "2026-11-29"`,
-		`"2026-3-1" <= first_shopping_day`:                          `line 1, column 1: "2026-3-1" is not a date such as "2026-11-29"`,
-		`first_shopping_day <= "2026-03"`:                           `line 1, column 23: "2026-03" is not a date such as "2026-11-29"`,
-		`first_shopping_day in ["2026-02-30"]`:                      `line 1, column 24: "2026-02-30" is not a date such as "2026-11-29"`,
-		`first_shopping_day > 2026-03-01`:                           `line 1, column 22: first_shopping_day is a date; write one in quotes, such as "2026-11-29"`,
-		`shopping_days_in("DAIRY") > 0`:                             `line 1, column 1: shopping_days_in() needs a department and either a number of days or two dates, such as shopping_days_in("DAIRY", 28)`,
-		`shopping_days_in("DAIRY", 100) > 0`:                        "line 1, column 27: 100 is not a number of days from 1 to 84",
-		`shopping_days_in("DAIRY", "2026-11", "2026-12-01") > 0`:    `line 1, column 27: "2026-11" is not a date such as "2026-11-29"`,
-		`shopping_days_in("DAIRY", "2026-12-02", "2026-12-01") > 0`: `line 1, column 41: "2026-12-01" is before "2026-12-02"; write the earlier date first`,
-		`shopping_days_in("DAIRY", 28) > 28`:                        `line 1, column 1: shopping_days_in("DAIRY", 28) > 28 never holds: shopping_days_in("DAIRY", 28) is a whole number from 0 to 28`,
+		"since(purchase) > days(30) && since(purchase) < days(7)": "line 1, column 31: the condition never holds: since(purchase) < days(7) contradicts the rest",
+		"purchases > 3 || purchases <= 3":                         "line 1, column 1: the condition always holds; write true for all customers",
+		`last_shopping_day > "31.12.2025"`:                        `line 1, column 21: "31.12.2025" is not a date such as "2026-11-29"`,
+		`"2026-3-1" <= first_shopping_day`:                        `line 1, column 1: "2026-3-1" is not a date such as "2026-11-29"`,
+		`first_shopping_day <= "2026-03"`:                         `line 1, column 23: "2026-03" is not a date such as "2026-11-29"`,
+		`first_shopping_day in ["2026-02-30"]`:                    `line 1, column 24: "2026-02-30" is not a date such as "2026-11-29"`,
+		`first_shopping_day > 2026-03-01`:                         `line 1, column 22: first_shopping_day is a date; write one in quotes, such as "2026-11-29"`,
+		`orders.product("a") > 0`:                                 `line 1, column 1: orders.product("a") needs an aggregate at its end: count(), days(), quantity(), spend(), since_first(), since_last()`,
+		`orders.store(7).count() > 0`:                             `line 1, column 1: store() needs a text in quotes or a list of texts, such as store("7") or store(["7", "8"])`,
+		`orders.product("a").product("b").count() > 0`:            `line 1, column 1: product() is given twice; for several values write a list, such as product(["a", "b"])`,
+		`orders.within(30).count() > 0`:                           "line 1, column 1: within() needs a positive duration, such as within(days(365))",
+		`orders.between("2026-11", "2026-12-01").count() > 0`:     `line 1, column 16: "2026-11" is not a date such as "2026-11-29"`,
+		`orders.between("2026-12-02", "2026-12-01").count() > 0`:  `line 1, column 30: "2026-12-01" is before "2026-12-02"; write the earlier date first`,
+		`customer_id in ["7", "Ann@shop.example"]`:                `line 1, column 22: e-mail addresses are in lower case; write "ann@shop.example"`,
+		`orders.count() < 0`:                                      "line 1, column 1: orders.count() < 0 never holds: orders.count() is 0 or a whole number above it",
+		`custom("Review").count() > 0`:                            "line 1, column 1: custom events are kept for 400 days; write a filter such as within(days(400))",
 	} {
 		_, err := expression.Condition(text, models)
 		var invalid *expression.Error
@@ -90,18 +94,21 @@ func TestConditions(t *testing.T) {
 	for i, order := range []struct {
 		day         int
 		spend       int64
-		departments []uint32
-	}{{0, 20, []uint32{1}}, {7, 40, []uint32{1}}, {70, 90, []uint32{1, 2, behavior.Department("DAIRY")}}} {
+		departments []string
+	}{{0, 20, []string{"A"}}, {7, 40, []string{"A"}}, {70, 90, []string{"A", "B", "DAIRY"}}} {
 		ev := behavior.Event{
 			ID: uint64(i + 1), Revision: 1, Kind: behavior.Purchase, Time: noon.AddDate(0, 0, order.day).UnixMilli(),
-			Spend: order.spend * 10_000, Departments: order.departments,
+			Spend: order.spend * 10_000,
+		}
+		for _, name := range order.departments {
+			ev.Lines = append(ev.Lines, behavior.Line{Department: name})
 		}
 		rec, _ = behavior.Apply(rec, &ev, cal)
 	}
 	ev := behavior.Event{ID: 9, Revision: 1, Kind: behavior.Profile, Time: noon.AddDate(0, 0, 70).UnixMilli(), Attributes: []behavior.Attribute{{Key: "age", Value: "41"}, {Key: "city", Value: "Bonn"}}}
 	rec, _ = behavior.Apply(rec, &ev, cal)
 	source := expression.Source{
-		ID: "900", Record: rec, Calendar: cal, At: noon.AddDate(0, 0, 80).UnixMilli(), Segment: "regulars", Audiences: []string{"new_department"},
+		ID: "900", History: behavior.History{Record: rec}, Calendar: cal, At: noon.AddDate(0, 0, 80).UnixMilli(), Segment: "regulars", Audiences: []string{"new_department"},
 		Scores: []expression.Score{{Model: "churn_risk", Value: .75}}, Gaps: &expression.Gaps{},
 		Value: &value.Model{R: 1, Alpha: 10, A: 1, B: 4, P: 6, Q: 4, V: 100},
 	}
@@ -127,13 +134,6 @@ func TestConditions(t *testing.T) {
 		`first_shopping_day == "2026-03-01" && last_shopping_day.startsWith("2026-05")`: true,
 		`"new_department" in audiences && !("first_order" in audiences)`:                true,
 		`customer_id in ["900", "901"] && customer_id != "901"`:                         true,
-		`shopping_days_in("DAIRY", 11) == 1 && shopping_days_in("DAIRY", 10) == 0`:      true,
-		`shopping_days_in("DAIRY", "2026-03-01", "2026-05-10") == 1 && shopping_days_in("DAIRY", "2026-03-01", "2026-05-09") == 0`:             true,
-		`shopping_days_in("DAIRY", "2026-05-01", "2026-05-31") > 0 || shopping_days_in("DAIRY", "2026-05-01", "2026-06-30") == 0 || spend < 5`: true,
-		`shopping_days_in("MEAT", 84) == 0`:                                         true,
-		`shopping_days_until("2026-02-28") == 0 && !(recency_on("2026-02-28") > 5)`: false,
-		`shopping_days_until("2026-03-01") == 1 && recency_on("2026-03-31") == 23`:  true,
-		`shopping_days_until("2026-12-31") == shopping_days`:                        true,
 	} {
 		e, err := expression.Condition(text, models)
 		require.NoError(t, err, text)
@@ -178,7 +178,7 @@ func TestReturn(t *testing.T) {
 		e, err := expression.Number(name, nil)
 		require.NoError(t, err)
 		var f expression.Facts
-		f.Load(e.Needs(), &expression.Source{Record: rec, Calendar: cal, At: at, Gaps: gaps})
+		f.Load(e.Needs(), &expression.Source{History: behavior.History{Record: rec}, Calendar: cal, At: at, Gaps: gaps})
 		v, ok := e.Value(&f)
 		require.Equal(t, len(rec) > 0, ok)
 		return v

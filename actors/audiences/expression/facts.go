@@ -121,7 +121,7 @@ func (f *Facts) loadLifetime(v *behavior.View) {
 	n[events], n[purchases], n[shoppingDays], n[refunds] = float64(l.Events), float64(l.Purchases), float64(l.ShoppingDays), float64(l.Refunds)
 	n[pageViews], n[cartAdds], n[cartRemoves] = float64(l.PageViews), float64(l.CartAdds), float64(l.CartRemoves)
 	n[couponsRedeemed] = float64(l.Redemptions)
-	n[spend], n[discount], n[firstDaySpend] = money(l.Spend), money(l.Discount), money(l.FirstDaySpend)
+	n[spend], n[discount], n[firstDaySpend], n[held] = money(l.Spend), money(l.Discount), money(l.FirstDaySpend), money(l.Held)
 	n[firstShoppingDay], n[lastShoppingDay] = math.NaN(), math.NaN()
 	if l.ShoppingDays > 0 {
 		n[firstShoppingDay], n[lastShoppingDay] = float64(l.FirstShoppingDay), float64(l.LastShoppingDay)

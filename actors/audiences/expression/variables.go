@@ -68,6 +68,7 @@ const (
 	gapBeforeLast
 	newDepartments
 	refunds
+	held
 	pageViews
 	cartAdds
 	cartRemoves
@@ -111,6 +112,7 @@ var known = withFeatures([variables]variable{
 	gapBeforeLast:    {name: "gap_before_last", need: needBaskets, whole: true, meaning: "days between the last two shopping days"},
 	newDepartments:   {name: "new_departments", need: needBaskets, whole: true, meaning: "new departments on the last shopping day: without an order in at least the 84 days before; missing on the first day"},
 	refunds:          {name: "refunds", need: needLifetime, whole: true, meaning: "refunds"},
+	held:             {name: "held", need: needLifetime, meaning: "refunded money that reduces no order"},
 	pageViews:        {name: "page_views", need: needLifetime, whole: true, meaning: "viewed pages"},
 	cartAdds:         {name: "cart_adds", need: needLifetime, whole: true, meaning: "products put into the cart"},
 	cartRemoves:      {name: "cart_removes", need: needLifetime, whole: true, meaning: "products taken out of the cart"},

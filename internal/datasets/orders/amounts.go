@@ -75,7 +75,7 @@ func (b *bill) matchTotal(total int64) {
 	b.other = products - b.lines + b.reduction
 }
 
-// apply writes the bill into a purchase. amounts and discounts are those of its lines in the file.
+// apply writes the bill into a purchase. amounts and discounts belong to its lines in the file.
 func (b *bill) apply(p *footfallv1.Purchase, amounts, discounts []int64) {
 	p.Shipping, p.Tax = optionalMoney(b.shipping), optionalMoney(b.tax)
 	if b.onlyTotal {

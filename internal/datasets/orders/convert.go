@@ -95,7 +95,7 @@ type converter struct {
 	purchase []*footfallv1.Line
 	list     []*footfallv1.Line
 	amounts  []byte
-	// lineAmounts and lineDiscounts are those of the purchase's lines, as the file has them.
+	// lineAmounts and lineDiscounts belong to the purchase's lines, as the file has them.
 	lineAmounts, lineDiscounts []int64
 }
 

@@ -295,7 +295,7 @@ func (p *proposal) differing(column string) float64 {
 	return float64(differs) / float64(max(rows, 1))
 }
 
-// charges decides whether shipping and tax are those of the order or of the line. Without a total
+// charges decides whether shipping and tax belong to the order or to the line. Without a total
 // they are added to the lines, so it replaces an amount that includes them with the one that does
 // not.
 func (p *proposal) charges() {

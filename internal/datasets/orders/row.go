@@ -30,7 +30,7 @@ type line struct {
 	at int64
 	// Amounts are in ten-thousandths, the quantity in thousandths.
 	amount, discount, total, orderDiscount, refunded, quantity int64
-	// shipping and tax are those of the whole order if has says so, otherwise those of the line.
+	// shipping and tax belong to the whole order if has says so, otherwise to the line.
 	shipping, tax int64
 	// has tells which of the values above the row has.
 	has values

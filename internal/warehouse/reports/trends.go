@@ -465,7 +465,7 @@ func (m *trendMaker) status(r trendRow) string {
 func (m *trendMaker) department(i *trendItem) []any {
 	switch {
 	case i.repaid:
-		return m.row("refunds without a product", "", i.sums, nil)
+		return m.row("partial refunds", "", i.sums, nil)
 	case i.name == "":
 		return m.row("no department", "", i.sums, nil)
 	case !m.known(timeBefore):
@@ -493,7 +493,7 @@ func (m *trendMaker) products(ctx context.Context, q *Query, items []trendItem, 
 	for i := range items {
 		item := &items[i]
 		if item.repaid {
-			out.Rows = append(out.Rows, m.row("refunds without a product", "", item.sums, nil))
+			out.Rows = append(out.Rows, m.row("partial refunds", "", item.sums, nil))
 			continue
 		}
 		by, department := &causes{}, highest(cube, strconv.Itoa(i)+departmentMark, 1)

@@ -192,7 +192,7 @@ func TestTrendRows(t *testing.T) {
 			"TEA", Money(0), Money(-1_0000), int64(0), int64(-1), int64(0), int64(-1), "gone", 1, Money(-1_0000),
 			`orders.department("TEA").between(` + old + `).days() > 0 && orders.department("TEA").between(` + now + `).days() == 0`,
 		},
-		{"refunds without a product", Money(0), Money(0), int64(0), int64(0), int64(0), int64(0), nil, nil, nil, nil},
+		{"partial refunds", Money(0), Money(0), int64(0), int64(0), int64(0), int64(0), nil, nil, nil, nil},
 	}, table.Rows)
 	require.Equal(t, []string{
 		"2024-09-07 to 2024-10-04, compared with the four weeks before.", "The history begins too late to compare with 2023-09-09 to 2023-10-06.",
