@@ -13,6 +13,7 @@ import (
 	"footfall/actors/audiences"
 	"footfall/actors/audiences/expression"
 	"footfall/actors/fold"
+	"footfall/actors/pages"
 	"footfall/actors/residents"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -299,7 +300,7 @@ func (d *decisions) evaluate(id string, v fold.Value, cause audiences.Cause) (ch
 	}
 	defer func() { // a rule must not take the shard down with it
 		p := recover()
-		if _, ok := p.(pageError); ok {
+		if _, ok := p.(pages.Error); ok {
 			panic(p)
 		}
 		if p != nil {

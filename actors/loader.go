@@ -142,8 +142,8 @@ func (l *loader) onLoaded(t *term, read *storeRead, err error) {
 			return
 		}
 	}
-	s.readPages.scanned = read.found
-	defer func() { s.readPages.scanned = nil }()
+	s.readPages.Scanned = read.found
+	defer func() { s.readPages.Scanned = nil }()
 	for _, c := range read.found {
 		if read.sweep == &s.decisions.comparison.sweep {
 			if !s.decisions.compareStored(c) {

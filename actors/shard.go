@@ -12,6 +12,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"footfall/actors/fold"
+	"footfall/actors/pages"
 	"footfall/actors/residents"
 	"footfall/actors/telemetry"
 	"footfall/messages"
@@ -40,7 +41,7 @@ import (
 //  7. Only customers that are scored and in the last checkpoint are evicted.
 //  8. Memberships change only by transitions that are in the store: see decisions.
 //  9. The mailbox never blocks: log, store and scorer answer by message. The one exception is a
-//     page of old orders that is not resident: see storedPages.
+//     page of old orders that is not resident: see [pages.Reader].
 type shard struct {
 	id     int
 	host   *Host
@@ -117,8 +118,8 @@ func (s *shard) recoverPanic() {
 	if p == nil {
 		return
 	}
-	if failed, ok := p.(pageError); ok { // no fault of the event
-		s.fail(failed.error)
+	if failed, ok := p.(pages.Error); ok { // no fault of the event
+		s.fail(failed.Err)
 		s.publishStatus()
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"footfall/actors/audiences"
 	"footfall/actors/fold"
 	"footfall/actors/listing"
+	"footfall/actors/pages"
 	"footfall/actors/residents"
 	"footfall/behavior"
 	"footfall/messages"
@@ -152,7 +153,7 @@ func (w *walk) step() {
 			w.reply <- err
 		}
 	}()
-	defer catchPageError(&err)
+	defer pages.Catch(&err)
 	began, n := s.host.cfg.Now(), 0
 	for slot := range w.slots() {
 		if s.residents.InUse(slot) {
@@ -223,27 +224,30 @@ func (w *walk) setSeen() {
 
 // readStore visits the customers in the store that were not resident.
 func (w *walk) readStore() (err error) {
-	defer catchPageError(&err)
+	defer pages.Catch(&err)
 	s := w.shard
 	if w.seen == nil {
 		w.setSeen()
 	}
 	w.inStore = true
-	pages := storedPages{shard: s, epoch: w.epoch}
+	var (
+		chunk  []messages.CustomerRecord
+		stored pages.Reader
+	)
 	w.reader.History = func(id string, rec behavior.Record) behavior.History {
-		pages.customer, pages.read = id, nil
-		return behavior.History{Record: rec, Pages: &pages}
+		stored = s.storedPages(w.epoch, id)
+		stored.Scanned = chunk
+		return behavior.History{Record: rec, Pages: &stored}
 	}
 	size := walkBytes
 	if w.stopAt != nil {
 		size = walkFirstBytes
 	}
 	for after := w.after; ; size = min(2*size, walkBytes) {
-		chunk, err := s.host.store.Scan(w.ctx, s.id, w.epoch, after, size)
+		chunk, err = s.host.store.Scan(w.ctx, s.id, w.epoch, after, size)
 		if err != nil || len(chunk) == 0 {
 			return err
 		}
-		pages.scanned = chunk
 		for _, c := range chunk {
 			if w.stopAt != nil && w.stopAt(c.ID) {
 				return nil

@@ -217,7 +217,7 @@ func (w *writer) number(depth int) string {
 	case n == 4:
 		return "-" + name
 	case n == 5:
-		return w.near(v)
+		return w.near(w.variables[name].(float64))
 	}
 	return name
 }
@@ -275,11 +275,10 @@ func (w *writer) condition(depth int) string {
 		return w.pick("true", "false")
 	}
 	name := w.variable()
-	v, _ := w.variables[name].(float64)
 	if w.IntN(2) == 0 {
-		return fmt.Sprintf("%s %s %s", w.near(v), w.comparison(), name)
+		return fmt.Sprintf("%s %s %s", w.near(w.variables[name].(float64)), w.comparison(), name)
 	}
-	return fmt.Sprintf("%s %s %s", name, w.comparison(), w.near(v))
+	return fmt.Sprintf("%s %s %s", name, w.comparison(), w.near(w.variables[name].(float64)))
 }
 
 // TestSameAsCEL compares the evaluation with cel-go's, and with what the ranges say, on random
