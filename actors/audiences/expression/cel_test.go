@@ -122,6 +122,7 @@ func newReference(t *testing.T, variables map[string]any) *reference {
 	options := []cel.EnvOption{
 		number("add", func(a, b float64) float64 { return a + b }),
 		number("subtract", func(a, b float64) float64 { return a - b }),
+		number("multiply", func(a, b float64) float64 { return a * b }),
 		number("divide", func(a, b float64) float64 {
 			if b == 0 {
 				return math.NaN()
@@ -163,7 +164,7 @@ func (r *reference) program(t *testing.T, text string) cel.Program {
 				e.SetKindCase(factory.NewLiteral(e.ID(), types.Double(v)))
 			}
 		case ast.CallKind:
-			name, ok := map[string]string{operators.Add: "add", operators.Subtract: "subtract", operators.Divide: "divide"}[e.AsCall().FunctionName()]
+			name, ok := map[string]string{operators.Add: "add", operators.Subtract: "subtract", operators.Multiply: "multiply", operators.Divide: "divide"}[e.AsCall().FunctionName()]
 			if ok {
 				e.SetKindCase(factory.NewCall(e.ID(), name, e.AsCall().Args()...))
 			}
