@@ -39,7 +39,10 @@ func TestOnCluster(t *testing.T) {
 	t.Setenv("FOOTFALL_WAREHOUSE_INTERVAL", "5s") // for the reports
 	c := startCluster(t)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	c.cli(t, "replay", "synthetic", "--customers", "1000", "--events", "25000", "--days", "70", "--node", c.grpc[0])
+	replay := []string{"replay", "synthetic", "--customers", "1000", "--events", "25000", "--days", "70", "--node", c.grpc[0]}
+	c.cli(t, append(replay, "--until", "2024-03-07")...)
+	c.publishPairs(t) // before the last day ends, because reports are made once a day
+	c.cli(t, replay...)
 	ctx, stop := context.WithCancel(t.Context())
 	began := time.Now()
 	var load sync.WaitGroup
@@ -135,6 +138,20 @@ func (c *cluster) cli(t *testing.T, args ...string) {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), local.Binary(t, "footfall"), args...).CombinedOutput()
 	require.NoError(t, err, string(out))
+}
+
+// publishPairs publishes orders of two departments that are bought together. Synthetic orders have
+// no such pair.
+func (c *cluster) publishPairs(t *testing.T) {
+	t.Helper()
+	var lines []byte
+	for i := range 100 {
+		lines = fmt.Appendf(lines, `{"event_id":"pair-%d","customer_id":"s%[1]d","time":"2024-03-07T12:00:00Z","purchase":{"lines":[`+
+			`{"product_id":"t","department":"TEA","amount":"2.50"},{"product_id":"h","department":"HONEY","amount":"1.50"}]}}`+"\n", i+1)
+	}
+	file := filepath.Join(t.TempDir(), "pairs.jsonl")
+	require.NoError(t, os.WriteFile(file, lines, 0o600))
+	c.cli(t, "publish", file, "--node", c.grpc[0])
 }
 
 // load sends events to a node (valid, repeated, late, very late and invalid ones), queries, and
