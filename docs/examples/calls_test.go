@@ -156,8 +156,9 @@ func (d *demo) checkRFM(t require.TestingT, report string) {
 	for _, c := range d.customersAt(time.Now()) {
 		want += min(1, len(c.shoppingDays(0, c.today-1, "")))
 	}
-	// The warehouse may not have the customers of webShopEvents yet.
-	require.InDelta(t, want, got, 2)
+	// The warehouse may not have the customers of webShopEvents yet. In the first hour of a day, bob's
+	// order counts, too.
+	require.InDelta(t, want, got, 3)
 }
 
 func (d *demo) checkGRPCurl(t *testing.T, args []string) {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -41,10 +43,11 @@ func (r *received) add(id, customer, change string) {
 	}
 }
 
-func (r *received) count() int {
+// snapshot returns the transitions so far, and their number.
+func (r *received) snapshot() (map[string][]string, int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.seen)
+	return maps.Clone(r.by), len(r.seen)
 }
 
 // TestTransitionsOfMovingShards has customers enter and leave an audience while nodes join and
@@ -133,26 +136,29 @@ func TestTransitionsOfMovingShards(t *testing.T) {
 	enough()
 	sender.Wait()
 
-	_, err = n1.WaitIdle(t.Context(), &footfallv1.WaitIdleRequest{Scored: true}) // no decision follows
+	_, err = n1.WaitIdle(t.Context(), &footfallv1.WaitIdleRequest{})
 	require.NoError(t, err)
-	require.NoError(t, local.Await(t.Context(), func(ctx context.Context) error {
-		list, err := client.ListDestinations(ctx, &footfallv1.ListDestinationsRequest{})
-		if err != nil {
-			return err
-		}
-		if d := list.GetDestinations()[0]; d.GetWaiting() > 0 || len(d.GetMissing()) > 0 || feed.count() != hook.count() {
-			return fmt.Errorf("%v; the feed has %d, the webhook %d", d, feed.count(), hook.count())
-		}
-		return nil
-	}))
+	// The last decisions may still follow, so the test compares snapshots.
+	var (
+		delivered map[string][]string
+		count     int
+	)
+	require.EventuallyWithT(t, func(c *assert.CollectT) {
+		list, err := client.ListDestinations(t.Context(), &footfallv1.ListDestinationsRequest{})
+		require.NoError(c, err)
+		require.Zero(c, list.GetDestinations()[0].GetWaiting())
+		require.Empty(c, list.GetDestinations()[0].GetMissing())
+		delivered, count = hook.snapshot()
+		watched, _ := feed.snapshot()
+		require.Equal(c, delivered, watched)
+	}, 3*time.Minute, 200*time.Millisecond)
 	stop()
 	reading.Wait()
-	require.Equal(t, hook.by, feed.by)
-	require.Greater(t, hook.count(), customers)
-	for customer, all := range hook.by {
+	require.Greater(t, count, customers)
+	for customer, all := range delivered {
 		for i, change := range all {
 			require.Equal(t, []string{"entered", "left"}[i%2], change[:slices.Index([]byte(change), ' ')], "%s: %v", customer, all)
 		}
 	}
-	t.Logf("%d transitions", hook.count())
+	t.Logf("%d transitions", count)
 }
