@@ -127,6 +127,9 @@ func TestCustomerAt(t *testing.T) {
 	calendar := behavior.NewCalendar(location)
 	for _, id := range slices.Sorted(maps.Keys(counts)) {
 		all := counts[id]
+		if len(all) == 0 { // every order was voided
+			continue
+		}
 		slices.SortStableFunc(all, func(a, b *footfallv1.Event) int { return a.GetTime().AsTime().Compare(b.GetTime().AsTime()) })
 		for range 3 {
 			at := all[random.IntN(len(all))].GetTime().AsTime().Add(time.Duration(random.IntN(100)) * time.Hour).Truncate(time.Millisecond)
