@@ -48,8 +48,11 @@ func TestFoldAgainstModel(t *testing.T) {
 				rnd := rand.New(rand.NewPCG(seed, uint64(c.shape)))
 				loc := zone(t, hardZones[seed%uint64(len(hardZones))])
 				cal := NewCalendar(loc)
-				g := behaviortest.Generator{Rand: rnd, Zone: loc, Customers: []string{"900"}, Shape: c.shape, Imports: seed%2 == 0 || c.shape == behaviortest.WalkIn}
+				g := behaviortest.Generator{Rand: rnd, Zone: loc, Customers: []string{"900"}, Shape: c.shape, Imports: seed%2 == 0}
 				events := g.Shuffle(g.Events(1 + rnd.IntN(c.limit)))
+				if c.shape == behaviortest.WalkIn { // the ID is shared only after most of its events
+					events = append(events, g.More(30)...)
+				}
 				model := behaviortest.NewModel(loc)
 				for _, ev := range events {
 					model.Apply(ev)

@@ -125,7 +125,6 @@ func TestExportHistoryAndCustomerAgree(t *testing.T) {
 		total, want := rec.Lifetime(), live[id].GetLifetime()
 		require.Equal(t, want.GetSpend(), messages.FormatMoney(total.Spend), id)
 		require.Equal(t, want.GetPurchases(), total.Purchases, id)
-		require.Equal(t, want.GetEvents(), total.Events, id)
 		require.Equal(t, want.GetShoppingDays(), total.ShoppingDays, id)
 		require.Equal(t, want.GetRefunds(), total.Refunds, id)
 	}

@@ -228,10 +228,16 @@ func (s *randomShop) checkExport(t *testing.T) {
 	require.NoError(t, err)
 
 	for _, day := range []int32{s.someDay("customer-1") - 1, s.someDay("customer-2"), s.someDay("customer-3") + 100, past.LastDay} {
-		var want, have []string
-		for id := range s.models {
+		// An order that is refunded later still counts on this day.
+		var least, most, have []string
+		for id, model := range s.models {
 			if orders, _ := s.sum(id, 0, day); orders > 0 {
-				want = append(want, id)
+				least = append(least, id)
+			}
+			for _, o := range model.Orders() {
+				if s.calendar.Day(o.Time) <= day {
+					most = append(most, id)
+				}
 			}
 		}
 		at := timestamppb.New(time.UnixMilli(s.calendar.LastMilli(day)))
@@ -249,6 +255,7 @@ func (s *randomShop) checkExport(t *testing.T) {
 				require.Equal(t, []bool{week > 0, month == 0}, []bool{*row.Purchase7d, *row.Churn28d}, "%s on %s", id, row.Date)
 			}
 		}
-		require.ElementsMatch(t, want, have, behavior.FormatDate(day))
+		require.Subset(t, have, least, behavior.FormatDate(day))
+		require.Subset(t, most, have, behavior.FormatDate(day))
 	}
 }

@@ -103,11 +103,16 @@ func (g *Generator) People(n int) []*footfallv1.Event {
 			}
 		}
 	}
+	return append(log, g.More(n/2)...)
+}
+
+// More returns further reports of the last history, in the order of the log.
+func (g *Generator) More(n int) []*footfallv1.Event {
 	known := len(g.events)
-	for range n / 2 {
+	for range n {
 		g.report()
 	}
-	return append(log, g.Shuffle(g.events[known:])...)
+	return g.Shuffle(g.events[known:])
 }
 
 // report adds one more report: of a new event, or of one that was reported before.

@@ -53,8 +53,8 @@ const (
 	Erase       Happening = "erase"
 )
 
-// Happenings lists all of them.
-var Happenings = []Happening{Repeat, Correction, Restatement, Retract, Void, Refund, Identify, LateOrder, SharedID, Erase}
+// Happenings lists all of them but SharedID, which is rare in histories of several customers.
+var Happenings = []Happening{Repeat, Correction, Restatement, Retract, Void, Refund, Identify, LateOrder, Erase}
 
 // Pairs counts the pairs of things that happened to a person, one after the other.
 func Pairs(pairs map[[2]Happening]int, happened []Happening) {

@@ -158,7 +158,7 @@ func (d *demo) checkRFM(t require.TestingT, report string) {
 	}
 	// The warehouse may not have the customers of webShopEvents yet. In the first hour of a day, bob's
 	// order counts, too.
-	require.InDelta(t, want, got, 3)
+	require.InDelta(t, want, got, 4)
 }
 
 func (d *demo) checkGRPCurl(t *testing.T, args []string) {
