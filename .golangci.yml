@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  timeout: 15m
+  timeout: 45m # with a cold cache, beside the Go tests
   relative-path-mode: cfg
 
 linters:
