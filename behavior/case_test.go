@@ -167,6 +167,18 @@ func TestTrueValues(t *testing.T) {
 	require.Equal(t, []float64{210, 7, 30}, []float64{s.Feature(RecencyDays), s.UsualGap(), s.Overdue()})
 }
 
+func TestUsualGap(t *testing.T) {
+	for want, gaps := range map[float64][]int64{0: {}, 10.5: {9000, 7}, 77.5: {659, 11, 127, 28, 450, 9}} {
+		c, at := newCustomer(utc), benchStart
+		for i, gap := range append(gaps, 0) {
+			c.applyAll(Event{ID: uint64(i + 1), Kind: Purchase, Revision: 1, Time: at})
+			at += gap * dayMillis
+		}
+		v := c.rec.View()
+		require.InDelta(t, want, v.UsualGap(), 0)
+	}
+}
+
 // A record keeps the newest custom events of each name, each once.
 func TestCustomEvents(t *testing.T) {
 	c := newCustomer(utc)

@@ -183,8 +183,8 @@ func (v *View) Gaps(add func(days int32)) {
 }
 
 // UsualGap returns the usual number of days between two shopping days: the median of the gaps
-// between the last [SequenceDays] ones, or 0 without a gap. Of two middle gaps, the longer one
-// counts at most twice the shorter one, so one receipt with a wrong date changes little.
+// between the last [SequenceDays] ones, or 0 without a gap. If there are only two, the longer
+// one counts as at most twice the shorter one, so one receipt with a wrong date changes little.
 func (v *View) UsualGap() float64 {
 	var memory [SequenceDays - 1]int32
 	gaps := memory[:0]
@@ -196,5 +196,8 @@ func (v *View) UsualGap() float64 {
 	}
 	slices.Sort(gaps)
 	lower, upper := gaps[(len(gaps)-1)/2], gaps[len(gaps)/2]
-	return float64(lower+min(upper, 2*lower)) / 2
+	if len(gaps) == 2 {
+		upper = min(upper, 2*lower)
+	}
+	return float64(lower+upper) / 2
 }
