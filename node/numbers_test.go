@@ -248,7 +248,10 @@ func (s *randomShop) checkExport(t *testing.T) {
 			require.NoError(t, err, "%s on %s", id, row.Date)
 			compareRows(t, map[string]*footfallv1.Customer{id: customer}, exported{id: row})
 			if day == past.LastDay {
-				require.InDeltaMapValues(t, s.models[id].Features(s.calendar.LastMilli(day)), customer.GetFeatures(), 1e-9, id)
+				want := s.models[id].Features(s.calendar.LastMilli(day))
+				for name, value := range customer.GetFeatures() {
+					require.InDelta(t, want[name], value, 1e-9, "%s of %s", name, id)
+				}
 			} else if row.Churn28d != nil {
 				week, _ := s.sum(id, day, day+7)
 				month, _ := s.sum(id, day, day+28)

@@ -161,8 +161,8 @@ func TestCustomerAt(t *testing.T) {
 	require.Equal(t, http.StatusOK, n.get(t, customerPath(orders[0].GetCustomerId())+"?at="+last.In(location).Format("2006-01-02"), &struct{}{}))
 }
 
-// TestWarehouseOfRestoredNode restores a backup. The new warehouse does not know what customers
-// were like before, and says so.
+// TestWarehouseOfRestoredNode restores a backup. The new warehouse lacks the earlier events, but
+// the records have the orders.
 func TestWarehouseOfRestoredNode(t *testing.T) {
 	old, restored := testConfig(t.TempDir()), testConfig(t.TempDir())
 	n := startNode(t, old)
@@ -185,13 +185,17 @@ func TestWarehouseOfRestoredNode(t *testing.T) {
 	ask := func(id string, days int) (*footfallv1.Customer, error) {
 		return n.GetCustomer(t.Context(), &footfallv1.GetCustomerRequest{CustomerId: id, At: timestamppb.New(monday.AddDate(0, 0, days))})
 	}
-	var err error
+	var (
+		c   *footfallv1.Customer
+		err error
+	)
 	require.Eventually(t, func() bool { // the warehouse is being filled
-		_, err = ask("anna", 3)
+		c, err = ask("anna", 3)
 		return status.Code(err) != codes.Unavailable
 	}, time.Minute, 10*time.Millisecond)
-	require.ErrorContains(t, err, `the warehouse has 1 of the 3 purchases`)
-	c, err := ask("anna", 4)
+	require.NoError(t, err)
+	require.EqualValues(t, 2, c.GetLifetime().GetPurchases())
+	c, err = ask("anna", 4)
 	require.NoError(t, err)
 	require.EqualValues(t, 3, c.GetLifetime().GetPurchases())
 	c, err = ask("bob", 3)
