@@ -50,7 +50,8 @@ const (
 	// CartDays is the age, relative to the newest event, up to which cart changes count.
 	CartDays = 35
 	// CustomDays and MaxCustom bound the custom events of one name that a record keeps.
-	CustomDays, MaxCustom = 400, 200
+	CustomDays = 400
+	MaxCustom  = 200
 	// SharedOrders is the maximum number of orders that one person has on a day. An ID with more is
 	// a shared ID, such as a till's walk-in customer.
 	SharedOrders = 200

@@ -219,10 +219,10 @@ func TestLinesOfRefunds(t *testing.T) {
 	} {
 		ev := track(t, "Order Refunded", properties)[0].Event
 		require.Empty(t, validationError(ev), properties)
-		got := ev.GetRefund().GetAmount()
+		got := []string{ev.GetRefund().GetAmount()}
 		for _, l := range ev.GetRefund().GetLines() {
-			got += fmt.Sprintf(", %s %d %s", l.GetProductId(), l.GetQuantity(), l.GetAmount())
+			got = append(got, fmt.Sprintf("%s %d %s", l.GetProductId(), l.GetQuantity(), l.GetAmount()))
 		}
-		require.Equal(t, want, got, properties)
+		require.Equal(t, want, strings.Join(got, ", "), properties)
 	}
 }
