@@ -110,7 +110,7 @@ func TestViewsAgainstModel(t *testing.T) {
 			}
 		}
 	}
-	require.Len(t, happened, len(behaviortest.Happenings))
+	require.Len(t, happened, len(behaviortest.Happenings)+1) // and a shared ID
 	check := func() {
 		have := viewRows(t, house)
 		for id := range unclear {
