@@ -32,7 +32,7 @@ func checkRules(t *testing.T, events []string, rules map[string]bool) {
 	}
 }
 
-// Rules reach orders of any age, and leave out what was voided or refunded.
+// Rules read orders of any age. They leave out voided orders and refunded lines.
 func TestOrders(t *testing.T) {
 	checkRules(t, []string{
 		`{"event_id":"1","time":"2021-03-01T12:00:00Z","purchase":{"store_id":"7","lines":[{"product_id":"coat","department":"WOMEN","amount":"300"}]}}`,
