@@ -106,3 +106,14 @@ func (t *tombstones) restore(list []*footfallv1.Tombstone) {
 		t.put(s.GetCustomer(), tombstone{s.GetUntil(), s.GetEvent()})
 	}
 }
+
+// ErasedIn returns a function that reports whether a customer's event at a time, in Unix
+// milliseconds, predates an erasure in a checkpoint.
+func ErasedIn(m *footfallv1.CheckpointMeta) func(id string, at int64) bool {
+	t := &tombstones{key: m.GetRules().GetEraseKey()}
+	t.restore(m.GetTombstones())
+	return func(id string, at int64) bool {
+		_, erased := t.erasedUntil(id, at)
+		return erased
+	}
+}

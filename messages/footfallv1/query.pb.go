@@ -121,7 +121,11 @@ type AsOf struct {
 	// The offset of the last folded message of the shard; -1 before the first.
 	Offset int64 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	// The time since the node was last sure to own the shard; 0 within its lease.
-	StaleMs       int64 `protobuf:"varint,3,opt,name=stale_ms,json=staleMs,proto3" json:"stale_ms,omitempty"`
+	StaleMs int64 `protobuf:"varint,3,opt,name=stale_ms,json=staleMs,proto3" json:"stale_ms,omitempty"`
+	// Set for an earlier time if the warehouse lacks events of the customer, as after a restore.
+	// Orders, refunds, campaigns and coupons are complete; views, cart, attributes, consents and
+	// custom events may be missing.
+	Partial       *bool `protobuf:"varint,4,opt,name=partial,proto3,oneof" json:"partial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -175,6 +179,13 @@ func (x *AsOf) GetStaleMs() int64 {
 		return x.StaleMs
 	}
 	return 0
+}
+
+func (x *AsOf) GetPartial() bool {
+	if x != nil && x.Partial != nil {
+		return *x.Partial
+	}
+	return false
 }
 
 // Customer is the current state of a customer.
@@ -2832,11 +2843,14 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\aexplain\x18\x04 \x01(\tR\aexplain\x12\x1f\n" +
 	"\vallow_stale\x18\x05 \x01(\bR\n" +
 	"allowStale\x12\x1a\n" +
-	"\bforecast\x18\x06 \x01(\bR\bforecast\"i\n" +
+	"\bforecast\x18\x06 \x01(\bR\bforecast\"\x94\x01\n" +
 	"\x04AsOf\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x19\n" +
-	"\bstale_ms\x18\x03 \x01(\x03R\astaleMs\"\x85\t\n" +
+	"\bstale_ms\x18\x03 \x01(\x03R\astaleMs\x12\x1d\n" +
+	"\apartial\x18\x04 \x01(\bH\x00R\apartial\x88\x01\x01B\n" +
+	"\n" +
+	"\b_partial\"\x85\t\n" +
 	"\bCustomer\x12\x1f\n" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +
 	"customerId\x12\x14\n" +
@@ -3233,6 +3247,7 @@ func file_footfall_v1_query_proto_init() {
 	}
 	file_footfall_v1_event_proto_init()
 	file_footfall_v1_report_proto_init()
+	file_footfall_v1_query_proto_msgTypes[1].OneofWrappers = []any{}
 	file_footfall_v1_query_proto_msgTypes[10].OneofWrappers = []any{}
 	file_footfall_v1_query_proto_msgTypes[12].OneofWrappers = []any{}
 	file_footfall_v1_query_proto_msgTypes[13].OneofWrappers = []any{}

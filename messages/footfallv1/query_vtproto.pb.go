@@ -136,6 +136,16 @@ func (m *AsOf) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Partial != nil {
+		i--
+		if *m.Partial {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x20
+	}
 	if m.StaleMs != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.StaleMs))
 		i--
@@ -2611,6 +2621,9 @@ func (m *AsOf) SizeVT() (n int) {
 	if m.StaleMs != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.StaleMs))
 	}
+	if m.Partial != nil {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3934,6 +3947,27 @@ func (m *AsOf) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 4:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Partial", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			b := bool(v != 0)
+			m.Partial = &b
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
