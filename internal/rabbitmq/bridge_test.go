@@ -229,7 +229,9 @@ func (r *bridgeTest) check(p *published) {
 	}))
 	require.Equal(r.t, p.dead, dead)
 	require.Len(r.t, dead, deadLetters, "a dead letter was processed twice")
-	require.Zero(r.t, r.depth(r.UnshardedName()))
+	for _, d := range r.consume(r.UnshardedName(), nil) {
+		require.Equal(r.t, markerType, d.Type, "only the marker of a bridge that has stopped may be left")
+	}
 	r.t.Logf("%d messages, %d customers, %d dead letters, %d batches were republished", p.messages, len(p.customers), len(dead), again)
 }
 
@@ -252,8 +254,13 @@ func (r *bridgeTest) depth(name string) int {
 	return q.Messages
 }
 
-// read returns all messages of a stream. It publishes a message to recognise the end.
+// read returns all messages of a stream.
 func (r *bridgeTest) read(name string) []amqp.Delivery {
+	return r.consume(name, amqp.Table{"x-stream-offset": "first"})
+}
+
+// consume returns the messages of a queue or stream. It publishes a message to recognise the end.
+func (r *bridgeTest) consume(name string, arguments amqp.Table) []amqp.Delivery {
 	ch := r.channel("read")
 	defer ch.Close()
 	require.NoError(r.t, ch.Confirm(false))
@@ -261,7 +268,7 @@ func (r *bridgeTest) read(name string) []amqp.Delivery {
 	require.NoError(r.t, err)
 	require.True(r.t, c.Wait())
 	require.NoError(r.t, ch.Qos(500, 0, false))
-	deliveries, err := ch.Consume(name, "", false, false, false, false, amqp.Table{"x-stream-offset": "first"})
+	deliveries, err := ch.Consume(name, "", false, false, false, false, arguments)
 	require.NoError(r.t, err)
 	var all []amqp.Delivery
 	for d := range deliveries {

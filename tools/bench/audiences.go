@@ -131,25 +131,40 @@ func (s *Suite) newRule(ctx context.Context, set *audiences.Set) error {
 	if err := errors.Join(r.host.WaitIdle(ctx, true), r.host.Checkpoint(ctx)); err != nil {
 		return err
 	}
-	more, faults := audiences.Compile(append(slices.Clone(audiences.Shipped()), &footfallv1.Audience{Name: "good", Where: "spend_84 > 60 && purchases >= 4"}))
+	rules := slices.Clone(audiences.Shipped())
+	for _, a := range []*footfallv1.Audience{{Name: "good", Where: "spend_84 > 60 && purchases >= 4"}, {Name: "by_product", Where: byProduct}} {
+		rules = append(rules, a)
+		if err := s.addRule(ctx, r.host, rules, customers); err != nil {
+			return err
+		}
+	}
+	return r.close(ctx)
+}
+
+// addRule measures how long the shards take to evaluate the last of the rules, which is new.
+func (s *Suite) addRule(ctx context.Context, h *actors.Host, rules []*footfallv1.Audience, customers int) error {
+	set, faults := audiences.Compile(rules)
 	if len(faults) > 0 {
 		return errors.Join(faults...)
 	}
-	u := measure()
-	r.host.SetAudiences(more)
-	err = r.host.WaitIdle(ctx, true)
+	added, u := rules[len(rules)-1], measure()
+	h.SetAudiences(set)
+	if err := h.WaitIdle(ctx, true); err != nil {
+		return err
+	}
 	wall, cpu := u.since()
 	members := uint64(0)
 	for shard := range shards {
-		sizes, _, err := r.host.AudienceSizes(shard)
+		sizes, _, err := h.AudienceSizes(shard)
 		if err != nil {
 			return err
 		}
-		members += sizes["good"]
+		members += sizes[added.GetName()]
 	}
 	s.add(Row{
-		Group: "audiences", Name: fmt.Sprintf("a new rule for %s customers, of whom %s enter", count(customers), count(int(members))), Value: wall.Seconds(), Unit: "s",
+		Group: "audiences", Name: fmt.Sprintf("a new rule for %s customers, of whom %s enter: %s", count(customers), count(int(members)), added.GetWhere()),
+		Value: wall.Seconds(), Unit: "s",
 	}.atMost(5, "5 s"))
 	s.add(Row{Group: "audiences", Name: "  CPU time of that", Value: cpu.Seconds(), Unit: "s"})
-	return errors.Join(err, r.close(ctx))
+	return nil
 }

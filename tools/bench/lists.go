@@ -69,7 +69,7 @@ func (s *Suite) lists(ctx context.Context) (err error) {
 	wall, cpu := u.since()
 	s.add(Row{Group: "lists", Name: "all customers who are on disk only, page by page", Value: perSecond(listed, wall), Unit: "customers/s"}.atLeast(200_000, "200k"))
 	s.add(Row{Group: "lists", Name: "  the same per core", Value: perSecond(listed, cpu), Unit: "customers/s"})
-	return nil
+	return s.countCustomers(ctx, r.host, "on disk", byProduct, 5)
 }
 
 // eachShard calls do for all shards at once, and adds up its results.
@@ -89,8 +89,11 @@ func eachShard(ctx context.Context, do func(ctx context.Context, shard int) (int
 	return err
 }
 
-func (s *Suite) listResident(ctx context.Context, h *actors.Host) error {
-	const where = "spend_84 > 20 && since(purchase) < days(60)"
+// byProduct is a condition that reads every order line.
+const byProduct = `orders.product("1000001").count() > 0 && orders.product("1000002").count() == 0`
+
+// countCustomers measures a count by expression, which should take at most limit seconds.
+func (s *Suite) countCustomers(ctx context.Context, h *actors.Host, place, where string, limit float64) error {
 	rule, err := expression.Condition(where, nil)
 	if err != nil {
 		return err
@@ -112,10 +115,18 @@ func (s *Suite) listResident(ctx context.Context, h *actors.Host) error {
 	if err != nil {
 		return err
 	}
-	s.add(Row{Group: "lists", Name: fmt.Sprintf("%s customers in memory: count of customers with %s", count(s.size(1_000_000)), where), Value: seconds, Unit: "s"}.atMost(1, "1 s"))
+	name := fmt.Sprintf("%s customers %s: count of the %s with %s", count(s.size(1_000_000)), place, count(found), where)
+	s.add(Row{Group: "lists", Name: name, Value: seconds, Unit: "s"}.atMost(limit, fmt.Sprint(limit, " s")))
 	_, cpu := u.since()
 	s.add(Row{Group: "lists", Name: "  CPU time of that", Value: cpu.Seconds() / counts, Unit: "s"})
+	return nil
+}
 
+func (s *Suite) listResident(ctx context.Context, h *actors.Host) error {
+	const where = "spend_84 > 20 && since(purchase) < days(60)"
+	if err := errors.Join(s.countCustomers(ctx, h, "in memory", where, 1), s.countCustomers(ctx, h, "in memory", byProduct, 5)); err != nil {
+		return err
+	}
 	for _, name := range []string{"sales of 84 days", "  the same again: only today is new"} {
 		began := time.Now()
 		var days int
