@@ -209,7 +209,7 @@ func (c *cluster) storedTransitions() (all map[string][]received, causes map[str
 		}
 		causes[tr.GetCause()]++
 		beforeErase[tr.GetId()] = tr.GetRouting().GetErasure() == 0
-		id := tr.GetCustomerId()
+		id := tr.GetRecordId()
 		all[id] = append(all[id], received{tr.GetId(), tr.GetAudience(), tr.GetChange(), id})
 		return nil
 	})
@@ -263,8 +263,8 @@ func (l *load) compareAnswers(ctx context.Context, n *local.Node, m *memberships
 }
 
 // compareCustomers compares the memberships with the answers about all customers. Answers and lists
-// call a person by the last ID in an identify event, transitions always by the same one: ids has it
-// by the other.
+// call a person by the last ID in an identify event, and the memberships by the ID of the
+// record: ids maps the first to the second.
 func (l *load) compareCustomers(ctx context.Context, n *local.Node, m *memberships) (ids map[string]string, err error) {
 	ids = map[string]string{}
 	queried := slices.Clone(probes())
@@ -291,8 +291,9 @@ func (l *load) compareCustomers(ctx context.Context, n *local.Node, m *membershi
 			if err := equal(id+": the answer", names, "the transitions", m.of(id)); err != nil {
 				return nil, err
 			}
-			if odd := customer.GetLifetime().GetPurchases()%2 == 1; odd != slices.Contains(names, "odd") && !strings.HasPrefix(id, messages.GuestPrefix) {
-				return nil, fmt.Errorf("%s has %d purchases, and is in %v", id, customer.GetLifetime().GetPurchases(), names)
+			purchases := customer.GetLifetime().GetPurchases()
+			if odd := purchases%2 == 1 && purchases <= perCustomer; odd != slices.Contains(names, "odd") && !strings.HasPrefix(id, messages.GuestPrefix) {
+				return nil, fmt.Errorf("%s has %d purchases, and is in %v", id, purchases, names)
 			}
 		}
 	}

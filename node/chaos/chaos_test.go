@@ -76,6 +76,7 @@ func (l *load) finish() {
 		require.Equal(t, final, again, "%s and %s differ", n.Name, other.Name)
 	}
 	l.checkOtherIDs(n, final)
+	l.checkLongHistories(n)
 	l.checkAudiences()
 	total := 0
 	for _, s := range final {
@@ -99,9 +100,9 @@ func (l *load) awaitAllKinds() {
 		l.check()
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		for _, what := range []string{orders, repeats, revisions, corrections, voids, guests, merges, ordersOfGuest, erases} {
+		for _, what := range requiredSteps {
 			if l.confirmed[what] == 0 {
-				return fmt.Errorf("no event was confirmed of: %s", what)
+				return fmt.Errorf("no step was confirmed of: %s", what)
 			}
 		}
 		return nil
@@ -198,14 +199,18 @@ func (c *cluster) verify(n *local.Node) (customers int) {
 	t.Helper()
 	stream, err := n.Verify(t.Context(), &footfallv1.VerifyRequest{})
 	require.NoError(t, err)
+	verified, events := map[uint32]bool{}, uint64(0)
 	for {
 		p, err := stream.Recv()
 		if err == io.EOF { //nolint:errorlint // gRPC never wraps it
+			require.Len(t, verified, shards, "verify has left out shards")
+			t.Logf("verify replayed %d events of %d customers", events, customers)
 			return customers
 		}
 		require.NoError(t, err)
 		require.Empty(t, p.GetDifferences())
-		customers += int(p.GetCustomers())
+		verified[p.GetShard()] = true
+		customers, events = customers+int(p.GetCustomers()), events+p.GetEvents()
 		require.EqualValues(t, shards, p.GetTotal())
 	}
 }

@@ -28,13 +28,23 @@ func withCorrections(orders set) set { return orders | orders<<perCustomer }
 // change is what an event does to a customer: it adds an order or its correction, or withdraws
 // orders. A correction replaces its order, and an order that was withdrawn does not come back, in
 // whichever order these events arrive.
-type change struct{ adds, withdraws set }
+//
+// hides ends only one content of an order. The other one counts if it was added: the order after a
+// retract, or a restatement after a void.
+type change struct{ adds, withdraws, hides set }
 
 // state is all that has happened to a customer.
 type state change
 
+func (s state) with(c change) state {
+	return state{s.adds | c.adds, s.withdraws | c.withdraws, s.hides | c.hides}
+}
+
 // orders returns the orders that count.
-func (s state) orders() set { return s.adds &^ (s.adds>>perCustomer | withCorrections(s.withdraws)) }
+func (s state) orders() set {
+	visible := s.adds &^ s.hides
+	return visible &^ (visible>>perCustomer | withCorrections(s.withdraws))
+}
 
 // history records calls and their answers, by customer:
 //
@@ -54,6 +64,8 @@ type history struct {
 type record struct {
 	writes map[change]*write
 	reads  []read
+	// fillers says of each filler that was sent whether it was confirmed.
+	fillers map[string]bool
 }
 
 type write struct {
@@ -76,7 +88,7 @@ func (h *history) now() int64 { return time.Since(h.began).Nanoseconds() }
 func (h *history) record(customer string) *record {
 	p := h.customers[customer]
 	if p == nil {
-		p = &record{writes: map[change]*write{}}
+		p = &record{writes: map[change]*write{}, fillers: map[string]bool{}}
 		h.customers[customer] = p
 	}
 	return p
@@ -134,9 +146,9 @@ var model = porcupine.Model{
 		if c == (change{}) {
 			return out.(set) == s.orders(), s
 		}
-		return true, state{s.adds | c.adds, s.withdraws | c.withdraws}
+		return true, s.with(c)
 	},
-	Hash: func(s any) uint64 { return uint64(s.(state).adds)<<20 ^ uint64(s.(state).withdraws) },
+	Hash: func(s any) uint64 { return uint64(s.(state).adds)<<20 ^ uint64(s.(state).withdraws^s.(state).hides) },
 	DescribeOperation: func(in, out any) string {
 		if c := in.(change); c != (change{}) {
 			return c.String()
@@ -162,6 +174,10 @@ func (p *record) shown(c change) (at int64, needed bool) {
 	if c.adds != 0 {
 		at = first(c.adds, true, -1)
 		return at, at != math.MaxInt64
+	}
+	if c.hides != 0 {
+		seen := first(c.hides, true, -1)
+		return first(c.hides, false, seen), seen != math.MaxInt64
 	}
 	at = math.MaxInt64
 	for rest := c.withdraws; rest != 0; rest &= rest - 1 {
@@ -212,16 +228,15 @@ func (p *record) checkFinal(t *testing.T, customer string, final set) {
 	t.Helper()
 	var sent state
 	for c := range p.writes {
-		sent.adds |= c.adds
-		sent.withdraws |= c.withdraws
+		sent = sent.with(c)
 	}
 	require.Zero(t, final&^sent.adds, "%s has orders that no client sent: %b\n%s", customer, final, p)
 	for c, w := range p.writes {
-		switch {
-		case w.confirmedAt == 0:
-		case c.withdraws != 0:
-			require.Zero(t, final&withCorrections(c.withdraws), "%s: %s was confirmed, and the customer has %b\n%s", customer, c, final, p)
-		case withCorrections(sent.withdraws)&c.adds == 0:
+		if w.confirmedAt == 0 {
+			continue
+		}
+		require.Zero(t, final&(withCorrections(c.withdraws)|c.hides), "%s: %s was confirmed, and the customer has %b\n%s", customer, c, final, p)
+		if c.adds&^(withCorrections(sent.withdraws)|sent.hides) != 0 {
 			require.NotZero(t, final&withCorrections(c.adds), "%s: %s was confirmed and is lost\n%s", customer, c, p)
 		}
 	}

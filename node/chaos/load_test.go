@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/deploy/local"
 	"footfall/messages"
@@ -28,8 +29,8 @@ import (
 //
 // A customer that has all its events is replaced by a new one, and still read for a while.
 //
-// The events come again, are corrected and withdrawn, customers turn out to be one person, and are
-// erased: see person.
+// The events come again, are corrected, withdrawn, refunded and restated. Customers turn out to be
+// one person, and are erased: see person.
 type load struct {
 	c       *cluster
 	history *history
@@ -44,11 +45,12 @@ type load struct {
 	completed []*person
 	created   int
 	clients   int
-	confirmed map[string]int // events by what they are
+	confirmed map[string]int // steps by what they do
 
 	answered, unanswered, published, unpublished atomic.Int64
-	wrong                                        chan string // the first answer that is wrong whatever the faults
-	bridged                                      int         // number of events of awaitBridge
+	sequence                                     atomic.Uint64 // of the last event with a producer
+	wrong                                        chan string   // the first answer that is wrong whatever the faults
+	bridged                                      int           // number of events of awaitBridge
 }
 
 const (
@@ -155,41 +157,61 @@ func (l *load) publishThroughNode(ctx context.Context, client int, rng *rand.Ran
 	l.take(ctx, client, rng, l.nextStep(rng))
 }
 
-// take publishes the events of a step through nodes, each with up to four attempts, and ends with
-// the first one that fails.
+// take publishes the events of a step through nodes, and ends with the first one that fails.
 func (l *load) take(ctx context.Context, client int, rng *rand.Rand, s step) {
 	for _, e := range s.events {
-		l.history.write(s.customer, client, e.change)
-		attempts := 1 + rng.IntN(4)
-		for !l.publish(ctx, l.anyNode(rng), e.Event) {
-			backOff(ctx, rng)
-			if attempts--; attempts == 0 || ctx.Err() != nil {
+		if len(e.fillers) > 0 {
+			l.history.addFillers(s.customer, e.fillers, false)
+			if !l.publishWithRetries(ctx, rng, e.fillers...) {
 				return
 			}
+			l.history.addFillers(s.customer, e.fillers, true)
 		}
-		l.confirm(s, e)
+		if e.Import != nil && e.Import.AsOf == nil {
+			e.Import.AsOf = timestamppb.Now()
+		}
+		if e.retracted { // without a sequence, a delayed attempt would count again after the retract
+			e.Producer, e.Sequence = "client-"+strconv.Itoa(client), l.sequence.Add(1)
+		}
+		l.history.write(s.customer, client, e.change)
+		if !l.publishWithRetries(ctx, rng, e.Event) {
+			return
+		}
+		l.history.confirm(s.customer, e.change)
 	}
+	l.count(s)
 	if s.awaits != "" && rng.IntN(3) > 0 {
 		l.get(ctx, client, l.anyNode(rng), &footfallv1.GetCustomerRequest{CustomerId: s.customer, WaitFor: s.awaits}, s.events[len(s.events)-1].change.adds)
 	}
 }
 
-func (l *load) confirm(s step, e sending) {
-	l.history.confirm(s.customer, e.change)
+// count counts a step whose events were all confirmed.
+func (l *load) count(s step) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.confirmed[s.what]++
 }
 
-func (l *load) publish(ctx context.Context, n *local.Node, e *footfallv1.Event) (confirmed bool) {
+// publishWithRetries publishes a batch through any nodes, with up to four attempts.
+func (l *load) publishWithRetries(ctx context.Context, rng *rand.Rand, events ...*footfallv1.Event) (confirmed bool) {
+	for attempts := 1 + rng.IntN(4); attempts > 0 && ctx.Err() == nil; attempts-- {
+		if l.publish(ctx, l.anyNode(rng), events) {
+			return true
+		}
+		backOff(ctx, rng)
+	}
+	return false
+}
+
+func (l *load) publish(ctx context.Context, n *local.Node, events []*footfallv1.Event) (confirmed bool) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	answer, err := n.Publish(ctx, &footfallv1.EventBatch{Events: []*footfallv1.Event{e}})
+	answer, err := n.Publish(ctx, &footfallv1.EventBatch{Events: events})
 	switch {
 	case err != nil:
 		l.unpublished.Add(1)
 		return false
-	case answer.GetAccepted() != 1:
+	case int(answer.GetAccepted()) != len(events):
 		l.fail("a valid event was rejected: %v", answer)
 	}
 	l.published.Add(1)
@@ -325,7 +347,8 @@ func (l *load) publishToBroker(sharded bool) func(context.Context, int, *rand.Ra
 			backOff(ctx, rng)
 			return
 		}
-		l.confirm(s, e)
+		l.history.confirm(s.customer, e.change)
+		l.count(s)
 		l.published.Add(1)
 		if s.awaits != "" && rng.IntN(3) == 0 {
 			l.get(ctx, client, l.anyNode(rng), &footfallv1.GetCustomerRequest{CustomerId: s.customer, WaitFor: s.awaits}, e.change.adds)

@@ -12,6 +12,7 @@ func TestModel(t *testing.T) {
 	order := func(i int) change { return change{adds: 1 << i} }
 	correction := func(i int) change { return change{adds: 1 << (perCustomer + i)} }
 	void := func(orders set) change { return change{withdraws: orders} }
+	hide := func(c change) change { return change{hides: c.adds} }
 	type writes map[change]*write
 	const corrected = 1 << perCustomer
 	for _, tt := range []struct {
@@ -36,6 +37,10 @@ func TestModel(t *testing.T) {
 		{"one of two orders is withdrawn alone", writes{order(0): {called: 1}, order(1): {called: 1}, void(0b11): {called: 1}}, []read{{called: 3, returned: 4, orders: 0b11}, {called: 5, returned: 6, orders: 0b10}}, porcupine.Illegal},
 		{"a withdrawn order comes back", writes{order(0): {called: 1}, void(0b1): {called: 1}}, []read{{called: 3, returned: 4, orders: 0b1}, {called: 5, returned: 6}, {called: 7, returned: 8, orders: 0b1}}, porcupine.Illegal},
 		{"an order is withdrawn before the void is sent", writes{order(0): {called: 1}, void(0b1): {called: 7}}, []read{{called: 3, returned: 4, orders: 0b1}, {called: 5, returned: 6}}, porcupine.Illegal},
+		{"a retract brings the order back", writes{order(0): {called: 1}, correction(0): {called: 1}, hide(correction(0)): {called: 1}}, []read{{called: 3, returned: 4, orders: corrected}, {called: 5, returned: 6, orders: 0b1}}, porcupine.Ok},
+		{"a retracted restatement comes back", writes{order(0): {called: 1}, correction(0): {called: 1}, hide(correction(0)): {called: 1}}, []read{{called: 3, returned: 4, orders: corrected}, {called: 5, returned: 6, orders: 0b1}, {called: 7, returned: 8, orders: corrected}}, porcupine.Illegal},
+		{"a restatement ends a void", writes{order(0): {called: 1}, hide(order(0)): {called: 1}, correction(0): {called: 1}}, []read{{called: 3, returned: 4, orders: 0b1}, {called: 5, returned: 6}, {called: 7, returned: 8, orders: corrected}}, porcupine.Ok},
+		{"the void comes back after a restatement", writes{order(0): {called: 1}, hide(order(0)): {called: 1}, correction(0): {called: 1}}, []read{{called: 3, returned: 4, orders: 0b1}, {called: 5, returned: 6, orders: corrected}, {called: 7, returned: 8}}, porcupine.Illegal},
 		{"a void that no answer shows", writes{order(0): {called: 1}, void(0b1): {called: 1}}, []read{{called: 3, returned: 4, orders: 0b1}}, porcupine.Ok},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -29,7 +29,7 @@ type receiver struct {
 // received is a line of the receiver's file.
 type received struct {
 	ID, Audience, Change string
-	CustomerID           string `json:"customer_id"`
+	CustomerID           string `json:"record_id"` // it stays when the visible ID changes
 }
 
 const (

@@ -32,6 +32,8 @@ func (c change) String() string {
 	switch first := bits.TrailingZeros64(uint64(c.adds | c.withdraws)); {
 	case c.withdraws != 0:
 		return fmt.Sprintf("withdrawal of %b", c.withdraws)
+	case c.hides != 0:
+		return fmt.Sprintf("end of %s", change{adds: c.hides})
 	case first >= perCustomer:
 		return fmt.Sprintf("correction %d", first-perCustomer)
 	default:
