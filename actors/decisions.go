@@ -344,21 +344,20 @@ func (d *decisions) segments(model uint16) map[int]string {
 func (d *decisions) addTransitions(slot uint32, id string, changes []audiences.Change, cause audiences.Cause, renewed bool) {
 	s := d.shard
 	now, asOf := timestamppb.New(s.host.cfg.Now()), timestamppb.New(time.UnixMilli(d.facts.At))
-	identified := ""
-	if rec := s.residents.At(slot).Record(); rec.Known() {
-		identified = rec.KnownAs()
-	}
+	c := s.residents.At(slot)
+	visible := cmp.Or(c.Record().KnownAs(), id)
 	erasure := s.fold.ErasureMark(id)
 	for _, change := range changes {
 		d.lastDecided++
 		a := change.Audience
 		t := &footfallv1.Transition{
-			Id: rand.Text(), Audience: a.Name, CustomerId: id, IdentifiedAs: identified, Change: audiences.Left, Cause: cause.String(),
+			Id: rand.Text(), Audience: a.Name, RecordId: id, Change: audiences.Left, Cause: cause.String(),
 			Time: now, AsOf: asOf, Shard: uint32(s.id), Offset: int64(s.fold.Next) - 1, Sequence: d.lastDecided, Routing: change.Routing,
 		}
 		if change.Entered {
 			t.Change = audiences.Entered
 		}
+		c.Memberships().SetCustomerID(t, visible)
 		switch {
 		case t.GetRouting().GetPurpose() != "":
 			if cause != audiences.Import || !change.Entered { // imported consents must not mail everybody
@@ -687,8 +686,8 @@ func (d *decisions) applyStored() {
 				s.fail(&messages.CorruptError{What: "stored transition", Reason: err.Error()})
 				return
 			}
-			if _, ok := s.residents.Find(transitions[i].GetCustomerId()); !ok && !s.residents.Complete && !t.loaded {
-				s.loader.want(transitions[i].GetCustomerId(), nil)
+			if _, ok := s.residents.Find(transitions[i].GetRecordId()); !ok && !s.residents.Complete && !t.loaded {
+				s.loader.want(transitions[i].GetRecordId(), nil)
 				missing = true
 			}
 		}
@@ -708,9 +707,9 @@ func (d *decisions) applyStored() {
 
 func (d *decisions) applyStoredTransition(t *footfallv1.Transition) {
 	r := d.shard.residents
-	slot, ok := r.Find(t.GetCustomerId())
+	slot, ok := r.Find(t.GetRecordId())
 	if !ok { // the customer is in the log, but not yet in the checkpoint
-		slot = r.Add(strings.Clone(t.GetCustomerId()), fold.Value{})
+		slot = r.Add(strings.Clone(t.GetRecordId()), fold.Value{})
 	}
 	d.apply(slot, t)
 	d.markChanged(slot, r.At(slot), audiences.Time)

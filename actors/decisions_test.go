@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,11 +89,11 @@ func (n *testNode) closeStore() {
 }
 
 // committed returns all transitions of all shards, and checks what every reader relies on:
-// sequences without gaps, one ID for each, and customers who alternately enter and leave. The
-// result is also the membership that follows from them.
+// sequences without gaps, one ID for each, and customers who alternately enter and leave, under
+// one ID. The result is also the membership that follows from them, by record ID.
 func (n *testNode) committed() (all []*footfallv1.Transition, members map[string][]string) {
 	n.t.Helper()
-	ids := map[string]bool{}
+	ids, enteredAs := map[string]bool{}, map[[2]string]string{}
 	members = map[string][]string{}
 	for shard := range n.cfg.Shards {
 		_, epoch, err := n.durable.Owner(n.t.Context(), shard)
@@ -105,7 +106,12 @@ func (n *testNode) committed() (all []*footfallv1.Transition, members map[string
 			require.EqualValues(n.t, i+1, tr.GetSequence())
 			require.False(n.t, ids[tr.GetId()], "ID %s comes twice", tr.GetId())
 			ids[tr.GetId()] = true
-			in := members[tr.GetCustomerId()]
+			membership := [2]string{tr.GetRecordId(), tr.GetAudience()}
+			if tr.GetChange() == audiences.Left {
+				require.Equal(n.t, enteredAs[membership], tr.GetCustomerId(), "%v", &tr)
+			}
+			enteredAs[membership] = tr.GetCustomerId()
+			in := members[tr.GetRecordId()]
 			at := slices.Index(in, tr.GetAudience())
 			require.Equal(n.t, tr.GetChange() == audiences.Entered, at < 0, "%v", &tr)
 			if at < 0 {
@@ -113,7 +119,7 @@ func (n *testNode) committed() (all []*footfallv1.Transition, members map[string
 			} else {
 				in = slices.Delete(in, at, at+1)
 			}
-			members[tr.GetCustomerId()] = in
+			members[tr.GetRecordId()] = in
 			all = append(all, &tr)
 		}
 	}
@@ -133,6 +139,7 @@ func (n *testNode) checkMembers(customers []string, should func(a *Answer) []str
 		if _, unknown := errors.AsType[*NotFoundError](err); !unknown {
 			require.NoError(n.t, err)
 			for _, m := range a.Audiences {
+				require.Equal(n.t, cmp.Or(a.Record.KnownAs(), id), cmp.Or(m.CustomerID, id), "the ID that has entered")
 				have = append(have, m.Name)
 				sizes[m.Name]++
 			}
@@ -266,8 +273,11 @@ func TestCauses(t *testing.T) {
 			var got []string
 			for _, tr := range all[seen:] {
 				who := tr.GetCustomerId()
-				if as := tr.GetIdentifiedAs(); as != "" && as != who {
-					who += " (" + as + ")"
+				if tr.GetRecordId() != who {
+					who += " in " + tr.GetRecordId()
+				}
+				if previous := tr.GetPreviousCustomerId(); previous != "" {
+					who += ", before " + previous + ","
 				}
 				got = append(got, fmt.Sprint(who, " ", tr.GetChange(), " ", tr.GetAudience(), ": ", tr.GetCause()))
 			}
@@ -293,10 +303,10 @@ func TestCauses(t *testing.T) {
 		n.publish(identify("guest:x", "3", "carl", day1, false))
 		expect("carl entered big: merge")
 		n.publish(identify("carl", "4", "anna", day1, true))
-		expect("carl left big: merge")
+		expect("carl left big: merge", "anna left big: merge", "carl in anna, before anna, entered big: merge") // of two at one time, carl is the last
 
 		n.publish(erase("anna", "5", day1.Add(time.Hour)), purchase("anna", "6", day1.Add(2*time.Hour), "50.00"))
-		expect("anna left big: erase", "anna entered big: event")
+		expect("carl in anna left big: erase", "anna entered big: event")
 
 		n.host.SetAudiences(rules(t, "big", "spend > 3.0", "loyal", "purchases >= 1"))
 		expect("ben entered big: rule", "anna entered loyal: rule", "ben entered loyal: rule")
@@ -311,7 +321,17 @@ func TestCauses(t *testing.T) {
 		n.publish(identify("mia", "1", "nora", day1, true))
 		expect()
 		n.publish(purchase("nora", "2", day1, "5.00"))
-		expect("mia (nora) entered loyal: event")
+		expect("nora in mia entered loyal: event")
+
+		// An exit has the ID of its entry, also after a crash and when the record is gone.
+		n.crash()
+		n.start()
+		n.publish(identify("nora", "3", "olga", day1.Add(time.Hour), true))
+		expect("nora in mia left loyal: merge", "olga in mia, before nora, entered loyal: merge")
+		n.publish(identify("olga", "4", "lea", day1, true)) // not the last identify
+		expect("olga in mia left loyal: merge", "olga in lea entered loyal: merge")
+		n.publish(erase("mia", "5", day1.Add(2*time.Hour)))
+		expect("olga in lea left loyal: erase")
 	})
 }
 

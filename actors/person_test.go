@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/behavior"
 	"footfall/deploy/local"
 	"footfall/messages/footfallv1"
 )
@@ -303,6 +305,69 @@ func TestGuestOfWalkIn(t *testing.T) {
 		n.publish(append(early, events...)...)
 		n.settle()
 		require.EqualValues(t, orders+30+40, n.askPerson("walk-in").Record.Lifetime().Purchases)
+		n.verify()
+	})
+}
+
+// TestRefusedLink identifies a customer as an ID that the other shard refuses. The customer stays as
+// it was, and can still be identified as somebody else.
+func TestRefusedLink(t *testing.T) {
+	var crowd []*footfallv1.Event
+	for i := range behavior.SharedOrders + 1 {
+		crowd = append(crowd, purchase("zoe", fmt.Sprint(i), day1, "1.00"))
+	}
+	for name, before := range map[string][]*footfallv1.Event{"erased": {erase("zoe", "e", day1.Add(2*time.Hour))}, "shared": crowd} {
+		for _, merge := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				n := newTestNode(t, nil)
+				n.start()
+				defer n.stop()
+				n.publish(append(before, purchase("anna", "o", day1, "2.00"))...)
+				n.settle()
+				was := slices.Clone(n.askPerson("anna").Record)
+				n.publish(identify("anna", "i1", "zoe", day1.Add(time.Hour), merge))
+				n.settle()
+				require.Equal(t, was, n.askPerson("anna").Record, name)
+				n.publish(identify("anna", "i2", "ben", day1, false))
+				n.settle()
+				require.Equal(t, "ben", n.askPerson("anna").Record.KnownAs(), name)
+				n.verify()
+			})
+		}
+	}
+}
+
+// TestAliasOfSharedID merges an ID with another customer after its own has become a shared ID.
+func TestAliasOfSharedID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newTestNode(t, nil)
+		n.start()
+		defer n.stop()
+		n.publish(identify("zoe", "i1", "till", day1, true), purchase("yves", "o", day1, "2.00"))
+		n.settle()
+		for i := range behavior.SharedOrders + 1 {
+			n.publish(purchase("till", fmt.Sprint(i), day1, "1.00"))
+		}
+		n.publish(identify("zoe", "i2", "yves", day1, true))
+		n.settle()
+		require.Equal(t, "yves", n.askPerson("yves").CustomerID)
+	})
+}
+
+// TestSecondUserWasErased has a late log-in of an erased customer on a shared device. The guest
+// does not redirect to the erased ID afterwards.
+func TestSecondUserWasErased(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newTestNode(t, nil)
+		n.start()
+		defer n.stop()
+		n.publish(identify("guest:x", "i1", "anna", day1, false), erase("zoe", "e", day1.Add(2*time.Hour)))
+		n.settle()
+		n.publish(identify("guest:x", "i2", "zoe", day1.Add(time.Hour), false))
+		n.settle()
+		n.publish(purchase("guest:x", "o", day1.Add(3*time.Hour), "2.00"))
+		n.settle()
+		require.Equal(t, "guest:x", n.askPerson("guest:x").CustomerID)
 		n.verify()
 	})
 }

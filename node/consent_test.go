@@ -43,6 +43,8 @@ type mailerCall struct {
 	Data              struct {
 		ID, Change, Cause string
 		CustomerID        string `json:"customer_id"`
+		RecordID          string `json:"record_id"`
+		PreviousID        string `json:"previous_customer_id"`
 	}
 }
 
@@ -356,6 +358,28 @@ func TestConsentOfDestination(t *testing.T) {
 	_, err = footfallv1.NewAdminServiceClient(s.conn).Tick(t.Context(), &footfallv1.TickRequest{Date: monday.Format(time.DateOnly)})
 	require.NoError(t, err)
 	s.expect("gus left consent")
+}
+
+// Destinations know a member by the visible ID, while consent and erasure follow the record.
+func TestVisibleIDOfDestination(t *testing.T) {
+	s := &shop{t: t, mailer: newMailer(t)}
+	n := s.start(t.TempDir(), s.destination("mail", "purpose: email")+s.destination("trigger", "changes: [entered]"))
+	s.publish(consent("ann", true), enter("ann"))
+	calls := s.expect("ann entered event")
+	s.publish(merge("ann", "zoe"))
+	calls = append(calls, s.expect("ann left merge", "zoe entered merge")...)
+	s.publish(consent("ann", false))
+	calls = append(calls, s.expect("zoe left consent")...)
+	s.publish(consent("zoe", true))
+	calls = append(calls, s.expect("zoe entered consent")...)
+	_, err := n.EraseCustomer(t.Context(), &footfallv1.EraseCustomerRequest{CustomerId: "zoe"})
+	require.NoError(t, err)
+	for _, c := range append(calls, s.expect("zoe left erase")...) {
+		require.Equal(t, "ann", c.Data.RecordID)
+		renamed := c.Data.Change == "entered" && c.Data.Cause == "merge"
+		require.Equal(t, renamed, c.Data.PreviousID == "ann", c.body)
+		require.False(t, renamed && c.destination == "trigger", "a destination without exits got %s", c.body)
+	}
 }
 
 // testBrokerDestination checks that consent and erasure also apply to a destination on RabbitMQ.

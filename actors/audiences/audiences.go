@@ -350,6 +350,7 @@ func (s *Set) Decide(st State, f *expression.Facts, cal *behavior.Calendar, into
 		into, next = a.decide(st.find(a.Key), f, cal, into)
 		due = earliest(due, next)
 	}
+	into = s.decideRenames(st, f, into, first)
 	if len(s.purposes) > 0 {
 		var expires int64
 		into, expires = s.decideConsent(st, f, into, first)

@@ -18,8 +18,8 @@ import (
 //
 // The bytes are canonical: they depend on the memberships and past entries only. Each entry has the
 // key of its audience, the cause (0 for a past entry), the length of the rest, the time of the
-// entry and, for a membership, the offset, the sequence of the entry, the purposes without consent
-// and the values. Entries are in order of key.
+// entry and, for a membership, the offset, the sequence of the entry, the customer ID, the purposes
+// without consent and the values. Entries are in order of key.
 type State []byte
 
 const (
@@ -43,6 +43,8 @@ type Member struct {
 	Cause  Cause
 	// Entry is the sequence of the transition that began the membership.
 	Entry uint64
+	// CustomerID is the ID under which the member entered; "" for the ID of the record.
+	CustomerID string
 	// WithoutConsent are the tracked purposes to which the member does not consent, sorted.
 	WithoutConsent []string
 	// Values are in order of name.
@@ -69,11 +71,15 @@ func (e *entry) decode() (m Member, values []byte) {
 		b = b[max(n, 0):]
 		return v
 	}
-	m = Member{Key: e.key, Since: e.since, Cause: e.cause, Offset: number(), Entry: number()}
-	for range min(number(), uint64(len(e.rest))) {
+	text := func() (s string) {
 		size := number()
 		size = min(size, uint64(len(b)))
-		m.WithoutConsent, b = append(m.WithoutConsent, string(b[:size])), b[size:]
+		s, b = string(b[:size]), b[size:]
+		return s
+	}
+	m = Member{Key: e.key, Since: e.since, Cause: e.cause, Offset: number(), Entry: number(), CustomerID: text()}
+	for range min(number(), uint64(len(e.rest))) {
+		m.WithoutConsent = append(m.WithoutConsent, text())
 	}
 	return m, b
 }
@@ -81,7 +87,7 @@ func (e *entry) decode() (m Member, values []byte) {
 // appendHeader appends the fields that precede the values of a membership.
 func (m *Member) appendHeader(b []byte) []byte {
 	b = binary.AppendUvarint(binary.AppendUvarint(b, m.Offset), m.Entry)
-	b = binary.AppendUvarint(b, uint64(len(m.WithoutConsent)))
+	b = binary.AppendUvarint(appendText(b, m.CustomerID), uint64(len(m.WithoutConsent)))
 	for _, purpose := range m.WithoutConsent {
 		b = appendText(b, purpose)
 	}
@@ -215,6 +221,9 @@ func appendMember(b []byte, key uint32, since int64, t *footfallv1.Transition) [
 	})
 	cause := Cause(max(slices.Index(causes[:], t.GetCause()), int(Time)))
 	m := Member{Offset: uint64(t.GetOffset()), Entry: t.GetSequence(), WithoutConsent: t.GetRouting().GetWithoutConsent()}
+	if t.GetCustomerId() != t.GetRecordId() {
+		m.CustomerID = t.GetCustomerId()
+	}
 	return appendEntry(b, key, cause, since, appendValues(m.appendHeader(nil), values))
 }
 

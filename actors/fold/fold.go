@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -35,6 +36,9 @@ type Fold struct {
 	Next   uint64 // offset of the next record
 	Sum    uint32 // checksum of the previous record
 	Newest int64  // time of the newest event, in Unix milliseconds
+	// AfterErase is the offset after the last record that has erased an ID. Checkpoints do not
+	// store it.
+	AfterErase uint64
 
 	shard     int
 	validator messages.Validator
@@ -49,6 +53,9 @@ type Fold struct {
 	sent, received relaySequences
 	// parts are the relays of merged histories whose last part has not arrived.
 	parts []*footfallv1.Relay
+	// pendingLinks has the IDs whose first identify event waits for the other shard, each with the ID
+	// that it names. They count as known customers meanwhile.
+	pendingLinks map[string]string
 
 	// The event that is being folded: its position, its bytes, the type of its record, and its
 	// index in the prefetch window.
@@ -140,6 +147,8 @@ func New(shard int, cfg Config, cal *behavior.Calendar) *Fold {
 		producers: newProducers(),
 		sent:      relaySequences{},
 		received:  relaySequences{},
+
+		pendingLinks: map[string]string{},
 	}
 }
 
@@ -534,6 +543,7 @@ func (f *Fold) Save(m *footfallv1.CheckpointMeta) {
 	m.Relayed, m.Received = f.sent.list(), f.received.list()
 	m.Events, m.Repeated, m.Rejected, m.Parts = f.Events, f.Repeated, f.Rejected, slices.Clone(f.parts)
 	m.Corrected, m.Held, m.Forgotten = f.Corrected, f.Held, f.Erased
+	m.PendingLinks = maps.Clone(f.pendingLinks)
 }
 
 // Restore restores the state that Save has stored.
@@ -569,5 +579,7 @@ func (f *Fold) Restore(m *footfallv1.CheckpointMeta) error {
 	}
 	f.Events, f.Repeated, f.Rejected, f.parts = m.GetEvents(), m.GetRepeated(), m.GetRejected(), slices.Clone(m.GetParts())
 	f.Corrected, f.Held, f.Erased = m.GetCorrected(), m.GetHeld(), m.GetForgotten()
+	clear(f.pendingLinks)
+	maps.Copy(f.pendingLinks, m.GetPendingLinks())
 	return nil
 }

@@ -83,7 +83,7 @@ func (f *Fold) identify(id string, to Customers) {
 	case primary != "": // the primary's shard knows whether the other ID belongs to the same person
 		f.result.Outcome = behavior.Redirected
 		f.sendRelay(primary, &footfallv1.Relay{From: id}, to)
-	case !guest && !merge && rec.Known() && !isSamePerson(id, rec, as):
+	case !guest && !merge && f.isKnownAsAnother(id, rec, as):
 		f.refuse("identify.known_as", fmt.Sprintf("%q is a known customer: only a publisher with the role merge can merge it with %q", id, as))
 	case rec.Shared():
 		f.refuseShared(id, as)
@@ -98,24 +98,33 @@ func isSamePerson(id string, rec behavior.Record, other string) bool {
 	return other == id || rec.KnownAs() == other || slices.Contains(rec.Aliases(), other)
 }
 
+// isKnownAsAnother reports whether a customer is known, or about to be, and as is none of its IDs.
+func (f *Fold) isKnownAsAnother(id string, rec behavior.Record, as string) bool {
+	pending, waits := f.pendingLinks[id]
+	return (rec.Known() || waits) && pending != as && !isSamePerson(id, rec, as)
+}
+
 // link merges a customer of this shard with another ID. The ID that sorts first becomes the
-// primary.
+// primary. It applies the identify event only when it has the other ID's history, because the other
+// shard may refuse.
 func (f *Fold) link(id, other string, to Customers) {
 	rec := to.Record(id)
 	switch primary := rec.Redirect(); {
-	case id == other, primary == other:
-		f.result.Outcome = behavior.Repeated
 	case primary != "":
 		f.result.Outcome = behavior.Redirected
 		f.sendRelay(primary, &footfallv1.Relay{From: other, Link: true}, to)
-	case slices.Contains(rec.Aliases(), other):
+	case id == other, slices.Contains(rec.Aliases(), other):
 		f.result.Outcome = to.Apply(id, &f.event, f.place) // the name of the last identify
-	case sortsFirst(id, other):
-		f.result.Outcome = to.Apply(id, &f.event, f.place)
-		f.sendRelay(other, &footfallv1.Relay{From: id, Link: true}, to)
 	case rec.Shared():
 		f.refuseShared(id, other)
+	case sortsFirst(id, other):
+		if _, waits := f.pendingLinks[id]; !waits && f.relay == nil && !rec.Known() {
+			f.pendingLinks[strings.Clone(id)] = other
+		}
+		f.result.Outcome = behavior.Redirected
+		f.sendRelay(other, &footfallv1.Relay{From: id, Link: true}, to)
 	default:
+		delete(f.pendingLinks, id)
 		var pages [][]byte
 		from := to.Pages(id)
 		for n := range rec.OrderPages {
@@ -205,6 +214,9 @@ func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 	defer func() { f.relay = nil }()
 	f.place = NotPrefetched
 	id, event := r.GetCustomerId(), r.GetEvent().GetEventId()
+	if answer := r.GetLink() || r.GetLinkRefused() || r.MergeState != nil; answer && f.pendingLinks[id] == f.event.Name {
+		delete(f.pendingLinks, id)
+	}
 	switch {
 	case len(r.GetErased()) > 0:
 		f.result = Result{Outcome: behavior.Applied}
@@ -218,6 +230,14 @@ func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 		} else {
 			f.link(id, r.GetFrom(), to)
 		}
+		if result := f.result; result.Outcome == behavior.Refused {
+			f.sendRelay(r.GetFrom(), &footfallv1.Relay{From: id, LinkRefused: true}, to)
+			f.result = result // the publisher gets this result, not the relay's
+		}
+	case r.GetLinkRefused():
+		f.result = Result{Outcome: behavior.Repeated}
+		f.Outcomes.add(f.at, &f.result) // the other shard has reported the event
+		return nil
 	case r.MergeState != nil:
 		f.result = Result{}
 		if err := f.mergeState(id, r, to); err != nil {
@@ -230,7 +250,10 @@ func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 		return nil
 	default:
 		rec := to.Record(id)
-		_, erased := f.tombstones.erasedUntil(id, f.event.Time)
+		until, erased := f.tombstones.erasedUntil(id, f.event.Time)
+		if from := r.GetFrom(); erased && f.event.Kind == behavior.Identify && f.event.Name == id && rec.Redirect() == "" && !isSamePerson(id, rec, from) {
+			f.eraseAliases([]string{from}, id, until, to) // the guest of a shared device redirects here already
+		}
 		own := f.event.Kind == behavior.Identify && !erased && rec.Redirect() == ""
 		if !own || isSamePerson(id, rec, f.event.Name) {
 			if own {
@@ -318,7 +341,9 @@ func (f *Fold) eraseAliases(aliases []string, id string, until int64, to Custome
 func (f *Fold) eraseID(id string, until int64, to Customers) {
 	to.Update(id, f.Env(to.Pages(id)).Clear)
 	f.tombstones.add(id, until, f.event.ID)
+	f.AfterErase = f.at.Offset + 1
 	f.early.remove(id)
+	delete(f.pendingLinks, id)
 	to.DropDeadLetters(id)
 	if f.Observer != nil {
 		f.Observer.Remove(id)

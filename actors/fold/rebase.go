@@ -1,6 +1,7 @@
 package fold
 
 import (
+	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -76,6 +77,7 @@ func SplitMeta(m *footfallv1.CheckpointMeta, shard, shards int, customers uint64
 		return messages.ShardOf(id, shards) != shard
 	})
 	out.Parts = slices.DeleteFunc(out.GetParts(), func(r *footfallv1.Relay) bool { return messages.ShardOf(r.GetCustomerId(), shards) != shard })
+	maps.DeleteFunc(out.GetPendingLinks(), func(id, _ string) bool { return messages.ShardOf(id, shards) != shard })
 	if !lower {
 		out.Events, out.Repeated, out.Rejected, out.Corrected, out.Held, out.Forgotten = 0, 0, 0, 0, 0, 0
 		out.Relayed, out.Pending = nil, nil

@@ -72,6 +72,7 @@ func (v *Verification) compareMeta(re *replay, meta *footfallv1.CheckpointMeta) 
 		{"repeated", meta.GetRepeated(), want.GetRepeated()},
 		{"rejected", meta.GetRejected(), want.GetRejected()},
 		{"parts of merged histories", len(meta.GetParts()), len(want.GetParts())},
+		{"pending links", len(meta.GetPendingLinks()), len(want.GetPendingLinks())},
 		{"customers", meta.GetCustomers(), re.CountCustomers()},
 		{"newest event", meta.GetNewestEvent(), want.GetNewestEvent()},
 		{"waiting events", len(meta.GetEarly()), len(want.GetEarly())},

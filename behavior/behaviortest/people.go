@@ -64,7 +64,7 @@ func (p *People) Apply(ev *footfallv1.Event) (refused bool) {
 	}
 	if as := ev.GetIdentify().GetKnownAs(); as != "" {
 		if until, ok := p.forgotten[as]; ok && millis(ev) <= until && !p.model(who).shared {
-			p.Unclear = true
+			p.Unclear = p.Unclear || !p.asks(ev.CustomerId, as)
 			return true
 		}
 	}
@@ -91,6 +91,12 @@ func (p *People) main(who *person) (main string) {
 		}
 	}
 	return main
+}
+
+// asks reports whether a person keeps its history when it is identified as another ID, so that the
+// other ID can refuse.
+func (p *People) asks(id, as string) bool {
+	return !strings.HasPrefix(id, guestPrefix) && p.main(p.person(id)) < as
 }
 
 // erase forgets the events of all IDs of a person, and that they are one person.
@@ -122,7 +128,7 @@ func (p *People) identify(ev *footfallv1.Event) bool {
 		p.of[id], p.since[id] = to, millis(ev)
 	case !guest && !merge && (first != "" || p.known[id]):
 		return false
-	case p.model(from).shared:
+	case p.model(from).shared, p.asks(id, as) && p.model(to).shared:
 		return false
 	default:
 		p.Unclear = p.Unclear || !guest && p.model(to).shared // it depends on which ID sorts first

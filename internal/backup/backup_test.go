@@ -154,7 +154,7 @@ func addTransitions(t *testing.T, s *storage.Storage, shards, customers int) {
 			continue
 		}
 		next[shard]++
-		row, err := (&footfallv1.Transition{Id: fmt.Sprint(i), CustomerId: id, Sequence: next[shard]}).MarshalVT()
+		row, err := (&footfallv1.Transition{Id: fmt.Sprint(i), RecordId: id, Sequence: next[shard]}).MarshalVT()
 		require.NoError(t, err)
 		delivery, err := (&footfallv1.Delivery{Through: next[shard], Waiting: []uint64{next[shard]}, Delivered: next[shard] - 1}).MarshalVT()
 		require.NoError(t, err)
@@ -184,7 +184,7 @@ func requireTransitions(t *testing.T, s *storage.Storage, shards int, restored b
 		for _, row := range rows {
 			var m footfallv1.Transition
 			require.NoError(t, m.UnmarshalVT(row.Body))
-			require.Equal(t, shard, messages.ShardOf(m.GetCustomerId(), shards))
+			require.Equal(t, shard, messages.ShardOf(m.GetRecordId(), shards))
 			require.False(t, seen[m.GetId()])
 			seen[m.GetId()], last = true, row.Seq
 		}

@@ -278,7 +278,7 @@ func (h *transitionsOfHalf) transitions(rows []messages.TransitionRow) (kept []m
 		if err := t.UnmarshalVT(row.Body); err != nil {
 			return nil, &messages.CorruptError{What: fmt.Sprintf("transition %d", row.Seq), Reason: err.Error()}
 		}
-		if messages.ShardOf(t.GetCustomerId(), h.shards) == h.shard {
+		if messages.ShardOf(t.GetRecordId(), h.shards) == h.shard {
 			kept = append(kept, row)
 			h.kept[row.Seq], h.last = true, max(h.last, row.Seq)
 		}

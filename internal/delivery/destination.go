@@ -194,6 +194,9 @@ func (d *Destination) selects(t *footfallv1.Transition, start uint64) bool {
 	if len(d.Audiences) > 0 && !slices.Contains(d.Audiences, t.GetAudience()) || !d.selectsChange(t.GetChange()) {
 		return false
 	}
+	if t.GetPreviousCustomerId() != "" && !d.selectsChange(audiences.Left) {
+		return false // the destination keeps no list, and the member has not entered anew
+	}
 	r := t.GetRouting()
 	if r.GetPurpose() == "" {
 		return slices.Contains(d.Causes, t.GetCause())

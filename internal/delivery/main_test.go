@@ -98,7 +98,7 @@ func encode(t *footfallv1.Transition) ([]byte, error) {
 // transition returns the nth transition of a customer.
 func transition(customer string, n int) *footfallv1.Transition {
 	return &footfallv1.Transition{
-		Id: fmt.Sprintf("%s-%04d", customer, n), CustomerId: customer, Audience: "about_to_leave", Change: "entered", Cause: "event", Time: timestamppb.Now(),
+		Id: fmt.Sprintf("%s-%04d", customer, n), CustomerId: customer, RecordId: customer, Audience: "about_to_leave", Change: "entered", Cause: "event", Time: timestamppb.Now(),
 	}
 }
 

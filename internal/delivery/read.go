@@ -155,7 +155,7 @@ func (s *Service) Failed(ctx context.Context, name string, limit int) (calls []*
 	more = len(all) > limit
 	for _, r := range all[:min(limit, len(all))] {
 		call := &footfallv1.FailedCall{
-			Transition: &footfallv1.Transition{Id: r.GetId(), CustomerId: r.GetCustomerId(), Shard: uint32(r.log.shard), Sequence: r.GetSequence()},
+			Transition: &footfallv1.Transition{Id: r.GetId(), CustomerId: r.GetRecordId(), RecordId: r.GetRecordId(), Shard: uint32(r.log.shard), Sequence: r.GetSequence()},
 			Reason:     r.GetReason(), Attempts: r.GetAttempts(), Time: timestamppb.New(time.UnixMilli(r.GetTimeMs())),
 		}
 		found, err := r.log.read(ctx, r.GetSequence()-1, 1)

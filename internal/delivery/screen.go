@@ -57,7 +57,7 @@ func findErased(customers Customers, shard int, all ...*footfallv1.Transition) (
 	}
 	ids := make([]string, len(all))
 	for i, t := range all {
-		ids[i] = t.GetCustomerId()
+		ids[i] = t.GetRecordId()
 	}
 	marks, err := customers.Erasures(shard, ids)
 	if err != nil {
@@ -71,11 +71,11 @@ func findErased(customers Customers, shard int, all ...*footfallv1.Transition) (
 }
 
 // publicForm returns a stored transition as it may leave the node. For an erased customer it keeps
-// only the ID that the receiver has to forget.
+// only the IDs that the receiver has to forget.
 func publicForm(t *footfallv1.Transition, isErased bool) *footfallv1.Transition {
 	if isErased {
 		return &footfallv1.Transition{
-			Id: t.GetId(), Audience: t.GetAudience(), CustomerId: t.GetCustomerId(), Change: t.GetChange(),
+			Id: t.GetId(), Audience: t.GetAudience(), CustomerId: t.GetCustomerId(), RecordId: t.GetRecordId(), Change: t.GetChange(),
 			Cause: audiences.Erase.String(), Time: t.GetTime(), AsOf: t.GetAsOf(), Shard: t.GetShard(),
 			Offset: t.GetOffset(), Sequence: t.GetSequence(), Missed: t.GetMissed(),
 		}
@@ -123,7 +123,7 @@ func (w *worker) screen(ctx context.Context, t *footfallv1.Transition) (*footfal
 
 // checkConsent returns nil if the customer of an entry consents to the destination's purpose now.
 func (w *worker) checkConsent(ctx context.Context, t *footfallv1.Transition) error {
-	a, err := w.d.customers.Ask(ctx, t.GetCustomerId())
+	a, err := w.d.customers.Ask(ctx, t.GetRecordId())
 	if _, unknown := errors.AsType[*actors.NotFoundError](err); unknown {
 		return noConsent
 	}

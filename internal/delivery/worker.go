@@ -44,7 +44,7 @@ type worker struct {
 	mu       sync.Mutex
 	position *footfallv1.Delivery // Waiting is empty: see pending
 	// pending has the undelivered transitions by sequence; a value is nil until it is read.
-	// customers has them in order for each customer.
+	// customers has them in order, by record ID.
 	pending   map[uint64]*footfallv1.Transition
 	customers map[string][]*footfallv1.Transition
 	// next is the first transition that a paused destination has not read; nil if there is none.
@@ -331,7 +331,7 @@ func (w *worker) enqueue(ctx context.Context, t *footfallv1.Transition, slots ch
 	defer w.mu.Unlock()
 	w.pending[t.GetSequence()] = t
 	w.position.Through, w.written = max(w.position.Through, t.GetSequence()), false
-	id := t.GetCustomerId()
+	id := t.GetRecordId()
 	w.customers[id] = append(w.customers[id], t)
 	if len(w.customers[id]) == 1 {
 		calls.Go(func() { w.serve(ctx, id, slots) })
@@ -370,7 +370,7 @@ func (w *worker) serve(ctx context.Context, customer string, slots chan struct{}
 // named yet. The caller has the lock.
 func (w *worker) missed(customer string) (ids []string) {
 	for _, s := range w.position.GetSetAside() {
-		if s.GetCustomerId() == customer && !s.GetReported() {
+		if s.GetRecordId() == customer && !s.GetReported() {
 			ids = append(ids, s.GetId())
 		}
 	}
@@ -402,7 +402,7 @@ func (w *worker) setAside(t *footfallv1.Transition, attempts uint32, err error) 
 	delete(w.pending, t.GetSequence())
 	w.markMaybeSent(t.GetSequence()) // a retry comes out of order, so it must not suppress an exit
 	w.position.SetAside = append(w.position.SetAside, &footfallv1.SetAside{
-		Sequence: t.GetSequence(), Id: t.GetId(), CustomerId: t.GetCustomerId(), Reason: err.Error(), Attempts: attempts, TimeMs: w.d.gate.now().UnixMilli(),
+		Sequence: t.GetSequence(), Id: t.GetId(), RecordId: t.GetRecordId(), Reason: err.Error(), Attempts: attempts, TimeMs: w.d.gate.now().UnixMilli(),
 	})
 	return true
 }

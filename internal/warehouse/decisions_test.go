@@ -209,6 +209,21 @@ func erasedRows(t *testing.T, c *warehousetest.Cluster, w *warehouse.Warehouse) 
 	return counts
 }
 
+// TestTransitionsView shows the transitions of a record under its visible ID.
+func TestTransitionsView(t *testing.T) {
+	cluster := warehousetest.NewCluster(t, shardCount, time.UTC)
+	cluster.Publish(&footfallv1.Event{
+		EventId: "i", CustomerId: "ann", Time: timestamppb.New(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)),
+		Kind: &footfallv1.Event_Identify{Identify: &footfallv1.Identify{KnownAs: "zoe"}},
+	})
+	cluster.Flush()
+	rows := warehousetest.DuckDB(t, cluster.Warehouse.Location(), "UTC",
+		`CREATE TEMPORARY TABLE two AS SELECT * FROM transitions UNION ALL BY NAME SELECT unnest(['ann', 'bob']) AS customer_id`,
+		`CREATE OR REPLACE TEMPORARY VIEW transitions AS SELECT * FROM two`,
+		`SELECT customer_id FROM valid_transitions ORDER BY 1`)
+	require.Equal(t, warehousetest.Table{{"customer_id"}, {"bob"}, {"zoe"}}, rows[2])
+}
+
 // TestViewsWithoutFiles queries a warehouse on its first day.
 func TestViewsWithoutFiles(t *testing.T) {
 	require.Empty(t, viewRows(t, open(t)))

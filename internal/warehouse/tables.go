@@ -275,21 +275,20 @@ type Distribution struct {
 }
 
 // Transition is a row of the table transitions: a customer has entered or left an audience. The
-// columns are the fields of footfallv1.Transition.
+// columns are the fields of footfallv1.Transition, but customer_id is the ID of the record.
 type Transition struct {
-	ID           string             `parquet:"id"`
-	Audience     string             `parquet:"audience,dict"`
-	CustomerID   string             `parquet:"customer_id,dict"`
-	IdentifiedAs *string            `parquet:"identified_as,optional,dict"`
-	Change       string             `parquet:"change,dict"`
-	Cause        string             `parquet:"cause,dict"`
-	Time         time.Time          `parquet:"time,timestamp(microsecond)"`
-	AsOf         time.Time          `parquet:"as_of,timestamp(microsecond)"`
-	Numbers      map[string]float64 `parquet:"numbers"`
-	Texts        map[string]string  `parquet:"texts"`
-	Shard        int32              `parquet:"shard"`
-	LogOffset    int64              `parquet:"log_offset,delta"`
-	Sequence     int64              `parquet:"sequence,delta"`
+	ID         string             `parquet:"id"`
+	Audience   string             `parquet:"audience,dict"`
+	CustomerID string             `parquet:"customer_id,dict"`
+	Change     string             `parquet:"change,dict"`
+	Cause      string             `parquet:"cause,dict"`
+	Time       time.Time          `parquet:"time,timestamp(microsecond)"`
+	AsOf       time.Time          `parquet:"as_of,timestamp(microsecond)"`
+	Numbers    map[string]float64 `parquet:"numbers"`
+	Texts      map[string]string  `parquet:"texts"`
+	Shard      int32              `parquet:"shard"`
+	LogOffset  int64              `parquet:"log_offset,delta"`
+	Sequence   int64              `parquet:"sequence,delta"`
 }
 
 // Tombstone is a row of the table tombstones: the hashed ID of an erased customer. It lets owners

@@ -45,7 +45,7 @@ func (g *group) readTransitions(ctx context.Context, c *chunk, shard int, epoch 
 
 func transitionRow(t *footfallv1.Transition) Transition {
 	return Transition{
-		ID: t.GetId(), Audience: t.GetAudience(), CustomerID: t.GetCustomerId(), IdentifiedAs: nullIfEmpty(t.GetIdentifiedAs()),
+		ID: t.GetId(), Audience: t.GetAudience(), CustomerID: t.GetRecordId(),
 		Change: t.GetChange(), Cause: t.GetCause(), Time: t.GetTime().AsTime(), AsOf: t.GetAsOf().AsTime(),
 		Numbers: t.GetValues(), Texts: t.GetTexts(),
 		Shard: int32(t.GetShard()), LogOffset: t.GetOffset(), Sequence: int64(t.GetSequence()),

@@ -32,3 +32,9 @@ FROM refunds r
 ANTI JOIN withdrawals w ON w.kind = 'refund' AND w.customer_id = r.customer_id AND w.event_id = r.event_id
   AND w.log_offset * 16777216 + w.log_index > r.log_offset * 16777216 + r.log_index
 LEFT JOIN valid_ids v ON v.record_id = r.customer_id;
+
+-- Every entry into an audience and every exit.
+CREATE OR REPLACE TEMPORARY VIEW valid_transitions AS
+SELECT coalesce(v.visible_id, t.customer_id) AS customer_id, t.id, t.audience, t.change, t.cause, t.time, t.as_of, t.numbers, t.texts, t.shard, t.sequence
+FROM transitions t
+LEFT JOIN valid_ids v ON v.record_id = t.customer_id;

@@ -49,6 +49,8 @@ type CheckpointMeta struct {
 	EpochRead uint64 `protobuf:"varint,13,opt,name=epoch_read,json=epochRead,proto3" json:"epoch_read,omitempty"`
 	// The parts of merged histories whose last part has not arrived.
 	Parts []*Relay `protobuf:"bytes,14,rep,name=parts,proto3" json:"parts,omitempty"`
+	// The IDs whose first identify event waits for the other shard, each with the ID that it names.
+	PendingLinks map[string]string `protobuf:"bytes,35,rep,name=pending_links,json=pendingLinks,proto3" json:"pending_links,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The IDs of the last republished messages (messages.MessageID), 16 bytes each, oldest first.
 	Origins []byte `protobuf:"bytes,15,opt,name=origins,proto3" json:"origins,omitempty"`
 	// The serving model versions, as last reported by the scorer.
@@ -219,6 +221,13 @@ func (x *CheckpointMeta) GetEpochRead() uint64 {
 func (x *CheckpointMeta) GetParts() []*Relay {
 	if x != nil {
 		return x.Parts
+	}
+	return nil
+}
+
+func (x *CheckpointMeta) GetPendingLinks() map[string]string {
+	if x != nil {
+		return x.PendingLinks
 	}
 	return nil
 }
@@ -705,13 +714,13 @@ func (x *DestinationState) GetReplaySinceMs() int64 {
 
 // SetAside is a call that the destination refused.
 type SetAside struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Sequence   uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	Id         string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	CustomerId string                 `protobuf:"bytes,3,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
-	Reason     string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	Attempts   uint32                 `protobuf:"varint,5,opt,name=attempts,proto3" json:"attempts,omitempty"`
-	TimeMs     int64                  `protobuf:"varint,6,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Sequence uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	Id       string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	RecordId string                 `protobuf:"bytes,3,opt,name=record_id,json=recordId,proto3" json:"record_id,omitempty"`
+	Reason   string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	Attempts uint32                 `protobuf:"varint,5,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	TimeMs   int64                  `protobuf:"varint,6,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
 	// Whether a later call has named it in missed.
 	Reported      bool `protobuf:"varint,7,opt,name=reported,proto3" json:"reported,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -762,9 +771,9 @@ func (x *SetAside) GetId() string {
 	return ""
 }
 
-func (x *SetAside) GetCustomerId() string {
+func (x *SetAside) GetRecordId() string {
 	if x != nil {
-		return x.CustomerId
+		return x.RecordId
 	}
 	return ""
 }
@@ -1349,8 +1358,7 @@ var File_footfall_v1_checkpoint_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1cfootfall/v1/checkpoint.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\"\x97\n" +
-	"\n" +
+	"\x1cfootfall/v1/checkpoint.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\"\xac\v\n" +
 	"\x0eCheckpointMeta\x12\x1f\n" +
 	"\vnext_offset\x18\x01 \x01(\x04R\n" +
 	"nextOffset\x12\x10\n" +
@@ -1368,7 +1376,8 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\bsweeping\x18\f \x01(\bR\bsweeping\x12\x1d\n" +
 	"\n" +
 	"epoch_read\x18\r \x01(\x04R\tepochRead\x12(\n" +
-	"\x05parts\x18\x0e \x03(\v2\x12.footfall.v1.RelayR\x05parts\x12\x18\n" +
+	"\x05parts\x18\x0e \x03(\v2\x12.footfall.v1.RelayR\x05parts\x12R\n" +
+	"\rpending_links\x18# \x03(\v2-.footfall.v1.CheckpointMeta.PendingLinksEntryR\fpendingLinks\x12\x18\n" +
 	"\aorigins\x18\x0f \x01(\fR\aorigins\x12/\n" +
 	"\aserving\x18\x10 \x03(\v2\x15.footfall.v1.ModelRefR\aserving\x12(\n" +
 	"\x05rules\x18\x11 \x01(\v2\x12.footfall.v1.RulesR\x05rules\x12-\n" +
@@ -1391,7 +1400,10 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\rcount_members\x18  \x01(\bR\fcountMembers\x12\x12\n" +
 	"\x04gaps\x18! \x03(\x04R\x04gaps\x12%\n" +
 	"\x0egaps_customers\x18\" \x01(\x04R\rgapsCustomers\x12\x1a\n" +
-	"\bpurposes\x18( \x03(\tR\bpurposes\"]\n" +
+	"\bpurposes\x18( \x03(\tR\bpurposes\x1a?\n" +
+	"\x11PendingLinksEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"]\n" +
 	"\x11EvaluatedAudience\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\x06R\x06digest\x12\x1c\n" +
@@ -1425,12 +1437,11 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\x10DestinationState\x12\x16\n" +
 	"\x06paused\x18\x01 \x01(\bR\x06paused\x12\x16\n" +
 	"\x06replay\x18\x02 \x01(\x04R\x06replay\x12&\n" +
-	"\x0freplay_since_ms\x18\x03 \x01(\x03R\rreplaySinceMs\"\xc0\x01\n" +
+	"\x0freplay_since_ms\x18\x03 \x01(\x03R\rreplaySinceMs\"\xbc\x01\n" +
 	"\bSetAside\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1f\n" +
-	"\vcustomer_id\x18\x03 \x01(\tR\n" +
-	"customerId\x12\x16\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1b\n" +
+	"\trecord_id\x18\x03 \x01(\tR\brecordId\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1a\n" +
 	"\battempts\x18\x05 \x01(\rR\battempts\x12\x17\n" +
 	"\atime_ms\x18\x06 \x01(\x03R\x06timeMs\x12\x1a\n" +
@@ -1489,7 +1500,7 @@ func file_footfall_v1_checkpoint_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_checkpoint_proto_rawDescData
 }
 
-var file_footfall_v1_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_footfall_v1_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_footfall_v1_checkpoint_proto_goTypes = []any{
 	(*CheckpointMeta)(nil),    // 0: footfall.v1.CheckpointMeta
 	(*EvaluatedAudience)(nil), // 1: footfall.v1.EvaluatedAudience
@@ -1505,35 +1516,37 @@ var file_footfall_v1_checkpoint_proto_goTypes = []any{
 	(*PendingRelay)(nil),      // 11: footfall.v1.PendingRelay
 	(*ProducerMark)(nil),      // 12: footfall.v1.ProducerMark
 	(*ModelRef)(nil),          // 13: footfall.v1.ModelRef
-	nil,                       // 14: footfall.v1.Delivery.SuppressedCountsEntry
-	(ClockMode)(0),            // 15: footfall.v1.ClockMode
-	(*Relay)(nil),             // 16: footfall.v1.Relay
-	(*Rules)(nil),             // 17: footfall.v1.Rules
+	nil,                       // 14: footfall.v1.CheckpointMeta.PendingLinksEntry
+	nil,                       // 15: footfall.v1.Delivery.SuppressedCountsEntry
+	(ClockMode)(0),            // 16: footfall.v1.ClockMode
+	(*Relay)(nil),             // 17: footfall.v1.Relay
+	(*Rules)(nil),             // 18: footfall.v1.Rules
 }
 var file_footfall_v1_checkpoint_proto_depIdxs = []int32{
-	15, // 0: footfall.v1.CheckpointMeta.clock:type_name -> footfall.v1.ClockMode
+	16, // 0: footfall.v1.CheckpointMeta.clock:type_name -> footfall.v1.ClockMode
 	12, // 1: footfall.v1.CheckpointMeta.producers:type_name -> footfall.v1.ProducerMark
 	13, // 2: footfall.v1.CheckpointMeta.models:type_name -> footfall.v1.ModelRef
-	16, // 3: footfall.v1.CheckpointMeta.parts:type_name -> footfall.v1.Relay
-	13, // 4: footfall.v1.CheckpointMeta.serving:type_name -> footfall.v1.ModelRef
-	17, // 5: footfall.v1.CheckpointMeta.rules:type_name -> footfall.v1.Rules
-	6,  // 6: footfall.v1.CheckpointMeta.early:type_name -> footfall.v1.EarlyEvent
-	9,  // 7: footfall.v1.CheckpointMeta.tombstones:type_name -> footfall.v1.Tombstone
-	10, // 8: footfall.v1.CheckpointMeta.relayed:type_name -> footfall.v1.RelayMark
-	10, // 9: footfall.v1.CheckpointMeta.received:type_name -> footfall.v1.RelayMark
-	11, // 10: footfall.v1.CheckpointMeta.pending:type_name -> footfall.v1.PendingRelay
-	1,  // 11: footfall.v1.CheckpointMeta.evaluated:type_name -> footfall.v1.EvaluatedAudience
-	5,  // 12: footfall.v1.Delivery.set_aside:type_name -> footfall.v1.SetAside
-	14, // 13: footfall.v1.Delivery.suppressed_counts:type_name -> footfall.v1.Delivery.SuppressedCountsEntry
-	3,  // 14: footfall.v1.Delivery.suppressed:type_name -> footfall.v1.SuppressedEntry
-	6,  // 15: footfall.v1.Outcomes.released:type_name -> footfall.v1.EarlyEvent
-	8,  // 16: footfall.v1.Outcomes.changes:type_name -> footfall.v1.EventChanges
-	16, // 17: footfall.v1.PendingRelay.relay:type_name -> footfall.v1.Relay
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	17, // 3: footfall.v1.CheckpointMeta.parts:type_name -> footfall.v1.Relay
+	14, // 4: footfall.v1.CheckpointMeta.pending_links:type_name -> footfall.v1.CheckpointMeta.PendingLinksEntry
+	13, // 5: footfall.v1.CheckpointMeta.serving:type_name -> footfall.v1.ModelRef
+	18, // 6: footfall.v1.CheckpointMeta.rules:type_name -> footfall.v1.Rules
+	6,  // 7: footfall.v1.CheckpointMeta.early:type_name -> footfall.v1.EarlyEvent
+	9,  // 8: footfall.v1.CheckpointMeta.tombstones:type_name -> footfall.v1.Tombstone
+	10, // 9: footfall.v1.CheckpointMeta.relayed:type_name -> footfall.v1.RelayMark
+	10, // 10: footfall.v1.CheckpointMeta.received:type_name -> footfall.v1.RelayMark
+	11, // 11: footfall.v1.CheckpointMeta.pending:type_name -> footfall.v1.PendingRelay
+	1,  // 12: footfall.v1.CheckpointMeta.evaluated:type_name -> footfall.v1.EvaluatedAudience
+	5,  // 13: footfall.v1.Delivery.set_aside:type_name -> footfall.v1.SetAside
+	15, // 14: footfall.v1.Delivery.suppressed_counts:type_name -> footfall.v1.Delivery.SuppressedCountsEntry
+	3,  // 15: footfall.v1.Delivery.suppressed:type_name -> footfall.v1.SuppressedEntry
+	6,  // 16: footfall.v1.Outcomes.released:type_name -> footfall.v1.EarlyEvent
+	8,  // 17: footfall.v1.Outcomes.changes:type_name -> footfall.v1.EventChanges
+	17, // 18: footfall.v1.PendingRelay.relay:type_name -> footfall.v1.Relay
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_checkpoint_proto_init() }
@@ -1549,7 +1562,7 @@ func file_footfall_v1_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_checkpoint_proto_rawDesc), len(file_footfall_v1_checkpoint_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

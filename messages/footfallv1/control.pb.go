@@ -410,7 +410,9 @@ type Relay struct {
 	Pages [][]byte `protobuf:"bytes,9,rep,name=pages,proto3" json:"pages,omitempty"`
 	Part  uint32   `protobuf:"varint,10,opt,name=part,proto3" json:"part,omitempty"`
 	// When the event was accepted, Unix milliseconds.
-	Accepted      int64 `protobuf:"varint,11,opt,name=accepted,proto3" json:"accepted,omitempty"`
+	Accepted int64 `protobuf:"varint,11,opt,name=accepted,proto3" json:"accepted,omitempty"`
+	// If set, the link that customer_id has asked for was refused.
+	LinkRefused   bool `protobuf:"varint,12,opt,name=link_refused,json=linkRefused,proto3" json:"link_refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -520,6 +522,13 @@ func (x *Relay) GetAccepted() int64 {
 		return x.Accepted
 	}
 	return 0
+}
+
+func (x *Relay) GetLinkRefused() bool {
+	if x != nil {
+		return x.LinkRefused
+	}
+	return false
 }
 
 // RefusedEvent becomes a dead letter. A node writes it for an invalid event whose sender would
@@ -721,7 +730,7 @@ const file_footfall_v1_control_proto_rawDesc = "" +
 	"zoneStarts\x12!\n" +
 	"\fzone_offsets\x18\x04 \x03(\x11R\vzoneOffsets\x12\x1b\n" +
 	"\terase_key\x18\x05 \x01(\fR\beraseKey\x12!\n" +
-	"\fcustom_names\x18\x06 \x03(\tR\vcustomNames\"\xc2\x02\n" +
+	"\fcustom_names\x18\x06 \x03(\tR\vcustomNames\"\xe5\x02\n" +
 	"\x05Relay\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x1f\n" +
@@ -736,7 +745,8 @@ const file_footfall_v1_control_proto_rawDesc = "" +
 	"\x05pages\x18\t \x03(\fR\x05pages\x12\x12\n" +
 	"\x04part\x18\n" +
 	" \x01(\rR\x04part\x12\x1a\n" +
-	"\baccepted\x18\v \x01(\x03R\bacceptedB\x0e\n" +
+	"\baccepted\x18\v \x01(\x03R\baccepted\x12!\n" +
+	"\flink_refused\x18\f \x01(\bR\vlinkRefusedB\x0e\n" +
 	"\f_merge_state\"\x8c\x01\n" +
 	"\fRefusedEvent\x12\x1f\n" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +

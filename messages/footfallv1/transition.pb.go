@@ -29,8 +29,8 @@ type Transition struct {
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The name of the audience.
 	Audience string `protobuf:"bytes,2,opt,name=audience,proto3" json:"audience,omitempty"`
-	// The ID of the customer. Unlike identified_as, it is the same in all of a customer's
-	// transitions.
+	// The ID of the customer, as in answers and lists. An exit has the ID of its entry: when a
+	// member's ID changes, the previous ID leaves and the new one enters.
 	CustomerId string `protobuf:"bytes,3,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
 	// entered or left.
 	Change string `protobuf:"bytes,4,opt,name=change,proto3" json:"change,omitempty"`
@@ -55,12 +55,15 @@ type Transition struct {
 	// The time for which the rule was evaluated: the log's time if its clock is driven, else the
 	// same as time.
 	AsOf *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
-	// The customer ID of the last identify event, by which answers and lists call the customer.
-	IdentifiedAs string `protobuf:"bytes,14,opt,name=identified_as,json=identifiedAs,proto3" json:"identified_as,omitempty"`
+	// The ID of the customer's record; for merged IDs, the one that sorts first. The transitions of
+	// a record are in order.
+	RecordId string `protobuf:"bytes,14,opt,name=record_id,json=recordId,proto3" json:"record_id,omitempty"`
 	// Internal: stored with the transition, and never set in a response or a call.
-	Routing       *TransitionRouting `protobuf:"bytes,15,opt,name=routing,proto3" json:"routing,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Routing *TransitionRouting `protobuf:"bytes,15,opt,name=routing,proto3" json:"routing,omitempty"`
+	// Set in an entry that only changes a member's ID: the ID that has just left.
+	PreviousCustomerId string `protobuf:"bytes,16,opt,name=previous_customer_id,json=previousCustomerId,proto3" json:"previous_customer_id,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Transition) Reset() {
@@ -184,9 +187,9 @@ func (x *Transition) GetAsOf() *timestamppb.Timestamp {
 	return nil
 }
 
-func (x *Transition) GetIdentifiedAs() string {
+func (x *Transition) GetRecordId() string {
 	if x != nil {
-		return x.IdentifiedAs
+		return x.RecordId
 	}
 	return ""
 }
@@ -196,6 +199,13 @@ func (x *Transition) GetRouting() *TransitionRouting {
 		return x.Routing
 	}
 	return nil
+}
+
+func (x *Transition) GetPreviousCustomerId() string {
+	if x != nil {
+		return x.PreviousCustomerId
+	}
+	return ""
 }
 
 // TransitionRouting is stored with a transition to decide which destinations get it.
@@ -455,7 +465,7 @@ var File_footfall_v1_transition_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_transition_proto_rawDesc = "" +
 	"\n" +
-	"\x1cfootfall/v1/transition.proto\x12\vfootfall.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x95\x05\n" +
+	"\x1cfootfall/v1/transition.proto\x12\vfootfall.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbf\x05\n" +
 	"\n" +
 	"Transition\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
@@ -472,9 +482,10 @@ const file_footfall_v1_transition_proto_rawDesc = "" +
 	" \x03(\v2\".footfall.v1.Transition.TextsEntryR\x05texts\x12\x1a\n" +
 	"\bsequence\x18\v \x01(\x04R\bsequence\x12\x16\n" +
 	"\x06missed\x18\f \x03(\tR\x06missed\x12/\n" +
-	"\x05as_of\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\x12#\n" +
-	"\ridentified_as\x18\x0e \x01(\tR\fidentifiedAs\x128\n" +
-	"\arouting\x18\x0f \x01(\v2\x1e.footfall.v1.TransitionRoutingR\arouting\x1a9\n" +
+	"\x05as_of\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\x12\x1b\n" +
+	"\trecord_id\x18\x0e \x01(\tR\brecordId\x128\n" +
+	"\arouting\x18\x0f \x01(\v2\x1e.footfall.v1.TransitionRoutingR\arouting\x120\n" +
+	"\x14previous_customer_id\x18\x10 \x01(\tR\x12previousCustomerId\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a8\n" +

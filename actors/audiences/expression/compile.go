@@ -236,7 +236,8 @@ func (c *compiler) variable(e ast.Expr) (*node, error) {
 	case name == "customer_id":
 		n.typ = text
 		n.text = func(f *Facts) (string, bool) {
-			return cmp.Or(f.source.Record.KnownAs(), f.source.ID), f.source.ID != ""
+			visible, record := f.IDs()
+			return visible, record != ""
 		}
 		c.read(name, 0, false, n.showText)
 	case name == "segment":

@@ -143,6 +143,11 @@ func (f *Facts) Consent(purpose string) (granted bool, until int64) {
 	return f.source.Record.Consent(purpose, f.At)
 }
 
+// IDs returns the customer's visible ID and the ID of the record.
+func (f *Facts) IDs() (visible, record string) {
+	return cmp.Or(f.source.Record.KnownAs(), f.source.ID), f.source.ID
+}
+
 // since returns the milliseconds since an event of sinces, infinite without one.
 func (f *Facts) since(event int) float64 {
 	if f.latest[event] == 0 {
