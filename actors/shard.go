@@ -182,7 +182,7 @@ func (s *shard) publishStatus() {
 	st.InactiveSince = s.inactiveSince
 	if f := s.fold; f != nil {
 		st.Next, st.Clock, st.lastTick, st.ticked = f.Next, f.Clock, f.LastTick, f.Ticked
-		st.Events, st.Repeated, st.Rejected = f.Events, f.Repeated, f.Rejected
+		st.Events, st.Repeated, st.Rejected, st.AfterErase = f.Events, f.Repeated, f.Rejected, f.AfterErase
 		st.Customers, st.Resident, st.ResidentBytes = s.residents.Customers, uint64(s.residents.Len()), s.residents.Allocated()
 		st.Early, st.PendingRelays = uint64(f.EarlyEvents()), uint64(len(s.relays.pending))
 		st.Undecided, st.OldestUndecided, st.DueLag = uint64(s.decisions.queueLen()), s.decisions.oldestAge(), time.Duration(s.decisions.due.lag)*time.Millisecond

@@ -29,6 +29,8 @@ type Status struct {
 	ResidentBytes       int64
 	// Events, Repeated and Rejected are the fold's counts since the start of the log.
 	Events, Repeated, Rejected uint64
+	// AfterErase is the offset after the last erasure that this node has folded.
+	AfterErase uint64
 	// Early counts the events that wait for their day, PendingRelays the relays that are not in the
 	// other shard's log yet.
 	Early, PendingRelays uint64

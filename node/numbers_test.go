@@ -220,11 +220,9 @@ func (s *randomShop) checkExport(t *testing.T) {
 	data := datasets.Of(datasets.Dataset{
 		Name: "warehouse", Producer: "warehouse", Location: c.Location, Currency: c.Currency, FirstDay: past.FirstDay, LastDay: past.LastDay,
 	}, past.Events)
-	labels, err := export.LabelsOf(t.Context(), data)
-	require.NoError(t, err)
 	rows := rowsByDate{}
 	source := export.History{Name: data.Name, Location: c.Location, Currency: c.Currency, Events: data.Events(t.Context()), FirstDay: past.FirstDay, LastDay: past.LastDay}
-	_, err = export.Features(t.Context(), source, export.Days{Every: export.Daily}, labels, rows, nil)
+	_, err = export.Features(t.Context(), source, export.Days{Every: export.Daily}, export.LabelsOf(data), rows, nil)
 	require.NoError(t, err)
 
 	for _, day := range []int32{s.someDay("customer-1") - 1, s.someDay("customer-2"), s.someDay("customer-3") + 100, past.LastDay} {

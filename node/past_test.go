@@ -162,11 +162,17 @@ func TestCustomerAt(t *testing.T) {
 }
 
 // TestWarehouseOfRestoredNode restores a backup. The new warehouse lacks the earlier events, but
-// the records have the orders.
+// the records have the orders. An answer says if other events are missing.
 func TestWarehouseOfRestoredNode(t *testing.T) {
 	old, restored := testConfig(t.TempDir()), testConfig(t.TempDir())
 	n := startNode(t, old)
 	n.publish(t, purchase("anna", "b-1", monday, "1.00"), purchase("anna", "b-2", monday.AddDate(0, 0, 2), "1.00"))
+	view := func(id string, days int) *footfallv1.Event {
+		return &footfallv1.Event{
+			EventId: fmt.Sprint("v", days), CustomerId: id, Time: timestamppb.New(monday.AddDate(0, 0, days)), Kind: &footfallv1.Event_PageView{PageView: &footfallv1.PageView{Url: "/"}},
+		}
+	}
+	n.publish(t, view("carl", 0), purchase("carl", "b-0", monday.AddDate(0, 0, 2), "1.00"))
 	n.waitIdle(t)
 	n.stop(t)
 	identity := storage.Identity(old.Shards, old.Location, old.Currency)
@@ -180,6 +186,7 @@ func TestWarehouseOfRestoredNode(t *testing.T) {
 	require.NoError(t, errors.Join(from.Close(), to.Close()))
 
 	n = startNode(t, restored)
+	n.publish(t, view("carl", 4), view("bob", 1))
 	n.publish(t, purchase("anna", "b-3", monday.AddDate(0, 0, 4), "1.00"), purchase("bob", "b-4", monday, "1.00"), purchase("bob", "b-5", monday.AddDate(0, 0, 4), "1.00"))
 	n.waitIdle(t)
 	ask := func(id string, days int) (*footfallv1.Customer, error) {
@@ -195,10 +202,19 @@ func TestWarehouseOfRestoredNode(t *testing.T) {
 	}, time.Minute, 10*time.Millisecond)
 	require.NoError(t, err)
 	require.EqualValues(t, 2, c.GetLifetime().GetPurchases())
+	require.False(t, c.GetAsOf().GetPartial(), "she has only orders")
 	c, err = ask("anna", 4)
 	require.NoError(t, err)
 	require.EqualValues(t, 3, c.GetLifetime().GetPurchases())
-	c, err = ask("bob", 3)
-	require.NoError(t, err)
+	require.Eventually(t, func() bool { // his view has to reach a checkpoint
+		c, err = ask("bob", 3)
+		return err == nil && c.GetLifetime().GetPageViews() == 1
+	}, time.Minute, 10*time.Millisecond)
 	require.EqualValues(t, 1, c.GetLifetime().GetPurchases())
+	require.False(t, c.GetAsOf().GetPartial(), "he is new")
+	c, err = ask("carl", 3)
+	require.NoError(t, err)
+	require.True(t, c.GetAsOf().GetPartial())
+	_, err = ask("carl", 1)
+	require.ErrorContains(t, err, "the warehouse lacks some")
 }

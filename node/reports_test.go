@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/messages/footfallv1"
@@ -52,8 +53,11 @@ func TestReportOfNode(t *testing.T) {
 			assert.Equal(ct, "54.00", report.GetRows()[0].GetFields()["spend_change"].GetStringValue())
 		}
 	}, 30*time.Second, 100*time.Millisecond, "%v", report)
-	for row, want := range map[int]int{1: 8, 2: 3} { // all have begun to buy bread, and three no longer buy milk
-		fields := report.GetRows()[row].GetFields()
+	products, err := n.GetReport(t.Context(), &footfallv1.GetReportRequest{Name: "trends", Parameters: map[string]string{"by": "product"}})
+	require.NoError(t, err)
+	// All have begun to buy bread, and three no longer buy milk.
+	for row, want := range map[*structpb.Struct]int{report.GetRows()[1]: 8, report.GetRows()[2]: 3, products.GetRows()[1]: 8, products.GetRows()[2]: 3} {
+		fields := row.GetFields()
 		require.EqualValues(t, want, fields["causes"].GetNumberValue(), "%v", fields)
 		list, err := n.ListCustomers(t.Context(), &footfallv1.ListCustomersRequest{Where: fields["where"].GetStringValue()})
 		require.NoError(t, err)

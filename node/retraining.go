@@ -51,13 +51,9 @@ func (n *Node) outcomes(ctx context.Context, c *inference.Contract, champion str
 	data := datasets.Of(datasets.Dataset{
 		Name: "warehouse", Producer: "warehouse", Location: n.cfg.Location, Currency: n.cfg.Currency, FirstDay: past.FirstDay, LastDay: past.LastDay,
 	}, past.Events)
-	labels, err := export.LabelsOf(ctx, data)
-	if err != nil {
-		return nil, err
-	}
 	j := &versionComparer{node: n, ctx: ctx, contract: c, champion: champion, byCustomer: map[string]*retraining.Outcome{}}
 	history := export.History{Name: data.Name, Location: data.Location, Currency: data.Currency, FirstDay: past.FirstDay, LastDay: past.LastDay, Events: data.Events(ctx)}
-	if _, err := export.Features(ctx, history, export.Days{From: since, To: past.LastDay, Every: export.Weekly}, labels, j, nil); err != nil {
+	if _, err := export.Features(ctx, history, export.Days{From: since, To: past.LastDay, Every: export.Weekly}, export.LabelsOf(data), j, nil); err != nil {
 		return nil, err
 	}
 	out := make([]retraining.Outcome, 0, len(j.byCustomer))

@@ -85,6 +85,8 @@ func TestCustomerAt(t *testing.T) {
 		require.Equal(t, cli.ExitOK, footfall(t, "", "customer", "900", "--at", given, "--node", addr).code)
 		require.Equal(t, want, f.LastQuery.GetAt().AsTime().Format(time.RFC3339Nano), given)
 	}
+	f.Customer.AsOf.Partial = new(true)
+	require.Contains(t, footfall(t, "", "customer", "900", "--at", "2017-03-11", "--node", addr).out, "partial: the warehouse lacks earlier events")
 }
 
 func TestSetRules(t *testing.T) {

@@ -26,15 +26,20 @@ type Past interface {
 	// up to then as they are known today. today must have its orders. The record of the state is empty
 	// if there were no events. scores has the stored
 	// scores of that time, if any. members has the customer's memberships by audience, with nil
-	// where the customer is known not to have been a member.
-	CustomerAt(ctx context.Context, today *actors.Answer, at int64) (state *behavior.Past, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, err error)
+	// where the customer is known not to have been a member. partial is set if the warehouse lacks
+	// events of the customer.
+	CustomerAt(ctx context.Context, today *actors.Answer, at int64) (state *behavior.Past, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, partial bool, err error)
 }
 
 // getPast returns a customer as of a past time.
 func (s *Customers) getPast(ctx context.Context, r *footfallv1.GetCustomerRequest, today *actors.Answer, at int64) (*footfallv1.Customer, error) {
-	state, scores, members, err := s.past.CustomerAt(ctx, today, at)
+	state, scores, members, partial, err := s.past.CustomerAt(ctx, today, at)
 	if err != nil {
 		return nil, err
+	}
+	if !state.Record.Exists() && partial {
+		return nil, status.Errorf(codes.NotFound, "customer %q has no known events up to %s, but the warehouse lacks some, as after a restore: ask for a later time",
+			r.GetCustomerId(), formatTime(at))
 	}
 	if !state.Record.Exists() {
 		return nil, status.Errorf(codes.NotFound, "customer %q had no events up to %s", r.GetCustomerId(), formatTime(at))
@@ -44,6 +49,9 @@ func (s *Customers) getPast(ctx context.Context, r *footfallv1.GetCustomerReques
 	}
 	c := s.render(then, at)
 	setIDs(c, today.Record, today.CustomerID)
+	if partial {
+		c.AsOf.Partial = new(true)
+	}
 	if c.Scores = scores; len(scores) == 0 {
 		if c.Scores, err = s.scoresAt(ctx, then, at); err != nil {
 			return nil, err

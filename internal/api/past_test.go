@@ -21,9 +21,9 @@ type scriptedPast struct {
 	at     int64
 }
 
-func (p *scriptedPast) CustomerAt(_ context.Context, _ *actors.Answer, at int64) (*behavior.Past, []*footfallv1.Score, map[string]*footfallv1.Membership, error) {
+func (p *scriptedPast) CustomerAt(_ context.Context, _ *actors.Answer, at int64) (*behavior.Past, []*footfallv1.Score, map[string]*footfallv1.Membership, bool, error) {
 	p.at = at
-	return &behavior.Past{Record: p.rec}, p.scores, map[string]*footfallv1.Membership{"stored": {Audience: "stored"}, "outside": nil}, nil
+	return &behavior.Past{Record: p.rec}, p.scores, map[string]*footfallv1.Membership{"stored": {Audience: "stored"}, "outside": nil}, false, nil
 }
 
 // judged is a host whose current rules put every customer into three audiences.

@@ -88,9 +88,14 @@ func NewLabels(ctx context.Context, d *Dataset) (*Labels, error) {
 	if err != nil {
 		return nil, err
 	}
+	return folded.Labels(d), nil
+}
+
+// Labels returns the labels of a data set whose events f has folded.
+func (f *Folded) Labels(d *Dataset) *Labels {
 	l := &Labels{loc: d.Location, customers: map[string]*activity{}, end: behavior.NewCalendar(d.Location).EndOfDay(d.LastDay)}
 	var orders []behavior.Order
-	for id, h := range folded.Customers {
+	for id, h := range f.Customers {
 		c := &activity{redemptions: slices.Collect(h.Record.Redemptions)}
 		l.customers[id] = c
 		orders = h.Orders(orders[:0])
@@ -104,7 +109,7 @@ func NewLabels(ctx context.Context, d *Dataset) (*Labels, error) {
 			c.campaigns = append(c.campaigns, campaignTime{k.Received, cmp.Or(k.Ends, l.end.UnixMilli())})
 		}
 	}
-	return l, nil
+	return l
 }
 
 // At returns the label of a customer after t.

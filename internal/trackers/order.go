@@ -31,8 +31,8 @@ type item struct {
 
 // readOrder reads an order. Shops disagree about whether subtotal is before the discount,
 // whether revenue includes tax and shipping, and whether prices include tax. So the product prices
-// take precedence if a total agrees with them.
-func readOrder(f *propertyValues, list []propertyValues) *order {
+// take precedence if a total agrees with them. A refund may have negative prices or quantities.
+func readOrder(f *propertyValues, list []propertyValues, refund bool) *order {
 	o := &order{items: make([]item, max(1, len(list)))}
 	sum, priced := int64(0), len(list) > 0
 	for i := range list {
@@ -44,6 +44,12 @@ func readOrder(f *propertyValues, list []propertyValues) *order {
 			it.saved = max(0, multiplyPrice(regular, it.units)-it.cost)
 		}
 		sum, priced = sum+it.cost, priced && it.priced
+	}
+	if refund && sum < 0 {
+		sum = -sum
+		for i := range o.items {
+			o.items[i].cost = -o.items[i].cost
+		}
 	}
 	less, readable := parseAmount(f[discount])
 	o.discount, o.shipping, o.tax = magnitude(less), parseCharge(f[shipping]), parseCharge(f[tax])
@@ -164,7 +170,7 @@ func (o *order) applyDiscount(lines []*footfallv1.Line, sum int64) {
 func (c *call) purchase(f *propertyValues, list []propertyValues) {
 	id := c.orderID(f)
 	c.lines = len(list)
-	o := readOrder(f, list)
+	o := readOrder(f, list, false)
 	c.event(id).Kind = &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{
 		Currency: f[currency], Lines: o.lines(f, list), Shipping: optionalMoney(o.shipping), Tax: optionalMoney(o.tax),
 		StoreId: truncateName(messages.TrimFloatSuffix(f[storeID])), Channel: truncateName(f[channel]),
@@ -182,7 +188,7 @@ func (c *call) orderID(f *propertyValues) string {
 // refund adds a refund, whose amount includes shipping and tax. An order may have several, so each
 // gets the ID of its call. A refund that names only the order voids it.
 func (c *call) refund(f *propertyValues, list []propertyValues) {
-	o := readOrder(f, list)
+	o := readOrder(f, list, true)
 	r := &footfallv1.Refund{BasketId: c.normalizeID(f[orderID]), Currency: f[currency], Reason: messages.TruncateText(f[reason], messages.MaxText)}
 	r.Amount = cmp.Or(f[refundAmount], f[total], f[subtotal], f[revenue]) // the validator refuses an unparsable amount
 	amount := magnitude(o.paid) + o.shipping + o.tax

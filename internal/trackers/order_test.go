@@ -157,7 +157,7 @@ func TestLinesAddUp(t *testing.T) {
 		f[discount] = text
 		sum, f[subtotal] = amount(t, "subtotal", 40_000)
 		paid, saved := int64(0), int64(0)
-		for _, l := range readOrder(&f, list).lines(&f, list) {
+		for _, l := range readOrder(&f, list, false).lines(&f, list) {
 			require.Empty(t, validationError(&footfallv1.Event{
 				EventId: "1", CustomerId: "kim", Time: timestamp(received), Kind: &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{Lines: []*footfallv1.Line{l}}},
 			}))
@@ -215,6 +215,8 @@ func TestLinesOfRefunds(t *testing.T) {
 		`{"total":9,"products":[{"id":"a"},{"id":"b","quantity":2}]}`:  "9.00, a 1 3.00, b 2 6.00",
 		`{"products":[{"price":4},{"id":"b","price":3,"quantity":1}]}`: "7.00, b 1 3.00",
 		`{"products":[{"id":"b","price":3,"quantity":-2}],"total":6}`:  "6.00, b 2 6.00",
+		`{"products":[{"id":"b","price":3,"quantity":-2}]}`:            "6.00, b 2 6.00",
+		`{"products":[{"id":"b","price":-3}],"shipping":-1}`:           "4.00, b 1 3.00",
 		`{"order_id":"1001","shipping":4.9}`:                           "4.90",
 	} {
 		ev := track(t, "Order Refunded", properties)[0].Event

@@ -49,6 +49,8 @@ type position struct {
 	// the last one with rows of customers.
 	Day       string `json:"day,omitempty"`
 	Customers string `json:"customers,omitempty"`
+	// Restored is set if the log begins with restored customers, whose earlier events it lacks.
+	Restored bool `json:"restored,omitempty"`
 }
 
 const (

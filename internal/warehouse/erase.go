@@ -5,11 +5,15 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/parquet-go/parquet-go"
 
 	"footfall/actors/fold"
+	"footfall/actors/logscan"
+	"footfall/behavior"
+	"footfall/messages/footfallv1"
 )
 
 // applied is the result of an event that counts.
@@ -59,6 +63,49 @@ func (g *group) dropErasedRows(c *chunk) {
 	c.VisibleIDs = slices.DeleteFunc(c.VisibleIDs, func(r VisibleID) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) })
 	c.transitions = slices.DeleteFunc(c.transitions, func(r Transition) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, 0) })
 }
+
+// redactor removes the data of erased customers from the events of a shard that arrive after the
+// erasure without being refused for it: repeats, invalid events and the parts of a merged history.
+type redactor struct {
+	load func() (*footfallv1.CheckpointMeta, error)
+	// erased has the tombstones of a checkpoint, and next is the first offset after it.
+	erased func(id string, at int64) bool
+	next   uint64
+}
+
+// redact returns the event, or a copy without the data that an erasure covers.
+func (r *redactor) redact(e *logscan.Event) (*logscan.Event, error) {
+	relay := e.Control.GetRelay()
+	ignored := e.Outcome == behavior.Repeated.String() || e.Outcome == behavior.Refused.String()
+	history := relay != nil && (relay.MergeState != nil || len(relay.GetPages()) > 0)
+	if !ignored && !history || e.Event.GetTime() == nil {
+		return e, nil
+	}
+	if e.Position.Offset >= r.next {
+		meta, err := r.load()
+		if err != nil {
+			return nil, err
+		}
+		r.erased, r.next = fold.ErasedIn(meta), meta.GetNextOffset()
+	}
+	if !r.erased(e.CustomerID, e.Event.GetTime().AsTime().UnixMilli()) {
+		return e, nil
+	}
+	if e.Outcome == behavior.Joined.String() { // its changes have only the newer orders
+		joined := *e
+		joined.Raw = nil
+		return &joined, nil
+	}
+	blank := &logscan.Event{Position: e.Position, Record: e.Record, Outcome: e.Outcome}
+	if strings.HasPrefix(e.Reason, fold.ErasedReason) { // other reasons may quote the event
+		blank.Reason = e.Reason
+	}
+	return blank, nil
+}
+
+// maxEraseDelay limits the interval while an erase waits to be written, because reports and views
+// show the customer until then.
+const maxEraseDelay = time.Minute
 
 // ErasedWithin is the deadline for deleting an erased customer's rows from all files. The writer
 // starts after half of it, because rewriting files for many customers costs as much as for one.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -51,50 +52,84 @@ const attempts = 5
 // dated up to then, as they are known today, under all IDs of the person. today is the current
 // answer with its pages. It has the orders, refunds, campaigns and coupons; the warehouse adds the
 // other events. scores and members are the values stored at that time; members has nil for audiences
-// that the customer was not in.
-func (p *Past) CustomerAt(ctx context.Context, today *actors.Answer, at int64) (state *behavior.Past, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, err error) {
+// that the customer was not in. partial is set if the warehouse lacks events of the person.
+func (p *Past) CustomerAt(ctx context.Context, today *actors.Answer, at int64) (state *behavior.Past, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, partial bool, err error) {
 	for try := 1; ; try++ {
-		state, scores, members, err = p.customerAt(ctx, today, at)
+		state, scores, members, partial, err = p.customerAt(ctx, today, at)
 		switch again := errors.Is(err, logscan.ErrDropped) || errors.Is(err, fs.ErrNotExist); {
 		case !again:
-			return state, scores, members, err
+			return state, scores, members, partial, err
 		case try == attempts: // as after an upgrade or a restore, until the shard's log was replayed
-			return nil, nil, nil, &messages.UnavailableError{What: "warehouse", Reason: "it is being filled from the log: try again in a minute"}
+			return nil, nil, nil, false, &messages.UnavailableError{What: "warehouse", Reason: "it is being filled from the log: try again in a minute"}
 		}
 	}
 }
 
-func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (state *behavior.Past, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, err error) {
+func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (state *behavior.Past, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, partial bool, err error) {
 	person := person{Past: p, ids: append(today.Record.Aliases(), today.CustomerID), byID: map[string][]pastEvent{}}
 	slices.Sort(person.ids)
 	// The log comes first: an event written to a file meanwhile is read twice, and counts once.
 	if err := person.readLog(ctx); err != nil {
-		return nil, nil, nil, err
+		return nil, nil, nil, false, err
 	}
 	if person.files, err = p.Warehouse.List(ctx, ""); err != nil {
-		return nil, nil, nil, err
+		return nil, nil, nil, false, err
 	}
 	if err := person.readFiles(ctx); err != nil {
-		return nil, nil, nil, err
+		return nil, nil, nil, false, err
 	}
-	state = today.History().Past()
-	state.Advance(at, today.Calendar)
+	events := person.join(nil, today.CustomerID)
+	if state, err = foldUntil(today, lastVersions(events, at), at); err != nil {
+		return nil, nil, nil, false, err
+	}
+	if person.restored || p.Retention > 0 {
+		if partial, err = lacksEvents(today, events); err != nil {
+			return nil, nil, nil, false, err
+		}
+	}
+	if len(state.Record) == 0 {
+		return state, nil, nil, partial, nil
+	}
+	if scores, err = person.scores(ctx, today.CustomerID, at, today.Calendar); err != nil {
+		return nil, nil, nil, false, err
+	}
+	members, err = person.members(ctx, today.CustomerID, at)
+	return state, scores, members, partial, err
+}
+
+// foldUntil folds the history of a customer up to a time, and then further events.
+func foldUntil(today *actors.Answer, events []*footfallv1.Event, until int64) (*behavior.Past, error) {
+	state := today.History().Past()
+	state.Advance(until, today.Calendar)
 	var flat behavior.Event
-	for _, ev := range lastVersions(person.join(nil, today.CustomerID), at) {
+	for _, ev := range events {
 		if err := behavior.Flatten(ev, &flat); err != nil {
-			return nil, nil, nil, err
+			return nil, err
 		}
 		state.Apply(&flat, today.Calendar)
 	}
-	if len(state.Record) == 0 {
-		return state, nil, nil, nil
-	}
-	if scores, err = person.scores(ctx, today.CustomerID, at, today.Calendar); err != nil {
-		return nil, nil, nil, err
-	}
-	members, err = person.members(ctx, today.CustomerID, at)
-	return state, scores, members, err
+	return state, nil
 }
+
+// lacksEvents reports whether the current record has more than all known events of the person give.
+func lacksEvents(today *actors.Answer, known []pastEvent) (bool, error) {
+	events := lastVersions(known, math.MaxInt64)
+	for _, e := range known {
+		if e.event.GetIdentify() != nil && (e.outcome == applied || e.outcome == behavior.Joined.String()) {
+			events = append(events, e.event)
+		}
+	}
+	state, err := foldUntil(today, events, math.MaxInt64)
+	if err != nil {
+		return false, err
+	}
+	have, want := state.Record, today.Record
+	return len(have) == 0 || have.Lifetime().Events < want.Lifetime().Events ||
+		len(have.Attributes()) < len(want.Attributes()) || len(have.Consents()) < len(want.Consents()), nil
+}
+
+// isRestore reports whether an event is the record with which a restore begins a new log.
+func isRestore(e *logscan.Event) bool { return e.Position.Offset == 0 && e.Control.GetClock() != nil }
 
 // person gathers the events of a person.
 type person struct {
@@ -102,6 +137,8 @@ type person struct {
 	ids   []string
 	files []File
 	byID  map[string][]pastEvent
+	// restored is set if the log of one of the person's shards begins with a restore.
+	restored bool
 }
 
 func (p *person) add(e pastEvent) { p.byID[e.customer] = append(p.byID[e.customer], e) }
@@ -112,7 +149,7 @@ func (p *person) readLog(ctx context.Context) error {
 	for _, id := range p.ids {
 		shard := messages.ShardOf(id, p.ShardCount)
 		if shards[shard] == nil {
-			shards[shard] = map[string]bool{}
+			shards[shard] = map[string]bool{"": true} // control records
 		}
 		shards[shard][id] = true
 	}
@@ -121,7 +158,12 @@ func (p *person) readLog(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		p.restored = p.restored || at.Restored
 		err = p.Host.ReadCustomerEvents(ctx, shard, at.Log, ids, func(ev *logscan.Event) error {
+			if ev.CustomerID == "" {
+				p.restored = p.restored || isRestore(ev)
+				return nil
+			}
 			p.add(pastEvent{
 				log: p.log, at: ev.Position, written: time.UnixMilli(ev.Record.Time), customer: ev.CustomerID,
 				from: ev.Control.GetRelay().GetFrom(), outcome: ev.Outcome, event: ev.Event,

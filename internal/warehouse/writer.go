@@ -19,6 +19,7 @@ import (
 	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/messages"
+	"footfall/messages/footfallv1"
 	"footfall/store"
 )
 
@@ -194,6 +195,8 @@ type group struct {
 	wrote time.Time
 	// before is how many messages the shards had folded when isDue was last called.
 	before uint64
+	// progress has the event counts of each shard.
+	progress map[int]progress
 	// changed holds hashes of the customers with events since their last snapshot. It is nil if
 	// they are unknown, as after a restart.
 	changed map[uint64]struct{}
@@ -307,26 +310,56 @@ func (g *group) ownedShards() (shards []int, epochs map[int]uint64) {
 	return slices.Sorted(maps.Keys(epochs)), epochs
 }
 
+// progress counts the events of a shard that are written. Messages say little about that: one of an
+// import has hundreds of events, the next may have one.
+type progress struct {
+	// next and events are from the previous status.
+	next, events uint64
+	// written is a lower bound of the written events.
+	written uint64
+}
+
+// maxUnwritten returns an upper bound of the events that a shard has accepted from an offset on.
+func (g *group) maxUnwritten(shard int, st *actors.Status, from uint64) uint64 {
+	if g.progress == nil {
+		g.progress = map[int]progress{}
+	}
+	p := g.progress[shard]
+	if st.Next <= from {
+		p.written = st.Events
+	} else if p.next <= from {
+		p.written = max(p.written, p.events)
+	}
+	p.next, p.events = st.Next, st.Events
+	g.progress[shard] = p
+	return st.Events - min(p.written, st.Events)
+}
+
 // isDue reports whether enough events are waiting to start a round. A few events wait for the end
 // of the day or for the interval. A large share of all events, as in a new warehouse or after an
-// import, is written at once; a smaller share is written when events stop arriving.
+// import, is written at once; a smaller share is written when events stop arriving. An erase
+// shortens the interval.
 func (g *group) isDue() bool {
 	now := g.Now()
-	var waiting, written, folded uint64
-	dayEnded := false
+	var waiting, unwritten, written, folded uint64
+	dayEnded, interval := false, g.Interval
 	shards, _ := g.ownedShards()
 	for _, shard := range shards {
 		at, st := g.catalog.positions[shard], g.Shards.ShardStatus(shard)
 		each := max(1, st.Events/max(1, st.Next)) // a message of an import has hundreds of events
 		waiting += each * (max(st.Checkpointed.Next, at.Log.Next) - at.Log.Next)
 		written += each * at.Log.Next
+		unwritten += g.maxUnwritten(shard, &st, at.Log.Next)
 		folded += st.Next
+		if at.Log.Next < st.AfterErase && st.AfterErase <= st.Checkpointed.Next {
+			interval = min(interval, maxEraseDelay)
+		}
 		dayEnded = dayEnded || st.LastTick > at.Day || at.Day > at.Customers
 	}
 	const few, some = 64, 1000
-	misleading, quiet := waiting > some+written/50, folded == g.before
+	misleading, quiet := min(waiting, unwritten) > some+written/50, folded == g.before
 	g.before = folded
-	due := waiting > 0 && (now.Sub(g.wrote) >= g.Interval || waiting >= few+written/8) || quiet && waiting >= few+written/50 || dayEnded || g.erasureDue(now)
+	due := waiting > 0 && (now.Sub(g.wrote) >= interval || waiting >= few+written/8) || quiet && waiting >= few+written/50 || dayEnded || g.erasureDue(now)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.incomplete = dayEnded || misleading
@@ -403,13 +436,19 @@ func (c *chunk) rows() int { return c.Len() + len(c.transitions) }
 // it is full.
 func (g *group) read(ctx context.Context, c *chunk, shard int, epoch uint64) error {
 	at, yield := g.catalog.positions[shard], g.yield(ctx)
+	redactor := redactor{load: func() (*footfallv1.CheckpointMeta, error) { return g.Store.Load(ctx, shard, epoch) }}
 	for {
 		before := at.Log
 		rows, erasures := c.Rows, c.erasures
 		next, err := g.Shards.ReadFolded(ctx, shard, epoch, at.Log, 1<<12, func(e *logscan.Event) error {
+			e, err := redactor.redact(e)
+			if err != nil {
+				return err
+			}
 			if err := c.Add(shard, e); err != nil {
 				return err
 			}
+			at.Restored = at.Restored || isRestore(e)
 			if day := e.Control.GetTick().GetDate(); day > at.Day {
 				at.Day = day
 			}

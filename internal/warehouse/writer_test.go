@@ -253,10 +253,27 @@ func ownerOf(t *testing.T, house *Warehouse, log Shards, n int, now func() time.
 	return g
 }
 
+// checkpointedShards also know the metadata of their checkpoints.
+type checkpointedShards interface {
+	Shards
+	Meta(shard int) *footfallv1.CheckpointMeta
+}
+
+// storeOfShards takes the metadata of checkpoints from the shards.
+type storeOfShards struct {
+	Store
+	shards checkpointedShards
+}
+
+func (s storeOfShards) Load(_ context.Context, shard int, _ uint64) (*footfallv1.CheckpointMeta, error) {
+	return s.shards.Meta(shard), nil
+}
+
 // Rounds returns a function that runs one round of a writer, for tests that import warehousetest.
-func Rounds(t *testing.T, house *Warehouse, log Shards, n int, now func() time.Time) func() {
+func Rounds(t *testing.T, house *Warehouse, log checkpointedShards, n int, now func() time.Time) func() {
 	t.Helper()
 	g := ownerOf(t, house, log, n, now)
+	g.Store = storeOfShards{g.Store, log}
 	return func() { require.NoError(t, g.writeRound(t.Context())) }
 }
 
@@ -334,6 +351,23 @@ func TestEndOfImport(t *testing.T) {
 	require.False(t, g.isDue(), "more events may come")
 	require.True(t, g.incomplete)
 	require.True(t, g.isDue())
+}
+
+// TestEraseAfterImport checks that an erase does not wait for the interval, and that its message is
+// not taken for a part of the import.
+func TestEraseAfterImport(t *testing.T) {
+	now := time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
+	for _, imports := range []uint64{4, 1000} { // messages
+		log := &imported{Status: actors.Status{Next: imports, Events: 2000 * imports, Checkpointed: messages.LogPosition{Next: imports}}}
+		w := &Writer{Options: Options{Shards: log, Interval: time.Hour, Now: func() time.Time { return now }}}
+		g := &group{Writer: w, wrote: now.Add(-maxEraseDelay), catalog: &catalog{positions: map[int]position{0: {Log: log.Checkpointed}}}}
+		require.False(t, g.isDue())
+		log.Next, log.Events, log.AfterErase, log.Checkpointed.Next = imports+1, log.Events+1, imports+1, imports+1
+		require.True(t, g.isDue())
+		require.False(t, g.incomplete)
+		g.catalog.positions[0] = position{Log: log.Checkpointed}
+		require.False(t, g.isDue())
+	}
 }
 
 // TestOtherData starts a node with new data on the warehouse of others, as after a restore: it must

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"os"
 	"path/filepath"
@@ -188,7 +189,7 @@ func exampleRows(t *testing.T) []Row {
 	}
 	_, err := Features(t.Context(), history(
 		bought("a", "2017-01-08 09:00:00.000", "2.5"), bought("b", "2017-01-15 10:00:00.000", "1"),
-	), Days{}, labels, &out, nil)
+	), Days{}, func(*datasets.Folded) LabelFunc { return labels }, &out, nil)
 	require.NoError(t, err)
 	require.Len(t, out.rows, 3)
 	return out.rows
@@ -384,4 +385,20 @@ func TestWriteFileIsAtomic(t *testing.T) {
 	entries, err := os.ReadDir(filepath.Dir(path))
 	require.NoError(t, err)
 	require.Len(t, entries, 1, "the temporary file is removed")
+}
+
+// An export with labels reads the events once.
+func TestLabelsNeedNoSecondReading(t *testing.T) {
+	src, readings := history(bought("a", "2017-01-08 09:00:00.000", "1"), bought("a", "2017-01-15 10:00:00.000", "1")), 0
+	events := src.Events
+	data := datasets.Of(datasets.Dataset{Producer: "test", Location: src.Location, Currency: src.Currency, LastDay: day(t, "2017-03-01")}, func(context.Context) iter.Seq2[*footfallv1.Event, error] {
+		readings++
+		return events
+	})
+	src.Events = data.Events(t.Context())
+	var out rowRecorder
+	_, err := Features(t.Context(), src, Days{}, LabelsOf(data), &out, nil)
+	require.NoError(t, err)
+	require.Equal(t, new(true), out.rows[0].Labels.Purchase7d)
+	require.Equal(t, 1, readings)
 }

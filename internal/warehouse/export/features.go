@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"footfall/behavior"
+	"footfall/internal/datasets"
 )
 
 // LabelFunc returns what a customer did after the end of a day (days since 1970-01-01).
@@ -16,9 +17,16 @@ type ProgressFunc func(day int32, rows int)
 // Features folds h and writes one row for every customer with a purchase, at the end of each
 // selected day, in order of day and customer ID. It returns the number of rows and does not close
 // w. labels and progress may be nil.
-func Features(ctx context.Context, h History, days Days, labels LabelFunc, w Writer, progress ProgressFunc) (int, error) {
-	out := rowWriter{w: w, labels: labels, progress: progress}
-	_, err := FoldHistory(ctx, h, days, func(f *Fold, first, day int32) error {
+func Features(ctx context.Context, h History, days Days, labels Labeler, w Writer, progress ProgressFunc) (int, error) {
+	known, err := datasets.FoldEvents(ctx, h.Events, h.Location, h.Currency)
+	if err != nil {
+		return 0, err
+	}
+	out := rowWriter{w: w, progress: progress}
+	if labels != nil {
+		out.labels = labels(known)
+	}
+	_, err = replayDays(ctx, h, known, days, func(f *Fold, first, day int32) error {
 		return out.write(f.Customers(), first, day, f.calendar)
 	})
 	return out.total, err

@@ -86,6 +86,11 @@ func FoldHistory(ctx context.Context, h History, days Days, dayEnded func(f *Fol
 	if err != nil {
 		return nil, err
 	}
+	return replayDays(ctx, h, known, days, dayEnded)
+}
+
+// replayDays is FoldHistory for a history whose events are folded already.
+func replayDays(ctx context.Context, h History, known *datasets.Folded, days Days, dayEnded func(f *Fold, first, day int32) error) (*Fold, error) {
 	first, last := cmp.Or(h.FirstDay, known.FirstDay), max(h.LastDay, known.LastDay)
 	if first == 0 {
 		return nil, fmt.Errorf("%s contains no events", h.Name)

@@ -1,20 +1,23 @@
 package export
 
 import (
-	"context"
 	"time"
 
 	"footfall/behavior"
 	"footfall/internal/datasets"
 )
 
-// LabelsOf reads the data set once and returns what each customer did after the end of a day.
-func LabelsOf(ctx context.Context, data *datasets.Dataset) (LabelFunc, error) {
-	labels, err := datasets.NewLabels(ctx, data)
-	if err != nil {
-		return nil, err
+// Labeler returns the labels of a folded history.
+type Labeler func(*datasets.Folded) LabelFunc
+
+// LabelsOf returns the labeler for the events of a data set.
+func LabelsOf(data *datasets.Dataset) Labeler {
+	return func(known *datasets.Folded) LabelFunc {
+		return labelFunc(known.Labels(data), behavior.NewCalendar(data.Location))
 	}
-	cal := behavior.NewCalendar(data.Location)
+}
+
+func labelFunc(labels *datasets.Labels, cal *behavior.Calendar) LabelFunc {
 	return func(id string, day int32) (out Labels) {
 		l := labels.At(id, time.UnixMilli(cal.LastMilli(day)))
 		if l.Covered7d {
@@ -32,5 +35,5 @@ func LabelsOf(ctx context.Context, data *datasets.Dataset) (LabelFunc, error) {
 			out.NextOrder28d = &paid
 		}
 		return out
-	}, nil
+	}
 }

@@ -21,9 +21,10 @@ type window struct{ first, last int32 }
 
 func (w window) has(day int32) bool { return w.first <= day && day <= w.last }
 
-// shoppingDaysIn returns an expression for the days on which a customer bought from a department.
-func shoppingDaysIn(department string, w window) string {
-	return fmt.Sprintf("orders.department(%q).%s.days()", department, w.filter())
+// shoppingDaysIn returns an expression for the days on which a customer bought a product, or from a
+// department.
+func shoppingDaysIn(by level, name string, w window) string {
+	return fmt.Sprintf("orders.%s(%q).%s.days()", [levels]string{"department", "product"}[by], name, w.filter())
 }
 
 // filter returns the filter of expressions for the orders of these days.

@@ -5,44 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"strconv"
 	"strings"
 )
 
-// mostNamed bounds the customers that the expression of a row names one by one.
-const mostNamed = 25
-
-// The keys of a cube about a list: the place in the list, one of these marks, and a name.
-const (
-	customerMark   = "\x00"
-	departmentMark = "\x01"
-)
-
-// ranking has the customers with the highest values, and some more.
-type ranking []ranked
-
-type ranked struct {
-	id    string
-	value int64
-}
-
-func (r *ranking) add(id string, value int64) {
-	if *r = append(*r, ranked{id, value}); len(*r) == 20*mostNamed {
-		*r = r.best()
-	}
-}
-
-func (r ranking) best() ranking {
-	slices.SortFunc(r, func(a, b ranked) int { return cmp.Or(cmp.Compare(b.value, a.value), strings.Compare(a.id, b.id)) })
-	return r[:min(len(r), mostNamed)]
-}
-
-// into adds the customers to a cube, for a place in its list.
-func (r ranking) into(c Cube, place int) {
-	for _, one := range r.best() {
-		c[strconv.Itoa(place)+customerMark+one.id] = []int64{one.value}
-	}
-}
+// departmentMark separates the place in a list from a department, in the keys of a cube.
+const departmentMark = "\x01"
 
 // highest returns the names after a prefix with the highest sums.
 func highest(c Cube, prefix string, n int) (out []string) {
@@ -55,15 +22,6 @@ func highest(c Cube, prefix string, n int) (out []string) {
 		return cmp.Or(cmp.Compare(c[prefix+b][0], c[prefix+a][0]), strings.Compare(a, b))
 	})
 	return out[:min(len(out), n)]
-}
-
-// oneOf returns the expression for some customers.
-func oneOf(ids []string) string {
-	quoted := make([]string, len(ids))
-	for i, id := range ids {
-		quoted[i] = strconv.Quote(id)
-	}
-	return "customer_id in [" + strings.Join(quoted, ", ") + "]"
 }
 
 // aboutList is the parameter with the list that a cube is about.

@@ -197,7 +197,7 @@ func (t *Table) into(out *footfallv1.Report) error {
 	return nil
 }
 
-const incompleteNote = "Many events, for example from an import, are not in the warehouse yet: the numbers will still change."
+const incompleteNote = "The warehouse is still catching up, as after the end of a day or an import: the numbers will still change."
 
 // Partial reports whether a report lacks shards, or many events of a shard on any node.
 func Partial(r *footfallv1.Report) bool {

@@ -317,14 +317,12 @@ func lowerBound(count, z float64) float64 {
 	return math.Pow(max(0, 1-1/(9*count)-z/(3*math.Sqrt(count))), 3)
 }
 
-// buyersOf counts for each pair the customers with the first and without the second. For products
-// it also names those with the most orders.
+// buyersOf counts for each pair the customers with the first and without the second.
 func buyersOf(all []*baskets, by level, w window, pairs []pair) Cube {
 	g := all[0].goods
 	type buyers struct {
 		*reader
 		customers []int64
-		best      []ranking
 		own       []int64 // orders of the current customer, by place
 	}
 	var names []string
@@ -341,11 +339,11 @@ func buyersOf(all []*baskets, by level, w window, pairs []pair) Cube {
 		at = append(at, [2]int{first, second})
 	}
 	sum := addUp(all, func() *buyers {
-		out := &buyers{newReader(g, by), make([]int64, len(pairs)), make([]ranking, len(pairs)), make([]int64, len(names))}
-		out.returned = by == byDepartment // as in the expression for the row
+		out := &buyers{newReader(g, by), make([]int64, len(pairs)), make([]int64, len(names))}
+		out.returned = true // as in the expression for the row
 		return out
 	}, func(s *buyers, b *baskets) {
-		b.each(w.has, func(customer string, orders []basket) {
+		b.each(w.has, func(_ string, orders []basket) {
 			clear(s.own)
 			for i := range orders {
 				s.read(&orders[i])
@@ -356,25 +354,19 @@ func buyersOf(all []*baskets, by level, w window, pairs []pair) Cube {
 				}
 			}
 			for i, p := range at {
-				if s.own[p[0]] == 0 || s.own[p[1]] > 0 {
-					continue
-				}
-				s.customers[i]++
-				if by == byProduct {
-					s.best[i].add(customer, s.own[p[0]])
+				if s.own[p[0]] > 0 && s.own[p[1]] == 0 {
+					s.customers[i]++
 				}
 			}
 		})
 	}, func(into, from *buyers) {
 		for i := range pairs {
 			into.customers[i] += from.customers[i]
-			into.best[i] = append(into.best[i], from.best[i]...)
 		}
 	})
 	out := Cube{}
 	for i := range pairs {
 		out[strconv.Itoa(i)] = []int64{sum.customers[i]}
-		sum.best[i].into(out, i)
 	}
 	return out
 }
@@ -420,12 +412,7 @@ func togetherTable(ctx context.Context, q *Query) (*Table, error) {
 	}}
 	for i, p := range pairs {
 		customers := cube[strconv.Itoa(i)][0]
-		where := any(nil)
-		if by == byDepartment {
-			where = shoppingDaysIn(p.First, w) + " > 0 && " + shoppingDaysIn(p.Second, w) + " == 0"
-		} else if ids := highest(cube, strconv.Itoa(i)+customerMark, mostNamed); len(ids) > 0 {
-			where = oneOf(ids)
-		}
+		where := shoppingDaysIn(by, p.First, w) + " > 0 && " + shoppingDaysIn(by, p.Second, w) + " == 0"
 		out.Add(p.First, p.Second, p.orders, p.share, p.confidence, float64(p.orders)/p.expected, customers, where)
 	}
 	note := fmt.Sprintf("Orders from %s: %d pairs of %ss are together more often than chance explains.", dates(w.first, w.last), found, what)

@@ -25,9 +25,9 @@ var trends = &Report{
 		"sums": trendCube(func(all []*baskets, by level, c compared, _ Parameters) (Cube, error) {
 			return trendsOf(all, by, c), nil
 		}),
-		"causes": trendCube(func(all []*baskets, _ level, c compared, p Parameters) (Cube, error) {
-			of, err := listIn[cause](p)
-			return causesOf(all, of, c), err
+		"departments": trendCube(func(all []*baskets, _ level, c compared, p Parameters) (Cube, error) {
+			products, err := listIn[string](p)
+			return departmentsOf(all, products, c), err
 		}),
 	},
 	Table:  trendTable,
@@ -233,72 +233,31 @@ func trendsOf(all []*baskets, by level, c compared) Cube {
 	return out
 }
 
-// cause is a product with customers who have caused its change.
-type cause struct {
-	Product string
-	Fell    bool
-}
-
-// causesOf finds the customers who have changed the spend on products the most, and the departments
-// of the products.
-func causesOf(all []*baskets, of []cause, c compared) Cube {
+// departmentsOf counts the lines of some products by department.
+func departmentsOf(all []*baskets, products []string, c compared) Cube {
 	g := all[0].goods
-	type causes struct {
-		people      []ranking
-		departments []map[uint32]int64
-	}
 	product, _ := g.by(byProduct)
 	department, titles := g.by(byDepartment)
-	products := make([]string, len(of))
-	for i := range of {
-		products[i] = of[i].Product
-	}
 	place := placesOf(g, byProduct, products)
-	sum := addUp(all, func() *causes {
-		out := &causes{make([]ranking, len(of)), make([]map[uint32]int64, len(of))}
-		for i := range of {
-			out.departments[i] = map[uint32]int64{}
-		}
-		return out
-	}, func(s *causes, b *baskets) {
-		changes := make([]int64, len(of)) // above 0 if it goes in the direction of the product's
-		b.each(func(day int32) bool { return c.of(day) <= timeBefore }, func(customer string, orders []basket) {
-			clear(changes)
+	type lines map[uint32]int64 // by pair
+	sum := addUp(all, func() lines { return lines{} }, func(s lines, b *baskets) {
+		b.each(func(day int32) bool { return c.of(day) <= timeBefore }, func(_ string, orders []basket) {
 			for _, o := range orders {
-				period := c.of(o.day)
 				for _, l := range o.lines {
-					i := place[product[l.pair]] - 1
-					if i < 0 {
-						continue
+					if place[product[l.pair]] > 0 {
+						s[l.pair]++
 					}
-					s.departments[i][department[l.pair]]++
-					if of[i].Fell == (period == timeBefore) {
-						changes[i] += l.amount
-					} else {
-						changes[i] -= l.amount
-					}
-				}
-			}
-			for i, change := range changes {
-				if change > 0 {
-					s.people[i].add(customer, change)
 				}
 			}
 		})
-	}, func(into, from *causes) {
-		for i := range of {
-			into.people[i] = append(into.people[i], from.people[i]...)
-			for d, n := range from.departments[i] {
-				into.departments[i][d] += n
-			}
+	}, func(into, from lines) {
+		for pair, n := range from {
+			into[pair] += n
 		}
 	})
 	out := Cube{}
-	for i := range of {
-		sum.people[i].into(out, i)
-		for d, n := range sum.departments[i] {
-			out[strconv.Itoa(i)+departmentMark+titles[d]] = []int64{n}
-		}
+	for pair, n := range sum {
+		out[strconv.Itoa(place[product[pair]]-1)+departmentMark+titles[department[pair]]] = []int64{n}
 	}
 	return out
 }
@@ -337,7 +296,7 @@ func trendTable(ctx context.Context, q *Query) (*Table, error) {
 	items = items[:min(len(items), limit)]
 	if by == byDepartment {
 		for i := range items {
-			out.Rows = append(out.Rows, m.department(&items[i]))
+			out.Rows = append(out.Rows, m.itemRow(&items[i], ""))
 		}
 		return out, nil
 	}
@@ -461,53 +420,38 @@ func (m *trendMaker) status(r trendRow) string {
 	}
 }
 
-// department makes a row whose customers have stopped or started buying in the department.
-func (m *trendMaker) department(i *trendItem) []any {
+// itemRow makes a row whose customers have stopped or started buying a product, or in a department.
+func (m *trendMaker) itemRow(i *trendItem, department string) []any {
 	switch {
 	case i.repaid:
 		return m.row("partial refunds", "", i.sums, nil)
 	case i.name == "":
-		return m.row("no department", "", i.sums, nil)
+		return m.row([levels]string{"no department", "no product"}[m.by], department, i.sums, nil)
 	case !m.known(timeBefore):
-		return m.row(i.name, "", i.sums, nil)
+		return m.row(i.name, department, i.sums, nil)
 	}
-	bought := func(period int) string { return shoppingDaysIn(i.name, window{m.first(period), m.compared[period]}) }
+	bought := func(period int) string {
+		return shoppingDaysIn(m.by, i.name, window{m.first(period), m.compared[period]})
+	}
 	by := &causes{int(i.sums[sumStarted]), i.sums[sumStartedSpend], bought(thisTime) + " > 0 && " + bought(timeBefore) + " == 0"}
 	if i.change() < 0 {
 		by = &causes{int(i.sums[sumStopped]), -i.sums[sumStoppedSpend], bought(timeBefore) + " > 0 && " + bought(thisTime) + " == 0"}
 	}
-	return m.row(i.name, "", i.sums, by)
+	return m.row(i.name, department, i.sums, by)
 }
 
-// products adds the rows of products. Expressions know no products, so each row names the customers
-// with the largest part in the change.
+// products adds the rows of products, each with its most frequent department.
 func (m *trendMaker) products(ctx context.Context, q *Query, items []trendItem, out *Table) error {
-	list := make([]cause, len(items))
+	names := make([]string, len(items))
 	for i := range items {
-		list[i] = cause{items[i].name, items[i].change() < 0}
+		names[i] = items[i].name
 	}
-	cube, err := askAbout(ctx, q, "causes", list)
+	cube, err := askAbout(ctx, q, "departments", names)
 	if err != nil {
 		return err
 	}
 	for i := range items {
-		item := &items[i]
-		if item.repaid {
-			out.Rows = append(out.Rows, m.row("partial refunds", "", item.sums, nil))
-			continue
-		}
-		by, department := &causes{}, highest(cube, strconv.Itoa(i)+departmentMark, 1)
-		if m.known(timeBefore) {
-			ids := highest(cube, strconv.Itoa(i)+customerMark, mostNamed)
-			for _, id := range ids {
-				by.spend += cube[strconv.Itoa(i)+customerMark+id][0]
-			}
-			if item.change() < 0 {
-				by.spend = -by.spend
-			}
-			by.customers, by.where = len(ids), oneOf(ids)
-		}
-		out.Rows = append(out.Rows, m.row(cmp.Or(item.name, "no product"), strings.Join(department, ""), item.sums, by))
+		out.Rows = append(out.Rows, m.itemRow(&items[i], strings.Join(highest(cube, strconv.Itoa(i)+departmentMark, 1), "")))
 	}
 	return nil
 }

@@ -199,7 +199,10 @@ func TestTrendRows(t *testing.T) {
 		"There are no orders from 2024-09-07 to 2024-09-27.", "There are no orders from 2024-08-17 to 2024-08-30.",
 	}, table.Notes)
 	table = tableOf(t, trends, shards, Parameters{"by": "product", "rows": "2"})
-	require.Equal(t, []any{"milk", "DAIRY", Money(25_0000), Money(-85_0000), int64(1), int64(-1), int64(1), int64(-1), nil, 1, Money(-90_0000), `customer_id in ["kim"]`}, table.Rows[1])
+	require.Equal(t, []any{
+		"milk", "DAIRY", Money(25_0000), Money(-85_0000), int64(1), int64(-1), int64(1), int64(-1), nil, 1, Money(-90_0000),
+		`orders.product("milk").between(` + old + `).days() > 0 && orders.product("milk").between(` + now + `).days() == 0`,
+	}, table.Rows[1])
 	require.Len(t, table.Rows, 3)
 }
 
@@ -230,7 +233,7 @@ func TestTogether(t *testing.T) {
 	table := tableOf(t, together, shards, Parameters{"by": "product"})
 	require.Len(t, table.Rows, 1)
 	require.Equal(t, []any{"170", "150"}, table.Rows[0][:2])
-	require.Contains(t, table.Rows[0][7], `customer_id in ["`)
+	require.Regexp(t, `^orders.product\("170"\).* > 0 && orders.product\("150"\).* == 0$`, table.Rows[0][7])
 	table = tableOf(t, together, shards, Parameters{})
 	require.Len(t, table.Rows, 1)
 	require.Equal(t, []any{"D17", "D15"}, table.Rows[0][:2])

@@ -116,3 +116,21 @@ func (c *Cluster) Histories() map[string]behavior.History {
 	}
 	return all
 }
+
+// RepeatRelays folds all relays again, as after a crash of their senders.
+func (c *Cluster) RepeatRelays() {
+	for i, s := range c.shards {
+		for _, e := range s.log {
+			if e.Control != nil {
+				c.fold(i, new(*e))
+			}
+		}
+	}
+}
+
+// Meta returns the metadata of a checkpoint at the end of a shard's log.
+func (c *Cluster) Meta(shard int) *footfallv1.CheckpointMeta {
+	m := &footfallv1.CheckpointMeta{}
+	c.shards[shard].Fold.Save(m)
+	return m
+}

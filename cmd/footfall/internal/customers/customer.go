@@ -221,6 +221,9 @@ func printCustomer(app *cli.App, c *footfallv1.Customer, loc *time.Location, cur
 		fmt.Fprintf(app.Out, ", up to %s stale", format.Duration(time.Duration(ms)*time.Millisecond))
 	}
 	fmt.Fprintln(app.Out)
+	if c.GetAsOf().GetPartial() {
+		fmt.Fprintln(app.Out, "partial: the warehouse lacks earlier events, as after a restore; views, cart, attributes, consents and custom events may be missing")
+	}
 	if ids := c.GetAlsoKnownAs(); len(ids) > 0 {
 		fmt.Fprintf(app.Out, "also known as %s\n", strings.Join(ids, ", "))
 	}

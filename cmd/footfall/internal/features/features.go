@@ -282,11 +282,7 @@ func writeRows(ctx context.Context, app *cli.App, src export.History, data *data
 		export.Metadata{Key: "footfall.days", Value: strconv.Itoa(int(data.LastDay-data.FirstDay) + 1)})
 	p := app.NewProgress("export", int64(data.LastDay-data.FirstDay)+1)
 	defer p.End()
-	labels, err := export.LabelsOf(ctx, data)
-	if err != nil {
-		return 0, err
-	}
-	n, err := export.Features(ctx, src, f.days, labels, out, func(day int32, _ int) {
+	n, err := export.Features(ctx, src, f.days, export.LabelsOf(data), out, func(day int32, _ int) {
 		p.Update(int64(day-data.FirstDay)+1, behavior.FormatDate(day))
 	})
 	if err != nil {
