@@ -18,6 +18,7 @@ func (s *shard) storedPages(epoch uint64, customer string) pages.Reader {
 type shardPages struct {
 	pages.Reader
 	shard *shard
+	id    []byte // a buffer for the ID of a page
 }
 
 // of turns to the pages of a customer.
@@ -39,7 +40,8 @@ func (p *shardPages) Page(n int) behavior.Record {
 // resident returns a page unless it has to be read from the store.
 func (p *shardPages) resident(n int) (page behavior.Record, ok bool) {
 	r := p.shard.residents
-	slot, ok := r.Find(behavior.PageID(p.Customer, n))
+	p.id = behavior.AppendPageID(p.id[:0], p.Customer, n)
+	slot, ok := r.Find(bytesString(p.id))
 	if !ok {
 		return nil, r.Complete
 	}

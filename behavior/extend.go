@@ -1,6 +1,8 @@
 package behavior
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/binary"
 )
 
@@ -134,29 +136,18 @@ func (e *Env) extendOrders(r Record, ev *Event, at stamp) (Record, bool) {
 	}
 	p := decoded(r)
 	defer p.release()
-	e.openLedger(p).commit(nil) // moves the items to a page
+	l, changed := &ledger{person: p, env: e}, PageMap{}
+	l.addPage(p.items, changed)
+	l.setPages(changed)
+	p.items = nil
 	return p.store(r), true
 }
 
-// isUnrelated reports whether an order is new, and no refund can reduce it.
+// isUnrelated reports whether an order is certainly new, and no refund can reduce it.
 func (e *Env) isUnrelated(r Record, ev *Event, day int32) bool {
-	number := ev.ID
-	if ev.Order != 0 {
-		number = ev.Order
-	}
-	for items := (reader{b: r.items()}); items.more(); {
-		b := items.bytes()
-		if b[8]&itemRefund == 0 {
-			if binary.LittleEndian.Uint64(b) == ev.ID {
-				return false
-			}
-			continue
-		}
-		var memory [1]version
-		refund := item{versions: memory[:0]}
-		if refund.decode(b); refund.version().number == number {
-			return false
-		}
+	id, number := ev.ID, cmp.Or(ev.Order, ev.ID)
+	if hasHash(r.items(), id) || number != id && hasHash(r.items(), number) {
+		return false
 	}
 	if r.head().u32(hPartBytes) == 0 {
 		return true
@@ -164,14 +155,16 @@ func (e *Env) isUnrelated(r Record, ev *Event, day int32) bool {
 	if t := r.refundTotals(); t.unnamed > 0 && day <= t.lastUnnamedDay && !r.Shared() {
 		return false
 	}
-	if c := r.pageCounts(); c.pages > 0 {
-		for _, key := range [...]indexKey{indexKeyOf(keyOrder, ev.ID), indexKeyOf(keyRefunds, number)} {
-			for range pagesWith(e.readPage(bucketPage(c.bucketOf(key))), key) {
-				return false
-			}
-		}
-	}
-	return true
+	c := r.pageCounts()
+	listed := func(hash uint64) bool { return hasKeyOf(e.readPage(bucketPage(c.bucketOf(indexKey(hash)))), hash) }
+	return c.pages == 0 || !listed(id) && (number == id || !listed(number))
+}
+
+// hasHash reports whether encoded items may have an ID or an order number. Searching their bytes is
+// several times faster than decoding them.
+func hasHash(items []byte, hash uint64) bool {
+	var b [8]byte
+	return bytes.Contains(items, binary.LittleEndian.AppendUint64(b[:0], hash))
 }
 
 // addRow adds an empty row for a day after the last shopping day. Rows that are no longer recent

@@ -273,7 +273,7 @@ func (l *ledger) commit(own *item) {
 	changed := PageMap{}
 	for n, s := range l.pages {
 		if s.changed {
-			changed[itemPage(n)] = s.encode(newPage(nil, 0))
+			changed[itemPage(n)] = s.encode(newPage(0, nil))
 		}
 	}
 	l.encodeHead(changed)
@@ -281,8 +281,13 @@ func (l *ledger) commit(own *item) {
 		l.deletePages() // everything was retracted
 		return
 	}
+	l.setPages(changed)
+}
+
+// setPages writes the changed pages and buckets.
+func (l *ledger) setPages(changed PageMap) {
 	for n, b := range l.buckets {
-		changed[bucketPage(n)] = append(newPage(nil, flagIndex), b...)
+		changed[bucketPage(n)] = newPage(flagIndex, b)
 	}
 	for _, n := range slices.Sorted(maps.Keys(changed)) {
 		l.env.Pages.SetPage(n, changed[n])
@@ -292,27 +297,38 @@ func (l *ledger) commit(own *item) {
 // encodeHead encodes the items of the record. Whenever they exceed maxItemBytes, they become a new
 // page in changed.
 func (l *ledger) encodeHead(changed PageMap) {
-	p, first := l.person, 0
-	b := make([]byte, 0, len(p.items)+256)
-	for i, it := range l.head.items {
+	b := make([]byte, 0, len(l.person.items)+256)
+	for _, it := range l.head.items {
 		if len(it.versions) > 0 {
 			b = appendItem(b, it)
 		}
-		if !l.env.fillsPage(len(b)) {
-			continue
+		if l.env.fillsPage(len(b)) {
+			l.addPage(b, changed)
+			b = b[:0]
 		}
-		n := p.pageCounts.pages
-		if p.pageCounts.pages++; n == 0 {
-			p.pageCounts.buckets = 1
-			l.setBucket(0, nil)
-		}
-		for _, moved := range l.head.items[first : i+1] {
-			l.index(moved, n)
-		}
-		changed[itemPage(n)] = append(newPage(nil, 0), b...)
-		b, first = b[:0], i+1
 	}
-	p.items = b
+	l.person.items = b
+}
+
+// addPage adds a new page with encoded items to changed, and lists them in the index.
+func (l *ledger) addPage(items []byte, changed PageMap) {
+	c := &l.person.pageCounts
+	n := c.pages
+	if c.pages++; n == 0 {
+		c.buckets = 1
+		l.setBucket(0, nil)
+	}
+	changed[itemPage(n)] = newPage(0, items)
+	var it item
+	keys := make([]indexKey, 0, len(items)/16)
+	for r := (reader{b: items}); r.more(); {
+		it.decode(r.bytes())
+		keys = it.indexKeys(keys)
+	}
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		l.addEntry(key, n)
+	}
 }
 
 func (l *ledger) setBucket(n uint32, b []byte) {
@@ -324,21 +340,20 @@ func (l *ledger) setBucket(n uint32, b []byte) {
 
 // index lists an item of a page under its keys.
 func (l *ledger) index(it *item, page uint32) {
-	c := &l.person.pageCounts
 	var memory [3]indexKey
-keys:
 	for _, key := range it.indexKeys(memory[:0]) {
-		n := c.bucketOf(key)
-		b := l.bucket(n)
-		for listed := range pagesWith(b, key) {
-			if listed == page {
-				continue keys
-			}
+		if !slices.Contains(slices.Collect(pagesWith(l.bucket(l.person.pageCounts.bucketOf(key)), key)), page) {
+			l.addEntry(key, page)
 		}
-		l.setBucket(n, binary.LittleEndian.AppendUint64(b, uint64(page)<<32|uint64(key)))
-		if c.entries++; c.entries > bucketEntries*c.buckets {
-			l.splitBucket()
-		}
+	}
+}
+
+func (l *ledger) addEntry(key indexKey, page uint32) {
+	c := &l.person.pageCounts
+	n := c.bucketOf(key)
+	l.setBucket(n, binary.LittleEndian.AppendUint64(l.bucket(n), uint64(page)<<32|uint64(key)))
+	if c.entries++; c.entries > bucketEntries*c.buckets {
+		l.splitBucket()
 	}
 }
 

@@ -1,9 +1,11 @@
 package behavior
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"math/bits"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -102,7 +104,11 @@ const (
 	keyDay            // the orders of this day
 )
 
-func indexKeyOf(relation int, id uint64) indexKey { return indexKey(uint32(id) ^ uint32(relation)<<29) }
+const relationBits = 3
+
+func indexKeyOf(relation int, id uint64) indexKey {
+	return indexKey(uint32(id) ^ uint32(relation)<<(32-relationBits))
+}
 
 func itemKey(kind Kind, id uint64) indexKey { return indexKeyOf(bit(kind == Refund, keyRefund), id) }
 
@@ -134,15 +140,35 @@ func pagesWith(bucket []byte, key indexKey) func(yield func(uint32) bool) {
 	}
 }
 
-// newPage returns a page without content.
-func newPage(b []byte, flags int) Record {
-	page := Record(append(b[:0], emptyHeader[:]...))
+// hasKeyOf reports whether a bucket may have a key of an ID, whatever its relation.
+func hasKeyOf(bucket []byte, id uint64) bool {
+	for { // it searches for the third byte: the first ones select the bucket, the fourth has the relation
+		i := bytes.IndexByte(bucket, byte(id>>16))
+		if i < 0 {
+			return false
+		}
+		entry := bucket[i-i%indexEntrySize:]
+		if (binary.LittleEndian.Uint32(entry)^uint32(id))<<relationBits == 0 {
+			return true
+		}
+		bucket = entry[indexEntrySize:]
+	}
+}
+
+// newPage returns a page with a copy of its content.
+func newPage(flags int, content []byte) Record {
+	page := Record(slices.Concat(emptyHeader[:], content))
 	page.head().setU8(hFlags, flagPage|flags)
 	return page
 }
 
 // PageID returns the ID under which a page is stored. It sorts directly after the customer's ID.
-func PageID(customer string, n int) string { return customer + pageMark + strconv.Itoa(n) }
+func PageID(customer string, n int) string { return string(AppendPageID(nil, customer, n)) }
+
+// AppendPageID appends a [PageID].
+func AppendPageID(b []byte, customer string, n int) []byte {
+	return strconv.AppendInt(append(append(b, customer...), pageMark...), int64(n), 10)
+}
 
 // PageOwner returns the customer to whom a stored ID belongs: itself, or a page's owner.
 func PageOwner(id string) string {

@@ -65,9 +65,10 @@ type Table struct {
 type ref uint32
 
 const (
-	segmentBytes = 64 << 10
-	refBits      = 13
-	noRef        = ref(1<<32 - 1)
+	segmentBytes  = 64 << 10
+	cellAlignment = 8
+	refBits       = 13
+	noRef         = ref(1<<32 - 1)
 )
 
 func makeRef(seg uint32, off int) ref { return ref(seg<<refBits | uint32(off)/8) }
@@ -112,7 +113,7 @@ func (r *Table) Allocated() int64 {
 }
 
 // Size returns the bytes that the customers need, without holes. The memory budget applies to it;
-// holes add at most a third plus two segments.
+// holes add at most half as much, plus three segments.
 func (r *Table) Size() int64 { return r.live + int64(r.Len())*indexBytes }
 
 // indexBytes is the approximate size of index and slots per customer.
@@ -357,7 +358,7 @@ func (r *Table) Evict(slot uint32) {
 }
 
 // Compaction starts when holes and spare bytes exceed 1/waste of the memory. A moved customer keeps
-// up to spare bytes.
+// up to spare bytes, but well below that share: otherwise compaction would never end.
 const (
 	wasteBusy, spareBusy = 3, 256
 	wasteIdle, spareIdle = 20, 8
@@ -377,7 +378,7 @@ func (r *Table) CompactIdle() { r.compact(wasteIdle, spareIdle, idleSegments) }
 // memory.
 func (r *Table) compact(nth int64, spare, maxSegments int) {
 	for range maxSegments {
-		if r.used-r.live <= r.used/nth+segmentBytes {
+		if r.used-r.live <= r.used/nth+segmentBytes+cellAlignment*int64(r.Len()) {
 			return
 		}
 		victim, maxWaste := -1, 0
@@ -390,18 +391,18 @@ func (r *Table) compact(nth int64, spare, maxSegments int) {
 		if victim < 0 {
 			return
 		}
-		r.emptySegment(uint32(victim), spare)
+		r.emptySegment(uint32(victim), spare, int(nth))
 	}
 }
 
-func (r *Table) emptySegment(victim uint32, spare int) {
+func (r *Table) emptySegment(victim uint32, spare, nth int) {
 	s := r.segments[victim]
 	for off := 0; off < s.used; {
 		c := Cell(s.buf[off:])
 		c = c[:c.capacity()]
 		if c.Has(flagLive) {
 			need := c.need()
-			r.copyCell(c, min(need+spare, len(c)))
+			r.copyCell(c, min(need+spare, need+need/(nth+1), len(c)))
 			r.live -= int64(need)
 		}
 		off += len(c)

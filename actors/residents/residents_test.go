@@ -2,6 +2,7 @@ package residents
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -131,4 +132,20 @@ func TestResidentsAgainstMap(t *testing.T) {
 			},
 		})
 	})
+}
+
+// Customers with one order are smaller than their spare bytes. Compaction must not move them again
+// and again.
+func TestCompactionEnds(t *testing.T) {
+	for name, compact := range map[string]func(*Table){"busy": (*Table).Compact, "idle": (*Table).CompactIdle} {
+		r := New()
+		for i := range 3000 {
+			r.Add(fmt.Sprint(i), fold.Value{Record: make(behavior.Record, 100+i%50)})
+		}
+		compact(r)
+		before := slices.Clone(r.slots)
+		compact(r)
+		require.True(t, slices.Equal(before, r.slots), "a second %s compaction has moved customers", name)
+		require.LessOrEqual(t, r.Allocated(), r.Size()*3/2+3*segmentBytes, name)
+	}
 }

@@ -52,7 +52,7 @@ func (s *Suite) longHistories(ctx context.Context) error {
 // newOrderCost stores the orders of some customers, restarts the engine so that pages are read from
 // the store, and measures further orders with random numbers. Each message has its own checkpoint.
 func (s *Suite) newOrderCost(ctx context.Context, customers, stored int) (cost orderCost, err error) {
-	added := s.size(20_000)
+	added := s.size(200_000) // enough for several compactions of the store, and for new pages of every customer
 	msgs, err := ordersInOneShard(customers, stored+added)
 	if err != nil {
 		return cost, err

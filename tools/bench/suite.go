@@ -13,7 +13,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/google/renameio/v2"
 
 	"footfall/deploy/local"
 )
@@ -213,7 +212,7 @@ func (s *Suite) WriteJSON(path string, now time.Time) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	return renameio.WriteFile(path, append(b, '\n'), 0o644)
+	return os.WriteFile(path, append(b, '\n'), 0o644) //nolint:gosec // results are public
 }
 
 // usage is the time, and the CPU time of this process, at one moment.
