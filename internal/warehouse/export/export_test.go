@@ -368,6 +368,13 @@ func TestSummaries(t *testing.T) {
 	require.Equal(t, "customer_id,frequency,recency,T,monetary_value\na,2,14,21,6\nb,0,0,18,0\n", buf.String())
 }
 
+// renameio v2 renames its file over whatever has the name. For root, that includes /dev/null.
+func TestWriteFileReplacesOnlyFiles(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "stdout")
+	require.NoError(t, os.Symlink("elsewhere", path))
+	require.ErrorContains(t, WriteFile(path, func(io.Writer) error { return nil }), "name a regular file")
+}
+
 func TestWriteFileIsAtomic(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "rows.csv")
 	require.NoError(t, WriteFile(path, func(w io.Writer) error {

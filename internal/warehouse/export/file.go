@@ -2,6 +2,7 @@ package export
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -12,6 +13,9 @@ import (
 // WriteFile writes a file atomically: it writes a temporary file in the same folder, syncs it, and
 // renames it. It creates the folder if necessary.
 func WriteFile(path string, write func(w io.Writer) error) error {
+	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() { // a rename would replace /dev/stdout
+		return fmt.Errorf("%s is a link, a folder or a device: name a regular file", path)
+	}
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
