@@ -230,7 +230,7 @@ func (d *demo) checkSegments(t *testing.T) {
 	}
 }
 
-// webShopEvents returns what the examples need and the grocery chain lacks: carts, custom events,
+// webShopEvents returns the events for the examples that the grocery chain lacks: carts, custom events,
 // and the profiles, products and stores that the guides name.
 func webShopEvents(now time.Time) []string {
 	event := func(id, customer string, age time.Duration, content string) string {
