@@ -183,7 +183,7 @@ SELECT sum(len(products)) FROM orders;`
 
 // groupInDuckDB groups a file of n lines into orders with DuckDB, and returns the CPU time.
 func groupInDuckDB(ctx context.Context, path string, n int) (time.Duration, error) {
-	lines, cpu, err := runDuckDB(ctx, filepath.Dir(path), fmt.Sprintf(groupLinesSQL, filepath.Base(path)))
+	lines, cpu, err := runDuckDB(ctx, filepath.Dir(path), "", fmt.Sprintf(groupLinesSQL, filepath.Base(path)))
 	if err == nil && lines != int64(n) {
 		err = fmt.Errorf("DuckDB found %d lines, not %d", lines, n)
 	}

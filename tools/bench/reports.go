@@ -78,39 +78,6 @@ func (s *Suite) reports(ctx context.Context) (err error) {
 		s.add(Row{Group: "reports", Name: "  CPU time of that", Value: cpu.Seconds() / times, Unit: "s"})
 		s.add(Row{Group: "reports", Name: "  the first time, with what it has to read", Value: cold, Unit: "s"})
 	}
-	return s.revenueByMonth(ctx, dir, files)
-}
-
-// revenueByMonth compares a query of the view valid_orders in DuckDB with the same query of the table
-// orders, which ignores withdrawals.
-func (s *Suite) revenueByMonth(ctx context.Context, dir string, files []warehouse.File) error {
-	if duckDBVersion(ctx) == "" {
-		s.say("reports: runs without SQL; to measure it, run `$FOOTFALL_PYTHON -m pip install duckdb`")
-		return nil
-	}
-	patterns := map[string][]string{}
-	for _, f := range files {
-		patterns[f.Table] = []string{f.Table + "/*/*.parquet"}
-	}
-	query := func(from string) (float64, error) {
-		return median(3, func() (float64, error) {
-			_, cpu, err := runDuckDB(ctx, dir, warehouse.Views(patterns, "UTC")+
-				"SELECT count(revenue) FROM (SELECT date_trunc('month', time), sum(amount - repaid) AS revenue FROM "+from+" GROUP BY ALL)")
-			return cpu.Seconds(), err
-		})
-	}
-	table, err := query("orders")
-	if err != nil {
-		return err
-	}
-	view, err := query("valid_orders")
-	if err != nil {
-		return err
-	}
-	s.add(Row{
-		Group: "reports", Name: "revenue by month through valid_orders in DuckDB, with 2% of the orders withdrawn", Value: view, Unit: "s of CPU",
-		Limit: table, Against: "the same from the table orders",
-	})
 	return nil
 }
 

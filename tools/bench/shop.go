@@ -109,23 +109,23 @@ func compareRuns(runs [][][]Row) []Row {
 
 // generateShop writes the order file into dir and measures DuckDB on it.
 func generateShop(ctx context.Context, dir string, customers int) (file shopFile, err error) {
-	if _, _, err := runDuckDB(ctx, dir, fmt.Sprintf("SET VARIABLE customers = %d;\n%s", customers, shopSQL)); err != nil {
+	if _, _, err := runDuckDB(ctx, dir, fmt.Sprintf("SET VARIABLE customers = %d", customers), shopSQL); err != nil {
 		return file, err
 	}
 	file.path = filepath.Join(dir, "large-shop.csv")
-	file.lines, file.duckDBCPU, err = runDuckDB(ctx, dir, duckDBLoadSQL)
+	file.lines, file.duckDBCPU, err = runDuckDB(ctx, dir, "", duckDBLoadSQL)
 	return file, err
 }
 
-// runDuckDB runs SQL in dir. It returns the number that the last statement yields, and DuckDB's CPU
-// time without the start of Python.
-func runDuckDB(ctx context.Context, dir, sql string) (result int64, cpu time.Duration, err error) {
+// runDuckDB runs setup and then sql in dir. It returns the number that the last statement yields, and
+// DuckDB's CPU time for sql.
+func runDuckDB(ctx context.Context, dir, setup, sql string) (result int64, cpu time.Duration, err error) {
 	const script = `import duckdb, sys, time
-duckdb.execute("SET enable_progress_bar = false")
+duckdb.execute("SET enable_progress_bar = false;" + sys.stdin.read())
 start = time.process_time_ns()
 print(duckdb.execute(sys.argv[1]).fetchone()[0], time.process_time_ns() - start)`
 	cmd := python(ctx, "-c", script, sql)
-	cmd.Dir, cmd.Stderr = dir, os.Stderr
+	cmd.Dir, cmd.Stdin, cmd.Stderr = dir, strings.NewReader(setup), os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return 0, 0, fmt.Errorf("DuckDB: %w", err)
@@ -190,6 +190,10 @@ func (s *Suite) loadShop(ctx context.Context, n *shopNode, file shopFile) ([]Row
 	if err := n.checkScores(ctx); err != nil {
 		return nil, err
 	}
+	revenue, err := n.revenueByMonth(ctx)
+	if err != nil {
+		return nil, err
+	}
 	kept, err := directorySize(filepath.Join(n.dir, "data"))
 	cpu := total.cpu + commandCPU
 	row := func(name string, value float64, unit string) Row {
@@ -206,7 +210,23 @@ func (s *Suite) loadShop(ctx context.Context, n *shopNode, file shopFile) ([]Row
 		row("  peak resident memory of the node", total.peakMemory/(1<<20), "MiB"),
 		row("  written to disk", (total.written+commandWritten)/1e6, "MB"),
 		row("  kept on disk", float64(kept)/1e6, "MB"),
+		row("  revenue by month through valid_orders in DuckDB", revenue, "s of CPU"),
 	}, err
+}
+
+// revenueByMonth returns the CPU seconds of a query of the node's warehouse, with the views of its build.
+func (n *shopNode) revenueByMonth(ctx context.Context) (float64, error) {
+	cmd := exec.CommandContext(ctx, filepath.Join(n.bin, "footfall"), "warehouse", "views", "--node", n.GRPC)
+	cmd.Dir, cmd.Stderr = n.dir, os.Stderr
+	views, err := cmd.Output()
+	if err != nil {
+		return 0, fmt.Errorf("footfall warehouse views: %w", err)
+	}
+	return median(5, func() (float64, error) {
+		_, cpu, err := runDuckDB(ctx, n.dir, string(views),
+			"SELECT count(revenue) FROM (SELECT date_trunc('month', day), sum(spend) AS revenue FROM valid_orders GROUP BY ALL)")
+		return cpu.Seconds(), err
+	})
 }
 
 // directorySize returns the total size of the files below dir in bytes.
