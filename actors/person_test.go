@@ -337,6 +337,31 @@ func TestRefusedLink(t *testing.T) {
 	}
 }
 
+// TestIdentifyAsSharedID identifies customers as a shared ID that sorts before them, also under an
+// alias. Only a guest joins it.
+func TestIdentifyAsSharedID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newTestNode(t, nil)
+		n.start()
+		defer n.stop()
+		for i := range behavior.SharedOrders + 1 {
+			n.publish(purchase("till", fmt.Sprint(i), day1, "1.00"))
+		}
+		n.publish(purchase("yves", "o", day1, "2.00"))
+		n.settle()
+		require.Contains(t, n.outcome(identify("yves", "i1", "till", day1, false)), "many people")
+		n.settle()
+		require.Equal(t, "joined", n.outcome(identify("zoe", "i2", "yves", day1, false)))
+		for _, id := range []string{"yves", "zoe"} {
+			require.Contains(t, n.outcome(identify(id, "i3", "till", day1, true)), "many people", id)
+			require.Equal(t, "yves", n.askPerson(id).CustomerID)
+		}
+		require.Equal(t, "joined", n.outcome(identify("guest:x", "i4", "till", day1, false)))
+		n.settle()
+		n.verify()
+	})
+}
+
 // TestAliasOfSharedID merges an ID with another customer after its own has become a shared ID.
 func TestAliasOfSharedID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -53,7 +53,7 @@ type Fold struct {
 	sent, received relaySequences
 	// parts are the relays of merged histories whose last part has not arrived.
 	parts []*footfallv1.Relay
-	// pendingLinks has the IDs whose first identify event waits for the other shard, each with the ID
+	// pendingLinks has the IDs whose identify event waits for the other shard, each with the ID
 	// that it names. They count as known customers meanwhile.
 	pendingLinks map[string]string
 

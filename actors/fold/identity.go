@@ -1,6 +1,7 @@
 package fold
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -78,8 +79,7 @@ func (f *Fold) identify(id string, to Customers) {
 		f.result.Outcome = behavior.Redirected
 		f.sendRelay(as, &footfallv1.Relay{From: id}, to)
 	case primary != "" && merge:
-		f.result.Outcome = behavior.Redirected
-		f.sendRelay(primary, &footfallv1.Relay{From: as, Link: true}, to)
+		f.link(id, "", to)
 	case primary != "": // the primary's shard knows whether the other ID belongs to the same person
 		f.result.Outcome = behavior.Redirected
 		f.sendRelay(primary, &footfallv1.Relay{From: id}, to)
@@ -88,7 +88,7 @@ func (f *Fold) identify(id string, to Customers) {
 	case rec.Shared():
 		f.refuseShared(id, as)
 	default:
-		f.link(id, as, to)
+		f.link(id, "", to)
 	}
 }
 
@@ -104,39 +104,64 @@ func (f *Fold) isKnownAsAnother(id string, rec behavior.Record, as string) bool 
 	return (rec.Known() || waits) && pending != as && !isSamePerson(id, rec, as)
 }
 
-// link merges a customer of this shard with another ID. The ID that sorts first becomes the
-// primary. It applies the identify event only when it has the other ID's history, because the other
-// shard may refuse.
-func (f *Fold) link(id, other string, to Customers) {
-	rec := to.Record(id)
+// link merges a customer of this shard with the ID that has agreed to it. If none has yet, it asks
+// the ID that the identify event names, because that one may refuse; only a guest does not ask. The
+// ID that sorts first becomes the primary, and applies the event when it has the other's history.
+func (f *Fold) link(id, agreed string, to Customers) {
+	rec, other := to.Record(id), cmp.Or(agreed, strings.Clone(f.event.Name))
+	asks := agreed == "" && !strings.HasPrefix(id, messages.GuestPrefix)
 	switch primary := rec.Redirect(); {
 	case primary != "":
 		f.result.Outcome = behavior.Redirected
-		f.sendRelay(primary, &footfallv1.Relay{From: other, Link: true}, to)
+		f.sendRelay(primary, &footfallv1.Relay{From: agreed, Link: true}, to)
 	case id == other, slices.Contains(rec.Aliases(), other):
 		f.result.Outcome = to.Apply(id, &f.event, f.place) // the name of the last identify
 	case rec.Shared():
 		f.refuseShared(id, other)
-	case sortsFirst(id, other):
-		if _, waits := f.pendingLinks[id]; !waits && f.relay == nil && !rec.Known() {
+	case asks, sortsFirst(id, other):
+		if _, waits := f.pendingLinks[id]; asks && !waits {
 			f.pendingLinks[strings.Clone(id)] = other
 		}
 		f.result.Outcome = behavior.Redirected
 		f.sendRelay(other, &footfallv1.Relay{From: id, Link: true}, to)
 	default:
 		delete(f.pendingLinks, id)
-		var pages [][]byte
 		from := to.Pages(id)
-		for n := range rec.OrderPages {
-			pages = append(pages, slices.Clone(from.Page(n)))
-		}
-		state := append([]byte{}, rec...)
+		state, pages := append([]byte{}, rec...), clonePages(rec, from)
 		to.Update(id, func(rec behavior.Record) behavior.Record {
 			f.Env(from).Clear(rec)
 			return behavior.RedirectTo(other, f.event.Time, f.Calendar)
 		})
 		f.sendHistory(other, id, state, pages, to)
 	}
+}
+
+// receiveLink folds a link relay. from is empty if an alias has passed its identify event on.
+// answer is set if the customer has waited for the relay.
+func (f *Fold) receiveLink(id, from string, answer bool, to Customers) {
+	switch until, erased := f.tombstones.erasedUntil(id, f.event.Time); {
+	case !erased:
+		f.link(id, from, to)
+	case sortsFirst(id, from) && !to.Record(id).Shared(): // mergeState erases the history
+		f.result.Outcome = behavior.Redirected
+		f.sendRelay(from, &footfallv1.Relay{From: id, Link: true}, to)
+	case answer && from != "" && from != id: // the erase came after the identify, so it covers both IDs
+		f.sendErase(from, id, until, nil, to)
+		f.refuseErased(until)
+	default: // the other ID stays a customer of its own
+		f.refuseErased(until)
+	}
+	if result := f.result; result.Outcome == behavior.Refused && from != "" {
+		f.sendRelay(from, &footfallv1.Relay{From: id, LinkRefused: true}, to)
+		f.result = result // the publisher gets this result, not the relay's
+	}
+}
+
+func clonePages(rec behavior.Record, from behavior.Pages) (pages [][]byte) {
+	for n := range rec.OrderPages {
+		pages = append(pages, slices.Clone(from.Page(n)))
+	}
+	return pages
 }
 
 func (f *Fold) refuseShared(id, other string) {
@@ -214,10 +239,14 @@ func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 	defer func() { f.relay = nil }()
 	f.place = NotPrefetched
 	id, event := r.GetCustomerId(), r.GetEvent().GetEventId()
-	if answer := r.GetLink() || r.GetLinkRefused() || r.MergeState != nil; answer && f.pendingLinks[id] == f.event.Name {
+	answer := (r.GetLink() || r.GetLinkRefused() || r.MergeState != nil) && f.pendingLinks[id] == f.event.Name
+	if answer {
 		delete(f.pendingLinks, id)
 	}
 	switch {
+	case KeepsNewer(r):
+		f.result = Result{Outcome: behavior.Applied}
+		f.addTombstone(id, f.event.Time, to)
 	case len(r.GetErased()) > 0:
 		f.result = Result{Outcome: behavior.Applied}
 		if slices.Contains(r.GetErased(), to.Record(id).Redirect()) {
@@ -225,15 +254,7 @@ func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 		}
 	case r.GetLink():
 		f.result = Result{}
-		if until, erased := f.tombstones.erasedUntil(id, f.event.Time); erased { // the other ID stays a customer of its own
-			f.refuseErased(until)
-		} else {
-			f.link(id, r.GetFrom(), to)
-		}
-		if result := f.result; result.Outcome == behavior.Refused {
-			f.sendRelay(r.GetFrom(), &footfallv1.Relay{From: id, LinkRefused: true}, to)
-			f.result = result // the publisher gets this result, not the relay's
-		}
+		f.receiveLink(id, r.GetFrom(), answer, to)
 	case r.GetLinkRefused():
 		f.result = Result{Outcome: behavior.Repeated}
 		f.Outcomes.add(f.at, &f.result) // the other shard has reported the event
@@ -276,7 +297,9 @@ func (f *Fold) mergeState(id string, r *footfallv1.Relay, to Customers) error {
 	if err != nil {
 		return err
 	}
-	if primary := to.Record(id).Redirect(); primary != "" {
+	primary := to.Record(id).Redirect()
+	until, erased := f.tombstones.erasedUntil(id, f.event.Time)
+	if primary != "" && !erased {
 		f.sendHistory(primary, r.GetFrom(), r.GetMergeState(), pages, to)
 		return nil
 	}
@@ -284,22 +307,42 @@ func (f *Fold) mergeState(id string, r *footfallv1.Relay, to Customers) error {
 	if err != nil {
 		return err
 	}
-	// If the customer was erased, the other ID belonged to that person: only newer events count.
-	switch until, erased := f.tombstones.erasedUntil(id, f.event.Time); {
-	case !erased:
-		f.merge(id, other, r.GetFrom(), 0, to)
-		to.Apply(id, &f.event, f.place) // the name of the last identify
-	case other.Record.LastEvent() > until:
-		f.merge(id, other, r.GetFrom(), until, to)
-	default:
-		f.Erased++
-		f.eraseAliases(append(other.Record.Aliases(), r.GetFrom()), id, until, to)
-		f.refuseErased(until)
+	if erased {
+		f.mergeErased(id, other, r.GetFrom(), until, to)
 		return nil
 	}
+	f.merge(id, other, r.GetFrom(), 0, to)
+	to.Apply(id, &f.event, f.place) // the name of the last identify
 	f.result.Outcome = behavior.Joined
 	return nil
 }
+
+// mergeErased erases the history of another ID of an erased person up to the erasure, and merges
+// the newer events.
+func (f *Fold) mergeErased(id string, other behavior.History, from string, until int64, to Customers) {
+	aliases := append(other.Record.Aliases(), from)
+	if other.Record.LastEvent() <= until {
+		f.Erased++
+		f.eraseAliases(aliases, id, until, to)
+		f.refuseErased(until)
+		return
+	}
+	for _, alias := range aliases {
+		f.sendErase(alias, id, until, []string{alias}, to)
+	}
+	if primary := to.Record(id).Redirect(); primary != "" { // its shard does not have the tombstone
+		env := behavior.Env{Calendar: f.Calendar, Pages: behavior.PageMap{}}
+		newer := env.Merge(nil, other, from, until)
+		f.sendHistory(primary, from, newer, clonePages(newer, env.Pages), to)
+		return
+	}
+	f.merge(id, other, from, until, to)
+	f.result = Result{Outcome: behavior.Joined}
+}
+
+// KeepsNewer reports whether a relay erases only the events up to its time, because newer ones of
+// its ID were merged into a customer. It lists no other ID as erased, so the redirect stays.
+func KeepsNewer(r *footfallv1.Relay) bool { return len(r.GetErased()) == 1 }
 
 // merge merges the events of another ID that are dated after a time into a customer.
 func (f *Fold) merge(id string, other behavior.History, from string, after int64, to Customers) {
@@ -329,25 +372,34 @@ func (f *Fold) erase(id string, to Customers) {
 func (f *Fold) eraseAliases(aliases []string, id string, until int64, to Customers) {
 	all := append(slices.Clone(aliases), strings.Clone(id))
 	for _, alias := range aliases {
-		f.sendRelay(alias, &footfallv1.Relay{From: id, Erased: all, Event: &footfallv1.Event{
-			EventId: f.Message().GetEventId(), CustomerId: alias, Time: timestamppb.New(time.UnixMilli(until)),
-			Kind: &footfallv1.Event_Erase{Erase: &footfallv1.Erase{}},
-		}}, to)
+		f.sendErase(alias, id, until, all, to)
 	}
 }
 
-// eraseID erases one ID of a person with its early events and dead letters. From now on, its events
-// up to until are refused.
+// sendErase relays an erase event to a customer. Without erased IDs, it is folded like a published one.
+func (f *Fold) sendErase(customer, from string, until int64, erased []string, to Customers) {
+	f.sendRelay(customer, &footfallv1.Relay{From: from, Erased: erased, Event: &footfallv1.Event{
+		EventId: f.Message().GetEventId(), CustomerId: customer, Time: timestamppb.New(time.UnixMilli(until)),
+		Kind: &footfallv1.Event_Erase{Erase: &footfallv1.Erase{}},
+	}}, to)
+}
+
+// eraseID erases one ID of a person with its early events. A pending link stays, so that the answer
+// erases the other ID.
 func (f *Fold) eraseID(id string, until int64, to Customers) {
 	to.Update(id, f.Env(to.Pages(id)).Clear)
-	f.tombstones.add(id, until, f.event.ID)
-	f.AfterErase = f.at.Offset + 1
+	f.addTombstone(id, until, to)
 	f.early.remove(id)
-	delete(f.pendingLinks, id)
-	to.DropDeadLetters(id)
 	if f.Observer != nil {
 		f.Observer.Remove(id)
 	}
+}
+
+// addTombstone drops the dead letters of an ID. From now on, its events up to until are refused.
+func (f *Fold) addTombstone(id string, until int64, to Customers) {
+	f.tombstones.add(id, until, f.event.ID)
+	f.AfterErase = f.at.Offset + 1
+	to.DropDeadLetters(id)
 }
 
 // relaySequences are the last sequences of relays, by shard.

@@ -64,7 +64,7 @@ func (p *People) Apply(ev *footfallv1.Event) (refused bool) {
 	}
 	if as := ev.GetIdentify().GetKnownAs(); as != "" {
 		if until, ok := p.forgotten[as]; ok && millis(ev) <= until && !p.model(who).shared {
-			p.Unclear = p.Unclear || !p.asks(ev.CustomerId, as)
+			p.Unclear = p.Unclear || !p.keeps(ev.CustomerId, as)
 			return true
 		}
 	}
@@ -93,9 +93,8 @@ func (p *People) main(who *person) (main string) {
 	return main
 }
 
-// asks reports whether a person keeps its history when it is identified as another ID, so that the
-// other ID can refuse.
-func (p *People) asks(id, as string) bool {
+// keeps reports whether a person keeps its history when it is identified as an erased ID.
+func (p *People) keeps(id, as string) bool {
 	return !strings.HasPrefix(id, guestPrefix) && p.main(p.person(id)) < as
 }
 
@@ -128,10 +127,9 @@ func (p *People) identify(ev *footfallv1.Event) bool {
 		p.of[id], p.since[id] = to, millis(ev)
 	case !guest && !merge && (first != "" || p.known[id]):
 		return false
-	case p.model(from).shared, p.asks(id, as) && p.model(to).shared:
+	case p.model(from).shared, !guest && p.model(to).shared:
 		return false
 	default:
-		p.Unclear = p.Unclear || !guest && p.model(to).shared // it depends on which ID sorts first
 		to.events = append(append(to.events, from.events...), ev)
 		to.before = append(to.before, from.before...)
 		for other, who := range p.of {

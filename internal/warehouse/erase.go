@@ -27,6 +27,22 @@ type erasure struct {
 	Index    int32  `json:"index"`
 	// Since is when the writer read the event.
 	Since time.Time `json:"since"`
+	// KeepAfter is the time in Unix milliseconds after which events stay; 0 if none do.
+	KeepAfter int64 `json:"keep_after,omitempty"`
+}
+
+func newErasure(row *Event, relay *footfallv1.Relay, now time.Time) erasure {
+	e := erasure{Customer: row.CustomerID, Shard: row.Shard, Offset: row.LogOffset, Index: row.LogIndex, Since: now}
+	if fold.KeepsNewer(relay) {
+		e.KeepAfter = row.Time.UnixMilli()
+	}
+	return e
+}
+
+// keeps reports whether a covered row of the table events stays. The merge has written newer orders
+// again, and the row of an identify event may hold an older history.
+func (e *erasure) keeps(kind string, at int64) bool {
+	return e.KeepAfter != 0 && at > e.KeepAfter && kind != behavior.Purchase.String() && kind != behavior.Identify.String()
 }
 
 // name returns the name of the stored value that records the pending erasure.
@@ -56,7 +72,11 @@ func (g *group) dropErasedRows(c *chunk) {
 	gone := func(customer string, shard int32, offset int64, index int32) bool {
 		return slices.ContainsFunc(all, func(e erasure) bool { return e.covers(customer, shard, offset, index) })
 	}
-	c.Events = slices.DeleteFunc(c.Events, func(r Event) bool { return r.Kind != eraseKind && gone(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) })
+	c.Events = slices.DeleteFunc(c.Events, func(r Event) bool {
+		return r.Kind != eraseKind && slices.ContainsFunc(all, func(e erasure) bool {
+			return e.covers(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) && !e.keeps(r.Kind, r.Time.UnixMilli())
+		})
+	})
 	c.Lines = slices.DeleteFunc(c.Lines, func(r OrderLine) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) })
 	c.Orders = slices.DeleteFunc(c.Orders, func(r Order) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) })
 	c.Refunds = slices.DeleteFunc(c.Refunds, func(r Refund) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) })
@@ -65,7 +85,7 @@ func (g *group) dropErasedRows(c *chunk) {
 }
 
 // redactor removes the data of erased customers from the events of a shard that arrive after the
-// erasure without being refused for it: repeats, invalid events and the parts of a merged history.
+// erasure without being refused for it: repeats, invalid events and the relays of a merge.
 type redactor struct {
 	load func() (*footfallv1.CheckpointMeta, error)
 	// erased has the tombstones of a checkpoint, and next is the first offset after it.
@@ -77,8 +97,8 @@ type redactor struct {
 func (r *redactor) redact(e *logscan.Event) (*logscan.Event, error) {
 	relay := e.Control.GetRelay()
 	ignored := e.Outcome == behavior.Repeated.String() || e.Outcome == behavior.Refused.String()
-	history := relay != nil && (relay.MergeState != nil || len(relay.GetPages()) > 0)
-	if !ignored && !history || e.Event.GetTime() == nil {
+	merge := relay != nil && (relay.GetLink() || relay.MergeState != nil || len(relay.GetPages()) > 0)
+	if !ignored && !merge || e.Event.GetTime() == nil {
 		return e, nil
 	}
 	if e.Position.Offset >= r.next {
@@ -198,17 +218,23 @@ func (g *group) dropErased(table string, dropMarkers bool) func(parquet.Row) boo
 		return -1
 	}
 	customer, shard, offset, index, kind := column(customerColumn), column("shard"), column("log_offset"), column("log_index"), column("kind")
+	dated := -1
+	if table == Events.Name {
+		dated = column("time")
+	}
 	return func(row parquet.Row) bool {
 		var (
-			id          []byte
-			at, in, pos int64
+			id, kindName        []byte
+			at, in, pos, millis int64
 		)
 		for _, v := range row {
 			switch v.Column() {
 			case kind:
-				if !dropMarkers && string(v.ByteArray()) == eraseKind {
+				if kindName = v.ByteArray(); !dropMarkers && string(kindName) == eraseKind {
 					return false
 				}
+			case dated:
+				millis = v.Int64() / 1000
 			case customer:
 				id = v.ByteArray()
 			case shard:
@@ -220,7 +246,7 @@ func (g *group) dropErased(table string, dropMarkers bool) func(parquet.Row) boo
 			}
 		}
 		for _, e := range g.catalog.erasures {
-			if bytes.Equal(id, []byte(e.Customer)) && e.covers(e.Customer, int32(in), at, int32(pos)) {
+			if bytes.Equal(id, []byte(e.Customer)) && e.covers(e.Customer, int32(in), at, int32(pos)) && !e.keeps(string(kindName), millis) {
 				return true
 			}
 		}

@@ -39,19 +39,27 @@ func TestArrivalsAfterErase(t *testing.T) {
 		}
 	}
 	erase := &footfallv1.Event{EventId: "e", CustomerId: customer, Time: timestamppb.New(erased), Kind: &footfallv1.Event_Erase{Erase: &footfallv1.Erase{}}}
-	login := &footfallv1.Event{
-		EventId: "i", CustomerId: guest, Time: timestamppb.New(erased.Add(-time.Hour)), Kind: &footfallv1.Event_Identify{Identify: &footfallv1.Identify{KnownAs: customer}},
+	identify := func(id, as string, at time.Time) *footfallv1.Event {
+		return &footfallv1.Event{EventId: "i", CustomerId: id, Time: timestamppb.New(at), Kind: &footfallv1.Event_Identify{Identify: &footfallv1.Identify{KnownAs: as}}}
 	}
-	// events returns the rows once the files are rewritten.
-	events := func(t *testing.T, c *warehousetest.Cluster) []warehouse.Event {
+	login := identify(guest, customer, erased.Add(-time.Hour))
+	// rewritten writes the events, then those of later, and rewrites the files.
+	rewritten := func(t *testing.T, c *warehousetest.Cluster, later ...*footfallv1.Event) *warehouse.Warehouse {
 		house, err := warehouse.Open(t.Context(), t.TempDir())
 		require.NoError(t, err)
 		now := erased
 		write := warehouse.Rounds(t, house, folded{c}, shardCount, func() time.Time { return now })
 		write()
+		for _, ev := range later {
+			c.Publish(ev)
+		}
+		write()
 		now = now.Add(warehouse.ErasedWithin)
 		write()
-		return readAll[warehouse.Event](t, house, "events")
+		return house
+	}
+	events := func(t *testing.T, c *warehousetest.Cluster) []warehouse.Event {
+		return readAll[warehouse.Event](t, rewritten(t, c), "events")
 	}
 	requireParts := func(t *testing.T, c *warehousetest.Cluster) {
 		log := c.Log(messages.ShardOf(customer, shardCount))
@@ -63,6 +71,11 @@ func TestArrivalsAfterErase(t *testing.T) {
 			c.Publish(erase)
 			c.Publish(login)
 			requireParts(t, c)
+		},
+		"a customer that asks": func(_ *testing.T, c *warehousetest.Cluster) {
+			c.Publish(order("zoe-secret", -1, 1))
+			c.Publish(erase)
+			c.Publish(identify("zoe-secret", customer, erased.Add(-time.Hour)))
 		},
 		"repeated relays": func(_ *testing.T, c *warehousetest.Cluster) {
 			c.Publish(order(guest, -2, 1))
@@ -112,4 +125,39 @@ func TestArrivalsAfterErase(t *testing.T) {
 		}
 		require.Equal(t, []string{"joined"}, results)
 	})
+	for _, tt := range []struct {
+		name, primary string
+		written       bool
+	}{{"older rows in memory", customer, false}, {"older rows in files", customer, true}, {"the erased ID redirects", "anna", true}} {
+		t.Run(tt.name, func(t *testing.T) {
+			view := func(url string, day int) *footfallv1.Event {
+				return &footfallv1.Event{EventId: url, CustomerId: guest, Time: timestamppb.New(erased.AddDate(0, 0, day)), Kind: &footfallv1.Event_PageView{PageView: &footfallv1.PageView{Url: url}}}
+			}
+			c := warehousetest.NewCluster(t, shardCount, time.UTC)
+			for _, ev := range []*footfallv1.Event{order(guest, -1, 1), view("/old", -1), erase, order(guest, 1, 1), view("/new", 1)} {
+				c.Publish(ev)
+			}
+			if tt.primary != customer {
+				c.Publish(identify(customer, tt.primary, erased.Add(time.Hour)))
+			}
+			later := []*footfallv1.Event{login, order(guest, -2, 1), order(guest, 2, 1)}
+			for ; !tt.written && len(later) > 0; later = later[1:] {
+				c.Publish(later[0])
+			}
+			house := rewritten(t, c, later...)
+			var own, orders []string
+			for _, r := range readAll[warehouse.Event](t, house, "events") {
+				require.NotContains(t, string(r.Raw), secret+"-")
+				if r.CustomerID == guest {
+					own = append(own, r.EventID)
+				}
+			}
+			require.ElementsMatch(t, []string{"/new", "b2"}, own)
+			for _, r := range readAll[warehouse.OrderLine](t, house, "order_lines") {
+				orders = append(orders, r.CustomerID+" "+r.ProductID)
+			}
+			require.Equal(t, []string{tt.primary + " new", tt.primary + " new"}, orders)
+			require.EqualValues(t, 2, c.Histories()[tt.primary].Record.Lifetime().Purchases)
+		})
+	}
 }

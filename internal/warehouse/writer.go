@@ -454,7 +454,7 @@ func (g *group) read(ctx context.Context, c *chunk, shard int, epoch uint64) err
 			}
 			g.markChanged(e.CustomerID)
 			if row := &c.Events[len(c.Events)-1]; row.Kind == eraseKind && row.Result == applied {
-				c.erasures = append(c.erasures, erasure{row.CustomerID, row.Shard, row.LogOffset, row.LogIndex, g.Now()})
+				c.erasures = append(c.erasures, newErasure(row, e.Control.GetRelay(), g.Now()))
 			}
 			return yield()
 		})
