@@ -139,9 +139,11 @@ func testLargeCustomer(t *testing.T, b *local.Broker, vhost string) {
 		require.Equal(t, strconv.Itoa(sent-99+i), e.GetEvent().GetEventId())
 		require.EqualValues(t, sent-99+i, e.GetState().GetLifetime().GetEvents())
 	}
-	const pages, perOrder = 512 << 10, 8 // the hashes of the orders' IDs are in pages of their own, which can leave the memory
-	require.Less(t, resident, int64(pages+perOrder*purchases))
+	answer, err := n.host.Ask(t.Context(), customer)
+	require.NoError(t, err)
+	require.Less(t, len(answer.Record), 128<<10, "the orders are in pages, which can leave the memory")
+	require.Less(t, resident, int64(100*purchases))
 	slices.Sort(took)
-	t.Logf("%d events; %d answers, half of them within %v, all within %v; the customer's record has %d bytes",
+	t.Logf("%d events; %d answers, half of them within %v, all within %v; record and pages have %d bytes",
 		sent, len(took), took[len(took)/2], took[len(took)-1], resident)
 }

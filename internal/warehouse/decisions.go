@@ -62,7 +62,7 @@ func (r *Rows) addChanges(row *Event, changes *behavior.Changes) error {
 func (r *Rows) addOrder(row *Event, o *behavior.Order, ordinal int32) {
 	r.lines = o.Lines(r.lines)
 	order := Order{
-		CustomerID: row.CustomerID, Time: time.UnixMilli(o.Time).UTC(), EventID: o.EventID, OrderID: nullIfEmpty(o.Number),
+		CustomerID: row.CustomerID, Time: time.UnixMilli(o.Time).UTC(), Day: r.Calendar.Day(o.Time), EventID: o.EventID, OrderID: nullIfEmpty(o.Number),
 		StoreID: nullIfEmpty(o.Store), Channel: nullIfEmpty(o.Channel), Currency: r.Currency, Lines: int32(len(r.lines)),
 		Amount: o.Paid, Discount: o.Discount, Shipping: o.Shipping, Tax: o.Tax, Repaid: o.Repaid, Counts: o.Counts(),
 		Shard: row.Shard, LogOffset: row.LogOffset, LogIndex: row.LogIndex, Ordinal: ordinal,

@@ -24,8 +24,9 @@ type LogEvent = logscan.Event
 
 // Rows are the rows that events of the log add to the tables.
 type Rows struct {
-	// Currency is the currency of the cluster.
+	// Currency and Calendar are the cluster's.
 	Currency string
+	Calendar *behavior.Calendar
 
 	Events      []Event
 	Orders      []Order
@@ -43,6 +44,11 @@ type Rows struct {
 // Len returns the number of rows of all tables.
 func (r *Rows) Len() int {
 	return len(r.Events) + len(r.Orders) + len(r.Lines) + len(r.Refunds) + len(r.VisibleIDs) + len(r.Withdrawals)
+}
+
+// reset removes all rows, and keeps the memory of the large tables.
+func (r *Rows) reset() {
+	*r = Rows{Currency: r.Currency, Calendar: r.Calendar, Events: r.Events[:0], Orders: r.Orders[:0], Lines: r.Lines[:0], sold: r.sold[:0]}
 }
 
 // Write writes the rows into new files. in names the files, but for Table and Month.

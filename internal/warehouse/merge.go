@@ -7,7 +7,6 @@ import (
 	"io"
 
 	"github.com/parquet-go/parquet-go"
-	"github.com/parquet-go/parquet-go/compress/zstd"
 )
 
 // layout describes a table's schema and sort order, for merging.
@@ -71,7 +70,7 @@ func (w *Warehouse) merge(ctx context.Context, files []File, drop func(parquet.R
 	from := merged.Rows()
 	defer func() { err = errors.Join(err, from.Close()) }()
 	var out bytes.Buffer
-	to := parquet.NewWriter(&out, append(writerOptions(table.schema, zstd.SpeedBetterCompression), table.schema)...)
+	to := parquet.NewWriter(&out, append(writerOptions(table.schema, mergedFileCodec), table.schema)...)
 	// The reader keeps the memory of the rows in buffer, so the remaining rows need a list of their
 	// own.
 	buffer, kept := make([]parquet.Row, 256), make([]parquet.Row, 0, 256)

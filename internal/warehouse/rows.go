@@ -173,7 +173,7 @@ func (t Table[R]) splitByMonth(in File, rows []R) (out []newFile) {
 func (t Table[R]) encode(rows []R, order []int32, yield yieldFunc) ([]byte, error) {
 	order = t.sort(rows, order)
 	var body bytes.Buffer
-	to := parquet.NewGenericWriter[R](&body, writerOptions(parquet.SchemaOf(new(R)), zstd.SpeedDefault)...)
+	to := parquet.NewGenericWriter[R](&body, writerOptions(parquet.SchemaOf(new(R)), newFileCodec)...)
 	next := make([]R, 0, 256)
 	for len(order) > 0 {
 		next = next[:0]
@@ -224,9 +224,16 @@ func (t Table[R]) sort(rows []R, order []int32) []int32 {
 	return out
 }
 
-func writerOptions(schema *parquet.Schema, level zstd.Level) []parquet.WriterOption {
+// The codecs of new and of merged files. Each codec has its own pool of encoders, and an encoder takes
+// 20 MB or more, so all files share them.
+var (
+	newFileCodec    = &zstd.Codec{Level: zstd.SpeedDefault}
+	mergedFileCodec = &zstd.Codec{Level: zstd.SpeedBetterCompression}
+)
+
+func writerOptions(schema *parquet.Schema, codec *zstd.Codec) []parquet.WriterOption {
 	options := []parquet.WriterOption{
-		parquet.Compression(&zstd.Codec{Level: level}),
+		parquet.Compression(codec),
 		parquet.MaxRowsPerRowGroup(rowsPerGroup),
 		parquet.CreatedBy("footfall", "", ""),
 	}

@@ -93,7 +93,9 @@ type Event struct {
 type Order struct {
 	CustomerID string    `parquet:"customer_id,dict"`
 	Time       time.Time `parquet:"time,delta,timestamp(microsecond)"`
-	EventID    string    `parquet:"event_id"`
+	// Day is the day in the cluster's time zone. Computing it would take most of a query's time.
+	Day     int32  `parquet:"day,dict,date"`
+	EventID string `parquet:"event_id"`
 	// OrderID is the order's number if that is not its EventID.
 	OrderID  *string `parquet:"order_id,optional"`
 	StoreID  *string `parquet:"store_id,optional,dict"`

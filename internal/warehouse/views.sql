@@ -9,7 +9,7 @@ ANTI JOIN withdrawals w ON w.kind = 'identify' AND w.customer_id = v.customer_id
 -- Every order that counts, once, with its refunds.
 CREATE OR REPLACE TEMPORARY VIEW valid_orders AS
 SELECT coalesce(v.visible_id, o.customer_id) AS customer_id, coalesce(o.order_id, o.event_id) AS order_id, o.event_id, o.time,
-  CAST(o.time AS DATE) AS day, o.store_id, o.channel, o.currency, o.lines, o.amount, o.repaid, CAST(o.amount - o.repaid AS DECIMAL(18, 4)) AS spend,
+  o.day, o.store_id, o.channel, o.currency, o.lines, o.amount, o.repaid, CAST(o.amount - o.repaid AS DECIMAL(18, 4)) AS spend,
   o.discount, o.shipping, o.tax, o.net_sales, o.shard, o.log_offset, o.log_index, o.ordinal
 FROM orders o
 ANTI JOIN withdrawals w ON w.kind = 'purchase' AND w.customer_id = o.customer_id AND w.event_id = o.event_id

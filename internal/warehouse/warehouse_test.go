@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/actors/logscan"
+	"footfall/behavior"
 	"footfall/behavior/behaviortest"
 	"footfall/internal/warehouse"
 	"footfall/messages"
@@ -54,7 +55,7 @@ func TestRowsKeepEvents(t *testing.T) {
 		&footfallv1.Event{EventId: "e", CustomerId: "kim", Time: at, Kind: &footfallv1.Event_Erase{Erase: &footfallv1.Erase{Reason: "asked"}}},
 		&footfallv1.Event{EventId: "p", CustomerId: "kim", Time: at, Kind: &footfallv1.Event_Profile{Profile: &footfallv1.Profile{Attributes: map[string]string{"city": "Ulm"}}}},
 	)
-	var rows warehouse.Rows
+	rows := warehouse.Rows{Calendar: behavior.NewCalendar(time.UTC)}
 	log := logOf(t, events)
 	log[5].Outcome = "refused"
 	for i := range log {

@@ -335,20 +335,33 @@ func (g *group) maxUnwritten(shard int, st *actors.Status, from uint64) uint64 {
 	return st.Events - min(p.written, st.Events)
 }
 
-// isDue reports whether enough events are waiting to start a round. A few events wait for the end
-// of the day or for the interval. A large share of all events, as in a new warehouse or after an
-// import, is written at once; a smaller share is written when events stop arriving. An erase
-// shortens the interval.
-func (g *group) isDue() bool {
-	now := g.Now()
-	var waiting, unwritten, written, folded uint64
-	dayEnded, interval := false, g.Interval
+// few and some are numbers of events.
+const few, some = 64, 1000
+
+// backlog estimates the checkpointed events that wait to be written, and the written ones.
+func (g *group) backlog() (waiting, written uint64) {
 	shards, _ := g.ownedShards()
 	for _, shard := range shards {
 		at, st := g.catalog.positions[shard], g.Shards.ShardStatus(shard)
 		each := max(1, st.Events/max(1, st.Next)) // a message of an import has hundreds of events
 		waiting += each * (max(st.Checkpointed.Next, at.Log.Next) - at.Log.Next)
 		written += each * at.Log.Next
+	}
+	return waiting, written
+}
+
+// isDue reports whether enough events are waiting to start a round. A few events wait for the end
+// of the day or for the interval. A large share of all events, as in a new warehouse or after an
+// import, is written at once; a smaller share is written when events stop arriving. An erase
+// shortens the interval.
+func (g *group) isDue() bool {
+	now := g.Now()
+	waiting, written := g.backlog()
+	var unwritten, folded uint64
+	dayEnded, interval := false, g.Interval
+	shards, _ := g.ownedShards()
+	for _, shard := range shards {
+		at, st := g.catalog.positions[shard], g.Shards.ShardStatus(shard)
 		unwritten += g.maxUnwritten(shard, &st, at.Log.Next)
 		folded += st.Next
 		if at.Log.Next < st.AfterErase && st.AfterErase <= st.Checkpointed.Next {
@@ -356,7 +369,6 @@ func (g *group) isDue() bool {
 		}
 		dayEnded = dayEnded || st.LastTick > at.Day || at.Day > at.Customers
 	}
-	const few, some = 64, 1000
 	misleading, quiet := min(waiting, unwritten) > some+written/50, folded == g.before
 	g.before = folded
 	due := waiting > 0 && (now.Sub(g.wrote) >= interval || waiting >= few+written/8) || quiet && waiting >= few+written/50 || dayEnded || g.erasureDue(now)
@@ -387,7 +399,7 @@ func (g *group) writeRound(ctx context.Context) error {
 		return err
 	}
 	shards, epochs := g.ownedShards()
-	c := g.newChunk()
+	c := &chunk{Rows: Rows{Currency: g.Currency, Calendar: g.Calendar}, positions: map[int]position{}}
 	for _, shard := range shards {
 		if err := g.read(ctx, c, shard, epochs[shard]); err != nil {
 			return err
@@ -414,7 +426,7 @@ func (g *group) writeRound(ctx context.Context) error {
 
 // maxBufferedRows limits the rows in memory, and so the rows that one write adds to a month's
 // files.
-const maxBufferedRows = 400_000
+const maxBufferedRows = 300_000
 
 // chunk has rows for one commit.
 type chunk struct {
@@ -424,10 +436,6 @@ type chunk struct {
 	// from and next are sums over the positions of the shards.
 	from, next uint64
 	erasures   []erasure
-}
-
-func (g *group) newChunk() *chunk {
-	return &chunk{Rows: Rows{Currency: g.Currency}, positions: map[int]position{}}
 }
 
 func (c *chunk) rows() int { return c.Len() + len(c.transitions) }
@@ -475,7 +483,8 @@ func (g *group) read(ctx context.Context, c *chunk, shard int, epoch uint64) err
 			if err := g.write(ctx, c); err != nil {
 				return err
 			}
-			*c = *g.newChunk()
+			c.reset()
+			*c = chunk{Rows: c.Rows, positions: map[int]position{}}
 		}
 	}
 	return g.readTransitions(ctx, c, shard, epoch)
@@ -608,8 +617,11 @@ const (
 )
 
 // compact merges the files of each table and month, except for files that are much larger than the
-// others together.
+// others together. During an import it leaves that to the next round, which would merge them again.
 func (g *group) compact(ctx context.Context) error {
+	if waiting, written := g.backlog(); waiting >= some+written/8 {
+		return nil
+	}
 	byMonth := map[string][]FileInfo{}
 	for _, f := range g.catalog.list() {
 		key := f.Table + f.Month

@@ -401,9 +401,9 @@ type Relay struct {
 	// state of from: it is merged into customer_id, and from redirects to customer_id from now on.
 	MergeState []byte `protobuf:"bytes,6,opt,name=merge_state,json=mergeState,proto3,oneof" json:"merge_state,omitempty"`
 	// If set, customer_id and from are one person, and the ID that sorts later must redirect to the
-	// other.
+	// other. Without from, an alias has passed its identify event on.
 	Link bool `protobuf:"varint,7,opt,name=link,proto3" json:"link,omitempty"`
-	// All IDs of an erased person. customer_id stops redirecting to any of them.
+	// All IDs of an erased person; customer_id stops redirecting to them. With one, it keeps redirecting.
 	Erased []string `protobuf:"bytes,8,rep,name=erased,proto3" json:"erased,omitempty"`
 	// A long history moves in several relays, numbered by part from 0, each with some of its pages.
 	// Only the last one has merge_state, and the history counts when that one arrives.

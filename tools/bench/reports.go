@@ -115,7 +115,7 @@ func writeOrders(ctx context.Context, w *warehouse.Warehouse, customers int) (to
 					})
 				}
 				rows.Orders = append(rows.Orders, warehouse.Order{
-					CustomerID: id, Time: at, EventID: fmt.Sprint(offset), Amount: sum, NetSales: sum, Lines: lines, Counts: true, Shard: shard, LogOffset: offset,
+					CustomerID: id, Time: at, Day: int32(at.Unix() / 86_400), EventID: fmt.Sprint(offset), Amount: sum, NetSales: sum, Lines: lines, Counts: true, Shard: shard, LogOffset: offset,
 				})
 				if offset%50 == 0 {
 					rows.Withdrawals = append(rows.Withdrawals, warehouse.Withdrawal{

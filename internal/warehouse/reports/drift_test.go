@@ -55,7 +55,7 @@ func (s *grocer) clone() *grocer {
 // until ends the days up to one. change is applied to each purchase; nil drops it.
 func (s *grocer) until(t *testing.T, last int32, change func(*footfallv1.Purchase) *footfallv1.Purchase) {
 	for ; s.day <= last; s.day++ {
-		var rows warehouse.Rows
+		rows := warehouse.Rows{Calendar: s.calendar}
 		for ; len(s.left) > 0 && s.dayOf(s.left[0]) == s.day; s.left = s.left[1:] {
 			ev := s.left[0]
 			if ev.GetPurchase() != nil {
@@ -145,8 +145,8 @@ func TestDrift(t *testing.T) {
 	s.until(t, first+40, same)
 	for s.day < first+364 {
 		if slices.Contains(starts, s.day-first) {
-			for name, tt := range changes {
-				changed := s.clone()
+			for _, name := range slices.Sorted(maps.Keys(changes)) { // they share the random numbers
+				tt, changed := changes[name], s.clone()
 				changed.until(t, s.day+6, tt.change)
 				require.Equal(t, tt.state, changed.unusual(t)[tt.feature], "%s, from day %d on", name, s.day-first)
 			}

@@ -92,7 +92,7 @@ func (c *Cluster) Log(shard int) []*warehouse.LogEvent { return c.shards[shard].
 // Flush writes the new rows into files.
 func (c *Cluster) Flush() {
 	for i, s := range c.shards {
-		rows := warehouse.Rows{Currency: "USD"}
+		rows := warehouse.Rows{Currency: "USD", Calendar: s.Fold.Calendar}
 		for ; s.flushed < len(s.log); s.flushed++ {
 			require.NoError(c.t, rows.Add(i, s.log[s.flushed]))
 		}
