@@ -49,9 +49,10 @@ const (
 	TouchDays = 7
 	// CartDays is the age, relative to the newest event, up to which cart changes count.
 	CartDays = 35
-	// CustomDays and MaxCustom bound the custom events of one name that a record keeps.
+	// CustomDays is the age, relative to the newest event, up to which custom events are kept.
 	CustomDays = 400
-	MaxCustom  = 200
+	// MaxCustom is the maximum number of custom events of one name that a record keeps.
+	MaxCustom = 200
 	// SharedOrders is the maximum number of orders that one person has on a day. An ID with more is
 	// a shared ID, such as a till's walk-in customer.
 	SharedOrders = 200

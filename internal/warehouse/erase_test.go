@@ -120,7 +120,7 @@ func TestArrivalsAfterErase(t *testing.T) {
 		for _, r := range events(t, c) {
 			if r.CustomerID == customer {
 				results = append(results, r.Result)
-				require.Zero(t, len(r.Raw))
+				require.Empty(t, r.Raw)
 			}
 		}
 		require.Equal(t, []string{"joined"}, results)

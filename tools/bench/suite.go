@@ -13,7 +13,6 @@ import (
 	"syscall"
 	"time"
 
-
 	"footfall/deploy/local"
 )
 

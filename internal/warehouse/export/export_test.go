@@ -406,6 +406,6 @@ func TestLabelsNeedNoSecondReading(t *testing.T) {
 	var out rowRecorder
 	_, err := Features(t.Context(), src, Days{}, LabelsOf(data), &out, nil)
 	require.NoError(t, err)
-	require.Equal(t, new(true), out.rows[0].Labels.Purchase7d)
+	require.Equal(t, new(true), out.rows[0].Purchase7d)
 	require.Equal(t, 1, readings)
 }
