@@ -125,7 +125,7 @@ func TestFlattenDoesNotAllocate(t *testing.T) {
 	require.Zero(t, testing.AllocsPerRun(200, func() {
 		_ = Flatten(ev, &into)
 		n++
-		into.ID += uint64(n)
+		into.ID, into.Order = into.ID+uint64(n), into.Order+uint64(n)
 		into.Time += n * dayMillis
 		rec, _ = Apply(rec, &into, cal)
 		var f [len(FeatureTable)]float32

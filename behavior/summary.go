@@ -38,24 +38,25 @@ func (r row) put(at stamp, orders uint32, paid, discount int64) {
 }
 
 // appendOldDay appends a shopping day as its distance from the previous one, which is noDay for the
-// first. Its number of orders follows unless that is 1.
+// first. The two low bits have its number of orders, or 0 if a larger number follows.
 func appendOldDay(b []byte, previous, day int32, orders uint32) []byte {
-	gap := uint64(day-max(previous, -stampBias)) << 1
-	if orders == 1 {
-		return binary.AppendUvarint(b, gap)
+	gap := uint64(day-max(previous, -stampBias)) << 2
+	if orders <= 3 {
+		return binary.AppendUvarint(b, gap|uint64(orders))
 	}
-	return binary.AppendUvarint(binary.AppendUvarint(b, gap|1), uint64(orders))
+	return binary.AppendUvarint(binary.AppendUvarint(b, gap), uint64(orders))
 }
 
 // oldDays yields the days of a section of old days with their numbers of orders.
 func oldDays(b []byte) func(yield func(int32, uint32) bool) {
 	return func(yield func(int32, uint32) bool) {
 		for day, r := int32(-stampBias), (reader{b: b}); r.more(); {
-			gap, orders := r.uvarint(), uint32(1)
-			if gap&1 != 0 {
+			gap := r.uvarint()
+			orders := uint32(gap & 3)
+			if orders == 0 {
 				orders = uint32(r.uvarint())
 			}
-			if day += int32(gap >> 1); !yield(day, orders) {
+			if day += int32(gap >> 2); !yield(day, orders) {
 				return
 			}
 		}

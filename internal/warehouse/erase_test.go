@@ -18,8 +18,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestArrivalsAfterErase sends data of a person to a shard that has already erased the person.
-func TestArrivalsAfterErase(t *testing.T) {
+// TestLateDataAfterErase sends data of a person to a shard that has already erased the person.
+func TestLateDataAfterErase(t *testing.T) {
 	const customer, guest, secret = "kim-secret", "guest:secret", "secret"
 	erased := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	order := func(id string, day, lines int) *footfallv1.Event {
@@ -43,7 +43,7 @@ func TestArrivalsAfterErase(t *testing.T) {
 		return &footfallv1.Event{EventId: "i", CustomerId: id, Time: timestamppb.New(at), Kind: &footfallv1.Event_Identify{Identify: &footfallv1.Identify{KnownAs: as}}}
 	}
 	login := identify(guest, customer, erased.Add(-time.Hour))
-	// rewritten writes the events, then those of later, and rewrites the files.
+	// rewritten writes the events, then the later ones, and rewrites the files.
 	rewritten := func(t *testing.T, c *warehousetest.Cluster, later ...*footfallv1.Event) *warehouse.Warehouse {
 		house, err := warehouse.Open(t.Context(), t.TempDir())
 		require.NoError(t, err)

@@ -194,8 +194,8 @@ func (o orderEvents) newer(s sending) sending {
 	return s
 }
 
-// older turns an event into a restatement that changes nothing: its time is after that of the live
-// events, but before a node accepts them.
+// older turns an event into a restatement that changes nothing: its time is later than the live
+// events, but earlier than a node accepts them.
 func (o orderEvents) older(s sending) sending {
 	s = o.newer(s)
 	s.Import.AsOf, s.change = timestamppb.New(time.Now().Add(-time.Minute)), change{}
