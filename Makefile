@@ -193,7 +193,7 @@ test-go: test-prerequisites
 
 # The packages with the most concurrency, without their longest simulations, which take minutes under
 # the race detector. The suite "race" runs everything.
-LONG_SIMULATIONS = TestPeopleAgainstModel|TestErasedWhileJoining|TestOnePerson|TestReentryOutlastsOwners|TestMembershipIsTheFoldOfTransitions|TestNoMomentIsLost|WalkIn|TestRandomFaults|TestAutoscaling
+LONG_SIMULATIONS = TestPeopleAgainstModel|TestErasedWhileJoining|TestOnePerson|TestFoldsOnceDespiteCrashes|TestReentryOutlastsOwners|TestMembershipIsTheFoldOfTransitions|TestNoMomentIsLost|WalkIn|TestRandomFaults|TestAutoscaling
 .PHONY: test-race
 test-race: setup rabbitmq-install postgres-install
 	@echo "footfall: Go tests of actors and cluster with the race detector" >&2

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import os
 from pathlib import Path
 
 import numpy as np
@@ -38,6 +39,7 @@ def fitted(model: Model, table: Table, folder: Path) -> tuple[Split, catalog.Eva
     return parts, catalog.evaluate(model, folder, parts.train, parts.validate, parts.test)
 
 
+@pytest.mark.skipif(os.environ.get("FOOTFALL_HEAVY") != "1", reason="it trains for long: make test-all SUITE=training")
 def test_a_probability_falls_with_the_time_away_for_years(wider: Table, tmp_path: Path) -> None:
     model = Model(name="m", description="x", label="purchase_7d", inputs=("sequence", *wider.names), **QUICK)
     parts, evaluation = fitted(model, wider, tmp_path / "m")

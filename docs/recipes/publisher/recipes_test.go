@@ -61,6 +61,7 @@ const recipeShards = 8
 // TestPublisherRecipes publishes with every recipe, as the user in publish-to-rabbitmq.md, and
 // checks where each event arrives.
 func TestPublisherRecipes(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	tracer := local.User{Name: "tracer", Password: "secret", Configure: ".*", Write: ".*", Read: ".*"}
 	b := local.TestBroker(t, local.BrokerOptions{Users: append(documentedUsers(t), tracer)})
 	topology := declareTopology(t, b.URL())
@@ -74,11 +75,7 @@ func TestPublisherRecipes(t *testing.T) {
 
 	traces := trace(t, b, topology.EventsExchange())
 	sharded, unsharded := map[string][]string{}, map[string][]string{}
-	tested := recipes
-	if !local.Heavy() {
-		tested = recipes[:2] // the others install a lot
-	}
-	for _, r := range tested {
+	for _, r := range recipes {
 		t.Run(r.language, func(t *testing.T) {
 			dir := r.prepare(t)
 			sharded[r.language] = events(r.language, 1000)
@@ -137,6 +134,7 @@ func TestPublisherRecipes(t *testing.T) {
 // TestPublisherMayOnlyPublish checks that the permissions in publish-to-rabbitmq.md allow
 // publishing events and nothing else.
 func TestPublisherMayOnlyPublish(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	local.SkipUnlessHeavy(t)
 	b := local.TestBroker(t, local.BrokerOptions{Users: documentedUsers(t)})
 	topology := declareTopology(t, b.URL())

@@ -13,6 +13,7 @@ import (
 	"footfall/actors/audiences/expression"
 	"footfall/behavior"
 	"footfall/behavior/value"
+	"footfall/deploy/local"
 	"footfall/internal/datasets/datasetstest"
 	"footfall/internal/warehouse"
 	"footfall/internal/warehouse/warehousetest"
@@ -95,6 +96,7 @@ func (j *journey) customers(t *testing.T, where string) (n int64) {
 
 // TestAgainstSQL compares the reports about real customers with plain SQL.
 func TestAgainstSQL(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	j := openJourney(t)
 	t.Run("products", j.testProducts)
 	t.Run("customers", j.testCustomers)

@@ -12,6 +12,7 @@ import (
 
 	"footfall/actors/audiences/expression"
 	"footfall/behavior"
+	"footfall/deploy/local"
 )
 
 // shop has made customers as the history and as the fold have them.
@@ -61,7 +62,7 @@ func (s *shop) query(r *Report, p Parameters) *Query {
 // finds as many customers as the row says.
 func TestRowsListTheirCustomers(t *testing.T) {
 	for _, gap := range []float64{7, 90} {
-		s := newShop(t, 3000, gap)
+		s := newShop(t, local.Size(1000, 3000), gap)
 		for _, tt := range []struct {
 			report     *Report
 			parameters Parameters
