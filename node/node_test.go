@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"runtime/pprof"
 	"strings"
 	"sync"
 	"testing"
@@ -305,7 +306,11 @@ func TestStopCutsOffLongCalls(t *testing.T) {
 		}
 		answered <- resp
 	}()
-	require.Eventually(t, func() bool { return n.metric(t, "footfall_connections", "http") > 0 }, 10*time.Second, time.Millisecond)
+	// A connection is not enough: net/http drops a request that it reads after the shutdown began.
+	require.Eventually(t, func() bool {
+		var stacks strings.Builder
+		return pprof.Lookup("goroutine").WriteTo(&stacks, 1) == nil && strings.Contains(stacks.String(), "net/http.serverHandler.ServeHTTP")
+	}, time.Minute, 10*time.Millisecond)
 	n.stop(t)
 	require.Contains(t, []codes.Code{codes.Unavailable, codes.Canceled, codes.DeadlineExceeded}, status.Code(<-failed))
 	resp := <-answered
