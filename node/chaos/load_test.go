@@ -45,7 +45,7 @@ type load struct {
 	completed []*person
 	created   int
 	clients   int
-	confirmed map[string]int // steps by what they do
+	confirmed map[string]int // number of confirmed steps, by kind
 
 	answered, unanswered, published, unpublished atomic.Int64
 	sequence                                     atomic.Uint64 // of the last event with a producer
