@@ -5,6 +5,7 @@ import (
 
 	"footfall/actors/audiences"
 	"footfall/actors/audiences/expression"
+	"footfall/behavior/catalogue"
 	"footfall/messages"
 )
 
@@ -17,6 +18,12 @@ func (h *Host) SetAudiences(set *audiences.Set) {
 		s.send(setAudiences{set: set})
 	}
 }
+
+// SetCatalogue replaces the product catalogue.
+func (h *Host) SetCatalogue(c *catalogue.Catalogue) { h.catalogue.Store(c) }
+
+// Catalogue returns the product catalogue; nil before the first SetCatalogue.
+func (h *Host) Catalogue() *catalogue.Catalogue { return h.catalogue.Load() }
 
 // Audiences returns the current rules; nil before the first call of SetAudiences.
 func (h *Host) Audiences() *audiences.Set { return h.audiences.Load() }

@@ -21,6 +21,7 @@ import (
 	"footfall/actors/residents"
 	"footfall/actors/telemetry"
 	"footfall/behavior"
+	"footfall/behavior/catalogue"
 	"footfall/behavior/value"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -65,6 +66,8 @@ type Host struct {
 	shardGaps []*expression.Gaps
 	// value predicts orders and revenue; nil before the first fit.
 	value atomic.Pointer[value.Model]
+	// catalogue has the products; nil is empty.
+	catalogue atomic.Pointer[catalogue.Catalogue]
 	// committers has one committer per database. commits tracks their goroutines.
 	committers []committer
 	commits    sync.WaitGroup

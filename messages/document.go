@@ -30,11 +30,13 @@ const (
 	ClusterDocument DocumentKind = "cluster"
 	// TrackerDocument counts the tracker calls that a node has received; its name is the node.
 	TrackerDocument DocumentKind = "tracker"
+	// ProductDocument is a part of the product catalogue.
+	ProductDocument DocumentKind = "product"
 )
 
 // DocumentKinds returns all kinds.
 func DocumentKinds() []DocumentKind {
-	return []DocumentKind{RolloutDocument, AudienceDocument, DestinationDocument, TrainingDocument, ClusterDocument, TrackerDocument}
+	return []DocumentKind{RolloutDocument, AudienceDocument, DestinationDocument, TrainingDocument, ClusterDocument, TrackerDocument, ProductDocument}
 }
 
 // GenerationError reports that a document was changed concurrently. The caller must read it again.

@@ -23,6 +23,16 @@ http:
       get: /v1/reports
     - selector: footfall.v1.CustomerService.GetReport
       get: /v1/reports/{name}
+    - selector: footfall.v1.ProductService.PutProducts
+      post: /v1/products
+      body: "*"
+    - selector: footfall.v1.ProductService.DeleteProducts
+      post: /v1/products:delete
+      body: "*"
+    - selector: footfall.v1.ProductService.GetProduct
+      get: /v1/products/{product_id}
+    - selector: footfall.v1.ProductService.ListProducts
+      get: /v1/products
     - selector: footfall.v1.AudienceService.ListAudiences
       get: /v1/audiences
     - selector: footfall.v1.AudienceService.GetAudience
@@ -67,6 +77,9 @@ http:
       get: /v1/customers:hot
     - selector: footfall.v1.AdminService.ListWarehouseFiles
       get: /v1/warehouse/files
+    - selector: footfall.v1.AdminService.FlushWarehouse
+      post: /v1/warehouse:flush
+      body: "*"
     - selector: footfall.v1.AdminService.ListModels
       get: /v1/models
     - selector: footfall.v1.AdminService.CanaryModel

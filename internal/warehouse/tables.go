@@ -293,6 +293,16 @@ type Transition struct {
 	Sequence   int64              `parquet:"sequence,delta"`
 }
 
+// Product is a row of the table products: an entry of the catalogue.
+type Product struct {
+	ProductID                  string  `parquet:"product_id"`
+	Name                       *string `parquet:"name,optional"`
+	Department                 *string `parquet:"department,optional,dict"`
+	Category                   *string `parquet:"category,optional,dict"`
+	Brand                      *string `parquet:"brand,optional,dict"`
+	ExcludeFromRecommendations bool    `parquet:"exclude_from_recommendations"`
+}
+
 // Tombstone is a row of the table tombstones: the hashed ID of an erased customer. It lets owners
 // of copies of older files find that customer's rows.
 type Tombstone struct {

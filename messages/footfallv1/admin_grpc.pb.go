@@ -23,6 +23,7 @@ const (
 	AdminService_ListShards_FullMethodName         = "/footfall.v1.AdminService/ListShards"
 	AdminService_ListHotCustomers_FullMethodName   = "/footfall.v1.AdminService/ListHotCustomers"
 	AdminService_ListWarehouseFiles_FullMethodName = "/footfall.v1.AdminService/ListWarehouseFiles"
+	AdminService_FlushWarehouse_FullMethodName     = "/footfall.v1.AdminService/FlushWarehouse"
 	AdminService_DrainMembers_FullMethodName       = "/footfall.v1.AdminService/DrainMembers"
 	AdminService_AdmitMembers_FullMethodName       = "/footfall.v1.AdminService/AdmitMembers"
 	AdminService_ListModels_FullMethodName         = "/footfall.v1.AdminService/ListModels"
@@ -62,6 +63,9 @@ type AdminServiceClient interface {
 	// ListWarehouseFiles lists the committed files of the warehouse. The directory may contain other
 	// files for a few seconds.
 	ListWarehouseFiles(ctx context.Context, in *ListWarehouseFilesRequest, opts ...grpc.CallOption) (*ListWarehouseFilesResponse, error)
+	// FlushWarehouse makes every later report include all events that were accepted before the call.
+	// It returns before they are written.
+	FlushWarehouse(ctx context.Context, in *FlushWarehouseRequest, opts ...grpc.CallOption) (*FlushWarehouseResponse, error)
 	// DrainMembers makes members hand over their shards and get none until AdmitMembers, even after a
 	// restart. It returns once the decision is stored. Without force it fails with
 	// FAILED_PRECONDITION if no active member would be left to own shards.
@@ -159,6 +163,16 @@ func (c *adminServiceClient) ListWarehouseFiles(ctx context.Context, in *ListWar
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListWarehouseFilesResponse)
 	err := c.cc.Invoke(ctx, AdminService_ListWarehouseFiles_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminServiceClient) FlushWarehouse(ctx context.Context, in *FlushWarehouseRequest, opts ...grpc.CallOption) (*FlushWarehouseResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FlushWarehouseResponse)
+	err := c.cc.Invoke(ctx, AdminService_FlushWarehouse_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -439,6 +453,9 @@ type AdminServiceServer interface {
 	// ListWarehouseFiles lists the committed files of the warehouse. The directory may contain other
 	// files for a few seconds.
 	ListWarehouseFiles(context.Context, *ListWarehouseFilesRequest) (*ListWarehouseFilesResponse, error)
+	// FlushWarehouse makes every later report include all events that were accepted before the call.
+	// It returns before they are written.
+	FlushWarehouse(context.Context, *FlushWarehouseRequest) (*FlushWarehouseResponse, error)
 	// DrainMembers makes members hand over their shards and get none until AdmitMembers, even after a
 	// restart. It returns once the decision is stored. Without force it fails with
 	// FAILED_PRECONDITION if no active member would be left to own shards.
@@ -513,6 +530,9 @@ func (UnimplementedAdminServiceServer) ListHotCustomers(context.Context, *ListHo
 }
 func (UnimplementedAdminServiceServer) ListWarehouseFiles(context.Context, *ListWarehouseFilesRequest) (*ListWarehouseFilesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListWarehouseFiles not implemented")
+}
+func (UnimplementedAdminServiceServer) FlushWarehouse(context.Context, *FlushWarehouseRequest) (*FlushWarehouseResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FlushWarehouse not implemented")
 }
 func (UnimplementedAdminServiceServer) DrainMembers(context.Context, *DrainMembersRequest) (*DrainMembersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DrainMembers not implemented")
@@ -675,6 +695,24 @@ func _AdminService_ListWarehouseFiles_Handler(srv interface{}, ctx context.Conte
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServiceServer).ListWarehouseFiles(ctx, req.(*ListWarehouseFilesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_FlushWarehouse_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FlushWarehouseRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).FlushWarehouse(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_FlushWarehouse_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).FlushWarehouse(ctx, req.(*FlushWarehouseRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1108,6 +1146,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListWarehouseFiles",
 			Handler:    _AdminService_ListWarehouseFiles_Handler,
+		},
+		{
+			MethodName: "FlushWarehouse",
+			Handler:    _AdminService_FlushWarehouse_Handler,
 		},
 		{
 			MethodName: "DrainMembers",

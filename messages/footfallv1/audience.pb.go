@@ -60,7 +60,9 @@ type Audience struct {
 	Error string `protobuf:"bytes,17,opt,name=error,proto3" json:"error,omitempty"`
 	// own_rhythm if the rule estimates from the customer's own gaps between shopping days when the
 	// customer returns; model if it reads the score of a model; empty if it reads facts only.
-	Basis         string `protobuf:"bytes,18,opt,name=basis,proto3" json:"basis,omitempty"`
+	Basis string `protobuf:"bytes,18,opt,name=basis,proto3" json:"basis,omitempty"`
+	// Names in the rule that no customer has, each with the nearest known name; set by SaveAudience.
+	Warnings      []string `protobuf:"bytes,20,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -198,6 +200,13 @@ func (x *Audience) GetBasis() string {
 		return x.Basis
 	}
 	return ""
+}
+
+func (x *Audience) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type ListAudiencesRequest struct {
@@ -582,7 +591,9 @@ type TestAudienceResponse struct {
 	// As in Audience.
 	Precision string `protobuf:"bytes,4,opt,name=precision,proto3" json:"precision,omitempty"`
 	// Shards whose owner did not answer: their customers are not counted.
-	Missing       []uint32 `protobuf:"varint,5,rep,packed,name=missing,proto3" json:"missing,omitempty"`
+	Missing []uint32 `protobuf:"varint,5,rep,packed,name=missing,proto3" json:"missing,omitempty"`
+	// Names in the rule that no customer has, each with the nearest known name.
+	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -648,6 +659,13 @@ func (x *TestAudienceResponse) GetPrecision() string {
 func (x *TestAudienceResponse) GetMissing() []uint32 {
 	if x != nil {
 		return x.Missing
+	}
+	return nil
+}
+
+func (x *TestAudienceResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1487,7 +1505,7 @@ var File_footfall_v1_audience_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\n" +
-	"\x1afootfall/v1/audience.proto\x12\vfootfall.v1\x1a\x17footfall/v1/query.proto\x1a\x1cfootfall/v1/transition.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaa\x03\n" +
+	"\x1afootfall/v1/audience.proto\x12\vfootfall.v1\x1a\x17footfall/v1/query.proto\x1a\x1cfootfall/v1/transition.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc6\x03\n" +
 	"\bAudience\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05title\x18\x02 \x01(\tR\x05title\x12 \n" +
@@ -1508,7 +1526,8 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"evaluating\x12\x18\n" +
 	"\amissing\x18\x10 \x03(\rR\amissing\x12\x14\n" +
 	"\x05error\x18\x11 \x01(\tR\x05error\x12\x14\n" +
-	"\x05basis\x18\x12 \x01(\tR\x05basis\"\x16\n" +
+	"\x05basis\x18\x12 \x01(\tR\x05basis\x12\x1a\n" +
+	"\bwarnings\x18\x14 \x03(\tR\bwarnings\"\x16\n" +
 	"\x14ListAudiencesRequest\"f\n" +
 	"\x15ListAudiencesResponse\x123\n" +
 	"\taudiences\x18\x01 \x03(\v2\x15.footfall.v1.AudienceR\taudiences\x12\x18\n" +
@@ -1531,13 +1550,14 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\x16DeleteAudienceResponse\"A\n" +
 	"\x13TestAudienceRequest\x12\x14\n" +
 	"\x05where\x18\x01 \x01(\tR\x05where\x12\x14\n" +
-	"\x05limit\x18\x02 \x01(\rR\x05limit\"\xbb\x01\n" +
+	"\x05limit\x18\x02 \x01(\rR\x05limit\"\xd7\x01\n" +
 	"\x14TestAudienceResponse\x12\x1c\n" +
 	"\tcustomers\x18\x01 \x01(\x04R\tcustomers\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x127\n" +
 	"\bexamples\x18\x03 \x03(\v2\x1b.footfall.v1.ListedCustomerR\bexamples\x12\x1c\n" +
 	"\tprecision\x18\x04 \x01(\tR\tprecision\x12\x18\n" +
-	"\amissing\x18\x05 \x03(\rR\amissing\"r\n" +
+	"\amissing\x18\x05 \x03(\rR\amissing\x12\x1a\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"r\n" +
 	"\x1cListAudienceCustomersRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\tR\x05order\x12\x14\n" +

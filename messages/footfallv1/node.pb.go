@@ -9,6 +9,7 @@ package footfallv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -419,6 +420,344 @@ func (x *ReportCube) GetLastOrder() int32 {
 	return 0
 }
 
+type GetReportPartRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Report string                 `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
+	// The name of the table in the report's SQL; empty to ask only for the current day.
+	Table string `protobuf:"bytes,2,opt,name=table,proto3" json:"table,omitempty"`
+	// The values of all parameters, defaults included.
+	Parameters map[string]string `protobuf:"bytes,3,rep,name=parameters,proto3" json:"parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Shards     []uint32          `protobuf:"varint,4,rep,packed,name=shards,proto3" json:"shards,omitempty"`
+	// The tables of the calling node that this table reads, by name, as Parquet files.
+	Inputs map[string][]byte `protobuf:"bytes,5,rep,name=inputs,proto3" json:"inputs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The current day of the report, in days since 1970-01-01.
+	Today int32 `protobuf:"varint,6,opt,name=today,proto3" json:"today,omitempty"`
+	// Write pending rows to the warehouse first.
+	Flush         bool `protobuf:"varint,7,opt,name=flush,proto3" json:"flush,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetReportPartRequest) Reset() {
+	*x = GetReportPartRequest{}
+	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetReportPartRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetReportPartRequest) ProtoMessage() {}
+
+func (x *GetReportPartRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetReportPartRequest.ProtoReflect.Descriptor instead.
+func (*GetReportPartRequest) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *GetReportPartRequest) GetReport() string {
+	if x != nil {
+		return x.Report
+	}
+	return ""
+}
+
+func (x *GetReportPartRequest) GetTable() string {
+	if x != nil {
+		return x.Table
+	}
+	return ""
+}
+
+func (x *GetReportPartRequest) GetParameters() map[string]string {
+	if x != nil {
+		return x.Parameters
+	}
+	return nil
+}
+
+func (x *GetReportPartRequest) GetShards() []uint32 {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+func (x *GetReportPartRequest) GetInputs() map[string][]byte {
+	if x != nil {
+		return x.Inputs
+	}
+	return nil
+}
+
+func (x *GetReportPartRequest) GetToday() int32 {
+	if x != nil {
+		return x.Today
+	}
+	return 0
+}
+
+func (x *GetReportPartRequest) GetFlush() bool {
+	if x != nil {
+		return x.Flush
+	}
+	return false
+}
+
+// ReportPart is one node's part of a table of a report.
+type ReportPart struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The requested shards that the node owns and has included.
+	Shards []uint32 `protobuf:"varint,1,rep,packed,name=shards,proto3" json:"shards,omitempty"`
+	// The latest current day of these shards, in days since 1970-01-01.
+	Today int32 `protobuf:"varint,2,opt,name=today,proto3" json:"today,omitempty"`
+	// The rows, as a Parquet file.
+	Rows []byte `protobuf:"bytes,3,opt,name=rows,proto3" json:"rows,omitempty"`
+	// As in Report.
+	CompleteUntil *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=complete_until,json=completeUntil,proto3" json:"complete_until,omitempty"`
+	Stale         bool                   `protobuf:"varint,5,opt,name=stale,proto3" json:"stale,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportPart) Reset() {
+	*x = ReportPart{}
+	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportPart) ProtoMessage() {}
+
+func (x *ReportPart) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportPart.ProtoReflect.Descriptor instead.
+func (*ReportPart) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ReportPart) GetShards() []uint32 {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+func (x *ReportPart) GetToday() int32 {
+	if x != nil {
+		return x.Today
+	}
+	return 0
+}
+
+func (x *ReportPart) GetRows() []byte {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *ReportPart) GetCompleteUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CompleteUntil
+	}
+	return nil
+}
+
+func (x *ReportPart) GetStale() bool {
+	if x != nil {
+		return x.Stale
+	}
+	return false
+}
+
+type FindNamesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Names         []*RuleName            `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	Shards        []uint32               `protobuf:"varint,2,rep,packed,name=shards,proto3" json:"shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindNamesRequest) Reset() {
+	*x = FindNamesRequest{}
+	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindNamesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindNamesRequest) ProtoMessage() {}
+
+func (x *FindNamesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindNamesRequest.ProtoReflect.Descriptor instead.
+func (*FindNamesRequest) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *FindNamesRequest) GetNames() []*RuleName {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *FindNamesRequest) GetShards() []uint32 {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+// RuleName is a name that a rule uses.
+type RuleName struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// product, store, department, channel or attribute.
+	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RuleName) Reset() {
+	*x = RuleName{}
+	mi := &file_footfall_v1_node_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RuleName) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RuleName) ProtoMessage() {}
+
+func (x *RuleName) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RuleName.ProtoReflect.Descriptor instead.
+func (*RuleName) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *RuleName) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *RuleName) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type FindNamesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The requested shards that the node owns and has included.
+	Shards []uint32 `protobuf:"varint,1,rep,packed,name=shards,proto3" json:"shards,omitempty"`
+	// For each requested name: the name itself if it is known, else the nearest known one, or "".
+	Nearest       []string `protobuf:"bytes,2,rep,name=nearest,proto3" json:"nearest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindNamesResponse) Reset() {
+	*x = FindNamesResponse{}
+	mi := &file_footfall_v1_node_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindNamesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindNamesResponse) ProtoMessage() {}
+
+func (x *FindNamesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindNamesResponse.ProtoReflect.Descriptor instead.
+func (*FindNamesResponse) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *FindNamesResponse) GetShards() []uint32 {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+func (x *FindNamesResponse) GetNearest() []string {
+	if x != nil {
+		return x.Nearest
+	}
+	return nil
+}
+
 type ReadTransitionsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	After         []*TransitionPosition  `protobuf:"bytes,1,rep,name=after,proto3" json:"after,omitempty"`
@@ -428,7 +767,7 @@ type ReadTransitionsRequest struct {
 
 func (x *ReadTransitionsRequest) Reset() {
 	*x = ReadTransitionsRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	mi := &file_footfall_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -440,7 +779,7 @@ func (x *ReadTransitionsRequest) String() string {
 func (*ReadTransitionsRequest) ProtoMessage() {}
 
 func (x *ReadTransitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	mi := &file_footfall_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -453,7 +792,7 @@ func (x *ReadTransitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTransitionsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTransitionsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReadTransitionsRequest) GetAfter() []*TransitionPosition {
@@ -475,7 +814,7 @@ type AwaitRelayRequest struct {
 
 func (x *AwaitRelayRequest) Reset() {
 	*x = AwaitRelayRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	mi := &file_footfall_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -487,7 +826,7 @@ func (x *AwaitRelayRequest) String() string {
 func (*AwaitRelayRequest) ProtoMessage() {}
 
 func (x *AwaitRelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	mi := &file_footfall_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -500,7 +839,7 @@ func (x *AwaitRelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRelayRequest.ProtoReflect.Descriptor instead.
 func (*AwaitRelayRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AwaitRelayRequest) GetShard() uint32 {
@@ -539,7 +878,7 @@ type AwaitRelayResponse struct {
 
 func (x *AwaitRelayResponse) Reset() {
 	*x = AwaitRelayResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	mi := &file_footfall_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -551,7 +890,7 @@ func (x *AwaitRelayResponse) String() string {
 func (*AwaitRelayResponse) ProtoMessage() {}
 
 func (x *AwaitRelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	mi := &file_footfall_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -564,7 +903,7 @@ func (x *AwaitRelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRelayResponse.ProtoReflect.Descriptor instead.
 func (*AwaitRelayResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AwaitRelayResponse) GetOutcome() string {
@@ -611,7 +950,7 @@ type NoteRejectedRequest struct {
 
 func (x *NoteRejectedRequest) Reset() {
 	*x = NoteRejectedRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[9]
+	mi := &file_footfall_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -623,7 +962,7 @@ func (x *NoteRejectedRequest) String() string {
 func (*NoteRejectedRequest) ProtoMessage() {}
 
 func (x *NoteRejectedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[9]
+	mi := &file_footfall_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -636,7 +975,7 @@ func (x *NoteRejectedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRejectedRequest.ProtoReflect.Descriptor instead.
 func (*NoteRejectedRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *NoteRejectedRequest) GetEvents() []*RejectedEvent {
@@ -654,7 +993,7 @@ type NoteRejectedResponse struct {
 
 func (x *NoteRejectedResponse) Reset() {
 	*x = NoteRejectedResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[10]
+	mi := &file_footfall_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -666,7 +1005,7 @@ func (x *NoteRejectedResponse) String() string {
 func (*NoteRejectedResponse) ProtoMessage() {}
 
 func (x *NoteRejectedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[10]
+	mi := &file_footfall_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -679,7 +1018,7 @@ func (x *NoteRejectedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRejectedResponse.ProtoReflect.Descriptor instead.
 func (*NoteRejectedResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 type RejectedEvent struct {
@@ -694,7 +1033,7 @@ type RejectedEvent struct {
 
 func (x *RejectedEvent) Reset() {
 	*x = RejectedEvent{}
-	mi := &file_footfall_v1_node_proto_msgTypes[11]
+	mi := &file_footfall_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -706,7 +1045,7 @@ func (x *RejectedEvent) String() string {
 func (*RejectedEvent) ProtoMessage() {}
 
 func (x *RejectedEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[11]
+	mi := &file_footfall_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -719,7 +1058,7 @@ func (x *RejectedEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedEvent.ProtoReflect.Descriptor instead.
 func (*RejectedEvent) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RejectedEvent) GetCustomerId() string {
@@ -763,7 +1102,7 @@ type PrepareShardRequest struct {
 
 func (x *PrepareShardRequest) Reset() {
 	*x = PrepareShardRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[12]
+	mi := &file_footfall_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -775,7 +1114,7 @@ func (x *PrepareShardRequest) String() string {
 func (*PrepareShardRequest) ProtoMessage() {}
 
 func (x *PrepareShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[12]
+	mi := &file_footfall_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -788,7 +1127,7 @@ func (x *PrepareShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareShardRequest.ProtoReflect.Descriptor instead.
 func (*PrepareShardRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PrepareShardRequest) GetShard() uint32 {
@@ -820,7 +1159,7 @@ type PrepareShardResponse struct {
 
 func (x *PrepareShardResponse) Reset() {
 	*x = PrepareShardResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[13]
+	mi := &file_footfall_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +1171,7 @@ func (x *PrepareShardResponse) String() string {
 func (*PrepareShardResponse) ProtoMessage() {}
 
 func (x *PrepareShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[13]
+	mi := &file_footfall_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +1184,7 @@ func (x *PrepareShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareShardResponse.ProtoReflect.Descriptor instead.
 func (*PrepareShardResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 type GetLogRulesRequest struct {
@@ -856,7 +1195,7 @@ type GetLogRulesRequest struct {
 
 func (x *GetLogRulesRequest) Reset() {
 	*x = GetLogRulesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[14]
+	mi := &file_footfall_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -868,7 +1207,7 @@ func (x *GetLogRulesRequest) String() string {
 func (*GetLogRulesRequest) ProtoMessage() {}
 
 func (x *GetLogRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[14]
+	mi := &file_footfall_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -881,7 +1220,7 @@ func (x *GetLogRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLogRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetLogRulesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 // LogRules are the rules of a log at its end.
@@ -897,7 +1236,7 @@ type LogRules struct {
 
 func (x *LogRules) Reset() {
 	*x = LogRules{}
-	mi := &file_footfall_v1_node_proto_msgTypes[15]
+	mi := &file_footfall_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -909,7 +1248,7 @@ func (x *LogRules) String() string {
 func (*LogRules) ProtoMessage() {}
 
 func (x *LogRules) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[15]
+	mi := &file_footfall_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -922,7 +1261,7 @@ func (x *LogRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRules.ProtoReflect.Descriptor instead.
 func (*LogRules) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LogRules) GetRules() *Rules {
@@ -943,7 +1282,7 @@ var File_footfall_v1_node_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16footfall/v1/node.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\x1a\x17footfall/v1/query.proto\x1a\x1cfootfall/v1/transition.proto\"\xb0\x01\n" +
+	"\x16footfall/v1/node.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\x1a\x17footfall/v1/query.proto\x1a\x1cfootfall/v1/transition.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb0\x01\n" +
 	"\x16SelectCustomersRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x125\n" +
 	"\x04list\x18\x02 \x01(\v2!.footfall.v1.ListCustomersRequestR\x04list\x12\x1a\n" +
@@ -979,7 +1318,39 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"incomplete\x18\x05 \x01(\bR\n" +
 	"incomplete\x12\x1d\n" +
 	"\n" +
-	"last_order\x18\x06 \x01(\x05R\tlastOrder\"O\n" +
+	"last_order\x18\x06 \x01(\x05R\tlastOrder\"\x9c\x03\n" +
+	"\x14GetReportPartRequest\x12\x16\n" +
+	"\x06report\x18\x01 \x01(\tR\x06report\x12\x14\n" +
+	"\x05table\x18\x02 \x01(\tR\x05table\x12Q\n" +
+	"\n" +
+	"parameters\x18\x03 \x03(\v21.footfall.v1.GetReportPartRequest.ParametersEntryR\n" +
+	"parameters\x12\x16\n" +
+	"\x06shards\x18\x04 \x03(\rR\x06shards\x12E\n" +
+	"\x06inputs\x18\x05 \x03(\v2-.footfall.v1.GetReportPartRequest.InputsEntryR\x06inputs\x12\x14\n" +
+	"\x05today\x18\x06 \x01(\x05R\x05today\x12\x14\n" +
+	"\x05flush\x18\a \x01(\bR\x05flush\x1a=\n" +
+	"\x0fParametersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
+	"\vInputsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xa7\x01\n" +
+	"\n" +
+	"ReportPart\x12\x16\n" +
+	"\x06shards\x18\x01 \x03(\rR\x06shards\x12\x14\n" +
+	"\x05today\x18\x02 \x01(\x05R\x05today\x12\x12\n" +
+	"\x04rows\x18\x03 \x01(\fR\x04rows\x12A\n" +
+	"\x0ecomplete_until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\rcompleteUntil\x12\x14\n" +
+	"\x05stale\x18\x05 \x01(\bR\x05stale\"W\n" +
+	"\x10FindNamesRequest\x12+\n" +
+	"\x05names\x18\x01 \x03(\v2\x15.footfall.v1.RuleNameR\x05names\x12\x16\n" +
+	"\x06shards\x18\x02 \x03(\rR\x06shards\"2\n" +
+	"\bRuleName\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"E\n" +
+	"\x11FindNamesResponse\x12\x16\n" +
+	"\x06shards\x18\x01 \x03(\rR\x06shards\x12\x18\n" +
+	"\anearest\x18\x02 \x03(\tR\anearest\"O\n" +
 	"\x16ReadTransitionsRequest\x125\n" +
 	"\x05after\x18\x01 \x03(\v2\x1f.footfall.v1.TransitionPositionR\x05after\"]\n" +
 	"\x11AwaitRelayRequest\x12\x14\n" +
@@ -1011,7 +1382,7 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\x12GetLogRulesRequest\"Q\n" +
 	"\bLogRules\x12(\n" +
 	"\x05rules\x18\x01 \x01(\v2\x12.footfall.v1.RulesR\x05rules\x12\x1b\n" +
-	"\tlast_tick\x18\x02 \x01(\tR\blastTick2\xae\x05\n" +
+	"\tlast_tick\x18\x02 \x01(\tR\blastTick2\xc7\x06\n" +
 	"\vNodeService\x12S\n" +
 	"\fNoteRejected\x12 .footfall.v1.NoteRejectedRequest\x1a!.footfall.v1.NoteRejectedResponse\x12E\n" +
 	"\vGetLogRules\x12\x1f.footfall.v1.GetLogRulesRequest\x1a\x15.footfall.v1.LogRules\x12S\n" +
@@ -1021,7 +1392,9 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\x0fReadTransitions\x12#.footfall.v1.ReadTransitionsRequest\x1a$.footfall.v1.ReadTransitionsResponse\x12\\\n" +
 	"\x0fSelectCustomers\x12#.footfall.v1.SelectCustomersRequest\x1a$.footfall.v1.SelectCustomersResponse\x12V\n" +
 	"\rGetShardSales\x12!.footfall.v1.GetShardSalesRequest\x1a\".footfall.v1.GetShardSalesResponse\x12K\n" +
-	"\rGetReportCube\x12!.footfall.v1.GetReportCubeRequest\x1a\x17.footfall.v1.ReportCubeB)Z'footfall/messages/footfallv1;footfallv1b\x06proto3"
+	"\rGetReportCube\x12!.footfall.v1.GetReportCubeRequest\x1a\x17.footfall.v1.ReportCube\x12K\n" +
+	"\rGetReportPart\x12!.footfall.v1.GetReportPartRequest\x1a\x17.footfall.v1.ReportPart\x12J\n" +
+	"\tFindNames\x12\x1d.footfall.v1.FindNamesRequest\x1a\x1e.footfall.v1.FindNamesResponseB)Z'footfall/messages/footfallv1;footfallv1b\x06proto3"
 
 var (
 	file_footfall_v1_node_proto_rawDescOnce sync.Once
@@ -1035,7 +1408,7 @@ func file_footfall_v1_node_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_node_proto_rawDescData
 }
 
-var file_footfall_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_footfall_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_footfall_v1_node_proto_goTypes = []any{
 	(*SelectCustomersRequest)(nil),  // 0: footfall.v1.SelectCustomersRequest
 	(*GetShardSalesRequest)(nil),    // 1: footfall.v1.GetShardSalesRequest
@@ -1043,53 +1416,69 @@ var file_footfall_v1_node_proto_goTypes = []any{
 	(*ShardDaySales)(nil),           // 3: footfall.v1.ShardDaySales
 	(*GetReportCubeRequest)(nil),    // 4: footfall.v1.GetReportCubeRequest
 	(*ReportCube)(nil),              // 5: footfall.v1.ReportCube
-	(*ReadTransitionsRequest)(nil),  // 6: footfall.v1.ReadTransitionsRequest
-	(*AwaitRelayRequest)(nil),       // 7: footfall.v1.AwaitRelayRequest
-	(*AwaitRelayResponse)(nil),      // 8: footfall.v1.AwaitRelayResponse
-	(*NoteRejectedRequest)(nil),     // 9: footfall.v1.NoteRejectedRequest
-	(*NoteRejectedResponse)(nil),    // 10: footfall.v1.NoteRejectedResponse
-	(*RejectedEvent)(nil),           // 11: footfall.v1.RejectedEvent
-	(*PrepareShardRequest)(nil),     // 12: footfall.v1.PrepareShardRequest
-	(*PrepareShardResponse)(nil),    // 13: footfall.v1.PrepareShardResponse
-	(*GetLogRulesRequest)(nil),      // 14: footfall.v1.GetLogRulesRequest
-	(*LogRules)(nil),                // 15: footfall.v1.LogRules
-	nil,                             // 16: footfall.v1.GetReportCubeRequest.ParametersEntry
-	(*ListCustomersRequest)(nil),    // 17: footfall.v1.ListCustomersRequest
-	(*ListCursor)(nil),              // 18: footfall.v1.ListCursor
-	(*TransitionPosition)(nil),      // 19: footfall.v1.TransitionPosition
-	(*Rules)(nil),                   // 20: footfall.v1.Rules
-	(*ReadTransitionsResponse)(nil), // 21: footfall.v1.ReadTransitionsResponse
-	(*SelectCustomersResponse)(nil), // 22: footfall.v1.SelectCustomersResponse
+	(*GetReportPartRequest)(nil),    // 6: footfall.v1.GetReportPartRequest
+	(*ReportPart)(nil),              // 7: footfall.v1.ReportPart
+	(*FindNamesRequest)(nil),        // 8: footfall.v1.FindNamesRequest
+	(*RuleName)(nil),                // 9: footfall.v1.RuleName
+	(*FindNamesResponse)(nil),       // 10: footfall.v1.FindNamesResponse
+	(*ReadTransitionsRequest)(nil),  // 11: footfall.v1.ReadTransitionsRequest
+	(*AwaitRelayRequest)(nil),       // 12: footfall.v1.AwaitRelayRequest
+	(*AwaitRelayResponse)(nil),      // 13: footfall.v1.AwaitRelayResponse
+	(*NoteRejectedRequest)(nil),     // 14: footfall.v1.NoteRejectedRequest
+	(*NoteRejectedResponse)(nil),    // 15: footfall.v1.NoteRejectedResponse
+	(*RejectedEvent)(nil),           // 16: footfall.v1.RejectedEvent
+	(*PrepareShardRequest)(nil),     // 17: footfall.v1.PrepareShardRequest
+	(*PrepareShardResponse)(nil),    // 18: footfall.v1.PrepareShardResponse
+	(*GetLogRulesRequest)(nil),      // 19: footfall.v1.GetLogRulesRequest
+	(*LogRules)(nil),                // 20: footfall.v1.LogRules
+	nil,                             // 21: footfall.v1.GetReportCubeRequest.ParametersEntry
+	nil,                             // 22: footfall.v1.GetReportPartRequest.ParametersEntry
+	nil,                             // 23: footfall.v1.GetReportPartRequest.InputsEntry
+	(*ListCustomersRequest)(nil),    // 24: footfall.v1.ListCustomersRequest
+	(*ListCursor)(nil),              // 25: footfall.v1.ListCursor
+	(*timestamppb.Timestamp)(nil),   // 26: google.protobuf.Timestamp
+	(*TransitionPosition)(nil),      // 27: footfall.v1.TransitionPosition
+	(*Rules)(nil),                   // 28: footfall.v1.Rules
+	(*ReadTransitionsResponse)(nil), // 29: footfall.v1.ReadTransitionsResponse
+	(*SelectCustomersResponse)(nil), // 30: footfall.v1.SelectCustomersResponse
 }
 var file_footfall_v1_node_proto_depIdxs = []int32{
-	17, // 0: footfall.v1.SelectCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
-	18, // 1: footfall.v1.SelectCustomersRequest.after:type_name -> footfall.v1.ListCursor
+	24, // 0: footfall.v1.SelectCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
+	25, // 1: footfall.v1.SelectCustomersRequest.after:type_name -> footfall.v1.ListCursor
 	3,  // 2: footfall.v1.GetShardSalesResponse.days:type_name -> footfall.v1.ShardDaySales
-	16, // 3: footfall.v1.GetReportCubeRequest.parameters:type_name -> footfall.v1.GetReportCubeRequest.ParametersEntry
-	19, // 4: footfall.v1.ReadTransitionsRequest.after:type_name -> footfall.v1.TransitionPosition
-	11, // 5: footfall.v1.NoteRejectedRequest.events:type_name -> footfall.v1.RejectedEvent
-	20, // 6: footfall.v1.LogRules.rules:type_name -> footfall.v1.Rules
-	9,  // 7: footfall.v1.NodeService.NoteRejected:input_type -> footfall.v1.NoteRejectedRequest
-	14, // 8: footfall.v1.NodeService.GetLogRules:input_type -> footfall.v1.GetLogRulesRequest
-	12, // 9: footfall.v1.NodeService.PrepareShard:input_type -> footfall.v1.PrepareShardRequest
-	7,  // 10: footfall.v1.NodeService.AwaitRelay:input_type -> footfall.v1.AwaitRelayRequest
-	6,  // 11: footfall.v1.NodeService.ReadTransitions:input_type -> footfall.v1.ReadTransitionsRequest
-	0,  // 12: footfall.v1.NodeService.SelectCustomers:input_type -> footfall.v1.SelectCustomersRequest
-	1,  // 13: footfall.v1.NodeService.GetShardSales:input_type -> footfall.v1.GetShardSalesRequest
-	4,  // 14: footfall.v1.NodeService.GetReportCube:input_type -> footfall.v1.GetReportCubeRequest
-	10, // 15: footfall.v1.NodeService.NoteRejected:output_type -> footfall.v1.NoteRejectedResponse
-	15, // 16: footfall.v1.NodeService.GetLogRules:output_type -> footfall.v1.LogRules
-	13, // 17: footfall.v1.NodeService.PrepareShard:output_type -> footfall.v1.PrepareShardResponse
-	8,  // 18: footfall.v1.NodeService.AwaitRelay:output_type -> footfall.v1.AwaitRelayResponse
-	21, // 19: footfall.v1.NodeService.ReadTransitions:output_type -> footfall.v1.ReadTransitionsResponse
-	22, // 20: footfall.v1.NodeService.SelectCustomers:output_type -> footfall.v1.SelectCustomersResponse
-	2,  // 21: footfall.v1.NodeService.GetShardSales:output_type -> footfall.v1.GetShardSalesResponse
-	5,  // 22: footfall.v1.NodeService.GetReportCube:output_type -> footfall.v1.ReportCube
-	15, // [15:23] is the sub-list for method output_type
-	7,  // [7:15] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	21, // 3: footfall.v1.GetReportCubeRequest.parameters:type_name -> footfall.v1.GetReportCubeRequest.ParametersEntry
+	22, // 4: footfall.v1.GetReportPartRequest.parameters:type_name -> footfall.v1.GetReportPartRequest.ParametersEntry
+	23, // 5: footfall.v1.GetReportPartRequest.inputs:type_name -> footfall.v1.GetReportPartRequest.InputsEntry
+	26, // 6: footfall.v1.ReportPart.complete_until:type_name -> google.protobuf.Timestamp
+	9,  // 7: footfall.v1.FindNamesRequest.names:type_name -> footfall.v1.RuleName
+	27, // 8: footfall.v1.ReadTransitionsRequest.after:type_name -> footfall.v1.TransitionPosition
+	16, // 9: footfall.v1.NoteRejectedRequest.events:type_name -> footfall.v1.RejectedEvent
+	28, // 10: footfall.v1.LogRules.rules:type_name -> footfall.v1.Rules
+	14, // 11: footfall.v1.NodeService.NoteRejected:input_type -> footfall.v1.NoteRejectedRequest
+	19, // 12: footfall.v1.NodeService.GetLogRules:input_type -> footfall.v1.GetLogRulesRequest
+	17, // 13: footfall.v1.NodeService.PrepareShard:input_type -> footfall.v1.PrepareShardRequest
+	12, // 14: footfall.v1.NodeService.AwaitRelay:input_type -> footfall.v1.AwaitRelayRequest
+	11, // 15: footfall.v1.NodeService.ReadTransitions:input_type -> footfall.v1.ReadTransitionsRequest
+	0,  // 16: footfall.v1.NodeService.SelectCustomers:input_type -> footfall.v1.SelectCustomersRequest
+	1,  // 17: footfall.v1.NodeService.GetShardSales:input_type -> footfall.v1.GetShardSalesRequest
+	4,  // 18: footfall.v1.NodeService.GetReportCube:input_type -> footfall.v1.GetReportCubeRequest
+	6,  // 19: footfall.v1.NodeService.GetReportPart:input_type -> footfall.v1.GetReportPartRequest
+	8,  // 20: footfall.v1.NodeService.FindNames:input_type -> footfall.v1.FindNamesRequest
+	15, // 21: footfall.v1.NodeService.NoteRejected:output_type -> footfall.v1.NoteRejectedResponse
+	20, // 22: footfall.v1.NodeService.GetLogRules:output_type -> footfall.v1.LogRules
+	18, // 23: footfall.v1.NodeService.PrepareShard:output_type -> footfall.v1.PrepareShardResponse
+	13, // 24: footfall.v1.NodeService.AwaitRelay:output_type -> footfall.v1.AwaitRelayResponse
+	29, // 25: footfall.v1.NodeService.ReadTransitions:output_type -> footfall.v1.ReadTransitionsResponse
+	30, // 26: footfall.v1.NodeService.SelectCustomers:output_type -> footfall.v1.SelectCustomersResponse
+	2,  // 27: footfall.v1.NodeService.GetShardSales:output_type -> footfall.v1.GetShardSalesResponse
+	5,  // 28: footfall.v1.NodeService.GetReportCube:output_type -> footfall.v1.ReportCube
+	7,  // 29: footfall.v1.NodeService.GetReportPart:output_type -> footfall.v1.ReportPart
+	10, // 30: footfall.v1.NodeService.FindNames:output_type -> footfall.v1.FindNamesResponse
+	21, // [21:31] is the sub-list for method output_type
+	11, // [11:21] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_node_proto_init() }
@@ -1106,7 +1495,7 @@ func file_footfall_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_node_proto_rawDesc), len(file_footfall_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

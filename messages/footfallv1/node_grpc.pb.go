@@ -27,6 +27,8 @@ const (
 	NodeService_SelectCustomers_FullMethodName = "/footfall.v1.NodeService/SelectCustomers"
 	NodeService_GetShardSales_FullMethodName   = "/footfall.v1.NodeService/GetShardSales"
 	NodeService_GetReportCube_FullMethodName   = "/footfall.v1.NodeService/GetReportCube"
+	NodeService_GetReportPart_FullMethodName   = "/footfall.v1.NodeService/GetReportPart"
+	NodeService_FindNames_FullMethodName       = "/footfall.v1.NodeService/FindNames"
 )
 
 // NodeServiceClient is the client API for NodeService service.
@@ -54,6 +56,10 @@ type NodeServiceClient interface {
 	GetShardSales(ctx context.Context, in *GetShardSalesRequest, opts ...grpc.CallOption) (*GetShardSalesResponse, error)
 	// GetReportCube returns sums for a report over shards that the called node owns.
 	GetReportCube(ctx context.Context, in *GetReportCubeRequest, opts ...grpc.CallOption) (*ReportCube, error)
+	// GetReportPart computes a table of a report over shards that the called node owns.
+	GetReportPart(ctx context.Context, in *GetReportPartRequest, opts ...grpc.CallOption) (*ReportPart, error)
+	// FindNames looks up names of rules in the orders and attributes of the called node's shards.
+	FindNames(ctx context.Context, in *FindNamesRequest, opts ...grpc.CallOption) (*FindNamesResponse, error)
 }
 
 type nodeServiceClient struct {
@@ -144,6 +150,26 @@ func (c *nodeServiceClient) GetReportCube(ctx context.Context, in *GetReportCube
 	return out, nil
 }
 
+func (c *nodeServiceClient) GetReportPart(ctx context.Context, in *GetReportPartRequest, opts ...grpc.CallOption) (*ReportPart, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportPart)
+	err := c.cc.Invoke(ctx, NodeService_GetReportPart_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *nodeServiceClient) FindNames(ctx context.Context, in *FindNamesRequest, opts ...grpc.CallOption) (*FindNamesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindNamesResponse)
+	err := c.cc.Invoke(ctx, NodeService_FindNames_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // NodeServiceServer is the server API for NodeService service.
 // All implementations must embed UnimplementedNodeServiceServer
 // for forward compatibility.
@@ -169,6 +195,10 @@ type NodeServiceServer interface {
 	GetShardSales(context.Context, *GetShardSalesRequest) (*GetShardSalesResponse, error)
 	// GetReportCube returns sums for a report over shards that the called node owns.
 	GetReportCube(context.Context, *GetReportCubeRequest) (*ReportCube, error)
+	// GetReportPart computes a table of a report over shards that the called node owns.
+	GetReportPart(context.Context, *GetReportPartRequest) (*ReportPart, error)
+	// FindNames looks up names of rules in the orders and attributes of the called node's shards.
+	FindNames(context.Context, *FindNamesRequest) (*FindNamesResponse, error)
 	mustEmbedUnimplementedNodeServiceServer()
 }
 
@@ -202,6 +232,12 @@ func (UnimplementedNodeServiceServer) GetShardSales(context.Context, *GetShardSa
 }
 func (UnimplementedNodeServiceServer) GetReportCube(context.Context, *GetReportCubeRequest) (*ReportCube, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetReportCube not implemented")
+}
+func (UnimplementedNodeServiceServer) GetReportPart(context.Context, *GetReportPartRequest) (*ReportPart, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetReportPart not implemented")
+}
+func (UnimplementedNodeServiceServer) FindNames(context.Context, *FindNamesRequest) (*FindNamesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindNames not implemented")
 }
 func (UnimplementedNodeServiceServer) mustEmbedUnimplementedNodeServiceServer() {}
 func (UnimplementedNodeServiceServer) testEmbeddedByValue()                     {}
@@ -368,6 +404,42 @@ func _NodeService_GetReportCube_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _NodeService_GetReportPart_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetReportPartRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServiceServer).GetReportPart(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeService_GetReportPart_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServiceServer).GetReportPart(ctx, req.(*GetReportPartRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _NodeService_FindNames_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindNamesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServiceServer).FindNames(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeService_FindNames_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServiceServer).FindNames(ctx, req.(*FindNamesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // NodeService_ServiceDesc is the grpc.ServiceDesc for NodeService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -406,6 +478,14 @@ var NodeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetReportCube",
 			Handler:    _NodeService_GetReportCube_Handler,
+		},
+		{
+			MethodName: "GetReportPart",
+			Handler:    _NodeService_GetReportPart_Handler,
+		},
+		{
+			MethodName: "FindNames",
+			Handler:    _NodeService_FindNames_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

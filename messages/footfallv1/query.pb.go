@@ -495,7 +495,9 @@ type CartItem struct {
 	// The ID of the product.
 	ProductId string `protobuf:"bytes,1,opt,name=product_id,json=productId,proto3" json:"product_id,omitempty"`
 	// The number of units.
-	Quantity      float64 `protobuf:"fixed64,2,opt,name=quantity,proto3" json:"quantity,omitempty"`
+	Quantity float64 `protobuf:"fixed64,2,opt,name=quantity,proto3" json:"quantity,omitempty"`
+	// The name of the product; empty if the catalogue has none.
+	Name          string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -542,6 +544,13 @@ func (x *CartItem) GetQuantity() float64 {
 		return x.Quantity
 	}
 	return 0
+}
+
+func (x *CartItem) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
 }
 
 type ListOrdersRequest struct {
@@ -838,7 +847,9 @@ type OrderLine struct {
 	// The discount on the regular price.
 	Discount string `protobuf:"bytes,5,opt,name=discount,proto3" json:"discount,omitempty"`
 	// The line's share of the order's refunds.
-	Repaid        string `protobuf:"bytes,6,opt,name=repaid,proto3" json:"repaid,omitempty"`
+	Repaid string `protobuf:"bytes,6,opt,name=repaid,proto3" json:"repaid,omitempty"`
+	// The name of the product; empty if the catalogue has none.
+	Name          string `protobuf:"bytes,7,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -911,6 +922,13 @@ func (x *OrderLine) GetDiscount() string {
 func (x *OrderLine) GetRepaid() string {
 	if x != nil {
 		return x.Repaid
+	}
+	return ""
+}
+
+func (x *OrderLine) GetName() string {
+	if x != nil {
+		return x.Name
 	}
 	return ""
 }
@@ -1227,7 +1245,10 @@ type ListCustomersResponse struct {
 	// The number of all matching customers; set if the request has count.
 	Total *uint64 `protobuf:"varint,3,opt,name=total,proto3,oneof" json:"total,omitempty"`
 	// Shards whose owner did not answer: their customers are missing.
-	Missing       []uint32 `protobuf:"varint,4,rep,packed,name=missing,proto3" json:"missing,omitempty"`
+	Missing []uint32 `protobuf:"varint,4,rep,packed,name=missing,proto3" json:"missing,omitempty"`
+	// Names in the expression that no customer has, such as a misspelt product, each with the
+	// nearest known name. Only the first page has them.
+	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1286,6 +1307,13 @@ func (x *ListCustomersResponse) GetTotal() uint64 {
 func (x *ListCustomersResponse) GetMissing() []uint32 {
 	if x != nil {
 		return x.Missing
+	}
+	return nil
+}
+
+func (x *ListCustomersResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -2886,11 +2914,12 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\x06Rhythm\x12!\n" +
 	"\frecency_days\x18\x01 \x01(\x01R\vrecencyDays\x12\x1b\n" +
 	"\tusual_gap\x18\x02 \x01(\x01R\busualGap\x12\x18\n" +
-	"\aoverdue\x18\x03 \x01(\x01R\aoverdue\"E\n" +
+	"\aoverdue\x18\x03 \x01(\x01R\aoverdue\"Y\n" +
 	"\bCartItem\x12\x1d\n" +
 	"\n" +
 	"product_id\x18\x01 \x01(\tR\tproductId\x12\x1a\n" +
-	"\bquantity\x18\x02 \x01(\x01R\bquantity\"^\n" +
+	"\bquantity\x18\x02 \x01(\x01R\bquantity\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"^\n" +
 	"\x11ListOrdersRequest\x12\x1f\n" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +
 	"customerId\x12\x14\n" +
@@ -2915,7 +2944,7 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\x06repaid\x18\n" +
 	" \x01(\tR\x06repaid\x12\x16\n" +
 	"\x06counts\x18\v \x01(\bR\x06counts\x12,\n" +
-	"\x05lines\x18\f \x03(\v2\x16.footfall.v1.OrderLineR\x05lines\"\xb2\x01\n" +
+	"\x05lines\x18\f \x03(\v2\x16.footfall.v1.OrderLineR\x05lines\"\xc6\x01\n" +
 	"\tOrderLine\x12\x1d\n" +
 	"\n" +
 	"product_id\x18\x01 \x01(\tR\tproductId\x12\x1e\n" +
@@ -2925,7 +2954,8 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\bquantity\x18\x03 \x01(\x01R\bquantity\x12\x16\n" +
 	"\x06amount\x18\x04 \x01(\tR\x06amount\x12\x1a\n" +
 	"\bdiscount\x18\x05 \x01(\tR\bdiscount\x12\x16\n" +
-	"\x06repaid\x18\x06 \x01(\tR\x06repaid\"\xc0\x01\n" +
+	"\x06repaid\x18\x06 \x01(\tR\x06repaid\x12\x12\n" +
+	"\x04name\x18\a \x01(\tR\x04name\"\xc0\x01\n" +
 	"\bForecast\x12\x16\n" +
 	"\x06orders\x18\x01 \x01(\x01R\x06orders\x12\x1d\n" +
 	"\n" +
@@ -2961,12 +2991,13 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\x04page\x18\x04 \x01(\tR\x04page\x12\x14\n" +
 	"\x05count\x18\x05 \x01(\bR\x05count\x12\x16\n" +
 	"\x06guests\x18\x06 \x01(\bR\x06guests\x12\x1a\n" +
-	"\bunsorted\x18\a \x01(\bR\bunsorted\"\xae\x01\n" +
+	"\bunsorted\x18\a \x01(\bR\bunsorted\"\xca\x01\n" +
 	"\x15ListCustomersResponse\x129\n" +
 	"\tcustomers\x18\x01 \x03(\v2\x1b.footfall.v1.ListedCustomerR\tcustomers\x12\x1b\n" +
 	"\tnext_page\x18\x02 \x01(\tR\bnextPage\x12\x19\n" +
 	"\x05total\x18\x03 \x01(\x04H\x00R\x05total\x88\x01\x01\x12\x18\n" +
-	"\amissing\x18\x04 \x03(\rR\amissingB\b\n" +
+	"\amissing\x18\x04 \x03(\rR\amissing\x12\x1a\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarningsB\b\n" +
 	"\x06_total\"\x92\x04\n" +
 	"\x0eListedCustomer\x12\x1f\n" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +

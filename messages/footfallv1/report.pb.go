@@ -10,6 +10,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	structpb "google.golang.org/protobuf/types/known/structpb"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -187,7 +188,12 @@ type ReportParameter struct {
 	// The default, in words.
 	Default string `protobuf:"bytes,3,opt,name=default,proto3" json:"default,omitempty"`
 	// The possible values, if there are only a few.
-	Values        []string `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
+	Values []string `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
+	// date (ISO 8601), integer, text, rule (an expression), choice (one of values), or choices
+	// (several of values, separated by commas).
+	Type string `protobuf:"bytes,5,opt,name=type,proto3" json:"type,omitempty"`
+	// Whether the report needs the parameter.
+	Required      bool `protobuf:"varint,6,opt,name=required,proto3" json:"required,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -248,6 +254,20 @@ func (x *ReportParameter) GetValues() []string {
 		return x.Values
 	}
 	return nil
+}
+
+func (x *ReportParameter) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *ReportParameter) GetRequired() bool {
+	if x != nil {
+		return x.Required
+	}
+	return false
 }
 
 type GetReportRequest struct {
@@ -325,7 +345,13 @@ type Report struct {
 	// Shards whose owner did not answer: their customers are missing.
 	Missing []uint32 `protobuf:"varint,9,rep,packed,name=missing,proto3" json:"missing,omitempty"`
 	// Set if the rows are best shown as a grid, with a row of the table in each cell.
-	Grid          *ReportGrid `protobuf:"bytes,10,opt,name=grid,proto3" json:"grid,omitempty"`
+	Grid *ReportGrid `protobuf:"bytes,10,opt,name=grid,proto3" json:"grid,omitempty"`
+	// Set if the rows can be drawn.
+	Chart *ReportChart `protobuf:"bytes,11,opt,name=chart,proto3" json:"chart,omitempty"`
+	// The report includes every event that was accepted before this time. Not set if it is unknown.
+	CompleteUntil *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=complete_until,json=completeUntil,proto3" json:"complete_until,omitempty"`
+	// Whether the report lacks events that were accepted over a minute ago, or part of an import.
+	Stale         bool `protobuf:"varint,13,opt,name=stale,proto3" json:"stale,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -430,6 +456,100 @@ func (x *Report) GetGrid() *ReportGrid {
 	return nil
 }
 
+func (x *Report) GetChart() *ReportChart {
+	if x != nil {
+		return x.Chart
+	}
+	return nil
+}
+
+func (x *Report) GetCompleteUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CompleteUntil
+	}
+	return nil
+}
+
+func (x *Report) GetStale() bool {
+	if x != nil {
+		return x.Stale
+	}
+	return false
+}
+
+// ReportChart names the report columns that make up a chart.
+type ReportChart struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// line if the values of labels are points in time, otherwise bar.
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The column with the labels of the points or bars.
+	Labels string `protobuf:"bytes,2,opt,name=labels,proto3" json:"labels,omitempty"`
+	// The column whose values divide the rows into series; empty for one series.
+	Series string `protobuf:"bytes,3,opt,name=series,proto3" json:"series,omitempty"`
+	// The columns that the chart can show; the first is the default.
+	Values        []string `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportChart) Reset() {
+	*x = ReportChart{}
+	mi := &file_footfall_v1_report_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportChart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportChart) ProtoMessage() {}
+
+func (x *ReportChart) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_report_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportChart.ProtoReflect.Descriptor instead.
+func (*ReportChart) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_report_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ReportChart) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *ReportChart) GetLabels() string {
+	if x != nil {
+		return x.Labels
+	}
+	return ""
+}
+
+func (x *ReportChart) GetSeries() string {
+	if x != nil {
+		return x.Series
+	}
+	return ""
+}
+
+func (x *ReportChart) GetValues() []string {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
 // ReportGrid names the report columns that make up a grid.
 type ReportGrid struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -445,7 +565,7 @@ type ReportGrid struct {
 
 func (x *ReportGrid) Reset() {
 	*x = ReportGrid{}
-	mi := &file_footfall_v1_report_proto_msgTypes[6]
+	mi := &file_footfall_v1_report_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -457,7 +577,7 @@ func (x *ReportGrid) String() string {
 func (*ReportGrid) ProtoMessage() {}
 
 func (x *ReportGrid) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_report_proto_msgTypes[6]
+	mi := &file_footfall_v1_report_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -470,7 +590,7 @@ func (x *ReportGrid) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportGrid.ProtoReflect.Descriptor instead.
 func (*ReportGrid) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_report_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_report_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReportGrid) GetRows() string {
@@ -503,14 +623,20 @@ type ReportColumn struct {
 	Title string `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
 	// text, count, number, money (a decimal, as text), share (1 is all), date (ISO 8601), or where:
 	// an expression for the customers of the row.
-	Type          string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
+	Type string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
+	// Whether the column stays on a narrow screen.
+	Main bool `protobuf:"varint,4,opt,name=main,proto3" json:"main,omitempty"`
+	// If set, this column has the value of the named column for the comparison period.
+	Compares string `protobuf:"bytes,5,opt,name=compares,proto3" json:"compares,omitempty"`
+	// product, store, brand, category or department, if the values identify one.
+	Identifies    string `protobuf:"bytes,6,opt,name=identifies,proto3" json:"identifies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportColumn) Reset() {
 	*x = ReportColumn{}
-	mi := &file_footfall_v1_report_proto_msgTypes[7]
+	mi := &file_footfall_v1_report_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -522,7 +648,7 @@ func (x *ReportColumn) String() string {
 func (*ReportColumn) ProtoMessage() {}
 
 func (x *ReportColumn) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_report_proto_msgTypes[7]
+	mi := &file_footfall_v1_report_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -535,7 +661,7 @@ func (x *ReportColumn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportColumn.ProtoReflect.Descriptor instead.
 func (*ReportColumn) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_report_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_report_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReportColumn) GetName() string {
@@ -559,11 +685,32 @@ func (x *ReportColumn) GetType() string {
 	return ""
 }
 
+func (x *ReportColumn) GetMain() bool {
+	if x != nil {
+		return x.Main
+	}
+	return false
+}
+
+func (x *ReportColumn) GetCompares() string {
+	if x != nil {
+		return x.Compares
+	}
+	return ""
+}
+
+func (x *ReportColumn) GetIdentifies() string {
+	if x != nil {
+		return x.Identifies
+	}
+	return ""
+}
+
 var File_footfall_v1_report_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_report_proto_rawDesc = "" +
 	"\n" +
-	"\x18footfall/v1/report.proto\x12\vfootfall.v1\x1a\x1cgoogle/protobuf/struct.proto\"\x14\n" +
+	"\x18footfall/v1/report.proto\x12\vfootfall.v1\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x14\n" +
 	"\x12ListReportsRequest\"H\n" +
 	"\x13ListReportsResponse\x121\n" +
 	"\areports\x18\x01 \x03(\v2\x17.footfall.v1.ReportInfoR\areports\"\x96\x01\n" +
@@ -574,12 +721,14 @@ const file_footfall_v1_report_proto_rawDesc = "" +
 	"\vdescription\x18\x03 \x01(\tR\vdescription\x12<\n" +
 	"\n" +
 	"parameters\x18\x04 \x03(\v2\x1c.footfall.v1.ReportParameterR\n" +
-	"parameters\"y\n" +
+	"parameters\"\xa9\x01\n" +
 	"\x0fReportParameter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x18\n" +
 	"\adefault\x18\x03 \x01(\tR\adefault\x12\x16\n" +
-	"\x06values\x18\x04 \x03(\tR\x06values\"\xb4\x01\n" +
+	"\x06values\x18\x04 \x03(\tR\x06values\x12\x12\n" +
+	"\x04type\x18\x05 \x01(\tR\x04type\x12\x1a\n" +
+	"\brequired\x18\x06 \x01(\bR\brequired\"\xb4\x01\n" +
 	"\x10GetReportRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12M\n" +
 	"\n" +
@@ -587,7 +736,7 @@ const file_footfall_v1_report_proto_rawDesc = "" +
 	"parameters\x1a=\n" +
 	"\x0fParametersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa6\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaf\x04\n" +
 	"\x06Report\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05title\x18\x02 \x01(\tR\x05title\x12\x13\n" +
@@ -601,19 +750,32 @@ const file_footfall_v1_report_proto_rawDesc = "" +
 	"\x05notes\x18\b \x03(\tR\x05notes\x12\x18\n" +
 	"\amissing\x18\t \x03(\rR\amissing\x12+\n" +
 	"\x04grid\x18\n" +
-	" \x01(\v2\x17.footfall.v1.ReportGridR\x04grid\x1a=\n" +
+	" \x01(\v2\x17.footfall.v1.ReportGridR\x04grid\x12.\n" +
+	"\x05chart\x18\v \x01(\v2\x18.footfall.v1.ReportChartR\x05chart\x12A\n" +
+	"\x0ecomplete_until\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\rcompleteUntil\x12\x14\n" +
+	"\x05stale\x18\r \x01(\bR\x05stale\x1a=\n" +
 	"\x0fParametersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"P\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"i\n" +
+	"\vReportChart\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
+	"\x06labels\x18\x02 \x01(\tR\x06labels\x12\x16\n" +
+	"\x06series\x18\x03 \x01(\tR\x06series\x12\x16\n" +
+	"\x06values\x18\x04 \x03(\tR\x06values\"P\n" +
 	"\n" +
 	"ReportGrid\x12\x12\n" +
 	"\x04rows\x18\x01 \x01(\tR\x04rows\x12\x18\n" +
 	"\acolumns\x18\x02 \x01(\tR\acolumns\x12\x14\n" +
-	"\x05cells\x18\x03 \x03(\tR\x05cells\"L\n" +
+	"\x05cells\x18\x03 \x03(\tR\x05cells\"\x9c\x01\n" +
 	"\fReportColumn\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05title\x18\x02 \x01(\tR\x05title\x12\x12\n" +
-	"\x04type\x18\x03 \x01(\tR\x04typeB)Z'footfall/messages/footfallv1;footfallv1b\x06proto3"
+	"\x04type\x18\x03 \x01(\tR\x04type\x12\x12\n" +
+	"\x04main\x18\x04 \x01(\bR\x04main\x12\x1a\n" +
+	"\bcompares\x18\x05 \x01(\tR\bcompares\x12\x1e\n" +
+	"\n" +
+	"identifies\x18\x06 \x01(\tR\n" +
+	"identifiesB)Z'footfall/messages/footfallv1;footfallv1b\x06proto3"
 
 var (
 	file_footfall_v1_report_proto_rawDescOnce sync.Once
@@ -627,33 +789,37 @@ func file_footfall_v1_report_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_report_proto_rawDescData
 }
 
-var file_footfall_v1_report_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_footfall_v1_report_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_footfall_v1_report_proto_goTypes = []any{
-	(*ListReportsRequest)(nil),  // 0: footfall.v1.ListReportsRequest
-	(*ListReportsResponse)(nil), // 1: footfall.v1.ListReportsResponse
-	(*ReportInfo)(nil),          // 2: footfall.v1.ReportInfo
-	(*ReportParameter)(nil),     // 3: footfall.v1.ReportParameter
-	(*GetReportRequest)(nil),    // 4: footfall.v1.GetReportRequest
-	(*Report)(nil),              // 5: footfall.v1.Report
-	(*ReportGrid)(nil),          // 6: footfall.v1.ReportGrid
-	(*ReportColumn)(nil),        // 7: footfall.v1.ReportColumn
-	nil,                         // 8: footfall.v1.GetReportRequest.ParametersEntry
-	nil,                         // 9: footfall.v1.Report.ParametersEntry
-	(*structpb.Struct)(nil),     // 10: google.protobuf.Struct
+	(*ListReportsRequest)(nil),    // 0: footfall.v1.ListReportsRequest
+	(*ListReportsResponse)(nil),   // 1: footfall.v1.ListReportsResponse
+	(*ReportInfo)(nil),            // 2: footfall.v1.ReportInfo
+	(*ReportParameter)(nil),       // 3: footfall.v1.ReportParameter
+	(*GetReportRequest)(nil),      // 4: footfall.v1.GetReportRequest
+	(*Report)(nil),                // 5: footfall.v1.Report
+	(*ReportChart)(nil),           // 6: footfall.v1.ReportChart
+	(*ReportGrid)(nil),            // 7: footfall.v1.ReportGrid
+	(*ReportColumn)(nil),          // 8: footfall.v1.ReportColumn
+	nil,                           // 9: footfall.v1.GetReportRequest.ParametersEntry
+	nil,                           // 10: footfall.v1.Report.ParametersEntry
+	(*structpb.Struct)(nil),       // 11: google.protobuf.Struct
+	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
 }
 var file_footfall_v1_report_proto_depIdxs = []int32{
 	2,  // 0: footfall.v1.ListReportsResponse.reports:type_name -> footfall.v1.ReportInfo
 	3,  // 1: footfall.v1.ReportInfo.parameters:type_name -> footfall.v1.ReportParameter
-	8,  // 2: footfall.v1.GetReportRequest.parameters:type_name -> footfall.v1.GetReportRequest.ParametersEntry
-	9,  // 3: footfall.v1.Report.parameters:type_name -> footfall.v1.Report.ParametersEntry
-	7,  // 4: footfall.v1.Report.columns:type_name -> footfall.v1.ReportColumn
-	10, // 5: footfall.v1.Report.rows:type_name -> google.protobuf.Struct
-	6,  // 6: footfall.v1.Report.grid:type_name -> footfall.v1.ReportGrid
-	7,  // [7:7] is the sub-list for method output_type
-	7,  // [7:7] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	9,  // 2: footfall.v1.GetReportRequest.parameters:type_name -> footfall.v1.GetReportRequest.ParametersEntry
+	10, // 3: footfall.v1.Report.parameters:type_name -> footfall.v1.Report.ParametersEntry
+	8,  // 4: footfall.v1.Report.columns:type_name -> footfall.v1.ReportColumn
+	11, // 5: footfall.v1.Report.rows:type_name -> google.protobuf.Struct
+	7,  // 6: footfall.v1.Report.grid:type_name -> footfall.v1.ReportGrid
+	6,  // 7: footfall.v1.Report.chart:type_name -> footfall.v1.ReportChart
+	12, // 8: footfall.v1.Report.complete_until:type_name -> google.protobuf.Timestamp
+	9,  // [9:9] is the sub-list for method output_type
+	9,  // [9:9] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_report_proto_init() }
@@ -667,7 +833,7 @@ func file_footfall_v1_report_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_report_proto_rawDesc), len(file_footfall_v1_report_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
