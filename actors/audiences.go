@@ -12,32 +12,31 @@ import (
 // SetAudiences replaces the rules of the audiences, and the shards compare all customers with the
 // rules that changed. Nobody enters or leaves an audience before the first call. Call it before
 // acquiring shards, to save them a comparison of all customers.
-func (h *Host) SetAudiences(set *audiences.Set) {
-	h.audiences.Store(set)
+func (h *Host) SetAudiences(set *audiences.Set) { h.audiences.SetRules(set) }
+
+func (h *Host) sendAudiences(set *audiences.Set) {
 	for _, s := range h.shards {
 		s.send(setAudiences{set: set})
 	}
 }
 
-// SetCatalogue replaces the product catalogue.
-func (h *Host) SetCatalogue(c *catalogue.Catalogue) { h.catalogue.Store(c) }
+// SetCatalogue replaces the product catalogue. Lists use it at once, and audiences once the changes
+// pause: see [audiences.Binder]. Call it before the first SetAudiences.
+func (h *Host) SetCatalogue(c *catalogue.Catalogue) { h.audiences.SetCatalogue(c, h.cfg.Now()) }
 
 // Catalogue returns the product catalogue; nil before the first SetCatalogue.
-func (h *Host) Catalogue() *catalogue.Catalogue { return h.catalogue.Load() }
-
-// Audiences returns the current rules; nil before the first call of SetAudiences.
-func (h *Host) Audiences() *audiences.Set { return h.audiences.Load() }
+func (h *Host) Catalogue() *catalogue.Catalogue { return h.audiences.Catalogue() }
 
 // AudienceSizes returns the numbers of members of a shard by audience, and whether its customers
 // are still being compared with changed rules. The error is *NotActiveError if this node does not
 // serve the shard.
 func (h *Host) AudienceSizes(shard int) (sizes map[string]uint64, evaluating bool, err error) {
 	s := h.shards[shard]
-	now := s.sizes.Load()
+	pending, set, now := h.audiences.Pending(), h.audiences.Set(), s.sizes.Load()
 	if st := s.loadStatus(); st.State != messages.ShardActive || now == nil {
 		return nil, true, &NotActiveError{Shard: shard, State: st.State, Err: st.Err}
 	}
-	return now.customers, now.evaluating, nil
+	return now.customers, now.evaluating || pending || now.set != set, nil
 }
 
 // Committed returns a channel that receives a value after transitions of a shard were committed. It
@@ -60,11 +59,11 @@ func (h *Host) allowPromptDecision() bool { return h.promptDecisions.Add(1) <= m
 // AudiencesAt returns the audiences to which a customer would belong under the current rules at a
 // time, in Unix milliseconds.
 func (h *Host) AudiencesAt(a *Answer, at int64) (out []audiences.Member) {
-	set := h.audiences.Load()
+	set := h.audiences.Set()
 	if set == nil {
 		return nil
 	}
-	source := expression.Source{ID: a.CustomerID, History: a.History(), Calendar: a.Calendar, At: at, Gaps: h.gaps.Load(), Value: h.value.Load()}
+	source := expression.Source{ID: a.CustomerID, History: a.History(), Calendar: a.Calendar, At: at, Gaps: h.gaps.Load(), Value: h.value.Load(), Catalogue: set.Catalogue()}
 	for _, s := range a.Scores {
 		source.AddScore(s.Model, s.Value, h.segmentNames(s.Model, s.Version))
 	}

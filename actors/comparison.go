@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -22,6 +23,8 @@ type comparison struct {
 	sweep
 	// cause is the default cause of the comparison's transitions.
 	cause audiences.Cause
+	// rules has the changed rules if only they have to be evaluated; otherwise it is nil.
+	rules *audiences.Set
 	// retry has the slots whose customers could not be decided because their transitions were being
 	// committed.
 	retry []uint32
@@ -93,7 +96,10 @@ func (d *decisions) startComparison(cause audiences.Cause) {
 		sweep: sweep{running: true, run: d.comparison.run + 1}, cause: cause, rewriteDue: d.rewriteDue, gaps: new(expression.Gaps),
 		counting: d.comparison.counting, lastGaps: d.comparison.lastGaps, lastCustomers: d.comparison.lastCustomers, imports: d.comparison.imports,
 	}
-	d.rewriteDue = false
+	if d.rulesOnly {
+		d.comparison.rules = d.set.Only(func(a *audiences.Audience) bool { return d.membersOf(a.Key, a.Name).digest != a.Digest })
+	}
+	d.rewriteDue, d.rulesOnly = false, false
 	for c := range d.shard.residents.All {
 		c.Unset(residents.Compared)
 	}
@@ -114,7 +120,7 @@ func (d *decisions) startComparisonIfNeeded() {
 		i.due--
 		// The cause is the import even if midnight has passed since. Otherwise destinations would
 		// receive every imported customer.
-		d.rewriteDue, d.missed = true, audiences.Import
+		d.rewriteDue, d.rulesOnly, d.missed = true, false, audiences.Import
 	case i.due == 0 && d.set.Daily() && d.shard.residents.Customers > 2*d.comparison.lastCustomers+minGapCustomers: // the gaps of the first few customers are not representative
 		d.requestComparison(audiences.Import)
 	}
@@ -171,7 +177,11 @@ func (d *decisions) compare(slot uint32) {
 	if c.Has(residents.Deciding) {
 		p.retry = append(p.retry, slot)
 	}
-	d.decide(slot, p.cause)
+	if p.rules != nil && c.Cause() == audiences.NoCause {
+		d.decideRules(p.rules, slot, p.cause)
+	} else {
+		d.decide(slot, p.cause)
+	}
 }
 
 func (d *decisions) countGaps(v fold.Value) {
@@ -209,7 +219,8 @@ func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 	if p.imports.due > 0 {
 		return true
 	}
-	if changes, due := d.evaluate(found.ID, v, audiences.NoCause); len(changes) == 0 {
+	rules := cmp.Or(p.rules, d.set)
+	if changes, due := d.evaluate(rules, found.ID, v, audiences.NoCause); len(changes) == 0 {
 		if p.counting {
 			d.eachMember(v.Memberships, func(a *audienceMembers) { a.customers++ })
 		}
@@ -222,7 +233,7 @@ func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 		return false
 	}
 	slot, _ := s.residents.Find(found.ID)
-	d.decide(slot, p.cause)
+	d.decideRules(rules, slot, p.cause)
 	return true
 }
 
@@ -245,7 +256,7 @@ func (d *decisions) finishComparison() {
 		d.markRulesCompared()
 	}
 	p.lastGaps, p.lastCustomers = p.gaps, p.customers
-	s.host.setGaps(s.id, p.lastGaps)
+	s.host.gaps.Set(s.id, p.lastGaps)
 	p.imports.last = d.now
 	*p = comparison{
 		sweep: sweep{run: p.run}, lastGaps: p.lastGaps, lastCustomers: p.lastCustomers, imports: p.imports, counting: p.counting && p.imports.due > 0,
@@ -286,22 +297,6 @@ func (p *comparison) restore(s *shard, m *footfallv1.CheckpointMeta) {
 	if len(m.GetGaps()) > 0 {
 		p.lastGaps = &expression.Gaps{}
 		copy(p.lastGaps[:], m.GetGaps())
-		s.host.setGaps(s.id, p.lastGaps)
+		s.host.gaps.Set(s.id, p.lastGaps)
 	}
-}
-
-// setGaps replaces the gaps of a shard, and updates the sum of the node.
-func (h *Host) setGaps(shard int, gaps *expression.Gaps) {
-	h.gapsMu.Lock()
-	defer h.gapsMu.Unlock()
-	h.shardGaps[shard] = gaps
-	sum := &expression.Gaps{}
-	for _, one := range h.shardGaps {
-		if one != nil {
-			for i, n := range one {
-				sum[i] += n
-			}
-		}
-	}
-	h.gaps.Store(sum)
 }

@@ -38,8 +38,9 @@ import (
 //  4. A customer whose transitions are being committed is neither decided nor evicted.
 type decisions struct {
 	shard *shard
-	// set has the current rules. While it is nil, nobody is decided.
-	set *audiences.Set
+	// set has the current rules. While it is nil, nobody is decided. given is the host's set from
+	// which it was made, without removed audiences.
+	set, given *audiences.Set
 	// purposes are the purposes whose consents the memberships track, once no comparison is
 	// pending.
 	purposes []string
@@ -54,6 +55,8 @@ type decisions struct {
 	// missed is the weakest cause among the changed customers that were not queued. If it is set,
 	// all customers have to be compared.
 	missed audiences.Cause
+	// rulesOnly is set if changed rules are the only reason for that comparison.
+	rulesOnly bool
 	// rewriteDue makes that comparison also write the due times of all customers, because the store
 	// may lack the ones of missed customers.
 	rewriteDue bool
@@ -159,6 +162,7 @@ func (d *decisions) markMissed(cause audiences.Cause) {
 // transition that sends no message is better than a message to everybody whose history was
 // imported.
 func (d *decisions) requestComparison(cause audiences.Cause) {
+	d.rulesOnly = false
 	if d.missed == audiences.NoCause || cause < d.missed {
 		d.missed = cause
 	}
@@ -240,7 +244,10 @@ func (d *decisions) decideQueue(began time.Time) (finished bool) {
 
 // decide evaluates the audiences for a resident customer. The stronger of cause and the customer's
 // pending cause applies.
-func (d *decisions) decide(slot uint32, cause audiences.Cause) {
+func (d *decisions) decide(slot uint32, cause audiences.Cause) { d.decideRules(d.set, slot, cause) }
+
+// decideRules is decide for some of the rules. A changed customer must be decided by all.
+func (d *decisions) decideRules(set *audiences.Set, slot uint32, cause audiences.Cause) {
 	s := d.shard
 	c := s.residents.At(slot)
 	if cause = max(cause, c.Cause()); c.Has(residents.Deciding) { // it is decided after the commit
@@ -257,13 +264,13 @@ func (d *decisions) decide(slot uint32, cause audiences.Cause) {
 	if c.Has(residents.Unscored|residents.Scoring) && cause > audiences.Time {
 		c.SetPreviousCause(cause) // the new scores are an effect of the same change
 	}
-	changes, due := d.evaluate(bytesString(c.ID()), c.Value(), cause)
+	changes, due := d.evaluate(set, bytesString(c.ID()), c.Value(), cause)
 	if len(changes) == 0 && (cause == audiences.Erase || !c.Record().Exists()) {
 		if c.MembershipsLen() > 0 {
 			c = d.clearMemberships(slot)
 		}
 		cause = audiences.Event // the ID may have been used again
-		changes, due = d.evaluate(bytesString(c.ID()), c.Value(), cause)
+		changes, due = d.evaluate(set, bytesString(c.ID()), c.Value(), cause)
 	}
 	d.scheduleDue(c, due)
 	if len(changes) == 0 {
@@ -291,7 +298,7 @@ func (d *decisions) clearMemberships(slot uint32) residents.Cell {
 
 // evaluate returns which audiences a customer enters and leaves, and when time alone may change
 // that. The changes are valid until the next call.
-func (d *decisions) evaluate(id string, v fold.Value, cause audiences.Cause) (changes []audiences.Change, due int64) {
+func (d *decisions) evaluate(set *audiences.Set, id string, v fold.Value, cause audiences.Cause) (changes []audiences.Change, due int64) {
 	s := d.shard
 	d.facts.At = s.fold.AsOf(v.Record.LastEvent(), s.host.cfg.Now().UnixMilli())
 	if !fold.IsPerson(id, v.Record) || cause == audiences.Erase {
@@ -308,15 +315,15 @@ func (d *decisions) evaluate(id string, v fold.Value, cause audiences.Cause) (ch
 			changes, due = nil, 0
 		}
 	}()
-	d.facts.Load(d.set.Needs(), d.sourceOf(id, v, d.facts.At))
-	d.changes, due = d.set.Decide(v.Memberships, &d.facts, s.fold.Calendar, d.changes[:0])
+	d.facts.Load(set.Needs(), d.sourceOf(id, v, d.facts.At))
+	d.changes, due = set.Decide(v.Memberships, &d.facts, s.fold.Calendar, d.changes[:0])
 	return d.changes, due
 }
 
 // sourceOf returns the input for a customer's facts at a time. It is valid until the next call.
 func (d *decisions) sourceOf(id string, v fold.Value, at int64) *expression.Source {
 	s := d.shard
-	d.source = expression.Source{ID: id, History: s.history(id, v.Record), Calendar: s.fold.Calendar, At: at, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Scores: d.source.Scores[:0]}
+	d.source = expression.Source{ID: id, History: s.history(id, v.Record), Calendar: s.fold.Calendar, At: at, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Catalogue: d.set.Catalogue(), Scores: d.source.Scores[:0]}
 	for scores := v.Scores; len(scores) > 0; scores = scores[fold.ScoreBytes:] {
 		score := fold.ReadScore(scores)
 		if int(score.Model) >= len(s.pipeline.models.Refs) {
@@ -370,18 +377,7 @@ func (d *decisions) addTransitions(slot uint32, id string, changes []audiences.C
 			t.Routing = cmp.Or(t.Routing, &footfallv1.TransitionRouting{})
 			t.Routing.Erasure = erasure
 		}
-		for _, v := range change.Values {
-			switch {
-			case v.Text == "" && t.Values == nil:
-				t.Values = map[string]float64{v.Name: v.Number}
-			case v.Text == "":
-				t.Values[v.Name] = v.Number
-			case t.Texts == nil:
-				t.Texts = map[string]string{v.Name: v.Text}
-			default:
-				t.Texts[v.Name] = v.Text
-			}
-		}
+		change.SetValues(t)
 		d.decided = append(d.decided, decidedTransition{slot, t})
 	}
 }

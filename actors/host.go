@@ -21,7 +21,6 @@ import (
 	"footfall/actors/residents"
 	"footfall/actors/telemetry"
 	"footfall/behavior"
-	"footfall/behavior/catalogue"
 	"footfall/behavior/value"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -57,17 +56,12 @@ type Host struct {
 	// rules are the last rules that an active shard of this node has folded; nil without one.
 	rules atomic.Pointer[messages.Rules]
 
-	// audiences has the current audience rules, nil until they are set. gaps is the distribution of
-	// the gaps between shopping days over the node's customers, nil until it is counted. It is the
-	// sum of shardGaps.
-	audiences atomic.Pointer[audiences.Set]
-	gaps      atomic.Pointer[expression.Gaps]
-	gapsMu    sync.Mutex // guards shardGaps
-	shardGaps []*expression.Gaps
+	// audiences has the audience rules and the catalogue.
+	audiences audiences.Binder
+	// gaps is the distribution of the gaps between shopping days over the node's customers.
+	gaps expression.GapTotals
 	// value predicts orders and revenue; nil before the first fit.
 	value atomic.Pointer[value.Model]
-	// catalogue has the products; nil is empty.
-	catalogue atomic.Pointer[catalogue.Catalogue]
 	// committers has one committer per database. commits tracks their goroutines.
 	committers []committer
 	commits    sync.WaitGroup
@@ -99,8 +93,9 @@ func NewHost(cfg Config, log store.Log, store Store, scorer Scorer) (*Host, erro
 	h := &Host{
 		cfg: cfg, log: log, store: store, scorer: scorer, calendar: calendar,
 		limiter: limiter.New(cfg.Databases), scanner: logscan.New(cfg.foldConfig(), log, store, cfg.Logger),
-		committers: make([]committer, max(cfg.Databases, 1)), shardGaps: make([]*expression.Gaps, cfg.Shards),
+		committers: make([]committer, max(cfg.Databases, 1)),
 	}
+	h.audiences.Publish = h.sendAudiences
 	for i := range h.committers {
 		h.committers[i].host = h
 	}
@@ -138,6 +133,7 @@ func (h *Host) StartMaintenance() {
 				for _, s := range h.shards {
 					s.send(maintain{now: now})
 				}
+				h.audiences.Tick(now)
 			case <-ctx.Done():
 				return
 			}

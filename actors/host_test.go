@@ -18,6 +18,7 @@ import (
 	"footfall/actors/audiences"
 	"footfall/actors/logscan"
 	"footfall/behavior"
+	"footfall/behavior/catalogue"
 	"footfall/deploy/local"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -43,6 +44,7 @@ type testNode struct {
 	// durable, unless nil, is used in place of store. audiences are the first rules.
 	durable   store.CheckpointStore
 	audiences *audiences.Set
+	catalogue *catalogue.Catalogue
 }
 
 func newTestNode(t *testing.T, scorer Scorer) *testNode {
@@ -64,6 +66,7 @@ func (n *testNode) start() {
 	}
 	n.host, err = NewHost(n.cfg, n.log, checkpoints, n.scorer)
 	require.NoError(n.t, err)
+	n.host.SetCatalogue(n.catalogue)
 	if n.audiences != nil {
 		n.host.SetAudiences(n.audiences)
 	}

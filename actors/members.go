@@ -11,8 +11,8 @@ import (
 type audienceMembers struct {
 	name string
 	key  uint32
-	// digest identifies the rule with which all customers were last compared, 0 before the first
-	// comparison.
+	// digest identifies the rule with which all customers were last compared, 0 from a change
+	// of the rule until the comparison has ended.
 	digest uint64
 	// customers counts the members, including passivated ones. members has the slots of the
 	// resident ones.
@@ -60,15 +60,18 @@ func (d *decisions) setAudiences(set *audiences.Set) {
 	for i := range set.Audiences() {
 		a := &set.Audiences()[i]
 		if a.Err != nil {
+			if m := d.audiences[a.Key]; m != nil { // it misses changes until its rule is fixed
+				m.digest = 0
+			}
 			continue
 		}
-		changed = changed || d.membersOf(a.Key, a.Name).digest != a.Digest
-		if d.comparison.running { // some customers are compared with other rules already
-			before := d.set.Of(a.Key)
-			changed = changed || before == nil || before.Digest != a.Digest
+		// Some customers may be decided by this rule before another replaces it, even the previous one.
+		if m := d.membersOf(a.Key, a.Name); m.digest != a.Digest {
+			m.digest = 0
+			changed = changed || d.set == nil || !d.set.Has(a)
 		}
 	}
-	changed = changed || !slices.Equal(d.purposes, set.Purposes())
+	samePurposes := slices.Equal(d.purposes, set.Purposes())
 	d.purposes = set.Purposes()
 	var removed []string
 	for key, a := range d.audiences {
@@ -76,13 +79,15 @@ func (d *decisions) setAudiences(set *audiences.Set) {
 			removed = append(removed, a.name)
 		}
 	}
-	d.set = set.With(removed...)
-	if changed || len(removed) > 0 {
-		if d.comparison.running {
-			d.comparison.running = false
-			d.markMissed(d.comparison.cause)
+	d.given, d.set = set, set.With(removed...)
+	if p := &d.comparison; changed || len(removed) > 0 || !samePurposes {
+		rulesOnly := samePurposes && (d.missed == audiences.NoCause || d.rulesOnly) && (!p.running || p.rules != nil)
+		if p.running {
+			p.running = false
+			d.markMissed(p.cause)
 		}
 		d.markMissed(audiences.Time)
+		d.rulesOnly = rulesOnly
 	}
 	d.publishSizes()
 }
@@ -92,6 +97,7 @@ type audienceSizes struct {
 	customers map[string]uint64
 	// evaluating is set while customers are being compared with changed rules.
 	evaluating bool
+	set        *audiences.Set // as decisions.given
 }
 
 // publishSizes updates the sizes that other goroutines read.
@@ -99,7 +105,7 @@ func (d *decisions) publishSizes() {
 	if d.set == nil {
 		return
 	}
-	sizes := &audienceSizes{customers: make(map[string]uint64, len(d.audiences)), evaluating: d.comparison.counting}
+	sizes := &audienceSizes{customers: make(map[string]uint64, len(d.audiences)), evaluating: d.comparison.counting, set: d.given}
 	for key, a := range d.audiences {
 		now := d.set.Of(key)
 		if now != nil && !now.Removed {

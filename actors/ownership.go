@@ -201,7 +201,7 @@ func (s *shard) onAcquired(t *term, a acquisition, err error) {
 			return
 		}
 	}
-	s.decisions.setAudiences(s.host.audiences.Load())
+	s.decisions.setAudiences(s.host.audiences.Set())
 	s.decisions.continueAfter(a.transitions, a.delivered)
 	s.counter.start(s.fold)
 	s.state, t.running = messages.ShardRecovering, true

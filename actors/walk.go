@@ -37,7 +37,7 @@ func (s *shard) newReader() listing.Reader {
 	r := listing.Reader{
 		Timeline: s.fold.Timeline,
 		Now:      s.host.cfg.Now().UnixMilli(), Models: s.pipeline.models.Refs, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Audiences: s.decisions.set,
-		History: s.history,
+		History: s.history, Catalogue: s.host.Catalogue(),
 	}
 	if r.Audiences == nil {
 		r.Audiences = &audiences.Set{}

@@ -13,6 +13,7 @@ import (
 
 	"footfall/actors/audiences/expression"
 	"footfall/behavior"
+	"footfall/behavior/catalogue"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -29,14 +30,16 @@ type Set struct {
 	dependent []*Audience // audiences whose rules name others, each after its parents
 	needs     expression.Needs
 	daily     bool
-	purposes  []string // see WithPurposes
-	complete  bool     // nobody is in an audience that the set does not have
+	purposes  []string             // see WithPurposes
+	catalogue *catalogue.Catalogue // see WithCatalogue
+	complete  bool                 // nobody is in an audience that the set does not have
 }
 
 // Audience is one compiled audience.
 type Audience struct {
 	Name string
-	// Digest changes with the rule, and with the rules of the audiences that it names.
+	// Digest changes with the rule, with the products that its categories and brands select, and
+	// with the digests of the audiences that it names.
 	Digest uint64
 	// Key is the hash that represents the name in a [State].
 	Key uint32
@@ -234,6 +237,22 @@ func (s *Set) With(names ...string) *Set {
 	return &out
 }
 
+// Only returns a set that evaluates only the rules for which keep returns true. Decide reads the
+// memberships of the other audiences from the state, and leaves them as they are.
+func (s *Set) Only(keep func(*Audience) bool) *Set {
+	out := *s
+	drop := func(a *Audience) bool { return a.Err != nil || !keep(a) }
+	out.rules = slices.DeleteFunc(slices.Clone(s.rules), drop)
+	out.dependent = slices.DeleteFunc(slices.Clone(s.dependent), drop)
+	out.needs = 0
+	for _, a := range out.rules {
+		for _, rule := range a.expressions() {
+			out.needs |= rule.Needs()
+		}
+	}
+	return &out
+}
+
 func find(sorted []*Audience, key uint32) *Audience {
 	i, ok := slices.BinarySearchFunc(sorted, key, func(a *Audience, key uint32) int { return cmp.Compare(a.Key, key) })
 	if !ok {
@@ -257,6 +276,12 @@ func (s *Set) Of(key uint32) *Audience {
 		return a
 	}
 	return find(s.removed, key)
+}
+
+// Has reports whether the set has a valid audience with the name and the digest of a.
+func (s *Set) Has(a *Audience) bool {
+	own := find(s.rules, a.Key)
+	return own != nil && own.Err == nil && own.Digest == a.Digest
 }
 
 // Members returns the customer's memberships with the names of the audiences, in order of name.
@@ -316,6 +341,22 @@ type Change struct {
 	Values []expression.Value
 	// Routing is stored with the transition; nil if all destinations may get it.
 	Routing *footfallv1.TransitionRouting
+}
+
+// SetValues stores the values of the change in its transition.
+func (c *Change) SetValues(t *footfallv1.Transition) {
+	for _, v := range c.Values {
+		switch {
+		case v.Text == "" && t.Values == nil:
+			t.Values = map[string]float64{v.Name: v.Number}
+		case v.Text == "":
+			t.Values[v.Name] = v.Number
+		case t.Texts == nil:
+			t.Texts = map[string]string{v.Name: v.Text}
+		default:
+			t.Texts[v.Name] = v.Text
+		}
+	}
 }
 
 // Decide compares a customer with all audiences. It appends the changes to into, and returns the

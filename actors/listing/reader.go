@@ -5,6 +5,7 @@ import (
 	"footfall/actors/audiences/expression"
 	"footfall/actors/fold"
 	"footfall/behavior"
+	"footfall/behavior/catalogue"
 	"footfall/behavior/value"
 	"footfall/messages/footfallv1"
 )
@@ -20,6 +21,7 @@ type Reader struct {
 	Segments  []map[int]string
 	Gaps      *expression.Gaps
 	Value     *value.Model
+	Catalogue *catalogue.Catalogue
 	Audiences *audiences.Set
 	// History adds the pages to a customer's record. The result is valid until the next call.
 	History func(id string, rec behavior.Record) behavior.History
@@ -34,7 +36,8 @@ type Reader struct {
 func (r *Reader) Load(needs expression.Needs, id string, v fold.Value) {
 	s := &r.Source
 	*s = expression.Source{
-		ID: id, History: r.History(id, v.Record), Calendar: r.Calendar, At: r.AsOf(v.Record.LastEvent(), r.Now), Gaps: r.Gaps, Value: r.Value, Scores: s.Scores[:0],
+		ID: id, History: r.History(id, v.Record), Calendar: r.Calendar, At: r.AsOf(v.Record.LastEvent(), r.Now), Gaps: r.Gaps, Value: r.Value,
+		Catalogue: r.Catalogue, Scores: s.Scores[:0],
 	}
 	for scores := v.Scores; len(scores) > 0; scores = scores[fold.ScoreBytes:] {
 		score := fold.ReadScore(scores)

@@ -4,6 +4,7 @@ package catalogue
 
 import (
 	"iter"
+	"math/bits"
 	"slices"
 	"strings"
 
@@ -21,13 +22,17 @@ type Product struct {
 type Catalogue struct {
 	products       []Product // in order of ID
 	version, group uint64
+	// index is a hash table with linear probing. An element is a position in products plus 1, or 0 if
+	// it is free. Rules look up every line item, and a map would take five times the memory.
+	index []uint32
 }
 
 // New returns a catalogue of products with distinct IDs. It retains the slice.
 func New(products []Product) *Catalogue {
 	slices.SortFunc(products, func(a, b Product) int { return strings.Compare(a.ID, b.ID) })
-	c := &Catalogue{products: products}
-	for _, p := range products {
+	c := &Catalogue{products: products, index: make([]uint32, 2<<bits.Len(uint(len(products))))}
+	for i, p := range products {
+		*c.find(p.ID) = uint32(i + 1)
 		group := p.ID + "\x00" + p.Category + "\x00" + p.Brand
 		if p.Category != "" || p.Brand != "" {
 			c.group += xxhash.Sum64String(group)
@@ -53,11 +58,21 @@ func (c *Catalogue) Len() int { return len(c.list()) }
 
 // Get returns a product by its ID.
 func (c *Catalogue) Get(id string) (Product, bool) {
-	i, ok := slices.BinarySearchFunc(c.list(), id, func(p Product, id string) int { return strings.Compare(p.ID, id) })
-	if !ok {
-		return Product{}, false
+	if c.Len() > 0 {
+		if at := *c.find(id); at > 0 {
+			return c.products[at-1], true
+		}
 	}
-	return c.products[i], true
+	return Product{}, false
+}
+
+// find returns the element of the index that has an ID, or the free one that would get it.
+func (c *Catalogue) find(id string) *uint32 {
+	for i := xxhash.Sum64String(id); ; i++ {
+		if at := &c.index[i&uint64(len(c.index)-1)]; *at == 0 || c.products[*at-1].ID == id {
+			return at
+		}
+	}
 }
 
 // All yields the products in order of ID.

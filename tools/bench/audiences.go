@@ -15,8 +15,7 @@ import (
 )
 
 // audiences measures the cost of evaluating the shipped audiences: ingest with and without them,
-// interleaved, how long a change waits for a decision meanwhile, and how long it takes to compare
-// all customers with a new rule.
+// interleaved, and how long a change waits for a decision meanwhile.
 func (s *Suite) audiences(ctx context.Context) error {
 	set, faults := audiences.Compile(audiences.Shipped())
 	if len(faults) > 0 {
@@ -56,7 +55,7 @@ func (s *Suite) audiences(ctx context.Context) error {
 		Value: medianOf(rates[1]), Unit: "events/s", Limit: medianOf(rates[0]), Against: "the same without",
 	}.ratioAtLeast(.85))
 	s.add(Row{Group: "audiences", Name: "longest wait of a change for its decision meanwhile", Value: medianOf(waits), Unit: "ms"}.atMost(1000, "1 s"))
-	return s.newRule(ctx, set)
+	return nil
 }
 
 // ingestWithAudiences ingests messages and returns events per second of CPU time for the second
@@ -107,7 +106,11 @@ func (s *Suite) openWithAudiences(ctx context.Context, dir string, set *audience
 }
 
 // newRule measures the time from a new rule until all customers are compared with it.
-func (s *Suite) newRule(ctx context.Context, set *audiences.Set) error {
+func (s *Suite) newRule(ctx context.Context) error {
+	set, errs := audiences.Compile(audiences.Shipped())
+	if len(errs) > 0 {
+		return errors.Join(errs...)
+	}
 	customers := s.size(1_000_000)
 	dir, remove, err := s.dir("rule")
 	if err != nil {

@@ -24,6 +24,8 @@ type Expression struct {
 	daily   bool
 	// audiences are the audiences that the expression names, in the order of the text.
 	audiences []audienceName
+	// filters are the filters of the chains that begin with orders.
+	filters []*filter
 }
 
 // audienceName is the name in "NAME" in audiences, with its position.

@@ -9,8 +9,10 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/parser"
+	"github.com/cespare/xxhash/v2"
 
 	"footfall/behavior"
+	"footfall/behavior/catalogue"
 )
 
 // A chain begins with orders or custom("NAME"), continues with filters, and ends with an aggregate:
@@ -18,7 +20,7 @@ import (
 //	orders.product("sku-1").within(days(365)).spend()
 
 var (
-	orderFilters     = []string{"product", "department", "store", "channel", "within", "between"}
+	orderFilters     = []string{"product", "department", "category", "brand", "store", "channel", "within", "between"}
 	orderAggregates  = []string{"count", "days", "quantity", "spend", "since_first", "since_last"}
 	customFilters    = []string{"within"}
 	customAggregates = []string{"count", "sum", "since_last"}
@@ -39,7 +41,7 @@ func chainOf(e ast.Expr) (source ast.Expr, steps []ast.Expr) {
 // filter selects orders and their lines, or custom events.
 type filter struct {
 	// The lists have the allowed values, sorted; nil allows all.
-	products, departments, stores, channels []string
+	products, departments, categories, brands, stores, channels []string
 	// window is the maximum age in milliseconds; infinite for any age.
 	window float64
 	// from and to are the first and the last day.
@@ -72,6 +74,7 @@ func (c *compiler) chain(e, source ast.Expr, steps []ast.Expr) (*node, error) {
 		default:
 			n.name, _ = parser.Unparse(e, c.info, parser.WrapOnColumn(maxLength)) // it was parsed
 			if isOrders {
+				c.filters = append(c.filters, q)
 				c.aggregateOrders(n, q, name)
 				return n, nil
 			}
@@ -112,7 +115,9 @@ func (c *compiler) addFilter(q *filter, n *node, name string, args []ast.Expr) (
 		if !are(text) {
 			return c.errorAt(n, `%s() needs a text in quotes or a list of texts, such as %[1]s("7") or %[1]s(["7", "8"])`, name)
 		}
-		list := map[string]*[]string{"product": &q.products, "department": &q.departments, "store": &q.stores, "channel": &q.channels}[name]
+		list := map[string]*[]string{
+			"product": &q.products, "department": &q.departments, "category": &q.categories, "brand": &q.brands, "store": &q.stores, "channel": &q.channels,
+		}[name]
 		for _, v := range values {
 			s, _ := v.text(nil)
 			*list = append(*list, s)
@@ -247,7 +252,51 @@ func (c *compiler) aggregate(n *node, q *filter, aggregate string, needs Needs, 
 	c.moments = append(c.moments, moment{age, func(*Facts) float64 { return q.window }, operators.Less, 1})
 }
 
-func (q *filter) selectsLines() bool { return q.products != nil || q.departments != nil }
+func (q *filter) selectsLines() bool {
+	return q.products != nil || q.departments != nil || q.usesCatalogue()
+}
+
+func (q *filter) usesCatalogue() bool { return q.categories != nil || q.brands != nil }
+
+// allowsGroups reports whether a product's category and brand pass the filter.
+func (q *filter) allowsGroups(p *catalogue.Product) bool {
+	return allows(q.categories, p.Category) && allows(q.brands, p.Brand)
+}
+
+// allowsLine reports whether a line passes the filter. A product that is not in the catalogue has
+// an empty category and brand.
+func (q *filter) allowsLine(l *behavior.OrderLine, c *catalogue.Catalogue) bool {
+	if !allows(q.products, l.ProductID) || !allows(q.departments, l.Department) {
+		return false
+	}
+	if !q.usesCatalogue() {
+		return true
+	}
+	p, _ := c.Get(l.ProductID)
+	return q.allowsGroups(&p)
+}
+
+// UsesCatalogue reports whether the expression filters by category or brand.
+func (e *Expression) UsesCatalogue() bool {
+	return slices.ContainsFunc(e.filters, (*filter).usesCatalogue)
+}
+
+// CatalogueDigest returns a hash of the products that the filters by category and brand select. The
+// expression has the same results with all catalogues that have the same digest.
+func (e *Expression) CatalogueDigest(c *catalogue.Catalogue) (digest uint64) {
+	for i, q := range e.filters {
+		if !q.usesCatalogue() {
+			continue
+		}
+		unlisted := q.allowsGroups(&catalogue.Product{})
+		for p := range c.All() {
+			if q.allowsGroups(&p) != unlisted {
+				digest += xxhash.Sum64String(p.ID) * uint64(2*i+1)
+			}
+		}
+	}
+	return digest
+}
 
 // allows reports whether a value is in a sorted list. nil allows all values.
 func allows(list []string, value string) bool {
@@ -292,7 +341,7 @@ func (f *Facts) sumOrders(q *filter, aggregate string) (s sums) {
 func (f *Facts) sumLines(q *filter, o *behavior.Order, s *sums) (spend int64, found bool) {
 	f.lines = o.Lines(f.lines)
 	for i := range f.lines {
-		if l := &f.lines[i]; allows(q.products, l.ProductID) && allows(q.departments, l.Department) && l.Counts() {
+		if l := &f.lines[i]; l.Counts() && q.allowsLine(l, f.source.Catalogue) {
 			spend, found = spend+l.Amount-l.Repaid, true
 			s.quantity += cmp.Or(l.Quantity, 1000) - l.Returned
 		}

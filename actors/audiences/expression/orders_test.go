@@ -9,6 +9,7 @@ import (
 
 	"footfall/actors/audiences/expression"
 	"footfall/behavior"
+	"footfall/behavior/catalogue"
 	"footfall/messages"
 )
 
@@ -16,6 +17,9 @@ import (
 func checkRules(t *testing.T, events []string, rules map[string]bool) {
 	t.Helper()
 	source := expression.Source{Calendar: calendar(t), At: time.Date(2026, 12, 31, 12, 0, 0, 0, time.UTC).UnixMilli()}
+	source.Catalogue = catalogue.New([]catalogue.Product{
+		{ID: "shirt", Category: "Tops", Brand: "Acme"}, {ID: "coat", Category: "Coats", Brand: "Zenith"}, {ID: "hat", Category: "Hats"},
+	})
 	for _, text := range events {
 		ev, invalid := messages.DecodeJSONEvent([]byte(text))
 		require.Nil(t, invalid, text)
@@ -55,6 +59,25 @@ func TestOrders(t *testing.T) {
 		`orders.store("7").since_last() == days(305) && orders.channel("web").since_first() == days(30)`: true,
 		`orders.store("8").since_last() > days(10000)`:                                                   true,
 		`orders.store("8").since_first() > days(1)`:                                                      false,
+	})
+}
+
+// Filters for lines apply to the same line, and the empty text selects the lines without a value.
+func TestCatalogueFilters(t *testing.T) {
+	checkRules(t, []string{
+		`{"event_id":"1","time":"2026-03-01T12:00:00Z","purchase":{"store_id":"7","channel":"shop","lines":[
+			{"product_id":"shirt","department":"MEN","amount":"1"},{"product_id":"coat","department":"WOMEN","amount":"2"}]}}`,
+		`{"event_id":"2","time":"2026-03-02T12:00:00Z","purchase":{"lines":[
+			{"product_id":"hat","department":"MEN","amount":"4"},{"product_id":"unlisted","amount":"8"},{"amount":"16"}]}}`,
+	}, map[string]bool{
+		`orders.brand("Acme").spend() == 1 && orders.category(["Coats", "Hats"]).spend() == 6`: true,
+		`orders.brand("Acme").category("Tops").count() == 1`:                                   true,
+		`orders.brand("Acme").category("Coats").count() > 0`:                                   false,
+		`orders.brand("Zenith").department("MEN").count() > 0`:                                 false,
+		`orders.brand("").spend() == 28 && orders.category("").spend() == 24`:                  true,
+		`orders.brand(["", "Acme"]).spend() == 29`:                                             true,
+		`orders.department("").spend() == 24 && orders.product("").spend() == 16`:              true,
+		`orders.store("").spend() == 28 && orders.channel("").spend() == 28`:                   true,
 	})
 }
 

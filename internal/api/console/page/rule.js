@@ -56,9 +56,10 @@ const quoted = source => [...source.matchAll(/"((?:[^"\\]|\\.)*)"/g)].map(([, te
 function chainPhrase(name, value) {
   const calls = [...name.matchAll(/(\w+)\(((?:"(?:[^"\\]|\\.)*"|[^()"]|\([^()]*\))*)\)/g)];
   const args = Object.fromEntries(calls.map(([, method, text]) => [method, text])), aggregate = calls.at(-1)[1];
-  const any = (word, method) => method in args && `${word} ${quoted(args[method]).join(' or ')}`;
+  const any = (word, method) => method in args && (args[method] === '""' ? `without a ${method}` : `${word} ${quoted(args[method]).map(text => text || 'none').join(' or ')}`);
   const filters = [
-    any({quantity: 'of', spend: 'on'}[aggregate] ?? 'with', 'product'), any('in', 'department'), any('in store', 'store'), any('via', 'channel'),
+    any({quantity: 'of', spend: 'on'}[aggregate] ?? 'with', 'product'), any('in', 'department'), any('in', 'category'), any('from', 'brand'),
+    any('in store', 'store'), any('via', 'channel'),
     args.within && `in the last ${args.within.replace(/(day|hour|minute)s\(([\d.]+)\)/g, (_, unit, n) => plural(Number(n), unit))}`,
     args.between && `from ${quoted(args.between).join(' to ')}`,
   ].filter(Boolean).map(text => ` ${text}`).join('');
