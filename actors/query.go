@@ -145,7 +145,7 @@ func (q *query) answer() {
 		}
 		if d := &s.decisions; !d.disabled() {
 			q.answers[i].Audiences = d.set.Members(cell.Memberships())
-			_, q.answers[i].Due = d.evaluate(id, cell.Value(), audiences.NoCause)
+			_, q.answers[i].Due = d.evaluate(d.set, id, cell.Value(), audiences.NoCause)
 		}
 	}
 	q.reply <- nil
