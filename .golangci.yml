@@ -118,7 +118,7 @@ linters:
           allow: [footfall/internal/cents, footfall/internal/trackers, footfall/messages, footfall/store$]
         warehouse:
           list-mode: lax
-          files: ["${config-path}/internal/warehouse/**", "!$test", "!**/warehousetest/**"]
+          files: ["${config-path}/internal/warehouse/**", "!$test", "!**/warehousetest/**", "!**/reportstest/**"]
           deny: *ours
           allow: [footfall/actors, footfall/behavior, footfall/inference, footfall/internal/datasets, footfall/internal/warehouse, footfall/messages, footfall/store]
         deploy-local:
@@ -137,12 +137,18 @@ linters:
           files: ["${config-path}/cmd/footfall/**"]
           deny:
             - {pkg: footfall/inference/tensorflow, desc: "the command line links no TensorFlow"}
+            - {pkg: footfall/internal/warehouse/duckdb, desc: "the command line links no DuckDB"}
         # Only one package uses the binding itself.
         tensorflow:
           list-mode: lax
           files: ["$all", "!${config-path}/inference/tensorflow/**"]
           deny:
             - {pkg: github.com/galeone, desc: "TensorFlow is reached through footfall/inference/tensorflow"}
+        duckdb:
+          list-mode: lax
+          files: ["$all", "!${config-path}/internal/warehouse/duckdb/**"]
+          deny:
+            - {pkg: github.com/duckdb, desc: "DuckDB is reached through footfall/internal/warehouse/duckdb"}
 
     errcheck:
       exclude-functions:

@@ -21,6 +21,7 @@ import (
 
 	"footfall/deploy/local"
 	"footfall/inference"
+	"footfall/internal/warehouse/duckdb"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/node/config"
@@ -90,7 +91,7 @@ func (n *testNode) waitStarted(t testing.TB) {
 // beginNode is startNode without the wait.
 func beginNode(t testing.TB, c *config.Config, options ...option) *testNode {
 	t.Helper()
-	o := Options{Config: c, Version: "v-test", Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()}
+	o := Options{Config: c, SQL: duckdb.Engine{}, Version: "v-test", Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()}
 	if testing.Verbose() {
 		o.Logger = slog.New(slog.NewTextHandler(t.Output(), nil))
 	}

@@ -29,6 +29,7 @@ import (
 	"footfall/internal/rabbitmq/broker"
 	"footfall/internal/trackers/usage"
 	"footfall/internal/warehouse"
+	"footfall/internal/warehouse/reports"
 	"footfall/messages"
 	"footfall/node/config"
 	"footfall/node/tracing"
@@ -41,6 +42,8 @@ type Options struct {
 	Version string
 	// Runner runs models; without one the node runs none, whatever its roles.
 	Runner inference.Runner
+	// SQL runs the queries of reports; without it the node makes none.
+	SQL    reports.Engine
 	Logger *slog.Logger
 	// Registry receives the metrics of the node, which /metrics serves.
 	Registry *prometheus.Registry
@@ -68,6 +71,7 @@ type Node struct {
 	delivery  *delivery.Service
 	audiences *registry.Registry
 	warehouse *warehouse.Writer // nil without one
+	scratch   *scratch          // nil without reports
 	monitor   *monitor.Service
 	trackers  *usage.Service
 	tracing   *tracing.Tracing // nil without traces
@@ -182,7 +186,10 @@ func New(o Options) (_ *Node, err error) {
 	if err := n.openWarehouse(reg); err != nil {
 		return nil, err
 	}
-	tables := n.openReports(reg)
+	tables, err := n.openReports(o.SQL, reg)
+	if err != nil {
+		return nil, err
+	}
 	trainings := n.openRetraining(reg)
 	if err := n.join(o.Version, reg, apiMetrics); err != nil {
 		return nil, err
@@ -256,6 +263,9 @@ func (n *Node) Close() error {
 	}
 	if n.warehouse != nil {
 		errs = append(errs, n.warehouse.Warehouse.Close())
+	}
+	if n.scratch != nil {
+		errs = append(errs, n.scratch.Close())
 	}
 	if n.storage != nil {
 		errs = append(errs, n.storage.Close())

@@ -1,61 +1,89 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"footfall/behavior"
+	"footfall/inference"
 	"footfall/internal/api"
 	"footfall/internal/learning/monitor"
 	"footfall/internal/warehouse"
 	"footfall/internal/warehouse/reports"
+	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
-// openReports sets up the reports, if the node writes a warehouse.
-func (n *Node) openReports(reg prometheus.Registerer) api.Reports {
+// openReports sets up the reports, if the node writes a warehouse and can run SQL.
+func (n *Node) openReports(engine reports.Engine, reg prometheus.Registerer) (_ api.Reports, err error) {
 	n.monitor = &monitor.Service{Store: n.storage.Store, Serving: n.serving}
 	if n.warehouse == nil {
-		return nil
+		return nil, nil
 	}
 	gauges := &reports.Gauges{}
+	reg.MustRegister(gauges)
 	n.monitor.Register(reg)
+	if engine == nil {
+		return nil, nil
+	}
+	if n.scratch, err = openScratch(n.cfg.ReportsFolder()); err != nil {
+		return nil, fmt.Errorf("reports.dir: %w", err)
+	}
 	n.host.WhileOwned(func(ctx context.Context, shard int, _ uint64) {
 		if shard == 0 { // one node of the cluster does it
 			n.exportReports(ctx, gauges)
 		}
 	})
-	r := reports.New(reports.Options{
-		Warehouse:  n.warehouse.Warehouse,
-		Calendar:   behavior.NewCalendar(n.cfg.Location),
-		Currency:   n.cfg.Currency,
-		Today:      n.host.Today,
-		Files:      n.filesOf,
-		Incomplete: n.warehouse.Incomplete,
-		Value:      n.host.Value,
-	})
-	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "footfall_report_memory_bytes", Help: "Bytes of warehouse history that this node caches for reports.",
-	}, func() float64 { return float64(r.Memory()) })
-	reg.MustRegister(gauges)
-	return r
+	return reports.New(reports.Options{
+		Reports:   reports.Shipped(),
+		Engine:    engine,
+		Warehouse: n.warehouse.Warehouse,
+		Dir:       n.scratch.dir,
+		Memory:    n.cfg.ReportsMemory,
+		Threads:   cmp.Or(n.cfg.ReportsThreads, max(1, inference.Cores/2)),
+		Timezone:  n.cfg.Location.String(),
+		Currency:  n.cfg.Currency,
+		Shards:    n.reportShards,
+		Files:     n.reportFiles,
+		Freshen: func(context.Context, []int, bool) (time.Time, bool) {
+			return time.Time{}, n.warehouse.Incomplete()
+		},
+		Catalogue: n.host.Catalogue,
+		Value:     n.host.Value,
+	}), nil
 }
 
-// filesOf lists the committed files of a table that have rows of the given shards.
-func (n *Node) filesOf(_ context.Context, shards []int, table string) (out []warehouse.File, err error) {
+// reportShards returns the requested shards whose files this node knows, and their latest current
+// day. The files of a single node have the rows of all shards, so it answers for all or none.
+func (n *Node) reportShards(ctx context.Context, requested []uint32) (shards []int, today int32) {
+	_, known := n.warehouse.Files()
+	var all []int
+	for _, shard := range requested {
+		all = append(all, int(shard))
+		if day, err := n.host.Today(ctx, int(shard)); err == nil && slices.Contains(known, int(shard)) {
+			shards, today = append(shards, int(shard)), max(today, day)
+		}
+	}
+	if len(shards) > 0 && !n.cfg.Clustered() {
+		return all, today
+	}
+	return shards, today
+}
+
+// reportFiles lists the committed files that have rows of the given shards.
+func (n *Node) reportFiles(shards []int) (out []warehouse.File, err error) {
 	files, known := n.warehouse.Files()
 	for _, shard := range shards {
-		if !slices.Contains(known, shard) {
-			return nil, fmt.Errorf("the files of shard %d in the warehouse are not known yet; try again in a moment", shard)
+		if len(known) == 0 || n.cfg.Clustered() && !slices.Contains(known, shard) {
+			return nil, reports.ErrShardMoved
 		}
 	}
 	for _, f := range files {
-		if f.Table == table && (f.Shard == warehouse.AllShards || slices.Contains(shards, f.Shard)) {
+		if f.Shard == warehouse.AllShards && len(shards) > 0 || slices.Contains(shards, f.Shard) {
 			out = append(out, f.File)
 		}
 	}
@@ -83,9 +111,12 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 		}
 		shown, ended, changed = today, written, false
 		made := map[string]*footfallv1.Report{}
-		for _, r := range reports.All {
+		for _, r := range reports.Shipped() {
+			if r.Gauges == nil {
+				continue
+			}
 			request := &footfallv1.GetReportRequest{Name: r.Name}
-			if r.Tables && ended != "" {
+			if (r.Name == "drift" || r.Name == "quality") && ended != "" {
 				request.Parameters = map[string]string{"date": ended}
 			}
 			report, err := n.api.Report(ctx, request)
@@ -96,12 +127,12 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 				}
 				continue
 			}
-			if reports.Partial(report) { // another node is behind: the numbers would stay wrong for a day
+			if messages.ReportGap(report) != "" { // another node is behind: the numbers would stay wrong for a day
 				changed = true
 				break
 			}
 			made[r.Name] = report
-			to.Set(report)
+			to.Set(r, report)
 		}
 		drift, quality := made["drift"], made["quality"]
 		if drift == nil || quality == nil {

@@ -26,6 +26,7 @@ import (
 
 	"footfall/inference"
 	"footfall/inference/tensorflow"
+	"footfall/internal/warehouse/duckdb"
 	"footfall/messages/redact"
 	"footfall/node"
 	"footfall/node/config"
@@ -131,6 +132,7 @@ func serve(ctx context.Context, cfg *config.Config, logger *slog.Logger) error {
 		Config:   cfg,
 		Version:  version,
 		Runner:   runner,
+		SQL:      duckdb.Engine{},
 		Logger:   logger,
 		Registry: prometheus.NewRegistry(),
 	})

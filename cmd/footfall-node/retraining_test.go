@@ -22,7 +22,8 @@ import (
 	"footfall/inference/tensorflow"
 	"footfall/internal/datasets/datasetstest"
 	"footfall/internal/learning/retraining"
-	"footfall/internal/warehouse/reports"
+	"footfall/internal/warehouse/duckdb"
+	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/node"
 	"footfall/node/config"
@@ -82,7 +83,7 @@ func openShop(t *testing.T, customers func(id string) bool, configure ...func(*c
 	runner, err := tensorflow.New(tensorflow.Options{})
 	require.NoError(t, err)
 	n, err := node.New(node.Options{
-		Config: c, Version: "test", Runner: runner, Registry: prometheus.NewRegistry(), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		Config: c, Version: "test", Runner: runner, SQL: duckdb.Engine{}, Registry: prometheus.NewRegistry(), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // the node outlives the test's context, until its cleanup
@@ -127,7 +128,7 @@ func (s *trainedShop) week() {
 		}
 		report, err := s.customers.GetReport(s.t.Context(), &footfallv1.GetReportRequest{Name: "cohorts"})
 		require.NoError(s.t, err)
-		if reports.Partial(report) {
+		if messages.ReportGap(report) != "" {
 			began = time.Now()
 		}
 		trainings, err := s.ListTrainings(s.t.Context(), &footfallv1.ListTrainingsRequest{})

@@ -86,7 +86,8 @@ type API struct {
 	HTTP *http.Server
 	// CancelCalls makes HTTP answer the calls in progress with an error.
 	CancelCalls func()
-	// Report computes a report over the whole cluster, like the GetReport call.
+	// Report computes a report over the whole cluster, like the GetReport call, but from the rows that
+	// the warehouse already has.
 	Report func(context.Context, *footfallv1.GetReportRequest) (*footfallv1.Report, error)
 
 	health   *health.Server
@@ -149,9 +150,11 @@ func New(o Options) (*API, error) {
 		DrainingGRPC: newGRPC(i, o.Limits, o.Access, o.Tracing, drainingConnectionAge),
 		HTTP:         newHTTP(tracedHTTP(o.Tracing, closeWhileDraining(o.State, handler)), o.Limits, o.Access, o.Logger),
 		CancelCalls:  func() { cancel(errStopping) },
-		Report:       customers.GetReport,
-		health:       health.NewServer(),
-		patterns:     s.patterns,
+		Report: func(ctx context.Context, r *footfallv1.GetReportRequest) (*footfallv1.Report, error) {
+			return customers.makeReport(ctx, r, false)
+		},
+		health:   health.NewServer(),
+		patterns: s.patterns,
 	}
 	a.HTTP.BaseContext = func(net.Listener) context.Context { return calls }
 	a.HTTP.RegisterOnShutdown(sync.OnceFunc(func() { close(i.stopping) }))

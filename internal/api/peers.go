@@ -138,12 +138,12 @@ func (r *remoteRejections) notify(ctx context.Context, router *routing.Router, m
 	wg.Wait()
 }
 
-// GetReportCube implements the gRPC service.
-func (s *peerService) GetReportCube(ctx context.Context, r *footfallv1.GetReportCubeRequest) (*footfallv1.ReportCube, error) {
+// GetReportPart implements the gRPC service.
+func (s *peerService) GetReportPart(ctx context.Context, r *footfallv1.GetReportPartRequest) (*footfallv1.ReportPart, error) {
 	for _, shard := range r.GetShards() {
 		if err := s.checkShard(shard); err != nil {
 			return nil, err
 		}
 	}
-	return s.customers.localCube(ctx, r)
+	return s.customers.localReportPart(ctx, r)
 }

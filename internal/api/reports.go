@@ -17,10 +17,11 @@ import (
 // Reports computes tables about all customers. *reports.Reports implements it.
 type Reports interface {
 	List() *footfallv1.ListReportsResponse
-	// Make computes a report. It calls gather for sums over the customers of all shards.
-	Make(ctx context.Context, r *footfallv1.GetReportRequest, gather func(context.Context, *footfallv1.GetReportCubeRequest) ([]*footfallv1.ReportCube, error)) (*footfallv1.Report, error)
-	// Cube computes such sums for shards of this node.
-	Cube(ctx context.Context, r *footfallv1.GetReportCubeRequest) (*footfallv1.ReportCube, error)
+	// Make computes a report. It calls gather for tables over all shards. With flush, their owners
+	// first write pending rows to the warehouse.
+	Make(ctx context.Context, r *footfallv1.GetReportRequest, flush bool, gather func(context.Context, *footfallv1.GetReportPartRequest) ([]*footfallv1.ReportPart, error)) (*footfallv1.Report, error)
+	// Part computes such a table for shards of this node.
+	Part(ctx context.Context, r *footfallv1.GetReportPartRequest) (*footfallv1.ReportPart, error)
 }
 
 // errNoReports is the error of a node without history.
@@ -36,16 +37,21 @@ func (s *Customers) ListReports(context.Context, *footfallv1.ListReportsRequest)
 
 // GetReport implements the gRPC service.
 func (s *Customers) GetReport(ctx context.Context, r *footfallv1.GetReportRequest) (*footfallv1.Report, error) {
+	return s.makeReport(ctx, r, true)
+}
+
+// makeReport makes a report over the whole cluster.
+func (s *Customers) makeReport(ctx context.Context, r *footfallv1.GetReportRequest, flush bool) (*footfallv1.Report, error) {
 	if s.reports == nil {
 		return nil, errNoReports
 	}
-	served := make([]int, s.id.Shards) // a shard that is missing from one cube is left out of the next
+	served := make([]int, s.id.Shards) // a shard that is missing from one table is left out of the next
 	for shard := range served {
 		served[shard] = shard
 	}
 	var missing []uint32
-	out, err := s.reports.Make(ctx, r, func(ctx context.Context, r *footfallv1.GetReportCubeRequest) ([]*footfallv1.ReportCube, error) {
-		parts, unserved, err := s.router.GatherCubes(ctx, r, served, s.localCube)
+	out, err := s.reports.Make(ctx, r, flush, func(ctx context.Context, r *footfallv1.GetReportPartRequest) ([]*footfallv1.ReportPart, error) {
+		parts, unserved, err := s.router.GatherReportParts(ctx, r, served, s.localReportPart)
 		served = slices.DeleteFunc(served, func(shard int) bool { return slices.Contains(unserved, shard) })
 		for _, shard := range unserved {
 			missing = append(missing, uint32(shard))
@@ -60,19 +66,19 @@ func (s *Customers) GetReport(ctx context.Context, r *footfallv1.GetReportReques
 	return out, nil
 }
 
-// localCube returns the sums of this node's shards. It returns an empty cube if the node lost one
-// of them during the computation.
-func (s *Customers) localCube(ctx context.Context, r *footfallv1.GetReportCubeRequest) (*footfallv1.ReportCube, error) {
+// localReportPart returns a table for this node's shards. It returns an empty part if the node lost
+// one of them during the computation.
+func (s *Customers) localReportPart(ctx context.Context, r *footfallv1.GetReportPartRequest) (*footfallv1.ReportPart, error) {
 	if s.reports == nil {
 		return nil, errNoReports
 	}
-	part, err := s.reports.Cube(ctx, r)
+	part, err := s.reports.Part(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	for _, shard := range part.GetShards() {
 		if !s.router.HoldsLease(int(shard)) {
-			return &footfallv1.ReportCube{}, nil
+			return &footfallv1.ReportPart{}, nil
 		}
 	}
 	return part, nil

@@ -21,14 +21,13 @@ import (
 // counting is a report that counts the shards that answer.
 type counting struct{ owns func(shard uint32) bool }
 
-func (c counting) Cube(_ context.Context, r *footfallv1.GetReportCubeRequest) (*footfallv1.ReportCube, error) {
-	out := &footfallv1.ReportCube{Keys: []string{r.GetParameters()["by"]}}
+func (c counting) Part(_ context.Context, r *footfallv1.GetReportPartRequest) (*footfallv1.ReportPart, error) {
+	out := &footfallv1.ReportPart{Rows: []byte(r.GetParameters()["by"])}
 	for _, shard := range r.GetShards() {
 		if c.owns == nil || c.owns(shard) {
 			out.Shards = append(out.Shards, shard)
 		}
 	}
-	out.Sums = []int64{int64(len(out.GetShards()))}
 	return out, nil
 }
 
@@ -36,19 +35,19 @@ func (counting) List() *footfallv1.ListReportsResponse {
 	return &footfallv1.ListReportsResponse{Reports: []*footfallv1.ReportInfo{{Name: "counting"}}}
 }
 
-func (counting) Make(ctx context.Context, r *footfallv1.GetReportRequest, gather func(context.Context, *footfallv1.GetReportCubeRequest) ([]*footfallv1.ReportCube, error)) (*footfallv1.Report, error) {
+func (counting) Make(ctx context.Context, r *footfallv1.GetReportRequest, _ bool, gather func(context.Context, *footfallv1.GetReportPartRequest) ([]*footfallv1.ReportPart, error)) (*footfallv1.Report, error) {
 	if r.GetParameters()["by"] == "" {
 		return nil, &messages.FieldError{Field: "by", Reason: "is required"}
 	}
-	parts, err := gather(ctx, &footfallv1.GetReportCubeRequest{Report: r.GetName(), Parameters: r.GetParameters()})
+	parts, err := gather(ctx, &footfallv1.GetReportPartRequest{Report: r.GetName(), Parameters: r.GetParameters()})
 	if err != nil {
 		return nil, err
 	}
 	shards := int64(0)
 	for _, part := range parts {
-		shards += part.GetSums()[0]
+		shards += int64(len(part.GetShards()))
 	}
-	row, err := structpb.NewStruct(map[string]any{"key": "=" + parts[0].GetKeys()[0], "shards": shards, "none": nil})
+	row, err := structpb.NewStruct(map[string]any{"key": "=" + string(parts[0].GetRows()), "shards": shards, "none": nil})
 	return &footfallv1.Report{
 		Name: r.GetName(), Rows: []*structpb.Struct{row},
 		Columns: []*footfallv1.ReportColumn{{Name: "key", Type: "text"}, {Name: "shards", Type: "count"}, {Name: "none", Type: "money"}},
@@ -92,14 +91,14 @@ func (c *movingShard) Locate(shard int) cluster.Location {
 func (c *movingShard) Conn(string) (grpc.ClientConnInterface, error) { return c, nil }
 
 func (c *movingShard) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
-	request, ok := args.(*footfallv1.GetReportCubeRequest)
+	request, ok := args.(*footfallv1.GetReportPartRequest)
 	into, ok2 := reply.(proto.Message)
 	if !ok || !ok2 {
 		return fmt.Errorf("unexpected call %s", method)
 	}
 	c.asked = append(c.asked, request.GetShards())
 	c.moved.Store(true)
-	answer, err := counting{func(shard uint32) bool { return shard == 2 }}.Cube(ctx, request)
+	answer, err := counting{func(shard uint32) bool { return shard == 2 }}.Part(ctx, request)
 	proto.Merge(into, answer)
 	return err
 }

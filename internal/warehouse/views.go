@@ -9,25 +9,39 @@ import (
 	"strings"
 )
 
+// ValidViews defines the views over the tables, such as valid_orders, for DuckDB and Spark.
+//
 //go:embed views.sql
-var views string
+var ValidViews string
+
+// TableNames returns the names of all tables, in order.
+func TableNames() []string { return slices.Sorted(maps.Keys(layouts)) }
 
 // Views returns SQL that defines the tables and views of docs/reference/tables.md for DuckDB. files
 // are paths, patterns or URLs, by table. Days begin at midnight in the time zone.
 func Views(files map[string][]string, timezone string) string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "SET TimeZone = %s;\n", quote(timezone))
+	fmt.Fprintf(&out, "SET TimeZone = %s;\n", Quote(timezone))
 	for _, table := range slices.Sorted(maps.Keys(files)) {
-		fmt.Fprintf(&out, "CREATE OR REPLACE TEMPORARY VIEW %s AS SELECT * FROM read_parquet([\n  %s\n], union_by_name = true);\n", table, quoted(files[table], ",\n  "))
+		out.WriteString(TableView(table, files[table]))
 	}
-	return out.String() + "\n" + withoutRows(files) + views
+	return out.String() + "\n" + withoutRows(files) + ValidViews
+}
+
+// TableView returns the statement that defines a table over some files for DuckDB. Without files,
+// the table must be one of the warehouse.
+func TableView(table string, files []string) string {
+	if len(files) == 0 {
+		return emptyView(table)
+	}
+	return fmt.Sprintf("CREATE OR REPLACE TEMPORARY VIEW %s AS SELECT * FROM read_parquet([\n  %s\n], union_by_name = true);\n", table, quoted(files, ",\n  "))
 }
 
 // SparkViews returns the same for Spark. The files must be in a folder for each month, in one for
 // each table.
 func SparkViews(files map[string][]string, timezone string) string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "SET TIME ZONE %s;\n", quote(timezone))
+	fmt.Fprintf(&out, "SET TIME ZONE %s;\n", Quote(timezone))
 	for _, table := range slices.Sorted(maps.Keys(files)) {
 		// Spark takes one pattern, so this lists the alternatives. With basePath, it knows the
 		// month from the folder.
@@ -37,26 +51,29 @@ func SparkViews(files map[string][]string, timezone string) string {
 			names = append(names, strings.TrimPrefix(f, base+"/"))
 		}
 		fmt.Fprintf(&out, "CREATE OR REPLACE TEMPORARY VIEW %s USING parquet OPTIONS (mergeSchema 'true', basePath %s, path %s);\n",
-			table, quote(base), quote(base+"/{"+strings.Join(names, ",")+"}"))
+			table, Quote(base), Quote(base+"/{"+strings.Join(names, ",")+"}"))
 	}
-	return out.String() + "\n" + sparkTypes.Replace(withoutRows(files)) + views
+	return out.String() + "\n" + sparkTypes.Replace(withoutRows(files)) + ValidViews
 }
 
 // withoutRows defines the tables that have no file yet, so that queries for them work from the
 // first day.
 func withoutRows(files map[string][]string) string {
 	var out strings.Builder
-	for _, table := range slices.Sorted(maps.Keys(layouts)) {
-		if len(files[table]) > 0 {
-			continue
+	for _, table := range TableNames() {
+		if len(files[table]) == 0 {
+			out.WriteString(emptyView(table))
 		}
-		var columns []string
-		for _, f := range layouts[table].schema.Fields() {
-			columns = append(columns, fmt.Sprintf("CAST(NULL AS %s) AS %s", cmp.Or(types[table+"."+f.Name()], types[f.GoType().String()], types[f.Type().String()], f.Type().String()), f.Name()))
-		}
-		fmt.Fprintf(&out, "CREATE OR REPLACE TEMPORARY VIEW %s AS SELECT %s WHERE false;\n", table, strings.Join(columns, ", "))
 	}
 	return out.String()
+}
+
+func emptyView(table string) string {
+	var columns []string
+	for _, f := range layouts[table].schema.Fields() {
+		columns = append(columns, fmt.Sprintf("CAST(NULL AS %s) AS %s", cmp.Or(types[table+"."+f.Name()], types[f.GoType().String()], types[f.Type().String()], f.Type().String()), f.Name()))
+	}
+	return fmt.Sprintf("CREATE OR REPLACE TEMPORARY VIEW %s AS SELECT %s WHERE false;\n", table, strings.Join(columns, ", "))
 }
 
 // types maps types of Parquet and Go, and single columns, to the names that DuckDB uses. sparkTypes
@@ -76,9 +93,10 @@ const refundLines = "STRUCT(product_id STRING, quantity DECIMAL(18, 3), amount D
 func quoted(texts []string, separator string) string {
 	out := make([]string, len(texts))
 	for i, s := range texts {
-		out[i] = quote(s)
+		out[i] = Quote(s)
 	}
 	return strings.Join(out, separator)
 }
 
-func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
+// Quote returns a text as a SQL literal.
+func Quote(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }

@@ -261,165 +261,6 @@ func (x *ShardDaySales) GetCustomers() uint64 {
 	return 0
 }
 
-type GetReportCubeRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Report string                 `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
-	// The name of the cube in the report; empty to ask only for the current day.
-	Cube          string            `protobuf:"bytes,2,opt,name=cube,proto3" json:"cube,omitempty"`
-	Parameters    map[string]string `protobuf:"bytes,3,rep,name=parameters,proto3" json:"parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Shards        []uint32          `protobuf:"varint,4,rep,packed,name=shards,proto3" json:"shards,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GetReportCubeRequest) Reset() {
-	*x = GetReportCubeRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[4]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GetReportCubeRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GetReportCubeRequest) ProtoMessage() {}
-
-func (x *GetReportCubeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[4]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GetReportCubeRequest.ProtoReflect.Descriptor instead.
-func (*GetReportCubeRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{4}
-}
-
-func (x *GetReportCubeRequest) GetReport() string {
-	if x != nil {
-		return x.Report
-	}
-	return ""
-}
-
-func (x *GetReportCubeRequest) GetCube() string {
-	if x != nil {
-		return x.Cube
-	}
-	return ""
-}
-
-func (x *GetReportCubeRequest) GetParameters() map[string]string {
-	if x != nil {
-		return x.Parameters
-	}
-	return nil
-}
-
-func (x *GetReportCubeRequest) GetShards() []uint32 {
-	if x != nil {
-		return x.Shards
-	}
-	return nil
-}
-
-// ReportCube has sums by key.
-type ReportCube struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The requested shards that the node owns and has included.
-	Shards []uint32 `protobuf:"varint,1,rep,packed,name=shards,proto3" json:"shards,omitempty"`
-	// The latest current day of these shards, in days since 1970-01-01.
-	Today int32    `protobuf:"varint,2,opt,name=today,proto3" json:"today,omitempty"`
-	Keys  []string `protobuf:"bytes,3,rep,name=keys,proto3" json:"keys,omitempty"`
-	// The sums of the first key, then the sums of the next key: the same number for each.
-	Sums []int64 `protobuf:"zigzag64,4,rep,packed,name=sums,proto3" json:"sums,omitempty"`
-	// Whether many of the node's events, such as an import, are not in the warehouse yet.
-	Incomplete bool `protobuf:"varint,5,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
-	// The day of the latest order, if the cube has read the history.
-	LastOrder     int32 `protobuf:"varint,6,opt,name=last_order,json=lastOrder,proto3" json:"last_order,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ReportCube) Reset() {
-	*x = ReportCube{}
-	mi := &file_footfall_v1_node_proto_msgTypes[5]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ReportCube) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ReportCube) ProtoMessage() {}
-
-func (x *ReportCube) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[5]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ReportCube.ProtoReflect.Descriptor instead.
-func (*ReportCube) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *ReportCube) GetShards() []uint32 {
-	if x != nil {
-		return x.Shards
-	}
-	return nil
-}
-
-func (x *ReportCube) GetToday() int32 {
-	if x != nil {
-		return x.Today
-	}
-	return 0
-}
-
-func (x *ReportCube) GetKeys() []string {
-	if x != nil {
-		return x.Keys
-	}
-	return nil
-}
-
-func (x *ReportCube) GetSums() []int64 {
-	if x != nil {
-		return x.Sums
-	}
-	return nil
-}
-
-func (x *ReportCube) GetIncomplete() bool {
-	if x != nil {
-		return x.Incomplete
-	}
-	return false
-}
-
-func (x *ReportCube) GetLastOrder() int32 {
-	if x != nil {
-		return x.LastOrder
-	}
-	return 0
-}
-
 type GetReportPartRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Report string                 `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
@@ -440,7 +281,7 @@ type GetReportPartRequest struct {
 
 func (x *GetReportPartRequest) Reset() {
 	*x = GetReportPartRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	mi := &file_footfall_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -452,7 +293,7 @@ func (x *GetReportPartRequest) String() string {
 func (*GetReportPartRequest) ProtoMessage() {}
 
 func (x *GetReportPartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	mi := &file_footfall_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -465,7 +306,7 @@ func (x *GetReportPartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReportPartRequest.ProtoReflect.Descriptor instead.
 func (*GetReportPartRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetReportPartRequest) GetReport() string {
@@ -535,7 +376,7 @@ type ReportPart struct {
 
 func (x *ReportPart) Reset() {
 	*x = ReportPart{}
-	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	mi := &file_footfall_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +388,7 @@ func (x *ReportPart) String() string {
 func (*ReportPart) ProtoMessage() {}
 
 func (x *ReportPart) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	mi := &file_footfall_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +401,7 @@ func (x *ReportPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportPart.ProtoReflect.Descriptor instead.
 func (*ReportPart) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ReportPart) GetShards() []uint32 {
@@ -608,7 +449,7 @@ type FindNamesRequest struct {
 
 func (x *FindNamesRequest) Reset() {
 	*x = FindNamesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	mi := &file_footfall_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -620,7 +461,7 @@ func (x *FindNamesRequest) String() string {
 func (*FindNamesRequest) ProtoMessage() {}
 
 func (x *FindNamesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	mi := &file_footfall_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -633,7 +474,7 @@ func (x *FindNamesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindNamesRequest.ProtoReflect.Descriptor instead.
 func (*FindNamesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FindNamesRequest) GetNames() []*RuleName {
@@ -662,7 +503,7 @@ type RuleName struct {
 
 func (x *RuleName) Reset() {
 	*x = RuleName{}
-	mi := &file_footfall_v1_node_proto_msgTypes[9]
+	mi := &file_footfall_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -674,7 +515,7 @@ func (x *RuleName) String() string {
 func (*RuleName) ProtoMessage() {}
 
 func (x *RuleName) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[9]
+	mi := &file_footfall_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -687,7 +528,7 @@ func (x *RuleName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleName.ProtoReflect.Descriptor instead.
 func (*RuleName) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RuleName) GetKind() string {
@@ -716,7 +557,7 @@ type FindNamesResponse struct {
 
 func (x *FindNamesResponse) Reset() {
 	*x = FindNamesResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[10]
+	mi := &file_footfall_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -728,7 +569,7 @@ func (x *FindNamesResponse) String() string {
 func (*FindNamesResponse) ProtoMessage() {}
 
 func (x *FindNamesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[10]
+	mi := &file_footfall_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -741,7 +582,7 @@ func (x *FindNamesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindNamesResponse.ProtoReflect.Descriptor instead.
 func (*FindNamesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FindNamesResponse) GetShards() []uint32 {
@@ -767,7 +608,7 @@ type ReadTransitionsRequest struct {
 
 func (x *ReadTransitionsRequest) Reset() {
 	*x = ReadTransitionsRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[11]
+	mi := &file_footfall_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -779,7 +620,7 @@ func (x *ReadTransitionsRequest) String() string {
 func (*ReadTransitionsRequest) ProtoMessage() {}
 
 func (x *ReadTransitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[11]
+	mi := &file_footfall_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -792,7 +633,7 @@ func (x *ReadTransitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTransitionsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTransitionsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReadTransitionsRequest) GetAfter() []*TransitionPosition {
@@ -814,7 +655,7 @@ type AwaitRelayRequest struct {
 
 func (x *AwaitRelayRequest) Reset() {
 	*x = AwaitRelayRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[12]
+	mi := &file_footfall_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -826,7 +667,7 @@ func (x *AwaitRelayRequest) String() string {
 func (*AwaitRelayRequest) ProtoMessage() {}
 
 func (x *AwaitRelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[12]
+	mi := &file_footfall_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -839,7 +680,7 @@ func (x *AwaitRelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRelayRequest.ProtoReflect.Descriptor instead.
 func (*AwaitRelayRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AwaitRelayRequest) GetShard() uint32 {
@@ -878,7 +719,7 @@ type AwaitRelayResponse struct {
 
 func (x *AwaitRelayResponse) Reset() {
 	*x = AwaitRelayResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[13]
+	mi := &file_footfall_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -890,7 +731,7 @@ func (x *AwaitRelayResponse) String() string {
 func (*AwaitRelayResponse) ProtoMessage() {}
 
 func (x *AwaitRelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[13]
+	mi := &file_footfall_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -903,7 +744,7 @@ func (x *AwaitRelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRelayResponse.ProtoReflect.Descriptor instead.
 func (*AwaitRelayResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AwaitRelayResponse) GetOutcome() string {
@@ -950,7 +791,7 @@ type NoteRejectedRequest struct {
 
 func (x *NoteRejectedRequest) Reset() {
 	*x = NoteRejectedRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[14]
+	mi := &file_footfall_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -962,7 +803,7 @@ func (x *NoteRejectedRequest) String() string {
 func (*NoteRejectedRequest) ProtoMessage() {}
 
 func (x *NoteRejectedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[14]
+	mi := &file_footfall_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -975,7 +816,7 @@ func (x *NoteRejectedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRejectedRequest.ProtoReflect.Descriptor instead.
 func (*NoteRejectedRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *NoteRejectedRequest) GetEvents() []*RejectedEvent {
@@ -993,7 +834,7 @@ type NoteRejectedResponse struct {
 
 func (x *NoteRejectedResponse) Reset() {
 	*x = NoteRejectedResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[15]
+	mi := &file_footfall_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +846,7 @@ func (x *NoteRejectedResponse) String() string {
 func (*NoteRejectedResponse) ProtoMessage() {}
 
 func (x *NoteRejectedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[15]
+	mi := &file_footfall_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +859,7 @@ func (x *NoteRejectedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRejectedResponse.ProtoReflect.Descriptor instead.
 func (*NoteRejectedResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 type RejectedEvent struct {
@@ -1033,7 +874,7 @@ type RejectedEvent struct {
 
 func (x *RejectedEvent) Reset() {
 	*x = RejectedEvent{}
-	mi := &file_footfall_v1_node_proto_msgTypes[16]
+	mi := &file_footfall_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1045,7 +886,7 @@ func (x *RejectedEvent) String() string {
 func (*RejectedEvent) ProtoMessage() {}
 
 func (x *RejectedEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[16]
+	mi := &file_footfall_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1058,7 +899,7 @@ func (x *RejectedEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedEvent.ProtoReflect.Descriptor instead.
 func (*RejectedEvent) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RejectedEvent) GetCustomerId() string {
@@ -1102,7 +943,7 @@ type PrepareShardRequest struct {
 
 func (x *PrepareShardRequest) Reset() {
 	*x = PrepareShardRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[17]
+	mi := &file_footfall_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1114,7 +955,7 @@ func (x *PrepareShardRequest) String() string {
 func (*PrepareShardRequest) ProtoMessage() {}
 
 func (x *PrepareShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[17]
+	mi := &file_footfall_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1127,7 +968,7 @@ func (x *PrepareShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareShardRequest.ProtoReflect.Descriptor instead.
 func (*PrepareShardRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PrepareShardRequest) GetShard() uint32 {
@@ -1159,7 +1000,7 @@ type PrepareShardResponse struct {
 
 func (x *PrepareShardResponse) Reset() {
 	*x = PrepareShardResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[18]
+	mi := &file_footfall_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1171,7 +1012,7 @@ func (x *PrepareShardResponse) String() string {
 func (*PrepareShardResponse) ProtoMessage() {}
 
 func (x *PrepareShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[18]
+	mi := &file_footfall_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1184,7 +1025,7 @@ func (x *PrepareShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareShardResponse.ProtoReflect.Descriptor instead.
 func (*PrepareShardResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 type GetLogRulesRequest struct {
@@ -1195,7 +1036,7 @@ type GetLogRulesRequest struct {
 
 func (x *GetLogRulesRequest) Reset() {
 	*x = GetLogRulesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[19]
+	mi := &file_footfall_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1048,7 @@ func (x *GetLogRulesRequest) String() string {
 func (*GetLogRulesRequest) ProtoMessage() {}
 
 func (x *GetLogRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[19]
+	mi := &file_footfall_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1061,7 @@ func (x *GetLogRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLogRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetLogRulesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 // LogRules are the rules of a log at its end.
@@ -1236,7 +1077,7 @@ type LogRules struct {
 
 func (x *LogRules) Reset() {
 	*x = LogRules{}
-	mi := &file_footfall_v1_node_proto_msgTypes[20]
+	mi := &file_footfall_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1248,7 +1089,7 @@ func (x *LogRules) String() string {
 func (*LogRules) ProtoMessage() {}
 
 func (x *LogRules) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[20]
+	mi := &file_footfall_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1261,7 +1102,7 @@ func (x *LogRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRules.ProtoReflect.Descriptor instead.
 func (*LogRules) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{20}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LogRules) GetRules() *Rules {
@@ -1297,28 +1138,7 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\x03day\x18\x01 \x01(\x05R\x03day\x12\x16\n" +
 	"\x06orders\x18\x02 \x01(\x04R\x06orders\x12\x18\n" +
 	"\arevenue\x18\x03 \x01(\x03R\arevenue\x12\x1c\n" +
-	"\tcustomers\x18\x04 \x01(\x04R\tcustomers\"\xec\x01\n" +
-	"\x14GetReportCubeRequest\x12\x16\n" +
-	"\x06report\x18\x01 \x01(\tR\x06report\x12\x12\n" +
-	"\x04cube\x18\x02 \x01(\tR\x04cube\x12Q\n" +
-	"\n" +
-	"parameters\x18\x03 \x03(\v21.footfall.v1.GetReportCubeRequest.ParametersEntryR\n" +
-	"parameters\x12\x16\n" +
-	"\x06shards\x18\x04 \x03(\rR\x06shards\x1a=\n" +
-	"\x0fParametersEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa1\x01\n" +
-	"\n" +
-	"ReportCube\x12\x16\n" +
-	"\x06shards\x18\x01 \x03(\rR\x06shards\x12\x14\n" +
-	"\x05today\x18\x02 \x01(\x05R\x05today\x12\x12\n" +
-	"\x04keys\x18\x03 \x03(\tR\x04keys\x12\x12\n" +
-	"\x04sums\x18\x04 \x03(\x12R\x04sums\x12\x1e\n" +
-	"\n" +
-	"incomplete\x18\x05 \x01(\bR\n" +
-	"incomplete\x12\x1d\n" +
-	"\n" +
-	"last_order\x18\x06 \x01(\x05R\tlastOrder\"\x9c\x03\n" +
+	"\tcustomers\x18\x04 \x01(\x04R\tcustomers\"\x9c\x03\n" +
 	"\x14GetReportPartRequest\x12\x16\n" +
 	"\x06report\x18\x01 \x01(\tR\x06report\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12Q\n" +
@@ -1382,7 +1202,7 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\x12GetLogRulesRequest\"Q\n" +
 	"\bLogRules\x12(\n" +
 	"\x05rules\x18\x01 \x01(\v2\x12.footfall.v1.RulesR\x05rules\x12\x1b\n" +
-	"\tlast_tick\x18\x02 \x01(\tR\blastTick2\xc7\x06\n" +
+	"\tlast_tick\x18\x02 \x01(\tR\blastTick2\xfa\x05\n" +
 	"\vNodeService\x12S\n" +
 	"\fNoteRejected\x12 .footfall.v1.NoteRejectedRequest\x1a!.footfall.v1.NoteRejectedResponse\x12E\n" +
 	"\vGetLogRules\x12\x1f.footfall.v1.GetLogRulesRequest\x1a\x15.footfall.v1.LogRules\x12S\n" +
@@ -1392,7 +1212,6 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\x0fReadTransitions\x12#.footfall.v1.ReadTransitionsRequest\x1a$.footfall.v1.ReadTransitionsResponse\x12\\\n" +
 	"\x0fSelectCustomers\x12#.footfall.v1.SelectCustomersRequest\x1a$.footfall.v1.SelectCustomersResponse\x12V\n" +
 	"\rGetShardSales\x12!.footfall.v1.GetShardSalesRequest\x1a\".footfall.v1.GetShardSalesResponse\x12K\n" +
-	"\rGetReportCube\x12!.footfall.v1.GetReportCubeRequest\x1a\x17.footfall.v1.ReportCube\x12K\n" +
 	"\rGetReportPart\x12!.footfall.v1.GetReportPartRequest\x1a\x17.footfall.v1.ReportPart\x12J\n" +
 	"\tFindNames\x12\x1d.footfall.v1.FindNamesRequest\x1a\x1e.footfall.v1.FindNamesResponseB)Z'footfall/messages/footfallv1;footfallv1b\x06proto3"
 
@@ -1408,77 +1227,71 @@ func file_footfall_v1_node_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_node_proto_rawDescData
 }
 
-var file_footfall_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_footfall_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_footfall_v1_node_proto_goTypes = []any{
 	(*SelectCustomersRequest)(nil),  // 0: footfall.v1.SelectCustomersRequest
 	(*GetShardSalesRequest)(nil),    // 1: footfall.v1.GetShardSalesRequest
 	(*GetShardSalesResponse)(nil),   // 2: footfall.v1.GetShardSalesResponse
 	(*ShardDaySales)(nil),           // 3: footfall.v1.ShardDaySales
-	(*GetReportCubeRequest)(nil),    // 4: footfall.v1.GetReportCubeRequest
-	(*ReportCube)(nil),              // 5: footfall.v1.ReportCube
-	(*GetReportPartRequest)(nil),    // 6: footfall.v1.GetReportPartRequest
-	(*ReportPart)(nil),              // 7: footfall.v1.ReportPart
-	(*FindNamesRequest)(nil),        // 8: footfall.v1.FindNamesRequest
-	(*RuleName)(nil),                // 9: footfall.v1.RuleName
-	(*FindNamesResponse)(nil),       // 10: footfall.v1.FindNamesResponse
-	(*ReadTransitionsRequest)(nil),  // 11: footfall.v1.ReadTransitionsRequest
-	(*AwaitRelayRequest)(nil),       // 12: footfall.v1.AwaitRelayRequest
-	(*AwaitRelayResponse)(nil),      // 13: footfall.v1.AwaitRelayResponse
-	(*NoteRejectedRequest)(nil),     // 14: footfall.v1.NoteRejectedRequest
-	(*NoteRejectedResponse)(nil),    // 15: footfall.v1.NoteRejectedResponse
-	(*RejectedEvent)(nil),           // 16: footfall.v1.RejectedEvent
-	(*PrepareShardRequest)(nil),     // 17: footfall.v1.PrepareShardRequest
-	(*PrepareShardResponse)(nil),    // 18: footfall.v1.PrepareShardResponse
-	(*GetLogRulesRequest)(nil),      // 19: footfall.v1.GetLogRulesRequest
-	(*LogRules)(nil),                // 20: footfall.v1.LogRules
-	nil,                             // 21: footfall.v1.GetReportCubeRequest.ParametersEntry
-	nil,                             // 22: footfall.v1.GetReportPartRequest.ParametersEntry
-	nil,                             // 23: footfall.v1.GetReportPartRequest.InputsEntry
-	(*ListCustomersRequest)(nil),    // 24: footfall.v1.ListCustomersRequest
-	(*ListCursor)(nil),              // 25: footfall.v1.ListCursor
-	(*timestamppb.Timestamp)(nil),   // 26: google.protobuf.Timestamp
-	(*TransitionPosition)(nil),      // 27: footfall.v1.TransitionPosition
-	(*Rules)(nil),                   // 28: footfall.v1.Rules
-	(*ReadTransitionsResponse)(nil), // 29: footfall.v1.ReadTransitionsResponse
-	(*SelectCustomersResponse)(nil), // 30: footfall.v1.SelectCustomersResponse
+	(*GetReportPartRequest)(nil),    // 4: footfall.v1.GetReportPartRequest
+	(*ReportPart)(nil),              // 5: footfall.v1.ReportPart
+	(*FindNamesRequest)(nil),        // 6: footfall.v1.FindNamesRequest
+	(*RuleName)(nil),                // 7: footfall.v1.RuleName
+	(*FindNamesResponse)(nil),       // 8: footfall.v1.FindNamesResponse
+	(*ReadTransitionsRequest)(nil),  // 9: footfall.v1.ReadTransitionsRequest
+	(*AwaitRelayRequest)(nil),       // 10: footfall.v1.AwaitRelayRequest
+	(*AwaitRelayResponse)(nil),      // 11: footfall.v1.AwaitRelayResponse
+	(*NoteRejectedRequest)(nil),     // 12: footfall.v1.NoteRejectedRequest
+	(*NoteRejectedResponse)(nil),    // 13: footfall.v1.NoteRejectedResponse
+	(*RejectedEvent)(nil),           // 14: footfall.v1.RejectedEvent
+	(*PrepareShardRequest)(nil),     // 15: footfall.v1.PrepareShardRequest
+	(*PrepareShardResponse)(nil),    // 16: footfall.v1.PrepareShardResponse
+	(*GetLogRulesRequest)(nil),      // 17: footfall.v1.GetLogRulesRequest
+	(*LogRules)(nil),                // 18: footfall.v1.LogRules
+	nil,                             // 19: footfall.v1.GetReportPartRequest.ParametersEntry
+	nil,                             // 20: footfall.v1.GetReportPartRequest.InputsEntry
+	(*ListCustomersRequest)(nil),    // 21: footfall.v1.ListCustomersRequest
+	(*ListCursor)(nil),              // 22: footfall.v1.ListCursor
+	(*timestamppb.Timestamp)(nil),   // 23: google.protobuf.Timestamp
+	(*TransitionPosition)(nil),      // 24: footfall.v1.TransitionPosition
+	(*Rules)(nil),                   // 25: footfall.v1.Rules
+	(*ReadTransitionsResponse)(nil), // 26: footfall.v1.ReadTransitionsResponse
+	(*SelectCustomersResponse)(nil), // 27: footfall.v1.SelectCustomersResponse
 }
 var file_footfall_v1_node_proto_depIdxs = []int32{
-	24, // 0: footfall.v1.SelectCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
-	25, // 1: footfall.v1.SelectCustomersRequest.after:type_name -> footfall.v1.ListCursor
+	21, // 0: footfall.v1.SelectCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
+	22, // 1: footfall.v1.SelectCustomersRequest.after:type_name -> footfall.v1.ListCursor
 	3,  // 2: footfall.v1.GetShardSalesResponse.days:type_name -> footfall.v1.ShardDaySales
-	21, // 3: footfall.v1.GetReportCubeRequest.parameters:type_name -> footfall.v1.GetReportCubeRequest.ParametersEntry
-	22, // 4: footfall.v1.GetReportPartRequest.parameters:type_name -> footfall.v1.GetReportPartRequest.ParametersEntry
-	23, // 5: footfall.v1.GetReportPartRequest.inputs:type_name -> footfall.v1.GetReportPartRequest.InputsEntry
-	26, // 6: footfall.v1.ReportPart.complete_until:type_name -> google.protobuf.Timestamp
-	9,  // 7: footfall.v1.FindNamesRequest.names:type_name -> footfall.v1.RuleName
-	27, // 8: footfall.v1.ReadTransitionsRequest.after:type_name -> footfall.v1.TransitionPosition
-	16, // 9: footfall.v1.NoteRejectedRequest.events:type_name -> footfall.v1.RejectedEvent
-	28, // 10: footfall.v1.LogRules.rules:type_name -> footfall.v1.Rules
-	14, // 11: footfall.v1.NodeService.NoteRejected:input_type -> footfall.v1.NoteRejectedRequest
-	19, // 12: footfall.v1.NodeService.GetLogRules:input_type -> footfall.v1.GetLogRulesRequest
-	17, // 13: footfall.v1.NodeService.PrepareShard:input_type -> footfall.v1.PrepareShardRequest
-	12, // 14: footfall.v1.NodeService.AwaitRelay:input_type -> footfall.v1.AwaitRelayRequest
-	11, // 15: footfall.v1.NodeService.ReadTransitions:input_type -> footfall.v1.ReadTransitionsRequest
-	0,  // 16: footfall.v1.NodeService.SelectCustomers:input_type -> footfall.v1.SelectCustomersRequest
-	1,  // 17: footfall.v1.NodeService.GetShardSales:input_type -> footfall.v1.GetShardSalesRequest
-	4,  // 18: footfall.v1.NodeService.GetReportCube:input_type -> footfall.v1.GetReportCubeRequest
-	6,  // 19: footfall.v1.NodeService.GetReportPart:input_type -> footfall.v1.GetReportPartRequest
-	8,  // 20: footfall.v1.NodeService.FindNames:input_type -> footfall.v1.FindNamesRequest
-	15, // 21: footfall.v1.NodeService.NoteRejected:output_type -> footfall.v1.NoteRejectedResponse
-	20, // 22: footfall.v1.NodeService.GetLogRules:output_type -> footfall.v1.LogRules
-	18, // 23: footfall.v1.NodeService.PrepareShard:output_type -> footfall.v1.PrepareShardResponse
-	13, // 24: footfall.v1.NodeService.AwaitRelay:output_type -> footfall.v1.AwaitRelayResponse
-	29, // 25: footfall.v1.NodeService.ReadTransitions:output_type -> footfall.v1.ReadTransitionsResponse
-	30, // 26: footfall.v1.NodeService.SelectCustomers:output_type -> footfall.v1.SelectCustomersResponse
-	2,  // 27: footfall.v1.NodeService.GetShardSales:output_type -> footfall.v1.GetShardSalesResponse
-	5,  // 28: footfall.v1.NodeService.GetReportCube:output_type -> footfall.v1.ReportCube
-	7,  // 29: footfall.v1.NodeService.GetReportPart:output_type -> footfall.v1.ReportPart
-	10, // 30: footfall.v1.NodeService.FindNames:output_type -> footfall.v1.FindNamesResponse
-	21, // [21:31] is the sub-list for method output_type
-	11, // [11:21] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	19, // 3: footfall.v1.GetReportPartRequest.parameters:type_name -> footfall.v1.GetReportPartRequest.ParametersEntry
+	20, // 4: footfall.v1.GetReportPartRequest.inputs:type_name -> footfall.v1.GetReportPartRequest.InputsEntry
+	23, // 5: footfall.v1.ReportPart.complete_until:type_name -> google.protobuf.Timestamp
+	7,  // 6: footfall.v1.FindNamesRequest.names:type_name -> footfall.v1.RuleName
+	24, // 7: footfall.v1.ReadTransitionsRequest.after:type_name -> footfall.v1.TransitionPosition
+	14, // 8: footfall.v1.NoteRejectedRequest.events:type_name -> footfall.v1.RejectedEvent
+	25, // 9: footfall.v1.LogRules.rules:type_name -> footfall.v1.Rules
+	12, // 10: footfall.v1.NodeService.NoteRejected:input_type -> footfall.v1.NoteRejectedRequest
+	17, // 11: footfall.v1.NodeService.GetLogRules:input_type -> footfall.v1.GetLogRulesRequest
+	15, // 12: footfall.v1.NodeService.PrepareShard:input_type -> footfall.v1.PrepareShardRequest
+	10, // 13: footfall.v1.NodeService.AwaitRelay:input_type -> footfall.v1.AwaitRelayRequest
+	9,  // 14: footfall.v1.NodeService.ReadTransitions:input_type -> footfall.v1.ReadTransitionsRequest
+	0,  // 15: footfall.v1.NodeService.SelectCustomers:input_type -> footfall.v1.SelectCustomersRequest
+	1,  // 16: footfall.v1.NodeService.GetShardSales:input_type -> footfall.v1.GetShardSalesRequest
+	4,  // 17: footfall.v1.NodeService.GetReportPart:input_type -> footfall.v1.GetReportPartRequest
+	6,  // 18: footfall.v1.NodeService.FindNames:input_type -> footfall.v1.FindNamesRequest
+	13, // 19: footfall.v1.NodeService.NoteRejected:output_type -> footfall.v1.NoteRejectedResponse
+	18, // 20: footfall.v1.NodeService.GetLogRules:output_type -> footfall.v1.LogRules
+	16, // 21: footfall.v1.NodeService.PrepareShard:output_type -> footfall.v1.PrepareShardResponse
+	11, // 22: footfall.v1.NodeService.AwaitRelay:output_type -> footfall.v1.AwaitRelayResponse
+	26, // 23: footfall.v1.NodeService.ReadTransitions:output_type -> footfall.v1.ReadTransitionsResponse
+	27, // 24: footfall.v1.NodeService.SelectCustomers:output_type -> footfall.v1.SelectCustomersResponse
+	2,  // 25: footfall.v1.NodeService.GetShardSales:output_type -> footfall.v1.GetShardSalesResponse
+	5,  // 26: footfall.v1.NodeService.GetReportPart:output_type -> footfall.v1.ReportPart
+	8,  // 27: footfall.v1.NodeService.FindNames:output_type -> footfall.v1.FindNamesResponse
+	19, // [19:28] is the sub-list for method output_type
+	10, // [10:19] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_node_proto_init() }
@@ -1495,7 +1308,7 @@ func file_footfall_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_node_proto_rawDesc), len(file_footfall_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -26,7 +26,6 @@ const (
 	NodeService_ReadTransitions_FullMethodName = "/footfall.v1.NodeService/ReadTransitions"
 	NodeService_SelectCustomers_FullMethodName = "/footfall.v1.NodeService/SelectCustomers"
 	NodeService_GetShardSales_FullMethodName   = "/footfall.v1.NodeService/GetShardSales"
-	NodeService_GetReportCube_FullMethodName   = "/footfall.v1.NodeService/GetReportCube"
 	NodeService_GetReportPart_FullMethodName   = "/footfall.v1.NodeService/GetReportPart"
 	NodeService_FindNames_FullMethodName       = "/footfall.v1.NodeService/FindNames"
 )
@@ -54,8 +53,6 @@ type NodeServiceClient interface {
 	SelectCustomers(ctx context.Context, in *SelectCustomersRequest, opts ...grpc.CallOption) (*SelectCustomersResponse, error)
 	// GetShardSales returns the sales of a shard that the called node owns.
 	GetShardSales(ctx context.Context, in *GetShardSalesRequest, opts ...grpc.CallOption) (*GetShardSalesResponse, error)
-	// GetReportCube returns sums for a report over shards that the called node owns.
-	GetReportCube(ctx context.Context, in *GetReportCubeRequest, opts ...grpc.CallOption) (*ReportCube, error)
 	// GetReportPart computes a table of a report over shards that the called node owns.
 	GetReportPart(ctx context.Context, in *GetReportPartRequest, opts ...grpc.CallOption) (*ReportPart, error)
 	// FindNames looks up names of rules in the orders and attributes of the called node's shards.
@@ -140,16 +137,6 @@ func (c *nodeServiceClient) GetShardSales(ctx context.Context, in *GetShardSales
 	return out, nil
 }
 
-func (c *nodeServiceClient) GetReportCube(ctx context.Context, in *GetReportCubeRequest, opts ...grpc.CallOption) (*ReportCube, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ReportCube)
-	err := c.cc.Invoke(ctx, NodeService_GetReportCube_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 func (c *nodeServiceClient) GetReportPart(ctx context.Context, in *GetReportPartRequest, opts ...grpc.CallOption) (*ReportPart, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReportPart)
@@ -193,8 +180,6 @@ type NodeServiceServer interface {
 	SelectCustomers(context.Context, *SelectCustomersRequest) (*SelectCustomersResponse, error)
 	// GetShardSales returns the sales of a shard that the called node owns.
 	GetShardSales(context.Context, *GetShardSalesRequest) (*GetShardSalesResponse, error)
-	// GetReportCube returns sums for a report over shards that the called node owns.
-	GetReportCube(context.Context, *GetReportCubeRequest) (*ReportCube, error)
 	// GetReportPart computes a table of a report over shards that the called node owns.
 	GetReportPart(context.Context, *GetReportPartRequest) (*ReportPart, error)
 	// FindNames looks up names of rules in the orders and attributes of the called node's shards.
@@ -229,9 +214,6 @@ func (UnimplementedNodeServiceServer) SelectCustomers(context.Context, *SelectCu
 }
 func (UnimplementedNodeServiceServer) GetShardSales(context.Context, *GetShardSalesRequest) (*GetShardSalesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetShardSales not implemented")
-}
-func (UnimplementedNodeServiceServer) GetReportCube(context.Context, *GetReportCubeRequest) (*ReportCube, error) {
-	return nil, status.Error(codes.Unimplemented, "method GetReportCube not implemented")
 }
 func (UnimplementedNodeServiceServer) GetReportPart(context.Context, *GetReportPartRequest) (*ReportPart, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetReportPart not implemented")
@@ -386,24 +368,6 @@ func _NodeService_GetShardSales_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
-func _NodeService_GetReportCube_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(GetReportCubeRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(NodeServiceServer).GetReportCube(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: NodeService_GetReportCube_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(NodeServiceServer).GetReportCube(ctx, req.(*GetReportCubeRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 func _NodeService_GetReportPart_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetReportPartRequest)
 	if err := dec(in); err != nil {
@@ -474,10 +438,6 @@ var NodeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetShardSales",
 			Handler:    _NodeService_GetShardSales_Handler,
-		},
-		{
-			MethodName: "GetReportCube",
-			Handler:    _NodeService_GetReportCube_Handler,
 		},
 		{
 			MethodName: "GetReportPart",

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"footfall/deploy/local"
+	"footfall/internal/warehouse/duckdb"
 	"footfall/node"
 	"footfall/node/config"
 )
@@ -68,7 +69,7 @@ func newNode(configFile string, logger *slog.Logger, reg *prometheus.Registry) (
 	if err != nil {
 		return nil, err
 	}
-	o := node.Options{Config: c, Version: "v-test", Logger: logger, Registry: reg}
+	o := node.Options{Config: c, SQL: duckdb.Engine{}, Version: "v-test", Logger: logger, Registry: reg}
 	switch scores := os.Getenv(scoresEnv); scores {
 	case "":
 	case byVersion:

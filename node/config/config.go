@@ -120,6 +120,12 @@ type Config struct {
 	WarehouseURL                    string
 	WarehouseInterval, WarehouseAge time.Duration
 
+	// ReportsMemory limits the bytes of a report's query, and ReportsThreads its threads; 0 means half
+	// of the cores. ReportsDir is for temporary files: see ReportsFolder.
+	ReportsMemory  int64
+	ReportsThreads int
+	ReportsDir     string
+
 	// MemoryBudget bounds the memory of resident customers in bytes.
 	MemoryBudget       int64
 	CheckpointInterval time.Duration
@@ -203,6 +209,7 @@ func Default() *Config {
 		TransitionsAge:        7 * 24 * time.Hour,
 		WarehouseURL:          WarehouseAuto,
 		WarehouseInterval:     time.Hour,
+		ReportsMemory:         448 << 20,
 		MemoryBudget:          2 << 30,
 		CheckpointInterval:    10 * time.Second,
 		TrustDomain:           "footfall",
@@ -291,6 +298,18 @@ func (c *Config) Warehouse() string {
 		return ""
 	default:
 		return filepath.Join(filepath.Dir(filepath.Clean(c.StoreDir)), "warehouse")
+	}
+}
+
+// ReportsFolder returns the folder in which the node keeps the temporary files of reports.
+func (c *Config) ReportsFolder() string {
+	switch {
+	case c.ReportsDir != "":
+		return c.ReportsDir
+	case c.StoreDir == "":
+		return os.TempDir()
+	default:
+		return filepath.Dir(filepath.Clean(c.StoreDir))
 	}
 }
 

@@ -83,6 +83,10 @@ var keys = []Key{
 	{"warehouse.interval", "maximum time until events are in the warehouse; large batches are written sooner", func(c *Config) value { return duration(&c.WarehouseInterval) }},
 	{"warehouse.retention", "how long the warehouse keeps a month after its end; 0: forever", func(c *Config) value { return durationOrZero(&c.WarehouseAge) }},
 
+	{"reports.memory", "memory for a report's query over the node's shards; one runs at a time, and may write 16 times as much to temporary files", func(c *Config) value { return size(&c.ReportsMemory) }},
+	{"reports.threads", "threads of such a query; 0: half of the cores", func(c *Config) value { return number(&c.ReportsThreads, 0, 1024) }},
+	{"reports.dir", "folder for the temporary files of reports; empty: beside the folder of store.url, or else the system's", func(c *Config) value { return text(&c.ReportsDir, optional(parsePath)) }},
+
 	{"memory.budget", "memory for resident customers of all shards; other customers stay in the store until needed", func(c *Config) value { return size(&c.MemoryBudget) }},
 	{"checkpoint.interval", "maximum time between a change and its checkpoint", func(c *Config) value { return duration(&c.CheckpointInterval) }},
 

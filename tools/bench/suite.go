@@ -75,7 +75,6 @@ var benchmarks = []struct {
 	{"telemetry", "ingest with and without telemetry; a scrape", (*Suite).telemetry},
 	{"recovery", "replaying a log; starting with a million customers", (*Suite).recovery},
 	{"lists", "counts and lists of customers by expression", (*Suite).lists},
-	{"reports", "reports about a million customers; revenue by month in SQL", (*Suite).reports},
 	{"inference", "throughput of models; latency of single requests; reloading versions", (*Suite).inferenceActors},
 	{"drift", "comparing rows with training rows; what counting inputs adds to scoring", (*Suite).drift},
 	{"threads", "folding and scoring in one process, by number of threads for models", (*Suite).threads},

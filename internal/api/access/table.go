@@ -70,7 +70,7 @@ var methods = map[string]Role{
 	"/footfall.v1.NodeService/ReadTransitions": Node,
 	"/footfall.v1.NodeService/SelectCustomers": Node,
 	"/footfall.v1.NodeService/GetShardSales":   Node,
-	"/footfall.v1.NodeService/GetReportCube":   Node,
+	"/footfall.v1.NodeService/GetReportPart":   Node,
 
 	"/inference.GRPCInferenceService/ServerLive":     Read,
 	"/inference.GRPCInferenceService/ServerReady":    Read,

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"footfall/internal/warehouse/duckdb"
 	"footfall/messages/footfallv1"
 	"footfall/node"
 	"footfall/node/config"
@@ -38,7 +39,7 @@ func startNode(t *testing.T, tokensFile string) string {
 	c.Roles = config.Roles{config.RoleShards}
 	c.Shards, c.Currency, c.TokensFile = 16, "EUR", tokensFile
 	c.CheckpointInterval, c.WarehouseInterval = time.Second, time.Millisecond // reports soon have all orders
-	n, err := node.New(node.Options{Config: c, Version: "test", Registry: prometheus.NewRegistry(), Logger: slog.New(slog.DiscardHandler)})
+	n, err := node.New(node.Options{Config: c, SQL: duckdb.Engine{}, Version: "test", Registry: prometheus.NewRegistry(), Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	ctx, stop := context.WithCancel(context.Background()) //nolint:usetesting // the node is stopped by the cleanup
 	ended := make(chan error, 1)

@@ -1,11 +1,11 @@
-// Package reports makes tables about all customers from their history.
+// Package reports makes tables about all customers, with DuckDB over the warehouse.
 //
-//	owners of the shards          node that was called
-//	 customers ──► cube ─────┐
-//	 customers ──► cube ─────┼──► sum ──► table
-//	 customers ──► cube ─────┘
+//	owners of the shards                 node that was called
+//	 their files ──► node_… table ──┐
+//	 their files ──► node_… table ──┼──► concatenated ──► further tables ──► report_rows
+//	 their files ──► node_… table ──┘                           │
+//	                      ▲─────────── next pass ───────────────┘
 //
-// A cube has sums by key. A report may ask for several ones, and each may depend on those before.
-// To add a report, write a [Report] and list it in [All]: API, command line and console show it
-// without further code.
+// A report is one file in the folder sql; docs/guides/add-a-report.md describes the format. API,
+// command line and console show a new file without further code.
 package reports

@@ -36,23 +36,14 @@ func (g *Gauges) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-// Set replaces the numbers of a report.
-func (g *Gauges) Set(r *footfallv1.Report) {
-	report, err := find(r.GetName())
-	if err != nil || len(r.GetColumns()) < 2 {
-		return
-	}
-	row, column := r.GetColumns()[0].GetName(), ""
-	if grid := r.GetGrid(); grid != nil {
-		row, column = grid.GetRows(), grid.GetColumns()
-	} else if second := r.GetColumns()[1]; report == together || report == quality {
-		column = second.GetName()
-	}
+// Set replaces the numbers of a report, whose header must have gauges.
+func (g *Gauges) Set(report *Report, r *footfallv1.Report) {
+	row, column := report.Gauges.Row, report.Gauges.Column
 	var values []prometheus.Metric
 	seen := map[[3]string]bool{} // a shop may have a department "all"
 	for _, cells := range r.GetRows() {
 		for _, c := range r.GetColumns() {
-			if !slices.Contains(report.Gauges, c.GetName()) {
+			if !slices.Contains(report.Gauges.Values, c.GetName()) {
 				continue
 			}
 			at := [3]string{textIn(cells.GetFields()[row]), textIn(cells.GetFields()[column]), c.GetName()}

@@ -1,142 +1,80 @@
 package reports
 
 import (
+	"bytes"
 	"cmp"
-	"context"
+	"embed"
+	"errors"
 	"fmt"
-	"maps"
-	"math"
+	"io/fs"
+	"path"
 	"slices"
-	"strconv"
 	"strings"
+	"sync"
+	"text/template"
 
-	"footfall/behavior"
+	"go.yaml.in/yaml/v3"
+
 	"footfall/messages"
 )
 
-// Report defines a table about all customers.
+//go:embed sql
+var shipped embed.FS
+
+// Shipped returns the reports of Footfall, in the order of lists.
+var Shipped = sync.OnceValue(func() []*Report {
+	files, err := fs.Sub(shipped, "sql")
+	all, failed := Load(files)
+	if err := errors.Join(err, failed); err != nil {
+		panic(err) // the files are part of the program, and every test of reports loads them
+	}
+	return all
+})
+
+// Report is a report's file.
 type Report struct {
-	Name, Title string
+	Name string
+	// Header is the header as it reads without parameters.
+	Header
+
+	text *template.Template
+	// shared has the definitions that all reports may use.
+	shared script
+}
+
+// Header is the YAML comment at the start of a report's file.
+type Header struct {
+	Title string `yaml:"title"`
 	// Description says in a sentence or two which question the report answers.
-	Description string
-	Parameters  []Parameter
-	// Cubes compute sums over the customers of some shards, by name. The owner of the shards calls
-	// them.
-	Cubes map[string]func(context.Context, *History, Parameters) (Cube, error)
-	// Table makes the table from the cubes that it asks for. The node that was called for the
-	// report calls it.
-	Table func(context.Context, *Query) (*Table, error)
-	// Gauges are the numbers that [Gauges] export: without parameters, the report has few rows.
-	Gauges []string
-	// Tables: the cubes read small tables of the warehouse, not the customers' orders.
-	Tables bool
+	Description string `yaml:"description"`
+	// Position sorts the list of reports.
+	Position   int         `yaml:"position"`
+	Parameters []Parameter `yaml:"parameters"`
+	// Columns describes every column that the table report_rows may have.
+	Columns []Column `yaml:"columns"`
+	// Grid and Chart are footfallv1.ReportGrid and footfallv1.ReportChart.
+	Grid *struct {
+		Rows, Columns string
+		Cells         []string
+	} `yaml:"grid"`
+	Chart *struct {
+		Kind, Labels, Series string
+		Values               []string
+	} `yaml:"chart"`
+	// Gauges is set if [Gauges] exports the report with its default parameters.
+	Gauges *struct {
+		// Row and Column name the columns that become labels; Column may be empty.
+		Row, Column string
+		Values      []string
+	} `yaml:"gauges"`
 }
 
-// All lists the reports.
-var All = []*Report{rfm, flow, cohorts, lifetimeValue, trends, together, drift, quality}
-
-// Parameter describes a parameter of a report.
-type Parameter struct {
-	Name, Description string
-	// Otherwise says what applies without the parameter.
-	Otherwise string
-	// Values are the possible values, if there are only a few.
-	Values []string
-}
-
-// Parameters are the values of parameters, by name.
-type Parameters map[string]string
-
-// Day returns a parameter with a date as days since 1970-01-01. It sets a missing one to otherwise.
-func (p Parameters) Day(name string, otherwise int32) (int32, error) {
-	if p[name] == "" {
-		p[name] = behavior.FormatDate(otherwise)
-	}
-	day, err := behavior.ParseDate(p[name])
-	if err != nil {
-		return 0, &messages.FieldError{Field: name, Reason: "must be a date such as " + behavior.FormatDate(otherwise) + ", not " + strconv.Quote(p[name])}
-	}
-	return day, nil
-}
-
-// Count returns a parameter with a whole number from minValue to maxValue. It sets a missing one to
-// otherwise.
-func (p Parameters) Count(name string, otherwise, minValue, maxValue int) (int, error) {
-	if p[name] == "" {
-		p[name] = strconv.Itoa(otherwise)
-	}
-	n, err := strconv.Atoi(p[name])
-	if err != nil || n < minValue || n > maxValue {
-		return 0, &messages.FieldError{Field: name, Reason: fmt.Sprintf("must be a whole number from %d to %d, not %q", minValue, maxValue, p[name])}
-	}
-	return n, nil
-}
-
-// Choice returns a parameter that has one of some values. It sets a missing one to the first.
-func (p Parameters) Choice(name string, values ...string) (string, error) {
-	if p[name] == "" {
-		p[name] = values[0]
-	}
-	if !slices.Contains(values, p[name]) {
-		return "", &messages.FieldError{Field: name, Reason: fmt.Sprintf("must be %s, not %q", strings.Join(values, " or "), p[name])}
-	}
-	return p[name], nil
-}
-
-// Cube has sums by key. All keys have the same number of sums.
-type Cube map[string][]int64
-
-// Add adds to the sums of a key.
-func (c Cube) Add(key string, sums ...int64) {
-	have := c[key]
-	if have == nil {
-		c[key] = slices.Clone(sums)
-		return
-	}
-	for i, v := range sums {
-		have[i] += v
-	}
-}
-
-// Query is a call for a report.
-type Query struct {
-	// Today is the current day: the day of the newest event, unless the cluster uses the wall clock.
-	Today    int32
-	Currency string
-	// Parameters has the parameters of the call. Table adds the values of missing ones, so that the
-	// reader sees what applied.
-	Parameters Parameters
-	// Cube returns one of the report's cubes for all customers. more has further parameters.
-	Cube func(ctx context.Context, name string, more Parameters) (Cube, error)
-}
-
-// Table is the result of a report.
-type Table struct {
-	Columns []Column
-	// Rows have a cell for each column: a string, int, int64, float64, Money or Day; nil if it is
-	// missing.
-	Rows [][]any
-	// Grid shows the rows as the cells of a grid; nil for a plain table.
-	Grid *Grid
-	// Notes say what the reader should know, such as missing history.
-	Notes []string
-}
-
-// Add adds a row.
-func (t *Table) Add(cells ...any) { t.Rows = append(t.Rows, cells) }
-
-// Grid has names of columns: those whose values are the headers of the grid's rows and columns, and
-// those that a cell can show.
-type Grid struct {
-	Rows, Columns string
-	Cells         []string
-}
-
-// Column describes a column.
+// Column describes a column, as footfallv1.ReportColumn does.
 type Column struct {
-	// Name is for programs, Title for people.
-	Name, Title string
-	Type        Type
+	Name, Title          string
+	Type                 Type
+	Main                 bool
+	Compares, Identifies string
 }
 
 // Type says how to show a column.
@@ -151,43 +89,128 @@ const (
 	Share  Type = "share" // 1 is all
 	Date   Type = "date"
 	// Where has an expression for customers of the row, as lists of customers and audiences take
-	// it: those that the last column of type Count before it counts.
+	// it. It selects the customers that the last column of type Count before it counts.
 	Where Type = "where"
 )
 
-// Money is an amount in ten-thousandths.
-type Money int64
-
-// cents rounds money that was calculated.
-func cents(amount float64) Money { return Money(math.Round(amount*100)) * 100 }
-
-// Day is a day since 1970-01-01.
-type Day int32
-
-// find returns a report by name.
-func find(name string) (*Report, error) {
-	i := slices.IndexFunc(All, func(r *Report) bool { return r.Name == name })
-	if i < 0 {
-		names := make([]string, len(All))
-		for i, r := range All {
-			names[i] = r.Name
-		}
-		return nil, &messages.FieldError{Field: "name", Reason: fmt.Sprintf("there is no report %q; there are %s", name, strings.Join(names, ", "))}
+// Load reads a report from each file NAME.sql, and their common definitions from shared/*.sql.
+func Load(files fs.FS) (all []*Report, err error) {
+	shared := warehouseScript()
+	err = eachFile(files, "shared/*.sql", func(_, text string) error { return shared.add(text) })
+	if err != nil {
+		return nil, err
 	}
-	return All[i], nil
+	err = eachFile(files, "*.sql", func(name, text string) error {
+		r, err := parseReport(name, text, shared)
+		all = append(all, r)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(all, func(a, b *Report) int { return cmp.Compare(a.Position, b.Position) })
+	return all, nil
 }
 
-// check returns an error for parameters that the report does not have.
-func (r *Report) check(p Parameters) error {
-	for _, name := range slices.Sorted(maps.Keys(p)) {
-		if slices.ContainsFunc(r.Parameters, func(known Parameter) bool { return known.Name == name }) {
-			continue
+func eachFile(files fs.FS, pattern string, do func(name, text string) error) error {
+	paths, err := fs.Glob(files, pattern)
+	if err != nil {
+		return err
+	}
+	for _, p := range paths {
+		text, err := fs.ReadFile(files, p)
+		if err == nil {
+			err = do(strings.TrimSuffix(path.Base(p), ".sql"), string(text))
 		}
-		known := make([]string, len(r.Parameters))
-		for i := range r.Parameters {
-			known[i] = r.Parameters[i].Name
+		if err != nil {
+			return fmt.Errorf("report file %s: %w", p, err)
 		}
-		return &messages.FieldError{Field: name, Reason: "no such parameter: report " + r.Name + " takes " + cmp.Or(strings.Join(known, ", "), "none")}
 	}
 	return nil
+}
+
+// templateFunctions are the functions that report files may call.
+var templateFunctions = template.FuncMap{
+	// has reports whether a parameter of type choices has one of some values.
+	"has": func(list []string, values ...string) bool {
+		return slices.ContainsFunc(values, func(v string) bool { return slices.Contains(list, v) })
+	},
+}
+
+func parseReport(name, text string, shared script) (r *Report, err error) {
+	r = &Report{Name: name, shared: shared}
+	if r.text, err = template.New(name).Funcs(templateFunctions).Option("missingkey=error").Parse(text); err != nil {
+		return nil, err
+	}
+	// The template needs the parameters, so they come from the text before its first action.
+	static, _, _ := strings.Cut(text, "{{")
+	static, _, _ = strings.Cut(static, "\ncolumns:")
+	if _, err := parseHeader(static+"\n*/", &r.Header); err != nil {
+		return nil, err
+	}
+	for i := range r.Parameters {
+		if err := r.Parameters[i].check(); err != nil {
+			return nil, err
+		}
+	}
+	p, err := r.render(nil)
+	if err != nil {
+		return nil, err
+	}
+	r.Header = p.Header
+	return r, nil
+}
+
+// parseHeader reads the header of a report's file, and returns the SQL after it.
+func parseHeader(text string, into *Header) (sql string, err error) {
+	text, begins := strings.CutPrefix(text, "/*\n")
+	header, sql, ends := strings.Cut(text, "\n*/")
+	if !begins || !ends {
+		return "", errors.New("the file must begin with a header between the lines /* and */")
+	}
+	decoder := yaml.NewDecoder(strings.NewReader(header))
+	decoder.KnownFields(true)
+	return sql, decoder.Decode(into)
+}
+
+// plan is a report for certain parameters.
+type plan struct {
+	Header
+	script script
+}
+
+// render executes the report's template. values must be valid.
+func (r *Report) render(values map[string]string) (*plan, error) {
+	data := map[string]any{}
+	for _, p := range r.Parameters {
+		data[p.Name] = p.templateValue(values[p.Name])
+	}
+	var text bytes.Buffer
+	if err := r.text.Execute(&text, data); err != nil {
+		return nil, err
+	}
+	p := &plan{script: r.shared.clone()}
+	sql, err := parseHeader(text.String(), &p.Header)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.script.add(sql); err != nil {
+		return nil, err
+	}
+	if p.script[rowsTable] == nil {
+		return nil, errors.New("the file must create the table " + rowsTable)
+	}
+	return p, nil
+}
+
+// find returns a report by name.
+func find(all []*Report, name string) (*Report, error) {
+	names := make([]string, len(all))
+	for i, r := range all {
+		if r.Name == name {
+			return r, nil
+		}
+		names[i] = r.Name
+	}
+	return nil, &messages.FieldError{Field: "name", Reason: fmt.Sprintf("there is no report %q; there are %s", name, strings.Join(names, ", "))}
 }

@@ -1,205 +1,324 @@
 package reports
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
-	"maps"
+	"math"
+	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"footfall/behavior"
+	"footfall/behavior/catalogue"
 	"footfall/behavior/value"
 	"footfall/internal/warehouse"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
-// closedDays is how many days without orders are usual.
-const closedDays = 2
-
 // Options are what reports need of a node.
 type Options struct {
+	Reports   []*Report
+	Engine    Engine
 	Warehouse *warehouse.Warehouse
-	Calendar  *behavior.Calendar
-	Currency  string
-	// Today returns the current day of a shard that this node owns.
-	Today func(ctx context.Context, shard int) (int32, error)
-	// Files lists the valid files of a table with rows of some shards that this node owns.
-	Files func(ctx context.Context, shards []int, table string) ([]warehouse.File, error)
-	// Incomplete reports whether the warehouse lacks so many events that the numbers mislead.
-	Incomplete func() bool
+	// Dir is an existing folder for temporary files.
+	Dir string
+	// Memory limits the bytes of a query over the node's shards, and Threads its threads. One such
+	// query runs at a time. The calls that the node adds up share a further quarter of Memory.
+	Memory             int64
+	Threads            int
+	Timezone, Currency string
+	// Shards returns the requested shards for which this node can answer, and their latest current day.
+	Shards func(ctx context.Context, requested []uint32) (shards []int, today int32)
+	// Files lists the valid files with rows of some shards. It fails with [ErrShardMoved] unless the
+	// node owns all of them.
+	Files func(shards []int) ([]warehouse.File, error)
+	// Freshen returns the time before which all events of some shards are in the files, and whether
+	// that is too long ago. With flush it first writes pending rows.
+	Freshen   func(ctx context.Context, shards []int, flush bool) (completeUntil time.Time, stale bool)
+	Catalogue func() *catalogue.Catalogue
 	// Value returns the parameters of forecasts, nil as long as there are none.
 	Value func() *value.Model
 }
 
+// ErrShardMoved reports that a node has lost a shard during a query.
+var ErrShardMoved = errors.New("a shard has moved to another node")
+
 // Reports computes reports. It is safe for concurrent use.
 type Reports struct {
-	o     Options
-	cache historyCache
+	o Options
+	// parts admits queries over the node's shards, and calls admits the reports that it adds up.
+	parts, calls *semaphore.Weighted
+	cache        *partCache
+	products     productFile
 }
+
+// maxCalls is the number of reports that a node adds up at once. Further calls wait.
+const maxCalls = 2
 
 // New returns the reports of a node.
 func New(o Options) *Reports {
-	r := &Reports{o: o}
-	r.cache.init(&r.o)
-	return r
+	return &Reports{
+		o: o, parts: semaphore.NewWeighted(1), calls: semaphore.NewWeighted(maxCalls), cache: newPartCache(),
+		products: productFile{path: filepath.Join(o.Dir, "products.parquet")},
+	}
 }
 
 // List describes all reports.
-func (*Reports) List() *footfallv1.ListReportsResponse {
+func (r *Reports) List() *footfallv1.ListReportsResponse {
 	out := &footfallv1.ListReportsResponse{}
-	for _, r := range All {
-		info := &footfallv1.ReportInfo{Name: r.Name, Title: r.Title, Description: r.Description}
-		for _, p := range r.Parameters {
-			info.Parameters = append(info.Parameters, &footfallv1.ReportParameter{Name: p.Name, Description: p.Description, Default: p.Otherwise, Values: p.Values})
+	for _, report := range r.o.Reports {
+		info := &footfallv1.ReportInfo{Name: report.Name, Title: report.Title, Description: report.Description}
+		for _, p := range report.Parameters {
+			info.Parameters = append(info.Parameters, &footfallv1.ReportParameter{
+				Name: p.Name, Description: p.Description, Default: p.DefaultText(), Values: p.Values, Type: p.Type, Required: p.Required,
+			})
 		}
 		out.Reports = append(out.Reports, info)
 	}
 	return out
 }
 
-// Cube computes a cube over some shards. The answer names the shards that this node owns.
-func (r *Reports) Cube(ctx context.Context, request *footfallv1.GetReportCubeRequest) (*footfallv1.ReportCube, error) {
-	report, err := find(request.GetReport())
+// Gather calls [Reports.Part] on the owners of all shards.
+type Gather = func(context.Context, *footfallv1.GetReportPartRequest) ([]*footfallv1.ReportPart, error)
+
+// Make makes a report. With flush, the nodes first write their pending rows. Wrong parameters give a
+// *messages.FieldError.
+func (r *Reports) Make(ctx context.Context, request *footfallv1.GetReportRequest, flush bool, gather Gather) (*footfallv1.Report, error) {
+	report, err := find(r.o.Reports, request.GetName())
 	if err != nil {
 		return nil, err
 	}
-	compute := report.Cubes[request.GetCube()]
-	if compute == nil && request.GetCube() != "" {
-		return nil, &messages.FieldError{Field: "cube", Reason: fmt.Sprintf("report %s has no cube %q: all nodes need the same version", report.Name, request.GetCube())}
+	values, err := report.normalize(request.GetParameters())
+	if err != nil {
+		return nil, err
 	}
-	out := &footfallv1.ReportCube{Incomplete: r.o.Incomplete != nil && r.o.Incomplete()}
-	h := &History{Calendar: r.o.Calendar, Warehouse: r.o.Warehouse, files: r.o.Files}
-	for _, shard := range request.GetShards() {
-		today, err := r.o.Today(ctx, int(shard))
-		switch {
-		case ctx.Err() != nil:
-			return nil, ctx.Err()
-		case err != nil: // the shard is with another node, or has not started yet
-			continue
-		}
-		out.Shards, out.Today = append(out.Shards, shard), max(out.Today, today)
-		h.Shards = append(h.Shards, int(shard))
+	c := &call{Reports: r, gather: gather, flush: flush, defined: map[string]bool{}}
+	c.out = &footfallv1.Report{Name: report.Name, Currency: r.o.Currency, Parameters: values}
+	parts, err := gather(ctx, &footfallv1.GetReportPartRequest{Report: report.Name, Flush: flush})
+	if err != nil {
+		return nil, err
 	}
-	if compute == nil || len(h.Shards) == 0 {
-		return out, nil
+	for _, part := range parts {
+		c.today = max(c.today, part.GetToday())
 	}
-	h.Today, h.Value = out.GetToday(), r.o.Value()
-	if !report.Tables {
-		if err := r.cache.recall(ctx, h); err != nil {
-			return nil, err
-		}
+	if err := r.calls.Acquire(ctx, 1); err != nil {
+		return nil, err
 	}
-	var sum Cube
-	if err := warehouse.Retry(func() error {
-		sum, err = compute(ctx, h, maps.Clone(request.GetParameters()))
+	defer r.calls.Release(1)
+	if c.session, err = r.openSession(ctx, r.o.Memory/4/maxCalls, c.today, nil); err != nil {
+		return nil, err
+	}
+	defer c.close()
+	if err := c.setParameters(ctx, report.Parameters, values); err != nil {
+		return nil, err
+	}
+	if c.plan, err = report.render(values); err != nil {
+		return nil, fmt.Errorf("report %s: %w", report.Name, err)
+	}
+	c.out.AsOf = cmp.Or(values["to"], values["date"], behavior.FormatDate(c.today))
+	c.describe()
+	return c.out, c.run(ctx)
+}
+
+// call makes one report on the node that was called.
+type call struct {
+	*Reports
+	*session
+	*plan
+	gather Gather
+	flush  bool
+	today  int32
+	// defined has the names that the session knows.
+	defined map[string]bool
+	// unknownAge is set if a node did not know until when its rows are complete.
+	unknownAge bool
+	out        *footfallv1.Report
+}
+
+// describe copies the header into the answer.
+func (c *call) describe() {
+	c.out.Title = c.Title
+	if g := c.Grid; g != nil {
+		c.out.Grid = &footfallv1.ReportGrid{Rows: g.Rows, Columns: g.Columns, Cells: g.Cells}
+	}
+	if g := c.Chart; g != nil {
+		c.out.Chart = &footfallv1.ReportChart{Kind: g.Kind, Labels: g.Labels, Series: g.Series, Values: g.Values}
+	}
+}
+
+// run computes the errors, rows and notes.
+func (c *call) run(ctx context.Context) error {
+	_, refusals, err := c.read(ctx, errorsTable, "field, reason")
+	if err != nil {
 		return err
-	}); err != nil {
-		return nil, err
 	}
-	out.LastOrder = h.LastOrder
-	for key, sums := range sum {
-		out.Keys, out.Sums = append(out.Keys, key), append(out.Sums, sums...)
+	if len(refusals) > 0 {
+		return &messages.FieldError{Field: refusals[0][0].String, Reason: refusals[0][1].String}
 	}
-	return out, nil
+	names, rows, err := c.read(ctx, rowsTable, "*")
+	if err != nil {
+		return err
+	}
+	if err := c.addRows(names, rows); err != nil {
+		return fmt.Errorf("report %s: %w", c.out.GetName(), err)
+	}
+	_, notes, err := c.read(ctx, notesTable, "note")
+	for _, note := range notes {
+		if note[0].Valid {
+			c.out.Notes = append(c.out.Notes, note[0].String)
+		}
+	}
+	return err
 }
 
-// Make makes a report. gather calls [Reports.Cube] on the owners of all shards.
-func (r *Reports) Make(ctx context.Context, request *footfallv1.GetReportRequest, gather func(context.Context, *footfallv1.GetReportCubeRequest) ([]*footfallv1.ReportCube, error)) (*footfallv1.Report, error) {
-	report, err := find(request.GetName())
-	if err != nil {
-		return nil, err
+// read returns some columns of a table; no rows if the report does not have the table.
+func (c *call) read(ctx context.Context, table, columns string) ([]string, [][]sql.NullString, error) {
+	if c.script[table] == nil {
+		return nil, nil, nil
 	}
-	q := &Query{Currency: r.o.Currency, Parameters: Parameters{}}
-	maps.Copy(q.Parameters, request.GetParameters())
-	if err := report.check(q.Parameters); err != nil {
-		return nil, err
+	if err := c.define(ctx, c.script[table]); err != nil {
+		return nil, nil, err
 	}
-	incomplete, lastOrder := false, int32(0)
-	q.Cube = func(ctx context.Context, name string, more Parameters) (Cube, error) {
-		all := maps.Clone(q.Parameters)
-		maps.Copy(all, more)
-		parts, err := gather(ctx, &footfallv1.GetReportCubeRequest{Report: report.Name, Cube: name, Parameters: all})
-		if err != nil {
-			return nil, err
-		}
-		out := Cube{}
-		for _, part := range parts {
-			q.Today, incomplete, lastOrder = max(q.Today, part.GetToday()), incomplete || part.GetIncomplete(), max(lastOrder, part.GetLastOrder())
-			for i, key := range part.GetKeys() {
-				width := len(part.GetSums()) / len(part.GetKeys())
-				out.Add(key, part.GetSums()[i*width:(i+1)*width]...)
-			}
-		}
-		return out, nil
-	}
-	if _, err := q.Cube(ctx, "", nil); err != nil { // for Today
-		return nil, err
-	}
-	table, err := report.Table(ctx, q)
-	if err != nil {
-		return nil, err
-	}
-	if incomplete {
-		table.Notes = append(table.Notes, incompleteNote)
-	}
-	last, dated := behavior.FormatDate(q.Today), false
-	for _, name := range [...]string{"date", "to"} {
-		if q.Parameters[name] != "" {
-			last, dated = q.Parameters[name], true
-		}
-	}
-	// Shops are closed on some days, but not for longer: then orders are missing, and all customers
-	// seem to have stayed away.
-	if until := behavior.FormatDate(lastOrder); lastOrder > 0 && behavior.FormatDate(lastOrder+closedDays) < last {
-		note := "The latest order is from " + until + ". The days since count as days without sales"
-		if dated {
-			note += ": choose " + until + " as the last day"
-		}
-		table.Notes = append(table.Notes, note+".")
-	}
-	out := &footfallv1.Report{
-		Name: report.Name, Title: report.Title, AsOf: last, Currency: r.o.Currency,
-		Parameters: q.Parameters, Notes: table.Notes,
-	}
-	return out, table.into(out)
+	return c.query(ctx, "SELECT "+columns+" FROM "+table)
 }
 
-// into adds columns and rows to the answer.
-func (t *Table) into(out *footfallv1.Report) error {
-	if g := t.Grid; g != nil {
-		out.Grid = &footfallv1.ReportGrid{Rows: g.Rows, Columns: g.Columns, Cells: g.Cells}
+// define makes a definition known to the session, once.
+func (c *call) define(ctx context.Context, d *definition) (err error) {
+	if c.defined[d.name] {
+		return nil
 	}
-	for _, c := range t.Columns {
-		out.Columns = append(out.Columns, &footfallv1.ReportColumn{Name: c.Name, Title: c.Title, Type: string(c.Type)})
+	c.defined[d.name] = true
+	switch d.kind {
+	case stored: // only the owners read the warehouse; the name may also be that of a subquery
+		return nil
+	case provided:
+		return c.products.define(ctx, c.session, c.o.Catalogue())
+	case gathered:
+		return c.gatherTable(ctx, d)
+	case inline:
+		err = c.exec(ctx, d.sql)
+	case computed:
+		for _, used := range c.script.needs(d) {
+			if err := c.define(ctx, used); err != nil {
+				return err
+			}
+		}
+		err = c.exec(ctx, "CREATE TABLE "+d.name+" AS "+d.sql)
 	}
-	for _, cells := range t.Rows {
-		if len(cells) != len(t.Columns) {
-			return fmt.Errorf("report %s: a row has %d cells for %d columns", out.GetName(), len(cells), len(t.Columns))
-		}
-		row := &structpb.Struct{Fields: make(map[string]*structpb.Value, len(cells))}
-		for i, cell := range cells {
-			switch v := cell.(type) {
-			case Money:
-				cell = messages.FormatMoney(int64(v))
-			case Day:
-				cell = behavior.FormatDate(int32(v))
-			}
-			value, err := structpb.NewValue(cell)
-			if err != nil {
-				return fmt.Errorf("report %s: column %s: %w", out.GetName(), t.Columns[i].Name, err)
-			}
-			row.Fields[t.Columns[i].Name] = value
-		}
-		out.Rows = append(out.Rows, row)
+	if err != nil {
+		return fmt.Errorf("report %s, %s: %w", c.out.GetName(), d.name, err)
 	}
 	return nil
 }
 
-const incompleteNote = "The warehouse is still catching up, as after the end of a day or an import: the numbers will still change."
+// gatherTable has the owners compute a table, and concatenates their rows.
+func (c *call) gatherTable(ctx context.Context, d *definition) (err error) {
+	request := &footfallv1.GetReportPartRequest{
+		Report: c.out.GetName(), Table: d.name, Parameters: c.out.GetParameters(), Today: c.today, Inputs: map[string][]byte{},
+	}
+	for _, used := range c.script.needs(d) {
+		if used.kind != computed && used.kind != gathered {
+			continue
+		}
+		if err := c.define(ctx, used); err != nil {
+			return err
+		}
+		if request.Inputs[used.name], err = c.export(ctx, "FROM "+used.name); err != nil {
+			return err
+		}
+	}
+	request.Flush = c.flush // a shard may have moved to a node that has not flushed it
+	parts, err := c.gather(ctx, request)
+	if err != nil {
+		return err
+	}
+	files := make([][]byte, len(parts))
+	for i, part := range parts {
+		files[i] = part.GetRows()
+		c.noteAge(part)
+	}
+	if len(files) == 0 { // no owner has answered, but the table needs its columns
+		empty, err := c.computePart(ctx, request, nil)
+		if err != nil {
+			return err
+		}
+		files = append(files, empty)
+	}
+	return c.load(ctx, d.name, files...)
+}
 
-// Partial reports whether a report lacks shards, or many events of a shard on any node.
-func Partial(r *footfallv1.Report) bool {
-	return len(r.GetMissing()) > 0 || slices.Contains(r.GetNotes(), incompleteNote)
+// noteAge makes the report as old as its oldest part.
+func (c *call) noteAge(part *footfallv1.ReportPart) {
+	c.out.Stale = c.out.GetStale() || part.GetStale()
+	until := part.GetCompleteUntil()
+	switch c.unknownAge = c.unknownAge || until == nil; {
+	case c.unknownAge:
+		c.out.CompleteUntil = nil
+	case c.out.GetCompleteUntil() == nil || until.AsTime().Before(c.out.GetCompleteUntil().AsTime()):
+		c.out.CompleteUntil = until
+	}
+}
+
+// addRows adds columns and rows to the answer.
+func (c *call) addRows(names []string, rows [][]sql.NullString) error {
+	for _, name := range names {
+		i := slices.IndexFunc(c.Columns, func(column Column) bool { return column.Name == name })
+		if i < 0 {
+			return fmt.Errorf("the header does not describe the column %s", name)
+		}
+		column := c.Columns[i]
+		c.out.Columns = append(c.out.Columns, &footfallv1.ReportColumn{
+			Name: name, Title: column.Title, Type: string(column.Type), Main: column.Main, Compares: column.Compares, Identifies: column.Identifies,
+		})
+	}
+	for _, cells := range rows {
+		row := &structpb.Struct{Fields: make(map[string]*structpb.Value, len(cells))}
+		for i, column := range c.out.GetColumns() {
+			value, err := cellValue(Type(column.GetType()), cells[i])
+			if err != nil {
+				return fmt.Errorf("column %s: %w", column.GetName(), err)
+			}
+			row.Fields[column.GetName()] = value
+		}
+		c.out.Rows = append(c.out.Rows, row)
+	}
+	return nil
+}
+
+// cellValue converts a cell from DuckDB's text. Infinity and NaN, as from a division by zero, are
+// missing values.
+func cellValue(t Type, cell sql.NullString) (*structpb.Value, error) {
+	switch {
+	case !cell.Valid:
+		return structpb.NewNullValue(), nil
+	case t == Text || t == Date || t == Where:
+		return structpb.NewStringValue(cell.String), nil
+	case t == Amount:
+		return moneyValue(cell.String)
+	}
+	n, err := strconv.ParseFloat(cell.String, 64)
+	if math.IsNaN(n) || math.IsInf(n, 0) {
+		return structpb.NewNullValue(), nil
+	}
+	return structpb.NewNumberValue(n), err
+}
+
+// moneyValue writes a decimal as messages.FormatMoney does. Sums may exceed the limit of
+// messages.ParseMoney.
+func moneyValue(decimal string) (*structpb.Value, error) {
+	whole, fraction, _ := strings.Cut(decimal, ".")
+	amount, err := strconv.ParseInt(whole+(fraction + "0000")[:4], 10, 64)
+	if err != nil || strings.Trim(fraction[min(4, len(fraction)):], "0") != "" {
+		return nil, fmt.Errorf("%s is not an amount with up to four decimals: round it with cents()", decimal)
+	}
+	return structpb.NewStringValue(messages.FormatMoney(amount)), nil
 }

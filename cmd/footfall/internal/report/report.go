@@ -31,7 +31,7 @@ lists its parameters. docs/guides/customer-reports.md explains the numbers.`,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		Args:    cli.SubcommandsOnly(),
 	}
-	for _, r := range reports.All {
+	for _, r := range reports.Shipped() {
 		cmd.AddCommand(newReportCommand(app, r))
 	}
 	return cmd
@@ -60,8 +60,13 @@ func newReportCommand(app *cli.App, r *reports.Report) *cobra.Command {
 	}
 	for _, p := range r.Parameters {
 		text := p.Description
-		if p.Otherwise != "" {
-			text += " (" + p.Otherwise + ")"
+		if len(p.Values) > 0 {
+			text += ": " + strings.Join(p.Values, ", ")
+		}
+		if p.Required {
+			text += " (required)"
+		} else if value := p.DefaultText(); value != "" {
+			text += " (default: " + value + ")"
 		}
 		cmd.Flags().String(flagName(p.Name), "", text)
 	}
@@ -84,7 +89,11 @@ func runReport(cmd *cobra.Command, app *cli.App, r *reports.Report, opts *report
 	if err != nil {
 		return err
 	}
-	return errors.Join(printReport(app, report, opts.showRules), cli.MissingShardsError(report.GetMissing()))
+	err = errors.Join(printReport(app, report, opts.showRules), cli.MissingShardsError(report.GetMissing()))
+	if report.GetStale() {
+		err = errors.Join(err, errors.New("the report is incomplete: try again in a minute, or look for errors of the warehouse in the nodes' logs"))
+	}
+	return err
 }
 
 // flagName returns the flag of a report parameter: --year-ago for year_ago.
@@ -117,6 +126,9 @@ func printReport(app *cli.App, r *footfallv1.Report, showRules bool) error {
 	}
 	for _, note := range r.GetNotes() {
 		fmt.Fprintln(app.Out, note)
+	}
+	if gap := messages.ReportGap(r); gap != "" {
+		fmt.Fprintln(app.Out, gap)
 	}
 	return nil
 }

@@ -11,15 +11,15 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// LocalCube computes the sums of a report for the requested shards that this node owns.
-type LocalCube func(context.Context, *footfallv1.GetReportCubeRequest) (*footfallv1.ReportCube, error)
+// LocalReportPart computes a table of a report for the requested shards that this node owns.
+type LocalReportPart func(context.Context, *footfallv1.GetReportPartRequest) (*footfallv1.ReportPart, error)
 
 // missingShardTimeout is how long a report waits for unserved shards after the last response.
 const missingShardTimeout = 5 * time.Second
 
-// GatherCubes fetches the sums of a report from the owners of shards, with one call to each node.
+// GatherReportParts fetches a table of a report from the owners of shards, with one call to each node.
 // It retries shards that have moved meanwhile, and returns the shards that no node answered for.
-func (r *Router) GatherCubes(ctx context.Context, request *footfallv1.GetReportCubeRequest, shards []int, local LocalCube) (parts []*footfallv1.ReportCube, missing []int, err error) {
+func (r *Router) GatherReportParts(ctx context.Context, request *footfallv1.GetReportPartRequest, shards []int, local LocalReportPart) (parts []*footfallv1.ReportPart, missing []int, err error) {
 	missing = slices.Clone(shards)
 	lastResponse := time.Now()
 	expired := Retry(ctx, func() (done bool) {
@@ -29,7 +29,7 @@ func (r *Router) GatherCubes(ctx context.Context, request *footfallv1.GetReportC
 		)
 		for target, shards := range r.groupByOwner(ctx, slices.Values(missing)) {
 			wg.Go(func() {
-				part, failed := r.fetchCube(ctx, target, request, shards, local)
+				part, failed := r.fetchReportPart(ctx, target, request, shards, local)
 				mu.Lock()
 				defer mu.Unlock()
 				if failed != nil {
@@ -51,9 +51,9 @@ func (r *Router) GatherCubes(ctx context.Context, request *footfallv1.GetReportC
 	return parts, missing, err
 }
 
-// fetchCube requests some shards from one node. The cube covers the shards that the node owns, and
+// fetchReportPart requests some shards from one node. The part covers the shards that the node owns, and
 // none if the node does not answer.
-func (r *Router) fetchCube(ctx context.Context, t Target, request *footfallv1.GetReportCubeRequest, shards []int, local LocalCube) (*footfallv1.ReportCube, error) {
+func (r *Router) fetchReportPart(ctx context.Context, t Target, request *footfallv1.GetReportPartRequest, shards []int, local LocalReportPart) (*footfallv1.ReportPart, error) {
 	request = proto.CloneOf(request)
 	for _, shard := range shards {
 		request.Shards = append(request.Shards, uint32(shard))
@@ -62,16 +62,16 @@ func (r *Router) fetchCube(ctx context.Context, t Target, request *footfallv1.Ge
 		return local(ctx, request)
 	}
 	if t.Address == "" {
-		return &footfallv1.ReportCube{}, nil
+		return &footfallv1.ReportPart{}, nil
 	}
 	ctx, conn, err := r.Connect(ctx, t.Address)
 	if err != nil {
 		return nil, err
 	}
 	markRemote(ctx)
-	part, err := footfallv1.NewNodeServiceClient(conn).GetReportCube(ctx, request)
+	part, err := footfallv1.NewNodeServiceClient(conn).GetReportPart(ctx, request)
 	if _, retry := retryable(ctx, err); retry {
-		return &footfallv1.ReportCube{}, nil
+		return &footfallv1.ReportPart{}, nil
 	}
 	return part, err
 }
