@@ -106,6 +106,11 @@ linters:
           files: ["${config-path}/internal/learning/**", "!$test"]
           deny: *ours
           allow: [footfall/actors, footfall/behavior, footfall/inference, footfall/internal/learning, footfall/internal/rabbitmq, footfall/messages, footfall/store$]
+        products:
+          list-mode: lax
+          files: ["${config-path}/internal/products/**", "!$test"]
+          deny: *ours
+          allow: [footfall/behavior/catalogue, footfall/messages, footfall/store$]
         rabbitmq:
           list-mode: lax
           files: ["${config-path}/internal/rabbitmq/**", "!$test"]

@@ -26,6 +26,7 @@ type Client struct {
 	footfallv1.IngestServiceClient
 	footfallv1.CustomerServiceClient
 	footfallv1.AudienceServiceClient
+	footfallv1.ProductServiceClient
 	footfallv1.AdminServiceClient
 
 	// Conn is the connection to the node.
@@ -108,6 +109,7 @@ func New(conn *grpc.ClientConn) *Client {
 		IngestServiceClient:   footfallv1.NewIngestServiceClient(conn),
 		CustomerServiceClient: footfallv1.NewCustomerServiceClient(conn),
 		AudienceServiceClient: footfallv1.NewAudienceServiceClient(conn),
+		ProductServiceClient:  footfallv1.NewProductServiceClient(conn),
 		AdminServiceClient:    footfallv1.NewAdminServiceClient(conn),
 		Conn:                  conn,
 	}

@@ -36,6 +36,7 @@ func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (
 		Erasure:       n.host,
 		Delivery:      n.delivery,
 		Audiences:     n.audiences,
+		Catalogue:     n.products,
 		DeadLetters:   n.deadLetters(),
 		LogErr:        n.storage.LogErr,
 		Trainings:     trainings,

@@ -26,6 +26,7 @@ import (
 	"footfall/internal/delivery"
 	"footfall/internal/learning/forecast"
 	"footfall/internal/learning/monitor"
+	"footfall/internal/products"
 	"footfall/internal/rabbitmq/broker"
 	"footfall/internal/trackers/usage"
 	"footfall/internal/warehouse"
@@ -69,6 +70,7 @@ type Node struct {
 	scoring   *service.Service // nil if customers are not scored
 	host      *actors.Host
 	delivery  *delivery.Service
+	products  *products.Service
 	audiences *registry.Registry
 	warehouse *warehouse.Writer // nil without one
 	scratch   *scratch          // nil without reports
@@ -182,6 +184,7 @@ func New(o Options) (_ *Node, err error) {
 	if err := n.openDelivery(reg); err != nil {
 		return nil, err
 	}
+	n.products = products.New(n.storage.Store, n.host.SetCatalogue, n.logger)
 	n.openAudiences(reg)
 	if err := n.openWarehouse(reg); err != nil {
 		return nil, err
@@ -331,6 +334,7 @@ func (n *Node) Run(ctx context.Context) error {
 	background, stopBackground := context.WithCancel(context.Background())
 	g.Add(func() error { return n.access.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.delivery.Run(background) }, func(error) { stopBackground() })
+	g.Add(func() error { return n.products.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.audiences.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.trackers.Run(background) }, func(error) { stopBackground() })
 	forecasts := forecast.Service{Host: n.host, Store: n.storage.Store, Logger: n.logger, Now: n.now}
@@ -380,6 +384,7 @@ func (n *Node) start(ctx context.Context, shardsStarted chan<- struct{}) error {
 	began := n.now()
 	models := make(chan error, 1)
 	go func() { models <- n.loadModels(ctx) }()
+	n.readCatalogue(ctx)
 	n.readAudiences(ctx) // first, or the shards would re-evaluate all customers
 	err := n.startShards(ctx)
 	close(shardsStarted)

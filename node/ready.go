@@ -32,6 +32,9 @@ func (n *Node) Ready() api.Readiness {
 		r.Reasons, r.Notes = append(r.Reasons, reasons...), append(r.Notes, notes...)
 	}
 	r.Notes = append(r.Notes, n.access.Notes()...)
+	if err := n.products.Err(); err != nil && n.storage.Store.Err() == nil {
+		r.Notes = append(r.Notes, err.Error())
+	}
 	if n.broker != nil {
 		r.Notes = append(r.Notes, n.broker.Notes()...)
 	}

@@ -26,6 +26,7 @@ type CheckpointStore interface {
 	BaseReader
 	BaseWriter
 	DocumentStore
+	LargeDocumentStore
 	Lifecycle
 }
 
@@ -143,6 +144,16 @@ type DocumentStore interface {
 	// creates the document. PutDocument fails with *messages.GenerationError if the store has
 	// another generation.
 	PutDocument(ctx context.Context, kind messages.DocumentKind, name string, generation uint64, body []byte) error
+}
+
+// LargeDocumentStore serves kinds whose documents are too large to read all at once, or to keep
+// forever: the parts of the product catalogue.
+type LargeDocumentStore interface {
+	// Document returns one document. Its generation is 0 if it does not exist.
+	Document(ctx context.Context, kind messages.DocumentKind, name string) (messages.Document, error)
+	// DeleteDocuments deletes the documents of a kind with from <= name < before, in byte order.
+	// Their generations start again, so do not reuse the names.
+	DeleteDocuments(ctx context.Context, kind messages.DocumentKind, from, before string) error
 }
 
 // Lifecycle checks a store after it is opened, reports its health, and closes it.

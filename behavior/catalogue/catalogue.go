@@ -4,79 +4,141 @@ package catalogue
 
 import (
 	"iter"
-	"math/bits"
 	"slices"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
 )
 
-// Product is an entry of the catalogue.
-type Product struct {
-	ID, Name, Department, Category, Brand string
-	// ExcludeFromRecommendations marks products such as carrier bags.
-	ExcludeFromRecommendations bool
-}
-
 // Catalogue is an immutable set of products. A nil catalogue is empty.
+//
+// It consists of a few sorted runs, as in a log-structured merge tree. So a change costs about its
+// own size, and shares the other products with the previous catalogue. The strings of a returned
+// product point into a run: clone those that outlive the catalogue.
 type Catalogue struct {
-	products       []Product // in order of ID
+	runs           []run // oldest first; a newer entry hides older ones with its ID
+	count          int
 	version, group uint64
-	// index is a hash table with linear probing. An element is a position in products plus 1, or 0 if
-	// it is free. Rules look up every line item, and a map would take five times the memory.
-	index []uint32
 }
 
-// New returns a catalogue of products with distinct IDs. It retains the slice.
+// mergeRatio is the minimum ratio of the lengths of two successive runs.
+const mergeRatio = 4
+
+// New returns a catalogue of products. Of several with the same ID, the last one counts.
 func New(products []Product) *Catalogue {
-	slices.SortFunc(products, func(a, b Product) int { return strings.Compare(a.ID, b.ID) })
-	c := &Catalogue{products: products, index: make([]uint32, 2<<bits.Len(uint(len(products))))}
-	for i, p := range products {
-		*c.find(p.ID) = uint32(i + 1)
-		group := p.ID + "\x00" + p.Category + "\x00" + p.Brand
-		if p.Category != "" || p.Brand != "" {
-			c.group += xxhash.Sum64String(group)
-		}
-		all := group + "\x00" + p.Name + "\x00" + p.Department
-		if p.ExcludeFromRecommendations {
-			all += "\x00"
-		}
-		c.version += xxhash.Sum64String(all)
-	}
+	c, _ := new(Catalogue).With(products, nil)
 	return c
 }
 
-func (c *Catalogue) list() []Product {
-	if c == nil {
-		return nil
+// With returns a catalogue in which some products are added or replaced, and then others are
+// deleted. It also returns the IDs of the products that differ from those of c, in order.
+func (c *Catalogue) With(put []Product, deleted []string) (next *Catalogue, changed []string) {
+	entries := make([]entry, 0, len(put)+len(deleted))
+	for _, id := range deleted {
+		entries = append(entries, entry{Product{ID: id}, true})
 	}
-	return c.products
+	for _, p := range slices.Backward(put) {
+		entries = append(entries, entry{Product: p})
+	}
+	order := make([]int, len(entries))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(a, b int) int {
+		if byID := strings.Compare(entries[a].ID, entries[b].ID); byID != 0 {
+			return byID
+		}
+		return a - b
+	})
+
+	next = &Catalogue{}
+	if c != nil {
+		*next = *c
+	}
+	var b runBuilder
+	for _, i := range slices.CompactFunc(order, func(a, b int) bool { return entries[a].ID == entries[b].ID }) {
+		e := &entries[i]
+		previous, exists := c.Get(e.ID)
+		if e.deleted && !exists || !e.deleted && exists && previous == e.Product {
+			continue
+		}
+		if exists {
+			all, group := previous.hashes()
+			next.count, next.version, next.group = next.count-1, next.version-all, next.group-group
+		}
+		if !e.deleted {
+			all, group := e.hashes()
+			next.count, next.version, next.group = next.count+1, next.version+all, next.group+group
+		}
+		b.add(e)
+		changed = append(changed, e.ID)
+	}
+	if len(changed) > 0 {
+		next.runs = push(next.runs, b.run())
+	}
+	return next, changed
+}
+
+// push returns the runs with a further one, merged so that their lengths fall by mergeRatio.
+func push(runs []run, newest run) []run {
+	keep, size := len(runs), newest.len()
+	for keep > 0 && runs[keep-1].len() < mergeRatio*size {
+		keep--
+		size += runs[keep].len()
+	}
+	if keep < len(runs) {
+		newest = merge(append(slices.Clone(runs[keep:]), newest), keep == 0)
+	}
+	return append(slices.Clone(runs[:keep]), newest)
 }
 
 // Len returns the number of products.
-func (c *Catalogue) Len() int { return len(c.list()) }
+func (c *Catalogue) Len() int {
+	if c == nil {
+		return 0
+	}
+	return c.count
+}
 
 // Get returns a product by its ID.
 func (c *Catalogue) Get(id string) (Product, bool) {
-	if c.Len() > 0 {
-		if at := *c.find(id); at > 0 {
-			return c.products[at-1], true
+	if c == nil {
+		return Product{}, false
+	}
+	hash := xxhash.Sum64String(id)
+	for i := len(c.runs) - 1; i >= 0; i-- {
+		if r := c.runs[i].find(id, hash); r != "" {
+			if r.deleted() {
+				break
+			}
+			return r.product(), true
 		}
 	}
 	return Product{}, false
 }
 
-// find returns the element of the index that has an ID, or the free one that would get it.
-func (c *Catalogue) find(id string) *uint32 {
-	for i := xxhash.Sum64String(id); ; i++ {
-		if at := &c.index[i&uint64(len(c.index)-1)]; *at == 0 || c.products[*at-1].ID == id {
-			return at
-		}
-	}
+// Name returns the name of a product; "" if the catalogue has none.
+func (c *Catalogue) Name(id string) string {
+	p, _ := c.Get(id)
+	return p.Name
 }
 
 // All yields the products in order of ID.
-func (c *Catalogue) All() iter.Seq[Product] { return slices.Values(c.list()) }
+func (c *Catalogue) All() iter.Seq[Product] { return c.From("") }
+
+// From yields the products whose ID is id or sorts after it, in order.
+func (c *Catalogue) From(id string) iter.Seq[Product] {
+	return func(yield func(Product) bool) {
+		if c == nil {
+			return
+		}
+		for r := range records(c.runs, id) {
+			if !r.deleted() && !yield(r.product()) {
+				return
+			}
+		}
+	}
+}
 
 // Version returns a hash of the content; 0 for an empty catalogue.
 func (c *Catalogue) Version() uint64 {

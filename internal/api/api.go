@@ -40,6 +40,7 @@ type Options struct {
 	Delivery Delivery
 	// Audiences has the definitions of the audiences.
 	Audiences Definitions
+	Catalogue Catalogue
 	// Cluster reaches the other nodes; nil for a single node.
 	Cluster Cluster
 	// Access authenticates callers; nil accepts every call.
@@ -129,8 +130,9 @@ func New(o Options) (*API, error) {
 		host: o.AudienceSizes, id: o.Identity, router: router, now: o.Now, definitions: o.Audiences, customers: customers,
 		delivery: o.Delivery, feeds: feed.New(o.Identity.Shards, router, o.Delivery),
 	}
+	products := &Products{catalogue: o.Catalogue}
 
-	gateway, err := newGateway(newInProcess(i, ingest, customers, audiences, admin))
+	gateway, err := newGateway(newInProcess(i, ingest, customers, audiences, products, admin))
 	if err != nil {
 		return nil, err
 	}
@@ -163,6 +165,7 @@ func New(o Options) (*API, error) {
 		footfallv1.RegisterIngestServiceServer(server, ingest)
 		footfallv1.RegisterCustomerServiceServer(server, customers)
 		footfallv1.RegisterAudienceServiceServer(server, audiences)
+		footfallv1.RegisterProductServiceServer(server, products)
 		footfallv1.RegisterAdminServiceServer(server, admin)
 		healthpb.RegisterHealthServer(server, &healthServer{a.health, o.Ready})
 		if router != nil {

@@ -641,3 +641,18 @@ func TestMergeNeedsItsRole(t *testing.T) {
 		}
 	}
 }
+
+// TestWriteKeyCannotChangeProducts uses a key that every visitor of a shop can read.
+func TestWriteKeyCannotChangeProducts(t *testing.T) {
+	g := guard(t, access.Limits{})
+	g.publish(t, "app", 0, "*")
+	g.access.Reload()
+	require.Eventually(t, func() bool { return g.track(t, "/v1/batch", basic(g.tokens["app"]), "", batchOf()).code == http.StatusOK }, 10*time.Second, time.Millisecond)
+	products := footfallv1.NewProductServiceClient(g.dial(t))
+	for token, want := range map[string]codes.Code{"app": codes.PermissionDenied, "publisher": codes.InvalidArgument} {
+		_, err := products.PutProducts(as(t, g.tokens[token]), &footfallv1.PutProductsRequest{})
+		require.Equal(t, want, status.Code(err), err)
+		r := g.do(t, http.MethodPost, "/v1/products:delete", "Bearer "+g.tokens[token], strings.NewReader("{}"))
+		require.Equal(t, want == codes.PermissionDenied, strings.Contains(r.body, "a write key cannot change"), r.body)
+	}
+}

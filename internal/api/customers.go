@@ -405,7 +405,9 @@ func (s *Customers) renderState(rec behavior.Record, cal *behavior.Calendar, cus
 	}
 	c.Shared, c.Rhythm = rec.Shared(), renderRhythm(rec, cal, at)
 	for _, item := range rec.Cart() {
-		c.Cart = append(c.Cart, &footfallv1.CartItem{ProductId: item.ProductID, Quantity: float64(item.Quantity) / 1000})
+		c.Cart = append(c.Cart, &footfallv1.CartItem{
+			ProductId: item.ProductID, Name: s.host.Catalogue().Name(item.ProductID), Quantity: float64(item.Quantity) / 1000,
+		})
 	}
 	for _, d := range rec.BusyDays() {
 		c.BusyDays = append(c.BusyDays, &footfallv1.BusyDay{Date: behavior.FormatDate(d.Day), Orders: d.Orders, Spend: messages.FormatMoney(d.Spend)})

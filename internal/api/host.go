@@ -10,6 +10,7 @@ import (
 	"footfall/actors/listing"
 	"footfall/actors/logscan"
 	"footfall/behavior"
+	"footfall/behavior/catalogue"
 	"footfall/behavior/value"
 	"footfall/inference"
 	"footfall/inference/oip"
@@ -48,6 +49,8 @@ type QueryHost interface {
 	Select(ctx context.Context, shard int, sel *listing.Request) (*listing.Page, error)
 	// Sales returns the orders of a shard by day.
 	Sales(ctx context.Context, shard int) (days []actors.DaySales, today int32, err error)
+	// Catalogue returns the product catalogue.
+	Catalogue() *catalogue.Catalogue
 	// Value returns the parameters of forecasts, or nil if there are none yet.
 	Value() *value.Model
 	// AudiencesAt returns the audiences that a customer would be in at a time under the current

@@ -62,6 +62,7 @@ func newGateway(conn *inProcess) (*runtime.ServeMux, error) {
 	err := errors.Join(
 		footfallv1.RegisterCustomerServiceHandlerClient(context.Background(), mux, footfallv1.NewCustomerServiceClient(conn)),
 		footfallv1.RegisterAudienceServiceHandlerClient(context.Background(), mux, footfallv1.NewAudienceServiceClient(conn)),
+		footfallv1.RegisterProductServiceHandlerClient(context.Background(), mux, footfallv1.NewProductServiceClient(conn)),
 		footfallv1.RegisterAdminServiceHandlerClient(context.Background(), mux, footfallv1.NewAdminServiceClient(conn)),
 	)
 	return mux, err
@@ -289,9 +290,9 @@ func (s *server) serveREST(w http.ResponseWriter, r *http.Request) {
 		r = r.Clone(r.Context())
 		r.Method = http.MethodGet // net/http drops the body
 	}
-	if r.Method == http.MethodGet && r.URL.Path == customerByQuery {
+	if r.Method == http.MethodGet && slices.Contains(getByQuery, r.URL.Path) {
 		var f *messages.FieldError
-		if r, f = withCustomerPath(r); f != nil {
+		if r, f = withIDInPath(r); f != nil {
 			writeError(w, statusOf(f))
 			return
 		}
@@ -308,23 +309,23 @@ func (s *server) serveREST(w http.ResponseWriter, r *http.Request) {
 	s.gateway.ServeHTTP(w, r)
 }
 
-// customerByQuery is GET /v1/customers/{customer_id} with the ID as the parameter id. Some proxies
-// decode %2F in a path, so that an ID with a slash does not arrive as one segment.
-const customerByQuery = "/v1/customers:get"
+// getByQuery are the paths that get a customer or product by the parameter id. Some proxies decode
+// %2F in a path, so that an ID with a slash does not arrive as one segment.
+var getByQuery = []string{"/v1/customers:get", "/v1/products:get"}
 
-// withCustomerPath rewrites a request to customerByQuery to the equivalent one with the ID in its
+// withIDInPath rewrites a request to one of getByQuery to the equivalent one with the ID in its
 // path.
-func withCustomerPath(r *http.Request) (*http.Request, *messages.FieldError) {
+func withIDInPath(r *http.Request) (*http.Request, *messages.FieldError) {
 	query := r.URL.Query()
 	switch ids := query["id"]; {
 	case len(ids) == 0 || ids[0] == "":
-		return nil, &messages.FieldError{Field: "id", Reason: "is required: /v1/customers:get?id=900"}
+		return nil, &messages.FieldError{Field: "id", Reason: "is required: " + r.URL.Path + "?id=900"}
 	case len(ids) > 1:
 		return nil, &messages.FieldError{Field: "id", Reason: "is given twice"}
 	}
 	r = r.Clone(r.Context())
-	const customers = "/v1/customers/"
-	r.URL.Path, r.URL.RawPath = customers+query.Get("id"), customers+url.PathEscape(query.Get("id"))
+	collection := strings.TrimSuffix(r.URL.Path, ":get") + "/"
+	r.URL.Path, r.URL.RawPath = collection+query.Get("id"), collection+url.PathEscape(query.Get("id"))
 	query.Del("id")
 	r.URL.RawQuery = query.Encode()
 	return r, nil

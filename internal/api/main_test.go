@@ -30,6 +30,7 @@ import (
 	"footfall/actors/listing"
 	"footfall/actors/logscan"
 	"footfall/behavior"
+	"footfall/behavior/catalogue"
 	"footfall/behavior/value"
 	"footfall/deploy/local"
 	"footfall/internal/api/erasure"
@@ -151,6 +152,8 @@ func (h *scripted) AppendRefused(_ context.Context, shard int, events []*footfal
 	h.refused = append(h.refused, events...)
 	return nil
 }
+
+func (h *scripted) Catalogue() *catalogue.Catalogue { return nil }
 
 func (h *scripted) Value() *value.Model { return nil }
 

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/behavior"
+	"footfall/behavior/catalogue"
 	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -70,7 +71,7 @@ func (s *Customers) listOrders(ctx context.Context, r *footfallv1.ListOrdersRequ
 			out.NextPage = formatOrderPage(&orders[i-1])
 			break
 		}
-		out.Orders = append(out.Orders, renderOrder(&orders[i]))
+		out.Orders = append(out.Orders, renderOrder(&orders[i], s.host.Catalogue()))
 		lines += len(out.GetOrders()[i].GetLines())
 	}
 	return out, nil
@@ -91,7 +92,7 @@ func parseOrderPage(page string) (last behavior.Order, err error) {
 	return behavior.Order{Time: ms, EventID: id}, nil
 }
 
-func renderOrder(o *behavior.Order) *footfallv1.Order {
+func renderOrder(o *behavior.Order, products *catalogue.Catalogue) *footfallv1.Order {
 	money := messages.FormatMoney
 	out := &footfallv1.Order{
 		OrderId: cmp.Or(o.Number, o.EventID), EventId: o.EventID, Time: timestamppb.New(time.UnixMilli(o.Time)), StoreId: o.Store, Channel: o.Channel,
@@ -99,7 +100,7 @@ func renderOrder(o *behavior.Order) *footfallv1.Order {
 	}
 	for _, l := range o.Lines(nil) {
 		out.Lines = append(out.Lines, &footfallv1.OrderLine{
-			ProductId: l.ProductID, Department: l.Department, Quantity: float64(l.Quantity) / 1000,
+			ProductId: l.ProductID, Name: products.Name(l.ProductID), Department: l.Department, Quantity: float64(l.Quantity) / 1000,
 			Amount: money(l.Amount), Discount: money(l.Discount), Repaid: money(l.Repaid),
 		})
 	}

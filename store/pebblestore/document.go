@@ -12,29 +12,30 @@ import (
 
 // documentPrefix returns the prefix of the keys of documents, which belong to no shard. A value is
 // the generation (8 bytes, little endian) and the body.
-func documentPrefix(kind messages.DocumentKind) ([]byte, error) {
+func documentPrefix(kind messages.DocumentKind) string { return "\x00" + string(kind) + "/" }
+
+// enterDocuments begins a call about the documents of a kind. It returns their prefix, and the
+// function that ends the call.
+func (s *Store) enterDocuments(ctx context.Context, kind messages.DocumentKind) (prefix string, leave func(), err error) {
 	if !slices.Contains(messages.DocumentKinds(), kind) {
-		return nil, fmt.Errorf("store documents: there is no kind %q", kind)
+		return "", nil, fmt.Errorf("store documents: there is no kind %q", kind)
 	}
-	return []byte("\x00" + string(kind) + "/"), nil
+	if err := ctx.Err(); err != nil {
+		return "", nil, err
+	}
+	leave, err = s.db.Enter()
+	return documentPrefix(kind), leave, err
 }
 
 // Documents implements store.DocumentStore.
 func (s *Store) Documents(ctx context.Context, kind messages.DocumentKind) ([]messages.Document, error) {
-	prefix, err := documentPrefix(kind)
-	if err != nil {
-		return nil, err
-	}
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	leave, err := s.db.Enter()
+	prefix, leave, err := s.enterDocuments(ctx, kind)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
 	var out []messages.Document
-	err = s.forEach(ctx, prefix, prefixEnd(prefix), math.MaxInt, func(k, v []byte) string {
+	err = s.forEach(ctx, []byte(prefix), prefixEnd([]byte(prefix)), math.MaxInt, func(k, v []byte) string {
 		if len(v) < 8 {
 			return "it has no generation"
 		}
@@ -49,41 +50,76 @@ func (s *Store) Documents(ctx context.Context, kind messages.DocumentKind) ([]me
 	return out, nil
 }
 
+// Document implements store.LargeDocumentStore.
+func (s *Store) Document(ctx context.Context, kind messages.DocumentKind, name string) (messages.Document, error) {
+	_, leave, err := s.enterDocuments(ctx, kind)
+	if err != nil {
+		return messages.Document{}, err
+	}
+	defer leave()
+	return s.getDocument(kind, name)
+}
+
+func (s *Store) getDocument(kind messages.DocumentKind, name string) (messages.Document, error) {
+	d := messages.Document{Kind: kind, Name: name}
+	subject := fmt.Sprintf("store %s %s", kind, name)
+	stored, err := s.get([]byte(documentPrefix(kind)+name), subject)
+	if err != nil || stored == nil {
+		return d, err
+	}
+	if len(stored) < 8 {
+		return d, s.db.FailCorrupt(subject, "it has no generation")
+	}
+	d.Generation, d.Body = binary.LittleEndian.Uint64(stored), stored[8:]
+	return d, nil
+}
+
 // PutDocument implements store.DocumentStore.
 func (s *Store) PutDocument(ctx context.Context, kind messages.DocumentKind, name string, generation uint64, body []byte) error {
-	prefix, err := documentPrefix(kind)
-	if err != nil {
-		return err
-	}
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	leave, err := s.db.Enter()
+	prefix, leave, err := s.enterDocuments(ctx, kind)
 	if err != nil {
 		return err
 	}
 	defer leave()
 	s.documentMu.Lock()
 	defer s.documentMu.Unlock()
-	k := append(prefix, name...)
-	subject := fmt.Sprintf("store %s %s", kind, name)
-	stored, err := s.get(k, subject)
+	stored, err := s.getDocument(kind, name)
 	if err != nil {
 		return err
 	}
-	var have uint64
-	if stored != nil {
-		if len(stored) < 8 {
-			return s.db.FailCorrupt(subject, "it has no generation")
-		}
-		have = binary.LittleEndian.Uint64(stored)
-	}
-	if have != generation {
-		return &messages.GenerationError{Kind: kind, Name: name, Want: generation, Have: have}
+	if stored.Generation != generation {
+		return &messages.GenerationError{Kind: kind, Name: name, Want: generation, Have: stored.Generation}
 	}
 	b := s.db.Pebble.NewBatch()
-	if err := set(b, k, append(binary.LittleEndian.AppendUint64(nil, generation+1), body...)); err != nil {
+	if err := set(b, []byte(prefix+name), append(binary.LittleEndian.AppendUint64(nil, generation+1), body...)); err != nil {
 		return err
+	}
+	return s.db.Commit(b)
+}
+
+// DeleteDocuments implements store.LargeDocumentStore. It deletes single keys, because many range
+// tombstones would slow down all reads.
+func (s *Store) DeleteDocuments(ctx context.Context, kind messages.DocumentKind, from, before string) error {
+	prefix, leave, err := s.enterDocuments(ctx, kind)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	s.documentMu.Lock()
+	defer s.documentMu.Unlock()
+	var keys [][]byte
+	err = s.forEach(ctx, []byte(prefix+from), []byte(prefix+before), math.MaxInt, func(k, _ []byte) string {
+		keys = append(keys, slices.Clone(k))
+		return ""
+	})
+	if err != nil || len(keys) == 0 {
+		return err
+	}
+	b := s.db.Pebble.NewBatch()
+	for _, k := range keys {
+		if err := b.Delete(k, nil); err != nil {
+			return err
+		}
 	}
 	return s.db.Commit(b)
 }

@@ -72,3 +72,33 @@ func (s *Store) PutDocument(ctx context.Context, kind messages.DocumentKind, nam
 		return &messages.GenerationError{Kind: kind, Name: name, Want: generation, Have: have}
 	})
 }
+
+// Document implements store.LargeDocumentStore.
+func (s *Store) Document(ctx context.Context, kind messages.DocumentKind, name string) (messages.Document, error) {
+	d := messages.Document{Kind: kind, Name: name}
+	if err := checkKind(kind); err != nil {
+		return d, err
+	}
+	db := s.databases[0]
+	err := db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+		d.Generation, d.Body = 0, nil
+		err := conn.QueryRow(ctx, `SELECT generation, body FROM footfall_documents WHERE kind = $1 AND name = $2`, string(kind), name).Scan(&d.Generation, &d.Body)
+		if errors.Is(err, pgx.ErrNoRows) {
+			return nil
+		}
+		return err
+	})
+	return d, err
+}
+
+// DeleteDocuments implements store.LargeDocumentStore.
+func (s *Store) DeleteDocuments(ctx context.Context, kind messages.DocumentKind, from, before string) error {
+	if err := checkKind(kind); err != nil {
+		return err
+	}
+	db := s.databases[0]
+	return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+		_, err := conn.Exec(ctx, `DELETE FROM footfall_documents WHERE kind = $1 AND name COLLATE "C" >= $2 AND name COLLATE "C" < $3`, string(kind), from, before)
+		return err
+	})
+}

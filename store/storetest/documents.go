@@ -105,3 +105,31 @@ func testDocumentRace(t *testing.T, h Harness) {
 		require.Equal(t, won[0], string(have[0].Body))
 	}
 }
+
+// testLargeDocuments uses names whose byte order differs from the order of most collations.
+func testLargeDocuments(t *testing.T, h Harness) {
+	ctx, s := t.Context(), h.Store
+	names := []string{"B", "a", "a-1", "a~", "b"}
+	for _, kind := range []messages.DocumentKind{messages.ProductDocument, messages.RolloutDocument} {
+		for _, name := range names {
+			require.NoError(t, s.PutDocument(ctx, kind, name, 0, []byte(name)))
+		}
+	}
+	require.NoError(t, s.DeleteDocuments(ctx, messages.ProductDocument, "a", "a~"))
+	require.NoError(t, s.DeleteDocuments(ctx, messages.ProductDocument, "x", "y"))
+	if h.Reopen != nil {
+		s = h.Reopen(t)
+	}
+	for _, name := range names {
+		want := messages.Document{Kind: messages.ProductDocument, Name: name}
+		if name != "a" && name != "a-1" {
+			want.Generation, want.Body = 1, []byte(name)
+		}
+		have, err := s.Document(ctx, messages.ProductDocument, name)
+		require.NoError(t, err)
+		require.Equal(t, want, have)
+	}
+	others, err := s.Documents(ctx, messages.RolloutDocument)
+	require.NoError(t, err)
+	require.Len(t, others, len(names))
+}

@@ -14,7 +14,7 @@ type Role uint8
 const (
 	// Open endpoints need no token: health.
 	Open Role = iota
-	// Ingest allows publishing events.
+	// Ingest allows publishing events and changing the product catalogue.
 	Ingest
 	// Read allows queries of customers, the cluster, models and metrics.
 	Read

@@ -20,6 +20,11 @@ var methods = map[string]Role{
 	"/footfall.v1.CustomerService/GetReport":         Read,
 	"/footfall.v1.CustomerService/EraseCustomer":     Operate,
 
+	"/footfall.v1.ProductService/PutProducts":    Ingest,
+	"/footfall.v1.ProductService/DeleteProducts": Ingest,
+	"/footfall.v1.ProductService/GetProduct":     Read,
+	"/footfall.v1.ProductService/ListProducts":   Read,
+
 	"/footfall.v1.AudienceService/ListAudiences":         Read,
 	"/footfall.v1.AudienceService/GetAudience":           Read,
 	"/footfall.v1.AudienceService/SaveAudience":          Operate,
@@ -123,6 +128,11 @@ var routes = []route{
 	{http.MethodDelete, "/v1/customers/{customer_id}", Operate},
 	{http.MethodGet, "/v1/customers/{customer_id}/history", Read},
 	{http.MethodGet, "/v1/customers/{customer_id}/orders", Read},
+	{http.MethodGet, "/v1/products", Read},
+	{http.MethodPost, "/v1/products", Ingest},
+	{http.MethodPost, "/v1/products:delete", Ingest},
+	{http.MethodGet, "/v1/products:get", Read},
+	{http.MethodGet, "/v1/products/{product_id}", Read},
 	{http.MethodGet, "/v1/cluster", Read},
 	{http.MethodGet, "/v1/shards", Read},
 	{http.MethodGet, "/v1/warehouse/files", Read},

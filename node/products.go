@@ -1,0 +1,37 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"footfall/internal/products"
+	"footfall/messages"
+	"footfall/store"
+)
+
+// catalogueTimeout bounds how long shards wait for the product catalogue.
+const catalogueTimeout = 30 * time.Second
+
+// readCatalogue reads the product catalogue before the shards start. If that fails, the service
+// retries every second.
+func (n *Node) readCatalogue(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, catalogueTimeout)
+	defer cancel()
+	_ = n.products.Load(ctx) // Run logs the error
+}
+
+// afterCatalogue is a store that returns no documents before the product catalogue is loaded. The
+// definitions of audiences come from it, because members would leave an audience whose rule names a
+// category or brand of a missing catalogue.
+type afterCatalogue struct {
+	store.DocumentStore
+	products *products.Service
+}
+
+// Documents implements store.DocumentStore.
+func (s afterCatalogue) Documents(ctx context.Context, kind messages.DocumentKind) ([]messages.Document, error) {
+	if err := s.products.Load(ctx); err != nil {
+		return nil, err
+	}
+	return s.DocumentStore.Documents(ctx, kind)
+}
