@@ -45,6 +45,7 @@ x-environment: &environment
   FOOTFALL_STORE_URL: postgres://footfall:${FOOTFALL_PASSWORD:-footfall}@postgres:5432/footfall?sslmode=disable
   FOOTFALL_WAREHOUSE_URL: file:/srv/footfall/warehouse
   FOOTFALL_MODELS_URL: file:/srv/footfall/models
+  FOOTFALL_REPORTS_DIR: /srv/footfall/tmp # /tmp is in memory
   FOOTFALL_TIMEZONE: ${FOOTFALL_TIMEZONE:-UTC}
   FOOTFALL_CURRENCY: ${FOOTFALL_CURRENCY:-USD}
   FOOTFALL_CLOCK: ${FOOTFALL_CLOCK:-wall}

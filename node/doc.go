@@ -9,5 +9,5 @@
 //     checkpoint of every shard. A kill -9 loses no accepted event either, but the next start takes
 //     longer.
 //
-// The package does not link TensorFlow: the caller passes an [inference.Runner].
+// The package links neither TensorFlow nor DuckDB: the caller passes both in [Options].
 package node

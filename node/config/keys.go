@@ -98,7 +98,7 @@ var keys = []Key{
 	{"limits.streams", "maximum concurrent calls on one gRPC connection", func(c *Config) value { return number(&c.Streams, 1, 1<<20) }},
 	{"limits.header_timeout", "timeout for a TLS handshake and for request headers", func(c *Config) value { return duration(&c.HeaderTimeout) }},
 	{"ingest.budget", "maximum total size of publish requests in flight; trackers may use half", func(c *Config) value { return size(&c.IngestBudget) }},
-	{"query.timeout", "timeout of queries without a deadline; histories get six times as long", func(c *Config) value { return duration(&c.QueryTimeout) }},
+	{"query.timeout", "timeout of queries without a deadline; histories and lists get six times as long, and reports thirty times", func(c *Config) value { return duration(&c.QueryTimeout) }},
 	{"drain.delay", "how long a member keeps accepting connections during shutdown; longer than load balancers need to notice that it is not ready", func(c *Config) value { return durationOrZero(&c.DrainDelay) }},
 	{"drain.timeout", "timeout of a graceful shutdown; running calls get half of it", func(c *Config) value { return duration(&c.DrainTimeout) }},
 

@@ -38,7 +38,7 @@ var shopSQL string
 const duckDBLoadSQL = `
 CREATE TABLE lines AS FROM read_csv('large-shop.csv');
 COPY lines TO 'lines.parquet';
-COPY (SELECT order_id, any_value(customer_id), min(order_date), any_value(store_id), sum(quantity * price)
+COPY (SELECT order_id, any_value(customer_id) AS customer_id, min(order_date) AS order_date, any_value(store_id), sum(quantity * price)
       FROM lines GROUP BY order_id) TO 'orders.parquet';
 SELECT count(*) FROM lines;`
 
@@ -51,7 +51,13 @@ type shopFile struct {
 }
 
 // shop loads a large shop into a node with default settings and all models, then sends live orders.
-func (s *Suite) shop(ctx context.Context) error {
+func (s *Suite) shop(ctx context.Context) error { return s.onShop(ctx, s.measureLiveLoads) }
+
+// shopPhase measures a node that has loaded the shop. With an error it returns the finished rows.
+type shopPhase func(context.Context, *shopNode, shopFile) ([]Row, error)
+
+// onShop loads the shop into each build, and runs a phase.
+func (s *Suite) onShop(ctx context.Context, phase shopPhase) error {
 	dir, remove, err := s.dir("shop")
 	if err != nil {
 		return err
@@ -69,7 +75,7 @@ func (s *Suite) shop(ctx context.Context) error {
 	runs := make([][][]Row, len(builds)) // by build, round and row
 	for range max(s.Shop.Rounds, 1) {
 		for i, bin := range builds {
-			rows, err := s.runShop(ctx, bin, file)
+			rows, err := s.runShop(ctx, bin, file, phase)
 			if err != nil {
 				failures = append(failures, fmt.Errorf("the build in %s: %w", bin, err))
 			}
@@ -136,7 +142,7 @@ print(duckdb.execute(sys.argv[1]).fetchone()[0], time.process_time_ns() - start)
 
 // runShop measures one build on a new node and returns the same rows for every build. With an error
 // it returns the rows of the finished phases.
-func (s *Suite) runShop(ctx context.Context, bin string, file shopFile) (rows []Row, err error) {
+func (s *Suite) runShop(ctx context.Context, bin string, file shopFile, phase shopPhase) (rows []Row, err error) {
 	dir, remove, err := s.dir("shop-node")
 	if err != nil {
 		return nil, err
@@ -152,8 +158,13 @@ func (s *Suite) runShop(ctx context.Context, bin string, file shopFile) (rows []
 	if rows, err = s.loadShop(ctx, n, file); err != nil {
 		return nil, fmt.Errorf("loading: %w", err)
 	}
+	more, err := phase(ctx, n, file)
+	return append(rows, more...), err
+}
+
+func (s *Suite) measureLiveLoads(ctx context.Context, n *shopNode, _ shopFile) (rows []Row, err error) {
 	for _, load := range liveLoads {
-		s.say("shop: %s, live orders, %s", bin, load.name)
+		s.say("shop: %s, live orders, %s", n.bin, load.name)
 		more, err := s.sendLiveOrders(ctx, n, load)
 		if err != nil {
 			return rows, fmt.Errorf("live orders, %s: %w", load.name, err)
@@ -179,11 +190,7 @@ func (s *Suite) loadShop(ctx context.Context, n *shopNode, file shopFile) ([]Row
 	commandWritten := float64(cmd.ProcessState.SysUsage().(*syscall.Rusage).Oublock * 512)
 
 	n.lines = file.lines
-	quiet := loadingQuiet
-	if s.Quick {
-		quiet = liveQuiet
-	}
-	total, err := n.finishWork(ctx, before, quiet)
+	total, err := n.finishWork(ctx, before, s.loadingQuiet())
 	if err != nil {
 		return nil, err
 	}
@@ -212,6 +219,14 @@ func (s *Suite) loadShop(ctx context.Context, n *shopNode, file shopFile) ([]Row
 		row("  kept on disk", float64(kept)/1e6, "MB"),
 		row("  revenue by month through valid_orders in DuckDB", revenue, "s of CPU"),
 	}, err
+}
+
+// loadingQuiet returns how long a node must be idle after loading.
+func (s *Suite) loadingQuiet() time.Duration {
+	if s.Quick {
+		return liveQuiet
+	}
+	return loadingQuiet
 }
 
 // revenueByMonth returns the CPU seconds of a query of the node's warehouse, with the views of its build.

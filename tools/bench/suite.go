@@ -61,6 +61,7 @@ var benchmarks = []struct {
 	run         func(*Suite, context.Context) error
 }{
 	{"shop", "a large shop on the built node with default settings and all models: loading, then live orders", (*Suite).shop},
+	{"reports", "the same shop: loading, then its reports, cold and asked again, and queries beside them", (*Suite).reports},
 	{"decode", "decoding events from protobuf", (*Suite).decode},
 	{"fold", "decoding and folding events in a plain loop: the limit for ingest", (*Suite).foldLoop},
 	{"ingest", "events through the durable log, shards and checkpoints", (*Suite).ingest},

@@ -76,8 +76,8 @@ nodes:
   resources:
     requests: {cpu: "2", memory: 4Gi}
     limits: {memory: 4Gi}
-  # GOMEMLIMIT. It must be below the memory limit, with space for TensorFlow.
-  goMemoryLimit: 3GiB
+  # GOMEMLIMIT. It must be below the memory limit, with space for TensorFlow and reports.
+  goMemoryLimit: 2560MiB
   nodeSelector: {}
   tolerations: []
   affinity: {}
@@ -147,10 +147,11 @@ training:
   extraVolumeMounts: []
 
 # Size limits of a pod's temporary volumes. Kubernetes evicts a pod that exceeds them. data caches models of an object
-# store, up to models.cache_size (4GiB); tmp holds models while they are uploaded or loaded.
+# store, up to models.cache_size (4GiB); tmp holds models while they are uploaded or loaded, the temporary files of
+# reports (16 times reports.memory), and the cache of a warehouse in an object store.
 scratch:
   data: 6Gi
-  tmp: 2Gi
+  tmp: 20Gi
 
 # Stopping a pod: it still takes calls for preStopSeconds, until load balancers send no new ones (drain.delay), hands over
 # its shards within drainSeconds, and then has graceSeconds to end.

@@ -2,12 +2,14 @@
 package report
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
@@ -43,6 +45,7 @@ const reportExamples = `  footfall report rfm                       # who are th
 
 type reportOptions struct {
 	showRules bool
+	timeout   time.Duration
 }
 
 // newReportCommand returns the command of a report, with its parameters as flags.
@@ -70,6 +73,7 @@ func newReportCommand(app *cli.App, r *reports.Report) *cobra.Command {
 		}
 		cmd.Flags().String(flagName(p.Name), "", text)
 	}
+	cmd.Flags().DurationVar(&opts.timeout, "timeout", 5*time.Minute, "how long to wait for the report")
 	cmd.Flags().BoolVar(&opts.showRules, "show-rules", false, "also print the rule that selects the customers of each row, for 'footfall customers --where' and audiences")
 	return cmd
 }
@@ -85,7 +89,15 @@ func runReport(cmd *cobra.Command, app *cli.App, r *reports.Report, opts *report
 	if err != nil {
 		return err
 	}
-	report, err := c.GetReport(cmd.Context(), request)
+	ctx, cancel := context.WithTimeout(cmd.Context(), opts.timeout)
+	defer cancel()
+	slow := time.AfterFunc(3*time.Second, func() {
+		if app.IsInteractive(app.Err) {
+			fmt.Fprintln(app.Err, "The nodes are writing the latest orders and reading the history…")
+		}
+	})
+	report, err := c.GetReport(ctx, request)
+	slow.Stop()
 	if err != nil {
 		return err
 	}
