@@ -11,11 +11,11 @@ import (
 )
 
 // Shipped binaries contain no benchmarks, test servers or test helpers, and the command line
-// contains no TensorFlow.
+// contains neither TensorFlow nor DuckDB.
 func TestBinariesLinkOnlyProductCode(t *testing.T) {
 	const testCode = `^testing($|/)|^footfall/(deploy/local|tools)($|/)|^footfall/.*test($|/)|/httptest$|/testify/|/goleak`
 	for binary, forbidden := range map[string]string{
-		"footfall/cmd/footfall":      testCode + `|tensorflow|/tfgo`,
+		"footfall/cmd/footfall":      testCode + `|tensorflow|/tfgo|duckdb`,
 		"footfall/cmd/footfall-node": testCode,
 	} {
 		cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", binary)
