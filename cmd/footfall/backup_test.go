@@ -51,6 +51,11 @@ func TestBackupRestoreReshard(t *testing.T) {
 		delete(have["as_of"].(map[string]any), "offset")
 		return have
 	}
+	for _, body := range []string{"sku,name\n1,Tea\n2,Mug\n", "sku,brand\n2,Acme\n"} {
+		require.Equal(t, cli.ExitOK, footfall(t, "", "import", clitest.WriteFile(t, "products.csv", body), "--yes", "--node", addr).code)
+	}
+	products := footfall(t, "", "products", "--node", addr).out
+	require.Regexp(t, `2 +Mug +Acme`, products)
 	before := map[string]map[string]any{}
 	for i := range 23 {
 		before[fmt.Sprint(i)] = customer(addr, fmt.Sprint(i))
@@ -73,6 +78,8 @@ func TestBackupRestoreReshard(t *testing.T) {
 		for id, want := range before {
 			require.Equal(t, want, customer(addr, id))
 		}
+		require.Equal(t, products, footfall(t, "", "products", "--node", addr).out)
+		require.Equal(t, "Deleted 1 of 1 product; the catalogue has 1.\n", footfall(t, "", "products", "delete", "1", "--node", addr).out)
 		// The node knows the old events, and accepts new ones.
 		require.EqualValues(t, 270, replay(addr).Repeated)
 		r := footfall(t, clitest.ViewLine("new", "7", "2017-01-10T10:00:00Z"), "publish", "-", "--node", addr)

@@ -12,8 +12,11 @@ import (
 	"time"
 	_ "time/tzdata" // for machines without time zone data
 
+	"golang.org/x/text/cases"
+	"golang.org/x/text/language"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/behavior/catalogue"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -41,7 +44,7 @@ func openCompleteJourney(ctx context.Context, opt Options) (*Dataset, error) {
 		return nil, err
 	}
 	p := completeJourney
-	h, err := c.history(ctx, "completejourney", p.sha256, completeJourneyVersion, func(w *historyWriter) error {
+	withWheel := func(ctx context.Context, read func(*zip.Reader) error) error {
 		path, err := c.wheel(ctx, p, opt.Python, opt.Progress)
 		if err != nil {
 			return err
@@ -51,7 +54,12 @@ func openCompleteJourney(ctx context.Context, opt Options) (*Dataset, error) {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 		defer func() { _ = wheel.Close() }()
-		return (&journeyConverter{ctx: ctx, wheel: &wheel.Reader, loc: loc, out: w}).convert()
+		return read(&wheel.Reader)
+	}
+	h, err := c.history(ctx, "completejourney", p.sha256, completeJourneyVersion, func(w *historyWriter) error {
+		return withWheel(ctx, func(wheel *zip.Reader) error {
+			return (&journeyConverter{ctx: ctx, wheel: wheel, loc: loc, out: w}).convert()
+		})
 	})
 	if err != nil {
 		return nil, err
@@ -59,7 +67,53 @@ func openCompleteJourney(ctx context.Context, opt Options) (*Dataset, error) {
 	d := datasetOf(h, loc)
 	d.Name, d.Digest, d.Currency = "completejourney", p.sha256, "USD"
 	d.Producer = "completejourney-" + p.sha256[:digestLen]
+	d.products = func(ctx context.Context) (products []catalogue.Product, err error) {
+		dir, remove, err := c.temp()
+		if err != nil {
+			return nil, err
+		}
+		defer remove()
+		err = withWheel(ctx, func(wheel *zip.Reader) (err error) {
+			products, err = journeyProducts(ctx, wheel, dir)
+			return err
+		})
+		return products, err
+	}
 	return d, nil
+}
+
+// journeyProducts converts the table products. The data are anonymous: a name is the type and the
+// package size, and a brand is the retailer's own label or the number of a manufacturer. Fuel has a
+// category of its own, because the data file most of it under coupons. Fuel, coupons and deposits
+// are excluded from recommendations.
+func journeyProducts(ctx context.Context, wheel *zip.Reader, dir string) (products []catalogue.Product, err error) {
+	title := cases.Title(language.AmericanEnglish)
+	tidy := func(text string) string { return strings.Join(strings.Fields(text), " ") }
+	columns := []string{"product_id", "department", "product_type", "product_category", "package_size", "brand", "manufacturer_id"}
+	err = readWheelTable(ctx, wheel, completeJourneyData+"products.parquet", dir, columns, func(row *tableRow) error {
+		category := row.text(3)
+		if isFuel(row.text(1), row.text(2)) {
+			category = "FUEL"
+		}
+		p := catalogue.Product{
+			ID: row.text(0), Name: title.String(tidy(cmp.Or(row.text(2), category))), Department: row.text(1), Category: title.String(tidy(category)),
+			Brand:                      "Maker " + row.text(6),
+			ExcludeFromRecommendations: category == "FUEL" || category == "BOTTLE DEPOSITS" || strings.HasPrefix(category, "COUPON"),
+		}
+		if size := tidy(row.text(4)); size != "" && p.Name != "" {
+			p.Name += ", " + strings.ToLower(size)
+		}
+		if row.text(5) == "Private" {
+			p.Brand = "Own label"
+		}
+		products = append(products, p)
+		return nil
+	})
+	return products, err
+}
+
+func isFuel(department, productType string) bool {
+	return department == "FUEL" || strings.HasPrefix(productType, "GASOLINE")
 }
 
 // journeyConverter converts the tables of Complete Journey into events:
@@ -134,7 +188,7 @@ func (j *journeyConverter) readProducts() error {
 			department = row.text(1)
 			names[department] = department
 		}
-		j.products[row.integer(0)] = product{department, department == "FUEL" || strings.HasPrefix(row.text(2), "GASOLINE")}
+		j.products[row.integer(0)] = product{department, isFuel(department, row.text(2))}
 		return nil
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/behavior"
+	"footfall/behavior/catalogue"
 	"footfall/deploy/local"
 	"footfall/internal/datasets"
 	"footfall/internal/datasets/datasetstest"
@@ -304,4 +305,21 @@ func TestLabelsAgainstAllEvents(t *testing.T) {
 	}
 	require.Greater(t, active, 300)
 	require.Equal(t, datasets.Label{Churn28d: true, Covered7d: true, Covered28d: true}, l.At("nobody", time.Date(2017, 6, 1, 0, 0, 0, 0, time.UTC)))
+}
+
+func TestCompleteJourneyProducts(t *testing.T) {
+	list, err := datasetstest.Open(t, "completejourney").Products(t.Context())
+	require.NoError(t, err)
+	for _, p := range list {
+		require.Nil(t, p.Validate(), p.ID)
+	}
+	c := catalogue.New(list)
+	require.Equal(t, 92_331, c.Len())
+	for _, want := range []catalogue.Product{
+		{ID: "1127831", Name: "Strawberries, 16 oz", Department: "PRODUCE", Category: "Berries", Brand: "Maker 5937"},
+		{ID: "6534178", Name: "Gasoline-Reg Unleaded", Department: "FUEL", Category: "Fuel", Brand: "Own label", ExcludeFromRecommendations: true},
+	} {
+		have, _ := c.Get(want.ID)
+		require.Equal(t, want, have)
+	}
 }

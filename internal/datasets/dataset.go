@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"footfall/behavior"
+	"footfall/behavior/catalogue"
 	"footfall/messages/footfallv1"
 )
 
@@ -72,7 +73,16 @@ type Dataset struct {
 	RejectedTotal int64
 	Rejected      []*RowError
 
-	events func(ctx context.Context) iter.Seq2[*footfallv1.Event, error]
+	events   func(ctx context.Context) iter.Seq2[*footfallv1.Event, error]
+	products func(ctx context.Context) ([]catalogue.Product, error) // nil without a catalogue
+}
+
+// Products returns the retailer's catalogue. Only completejourney has one.
+func (d *Dataset) Products(ctx context.Context) ([]catalogue.Product, error) {
+	if d.products == nil {
+		return nil, nil
+	}
+	return d.products(ctx)
 }
 
 // RowError describes an invalid row of a file.

@@ -23,6 +23,7 @@ import (
 	"footfall/cmd/footfall/internal/models"
 	"footfall/cmd/footfall/internal/node"
 	"footfall/cmd/footfall/internal/offline"
+	"footfall/cmd/footfall/internal/products"
 	"footfall/cmd/footfall/internal/report"
 	"footfall/cmd/footfall/internal/trackers"
 	"footfall/cmd/footfall/internal/warehouse"
@@ -100,7 +101,7 @@ Try it: 'footfall demo' starts one node and replays real retail data into it.`,
 	)
 	add(groupQuery,
 		customers.NewShowCommand(app), customers.NewListCommand(app), audiences.NewCommand(app),
-		report.NewCommand(app), features.NewCommand(app), models.NewTrainCommand(app),
+		products.NewCommand(app), report.NewCommand(app), features.NewCommand(app), models.NewTrainCommand(app),
 		models.NewCommand(app),
 	)
 	add(groupOperate,

@@ -8,7 +8,7 @@ import (
 )
 
 // commonNames has the names that columns usually have, best first, in English, German, French,
-// Spanish, Italian, Portuguese, Dutch, Polish and Swedish. They are normalized: see normalize.
+// Spanish, Italian, Portuguese, Dutch, Polish and Swedish. They are normalized: see Normalize.
 var commonNames = map[string][]string{
 	"order": {
 		"order number", "order id", "order no", "order nr", "order", "order name", "invoice number", "invoice no", "invoice id", "invoice",
@@ -122,9 +122,9 @@ var (
 	refundWords    = []string{"refund", "return", "credit", "gutschrift", "retour", "rueck", "ruck", "erstattung", "remboursement", "avoir", "devolu", "reembolso", "reso", "rimborso", "nota di credito", "zwrot"}
 )
 
-// normalize returns a name in lower case, without accents, and with one blank between words:
+// Normalize returns a name in lower case, without accents, and with one blank between words:
 // "OrderDate", "order_date" and "Order  date" are equal.
-func normalize(name string) string {
+func Normalize(name string) string {
 	var b strings.Builder
 	lower, blank := false, true
 	for _, r := range norm.NFD.String(strings.ReplaceAll(name, "ß", "ss")) {

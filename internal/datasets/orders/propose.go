@@ -154,16 +154,19 @@ func (p *proposal) assign() {
 	}
 }
 
+// partialScore is the best score of a column whose name only begins or ends with a common one.
+const partialScore = 500
+
 // nameScore rates how well the name of a column fits a meaning; 0 is not at all.
 func (p *proposal) nameScore(role, column string) int {
-	name := normalize(strings.TrimPrefix(column, p.table.Files[0].Lines+"."))
+	name := Normalize(strings.TrimPrefix(column, p.table.Files[0].Lines+"."))
 	best := 0
 	for i, known := range commonNames[role] {
 		switch {
 		case name == known:
 			return 1000 - i
 		case len(known) > 3 && !slices.Contains(exactRoles, role) && (strings.HasPrefix(name, known+" ") || strings.HasSuffix(name, " "+known)):
-			best = max(best, 500-i)
+			best = max(best, partialScore-i)
 		}
 	}
 	return best
@@ -399,7 +402,7 @@ func (p *proposal) rule(to *Rules, column string, words []string) {
 		if len(found) > 20 {
 			return // no status
 		}
-		value := normalize(string(v))
+		value := Normalize(string(v))
 		if slices.ContainsFunc(words, func(w string) bool { return strings.HasPrefix(value, w) }) {
 			found[strings.ToLower(string(v))] = true
 		}

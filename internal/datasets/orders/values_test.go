@@ -83,6 +83,6 @@ func TestNormalize(t *testing.T) {
 		"InvoiceNo": "invoice no", "CustomerID": "customer id", "order_date": "order date", "N° de commande": "n de commande", "Größe": "grosse",
 		"Währung ": "wahrung", "Lineitem quantity": "lineitem quantity", "ORDER ID": "order id",
 	} {
-		require.Equal(t, want, normalize(name))
+		require.Equal(t, want, Normalize(name))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"footfall/client"
+	"footfall/cmd/footfall/internal/format"
 	"footfall/messages/footfallv1"
 )
 
@@ -39,6 +40,21 @@ func (a *App) Ask(ctx context.Context, w io.Writer, question string) (bool, erro
 	case <-ctx.Done():
 		return false, context.Cause(ctx)
 	}
+}
+
+// ConfirmImport asks whether to import some orders or products, after their preview. It returns nil
+// if the command may proceed. Without a terminal it never does.
+func (a *App) ConfirmImport(ctx context.Context, n int, noun string) error {
+	if a.Output == "json" || !a.IsInteractive(a.Out) {
+		fmt.Fprintf(a.Err, "footfall: nothing was imported yet; to import these %ss, run the command again with --yes\n", noun)
+		return ErrReported
+	}
+	yes, err := a.Ask(ctx, a.Out, fmt.Sprintf("\nImport %s?", format.Plural(n, noun)))
+	if err == nil && !yes {
+		fmt.Fprintln(a.Err, "footfall: nothing was imported")
+		err = ErrReported
+	}
+	return err
 }
 
 // Confirmation prompts the user before an irreversible action, unless --yes is set or there is no

@@ -312,7 +312,7 @@ func printCustomer(app *cli.App, c *footfallv1.Customer, loc *time.Location, cur
 	if cart := c.GetCart(); len(cart) > 0 {
 		parts := make([]string, len(cart))
 		for i, item := range cart {
-			parts[i] = format.Value(item.GetQuantity()) + " × " + item.GetProductId()
+			parts[i] = format.Value(item.GetQuantity()) + " × " + format.Product(item.GetProductId(), item.GetName())
 		}
 		fmt.Fprintf(app.Out, "%s %s\n", bold("Cart    "), strings.Join(parts, ", "))
 	}

@@ -18,8 +18,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// describeEvent summarizes the content of an event in a few words.
-func describeEvent(ev *footfallv1.Event) string {
+// describeEvent summarizes the content of an event in a few words. names has product names by ID.
+func describeEvent(ev *footfallv1.Event, names map[string]string) string {
 	switch k := ev.GetKind().(type) {
 	case *footfallv1.Event_Purchase:
 		var sum int64
@@ -41,9 +41,9 @@ func describeEvent(ev *footfallv1.Event) string {
 	case *footfallv1.Event_PageView:
 		return k.PageView.GetUrl()
 	case *footfallv1.Event_CartAdd:
-		return describeCart(k.CartAdd)
+		return describeCart(k.CartAdd, names)
 	case *footfallv1.Event_CartRemove:
-		return describeCart(k.CartRemove)
+		return describeCart(k.CartRemove, names)
 	case *footfallv1.Event_CampaignReceived:
 		return "campaign " + k.CampaignReceived.GetCampaignId()
 	case *footfallv1.Event_CouponRedeemed:
@@ -72,12 +72,12 @@ func describeEvent(ev *footfallv1.Event) string {
 	return ""
 }
 
-func describeCart(c *footfallv1.CartChange) string {
+func describeCart(c *footfallv1.CartChange, names map[string]string) string {
 	quantity := float64(c.GetQuantity()) + float64(c.GetQuantityThousandths())/1000
 	if quantity == 0 { // not given
 		quantity = 1
 	}
-	return strconv.FormatFloat(quantity, 'f', -1, 64) + " × " + c.GetProductId()
+	return strconv.FormatFloat(quantity, 'f', -1, 64) + " × " + format.Product(c.GetProductId(), names[c.GetProductId()])
 }
 
 // formatRhythm formats the values of a rhythm; the missing ones are empty.
@@ -103,10 +103,16 @@ func printHistory(ctx context.Context, app *cli.App, c *client.Client, id string
 	if slices.ContainsFunc(h.GetEntries(), func(e *footfallv1.HistoryEntry) bool { return e.GetReason() != "" }) {
 		columns = append(columns, "reason") // last, since it is long
 	}
+	names := map[string]string{}
+	for _, e := range h.GetEntries() {
+		for _, item := range e.GetState().GetCart() {
+			names[item.GetProductId()] = item.GetName()
+		}
+	}
 	t := format.NewTable(columns...)
 	for _, e := range h.GetEntries() {
 		f := e.GetState().GetFeatures()
-		row := table.Row{e.GetOffset(), format.Time(e.GetEvent().GetTime(), loc), e.GetEvent().GetEventId(), messages.KindName(e.GetEvent()), describeEvent(e.GetEvent()), e.GetOutcome()}
+		row := table.Row{e.GetOffset(), format.Time(e.GetEvent().GetTime(), loc), e.GetEvent().GetEventId(), messages.KindName(e.GetEvent()), describeEvent(e.GetEvent(), names), e.GetOutcome()}
 		if len(f) > 0 {
 			recency, gap, overdue := formatRhythm(e.GetState().GetRhythm())
 			row = append(row, recency, format.Value(f["visit_days_28"]), fmt.Sprintf("%.2f", math.Expm1(f["log_spend_28"])), gap, overdue)

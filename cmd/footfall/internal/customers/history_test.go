@@ -20,6 +20,6 @@ func TestDescribeEvent(t *testing.T) {
 	} {
 		ev, invalid := messages.DecodeJSONEvent([]byte(event))
 		require.Nil(t, invalid)
-		require.Equal(t, want, describeEvent(ev))
+		require.Equal(t, want, describeEvent(ev, nil))
 	}
 }

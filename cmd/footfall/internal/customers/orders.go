@@ -39,7 +39,7 @@ func printOrders(ctx context.Context, app *cli.App, c *client.Client, r *footfal
 		})
 		for _, l := range o.GetLines() {
 			t.AppendRow(table.Row{
-				"", "  " + cmp.Or(l.GetProductId(), "-"), l.GetDepartment(), blankIfZero(format.Value(l.GetQuantity())),
+				"", "  " + cmp.Or(format.Product(l.GetProductId(), l.GetName()), "-"), l.GetDepartment(), blankIfZero(format.Value(l.GetQuantity())),
 				l.GetAmount(), blankIfZero(l.GetDiscount()), blankIfZero(l.GetRepaid()),
 			})
 		}

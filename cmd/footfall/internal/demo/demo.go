@@ -26,6 +26,7 @@ import (
 	"footfall/cmd/footfall/internal/format"
 	"footfall/cmd/footfall/internal/ingest"
 	"footfall/cmd/footfall/internal/node"
+	"footfall/cmd/footfall/internal/products"
 	"footfall/internal/datasets"
 	"footfall/internal/datasets/replay"
 	"footfall/internal/warehouse/export"
@@ -54,7 +55,7 @@ These orders are spread evenly over each day, so that there are some at any hour
 With files, it loads your own orders instead, as 'footfall import' does, and says who is about to leave. Orders
 of an old export move by whole weeks, too, as if it were from today. The node has its own folder for each
 content of the files, time zone and currency, and no models: the demo's models know only that grocery
-chain.
+chain. A further file with products gives them names, categories and brands.
 
 Then the node keeps running until Ctrl-C. Start the demo again to continue with the same data at once; the
 grocery chain then catches up on the orders that it has missed.
@@ -64,6 +65,7 @@ FOOTFALL_GRPC_LISTEN.`,
 		Example: `  footfall demo
   footfall demo --once --data demo-data
   footfall demo orders.csv
+  footfall demo orders.csv products.csv
   FOOTFALL_CURRENCY=EUR FOOTFALL_TIMEZONE=Europe/Berlin footfall demo orders.csv --map mapping.yaml`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -78,7 +80,17 @@ FOOTFALL_GRPC_LISTEN.`,
 
 func runDemo(cmd *cobra.Command, app *cli.App, opts *demoOptions, args []string) error {
 	d := demo{App: app, dir: opts.data, once: opts.once, began: app.Now()}
-	if opts.orders.Files = args; len(args) > 0 {
+	if len(args) > 0 {
+		var err error
+		if d.productFiles, opts.orders.Files, err = products.Split(cmd.Context(), args); err != nil {
+			return err
+		}
+		if len(opts.orders.Files) == 0 && opts.orders.MappingName != "" { // the mapping knows better
+			d.productFiles, opts.orders.Files = nil, args
+		}
+		if len(opts.orders.Files) == 0 {
+			return cli.Usagef("%s has products; add a file with orders", args[0])
+		}
 		d.orders = &ingest.Importer{App: app, ImportOptions: &opts.orders}
 		if err := d.openOrders(cmd.Context(), cmd.Flags().Changed("data")); err != nil {
 			return err
@@ -121,6 +133,7 @@ type demo struct {
 	data       *datasets.Dataset
 	// orders imports the user's files; nil for the demo data.
 	orders           *ingest.Importer
+	productFiles     []string
 	digest           string // of the files and the mapping
 	state            demoState
 	firstAnswerAfter time.Duration // since began; 0 before the first answer
@@ -243,6 +256,9 @@ func (d *demo) present(ctx context.Context) error {
 		return fmt.Errorf("%s contains another version of the data; delete the folder or choose another one with --data", d.dir)
 	}
 	if err := d.awaitActive(ctx); err != nil {
+		return err
+	}
+	if err := d.loadProducts(ctx); err != nil {
 		return err
 	}
 	if d.state.Replayed == nil {

@@ -85,6 +85,9 @@ func (d *demo) presentOrders(ctx context.Context) error {
 	if err := d.awaitActive(ctx); err != nil {
 		return err
 	}
+	if err := d.importProducts(ctx); err != nil {
+		return err
+	}
 	i := d.orders
 	i.Client = d.client
 	if d.state.Imported == nil {

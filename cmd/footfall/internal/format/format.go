@@ -111,6 +111,14 @@ func Duration(d time.Duration) string {
 // OneLine replaces each run of white space with one space.
 func OneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
+// Product returns "Mug (sku-1)", or only the ID of a product that has no other name.
+func Product(id, name string) string {
+	if name == "" || name == id {
+		return id
+	}
+	return name + " (" + id + ")"
+}
+
 // Plural returns "1 shard" or "2 shards".
 func Plural(n int, noun string) string {
 	if n == 1 {

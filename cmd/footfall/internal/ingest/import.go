@@ -20,6 +20,7 @@ import (
 	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
+	"footfall/cmd/footfall/internal/products"
 	"footfall/internal/datasets/orders"
 	"footfall/internal/datasets/tables"
 	"footfall/internal/warehouse/export"
@@ -31,7 +32,7 @@ func NewImportCommand(app *cli.App) *cobra.Command {
 	var o ImportOptions
 	cmd := &cobra.Command{
 		Use:   "import FILE…",
-		Short: "Load the orders of a shop from its export",
+		Short: "Load the orders or products of a shop from its export",
 		Long: `Load the orders of a shop from tables of orders or order lines: CSV, XLSX, Parquet or NDJSON files,
 also compressed with gzip or zstd. The lines of an order may appear anywhere in the files.
 
@@ -41,11 +42,17 @@ can correct and pass to --map.
 
 You can import again at any time: an unchanged order has no effect, and a changed order is
 corrected. So you can rerun an interrupted import, and next month's export may contain the old
-orders.`,
+orders.
+
+Files whose columns describe products go into the product catalogue: ID, name, department, category,
+brand and exclude_from_recommendations. Fields without a column keep their values, and products that
+the files lack stay. --column corrects a detected column.`,
 		Example: `  footfall import orders.csv
   footfall import orders.csv --save mapping.yaml
   footfall import 2025.csv 2026.csv --map mapping.yaml --yes
-  footfall import orders_export_1.csv --map shopify`,
+  footfall import orders_export_1.csv --map shopify
+  footfall import products.csv
+  footfall import articles.xlsx --kind products --column product_id=EAN --column brand=Supplier`,
 		Args: cli.OneOrMoreArgs("the file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Files = args
@@ -53,6 +60,8 @@ orders.`,
 		},
 	}
 	o.AddFlags(cmd)
+	cmd.Flags().StringVar(&o.kind, "kind", "", "what the files contain: orders or products (default: detected from the columns)")
+	cmd.Flags().StringToStringVar(&o.columns, "column", nil, "FIELD=COLUMN: the column of a product's field; FIELD= leaves it out")
 	cmd.Flags().BoolVarP(&o.Yes, "yes", "y", false, "import without asking")
 	cmd.Flags().StringVar(&o.save, "save", "", "write the mapping into this file")
 	cmd.Flags().StringVar(&o.SkippedFile, "skipped", "", "file for the rows that are not imported (default: FILE-skipped.csv in this folder)")
@@ -65,6 +74,8 @@ type ImportOptions struct {
 	MappingName       string
 	save, SkippedFile string
 	Yes               bool
+	kind              string
+	columns           map[string]string
 }
 
 // AddFlags adds the flags that import and demo share.
@@ -87,7 +98,57 @@ type Importer struct {
 	Shift int
 }
 
-func runImport(ctx context.Context, app *cli.App, o *ImportOptions) (err error) {
+// The kinds of files.
+const (
+	kindOrders   = "orders"
+	kindProducts = "products"
+)
+
+// detectKind returns the kind of the files, from the flags or else from the columns.
+func (o *ImportOptions) detectKind(ctx context.Context) (string, error) {
+	forOrders, forProducts := o.MappingName+o.save+o.SkippedFile != "", len(o.columns) > 0
+	switch {
+	case o.kind != "" && o.kind != kindOrders && o.kind != kindProducts:
+		return "", cli.Usagef("--kind %s: use orders or products", o.kind)
+	case forOrders && (forProducts || o.kind == kindProducts):
+		return "", cli.Usagef("--map, --save and --skipped are for orders; for products use --column")
+	case forProducts && o.kind == kindOrders:
+		return "", cli.Usagef("--column is for products; for orders use --map")
+	case forProducts || o.kind == kindProducts:
+		return kindProducts, nil
+	case forOrders || o.kind == kindOrders:
+		return kindOrders, nil
+	}
+	withProducts, others, err := products.Split(ctx, o.Files)
+	switch {
+	case err != nil || len(withProducts) == 0:
+		return kindOrders, err
+	case len(others) > 0:
+		return "", cli.Usagef("%s has products, but %s does not: import them one after the other, or set --kind", withProducts[0], others[0])
+	}
+	return kindProducts, nil
+}
+
+func runImport(ctx context.Context, app *cli.App, o *ImportOptions) error {
+	kind, err := o.detectKind(ctx)
+	if err != nil {
+		return err
+	}
+	if kind == kindOrders {
+		return importOrders(ctx, app, o)
+	}
+	c, err := app.Dial()
+	if err != nil {
+		return err
+	}
+	i, err := products.ReadFiles(ctx, app, c, o.Files, o.columns)
+	if err != nil {
+		return err
+	}
+	return i.Run(ctx, o.Yes)
+}
+
+func importOrders(ctx context.Context, app *cli.App, o *ImportOptions) (err error) {
 	i := Importer{App: app, ImportOptions: o}
 	if err := i.Open(ctx); err != nil {
 		return err
@@ -210,16 +271,7 @@ func (i *Importer) Confirm(ctx context.Context) error {
 	} else if err := i.printPreview(); err != nil {
 		return err
 	}
-	if i.Output == "json" || !i.IsInteractive(i.Out) {
-		fmt.Fprintln(i.Err, "footfall: nothing was imported yet; to import these orders, run the command again with --yes")
-		return cli.ErrReported
-	}
-	yes, err := i.Ask(ctx, i.Out, fmt.Sprintf("\nImport %s?", format.Plural(int(i.History.Orders), "order")))
-	if err == nil && !yes {
-		fmt.Fprintln(i.Err, "footfall: nothing was imported")
-		err = cli.ErrReported
-	}
-	return err
+	return i.ConfirmImport(ctx, int(i.History.Orders), "order")
 }
 
 // Publish sends the events and waits until they are applied.

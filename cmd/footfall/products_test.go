@@ -1,0 +1,56 @@
+package main
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/clitest"
+	"footfall/messages/footfallv1"
+)
+
+// TestProducts imports a catalogue, changes it with a second file, and finds its names in a
+// customer's orders, cart and history.
+func TestProducts(t *testing.T) {
+	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+	run := func(args ...string) result { return footfall(t, "", append(args, "--node", addr)...) }
+	file := filepath.Join("testdata", "products.csv")
+
+	r := run("import", file)
+	require.Equal(t, cli.ExitFailed, r.code)
+	require.Equal(t, "footfall: nothing was imported yet; to import these products, run the command again with --yes\n", r.err)
+	require.Contains(t, run("products").out, "The catalogue is empty")
+	r = run("import", file, "--yes")
+	require.Equal(t, cli.ExitFailed, r.code, "a row has no ID")
+	clitest.Golden(t, "import-products", r.out)
+
+	flags := clitest.WriteFile(t, "flags.csv", "Nr,Hidden\nbag,yes\nmug,no\nwrap,yes\n")
+	r = run("import", flags, "--kind", "products", "--yes")
+	require.Contains(t, r.err, "it has Nr, Hidden. To name the column of a field, use --column")
+	r = run("import", flags, "--column", "product_id=Nr", "--column", "exclude_from_recommendations=Hidden", "--yes")
+	require.Equal(t, cli.ExitOK, r.code, r.err)
+	require.Contains(t, r.out, "3 products: 1 new, 1 changed, 1 unchanged; the catalogue keeps its 1 other product\n")
+	require.Contains(t, run("import", file, "--yes", "-o", "json").out, `"unchanged": 3`)
+	clitest.Golden(t, "products", run("products", "--limit", "3").out)
+	require.Contains(t, run("products", "acme").out, "2 of 2 products")
+
+	r = run("import", file, filepath.Join("testdata", "orders.csv"))
+	require.Equal(t, cli.ExitUsage, r.code)
+	require.Contains(t, r.err, "import them one after the other")
+
+	events := []string{
+		`{"event_id":"1","customer_id":"kim","time":"2026-01-05T10:00:00Z","purchase":{"lines":[{"product_id":"tea/1","amount":4},{"product_id":"other","amount":1}]}}`,
+		`{"event_id":"2","customer_id":"kim","time":"2026-01-05T11:00:00Z","cart_add":{"product_id":"mug"}}`,
+	}
+	r = footfall(t, strings.Join(events, "\n"), "publish", "-", "--node", addr)
+	require.Equal(t, cli.ExitOK, r.code, r.err)
+	require.Contains(t, run("customer", "kim", "--wait-for", "2").out, "1 × Mug (mug)")
+	require.Contains(t, run("customer", "kim", "--history").out, "1 × Mug (mug)")
+	require.Regexp(t, `(?s)Green tea, 100 g \(tea/1\) .* other `, run("customer", "kim", "--orders").out)
+
+	require.Equal(t, "Deleted 1 of 2 products; the catalogue has 3.\n", run("products", "delete", "tea/1", "unknown").out)
+	require.Equal(t, "No product contains \"tea\".\n", run("products", "tea").out)
+}
