@@ -97,6 +97,8 @@ func (d *demo) checkCurl(t *testing.T, args []string) {
 		var got customerList
 		require.NoError(t, json.Unmarshal([]byte(call(t)), &got))
 		require.Equal(t, address.Query().Get("limit"), strconv.Itoa(len(got.Customers)))
+	case path == "/v1/products":
+		require.JSONEq(t, `{"changed": 2, "total": 92333}`, call(t))
 	case path == "/v1/audiences:test":
 		var asked struct{ Where string }
 		require.NoError(t, json.Unmarshal([]byte(flagValue(args, "-d")), &asked))
@@ -185,6 +187,7 @@ func (d *demo) checkGRPCurl(t *testing.T, args []string) {
 // placeholders fills in the paths of routes.
 var placeholders = strings.NewReplacer(
 	"/customers/{customer_id}", "/customers/900", "/customers/{id}", "/customers/900", "/customers:get", "/customers:get?id=900",
+	"/products/{product_id}", "/products/1127831", "/products:get", "/products:get?id=1127831",
 	"/reports/{name}", "/reports/rfm", "/audiences/{name}", "/audiences/about_to_leave",
 	"{model}", "churn_risk", "MODEL", "churn_risk", "{version}", "1", "[", "", "]", "",
 )

@@ -119,7 +119,7 @@ func New(o Options) (*API, error) {
 		deadLetters: deadletters.New(o.DeadLetters, ingest.republish, o.Logger),
 		unsharded:   o.Unsharded, warehouse: o.Warehouse, trainings: o.Trainings, trackers: o.Trackers, logErr: o.LogErr,
 	}
-	customers.admin, customers.definitions = admin, o.Audiences
+	customers.admin, customers.definitions, customers.catalogue = admin, o.Audiences, o.Catalogue
 	customers.eraser = &erasure.Eraser{
 		Host: o.Erasure, DeadLetters: admin.deadLetters, Retention: o.Retention,
 		Validator: customers.validator, Calendar: o.Identity.Calendar, Now: o.Now,

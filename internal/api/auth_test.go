@@ -647,7 +647,9 @@ func TestWriteKeyCannotChangeProducts(t *testing.T) {
 	g := guard(t, access.Limits{})
 	g.publish(t, "app", 0, "*")
 	g.access.Reload()
-	require.Eventually(t, func() bool { return g.track(t, "/v1/batch", basic(g.tokens["app"]), "", batchOf()).code == http.StatusOK }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool {
+		return g.track(t, "/v1/batch", basic(g.tokens["app"]), "", batchOf()).code == http.StatusOK
+	}, 10*time.Second, time.Millisecond)
 	products := footfallv1.NewProductServiceClient(g.dial(t))
 	for token, want := range map[string]codes.Code{"app": codes.PermissionDenied, "publisher": codes.InvalidArgument} {
 		_, err := products.PutProducts(as(t, g.tokens[token]), &footfallv1.PutProductsRequest{})

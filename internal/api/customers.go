@@ -48,6 +48,7 @@ type Customers struct {
 	admin   *Admin
 	// definitions has the audiences, which memberships refer to.
 	definitions Definitions
+	catalogue   Catalogue
 	eraser      *erasure.Eraser
 	validator   messages.Validator
 }

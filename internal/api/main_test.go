@@ -110,6 +110,11 @@ func (c *counted) Refuse(from, reason string) {
 	c.refusals = append(c.refusals, from+": "+reason)
 }
 
+// noProducts is an empty Catalogue. Package node tests the real one.
+type noProducts struct{ Catalogue }
+
+func (noProducts) Sync(context.Context) (*catalogue.Catalogue, error) { return nil, nil }
+
 // noDestinations is a Delivery without destinations. Package node tests the real one.
 type noDestinations struct{ Delivery }
 
@@ -315,7 +320,7 @@ func serve(t *testing.T, h testHost, change ...func(*Options)) *served {
 			HTTPAddress: "127.0.0.1:8080", GRPCAddress: "127.0.0.1:8081",
 		},
 		Limits:   Limits{Message: 1 << 20, Ingest: 4 << 20, Query: 5 * time.Second, Streams: 1024, Headers: 10 * time.Second},
-		Trackers: &counted{}, Delivery: noDestinations{}, Audiences: &definitions{list: []*footfallv1.Audience{}},
+		Trackers: &counted{}, Delivery: noDestinations{}, Catalogue: noProducts{}, Audiences: &definitions{list: []*footfallv1.Audience{}},
 		Ready:   func() Readiness { return Readiness{Ready: true} },
 		LogErr:  func(context.Context) error { return nil },
 		State:   func() string { return "active" },

@@ -145,5 +145,8 @@ func (s *peerService) GetReportPart(ctx context.Context, r *footfallv1.GetReport
 			return nil, err
 		}
 	}
+	if _, err := s.customers.catalogue.Sync(ctx); err != nil { // all parts must have the same products
+		return nil, err
+	}
 	return s.customers.localReportPart(ctx, r)
 }

@@ -37,6 +37,9 @@ func (s *Customers) ListReports(context.Context, *footfallv1.ListReportsRequest)
 
 // GetReport implements the gRPC service.
 func (s *Customers) GetReport(ctx context.Context, r *footfallv1.GetReportRequest) (*footfallv1.Report, error) {
+	if _, err := s.catalogue.Sync(ctx); err != nil { // another node may just have imported products
+		return nil, err
+	}
 	return s.makeReport(ctx, r, true)
 }
 
