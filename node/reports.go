@@ -116,7 +116,7 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 				continue
 			}
 			request := &footfallv1.GetReportRequest{Name: r.Name}
-			if (r.Name == "drift" || r.Name == "quality") && ended != "" {
+			if r.Gauges.EndOfDay && ended != "" {
 				request.Parameters = map[string]string{"date": ended}
 			}
 			report, err := n.api.Report(ctx, request)

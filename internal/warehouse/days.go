@@ -14,11 +14,8 @@ import (
 )
 
 // horizons maps each label whose outcome follows from a customer's record to the number of days
-// until it is known.
+// until it is known. The report quality reads this number from the end of the label.
 var horizons = map[string]int32{"purchase_7d": 7, "churn_28d": 28, "redeem_28d": 28, nextOrder: 28}
-
-// Horizon returns after how many days the outcome of a prediction is known.
-func Horizon(label string) int32 { return horizons[label] }
 
 // nextOrder predicts an amount, the others probabilities.
 const nextOrder = "next_order_28d"

@@ -98,7 +98,7 @@ func (f *Facts) Load(needs Needs, s *Source) {
 	if needs&needValue != 0 {
 		n[expectedOrders], n[expectedSpend] = math.NaN(), math.NaN()
 		l := v.Lifetime()
-		if b, ok := value.BuyerOf(&l, s.Calendar.Day(s.At)); ok && s.Value != nil {
+		if b, ok := value.BuyerOf(&l, s.Calendar.Day(s.At)); ok && s.Value != nil && !s.Record.Shared() {
 			n[expectedOrders] = s.Value.Orders(b, value.Year)
 			n[expectedSpend] = n[expectedOrders] * s.Value.Spend(b)
 		}

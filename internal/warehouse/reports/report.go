@@ -66,6 +66,9 @@ type Header struct {
 		// Row and Column name the columns that become labels; Column may be empty.
 		Row, Column string
 		Values      []string
+		// EndOfDay is set if the report reads tables that nodes write at the end of a day. The
+		// parameter date is then the last day that was written.
+		EndOfDay bool `yaml:"end_of_day"`
 	} `yaml:"gauges"`
 }
 

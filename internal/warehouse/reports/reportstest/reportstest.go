@@ -105,7 +105,7 @@ func (s *Shop) Count(where string) (n int) {
 	require.NoError(s.t, err, where)
 	for id, h := range s.Histories() {
 		var f expression.Facts
-		f.Load(rule.Needs(), &expression.Source{ID: id, History: h, Calendar: s.calendar, At: s.Now.UnixMilli(), Catalogue: s.Catalogue})
+		f.Load(rule.Needs(), &expression.Source{ID: id, History: h, Calendar: s.calendar, Value: s.Value, At: s.Now.UnixMilli(), Catalogue: s.Catalogue})
 		if !strings.HasPrefix(id, "guest:") && rule.True(&f) {
 			n++
 		}
