@@ -25,6 +25,7 @@ func (n *Node) openWarehouse(reg prometheus.Registerer) error {
 		Currency:   n.cfg.Currency,
 		Shards:     n.host,
 		Store:      n.storage.Store,
+		WaitIdle:   func(ctx context.Context) error { return n.api.WaitIdle(ctx) },
 		Log:        n.storage.Log.UUID(),
 		SingleNode: !n.cfg.Clustered(),
 		Predicts: func(model, version string) string {

@@ -125,6 +125,16 @@ func (s *Admin) WaitIdle(ctx context.Context, r *footfallv1.WaitIdleRequest) (*f
 
 // waitIdle waits for all shards concurrently, each at its owner.
 func (s *Admin) waitIdle(ctx context.Context, shards []uint32, scored bool) error {
+	return s.atOwners(ctx, shards,
+		func(ctx context.Context, shard int) error { return s.host.WaitShardIdle(ctx, shard, scored) },
+		func(ctx context.Context, owner footfallv1.AdminServiceClient, shard uint32) error {
+			_, err := owner.WaitIdle(ctx, &footfallv1.WaitIdleRequest{Scored: scored, Shards: []uint32{shard}})
+			return err
+		})
+}
+
+// atOwners calls local or remote for each shard concurrently, depending on the shard's owner.
+func (s *Admin) atOwners(ctx context.Context, shards []uint32, local func(context.Context, int) error, remote func(context.Context, footfallv1.AdminServiceClient, uint32) error) error {
 	var (
 		wg   sync.WaitGroup
 		mu   sync.Mutex
@@ -134,11 +144,10 @@ func (s *Admin) waitIdle(ctx context.Context, shards []uint32, scored bool) erro
 		wg.Go(func() {
 			_, err := routing.Route(ctx, s.router, int(shard),
 				func(ctx context.Context) (struct{}, error) {
-					return struct{}{}, s.host.WaitShardIdle(ctx, int(shard), scored)
+					return struct{}{}, local(ctx, int(shard))
 				},
 				func(ctx context.Context, conn grpc.ClientConnInterface) (struct{}, error) {
-					_, err := footfallv1.NewAdminServiceClient(conn).WaitIdle(ctx, &footfallv1.WaitIdleRequest{Scored: scored, Shards: []uint32{shard}})
-					return struct{}{}, err
+					return struct{}{}, remote(ctx, footfallv1.NewAdminServiceClient(conn), shard)
 				})
 			if err != nil {
 				mu.Lock()

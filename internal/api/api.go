@@ -90,6 +90,8 @@ type API struct {
 	// Report computes a report over the whole cluster, like the GetReport call, but from the rows that
 	// the warehouse already has.
 	Report func(context.Context, *footfallv1.GetReportRequest) (*footfallv1.Report, error)
+	// WaitIdle waits until all shards of the cluster have folded their logs, like the WaitIdle call.
+	WaitIdle func(context.Context) error
 
 	health   *health.Server
 	patterns []string
@@ -157,6 +159,10 @@ func New(o Options) (*API, error) {
 		},
 		health:   health.NewServer(),
 		patterns: s.patterns,
+	}
+	a.WaitIdle = func(ctx context.Context) error {
+		_, err := admin.WaitIdle(routing.NewCall(ctx), &footfallv1.WaitIdleRequest{})
+		return err
 	}
 	a.HTTP.BaseContext = func(net.Listener) context.Context { return calls }
 	a.HTTP.RegisterOnShutdown(sync.OnceFunc(func() { close(i.stopping) }))

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"footfall/internal/api/access"
 	"footfall/internal/api/merge"
 	"footfall/internal/api/routing"
 	"footfall/messages/footfallv1"
@@ -19,6 +20,8 @@ type Warehouse interface {
 	// Files lists the committed files of this node's shards. It leaves out shards whose list is not
 	// loaded yet.
 	Files() (files []*footfallv1.WarehouseFile, shards []int)
+	// RequestFlush makes later reports include the events that a shard of this node has accepted.
+	RequestFlush(shard int)
 	// Location is a directory or the URL of an object store.
 	Location() string
 	// URL opens the object store from another machine; it is empty for a directory.
@@ -46,4 +49,30 @@ func (s *Admin) ListWarehouseFiles(ctx context.Context, r *footfallv1.ListWareho
 	out.Files = slices.DeleteFunc(out.GetFiles(), func(f *footfallv1.WarehouseFile) bool { return r.GetTable() != "" && f.GetTable() != r.GetTable() })
 	slices.SortFunc(out.GetFiles(), func(a, b *footfallv1.WarehouseFile) int { return strings.Compare(a.GetPath(), b.GetPath()) })
 	return out, nil
+}
+
+// FlushWarehouse implements the gRPC service. Without a warehouse it does nothing.
+func (s *Admin) FlushWarehouse(ctx context.Context, r *footfallv1.FlushWarehouseRequest) (*footfallv1.FlushWarehouseResponse, error) {
+	if access.Public(ctx) {
+		return nil, status.Error(codes.PermissionDenied, "a write key may not flush the warehouse: use a token without origins")
+	}
+	shards, err := s.selectShards(r.GetShards())
+	if err != nil {
+		return nil, err
+	}
+	err = s.atOwners(ctx, shards,
+		func(_ context.Context, shard int) error {
+			if s.warehouse != nil {
+				s.warehouse.RequestFlush(shard)
+			}
+			return nil
+		},
+		func(ctx context.Context, owner footfallv1.AdminServiceClient, shard uint32) error {
+			_, err := owner.FlushWarehouse(ctx, &footfallv1.FlushWarehouseRequest{Shards: []uint32{shard}})
+			return err
+		})
+	if err != nil {
+		return nil, err
+	}
+	return &footfallv1.FlushWarehouseResponse{}, nil
 }

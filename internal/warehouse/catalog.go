@@ -146,10 +146,10 @@ func (c *change) add(f FileInfo) {
 	c.remove(garbagePrefix + f.Path())
 }
 
-// replace makes a valid file garbage.
-func (c *change) replace(f File, now time.Time) {
+// replace makes a valid file garbage. Its time is zero, because nobody can still be writing it.
+func (c *change) replace(f File) {
 	c.remove(filePrefix + f.Path())
-	c.put(garbagePrefix+f.Path(), now)
+	c.put(garbagePrefix+f.Path(), time.Time{})
 }
 
 func (c *change) position(shard int, at position) {

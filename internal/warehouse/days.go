@@ -40,8 +40,7 @@ func (g *group) endDays(ctx context.Context) error {
 		last = max(last, g.catalog.positions[shard].Day)
 	}
 	for _, shard := range shards {
-		st := g.Shards.ShardStatus(shard)
-		if g.catalog.positions[shard].Day < last || st.Sweeping || st.Unscored > 0 {
+		if g.catalog.positions[shard].Day < last || !g.hasScores(shard, last) {
 			return nil
 		}
 		if g.catalog.positions[shard].Customers < last {

@@ -71,6 +71,10 @@ func (folded) DropFolded(context.Context, int, uint64, messages.LogPosition) ([]
 
 func (folded) States(context.Context, int, func(string) bool, func(*actors.State)) error { return nil }
 
+func (folded) WaitShardIdle(context.Context, int, bool) error { return nil }
+
+func (folded) CheckpointShard(context.Context, int) error { return nil }
+
 func (folded) ShardStatus(int) actors.Status { return actors.Status{} }
 
 // TestViewsAgainstModel writes random histories in several rounds, with compaction, and compares the

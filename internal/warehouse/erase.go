@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -62,10 +63,7 @@ const eraseKind = "erase"
 
 // dropErasedRows drops the rows of erased customers from a chunk.
 func (g *group) dropErasedRows(c *chunk) {
-	all := c.erasures
-	for _, e := range g.catalog.erasures {
-		all = append(all, e)
-	}
+	all := append(g.pendingErasures(), c.erasures...)
 	if len(all) == 0 {
 		return
 	}
@@ -85,7 +83,7 @@ func (g *group) dropErasedRows(c *chunk) {
 }
 
 // redactor removes the data of erased customers from the events of a shard that arrive after the
-// erasure without being refused for it: repeats, invalid events and the relays of a merge.
+// erasure: refused events, repeats and the relays of a merge.
 type redactor struct {
 	load func() (*footfallv1.CheckpointMeta, error)
 	// erased has the tombstones of a checkpoint, and next is the first offset after it.
@@ -95,6 +93,12 @@ type redactor struct {
 
 // redact returns the event, or a copy without the data that an erasure covers.
 func (r *redactor) redact(e *logscan.Event) (*logscan.Event, error) {
+	blank := func(reason string) *logscan.Event {
+		return &logscan.Event{Position: e.Position, Record: e.Record, Outcome: e.Outcome, Reason: reason}
+	}
+	if strings.HasPrefix(e.Reason, fold.ErasedReason) {
+		return blank(e.Reason), nil
+	}
 	relay := e.Control.GetRelay()
 	ignored := e.Outcome == behavior.Repeated.String() || e.Outcome == behavior.Refused.String()
 	merge := relay != nil && (relay.GetLink() || relay.MergeState != nil || len(relay.GetPages()) > 0)
@@ -116,11 +120,7 @@ func (r *redactor) redact(e *logscan.Event) (*logscan.Event, error) {
 		joined.Raw = nil
 		return &joined, nil
 	}
-	blank := &logscan.Event{Position: e.Position, Record: e.Record, Outcome: e.Outcome}
-	if strings.HasPrefix(e.Reason, fold.ErasedReason) { // other reasons may quote the event
-		blank.Reason = e.Reason
-	}
-	return blank, nil
+	return blank(""), nil // the reason may quote the event
 }
 
 // maxEraseDelay limits the interval while an erase waits to be written, because reports and views
@@ -140,6 +140,8 @@ func (g *group) erasureDue(now time.Time) bool {
 	return false
 }
 
+func (g *group) pendingErasures() []erasure { return slices.Collect(maps.Values(g.catalog.erasures)) }
+
 // erase rewrites the files that hold rows of erased customers, and writes tombstones.
 func (g *group) erase(ctx context.Context) error {
 	if !g.erasureDue(g.Now()) {
@@ -150,7 +152,8 @@ func (g *group) erase(ctx context.Context) error {
 		tombstones []Tombstone
 		ch         change
 	)
-	for _, e := range g.catalog.erasures {
+	erasures := g.pendingErasures() // a flush may add more, whose markers have to stay
+	for _, e := range erasures {
 		customers = append(customers, e.Customer)
 		tombstone, err := g.tombstone(ctx, &e)
 		if err != nil {
@@ -160,12 +163,17 @@ func (g *group) erase(ctx context.Context) error {
 		ch.remove(e.name())
 	}
 	for _, f := range g.catalog.list() { // in order of the tables, so withdrawals come last
+		if g.hasFlush() {
+			if err := g.writePending(ctx); err != nil {
+				return err
+			}
+		}
 		has, err := g.Warehouse.has(ctx, f.File, customers)
 		if err != nil {
 			return err
 		}
 		if has {
-			if err := g.replace(ctx, []FileInfo{f}, true); err != nil {
+			if err := g.replace(ctx, []FileInfo{f}, dropErased(erasures, f.Table, true)); err != nil {
 				return err
 			}
 		}
@@ -206,9 +214,9 @@ func (w *Warehouse) has(ctx context.Context, f File, customers []string) (bool, 
 
 // dropErased returns a filter for the rows to delete from a table, or nil if there are none. With
 // dropMarkers it also matches erase events and withdrawals.
-func (g *group) dropErased(table string, dropMarkers bool) func(parquet.Row) bool {
+func dropErased(erasures []erasure, table string, dropMarkers bool) func(parquet.Row) bool {
 	schema := layouts[table].schema
-	if len(g.catalog.erasures) == 0 || !hasCustomers(schema) || table == Withdrawals.Name && !dropMarkers {
+	if len(erasures) == 0 || !hasCustomers(schema) || table == Withdrawals.Name && !dropMarkers {
 		return nil
 	}
 	column := func(name string) int {
@@ -245,7 +253,7 @@ func (g *group) dropErased(table string, dropMarkers bool) func(parquet.Row) boo
 				pos = int64(v.Int32())
 			}
 		}
-		for _, e := range g.catalog.erasures {
+		for _, e := range erasures {
 			if bytes.Equal(id, []byte(e.Customer)) && e.covers(e.Customer, int32(in), at, int32(pos)) && !e.keeps(string(kindName), millis) {
 				return true
 			}

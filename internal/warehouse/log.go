@@ -7,12 +7,10 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/actors/fold"
 	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/messages"
@@ -67,9 +65,6 @@ func (r *Rows) splitByMonth(in File) []newFile {
 
 // Add adds the rows of an event of a shard's log. It fails if the event's changes are damaged.
 func (r *Rows) Add(shard int, e *logscan.Event) error {
-	if strings.HasPrefix(e.Reason, fold.ErasedReason) { // nothing of the customer may come back
-		e = &logscan.Event{Position: e.Position, Record: e.Record, Outcome: e.Outcome, Reason: e.Reason}
-	}
 	ev := e.Event
 	row := Event{
 		CustomerID: cmp.Or(e.CustomerID, ev.GetCustomerId()), EventID: ev.GetEventId(), Kind: messages.KindName(ev), Result: e.Outcome, Reason: nullIfEmpty(e.Reason),

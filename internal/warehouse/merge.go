@@ -70,7 +70,7 @@ func (w *Warehouse) merge(ctx context.Context, files []File, drop func(parquet.R
 	from := merged.Rows()
 	defer func() { err = errors.Join(err, from.Close()) }()
 	var out bytes.Buffer
-	to := parquet.NewWriter(&out, append(writerOptions(table.schema, mergedFileCodec), table.schema)...)
+	to := parquet.NewWriter(&out, append(writerOptions(table.schema), table.schema)...)
 	// The reader keeps the memory of the rows in buffer, so the remaining rows need a list of their
 	// own.
 	buffer, kept := make([]parquet.Row, 256), make([]parquet.Row, 0, 256)

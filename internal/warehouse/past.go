@@ -179,10 +179,7 @@ func (p *person) readLog(ctx context.Context) error {
 
 // position returns how far a shard is written, by whatever node.
 func (w *Writer) position(ctx context.Context, shard int) (at position, err error) {
-	group := shard
-	if w.SingleNode {
-		group = 0
-	}
+	group := w.firstShard(shard)
 	_, epoch, err := w.Store.Owner(ctx, group)
 	if err != nil || epoch == 0 {
 		return at, err

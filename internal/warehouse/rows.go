@@ -173,7 +173,7 @@ func (t Table[R]) splitByMonth(in File, rows []R) (out []newFile) {
 func (t Table[R]) encode(rows []R, order []int32, yield yieldFunc) ([]byte, error) {
 	order = t.sort(rows, order)
 	var body bytes.Buffer
-	to := parquet.NewGenericWriter[R](&body, writerOptions(parquet.SchemaOf(new(R)), newFileCodec)...)
+	to := parquet.NewGenericWriter[R](&body, writerOptions(parquet.SchemaOf(new(R)))...)
 	next := make([]R, 0, 256)
 	for len(order) > 0 {
 		next = next[:0]
@@ -224,14 +224,11 @@ func (t Table[R]) sort(rows []R, order []int32) []int32 {
 	return out
 }
 
-// The codecs of new and of merged files. Each codec has its own pool of encoders, and an encoder takes
-// 20 MB or more, so all files share them.
-var (
-	newFileCodec    = &zstd.Codec{Level: zstd.SpeedDefault}
-	mergedFileCodec = &zstd.Codec{Level: zstd.SpeedBetterCompression}
-)
+// codec compresses all files. Each codec has its own pool of encoders, and an encoder takes 20 MB or
+// more.
+var codec = &zstd.Codec{Level: zstd.SpeedDefault}
 
-func writerOptions(schema *parquet.Schema, codec *zstd.Codec) []parquet.WriterOption {
+func writerOptions(schema *parquet.Schema) []parquet.WriterOption {
 	options := []parquet.WriterOption{
 		parquet.Compression(codec),
 		parquet.MaxRowsPerRowGroup(rowsPerGroup),

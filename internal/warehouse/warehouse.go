@@ -26,6 +26,9 @@ type Warehouse struct {
 	files    files
 	location string
 	url      string
+	// bucket is nil for a folder.
+	bucket *blob.Bucket
+	local  localFiles
 }
 
 // files is a folder or an object store. Paths have slashes.
@@ -67,7 +70,7 @@ func Open(ctx context.Context, location string) (*Warehouse, error) {
 	if err != nil {
 		return nil, fmt.Errorf("warehouse: %w", err)
 	}
-	return &Warehouse{files: bucket{b}, location: u.String(), url: u.Portable()}, nil
+	return &Warehouse{files: bucket{b}, bucket: b, location: u.String(), url: u.Portable()}, nil
 }
 
 // Location returns the base of all file paths: a directory, or an object store's URL without
@@ -77,8 +80,8 @@ func (w *Warehouse) Location() string { return w.location }
 // URL returns the URL with which another machine opens the warehouse, or "" for a directory.
 func (w *Warehouse) URL() string { return w.url }
 
-// Close closes the connections.
-func (w *Warehouse) Close() error { return w.files.Close() }
+// Close closes the connections and deletes the cache.
+func (w *Warehouse) Close() error { return errors.Join(w.files.Close(), os.RemoveAll(w.local.dir)) }
 
 // List lists the files of a table, or of all tables for "". The result may include replaced files
 // and leftovers of a crash; only the shard owners know which files are valid.
@@ -94,14 +97,6 @@ func (w *Warehouse) List(ctx context.Context, table string) ([]File, error) {
 	}
 	slices.SortFunc(out, File.Compare)
 	return out, nil
-}
-
-// Remove deletes a file, if it is there.
-func (w *Warehouse) Remove(ctx context.Context, f File) error {
-	if err := w.files.remove(ctx, f.Path()); err != nil {
-		return fmt.Errorf("warehouse: %w", err)
-	}
-	return nil
 }
 
 // folder is a directory.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/semaphore"
 
 	"footfall/actors"
 	"footfall/actors/logscan"
@@ -43,6 +44,10 @@ type Shards interface {
 	// States calls each with the customers of a shard for whom wanted is true, without guests.
 	States(ctx context.Context, shard int, wanted func(id string) bool, each func(*actors.State)) error
 	ShardStatus(shard int) actors.Status
+	// WaitShardIdle returns once a shard has folded its log and appended the resulting relays to
+	// other logs. With derived it also waits for scores and audiences.
+	WaitShardIdle(ctx context.Context, shard int, derived bool) error
+	CheckpointShard(ctx context.Context, shard int) error
 }
 
 // Options configure a writer.
@@ -50,6 +55,9 @@ type Options struct {
 	Warehouse *Warehouse
 	Shards    Shards
 	Store     Store
+	// WaitIdle is WaitShardIdle for all shards of the cluster. If it is nil, a flush may miss the
+	// relays between shards.
+	WaitIdle func(ctx context.Context) error
 	// Log is the UUID of the log.
 	Log string
 	// SingleNode means that this node always owns all shards, so one file may hold rows of all of
@@ -87,56 +95,99 @@ type Writer struct {
 	Options
 	log     string
 	metrics *metrics
-	// writing is a semaphore that admits one group at a time, because a group buffers its rows in
-	// memory.
-	writing  chan struct{}
-	throttle throttle
-	// folded is the sum of the shards' log offsets at the last call of busy.
-	folded uint64
+	// writing admits one group at a time, because a group buffers its rows in memory, or
+	// parallelFlushes groups with few rows.
+	writing *semaphore.Weighted
 
 	mu     sync.Mutex
-	epochs map[int]uint64 // of the shards that the node owns
-	groups map[int]*group // by first shard
+	epochs map[int]uint64     // of the shards that the node owns
+	fresh  map[int]*freshness // of the same shards
+	groups map[int]*group     // by first shard
+	// folded is the sum of the shards' log offsets at the last call of busy.
+	folded uint64
+	// requests counts the calls of RequestFlush and Own.
+	requests uint64
+	// startingFlush is set while a caller runs startFlush. flushHadRows is set if the last flush
+	// had events to write.
+	startingFlush, flushHadRows bool
 }
+
+// parallelFlushes is how many groups may flush a few rows at the same time. They mostly wait for
+// the store and the object store.
+const parallelFlushes = 4
 
 // NewWriter returns a writer that works once [Writer.Own] is called.
 func NewWriter(o Options) *Writer {
 	w := &Writer{
 		Options: o, log: fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(o.Log))),
-		writing: make(chan struct{}, 1), epochs: map[int]uint64{}, groups: map[int]*group{},
+		writing: semaphore.NewWeighted(parallelFlushes), epochs: map[int]uint64{}, fresh: map[int]*freshness{}, groups: map[int]*group{},
 	}
-	w.throttle.busy = w.busy
 	w.metrics = newMetrics(w, o.Registry)
 	return w
 }
 
 // Own writes a shard until ctx ends. Pass it to [actors.Host.WhileOwned].
 func (w *Writer) Own(ctx context.Context, shard int, epoch uint64) {
-	w.mu.Lock()
-	w.epochs[shard] = epoch
-	w.mu.Unlock()
-	defer func() {
-		w.mu.Lock()
-		delete(w.epochs, shard)
-		w.mu.Unlock()
-	}()
-	if w.SingleNode && shard != 0 {
+	g := w.addShard(shard, epoch)
+	defer w.removeShard(shard)
+	if g == nil {
 		<-ctx.Done() // the group of shard 0 writes it
 		return
 	}
-	g := &group{Writer: w, shard: shard, epoch: epoch, logger: w.Logger.With("shard", shard)}
-	if w.SingleNode {
-		g.logger = w.Logger
-	}
-	w.mu.Lock()
-	w.groups[shard] = g
-	w.mu.Unlock()
-	defer func() {
-		w.mu.Lock()
-		delete(w.groups, shard)
-		w.mu.Unlock()
-	}()
+	g.setMoved(false)
+	defer g.setMoved(true)
 	g.run(ctx)
+}
+
+// firstShard returns the first shard of a shard's group.
+func (w *Writer) firstShard(shard int) int {
+	if w.SingleNode {
+		return 0
+	}
+	return shard
+}
+
+// addShard registers an owned shard. It returns a new group if the shard is the first of one.
+func (w *Writer) addShard(shard int, epoch uint64) *group {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.requests++ // the previous owner may have had a request
+	w.epochs[shard], w.fresh[shard] = epoch, &freshness{required: w.requests}
+	if first := w.firstShard(shard); first != shard {
+		if g := w.groups[first]; g != nil && g.loaded {
+			w.fresh[shard].written = new(g.positions[shard])
+		}
+		return nil
+	}
+	g := &group{
+		Writer: w, shard: shard, epoch: epoch, logger: w.Logger, wake: make(chan struct{}, 1),
+		throttle: throttle{busy: w.busy, urgent: w.isUrgent},
+	}
+	if !w.SingleNode {
+		g.logger = w.Logger.With("shard", shard)
+	}
+	w.groups[shard] = g
+	return g
+}
+
+func (w *Writer) removeShard(shard int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for other, f := range w.fresh {
+		if w.firstShard(other) == shard {
+			f.written = nil // Files no longer lists the group's files
+		}
+	}
+	delete(w.epochs, shard)
+	delete(w.fresh, shard)
+	delete(w.groups, shard)
+}
+
+// setMoved tells the cache whether the group's shards have left this node.
+func (g *group) setMoved(moved bool) {
+	if err := g.Warehouse.local.setMoved(g.fileShard(), moved); err != nil {
+		g.logger.Error("cached files of the warehouse could not be deleted", "error", err)
+	}
 }
 
 // Files returns the valid files with rows of this node's shards, in order, and these shards. It
@@ -162,14 +213,9 @@ func (w *Writer) Files() (files []FileInfo, shards []int) {
 // Incomplete reports whether so many events are unwritten that reports would be misleading, as
 // during an import.
 func (w *Writer) Incomplete() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, g := range w.groups {
-		if g.incomplete || !g.loaded {
-			return true
-		}
-	}
-	return false
+	_, shards := w.Files()
+	until, _ := w.Freshen(context.Background(), shards, false)
+	return until.IsZero()
 }
 
 // LastDay returns the last day whose end is written for a shard; "" if there is none.
@@ -177,7 +223,7 @@ func (w *Writer) LastDay(shard int) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if g := w.groups[shard]; g != nil {
-		return g.day
+		return g.positions[shard].Customers
 	}
 	return ""
 }
@@ -189,6 +235,13 @@ type group struct {
 	epoch   uint64
 	logger  *slog.Logger
 	catalog *catalog
+	// wake ends the wait for the next poll.
+	wake     chan struct{}
+	throttle throttle
+	// untidy is set if files were written since the last complete maintenance.
+	untidy bool
+	// unwritten is an upper bound of the unwritten events at the last call of isDue.
+	unwritten uint64
 	// number counts the files written in this epoch.
 	number int
 	// wrote is the start time of the last complete round.
@@ -203,15 +256,17 @@ type group struct {
 
 	// The fields below are guarded by Writer.mu.
 
-	// valid are the files, once they are loaded.
-	valid  []FileInfo
-	loaded bool
-	// day is the last day whose end is written.
-	day string
+	// valid and positions are copies of the catalog's, once it is loaded.
+	valid     []FileInfo
+	positions map[int]position
+	loaded    bool
 	// due is the time at which a write became due, or zero.
 	due time.Time
-	// incomplete: see Writer.Incomplete.
-	incomplete bool
+	// failed is set from an error until the retry.
+	failed bool
+	// flushesWanted counts the flushes; flushesServed is that count at the start of the last
+	// complete round.
+	flushesWanted, flushesServed uint64
 }
 
 const (
@@ -226,12 +281,25 @@ const (
 // have been applied.
 func (g *group) run(ctx context.Context) {
 	retry := &backoff.ExponentialBackOff{InitialInterval: minBackoff, Multiplier: 2, MaxInterval: maxBackoff}
-	write := func() (struct{}, error) { return struct{}{}, g.writeLoop(ctx, retry.Reset) }
+	write := func() (struct{}, error) {
+		g.setFailed(false)
+		defer g.setFailed(true)
+		return struct{}{}, g.writeLoop(ctx, retry.Reset)
+	}
 	report := func(err error, delay time.Duration) {
 		g.metrics.errors.Inc()
 		g.logger.Error("the warehouse could not be written; trying again", "warehouse", g.Warehouse.Location(), "error", err, "in", delay)
 	}
 	_, _ = backoff.Retry(ctx, write, backoff.WithBackOff(retry), backoff.WithMaxElapsedTime(0), backoff.WithNotify(report)) // the error is ctx's
+}
+
+// setFailed records whether the group waits for a retry. Nobody waits for its flush meanwhile.
+func (g *group) setFailed(failed bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.failed = failed; failed {
+		g.flushesServed = g.flushesWanted
+	}
 }
 
 // loadState loads the catalog and deletes the garbage of previous owners.
@@ -243,7 +311,7 @@ func (g *group) loadState(ctx context.Context) (err error) {
 		return err
 	}
 	g.publishFiles()
-	return g.deleteGarbage(ctx)
+	return g.deleteGarbage(ctx, true)
 }
 
 // checkUnused fails if the warehouse has files but the store has no catalog, as after a restore, a
@@ -265,38 +333,60 @@ func (g *group) checkUnused(ctx context.Context) error {
 	return nil
 }
 
+// writeLoop writes whenever a round is due or a flush is wanted. Maintenance follows a flush only
+// at the next poll, because the report that asked for it is about to open the files.
 func (g *group) writeLoop(ctx context.Context, succeeded func()) error {
 	if err := g.loadState(ctx); err != nil {
 		return err
 	}
-	for {
-		if g.isDue() {
-			select {
-			case g.writing <- struct{}{}:
-			case <-ctx.Done():
-				return ctx.Err()
+	poll := time.NewTicker(min(pollInterval, g.Interval))
+	defer poll.Stop()
+	for polled := true; ; {
+		if due, flush := g.isDue(), g.hasFlush(); due && polled || flush {
+			weight := int64(parallelFlushes)
+			if flush && g.unwritten <= some && !g.hasEndedDay() {
+				weight = 1
 			}
-			err := g.writeRound(ctx)
-			<-g.writing
-			if err != nil {
+			if err := g.withPermit(ctx, weight, g.writePending); err != nil {
+				return err
+			}
+		}
+		if polled && g.untidy {
+			if err := g.withPermit(ctx, parallelFlushes, g.maintain); err != nil {
 				return err
 			}
 			succeeded()
 		}
 		select {
-		case <-time.After(min(pollInterval, g.Interval)):
+		case <-poll.C:
+			polled = true
+		case <-g.wake:
+			polled = false
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// publishFiles makes the catalog's valid files visible to other goroutines.
+func (g *group) withPermit(ctx context.Context, weight int64, do func(context.Context) error) error {
+	if err := g.writing.Acquire(ctx, weight); err != nil {
+		return err
+	}
+	defer g.writing.Release(weight)
+	return do(ctx)
+}
+
+// publishFiles makes the catalog's valid files and positions visible to other goroutines.
 func (g *group) publishFiles() {
-	files := g.catalog.list()
+	files, positions := g.catalog.list(), maps.Clone(g.catalog.positions)
 	g.mu.Lock()
-	g.valid, g.loaded, g.day = files, true, g.catalog.positions[g.shard].Customers
-	g.mu.Unlock()
+	defer g.mu.Unlock()
+	g.valid, g.positions, g.loaded = files, positions, true
+	for shard, f := range g.fresh {
+		if g.firstShard(shard) == g.shard {
+			f.written = new(positions[shard])
+		}
+	}
 }
 
 // ownedShards returns the shards of the group that the node owns now, in order, with their epochs.
@@ -353,28 +443,34 @@ func (g *group) backlog() (waiting, written uint64) {
 // isDue reports whether enough events are waiting to start a round. A few events wait for the end
 // of the day or for the interval. A large share of all events, as in a new warehouse or after an
 // import, is written at once; a smaller share is written when events stop arriving. An erase
-// shortens the interval.
+// shortens the interval, and a request for a flush ends it.
 func (g *group) isDue() bool {
 	now := g.Now()
 	waiting, written := g.backlog()
-	var unwritten, folded uint64
-	dayEnded, interval := false, g.Interval
+	var folded uint64
+	interval := g.Interval
 	shards, _ := g.ownedShards()
+	g.unwritten = 0
 	for _, shard := range shards {
 		at, st := g.catalog.positions[shard], g.Shards.ShardStatus(shard)
-		unwritten += g.maxUnwritten(shard, &st, at.Log.Next)
+		g.unwritten += g.maxUnwritten(shard, &st, at.Log.Next)
 		folded += st.Next
 		if at.Log.Next < st.AfterErase && st.AfterErase <= st.Checkpointed.Next {
 			interval = min(interval, maxEraseDelay)
 		}
-		dayEnded = dayEnded || st.LastTick > at.Day || at.Day > at.Customers
 	}
-	misleading, quiet := min(waiting, unwritten) > some+written/50, folded == g.before
+	dayEnded, quiet := g.hasEndedDay(), folded == g.before
 	g.before = folded
 	due := waiting > 0 && (now.Sub(g.wrote) >= interval || waiting >= few+written/8) || quiet && waiting >= few+written/50 || dayEnded || g.erasureDue(now)
+	g.observeShards(shards)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.incomplete = dayEnded || misleading
+	for _, shard := range shards {
+		if f := g.fresh[shard]; f != nil {
+			f.backlogged = dayEnded || min(waiting, g.unwritten) > some+written/50
+			due = due || f.isRequestDue()
+		}
+	}
 	switch {
 	case !due:
 		g.due = time.Time{}
@@ -382,6 +478,15 @@ func (g *group) isDue() bool {
 		g.due = now
 	}
 	return due
+}
+
+// hasEndedDay reports whether a day has ended whose rows are not written.
+func (g *group) hasEndedDay() bool {
+	shards, _ := g.ownedShards()
+	return slices.ContainsFunc(shards, func(shard int) bool {
+		at := g.catalog.positions[shard]
+		return max(g.Shards.ShardStatus(shard).LastTick, at.Day) > at.Customers
+	})
 }
 
 // overdue returns how long a write has been due.
@@ -392,36 +497,46 @@ func (g *group) overdue(now time.Time) time.Duration {
 	return now.Sub(g.due)
 }
 
-// writeRound writes all checkpointed events, then compacts files and deletes expired ones.
-func (g *group) writeRound(ctx context.Context) error {
-	began := g.Now()
-	if err := g.deleteGarbage(ctx); err != nil {
-		return err
-	}
-	shards, epochs := g.ownedShards()
-	c := &chunk{Rows: Rows{Currency: g.Currency, Calendar: g.Calendar}, positions: map[int]position{}}
+// writePending writes all checkpointed events and ended days.
+func (g *group) writePending(ctx context.Context) error {
+	shards, _ := g.ownedShards()
+	g.mu.Lock()
+	began, flushes := g.Now(), g.flushesWanted
 	for _, shard := range shards {
-		if err := g.read(ctx, c, shard, epochs[shard]); err != nil {
-			return err
+		if f := g.fresh[shard]; f != nil {
+			f.inRound = f.saved
 		}
 	}
-	if err := g.write(ctx, c); err != nil {
+	g.mu.Unlock()
+	g.untidy = true
+	if err := g.writeEvents(ctx); err != nil {
 		return err
 	}
 	if err := g.endDays(ctx); err != nil {
 		return err
 	}
+	g.wrote = began
+	g.observeShards(shards)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.flushesServed = flushes
+	return nil
+}
+
+// maintain erases customers, merges small files, and deletes expired files and garbage. It leaves
+// untidy set if work remains.
+func (g *group) maintain(ctx context.Context) error {
 	if err := g.erase(ctx); err != nil {
 		return err
 	}
+	g.untidy = false
 	if err := g.compact(ctx); err != nil {
 		return err
 	}
 	if err := g.expire(ctx); err != nil {
 		return err
 	}
-	g.wrote = began
-	return g.deleteGarbage(ctx)
+	return g.deleteGarbage(ctx, true)
 }
 
 // maxBufferedRows limits the rows in memory, and so the rows that one write adds to a month's
@@ -440,45 +555,44 @@ type chunk struct {
 
 func (c *chunk) rows() int { return c.Len() + len(c.transitions) }
 
-// read adds the events that a shard has folded since the last commit. It writes the chunk whenever
-// it is full.
-func (g *group) read(ctx context.Context, c *chunk, shard int, epoch uint64) error {
-	at, yield := g.catalog.positions[shard], g.yield(ctx)
-	redactor := redactor{load: func() (*footfallv1.CheckpointMeta, error) { return g.Store.Load(ctx, shard, epoch) }}
-	for {
-		before := at.Log
-		rows, erasures := c.Rows, c.erasures
-		next, err := g.Shards.ReadFolded(ctx, shard, epoch, at.Log, 1<<12, func(e *logscan.Event) error {
-			e, err := redactor.redact(e)
-			if err != nil {
-				return err
-			}
-			if err := c.Add(shard, e); err != nil {
-				return err
-			}
-			at.Restored = at.Restored || isRestore(e)
-			if day := e.Control.GetTick().GetDate(); day > at.Day {
-				at.Day = day
-			}
-			g.markChanged(e.CustomerID)
-			if row := &c.Events[len(c.Events)-1]; row.Kind == eraseKind && row.Result == applied {
-				c.erasures = append(c.erasures, newErasure(row, e.Control.GetRelay(), g.Now()))
-			}
-			return yield()
+// cursor reads the log of a shard during a round.
+type cursor struct {
+	shard int
+	epoch uint64
+	at    position
+	// until is the checkpoint at the start of the round, so that a round ends although events keep
+	// arriving.
+	until uint64
+	// appended is when the last read message was appended, in Unix milliseconds.
+	appended int64
+	redactor redactor
+}
+
+// eventsPerRead is about how many events are read from one shard at a time.
+const eventsPerRead = 2 << 10
+
+// writeEvents writes the events that the shards have folded since the last commit. It reads them in
+// about the order in which they were appended to all logs. An import is sorted by time, so each
+// chunk then has large files of a few months, which need no merging.
+func (g *group) writeEvents(ctx context.Context) error {
+	shards, epochs := g.ownedShards()
+	var cursors []*cursor
+	for _, shard := range shards {
+		cursors = append(cursors, &cursor{
+			shard: shard, epoch: epochs[shard], at: g.catalog.positions[shard], until: g.Shards.ShardStatus(shard).Checkpointed.Next,
+			redactor: redactor{load: func() (*footfallv1.CheckpointMeta, error) { return g.Store.Load(ctx, shard, epochs[shard]) }},
 		})
-		if g.lostShard(err, epoch, shard) {
-			c.Rows, c.erasures = rows, erasures
-			return nil // another owner continues
-		}
+	}
+	c := &chunk{Rows: Rows{Currency: g.Currency, Calendar: g.Calendar}, positions: map[int]position{}}
+	for len(cursors) > 0 {
+		oldest := slices.MinFunc(cursors, func(a, b *cursor) int { return cmp.Compare(a.appended, b.appended) })
+		more, err := g.read(ctx, c, oldest)
 		if err != nil {
-			return fmt.Errorf("shard %d: %w", shard, err)
+			return fmt.Errorf("shard %d: %w", oldest.shard, err)
 		}
-		if next == before {
-			break
+		if !more {
+			cursors = slices.DeleteFunc(cursors, func(other *cursor) bool { return other == oldest })
 		}
-		at.Log = next
-		c.positions[shard] = at
-		c.from, c.next = c.from+before.Next, c.next+next.Next
 		if c.rows() >= maxBufferedRows {
 			if err := g.write(ctx, c); err != nil {
 				return err
@@ -487,7 +601,48 @@ func (g *group) read(ctx context.Context, c *chunk, shard int, epoch uint64) err
 			*c = chunk{Rows: c.Rows, positions: map[int]position{}}
 		}
 	}
-	return g.readTransitions(ctx, c, shard, epoch)
+	return g.write(ctx, c)
+}
+
+// read adds the next events of a shard to a chunk, and after the last ones its transitions.
+func (g *group) read(ctx context.Context, c *chunk, from *cursor) (more bool, err error) {
+	at, yield := from.at, g.yield(ctx)
+	rows, erasures := c.Rows, c.erasures
+	next, err := g.Shards.ReadFolded(ctx, from.shard, from.epoch, at.Log, eventsPerRead, func(e *logscan.Event) error {
+		e, err := from.redactor.redact(e)
+		if err != nil {
+			return err
+		}
+		if err := c.Add(from.shard, e); err != nil {
+			return err
+		}
+		from.appended = e.Record.Time
+		at.Restored = at.Restored || isRestore(e)
+		if day := e.Control.GetTick().GetDate(); day > at.Day {
+			at.Day = day
+		}
+		g.markChanged(e.CustomerID)
+		if row := &c.Events[len(c.Events)-1]; row.Kind == eraseKind && row.Result == applied {
+			c.erasures = append(c.erasures, newErasure(row, e.Control.GetRelay(), g.Now()))
+		}
+		return yield()
+	})
+	if g.lostShard(err, from.epoch, from.shard) {
+		c.Rows, c.erasures = rows, erasures
+		return false, nil // another owner continues
+	}
+	if err != nil {
+		return false, err
+	}
+	if next != at.Log {
+		c.from, c.next = c.from+at.Log.Next, c.next+next.Next
+		at.Log = next
+		from.at, c.positions[from.shard] = at, at
+		if next.Next < from.until {
+			return true, nil
+		}
+	}
+	return false, g.readTransitions(ctx, c, from.shard, from.epoch)
 }
 
 // lostShard reports whether a shard other than the group's first has failed or moved to another
@@ -508,11 +663,15 @@ func (g *group) lostShard(err error, epoch uint64, shard int) bool {
 // month.
 func (g *group) nextFile(from, next uint64) File {
 	g.number++
-	f := File{Log: g.log, Shard: g.shard, Epoch: g.epoch, Number: g.number, From: from, Next: next}
+	return File{Log: g.log, Shard: g.fileShard(), Epoch: g.epoch, Number: g.number, From: from, Next: next}
+}
+
+// fileShard returns the shard in the names of the group's files.
+func (g *group) fileShard() int {
 	if g.SingleNode {
-		f.Shard = AllShards
+		return AllShards
 	}
-	return f
+	return g.shard
 }
 
 // write writes the files of a chunk and commits them.
@@ -590,84 +749,30 @@ func (g *group) commitFiles(ctx context.Context, files []newFile, ch *change) er
 	return nil
 }
 
-// garbageAge is how long the deletion of a garbage file is repeated, because a previous owner may
-// still finish writing it.
+// garbageAge is how long the deletion of an uncommitted file is repeated, because a previous owner
+// may still finish writing it.
 const garbageAge = 24 * time.Hour
 
-// deleteGarbage deletes garbage.
-func (g *group) deleteGarbage(ctx context.Context) error {
+// deleteGarbage deletes replaced files, and with all also uncommitted ones. A file that a query is
+// reading stays until the next maintenance.
+func (g *group) deleteGarbage(ctx context.Context, all bool) error {
 	var ch change
 	for path, since := range g.catalog.garbage {
-		if err := g.Warehouse.files.remove(ctx, path); err != nil {
+		f, ok := ParseFile(path)
+		if !ok || !all && !since.IsZero() {
+			continue
+		}
+		removed, err := g.Warehouse.removeUnused(ctx, f)
+		if err != nil {
 			return err
 		}
-		if g.Now().Sub(since) > garbageAge {
+		if !removed {
+			g.untidy = true
+		} else if g.Now().Sub(since) > garbageAge {
 			ch.remove(garbagePrefix + path)
 		}
 	}
 	return g.catalog.commit(ctx, &ch)
-}
-
-const (
-	// rowsPerFile limits the rows of a merged file.
-	rowsPerFile = 4 << 20
-	// smallFile is the number of rows up to which files are always merged: that takes less than a
-	// second.
-	smallFile = 250_000
-)
-
-// compact merges the files of each table and month, except for files that are much larger than the
-// others together. During an import it leaves that to the next round, which would merge them again.
-func (g *group) compact(ctx context.Context) error {
-	if waiting, written := g.backlog(); waiting >= some+written/8 {
-		return nil
-	}
-	byMonth := map[string][]FileInfo{}
-	for _, f := range g.catalog.list() {
-		key := f.Table + f.Month
-		byMonth[key] = append(byMonth[key], f)
-	}
-	for _, key := range slices.Sorted(maps.Keys(byMonth)) {
-		if files := mergeable(byMonth[key]); len(files) > 1 {
-			if err := g.replace(ctx, files, false); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// mergeable returns the files of a month that are worth merging. A row is merged about once each
-// time the month's size doubles.
-func mergeable(files []FileInfo) []FileInfo {
-	slices.SortFunc(files, func(a, b FileInfo) int { return cmp.Or(cmp.Compare(a.Rows, b.Rows), a.Compare(b.File)) })
-	var sum int64
-	for i, f := range files {
-		if i > 0 && f.Rows > max(2*sum, smallFile) || sum+f.Rows > rowsPerFile {
-			return files[:i]
-		}
-		sum += f.Rows
-	}
-	return files
-}
-
-// replace merges files of one table and month into one, without the rows of erased customers. With
-// dropMarkers it also drops their erase events and withdrawals.
-func (g *group) replace(ctx context.Context, files []FileInfo, dropMarkers bool) error {
-	of := g.nextFile(files[0].From, files[0].Next)
-	of.Table, of.Month = files[0].Table, files[0].Month
-	var (
-		names []File
-		ch    change
-	)
-	for _, f := range files {
-		of.From, of.Next = min(of.From, f.From), max(of.Next, f.Next)
-		ch.replace(f.File, g.Now())
-		names = append(names, f.File)
-	}
-	return g.commitFiles(ctx, []newFile{{of, func(yield yieldFunc) ([]byte, int64, error) {
-		return g.Warehouse.merge(ctx, names, g.dropErased(of.Table, dropMarkers), yield)
-	}}}, &ch)
 }
 
 // expire deletes the months that ended before the retention.
@@ -675,12 +780,11 @@ func (g *group) expire(ctx context.Context) error {
 	if g.Retention <= 0 {
 		return nil
 	}
-	now := g.Now()
-	oldest := monthOf(now.Add(-g.Retention)).String()
+	oldest := monthOf(g.Now().Add(-g.Retention)).String()
 	var ch change
 	for _, f := range g.catalog.list() {
 		if f.Month < oldest && f.Table != VisibleIDs.Name && f.Table != Withdrawals.Name { // newer rows depend on both
-			ch.replace(f.File, now)
+			ch.replace(f.File)
 		}
 	}
 	if err := g.catalog.commit(ctx, &ch); err != nil {
@@ -716,6 +820,8 @@ func (w *Writer) busy() bool {
 		st := w.Shards.ShardStatus(shard)
 		lag, folded = lag+st.Lag, folded+st.Next
 	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	before := w.folded
 	w.folded = folded
 	return lag > 0 || folded != before

@@ -57,6 +57,42 @@ func (s shards) ShardStatus(shard int) actors.Status {
 	return actors.Status{Checkpointed: messages.LogPosition{Next: uint64(len(s[shard]))}}
 }
 
+func (shards) WaitShardIdle(context.Context, int, bool) error { return nil }
+
+func (shards) CheckpointShard(context.Context, int) error { return nil }
+
+// writeRound does the work of one poll.
+func (g *group) writeRound(ctx context.Context) error {
+	if err := g.writePending(ctx); err != nil {
+		return err
+	}
+	return g.maintain(ctx)
+}
+
+// acquire makes a writer the owner of the first n shards of a store, and returns their group.
+func acquire(t *testing.T, w *Writer, from store.CheckpointStore, n int) *group {
+	t.Helper()
+	for shard := range n {
+		epoch, err := from.Acquire(t.Context(), shard, "a")
+		require.NoError(t, err)
+		w.addShard(shard, epoch)
+	}
+	return w.groups[0]
+}
+
+// objectStore starts an S3 server and returns the URL of its bucket.
+func objectStore(t *testing.T) string {
+	t.Helper()
+	backend := s3mem.New()
+	require.NoError(t, backend.CreateBucket("history"))
+	objects := httptest.NewServer(gofakes3.New(backend).Server())
+	t.Cleanup(objects.Close)
+	t.Setenv("AWS_ACCESS_KEY_ID", "test")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	return "s3://history?region=us-east-1&use_path_style=true&endpoint=" + objects.URL
+}
+
 // failures makes some calls fail, before or after they had their effect.
 type failures struct {
 	*rand.Rand
@@ -106,20 +142,14 @@ func TestExactlyOnce(t *testing.T) {
 	if local.Heavy() {
 		seeds = 50
 	}
-	backend := s3mem.New()
-	require.NoError(t, backend.CreateBucket("history"))
-	objects := httptest.NewServer(gofakes3.New(backend).Server())
-	defer objects.Close()
-	t.Setenv("AWS_ACCESS_KEY_ID", "test")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")
-	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	objects := objectStore(t)
 	for seed := range seeds {
 		random := rand.New(rand.NewPCG(seed, 1))
 		kept, err := pebblestore.Open(t.TempDir(), pebblestore.Options{})
 		require.NoError(t, err)
 		location := t.TempDir()
 		if seed%2 == 1 {
-			location = "s3://history?region=us-east-1&use_path_style=true&endpoint=" + objects.URL + fmt.Sprintf("&prefix=%d/", seed)
+			location = objects + fmt.Sprintf("&prefix=%d/", seed)
 		}
 		house, err := Open(t.Context(), location)
 		require.NoError(t, err)
@@ -132,12 +162,7 @@ func TestExactlyOnce(t *testing.T) {
 				Warehouse: house, Shards: log, Store: faultyStore{kept, f}, Log: "log", SingleNode: true, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
 				Now: func() time.Time { return now }, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 			})
-			for shard := range parts {
-				w.epochs[shard], err = kept.Acquire(t.Context(), shard, "a")
-				require.NoError(t, err)
-			}
-			g = &group{Writer: w, epoch: w.epochs[0], logger: w.Logger}
-			w.groups[0] = g
+			g = acquire(t, w, kept, parts)
 		}
 		start()
 		began := false
@@ -243,12 +268,7 @@ func ownerOf(t *testing.T, house *Warehouse, log Shards, n int, now func() time.
 		Warehouse: house, Shards: log, Store: kept, Log: "log", SingleNode: true, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
 		Now: now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	})
-	for shard := range n {
-		w.epochs[shard], err = kept.Acquire(t.Context(), shard, "a")
-		require.NoError(t, err)
-	}
-	g := &group{Writer: w, epoch: w.epochs[0], logger: w.Logger}
-	w.groups[0] = g
+	g := acquire(t, w, kept, n)
 	require.NoError(t, g.loadState(t.Context()))
 	return g
 }
@@ -346,10 +366,10 @@ func (i imported) ShardStatus(int) actors.Status { return i.Status }
 // mislead.
 func TestEndOfImport(t *testing.T) {
 	status := actors.Status{Next: 100, Events: 30_000, Checkpointed: messages.LogPosition{Next: 100}}
-	w := &Writer{Options: Options{Shards: imported{Status: status}, Interval: time.Hour, Now: time.Now}}
-	g := &group{Writer: w, wrote: time.Now(), catalog: &catalog{positions: map[int]position{0: {Log: messages.LogPosition{Next: 93}}}}}
+	g := NewWriter(Options{Shards: imported{Status: status}, SingleNode: true, Interval: time.Hour, Now: time.Now}).addShard(0, 1)
+	g.wrote, g.catalog = time.Now(), &catalog{positions: map[int]position{0: {Log: messages.LogPosition{Next: 93}}}}
 	require.False(t, g.isDue(), "more events may come")
-	require.True(t, g.incomplete)
+	require.True(t, g.fresh[0].backlogged)
 	require.True(t, g.isDue())
 }
 
@@ -359,12 +379,12 @@ func TestEraseAfterImport(t *testing.T) {
 	now := time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
 	for _, imports := range []uint64{4, 1000} { // messages
 		log := &imported{Status: actors.Status{Next: imports, Events: 2000 * imports, Checkpointed: messages.LogPosition{Next: imports}}}
-		w := &Writer{Options: Options{Shards: log, Interval: time.Hour, Now: func() time.Time { return now }}}
-		g := &group{Writer: w, wrote: now.Add(-maxEraseDelay), catalog: &catalog{positions: map[int]position{0: {Log: log.Checkpointed}}}}
+		g := NewWriter(Options{Shards: log, SingleNode: true, Interval: time.Hour, Now: func() time.Time { return now }}).addShard(0, 1)
+		g.wrote, g.catalog = now.Add(-maxEraseDelay), &catalog{positions: map[int]position{0: {Log: log.Checkpointed}}}
 		require.False(t, g.isDue())
 		log.Next, log.Events, log.AfterErase, log.Checkpointed.Next = imports+1, log.Events+1, imports+1, imports+1
 		require.True(t, g.isDue())
-		require.False(t, g.incomplete)
+		require.False(t, g.fresh[0].backlogged)
 		g.catalog.positions[0] = position{Log: log.Checkpointed}
 		require.False(t, g.isDue())
 	}
@@ -385,7 +405,7 @@ func TestOtherData(t *testing.T) {
 		})
 		epoch, err := kept.Acquire(t.Context(), shard, "a")
 		require.NoError(t, err)
-		g := &group{Writer: w, shard: shard, epoch: epoch, logger: w.Logger}
+		g := w.addShard(shard, epoch)
 		if err := g.loadState(t.Context()); err != nil {
 			return err
 		}

@@ -43,6 +43,7 @@ var methods = map[string]Role{
 	"/footfall.v1.AdminService/ListShards":         Read,
 	"/footfall.v1.AdminService/ListHotCustomers":   Read,
 	"/footfall.v1.AdminService/ListWarehouseFiles": Read,
+	"/footfall.v1.AdminService/FlushWarehouse":     Ingest, // the last step of an import
 	"/footfall.v1.AdminService/ListModels":         Read,
 	"/footfall.v1.AdminService/CanaryModel":        Operate,
 	"/footfall.v1.AdminService/ShadowModel":        Operate,
@@ -136,6 +137,7 @@ var routes = []route{
 	{http.MethodGet, "/v1/cluster", Read},
 	{http.MethodGet, "/v1/shards", Read},
 	{http.MethodGet, "/v1/warehouse/files", Read},
+	{http.MethodPost, "/v1/warehouse:flush", Ingest},
 	{http.MethodGet, "/v1/models", Read},
 	{http.MethodPost, "/v1/models/{name}:canary", Operate},
 	{http.MethodPost, "/v1/models/{name}:shadow", Operate},

@@ -328,6 +328,11 @@ func (f *Fake) BatchGetCustomers(_ context.Context, r *footfallv1.BatchGetCustom
 	return answer, nil
 }
 
+// FlushWarehouse implements the gRPC service.
+func (f *Fake) FlushWarehouse(context.Context, *footfallv1.FlushWarehouseRequest) (*footfallv1.FlushWarehouseResponse, error) {
+	return &footfallv1.FlushWarehouseResponse{}, nil
+}
+
 // WaitIdle implements the gRPC service.
 func (f *Fake) WaitIdle(_ context.Context, r *footfallv1.WaitIdleRequest) (*footfallv1.WaitIdleResponse, error) {
 	f.OnWaitIdle(r.GetScored())

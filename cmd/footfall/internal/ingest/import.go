@@ -330,7 +330,7 @@ func (i *Importer) Publish(ctx context.Context) (*ImportResult, error) {
 			result.Errors += s.Rows
 		}
 	}
-	return result, i.writeSkipped(ctx, result)
+	return result, errors.Join(i.writeSkipped(ctx, result), i.FlushWarehouse(ctx, i.Client))
 }
 
 // writeSkipped writes the skipped rows to a file, so that the user can correct them and import that

@@ -216,7 +216,11 @@ func ReplayInto(ctx context.Context, app *cli.App, c *client.Client, data *datas
 	p := app.NewProgress("replay", data.Total)
 	defer p.End()
 	o.Progress = func(at replay.Progress) { p.Update(int64(at.Rows), behavior.FormatDate(at.Day)) }
-	return replay.Run(ctx, c, replay.History{Location: data.Location, Events: data.Events(ctx)}, o)
+	report, err := replay.Run(ctx, c, replay.History{Location: data.Location, Events: data.Events(ctx)}, o)
+	if err != nil {
+		return report, err
+	}
+	return report, app.FlushWarehouse(ctx, c)
 }
 
 func printReplayResult(app *cli.App, r *ReplayResult) error {

@@ -1,0 +1,99 @@
+package warehouse
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/parquet-go/parquet-go"
+)
+
+// Files are merged in tiers of size. Merging a row costs more CPU than writing it first.
+const (
+	// tinyFile is the number of rows below which a file costs about the same, whatever its size.
+	tinyFile = 2 << 10
+	// smallFile is the number of rows from which a file is cheap to read.
+	smallFile = 16 << 10
+	// maxMergedRows limits a merge to a few seconds, because a flush waits for it.
+	maxMergedRows = 1 << 20
+)
+
+// fanIn returns how many times larger than a file a merged file must be to include it. A past month
+// gets few new files, so its tiny ones do not wait for more.
+func fanIn(rows int64, past bool) int64 {
+	switch {
+	case rows <= tinyFile && past:
+		return 2
+	case rows < smallFile:
+		return 4
+	default:
+		return 8
+	}
+}
+
+// mergeable returns the files of a table and month that are worth merging: the smallest ones, up to
+// the largest whose fan-in they reach together. So files over maxMergedRows/8 are never merged.
+func mergeable(files []FileInfo, past bool) (out []FileInfo) {
+	slices.SortFunc(files, func(a, b FileInfo) int { return cmp.Or(cmp.Compare(a.Rows, b.Rows), a.Compare(b.File)) })
+	var sum int64
+	for i, f := range files {
+		weight := max(f.Rows, tinyFile)
+		if sum += weight; sum > maxMergedRows {
+			break
+		}
+		if sum >= fanIn(f.Rows, past)*weight {
+			out = files[:i+1]
+		}
+	}
+	return out
+}
+
+// compact merges small files. It leaves that to a later round during an import, which would merge
+// them again, and while a caller waits for a flush.
+func (g *group) compact(ctx context.Context) error {
+	if waiting, written := g.backlog(); waiting >= some+written/8 {
+		return nil
+	}
+	byMonth := map[string][]FileInfo{}
+	for _, f := range g.catalog.list() {
+		key := f.Table + f.Month
+		byMonth[key] = append(byMonth[key], f)
+	}
+	current := monthOf(g.Now()).String()
+	for _, key := range slices.Sorted(maps.Keys(byMonth)) {
+		files := mergeable(byMonth[key], byMonth[key][0].Month < current)
+		if len(files) == 0 {
+			continue
+		}
+		if g.isUrgent() {
+			g.untidy = true
+			return nil
+		}
+		if err := g.replace(ctx, files, dropErased(g.pendingErasures(), files[0].Table, false)); err != nil {
+			return err
+		}
+		g.untidy = g.untidy || len(files) < len(byMonth[key]) // the rest may be mergeable, too
+	}
+	return nil
+}
+
+// replace merges files of one table and month into one, without the rows for which drop is true.
+func (g *group) replace(ctx context.Context, files []FileInfo, drop func(parquet.Row) bool) error {
+	of := g.nextFile(files[0].From, files[0].Next)
+	of.Table, of.Month = files[0].Table, files[0].Month
+	var (
+		names []File
+		ch    change
+	)
+	for _, f := range files {
+		of.From, of.Next = min(of.From, f.From), max(of.Next, f.Next)
+		ch.replace(f.File)
+		names = append(names, f.File)
+	}
+	merged := newFile{of, func(yield yieldFunc) ([]byte, int64, error) { return g.Warehouse.merge(ctx, names, drop, yield) }}
+	if err := g.commitFiles(ctx, []newFile{merged}, &ch); err != nil {
+		return err
+	}
+	return g.deleteGarbage(ctx, false) // readers of the folder see the rows twice until then
+}

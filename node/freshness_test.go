@@ -1,0 +1,140 @@
+package node
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"footfall/internal/warehouse"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+	"footfall/node/config"
+)
+
+var testShards = []int{0, 1, 2, 3}
+
+// lazyNode starts a node that writes neither checkpoints nor the warehouse unless it is asked to.
+// skip advances its clock.
+func lazyNode(t *testing.T, c *config.Config) (n *testNode, skip func(time.Duration)) {
+	t.Helper()
+	c.CheckpointInterval = 100 * time.Hour
+	var skipped atomic.Int64
+	n = startNode(t, c, withNow(func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }))
+	return n, func(d time.Duration) { skipped.Add(int64(d)) }
+}
+
+func (n *testNode) requestFlush(t *testing.T) {
+	t.Helper()
+	_, err := n.FlushWarehouse(t.Context(), &footfallv1.FlushWarehouseRequest{})
+	require.NoError(t, err)
+}
+
+// flushedOrders returns the orders in the warehouse after a flush, which must not be stale.
+func (n *testNode) flushedOrders(t *testing.T) []warehouse.Order {
+	t.Helper()
+	_, stale := n.warehouse.Freshen(t.Context(), testShards, true)
+	require.False(t, stale)
+	return rowsOf[warehouse.Order](t, n, warehouse.Orders.Name)
+}
+
+// TestFlushOnceAMinute checks when a report writes the pending rows.
+func TestFlushOnceAMinute(t *testing.T) {
+	n, skip := lazyNode(t, testConfig(t.TempDir()))
+	orders := 0
+	order := func() {
+		orders++
+		n.publish(t, purchase(fmt.Sprint("c", orders), "1", monday, "2.50"))
+	}
+	require.Empty(t, n.flushedOrders(t))
+	require.Empty(t, n.flushedOrders(t))
+	order()
+	var wg sync.WaitGroup
+	for range 8 {
+		wg.Go(func() {
+			n.warehouse.Freshen(t.Context(), testShards, true)
+			assert.Len(t, rowsOf[warehouse.Order](t, n, warehouse.Orders.Name), 1, "a flush without rows does not count")
+		})
+	}
+	wg.Wait()
+
+	for range 8 { // also in the shards that had nothing to flush
+		order()
+	}
+	accepted := n.now()
+	require.Len(t, n.flushedOrders(t), 1, "no second flush within a minute")
+	until, _ := n.warehouse.Freshen(t.Context(), testShards, true)
+	require.True(t, !until.IsZero() && until.Before(accepted))
+
+	skip(warehouse.MaxReportAge + time.Second)
+	until, stale := n.warehouse.Freshen(t.Context(), testShards, false)
+	require.True(t, stale, "gauges do not flush")
+	require.True(t, !until.IsZero() && until.Before(accepted))
+	require.Len(t, n.flushedOrders(t), orders)
+
+	order()
+	n.requestFlush(t)
+	until, stale = n.warehouse.Freshen(t.Context(), testShards, false)
+	require.True(t, stale && until.IsZero(), "an import is being written")
+	require.Len(t, n.flushedOrders(t), orders, "a request lifts the limit")
+
+	skip(time.Hour)
+	asked := n.now()
+	until, stale = n.warehouse.Freshen(t.Context(), testShards, false)
+	require.False(t, stale || until.Before(asked), "nothing is pending")
+}
+
+// TestFlushFollowsRelaysAndDays flushes a merge of two shards' customers and the end of a day.
+func TestFlushFollowsRelaysAndDays(t *testing.T) {
+	n, _ := lazyNode(t, testConfig(t.TempDir()))
+	const customer, guest = "kim", "guest:1"
+	require.NotEqual(t, messages.ShardOf(customer, len(testShards)), messages.ShardOf(guest, len(testShards)))
+	login := view(guest, "2", monday)
+	login.Kind = &footfallv1.Event_Identify{Identify: &footfallv1.Identify{KnownAs: customer}}
+	_, err := n.Tick(t.Context(), &footfallv1.TickRequest{Date: "2017-01-02"})
+	require.NoError(t, err)
+	n.publish(t, purchase(guest, "1", monday, "2.50"), login)
+	var owners []string
+	for _, o := range n.flushedOrders(t) {
+		owners = append(owners, o.CustomerID)
+	}
+	require.ElementsMatch(t, []string{guest, customer}, owners) // the guest's row is withdrawn
+	require.Equal(t, "2017-01-02", n.warehouse.LastDay(0))
+}
+
+// TestFlushAfterRestart checks that a new owner does not lose the request of an import.
+func TestFlushAfterRestart(t *testing.T) {
+	dir := t.TempDir()
+	n, _ := lazyNode(t, testConfig(dir))
+	n.publish(t, purchase("a", "1", monday, "2.50"))
+	require.Len(t, n.flushedOrders(t), 1)
+	n.publish(t, purchase("b", "1", monday, "2.50"))
+	n.requestFlush(t)
+	n.stop(t)
+	n, _ = lazyNode(t, testConfig(dir))
+	require.Len(t, n.flushedOrders(t), 2)
+}
+
+// TestUnwritableWarehouseIsStale breaks the warehouse after a flush.
+func TestUnwritableWarehouseIsStale(t *testing.T) {
+	c, place := testConfig(t.TempDir()), filepath.Join(t.TempDir(), "warehouse")
+	c.WarehouseURL = "file:" + place
+	n, _ := lazyNode(t, c)
+	require.Empty(t, n.flushedOrders(t))
+	require.NoError(t, os.RemoveAll(place))
+	require.NoError(t, os.WriteFile(place, nil, 0o600)) // it should be a folder
+	n.publish(t, purchase("a", "1", monday, "2.50"))
+	accepted := n.now()
+	n.requestFlush(t)
+	for range 2 { // the second call finds a failed writer
+		until, stale := n.warehouse.Freshen(t.Context(), testShards, true)
+		require.True(t, stale)
+		require.True(t, !until.IsZero() && until.Before(accepted))
+	}
+}
