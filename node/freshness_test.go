@@ -2,17 +2,22 @@ package node
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"footfall/behavior/behaviortest"
 	"footfall/internal/warehouse"
+	"footfall/internal/warehouse/duckdb"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/node/config"
@@ -52,7 +57,8 @@ func TestFlushOnceAMinute(t *testing.T) {
 		orders++
 		n.publish(t, purchase(fmt.Sprint("c", orders), "1", monday, "2.50"))
 	}
-	require.Empty(t, n.flushedOrders(t))
+	require.Empty(t, n.flushedOrders(t)) // it writes the shards' first control records
+	skip(warehouse.MaxReportAge + time.Second)
 	require.Empty(t, n.flushedOrders(t))
 	order()
 	var wg sync.WaitGroup
@@ -137,4 +143,65 @@ func TestUnwritableWarehouseIsStale(t *testing.T) {
 		require.True(t, stale)
 		require.True(t, !until.IsZero() && until.Before(accepted))
 	}
+}
+
+// TestTodayEqualsReports compares the sales of the live records with those of the warehouse, right
+// after random histories with corrections, voids and refunds.
+func TestTodayEqualsReports(t *testing.T) {
+	n, _ := lazyNode(t, testConfig(t.TempDir()))
+	g := behaviortest.Generator{Rand: rand.New(rand.NewPCG(7, 8)), Zone: time.UTC, Customers: []string{"kim", "lee", "max", "zoe"}}
+	_, err := n.Publish(t.Context(), &footfallv1.EventBatch{Events: g.Events(600)})
+	require.NoError(t, err)
+	n.flushedOrders(t)
+	sales, err := n.GetSales(t.Context(), &footfallv1.GetSalesRequest{})
+	require.NoError(t, err)
+	var live []string
+	for _, d := range sales.GetDays() {
+		if d.GetOrders() > 0 {
+			live = append(live, fmt.Sprint(d.GetDate(), " ", d.GetOrders(), " ", d.GetCustomers(), " ", d.GetRevenue()))
+		}
+	}
+	require.NotEmpty(t, live)
+
+	files, _ := n.warehouse.Files()
+	paths := map[string][]string{}
+	for _, f := range files {
+		local, release, err := n.warehouse.Warehouse.LocalPaths(t.Context(), []warehouse.File{f.File})
+		require.NoError(t, err)
+		defer release()
+		paths[f.Table] = append(paths[f.Table], local...)
+	}
+	db, err := duckdb.Engine{}.Open(t.Context(), nil, nil)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, db.Close()) }()
+	db.SetMaxOpenConns(1) // the views belong to a connection
+	_, err = db.ExecContext(t.Context(), warehouse.Views(paths, "UTC"))
+	require.NoError(t, err)
+	var stored string
+	require.NoError(t, db.QueryRowContext(t.Context(), `
+		SELECT string_agg(line, ',' ORDER BY line) FROM (
+		  SELECT concat_ws(' ', day, count(*), count(DISTINCT customer_id), regexp_replace(sum(spend)::TEXT, '0{1,2}$', '')) AS line
+		  FROM valid_orders WHERE day BETWEEN ?::DATE AND ?::DATE GROUP BY day)`,
+		sales.GetDays()[0].GetDate(), sales.GetDays()[len(sales.GetDays())-1].GetDate()).Scan(&stored))
+	require.Equal(t, live, strings.Split(stored, ","))
+}
+
+// TestGaugesOfBusyNode checks that reports are exported, with their age, although the warehouse
+// lacks events of over a minute ago, and that exporting them writes nothing.
+func TestGaugesOfBusyNode(t *testing.T) {
+	c := testConfig(t.TempDir())
+	c.WarehouseInterval = 500 * time.Millisecond // without a checkpoint it writes nothing
+	n, skip := lazyNode(t, c)
+	n.publish(t, purchase("a", "1", monday, "2.50"), purchase("a", "2", monday.AddDate(0, 0, 1), "2.50"))
+	require.Len(t, n.flushedOrders(t), 2)
+	n.publish(t, purchase("b", "1", monday, "2.50"))
+	skip(10 * time.Minute)
+	require.Eventually(t, func() bool {
+		count, err := testutil.GatherAndCount(n.registry, "footfall_report_cell")
+		return err == nil && count > 0
+	}, time.Minute, 20*time.Millisecond)
+	count, err := testutil.GatherAndCount(n.registry, "footfall_report_age_seconds")
+	require.NoError(t, err)
+	require.Positive(t, count)
+	require.Len(t, rowsOf[warehouse.Order](t, n, warehouse.Orders.Name), 2)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -14,7 +15,6 @@ import (
 	"footfall/internal/learning/monitor"
 	"footfall/internal/warehouse"
 	"footfall/internal/warehouse/reports"
-	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
@@ -33,6 +33,9 @@ func (n *Node) openReports(engine reports.Engine, reg prometheus.Registerer) (_ 
 	if n.scratch, err = openScratch(n.cfg.ReportsFolder()); err != nil {
 		return nil, fmt.Errorf("reports.dir: %w", err)
 	}
+	if err := n.warehouse.Warehouse.OpenCache(filepath.Join(n.scratch.dir, "warehouse"), n.cfg.WarehouseCache); err != nil {
+		return nil, fmt.Errorf("reports.dir: %w", err)
+	}
 	n.host.WhileOwned(func(ctx context.Context, shard int, _ uint64) {
 		if shard == 0 { // one node of the cluster does it
 			n.exportReports(ctx, gauges)
@@ -49,9 +52,7 @@ func (n *Node) openReports(engine reports.Engine, reg prometheus.Registerer) (_ 
 		Currency:  n.cfg.Currency,
 		Shards:    n.reportShards,
 		Files:     n.reportFiles,
-		Freshen: func(context.Context, []int, bool) (time.Time, bool) {
-			return time.Time{}, n.warehouse.Incomplete()
-		},
+		Freshen:   n.warehouse.Freshen,
 		Catalogue: n.host.Catalogue,
 		Value:     n.host.Value,
 	}), nil
@@ -91,13 +92,14 @@ func (n *Node) reportFiles(shards []int) (out []warehouse.File, err error) {
 }
 
 // exportReports computes all reports for the dashboards and the model monitor: at the start, at the
-// end of each day, and after an import. The reports cover whole days.
+// end of each day, and after an import. The reports cover whole days, so they do not flush the
+// warehouse, and may lack the newest events.
 func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 	defer to.Clear()
 	defer n.monitor.Clear()
 	t := time.NewTicker(max(100*time.Millisecond, min(time.Minute, n.cfg.WarehouseInterval)))
 	defer t.Stop()
-	shown, ended, changed := int32(0), "", true
+	shown, ended, imports, changed := int32(0), "", uint64(0), true
 	for {
 		select {
 		case <-t.C:
@@ -105,11 +107,14 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 			return
 		}
 		today, err := n.host.Today(ctx, 0)
-		incomplete, written := n.warehouse.Incomplete(), n.warehouse.LastDay(0)
-		if changed = changed || incomplete || today != shown || written != ended; err != nil || incomplete || !changed {
+		written, requests := n.warehouse.LastDay(0), n.warehouse.FlushRequests()
+		_, owned := n.warehouse.Files()
+		until, _ := n.warehouse.Freshen(ctx, owned, false)
+		incomplete := len(owned) == 0 || until.IsZero()
+		if changed = changed || incomplete || today != shown || written != ended || requests != imports; err != nil || incomplete || !changed {
 			continue
 		}
-		shown, ended, changed = today, written, false
+		shown, ended, imports, changed = today, written, requests, false
 		made := map[string]*footfallv1.Report{}
 		for _, r := range reports.Shipped() {
 			if r.Gauges == nil {
@@ -127,7 +132,7 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 				}
 				continue
 			}
-			if messages.ReportGap(report) != "" { // another node is behind: the numbers would stay wrong for a day
+			if report.GetCompleteUntil() == nil || len(report.GetMissing()) > 0 { // another node is behind: the numbers would stay wrong for a day
 				changed = true
 				break
 			}

@@ -107,6 +107,8 @@ func reportsRow() row {
 			q(`sort_desc(`+inReport("together", "lift", "")+`)`, "{{row}} + {{column}}")).tall(10).digits(1),
 		ranks("Expected in the next year", "Expected spend of all customers, by what to expect of each: from this amount on. The best customers are few, and matter most."+hourly, unitShort,
 			q(`sort_desc(`+inReport("value", "spend", "")+`)`, "from {{row}}")).tall(10),
+		ranks("Age of the reports", "The numbers lack the events that were accepted in this time. They are computed at the end of each day and after an import, so over a day means that the warehouse is behind.", unitSeconds,
+			q(`sort_desc(min by (report) (footfall_report_age_seconds))`, "{{report}}")).tall(10),
 	)
 }
 

@@ -158,8 +158,8 @@ func (w *Writer) FlushRequests() uint64 { return w.currentMoment().requests }
 // With flush, Freshen first writes the pending rows, unless that was done within MaxReportAge and
 // no request followed. It waits until they are written, the writer fails, or ctx is about to end.
 //
-// Without flush, the time is also zero while an import is being written, because the files then
-// have an arbitrary part of it.
+// Without flush, the time is also zero while an import or the end of a day is being written,
+// because the files then have an arbitrary part of it.
 func (w *Writer) Freshen(ctx context.Context, shards []int, flush bool) (completeUntil time.Time, stale bool) {
 	began, needs := w.Now(), map[int]moment{}
 	w.mu.Lock()
@@ -184,7 +184,7 @@ func (w *Writer) Freshen(ctx context.Context, shards []int, flush bool) (complet
 		if f == nil || f.written == nil {
 			return time.Time{}, true
 		}
-		if !flush && (f.backlogged && f.complete.time.Before(began) || f.complete.requests < need.requests) {
+		if !flush && (f.backlogged && f.complete.time.Before(began) || !f.dayEnded.IsZero() || f.complete.requests < need.requests) {
 			return time.Time{}, true
 		}
 		if f.complete.time.Before(completeUntil) {
@@ -197,7 +197,7 @@ func (w *Writer) Freshen(ctx context.Context, shards []int, flush bool) (complet
 
 // flush waits for the flush in progress, and starts at most one more.
 func (w *Writer) flush(ctx context.Context, needs map[int]moment, began time.Time) {
-	ctx, cancel := context.WithTimeout(ctx, shareOfDeadline(ctx, 0.8)) // the caller needs the rest
+	ctx, cancel := context.WithTimeout(ctx, shareOfDeadline(ctx, 0.7)) // the query needs the rest
 	defer cancel()
 	for started := false; ctx.Err() == nil; {
 		switch wait, start := w.claimFlush(needs, began, !started); {

@@ -38,6 +38,10 @@ func newMetrics(w *Writer, reg prometheus.Registerer) *metrics {
 			Help: "Failed attempts to write to the warehouse; the node retries.",
 		}),
 	}
+	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "footfall_warehouse_cache_bytes",
+		Help: "Size of the object store's files that this node caches on disk for reports.",
+	}, func() float64 { return float64(w.Warehouse.CachedBytes()) })
 	for table := range layouts {
 		m.rows.WithLabelValues(table)
 	}

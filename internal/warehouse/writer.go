@@ -210,14 +210,6 @@ func (w *Writer) Files() (files []FileInfo, shards []int) {
 	return files, shards
 }
 
-// Incomplete reports whether so many events are unwritten that reports would be misleading, as
-// during an import.
-func (w *Writer) Incomplete() bool {
-	_, shards := w.Files()
-	until, _ := w.Freshen(context.Background(), shards, false)
-	return until.IsZero()
-}
-
 // LastDay returns the last day whose end is written for a shard; "" if there is none.
 func (w *Writer) LastDay(shard int) string {
 	w.mu.Lock()
@@ -467,7 +459,7 @@ func (g *group) isDue() bool {
 	defer g.mu.Unlock()
 	for _, shard := range shards {
 		if f := g.fresh[shard]; f != nil {
-			f.backlogged = dayEnded || min(waiting, g.unwritten) > some+written/50
+			f.backlogged = min(waiting, g.unwritten) > some+written/50
 			due = due || f.isRequestDue()
 		}
 	}

@@ -52,3 +52,33 @@ func TestReport(t *testing.T) {
 		}, time.Minute, 200*time.Millisecond)
 	}
 }
+
+// TestReportAfterFlush calls FlushWarehouse on one node and asks the other for a report, twice within
+// a minute. Guests' orders count for their customers, who may be on the other node.
+func TestReportAfterFlush(t *testing.T) {
+	c := newCluster(t)
+	settings := map[string]string{"warehouse.url": "file:" + t.TempDir(), "checkpoint.interval": "1h"}
+	first := c.memberWith(t, local.NodeOptions{Name: "n1", Settings: settings}).run(t)
+	second := c.memberWith(t, local.NodeOptions{Name: "n2", Settings: settings}, first).run(t)
+	awaitBalance(t, first, second)
+	const people = 40
+	for round := range 2 {
+		var events []*footfallv1.Event
+		for i := range people {
+			id, at := fmt.Sprint(round, "-", i), timestamppb.New(monday)
+			events = append(events,
+				&footfallv1.Event{EventId: id, CustomerId: "guest:" + id, Time: at, Kind: &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{Lines: []*footfallv1.Line{{Amount: "1"}}}}},
+				&footfallv1.Event{EventId: id, CustomerId: "guest:" + id, Time: at, Kind: &footfallv1.Event_Identify{Identify: &footfallv1.Identify{KnownAs: fmt.Sprint("c", i)}}})
+		}
+		_, err := first.Publish(t.Context(), &footfallv1.EventBatch{Events: events})
+		require.NoError(t, err)
+		_, err = first.FlushWarehouse(t.Context(), &footfallv1.FlushWarehouseRequest{})
+		require.NoError(t, err)
+		r, err := second.GetReport(t.Context(), &footfallv1.GetReportRequest{Name: "cohorts", Parameters: map[string]string{"date": monday.Format(time.DateOnly)}})
+		require.NoError(t, err)
+		require.False(t, r.GetStale())
+		require.Len(t, r.GetRows(), 1)
+		require.EqualValues(t, people, r.GetRows()[0].GetFields()["customers"].GetNumberValue())
+		require.Equal(t, fmt.Sprint(people*(round+1), ".00"), r.GetRows()[0].GetFields()["spend"].GetStringValue())
+	}
+}

@@ -119,6 +119,8 @@ type Config struct {
 	// WarehouseAge how long months are kept; 0 means forever.
 	WarehouseURL                    string
 	WarehouseInterval, WarehouseAge time.Duration
+	// WarehouseCache limits the bytes of an object store's files that reports keep on disk.
+	WarehouseCache int64
 
 	// ReportsMemory limits the bytes of a report's query, and ReportsThreads its threads; 0 means half
 	// of the cores. ReportsDir is for temporary files: see ReportsFolder.
@@ -209,6 +211,7 @@ func Default() *Config {
 		TransitionsAge:        7 * 24 * time.Hour,
 		WarehouseURL:          WarehouseAuto,
 		WarehouseInterval:     time.Hour,
+		WarehouseCache:        10 << 30,
 		ReportsMemory:         448 << 20,
 		MemoryBudget:          2 << 30,
 		CheckpointInterval:    10 * time.Second,

@@ -80,7 +80,8 @@ var keys = []Key{
 	{"destinations", "receivers of transitions: a list with the name, url and secret of each; JSON in the environment", func(c *Config) value { return &destinationsValue{&c.Destinations} }},
 
 	{"warehouse.url", "location of the history: file:DIR, an object store (s3:, gs:, azblob:), or auto: the folder warehouse beside store.url, and none in a cluster; empty: no history", func(c *Config) value { return warehouse(&c.WarehouseURL) }},
-	{"warehouse.interval", "maximum time until events are in the warehouse; large batches are written sooner", func(c *Config) value { return duration(&c.WarehouseInterval) }},
+	{"warehouse.interval", "maximum time until events are in the warehouse; large batches, imports and the events that a report needs are written sooner", func(c *Config) value { return duration(&c.WarehouseInterval) }},
+	{"warehouse.cache", "disk space in reports.dir for the files of an object store; it must hold all files that a report reads on this node", func(c *Config) value { return size(&c.WarehouseCache) }},
 	{"warehouse.retention", "how long the warehouse keeps a month after its end; 0: forever", func(c *Config) value { return durationOrZero(&c.WarehouseAge) }},
 
 	{"reports.memory", "memory for a report's query over the node's shards; one runs at a time, and may write 16 times as much to temporary files", func(c *Config) value { return size(&c.ReportsMemory) }},

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/protobuf/types/known/structpb"
@@ -17,13 +18,21 @@ import (
 type Gauges struct {
 	mu     sync.Mutex
 	values map[string][]prometheus.Metric // by report
+	// completeUntil has the time before which all events are in the numbers, by report.
+	completeUntil map[string]time.Time
 }
 
 var cellDesc = prometheus.NewDesc("footfall_report_cell", "A number of a report about all customers, by the row of the report. In a grid, column names the grid's column.",
 	[]string{"report", "row", "column", "value"}, nil)
 
+var ageDesc = prometheus.NewDesc("footfall_report_age_seconds", "Age of the numbers of a report: they lack the events that were accepted since. They are computed at the end of each day and after an import.",
+	[]string{"report"}, nil)
+
 // Describe implements prometheus.Collector.
-func (*Gauges) Describe(to chan<- *prometheus.Desc) { to <- cellDesc }
+func (*Gauges) Describe(to chan<- *prometheus.Desc) {
+	to <- cellDesc
+	to <- ageDesc
+}
 
 // Collect implements prometheus.Collector.
 func (g *Gauges) Collect(to chan<- prometheus.Metric) {
@@ -33,6 +42,9 @@ func (g *Gauges) Collect(to chan<- prometheus.Metric) {
 		for _, m := range all {
 			to <- m
 		}
+	}
+	for report, until := range g.completeUntil {
+		to <- prometheus.MustNewConstMetric(ageDesc, prometheus.GaugeValue, time.Since(until).Seconds(), report)
 	}
 }
 
@@ -60,9 +72,9 @@ func (g *Gauges) Set(report *Report, r *footfallv1.Report) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.values == nil {
-		g.values = map[string][]prometheus.Metric{}
+		g.values, g.completeUntil = map[string][]prometheus.Metric{}, map[string]time.Time{}
 	}
-	g.values[r.GetName()] = values
+	g.values[r.GetName()], g.completeUntil[r.GetName()] = values, r.GetCompleteUntil().AsTime()
 }
 
 // Clear removes all numbers, when another node exports them.
@@ -70,6 +82,7 @@ func (g *Gauges) Clear() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	clear(g.values)
+	clear(g.completeUntil)
 }
 
 // numberIn returns a number of a report; money is a text.

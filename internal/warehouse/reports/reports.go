@@ -109,6 +109,7 @@ func (r *Reports) Make(ctx context.Context, request *footfallv1.GetReportRequest
 	}
 	for _, part := range parts {
 		c.today = max(c.today, part.GetToday())
+		c.flush = c.flush && !part.GetStale() // waiting again would leave no time for the queries
 	}
 	if err := r.calls.Acquire(ctx, 1); err != nil {
 		return nil, err

@@ -207,6 +207,8 @@ func (s *Shop) Orders() (all []Order) {
 			all = append(all, Order{o, cmp.Or(h.Record.KnownAs(), id), !strings.HasPrefix(id, messages.GuestPrefix) && !h.Record.Shared(), h.Record, o.Lines(nil)})
 		}
 	}
-	slices.SortFunc(all, func(a, b Order) int { return cmp.Or(cmp.Compare(a.Time, b.Time), strings.Compare(a.EventID, b.EventID)) })
+	slices.SortFunc(all, func(a, b Order) int {
+		return cmp.Or(cmp.Compare(a.Time, b.Time), strings.Compare(a.EventID, b.EventID))
+	})
 	return all
 }
