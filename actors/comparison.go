@@ -143,6 +143,7 @@ func (d *decisions) continueComparison(began time.Time) (finished bool) {
 		if d.sliceEnded(began, n) {
 			return false
 		}
+		s.residents.PrefetchAfter(p.next)
 		d.compare(p.next)
 		p.next++
 	}

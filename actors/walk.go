@@ -186,6 +186,7 @@ func (w *walk) slots() iter.Seq[uint32] {
 	}
 	return func(yield func(uint32) bool) {
 		for slot := w.next; slot < s.residents.Slots(); slot++ {
+			s.residents.PrefetchAfter(slot)
 			if !yield(slot) {
 				return
 			}

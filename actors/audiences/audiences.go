@@ -32,6 +32,7 @@ type Set struct {
 	daily     bool
 	purposes  []string             // see WithPurposes
 	catalogue *catalogue.Catalogue // see WithCatalogue
+	partial   bool                 // see Only
 	complete  bool                 // nobody is in an audience that the set does not have
 }
 
@@ -238,13 +239,14 @@ func (s *Set) With(names ...string) *Set {
 }
 
 // Only returns a set that evaluates only the rules for which keep returns true. Decide reads the
-// memberships of the other audiences from the state, and leaves them as they are.
+// memberships of the other audiences from the state, and leaves them as they are. It is for customers
+// who have not changed since their last decision.
 func (s *Set) Only(keep func(*Audience) bool) *Set {
 	out := *s
 	drop := func(a *Audience) bool { return a.Err != nil || !keep(a) }
 	out.rules = slices.DeleteFunc(slices.Clone(s.rules), drop)
 	out.dependent = slices.DeleteFunc(slices.Clone(s.dependent), drop)
-	out.needs = 0
+	out.needs, out.partial = 0, true
 	for _, a := range out.rules {
 		for _, rule := range a.expressions() {
 			out.needs |= rule.Needs()

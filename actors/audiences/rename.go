@@ -11,7 +11,7 @@ import (
 // the visible one, unless the changes from index first on end it. A receiver's list of IDs then
 // follows an identify event as it follows any other change.
 func (s *Set) decideRenames(st State, f *expression.Facts, changes []Change, first int) []Change {
-	if len(st) == 0 {
+	if len(st) == 0 || s.partial {
 		return changes
 	}
 	visible, record := f.IDs()

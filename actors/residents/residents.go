@@ -61,7 +61,8 @@ type Table struct {
 	hash func(string) uint64
 }
 
-// ref locates a cell: the number of its segment above 13 bits of offset in units of 8 bytes.
+// ref locates a cell: the number of its segment above refBits bits of offset, in units of
+// cellAlignment.
 type ref uint32
 
 const (
@@ -71,10 +72,13 @@ const (
 	noRef         = ref(1<<32 - 1)
 )
 
-func makeRef(seg uint32, off int) ref { return ref(seg<<refBits | uint32(off)/8) }
+// align rounds the size of a cell up to a multiple of cellAlignment.
+func align(size int) int { return (size + cellAlignment - 1) &^ (cellAlignment - 1) }
+
+func makeRef(seg uint32, off int) ref { return ref(seg<<refBits | uint32(off)/cellAlignment) }
 
 func (r ref) segment() uint32 { return uint32(r) >> refBits }
-func (r ref) offset() int     { return int(r&(1<<refBits-1)) * 8 }
+func (r ref) offset() int     { return int(r&(1<<refBits-1)) * cellAlignment }
 
 type segment struct {
 	buf        []byte
@@ -182,6 +186,17 @@ func (r *Table) Prefetch(first int, ids []string) {
 	}
 }
 
+// PrefetchAfter prefetches the customer a few slots after one, for a pass in order of slots. Their
+// cells are scattered over the segments.
+func (r *Table) PrefetchAfter(slot uint32) {
+	const ahead, typicalCellBytes = 4, 640
+	if slot += ahead; slot < r.Slots() && r.InUse(slot) {
+		p := r.slots[slot]
+		b := r.segments[p.segment()].buf[p.offset():]
+		prefetchLines(b[:min(len(b), typicalCellBytes)])
+	}
+}
+
 const (
 	prefetchBytes = 2048 // of a customer, at most
 	noSlot        = 1<<32 - 1
@@ -203,7 +218,7 @@ func (r *Table) FindPrefetched(place int, id string) (uint32, bool) {
 // header.
 func (r *Table) writeCell(slot uint32, header, id []byte, v fold.Value) Cell {
 	need := cellHeader + len(id) + len(v.Scores) + len(v.Memberships) + len(v.Record)
-	capacity := (need + max(spareBusy, need/16) + 7) &^ 7
+	capacity := align(need + max(spareBusy, need/16))
 	p, c := r.alloc(capacity, need)
 	copy(c[4:cellHeader], header[4:])
 	binary.LittleEndian.PutUint16(c[4:], uint16(len(id)))
@@ -299,7 +314,7 @@ func (r *Table) Reserve(slot uint32) Cell {
 // copyCell copies a cell to the end of the head segment. The caller removes the old one.
 func (r *Table) copyCell(c Cell, capacity int) Cell {
 	need := c.need()
-	p, to := r.alloc((capacity+7)&^7, need)
+	p, to := r.alloc(align(capacity), need)
 	copy(to[4:], c[4:need])
 	r.slots[c.slot()] = p
 	return to

@@ -1,6 +1,7 @@
 package expression
 
 import (
+	"bytes"
 	"cmp"
 	"math"
 	"slices"
@@ -200,12 +201,12 @@ func (c *compiler) aggregateCustom(n *node, q *filter, aggregate string, args []
 
 // aggregate lets a node select one of the sums.
 func (c *compiler) aggregate(n *node, q *filter, aggregate string, needs Needs, sum func(*Facts) (sums, bool)) {
-	var pick func(f *Facts, s *sums) float64
+	var pick func(f *Facts, s sums) float64
 	n.span, n.whole = span{0, math.Inf(1)}, true
 	show := func(f *Facts) (Value, bool) { return shownNumber(n.number(f)) }
-	since := func(at func(*sums) int64, never float64) {
+	since := func(at func(sums) int64, never float64) {
 		n.typ, n.slope, show = duration, 1, n.showDays
-		pick = func(f *Facts, s *sums) float64 {
+		pick = func(f *Facts, s sums) float64 {
 			if s.count == 0 {
 				return never
 			}
@@ -214,29 +215,29 @@ func (c *compiler) aggregate(n *node, q *filter, aggregate string, needs Needs, 
 	}
 	switch aggregate {
 	case "count":
-		pick = func(_ *Facts, s *sums) float64 { return float64(s.count) }
+		pick = func(_ *Facts, s sums) float64 { return float64(s.count) }
 	case "days":
-		pick = func(_ *Facts, s *sums) float64 { return float64(s.days) }
+		pick = func(_ *Facts, s sums) float64 { return float64(s.days) }
 	case "quantity":
-		n.whole, pick = false, func(_ *Facts, s *sums) float64 { return float64(s.quantity) / 1000 }
+		n.whole, pick = false, func(_ *Facts, s sums) float64 { return float64(s.quantity) / 1000 }
 	case "spend":
-		n.whole, pick = false, func(_ *Facts, s *sums) float64 { return money(s.spend) }
+		n.whole, pick = false, func(_ *Facts, s sums) float64 { return money(s.spend) }
 		if q.selectsLines() { // a line may be negative
 			n.span.from = math.Inf(-1)
 		}
 	case "sum":
-		n.whole, pick = false, func(_ *Facts, s *sums) float64 { return s.value }
+		n.whole, pick = false, func(_ *Facts, s sums) float64 { return s.value }
 	case "since_first":
-		since(func(s *sums) int64 { return s.first }, math.NaN())
+		since(func(s sums) int64 { return s.first }, math.NaN())
 	default:
-		since(func(s *sums) int64 { return s.last }, math.Inf(1))
+		since(func(s sums) int64 { return s.last }, math.Inf(1))
 	}
 	n.number = func(f *Facts) float64 {
 		s, ok := sum(f)
 		if !ok {
 			return math.NaN()
 		}
-		return pick(f, &s)
+		return pick(f, s)
 	}
 	c.read(n.name, needs, false, show)
 	if math.IsInf(q.window, 1) {
@@ -311,6 +312,9 @@ func allows(list []string, value string) bool {
 // up those lines, and leaves out the fully refunded ones.
 func (f *Facts) sumOrders(q *filter, aggregate string) (s sums) {
 	if !f.haveOrders {
+		if f.lacksProducts(q.products) {
+			return s
+		}
 		f.orders, f.haveOrders = f.source.Orders(f.orders[:0]), true
 	}
 	f.days = f.days[:0]
@@ -334,6 +338,33 @@ func (f *Facts) sumOrders(q *filter, aggregate string) (s sums) {
 		s.days = len(slices.Compact(f.days))
 	}
 	return s
+}
+
+// maxSearchedProducts is the number of products up to which searching for each is faster than
+// decoding the orders.
+const maxSearchedProducts = 8
+
+// lacksProducts reports whether the customer certainly has none of a filter's products. Records and
+// pages hold product IDs as plain text, and most customers have never bought a given product.
+func (f *Facts) lacksProducts(ids []string) bool {
+	if len(ids) == 0 || len(ids) > maxSearchedProducts {
+		return false
+	}
+	h := &f.source.History
+	mayHave := func(r behavior.Record) bool {
+		return slices.ContainsFunc(ids, func(id string) bool { return bytes.Contains(r, []byte(id)) })
+	}
+	if mayHave(h.Record) {
+		return false
+	}
+	if h.Pages != nil {
+		for n := range h.Record.OrderPages {
+			if mayHave(h.Pages.Page(n)) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // sumLines adds the quantities of the lines that pass a filter to s, and returns their spend. A line
