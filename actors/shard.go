@@ -151,7 +151,7 @@ func (s *shard) maintain(now time.Time) {
 		s.endDayByWallClock(now)
 		if events := s.fold.Processed(); events != s.inbox.lastCount {
 			s.inbox.lastCount, s.inbox.lastProgress = events, now
-		} else if now.Sub(s.inbox.lastProgress) > idleTimeout {
+		} else if now.Sub(s.inbox.lastProgress) > idleTimeout && !s.decisions.comparison.running {
 			s.residents.CompactIdle()
 		}
 	default:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"footfall/actors/audiences"
+	"footfall/actors/audiences/expression"
 	"footfall/actors/fold"
 	"footfall/actors/listing"
 	"footfall/actors/pages"
@@ -30,6 +31,19 @@ func (h *Host) Select(ctx context.Context, shard int, sel *listing.Request) (*li
 		return nil, err
 	}
 	return p.Page(&w.reader), nil
+}
+
+// FindNames offers a shard's customers and guests to a finder, until it needs no more. The errors
+// are those of Select.
+func (h *Host) FindNames(ctx context.Context, shard int, f *expression.NameFinder) error {
+	return h.walk(ctx, shard, &walk{
+		stopAt: func(string) bool { return !f.NeedsCustomers() },
+		visit: func(r *listing.Reader, id string, v fold.Value) {
+			if v.Record.Exists() {
+				f.OfferCustomer(r.History(id, v.Record))
+			}
+		},
+	})
 }
 
 // newReader returns a reader with a snapshot of the shard's time, models and rules.

@@ -129,3 +129,22 @@ func TestNoFormulas(t *testing.T) {
 		require.Equal(t, written, messages.SpreadsheetText(cell))
 	}
 }
+
+// Lists and audiences warn of names that nobody has.
+func TestUnknownNames(t *testing.T) {
+	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+	events := `{"event_id":"1","customer_id":"a","time":"2026-03-02T12:00:00Z","purchase":{"lines":[{"department":"PRODUCE","amount":1}]}}`
+	require.Equal(t, cli.ExitOK, footfall(t, events, "publish", "-", "--wait", "--node", addr).code)
+	const rule = `orders.department(["PRODUCE", "Produce"]).count() > 0`
+	for _, args := range [][]string{
+		{"customers", "--where", rule},
+		{"customers", "--where", rule, "--out", filepath.Join(t.TempDir(), "a.csv")},
+		{"audiences", "test", rule},
+		{"audiences", "save", "fresh", "--where", "spend > 5", "--stay", rule},
+	} {
+		r := footfall(t, "", append(args, "--node", addr)...)
+		require.Equal(t, cli.ExitOK, r.code, r.err)
+		require.Contains(t, r.err, `footfall: warning: no order has the department "Produce"; did you mean "PRODUCE"?`, args)
+		require.Equal(t, 1, strings.Count(r.err, "warning"), args)
+	}
+}

@@ -20,6 +20,7 @@ import (
 	"footfall/internal/api/deadletters"
 	"footfall/internal/api/erasure"
 	"footfall/internal/api/feed"
+	"footfall/internal/api/lists"
 	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -108,6 +109,7 @@ func New(o Options) (*API, error) {
 	customers := &Customers{
 		host: o.Queries, id: o.Identity, models: o.Models, reports: o.Reports, past: o.Past, router: router,
 		validator: messages.Validator{Shards: o.Identity.Shards, Currency: o.Identity.Currency, Rules: messages.NoRules},
+		names:     &lists.NameChecker{Host: o.Queries, Router: router, Shards: o.Identity.Shards, Now: o.Now},
 	}
 	var inferenceServer *oip.Server // nil without models
 	if o.Models != nil {

@@ -128,13 +128,16 @@ func noAudience(name string) error {
 
 // SaveAudience implements the gRPC service.
 func (s *Audiences) SaveAudience(ctx context.Context, r *footfallv1.SaveAudienceRequest) (*footfallv1.Audience, error) {
+	var compiled []*expression.Expression
 	for _, rule := range []struct{ field, text string }{{"where", r.GetWhere()}, {"stay", r.GetStay()}} {
 		if rule.text == "" {
 			continue
 		}
-		if _, err := s.customers.compile(ctx, rule.field, rule.text, expression.Condition); err != nil {
+		e, err := s.customers.compile(ctx, rule.field, rule.text, expression.Condition)
+		if err != nil {
 			return nil, err
 		}
+		compiled = append(compiled, e)
 	}
 	saved, err := s.definitions.Save(ctx, &footfallv1.Audience{
 		Name: r.GetName(), Title: r.GetTitle(), Description: r.GetDescription(), Where: r.GetWhere(), Stay: r.GetStay(), Reentry: r.GetReentry(),
@@ -145,7 +148,11 @@ func (s *Audiences) SaveAudience(ctx context.Context, r *footfallv1.SaveAudience
 	if err != nil {
 		return nil, err
 	}
-	return s.GetAudience(ctx, &footfallv1.GetAudienceRequest{Name: saved.GetName()})
+	out, err := s.GetAudience(ctx, &footfallv1.GetAudienceRequest{Name: saved.GetName()})
+	if err == nil {
+		out.Warnings = s.customers.names.Warnings(ctx, compiled...)
+	}
+	return out, err
 }
 
 // DeleteAudience implements the gRPC service.
@@ -176,17 +183,17 @@ func (s *Audiences) TestAudience(ctx context.Context, r *footfallv1.TestAudience
 	if err != nil {
 		return nil, err
 	}
-	found, err := s.customers.list(ctx, &footfallv1.ListCustomersRequest{Where: r.GetWhere(), Limit: limit, Count: true, Guests: true}, "")
+	all, err := s.customers.list(ctx, &footfallv1.ListCustomersRequest{Limit: 1, Count: true, Guests: true}, "")
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.customers.list(ctx, &footfallv1.ListCustomersRequest{Limit: 1, Count: true, Guests: true}, "")
+	found, err := s.customers.list(ctx, &footfallv1.ListCustomersRequest{Where: r.GetWhere(), Limit: limit, Count: true, Guests: true}, "")
 	if err != nil {
 		return nil, err
 	}
 	return &footfallv1.TestAudienceResponse{
 		Customers: found.GetTotal(), Total: all.GetTotal(), Examples: found.GetCustomers(), Precision: registry.Precision(rule.Daily()),
-		Missing: found.GetMissing(),
+		Missing: found.GetMissing(), Warnings: found.GetWarnings(),
 	}, nil
 }
 

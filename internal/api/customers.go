@@ -21,6 +21,7 @@ import (
 	"footfall/behavior"
 	"footfall/behavior/value"
 	"footfall/internal/api/erasure"
+	"footfall/internal/api/lists"
 	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -49,6 +50,7 @@ type Customers struct {
 	// definitions has the audiences, which memberships refer to.
 	definitions Definitions
 	catalogue   Catalogue
+	names       *lists.NameChecker
 	eraser      *erasure.Eraser
 	validator   messages.Validator
 }

@@ -15,6 +15,7 @@ import (
 	"footfall/inference"
 	"footfall/inference/oip"
 	"footfall/inference/rollout"
+	"footfall/internal/api/lists"
 	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -39,6 +40,7 @@ type IngestHost interface {
 
 // QueryHost reads the customers of this node's shards.
 type QueryHost interface {
+	lists.NameHost
 	Ask(ctx context.Context, customerID string) (*actors.Answer, error)
 	// AskWithOrders is Ask with the whole order history.
 	AskWithOrders(ctx context.Context, customerID string) (*actors.Answer, error)

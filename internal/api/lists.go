@@ -39,10 +39,15 @@ func (s *Customers) list(ctx context.Context, r *footfallv1.ListCustomersRequest
 	case r.GetLimit() > maxListLimit:
 		return nil, &messages.FieldError{Field: "limit", Reason: fmt.Sprintf("must be at most %d; ask for the next page to get more", maxListLimit)}
 	}
-	if _, err := s.compileSelection(ctx, r); err != nil {
+	sel, err := s.compileSelection(ctx, r)
+	if err != nil {
 		return nil, err
 	}
-	return lists.Collect(ctx, r, audience, s.id.Shards, s.selectCustomers)
+	out, err := lists.Collect(ctx, r, audience, s.id.Shards, s.selectCustomers)
+	if err == nil && r.GetPage() == "" {
+		out.Warnings = s.names.Warnings(ctx, sel.Where, sel.Order)
+	}
+	return out, err
 }
 
 // compileSelection compiles the expressions of a request.

@@ -26,6 +26,7 @@ import (
 
 	"footfall/actors"
 	"footfall/actors/audiences"
+	"footfall/actors/audiences/expression"
 	"footfall/actors/fold"
 	"footfall/actors/listing"
 	"footfall/actors/logscan"
@@ -191,6 +192,8 @@ func (h *scripted) NoteRejected(customerID, eventID string, f messages.FieldErro
 func (h *scripted) Select(context.Context, int, *listing.Request) (*listing.Page, error) {
 	return &listing.Page{}, h.askErr
 }
+
+func (h *scripted) FindNames(context.Context, int, *expression.NameFinder) error { return h.askErr }
 
 func (h *scripted) Sales(context.Context, int) ([]actors.DaySales, int32, error) {
 	return nil, 0, h.askErr

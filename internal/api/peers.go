@@ -45,6 +45,16 @@ func (s *peerService) SelectCustomers(ctx context.Context, r *footfallv1.SelectC
 	return s.customers.selectCustomers(ctx, r)
 }
 
+// FindNames implements the gRPC service.
+func (s *peerService) FindNames(ctx context.Context, r *footfallv1.FindNamesRequest) (*footfallv1.FindNamesResponse, error) {
+	for _, shard := range r.GetShards() {
+		if err := s.checkShard(shard); err != nil {
+			return nil, err
+		}
+	}
+	return s.customers.names.FindLocal(ctx, r)
+}
+
 // GetShardSales implements the gRPC service.
 func (s *peerService) GetShardSales(ctx context.Context, r *footfallv1.GetShardSalesRequest) (*footfallv1.GetShardSalesResponse, error) {
 	if err := s.checkShard(r.GetShard()); err != nil {

@@ -84,3 +84,21 @@ func TestLists(t *testing.T) {
 	require.Equal(t, codes.InvalidArgument, status.Code(err))
 	require.ErrorContains(t, err, "where: line 1, column 1")
 }
+
+// Every node knows the names that only one customer has, and suggests them for misspelt ones.
+func TestUnknownNames(t *testing.T) {
+	_, nodes, balanced := threeNodes(t)
+	awaitBalance(t, nodes...)
+	_, err := balanced.Publish(t.Context(), &footfallv1.EventBatch{Events: []*footfallv1.Event{{
+		EventId: "1", CustomerId: "guest:1", Time: timestamppb.New(monday),
+		Kind: &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{StoreId: "Harbour", Lines: []*footfallv1.Line{{Department: "PRODUCE", Amount: "1"}}}},
+	}}})
+	require.NoError(t, err)
+	_, err = balanced.WaitIdle(t.Context(), &footfallv1.WaitIdleRequest{})
+	require.NoError(t, err)
+	for _, m := range nodes {
+		list, err := m.ListCustomers(t.Context(), &footfallv1.ListCustomersRequest{Where: `orders.store("Harbour").department("Produce").count() > 0`})
+		require.NoError(t, err)
+		require.Equal(t, []string{`no order has the department "Produce"; did you mean "PRODUCE"?`}, list.GetWarnings())
+	}
+}

@@ -281,7 +281,7 @@ func (c *compiler) unknown(n *node) *Error {
 			names = append(names, m)
 		}
 	}
-	return c.errorAt(n, "there is no %s; %s", n, cmp.Or(suggestNames(n.name, names), "the names are in docs/reference/expressions.md"))
+	return c.errorAt(n, "there is no %s; %s", n, cmp.Or(SuggestNames(n.name, names), "the names are in docs/reference/expressions.md"))
 }
 
 // known compiles a variable of the table.
@@ -331,6 +331,7 @@ func (c *compiler) attribute(e ast.Expr, key string, test bool) *node {
 	}
 	n := c.node(e, text)
 	n.text = get
+	c.names = append(c.names, RuleName{attributeKind, key})
 	c.read("attributes."+key, 0, false, n.showText)
 	if test {
 		n = c.node(e, truth)

@@ -26,6 +26,8 @@ type Expression struct {
 	audiences []audienceName
 	// filters are the filters of the chains that begin with orders.
 	filters []*filter
+	// names are the products, stores and other names of the shop's data, in the order of the text.
+	names []RuleName
 }
 
 // audienceName is the name in "NAME" in audiences, with its position.
@@ -102,7 +104,7 @@ func (e *Expression) CheckAudiences(existing []string) error {
 	for _, a := range e.audiences {
 		if !slices.Contains(existing, a.name) {
 			return &Error{a.line, a.column, fmt.Sprintf("there is no audience %.64q; %s", a.name,
-				cmp.Or(suggestNames(a.name, existing), "footfall audiences lists them"))}
+				cmp.Or(SuggestNames(a.name, existing), "footfall audiences lists them"))}
 		}
 	}
 	return nil

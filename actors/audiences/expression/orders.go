@@ -122,6 +122,7 @@ func (c *compiler) addFilter(q *filter, n *node, name string, args []ast.Expr) (
 		for _, v := range values {
 			s, _ := v.text(nil)
 			*list = append(*list, s)
+			c.names = append(c.names, RuleName{name, s})
 		}
 		slices.Sort(*list)
 	}

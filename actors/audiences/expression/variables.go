@@ -202,33 +202,3 @@ func mistyped(name string) bool {
 	}) ||
 		slices.ContainsFunc(sinces[:], func(s sinceName) bool { return s.name == name })
 }
-
-// suggestNames returns up to three names that resemble an unknown name, as a question; "" if
-// there is none.
-func suggestNames(name string, all []string) string {
-	type candidate struct {
-		name     string
-		distance int
-	}
-	var best []candidate
-	for _, n := range all {
-		d := levenshtein.ComputeDistance(strings.ToLower(name), n)
-		if d > max(1, len(name)/3) && (len(name) < 4 || !strings.Contains(n, strings.ToLower(name))) {
-			continue
-		}
-		best = append(best, candidate{n, d})
-	}
-	slices.SortStableFunc(best, func(a, b candidate) int { return cmp.Compare(a.distance, b.distance) })
-	names := make([]string, 0, 3)
-	for _, c := range best[:min(len(best), 3)] {
-		names = append(names, c.name)
-	}
-	switch len(names) {
-	case 0:
-		return ""
-	case 1:
-		return "did you mean " + names[0] + "?"
-	default:
-		return "did you mean " + strings.Join(names[:len(names)-1], ", ") + " or " + names[len(names)-1] + "?"
-	}
-}

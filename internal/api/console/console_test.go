@@ -153,6 +153,19 @@ func TestOrders(t *testing.T) {
 	require.Empty(t, b.said())
 }
 
+// Both places where a rule is typed warn of an unknown name.
+func TestRuleWarnings(t *testing.T) {
+	url := startNode(t, "")
+	publish(t, url, []event{purchase("1", "ann", time.Now())})
+	b := open(t, url+"/#/customers/ann")
+	b.sees(t, "ann")
+	for _, page := range []string{"#/customers", "#/audiences/new-audience"} {
+		b.visit(t, page+"?where=orders.department(%22wine%22).count()%3E0")
+		b.becomes(t, `document.querySelector('section .remark')?.textContent`, `No order has the department "wine"; did you mean "Wine"?`)
+	}
+	require.Empty(t, b.said())
+}
+
 // TestPhrases checks the words for the values of a rule.
 func TestPhrases(t *testing.T) {
 	b := open(t, startNode(t, "")+"/#/customers")
@@ -166,6 +179,8 @@ func TestPhrases(t *testing.T) {
 		{`orders.product(["a", "b (x)"]).within(days(365)).spend()`, `12`, "€12.00 spent on a or b (x) in the last 365 days"},
 		{`orders.department("Tea").between("2026-01-01", "2026-06-30").days()`, `3`, "3 shopping days in Tea from 2026-01-01 to 2026-06-30"},
 		{`orders.product("a").channel("web").quantity()`, `2`, "2 units of a via web"},
+		{`orders.category("Tea").brand(["Acme", "Zenith"]).count()`, `2`, "2 orders in Tea from Acme or Zenith"},
+		{`orders.brand("").spend()`, `12`, "€12.00 spent without a brand"},
 		{`orders.store("s7").since_last()`, `61`, "last order in store s7: 61 days ago"},
 		{`orders.store("s7").since_last()`, `"never"`, "no order in store s7"},
 		{`orders.since_first()`, `900`, "first order 900 days ago"},

@@ -1,4 +1,5 @@
-// Package lists merges the shards' parts of a list of customers into pages.
+// Package lists merges the shards' parts of a list of customers into pages, and warns of
+// unknown names in expressions.
 package lists
 
 import (

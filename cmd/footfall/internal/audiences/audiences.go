@@ -211,6 +211,7 @@ func runTest(ctx context.Context, app *cli.App, opts *testOptions, args []string
 	if err != nil {
 		return err
 	}
+	customers.PrintWarnings(app, found.GetWarnings())
 	if app.Output == "json" {
 		return app.PrintJSON(found)
 	}
@@ -341,6 +342,7 @@ func saveAudience(ctx context.Context, app *cli.App, c *client.Client, r *footfa
 	if err != nil {
 		return err
 	}
+	customers.PrintWarnings(app, saved.GetWarnings())
 	if app.Output == "json" {
 		return app.PrintJSON(saved)
 	}

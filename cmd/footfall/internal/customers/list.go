@@ -87,6 +87,7 @@ func listCustomers(ctx context.Context, app *cli.App, c *client.Client, q *listO
 	if err != nil {
 		return err
 	}
+	PrintWarnings(app, list.GetWarnings())
 	if app.Output == "json" {
 		return errors.Join(app.PrintJSON(list), cli.MissingShardsError(list.GetMissing()))
 	}
@@ -185,7 +186,7 @@ func exportCustomers(ctx context.Context, app *cli.App, c *client.Client, q *lis
 		written++
 		return w.write(customer)
 	}
-	missing, err := q.forEach(ctx, c, write, func(n int) { p.Update(int64(n), "") })
+	missing, warnings, err := q.forEach(ctx, c, write, func(n int) { p.Update(int64(n), "") })
 	if err == nil {
 		err = w.flush()
 	}
@@ -196,13 +197,14 @@ func exportCustomers(ctx context.Context, app *cli.App, c *client.Client, q *lis
 		return err
 	}
 	p.End()
+	PrintWarnings(app, warnings)
 	fmt.Fprintf(app.Err, "%s in %s\n", format.Plural(written, "customer"), q.out)
 	return cli.MissingShardsError(missing)
 }
 
 // forEach calls do for every customer in order, and progress with the number of customers read so
 // far.
-func (q *listOptions) forEach(ctx context.Context, c *client.Client, do func(*footfallv1.ListedCustomer) error, progress func(int)) (missing []uint32, err error) {
+func (q *listOptions) forEach(ctx context.Context, c *client.Client, do func(*footfallv1.ListedCustomer) error, progress func(int)) (missing []uint32, warnings []string, err error) {
 	r := q.request()
 	// A node would read all customers for each page of a long sorted list.
 	sortLocally := q.order != "" && (q.limit == 0 || q.limit > PageSize)
@@ -215,8 +217,9 @@ func (q *listOptions) forEach(ctx context.Context, c *client.Client, do func(*fo
 		}
 		list, err := c.ListCustomers(ctx, r)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
+		warnings = append(warnings, list.GetWarnings()...)
 		for _, shard := range list.GetMissing() {
 			if !slices.Contains(missing, shard) {
 				missing = append(missing, shard)
@@ -227,7 +230,7 @@ func (q *listOptions) forEach(ctx context.Context, c *client.Client, do func(*fo
 		} else {
 			for _, customer := range list.GetCustomers() {
 				if err := do(customer); err != nil {
-					return nil, err
+					return nil, nil, err
 				}
 			}
 		}
@@ -253,10 +256,10 @@ func (q *listOptions) forEach(ctx context.Context, c *client.Client, do func(*fo
 	}
 	for _, customer := range all {
 		if err := do(customer); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	return missing, nil
+	return missing, warnings, nil
 }
 
 func missingLast(c *footfallv1.ListedCustomer) int {
@@ -336,4 +339,11 @@ func PrintList(ctx context.Context, app *cli.App, c *client.Client, where, order
 	fmt.Fprintln(app.Out)
 	q := listOptions{where: where, order: order}
 	return app.PrintTable(q.table(list, cluster))
+}
+
+// PrintWarnings prints the warnings about an expression to standard error.
+func PrintWarnings(app *cli.App, warnings []string) {
+	for _, warning := range warnings {
+		fmt.Fprintf(app.Err, "footfall: warning: %s\n", warning)
+	}
 }

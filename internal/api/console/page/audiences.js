@@ -1,5 +1,5 @@
 // Audiences: all of them, and one with its rule, its size and its customers. While the user edits the rule, count and customers follow.
-import {call, el, missing, number, path, plural, problem, repeat, share, shop, table, update} from './common.js';
+import {call, el, missing, number, path, plural, problem, repeat, share, shop, table, update, warnings} from './common.js';
 import {customerTable} from './customers.js';
 import {ruleField} from './rule.js';
 
@@ -63,7 +63,8 @@ async function one(name, query, signal) {
       const customers = audience ? answer.customers : answer.examples, count = (audience ?? answer).customers;
       update(people, el('h2', {}, plural(count, 'customer'), el('small', {}, asSaved ? ' now' : ` would be in, ${share(answer.total ? count / answer.total : 0)} of all`)),
         el('p', {className: 'soft'}, speed((audience ?? answer).precision), basis[audience?.basis], audience?.evaluating.length > 0 && ` Still evaluating customers: ${plural(audience.evaluating.length, 'shard')} to go.`),
-        audience?.error && problem(new Error(audience.error)), missing((audience ?? answer).missing), customers.length ? customerTable('Customers', customers) : el('p', {className: 'empty'}, 'Nobody at the moment.'));
+        audience?.error && problem(new Error(audience.error)), warnings(asSaved ? saved.warnings : answer.warnings), missing((audience ?? answer).missing),
+        customers.length ? customerTable('Customers', customers) : el('p', {className: 'empty'}, 'Nobody at the moment.'));
     } catch (err) {
       if (asked !== latest || signal.aborted) return;
       if (err.field === 'where') where.showError(err);

@@ -33,6 +33,11 @@ export function missing(shards) {
   return shards?.length ? el('p', {className: 'problem'}, `Some customers are missing from these numbers: ${plural(shards.length, 'shard')} did not answer (${shards.join(', ')}).`) : '';
 }
 
+// warnings shows the names in a rule that nobody has.
+export function warnings(texts = []) {
+  return texts.length ? el('div', {className: 'remark', role: 'status'}, texts.map(text => el('div', {}, text[0].toUpperCase() + text.slice(1)))) : '';
+}
+
 // --- Calls --------------------------------------------------------------------------------------------------------------
 
 let askForToken;

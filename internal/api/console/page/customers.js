@@ -1,5 +1,5 @@
 // Customers: a list by rule, and everything about one customer.
-import {ago, call, chart, clock, day, el, meter, missing, money, number, path, plural, problem, repeat, share, shop, span, table, title, update} from './common.js';
+import {ago, call, chart, clock, day, el, meter, missing, money, number, path, plural, problem, repeat, share, shop, span, table, title, update, warnings} from './common.js';
 import {phrase, reasons, reasonsThen, ruleField} from './rule.js';
 
 export async function showCustomers({args: [id], query, signal}) {
@@ -52,10 +52,11 @@ async function list(query, signal) {
     found.push(...answer.customers);
     const total = answer.total ?? results.total;
     results.total = total;
+    if (!page) results.warnings = answer.warnings;
     results.replaceChildren(
       el('div', {className: 'title'}, el('h2', {}, plural(total ?? found.length, 'customer')),
         el('p', {className: 'buttons'}, where && el('a', {href: `#/audiences/new-audience?${new URLSearchParams({where})}`}, 'Make it an audience'), el('label', {}, 'Sort by ', select))),
-      missing(answer.missing),
+      warnings(results.warnings), missing(answer.missing),
       found.length ? customerTable('Customers', found) : el('p', {className: 'empty'}, where ? 'No customer matches this rule. Try a lower threshold.' : 'No customers yet. They appear with their first event.'),
       answer.next_page ? el('p', {className: 'buttons'}, el('button', {className: 'quiet', onclick: () => more(answer.next_page)}, 'Show more')) : '');
   }
