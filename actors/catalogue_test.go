@@ -33,7 +33,6 @@ func TestRulesFollowTheCatalogue(t *testing.T) {
 		}
 		n.publish(events...)
 		require.NoError(t, n.host.WaitIdle(t.Context(), true))
-		require.Less(t, n.host.ShardStatus(0).Resident, n.host.ShardStatus(0).Customers)
 		seen := map[string]bool{}
 		newTransitions := func() map[string]int {
 			<-time.After(10 * time.Second)
@@ -48,6 +47,7 @@ func TestRulesFollowTheCatalogue(t *testing.T) {
 			return counts
 		}
 		require.Equal(t, map[string]int{"entered all: event": customers, "entered acme: event": 20, "entered fan: event": 20}, newTransitions())
+		require.Less(t, n.host.ShardStatus(0).Resident, n.host.ShardStatus(0).Customers)
 
 		for i := range 20 {
 			n.host.SetCatalogue(acme(fmt.Sprint("p", i+1)))

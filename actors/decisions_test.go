@@ -628,3 +628,24 @@ func TestComparisonMeetsCommits(t *testing.T) {
 		}
 	})
 }
+
+// A new audience does not evaluate the others, and sees their stored members.
+func TestNewAudienceIsEvaluatedAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := newAudienceNode(t)
+		n.cfg.Clock = footfallv1.ClockMode_CLOCK_MODE_WALL
+		old := []string{"buyer", "purchases > 0", "quiet", "since(purchase) > minutes(0.05)"}
+		n.audiences = rules(t, old...)
+		n.start()
+		defer n.closeStore()
+		n.publish(purchase("anna", "1", time.Now(), "1.00"))
+		<-time.After(dueInterval / 2) // anna is due, but the shard has not looked yet
+		n.host.SetAudiences(rules(t, append(old, "new", `"buyer" in audiences && since(purchase) < minutes(1)`)...))
+		require.NoError(t, n.host.WaitIdle(t.Context(), true))
+		_, members := n.committed()
+		require.Equal(t, []string{"buyer", "new"}, members["anna"])
+		<-time.After(2 * time.Minute)
+		_, members = n.committed()
+		require.Equal(t, []string{"buyer", "quiet"}, members["anna"], "both kept their due times")
+	})
+}

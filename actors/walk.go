@@ -33,8 +33,8 @@ func (h *Host) Select(ctx context.Context, shard int, sel *listing.Request) (*li
 	return p.Page(&w.reader), nil
 }
 
-// FindNames offers a shard's customers and guests to a finder, until it needs no more. The errors
-// are those of Select.
+// FindNames offers a shard's customers and guests to a finder, until it needs no more. It fails
+// like Select.
 func (h *Host) FindNames(ctx context.Context, shard int, f *expression.NameFinder) error {
 	return h.walk(ctx, shard, &walk{
 		stopAt: func(string) bool { return !f.NeedsCustomers() },

@@ -83,18 +83,18 @@ func TestLists(t *testing.T) {
 	_, err = nodes[0].ListCustomers(t.Context(), &footfallv1.ListCustomersRequest{Where: "spent > 3"})
 	require.Equal(t, codes.InvalidArgument, status.Code(err))
 	require.ErrorContains(t, err, "where: line 1, column 1")
+	t.Run("unknown names", func(t *testing.T) { checkUnknownNames(t, nodes) })
 }
 
-// Every node knows the names that only one customer has, and suggests them for misspelt ones.
-func TestUnknownNames(t *testing.T) {
-	_, nodes, balanced := threeNodes(t)
-	awaitBalance(t, nodes...)
-	_, err := balanced.Publish(t.Context(), &footfallv1.EventBatch{Events: []*footfallv1.Event{{
+// checkUnknownNames checks that every node knows the names that only one customer has, and suggests
+// them for misspelt ones.
+func checkUnknownNames(t *testing.T, nodes []*member) {
+	_, err := nodes[0].Publish(t.Context(), &footfallv1.EventBatch{Events: []*footfallv1.Event{{
 		EventId: "1", CustomerId: "guest:1", Time: timestamppb.New(monday),
 		Kind: &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{StoreId: "Harbour", Lines: []*footfallv1.Line{{Department: "PRODUCE", Amount: "1"}}}},
 	}}})
 	require.NoError(t, err)
-	_, err = balanced.WaitIdle(t.Context(), &footfallv1.WaitIdleRequest{})
+	_, err = nodes[0].WaitIdle(t.Context(), &footfallv1.WaitIdleRequest{})
 	require.NoError(t, err)
 	for _, m := range nodes {
 		list, err := m.ListCustomers(t.Context(), &footfallv1.ListCustomersRequest{Where: `orders.store("Harbour").department("Produce").count() > 0`})
