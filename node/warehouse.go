@@ -26,6 +26,7 @@ func (n *Node) openWarehouse(reg prometheus.Registerer) error {
 		Shards:     n.host,
 		Store:      n.storage.Store,
 		WaitIdle:   func(ctx context.Context) error { return n.api.WaitIdle(ctx) },
+		Catalogue:  n.host.Catalogue,
 		Log:        n.storage.Log.UUID(),
 		SingleNode: !n.cfg.Clustered(),
 		Predicts: func(model, version string) string {

@@ -31,7 +31,7 @@ func New(products []Product) *Catalogue {
 }
 
 // With returns a catalogue in which some products are added or replaced, and then others are
-// deleted. It also returns the IDs of the products that differ from those of c, in order.
+// deleted. It also returns the IDs of the products that this changes, in order.
 func (c *Catalogue) With(put []Product, deleted []string) (next *Catalogue, changed []string) {
 	entries := make([]entry, 0, len(put)+len(deleted))
 	for _, id := range deleted {

@@ -24,7 +24,7 @@ type head struct {
 	Parts    []part `json:"parts"`
 }
 
-// part names an immutable document with products and deletions, which replace those of earlier
+// part names an immutable document with products and deletions, which take precedence over earlier
 // parts. Its body is the length of a DeleteProductsRequest as a uvarint, that message, and a
 // PutProductsRequest.
 type part struct {
@@ -88,7 +88,7 @@ func corrupt(name string) error {
 	return &messages.CorruptError{What: "document " + name + " of the product catalogue", Reason: "it is missing or damaged; restore a backup"}
 }
 
-// deleteUnlisted deletes those of some parts that a head does not list.
+// deleteUnlisted deletes some parts, unless a head lists them.
 func (s *Service) deleteUnlisted(ctx context.Context, parts []part, h head) {
 	for _, p := range parts {
 		if !slices.Contains(h.Parts, p) {

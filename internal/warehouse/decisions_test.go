@@ -231,7 +231,9 @@ func TestTransitionsView(t *testing.T) {
 // TestViewsWithoutFiles queries a warehouse on its first day.
 func TestViewsWithoutFiles(t *testing.T) {
 	require.Empty(t, viewRows(t, open(t)))
-	require.Len(t, warehousetest.DuckDB(t, t.TempDir(), "UTC", "SELECT lines[1].product_id FROM refunds")[0], 1)
+	for _, table := range warehousetest.DuckDB(t, t.TempDir(), "UTC", "SELECT lines[1].product_id FROM refunds", "SELECT upper(brand) FROM products WHERE exclude_from_recommendations") {
+		require.Len(t, table, 1)
+	}
 }
 
 // TestEventsFoldAgain folds the rows of the table events, and expects the same bytes as from the log.

@@ -23,7 +23,8 @@ type File struct {
 	Epoch  uint64
 	Number int
 	// From and Next are the offsets of the first message that the file may have rows of, and of the
-	// first one after it; for several shards, the sums of these offsets.
+	// first one after it; for several shards, the sums of these offsets. In the table products, From
+	// is the version of the catalogue.
 	From, Next uint64
 }
 

@@ -30,6 +30,7 @@ var layouts = map[string]layout{
 	QualityOfModels.Name: {parquet.SchemaOf(new(Quality)), []string{"model", "day", "bin"}},
 	Distributions.Name:   {parquet.SchemaOf(new(Distribution)), []string{"feature", "day", "value"}},
 	Tombstones.Name:      {parquet.SchemaOf(new(Tombstone)), []string{"customer", "shard", "log_offset"}},
+	ProductsTable:        {parquet.SchemaOf(new(Product)), []string{"product_id"}},
 	Transitions.Name:     {parquet.SchemaOf(new(Transition)), []string{customerColumn, "shard", "sequence"}},
 }
 

@@ -19,6 +19,7 @@ import (
 	"footfall/actors"
 	"footfall/actors/logscan"
 	"footfall/behavior"
+	"footfall/behavior/catalogue"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/store"
@@ -58,6 +59,9 @@ type Options struct {
 	// WaitIdle is WaitShardIdle for all shards of the cluster. If it is nil, a flush may miss the
 	// relays between shards.
 	WaitIdle func(ctx context.Context) error
+	// Catalogue returns the products; nil before they are loaded. Without this function the table
+	// products is not written.
+	Catalogue func() *catalogue.Catalogue
 	// Log is the UUID of the log.
 	Log string
 	// SingleNode means that this node always owns all shards, so one file may hold rows of all of
@@ -234,6 +238,8 @@ type group struct {
 	untidy bool
 	// unwritten is an upper bound of the unwritten events at the last call of isDue.
 	unwritten uint64
+	// nextProducts is the earliest time at which the table products is written again.
+	nextProducts time.Time
 	// number counts the files written in this epoch.
 	number int
 	// wrote is the start time of the last complete round.
@@ -342,6 +348,12 @@ func (g *group) writeLoop(ctx context.Context, succeeded func()) error {
 			if err := g.withPermit(ctx, weight, g.writePending); err != nil {
 				return err
 			}
+		}
+		if polled && g.areProductsDue() {
+			if err := g.withPermit(ctx, 1, g.writeProducts); err != nil {
+				return err
+			}
+			succeeded()
 		}
 		if polled && g.untidy {
 			if err := g.withPermit(ctx, parallelFlushes, g.maintain); err != nil {
@@ -775,7 +787,7 @@ func (g *group) expire(ctx context.Context) error {
 	oldest := monthOf(g.Now().Add(-g.Retention)).String()
 	var ch change
 	for _, f := range g.catalog.list() {
-		if f.Month < oldest && f.Table != VisibleIDs.Name && f.Table != Withdrawals.Name { // newer rows depend on both
+		if f.Month < oldest && f.Table != VisibleIDs.Name && f.Table != Withdrawals.Name && f.Table != ProductsTable { // newer rows depend on these
 			ch.replace(f.File)
 		}
 	}

@@ -78,7 +78,7 @@ func (l *layout) found() int {
 	return len(columns)
 }
 
-// findLayout finds the columns of a file among those of its table. chosen has the user's columns
+// findLayout finds a file's columns in the rows of its table. chosen has the user's columns
 // by field; "" leaves a field out.
 func findLayout(f *tables.File, columns []string, chosen map[string]string) (*layout, error) {
 	find := func(names ...string) int {

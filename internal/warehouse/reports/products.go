@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/parquet-go/parquet-go"
-
 	"footfall/behavior/catalogue"
 	"footfall/internal/warehouse"
 )
@@ -30,7 +28,7 @@ func (p *productFile) define(ctx context.Context, s *session, c *catalogue.Catal
 	if !p.written || p.version != c.Version() {
 		p.written = false
 		_ = os.Remove(p.path) // if it still exists, writeProducts fails
-		if err := writeProducts(p.path, c); err != nil {
+		if err := writeProducts(ctx, p.path, c); err != nil {
 			return err
 		}
 		p.written, p.version = true, c.Version()
@@ -42,27 +40,11 @@ func (p *productFile) define(ctx context.Context, s *session, c *catalogue.Catal
 	return s.exec(ctx, warehouse.TableView(productsTable, []string{link}))
 }
 
-func writeProducts(path string, c *catalogue.Catalogue) (err error) {
+func writeProducts(ctx context.Context, path string, c *catalogue.Catalogue) (err error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	optional := func(s string) *string {
-		if s == "" {
-			return nil
-		}
-		return &s
-	}
-	w := parquet.NewGenericWriter[warehouse.Product](f, parquet.MaxRowsPerRowGroup(100_000))
-	for p := range c.All() {
-		row := warehouse.Product{
-			ProductID: p.ID, Name: optional(p.Name), Department: optional(p.Department), Category: optional(p.Category), Brand: optional(p.Brand),
-			ExcludeFromRecommendations: p.ExcludeFromRecommendations,
-		}
-		if _, err := w.Write([]warehouse.Product{row}); err != nil {
-			return err
-		}
-	}
-	return w.Close()
+	return warehouse.WriteProducts(f, c, ctx.Err)
 }

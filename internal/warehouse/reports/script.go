@@ -23,7 +23,7 @@ const (
 const nodePrefix = "node_"
 
 // productsTable is the catalogue. Every node has all of it.
-const productsTable = "products"
+const productsTable = warehouse.ProductsTable
 
 // kind says where a definition gets its rows.
 type kind int

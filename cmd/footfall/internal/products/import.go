@@ -65,7 +65,7 @@ type Import struct {
 	ImportResult
 	app    *cli.App
 	client *client.Client
-	// products are those of the files, with the catalogue's values for missing columns.
+	// products come from the files, with the catalogue's values for missing columns.
 	products []catalogue.Product
 }
 
