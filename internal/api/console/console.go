@@ -1,5 +1,5 @@
-// Package console serves the web console at /: static files, charts and the documentation. The
-// pages call the public API of the node with the token that the user enters.
+// Package console serves the web console at /: static files and the documentation. The pages
+// call the public API of the node with the token that the user enters.
 package console
 
 import (
@@ -49,7 +49,6 @@ func Register(mux interface {
 		}
 		mux.HandleFunc("GET /console/"+name+".json", serve(body, "application/json"))
 	}
-	mux.HandleFunc("GET /console/chart.svg", serveChart)
 	return registerDocs(mux.HandleFunc)
 }
 

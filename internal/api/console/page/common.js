@@ -1,4 +1,4 @@
-// Helpers for all pages: elements, API calls, formats, charts.
+// Helpers for all pages: elements, API calls, formats, tables.
 
 // el creates an element. Children are nodes or text; text is never read as markup.
 export function el(name, properties = {}, ...children) {
@@ -37,6 +37,18 @@ export function missing(shards) {
 export function warnings(texts = []) {
   return texts.length ? el('div', {className: 'remark', role: 'status'}, texts.map(text => el('div', {}, text[0].toUpperCase() + text.slice(1)))) : '';
 }
+
+// go shows the page of an address, or loads the current page again.
+export function go(address) {
+  if (new URL(address, location).hash === location.hash) dispatchEvent(new Event('hashchange'));
+  else location.hash = address;
+}
+
+// kinds are the things that have a page of their own, with the name of that page.
+export const kinds = {product: 'products', store: 'stores', brand: 'brands', category: 'categories', department: 'departments'};
+
+// link leads to the page of a product, store, brand, category or department.
+export const link = (kind, id, name) => el('a', {href: `#/${path(kinds[kind], id)}`}, name || id);
 
 // --- Calls --------------------------------------------------------------------------------------------------------------
 
@@ -133,17 +145,22 @@ export const number = n => (Math.abs(n) < 10 ? decimal : whole).format(n);
 export const share = n => new Intl.NumberFormat('en', {style: 'percent', maximumFractionDigits: 0}).format(n);
 export const title = name => (name.charAt(0).toUpperCase() + name.slice(1)).replaceAll('_', ' ');
 export const plural = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
+export const currency = () => ({style: 'currency', currency: settings?.currency || 'USD', currencyDisplay: 'narrowSymbol'});
 export function money(amount) {
   const digits = Math.abs(amount) < 1000 ? 2 : 0;
-  return new Intl.NumberFormat('en', {
-    style: 'currency', currency: settings?.currency || 'USD', currencyDisplay: 'narrowSymbol', minimumFractionDigits: digits, maximumFractionDigits: digits,
-  }).format(amount);
+  return Number(amount).toLocaleString('en', {...currency(), minimumFractionDigits: digits, maximumFractionDigits: digits});
 }
 
 // day writes the day of a time in the shop's time zone, or a date such as 2026-03-12.
 export function day(time, options = {weekday: 'short', day: 'numeric', month: 'short'}) {
   const date = /^\d{4}-\d\d-\d\d$/.test(time);
   return new Intl.DateTimeFormat('en-GB', {...options, timeZone: date ? 'UTC' : settings?.timezone}).format(new Date(time));
+}
+
+// today returns the shop's current day as an ISO 8601 date. If days end by command, that is the day after the last one that ended.
+export function today() {
+  if (settings?.clock === 'driven' && settings.last_tick) return new Date(Date.parse(settings.last_tick) + 86400e3).toISOString().slice(0, 10);
+  return day(new Date(), {year: 'numeric', month: '2-digit', day: '2-digit'}).split('/').reverse().join('-');
 }
 export const clock = time => day(time, {hour: '2-digit', minute: '2-digit'});
 
@@ -156,29 +173,7 @@ export function span(seconds) {
 }
 export const ago = time => time ? `${span((Date.now() - new Date(time)) / 1000)} ago` : 'never';
 
-// --- Charts and tables --------------------------------------------------------------------------------------------------
-
-// chart draws one bar for each item {label, value, text}, the last one and some before with their labels. The node renders the image. The
-// caption is the text of the item under the pointer, or the summary; a list has all texts for screen readers and keyboards.
-export function chart(summary, items, labelled) {
-  const source = theme => `console/chart.svg?${new URLSearchParams({theme, values: items.map(item => item.value)})}`;
-  const point = (item, i) => {
-    const bar = el('i');
-    bar.dataset.text = item.text;
-    if ((items.length - 1 - i) % labelled === 0) bar.dataset.label = item.label;
-    return bar;
-  };
-  const figure = el('figure', {className: 'chart'},
-    el('figcaption', {}, summary),
-    el('div', {className: 'bars'},
-      el('picture', {}, el('source', {media: '(prefers-color-scheme: dark)', srcset: source('dark')}), el('img', {src: source('light'), alt: summary})),
-      el('div', {className: 'points', ariaHidden: 'true'}, items.map(point))),
-    el('details', {}, el('summary', {}, 'All values'), el('ul', {}, items.map(item => el('li', {}, item.text)))));
-  figure.dataset.summary = summary;
-  figure.onpointerover = event => { figure.firstChild.textContent = event.target.dataset.text ?? summary };
-  figure.onpointerleave = () => { figure.firstChild.textContent = summary };
-  return figure;
-}
+// --- Meters and tables --------------------------------------------------------------------------------------------------
 
 // meter shows a share as a bar of the given length.
 export function meter(value, className = '') {

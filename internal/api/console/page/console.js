@@ -1,13 +1,17 @@
 // Shows the page that the address names: #/customers/1023?limit=50 is the page customers with the arguments ['1023'] and the query limit=50.
-import {problem, whenRefused} from './common.js';
+import {kinds, problem, whenRefused} from './common.js';
 import {showToday} from './today.js';
 import {showCustomers} from './customers.js';
 import {showAudiences} from './audiences.js';
 import {showReports} from './reports.js';
+import {showKind} from './products.js';
 import {showConnect} from './connect.js';
 import {showCluster, showModels} from './system.js';
 
-const pages = {'': showToday, customers: showCustomers, audiences: showAudiences, reports: showReports, connect: showConnect, models: showModels, cluster: showCluster};
+const pages = {
+  '': showToday, customers: showCustomers, audiences: showAudiences, reports: showReports, connect: showConnect, models: showModels, cluster: showCluster,
+  ...Object.fromEntries(Object.entries(kinds).map(([kind, page]) => [page, showKind(kind)])),
+};
 const main = document.getElementById('main');
 const positions = new Map(); // how far each address was scrolled
 let leave = new AbortController(), shown = null;
@@ -16,27 +20,30 @@ let leave = new AbortController(), shown = null;
 async function route() {
   if (shown !== null) positions.set(shown, scrollY);
   const address = location.hash.replace(/^#\/?/, ''), first = shown === null;
+  const [path, query] = address.split(/\?(.*)/s), samePage = shown?.split('?')[0] === path;
   shown = address;
   leave.abort();
   const {signal} = leave = new AbortController();
-  const [path, query] = address.split(/\?(.*)/s);
   let content;
   main.ariaBusy = 'true';
   try {
     const [name, ...args] = path.split('/').map(decodeURIComponent);
     if (!Object.hasOwn(pages, name)) throw new Error(`There is no page “${name}”.`);
     for (const link of document.querySelectorAll('nav a')) {
-      link.ariaCurrent = link.hash.replace(/^#\/?/, '') === name ? 'page' : null;
+      link.ariaCurrent = link.hash.replace(/^#\/?/, '') === (Object.values(kinds).includes(name) ? kinds.product : name) ? 'page' : null;
     }
     content = await pages[name]({args, query: new URLSearchParams(query), signal});
   } catch (err) {
     content = [problem(err)];
   }
   if (signal.aborted) return;
+  // After a choice on a page, the reader stays at that field.
+  const field = samePage && main.contains(document.activeElement) && document.activeElement.name, position = samePage ? scrollY : 0;
   main.replaceChildren(...content);
+  if (field) main.querySelector(`[name="${field}"]`)?.focus({preventScroll: true});
   main.ariaBusy = 'false';
   document.title = `${main.querySelector('h1')?.textContent ?? 'Footfall'} · Footfall`;
-  scrollTo(0, positions.get(address) ?? 0);
+  scrollTo(0, positions.get(address) ?? position);
   positions.delete(address);
   // Screen readers and the keyboard continue at the new page.
   if (!first && !main.contains(document.activeElement)) main.focus({preventScroll: true});

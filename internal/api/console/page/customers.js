@@ -1,5 +1,6 @@
 // Customers: a list by rule, and everything about one customer.
-import {ago, call, chart, clock, day, el, meter, missing, money, number, path, plural, problem, repeat, share, shop, span, table, title, update, warnings} from './common.js';
+import {columns} from './charts.js';
+import {ago, call, clock, day, el, link, meter, missing, money, number, path, plural, problem, repeat, share, shop, span, table, title, update, warnings} from './common.js';
 import {phrase, reasons, reasonsThen, ruleField} from './rule.js';
 
 export async function showCustomers({args: [id], query, signal}) {
@@ -118,13 +119,13 @@ function orderList(address, signal) {
 // order shows an order as one line that opens to its products.
 function order(o) {
   const some = amount => Number(amount) ? money(amount) : '';
-  const charges = [['Shipping', o.shipping], ['Tax', o.tax]].filter(([, amount]) => Number(amount)).map(([product_id, amount]) => ({product_id, amount}));
+  const charges = [['Shipping', o.shipping], ['Tax', o.tax]].filter(([, amount]) => Number(amount)).map(([name, amount]) => ({name, amount}));
   const facts = [departments(o.lines), o.store_id && `store ${o.store_id}`, o.channel, Number(o.repaid) > 0 && (o.counts ? `${money(o.repaid)} refunded` : 'fully refunded')];
   return el('li', {}, el('details', {},
     el('summary', {}, el('b', {}, `${day(o.time, {day: 'numeric', month: 'short', year: 'numeric'})} · ${money(o.amount)}`), ` · ${facts.filter(Boolean).join(' · ')}`),
     table(`Order ${o.order_id}`, [
-      ['Product', l => l.product_id || 'Unnamed product'],
-      ['Department', l => l.department ?? '', 'wide'],
+      ['Product', l => l.product_id ? link('product', l.product_id, l.name) : l.name || 'Unnamed product'],
+      ['Department', l => l.department ? link('department', l.department) : '', 'wide'],
       ['Quantity', l => l.quantity ? String(l.quantity) : '', 'n'],
       ['Amount', l => money(l.amount), 'n'],
       ...Number(o.discount) ? [['Discount', l => some(l.discount), 'n wide']] : [],
@@ -142,9 +143,11 @@ function profile(c, titles, explanations) {
   const values = {...features, recency_days: 'never', ...c.rhythm};
   const behaviour = [
     el('section', {}, el('h2', {}, 'Audiences'), memberships(c, titles)),
+    c.cart.length > 0 && el('section', {}, el('h2', {}, 'In the cart'), el('ul', {className: 'people cart'}, c.cart.map(item =>
+      el('li', {}, link('product', item.product_id, item.name), el('span', {}, `${item.quantity} ×`))))),
     days.length > 1 && el('section', {}, el('h2', {}, 'Latest shopping days'),
-      chart(`${money(days.reduce((sum, d) => sum + d.spend, 0))} on ${plural(days.length, 'day')}`, days.map(d => ({
-        label: day(d.date, {day: 'numeric', month: 'short'}), value: d.spend.toFixed(2), text: `${day(d.date)}: ${money(d.spend)}`,
+      columns(`${money(days.reduce((sum, d) => sum + d.spend, 0))} on ${plural(days.length, 'day')}`, days.map(d => ({
+        label: day(d.date, {day: 'numeric', month: 'short'}), value: d.spend, text: `${day(d.date)}: ${money(d.spend)}`,
       })), 3)),
   ].filter(Boolean);
   return [

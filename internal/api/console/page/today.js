@@ -1,5 +1,6 @@
 // Today: orders and revenue, who is about to leave, and who enters and leaves audiences right now.
-import {call, chart, clock, day, el, follow, missing, money, number, plural, problem, repeat, shop, update} from './common.js';
+import {columns} from './charts.js';
+import {call, clock, day, el, follow, missing, money, number, plural, problem, repeat, shop, update} from './common.js';
 import {reasons, reasonsThen} from './rule.js';
 
 const leaving = 'about_to_leave';
@@ -67,7 +68,7 @@ function revenue({days, missing: shards}) {
   const best = days.reduce((a, b) => Number(b.revenue) > Number(a.revenue) ? b : a);
   return [
     el('h2', {}, `Revenue of ${plural(days.length, 'day')}`), missing(shards),
-    chart(`${money(sum)} from ${plural(orders, 'order')}${sum > 0 ? `, best day ${day(best.date)}: ${money(best.revenue)}` : ''}`, days.map(d => ({
+    columns(`${money(sum)} from ${plural(orders, 'order')}${sum > 0 ? `, best day ${day(best.date)}: ${money(best.revenue)}` : ''}`, days.map(d => ({
       label: day(d.date, {day: 'numeric', month: 'short'}), value: Number(d.revenue), text: `${day(d.date)}: ${money(d.revenue)} from ${plural(d.orders, 'order')}`,
     })), 7),
   ];
