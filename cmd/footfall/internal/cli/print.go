@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
@@ -26,6 +27,16 @@ func terminalWidth(w io.Writer) (width int, ok bool) {
 		width = 80
 	}
 	return width, true
+}
+
+// Width returns the number of characters that fit in a line of the output: COLUMNS if it is set, or
+// the width of the terminal. It returns 0 if there is no limit, as for a file.
+func (a *App) Width() int {
+	if width, err := strconv.Atoi(a.Getenv("COLUMNS")); err == nil && width > 0 {
+		return width
+	}
+	width, _ := terminalWidth(a.Out)
+	return width
 }
 
 // UseColors reports whether to write colours to w.

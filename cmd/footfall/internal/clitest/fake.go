@@ -142,7 +142,7 @@ func Example() *Fake {
 				Lines: []*footfallv1.OrderLine{{Amount: "10.00", Discount: "0.00", Repaid: "0.00"}},
 			},
 		},
-		report:         exampleReport(),
+		Report:         exampleReport(),
 		VerifyProgress: []*footfallv1.VerifyProgress{{Shard: 0, Events: 1200, Customers: 30, Done: 1, Total: 2}, {Shard: 1, Events: 34, Customers: 4, Done: 2, Total: 2}},
 	}
 }
@@ -190,7 +190,7 @@ type Fake struct {
 	letters        *footfallv1.ListDeadLettersResponse
 	Trackers       *footfallv1.ListTrackersResponse
 	rules          *footfallv1.EventRules
-	report         *footfallv1.Report
+	Report         *footfallv1.Report
 	LastSetRules   *footfallv1.SetRulesRequest
 	Customer       *footfallv1.Customer
 	history        *footfallv1.GetHistoryResponse
@@ -241,7 +241,7 @@ func (f *Fake) setState(names []string, state string) error {
 
 // GetReport implements the gRPC service.
 func (f *Fake) GetReport(_ context.Context, r *footfallv1.GetReportRequest) (*footfallv1.Report, error) {
-	out := proto.CloneOf(f.report)
+	out := proto.CloneOf(f.Report)
 	if r.GetParameters()["by"] != "cell" {
 		out.Grid = nil
 	}

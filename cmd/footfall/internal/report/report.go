@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/jedib0t/go-pretty/v6/text"
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/structpb"
 
@@ -62,16 +63,16 @@ func newReportCommand(app *cli.App, r *reports.Report) *cobra.Command {
 		},
 	}
 	for _, p := range r.Parameters {
-		text := p.Description
+		usage := p.Description
 		if len(p.Values) > 0 {
-			text += ": " + strings.Join(p.Values, ", ")
+			usage += ": " + strings.Join(p.Values, ", ")
 		}
 		if p.Required {
-			text += " (required)"
+			usage += " (required)"
 		} else if value := p.DefaultText(); value != "" {
-			text += " (default: " + value + ")"
+			usage += " (default: " + value + ")"
 		}
-		cmd.Flags().String(flagName(p.Name), "", text)
+		cmd.Flags().String(flagName(p.Name), "", usage)
 	}
 	cmd.Flags().DurationVar(&opts.timeout, "timeout", 5*time.Minute, "how long to wait for the report")
 	cmd.Flags().BoolVar(&opts.showRules, "show-rules", false, "also print the rule that selects the customers of each row, for 'footfall customers --where' and audiences")
@@ -116,28 +117,27 @@ func printReport(app *cli.App, r *footfallv1.Report, showRules bool) error {
 	case "json":
 		return app.PrintJSON(r)
 	case "csv":
-		text, err := messages.ReportCSV(r)
+		csv, err := messages.ReportCSV(r)
 		if err == nil {
-			_, err = app.Out.Write(text)
+			_, err = app.Out.Write(csv)
 		}
 		return err
 	}
-	fmt.Fprintf(app.Out, "%s, %s\n", r.GetTitle(), r.GetAsOf())
-	if len(r.GetRows()) > 0 {
-		t := reportTable(r, showRules)
-		grid := r.GetGrid() != nil && !showRules
-		if grid {
-			t = reportGrid(r)
-		}
-		if err := app.PrintTable(t); err != nil {
-			return err
-		}
-		if grid {
-			fmt.Fprintf(app.Out, "Cells: %s. All columns: --output csv\n", reportColumn(r, r.GetGrid().GetCells()[0]).GetTitle())
-		}
+	days := r.GetAsOf()
+	if from := r.GetParameters()["from"]; from != "" {
+		days = from + " to " + days
+	}
+	fmt.Fprintf(app.Out, "%s, %s\n", r.GetTitle(), days)
+	switch {
+	case len(r.GetRows()) == 0:
+		fmt.Fprintln(app.Out, "No rows.")
+	case r.GetGrid() != nil && !showRules:
+		fmt.Fprintf(app.Out, "%s\nCells: %s. All columns: --output csv\n", reportGrid(r).Render(), reportColumn(r, r.GetGrid().GetCells()[0]).GetTitle())
+	default:
+		fmt.Fprintln(app.Out, fitTable(r, showRules, app.Width()))
 	}
 	for _, note := range r.GetNotes() {
-		fmt.Fprintln(app.Out, note)
+		fmt.Fprintln(app.Out, format.Printable(note))
 	}
 	if gap := messages.ReportGap(r); gap != "" {
 		fmt.Fprintln(app.Out, gap)
@@ -145,24 +145,67 @@ func printReport(app *cli.App, r *footfallv1.Report, showRules bool) error {
 	return nil
 }
 
-// reportTable returns a table with the rows of a report.
-func reportTable(r *footfallv1.Report, showRules bool) table.Writer {
+// fitTable renders the rows of a report. If the table is wider than width, it leaves out numbers
+// from the right, except main columns, and names them. A width of 0 is no limit, and neither is there
+// one for rules, which are too long for any terminal.
+func fitTable(r *footfallv1.Report, showRules bool, width int) string {
 	columns := slices.DeleteFunc(slices.Clone(r.GetColumns()), func(c *footfallv1.ReportColumn) bool {
-		return c.GetType() == string(reports.Where) && !showRules
+		return c.GetCompares() != "" || c.GetType() == string(reports.Where) && !showRules
 	})
+	rendered := reportTable(r, columns).Render()
+	var omitted []string
+	for i := len(columns) - 1; i > 0 && !showRules && width > 0 && text.LongestLineLen(rendered) > width; i-- {
+		if c := columns[i]; !c.GetMain() && strings.HasPrefix(columnTitle(r, c), ">") {
+			omitted = slices.Insert(omitted, 0, c.GetTitle())
+			columns = slices.Delete(columns, i, i+1)
+			rendered = reportTable(r, columns).Render()
+		}
+	}
+	if omitted != nil {
+		rendered += "\n" + text.WrapSoft("No room for: "+strings.Join(omitted, ", ")+".", width) + "\nAll columns: --output csv"
+	}
+	return rendered
+}
+
+// reportTable returns a table with some columns of a report. The values of the comparison period
+// are in a second line of each row.
+func reportTable(r *footfallv1.Report, columns []*footfallv1.ReportColumn) table.Writer {
+	rows := make([]table.Row, len(r.GetRows()))
 	titles := make([]string, len(columns))
 	for i, c := range columns {
-		titles[i] = columnTitle(r, c)
+		before := slices.IndexFunc(r.GetColumns(), func(other *footfallv1.ReportColumn) bool { return other.GetCompares() == c.GetName() })
+		width := minTitleWidth
+		for k, row := range r.GetRows() {
+			cell := reportCell(c, row.GetFields()[c.GetName()])
+			if before >= 0 {
+				if value := reportCell(c, row.GetFields()[r.GetColumns()[before].GetName()]); value != "" {
+					cell += "\nwas " + value
+				}
+			}
+			rows[k] = append(rows[k], cell)
+			width = max(width, text.LongestLineLen(cell))
+		}
+		titles[i] = wrapTitle(columnTitle(r, c), width)
 	}
 	t := format.NewTable(titles...)
-	for _, row := range r.GetRows() {
-		cells := make(table.Row, len(columns))
-		for i, c := range columns {
-			cells[i] = reportCell(c, row.GetFields()[c.GetName()])
-		}
-		t.AppendRow(cells)
-	}
+	t.AppendRows(rows)
 	return t
+}
+
+// minTitleWidth is the width up to which a title stays on one line, however short the values are.
+const minTitleWidth = 13
+
+// wrapTitle breaks a title between words, so that it is no wider than its column needs to be.
+func wrapTitle(title string, width int) string {
+	var lines []string
+	for word := range strings.FieldsSeq(title) {
+		if last := len(lines) - 1; last >= 0 && len(lines[last])+len(word) < width {
+			lines[last] += " " + word
+		} else {
+			lines = append(lines, word)
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 // columnTitle returns the title of a column for NewTable: numbers are on the right.
@@ -216,7 +259,12 @@ func reportGrid(r *footfallv1.Report) table.Writer {
 // reportCell formats a value for people.
 func reportCell(c *footfallv1.ReportColumn, v *structpb.Value) string {
 	if _, ok := v.GetKind().(*structpb.Value_NumberValue); !ok {
-		return v.GetStringValue()
+		if whole, cents, ok := strings.Cut(v.GetStringValue(), "."); ok && c.GetType() == string(reports.Amount) {
+			if n, err := strconv.ParseInt(whole, 10, 64); err == nil && n != 0 { // -0.50 keeps its sign
+				return format.Count(n) + "." + cents
+			}
+		}
+		return format.Printable(v.GetStringValue())
 	}
 	n := v.GetNumberValue()
 	switch reports.Type(c.GetType()) {
