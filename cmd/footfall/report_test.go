@@ -63,8 +63,8 @@ func TestWideReport(t *testing.T) {
 			kind, values = "money", []any{"1234567.80", "-1000.00", "-0.50"}
 		}
 		f.Report.Columns = append(f.Report.Columns,
-			&footfallv1.ReportColumn{Name: title, Title: title, Type: kind}, &footfallv1.ReportColumn{Name: title + " before", Type: kind, Compares: title})
-		rows[0][title], rows[0][title+" before"], rows[1][title] = values[0], values[1], values[2]
+			&footfallv1.ReportColumn{Name: title, Title: title, Type: kind}, &footfallv1.ReportColumn{Name: title + "_before", Type: kind, Compares: title})
+		rows[0][title], rows[0][title+"_before"], rows[1][title] = values[0], values[1], values[2]
 	}
 	f.Report.Columns = append(f.Report.Columns, &footfallv1.ReportColumn{Name: "Change", Title: "Change", Type: "share", Main: true})
 	rows[0]["Change"] = .125

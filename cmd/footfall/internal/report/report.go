@@ -150,7 +150,7 @@ func printReport(app *cli.App, r *footfallv1.Report, showRules bool) error {
 // one for rules, which are too long for any terminal.
 func fitTable(r *footfallv1.Report, showRules bool, width int) string {
 	columns := slices.DeleteFunc(slices.Clone(r.GetColumns()), func(c *footfallv1.ReportColumn) bool {
-		return c.GetCompares() != "" || c.GetType() == string(reports.Where) && !showRules
+		return isEarlier(c) || c.GetType() == string(reports.Where) && !showRules
 	})
 	rendered := reportTable(r, columns).Render()
 	var omitted []string
@@ -167,13 +167,20 @@ func fitTable(r *footfallv1.Report, showRules bool, width int) string {
 	return rendered
 }
 
+// isEarlier reports whether a column has the values of another column for the comparison period.
+func isEarlier(c *footfallv1.ReportColumn) bool {
+	return c.GetCompares() != "" && strings.HasSuffix(c.GetName(), "_before")
+}
+
 // reportTable returns a table with some columns of a report. The values of the comparison period
 // are in a second line of each row.
 func reportTable(r *footfallv1.Report, columns []*footfallv1.ReportColumn) table.Writer {
 	rows := make([]table.Row, len(r.GetRows()))
 	titles := make([]string, len(columns))
 	for i, c := range columns {
-		before := slices.IndexFunc(r.GetColumns(), func(other *footfallv1.ReportColumn) bool { return other.GetCompares() == c.GetName() })
+		before := slices.IndexFunc(r.GetColumns(), func(other *footfallv1.ReportColumn) bool {
+			return other.GetCompares() == c.GetName() && isEarlier(other)
+		})
 		width := minTitleWidth
 		for k, row := range r.GetRows() {
 			cell := reportCell(c, row.GetFields()[c.GetName()])

@@ -74,8 +74,9 @@ export function pickers({parameters, query, audiences, apply, signal}) {
 
   function choices({name, description, type, values, default: fallback}, label) {
     const options = values.map(value => [value, name === 'compare' && comparisons[value] || title(value)]);
-    const [first, ...more] = (given(name) || fallback).split(',');
-    const select = choice({name, onchange: submit}, options, first);
+    const fixed = fallback.split(',').every(value => values.includes(value)); // else the report decides, or the reader must
+    const [first, ...more] = (given(name) || (fixed ? fallback : '')).split(',');
+    const select = choice({name, onchange: submit}, [...fixed ? [] : [['', fallback ? 'Automatic' : 'Choose…']], ...options], first);
     if (type === 'choice') return field(name, label, description, select);
     const second = choice({name: `${name}-2`, onchange: submit}, [['', '–'], ...options], more.join());
     return [
@@ -122,7 +123,11 @@ export function pickers({parameters, query, audiences, apply, signal}) {
     const label = labels[p.name] ?? title(p.name), typed = p.type === 'text' || p.type === 'integer';
     const detail = p.type === 'text' && !Object.hasOwn(kinds, p.name) && parameters.some(other => other.values.includes(p.name));
     if (detail && !chosen(p.name)) continue;
-    if (hasPeriod && p.name === 'from') main.push(period());
+    if (hasPeriod && p.name === 'to') continue;
+    if (hasPeriod && p.name === 'from') {
+      main.push(period(), dateField(p, label), dateField(parameters.find(({name}) => name === 'to'), 'To'));
+      continue;
+    }
     const picker = {date: dateField, choice: choices, choices, rule}[p.type] ?? text;
     (typed && !detail && !p.required && !given(p.name) ? further : main).push(picker(p, label));
     if (detail) {

@@ -1,6 +1,6 @@
 // The result of a report as chart, table, grid or figures. Nothing here knows a particular report: the answer describes itself.
 import {bars, lines, maxSeries} from './charts.js';
-import {call, clock, currency, day, download, el, link, missing, money, number, path, plural, problem, table} from './common.js';
+import {call, clock, currency, day, download, el, link, missing, money, number, path, plural, problem, table, title} from './common.js';
 import {choice, comparisons} from './pickers.js';
 
 const address = (name, parameters) => `v1/${path('reports', name)}?${new URLSearchParams(parameters)}`;
@@ -66,9 +66,11 @@ function describe({columns}) {
     if (id.identifies && row[id.name]) return link(id.identifies, row[id.name], text(c, row));
     return where && row[c.name] ? el('a', {href: customers(where), title: 'Show these customers'}, shown(c, row[c.name])) : text(c, row);
   }
+  // Away from its table, a title such as “Change” does not say enough.
+  const measureName = c => title(columns.some(other => other !== c && isNumber(other) && other.title === c.title) ? c.name : c.title);
   // own are the columns that are shown by themselves.
   const own = columns.filter(c => c.type !== 'where' && !column(c.compares) && idOf(c) === c);
-  return {column, before, nameOf, idOf, suggestions, text, cell, own};
+  return {column, before, nameOf, idOf, suggestions, text, cell, measureName, own};
 }
 
 // --- The result ---------------------------------------------------------------------------------------------------------
@@ -96,13 +98,13 @@ export function result(report, {measure, onMeasure, summary = false} = {}) {
     const select = choice({name: 'measure', onchange() {
       drawing.replaceChildren(...draw(report, about, about.column(select.value)));
       onMeasure?.(select.value);
-    }}, choices.map(c => [c.name, c.title]), (choices.find(c => c.name === measure) ?? choices[0]).name);
+    }}, choices.map(c => [c.name, about.measureName(c)]), (choices.find(c => c.name === measure) ?? choices[0]).name);
     drawing.append(...draw(report, about, about.column(select.value)));
-    return part(choices.length > 1 ? el('label', {className: 'measure'}, 'Show ', select) : el('p', {className: 'measure soft'}, choices[0].title), drawing);
+    return part(choices.length > 1 ? el('label', {className: 'measure'}, 'Show ', select) : el('p', {className: 'measure soft'}, about.measureName(choices[0])), drawing);
   };
   let parts;
   if (grid) parts = [measured(grid.cells, heatMap)];
-  else if (summary && rows.length === 1 && chart?.kind !== 'line') parts = [figures(report, about)];
+  else if (summary && rows.length === 1 && report.parameters[about.own[0].identifies] === rows[0][about.own[0].name]) parts = [figures(report, about)];
   else if (summary && chart?.kind === 'line') parts = [measured(chart.values, drawChart)];
   else parts = [!summary && chart && rows.length > 1 && measured(chart.values, drawChart), part(...plain(report, about, summary ? 5 : 50, summary))];
   return [...gaps(report), ...summary ? [...parts, ...notes] : [...notes, ...parts]].filter(Boolean);
@@ -135,11 +137,11 @@ function drawChart(report, about, measure) {
   const series = groups.slice(0, maxSeries).map(group => {
     const byLabel = new Map(group.map(row => [row[label.name], row]));
     const values = c => places.map(row => numeric(byLabel.get(row[label.name])?.[c.name]));
-    return {name: divider ? about.text(divider, group[0]) : measure.title, values: values(measure), before: before && values(before)};
+    return {name: divider ? about.text(divider, group[0]) : about.measureName(measure), values: values(measure), before: before && values(before)};
   });
-  const common = {caption: `${measure.title} by ${label.title.toLowerCase()}`, series, format, comparison: before && (comparisons[parameters.compare] ?? before.title)};
+  const common = {caption: `${about.measureName(measure)} by ${about.nameOf(label).title.toLowerCase()}`, series, format, comparison: before && (comparisons[parameters.compare] ?? title(before.title))};
   const compact = {notation: 'compact', maximumFractionDigits: 2};
-  const cut = [places.length < all.length && `the first ${places.length} of ${number(all.length)}`, series.length < groups.length && `the ${series.length} largest of ${number(groups.length)} by ${divider.title.toLowerCase()}`].filter(Boolean);
+  const cut = [places.length < all.length && `the first ${places.length} of ${number(all.length)}`, series.length < groups.length && `the ${series.length} largest of ${number(groups.length)} by ${about.nameOf(divider).title.toLowerCase()}`].filter(Boolean);
   return [
     chart.kind === 'line'
       ? lines({...common, points: timeAxis(report, label, places.map(row => row[label.name])), minStep: measure.type === 'count' ? 1 : 0,
@@ -161,23 +163,24 @@ function timeAxis({parameters: {from}, as_of: to}, column, values) {
     if (monthly) end.setUTCMonth(end.getUTCMonth() + 1, 0);
     if (weekly) end.setUTCDate(end.getUTCDate() + 6);
     const [first, last] = [new Date(at), end].map(date => date.toISOString().slice(0, 10)), partial = first < from || last > to;
-    const title = partial || weekly ? `${fullDay(first < from ? from : first)} to ${fullDay(last > to ? to : last)}`
+    const days = partial || weekly ? `${fullDay(first < from ? from : first)} to ${fullDay(last > to ? to : last)}`
       : day(first, monthly ? {month: 'long', year: 'numeric'} : {weekday: 'short', day: 'numeric', month: 'short', year: 'numeric'});
-    return {at, title, partial, label: day(first, monthly ? {month: 'short', year: 'numeric'} : {day: 'numeric', month: 'short'})};
+    return {at, title: days, partial, label: day(first, monthly ? {month: 'short', year: 'numeric'} : {day: 'numeric', month: 'short'})};
   });
 }
 
 // --- Tables -------------------------------------------------------------------------------------------------------------
 
-// was returns the value of the comparison period.
+// was returns the value of the comparison period, or of another comparison with its title.
 function was(about, c, row) {
   const before = about.before(c);
-  return before && row[before.name] !== null ? ['was ', about.cell(before, row)] : [];
+  if (!before || row[before.name] === null) return [];
+  return before.name.endsWith('_before') ? ['was ', about.cell(before, row)] : [about.cell(before, row), ` ${before.title.toLowerCase()}`];
 }
 
-// figures writes the numbers of a single row.
+// figures writes the only row of a report about one product or store.
 function figures({rows: [row]}, about) {
-  return el('dl', {className: 'figures'}, about.own.filter(isNumber).map(c =>
+  return el('dl', {className: 'figures'}, about.own.slice(1).filter(c => isNumber(c) || row[c.name]).map(c =>
     el('div', {}, el('dt', {}, c.title), el('dd', {}, about.cell(c, row)), el('dd', {className: 'note'}, was(about, c, row)))));
 }
 
@@ -190,7 +193,7 @@ function plain({title: caption, columns, rows}, about, limit, summary) {
   ].filter(Boolean);
   const audience = c => row => row[c.name] && el('a', {href: `#/audiences/new-audience?${new URLSearchParams({where: row[c.name], title: about.text(about.own[0], row)})}`}, 'Create');
   const shownColumns = [
-    ...about.own.map(c => [c.title, row => el('span', {}, value(c)(row)), `${isNumber(c) ? 'n' : 'text'}${isMain(c) ? '' : ' wide'}`]),
+    ...about.own.map(c => [about.nameOf(c).title, row => el('span', {}, value(c)(row)), `${isNumber(c) ? 'n' : 'text'}${isMain(c) ? '' : ' wide'}`]),
     ...about.suggestions.map(c => [c.title, audience(c), 'wide']),
   ];
   const content = el('div');
