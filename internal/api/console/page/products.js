@@ -12,12 +12,13 @@ export const showKind = kind => async ({args: [id], query, signal}) => {
 // summaries returns a section for each {name, heading, parameters}, and loads the reports in order: a node computes one at a time.
 async function summaries(reports, signal) {
   const outputs = reports.map(() => el('div', {}, el('p', {className: 'empty'}, 'Waiting…'))), days = reports.map(() => el('small'));
+  const said = new Set(); // a note that several reports share appears once
   await briefly((async () => {
     for (const [i, {name, parameters}] of reports.entries()) {
       try {
         const report = await run(name, parameters, outputs[i], signal);
         days[i].textContent = periodOf(report);
-        outputs[i].append(...result(report, {summary: true}));
+        outputs[i].append(...result({...report, notes: report.notes.filter(note => !said.has(note) && said.add(note))}, {summary: true}));
       } catch (err) {
         outputs[i].append(problem(err));
       }

@@ -78,10 +78,13 @@ function describe({columns}) {
 // periodOf returns the days of a report in words.
 export function periodOf({parameters: {from}, as_of: to}) { return from ? `${fullDay(from)} to ${fullDay(to)}` : `up to ${fullDay(to)}` }
 
+// withDays writes the dates in a note as the page does.
+const withDays = note => note.replace(/(?<![\w"-])(19|20)\d\d-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])(?![\w"-])/g, fullDay);
+
 const moment = time => `${fullDay(time)}, ${clock(time)}`;
 
 // gaps warns that a report is incomplete.
-export function gaps({stale, complete_until: until, missing: shards}) {
+function gaps({stale, complete_until: until, missing: shards}) {
   return [stale && el('p', {className: 'problem', role: 'alert'}, until
     ? `These numbers hold as of ${moment(until)}. Later orders are not in them yet: reload the page in a minute.`
     : 'These numbers are incomplete. Some orders are not in them yet: reload the page in a minute.'), missing(shards)].filter(Boolean);
@@ -90,8 +93,9 @@ export function gaps({stale, complete_until: until, missing: shards}) {
 // result returns the elements for a report. measure names the column that the chart or grid shows, and onMeasure learns of another
 // choice. A summary has either chart or table, with few rows.
 export function result(report, {measure, onMeasure, summary = false} = {}) {
-  const {rows, grid, chart} = report, notes = report.notes.map(note => el('p', {className: summary ? 'why' : 'remark'}, note));
-  if (!rows.length) return [...gaps(report), ...notes, !notes.length && el('p', {className: 'empty'}, 'There is nothing to show for this choice. Try a longer period.')].filter(Boolean);
+  const {rows, grid, chart} = report;
+  const notes = report.notes.length > 0 && el('ul', {className: summary ? 'notes why' : 'notes remark'}, report.notes.map(note => el('li', {}, withDays(note))));
+  if (!rows.length) return [...gaps(report), notes, !notes && el('p', {className: 'empty'}, 'There is nothing to show for this choice. Try a longer period.')].filter(Boolean);
   const about = describe(report), part = (...content) => el(summary ? 'div' : 'section', {className: 'report'}, ...content);
   const measured = (names, draw) => {
     const choices = names.map(about.column).filter(c => c && isNumber(c)), drawing = el('div');
@@ -102,12 +106,10 @@ export function result(report, {measure, onMeasure, summary = false} = {}) {
     drawing.append(...draw(report, about, about.column(select.value)));
     return part(choices.length > 1 ? el('label', {className: 'measure'}, 'Show ', select) : el('p', {className: 'measure soft'}, about.measureName(choices[0])), drawing);
   };
-  let parts;
-  if (grid) parts = [measured(grid.cells, heatMap)];
-  else if (summary && rows.length === 1 && report.parameters[about.own[0].identifies] === rows[0][about.own[0].name]) parts = [figures(report, about)];
-  else if (summary && chart?.kind === 'line') parts = [measured(chart.values, drawChart)];
-  else parts = [!summary && chart && rows.length > 1 && measured(chart.values, drawChart), part(...plain(report, about, summary ? 5 : 50, summary))];
-  return [...gaps(report), ...summary ? [...parts, ...notes] : [...notes, ...parts]].filter(Boolean);
+  const drawn = () => grid ? measured(grid.cells, heatMap) : chart && rows.length > 1 && measured(chart.values, drawChart);
+  if (!summary) return [...gaps(report), drawn(), notes, !grid && part(...plain(report, about, 50))].filter(Boolean);
+  const [first] = about.own, single = rows.length === 1 && report.parameters[first.identifies] === rows[0][first.name];
+  return [...gaps(report), single ? figures(report, about) : (grid || chart?.kind === 'line') && drawn() || part(...plain(report, about, 5, true)), notes].filter(Boolean);
 }
 
 // footer offers a report as a file, and says how current it is.
@@ -185,7 +187,7 @@ function figures({rows: [row]}, about) {
 }
 
 // plain writes a report as a table of which limit rows are shown at first. On a phone it has the main columns, until the reader asks for all.
-function plain({title: caption, columns, rows}, about, limit, summary) {
+function plain({title: caption, columns, rows}, about, limit, summary = false) {
   const isMain = columns.some(c => c.main) ? c => c.main || about.nameOf(c).main : c => about.own.indexOf(c) < 3;
   const value = c => row => [
     about.cell(c, row), about.before(c) && el('span', {className: 'why'}, was(about, c, row)),
@@ -193,7 +195,7 @@ function plain({title: caption, columns, rows}, about, limit, summary) {
   ].filter(Boolean);
   const audience = c => row => row[c.name] && el('a', {href: `#/audiences/new-audience?${new URLSearchParams({where: row[c.name], title: about.text(about.own[0], row)})}`}, 'Create');
   const shownColumns = [
-    ...about.own.map(c => [about.nameOf(c).title, row => el('span', {}, value(c)(row)), `${isNumber(c) ? 'n' : 'text'}${isMain(c) ? '' : ' wide'}`]),
+    ...about.own.filter((c, i) => !summary || isMain(c) || i < 6).map(c => [about.nameOf(c).title, row => el('span', {}, value(c)(row)), `${isNumber(c) ? 'n' : 'text'}${isMain(c) ? '' : ' wide'}`]),
     ...about.suggestions.map(c => [c.title, audience(c), 'wide']),
   ];
   const content = el('div');
