@@ -43,7 +43,7 @@ func TestErrors(t *testing.T) {
 		`first_shopping_day <= "2026-03"`:                         `line 1, column 23: "2026-03" is not a date such as "2026-11-29"`,
 		`first_shopping_day in ["2026-02-30"]`:                    `line 1, column 24: "2026-02-30" is not a date such as "2026-11-29"`,
 		`first_shopping_day > 2026-03-01`:                         `line 1, column 22: first_shopping_day is a date; write one in quotes, such as "2026-11-29"`,
-		`orders.product("a") > 0`:                                 `line 1, column 1: orders.product("a") needs an aggregate at its end: count(), days(), quantity(), spend(), since_first(), since_last()`,
+		`orders.product("a") > 0`:                                 `line 1, column 1: orders.product("a") needs an aggregate at its end: count(), days(), quantity(), spend(), since_first(), since_last(), first_gap()`,
 		`orders.store(7).count() > 0`:                             `line 1, column 1: store() needs a text in quotes or a list of texts, such as store("7") or store(["7", "8"])`,
 		`orders.product("a").product("b").count() > 0`:            `line 1, column 1: product() is given twice; for several values write a list, such as product(["a", "b"])`,
 		`orders.within(30).count() > 0`:                           "line 1, column 1: within() needs a positive duration, such as within(days(365))",

@@ -22,7 +22,7 @@ import (
 
 var (
 	orderFilters     = []string{"product", "department", "category", "brand", "store", "channel", "within", "between"}
-	orderAggregates  = []string{"count", "days", "quantity", "spend", "since_first", "since_last"}
+	orderAggregates  = []string{"count", "days", "quantity", "spend", "since_first", "since_last", "first_gap"}
 	customFilters    = []string{"within"}
 	customAggregates = []string{"count", "sum", "since_last"}
 )
@@ -146,6 +146,8 @@ type sums struct {
 	value           float64
 	// first and last are Unix milliseconds.
 	first, last int64
+	// firstGap is the number of days between the first two days.
+	firstGap int32
 }
 
 func (s *sums) add(at int64) {
@@ -219,6 +221,13 @@ func (c *compiler) aggregate(n *node, q *filter, aggregate string, needs Needs, 
 		pick = func(_ *Facts, s sums) float64 { return float64(s.count) }
 	case "days":
 		pick = func(_ *Facts, s sums) float64 { return float64(s.days) }
+	case "first_gap":
+		pick = func(_ *Facts, s sums) float64 {
+			if s.days < 2 {
+				return math.NaN()
+			}
+			return float64(s.firstGap)
+		}
 	case "quantity":
 		n.whole, pick = false, func(_ *Facts, s sums) float64 { return float64(s.quantity) / 1000 }
 	case "spend":
@@ -334,9 +343,11 @@ func (f *Facts) sumOrders(q *filter, aggregate string) (s sums) {
 			f.days = append(f.days, o.Day)
 		}
 	}
-	if aggregate == "days" {
+	if aggregate == "days" || aggregate == "first_gap" {
 		slices.Sort(f.days)
-		s.days = len(slices.Compact(f.days))
+		if s.days = len(slices.Compact(f.days)); s.days > 1 {
+			s.firstGap = f.days[1] - f.days[0]
+		}
 	}
 	return s
 }

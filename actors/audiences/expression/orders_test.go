@@ -58,6 +58,8 @@ func TestOrders(t *testing.T) {
 		`orders.between("2021-03-01", "2026-03-01").count() == 2`:                                        true,
 		`orders.store("7").since_last() == days(305) && orders.channel("web").since_first() == days(30)`: true,
 		`orders.store("8").since_last() > days(10000)`:                                                   true,
+		`orders.first_gap() == 1826 && orders.within(days(365)).first_gap() == 275`:                      true,
+		`orders.channel("web").first_gap() <= 10000`:                                                     false,
 		`orders.store("8").since_first() > days(1)`:                                                      false,
 	})
 }

@@ -21,10 +21,11 @@ type Parameter struct {
 	// Default says in words what applies without the parameter.
 	Default  string
 	Required bool
-	// Value, Min and Max are the default and the range of a date or integer: SQL expressions of
-	// $today and earlier parameters. For choices, Max is the maximum number of values.
+	// Value is the default, and Min and Max are the range of a date or integer: SQL expressions of
+	// $today and earlier parameters. Value may also use shared definitions that need no later
+	// parameter. For choices, Max is the maximum number of values.
 	Value, Min, Max string
-	// Values are the possible values of a choice. The first is the default.
+	// Values are the possible values of a choice. Without Value, the first is the default.
 	Values []string
 }
 
@@ -60,7 +61,7 @@ func (p *Parameter) check() error {
 
 // DefaultText says what applies without the parameter; "" if nothing does.
 func (p *Parameter) DefaultText() string {
-	if len(p.Values) > 0 && !p.Required {
+	if len(p.Values) > 0 && !p.Required && p.Value == "" {
 		return p.Values[0]
 	}
 	return cmp.Or(p.Default, p.Value)
@@ -76,7 +77,7 @@ func (p *Parameter) normalize(value string) (string, error) {
 	switch {
 	case value == "" && p.Required:
 		return "", p.invalid("is required: %s", p.Description)
-	case value == "" && len(p.Values) > 0:
+	case value == "" && len(p.Values) > 0 && p.Value == "":
 		return p.Values[0], nil
 	case value == "":
 		return "", nil
@@ -155,13 +156,15 @@ func (r *Report) normalize(given map[string]string) (map[string]string, error) {
 	return values, nil
 }
 
-// setParameters defines a variable for each parameter. It adds missing defaults to values, and
-// checks the ranges.
-func (s *session) setParameters(ctx context.Context, parameters []Parameter, values map[string]string) (err error) {
+// setParameters defines a variable for each parameter, and checks the ranges. Unless defaultOf is
+// nil, it adds missing defaults to values.
+func (s *session) setParameters(
+	ctx context.Context, parameters []Parameter, values map[string]string, defaultOf func(context.Context, string) (string, error),
+) (err error) {
 	for i := range parameters {
 		p := &parameters[i]
-		if values[p.Name] == "" && p.Value != "" {
-			if values[p.Name], err = s.evaluate(ctx, p.Value); err != nil {
+		if values[p.Name] == "" && p.Value != "" && defaultOf != nil {
+			if values[p.Name], err = defaultOf(ctx, p.Value); err != nil {
 				return err
 			}
 		}

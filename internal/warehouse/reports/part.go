@@ -140,7 +140,7 @@ func (r *Reports) runPart(ctx context.Context, q *partQuery) (rows []byte, err e
 	}
 	defer s.close()
 	// The rows of a part have no order, and keeping one costs memory.
-	if err := errors.Join(s.exec(ctx, "SET preserve_insertion_order = false"), s.setParameters(ctx, q.report.Parameters, q.values)); err != nil {
+	if err := errors.Join(s.exec(ctx, "SET preserve_insertion_order = false"), s.setParameters(ctx, q.report.Parameters, q.values, nil)); err != nil {
 		return nil, err
 	}
 	paths := map[string][]string{}

@@ -78,6 +78,8 @@ type Column struct {
 	Type                 Type
 	Main                 bool
 	Compares, Identifies string
+	// Optional leaves the column out if no row has a value in it.
+	Optional bool
 }
 
 // Type says how to show a column.

@@ -119,7 +119,8 @@ func (r *Reports) Make(ctx context.Context, request *footfallv1.GetReportRequest
 		return nil, err
 	}
 	defer c.close()
-	if err := c.setParameters(ctx, report.Parameters, values); err != nil {
+	c.plan = &plan{script: report.shared}
+	if err := c.setParameters(ctx, report.Parameters, values, c.evaluateDefault); err != nil {
 		return nil, err
 	}
 	if c.plan, err = report.render(values); err != nil {
@@ -143,6 +144,16 @@ type call struct {
 	// unknownAge is set if a node did not know until when its rows are complete.
 	unknownAge bool
 	out        *footfallv1.Report
+}
+
+// evaluateDefault returns the value of a parameter's default, which may read shared tables.
+func (c *call) evaluateDefault(ctx context.Context, expression string) (string, error) {
+	for _, used := range c.script.needs(&definition{uses: namesIn(expression)}) {
+		if err := c.define(ctx, used); err != nil {
+			return "", err
+		}
+	}
+	return c.evaluate(ctx, expression)
 }
 
 // describe copies the header into the answer.
@@ -271,12 +282,17 @@ func (c *call) noteAge(part *footfallv1.ReportPart) {
 
 // addRows adds columns and rows to the answer.
 func (c *call) addRows(names []string, rows [][]sql.NullString) error {
-	for _, name := range names {
+	var shown []int // the position in a row of each column of the answer
+	for at, name := range names {
 		i := slices.IndexFunc(c.Columns, func(column Column) bool { return column.Name == name })
 		if i < 0 {
 			return fmt.Errorf("the header does not describe the column %s", name)
 		}
 		column := c.Columns[i]
+		if column.Optional && !slices.ContainsFunc(rows, func(cells []sql.NullString) bool { return cells[at].Valid }) {
+			continue
+		}
+		shown = append(shown, at)
 		c.out.Columns = append(c.out.Columns, &footfallv1.ReportColumn{
 			Name: name, Title: column.Title, Type: string(column.Type), Main: column.Main, Compares: column.Compares, Identifies: column.Identifies,
 		})
@@ -284,7 +300,7 @@ func (c *call) addRows(names []string, rows [][]sql.NullString) error {
 	for _, cells := range rows {
 		row := &structpb.Struct{Fields: make(map[string]*structpb.Value, len(cells))}
 		for i, column := range c.out.GetColumns() {
-			value, err := cellValue(Type(column.GetType()), cells[i])
+			value, err := cellValue(Type(column.GetType()), cells[shown[i]])
 			if err != nil {
 				return fmt.Errorf("column %s: %w", column.GetName(), err)
 			}
@@ -306,7 +322,7 @@ func cellValue(t Type, cell sql.NullString) (*structpb.Value, error) {
 	case t == Amount:
 		return moneyValue(cell.String)
 	}
-	n, err := strconv.ParseFloat(cell.String, 64)
+	n, err := strconv.ParseFloat(strings.Replace(cell.String, "-nan", "nan", 1), 64) // 0 / 0 has a sign
 	if math.IsNaN(n) || math.IsInf(n, 0) {
 		return structpb.NewNullValue(), nil
 	}

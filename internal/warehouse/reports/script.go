@@ -97,12 +97,18 @@ func (s script) add(text string) error {
 				d.kind = gathered
 			}
 		}
-		for _, use := range usePattern.FindAllStringSubmatch(d.sql, -1) {
-			d.uses = append(d.uses, use[1]+use[2])
-		}
+		d.uses = namesIn(d.sql)
 		s[d.name] = d
 	}
 	return nil
+}
+
+// namesIn returns the names of the tables, views and macros that some SQL may refer to.
+func namesIn(sql string) (names []string) {
+	for _, use := range usePattern.FindAllStringSubmatch(sql, -1) {
+		names = append(names, use[1]+use[2])
+	}
+	return names
 }
 
 // withVariables replaces each $name by its variable. Unlike parameters of prepared statements,

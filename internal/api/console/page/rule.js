@@ -68,7 +68,7 @@ function chainPhrase(name, value) {
   if (aggregate.startsWith('since_')) return `${aggregate.replace('since_', '')} ${event}${filters}${filters && ':'} ${span(value * 86400)} ago`;
   return {
     count: args.custom ? `${number(value)} × ${event}` : plural(value, 'order'), days: plural(value, 'shopping day'), quantity: plural(value, 'unit'),
-    spend: `${money(value)} spent`, sum: `${number(value)} in total for ${event}`,
+    spend: `${money(value)} spent`, sum: `${number(value)} in total for ${event}`, first_gap: `${plural(value, 'day')} between the first two orders`,
   }[aggregate] + filters;
 }
 

@@ -38,9 +38,9 @@ CREATE MACRO name_similarity(name, wanted) AS CASE WHEN name = wanted THEN 2 ELS
 
 CREATE TABLE node_focus_names AS
 WITH sold AS (
-  SELECT DISTINCT 'product' AS dimension, product_id AS value, $product AS wanted FROM order_lines WHERE $product IS NOT NULL
-  UNION ALL SELECT DISTINCT 'department', department, $department FROM order_lines WHERE $department IS NOT NULL
-  UNION ALL SELECT DISTINCT 'store', store_id, $store FROM orders WHERE $store IS NOT NULL
+  SELECT 'product' AS dimension, product_id AS value, $product AS wanted FROM order_lines WHERE $product IS NOT NULL GROUP BY product_id
+  UNION ALL SELECT 'department', department, $department FROM order_lines WHERE $department IS NOT NULL GROUP BY department
+  UNION ALL SELECT 'store', store_id, $store FROM orders WHERE $store IS NOT NULL GROUP BY store_id
 )
 SELECT dimension, value, name_similarity(value, wanted) AS similarity FROM sold WHERE value <> ''
 QUALIFY row_number() OVER (PARTITION BY dimension ORDER BY similarity DESC, value) = 1;
