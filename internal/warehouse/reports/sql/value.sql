@@ -21,17 +21,14 @@ CREATE MACRO two_digits(n) AS n - n % CAST(10 ** greatest(0, length(CAST(n AS VA
 -- The customers by their expected spend. The functions expected_orders and expected_day_spend are in
 -- forecast.go. They return NULL until the model is fitted, and are called once for equal arguments.
 CREATE TABLE node_steps AS
-WITH histories AS (
-  SELECT list({day: day, paid: spend}) AS purchases, min(day) AS first_day, max(day) AS last_day,
-    coalesce(sum(spend) FILTER (day > $today - 365), 0) AS last_year
-  FROM valid_orders WHERE is_customer(customer_id) AND expected_orders(1, 0, 0) IS NOT NULL GROUP BY customer_id
+WITH visits AS (
+  SELECT customer_id, day, sum(spend) AS paid, count(*) AS n
+  FROM customer_orders WHERE expected_orders(1, 0, 0) IS NOT NULL GROUP BY customer_id, day
 ),
-sorted AS (SELECT *, list_sort(list_transform(purchases, lambda p: p['day'])) AS days FROM histories),
 buyers AS MATERIALIZED (
-  SELECT len(list_filter(days, lambda d, i: d IS DISTINCT FROM days[i - 1])) AS shopping_days,
-    last_day - first_day AS span, $today - first_day AS age, last_year,
-    CAST(10000 * list_sum(list_transform(purchases, lambda p: CASE WHEN p['day'] > first_day THEN p['paid'] ELSE 0 END)) AS BIGINT) AS later_spend
-  FROM sorted WHERE NOT has_shared_day(days)
+  SELECT count(*) AS shopping_days, max(day) - min(day) AS span, $today - min(day) AS age,
+    CAST(10000 * (sum(paid) - arg_min(paid, day)) AS BIGINT) AS later_spend, coalesce(sum(paid) FILTER (day > $today - 365), 0) AS last_year
+  FROM visits GROUP BY customer_id HAVING max(n) <= 200 -- a shared ID has no forecast
 ),
 order_forecasts AS MATERIALIZED (
   SELECT shopping_days, span, age, expected_orders(shopping_days, span, age) AS next_orders FROM buyers GROUP BY shopping_days, span, age
@@ -41,7 +38,8 @@ spend_forecasts AS MATERIALIZED (
 ),
 forecasts AS (
   SELECT next_orders, next_orders * day_spend AS next_spend, CAST(floor(next_spend) AS BIGINT) AS whole, last_year
-  FROM buyers JOIN order_forecasts USING (shopping_days, span, age) JOIN spend_forecasts USING (shopping_days, later_spend)
+  -- With inner joins, DuckDB would first join the two forecasts by shopping_days alone.
+  FROM buyers LEFT JOIN order_forecasts USING (shopping_days, span, age) LEFT JOIN spend_forecasts USING (shopping_days, later_spend)
 )
 SELECT two_digits(whole) AS step, count(*) AS customers, sum(CAST(next_orders AS DECIMAL(18, 3))) AS next_orders,
   sum(cents(next_spend)) AS next_spend, sum(last_year) AS last_year

@@ -31,6 +31,11 @@ CREATE MACRO rfm_coarse(n, limits) AS list_transform(range(3002), lambda x:
 CREATE MACRO rfm_coarse_recency(days) AS rfm_coarse(days, rfm_round_days() || rfm_default_limits());
 CREATE MACRO rfm_coarse_frequency(days) AS rfm_coarse(days, [1, 2] || rfm_round_times());
 
+-- Whether the sorted days of an ID's orders are those of a shared ID, which has more than 200 orders
+-- on a day. Rules about orders never match it.
+CREATE MACRO has_shared_day(days) AS
+  CASE WHEN len(days) > 200 THEN list_bool_or(list_transform(days[201:], lambda d, i: d = days[i])) ELSE false END;
+
 -- Two histograms from one pass over the orders. Rows with a gap have the days between shopping days;
 -- each customer's gaps weigh a million together. The other rows count customers by recency and
 -- frequency, on the last day and on $from. spend covers the year until the earlier of these days.
@@ -121,8 +126,3 @@ CREATE MACRO rfm_audience(a) AS concat_ws(' && ',
   'since(purchase) <= days(' || a['within_days'] || ')',
   rfm_frequency_rule(a, 'shopping_days')
 );
-
--- Whether the sorted days of an ID's orders are those of a shared ID, which has more than 200 orders
--- on a day. Rules about orders never match it.
-CREATE MACRO has_shared_day(days) AS
-  CASE WHEN len(days) > 200 THEN list_bool_or(list_transform(days[201:], lambda d, i: d = days[i])) ELSE false END;
