@@ -67,7 +67,7 @@ type Env struct {
 	Calendar *Calendar
 	// Pages are the pages of the customer. Without them, the whole history stays in the record.
 	Pages Pages
-	// Changes, unless it is nil, collects the changes of orders, refunds and the visible ID.
+	// Changes, unless it is nil, collects the changes of orders, refunds and the identity.
 	Changes *Changes
 
 	// pageBytes replaces maxItemBytes in tests.
@@ -107,11 +107,11 @@ func (e *Env) Apply(rec Record, ev *Event) (_ Record, out Outcome, changed bool)
 func (e *Env) applyDecoded(rec Record, ev *Event, at stamp) (_ Record, out Outcome, changed bool) {
 	p := decoded(rec)
 	defer p.release()
-	name := p.name.id
+	was := p.identity()
 	if out = e.apply(p, ev, at); p.dirty == 0 {
 		return rec, out, false
 	}
-	e.Changes.rename(name, p.name.id)
+	e.Changes.reidentify(was, p.identity())
 	if ev.Kind == Retract && len(p.encode()) == headerSize && !p.known {
 		return zeroed(rec), out, true
 	}
@@ -123,8 +123,8 @@ func (e *Env) Clear(rec Record) Record {
 	if rec.Exists() {
 		p := decoded(rec)
 		defer p.release()
+		e.Changes.reidentify(p.identity(), Identity{})
 		e.openLedger(p).clear()
-		e.Changes.rename(p.name.id, "")
 	}
 	return zeroed(rec)
 }

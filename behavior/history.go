@@ -47,6 +47,10 @@ func (o *Order) Counts() bool { return counts(o.Paid, o.Repaid) }
 // Counts reports whether a line of an order that counts does so, too: it was not fully refunded.
 func (l *OrderLine) Counts() bool { return l.Amount <= 0 || counts(l.Amount, l.Repaid) }
 
+// Units returns the quantity that was sold and not returned, in thousandths. A line without a
+// quantity is one piece.
+func (l *OrderLine) Units() int64 { return cmp.Or(l.Quantity, piece) - l.Returned }
+
 // Lines returns the line items in the memory of buffer. Refunds that name no line reduce lines,
 // shipping and tax in proportion.
 func (o *Order) Lines(buffer []OrderLine) []OrderLine {
@@ -289,10 +293,20 @@ func (e *pastEvent) flatten(ev *Event) {
 type Changes struct {
 	// Orders is the encoded list of changed orders and refunds, for [DecodeChanges].
 	Orders []byte
-	// Renamed is set if the customer's visible ID has become Name; "" is the record's own ID.
-	Renamed bool
-	Name    string
+	// Reidentified is set if the customer's identity has become Identity.
+	Reidentified bool
+	Identity     Identity
 }
+
+// Identity says whom a record stands for. The zero value is one person under the record's own ID.
+type Identity struct {
+	// Name is the visible ID; "" is the record's own ID.
+	Name string
+	// Shared is [Record.Shared].
+	Shared bool
+}
+
+func (p *person) identity() Identity { return Identity{p.name.id, p.shared} }
 
 // Change is a change of an order or a refund.
 type Change struct {
@@ -311,9 +325,9 @@ const (
 	changeAdds
 )
 
-func (c *Changes) rename(from, to string) {
+func (c *Changes) reidentify(from, to Identity) {
 	if c != nil && from != to {
-		c.Renamed, c.Name = true, strings.Clone(to)
+		c.Reidentified, c.Identity = true, Identity{strings.Clone(to.Name), to.Shared}
 	}
 }
 

@@ -52,7 +52,7 @@ func (e *Env) Merge(rec Record, other History, id string, after int64) Record {
 	p, q := decoded(rec), decoded(other.Record)
 	defer p.release()
 	defer q.release()
-	name := p.name.id
+	was := p.identity()
 	if after > 0 {
 		q.forget(after)
 	} else {
@@ -75,7 +75,7 @@ func (e *Env) Merge(rec Record, other History, id string, after int64) Record {
 	p.setName(q.name)
 	p.expire()
 	e.openLedger(p).merge(other, after)
-	e.Changes.rename(name, p.name.id)
+	e.Changes.reidentify(was, p.identity())
 	return p.store(rec)
 }
 

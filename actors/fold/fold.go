@@ -341,7 +341,7 @@ func (f *Fold) reportRepeated(ev header, to Customers) {
 // report reports the result of the event at a position.
 func (f *Fold) report(at messages.Position, customer, event string, to Customers) {
 	f.Outcomes.add(at, &f.result)
-	if f.changes.Renamed || len(f.changes.Orders) > 0 {
+	if f.changes.Reidentified || len(f.changes.Orders) > 0 {
 		f.Outcomes.addChanges(at, &f.changes)
 		f.changes = behavior.Changes{}
 	}

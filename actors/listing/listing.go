@@ -30,6 +30,9 @@ type Request struct {
 	After *Cursor
 	// Count also counts all customers for whom Where is true.
 	Count bool
+	// Each, if set, gets every matching customer in no order, and the page stays empty. It blocks the
+	// shard, and must not keep its argument.
+	Each func(*expression.Source)
 }
 
 // Cursor is the position of a customer in a list.

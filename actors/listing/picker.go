@@ -97,13 +97,16 @@ func (p *Picker) Visit(r *Reader, id string, v fold.Value) {
 	if p.byID() && !p.req.Count && !p.wanted(at) {
 		return
 	}
-	if p.needs != 0 || p.req.Where != nil || p.req.Order != nil {
+	if p.needs != 0 || p.req.Where != nil || p.req.Order != nil || p.req.Each != nil {
 		r.Load(p.needs, id, v)
 		if p.req.Where != nil && !p.req.Where.True(&r.facts) {
 			return
 		}
 	}
-	p.total++
+	if p.total++; p.req.Each != nil {
+		p.req.Each(&r.Source)
+		return
+	}
 	if !p.byID() {
 		at.Rank = rank(p.req, &r.facts)
 	}

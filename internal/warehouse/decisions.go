@@ -1,6 +1,7 @@
 package warehouse
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -50,11 +51,11 @@ func (r *Rows) addChanges(row *Event, changes *behavior.Changes) error {
 			r.addRefund(row, o)
 		}
 	}
-	if changes.Renamed {
+	if changes.Reidentified {
 		withdraw(behavior.Identify, "")
 	}
-	if changes.Name != "" && changes.Name != row.CustomerID {
-		r.VisibleIDs = append(r.VisibleIDs, VisibleID{row.CustomerID, changes.Name, row.Written, row.Shard, row.LogOffset, row.LogIndex})
+	if visible := cmp.Or(changes.Identity.Name, row.CustomerID); visible != row.CustomerID || changes.Identity.Shared {
+		r.VisibleIDs = append(r.VisibleIDs, VisibleID{row.CustomerID, visible, changes.Identity.Shared, row.Written, row.Shard, row.LogOffset, row.LogIndex})
 	}
 	return nil
 }
@@ -68,10 +69,15 @@ func (r *Rows) addOrder(row *Event, o *behavior.Order, ordinal int32) {
 		Shard: row.Shard, LogOffset: row.LogOffset, LogIndex: row.LogIndex, Ordinal: ordinal,
 	}
 	for i, l := range r.lines {
+		counts, units := order.Counts && l.Counts(), int64(0)
+		if counts {
+			units = l.Units()
+		}
 		order.NetSales += l.Amount - l.Repaid
+		order.Units += units
 		r.Lines = append(r.Lines, OrderLine{
-			CustomerID: row.CustomerID, Time: order.Time, Line: int32(i), ProductID: l.ProductID, Department: l.Department,
-			Quantity: l.Quantity, Amount: l.Amount, Discount: l.Discount, Repaid: l.Repaid, Counts: l.Counts(),
+			CustomerID: row.CustomerID, Time: order.Time, Day: order.Day, Line: int32(i), ProductID: l.ProductID, Department: l.Department,
+			Quantity: l.Quantity, Units: units, Amount: l.Amount, Discount: l.Discount, Repaid: l.Repaid, Counts: counts,
 			Shard: row.Shard, LogOffset: row.LogOffset, LogIndex: row.LogIndex, Ordinal: ordinal,
 		})
 	}

@@ -154,12 +154,16 @@ func modelRows(m *behaviortest.Model) (rows []string) {
 		for _, l := range o.Lines {
 			if net += l.Amount - l.Repaid; l.Amount == 0 || l.Repaid < l.Amount {
 				add("line", id, l.Product, l.Amount, l.Repaid)
+				add("placed", o.Time, l.Product, l.Amount, l.Repaid)
 			}
 		}
 		add("order", id, o.Time, o.Store, o.Channel, o.Paid, o.Repaid, o.Paid-o.Repaid, net)
 	}
 	if t := m.Totals(); t.Refunded+t.Held > 0 {
 		add("refunds", t.Refunded, t.Held)
+	}
+	if m.Totals().Shared {
+		add("shared")
 	}
 	slices.Sort(rows)
 	return rows
@@ -173,6 +177,8 @@ func viewRows(t *testing.T, w *warehouse.Warehouse) map[string][]string {
 		`CREATE MACRO money(x) AS CAST(x * 10000 AS BIGINT)`,
 		`SELECT customer_id, 'order', event_id, epoch_ms(time), store_id, channel, money(amount), money(repaid), money(spend), money(net_sales) FROM valid_orders`,
 		`SELECT customer_id, 'line', event_id, product_id, money(amount), money(repaid) FROM valid_order_lines`,
+		`SELECT customer_id, 'placed', epoch_ms(time), product_id, money(amount), money(repaid) FROM placed_order_lines WHERE counts`,
+		`SELECT visible_id, 'shared' FROM valid_ids WHERE shared`,
 		`SELECT customer_id, 'refunds', money(sum(amount - held)), money(sum(held)) FROM valid_refunds GROUP BY customer_id`,
 	) {
 		for _, row := range table[1:] {

@@ -120,7 +120,11 @@ func (r *redactor) redact(e *logscan.Event) (*logscan.Event, error) {
 		joined.Raw = nil
 		return &joined, nil
 	}
-	return blank(""), nil // the reason may quote the event
+	out := blank("") // the reason may quote the event
+	if e.Outcome == behavior.Redirected.String() && len(e.Changes.Orders) > 0 {
+		out.CustomerID, out.Changes = e.CustomerID, e.Changes // they only withdraw the orders that have moved
+	}
+	return out, nil
 }
 
 // maxEraseDelay limits the interval while an erase waits to be written, because reports and views
@@ -162,7 +166,7 @@ func (g *group) erase(ctx context.Context) error {
 		tombstones = append(tombstones, tombstone)
 		ch.remove(e.name())
 	}
-	for _, f := range g.catalog.list() { // in order of the tables, so withdrawals come last
+	for _, f := range g.catalog.list() { // in order of the tables, so lines go before orders, and withdrawals last
 		if g.hasFlush() {
 			if err := g.writePending(ctx); err != nil {
 				return err
@@ -213,10 +217,10 @@ func (w *Warehouse) has(ctx context.Context, f File, customers []string) (bool, 
 }
 
 // dropErased returns a filter for the rows to delete from a table, or nil if there are none. With
-// dropMarkers it also matches erase events and withdrawals.
+// dropMarkers it also matches erase events, withdrawals, and the orders that tie withdrawals to lines.
 func dropErased(erasures []erasure, table string, dropMarkers bool) func(parquet.Row) bool {
 	schema := layouts[table].schema
-	if len(erasures) == 0 || !hasCustomers(schema) || table == Withdrawals.Name && !dropMarkers {
+	if len(erasures) == 0 || !hasCustomers(schema) || (table == Withdrawals.Name || table == Orders.Name) && !dropMarkers {
 		return nil
 	}
 	column := func(name string) int {

@@ -109,6 +109,8 @@ type Order struct {
 	Tax      int64 `parquet:"tax,dict,decimal(4:18)"`
 	Repaid   int64 `parquet:"repaid,dict,decimal(4:18)"`
 	NetSales int64 `parquet:"net_sales,decimal(4:18)"`
+	// Units is the sum of the lines' Units.
+	Units int64 `parquet:"units,dict,decimal(3:18)"`
 	// Counts is false for a fully refunded order.
 	Counts    bool  `parquet:"counts"`
 	Shard     int32 `parquet:"shard"`
@@ -122,6 +124,8 @@ type Order struct {
 type OrderLine struct {
 	CustomerID string    `parquet:"customer_id,dict"`
 	Time       time.Time `parquet:"time,timestamp(microsecond)"`
+	// Day is the order's day. With it, sums by product or department need no join.
+	Day int32 `parquet:"day,dict,date"`
 	// Line counts from 0 in the order.
 	Line       int32  `parquet:"line,dict"`
 	ProductID  string `parquet:"product_id,dict"`
@@ -131,7 +135,9 @@ type OrderLine struct {
 	Discount   int64  `parquet:"discount,dict,decimal(4:18)"`
 	// Repaid is the line's share of the order's refunds.
 	Repaid int64 `parquet:"repaid,dict,decimal(4:18)"`
-	// Counts is false for a fully refunded line.
+	// Units is the quantity that was sold and not returned; 0 unless the line counts.
+	Units int64 `parquet:"units,dict,decimal(3:18)"`
+	// Counts is false if the line or its order was fully refunded.
 	Counts bool `parquet:"counts"`
 	// Shard, LogOffset, LogIndex and Ordinal equal the columns of the order's row.
 	Shard     int32 `parquet:"shard"`
@@ -163,10 +169,13 @@ type RefundLine struct {
 	Amount    int64  `parquet:"amount,decimal(4:18)"`
 }
 
-// VisibleID is a row of the table visible_ids: the ID under which users see a person with several.
+// VisibleID is a row of the table visible_ids: the ID under which users see a person with several,
+// or a shared ID.
 type VisibleID struct {
 	CustomerID string `parquet:"customer_id"`
 	VisibleID  string `parquet:"visible_id"`
+	// Shared is set if the ID stands for many people, such as a till's walk-in customer.
+	Shared bool `parquet:"shared"`
 	// Time is when the row began to hold.
 	Time      time.Time `parquet:"time,timestamp(microsecond)"`
 	Shard     int32     `parquet:"shard"`

@@ -1005,10 +1005,12 @@ func (x *Outcomes) GetChanges() []*EventChanges {
 type EventChanges struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The position of the event.
-	Offset        uint64  `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
-	Index         uint32  `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	Orders        []byte  `protobuf:"bytes,3,opt,name=orders,proto3" json:"orders,omitempty"`
+	Offset uint64 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	Index  uint32 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	Orders []byte `protobuf:"bytes,3,opt,name=orders,proto3" json:"orders,omitempty"`
+	// Set if the visible ID has changed, or whether the ID is shared.
 	VisibleId     *string `protobuf:"bytes,4,opt,name=visible_id,json=visibleId,proto3,oneof" json:"visible_id,omitempty"`
+	Shared        bool    `protobuf:"varint,5,opt,name=shared,proto3" json:"shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1069,6 +1071,13 @@ func (x *EventChanges) GetVisibleId() string {
 		return *x.VisibleId
 	}
 	return ""
+}
+
+func (x *EventChanges) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
 }
 
 // Tombstone refuses late events of an erased customer.
@@ -1462,13 +1471,14 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\x04runs\x18\x03 \x01(\fR\x04runs\x12\x18\n" +
 	"\areasons\x18\x04 \x03(\tR\areasons\x123\n" +
 	"\breleased\x18\x05 \x03(\v2\x17.footfall.v1.EarlyEventR\breleased\x123\n" +
-	"\achanges\x18\a \x03(\v2\x19.footfall.v1.EventChangesR\achanges\"\x87\x01\n" +
+	"\achanges\x18\a \x03(\v2\x19.footfall.v1.EventChangesR\achanges\"\x9f\x01\n" +
 	"\fEventChanges\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x16\n" +
 	"\x06orders\x18\x03 \x01(\fR\x06orders\x12\"\n" +
 	"\n" +
-	"visible_id\x18\x04 \x01(\tH\x00R\tvisibleId\x88\x01\x01B\r\n" +
+	"visible_id\x18\x04 \x01(\tH\x00R\tvisibleId\x88\x01\x01\x12\x16\n" +
+	"\x06shared\x18\x05 \x01(\bR\x06sharedB\r\n" +
 	"\v_visible_id\"S\n" +
 	"\tTombstone\x12\x1a\n" +
 	"\bcustomer\x18\x01 \x01(\x06R\bcustomer\x12\x14\n" +

@@ -196,6 +196,11 @@ func (c *compiler) compare(e ast.Expr, op string, a, b *node) (*node, error) {
 			}
 		}
 		n.is = textCondition(a, b, func(a, b string) bool { return holds(op, strings.Compare(a, b), 0) })
+		if op == operators.Equals && b.constant {
+			if s, _ := b.text(nil); s == "" { // as in filters, "" stands for a missing text
+				n.is = func(f *Facts) answer { s, ok := a.text(f); return answerOf(!ok || s == "") }
+			}
+		}
 	default:
 		n.op, n.args = op, []*node{a, b}
 		n.is = numberCondition(op, a, b)

@@ -2,7 +2,6 @@ package expression
 
 import (
 	"bytes"
-	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -379,14 +378,13 @@ func (f *Facts) lacksProducts(ids []string) bool {
 	return true
 }
 
-// sumLines adds the quantities of the lines that pass a filter to s, and returns their spend. A line
-// without a quantity counts as one piece.
+// sumLines adds the quantities of the lines that pass a filter to s, and returns their spend.
 func (f *Facts) sumLines(q *filter, o *behavior.Order, s *sums) (spend int64, found bool) {
 	f.lines = o.Lines(f.lines)
 	for i := range f.lines {
 		if l := &f.lines[i]; l.Counts() && q.allowsLine(l, f.source.Catalogue) {
 			spend, found = spend+l.Amount-l.Repaid, true
-			s.quantity += cmp.Or(l.Quantity, 1000) - l.Returned
+			s.quantity += l.Units()
 		}
 	}
 	return spend, found

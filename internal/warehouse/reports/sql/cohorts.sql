@@ -41,7 +41,7 @@ SELECT strftime(c.cohort, '%Y-%m') AS cohort, date_diff('month', c.cohort, c.mon
   coalesce(s.customers, 0) AS customers, coalesce(s.customers, 0) / size AS share,
   coalesce(s.spend, 0) AS spend, cents(coalesce(s.spend, 0) / size) AS spend_each,
   'first_shopping_day >= ' || quoted(c.cohort) || ' && first_shopping_day <= ' || quoted(least(last_day(c.cohort), $date))
-    || CASE WHEN c.month > c.cohort THEN ' && orders' || days_filter(c.month, least(last_day(c.month), $date)) || '.count() > 0' ELSE '' END AS "where"
+    || ' && orders' || days_filter(c.month, least(last_day(c.month), $date)) || '.count() > 0' AS "where"
 FROM cells c LEFT JOIN sums s ON s.cohort = c.cohort AND s.month = c.month
 ORDER BY c.cohort, c.month;
 

@@ -22,13 +22,13 @@ CREATE MACRO two_digits(n) AS n - n % CAST(10 ** greatest(0, length(CAST(n AS VA
 -- forecast.go. They return NULL until the model is fitted, and are called once for equal arguments.
 CREATE TABLE node_steps AS
 WITH visits AS (
-  SELECT customer_id, day, sum(spend) AS paid, count(*) AS n
+  SELECT customer_id, day, sum(spend) AS paid
   FROM customer_orders WHERE expected_orders(1, 0, 0) IS NOT NULL GROUP BY customer_id, day
 ),
 buyers AS MATERIALIZED (
   SELECT count(*) AS shopping_days, max(day) - min(day) AS span, $today - min(day) AS age,
     CAST(10000 * (sum(paid) - arg_min(paid, day)) AS BIGINT) AS later_spend, coalesce(sum(paid) FILTER (day > $today - 365), 0) AS last_year
-  FROM visits GROUP BY customer_id HAVING max(n) <= 200 -- a shared ID has no forecast
+  FROM visits GROUP BY customer_id
 ),
 order_forecasts AS MATERIALIZED (
   SELECT shopping_days, span, age, expected_orders(shopping_days, span, age) AS next_orders FROM buyers GROUP BY shopping_days, span, age

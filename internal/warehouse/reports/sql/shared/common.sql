@@ -1,7 +1,7 @@
 -- Definitions that all reports may use.
 
--- The orders and line items of customers that lists can find, which excludes guests.
-CREATE MACRO is_customer(id) AS NOT starts_with(id, 'guest:');
+-- The orders and line items of customers that rules about orders can find: no guests, no shared IDs.
+CREATE MACRO is_customer(id) AS NOT starts_with(id, 'guest:') AND id NOT IN (SELECT visible_id FROM valid_ids WHERE shared);
 CREATE VIEW customer_orders AS SELECT * FROM valid_orders WHERE is_customer(customer_id);
 CREATE VIEW customer_lines AS SELECT * FROM valid_order_lines WHERE is_customer(customer_id);
 

@@ -31,11 +31,6 @@ CREATE MACRO rfm_coarse(n, limits) AS list_transform(range(3002), lambda x:
 CREATE MACRO rfm_coarse_recency(days) AS rfm_coarse(days, rfm_round_days() || rfm_default_limits());
 CREATE MACRO rfm_coarse_frequency(days) AS rfm_coarse(days, [1, 2] || rfm_round_times());
 
--- Whether the sorted days of an ID's orders are those of a shared ID, which has more than 200 orders
--- on a day. Rules about orders never match it.
-CREATE MACRO has_shared_day(days) AS
-  CASE WHEN len(days) > 200 THEN list_bool_or(list_transform(days[201:], lambda d, i: d = days[i])) ELSE false END;
-
 -- Two histograms from one pass over the orders. Rows with a gap have the days between shopping days;
 -- each customer's gaps weigh a million together. The other rows count customers by recency and
 -- frequency, on the last day and on $from. spend covers the year until the earlier of these days.
@@ -47,7 +42,7 @@ WITH histories AS (
 ),
 visits AS MATERIALIZED (
   SELECT list_filter(order_ages, lambda age, i: age >= 0 AND age IS DISTINCT FROM order_ages[i - 1]) AS ages, spend
-  FROM histories WHERE NOT has_shared_day(order_ages)
+  FROM histories
 ),
 gaps AS (SELECT unnest(list_transform(ages[2:], lambda age, i: age - ages[i])) AS gap, len(ages) - 1 AS n FROM visits WHERE len(ages) > 1),
 standings AS (
