@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -10,6 +11,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"footfall/actors"
+	"footfall/actors/audiences/expression"
+	"footfall/actors/listing"
 	"footfall/inference"
 	"footfall/internal/api"
 	"footfall/internal/learning/monitor"
@@ -55,7 +59,18 @@ func (n *Node) openReports(engine reports.Engine, reg prometheus.Registerer) (_ 
 		Freshen:   n.warehouse.Freshen,
 		Catalogue: n.host.Catalogue,
 		Value:     n.host.Value,
+		CheckRule: func(ctx context.Context, where string) ([]string, error) { return n.api.CheckRule(ctx, where) },
+		Select:    n.selectForReport,
 	}), nil
+}
+
+// selectForReport calls each with the customers of a shard that match an expression.
+func (n *Node) selectForReport(ctx context.Context, shard int, where *expression.Expression, each func(*expression.Source)) error {
+	_, err := n.host.Select(ctx, shard, &listing.Request{Where: where, Limit: 1, Each: each})
+	if _, moved := errors.AsType[*actors.NotActiveError](err); moved {
+		return reports.ErrShardMoved
+	}
+	return err
 }
 
 // reportShards returns the requested shards whose files this node knows, and their latest current

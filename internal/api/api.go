@@ -91,6 +91,8 @@ type API struct {
 	// Report computes a report over the whole cluster, like the GetReport call, but from the rows that
 	// the warehouse already has.
 	Report func(context.Context, *footfallv1.GetReportRequest) (*footfallv1.Report, error)
+	// CheckRule validates the expression where as ListCustomers does, and returns its warnings.
+	CheckRule func(ctx context.Context, where string) (warnings []string, err error)
 	// WaitIdle waits until all shards of the cluster have folded their logs, like the WaitIdle call.
 	WaitIdle func(context.Context) error
 
@@ -159,8 +161,9 @@ func New(o Options) (*API, error) {
 		Report: func(ctx context.Context, r *footfallv1.GetReportRequest) (*footfallv1.Report, error) {
 			return customers.makeReport(ctx, r, false)
 		},
-		health:   health.NewServer(),
-		patterns: s.patterns,
+		CheckRule: customers.checkRule,
+		health:    health.NewServer(),
+		patterns:  s.patterns,
 	}
 	a.WaitIdle = func(ctx context.Context) error {
 		_, err := admin.WaitIdle(routing.NewCall(ctx), &footfallv1.WaitIdleRequest{})

@@ -69,6 +69,12 @@ func (s *Customers) makeReport(ctx context.Context, r *footfallv1.GetReportReque
 	return out, nil
 }
 
+// checkRule validates the parameter where of a report, and returns its warnings.
+func (s *Customers) checkRule(ctx context.Context, where string) ([]string, error) {
+	_, err := s.compileSelection(ctx, &footfallv1.ListCustomersRequest{Where: where})
+	return nil, err
+}
+
 // localReportPart returns a table for this node's shards. It returns an empty part if the node lost
 // one of them during the computation.
 func (s *Customers) localReportPart(ctx context.Context, r *footfallv1.GetReportPartRequest) (*footfallv1.ReportPart, error) {

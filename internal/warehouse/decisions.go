@@ -14,7 +14,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// addNewOrder adds the rows of an applied purchase that has changed nothing else.
+// addNewOrder adds the rows of an applied purchase that has changed no other order or refund.
 func (r *Rows) addNewOrder(row *Event, ev *footfallv1.Event) error {
 	if err := behavior.Flatten(ev, &r.event); err != nil {
 		return fmt.Errorf("the order at %d.%d: %w", row.LogOffset, row.LogIndex, err)

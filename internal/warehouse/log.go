@@ -105,7 +105,9 @@ func (r *Rows) Add(shard int, e *logscan.Event) error {
 	}
 	r.Events = append(r.Events, row)
 	if newOrder {
-		return r.addNewOrder(&row, ev)
+		if err := r.addNewOrder(&row, ev); err != nil {
+			return err
+		}
 	}
 	return r.addChanges(&row, &e.Changes)
 }

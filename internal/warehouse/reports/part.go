@@ -52,6 +52,8 @@ type partQuery struct {
 	needs   []*definition
 	// files has the files of each stored table that the query needs.
 	files map[string][]warehouse.File
+	// selection is the key of selectionTable, if the query needs it.
+	selection cacheKey
 }
 
 // computePart returns the rows of a gathered table for some shards, as a Parquet file.
@@ -117,6 +119,10 @@ func (r *Reports) lookUp(q *partQuery) (key cacheKey, rows []byte, err error) {
 			q.files[d.name] = slices.DeleteFunc(slices.Clone(files), func(f warehouse.File) bool { return f.Table != d.name })
 			hashed = fmt.Append(hashed, q.files[d.name])
 		}
+		if d.kind == selected {
+			q.selection = r.selectionKey(q, files)
+			hashed = append(hashed, q.selection[:]...)
+		}
 		if d.name == productsTable {
 			hashed = fmt.Append(hashed, r.o.Catalogue().Version())
 		}
@@ -174,6 +180,8 @@ func (r *Reports) queryPart(ctx context.Context, s *session, q *partQuery, paths
 			err = s.exec(ctx, warehouse.TableView(d.name, paths[d.name]))
 		case provided:
 			err = r.products.define(ctx, s, r.o.Catalogue())
+		case selected:
+			err = r.defineSelection(ctx, s, q)
 		case computed, gathered:
 			err = s.load(ctx, d.name, q.request.GetInputs()[d.name])
 		}

@@ -140,6 +140,10 @@ var templateFunctions = template.FuncMap{
 	"has": func(list []string, values ...string) bool {
 		return slices.ContainsFunc(values, func(v string) bool { return slices.Contains(list, v) })
 	},
+	// without returns the other values of such a parameter.
+	"without": func(list []string, values ...string) []string {
+		return slices.DeleteFunc(slices.Clone(list), func(v string) bool { return slices.Contains(values, v) })
+	},
 }
 
 func parseReport(name, text string, shared script) (r *Report, err error) {

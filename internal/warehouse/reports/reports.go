@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/protobuf/types/known/structpb"
 
+	"footfall/actors/audiences/expression"
 	"footfall/behavior"
 	"footfall/behavior/catalogue"
 	"footfall/behavior/value"
@@ -47,6 +48,11 @@ type Options struct {
 	Catalogue func() *catalogue.Catalogue
 	// Value returns the parameters of forecasts, nil as long as there are none.
 	Value func() *value.Model
+	// CheckRule validates an expression as lists do, and returns its warnings.
+	CheckRule func(ctx context.Context, where string) (warnings []string, err error)
+	// Select calls each with the customers of a shard that a list would have; where may be nil. It
+	// fails with [ErrShardMoved] unless the node owns the shard.
+	Select func(ctx context.Context, shard int, where *expression.Expression, each func(*expression.Source)) error
 }
 
 // ErrShardMoved reports that a node has lost a shard during a query.
@@ -103,6 +109,9 @@ func (r *Reports) Make(ctx context.Context, request *footfallv1.GetReportRequest
 	}
 	c := &call{Reports: r, gather: gather, flush: flush, defined: map[string]bool{}}
 	c.out = &footfallv1.Report{Name: report.Name, Currency: r.o.Currency, Parameters: values}
+	if err := c.checkSelection(ctx, values); err != nil {
+		return nil, err
+	}
 	parts, err := gather(ctx, &footfallv1.GetReportPartRequest{Report: report.Name, Flush: flush})
 	if err != nil {
 		return nil, err
@@ -210,7 +219,7 @@ func (c *call) define(ctx context.Context, d *definition) (err error) {
 	}
 	c.defined[d.name] = true
 	switch d.kind {
-	case stored: // only the owners read the warehouse; the name may also be that of a subquery
+	case stored, selected: // only the owners have these rows; the name may also be that of a subquery
 		return nil
 	case provided:
 		return c.products.define(ctx, c.session, c.o.Catalogue())

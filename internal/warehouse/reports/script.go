@@ -39,6 +39,8 @@ const (
 	stored
 	// provided is a table that a node makes from its memory.
 	provided
+	// selected is the table of the live customers of a node's shards.
+	selected
 )
 
 // definition is a named statement.
@@ -61,6 +63,7 @@ func warehouseScript() script {
 		s[name] = &definition{name: name, kind: stored}
 	}
 	s[productsTable] = &definition{name: productsTable, kind: provided}
+	s[selectionTable] = &definition{name: selectionTable, kind: selected}
 	if err := s.add(warehouse.ValidViews); err != nil {
 		panic(err) // the text is part of the program
 	}

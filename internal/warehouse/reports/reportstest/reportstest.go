@@ -18,6 +18,7 @@ import (
 	"footfall/internal/warehouse/duckdb"
 	"footfall/internal/warehouse/reports"
 	"footfall/internal/warehouse/warehousetest"
+	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
@@ -31,6 +32,8 @@ type Shop struct {
 	Now       time.Time
 	Catalogue *catalogue.Catalogue
 	Value     *value.Model
+	// Segments has the segments of customers by the IDs of their records.
+	Segments map[string]string
 
 	t        testing.TB
 	calendar *behavior.Calendar
@@ -53,6 +56,18 @@ func NewShop(t testing.TB, now time.Time, changes ...func(*reports.Options)) *Sh
 			Freshen:   func(context.Context, []int, bool) (time.Time, bool) { return s.Now, false },
 			Catalogue: func() *catalogue.Catalogue { return s.Catalogue },
 			Value:     func() *value.Model { return s.Value },
+			CheckRule: func(_ context.Context, where string) ([]string, error) {
+				_, err := expression.Condition(where, nil)
+				return nil, err
+			},
+			Select: func(_ context.Context, _ int, where *expression.Expression, each func(*expression.Source)) error {
+				s.list(where, func(c *expression.Source) {
+					if messages.ShardOf(c.ID, Shards) == shard {
+						each(c)
+					}
+				})
+				return nil
+			},
 		}
 		for _, change := range changes {
 			change(&o)
@@ -103,12 +118,22 @@ func (s *Shop) Count(where string) (n int) {
 	s.t.Helper()
 	rule, err := expression.Condition(where, nil)
 	require.NoError(s.t, err, where)
+	s.list(rule, func(*expression.Source) { n++ })
+	return n
+}
+
+// list calls each with the customers that match a rule; with nil, all customers.
+func (s *Shop) list(rule *expression.Expression, each func(*expression.Source)) {
 	for id, h := range s.Histories() {
-		var f expression.Facts
-		f.Load(rule.Needs(), &expression.Source{ID: id, History: h, Calendar: s.calendar, Value: s.Value, At: s.Now.UnixMilli(), Catalogue: s.Catalogue})
-		if !strings.HasPrefix(id, "guest:") && rule.True(&f) {
-			n++
+		c := &expression.Source{ID: id, History: h, Calendar: s.calendar, Value: s.Value, At: s.Now.UnixMilli(), Catalogue: s.Catalogue, Segment: s.Segments[id]}
+		if rule != nil {
+			var f expression.Facts
+			if f.Load(rule.Needs(), c); !rule.True(&f) {
+				continue
+			}
+		}
+		if !strings.HasPrefix(id, messages.GuestPrefix) {
+			each(c)
 		}
 	}
-	return n
 }
