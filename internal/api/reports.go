@@ -71,8 +71,11 @@ func (s *Customers) makeReport(ctx context.Context, r *footfallv1.GetReportReque
 
 // checkRule validates the parameter where of a report, and returns its warnings.
 func (s *Customers) checkRule(ctx context.Context, where string) ([]string, error) {
-	_, err := s.compileSelection(ctx, &footfallv1.ListCustomersRequest{Where: where})
-	return nil, err
+	sel, err := s.compileSelection(ctx, &footfallv1.ListCustomersRequest{Where: where})
+	if err != nil {
+		return nil, err
+	}
+	return s.names.Warnings(ctx, sel.Where), nil
 }
 
 // localReportPart returns a table for this node's shards. It returns an empty part if the node lost
