@@ -19,6 +19,9 @@ const ProductsTable = "products"
 // minute.
 const productsPerSecond = 1_000_000 / 60
 
+// maxProductsDelay limits how long the table waits for a pause in the changes.
+const maxProductsDelay = time.Minute
+
 // WriteProducts writes a catalogue as a Parquet file of the table products. It calls yield between
 // short units of work, and stops at its first error.
 func WriteProducts(out io.Writer, c *catalogue.Catalogue, yield func() error) error {
@@ -57,15 +60,29 @@ func (g *group) productsFile() (File, bool) {
 	return File{}, false
 }
 
+// productPolls is what a group remembers between two calls of areProductsDue.
+type productPolls struct {
+	// version is the catalogue's at the previous call, and same the last time at which the table had
+	// the catalogue's content.
+	version uint64
+	same    time.Time
+	// next is the earliest time of the next write.
+	next time.Time
+}
+
 // areProductsDue reports whether the group has to write the table products. Only the group of
-// shard 0 does.
+// shard 0 does. It waits until the changes pause, so that the table does not get half an import.
 func (g *group) areProductsDue() bool {
-	if g.shard != 0 || g.Catalogue == nil || g.Now().Before(g.nextProducts) {
+	if g.shard != 0 || g.Catalogue == nil || g.Catalogue() == nil {
 		return false
 	}
-	c := g.Catalogue()
+	polls, version, now := &g.products, g.Catalogue().Version(), g.Now()
+	paused := version == polls.version
 	written, _ := g.productsFile()
-	return c != nil && c.Version() != written.From
+	if polls.version = version; version == written.From || polls.same.IsZero() {
+		polls.same = now
+	}
+	return version != written.From && !now.Before(polls.next) && (paused || now.Sub(polls.same) >= maxProductsDelay)
 }
 
 // writeProducts replaces the file of the table products.
@@ -88,6 +105,6 @@ func (g *group) writeProducts(ctx context.Context) error {
 	if err := g.commitFiles(ctx, files, &ch); err != nil {
 		return err
 	}
-	g.nextProducts = g.Now().Add(time.Duration(c.Len()/productsPerSecond) * time.Second)
+	g.products.same, g.products.next = g.Now(), g.Now().Add(time.Duration(c.Len()/productsPerSecond)*time.Second)
 	return g.deleteGarbage(ctx, false)
 }

@@ -49,9 +49,11 @@ func TestProductsHaveOneFile(t *testing.T) {
 		}
 		return out
 	}
+	// isDue polls twice, as if the changes had paused.
+	isDue := func() bool { g.areProductsDue(); return g.areProductsDue() }
 	for i := range 30 {
 		c, _ = c.With([]catalogue.Product{{ID: fmt.Sprint("old-", i)}}, nil)
-		if newOwner(); g.loadState(ctx) == nil && g.areProductsDue() {
+		if newOwner(); g.loadState(ctx) == nil && isDue() {
 			_ = g.writeProducts(ctx) // the next owner continues
 		}
 		require.LessOrEqual(t, len(valid()), 1)
@@ -63,12 +65,14 @@ func TestProductsHaveOneFile(t *testing.T) {
 	for i := range productsPerSecond {
 		products = append(products, catalogue.Product{ID: fmt.Sprint(i)})
 	}
-	c = catalogue.New(products)
-	require.True(t, g.areProductsDue())
+	c = catalogue.New(products[:10])
+	require.False(t, g.areProductsDue(), "an import may be running")
+	c, now = catalogue.New(products), now.Add(maxProductsDelay)
+	require.True(t, g.areProductsDue(), "although the changes go on")
 	require.NoError(t, g.writeProducts(ctx))
 	written, current := valid(), c
 	c = catalogue.New(nil)
-	require.False(t, g.areProductsDue(), "a large catalogue waits")
+	require.False(t, isDue(), "a large catalogue waits")
 
 	log[0] = append(log[0], &footfallv1.Event{EventId: "e", CustomerId: "anna", Kind: &footfallv1.Event_Erase{Erase: &footfallv1.Erase{}}})
 	for range 2 {
@@ -78,7 +82,7 @@ func TestProductsHaveOneFile(t *testing.T) {
 	newOwner()
 	require.NoError(t, g.loadState(ctx))
 	for _, c = range []*catalogue.Catalogue{nil, current} {
-		require.False(t, g.areProductsDue())
+		require.False(t, isDue())
 	}
 	existing, err := house.List(ctx, ProductsTable)
 	require.NoError(t, err)
@@ -92,10 +96,10 @@ func TestProductsHaveOneFile(t *testing.T) {
 	require.Equal(t, []Product{{"!", new("Bag"), new("d"), new("c"), new("b"), true}, {ProductID: "0"}}, rows)
 
 	c = catalogue.New(nil)
-	require.True(t, g.areProductsDue())
+	require.True(t, isDue())
 	require.NoError(t, g.writeProducts(ctx))
 	existing, err = house.List(ctx, ProductsTable)
 	require.NoError(t, err)
 	require.Empty(t, existing)
-	require.False(t, g.areProductsDue())
+	require.False(t, isDue())
 }

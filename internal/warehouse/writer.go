@@ -238,8 +238,8 @@ type group struct {
 	untidy bool
 	// unwritten is an upper bound of the unwritten events at the last call of isDue.
 	unwritten uint64
-	// nextProducts is the earliest time at which the table products is written again.
-	nextProducts time.Time
+	// products decides when the table products is written.
+	products productPolls
 	// number counts the files written in this epoch.
 	number int
 	// wrote is the start time of the last complete round.
