@@ -1,10 +1,15 @@
 package warehouse
 
 import (
+	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"footfall/messages/footfallv1"
 )
 
 // TestMergeable adds files of one size to a month, and counts the files and the rewritten rows.
@@ -42,4 +47,33 @@ func TestMergeable(t *testing.T) {
 			require.LessOrEqual(t, rewritten/tt.writes, tt.maxRewritten)
 		})
 	}
+}
+
+// TestImportIsWrittenByMonth writes an import that needs several chunks. A chunk has a few months of
+// all shards, not all months of a few shards.
+func TestImportIsWrittenByMonth(t *testing.T) {
+	const parts, months, ordersPerMonth = 3, 8, 2 * eventsPerRead
+	log, first := make(shards, parts), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	lines := slices.Repeat([]*footfallv1.Line{{Amount: "1"}}, 12)
+	for shard := range log {
+		for i := range months * ordersPerMonth {
+			log[shard] = append(log[shard], &footfallv1.Event{
+				EventId: fmt.Sprint(i), CustomerId: "c", Time: timestamppb.New(first.AddDate(0, i/ordersPerMonth, 0)),
+				Kind: &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{Lines: lines}},
+			})
+		}
+	}
+	house, err := Open(t.Context(), t.TempDir())
+	require.NoError(t, err)
+	g := ownerOf(t, house, log, parts, time.Now)
+	require.NoError(t, g.writePending(t.Context()))
+	var files, rows int64
+	for _, f := range g.catalog.list() {
+		if f.Table == Orders.Name {
+			files, rows = files+1, rows+f.Rows
+		}
+	}
+	require.EqualValues(t, parts*months*ordersPerMonth, rows)
+	require.Equal(t, 3, g.number, "chunks")
+	require.LessOrEqual(t, files, int64(months+2))
 }

@@ -9,10 +9,7 @@ import (
 
 // readTransitions adds the transitions of a shard that are not written yet.
 func (g *group) readTransitions(ctx context.Context, c *chunk, shard int, epoch uint64) error {
-	at, ok := c.positions[shard]
-	if !ok {
-		at = g.catalog.positions[shard]
-	}
+	at := g.positionAfter(c, shard)
 	before := at.Transitions
 	for {
 		page, err := g.Store.Transitions(ctx, shard, epoch, at.Transitions, 1000)

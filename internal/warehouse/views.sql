@@ -1,10 +1,12 @@
 -- The nodes have decided which orders count. A row holds until a withdrawal with a later position in the log ends it.
 
--- The ID that users see, for each person whose record has another one; and the shared IDs.
+-- The ID that users see, for each person whose record has another one; and the shared IDs. A person has one row:
+-- grouping tells the engine so, which then skips the join in queries that do not need the ID.
 CREATE OR REPLACE TEMPORARY VIEW valid_ids AS
-SELECT v.customer_id AS record_id, v.visible_id, v.shared FROM visible_ids v
+SELECT v.customer_id AS record_id, max(v.visible_id) AS visible_id, bool_or(v.shared) AS shared FROM visible_ids v
 ANTI JOIN withdrawals w ON w.kind = 'identify' AND w.customer_id = v.customer_id
-  AND w.log_offset * 16777216 + w.log_index > v.log_offset * 16777216 + v.log_index;
+  AND w.log_offset * 16777216 + w.log_index > v.log_offset * 16777216 + v.log_index
+GROUP BY v.customer_id;
 
 -- Every order, once, with its refunds. counts is false if it was fully refunded.
 CREATE OR REPLACE TEMPORARY VIEW placed_orders AS

@@ -563,9 +563,8 @@ func (c *chunk) rows() int { return c.Len() + len(c.transitions) }
 type cursor struct {
 	shard int
 	epoch uint64
-	at    position
-	// until is the checkpoint at the start of the round, so that a round ends although events keep
-	// arriving.
+	// until is the checkpoint at the start of the round, at which it ends if a flush waits.
+	// Otherwise it goes on, so that the shards stay in step although their checkpoints are not.
 	until uint64
 	// appended is when the last read message was appended, in Unix milliseconds.
 	appended int64
@@ -573,22 +572,22 @@ type cursor struct {
 }
 
 // eventsPerRead is about how many events are read from one shard at a time.
-const eventsPerRead = 2 << 10
+const eventsPerRead = 1 << 10
 
 // writeEvents writes the events that the shards have folded since the last commit. It reads them in
 // about the order in which they were appended to all logs. An import is sorted by time, so each
 // chunk then has large files of a few months, which need no merging.
 func (g *group) writeEvents(ctx context.Context) error {
 	shards, epochs := g.ownedShards()
-	var cursors []*cursor
+	var all []*cursor
 	for _, shard := range shards {
-		cursors = append(cursors, &cursor{
-			shard: shard, epoch: epochs[shard], at: g.catalog.positions[shard], until: g.Shards.ShardStatus(shard).Checkpointed.Next,
+		all = append(all, &cursor{
+			shard: shard, epoch: epochs[shard], until: g.Shards.ShardStatus(shard).Checkpointed.Next,
 			redactor: redactor{load: func() (*footfallv1.CheckpointMeta, error) { return g.Store.Load(ctx, shard, epochs[shard]) }},
 		})
 	}
 	c := &chunk{Rows: Rows{Currency: g.Currency, Calendar: g.Calendar}, positions: map[int]position{}}
-	for len(cursors) > 0 {
+	for cursors := slices.Clone(all); len(cursors) > 0; {
 		oldest := slices.MinFunc(cursors, func(a, b *cursor) int { return cmp.Compare(a.appended, b.appended) })
 		more, err := g.read(ctx, c, oldest)
 		if err != nil {
@@ -603,14 +602,25 @@ func (g *group) writeEvents(ctx context.Context) error {
 			}
 			c.reset()
 			*c = chunk{Rows: c.Rows, positions: map[int]position{}}
+			if !g.isUrgent() {
+				cursors = slices.Clone(all) // the others may have new checkpoints by now
+			}
 		}
 	}
 	return g.write(ctx, c)
 }
 
+// positionAfter returns the position of a shard once a chunk is committed.
+func (g *group) positionAfter(c *chunk, shard int) position {
+	if at, ok := c.positions[shard]; ok {
+		return at
+	}
+	return g.catalog.positions[shard]
+}
+
 // read adds the next events of a shard to a chunk, and after the last ones its transitions.
 func (g *group) read(ctx context.Context, c *chunk, from *cursor) (more bool, err error) {
-	at, yield := from.at, g.yield(ctx)
+	at, yield := g.positionAfter(c, from.shard), g.yield(ctx)
 	rows, erasures := c.Rows, c.erasures
 	next, err := g.Shards.ReadFolded(ctx, from.shard, from.epoch, at.Log, eventsPerRead, func(e *logscan.Event) error {
 		e, err := from.redactor.redact(e)
@@ -641,8 +651,8 @@ func (g *group) read(ctx context.Context, c *chunk, from *cursor) (more bool, er
 	if next != at.Log {
 		c.from, c.next = c.from+at.Log.Next, c.next+next.Next
 		at.Log = next
-		from.at, c.positions[from.shard] = at, at
-		if next.Next < from.until {
+		c.positions[from.shard] = at
+		if next.Next < from.until || !g.isUrgent() {
 			return true, nil
 		}
 	}

@@ -35,7 +35,7 @@ func (s shards) ReadFolded(_ context.Context, shard int, _ uint64, from messages
 	for ; from.Next < uint64(len(s[shard])) && limit > 0; limit-- {
 		ev := s[shard][from.Next]
 		e := &logscan.Event{
-			Position: messages.Position{Offset: from.Next}, Record: &messages.Record{Offset: from.Next, Type: messages.EventRecord}, CustomerID: ev.GetCustomerId(), Event: ev, Outcome: applied,
+			Position: messages.Position{Offset: from.Next}, Record: &messages.Record{Offset: from.Next, Time: int64(from.Next), Type: messages.EventRecord}, CustomerID: ev.GetCustomerId(), Event: ev, Outcome: applied,
 		}
 		if err := each(e); err != nil {
 			return from, err
