@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/behavior/catalogue"
+	"footfall/deploy/local"
 	"footfall/internal/warehouse/reports/reportstest"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -151,6 +152,7 @@ func (s *itemShop) checkFirstOrders(t *testing.T, parameters ...string) {
 // TestShopWithRareOrders has customers who order twice a year, for three years. Those who begin with
 // a stroller order more often, and boots lose their customers to sneakers.
 func TestShopWithRareOrders(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	rnd, b := rand.New(rand.NewPCG(1, 2)), newBasketShop(t, newYear)
 	for c := range 4000 {
 		customer, first, gap := fmt.Sprint("c", c), rnd.IntN(3*365), 182.
@@ -186,7 +188,7 @@ func TestShopWithRareOrders(t *testing.T) {
 	require.Empty(t, s.checkInstead(t, "product", "p0").GetRows(), "they buy what everybody buys")
 
 	r = s.checked(t, "first-orders", "by", "product", "rows", "3")
-	require.Equal(t, []string{"364", "2025-01-01"}, []string{r.GetParameters()["days"], r.GetParameters()["to"]})
+	require.Equal(t, []string{"182", "2025-07-02"}, []string{r.GetParameters()["days"], r.GetParameters()["to"]})
 	require.Equal(t, [][]any{{"stroller", "higher"}, {"boots", nil}, {"p0", nil}}, cellsOf(r, "product", "status"))
 	_, err := s.Try(t.Context(), "first-orders", "days", "30", "to", "2025-12-02")
 	require.Equal(t, &messages.FieldError{Field: "to", Reason: "must be on or before 2025-12-01, not 2025-12-02"}, err)

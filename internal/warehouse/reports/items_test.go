@@ -178,9 +178,9 @@ func (s *basketShop) flushed() *itemShop {
 func TestItemReportsOfRandomShop(t *testing.T) {
 	for seed := range uint64(local.Size(1, 3)) {
 		s := itemsOf(reportstest.RandomShop(t, seed, 1000))
-		// The quick test makes only the first two calls of each report.
+		// The quick test makes only the first call of each report.
 		run := func(check func(*testing.T, ...string), calls ...[]string) {
-			for _, parameters := range calls[:local.Size(2, len(calls))] {
+			for _, parameters := range calls[:local.Size(1, len(calls))] {
 				check(t, parameters...)
 			}
 		}

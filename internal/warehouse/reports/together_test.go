@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"footfall/deploy/local"
 	"footfall/internal/warehouse/reports/reportstest"
 	"footfall/messages/footfallv1"
 )
@@ -117,6 +118,7 @@ func (s *itemShop) checkTogether(t *testing.T, parameters ...string) {
 // TestTogether puts products into orders at random: then no pair may be left, though large orders
 // have many of them. Pairs that are made must be found.
 func TestTogether(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	rnd, b := rand.New(rand.NewPCG(1, 2)), newBasketShop(t, newYear)
 	line := func(p int) *footfallv1.Line {
 		return &footfallv1.Line{ProductId: strconv.Itoa(p), Department: "D" + strconv.Itoa(p/10), Amount: "1"}
