@@ -187,9 +187,9 @@ func TestShopWithRareOrders(t *testing.T) {
 	require.Equal(t, [][]any{{"sneakers"}}, cellsOf(s.checkInstead(t, "product", "boots"), "product"))
 	require.Empty(t, s.checkInstead(t, "product", "p0").GetRows(), "they buy what everybody buys")
 
-	r = s.checked(t, "first-orders", "by", "product", "rows", "3")
+	r = s.checked(t, "first-orders", "by", "product", "rows", "2")
 	require.Equal(t, []string{"182", "2025-07-02"}, []string{r.GetParameters()["days"], r.GetParameters()["to"]})
-	require.Equal(t, [][]any{{"stroller", "higher"}, {"boots", nil}, {"p0", nil}}, cellsOf(r, "product", "status"))
+	require.Equal(t, [][]any{{"stroller", "higher"}, {"boots", nil}}, cellsOf(r, "product", "status"), "the largest group comes next")
 	_, err := s.Try(t.Context(), "first-orders", "days", "30", "to", "2025-12-02")
 	require.Equal(t, &messages.FieldError{Field: "to", Reason: "must be on or before 2025-12-01, not 2025-12-02"}, err)
 }

@@ -187,7 +187,7 @@ func TestItemReportsOfRandomShop(t *testing.T) {
 		type call = []string
 		run(s.checkTrends, call{"by", "brand"}, call{"by", "product", "rows", "7", "date", "2026-02-20"}, call{}, call{"by", "category"})
 		run(s.checkTogether, call{"by", "product", "weeks", "53"}, call{"product", "p11", "weeks", "53", "store", "s2"},
-			call{"by", "product", "weeks", "53", "store", "s0"}, call{"category", "k2", "by", "product", "weeks", "53"})
+			call{"by", "product", "weeks", "53", "store", "s0"}, call{"product", "p16", "by", "category", "weeks", "53"})
 		run(s.checkBuyers, call{}, call{"by", "brand", "store", "s1", "from", "2025-12-01"}, call{"product", "p3"},
 			call{"by", "product", "category", "k1"}, call{"by", "store", "department", "d0", "to", "2026-02-28"})
 		run(s.checkFirstOrders, call{"by", "category"}, call{"by", "store", "days", "30", "from", "2024-01-01"},

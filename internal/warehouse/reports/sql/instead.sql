@@ -88,13 +88,11 @@ SELECT item, class, stopped, count(*) FILTER (more) AS more, count(*) FILTER (NO
 FROM changes JOIN classes USING (customer_id) GROUP BY ALL
 UNION ALL SELECT NULL, class, stopped, count(*), NULL, NULL FROM classes GROUP BY ALL;
 
--- The natural alternatives to the focus: the products and brands of its categories, or the categories of its department.
-CREATE VIEW shelves AS
-SELECT product_id, department, CASE $by WHEN 'product' THEN product_id WHEN 'brand' THEN brand ELSE category END AS item,
-  nullif(CASE WHEN $by <> 'category' AND coalesce($product, $brand) IS NOT NULL THEN category ELSE department END, '') AS shelf
-FROM products WHERE $by IN ('product', 'brand', 'category');
+-- The natural alternatives to a product or brand are the products or brands of the same categories.
 CREATE VIEW alternatives AS
-SELECT item FROM shelves WHERE item IS NOT NULL AND shelf IN (SELECT shelf FROM shelves WHERE has_line_focus() AND line_in_focus(product_id, department));
+SELECT CASE $by WHEN 'product' THEN product_id ELSE brand END AS item FROM products
+WHERE $by IN ('product', 'brand') AND item IS NOT NULL
+  AND category IN (SELECT category FROM products WHERE coalesce($product, $brand) IS NOT NULL AND line_in_focus(product_id, department));
 
 -- An item is a clear replacement if it passes two tests. Those who stopped must buy more of it more often than similar
 -- customers do; this rules out bestsellers and seasons. And their ratio of more to less must exceed that of the others;
@@ -114,14 +112,14 @@ counts AS (
   FROM node_changes JOIN class_sizes USING (class) WHERE item IS NOT NULL GROUP BY item HAVING customers > 0
 ),
 scored AS (
-  SELECT *, $by IN ('department', 'store') OR item IN (FROM alternatives) AS related,
+  SELECT *, $by = 'store' AND $store IS NOT NULL OR item IN (FROM alternatives) AS related,
     binomial_z(customers, customers + others_more, pooled / (customers + others_more)) AS z_similar,
     binomial_z(customers, customers + fewer, (others_more + 1) / (others_more + others_fewer + 2)) AS z_ratio
   FROM counts WHERE history_covers(previous_from())
 )
 SELECT *, z_similar > z_limit(CASE WHEN related THEN related_items ELSE 10 * items END) AND z_ratio > z_limit(1) AS clear
 FROM scored CROSS JOIN (SELECT count(*) AS items, count(*) FILTER (related) AS related_items FROM scored)
-WHERE clear OR related AND customers >= 5 AND z_similar > 0 AND z_ratio > 0;
+WHERE clear OR related AND customers >= 5 AND z_similar > 1 AND z_ratio > 0;
 
 CREATE TABLE report_rows AS
 SELECT {{if eq .by "product"}}nullif(item, '') AS product, name_of_product(item) AS product_name{{else}}nullif(item, '') AS {{.by}}{{end}},

@@ -59,7 +59,7 @@ FROM item_lines WHERE day BETWEEN first_day() AND $date AND store_in_focus(store
 
 -- A returned product has a negative amount, and is not bought with anything.
 CREATE VIEW basket_lines AS
-SELECT hash(customer_id, event_id) AS basket, hash(customer_id) AS buyer, hash(product_id) AS product, item, in_focus FROM period_lines WHERE amount >= 0;
+SELECT order_key AS basket, hash(customer_id) AS buyer, hash(product_id) AS product, item, in_focus FROM period_lines WHERE amount >= 0;
 
 CREATE TABLE node_items AS
 SELECT item, count(DISTINCT basket) AS orders FROM basket_lines

@@ -52,7 +52,7 @@ SELECT *, period_of(day) AS period FROM (
 
 -- An item's spend is before partial refunds, which have a row of their own.
 CREATE VIEW trend_parts AS
-SELECT customer_id, event_id, period, kind, CASE kind WHEN 'item' THEN item ELSE '' END AS item, CASE kind WHEN 'item' THEN amount ELSE -repaid END AS spend
+SELECT customer_id, order_key, period, kind, CASE kind WHEN 'item' THEN item ELSE '' END AS item, CASE kind WHEN 'item' THEN amount ELSE -repaid END AS spend
 FROM (SELECT *, unnest(CASE WHEN repaid = 0 THEN ['item'] ELSE ['item', 'refunds'] END) AS kind FROM trend_lines);
 
 CREATE TABLE node_weeks AS SELECT DISTINCT period, (period_end(period) - day) // 7 AS week FROM trend_orders;
@@ -75,7 +75,7 @@ FROM node_changes CROSS JOIN compared GROUP BY kind, item, with_before ORDER BY 
 CREATE TABLE node_sums AS
 WITH by_order AS (
   SELECT kind, item, customer_id, period, sum(spend) AS spend FROM trend_parts SEMI JOIN shown USING (kind, item)
-  GROUP BY kind, item, customer_id, period, event_id
+  GROUP BY kind, item, customer_id, period, order_key
   UNION ALL SELECT 'all', '', customer_id, period, net_sales FROM trend_orders
 ),
 by_buyer AS (

@@ -14,9 +14,6 @@ CREATE MACRO line_in_focus(id, line_department) AS
   ($product IS NULL OR id = $product) AND ($department IS NULL OR line_department = $department)
   AND (coalesce($brand, $category) IS NULL OR id IN (FROM focus_products));
 
--- The line items in focus, also those of guests. Without a focus, all line items.
-CREATE VIEW focus_lines AS SELECT * FROM valid_order_lines WHERE store_in_focus(store_id) AND line_in_focus(product_id, department);
-
 -- The filters of expressions for the focus, such as .brand("Acme").store("7"); '' without a focus.
 -- A filter may appear only once, so a row's own value replaces the focus of the same dimension:
 -- focus_filter_with('brand', 'Acme'). The value '' selects the line items without a brand.
@@ -36,9 +33,12 @@ CREATE MACRO focus_name() AS concat_ws(', ',
 -- How similar a name is to the wanted one. Only the same name gets 2.
 CREATE MACRO name_similarity(name, wanted) AS CASE WHEN name = wanted THEN 2 ELSE jaro_winkler_similarity(lower(name), lower(wanted)) END;
 
+-- The product in focus, unless it is in the catalogue. While this is empty, no query reads the IDs of all products.
+CREATE TABLE unlisted_product AS SELECT $product AS id WHERE $product IS NOT NULL AND NOT EXISTS (FROM products WHERE product_id = $product);
+
 CREATE TABLE node_focus_names AS
 WITH sold AS (
-  SELECT 'product' AS dimension, product_id AS value, $product AS wanted FROM order_lines WHERE $product IS NOT NULL GROUP BY product_id
+  SELECT 'product' AS dimension, product_id AS value, $product AS wanted FROM order_lines CROSS JOIN unlisted_product WHERE $product IS NOT NULL GROUP BY product_id
   UNION ALL SELECT 'department', department, $department FROM order_lines WHERE $department IS NOT NULL GROUP BY department
   UNION ALL SELECT 'store', store_id, $store FROM orders WHERE $store IS NOT NULL GROUP BY store_id
 )
@@ -51,14 +51,15 @@ WITH known AS (
   FROM node_focus_names
   UNION ALL (
     SELECT 'product', product_id, greatest(name_similarity(product_id, $product), jaro_winkler_similarity(lower(name), lower($product))) AS similarity
-    FROM products WHERE $product IS NOT NULL ORDER BY similarity DESC, product_id LIMIT 1
+    FROM products CROSS JOIN unlisted_product ORDER BY similarity DESC, product_id LIMIT 1
   )
   UNION ALL SELECT 'brand', brand, name_similarity(brand, $brand) FROM products WHERE $brand IS NOT NULL AND brand <> '' GROUP BY brand
   UNION ALL SELECT 'category', category, name_similarity(category, $category) FROM products WHERE $category IS NOT NULL AND category <> '' GROUP BY category
 ),
 nearest AS (FROM known QUALIFY row_number() OVER (PARTITION BY dimension ORDER BY similarity DESC, value) = 1),
 given(dimension, wanted) AS (
-  VALUES ('product', $product), ('brand', $brand), ('category', $category), ('department', $department), ('store', $store)
+  VALUES ('brand', $brand), ('category', $category), ('department', $department), ('store', $store)
+  UNION ALL SELECT 'product', id FROM unlisted_product
 )
 SELECT CASE WHEN dimension IN ('brand', 'category') THEN 'No product in the catalogue has the ' ELSE 'No order has the ' END
   || dimension || ' ' || quoted(wanted) || '.'

@@ -4,10 +4,18 @@
 CREATE VIEW item_groups AS
 SELECT product_id, CASE $by WHEN 'brand' THEN brand ELSE category END AS group_name FROM products WHERE $by IN ('brand', 'category');
 
--- The line items with their item, also those of guests.
+-- The line items that count, also those of guests. store_id is NULL unless the report needs it: the join
+-- with the orders takes longer than all the rest. order_key, a hash of 64 bits, stands for the order.
+CREATE MACRO needs_stores() AS $by = 'store' OR $store IS NOT NULL;
+CREATE VIEW lines_with_stores AS
+SELECT *, CAST(NULL AS VARCHAR) AS store_id FROM placed_order_lines WHERE counts AND NOT needs_stores()
+UNION ALL
+SELECT l.*, store_id FROM placed_order_lines l JOIN orders USING (shard, log_offset, log_index, ordinal, day) WHERE l.counts AND needs_stores();
+
 CREATE VIEW item_lines AS
-SELECT l.*, coalesce(CASE $by WHEN 'product' THEN product_id WHEN 'department' THEN department WHEN 'store' THEN store_id ELSE group_name END, '') AS item
-FROM valid_order_lines l LEFT JOIN item_groups USING (product_id);
+SELECT l.*, amount - repaid AS net_sales, hash(shard, log_offset, log_index, ordinal) AS order_key,
+  coalesce(CASE $by WHEN 'product' THEN product_id WHEN 'department' THEN department WHEN 'store' THEN store_id ELSE group_name END, '') AS item
+FROM lines_with_stores l LEFT JOIN item_groups USING (product_id);
 
 -- Who bought which item when, and whether it is in focus. As in expressions, a filter for a store
 -- alone also finds orders without line items.
