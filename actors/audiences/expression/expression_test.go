@@ -130,6 +130,7 @@ func TestConditions(t *testing.T) {
 		`segment in ["regulars", "lapsed"]`:                                             true,
 		`attributes.city == "Bonn" && double(attributes.age) > 40`:                      true,
 		`attributes.street != "x"`:                                                      false,
+		`attributes.street == "" && !(attributes.city == "")`:                           true,
 		`has(attributes.city) && !has(attributes.street)`:                               true,
 		`first_shopping_day == "2026-03-01" && last_shopping_day.startsWith("2026-05")`: true,
 		`"new_department" in audiences && !("first_order" in audiences)`:                true,

@@ -29,7 +29,7 @@ func NewCommand(app *cli.App) *cobra.Command {
 		Use:   "report",
 		Short: "Print a report about all customers",
 		Long: `Print a report about all customers, computed from their whole history. With --help, each report
-lists its parameters. docs/guides/customer-reports.md explains the numbers.`,
+lists its parameters. docs/guides/sales-reports.md and customer-reports.md explain the numbers.`,
 		Example: reportExamples,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		Args:    cli.SubcommandsOnly(),
@@ -40,7 +40,10 @@ lists its parameters. docs/guides/customer-reports.md explains the numbers.`,
 	return cmd
 }
 
-const reportExamples = `  footfall report rfm                       # who are the best customers, and who is about to leave?
+const reportExamples = `  footfall report sales --by month,department
+  footfall report sales --by week --compare year --store 7
+  footfall report sales --by brand --where 'purchases >= 10'
+  footfall report rfm                       # who are the best customers, and who is about to leave?
   footfall report cohorts                   # how many new customers come back?
   footfall report cohorts --output csv > cohorts.csv`
 
