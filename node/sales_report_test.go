@@ -34,7 +34,7 @@ func TestSalesReportOfNode(t *testing.T) {
 		}
 		return n.GetReport(t.Context(), request)
 	}
-	live, err := n.GetSales(t.Context(), &footfallv1.GetSalesRequest{})
+	live, err := n.GetSales(t.Context(), &footfallv1.GetSalesRequest{Days: 84})
 	require.NoError(t, err)
 	var orders float64
 	for _, day := range live.GetDays() {
@@ -65,9 +65,9 @@ func TestSalesReportOfNode(t *testing.T) {
 	require.ElementsMatch(t, []any{"loyal", "loyal", "loyal", nil}, check("segment", "by", "segment,attribute", "attribute", "tier"))
 	require.ElementsMatch(t, []any{"b0", "b1", "b2", nil}, check("brand", "by", "brand", "where", `purchases > 3 || attributes.tier == "gold"`))
 
-	r, err := try("by", "attribute", "attribute", "teir")
+	r, err := try("by", "attribute", "attribute", "tiers")
 	require.NoError(t, err)
-	require.Regexp(t, `no customer .*"teir".*"?tier`, r.GetNotes()[0])
+	require.Equal(t, `no customer has the attribute "tiers"; did you mean "tier"?`, r.GetNotes()[0])
 	_, err = try("where", "purchase_count > 1")
 	require.Equal(t, codes.InvalidArgument, status.Code(err))
 	require.ErrorContains(t, err, "where: line 1, column 1: there is no purchase_count")

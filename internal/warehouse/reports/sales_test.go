@@ -202,14 +202,15 @@ func segmentedShop(t *testing.T) *reportstest.Shop {
 func TestSalesAgainstModel(t *testing.T) {
 	s := segmentedShop(t)
 	gold := func(o *reportstest.Order) bool { return o.IsCustomer && o.Record.Attribute("tier") == "gold" }
-	for _, q := range []salesQuery{
+	queries := []salesQuery{
 		{by: "month,department", from: "2025-01-10", to: "2026-03-18"},
 		{by: "channel,month", from: "2025-12-05", to: "2026-03-17", more: []string{"compare", "previous"}, earlier: monthsEarlier(4)},
 		{by: "week", from: "2026-01-01", to: "2026-03-17", more: []string{"compare", "year", "brand", "b1", "store", "s1"}, earlier: daysEarlier(364)},
 		{by: "store,category", from: "2026-02-01", to: "2026-02-28", more: []string{"compare", "previous"}, earlier: monthsEarlier(1)},
 		{by: "segment,attribute", from: "2025-06-01", to: "2026-03-18", more: []string{"attribute", "tier"}},
 		{by: "product", from: "2024-01-01", to: "2026-03-18", more: []string{"where", `attributes.tier == "gold" || spend > 1e9 // the best`}, matches: gold},
-	} {
+	}
+	for _, q := range queries[:local.Size(3, len(queries))] {
 		t.Run(q.by, func(t *testing.T) { checkSales(t, s, q) })
 	}
 }

@@ -74,6 +74,7 @@ func (r *Reports) openSession(ctx context.Context, memory int64, today int32, fu
 	}
 	return s, errors.Join(
 		s.exec(ctx, "SET TimeZone = "+warehouse.Quote(r.o.Timezone)),
+		s.exec(ctx, "SET parquet_metadata_cache = true"), // or each view and query reads every footer again
 		s.setVariable(ctx, "today", "DATE", behavior.FormatDate(today)),
 		s.setVariable(ctx, "currency", "VARCHAR", r.o.Currency))
 }
