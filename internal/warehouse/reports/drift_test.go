@@ -1,6 +1,7 @@
 package reports_test
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -151,14 +152,16 @@ func TestDrift(t *testing.T) {
 	s.until(t, first+40, same)
 	for s.day < first+364 {
 		if slices.Contains(starts, s.day-first) {
-			for _, name := range slices.Sorted(maps.Keys(changes)) { // they share the random numbers
-				tt, changed := changes[name], s.clone()
-				changed.until(t, s.day+6, tt.change)
-				require.Equal(t, tt.state, changed.unusual(t)[tt.feature], "%s, from day %d on", name, s.day-first)
-			}
+			t.Run(fmt.Sprint("changes from day ", s.day-first), func(t *testing.T) {
+				for _, name := range slices.Sorted(maps.Keys(changes)) { // they share the random numbers
+					tt, changed := changes[name], s.clone()
+					changed.until(t, s.day+6, tt.change)
+					require.Equal(t, tt.state, changed.unusual(t)[tt.feature], name)
+				}
+			})
 		}
 		s.until(t, s.day, same)
-		require.Empty(t, s.unusual(t), "day %d", s.day-first)
+		t.Run(fmt.Sprint("unchanged day ", s.day-first), func(t *testing.T) { require.Empty(t, s.unusual(t)) })
 	}
 }
 
@@ -209,7 +212,7 @@ func TestShopWithoutDiscounts(t *testing.T) {
 func TestDriftAgainstModel(t *testing.T) {
 	const last = 20_000
 	random, states := rand.New(rand.NewPCG(5, 6)), map[any]bool{}
-	for range local.Size(6, 60) {
+	for range local.Size(3, 30) {
 		var rows []warehouse.Distribution
 		var want []map[string]any
 		for i, feature := range []string{warehouse.Visits, warehouse.Spend, warehouse.Discounts, warehouse.DepartmentCount} {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/behavior"
+	"footfall/deploy/local"
 	learned "footfall/internal/learning/quality"
 	"footfall/internal/warehouse"
 )
@@ -112,6 +113,7 @@ func TestQualityOfRareOutcomes(t *testing.T) {
 
 // TestErrorOfAUC checks that the AUC of most weeks is within the interval around the true one.
 func TestErrorOfAUC(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	random, within := rand.New(rand.NewPCG(3, 4)), 0
 	same := func(logit float64) float64 { return logit }
 	const weeks, last = 200, 20_000

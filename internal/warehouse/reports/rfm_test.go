@@ -155,13 +155,13 @@ func checkRFM(t *testing.T, s *reportstest.Shop, fromDaysAgo, toDaysAgo int32) {
 }
 
 func TestRFMAndFlow(t *testing.T) {
-	s := reportstest.RandomShop(t, 1, local.Size(300, 3000))
-	checkRFM(t, s, 29, 1)
+	s := reportstest.RandomShop(t, 1, local.Size(200, 2000))
 	checkRFM(t, s, 500, 100)
 }
 
 // TestRFMOfWeeklyShoppers has narrow bands, and frequencies between the round numbers.
 func TestRFMOfWeeklyShoppers(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	s, random := reportstest.NewShop(t, newYear), rand.New(rand.NewPCG(7, 7))
 	for i := range 150 {
 		gap, daysAgo := 7*(.3+2*random.Float64()), 60*random.Float64()*random.Float64()

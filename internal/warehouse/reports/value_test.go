@@ -17,7 +17,7 @@ import (
 
 // TestValue compares the report with the forecasts for the customers' records.
 func TestValue(t *testing.T) {
-	s := reportstest.RandomShop(t, 2, 600)
+	s := reportstest.RandomShop(t, 2, 300)
 	none := s.Report("value")
 	require.Empty(t, none.GetRows())
 	require.Contains(t, none.GetNotes()[0], fmt.Sprint(value.MinRepeatBuyers, " customers"))

@@ -34,11 +34,12 @@ CREATE MACRO rfm_coarse_frequency(days) AS rfm_coarse(days, [1, 2] || rfm_round_
 -- Two histograms from one pass over the orders. Rows with a gap have the days between shopping days;
 -- each customer's gaps weigh a million together. The other rows count customers by recency and
 -- frequency, on the last day and on $from. spend covers the year until the earlier of these days.
+-- An age is a number of days before the last day.
 CREATE TABLE node_rfm AS
 WITH histories AS (
   SELECT list_sort(list(CAST(rfm_last_day() - day AS INTEGER))) AS order_ages,
     sum(spend) FILTER (coalesce($from, rfm_last_day()) - day BETWEEN 0 AND 364) AS spend
-  FROM valid_orders WHERE is_customer(customer_id) GROUP BY customer_id
+  FROM customer_orders GROUP BY customer_id
 ),
 visits AS MATERIALIZED (
   SELECT list_filter(order_ages, lambda age, i: age >= 0 AND age IS DISTINCT FROM order_ages[i - 1]) AS ages, spend
