@@ -145,7 +145,7 @@ func TestUnwritableWarehouseIsStale(t *testing.T) {
 	}
 }
 
-// TestTodayEqualsReports compares the sales of the live records with those of the warehouse, right
+// TestTodayEqualsReports compares the sales of the live records with the warehouse's, right
 // after random histories with corrections, voids and refunds.
 func TestTodayEqualsReports(t *testing.T) {
 	n, _ := lazyNode(t, testConfig(t.TempDir()))

@@ -53,8 +53,8 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// TestReportAfterFlush calls FlushWarehouse on one node and asks the other for a report, twice within
-// a minute. Guests' orders count for their customers, who may be on the other node.
+// TestReportAfterFlush calls FlushWarehouse on one node and asks the other for a report, twice
+// within a minute. Guests' orders count for their customers, who may be on the other node.
 func TestReportAfterFlush(t *testing.T) {
 	c := newCluster(t)
 	settings := map[string]string{"warehouse.url": "file:" + t.TempDir(), "checkpoint.interval": "1h"}
