@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/internal/api/access"
+	"footfall/internal/warehouse/reports"
 	"footfall/messages/footfallv1"
 )
 
@@ -87,20 +88,17 @@ func TestConsole(t *testing.T) {
 	// Reports: a cell leads to its customers, and a group can become an audience that stays
 	// current.
 	publish(t, url, pastYear(time.Now()))
-	const complete = `() => Promise.all(['customers?where=shopping_days%20%3E%200&count=true', 'reports/rfm'].map(path => fetch('v1/' + path).then(r => r.json()))).then(([list, report]) =>
-		list.total > 500 && report.rows?.reduce((sum, row) => sum + row.customers, 0) > .95 * list.total)`
-	eval[bool](t, b, `(async complete => { while (!await complete()) await new Promise(done => setTimeout(done, 100)); return true })(`+complete+`)`, chromedp.EvalAwaitPromise)
-	b.visit(t, "#/reports/rfm")
+	post(t, url+"/v1/warehouse:flush", event{})
+	b.visit(t, "#/reports/rfm?by=cell")
 	b.sees(t, "RFM groups")
-	b.do(t, chromedp.EmulateViewport(1200, 1480))
 	b.screenshot(t, "reports")
-	b.do(t, chromedp.EmulateViewport(1200, 860))
 	cell := eval[string](t, b, `[...document.querySelectorAll('.grid td a[href]')].map(a => a.firstChild.textContent).find(n => n > 1)`)
 	b.click(t, fmt.Sprintf(`//div[@class="grid"]//td/a[text()=%q]`, cell))
 	b.sees(t, "Customers")
 	require.Equal(t, cell+" customers", b.text(t, "section h2"))
 	b.do(t, chromedp.NavigateBack())
 	b.sees(t, "RFM groups")
+	b.choose(t, "by", "group")
 	b.click(t, `//tr[contains(., "At risk")]//a[.="Create"]`)
 	b.sees(t, "New audience")
 	require.Equal(t, "At risk", eval[string](t, b, `document.querySelector('input[name=title]').value`))
@@ -108,13 +106,14 @@ func TestConsole(t *testing.T) {
 
 	// Every page fits on a phone, and its text can be read in both colour schemes.
 	b.do(t, chromedp.EmulateViewport(360, 740, chromedp.EmulateMobile))
-	for _, address := range []string{"#/", "#/customers", "#/customers/" + first, "#/audiences", "#/audiences/about_to_leave", "#/audiences/new-audience", "#/reports", "#/reports/flow", "#/reports/cohorts", "#/reports/value", "#/reports/trends", "#/reports/together", "#/reports/drift", "#/reports/quality", "#/connect", "#/models", "#/cluster"} {
+	for _, address := range []string{"#/", "#/customers", "#/customers/" + first, "#/audiences", "#/audiences/about_to_leave", "#/audiences/new-audience", "#/products", "#/connect", "#/models", "#/cluster"} {
 		b.visit(t, address)
-		require.LessOrEqual(t, eval[int](t, b, `document.documentElement.scrollWidth`), 360, address)
-		for _, scheme := range []string{"light", "dark"} {
-			b.do(t, b.scheme(scheme))
-			require.Empty(t, eval[[]string](t, b, faint), "%s %s", address, scheme)
-		}
+		b.checkPhone(t)
+	}
+	for _, report := range reports.Shipped() {
+		b.visit(t, "#/reports/"+report.Name)
+		b.checkPhone(t)
+		b.checkReport(t, report.Name)
 	}
 
 	for _, complaint := range b.said() {
@@ -208,6 +207,18 @@ func TestToken(t *testing.T) {
 	require.Contains(t, b.text(t, "main"), "16 active")
 }
 
+// checkPhone checks that the page fits on a phone, and that its text can be read in both colour
+// schemes.
+func (b *browser) checkPhone(t *testing.T) {
+	t.Helper()
+	address := eval[string](t, b, `location.hash`)
+	require.LessOrEqual(t, eval[int](t, b, `document.documentElement.scrollWidth`), 360, address)
+	for _, scheme := range []string{"light", "dark"} {
+		b.do(t, b.scheme(scheme))
+		require.Empty(t, eval[[]string](t, b, faint), "%s %s", address, scheme)
+	}
+}
+
 // faint returns the texts whose contrast to their background is below 4.5, the minimum of WCAG 2
 // AA.
 const faint = `(() => {
@@ -295,19 +306,28 @@ func eval[T any](t *testing.T, b *browser, expression string, options ...chromed
 	return v
 }
 
+// loaded selects the page once it has its data, and no report is running.
+const loaded = `main[aria-busy=false]:not(:has(progress))`
+
 // sees waits for the page with a title.
 func (b *browser) sees(t *testing.T, title string) {
 	t.Helper()
-	b.becomes(t, `document.querySelector('main[aria-busy=false] h1')?.textContent`, title)
+	b.becomes(t, `document.querySelector('`+loaded+` h1')?.textContent`, title)
 }
 
 // visit goes to a page as a link does, and waits until it has its data.
 func (b *browser) visit(t *testing.T, address string) {
 	t.Helper()
-	follow := fmt.Sprintf(`new Promise(done => { addEventListener('hashchange', () => done(true), {once: true}); location.hash = %q })`, address)
+	b.navigate(t, fmt.Sprintf(`location.hash = %q`, address))
+}
+
+// navigate runs a script that changes the address, and waits until the page has its data.
+func (b *browser) navigate(t *testing.T, script string) {
+	t.Helper()
+	follow := `new Promise(done => { addEventListener('hashchange', () => done(true), {once: true}); ` + script + ` })`
 	_, err := chromedp.Run(b.ctx, chromedp.Evaluate[bool](follow, chromedp.EvalAwaitPromise))
 	require.NoError(t, err)
-	b.becomes(t, `document.querySelector('main').ariaBusy`, "false")
+	b.becomes(t, `document.querySelector('`+loaded+`')?.id`, "main")
 }
 
 // becomes waits until an expression has a value.

@@ -25,6 +25,11 @@ import (
 func startShop(t *testing.T) string {
 	t.Helper()
 	url := startNode(t, "")
+	var products []event
+	for i, name := range []string{"Rye bread", "Apples", "Whole milk", "Chicken breast", "Dish soap", "Riesling"} {
+		products = append(products, event{"product_id": fmt.Sprint("p-", i), "name": name})
+	}
+	post(t, url+"/v1/products", event{"products": products})
 	publish(t, url, history(time.Now()))
 	return url
 }
@@ -38,7 +43,6 @@ func startNode(t *testing.T, tokensFile string) string {
 	c.HTTPListen, c.GRPCListen = "127.0.0.1:0", "127.0.0.1:0"
 	c.Roles = config.Roles{config.RoleShards}
 	c.Shards, c.Currency, c.TokensFile = 16, "EUR", tokensFile
-	c.CheckpointInterval, c.WarehouseInterval = time.Second, time.Millisecond // reports soon have all orders
 	n, err := node.New(node.Options{Config: c, SQL: duckdb.Engine{}, Version: "test", Registry: prometheus.NewRegistry(), Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	ctx, stop := context.WithCancel(context.Background()) //nolint:usetesting // the node is stopped by the cleanup
@@ -63,9 +67,15 @@ func startNode(t *testing.T, tokensFile string) string {
 // publish sends events, and returns when they are in the customers' state.
 func publish(t *testing.T, url string, events []event) {
 	t.Helper()
-	body, err := json.Marshal(events)
+	require.Contains(t, post(t, url+"/v1/events?wait=applied", events), `"rejected":[]`)
+}
+
+// post sends content as JSON, and returns the answer.
+func post(t *testing.T, url string, content any) string {
+	t.Helper()
+	body, err := json.Marshal(content)
 	require.NoError(t, err)
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url+"/v1/events?wait=applied", bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, bytes.NewReader(body))
 	require.NoError(t, err)
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := http.DefaultClient.Do(req)
@@ -74,7 +84,7 @@ func publish(t *testing.T, url string, events []event) {
 	answer, err := io.ReadAll(resp.Body)
 	require.NoError(t, err)
 	require.Equal(t, http.StatusOK, resp.StatusCode, "%.500s", answer)
-	require.Contains(t, string(answer), `"rejected":[]`)
+	return string(answer)
 }
 
 type event map[string]any
