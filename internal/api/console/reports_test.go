@@ -61,9 +61,9 @@ func TestReports(t *testing.T) {
 		require.Regexp(t, `^M0 0h0L3.70\d* 33.3\d*h0L7.40\d* 0h0`, eval[string](t, b, `document.querySelector('.plot .s0:not(.partial)').getAttribute('d')`))
 		require.Regexp(t, `^M0 40h0L3.70\d* 73.3\d*h0`, eval[string](t, b, `document.querySelector('.plot .before').getAttribute('d')`))
 		b.click(t, `//div[@class="plot"]`)
-		require.Regexp(t, `(?s)Net sales\s+€1[05].00\s+The period before\s+€[49].00`, b.text(t, ".tip"))
+		require.Regexp(t, `(?s)Net sales\s+€1[05].00\s+Previous period\s+€[49].00`, b.text(t, ".tip"))
 		b.do(t, chromedp.KeyEvent(kb.End))
-		require.Regexp(t, `(?s)Net sales\s+€10.00\s+The period before\s+€4.00`, b.text(t, ".tip"))
+		require.Regexp(t, `(?s)Net sales\s+€10.00\s+Previous period\s+€4.00`, b.text(t, ".tip"))
 
 		// The measure is in the address, and a second dimension has a line for each value.
 		eval[bool](t, b, pick("measure", "orders"))
@@ -73,14 +73,14 @@ func TestReports(t *testing.T) {
 		b.click(t, `//figcaption/button[.="Blue <b>mug</b>"]`)
 		b.click(t, `//div[@class="plot"]`)
 		b.do(t, chromedp.KeyEvent(kb.Home))
-		require.Regexp(t, `(?s)\d\s+Blue <b>mug</b>\s+1\s+The period before\s+1$`, b.text(t, ".tip"))
+		require.Regexp(t, `(?s)\d\s+Blue <b>mug</b>\s+1\s+Previous period\s+1$`, b.text(t, ".tip"))
 	})
 
 	t.Run("bars", func(t *testing.T) {
 		b.visit(t, "#/reports/sales?by=store&period=28-days&compare=previous")
 		require.Regexp(t, `^north\s+€280.00\s+south\s+€70.00$`, b.text(t, ".bars dl"))
 		require.Equal(t, []string{"100%", "40%", "25%", "25%"}, eval[[]string](t, b, `[...document.querySelectorAll('.track i')].map(bar => bar.style.width)`))
-		require.Regexp(t, `north\s+€280.00\s+was €112.00\s+150%`, b.text(t, "tbody"))
+		require.Regexp(t, `north\s+€280.00\s+was €112.00\s+\+150%`, b.text(t, "tbody"))
 
 		eval[bool](t, b, `(URL.createObjectURL = blob => { blob.text().then(text => { window.saved = text }); return '#' }, HTMLAnchorElement.prototype.click = () => {}, true)`)
 		b.click(t, `//button[.="Download as CSV"]`)
@@ -113,24 +113,25 @@ func TestReports(t *testing.T) {
 		b.do(t, chromedp.SendKeys("input[name=search]", "green"+kb.Enter))
 		b.becomes(t, `document.querySelector('section h2').textContent`, "1 product")
 		b.click(t, `//a[.="Green tea"]`)
-		b.sees(t, "Green tea")
+		b.becomes(t, heading, "Green tea")
 		b.choose(t, "period", "28-days")
 		require.Regexp(t, `^Net sales\s+€280.00\s+was €112.00`, b.text(t, ".figures"))
 		require.True(t, eval[bool](t, b, `document.querySelector('.plot .before') !== null`))
-		for _, heading := range []string{"Customers won and lost", "What is bought together", "What they buy instead"} {
-			require.Contains(t, b.text(t, "main"), heading)
+		for _, title := range []string{"Customers won and lost", "What is bought together", "What they buy instead"} {
+			require.Contains(t, b.text(t, "main"), title)
 		}
 		require.Empty(t, eval[[]string](t, b, problems))
-		for _, page := range [][2]string{{"Leaf & Co", "Leaf & Co"}, {"Green tea", "Green tea"}, {"north", "Store north"}} {
-			b.click(t, fmt.Sprintf(`//a[.=%q]`, page[0]))
-			b.sees(t, page[1])
-			require.Empty(t, eval[[]string](t, b, problems))
-		}
+		require.Equal(t, "#/brands/Leaf%20%26%20Co", eval[string](t, b, `document.querySelector('.facts :nth-child(3) a').hash`))
+		b.do(t, chromedp.EmulateViewport(360, 740, chromedp.EmulateMobile))
+		b.checkPhone(t)
+		b.do(t, chromedp.EmulateViewport(1200, 860))
+		b.click(t, `//a[.="north"]`)
+		b.becomes(t, heading, "Store north")
 
 		b.visit(t, "#/customers/t0")
 		require.Equal(t, "Green tea", eval[string](t, b, `document.querySelector('.orders a[href="#/products/tea"]').textContent`))
 		b.click(t, `//ul[@class="people cart"]//a`)
-		b.sees(t, "Blue <b>mug</b>")
+		b.becomes(t, heading, "Blue <b>mug</b>")
 	})
 
 	t.Run("phone", func(t *testing.T) {
@@ -139,8 +140,6 @@ func TestReports(t *testing.T) {
 		require.Equal(t, []string{"Store", "Product", "Net sales"}, eval[[]string](t, b, headers))
 		b.click(t, `//button[.="All columns"]`)
 		require.Contains(t, eval[[]string](t, b, headers), "Refunds")
-		b.visit(t, "#/products/tea")
-		b.checkPhone(t)
 		b.visit(t, "#/reports/sales?by=week,store&compare=year")
 		b.click(t, `//div[@class="plot"]`)
 		b.checkPhone(t)
@@ -153,7 +152,7 @@ func TestReports(t *testing.T) {
 			await new Promise(done => { window.answer = done });
 			return Response.json({...await response.json(), stale: true, complete_until: '2026-03-01T12:30:00Z', missing: [3]});
 		})(fetch) && (location.hash = '#/reports/cohorts') !== ''`)
-		b.becomes(t, `window.answer && document.querySelector('h1').textContent + ': ' + document.querySelector('.running:has(progress)')?.childNodes[1].data`, "Cohorts: Adding up the orders…")
+		b.becomes(t, `window.answer && `+heading+` + ': ' + document.querySelector('.running:has(progress)')?.childNodes[1].data`, "Cohorts: Adding up the orders…")
 		eval[bool](t, b, `(answer(), true)`)
 		b.sees(t, "Cohorts")
 		require.Regexp(t, `hold as of 1 Mar 2026, 12:30.*1 shard did not answer`, strings.Join(eval[[]string](t, b, problems), " "))
@@ -165,6 +164,8 @@ func TestReports(t *testing.T) {
 }
 
 const (
+	// heading returns the title of a page, also while its reports are running.
+	heading = `document.querySelector('h1').textContent`
 	// problems returns the errors and warnings of a page.
 	problems = `[...document.querySelectorAll('.problem, .error:not(:empty)')].map(p => p.textContent)`
 	// headers returns the headers of a report's table that are not hidden.

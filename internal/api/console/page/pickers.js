@@ -8,7 +8,10 @@ const date = (year, month, day) => new Date(Date.UTC(year, month, day)).toISOStr
 export const periods = {
   '7-days': ['Last 7 days', (y, m, d) => [date(y, m, d - 7), date(y, m, d - 1)]],
   '28-days': ['Last 28 days', (y, m, d) => [date(y, m, d - 28), date(y, m, d - 1)]],
-  '12-weeks': ['Last 12 weeks', (y, m, d) => [date(y, m, d - 84), date(y, m, d - 1)]],
+  '12-weeks': ['Last 12 weeks', (y, m, d) => {
+    const sunday = d - (new Date(Date.UTC(y, m, d)).getUTCDay() || 7);
+    return [date(y, m, sunday - 83), date(y, m, sunday)];
+  }],
   '12-months': ['Last 12 months', (y, m, d) => [date(y, m - (d > 1 ? 11 : 12), 1), date(y, m, d - 1)]],
   'this-month': ['This month', (y, m, d) => [date(y, m, 1), date(y, m, d)]],
   'last-month': ['Last month', (y, m) => [date(y, m - 1, 1), date(y, m, 0)]],
@@ -25,7 +28,7 @@ export function periodDays(name) {
 }
 
 const labels = {compare: 'Compare with', where: 'Customers', date: 'Up to', attribute: 'Customer attribute'};
-export const comparisons = {none: 'Nothing', previous: 'The period before', year: 'A year earlier'};
+export const comparisons = {none: 'Nothing', previous: 'Previous period', year: 'Previous year'};
 
 // choice returns a select with options [value, text]. A value that is not among them is added, so that its error has a place.
 export function choice(properties, options, chosen) {

@@ -64,7 +64,7 @@ async function found(search, signal) {
 
 // one shows the sales of a product, store, brand, category or department, and then every other report that has it as a parameter.
 async function one(kind, id, query, signal) {
-  const [{reports}, product] = await Promise.all([call('v1/reports', {signal}), kind === 'product' && call(`v1/products:get?${new URLSearchParams({product_id: id})}`, {signal}).catch(err => {
+  const [{reports}, product] = await Promise.all([call('v1/reports', {signal}), kind === 'product' && call(`v1/products:get?${new URLSearchParams({id})}`, {signal}).catch(err => {
     if (err.code !== 'not_found') throw err;
   })]);
   const period = query.get('period') ?? '12-months', days = periodDays(period), length = (new Date(days.to) - new Date(days.from)) / 86400e3;

@@ -25,12 +25,12 @@ export const briefly = promise => Promise.race([promise, new Promise(resolve => 
 
 const formatter = options => new Intl.NumberFormat('en', options).format;
 const fraction = formatter({maximumFractionDigits: 3}), tenths = formatter({maximumFractionDigits: 1});
-const percent = formatter({style: 'percent'}), finePercent = formatter({style: 'percent', maximumSignificantDigits: 2});
+const percent = formatter({style: 'percent'}), finePercent = formatter({style: 'percent', maximumFractionDigits: 1}), tinyPercent = formatter({style: 'percent', maximumSignificantDigits: 1});
 const fullDay = date => day(date, {day: 'numeric', month: 'short', year: 'numeric'});
 const formats = {
   count: number, money, date: fullDay,
   number: n => Math.abs(n) < 1 ? fraction(n) : Math.abs(n) < 100 ? tenths(n) : number(n),
-  share: n => Math.abs(n) < .1 ? finePercent(Math.round(n * 1e4) / 1e4 || 0) : percent(n),
+  share: n => Math.abs(n) < .001 ? tinyPercent(Math.round(n * 1e5) / 1e5 || 0) : Math.abs(n) < .1 ? finePercent(n) : percent(n),
   text: text => isMonth(text) ? day(`${text}-01`, {month: 'short', year: 'numeric'}) : text,
 };
 const isMonth = text => /^(19|20)\d\d-(0[1-9]|1[0-2])$/.test(text);
@@ -39,7 +39,8 @@ const numeric = value => value === null || value === undefined ? null : Number(v
 
 function shown(column, value) {
   if (value === null || value === undefined || value === '') return isNumber(column) ? '–' : column.identifies ? `No ${column.identifies}` : '–';
-  return column.identifies ? value : formats[column.type](isNumber(column) ? Number(value) : value);
+  if (!isNumber(column)) return column.identifies ? value : formats[column.type](value);
+  return (value > 0 && /(^|_)change(_|$)/.test(column.name) ? '+' : '') + formats[column.type](Number(value));
 }
 
 const customers = where => `#/customers?${new URLSearchParams({where})}`;
@@ -141,7 +142,8 @@ function drawChart(report, about, measure) {
     const values = c => places.map(row => numeric(byLabel.get(row[label.name])?.[c.name]));
     return {name: divider ? about.text(divider, group[0]) : about.measureName(measure), values: values(measure), before: before && values(before)};
   });
-  const common = {caption: `${about.measureName(measure)} by ${about.nameOf(label).title.toLowerCase()}`, series, format, comparison: before && (comparisons[parameters.compare] ?? title(before.title))};
+  const known = before && series.some(s => s.before.some(value => value !== null));
+  const common = {caption: `${about.measureName(measure)} by ${about.nameOf(label).title.toLowerCase()}`, series, format, comparison: known && (comparisons[parameters.compare] ?? title(before.title))};
   const compact = {notation: 'compact', maximumFractionDigits: 2};
   const cut = [places.length < all.length && `the first ${places.length} of ${number(all.length)}`, series.length < groups.length && `the ${series.length} largest of ${number(groups.length)} by ${about.nameOf(divider).title.toLowerCase()}`].filter(Boolean);
   return [
@@ -195,7 +197,7 @@ function plain({title: caption, columns, rows}, about, limit, summary = false) {
   ].filter(Boolean);
   const audience = c => row => row[c.name] && el('a', {href: `#/audiences/new-audience?${new URLSearchParams({where: row[c.name], title: about.text(about.own[0], row)})}`}, 'Create');
   const shownColumns = [
-    ...about.own.filter((c, i) => !summary || isMain(c) || i < 6).map(c => [about.nameOf(c).title, row => el('span', {}, value(c)(row)), `${isNumber(c) ? 'n' : 'text'}${isMain(c) ? '' : ' wide'}`]),
+    ...about.own.filter((c, i) => !summary || isMain(c) || i < 6).map(c => [about.nameOf(c).title, row => el('span', {}, value(c)(row)), `${isNumber(c) ? 'n' : c.type}${isMain(c) ? '' : ' wide'}`]),
     ...about.suggestions.map(c => [c.title, audience(c), 'wide']),
   ];
   const content = el('div');
