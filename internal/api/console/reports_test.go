@@ -89,6 +89,10 @@ func TestReports(t *testing.T) {
 		b.click(t, `//tr[contains(., "south")]//a[.="2"]`)
 		b.sees(t, "Customers")
 		require.Equal(t, "2 customers", b.text(t, "section h2"))
+
+		b.visit(t, "#/reports/trends?by=product") // its first row is the total
+		require.Regexp(t, `^all\s`, b.text(t, "tbody"))
+		require.Regexp(t, `^Green tea\s+\+€168.00`, b.text(t, ".bars dl"))
 	})
 
 	t.Run("errors", func(t *testing.T) {

@@ -95,6 +95,7 @@ export function lines({caption, points, series, comparison, format, tick, minSte
         ...compared ? [row('before', comparison, shown[0].before[i])] : []);
       place(cursor, {left: x(i)});
       place(tip, {'--at': x(i)}).classList.toggle('left', x(i) > 50);
+      tip.classList.toggle('low', shown.every(s => y(s.values[i]) < 45));
     }
     plot.onpointerdown = plot.onpointermove = event => {
       const {left, width} = plot.getBoundingClientRect(), at = 100 * (event.clientX - left) / width;
@@ -133,7 +134,7 @@ export function bars({caption, labels, series, comparison, format}) {
     el('span', {}, bar(s.values[i] < 0 && series.length === 1 ? 'negative' : `s${k}`, s.values[i]), comparison && bar('before', s.before[i])),
     el('span', {className: 'n'}, series.length > 1 && el('span', {className: 'unseen'}, `${s.name}: `), format(s.values[i]))));
   return el('figure', {className: 'bars', ariaLabel: caption},
-    el('dl', {}, labels.map((label, i) => el('div', {}, el('dt', {}, label), values(i)))),
     (series.length > 1 || comparison) && el('figcaption', {className: 'legend'},
-      series.map((s, k) => el('span', {}, swatch(`s${k}`), s.name)), comparison && el('span', {}, swatch('before'), comparison)));
+      series.map((s, k) => el('span', {}, swatch(`s${k}`), s.name)), comparison && el('span', {}, swatch('before'), comparison)),
+    el('dl', {}, labels.map((label, i) => el('div', {}, el('dt', {}, label), values(i)))));
 }

@@ -46,7 +46,7 @@ function shown(column, value) {
 const customers = where => `#/customers?${new URLSearchParams({where})}`;
 
 // describe returns the relations between the columns of a report.
-function describe({columns}) {
+function describe({columns, rows}) {
   const column = name => columns.find(c => c.name === name);
   const before = c => columns.find(other => other.compares === c.name);
   // The column product_name has the names for the column product.
@@ -61,17 +61,19 @@ function describe({columns}) {
     else suggestions.push(c);
   });
   const text = (c, row) => row[nameOf(idOf(c)).name] ? shown(nameOf(idOf(c)), row[nameOf(idOf(c)).name]) : shown(idOf(c), row[idOf(c).name]);
+  // A first row named “all” is the total. It has no page, and would dwarf the other bars.
+  const isTotal = row => row === rows[0] && text(columns[0], row) === 'all';
   // cell returns a value, with a link to its product or store, or to its customers.
   function cell(c, row) {
     const id = idOf(c), where = row[rules.get(c)?.name];
-    if (id.identifies && row[id.name]) return link(id.identifies, row[id.name], text(c, row));
+    if (id.identifies && row[id.name] && !isTotal(row)) return link(id.identifies, row[id.name], text(c, row));
     return where && row[c.name] ? el('a', {href: customers(where), title: 'Show these customers'}, shown(c, row[c.name])) : text(c, row);
   }
   // Away from its table, a title such as “Change” does not say enough.
   const measureName = c => title(columns.some(other => other !== c && isNumber(other) && other.title === c.title) ? c.name : c.title);
   // own are the columns that are shown by themselves.
   const own = columns.filter(c => c.type !== 'where' && !column(c.compares) && idOf(c) === c);
-  return {column, before, nameOf, idOf, suggestions, text, cell, measureName, own};
+  return {column, before, nameOf, idOf, suggestions, text, cell, measureName, isTotal, own};
 }
 
 // --- The result ---------------------------------------------------------------------------------------------------------
@@ -130,7 +132,7 @@ export function footer(report) {
 const maxBars = 15, maxGroups = 8;
 
 function drawChart(report, about, measure) {
-  const {rows, chart, parameters} = report;
+  const {chart, parameters} = report, rows = report.rows.filter(row => !about.isTotal(row));
   const label = about.idOf(about.column(chart.labels)), divider = chart.series ? about.idOf(about.column(chart.series)) : null;
   const before = about.before(measure), format = value => shown(measure, value);
   const size = group => group.reduce((sum, row) => sum + Math.abs(row[measure.name] ?? 0), 0);
@@ -184,7 +186,7 @@ function was(about, c, row) {
 
 // figures writes the only row of a report about one product or store.
 function figures({rows: [row]}, about) {
-  return el('dl', {className: 'figures'}, about.own.slice(1).filter(c => isNumber(c) || row[c.name]).map(c =>
+  return el('dl', {className: 'figures'}, about.own.slice(1).filter(c => row[c.name] !== null && row[c.name] !== '').map(c =>
     el('div', {}, el('dt', {}, c.title), el('dd', {}, about.cell(c, row)), el('dd', {className: 'note'}, was(about, c, row)))));
 }
 
