@@ -37,6 +37,7 @@ parameters:
 columns:
 {{- $groups := without .by "month" "week" "day"}}
 {{- $times := without .by "store" "channel" "department" "category" "brand" "product" "segment" "attribute"}}
+{{- $byLines := without $groups "store" "channel" "segment" "attribute"}}
 {{- $compares := ne .compare "none"}}
 {{- $lineFocus := or .product .brand .category .department}}
   - {name: month, title: Month, type: text, main: true}
@@ -118,30 +119,34 @@ FROM placed_orders WHERE store_in_focus(store_id);
 CREATE VIEW sold_lines AS
 SELECT l.*, l.amount AS sold, l.amount - l.repaid AS net_sales, l.product_id AS product
   {{if has .by "brand" "category"}}, coalesce(p.brand, '') AS brand, coalesce(p.category, '') AS category{{end}}
-  {{if or .store (has .by "store" "channel")}}, coalesce(o.store_id, '') AS store, coalesce(o.channel, '') AS channel{{end}}
 FROM placed_order_lines l
 {{if has .by "brand" "category"}}LEFT JOIN products p USING (product_id){{end}}
-{{if or .store (has .by "store" "channel")}}JOIN (FROM orders WHERE store_in_focus(store_id)) o USING (shard, log_offset, log_index, ordinal, day){{end}}
 {{if $lineFocus}}WHERE line_in_focus(l.product_id, l.department){{end}};
 
-{{define "amounts"}}
+CREATE VIEW store_lines AS
+SELECT l.*, coalesce(o.store_id, '') AS store, coalesce(o.channel, '') AS channel
+FROM sold_lines l JOIN orders o USING (shard, log_offset, log_index, ordinal, day) WHERE store_in_focus(o.store_id);
+
+-- The sales of the selected customers in both periods, from the fastest view that has the needed
+-- columns: all_sales for the dimensions of orders, line_sales for those of line items, detailed_sales for both.
+{{$lines := "sold_lines"}}{{if or .store (has .by "store" "channel")}}{{$lines = "store_lines"}}{{end}}
+{{define "select"}}
 SELECT d.span, d.before, d.since, s.* REPLACE (CASE WHEN counts THEN net_sales ELSE 0 END AS net_sales)
   {{if has .by "segment" "attribute"}}, coalesce(c.segment, '') AS segment, coalesce(c.attribute, '') AS attribute{{end}}
 {{end}}
-{{define "selection"}}
+{{define "joins"}}
 JOIN span_days d USING (day)
 {{if .where}}JOIN selected_customers c USING (customer_id){{else if has .by "segment" "attribute"}}LEFT JOIN selected_customers c USING (customer_id){{end}}
 {{end}}
-
--- The sales of both periods. Line items take longer, so they are read only if the focus or a dimension needs them.
-CREATE VIEW all_sales AS {{template "amounts" .}} FROM sold_{{if $lineFocus}}lines{{else}}orders{{end}} s {{template "selection" .}};
-CREATE VIEW detailed_sales AS
-{{if has .by "department" "category" "brand" "product"}}{{template "amounts" .}} FROM sold_lines s {{template "selection" .}}{{else}}FROM all_sales{{end}};
+CREATE VIEW all_sales AS {{template "select" .}} FROM {{if $lineFocus}}{{$lines}}{{else}}sold_orders{{end}} s {{template "joins" .}};
+CREATE VIEW line_sales AS {{template "select" .}} FROM {{if .store}}store_lines{{else}}sold_lines{{end}} s {{template "joins" .}};
+CREATE VIEW detailed_sales AS {{if $byLines}}{{template "select" .}} FROM {{$lines}} s {{template "joins" .}}{{else}}FROM all_sales{{end}};
 
 -- The first pass ranks the values of each dimension.
 {{range $groups}}
 CREATE TABLE node_{{.}}_values AS
-SELECT {{.}}, sum(CASE WHEN before THEN 0 ELSE net_sales END) AS net_sales, sum(net_sales) AS both_periods FROM detailed_sales GROUP BY {{.}};
+SELECT {{.}}, sum(CASE WHEN before THEN 0 ELSE net_sales END) AS net_sales, sum(net_sales) AS both_periods
+FROM {{if has $byLines .}}line_sales{{else}}all_sales{{end}} GROUP BY {{.}};
 
 CREATE TABLE {{.}}_values AS SELECT {{.}}, sum(net_sales) AS net_sales, sum(both_periods) AS both_periods FROM node_{{.}}_values GROUP BY {{.}};
 
@@ -158,7 +163,7 @@ WITH first_orders AS (
 )
 SELECT span, before, {{range $groups}}{{.}}_rank, {{end}}
   sum(net_sales) AS net_sales, sum(sold - net_sales) AS refunds, sum(discount) AS discounts, sum(units) AS units,
-  {{if or $lineFocus (has .by "department" "category" "brand" "product")}}count(DISTINCT (shard, log_offset, log_index, ordinal)){{else}}count(*){{end}}
+  {{if or $lineFocus $byLines}}count(DISTINCT (shard, log_offset, log_index, ordinal)){{else}}count(*){{end}}
     FILTER (counts) AS orders,
   count(DISTINCT customer) FILTER (counts) AS customers, count(DISTINCT customer) FILTER (counts AND first_day >= since) AS new_customers
 FROM detailed_sales {{range $groups}}JOIN top_{{.}} USING ({{.}}) {{end}}LEFT JOIN first_orders USING (customer_id)
