@@ -180,7 +180,7 @@ func TestSilentFeeds(t *testing.T) {
 		} {
 			rows = append(rows, warehouse.Distribution{Day: int32(last - day), Feature: warehouse.Publisher, Value: name, Count: int64(sent)})
 		}
-		// The silence of a department, and fewer visits, follow from that of the publisher.
+		// The publisher's silence also silences a department, and causes fewer visits.
 		rows = append(rows,
 			warehouse.Distribution{Day: int32(last - day), Feature: warehouse.Department, Value: "DAIRY", Count: int64(20 * min(1, day/3))},
 			warehouse.Distribution{Day: int32(last - day), Feature: warehouse.Visits, Value: "0", Count: 1000},
