@@ -3,9 +3,11 @@ package reports_test
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -13,6 +15,7 @@ import (
 	"footfall/behavior/catalogue"
 	"footfall/deploy/local"
 	"footfall/internal/datasets/datasetstest"
+	"footfall/internal/warehouse/reports"
 	"footfall/internal/warehouse/reports/reportstest"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -139,6 +142,29 @@ func cellsOf(r *footfallv1.Report, columns ...string) (out [][]any) {
 	return out
 }
 
+// exportedCells returns the gauges of a report by their labels: column, report, row and value.
+func exportedCells(t *testing.T, r *footfallv1.Report) map[string]float64 {
+	gauges, registry, out := &reports.Gauges{}, prometheus.NewRegistry(), map[string]float64{}
+	for _, report := range reports.Shipped() {
+		if report.Name == r.GetName() {
+			gauges.Set(report, r)
+		}
+	}
+	require.NoError(t, registry.Register(gauges))
+	families, err := registry.Gather()
+	require.NoError(t, err)
+	for _, family := range families {
+		for _, m := range family.GetMetric() {
+			var labels []string
+			for _, l := range m.GetLabel() {
+				labels = append(labels, l.GetValue())
+			}
+			out[strings.Join(labels, "/")] = m.GetGauge().GetValue()
+		}
+	}
+	return out
+}
+
 // basketShop builds a shop from orders.
 type basketShop struct {
 	*reportstest.Shop
@@ -214,7 +240,7 @@ func TestItemReportsOfRealCustomers(t *testing.T) {
 		s.checkTogether(t, "by", by, "weeks", "12")
 		s.checkFirstOrders(t, "by", by, "rows", "1000")
 	}
-	s.checkTogether(t, "category", "DRY NOODLES/PASTA")
+	s.checkTogether(t, "category", "Dry Noodles/Pasta")
 	s.checkBuyers(t, "by", "category", "rows", "1000")
 	s.checkBuyers(t, "rows", "1000")
 	s.checkInstead(t, "product", "1029743")

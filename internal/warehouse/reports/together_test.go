@@ -143,5 +143,6 @@ func TestTogether(t *testing.T) {
 	r := s.checked(t, "together")
 	require.Equal(t, [][]any{{"D17", "D15"}}, cellsOf(r, "first", "second"))
 	require.Equal(t, []string{"Orders from 2025-12-04 to 2025-12-31: one pair of departments is together more often than chance explains."}, r.GetNotes())
+	require.Greater(t, exportedCells(t, r)["D15/together/D17/lift"], 1.)
 	require.True(t, r.GetColumns()[1].GetMain(), "a phone shows %q", r.GetColumns()[1].GetTitle())
 }

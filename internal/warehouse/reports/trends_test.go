@@ -138,6 +138,7 @@ func TestTrendRows(t *testing.T) {
 		"2024-09-07 to 2024-10-04, compared with the four weeks before.", "The history begins too late to compare with 2023-09-09 to 2023-10-06.",
 		"There are no orders from 2024-09-07 to 2024-09-27.", "There are no orders from 2024-08-17 to 2024-08-30.",
 	}, r.GetNotes())
+	require.Subset(t, exportedCells(t, r), map[string]float64{"/trends/all/spend": 65, "/trends/DAIRY/spend_change": -85})
 
 	// A guest counts in spend and orders, but is no customer.
 	s.order("guest:1", 2, line("FRIDGE", "milk", "5"))

@@ -102,7 +102,7 @@ CREATE TABLE report_notes AS
 FROM focus_notes UNION ALL
 SELECT unnest([
   CASE WHEN all_customers = 0 THEN 'No customer placed a first order from ' || $from || ' to ' || $to || '. Later ones have not had ' || $days || ' days to return.'
-    ELSE all_customers || ' customers placed their first order from ' || $from || ' to ' || $to || '. Of these, ' || all_returned
+    ELSE all_customers || CASE all_customers WHEN 1 THEN ' customer' ELSE ' customers' END || ' placed their first order from ' || $from || ' to ' || $to || '. Of these, ' || all_returned
       || ' (' || CAST(100 * all_rate AS INTEGER) || '%) ordered again on one of the next ' || $days || ' days.' END,
   CASE WHEN EXISTS (FROM shown WHERE clear) THEN 'A difference need not be caused by the purchase: large first orders count in many rows.'
     WHEN EXISTS (FROM shown) THEN 'No row differs from all new customers by more than chance explains.' END,
