@@ -149,7 +149,7 @@ func (s *itemShop) checkFirstOrders(t *testing.T, parameters ...string) {
 	}
 }
 
-// TestShopWithRareOrders has customers who order twice a year, for three years. Those who begin with
+// TestShopWithRareOrders has customers who order twice a year, for three years. Buyers who begin with
 // a stroller order more often, and boots lose their customers to sneakers.
 func TestShopWithRareOrders(t *testing.T) {
 	local.SkipUnlessHeavy(t)

@@ -38,7 +38,7 @@ func (r *trend) add(period int, o *itemOrder, amount int64) {
 
 func (r *trend) change() int64 { return r.spend[0] - r.spend[1] }
 
-// causes returns the cells for the customers who stopped, or else for those who started.
+// causes returns the cells for the customers who stopped, or else for the ones who started.
 func (r *trend) causes() (customers, spend any) {
 	with, without, sign := r.customers[0], r.customers[1], int64(1)
 	if r.change() < 0 {

@@ -34,7 +34,7 @@ columns:
   - {name: store, title: Store, type: text, main: true, identifies: store}
   - {name: customers, title: Buy it more often, type: count, main: true}
   - {name: where, title: Customers, type: where}
-  - {name: share, title: of those who stopped, type: share}
+  - {name: share, title: of all who stopped, type: share}
   - {name: share_others, title: of similar customers, type: share}
   - {name: status, title: Evidence, type: text, main: true}
   - {name: net_sales_change, title: They spend more, type: money}
@@ -46,7 +46,7 @@ SELECT 'product' AS field, 'say what the customers stopped buying: give a produc
 
 CREATE VIEW purchases AS FROM item_purchases WHERE day BETWEEN previous_from() AND $to;
 
--- The customers of the period before. Those who have stopped bought the focus then, but not in this period.
+-- The customers of the period before. The ones who have stopped bought the focus then, but not in this period.
 CREATE VIEW earlier_customers AS
 WITH focus_days AS (SELECT customer_id, min(day) < $from AS had_focus, max(day) < $from AS stopped FROM purchases WHERE in_focus GROUP BY customer_id),
 active AS (
@@ -94,7 +94,7 @@ SELECT CASE $by WHEN 'product' THEN product_id ELSE brand END AS item FROM produ
 WHERE $by IN ('product', 'brand') AND item IS NOT NULL
   AND category IN (SELECT category FROM products WHERE coalesce($product, $brand) IS NOT NULL AND line_in_focus(product_id, department));
 
--- An item is a clear replacement if it passes two tests. Those who stopped must buy more of it more often than similar
+-- An item is a clear replacement if it passes two tests. The customers who stopped must buy more of it more often than similar
 -- customers do; this rules out bestsellers and seasons. And their ratio of more to less must exceed that of the others;
 -- this rules out what they have always liked, such as litter for the buyers of a cat food. Unrelated items need stronger
 -- evidence. An alternative that five customers buy more of is also listed if chance may explain it.
