@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -44,7 +45,7 @@ func (n *testNode) requestFlush(t *testing.T) {
 // flushedOrders returns the orders in the warehouse after a flush, which must not be stale.
 func (n *testNode) flushedOrders(t *testing.T) []warehouse.Order {
 	t.Helper()
-	_, stale := n.warehouse.Freshen(t.Context(), testShards, true)
+	_, stale := n.warehouse.Freshen(t.Context(), testShards, warehouse.FlushEvents)
 	require.False(t, stale)
 	return rowsOf[warehouse.Order](t, n, warehouse.Orders.Name)
 }
@@ -64,7 +65,7 @@ func TestFlushOnceAMinute(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
-			n.warehouse.Freshen(t.Context(), testShards, true)
+			n.warehouse.Freshen(t.Context(), testShards, warehouse.FlushEvents)
 			assert.Len(t, rowsOf[warehouse.Order](t, n, warehouse.Orders.Name), 1, "a flush without rows does not count")
 		})
 	}
@@ -75,24 +76,24 @@ func TestFlushOnceAMinute(t *testing.T) {
 	}
 	accepted := n.now()
 	require.Len(t, n.flushedOrders(t), 1, "no second flush within a minute")
-	until, _ := n.warehouse.Freshen(t.Context(), testShards, true)
+	until, _ := n.warehouse.Freshen(t.Context(), testShards, warehouse.FlushEvents)
 	require.True(t, !until.IsZero() && until.Before(accepted))
 
 	skip(warehouse.MaxReportAge + time.Second)
-	until, stale := n.warehouse.Freshen(t.Context(), testShards, false)
+	until, stale := n.warehouse.Freshen(t.Context(), testShards, warehouse.NoFlush)
 	require.True(t, stale, "gauges do not flush")
 	require.True(t, !until.IsZero() && until.Before(accepted))
 	require.Len(t, n.flushedOrders(t), orders)
 
 	order()
 	n.requestFlush(t)
-	until, stale = n.warehouse.Freshen(t.Context(), testShards, false)
+	until, stale = n.warehouse.Freshen(t.Context(), testShards, warehouse.NoFlush)
 	require.True(t, stale && until.IsZero(), "an import is being written")
 	require.Len(t, n.flushedOrders(t), orders, "a request lifts the limit")
 
 	skip(time.Hour)
 	asked := n.now()
-	until, stale = n.warehouse.Freshen(t.Context(), testShards, false)
+	until, stale = n.warehouse.Freshen(t.Context(), testShards, warehouse.NoFlush)
 	require.False(t, stale || until.Before(asked), "nothing is pending")
 }
 
@@ -111,7 +112,32 @@ func TestFlushFollowsRelaysAndDays(t *testing.T) {
 		owners = append(owners, o.CustomerID)
 	}
 	require.ElementsMatch(t, []string{guest, customer}, owners) // the guest's row is withdrawn
+	_, stale := n.warehouse.Freshen(t.Context(), testShards, warehouse.FlushDays)
+	require.False(t, stale)
 	require.Equal(t, "2017-01-02", n.warehouse.LastDay(0))
+}
+
+// TestSalesWithoutScores checks that only the reports on models are incomplete while no model can
+// score the customers of an ended day.
+func TestSalesWithoutScores(t *testing.T) {
+	c := testConfig(t.TempDir())
+	c.Roles, c.InferenceDevices = append(c.Roles, "inference"), []string{"CPU:0"}
+	writeModel(t, c.ModelsDir, "churn_risk", "    kind: probability")
+	runner := &failingRunner{fixedRunner: fixedRunner{map[string]float32{"churn_risk": .25}}, device: "CPU:0"}
+	n := startNode(t, c, withRunner(runner))
+	runner.failing.Store(true)
+	n.publish(t, purchase("a", "1", monday, "2.50"))
+	_, err := n.Tick(t.Context(), &footfallv1.TickRequest{Date: "2017-01-02"})
+	require.NoError(t, err)
+	sales, err := n.GetReport(t.Context(), &footfallv1.GetReportRequest{Name: "sales"})
+	require.NoError(t, err)
+	require.False(t, sales.GetStale())
+	require.Contains(t, sales.GetNotes()[0], "2.50")
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	_, stale := n.warehouse.Freshen(ctx, testShards, warehouse.FlushDays)
+	require.True(t, stale)
 }
 
 // TestFlushAfterRestart checks that a new owner does not lose the request of an import.
@@ -139,7 +165,7 @@ func TestUnwritableWarehouseIsStale(t *testing.T) {
 	accepted := n.now()
 	n.requestFlush(t)
 	for range 2 { // the second call finds a failed writer
-		until, stale := n.warehouse.Freshen(t.Context(), testShards, true)
+		until, stale := n.warehouse.Freshen(t.Context(), testShards, warehouse.FlushEvents)
 		require.True(t, stale)
 		require.True(t, !until.IsZero() && until.Before(accepted))
 	}

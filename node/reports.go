@@ -124,7 +124,7 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 		today, err := n.host.Today(ctx, 0)
 		written, requests := n.warehouse.LastDay(0), n.warehouse.FlushRequests()
 		_, owned := n.warehouse.Files()
-		until, _ := n.warehouse.Freshen(ctx, owned, false)
+		until, _ := n.warehouse.Freshen(ctx, owned, warehouse.NoFlush)
 		incomplete := len(owned) == 0 || until.IsZero()
 		if changed = changed || incomplete || today != shown || written != ended || requests != imports; err != nil || incomplete || !changed {
 			continue
@@ -136,7 +136,7 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 				continue
 			}
 			request := &footfallv1.GetReportRequest{Name: r.Name}
-			if r.Gauges.EndOfDay && ended != "" {
+			if r.EndOfDay && ended != "" {
 				request.Parameters = map[string]string{"date": ended}
 			}
 			report, err := n.api.Report(ctx, request)

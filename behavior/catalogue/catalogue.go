@@ -106,8 +106,8 @@ func (c *Catalogue) Get(id string) (Product, bool) {
 		return Product{}, false
 	}
 	hash := xxhash.Sum64String(id)
-	for i := len(c.runs) - 1; i >= 0; i-- {
-		if r := c.runs[i].find(id, hash); r != "" {
+	for _, run := range slices.Backward(c.runs) {
+		if r := run.find(id, hash); r != "" {
 			if r.deleted() {
 				break
 			}

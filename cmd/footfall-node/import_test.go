@@ -47,11 +47,11 @@ func TestReportRightAfterImport(t *testing.T) {
 				return string(out)
 			}
 			for round, want := range []string{"2026-03,0,5,1,100.00,", "2026-03,0,10,1,200.00,"} {
-				orders := "order_id,customer_id,date,total\n"
+				orders := []byte("order_id,customer_id,date,total\n")
 				for i := range 10 {
-					orders += fmt.Sprintf("%d,c%d,2026-03-%02d,10.00\n", 10*round+i, 5*round+i%5, i+1)
+					orders = fmt.Appendf(orders, "%d,c%d,2026-03-%02d,10.00\n", 10*round+i, 5*round+i%5, i+1)
 				}
-				require.NoError(t, os.WriteFile(filepath.Join(dir, "orders.csv"), []byte(orders), 0o600))
+				require.NoError(t, os.WriteFile(filepath.Join(dir, "orders.csv"), orders, 0o600))
 				footfall("import", "orders.csv", "--yes")
 				require.Contains(t, footfall("report", "cohorts", "--date", "2026-03-10", "--output", "csv"), want)
 			}

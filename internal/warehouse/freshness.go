@@ -26,6 +26,18 @@ const (
 	relayHops = 3
 )
 
+// Flush says which pending rows [Writer.Freshen] writes.
+type Flush int
+
+// The kinds of flush.
+const (
+	NoFlush Flush = iota
+	FlushEvents
+	// FlushDays also writes the rows of ended days. They have to wait until all customers are scored,
+	// so reports about sales go without them.
+	FlushDays
+)
+
 // moment orders marks against the clock and against calls of [Writer.RequestFlush].
 type moment struct {
 	time time.Time
@@ -38,11 +50,10 @@ func (i moment) includes(other moment) bool {
 	return !i.time.Before(other.time) && i.requests >= other.requests
 }
 
-// mark says what a shard had accepted at a moment: the log before end, and the days up to day.
+// mark says that a shard had accepted the log before end at a moment.
 type mark struct {
 	moment
 	end uint64
-	day string
 }
 
 // freshness tracks until when the files of a shard are complete. Writer.mu guards it. A mark moves
@@ -85,7 +96,7 @@ func (f *freshness) observe(now moment, st *actors.Status) {
 	if st.State != messages.ShardActive || st.LeaseExpired || st.PendingRelays > 0 {
 		return
 	}
-	current := mark{now, max(st.Next+st.Lag, f.minEnd), st.LastTick}
+	current := mark{now, max(st.Next+st.Lag, f.minEnd)}
 	if !f.advance(current, st) && f.open.time.IsZero() {
 		f.open = current
 	}
@@ -99,7 +110,7 @@ func (f *freshness) advance(m mark, st *actors.Status) bool {
 	if m.includes(f.saved.moment) {
 		f.saved = m
 	}
-	if m.end <= f.written.Log.Next && m.day <= f.written.Customers && m.includes(f.complete) {
+	if m.end <= f.written.Log.Next && m.includes(f.complete) {
 		f.complete = m.moment
 	}
 	return true
@@ -152,15 +163,15 @@ func (w *Writer) RequestFlush(shard int) {
 func (w *Writer) FlushRequests() uint64 { return w.currentMoment().requests }
 
 // Freshen returns a time such that the valid files have every event that the shards accepted before
-// it, and the rows of every day that had ended. The time is zero if it is unknown. stale is set if
-// the files lack events that are older than [MaxReportAge] or than a call of [Writer.RequestFlush].
+// it. The time is zero if it is unknown. stale is set if the files lack events that are older than
+// [MaxReportAge] or than a call of [Writer.RequestFlush], or with [FlushDays] an ended day.
 //
-// With flush, Freshen first writes the pending rows, unless that was done within MaxReportAge and
+// With a flush, Freshen first writes the pending rows, unless that was done within MaxReportAge and
 // no request followed. It waits until they are written, the writer fails, or ctx is about to end.
 //
-// Without flush, the time is also zero while an import or the end of a day is being written,
+// With [NoFlush], the time is also zero while an import or the end of a day is being written,
 // because the files then have an arbitrary part of it.
-func (w *Writer) Freshen(ctx context.Context, shards []int, flush bool) (completeUntil time.Time, stale bool) {
+func (w *Writer) Freshen(ctx context.Context, shards []int, flush Flush) (completeUntil time.Time, stale bool) {
 	began, needs := w.Now(), map[int]moment{}
 	w.mu.Lock()
 	for _, shard := range shards {
@@ -171,9 +182,9 @@ func (w *Writer) Freshen(ctx context.Context, shards []int, flush bool) (complet
 		needs[shard] = need
 	}
 	w.mu.Unlock()
-	if flush {
+	if flush != NoFlush {
 		w.observeShards(shards)
-		w.flush(ctx, needs, began)
+		w.flush(ctx, needs, began, flush == FlushDays)
 	}
 	completeUntil = w.Now()
 	w.observeShards(shards)
@@ -184,7 +195,7 @@ func (w *Writer) Freshen(ctx context.Context, shards []int, flush bool) (complet
 		if f == nil || f.written == nil {
 			return time.Time{}, true
 		}
-		if !flush && (f.backlogged && f.complete.time.Before(began) || !f.dayEnded.IsZero() || f.complete.requests < need.requests) {
+		if flush != FlushEvents && !f.dayEnded.IsZero() || flush == NoFlush && (f.backlogged && f.complete.time.Before(began) || f.complete.requests < need.requests) {
 			return time.Time{}, true
 		}
 		if f.complete.time.Before(completeUntil) {
@@ -196,14 +207,14 @@ func (w *Writer) Freshen(ctx context.Context, shards []int, flush bool) (complet
 }
 
 // flush waits for the flush in progress, and starts at most one more.
-func (w *Writer) flush(ctx context.Context, needs map[int]moment, began time.Time) {
+func (w *Writer) flush(ctx context.Context, needs map[int]moment, began time.Time, days bool) {
 	ctx, cancel := context.WithTimeout(ctx, shareOfDeadline(ctx, 0.7)) // the query needs the rest
 	defer cancel()
 	for started := false; ctx.Err() == nil; {
-		switch wait, start := w.claimFlush(needs, began, !started); {
+		switch wait, start := w.claimFlush(needs, began, days, !started); {
 		case start:
 			started = true
-			w.startFlush(ctx)
+			w.startFlush(ctx, days)
 		case wait:
 			sleep(ctx, flushPollInterval)
 		default:
@@ -231,7 +242,7 @@ func sleep(ctx context.Context, d time.Duration) {
 
 // claimFlush reports whether the caller has to wait, or has to call startFlush. It ignores the
 // shards that cannot be written now.
-func (w *Writer) claimFlush(needs map[int]moment, began time.Time, mayStart bool) (wait, start bool) {
+func (w *Writer) claimFlush(needs map[int]moment, began time.Time, days, mayStart bool) (wait, start bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for shard, need := range needs {
@@ -243,7 +254,7 @@ func (w *Writer) claimFlush(needs map[int]moment, began time.Time, mayStart bool
 		case g.failed:
 		case f.written == nil || g.isFlushing() || mayStart && w.startingFlush:
 			wait = true
-		case mayStart && w.needsFlush(f, need, began):
+		case mayStart && (w.needsFlush(f, need, began) || days && !f.dayEnded.IsZero()):
 			start = true
 		}
 	}
@@ -262,7 +273,7 @@ func (w *Writer) isStarting(shard int) bool {
 
 // startFlush brings everything that this node's shards have accepted into checkpoints, and then
 // wakes the groups.
-func (w *Writer) startFlush(ctx context.Context) {
+func (w *Writer) startFlush(ctx context.Context, days bool) {
 	now := w.currentMoment()
 	w.awaitRelays(ctx)
 	w.mu.Lock()
@@ -270,7 +281,7 @@ func (w *Writer) startFlush(ctx context.Context) {
 	w.mu.Unlock()
 	var wg sync.WaitGroup
 	for shard, f := range owned {
-		wg.Go(func() { w.checkpoint(ctx, shard, f, now) })
+		wg.Go(func() { w.checkpoint(ctx, shard, f, now, days) })
 	}
 	wg.Wait()
 	w.mu.Lock()
@@ -304,11 +315,11 @@ func (w *Writer) awaitRelays(ctx context.Context) {
 }
 
 // checkpoint waits until a shard has folded its log, writes a checkpoint, and sets the mark of the
-// flush.
-func (w *Writer) checkpoint(ctx context.Context, shard int, f *freshness, now moment) {
+// flush. With days it also waits for the scores of an ended day.
+func (w *Writer) checkpoint(ctx context.Context, shard int, f *freshness, now moment, days bool) {
 	err := w.Shards.WaitShardIdle(ctx, shard, false)
 	st := w.Shards.ShardStatus(shard)
-	m := mark{now, st.Next, st.LastTick}
+	m, day := mark{now, st.Next}, st.LastTick
 	if err != nil {
 		m.end += max(st.Lag, 1) // the log may have more than this node has seen
 	} else if st.Checkpointed.Next < m.end && w.Shards.CheckpointShard(ctx, shard) == nil {
@@ -325,10 +336,10 @@ func (w *Writer) checkpoint(ctx context.Context, shard int, f *freshness, now mo
 	f.observe(now, &st)
 	dayEnded := f.dayEnded
 	w.mu.Unlock()
-	if err == nil && !dayEnded.IsZero() && w.awaitScores(ctx, shard, dayEnded) {
+	if days && err == nil && !dayEnded.IsZero() && w.awaitScores(ctx, shard, dayEnded) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		f.scoredDay = m.day
+		f.scoredDay = day
 	}
 }
 

@@ -20,6 +20,17 @@ import (
 // Part computes a table of a report over the requested shards that this node owns. The answer names
 // these shards.
 func (r *Reports) Part(ctx context.Context, request *footfallv1.GetReportPartRequest) (*footfallv1.ReportPart, error) {
+	report, err := find(r.o.Reports, request.GetReport())
+	if err != nil {
+		return nil, err
+	}
+	flush := warehouse.FlushEvents
+	switch {
+	case !request.GetFlush():
+		flush = warehouse.NoFlush
+	case report.EndOfDay:
+		flush = warehouse.FlushDays
+	}
 	out := &footfallv1.ReportPart{}
 	shards, today := r.o.Shards(ctx, request.GetShards())
 	if len(shards) == 0 {
@@ -28,14 +39,13 @@ func (r *Reports) Part(ctx context.Context, request *footfallv1.GetReportPartReq
 	for _, shard := range shards {
 		out.Shards = append(out.Shards, uint32(shard))
 	}
-	until, stale := r.o.Freshen(ctx, shards, request.GetFlush())
+	until, stale := r.o.Freshen(ctx, shards, flush)
 	if out.Today, out.Stale = today, stale; !until.IsZero() {
 		out.CompleteUntil = timestamppb.New(until)
 	}
 	if request.GetTable() == "" {
 		return out, nil
 	}
-	var err error
 	if out.Rows, err = r.computePart(ctx, request, shards); errors.Is(err, ErrShardMoved) {
 		return &footfallv1.ReportPart{}, nil
 	}

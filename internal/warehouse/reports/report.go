@@ -61,14 +61,14 @@ type Header struct {
 		Kind, Labels, Series string
 		Values               []string
 	} `yaml:"chart"`
+	// EndOfDay is set if the report reads tables that nodes write at the end of a day. It waits for
+	// these rows, and its gauges use the last day that was written as the parameter date.
+	EndOfDay bool `yaml:"end_of_day"`
 	// Gauges is set if [Gauges] exports the report with its default parameters.
 	Gauges *struct {
 		// Row and Column name the columns that become labels; Column may be empty.
 		Row, Column string
 		Values      []string
-		// EndOfDay is set if the report reads tables that nodes write at the end of a day. The
-		// parameter date is then the last day that was written.
-		EndOfDay bool `yaml:"end_of_day"`
 	} `yaml:"gauges"`
 }
 

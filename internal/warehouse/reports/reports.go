@@ -43,8 +43,8 @@ type Options struct {
 	// node owns all of them.
 	Files func(shards []int) ([]warehouse.File, error)
 	// Freshen returns the time before which all events of some shards are in the files, and whether
-	// that is too long ago. With flush it first writes pending rows.
-	Freshen   func(ctx context.Context, shards []int, flush bool) (completeUntil time.Time, stale bool)
+	// that is too long ago. It first writes the pending rows that flush names.
+	Freshen   func(ctx context.Context, shards []int, flush warehouse.Flush) (completeUntil time.Time, stale bool)
 	Catalogue func() *catalogue.Catalogue
 	// Value returns the parameters of forecasts, nil as long as there are none.
 	Value func() *value.Model

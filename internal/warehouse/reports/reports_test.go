@@ -154,7 +154,7 @@ func TestOldestPartDatesTheReport(t *testing.T) {
 	r := topShop(t, func(o *reports.Options) {
 		own := until
 		until = until.Add(-time.Hour)
-		o.Freshen = func(context.Context, []int, bool) (time.Time, bool) { return own, own.Before(newYear) }
+		o.Freshen = func(context.Context, []int, warehouse.Flush) (time.Time, bool) { return own, own.Before(newYear) }
 	}).Report("mine")
 	text, err := messages.ReportCSV(r)
 	require.NoError(t, err)

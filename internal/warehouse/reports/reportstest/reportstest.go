@@ -53,7 +53,7 @@ func NewShop(t testing.TB, now time.Time, changes ...func(*reports.Options)) *Sh
 				files, err := s.Warehouse.List(t.Context(), "")
 				return slices.DeleteFunc(files, func(f warehouse.File) bool { return !slices.Contains(shards, f.Shard) }), err
 			},
-			Freshen:   func(context.Context, []int, bool) (time.Time, bool) { return s.Now, false },
+			Freshen:   func(context.Context, []int, warehouse.Flush) (time.Time, bool) { return s.Now, false },
 			Catalogue: func() *catalogue.Catalogue { return s.Catalogue },
 			Value:     func() *value.Model { return s.Value },
 			CheckRule: func(_ context.Context, where string) ([]string, error) {

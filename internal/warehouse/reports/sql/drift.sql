@@ -12,7 +12,8 @@ columns:
   - {name: since, title: Since, type: date}
   - {name: psi, title: Stability index, type: number}
   - {name: limit, title: Limit, type: number}
-gauges: {row: feature, values: [psi, limit, change], end_of_day: true}
+end_of_day: true
+gauges: {row: feature, values: [psi, limit, change]}
 */
 
 -- A week is compared with the usual weeks before it: eight, and at least four. A change that lasts

@@ -19,7 +19,8 @@ columns:
   - {name: avoidable_loss, title: Of it avoidable, type: number}
   - {name: calibration_error, title: Calibration error, type: number}
   - {name: amount_error, title: Error of amounts, type: money}
-gauges: {row: model, column: period, values: [auc, auc_error, log_loss, avoidable_loss, calibration_error, amount_error], end_of_day: true}
+end_of_day: true
+gauges: {row: model, column: period, values: [auc, auc_error, log_loss, avoidable_loss, calibration_error, amount_error]}
 */
 
 -- The sums of 16 weeks; week 0 ends on $date. Sums of decimals do not depend on their order.
