@@ -89,11 +89,11 @@ func TestConsole(t *testing.T) {
 	// current.
 	publish(t, url, pastYear(time.Now()))
 	post(t, url+"/v1/warehouse:flush", event{})
-	b.visit(t, "#/reports/sales?by=week&period=12-weeks&compare=previous")
+	b.visit(t, "#/reports/sales?by=day&period=28-days&compare=previous")
 	b.do(t, chromedp.EmulateViewport(1200, 1140))
 	b.click(t, `//div[@class="plot"]`)
 	b.screenshot(t, "sales")
-	b.do(t, chromedp.EmulateViewport(1200, 860))
+	b.do(t, chromedp.EmulateViewport(1200, 920))
 	b.visit(t, "#/reports/rfm?by=cell")
 	b.sees(t, "RFM groups")
 	b.screenshot(t, "reports")

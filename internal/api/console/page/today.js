@@ -67,7 +67,7 @@ function revenue({days, missing: shards}) {
   }
   const best = days.reduce((a, b) => Number(b.revenue) > Number(a.revenue) ? b : a);
   return [
-    el('h2', {}, `Revenue of ${plural(days.length, 'day')}`), missing(shards),
+    el('h2', {}, `Revenue of ${plural(days.length, 'day')}`, el('small', {}, ' with shipping and tax')), missing(shards),
     columns(`${money(sum)} from ${plural(orders, 'order')}${sum > 0 ? `, best day ${day(best.date)}: ${money(best.revenue)}` : ''}`, days.map(d => ({
       label: day(d.date, {day: 'numeric', month: 'short'}), value: Number(d.revenue), text: `${day(d.date)}: ${money(d.revenue)} from ${plural(d.orders, 'order')}`,
     })), 7),
