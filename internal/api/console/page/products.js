@@ -9,14 +9,14 @@ export const showKind = kind => async ({args: [id], query, signal}) => {
   return id ? one(kind, id, query, signal) : all(kind, query, signal);
 };
 
-// summaries returns a section for each {name, heading, parameters}, and loads the reports in order: a node computes one at a time.
+// summaries returns a section for each {name, heading, parameters, rows}, and loads the reports in order: a node computes one at a time.
 async function summaries(reports, signal) {
   const outputs = reports.map(() => el('div', {}, el('p', {className: 'empty'}, 'Waiting…'))), days = reports.map(() => el('small'));
   const said = new Set(); // a note that several reports share appears once
   await briefly((async () => {
-    for (const [i, {name, parameters}] of reports.entries()) {
+    for (const [i, {name, parameters, rows}] of reports.entries()) {
       try {
-        const report = await run(name, parameters, outputs[i], signal);
+        const report = await run(name, {...parameters, ...rows && {rows}}, outputs[i], signal);
         days[i].textContent = periodOf(report);
         outputs[i].append(...result({...report, notes: report.notes.filter(note => !said.has(note) && said.add(note))}, {summary: true}));
       } catch (err) {
@@ -39,7 +39,7 @@ async function all(kind, query, signal) {
     el('h1', {}, title(kinds[kind])),
     el('p', {className: 'chips kinds'}, Object.entries(kinds).map(([other, page]) => el('a', {href: `#/${page}`, ariaCurrent: other === kind ? 'true' : null}, title(page)))),
     kind === 'product' ? form : '',
-    ...search ? [await found(search, signal)] : await summaries([{name: 'sales', heading: 'Highest sales', parameters: {by: kind, compare: 'previous', ...periodDays('28-days')}}], signal),
+    ...search ? [await found(search, signal)] : await summaries([{name: 'sales', heading: 'Highest sales', rows: 20, parameters: {by: kind, compare: 'previous', ...periodDays('28-days')}}], signal),
   ];
 }
 
@@ -68,7 +68,8 @@ async function one(kind, id, query, signal) {
     if (err.code !== 'not_found') throw err;
   })]);
   const period = query.get('period') ?? '12-months', days = periodDays(period), length = (new Date(days.to) - new Date(days.from)) / 86400e3;
-  const sales = (heading, by) => ({name: 'sales', heading, parameters: {[kind]: id, by, compare: 'year', ...days}});
+  const sales = (heading, by) => ({name: 'sales', heading, rows: 5, parameters: {[kind]: id, by, compare: 'year', ...days}});
+  const takes = (report, name) => report.parameters.some(p => p.name === name);
   const select = choice({name: 'period', onchange: () => go(`#/${path(kinds[kind], id)}?period=${select.value}`)}, Object.entries(periods).map(([name, [text]]) => [name, text]), period);
   const facts = ['brand', 'category', 'department'].filter(fact => product?.[fact]).map(fact => el('span', {}, `${title(fact)} `, link(fact, product[fact])));
   return [
@@ -77,7 +78,7 @@ async function one(kind, id, query, signal) {
       kind === 'product' && !product && el('span', {}, 'Not in the catalogue'), product?.exclude_from_recommendations && el('span', {}, 'Left out of recommendations')),
     ...await summaries([
       sales('Sales, against a year earlier', kind), sales('Sales over time', length > 120 ? 'month' : length > 40 ? 'week' : 'day'),
-      ...reports.filter(r => r.name !== 'sales' && r.parameters.some(p => p.name === kind)).map(r => ({name: r.name, heading: r.title, parameters: {[kind]: id}})),
+      ...reports.filter(r => r.name !== 'sales' && takes(r, kind)).map(r => ({name: r.name, heading: r.title, rows: takes(r, 'rows') && 5, parameters: {[kind]: id}})),
       kind === 'product' ? sales('Best stores', 'store') : sales('Best sellers', 'product'),
     ], signal),
   ];

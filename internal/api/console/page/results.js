@@ -94,7 +94,7 @@ function gaps({stale, complete_until: until, missing: shards}) {
 }
 
 // result returns the elements for a report. measure names the column that the chart or grid shows, and onMeasure learns of another
-// choice. A summary has either chart or table, with few rows.
+// choice. A summary has either chart or table, with few columns.
 export function result(report, {measure, onMeasure, summary = false} = {}) {
   const {rows, grid, chart} = report;
   const notes = report.notes.length > 0 && el('ul', {className: summary ? 'notes why' : 'notes remark'}, report.notes.map(note => el('li', {}, withDays(note))));
@@ -112,7 +112,7 @@ export function result(report, {measure, onMeasure, summary = false} = {}) {
   const drawn = () => grid ? measured(grid.cells, heatMap) : chart && rows.length > 1 && measured(chart.values, drawChart);
   if (!summary) return [...gaps(report), drawn(), notes, !grid && part(...plain(report, about, 50))].filter(Boolean);
   const [first] = about.own, single = rows.length === 1 && report.parameters[first.identifies] === rows[0][first.name];
-  return [...gaps(report), single ? figures(report, about) : (grid || chart?.kind === 'line') && drawn() || part(...plain(report, about, 5, true)), notes].filter(Boolean);
+  return [...gaps(report), single ? figures(report, about) : (grid || chart?.kind === 'line') && drawn() || part(...plain(report, about, rows.length, true)), notes].filter(Boolean);
 }
 
 // footer offers a report as a file, and says how current it is.
