@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
 
+	"footfall/deploy/local"
 	"footfall/messages/footfallv1"
 )
 
@@ -96,6 +97,7 @@ func TestReports(t *testing.T) {
 	})
 
 	t.Run("errors", func(t *testing.T) {
+		local.SkipUnlessHeavy(t)
 		b.visit(t, "#/reports/sales?from=2020-02-01&to=2020-01-01")
 		require.Contains(t, b.text(t, "label:has([name=from][aria-invalid]) + .error"), "on or before 2020-01-01")
 		b.visit(t, "#/reports/sales?by=store&period=28-days")
@@ -113,6 +115,7 @@ func TestReports(t *testing.T) {
 	})
 
 	t.Run("products", func(t *testing.T) {
+		local.SkipUnlessHeavy(t)
 		b.visit(t, "#/products")
 		b.do(t, chromedp.SendKeys("input[name=search]", "green"+kb.Enter))
 		b.becomes(t, `document.querySelector('section h2').textContent`, "1 product")
