@@ -68,10 +68,11 @@ func modelSales(s *reportstest.Shop, orders []reportstest.Order, q *salesQuery, 
 			if !strings.HasPrefix(o.Customer, messages.GuestPrefix) {
 				values["segment"], values["attribute"] = s.Segments[o.Customer], o.Record.Attribute("tier")
 			}
-			key := ""
+			var parts strings.Builder
 			for dimension := range strings.SplitSeq(q.by, ",") {
-				key += values[dimension] + "|"
+				parts.WriteString(values[dimension] + "|")
 			}
+			key := parts.String()
 			if rows[key] == nil {
 				rows[key] = &salesSums{orders: map[string]bool{}, customers: map[string]bool{}, newcomers: map[string]bool{}}
 			}

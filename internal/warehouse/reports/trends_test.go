@@ -50,7 +50,7 @@ func (r *trend) causes() (customers, spend any) {
 			n, sum = n+1, sum+amount
 		}
 	}
-	if n == 0 || r.label == "all" || r.label == "partial refunds" {
+	if n == 0 || r.label == "all" {
 		return nil, nil
 	}
 	return n, messages.FormatMoney(sign * sum)
@@ -75,10 +75,7 @@ func (s *itemShop) checkTrends(t *testing.T, parameters ...string) {
 			all.add(period, o, 0)
 			for _, l := range o.lines {
 				all.add(period, o, l.Amount-l.Repaid)
-				row("="+l.item(r), cmp.Or(l.item(r), "no "+by)).add(period, o, l.Amount)
-				if l.Repaid != 0 {
-					row("=\x00", "partial refunds").add(period, o, -l.Repaid)
-				}
+				row("="+l.item(r), cmp.Or(l.item(r), "no "+by)).add(period, o, l.Amount-l.Repaid)
 			}
 		}
 	}
@@ -132,7 +129,6 @@ func TestTrendRows(t *testing.T) {
 		{"DAIRY", "25.00", "-85.00", 1., -1., 1., -1., nil, 1., "-90.00", rule(`orders.department("DAIRY")`, before, now)},
 		{"BAKERY", "40.00", "40.00", 2., 2., 2., 2., "back", 2., "40.00", rule(`orders.department("BAKERY")`, now, before)},
 		{"TEA", "0.00", "-1.00", 0., -1., 0., -1., "gone", 1., "-1.00", rule(`orders.department("TEA")`, before, now)},
-		{"partial refunds", "0.00", "0.00", 0., 0., 0., 0., nil, nil, nil, nil},
 	}, cellsOf(r, columns...))
 	require.Equal(t, []string{
 		"2024-09-07 to 2024-10-04, compared with the four weeks before.", "The history begins too late to compare with 2023-09-09 to 2023-10-06.",

@@ -20,7 +20,7 @@ columns:
   - {name: department, title: Department, type: text, main: {{ne .by "product"}}}
   - {name: brand, title: Brand, type: text, main: true}
   - {name: category, title: Category, type: text, main: true}
-  - {name: spend, title: Spend, type: money, main: true}
+  - {name: spend, title: Net sales, type: money, main: true}
   - {name: spend_change, title: Change, type: money, main: true}
   - {name: spend_change_year, title: Change in a year, type: money, optional: true}
   - {name: orders, title: Orders, type: count}
@@ -50,11 +50,6 @@ SELECT *, period_of(day) AS period FROM (
   FROM item_lines WHERE day BETWEEN $date - 55 AND $date UNION ALL FROM item_lines WHERE day BETWEEN $year_ago - 27 AND $year_ago
 );
 
--- An item's spend is before partial refunds, which have a row of their own.
-CREATE VIEW trend_parts AS
-SELECT customer_id, order_key, period, kind, CASE kind WHEN 'item' THEN item ELSE '' END AS item, CASE kind WHEN 'item' THEN amount ELSE -repaid END AS spend
-FROM (SELECT *, unnest(CASE WHEN repaid = 0 THEN ['item'] ELSE ['item', 'refunds'] END) AS kind FROM trend_lines);
-
 CREATE TABLE node_weeks AS SELECT DISTINCT period, (period_end(period) - day) // 7 AS week FROM trend_orders;
 
 -- A period is compared only if its first week has orders. Otherwise the history may begin within it,
@@ -64,18 +59,18 @@ SELECT count(*) FILTER (period = 1) > 0 AS with_before, count(*) FILTER (period 
 
 -- The first pass finds the rows with the largest change, or with the largest spend if nothing is compared.
 CREATE TABLE node_changes AS
-SELECT kind, item, sum(CASE WHEN period = 0 THEN spend WHEN period = 1 AND with_before THEN -spend ELSE 0 END) AS change
-FROM trend_parts CROSS JOIN compared GROUP BY kind, item;
+SELECT item, sum(CASE WHEN period = 0 THEN net_sales WHEN period = 1 AND with_before THEN -net_sales ELSE 0 END) AS change
+FROM trend_lines CROSS JOIN compared GROUP BY item;
 
 CREATE TABLE shown AS
-SELECT kind, item, CASE WHEN with_before THEN abs(sum(change)) ELSE sum(change) END AS size
-FROM node_changes CROSS JOIN compared GROUP BY kind, item, with_before ORDER BY size DESC, item, kind LIMIT $rows;
+SELECT item, CASE WHEN with_before THEN abs(sum(change)) ELSE sum(change) END AS size
+FROM node_changes CROSS JOIN compared GROUP BY item, with_before ORDER BY size DESC, item LIMIT $rows;
 
 -- The second pass adds up each buyer, then all of them. Guests count in spend and orders, but are no customers.
 CREATE TABLE node_sums AS
 WITH by_order AS (
-  SELECT kind, item, customer_id, period, sum(spend) AS spend FROM trend_parts SEMI JOIN shown USING (kind, item)
-  GROUP BY kind, item, customer_id, period, order_key
+  SELECT 'item' AS kind, item, customer_id, period, sum(net_sales) AS spend FROM trend_lines SEMI JOIN shown USING (item)
+  GROUP BY item, customer_id, period, order_key
   UNION ALL SELECT 'all', '', customer_id, period, net_sales FROM trend_orders
 ),
 by_buyer AS (
@@ -91,7 +86,7 @@ FROM by_buyer GROUP BY ALL;
 
 CREATE TABLE node_departments AS
 SELECT item, department, count(*) AS lines FROM item_lines
-WHERE day BETWEEN $date - 55 AND $date AND item IN (SELECT item FROM shown WHERE kind = 'item') GROUP BY ALL;
+WHERE day BETWEEN $date - 55 AND $date AND item IN (SELECT item FROM shown) GROUP BY ALL;
 
 CREATE MACRO total(value, condition) AS coalesce(sum(value) FILTER (condition), 0);
 
@@ -105,11 +100,11 @@ WITH sums AS (
   FROM node_sums GROUP BY kind, item
 ),
 described AS (
-  SELECT *, CASE kind WHEN 'all' THEN 'all' WHEN 'refunds' THEN 'partial refunds' ELSE CASE item WHEN '' THEN 'no ' || $by END END AS label,
+  SELECT *, CASE WHEN kind = 'all' THEN 'all' WHEN item = '' THEN 'no ' || $by END AS label,
     CASE WHEN kind = 'item' AND with_before THEN nullif(CASE WHEN change < 0 THEN stopped ELSE started END, 0) END AS causes,
     item_orders(item) || days_filter($date - 27, $date) || '.days()' AS days_now,
     item_orders(item) || days_filter($date - 55, $date - 28) || '.days()' AS days_before
-  FROM sums CROSS JOIN compared LEFT JOIN shown USING (kind, item)
+  FROM sums CROSS JOIN compared LEFT JOIN shown USING (item)
 )
 SELECT
 {{- if eq .by "product"}}
@@ -128,7 +123,7 @@ SELECT
   causes, CASE WHEN causes IS NULL THEN NULL WHEN change < 0 THEN -stopped_spend ELSE started_spend END AS causes_spend,
   CASE WHEN causes IS NULL THEN NULL WHEN change < 0 THEN days_before || ' > 0 && ' || days_now || ' == 0'
     ELSE days_now || ' > 0 && ' || days_before || ' == 0' END AS "where"
-FROM described ORDER BY kind <> 'all', size DESC, item, kind;
+FROM described ORDER BY kind <> 'all', size DESC, item;
 
 -- The days before which people buy more, as far as a rule gives them. Easter follows the algorithm of
 -- Meeus, Jones and Butcher, and Black Friday is the day after the fourth Thursday of November.
