@@ -29,12 +29,13 @@ func Views(files map[string][]string, timezone string) string {
 }
 
 // TableView returns the statement that defines a table over some files for DuckDB. Without files,
-// the table must be one of the warehouse.
+// the table must be one of the warehouse. A file that lacks a column fails the query; with
+// union_by_name, its rows would silently drop out of joins and filters.
 func TableView(table string, files []string) string {
 	if len(files) == 0 {
 		return emptyView(table)
 	}
-	return fmt.Sprintf("CREATE OR REPLACE TEMPORARY VIEW %s AS SELECT * FROM read_parquet([\n  %s\n], union_by_name = true);\n", table, quoted(files, ",\n  "))
+	return fmt.Sprintf("CREATE OR REPLACE TEMPORARY VIEW %s AS SELECT * FROM read_parquet([\n  %s\n]);\n", table, quoted(files, ",\n  "))
 }
 
 // SparkViews returns the same for Spark. The files must be in a folder for each month, in one for
@@ -50,7 +51,7 @@ func SparkViews(files map[string][]string, timezone string) string {
 		for _, f := range files[table] {
 			names = append(names, strings.TrimPrefix(f, base+"/"))
 		}
-		fmt.Fprintf(&out, "CREATE OR REPLACE TEMPORARY VIEW %s USING parquet OPTIONS (mergeSchema 'true', basePath %s, path %s);\n",
+		fmt.Fprintf(&out, "CREATE OR REPLACE TEMPORARY VIEW %s USING parquet OPTIONS (basePath %s, path %s);\n",
 			table, Quote(base), Quote(base+"/{"+strings.Join(names, ",")+"}"))
 	}
 	return out.String() + "\n" + sparkTypes.Replace(withoutRows(files)) + ValidViews

@@ -219,7 +219,7 @@ func (c *call) define(ctx context.Context, d *definition) (err error) {
 	}
 	c.defined[d.name] = true
 	switch d.kind {
-	case stored, selected: // only the owners have these rows; the name may also be that of a subquery
+	case stored, selected: // only the owners have these rows; a subquery may have the same name
 		return nil
 	case provided:
 		return c.products.define(ctx, c.session, c.o.Catalogue())

@@ -77,7 +77,7 @@ func NewShop(t testing.TB, now time.Time, changes ...func(*reports.Options)) *Sh
 	return s
 }
 
-// Try makes a report. parameters are names and values in turn.
+// Try makes a report. parameters are pairs of name and value.
 func (s *Shop) Try(ctx context.Context, name string, parameters ...string) (*footfallv1.Report, error) {
 	request := &footfallv1.GetReportRequest{Name: name, Parameters: map[string]string{}}
 	for pair := range slices.Chunk(parameters, 2) {

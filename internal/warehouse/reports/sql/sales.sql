@@ -21,10 +21,11 @@ parameters:
   - name: from
     type: date
     description: the first day
-    default: 12 months by month, 13 weeks by week, otherwise 28 days
+    default: up to 12 months by month, 13 weeks by week, otherwise 28 days
     value: >-
-      CAST(CASE WHEN contains($by, 'day') THEN $to - 27 WHEN contains($by, 'week') THEN date_trunc('week', $to) - INTERVAL 12 WEEK
-      WHEN contains($by, 'month') THEN date_trunc('month', $to) - INTERVAL 11 MONTH ELSE $to - 27 END AS DATE)
+      (SELECT greatest(CAST(CASE WHEN contains($by, 'day') THEN $to - 27 WHEN contains($by, 'week') THEN date_trunc('week', $to) - INTERVAL 12 WEEK
+      WHEN contains($by, 'month') THEN date_trunc('month', $to) - INTERVAL 11 MONTH ELSE $to - 27 END AS DATE),
+      CASE WHEN first_day <= $to AND contains($by, 'month') THEN CAST(date_trunc('month', first_day) AS DATE) END) FROM order_days)
     min: CAST($to - INTERVAL 30 YEAR AS DATE)
     max: $to
   - {name: where, type: rule, description: only the customers who match this expression now}
