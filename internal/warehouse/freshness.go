@@ -19,6 +19,8 @@ const MaxReportAge = time.Minute
 const (
 	// flushTimeout limits how long a caller waits for a flush.
 	flushTimeout = 2 * time.Minute
+	// relayTimeout limits how long a flush waits for the shards of other nodes, which may have no owner.
+	relayTimeout = 15 * time.Second
 	// flushPollInterval is how often a caller checks whether its flush has ended.
 	flushPollInterval = 5 * time.Millisecond
 	// relayHops is the usual maximum of relays that follow each other: the redirect of an identify
@@ -69,6 +71,8 @@ type freshness struct {
 	inRound, flushed mark
 	// scoredDay is the last ended day for which a flush has seen all customers scored.
 	scoredDay string
+	// unscored is when a flush last gave up waiting for that.
+	unscored time.Time
 	// minEnd is above the folded offset while the end of the log cannot be read.
 	minEnd uint64
 	// dayEnded is when an ended day without rows was first seen, or zero.
@@ -254,7 +258,7 @@ func (w *Writer) claimFlush(needs map[int]moment, began time.Time, days, mayStar
 		case g.failed:
 		case f.written == nil || g.isFlushing() || mayStart && w.startingFlush:
 			wait = true
-		case mayStart && (w.needsFlush(f, need, began) || days && !f.dayEnded.IsZero()):
+		case mayStart && (w.needsFlush(f, need, began) || days && !f.dayEnded.IsZero() && began.Sub(f.unscored) >= MaxReportAge):
 			start = true
 		}
 	}
@@ -307,7 +311,7 @@ func (w *Writer) awaitRelays(ctx context.Context) {
 	if w.WaitIdle == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, shareOfDeadline(ctx, 0.5))
+	ctx, cancel := context.WithTimeout(ctx, min(shareOfDeadline(ctx, 0.5), relayTimeout))
 	defer cancel()
 	for range relayHops {
 		_ = w.WaitIdle(ctx) // the other shards have been waited for
@@ -336,10 +340,16 @@ func (w *Writer) checkpoint(ctx context.Context, shard int, f *freshness, now mo
 	f.observe(now, &st)
 	dayEnded := f.dayEnded
 	w.mu.Unlock()
-	if days && err == nil && !dayEnded.IsZero() && w.awaitScores(ctx, shard, dayEnded) {
-		w.mu.Lock()
-		defer w.mu.Unlock()
+	if !days || dayEnded.IsZero() {
+		return
+	}
+	scored := err == nil && w.awaitScores(ctx, shard, dayEnded)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if scored {
 		f.scoredDay = day
+	} else {
+		f.unscored = w.Now()
 	}
 }
 

@@ -133,14 +133,16 @@ func NewWriter(o Options) *Writer {
 // Own writes a shard until ctx ends. Pass it to [actors.Host.WhileOwned].
 func (w *Writer) Own(ctx context.Context, shard int, epoch uint64) {
 	g := w.addShard(shard, epoch)
-	defer w.removeShard(shard)
 	if g == nil {
 		<-ctx.Done() // the group of shard 0 writes it
+		w.removeShard(shard, epoch)
 		return
 	}
 	g.setMoved(false)
-	defer g.setMoved(true)
 	g.run(ctx)
+	if w.removeShard(shard, epoch) {
+		g.setMoved(true)
+	}
 }
 
 // firstShard returns the first shard of a shard's group.
@@ -174,9 +176,14 @@ func (w *Writer) addShard(shard int, epoch uint64) *group {
 	return g
 }
 
-func (w *Writer) removeShard(shard int) {
+// removeShard unregisters a shard, and reports whether it did. A failed shard may have restarted with
+// a new epoch while its previous writer was still waiting for the disk.
+func (w *Writer) removeShard(shard int, epoch uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.epochs[shard] != epoch {
+		return false
+	}
 	for other, f := range w.fresh {
 		if w.firstShard(other) == shard {
 			f.written = nil // Files no longer lists the group's files
@@ -185,6 +192,7 @@ func (w *Writer) removeShard(shard int) {
 	delete(w.epochs, shard)
 	delete(w.fresh, shard)
 	delete(w.groups, shard)
+	return true
 }
 
 // setMoved tells the cache whether the group's shards have left this node.

@@ -14,14 +14,16 @@ import (
 // LocalReportPart computes a table of a report for the requested shards that this node owns.
 type LocalReportPart func(context.Context, *footfallv1.GetReportPartRequest) (*footfallv1.ReportPart, error)
 
-// missingShardTimeout is how long a report waits for unserved shards after the last response.
+// missingShardTimeout is how long a report retries unserved shards. It counts from the end of the
+// first round, or of the last one that brought shards, since a query may take long before its node
+// loses a shard.
 const missingShardTimeout = 5 * time.Second
 
 // GatherReportParts fetches a table of a report from the owners of shards, with one call to each node.
 // It retries shards that have moved meanwhile, and returns the shards that no node answered for.
 func (r *Router) GatherReportParts(ctx context.Context, request *footfallv1.GetReportPartRequest, shards []int, local LocalReportPart) (parts []*footfallv1.ReportPart, missing []int, err error) {
 	missing = slices.Clone(shards)
-	lastResponse := time.Now()
+	var waitingSince time.Time
 	expired := Retry(ctx, func() (done bool) {
 		var (
 			wg sync.WaitGroup
@@ -38,12 +40,15 @@ func (r *Router) GatherReportParts(ctx context.Context, request *footfallv1.GetR
 				if len(part.GetShards()) == 0 {
 					return
 				}
-				parts, lastResponse = append(parts, part), time.Now()
+				parts, waitingSince = append(parts, part), time.Time{}
 				missing = slices.DeleteFunc(missing, func(shard int) bool { return slices.Contains(part.GetShards(), uint32(shard)) })
 			})
 		}
 		wg.Wait()
-		return err != nil || len(missing) == 0 || time.Since(lastResponse) > missingShardTimeout
+		if waitingSince.IsZero() {
+			waitingSince = time.Now()
+		}
+		return err != nil || len(missing) == 0 || time.Since(waitingSince) > missingShardTimeout
 	})
 	if expired != nil {
 		return nil, nil, expired

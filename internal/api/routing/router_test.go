@@ -3,11 +3,14 @@ package routing
 import (
 	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 
 	"footfall/cluster"
+	"footfall/messages/footfallv1"
 )
 
 // movingShard is a cluster whose shard takes the next location at each lookup, and keeps the last.
@@ -49,4 +52,22 @@ func TestRouteToLocalShardDoesNotAllocate(t *testing.T) {
 			t.Errorf("got the %s answer", got)
 		}
 	}))
+}
+
+// A node that loses a shard late in a long query answers for none. The report must ask again.
+func TestReportRetriesAfterLongQuery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, calls := New(&movingShard{locations: []cluster.Location{here}}, "n1"), 0
+		parts, missing, err := r.GatherReportParts(t.Context(), &footfallv1.GetReportPartRequest{}, []int{0, 1},
+			func(_ context.Context, request *footfallv1.GetReportPartRequest) (*footfallv1.ReportPart, error) {
+				time.Sleep(2 * missingShardTimeout)
+				if calls++; calls == 1 {
+					return &footfallv1.ReportPart{}, nil
+				}
+				return &footfallv1.ReportPart{Shards: request.GetShards()}, nil
+			})
+		require.NoError(t, err)
+		require.Len(t, parts, 1)
+		require.Empty(t, missing)
+	})
 }

@@ -3,6 +3,7 @@ package reports
 import (
 	"crypto/sha256"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
@@ -35,7 +36,12 @@ func (c *partCache) get(key cacheKey) []byte {
 	return rows
 }
 
-func (c *partCache) add(key cacheKey, rows []byte) {
+// add adds a result. A personal one may have IDs or attributes of customers, who may be erased, so it
+// leaves after selectionTTL.
+func (c *partCache) add(key cacheKey, rows []byte, personal bool) {
+	if personal {
+		time.AfterFunc(selectionTTL, func() { c.remove(key) })
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.entries.Remove(key)
@@ -43,4 +49,10 @@ func (c *partCache) add(key cacheKey, rows []byte) {
 	for c.bytes += len(rows); c.bytes > cacheBytes; {
 		c.entries.RemoveOldest()
 	}
+}
+
+func (c *partCache) remove(key cacheKey) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entries.Remove(key)
 }

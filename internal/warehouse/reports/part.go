@@ -83,10 +83,11 @@ func (r *Reports) computePart(ctx context.Context, request *footfallv1.GetReport
 		return nil, &messages.FieldError{Field: "table", Reason: fmt.Sprintf("report %s has no table %q: all nodes need the same version", q.report.Name, request.GetTable())}
 	}
 	q.needs = p.script.needs(q.table)
-	return rows, warehouse.Retry(func() error {
+	err = warehouse.Retry(func() (err error) {
 		rows, err = r.cachedPart(ctx, q)
 		return err
 	})
+	return rows, err
 }
 
 // cachedPart returns the result from the cache, or runs the query once no other one runs.
@@ -105,7 +106,7 @@ func (r *Reports) cachedPart(ctx context.Context, q *partQuery) ([]byte, error) 
 	if rows, err = r.runPart(ctx, q); err != nil {
 		return nil, fmt.Errorf("report %s, table %s: %w", q.report.Name, q.table.name, err)
 	}
-	r.cache.add(key, rows)
+	r.cache.add(key, rows, q.selection != cacheKey{})
 	return rows, nil
 }
 

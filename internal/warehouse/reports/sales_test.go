@@ -260,8 +260,8 @@ func TestSalesPeriodsAndNotes(t *testing.T) {
 	buy(s, "guest:1", 1, "jam", "1.00")
 	s.Flush()
 
-	r := s.Report("sales")
-	require.Equal(t, "2025-02-01", r.GetParameters()["from"])
+	require.Equal(t, "2025-11-01", s.Report("sales").GetParameters()["from"], "no month before the first order")
+	r := s.Report("sales", "from", "2025-02-01")
 	require.Equal(t, []string{"2025-10 0.00", "2025-11 1000.00", "2025-12 10.00", "2026-01 20.00"}, salesCells(r, "month", "net_sales")[8:])
 	require.Equal(t, []string{
 		"Total for 2025-02-01 to 2026-01-15: 1,030.00 USD from 5 orders and 2 customers.",

@@ -66,7 +66,7 @@ func (r *Reports) defineSelection(ctx context.Context, s *session, q *partQuery)
 		if file, err = r.selectCustomers(ctx, q); err != nil {
 			return err
 		}
-		r.cache.add(q.selection, file)
+		r.cache.add(q.selection, file, true)
 	}
 	return s.load(ctx, selectionTable, file)
 }
