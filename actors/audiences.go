@@ -24,6 +24,9 @@ func (h *Host) sendAudiences(set *audiences.Set) {
 // pause: see [audiences.Binder]. Call it before the first SetAudiences.
 func (h *Host) SetCatalogue(c *catalogue.Catalogue) { h.audiences.SetCatalogue(c, h.cfg.Now()) }
 
+// FlushCatalogue declares the catalogue loaded: audiences use it at once.
+func (h *Host) FlushCatalogue() { h.audiences.Flush() }
+
 // Catalogue returns the product catalogue; nil before the first SetCatalogue.
 func (h *Host) Catalogue() *catalogue.Catalogue { return h.audiences.Catalogue() }
 

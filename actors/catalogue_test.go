@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"footfall/actors/audiences"
 	"footfall/actors/audiences/expression"
 	"footfall/actors/listing"
 	"footfall/behavior/catalogue"
@@ -76,5 +77,46 @@ func TestRulesFollowTheCatalogue(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, a.Audiences, 3)
 		require.Len(t, n.host.AudiencesAt(a, a.AsOf), 3)
+	})
+}
+
+// A caller that waits for scores, such as a report, does not publish a half-loaded catalogue.
+func TestWaitingKeepsTheCatalogue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := newAudienceNode(t)
+		n.catalogue = catalogue.New([]catalogue.Product{{ID: "p", Brand: "Acme"}})
+		n.audiences = rules(t, "acme", `orders.brand("Acme").count() > 0`)
+		n.start()
+		defer n.closeStore()
+		n.publish(basket("anna", "1", day1, &footfallv1.Line{ProductId: "p", Amount: "1"}))
+		audiencesOfAnna := func() []string {
+			require.NoError(t, n.host.WaitIdle(t.Context(), true))
+			_, members := n.committed()
+			return members["anna"]
+		}
+		require.NotEmpty(t, audiencesOfAnna())
+		n.host.SetCatalogue(catalogue.New(nil))
+		require.NotEmpty(t, audiencesOfAnna())
+		n.host.FlushCatalogue()
+		require.Empty(t, audiencesOfAnna())
+	})
+}
+
+// Shards are maintained while a catalogue is being published.
+func TestCatalogueDoesNotDelayMaintenance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := newAudienceNode(t)
+		n.audiences = rules(t, "acme", `orders.brand("Acme").count() > 0`)
+		n.start()
+		defer n.closeStore()
+		release := make(chan struct{})
+		defer close(release)
+		n.host.audiences.Publish = func(*audiences.Set) { <-release }
+		n.host.SetCatalogue(catalogue.New([]catalogue.Product{{ID: "p", Brand: "Acme"}}))
+		<-time.After(10 * time.Second)
+		require.Same(t, n.host.Catalogue(), n.host.audiences.Set().Catalogue())
+		n.host.promptDecisions.Store(1)
+		<-time.After(2 * maintainInterval)
+		require.Zero(t, n.host.promptDecisions.Load(), "maintenance resets the count")
 	})
 }

@@ -695,9 +695,8 @@ func (d *decisions) applyStored() {
 		for i := range transitions {
 			d.applyStoredTransition(&transitions[i])
 		}
-		if t.rows, t.loaded = t.rows[len(rows):], false; !t.waiting() {
-			d.publishSizes()
-		}
+		t.rows, t.loaded = t.rows[len(rows):], false
+		d.setAudiences(d.given) // the rows may name deleted audiences that the checkpoint lacks
 	}
 }
 

@@ -121,6 +121,7 @@ func NewHost(cfg Config, log store.Log, store Store, scorer Scorer) (*Host, erro
 func (h *Host) StartMaintenance() {
 	ctx, cancel := context.WithCancel(context.Background())
 	h.stopMaintenance = cancel
+	h.maintenance.Go(func() { h.audiences.Run(ctx, h.cfg.Now) })
 	h.maintenance.Go(func() {
 		t := time.NewTicker(maintainInterval)
 		defer t.Stop()
@@ -133,7 +134,6 @@ func (h *Host) StartMaintenance() {
 				for _, s := range h.shards {
 					s.send(maintain{now: now})
 				}
-				h.audiences.Tick(now)
 			case <-ctx.Done():
 				return
 			}

@@ -75,8 +75,8 @@ func (d *decisions) setAudiences(set *audiences.Set) {
 	d.purposes = set.Purposes()
 	var removed []string
 	for key, a := range d.audiences {
-		if set.Of(key) == nil {
-			removed = append(removed, a.name)
+		if set.Of(key) == nil { // it may return with the same rule after some members have left
+			removed, a.digest = append(removed, a.name), 0
 		}
 	}
 	d.given, d.set = set, set.With(removed...)

@@ -231,9 +231,6 @@ func (h *Host) WaitShardIdle(ctx context.Context, shard int, derived bool) error
 	if err != nil {
 		return err
 	}
-	if derived {
-		h.audiences.Flush()
-	}
 	s, reply := h.shards[shard], make(chan error, 1)
 	s.send(awaitIdle{waiter: idleWaiter{next: next, derived: derived, reply: reply}})
 	return await(ctx, reply)

@@ -1,6 +1,7 @@
 package audiences
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,11 +21,12 @@ func (s *Set) WithCatalogue(c *catalogue.Catalogue) *Set {
 	out := *s
 	out.catalogue, out.audiences = c, slices.Clone(s.audiences)
 	copies, selected := map[*Audience]*Audience{}, map[*Audience]uint64{}
+	hashes := expression.HashCatalogue(c)
 	for i := range s.audiences {
 		a := &s.audiences[i]
 		copies[a] = &out.audiences[i]
 		for _, rule := range a.expressions() {
-			selected[a] = 31*selected[a] + rule.CatalogueDigest(c)
+			selected[a] = 31*selected[a] + rule.CatalogueDigest(hashes)
 		}
 	}
 	for _, a := range s.dependent {
@@ -59,6 +61,8 @@ const (
 	catalogueQuietPeriod = 5 * time.Second
 	// maxCatalogueDelay bounds the wait for a catalogue that keeps changing.
 	maxCatalogueDelay = time.Minute
+	// tickInterval is how often [Binder.Run] checks these times.
+	tickInterval = 100 * time.Millisecond
 )
 
 // Binder combines the rules of a node with its catalogue. Audiences keep the previous catalogue
@@ -112,6 +116,20 @@ func (b *Binder) SetCatalogue(c *catalogue.Catalogue, now time.Time) {
 		same.catalogue = c
 		b.set.Store(&same)
 		b.Publish(&same)
+	}
+}
+
+// Run calls Tick until ctx ends. It needs its own goroutine, because publishing reads all products.
+func (b *Binder) Run(ctx context.Context, now func() time.Time) {
+	ticks := time.NewTicker(tickInterval)
+	defer ticks.Stop()
+	for {
+		select {
+		case <-ticks.C:
+			b.Tick(now())
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package audiences_test
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -34,6 +35,28 @@ func TestCatalogueDigests(t *testing.T) {
 	assert.Equal(t, []string{"tea"}, changed(catalogue.Product{ID: "1", Brand: "Acme"}))
 	assert.Equal(t, []string{"acme", "child"}, changed(catalogue.Product{ID: "1", Brand: "Zenith", Category: "Tea"}))
 	assert.Equal(t, []string{"acme", "child", "no_brand", "tea"}, changed())
+}
+
+// A digest changes if and only if a filter treats a product differently.
+func TestDigestsOfFilters(t *testing.T) {
+	for filter, allows := range map[string]func(catalogue.Product) bool{
+		`brand(["a", "a", "b"])`:              func(p catalogue.Product) bool { return p.Brand != "" },
+		`category(["", "a"])`:                 func(p catalogue.Product) bool { return p.Category != "b" },
+		`category("a").brand(["", "b"])`:      func(p catalogue.Product) bool { return p.Category == "a" && p.Brand != "a" },
+		`category(["", "b"]).brand(["", ""])`: func(p catalogue.Product) bool { return p.Category != "a" && p.Brand == "" },
+	} {
+		rules := compile(t, &footfallv1.Audience{Name: "a", Where: "orders." + filter + ".count() > 0"})
+		digests := map[bool]uint64{allows(catalogue.Product{}): rules.WithCatalogue(nil).Audiences()[0].Digest}
+		for _, category := range []string{"", "a", "b"} {
+			for _, brand := range []string{"", "a", "b"} {
+				p := catalogue.Product{ID: "1", Category: category, Brand: brand}
+				digest := rules.WithCatalogue(catalogue.New([]catalogue.Product{p})).Audiences()[0].Digest
+				require.Equal(t, cmp.Or(digests[allows(p)], digest), digest, "%s: %v", filter, p)
+				digests[allows(p)] = digest
+			}
+		}
+		require.NotEqual(t, digests[true], digests[false], filter)
+	}
 }
 
 // A catalogue that never stops changing reaches the audiences once a minute.

@@ -110,6 +110,9 @@ func (s *Admin) WaitIdle(ctx context.Context, r *footfallv1.WaitIdleRequest) (*f
 			err = nil // queued events reach no log until the broker unblocks
 		}
 	}
+	if err == nil && r.GetScored() { // the caller has finished loading
+		s.host.FlushCatalogue()
+	}
 	switch {
 	case err != nil:
 	case s.router == nil && len(r.GetShards()) == 0:

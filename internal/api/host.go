@@ -74,6 +74,8 @@ type AdminHost interface {
 	Verify(ctx context.Context, shard int) (*logscan.Verification, error)
 	WaitIdle(ctx context.Context, scored bool) error
 	WaitShardIdle(ctx context.Context, shard int, scored bool) error
+	// FlushCatalogue makes audiences use the newest catalogue at once.
+	FlushCatalogue()
 	Clock() footfallv1.ClockMode
 	SetClock(ctx context.Context, mode footfallv1.ClockMode) error
 	Tick(ctx context.Context, date string) (appended bool, err error)

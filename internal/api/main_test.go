@@ -259,6 +259,7 @@ func (h *scripted) SetRules(_ context.Context, rules *footfallv1.Rules) error {
 }
 
 func (h *scripted) Clock() footfallv1.ClockMode                    { return footfallv1.ClockMode_CLOCK_MODE_DRIVEN }
+func (h *scripted) FlushCatalogue()                                {}
 func (h *scripted) WaitIdle(context.Context, bool) error           { return nil }
 func (h *scripted) WaitShardIdle(context.Context, int, bool) error { return nil }
 func (h *scripted) Status() []actors.Status                        { return h.statuses }

@@ -2,24 +2,36 @@ package expression
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
+	"unicode/utf8"
 
 	"github.com/agnivade/levenshtein"
 	"github.com/cespare/xxhash/v2"
 
 	"footfall/behavior"
 	"footfall/behavior/catalogue"
+	"footfall/messages"
 )
 
-// nameDistance returns the edit distance of a candidate from a name, ignoring case, and whether it
-// is worth suggesting: it is near, or contains the name.
+// nameDistance reports whether a candidate is worth suggesting for a name, ignoring case: it is
+// near, or contains the name. If so, it also returns their edit distance.
 func nameDistance(name, candidate string) (distance int, similar bool) {
 	name, candidate = strings.ToLower(name), strings.ToLower(candidate)
+	maxDistance := max(1, len(name)/3)
+	longer := utf8.RuneCountInString(candidate) - utf8.RuneCountInString(name)
+	switch {
+	case len(name) >= 4 && strings.Contains(candidate, name):
+		return longer, true
+	case max(longer, -longer) > maxDistance: // the distance is at least the difference
+		return 0, false
+	}
 	distance = levenshtein.ComputeDistance(name, candidate)
-	return distance, distance <= max(1, len(name)/3) || len(name) >= 4 && strings.Contains(candidate, name)
+	return distance, distance <= maxDistance
 }
 
 // SuggestNames returns up to three names that resemble an unknown name, as a question; "" if
@@ -61,6 +73,11 @@ const attributeKind = "attribute"
 // InCatalogue reports whether only the catalogue has names of this kind.
 func (n RuleName) InCatalogue() bool { return n.Kind == "category" || n.Kind == "brand" }
 
+// TooLong reports whether no event or product can have the name.
+func (n RuleName) TooLong() bool {
+	return len(n.Name) > messages.MaxName || n.Kind == attributeKind && len(n.Name) > messages.MaxAttributeKey
+}
+
 // RuleNames returns the names from the shop's data that the expression uses, except empty ones,
 // which stand for a missing value.
 func (e *Expression) RuleNames() []RuleName {
@@ -76,8 +93,10 @@ type NameFinder struct {
 	products, departments, categories, brands, stores, channels, attributes []*nameSearch
 	// compared is a direct-mapped cache of the hashes of values whose distances were computed.
 	compared []uint64
-	orders   []behavior.Order
-	lines    []behavior.OrderLine
+	// budget is the number of pairs of bytes that distances may still cost in the current call.
+	budget int
+	orders []behavior.Order
+	lines  []behavior.OrderLine
 }
 
 type nameSearch struct {
@@ -86,15 +105,20 @@ type nameSearch struct {
 	distance int
 }
 
-// comparedValues is the size of NameFinder.compared.
-const comparedValues = 1 << 18
+const (
+	// comparedValues is the size of NameFinder.compared.
+	comparedValues = 1 << 18
+	// customerBudget bounds the distances for one customer to about a millisecond, because a shard
+	// waits for them. Further values are only checked for equality.
+	customerBudget = 1 << 18
+)
 
-// NewNameFinder returns a finder for distinct names.
+// NewNameFinder returns a finder for distinct names. It does not look for those that are too long.
 func NewNameFinder(names []RuleName) *NameFinder {
 	f := &NameFinder{searches: make([]nameSearch, len(names))}
 	for i, n := range names {
 		f.searches[i].RuleName = n
-		if open := f.open(n.Kind); open != nil {
+		if open := f.open(n.Kind); open != nil && !n.TooLong() {
 			*open = append(*open, &f.searches[i])
 		}
 	}
@@ -112,6 +136,7 @@ func (f *NameFinder) open(kind string) *[]*nameSearch {
 func (f *NameFinder) Offer(n RuleName) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.budget = math.MaxInt
 	if open := f.open(n.Kind); open != nil {
 		f.offer(open, n.Name)
 	}
@@ -125,7 +150,7 @@ func (f *NameFinder) offer(open *[]*nameSearch, value string) {
 		found := (*open)[i]
 		found.nearest, *open = found.Name, slices.Delete(*open, i, i+1)
 	}
-	if len(*open) == 0 {
+	if len(*open) == 0 || f.budget <= 0 {
 		return
 	}
 	if f.compared == nil {
@@ -137,6 +162,7 @@ func (f *NameFinder) offer(open *[]*nameSearch, value string) {
 	}
 	f.compared[hash%comparedValues] = hash
 	for _, s := range *open {
+		f.budget -= len(s.Name) * len(value)
 		d, similar := nameDistance(s.Name, value)
 		if similar && (s.nearest == "" || d < s.distance || d == s.distance && value < s.nearest) {
 			s.nearest, s.distance = strings.Clone(value), d
@@ -156,6 +182,7 @@ func (f *NameFinder) NeedsCustomers() bool {
 func (f *NameFinder) OfferCustomer(h behavior.History) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.budget = customerBudget
 	if len(f.attributes) > 0 {
 		for _, a := range h.Record.Attributes() {
 			f.offer(&f.attributes, a.Key)
@@ -183,18 +210,24 @@ func (f *NameFinder) OfferCustomer(h behavior.History) {
 	}
 }
 
-// OfferCatalogue offers the IDs, categories and brands of all products.
-func (f *NameFinder) OfferCatalogue(c *catalogue.Catalogue) {
+// OfferCatalogue offers the IDs, categories and brands of all products, or returns the error of
+// ctx.
+func (f *NameFinder) OfferCatalogue(ctx context.Context, c *catalogue.Catalogue) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.budget = math.MaxInt
 	for p := range c.All() {
 		if len(f.products)+len(f.categories)+len(f.brands) == 0 {
-			return
+			break
+		}
+		if err := ctx.Err(); err != nil {
+			return err
 		}
 		f.offer(&f.products, p.ID)
 		f.offer(&f.categories, p.Category)
 		f.offer(&f.brands, p.Brand)
 	}
+	return nil
 }
 
 // Nearest returns for each name the name itself if it was offered, else the nearest similar value,

@@ -40,7 +40,7 @@ func chainOf(e ast.Expr) (source ast.Expr, steps []ast.Expr) {
 
 // filter selects orders and their lines, or custom events.
 type filter struct {
-	// The lists have the allowed values, sorted; nil allows all.
+	// The lists have the allowed values, sorted and distinct; nil allows all.
 	products, departments, categories, brands, stores, channels []string
 	// window is the maximum age in milliseconds; infinite for any age.
 	window float64
@@ -124,6 +124,7 @@ func (c *compiler) addFilter(q *filter, n *node, name string, args []ast.Expr) (
 			c.names = append(c.names, RuleName{name, s})
 		}
 		slices.Sort(*list)
+		*list = slices.Compact(*list)
 	}
 	return nil
 }
@@ -291,19 +292,58 @@ func (e *Expression) UsesCatalogue() bool {
 	return slices.ContainsFunc(e.filters, (*filter).usesCatalogue)
 }
 
+// CatalogueHashes has the sums of the hashes of a catalogue's product IDs by category and brand.
+// With them, the digests of any number of filters cost one pass over the products.
+type CatalogueHashes struct {
+	all                 uint64
+	byCategory, byBrand map[string]uint64
+	byBoth              map[[2]string]uint64
+}
+
+// HashCatalogue reads all products of a catalogue.
+func HashCatalogue(c *catalogue.Catalogue) *CatalogueHashes {
+	h := &CatalogueHashes{byCategory: map[string]uint64{}, byBrand: map[string]uint64{}, byBoth: map[[2]string]uint64{}}
+	for p := range c.All() {
+		h.byBoth[[2]string{p.Category, p.Brand}] += xxhash.Sum64String(p.ID)
+	}
+	for group, sum := range h.byBoth {
+		h.all += sum
+		h.byCategory[group[0]] += sum
+		h.byBrand[group[1]] += sum
+	}
+	return h
+}
+
+// sumAllowed returns the sum for the products that pass a filter by category or brand.
+func (h *CatalogueHashes) sumAllowed(q *filter) (sum uint64) {
+	if q.categories == nil {
+		for _, brand := range q.brands {
+			sum += h.byBrand[brand]
+		}
+	}
+	for _, category := range q.categories {
+		if q.brands == nil {
+			sum += h.byCategory[category]
+		}
+		for _, brand := range q.brands {
+			sum += h.byBoth[[2]string{category, brand}]
+		}
+	}
+	return sum
+}
+
 // CatalogueDigest returns a hash of the products that the filters by category and brand select. The
 // expression has the same results with all catalogues that have the same digest.
-func (e *Expression) CatalogueDigest(c *catalogue.Catalogue) (digest uint64) {
+func (e *Expression) CatalogueDigest(h *CatalogueHashes) (digest uint64) {
 	for i, q := range e.filters {
 		if !q.usesCatalogue() {
 			continue
 		}
-		unlisted := q.allowsGroups(&catalogue.Product{})
-		for p := range c.All() {
-			if q.allowsGroups(&p) != unlisted {
-				digest += xxhash.Sum64String(p.ID) * uint64(2*i+1)
-			}
+		sum := h.sumAllowed(q)
+		if q.allowsGroups(&catalogue.Product{}) { // unlisted products pass, so only the others matter
+			sum = h.all - sum
 		}
+		digest += sum * uint64(2*i+1)
 	}
 	return digest
 }

@@ -45,8 +45,6 @@ const (
 	searchTimeout    = 15 * time.Second
 
 	maxCachedNames = 10_000
-	// maxCachedBytes is the length of the longest name that is cached.
-	maxCachedBytes = 256
 	nameCacheTTL   = 10 * time.Minute
 )
 
@@ -63,12 +61,13 @@ func (c *NameChecker) Warnings(ctx context.Context, expressions ...*expression.E
 	ctx, cancel = context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	f := expression.NewNameFinder(names)
-	complete := c.searchShards(ctx, f, names) == nil
-	f.OfferCatalogue(c.Host.Catalogue())
+	// The catalogue comes first, so that a slow shard does not use up its time.
+	readCatalogue := f.OfferCatalogue(ctx, c.Host.Catalogue()) == nil
+	readCustomers := c.searchShards(ctx, f, names) == nil
 	for i, nearest := range f.Nearest() {
 		if n := names[i]; nearest == n.Name {
 			c.addFound(n)
-		} else if complete || n.InCatalogue() {
+		} else if n.TooLong() || n.InCatalogue() && readCatalogue || !n.InCatalogue() && readCustomers {
 			warnings = append(warnings, n.Warning(nearest))
 		}
 	}
@@ -101,9 +100,6 @@ func (c *NameChecker) wasFound(n expression.RuleName) bool {
 }
 
 func (c *NameChecker) addFound(n expression.RuleName) {
-	if len(n.Name) > maxCachedBytes {
-		return
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now := c.Now(); !now.Before(c.expires) || len(c.found) == maxCachedNames {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -97,6 +98,16 @@ func TestNameChecker(t *testing.T) {
 
 	checker.Host = unservedHost{host}
 	require.Equal(t, []string{category}, check(wrong), "the shard may have the other names")
+
+	long := strings.Repeat("x", messages.MaxName+1)
+	require.Len(t, check(fmt.Sprintf(`orders.product(%q).count() > 0`, long)), 1)
+	require.Zero(t, host.searched, "nobody can have the name")
+
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	e, err := expression.Condition(`orders.category("coffee").count() > 0`, nil)
+	require.NoError(t, err)
+	require.Empty(t, checker.Warnings(ended, e), "the catalogue is not read")
 	require.NoError(t, host.Stop(t.Context()))
 }
 
