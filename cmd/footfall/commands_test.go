@@ -180,7 +180,7 @@ func TestErrors(t *testing.T) {
 		{"cluster shards --limit 3", 2, "footfall: --limit needs --hot (see 'footfall cluster shards --help')\n"},
 		{"cluster shards --hot --limit 0", 2, "footfall: --limit must be 1 or more (see 'footfall cluster shards --help')\n"},
 		{"cluster shards extra", 2, "footfall: unexpected argument \"extra\" (see 'footfall cluster shards --help')\n"},
-		{"cluster shards -o xml", 2, "footfall: --output xml: use table or json (see 'footfall cluster shards --help')\n"},
+		{"cluster shards -o xml", 2, "footfall: --output xml: use table or json; reports also have csv (see 'footfall cluster shards --help')\n"},
 		{"customer", 2, "footfall: the customer ID is missing (see 'footfall customer --help')\n"},
 		{"customer 1 --at noon", 2, "footfall: --at noon: write a time such as 2017-12-31T18:00:00Z or a date such as 2017-12-31 (see 'footfall customer --help')\n"},
 		{"customer 1 --history --at 2017-01-01", 2, "footfall: --history cannot be combined with --at, --wait-for, --explain or --allow-stale (see 'footfall customer --help')\n"},

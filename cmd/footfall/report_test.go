@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jedib0t/go-pretty/v6/text"
 	"github.com/stretchr/testify/require"
@@ -49,6 +50,16 @@ func TestStaleReport(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReportWarnings(t *testing.T) {
+	f := clitest.Example()
+	f.Report.Notes, f.Report.CompleteUntil = []string{"Only the top 50 have rows."}, timestamppb.New(clitest.Now.Add(-20*time.Second))
+	addr := clitest.Serve(t, f)
+	r := footfall(t, "", "report", "sales", "--output", "csv", "--node", addr)
+	require.Zero(t, r.code)
+	require.Equal(t, "Only the top 50 have rows.\nEvents of the last 20s may be missing: reports include new events within a minute.\n", r.err)
+	require.Contains(t, footfall(t, "", "report", "sales", "--brand", "a", "--brand", "b", "--node", addr).err, `already has the value "a"`)
 }
 
 // A report with many columns and a comparison fits the terminal, and keeps its main columns.

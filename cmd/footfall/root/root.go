@@ -59,7 +59,7 @@ Try it: 'footfall demo' starts one node and replays real retail data into it.`,
 			switch {
 			case app.Output == "table" || app.Output == "json" || app.Output == "csv" && cmd.Parent().Name() == "report":
 			default:
-				return cli.Usagef("--output %s: use table or json", app.Output)
+				return cli.Usagef("--output %s: use table or json; reports also have csv", app.Output)
 			}
 			if app.Token == "" {
 				app.Token = app.Getenv("FOOTFALL_TOKEN")

@@ -140,6 +140,9 @@ func (r *Report) normalize(given map[string]string) (map[string]string, error) {
 	names := make([]string, len(r.Parameters))
 	for i := range r.Parameters {
 		p := &r.Parameters[i]
+		if value, ok := given[p.Name]; ok && value == "" && p.Type == textParameter {
+			return nil, p.invalid("is empty: give a value, or leave the parameter out")
+		}
 		value, err := p.normalize(given[p.Name])
 		if err != nil {
 			return nil, err

@@ -47,6 +47,8 @@ type Header struct {
 	Title string `yaml:"title"`
 	// Description says in a sentence or two which question the report answers.
 	Description string `yaml:"description"`
+	// Example has the flags of an example for the command line.
+	Example string `yaml:"example"`
 	// Position sorts the list of reports.
 	Position   int         `yaml:"position"`
 	Parameters []Parameter `yaml:"parameters"`

@@ -95,6 +95,7 @@ func TestWrongParameters(t *testing.T) {
 		{"since", "1.1.2026", `must be a date such as 2026-12-31, not "1.1.2026"`},
 		{"by", "sales,price", `"price" is unknown; the valid values are sales, id`},
 		{"by", "id,id", `has "id" twice; the valid values are sales, id`},
+		{"except", "", "is empty: give a value, or leave the parameter out"},
 		{"until", "x", "no such parameter: report mine takes rows, except, since, by"},
 	} {
 		_, err := s.Try(t.Context(), "mine", c[0], c[1])

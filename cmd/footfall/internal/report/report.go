@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"slices"
 	"strconv"
@@ -59,7 +60,7 @@ func newReportCommand(app *cli.App, r *reports.Report) *cobra.Command {
 		Use:     r.Name,
 		Short:   r.Title,
 		Long:    r.Description,
-		Example: "  footfall report " + r.Name + "\n  footfall report " + r.Name + " --output csv > " + r.Name + ".csv",
+		Example: strings.TrimRight("  footfall report "+r.Name+" "+r.Example, " "),
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runReport(cmd, app, r, &opts)
@@ -75,11 +76,29 @@ func newReportCommand(app *cli.App, r *reports.Report) *cobra.Command {
 		} else if value := p.DefaultText(); value != "" {
 			usage += " (default: " + value + ")"
 		}
-		cmd.Flags().String(flagName(p.Name), "", usage)
+		cmd.Flags().Var(new(onceValue), flagName(p.Name), usage)
 	}
 	cmd.Flags().DurationVar(&opts.timeout, "timeout", 5*time.Minute, "how long to wait for the report")
 	cmd.Flags().BoolVar(&opts.showRules, "show-rules", false, "also print the rule that selects the customers of each row, for 'footfall customers --where' and audiences")
 	return cmd
+}
+
+// onceValue is the value of a flag that may be given only once. Otherwise a second brand would
+// silently replace the first.
+type onceValue struct {
+	text string
+	set  bool
+}
+
+func (v *onceValue) String() string { return v.text }
+func (*onceValue) Type() string     { return "string" }
+
+func (v *onceValue) Set(text string) error {
+	if v.set {
+		return fmt.Errorf("the flag already has the value %q; give it once", v.text)
+	}
+	*v = onceValue{text, true}
+	return nil
 }
 
 func runReport(cmd *cobra.Command, app *cli.App, r *reports.Report, opts *reportOptions) error {
@@ -100,6 +119,7 @@ func runReport(cmd *cobra.Command, app *cli.App, r *reports.Report, opts *report
 			fmt.Fprintln(app.Err, "The nodes are writing the latest orders and reading the history…")
 		}
 	})
+	asked := app.Now()
 	report, err := c.GetReport(ctx, request)
 	slow.Stop()
 	if err != nil {
@@ -107,7 +127,10 @@ func runReport(cmd *cobra.Command, app *cli.App, r *reports.Report, opts *report
 	}
 	err = errors.Join(printReport(app, report, opts.showRules), cli.MissingShardsError(report.GetMissing()))
 	if report.GetStale() {
-		err = errors.Join(err, errors.New("the report is incomplete: try again in a minute, or look for errors of the warehouse in the nodes' logs"))
+		return errors.Join(err, errors.New("the report is incomplete: try again in a minute, or look for errors of the warehouse in the nodes' logs"))
+	}
+	if until := report.GetCompleteUntil(); until != nil && asked.Sub(until.AsTime()) >= time.Second {
+		fmt.Fprintf(app.Err, "Events of the last %v may be missing: reports include new events within a minute.\n", asked.Sub(until.AsTime()).Round(time.Second))
 	}
 	return err
 }
@@ -124,6 +147,7 @@ func printReport(app *cli.App, r *footfallv1.Report, showRules bool) error {
 		if err == nil {
 			_, err = app.Out.Write(csv)
 		}
+		printNotes(app.Err, r)
 		return err
 	}
 	days := r.GetAsOf()
@@ -139,13 +163,17 @@ func printReport(app *cli.App, r *footfallv1.Report, showRules bool) error {
 	default:
 		fmt.Fprintln(app.Out, fitTable(r, showRules, app.Width()))
 	}
-	for _, note := range r.GetNotes() {
-		fmt.Fprintln(app.Out, format.Printable(note))
-	}
+	printNotes(app.Out, r)
 	if gap := messages.ReportGap(r); gap != "" {
 		fmt.Fprintln(app.Out, gap)
 	}
 	return nil
+}
+
+func printNotes(w io.Writer, r *footfallv1.Report) {
+	for _, note := range r.GetNotes() {
+		fmt.Fprintln(w, format.Printable(note))
+	}
 }
 
 // fitTable renders the rows of a report. If the table is wider than width, it leaves out numbers
@@ -273,6 +301,9 @@ func reportCell(c *footfallv1.ReportColumn, v *structpb.Value) string {
 			if n, err := strconv.ParseInt(whole, 10, 64); err == nil && n != 0 { // -0.50 keeps its sign
 				return format.Count(n) + "." + cents
 			}
+		}
+		if v.GetStringValue() == "" && c.GetIdentifies() != "" && c.GetMain() {
+			return "no " + c.GetIdentifies()
 		}
 		return format.Printable(v.GetStringValue())
 	}

@@ -3,6 +3,7 @@ title: What they buy instead
 description: >-
   What do the customers who stopped buying a product, brand, category or department, or in a store, buy instead? The report shows what
   they buy more often than before, against what similar customers do.
+example: --department PRODUCE
 position: 26
 parameters:
   - {name: product, type: text, description: the customers who stopped buying this product ID}
