@@ -124,3 +124,17 @@ func TestAudiencesWaitForTheCatalogue(t *testing.T) {
 	require.NotNil(t, n.host.Catalogue())
 	require.NotNil(t, n.audiences.List())
 }
+
+// A caller that waits for scores does not have to wait for the changes of the catalogue to pause.
+func TestWaitIdleFlushesTheCatalogue(t *testing.T) {
+	n := startNode(t, testConfig(t.TempDir()))
+	_, err := footfallv1.NewAudienceServiceClient(n.conn).SaveAudience(t.Context(), &footfallv1.SaveAudienceRequest{
+		Name: "acme", Where: `orders.brand("Acme").count() > 0`,
+	})
+	require.NoError(t, err)
+	n.putProducts(t, &footfallv1.Product{ProductId: "p", Brand: "Acme"})
+	n.waitIdle(t)
+	_, evaluating, err := n.host.AudienceSizes(0)
+	require.NoError(t, err)
+	require.False(t, evaluating)
+}
