@@ -33,19 +33,19 @@ columns:
   - {name: department, title: Department, type: text, main: true, identifies: department}
   - {name: store, title: Store, type: text, main: true, identifies: store}
   - {name: customers, title: Customers, type: count}
-  - {name: where, title: Customers, type: where}
+  - {name: where, title: Rule, type: where}
   - {name: customers_before, title: Before, type: count, compares: customers}
-  - {name: where_before, title: Customers before, type: where}
+  - {name: where_before, title: Rule for before, type: where}
   - {name: won, title: Won, type: count, main: true}
-  - {name: where_won, title: Won customers, type: where}
+  - {name: where_won, title: Rule for won, type: where}
   - {name: kept, title: Kept, type: count}
-  - {name: where_kept, title: Kept customers, type: where}
+  - {name: where_kept, title: Rule for kept, type: where}
   - {name: lost, title: Lost, type: count, main: true}
-  - {name: where_lost, title: Lost customers, type: where}
+  - {name: where_lost, title: Rule for lost, type: where}
   - {name: retention, title: Retention, type: share}
   - {name: status, title: Beyond chance, type: text}
   - {name: repeat_customers, title: Bought again, type: count}
-  - {name: where_repeat, title: Repeat customers, type: where}
+  - {name: where_repeat, title: Rule for bought again, type: where}
   - {name: repeat_rate, title: Repeat rate, type: share}
 chart: {kind: bar, labels: {{.by}}{{if eq .by "product"}}_name{{end}}, values: [lost, won, kept, retention, repeat_rate, customers]}
 */

@@ -14,7 +14,7 @@ columns:
   - {name: share, title: Share of the cohort, type: share, main: true}
   - {name: spend, title: Spend, type: money}
   - {name: spend_each, title: Spend per customer of the cohort, type: money}
-  - {name: where, title: Customers, type: where}
+  - {name: where, title: Rule, type: where}
 grid: {rows: cohort, columns: months, cells: [share, customers, spend_each, spend]}
 gauges: {row: cohort, column: months, values: [share]}
 */

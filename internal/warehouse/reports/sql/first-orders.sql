@@ -44,9 +44,9 @@ columns:
   - {name: department, title: Department, type: text, main: true, identifies: department}
   - {name: store, title: Store, type: text, main: true, identifies: store}
   - {name: new_customers, title: New customers, type: count, main: true}
-  - {name: where, title: New customers, type: where}
+  - {name: where, title: Rule, type: where}
   - {name: returned, title: Returned, type: count}
-  - {name: where_returned, title: Customers who returned, type: where}
+  - {name: where_returned, title: Rule for returned, type: where}
   - {name: return_rate, title: Return rate, type: share, main: true}
   - {name: return_rate_all, title: of all new customers, type: share, compares: return_rate}
   - {name: status, title: Beyond chance, type: text}

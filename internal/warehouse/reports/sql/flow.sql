@@ -12,7 +12,7 @@ columns:
   - {name: to, title: "On {{.to}}", type: text, main: true}
   - {name: customers, title: Customers, type: count, main: true}
   - {name: spend, title: Spend in the year before, type: money}
-  - {name: where, title: Customers, type: where}
+  - {name: where, title: Rule, type: where}
 grid: {rows: from, columns: to, cells: [customers, spend]}
 gauges: {row: from, column: to, values: [customers, spend]}
 */

@@ -34,7 +34,7 @@ columns:
   - {name: department, title: Department, type: text, main: true, identifies: department}
   - {name: store, title: Store, type: text, main: true, identifies: store}
   - {name: customers, title: Buy it more often, type: count, main: true}
-  - {name: where, title: Customers, type: where}
+  - {name: where, title: Rule, type: where}
   - {name: share, title: of all who stopped, type: share}
   - {name: share_others, title: of similar customers, type: share}
   - {name: status, title: Evidence, type: text, main: true}

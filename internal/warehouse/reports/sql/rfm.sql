@@ -17,7 +17,7 @@ columns:
   - {name: spend, title: Spend in a year, type: money, main: {{eq .by "group"}}}
   - {name: spend_share, title: Share of spend, type: share}
   - {name: advice, title: What to do, type: text}
-  - {name: where, title: Customers on that day, type: where}
+  - {name: where, title: Rule for that day, type: where}
   - {name: audience, title: Audience, type: where}
 {{- if eq .by "cell"}}
 grid: {rows: recency, columns: frequency, cells: [customers, share, spend, spend_share, group]}

@@ -57,7 +57,7 @@ columns:
   - {name: net_sales_change, title: Change, type: share, main: {{eq (len .by) 1}}}
   - {name: orders, title: Orders, type: count}
   - {name: customers, title: Customers, type: count}
-  - {name: where, title: Customers, type: where}
+  - {name: where, title: Rule, type: where}
   - {name: new_customers, title: New customers, type: count}
   - {name: returning_customers, title: Returning customers, type: count}
   - {name: average_order, title: Average order, type: money}

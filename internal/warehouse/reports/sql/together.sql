@@ -43,7 +43,7 @@ columns: # {{$focus := or .product .brand .category .department}}{{$products := 
   - {name: confidence, title: of those with the first, type: share, main: {{$focus}}}
   - {name: lift, title: Times chance, type: number, main: true}
   - {name: without_second, title: Customers without the second, type: count}
-  - {name: where, title: Customers, type: where}
+  - {name: where, title: Rule, type: where}
 {{- if $focus}}
 chart: {kind: bar, labels: {{.by}}{{if $products}}_name{{end}}, values: [confidence, lift, orders]}
 {{- end}}
@@ -57,9 +57,10 @@ CREATE VIEW period_lines AS
 SELECT *, has_line_focus() AND line_in_focus(product_id, department) AS in_focus
 FROM item_lines WHERE day BETWEEN first_day() AND $date AND store_in_focus(store_id);
 
--- A returned product has a negative amount, and is not bought with anything.
+-- A returned product has a negative amount, and is not bought with anything. Line items without a product ID differ by department.
 CREATE VIEW basket_lines AS
-SELECT order_key AS basket, hash(customer_id) AS buyer, hash(product_id) AS product, item, in_focus FROM period_lines WHERE amount >= 0;
+SELECT order_key AS basket, hash(customer_id) AS buyer, hash(product_id, department) AS product, item, in_focus
+FROM period_lines WHERE amount >= 0;
 
 CREATE TABLE node_items AS
 SELECT item, count(DISTINCT basket) AS orders FROM basket_lines
@@ -71,27 +72,39 @@ CREATE TABLE paired AS
 SELECT item, CAST(row_number() OVER (ORDER BY orders DESC, item) AS SMALLINT) AS place
 FROM (SELECT item, sum(orders) AS orders FROM node_items GROUP BY item ORDER BY orders DESC, item LIMIT 500);
 
--- The rows with a size count the orders of that size: those with the place a, or all. The sizes are classes of the
--- number of different products: 1, 2 to 3, 4 to 7, and so on. The other rows count the pair of a and b.
+-- The rows with a size count the orders of that size: those with the place a, or all. The size is the number of different
+-- products; above 8 it is rounded, in four steps for each doubling. The other rows count the pair of a and b.
 CREATE TABLE node_counts AS
 WITH placed AS MATERIALIZED (
   SELECT basket, buyer, product, CASE WHEN in_focus THEN 0 ELSE place END AS place FROM basket_lines LEFT JOIN paired USING (item)
 ),
-sizes AS MATERIALIZED (SELECT basket, CAST(floor(log2(count(DISTINCT product))) AS TINYINT) AS size FROM placed GROUP BY basket),
+sizes AS MATERIALIZED (
+  SELECT basket, CAST(round(pow(2, round(4 * log2(count(DISTINCT product))) / 4)) AS INTEGER) AS size FROM placed GROUP BY basket
+),
 contents AS MATERIALIZED (SELECT DISTINCT basket, buyer, place FROM placed WHERE place IS NOT NULL)
 SELECT x.place AS a, y.place AS b, NULL AS size, count(*) AS orders, count(DISTINCT x.buyer) AS buyers
 FROM contents x JOIN contents y USING (basket) WHERE x.place < y.place {{if $focus}}AND x.place = 0{{end}} GROUP BY a, b
 UNION ALL SELECT place, NULL, size, count(*), NULL FROM contents JOIN sizes USING (basket) GROUP BY place, size
 UNION ALL SELECT NULL, NULL, size, count(*), NULL FROM sizes GROUP BY size;
 
+-- The share of the orders of one size that have two unrelated items, if the shares a and b have each. This is less than a * b,
+-- because a product that is the one item cannot be the other; for the size 1 it is 0. One product is not the first item with the
+-- probability (1 - a) ^ (1 / size). That gives the share of orders with neither item, and so the share with both.
+CREATE MACRO share_with_both(a, b, size) AS a + b - 1 + pow(greatest(0, pow(1 - a, 1 / size) + pow(1 - b, 1 / size) - 1), size);
+
 -- The pairs that more orders have than chance explains.
 --
--- Large orders have a bit of everything, so that any two products seem to attract each other. Hence chance is computed
--- among orders of about the same size, then added up; where that is less than among all orders, the latter counts. A few
--- customers who always buy the same are no rule either: the number of customers decides how sure a pair is.
+-- Large orders have a bit of everything, so that any two products seem to attract each other; in small orders they seem to
+-- repel each other. Hence chance is computed among orders of the same size, then added up. Where that is less than among all
+-- orders, the latter counts: a real pair crowds its size, which makes the other items there look related. A few customers who
+-- always buy the same are no rule either: the number of customers decides how sure a pair is.
 CREATE TABLE strong_pairs AS
 WITH sized AS (SELECT a AS place, size, sum(orders) AS orders FROM node_counts WHERE size IS NOT NULL GROUP BY ALL),
 alone AS (SELECT place, sum(orders) AS orders FROM sized GROUP BY place),
+-- Small orders have room for fewer pairs than independent items would form.
+room AS (
+  SELECT least(1, sum(orders * size * (size - 1)) / sum(orders * size) * sum(orders) / sum(orders * size)) AS for_pairs FROM sized WHERE place IS NULL
+),
 bound AS (
   SELECT z_limit({{if $focus}}count(DISTINCT item)) AS z FROM node_items{{else}}count(*) * (count(*) - 1) // 2) AS z FROM paired{{end}}
 ),
@@ -100,11 +113,12 @@ counted AS (
   FROM node_counts CROSS JOIN bound WHERE b IS NOT NULL GROUP BY a, b, z
 ),
 candidates AS (
-  SELECT counted.*, x.orders AS with_a, y.orders AS with_b, every.orders AS all_orders, with_a * with_b / all_orders AS among_all
-  FROM counted JOIN alone x ON x.place = a JOIN alone y ON y.place = b JOIN alone every ON every.place IS NULL WHERE at_least > among_all
+  SELECT counted.*, x.orders AS with_a, y.orders AS with_b, every.orders AS all_orders, with_a * with_b / all_orders * for_pairs AS among_all
+  FROM counted CROSS JOIN room JOIN alone x ON x.place = a JOIN alone y ON y.place = b JOIN alone every ON every.place IS NULL
+  WHERE at_least > among_all
 ),
 alike AS (
-  SELECT a, b, sum(CAST(x.orders * y.orders / every.orders AS DECIMAL(18, 8))) AS among_alike
+  SELECT a, b, sum(CAST(every.orders * share_with_both(x.orders / every.orders, y.orders / every.orders, x.size) AS DECIMAL(18, 8))) AS among_alike
   FROM candidates JOIN sized x ON x.place = a JOIN sized y ON y.place = b AND y.size = x.size JOIN sized every ON every.place IS NULL AND every.size = x.size
   GROUP BY a, b
 )

@@ -28,9 +28,9 @@ columns:
   - {name: customers, title: Customers, type: count}
   - {name: customers_change, title: Change, type: count}
   - {name: status, title: Status, type: text}
-  - {name: causes, title: Caused by, type: count}
-  - {name: causes_spend, title: Their part, type: money}
-  - {name: where, title: Customers, type: where}
+  - {name: causes, title: Stopped or started, type: count}
+  - {name: causes_spend, title: Their net sales, type: money}
+  - {name: where, title: Rule, type: where}
 chart: {kind: bar, labels: {{.by}}{{if eq .by "product"}}_name{{end}}, values: [spend_change, spend, orders_change, customers_change]}
 gauges: {row: department, values: [spend, spend_change, spend_change_year]}
 */

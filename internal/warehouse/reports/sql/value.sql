@@ -10,7 +10,7 @@ columns:
   - {name: spend, title: Expected spend, type: money, main: true}
   - {name: spend_share, title: Of all, type: share}
   - {name: last_year, title: Spend in the last 365 days, type: money}
-  - {name: where, title: Customers, type: where}
+  - {name: where, title: Rule, type: where}
 chart: {kind: bar, labels: from, values: [spend, last_year, customers]}
 gauges: {row: from, values: [customers, spend]}
 */
