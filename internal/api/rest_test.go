@@ -515,10 +515,10 @@ func TestOpenAPIMatchesTheEndpoints(t *testing.T) {
 	delete(doc.Paths, "/v1/transitions") // the answer is a stream that does not end
 	for path, item := range doc.Paths {
 		for method := range item {
-			got := s.do(t, strings.ToUpper(method), strings.NewReplacer("{customer_id}", "x", "{id}", "x", "{name}", "x").Replace(path), typeJSON, strings.NewReader("{}"))
+			got := s.do(t, strings.ToUpper(method), strings.NewReplacer("{customer_id}", "x", "{id}", "x", "{name}", "x", "{product_id}", "x").Replace(path), typeJSON, strings.NewReader("{}"))
 			require.NotContains(t, []int{http.StatusMethodNotAllowed}, got.code, path)
 			if got.code == http.StatusNotFound {
-				require.Regexp(t, `no (customer|dead letter|audience|destination|model) "x"`, got.err(t).Message, path)
+				require.Regexp(t, `no (customer|dead letter|audience|destination|model|product) "x"`, got.err(t).Message, path)
 			}
 		}
 	}

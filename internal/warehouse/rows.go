@@ -300,9 +300,6 @@ func read[R any](ctx context.Context, w *Warehouse, f File, customers []string, 
 }
 
 func readGroup[R any](ctx context.Context, group parquet.RowGroup, from, to int64, buffer []R, each func([]R) error) (err error) {
-	if scanners := scannersOf(buffer); scanners != nil {
-		return scanGroup(ctx, group, from, to, buffer, scanners, each)
-	}
 	rows := parquet.NewGenericRowGroupReader[R](group)
 	defer func() { err = errors.Join(err, rows.Close()) }()
 	if from > 0 {

@@ -1,55 +1,85 @@
 package clustertest_test
 
 import (
+	"context"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/deploy/local"
+	"footfall/internal/warehouse/reports/reportstest"
+	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
-// TestReport asks each of two nodes for a report about all customers, and for the customers of its
-// rows.
-func TestReport(t *testing.T) {
+// TestReportsOfGrowingCluster asks for reports while a second and a third node take over shards.
+// Every complete answer has the tables of the single node.
+func TestReportsOfGrowingCluster(t *testing.T) {
 	c := newCluster(t)
-	settings := map[string]string{"warehouse.url": "file:" + t.TempDir(), "warehouse.interval": "1ms"}
+	settings := map[string]string{"warehouse.url": "file:" + t.TempDir()}
 	first := c.memberWith(t, local.NodeOptions{Name: "n1", Settings: settings}).run(t)
-	nodes := []*member{first, c.memberWith(t, local.NodeOptions{Name: "n2", Settings: settings}, first).run(t)}
-	awaitBalance(t, nodes...)
-	var events []*footfallv1.Event
-	for i := range 2 * customers {
-		id := fmt.Sprint("b-", i)
-		events = append(events, &footfallv1.Event{
-			EventId: id, CustomerId: customer(i), Time: timestamppb.New(monday.Add(time.Duration(i/customers) * 24 * time.Hour)),
-			Kind: &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{Lines: []*footfallv1.Line{{ProductId: "p", Department: "d", Quantity: 1, Amount: "2.50"}}}},
-		})
-	}
-	_, err := first.Publish(t.Context(), &footfallv1.EventBatch{Events: events})
+	awaitBalance(t, first)
+	_, err := first.Publish(t.Context(), &footfallv1.EventBatch{Events: reportstest.RandomEvents(1, 100, monday)})
 	require.NoError(t, err)
-	for _, m := range nodes {
-		require.EventuallyWithT(t, func(ct *assert.CollectT) {
-			r, err := m.GetReport(t.Context(), &footfallv1.GetReportRequest{Name: "rfm"}) // until Monday
-			if !assert.NoError(ct, err) || !assert.Empty(ct, r.GetMissing()) {
-				return
+	_, err = first.FlushWarehouse(t.Context(), &footfallv1.FlushWarehouseRequest{})
+	require.NoError(t, err)
+
+	requests := []*footfallv1.GetReportRequest{
+		{Name: "rfm"},
+		{Name: "sales", Parameters: map[string]string{"by": "month,product", "rows": "3", "where": "purchases > 2"}},
+		{Name: "flow"}, {Name: "cohorts"}, {Name: "trends"}, {Name: "buyers"}, {Name: "together"}, {Name: "first-orders"},
+		{Name: "instead", Parameters: map[string]string{"store": "s1"}},
+	}[:local.Size(2, 9)]
+	var want []*footfallv1.Report
+	for _, request := range requests {
+		r, err := first.GetReport(t.Context(), request)
+		require.NoError(t, err)
+		require.Empty(t, messages.ReportGap(r))
+		r.CompleteUntil, want = nil, append(want, r)
+	}
+	// compare returns the number of reports that say that they are incomplete.
+	compare := func(m *member) (incomplete int) {
+		for i, request := range requests {
+			r, err := m.GetReport(t.Context(), request)
+			if !assert.NoError(t, err) || messages.ReportGap(r) != "" {
+				incomplete++
+				continue
 			}
-			found := 0
-			for _, row := range r.GetRows() {
-				n := int(row.GetFields()["customers"].GetNumberValue())
-				if found += n; n == 0 {
-					continue
-				}
-				assert.Equal(ct, fmt.Sprintf("%.2f", 2.5*float64(n)), row.GetFields()["spend"].GetStringValue())
-				list, err := m.ListCustomers(t.Context(), &footfallv1.ListCustomersRequest{Where: row.GetFields()["where"].GetStringValue(), Count: true})
-				assert.NoError(ct, err)
-				assert.EqualValues(ct, n, list.GetTotal())
-			}
-			assert.Equal(ct, customers, found)
-		}, time.Minute, 200*time.Millisecond)
+			r.CompleteUntil = nil
+			assert.True(t, proto.Equal(want[i], r), "want %v\ngot %v", want[i], r)
+		}
+		return incomplete
+	}
+
+	var asking sync.WaitGroup
+	moving, moved := context.WithCancel(t.Context())
+	defer asking.Wait()
+	defer moved()
+	asking.Go(func() {
+		for moving.Err() == nil {
+			// On the busy machine of the quick tests, a move may outlast a report's retries.
+			assert.LessOrEqual(t, compare(first), local.Size(len(requests), 0))
+		}
+	})
+	nodes := []*member{first}
+	for _, name := range []string{"n2", "n3"} {
+		nodes = append(nodes, c.memberWith(t, local.NodeOptions{Name: name, Settings: settings}, first).run(t))
+	}
+	awaitBalance(t, nodes...)
+	moved()
+	asking.Wait()
+	require.Zero(t, compare(nodes[2]))
+
+	for _, row := range reportstest.Rows(want[0]) {
+		list, err := nodes[1].ListCustomers(t.Context(), &footfallv1.ListCustomersRequest{Where: row["where"].(string), Count: true})
+		require.NoError(t, err)
+		require.EqualValues(t, row["customers"], list.GetTotal(), row["where"])
 	}
 }
 

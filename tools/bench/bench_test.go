@@ -54,7 +54,7 @@ func TestQuickRun(t *testing.T) {
 }
 
 func TestUnknownBenchmark(t *testing.T) {
-	require.ErrorContains(t, run(t.Context(), []string{"nothing"}), `there is no benchmark "nothing": choose from shop, decode`)
+	require.ErrorContains(t, run(t.Context(), []string{"nothing"}), `there is no benchmark "nothing": choose from shop, reports, decode`)
 }
 
 // A short burst of deferred work must not count as idle, even if the mean of the window is low.

@@ -1,6 +1,6 @@
 // Package routing sends calls to the nodes that own their shards. [Route] runs a call at the owner
 // of one shard and follows the shard when it moves. [CallPeers], [Router.GetCustomers] and
-// [Router.GatherCubes] fan a call out to several nodes.
+// [Router.GatherReportParts] fan a call out to several nodes.
 package routing
 
 import (

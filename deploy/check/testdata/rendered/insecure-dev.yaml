@@ -218,7 +218,7 @@ spec:
         - name: data
           emptyDir: {sizeLimit: 6Gi}
         - name: tmp
-          emptyDir: {sizeLimit: 2Gi}
+          emptyDir: {sizeLimit: 20Gi}
 ---
 # Source: footfall/templates/serviceaccount.yaml
 apiVersion: v1

@@ -184,7 +184,7 @@ spec:
             - name: FOOTFALL_STORE_URL
               valueFrom: {secretKeyRef: {name: footfall-urls, key: store-url}}
             - name: GOMEMLIMIT
-              value: 3GiB
+              value: 2560MiB
           ports:
             - {name: http, containerPort: 8080}
             - {name: grpc, containerPort: 8081}
@@ -232,7 +232,7 @@ spec:
         - name: data
           emptyDir: {sizeLimit: 6Gi}
         - name: tmp
-          emptyDir: {sizeLimit: 2Gi}
+          emptyDir: {sizeLimit: 20Gi}
         - name: tls
           csi:
             driver: csi.cert-manager.io
