@@ -52,7 +52,7 @@ func TestSalesReportOfNode(t *testing.T) {
 		for _, row := range reportstest.Rows(r) {
 			list, err := n.ListCustomers(t.Context(), &footfallv1.ListCustomersRequest{Where: row["where"].(string), Limit: 1000})
 			require.NoError(t, err)
-			require.EqualValues(t, row["customers"], len(list.GetCustomers()), row["where"])
+			require.Len(t, list.GetCustomers(), int(row["customers"].(float64)), row["where"])
 			values, customers = append(values, row[column]), customers+row["customers"].(float64)
 		}
 		require.Greater(t, customers, 10.)

@@ -33,7 +33,12 @@ func TestReportsOfGrowingCluster(t *testing.T) {
 	requests := []*footfallv1.GetReportRequest{
 		{Name: "rfm"},
 		{Name: "sales", Parameters: map[string]string{"by": "month,product", "rows": "3", "where": "purchases > 2"}},
-		{Name: "flow"}, {Name: "cohorts"}, {Name: "trends"}, {Name: "buyers"}, {Name: "together"}, {Name: "first-orders"},
+		{Name: "flow"},
+		{Name: "cohorts"},
+		{Name: "trends"},
+		{Name: "buyers"},
+		{Name: "together"},
+		{Name: "first-orders"},
 		{Name: "instead", Parameters: map[string]string{"store": "s1"}},
 	}[:local.Size(2, 9)]
 	var want []*footfallv1.Report
@@ -47,7 +52,7 @@ func TestReportsOfGrowingCluster(t *testing.T) {
 	compare := func(m *member) (incomplete int) {
 		for i, request := range requests {
 			r, err := m.GetReport(t.Context(), request)
-			if !assert.NoError(t, err) || messages.ReportGap(r) != "" {
+			if !assert.NoError(t, err) || messages.ReportGap(r) != "" { //nolint:testifylint // it also runs in another goroutine
 				incomplete++
 				continue
 			}

@@ -60,7 +60,7 @@ func TestReportRetriesAfterLongQuery(t *testing.T) {
 		r, calls := New(&movingShard{locations: []cluster.Location{here}}, "n1"), 0
 		parts, missing, err := r.GatherReportParts(t.Context(), &footfallv1.GetReportPartRequest{}, []int{0, 1},
 			func(_ context.Context, request *footfallv1.GetReportPartRequest) (*footfallv1.ReportPart, error) {
-				time.Sleep(2 * missingShardTimeout)
+				time.Sleep(2 * missingShardTimeout) //nolint:forbidigo // the clock of synctest
 				if calls++; calls == 1 {
 					return &footfallv1.ReportPart{}, nil
 				}

@@ -14,7 +14,7 @@ func TestCache(t *testing.T) {
 		c.add(sums, []byte("sums"), false)
 		c.add(customers, []byte("kim@example.com"), true)
 		require.NotNil(t, c.get(customers))
-		time.Sleep(selectionTTL + time.Second)
+		time.Sleep(selectionTTL + time.Second) //nolint:forbidigo // the clock of synctest
 		require.Nil(t, c.get(customers))
 		require.NotNil(t, c.get(sums))
 
