@@ -113,7 +113,7 @@ const (
 	customerBudget = 1 << 18
 )
 
-// NewNameFinder returns a finder for distinct names. It does not look for those that are too long.
+// NewNameFinder returns a finder for distinct names. It skips names that are too long.
 func NewNameFinder(names []RuleName) *NameFinder {
 	f := &NameFinder{searches: make([]nameSearch, len(names))}
 	for i, n := range names {

@@ -33,7 +33,7 @@ type salesQuery struct {
 	// more has further parameters. matches is the model of the parameter where.
 	more    []string
 	matches func(o *reportstest.Order) bool
-	// earlier maps the first and the last day of a row to those that it is compared with.
+	// earlier maps the first and the last day of a row to the days of its comparison.
 	earlier func(first, last time.Time) (time.Time, time.Time)
 }
 

@@ -96,7 +96,7 @@ WHERE $by IN ('product', 'brand') AND item IS NOT NULL
   AND category IN (SELECT category FROM products WHERE coalesce($product, $brand) IS NOT NULL AND line_in_focus(product_id, department));
 
 -- An item is a clear replacement if it passes two tests. The customers who stopped must buy more of it more often than similar
--- customers do; this rules out bestsellers and seasons. And their ratio of more to less must exceed that of the others;
+-- customers do; this rules out bestsellers and seasons. And their ratio of more to less must exceed the others' ratio;
 -- this rules out what they have always liked, such as litter for the buyers of a cat food. Unrelated items need stronger
 -- evidence. An alternative that five customers buy more of is also listed if chance may explain it.
 CREATE TABLE replacements AS

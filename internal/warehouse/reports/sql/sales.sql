@@ -129,7 +129,7 @@ SELECT l.*, coalesce(o.store_id, '') AS store, coalesce(o.channel, '') AS channe
 FROM sold_lines l JOIN orders o USING (shard, log_offset, log_index, ordinal, day) WHERE store_in_focus(o.store_id);
 
 -- The sales of the selected customers in both periods, from the fastest view that has the needed
--- columns: all_sales for the dimensions of orders, line_sales for those of line items, detailed_sales for both.
+-- columns: all_sales for the dimensions of orders, line_sales for the dimensions of line items, detailed_sales for both.
 {{$lines := "sold_lines"}}{{if or .store (has .by "store" "channel")}}{{$lines = "store_lines"}}{{end}}
 {{define "select"}}
 SELECT d.span, d.before, d.since, s.* REPLACE (CASE WHEN counts THEN net_sales ELSE 0 END AS net_sales)

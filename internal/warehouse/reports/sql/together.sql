@@ -72,7 +72,7 @@ CREATE TABLE paired AS
 SELECT item, CAST(row_number() OVER (ORDER BY orders DESC, item) AS SMALLINT) AS place
 FROM (SELECT item, sum(orders) AS orders FROM node_items GROUP BY item ORDER BY orders DESC, item LIMIT 500);
 
--- The rows with a size count the orders of that size: those with the place a, or all. The size is the number of different
+-- The rows with a size count the orders of that size: the orders with the place a, or all. The size is the number of different
 -- products; above 8 it is rounded, in four steps for each doubling. The other rows count the pair of a and b.
 CREATE TABLE node_counts AS
 WITH placed AS MATERIALIZED (

@@ -4,7 +4,7 @@
 CREATE VIEW item_groups AS
 SELECT product_id, CASE $by WHEN 'brand' THEN brand ELSE category END AS group_name FROM products WHERE $by IN ('brand', 'category');
 
--- The line items that count, also those of guests. store_id is NULL unless the report needs it: the join
+-- The line items that count, also for guests. store_id is NULL unless the report needs it: the join
 -- with the orders takes longer than all the rest. order_key, a hash of 64 bits, stands for the order.
 CREATE MACRO needs_stores() AS $by = 'store' OR $store IS NOT NULL;
 CREATE VIEW lines_with_stores AS

@@ -110,7 +110,7 @@ CREATE MACRO rfm_frequency_rule(a, days) AS CASE
 END;
 CREATE MACRO rfm_shopping_days_until(until) AS 'orders' || days_filter('1970-01-01', until) || '.days()';
 
--- The expression for the customers who were in an area on a day, and the rule for those who are in
+-- The expression for the customers who were in an area on a day, and the rule for the customers who are in
 -- it at any time.
 CREATE MACRO rfm_where(a, until) AS concat_ws(' && ',
   'orders' || days_filter(until - a['over_days'], until) || '.count() == 0',
