@@ -101,6 +101,11 @@ linters:
           files: ["${config-path}/internal/delivery/**", "!$test"]
           deny: *ours
           allow: [footfall/actors, footfall/internal/delivery, footfall/messages, footfall/store$]
+        imports:
+          list-mode: lax
+          files: ["${config-path}/internal/imports/**", "!$test"]
+          deny: *ours
+          allow: [footfall/behavior, footfall/client, footfall/internal/datasets, footfall/internal/imports, footfall/messages]
         learning:
           list-mode: lax
           files: ["${config-path}/internal/learning/**", "!$test"]
