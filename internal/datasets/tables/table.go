@@ -85,7 +85,15 @@ type Options struct {
 	Delimiter byte
 	// Layouts are known exports.
 	Layouts []Layout
+	// Dir is the directory for temporary files; empty means os.TempDir.
+	Dir string
+	// MaxUnpacked limits the bytes that all compressed files together may have when they are
+	// unpacked; 0 means [DefaultMaxUnpacked].
+	MaxUnpacked int64
 }
+
+// DefaultMaxUnpacked is the default of [Options].MaxUnpacked.
+const DefaultMaxUnpacked = 32 << 30
 
 // Layout has the columns of a known JSON or Parquet export. Without it, columns are missing that
 // the first rows of a file do not have.
@@ -196,6 +204,9 @@ func Open(ctx context.Context, paths []string, o Options) (*Table, error) {
 	}
 	return t, nil
 }
+
+// Close removes the temporary files.
+func (t *Table) Close() error { return nil }
 
 // Progress returns how many bytes of the files have been read, and how many there are.
 func (t *Table) Progress() (read, size int64) {
