@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"math/bits"
 	"slices"
 	"time"
@@ -18,64 +17,6 @@ import (
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
-
-// Options configure [Convert].
-type Options struct {
-	// Location and Currency are the cluster's settings. The mapping may override them.
-	Location *time.Location
-	Currency string
-	// Now is the current time: orders more than a day later are not imported.
-	Now time.Time
-	// Dir is the directory for temporary files; empty means os.TempDir.
-	Dir string
-	// Progress is called every few thousand rows with their number so far.
-	Progress func(rows int64)
-}
-
-// History is the events of converted orders. Close it.
-type History struct {
-	// Location is the time zone of the orders, and Currency their currency.
-	Location *time.Location
-	Currency string
-	// Rows counts all rows of the files.
-	Rows int64
-	// Orders, Refunds and Cancelled count the events.
-	Orders, Refunds, Cancelled int64
-	// Customers counts the customers with an order or a refund, and OnlyCancelled the customers
-	// whose orders were all cancelled. Both are 0 if there are more than four million.
-	Customers, OnlyCancelled int64
-	// First and Last are the times of the first and the last event.
-	First, Last time.Time
-	// Months has the revenue, oldest first.
-	Months []Month
-	// Skipped counts the skipped rows by reason: invalid rows first, then by count.
-	Skipped []Skip
-	// Examples are up to ten orders, the newest ones and some with refunds or cancelled.
-	Examples []Example
-
-	table   *tables.Table
-	reasons *reasons
-	sorter  *datasets.Sorter
-}
-
-// Month is the revenue of a month, in ten-thousandths.
-type Month struct {
-	// Month is in ISO 8601: 2026-03.
-	Month string
-	// Revenue is the total of Orders, and Refunded the total of the month's refunds.
-	Orders            int64
-	Revenue, Refunded int64
-	// NoCustomer is the revenue of orders that were skipped because they have no customer.
-	NoCustomer int64
-}
-
-// Example is a converted order.
-type Example struct {
-	Event *footfallv1.Event
-	// Paid is the order's total and Refunded the refunded part, both in ten-thousandths.
-	Paid, Refunded int64
-	Cancelled      bool
-}
 
 // converter turns the lines of orders into events.
 type converter struct {
@@ -106,16 +47,22 @@ var errWrongOrder = errors.New("dates have another order of day and month")
 // publishes nothing. If the mapping had to guess the order of day and month, and a date shows that
 // it was wrong, Convert corrects the mapping and begins again.
 func Convert(ctx context.Context, t *tables.Table, m *Mapping, o Options) (*History, error) {
+	if len(m.Doubts) > 0 {
+		var err error
+		if m, err = m.Likeliest(); err != nil {
+			return nil, err
+		}
+	}
 	h, err := convertOnce(ctx, t, m, o)
 	if errors.Is(err, errWrongOrder) {
-		m.Dates, m.guessed = m.Dates.other(), false
+		m.Dates = m.Dates.other()
 		h, err = convertOnce(ctx, t, m, o)
 	}
 	return h, err
 }
 
 func convertOnce(ctx context.Context, t *tables.Table, m *Mapping, o Options) (_ *History, err error) {
-	if err := m.check(t.Columns); err != nil {
+	if err := m.Check(t.Columns); err != nil {
 		return nil, err
 	}
 	loc, err := m.location(o.Location)
@@ -179,9 +126,6 @@ func (c *converter) convert(ctx context.Context, t *tables.Table) (err error) {
 				unreadable[row.Error] = why
 			}
 			c.reasons.skip(row.File, row.Line, why)
-			return nil
-		}
-		if selected, _ := c.reader.only.match(row); selected == 0 && len(c.reader.only) > 0 {
 			return nil
 		}
 		number, why := c.reader.read(row, &l)
@@ -773,29 +717,6 @@ func (c *converter) finish() {
 		return cmp.Or(cmp.Compare(b.Rows, a.Rows), cmp.Compare(a.Reason, b.Reason))
 	})
 }
-
-// Total returns the number of events.
-func (h *History) Total() int64 { return h.sorter.Total() }
-
-// Events yields the events in order of time, moved by a number of days.
-func (h *History) Events(ctx context.Context, shift int) iter.Seq2[*footfallv1.Event, error] {
-	if shift == 0 {
-		return h.sorter.Events(ctx)
-	}
-	return func(yield func(*footfallv1.Event, error) bool) {
-		for ev, err := range h.sorter.Events(ctx) {
-			if err == nil {
-				ev.Time = datasets.Shift(ev.Time, shift, h.Location)
-			}
-			if !yield(ev, err) {
-				return
-			}
-		}
-	}
-}
-
-// Close removes the temporary files.
-func (h *History) Close() error { return h.sorter.Close() }
 
 func optionalMoney(v int64) string {
 	if v == 0 {

@@ -3,7 +3,6 @@ package orders
 import (
 	"bytes"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -40,10 +39,8 @@ func (m *Mapping) Uses(t *tables.Table, sample []tables.Row) []Use {
 				as = append(as, roleTexts[r.name])
 			}
 		}
-		for _, r := range m.ruleKinds() {
-			if _, ok := r.rules[column]; ok {
-				as = append(as, r.text)
-			}
+		if slices.Contains(m.ruleColumns(), column) {
+			as = append(as, "kind of the row")
 		}
 		u.As = strings.Join(as, ", ")
 		for r := range sample {
@@ -79,9 +76,6 @@ func (m *Mapping) Decisions(t *tables.Table, sample []tables.Row, loc *time.Loca
 			}
 		}
 	}
-	if len(m.Only) > 0 {
-		say("Only rows are read whose %s.", ruleText(m.Only))
-	}
 	if m.Lines != "" {
 		say("Each row is a whole order with its %s. If an order is there several times, the earliest counts.", m.Lines)
 	}
@@ -114,16 +108,11 @@ func (m *Mapping) Decisions(t *tables.Table, sample []tables.Row, loc *time.Loca
 	switch {
 	case len(c.Refunded) > 0:
 		say("%s was paid back, on the day of the order: the file has no other.", either(c.Refunded))
-	case len(m.Refunds) > 0:
-		say("Rows are refunds if %s.", ruleText(m.Refunds))
 	default:
 		say("Orders below zero are refunds of earlier ones.")
 	}
-	if len(m.Cancelled) > 0 {
-		say("Orders are cancelled if %s.", ruleText(m.Cancelled))
-	}
-	if len(m.Skip) > 0 {
-		say("Rows are skipped if %s.", ruleText(m.Skip))
+	for _, r := range m.Rows {
+		say("A row is %s if %s.", r.Kind, r.When)
 	}
 	if len(c.Guest) > 0 {
 		say("Orders without %s belong to the guest %s, who joins the customer that later orders in the same browser.", either(c.Customer), either(c.Guest))
@@ -198,12 +187,4 @@ func minus(discount Names) string {
 		return ""
 	}
 	return " − " + either(discount)
-}
-
-func ruleText(r Rules) string {
-	var parts []string
-	for _, column := range slices.Sorted(maps.Keys(r)) {
-		parts = append(parts, column+" is "+oneOf(r[column]))
-	}
-	return strings.Join(parts, ", or ")
 }

@@ -2,13 +2,18 @@ package orders
 
 import (
 	"bytes"
+	"cmp"
 	"embed"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"iter"
 	"maps"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -24,36 +29,116 @@ type Mapping struct {
 	Name string `yaml:"name,omitempty" json:"name,omitempty"`
 	// Source is the page on which the vendor describes the columns.
 	Source string `yaml:"source,omitempty" json:"source,omitempty"`
+	// Kind says what the table lists. The default is orders.
+	Kind Kind `yaml:"kind,omitempty" json:"kind,omitempty"`
 	// Has and Lines describe a JSON or Parquet export in which a row is a whole order: see
 	// [tables.Layout].
 	Has     Names   `yaml:"has,omitempty" json:"has,omitempty"`
 	Lines   string  `yaml:"lines,omitempty" json:"lines,omitempty"`
 	Columns Columns `yaml:"columns" json:"columns"`
 
-	// Only selects the rows that are read at all. Without it, these are all rows.
-	Only Rules `yaml:"only,omitempty" json:"only,omitempty"`
-	// Refunds selects refund rows, Cancelled the rows of cancelled orders, and Skip rows that are
-	// not orders.
-	Refunds   Rules `yaml:"refunds,omitempty" json:"refunds,omitempty"`
-	Cancelled Rules `yaml:"cancelled,omitempty" json:"cancelled,omitempty"`
-	Skip      Rules `yaml:"skip,omitempty" json:"skip,omitempty"`
+	// Rows gives each row a kind: the first rule that matches decides. A row without a value in a
+	// rule's column takes it from the other rows of its order. A row that matches no rule is a sale,
+	// unless there is a rule for sales: then its state is unknown, which is a doubt.
+	Rows []Rule `yaml:"rows,omitempty" json:"rows,omitempty"`
+	// Attributes has the column for each attribute of the customer, and Consent the column for each
+	// purpose. The customer's newest order with a value counts.
+	Attributes map[string]Names `yaml:"attributes,omitempty" json:"attributes,omitempty"`
+	Consent    map[string]Names `yaml:"consent,omitempty" json:"consent,omitempty"`
 
-	// Dates says how to read 03/04/2026. Other dates need no setting.
+	// Dates says how to read 03/04/2026. Not given, [Convert] looks for a date that decides.
 	Dates DateOrder `yaml:"dates,omitempty" json:"dates,omitempty"`
-	// guessed is set if the sample allowed both orders.
-	guessed bool
+	// TimeFormat is the format of times as in strftime. Usual formats need none.
+	TimeFormat string `yaml:"time_format,omitempty" json:"time_format,omitempty"`
+	// Rates says how to read a rate without a per cent sign. The default is Fraction.
+	Rates RateUnit `yaml:"rates,omitempty" json:"rates,omitempty"`
 	// DecimalComma reports whether 1,50 is one and a half. Not given, each file is examined.
 	DecimalComma *bool `yaml:"decimal_comma,omitempty" json:"decimal_comma,omitempty"`
 	// Timezone applies to times without one; the default is the cluster's.
 	Timezone string `yaml:"timezone,omitempty" json:"timezone,omitempty"`
 	// Currency applies to orders without a currency column; the default is the cluster's.
 	Currency string `yaml:"currency,omitempty" json:"currency,omitempty"`
+	// ExchangeRates has the value of one unit of each other currency, in the cluster's currency.
+	ExchangeRates map[string]float64 `yaml:"exchange_rates,omitempty" json:"exchange_rates,omitempty"`
+	// SkipCurrencies lists the currencies whose orders are skipped. Orders in a currency that is
+	// neither the cluster's, nor listed, nor has a rate, are a doubt.
+	SkipCurrencies Names `yaml:"skip_currencies,omitempty" json:"skip_currencies,omitempty"`
 	// NetTotal says that the total is without shipping and tax.
 	NetTotal bool `yaml:"net_total,omitempty" json:"net_total,omitempty"`
 	// Guests keeps orders without a customer, each under a new guest ID. Otherwise they are
 	// skipped.
 	Guests bool `yaml:"guests,omitempty" json:"guests,omitempty"`
+	// NoCustomer lists placeholders for a missing customer, such as 0. The next column of
+	// Columns.Customer counts instead.
+	NoCustomer Names `yaml:"no_customer,omitempty" json:"no_customer,omitempty"`
+	// Numbers says within what an order's number is unique. Not given, a number on several days or
+	// in several stores is a doubt.
+	Numbers Numbering `yaml:"numbers,omitempty" json:"numbers,omitempty"`
+	// Repeats says what several rows of one order mean if they are no line items. Not given, they
+	// are a doubt if it matters.
+	Repeats Repeats `yaml:"repeats,omitempty" json:"repeats,omitempty"`
+	// Trust says what counts if an order's parts do not add up to its total. Not given, the total
+	// counts, and it is a doubt if many orders differ.
+	Trust Trust `yaml:"trust,omitempty" json:"trust,omitempty"`
+
+	// Doubts are the open questions. [Convert] takes the first reading of each.
+	Doubts []Doubt `yaml:"doubts,omitempty" json:"doubts,omitempty"`
+	// Evidence has sentences for the preview about how the mapping was found. It is not saved.
+	Evidence []string `yaml:"-" json:"-"`
 }
+
+// Kind says what a table lists.
+type Kind string
+
+// The kinds of tables.
+const (
+	OrdersKind    Kind = "orders"
+	CustomersKind Kind = "customers"
+	ProductsKind  Kind = "products"
+)
+
+// RateUnit says whether a quarter is written as 0.25 or as 25.
+type RateUnit string
+
+// The units of rates.
+const (
+	Fraction RateUnit = "fraction"
+	Percent  RateUnit = "percent"
+)
+
+// Numbering says within what an order's number is unique. Store and day then become part of the
+// order's event_id.
+type Numbering string
+
+// The kinds of numbering.
+const (
+	Unique         Numbering = "unique"
+	PerDay         Numbering = "per day"
+	PerStore       Numbering = "per store"
+	PerStoreAndDay Numbering = "per store and day"
+)
+
+// Repeats says what several rows with one order number mean if they are no line items.
+type Repeats string
+
+// The meanings of repeated numbers.
+const (
+	// AddRepeats adds the rows up: they are parts or payments of the order.
+	AddRepeats Repeats = "add"
+	// FirstRepeat and LastRepeat count one row: they are copies or versions of the order.
+	FirstRepeat Repeats = "first"
+	LastRepeat  Repeats = "last"
+)
+
+// Trust says what counts if an order's parts do not add up to its total.
+type Trust string
+
+// The amounts to trust.
+const (
+	TrustTotal Trust = "total"
+	// TrustLines counts the line items less discounts, plus shipping and tax.
+	TrustLines Trust = "lines"
+)
 
 // Columns has the names of the columns for each meaning.
 //
@@ -67,8 +152,10 @@ type Columns struct {
 	Customer Names `yaml:"customer,omitempty" json:"customer,omitempty"`
 	// Guest is the ID of a browser. Orders without a customer belong to this guest, who joins the
 	// customer that later orders there.
-	Guest    Names `yaml:"guest,omitempty" json:"guest,omitempty"`
-	Time     Names `yaml:"time,omitempty" json:"time,omitempty"`
+	Guest Names `yaml:"guest,omitempty" json:"guest,omitempty"`
+	Time  Names `yaml:"time,omitempty" json:"time,omitempty"`
+	// Timezone has the zone of the time, such as PDT, +01:00 or Europe/Berlin.
+	Timezone Names `yaml:"timezone,omitempty" json:"timezone,omitempty"`
 	Currency Names `yaml:"currency,omitempty" json:"currency,omitempty"`
 	Store    Names `yaml:"store,omitempty" json:"store,omitempty"`
 	Channel  Names `yaml:"channel,omitempty" json:"channel,omitempty"`
@@ -79,6 +166,10 @@ type Columns struct {
 	Tax           Names `yaml:"tax,omitempty" json:"tax,omitempty"`
 	OrderDiscount Names `yaml:"order_discount,omitempty" json:"order_discount,omitempty"`
 	Refunded      Names `yaml:"refunded,omitempty" json:"refunded,omitempty"`
+	// OrderDiscountRate is a discount on the whole order as a share of its line items.
+	OrderDiscountRate Names `yaml:"order_discount_rate,omitempty" json:"order_discount_rate,omitempty"`
+	// RefundOf is the number of the order that a refund with a number of its own belongs to.
+	RefundOf Names `yaml:"refund_of,omitempty" json:"refund_of,omitempty"`
 
 	// The following columns describe a line.
 
@@ -93,6 +184,14 @@ type Columns struct {
 	// LineShipping and LineTax are added up for an order without Shipping and Tax.
 	LineShipping Names `yaml:"line_shipping,omitempty" json:"line_shipping,omitempty"`
 	LineTax      Names `yaml:"line_tax,omitempty" json:"line_tax,omitempty"`
+	// DiscountRate is the line's discount as a share of price × quantity.
+	DiscountRate Names `yaml:"discount_rate,omitempty" json:"discount_rate,omitempty"`
+
+	// The following columns describe the line's product, for the catalogue.
+
+	ProductName Names `yaml:"product_name,omitempty" json:"product_name,omitempty"`
+	Category    Names `yaml:"category,omitempty" json:"category,omitempty"`
+	Brand       Names `yaml:"brand,omitempty" json:"brand,omitempty"`
 }
 
 // role is a meaning of columns, as it is named in a mapping.
@@ -122,6 +221,32 @@ var roles = []role{
 	{"discount", func(c *Columns) *Names { return &c.Discount }},
 	{"line_shipping", func(c *Columns) *Names { return &c.LineShipping }},
 	{"line_tax", func(c *Columns) *Names { return &c.LineTax }},
+	{"timezone", func(c *Columns) *Names { return &c.Timezone }},
+	{"order_discount_rate", func(c *Columns) *Names { return &c.OrderDiscountRate }},
+	{"refund_of", func(c *Columns) *Names { return &c.RefundOf }},
+	{"discount_rate", func(c *Columns) *Names { return &c.DiscountRate }},
+	{"product_name", func(c *Columns) *Names { return &c.ProductName }},
+	{"category", func(c *Columns) *Names { return &c.Category }},
+	{"brand", func(c *Columns) *Names { return &c.Brand }},
+}
+
+// Roles returns the meanings of columns, as a mapping names them: order, customer and so on.
+func Roles() []string {
+	names := make([]string, len(roles))
+	for i, r := range roles {
+		names[i] = r.name
+	}
+	return names
+}
+
+// Of returns the columns with one of [Roles], which the caller may change, or nil for another name.
+func (c *Columns) Of(role string) *Names {
+	for _, r := range roles {
+		if r.name == role {
+			return r.names(c)
+		}
+	}
+	return nil
 }
 
 // Names are the names of columns. YAML may have one name instead of a list.
@@ -145,9 +270,15 @@ func (n Names) MarshalYAML() (any, error) {
 	return []string(n), nil
 }
 
-// Rules select rows: by column, the texts of which the row has one. A text may have * for any
-// characters; "*" alone is any value at all. Case does not matter.
-type Rules map[string]Names
+// UnmarshalJSON implements json.Unmarshaler.
+func (n *Names) UnmarshalJSON(text []byte) error {
+	var one string
+	if bytes.HasPrefix(text, []byte{'"'}) && json.Unmarshal(text, &one) == nil {
+		*n = Names{one}
+		return nil
+	}
+	return json.Unmarshal(text, (*[]string)(n))
+}
 
 // DateOrder is the order of day and month in dates such as 03/04/2026.
 type DateOrder string
@@ -185,32 +316,35 @@ func Layouts(m *Mapping) (all []tables.Layout) {
 
 func (m *Mapping) layout() tables.Layout {
 	l := tables.Layout{Has: m.Has, Lines: m.Lines}
-	add := func(name string) {
+	for _, name := range m.UsedColumns() {
 		if !slices.Contains(l.Columns, name) {
 			l.Columns = append(l.Columns, name)
-		}
-	}
-	for _, r := range roles {
-		for _, name := range *r.names(&m.Columns) {
-			add(name)
-		}
-	}
-	for _, r := range m.ruleKinds() {
-		for _, name := range slices.Sorted(maps.Keys(r.rules)) {
-			add(name)
 		}
 	}
 	return l
 }
 
-// ruleKind is the rules of a mapping with one effect, as a mapping names them.
-type ruleKind struct {
-	name, text string
-	rules      Rules
-}
-
-func (m *Mapping) ruleKinds() []ruleKind {
-	return []ruleKind{{"only", "rows to read", m.Only}, {"refunds", "refunds", m.Refunds}, {"cancelled", "cancelled orders", m.Cancelled}, {"skip", "rows to skip", m.Skip}}
+// UsedColumns yields each column that the mapping names, after the key that names it, such as
+// columns.total, rows or attributes.email.
+func (m *Mapping) UsedColumns() iter.Seq2[string, string] {
+	return func(yield func(key, column string) bool) {
+		more := true
+		each := func(key string, names []string) {
+			for _, name := range names {
+				more = more && yield(key, name)
+			}
+		}
+		for _, r := range roles {
+			each("columns."+r.name, *r.names(&m.Columns))
+		}
+		each("rows", m.ruleColumns())
+		for _, name := range slices.Sorted(maps.Keys(m.Attributes)) {
+			each("attributes."+name, m.Attributes[name])
+		}
+		for _, purpose := range slices.Sorted(maps.Keys(m.Consent)) {
+			each("consent."+purpose, m.Consent[purpose])
+		}
+	}
 }
 
 // Ready returns the names of the built-in mappings.
@@ -257,29 +391,104 @@ func loadReady(name string) *Mapping {
 	return m
 }
 
-// Parse reads a mapping in YAML.
+// Parse reads a mapping in YAML or JSON, and settles the doubts that have a choice.
 func Parse(text []byte) (*Mapping, error) {
-	m := new(Mapping)
-	d := yaml.NewDecoder(bytes.NewReader(text))
-	d.KnownFields(true)
-	if err := d.Decode(m); err != nil {
+	m, err := decode(text)
+	if err != nil {
 		return nil, err
 	}
-	switch m.Dates {
-	case "", DayFirst, MonthFirst:
-	default:
-		return nil, fmt.Errorf("dates: %q is unknown; use %q or %q", m.Dates, DayFirst, MonthFirst)
+	for i := 0; i < len(m.Doubts); {
+		if choice := m.Doubts[i].Choose; choice == nil {
+			i++
+		} else if err := m.Choose(i, *choice-1); err != nil {
+			return nil, fmt.Errorf("doubts: %w", err)
+		}
 	}
-	if _, err := m.location(time.UTC); err != nil {
+	if err := m.validate(); err != nil {
 		return nil, err
 	}
 	return m, nil
 }
 
+var unknownKey = regexp.MustCompile(`field (.*) not found in type \S+`)
+
+func decode(text []byte) (*Mapping, error) {
+	m := new(Mapping)
+	d := yaml.NewDecoder(bytes.NewReader(text))
+	d.KnownFields(true)
+	err := d.Decode(m)
+	if errors.Is(err, io.EOF) {
+		return nil, errors.New("the mapping is empty; see docs/reference/mappings.md")
+	}
+	if invalid, ok := errors.AsType[*yaml.TypeError](err); ok {
+		reasons := unknownKey.ReplaceAllString(strings.Join(invalid.Errors, "; "), "the key $1 is unknown")
+		return nil, fmt.Errorf("%s; see docs/reference/mappings.md", reasons)
+	}
+	return m, err
+}
+
+// validate returns an error for a value that no table could make valid.
+func (m *Mapping) validate() error {
+	_, err := m.location(time.UTC)
+	errs := []error{
+		err,
+		checkWord("kind", m.Kind, OrdersKind, CustomersKind, ProductsKind),
+		checkWord("dates", m.Dates, DayFirst, MonthFirst),
+		checkWord("rates", m.Rates, Fraction, Percent),
+		checkWord("numbers", m.Numbers, Unique, PerDay, PerStore, PerStoreAndDay),
+		checkWord("repeats", m.Repeats, AddRepeats, FirstRepeat, LastRepeat),
+		checkWord("trust", m.Trust, TrustTotal, TrustLines),
+	}
+	for _, r := range m.Rows {
+		errs = append(errs, checkWord("rows", cmp.Or(r.Kind, " "), rowKinds...))
+		for column, values := range r.When {
+			if len(values) == 0 {
+				errs = append(errs, fmt.Errorf(`rows: %s has no value; write "" for an empty one, or "*" for any`, column))
+			}
+		}
+	}
+	for currency, rate := range m.ExchangeRates {
+		if !(rate > 0 && rate <= 1e6) {
+			errs = append(errs, fmt.Errorf("exchange_rates.%s: %v is no rate; write the value of 1 %[1]s in the cluster's currency", currency, rate))
+		}
+	}
+	for _, d := range m.Doubts {
+		if len(d.Readings) == 0 {
+			errs = append(errs, fmt.Errorf("doubts: %q has no readings; remove it", d.Question))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// checkWord returns an error if a key has a value that is not one of the allowed words.
+func checkWord[T ~string](key string, value T, allowed ...T) error {
+	if value == "" || slices.Contains(allowed, value) {
+		return nil
+	}
+	words := make([]string, len(allowed))
+	for i, word := range allowed {
+		words[i] = string(word)
+	}
+	return fmt.Errorf("%s: %q is unknown; use one of %s", key, value, quoted(words))
+}
+
+// Clone returns a copy that shares no memory with m.
+func (m *Mapping) Clone() *Mapping {
+	c, err := decode(m.YAML())
+	if err != nil {
+		panic(err) // YAML wrote it
+	}
+	c.Evidence = slices.Clone(m.Evidence)
+	return c
+}
+
 // YAML returns the mapping in the form that [Parse] reads.
 func (m *Mapping) YAML() []byte {
 	var b bytes.Buffer
-	b.WriteString("# What the columns of a table of orders mean: see docs/start/import-orders.md\n")
+	b.WriteString("# What the columns of a table of orders mean: see docs/reference/mappings.md\n")
+	if len(m.Doubts) > 0 {
+		b.WriteString("# To answer a question under doubts, write the number of a reading after choose: 1 is the first.\n")
+	}
 	e := yaml.NewEncoder(&b)
 	e.SetIndent(2)
 	if err := errors.Join(e.Encode(m), e.Close()); err != nil {
@@ -300,39 +509,32 @@ func (m *Mapping) location(cluster *time.Location) (*time.Location, error) {
 	return loc, nil
 }
 
-// limitTo drops the names of columns that a table does not have. Built-in mappings know more
-// columns than each version of an export has.
-func (m *Mapping) limitTo(columns []string) {
+// LimitTo drops the names of columns that a table does not have, and the rules that need them.
+// Built-in mappings know more columns than each version of an export has.
+func (m *Mapping) LimitTo(columns []string) {
 	missing := func(name string) bool { return !slices.Contains(columns, name) }
 	for _, r := range roles {
 		names := r.names(&m.Columns)
 		*names = slices.DeleteFunc(*names, missing)
 	}
-	for _, r := range m.ruleKinds() {
-		maps.DeleteFunc(r.rules, func(name string, _ Names) bool { return missing(name) })
+	for _, named := range []map[string]Names{m.Attributes, m.Consent} {
+		for key, names := range named {
+			if named[key] = slices.DeleteFunc(names, missing); len(named[key]) == 0 {
+				delete(named, key)
+			}
+		}
 	}
+	m.Rows = slices.DeleteFunc(m.Rows, func(r Rule) bool {
+		maps.DeleteFunc(r.When, func(name string, values Names) bool { return missing(name) && slices.Contains(values, "") })
+		return slices.ContainsFunc(slices.Collect(maps.Keys(r.When)), missing)
+	})
 }
 
-// check returns an error if the mapping does not suffice for a table.
-func (m *Mapping) check(columns []string) error {
-	used := func(where, name string) error {
-		if slices.Contains(columns, name) {
-			return nil
-		}
-		return fmt.Errorf("%s: there is no column %q; the columns are %s", where, name, quoted(columns))
-	}
-	for _, r := range roles {
-		for _, name := range *r.names(&m.Columns) {
-			if err := used("columns."+r.name, name); err != nil {
-				return err
-			}
-		}
-	}
-	for _, r := range m.ruleKinds() {
-		for name := range r.rules {
-			if err := used(r.name, name); err != nil {
-				return err
-			}
+// Check returns an error if the mapping does not suffice for a table of orders with these columns.
+func (m *Mapping) Check(columns []string) error {
+	for key, name := range m.UsedColumns() {
+		if !slices.Contains(columns, name) {
+			return fmt.Errorf("%s: there is no column %q; the columns are %s", key, name, quoted(columns))
 		}
 	}
 	c := &m.Columns

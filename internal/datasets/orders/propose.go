@@ -21,7 +21,7 @@ const SampleRows = 10_000
 func Propose(t *tables.Table, sample []tables.Row) *Mapping {
 	for _, name := range Ready() {
 		m := loadReady(name)
-		m.limitTo(t.Columns)
+		m.LimitTo(t.Columns)
 		if c := &m.Columns; len(c.Order) > 0 && len(c.Customer) > 0 && len(c.Time) > 0 && len(c.Product) > 0 && len(c.Quantity) > 0 && len(c.Price)+len(c.Amount) > 0 {
 			m.guessDates(t, sample)
 			return m
@@ -40,9 +40,9 @@ func Propose(t *tables.Table, sample []tables.Row) *Mapping {
 // Complete infers the order of day and month from the rows, if the mapping does not set it.
 func (m *Mapping) Complete(t *tables.Table, sample []tables.Row) {
 	if m.Name != "" {
-		m.limitTo(t.Columns)
+		m.LimitTo(t.Columns)
 	}
-	if m.Dates == "" && m.check(t.Columns) == nil {
+	if m.Dates == "" && m.Check(t.Columns) == nil {
 		m.guessDates(t, sample)
 	}
 }
@@ -210,45 +210,25 @@ func (p *proposal) timeOfDay() {
 	}
 }
 
-// guessDates finds out whether 03/04/2026 is in March or in April. If the dates allow both, it
-// takes the order in which they span less time: in most files, days change more often than months.
-// [Convert] corrects a wrong guess.
+// guessDates finds out whether 03/04/2026 is in March or in April. If the sample allows both,
+// [Convert] looks at the whole file.
 func (m *Mapping) guessDates(t *tables.Table, sample []tables.Row) {
 	r, err := newReader(m, t, time.UTC, new(reasons))
 	if err != nil || len(r.at) == 0 {
 		return
 	}
-	ordered := false
-	measure := func(order DateOrder) (failed int, span time.Duration) {
-		var first, last time.Time
+	failures := func(order DateOrder) (failed int) {
 		for i := range sample {
-			v := r.joined(&sample[i], r.at, ' ', bytes.TrimSpace)
-			if len(v) == 0 {
-				continue
-			}
-			m, ok := parseTime(v, order)
-			if !ok {
+			if _, ok := parseTime(r.joined(&sample[i], r.at, ' ', bytes.TrimSpace), order); !ok {
 				failed++
-				continue
-			}
-			ordered = ordered || m.ordered
-			at := m.in(time.UTC)
-			if first.IsZero() || at.Before(first) {
-				first = at
-			}
-			if at.After(last) {
-				last = at
 			}
 		}
-		return failed, last.Sub(first)
+		return failed
 	}
-	dayFailed, daySpan := measure(DayFirst)
-	monthFailed, monthSpan := measure(MonthFirst)
-	if !ordered {
-		return // such as 2026-03-04
-	}
-	m.guessed, m.Dates = dayFailed == monthFailed, DayFirst
-	if monthFailed < dayFailed || m.guessed && monthSpan < daySpan {
+	dayFailed, monthFailed := failures(DayFirst), failures(MonthFirst)
+	if dayFailed < monthFailed {
+		m.Dates = DayFirst
+	} else if monthFailed < dayFailed {
 		m.Dates = MonthFirst
 	}
 }
@@ -381,22 +361,22 @@ func (p *proposal) votes(column string) (piece, line int) {
 func (p *proposal) rules() {
 	m := p.m
 	if column := p.named("cancelled at"); column != "" {
-		m.Cancelled = Rules{column: {"*"}}
+		m.Rows = append(m.Rows, Rule{CancelledRow, Conditions{column: {"*"}}})
 		p.used = append(p.used, column)
 	}
 	if column := p.named("status"); column != "" {
-		p.rule(&m.Cancelled, column, cancelledWords)
-		p.rule(&m.Skip, column, waitingWords)
+		p.rule(CancelledRow, column, cancelledWords)
+		p.rule(UnpaidRow, column, waitingWords)
 		p.used = append(p.used, column)
 	}
 	if column := p.named("type"); column != "" {
-		p.rule(&m.Cancelled, column, cancelledWords[:len(cancelledWords)-5]) // here, "refunded" is no state
-		p.rule(&m.Refunds, column, refundWords)
+		p.rule(CancelledRow, column, cancelledWords[:len(cancelledWords)-5]) // here, "refunded" is no state
+		p.rule(RefundRow, column, refundWords)
 	}
 }
 
 // rule adds the values of a column that begin with one of the words.
-func (p *proposal) rule(to *Rules, column string, words []string) {
+func (p *proposal) rule(kind RowKind, column string, words []string) {
 	found := map[string]bool{}
 	for _, v := range p.values(column) {
 		if len(found) > 20 {
@@ -410,8 +390,5 @@ func (p *proposal) rule(to *Rules, column string, words []string) {
 	if len(found) == 0 {
 		return
 	}
-	if *to == nil {
-		*to = Rules{}
-	}
-	(*to)[column] = slices.Sorted(maps.Keys(found))
+	p.m.Rows = append(p.m.Rows, Rule{kind, Conditions{column: slices.Sorted(maps.Keys(found))}})
 }

@@ -112,7 +112,7 @@ type reader struct {
 	order, customer, guest, at, currency, total, orderDiscount, refunded []int
 	product, department, quantity, price, amount, discount               []int
 	store, channel, shipping, tax, lineShipping, lineTax                 []int
-	only, refunds, cancelled, skip                                       ruleSet
+	refunds, cancelled, skip                                             ruleSet
 	noOrder, noTime, badTime, badTotal, badRefunded, badQuantity, badSum reason
 	noAmount, roundedOrder, roundedCustomer, badShipping, badTax         reason
 
@@ -129,7 +129,7 @@ type reader struct {
 }
 
 func newReader(m *Mapping, t *tables.Table, loc *time.Location, reasons *reasons) (*reader, error) {
-	r := &reader{mapping: m, reasons: reasons, columns: t.Columns, loc: loc, guessed: m.guessed}
+	r := &reader{mapping: m, reasons: reasons, columns: t.Columns, loc: loc, guessed: m.Dates == ""}
 	for _, f := range t.Files {
 		comma := f.DecimalComma
 		if m.DecimalComma != nil {
@@ -172,8 +172,8 @@ func newReader(m *Mapping, t *tables.Table, loc *time.Location, reasons *reasons
 			}
 		}
 	}
-	r.only, r.refunds, r.cancelled, r.skip = compileRules(m.Only, t.Columns), compileRules(m.Refunds, t.Columns), compileRules(m.Cancelled, t.Columns), compileRules(m.Skip, t.Columns)
-	for _, set := range []ruleSet{r.only, r.refunds, r.cancelled, r.skip} {
+	r.refunds, r.cancelled, r.skip = compileRules(m, t.Columns, RefundRow), compileRules(m, t.Columns, CancelledRow), compileRules(m, t.Columns, UnpaidRow, SkipRow)
+	for _, set := range []ruleSet{r.refunds, r.cancelled, r.skip} {
 		if len(set) > maxRules {
 			return nil, fmt.Errorf("the mapping has rules for %d columns, more than %d", len(set), maxRules)
 		}

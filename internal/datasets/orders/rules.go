@@ -2,82 +2,142 @@ package orders
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"go.yaml.in/yaml/v3"
+
 	"footfall/internal/datasets/tables"
 )
 
-// rule holds a mapping's patterns for one column.
-type rule struct {
-	column   int
-	patterns []string // in lower case
-	// text describes the rule: "status is cancelled or failed".
-	text string
+// RowKind says what a row stands for.
+type RowKind string
+
+// The kinds of rows.
+const (
+	// SaleRow is an order, or a line item of one, that counts.
+	SaleRow RowKind = "sale"
+	// RefundRow is money that was paid back, whatever the sign of its amount.
+	RefundRow RowKind = "refund"
+	// CancelledRow is an order that was withdrawn.
+	CancelledRow RowKind = "cancelled"
+	// UnpaidRow is an order that is no sale now, but may become one.
+	UnpaidRow RowKind = "unpaid"
+	// SkipRow is no order at all, such as a fee or a test.
+	SkipRow RowKind = "skip"
+	// ViewRow, CartAddRow and CartRemoveRow become the events page_view, cart_add and cart_remove.
+	ViewRow       RowKind = "view"
+	CartAddRow    RowKind = "cart_add"
+	CartRemoveRow RowKind = "cart_remove"
+)
+
+var rowKinds = []RowKind{SaleRow, RefundRow, CancelledRow, UnpaidRow, SkipRow, ViewRow, CartAddRow, CartRemoveRow}
+
+// Rule gives a kind to the rows that meet all its conditions. In YAML and JSON it is an object with
+// one key: {cancelled: {Status: [void, failed]}}.
+type Rule struct {
+	Kind RowKind
+	When Conditions
 }
 
-// ruleSet is the rules of one kind. A row is selected if one of them matches it. Many exports give
-// the values of an order only in its first row, so a rule that matches a row also selects the other
-// rows of the order that have no value in the rule's column.
-type ruleSet []rule
+// Conditions lists, by column, the values of which a row must have one. A value may have * for any
+// characters; "*" alone is any value at all, and "" is none. Case does not matter.
+type Conditions map[string]Names
 
-// maxRules bounds the columns with rules: a row has a bit for each.
-const maxRules = 32
-
-func compileRules(r Rules, columns []string) ruleSet {
-	set := ruleSet{}
-	for _, name := range slices.Sorted(maps.Keys(r)) {
-		set = append(set, rule{column: slices.Index(columns, name), text: name + " is " + oneOf(r[name])})
-		last := &set[len(set)-1]
-		for _, p := range r[name] {
-			last.patterns = append(last.patterns, strings.ToLower(strings.TrimSpace(p)))
-		}
+// String describes the conditions: "Status is pending or expired and Paid at is empty".
+func (c Conditions) String() string {
+	if len(c) == 0 {
+		return "no other rule applies"
 	}
-	return set
+	var parts []string
+	for _, column := range slices.Sorted(maps.Keys(c)) {
+		parts = append(parts, column+" is "+oneOf(c[column]))
+	}
+	return strings.Join(parts, " and ")
+}
+
+func (r Rule) object() map[RowKind]Conditions {
+	if r.When == nil {
+		r.When = Conditions{}
+	}
+	return map[RowKind]Conditions{r.Kind: r.When}
+}
+
+func (r *Rule) setObject(object map[RowKind]Conditions) error {
+	if len(object) != 1 {
+		return fmt.Errorf("rows: a rule has %d kinds; write each on its own line, such as - cancelled: {Status: void}", len(object))
+	}
+	for r.Kind, r.When = range object {
+	}
+	return nil
+}
+
+// MarshalYAML implements yaml.Marshaler. A rule takes one line.
+func (r Rule) MarshalYAML() (any, error) {
+	node := new(yaml.Node)
+	if err := node.Encode(r.object()); err != nil {
+		return nil, err
+	}
+	node.Content[1].Style = yaml.FlowStyle
+	return node, nil
+}
+
+// UnmarshalYAML implements yaml.Unmarshaler.
+func (r *Rule) UnmarshalYAML(node *yaml.Node) error {
+	var object map[RowKind]Conditions
+	if node.Decode(&object) != nil {
+		return fmt.Errorf("rows: line %d is no rule; write a kind, a column and its values, such as - cancelled: {Status: [void, failed]}", node.Line)
+	}
+	return r.setObject(object)
+}
+
+// MarshalJSON implements json.Marshaler.
+func (r Rule) MarshalJSON() ([]byte, error) { return json.Marshal(r.object()) }
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (r *Rule) UnmarshalJSON(text []byte) error {
+	var object map[RowKind]Conditions
+	if err := json.Unmarshal(text, &object); err != nil {
+		return err
+	}
+	return r.setObject(object)
 }
 
 // oneOf lists patterns: "cancelled, failed or trash".
 func oneOf(patterns []string) string {
 	const maxShown = 4
-	if slices.Equal(patterns, []string{"*"}) {
-		return "given"
+	shown := slices.Clone(patterns)
+	for i, p := range shown {
+		switch p {
+		case "*":
+			shown[i] = "given"
+		case "":
+			shown[i] = "empty"
+		}
 	}
-	if n := len(patterns); n > maxShown {
-		return strings.Join(patterns[:maxShown-1], ", ") + fmt.Sprintf(" or one of %d others", n-maxShown+1)
+	switch n := len(shown); {
+	case n > maxShown:
+		return strings.Join(shown[:maxShown-1], ", ") + fmt.Sprintf(" or one of %d others", n-maxShown+1)
+	case n > 1:
+		return strings.Join(shown[:n-1], ", ") + " or " + shown[n-1]
 	}
-	if n := len(patterns); n > 1 {
-		return strings.Join(patterns[:n-1], ", ") + " or " + patterns[n-1]
-	}
-	return strings.Join(patterns, "")
+	return strings.Join(shown, "")
 }
 
-// match returns a bit for each rule that matches a row, and one for each whose column has no value
-// there.
-func (s ruleSet) match(row *tables.Row) (matched, blank uint32) {
-	for i := range s {
-		value := bytes.TrimSpace(row.Fields[s[i].column])
-		if len(value) == 0 {
-			blank |= 1 << i
-			continue
-		}
-		lower := ""
-		for _, p := range s[i].patterns {
-			if value[0] < utf8.RuneSelf && p != "" && p[0] != '*' && p[0] != value[0] && p[0] != value[0]|0x20 {
-				continue // by far the most values
-			}
-			if lower == "" {
-				lower = strings.ToLower(string(value))
-			}
-			if like(lower, p) {
-				matched |= 1 << i
-				break
+// ruleColumns returns the columns that the rules test, each once.
+func (m *Mapping) ruleColumns() (columns []string) {
+	for _, r := range m.Rows {
+		for _, name := range slices.Sorted(maps.Keys(r.When)) {
+			if !slices.Contains(columns, name) {
+				columns = append(columns, name)
 			}
 		}
 	}
-	return matched, blank
+	return columns
 }
 
 // like reports whether a text has the form of a pattern, in which * stands for any characters.
@@ -100,4 +160,52 @@ func like(text, pattern string) bool {
 		}
 		text, after = text[i+len(part):], rest
 	}
+}
+
+// rule holds a mapping's patterns for one column.
+type rule struct {
+	column   int
+	patterns []string // in lower case
+	text     string
+}
+
+type ruleSet []rule
+
+const maxRules = 32
+
+func compileRules(m *Mapping, columns []string, kinds ...RowKind) ruleSet {
+	set := ruleSet{}
+	for _, r := range m.Rows {
+		if !slices.Contains(kinds, r.Kind) {
+			continue
+		}
+		for name, patterns := range r.When {
+			set = append(set, rule{column: slices.Index(columns, name), text: r.When.String()})
+			last := &set[len(set)-1]
+			for _, p := range patterns {
+				last.patterns = append(last.patterns, strings.ToLower(strings.TrimSpace(p)))
+			}
+		}
+	}
+	return set
+}
+
+func (s ruleSet) match(row *tables.Row) (matched, blank uint32) {
+	for i := range s {
+		value := bytes.TrimSpace(row.Fields[s[i].column])
+		if len(value) == 0 {
+			blank |= 1 << i
+			continue
+		}
+		for _, p := range s[i].patterns {
+			if value[0] < utf8.RuneSelf && p != "" && p[0] != '*' && p[0] != value[0] && p[0] != value[0]|0x20 {
+				continue
+			}
+			if like(strings.ToLower(string(value)), p) {
+				matched |= 1 << i
+				break
+			}
+		}
+	}
+	return matched, blank
 }

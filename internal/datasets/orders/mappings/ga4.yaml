@@ -24,7 +24,7 @@ columns:
   quantity: items.quantity
   price: items.price
 net_total: true
-only:
-  event_name: [purchase, refund]
-refunds:
-  event_name: refund
+rows:
+  - sale: {event_name: purchase}
+  - refund: {event_name: refund}
+  - skip: {event_name: "*"}

@@ -17,8 +17,7 @@ columns:
   quantity: Lineitem quantity
   price: Lineitem price
   discount: Lineitem discount
-cancelled:
-  Cancelled at: "*"
-  Financial Status: voided
-skip:
-  Financial Status: [pending, expired]
+rows:
+  - cancelled: {Cancelled at: "*"}
+  - cancelled: {Financial Status: voided}
+  - unpaid: {Financial Status: [pending, expired]}

@@ -8,7 +8,7 @@ columns:
   quantity: Quantity
   price: [UnitPrice, Price]
 # Postage, discounts and manual corrections (POST, DOTCOM, C2, D, M) are part of what a customer paid. The following are not.
-skip:
-  StockCode: [AMAZONFEE, BANK CHARGES, CRUK, B, S, ADJUST*, TEST*]
+rows:
+  - skip: {StockCode: [AMAZONFEE, BANK CHARGES, CRUK, B, S, ADJUST*, TEST*]}
 timezone: Europe/London
 currency: GBP

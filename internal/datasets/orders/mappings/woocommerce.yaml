@@ -13,7 +13,6 @@ columns:
   product: [item_sku, item_name]
   quantity: item_quantity
   amount: item_total
-cancelled:
-  status: [cancelled, failed, trash]
-skip:
-  status: [pending, on-hold, checkout-draft]
+rows:
+  - cancelled: {status: [cancelled, failed, trash]}
+  - unpaid: {status: [pending, on-hold, checkout-draft]}
