@@ -33,9 +33,11 @@ type Mapping struct {
 	Kind Kind `yaml:"kind,omitempty" json:"kind,omitempty"`
 	// Has and Lines describe a JSON or Parquet export in which a row is a whole order: see
 	// [tables.Layout].
-	Has     Names   `yaml:"has,omitempty" json:"has,omitempty"`
-	Lines   string  `yaml:"lines,omitempty" json:"lines,omitempty"`
-	Columns Columns `yaml:"columns" json:"columns"`
+	Has   Names  `yaml:"has,omitempty" json:"has,omitempty"`
+	Lines string `yaml:"lines,omitempty" json:"lines,omitempty"`
+	// Joins add the columns of other tables to each row.
+	Joins   []tables.Join `yaml:"joins,omitempty" json:"joins,omitempty"`
+	Columns Columns       `yaml:"columns" json:"columns"`
 
 	// Rows gives each row a kind: the first rule that matches decides. A row without a value in a
 	// rule's column takes it from the other rows of its order. A row that matches no rule is a sale,
