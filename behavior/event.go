@@ -168,7 +168,7 @@ func Flatten(ev *footfallv1.Event, into *Event) error {
 		into.Revision = *ev.Revision
 	}
 	if from := ev.Import; from != nil {
-		into.Import, into.AsOf = EventID(from.GetId())|1, max(1, from.GetAsOf().AsTime().UnixMilli())
+		into.Import, into.AsOf = ImportKey(from.GetId()), max(1, from.GetAsOf().AsTime().UnixMilli())
 	}
 	var content uint64
 	switch k := ev.Kind.(type) {
@@ -180,7 +180,7 @@ func Flatten(ev *footfallv1.Event, into *Event) error {
 		into.Kind, into.Name, into.Value = Custom, k.Custom.GetName(), k.Custom.GetValue()
 		content = text(math.Float64bits(into.Value), into.Name)
 	case *footfallv1.Event_Retract:
-		into.Kind, into.Import = Retract, EventID(k.Retract.GetImportId())|1
+		into.Kind, into.Import = Retract, ImportKey(k.Retract.GetImportId())
 		content = into.Import
 	case *footfallv1.Event_PageView:
 		into.Kind = PageView

@@ -194,12 +194,11 @@ func (it *item) setVersions(versions []version) {
 }
 
 // mergeVersions interleaves the versions that two IDs of a person have of an item. Each list keeps
-// its order; between the lists, the time of acceptance replaces the order of the log. A void comes
-// first in a tie, because an import that moves an order voids it under the other ID.
+// its order; between the lists, the time of acceptance replaces the order of the log.
 func mergeVersions(a, b []version) (out []version) {
 	for len(a)+len(b) > 0 {
 		if len(a) == 0 || len(b) > 0 && cmp.Or(
-			cmp.Compare(b[0].asOf, a[0].asOf), cmp.Compare(bit(a[0].void, 1), bit(b[0].void, 1)), cmp.Compare(b[0].digest, a[0].digest)) < 0 {
+			cmp.Compare(b[0].asOf, a[0].asOf), cmp.Compare(b[0].tieRank(a), a[0].tieRank(b)), cmp.Compare(b[0].digest, a[0].digest)) < 0 {
 			a, b = b, a
 		}
 		if !slices.ContainsFunc(out, a[0].repeats) {
@@ -208,6 +207,23 @@ func mergeVersions(a, b []version) (out []version) {
 		a = a[1:]
 	}
 	return out
+}
+
+// tieRank orders equally new versions in a merge, the lowest first. other has the remaining versions
+// of the other ID. An import that moves an order voids it under the other ID, and several imports of
+// one file are equally new. So a version waits for the restated voids of the other ID, above all for
+// that of its own import.
+func (v *version) tieRank(other []version) int {
+	if v.void {
+		return 0
+	}
+	rank := 1
+	for i := range other {
+		if o := &other[i]; o.void && o.source != 0 && o.asOf == v.asOf {
+			rank = max(rank, 2+bit(o.source == v.source, 1))
+		}
+	}
+	return rank
 }
 
 // The flags of an encoded item.

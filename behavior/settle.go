@@ -90,25 +90,37 @@ func (l *ledger) settleNumber(orders, refunds []*item) {
 }
 
 // rankRefunds finds the refunds of an order whose money is reported twice, under different IDs.
-// Refunds from web pages (revision 0) yield to all others. Imported refunds cover the live ones up
-// to the time of their export, and the larger sum counts.
+// Refunds from web pages (revision 0) yield to all others. Single imported refunds cover live ones.
+// An imported total, whose ID is the order's number, covers both: a live refund becomes an imported
+// one when an import moves it to another customer.
 func rankRefunds(refunds []*item) {
 	served := slices.ContainsFunc(refunds, func(r *item) bool { return r.version().revision > 0 })
+	for _, r := range refunds {
+		r.outranked = served && r.version().revision == 0
+	}
+	isLive := func(r *item) bool { return r.version().source == 0 }
+	isTotal := func(r *item) bool { return !isLive(r) && r.id == r.version().number }
+	coverRefunds(refunds, func(r *item) bool { return !isLive(r) && !isTotal(r) }, isLive)
+	coverRefunds(refunds, isTotal, func(r *item) bool { return !isTotal(r) })
+}
+
+// coverRefunds compares imported refunds with the other ones up to the time of their export, and
+// lets the larger sum count.
+func coverRefunds(refunds []*item, isImported, isOther func(*item) bool) {
 	var imported, covered, asOf int64
 	for _, r := range refunds {
-		v := r.version()
-		if r.outranked = served && v.revision == 0; v.source != 0 {
+		if v := r.version(); isImported(r) {
 			imported, asOf = imported+v.amount, max(asOf, v.asOf)
 		}
 	}
-	isCovered := func(r *item) bool { return r.version().source == 0 && r.version().at.time() <= asOf && !r.outranked }
+	isCovered := func(r *item) bool { return isOther(r) && r.version().at.time() <= asOf && !r.outranked }
 	for _, r := range refunds {
 		if isCovered(r) {
 			covered += r.version().amount
 		}
 	}
 	for _, r := range refunds {
-		if imported > covered && isCovered(r) || imported <= covered && r.version().source != 0 {
+		if imported > covered && isCovered(r) || imported <= covered && isImported(r) {
 			r.outranked = true
 		}
 	}

@@ -27,6 +27,7 @@ type Client struct {
 	footfallv1.CustomerServiceClient
 	footfallv1.AudienceServiceClient
 	footfallv1.ProductServiceClient
+	footfallv1.ImportServiceClient
 	footfallv1.AdminServiceClient
 
 	// Conn is the connection to the node.
@@ -110,6 +111,7 @@ func New(conn *grpc.ClientConn) *Client {
 		CustomerServiceClient: footfallv1.NewCustomerServiceClient(conn),
 		AudienceServiceClient: footfallv1.NewAudienceServiceClient(conn),
 		ProductServiceClient:  footfallv1.NewProductServiceClient(conn),
+		ImportServiceClient:   footfallv1.NewImportServiceClient(conn),
 		AdminServiceClient:    footfallv1.NewAdminServiceClient(conn),
 		Conn:                  conn,
 	}

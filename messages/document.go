@@ -32,11 +32,15 @@ const (
 	TrackerDocument DocumentKind = "tracker"
 	// ProductDocument is a part of the product catalogue.
 	ProductDocument DocumentKind = "product"
+	// ImportDocument describes an import; its name is the import's ID.
+	ImportDocument DocumentKind = "import"
 )
 
 // DocumentKinds returns all kinds.
 func DocumentKinds() []DocumentKind {
-	return []DocumentKind{RolloutDocument, AudienceDocument, DestinationDocument, TrainingDocument, ClusterDocument, TrackerDocument, ProductDocument}
+	return []DocumentKind{
+		RolloutDocument, AudienceDocument, DestinationDocument, TrainingDocument, ClusterDocument, TrackerDocument, ProductDocument, ImportDocument,
+	}
 }
 
 // GenerationError reports that a document was changed concurrently. The caller must read it again.

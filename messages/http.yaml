@@ -33,6 +33,14 @@ http:
       get: /v1/products/{product_id}
     - selector: footfall.v1.ProductService.ListProducts
       get: /v1/products
+    - selector: footfall.v1.ImportService.ListImports
+      get: /v1/imports
+    - selector: footfall.v1.ImportService.PutImport
+      put: /v1/imports/{id}
+      body: "*"
+    - selector: footfall.v1.ImportService.UndoImport
+      post: /v1/imports/{id}:undo
+      body: "*"
     - selector: footfall.v1.AudienceService.ListAudiences
       get: /v1/audiences
     - selector: footfall.v1.AudienceService.GetAudience

@@ -25,6 +25,12 @@ var methods = map[string]Role{
 	"/footfall.v1.ProductService/GetProduct":     Read,
 	"/footfall.v1.ProductService/ListProducts":   Read,
 
+	"/footfall.v1.ImportService/PutImport":     Ingest,
+	"/footfall.v1.ImportService/ListImports":   Ingest,
+	"/footfall.v1.ImportService/ScanOrders":    Read,
+	"/footfall.v1.ImportService/RetractImport": Ingest,
+	"/footfall.v1.ImportService/UndoImport":    Ingest,
+
 	"/footfall.v1.AudienceService/ListAudiences":         Read,
 	"/footfall.v1.AudienceService/GetAudience":           Read,
 	"/footfall.v1.AudienceService/SaveAudience":          Operate,
@@ -135,6 +141,9 @@ var routes = []route{
 	{http.MethodPost, "/v1/products:delete", Ingest},
 	{http.MethodGet, "/v1/products:get", Read},
 	{http.MethodGet, "/v1/products/{product_id}", Read},
+	{http.MethodGet, "/v1/imports", Ingest},
+	{http.MethodPost, "/v1/imports/{id}:undo", Ingest},
+	{http.MethodPut, "/v1/imports/{id}", Ingest},
 	{http.MethodGet, "/v1/cluster", Read},
 	{http.MethodGet, "/v1/shards", Read},
 	{http.MethodGet, "/v1/warehouse/files", Read},
