@@ -44,40 +44,6 @@ type comparison struct {
 	customers     uint64
 	lastGaps      *expression.Gaps
 	lastCustomers uint64
-
-	imports importTracker
-}
-
-// importTracker delays decisions until an import is complete. With only a part of their history,
-// active customers would look lapsed.
-type importTracker struct {
-	customers uint64
-	last      uint32 // as decisions.now
-	// due is the number of comparisons that follow the import: one counts the gaps, and one decides
-	// with the gaps of all shards. Before the last one, comparisons only count.
-	due int
-}
-
-// add counts a customer that an import has changed, and reports whether its decision waits for the
-// end of the import. An import that is small relative to total hardly changes the gaps, so its
-// customers are decided at once.
-func (i *importTracker) add(now uint32, of uint64) bool {
-	if i.last, i.customers = now, i.customers+1; i.customers > of/16 {
-		i.customers, i.due = 0, 2
-	}
-	return i.due > 0
-}
-
-// importQuietPeriod is the time without imported events after which an import counts as complete.
-// It is also complete once a caller waits for the decisions.
-const importQuietPeriod = 5 * time.Second
-
-// comparisonDue reports whether the next comparison is due: the import is complete and, for the
-// second one, all shards have had time to count. awaited means that a caller waits for the
-// decisions.
-func (i *importTracker) comparisonDue(now uint32, awaited bool) bool {
-	quiet := time.Duration(now-i.last) * time.Millisecond
-	return i.due > 0 && quiet >= maxDecisionDelay && (i.due == 1 || awaited || quiet >= importQuietPeriod)
 }
 
 // passed reports whether the scan of the store has passed an ID.
@@ -94,7 +60,7 @@ func (d *decisions) onDayEnded() {
 func (d *decisions) startComparison(cause audiences.Cause) {
 	d.comparison = comparison{
 		sweep: sweep{running: true, run: d.comparison.run + 1}, cause: cause, rewriteDue: d.rewriteDue, gaps: new(expression.Gaps),
-		counting: d.comparison.counting, lastGaps: d.comparison.lastGaps, lastCustomers: d.comparison.lastCustomers, imports: d.comparison.imports,
+		counting: d.comparison.counting, lastGaps: d.comparison.lastGaps, lastCustomers: d.comparison.lastCustomers,
 	}
 	if d.rulesOnly {
 		d.comparison.rules = d.set.Only(func(a *audiences.Audience) bool { return d.membersOf(a.Key, a.Name).digest != a.Digest })
@@ -112,16 +78,15 @@ func (d *decisions) startComparison(cause audiences.Cause) {
 
 // startComparisonIfNeeded starts a comparison if one was requested and none is running.
 func (d *decisions) startComparisonIfNeeded() {
-	if d.comparison.running {
+	afterImport := d.imports.Advance(d.now, !d.comparison.running, d.shard.isAwaited())
+	switch {
+	case d.comparison.running:
 		return
-	}
-	switch i := &d.comparison.imports; {
-	case i.comparisonDue(d.now, d.shard.isAwaited()):
-		i.due--
+	case afterImport:
 		// The cause is the import even if midnight has passed since. Otherwise destinations would
 		// receive every imported customer.
 		d.rewriteDue, d.rulesOnly, d.missed = true, false, audiences.Import
-	case i.due == 0 && d.set.Daily() && d.shard.residents.Customers > 2*d.comparison.lastCustomers+minGapCustomers: // the gaps of the first few customers are not representative
+	case d.imports.Comparisons == 0 && d.set.Daily() && d.shard.residents.Customers > 2*d.comparison.lastCustomers+minGapCustomers: // the gaps of the first few customers are not representative
 		d.requestComparison(audiences.Import)
 	}
 	if d.missed != audiences.NoCause {
@@ -171,7 +136,7 @@ func (d *decisions) compare(slot uint32) {
 	if c.Has(residents.Compared) {
 		return
 	}
-	if p.imports.due > 0 {
+	if d.imports.Comparisons > 0 { // this one only counts
 		c.Set(residents.Compared)
 		return
 	}
@@ -217,11 +182,11 @@ func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 		return true
 	}
 	d.countGaps(v)
-	if p.imports.due > 0 {
+	if d.imports.Comparisons > 0 {
 		return true
 	}
 	rules := cmp.Or(p.rules, d.set)
-	if changes, due := d.evaluate(rules, found.ID, v, audiences.NoCause); len(changes) == 0 {
+	if changes, due := d.evaluate(rules, found.ID, v, 0); len(changes) == 0 && !d.imports.Has(found.ID) {
 		if p.counting {
 			d.eachMember(v.Memberships, func(a *audienceMembers) { a.customers++ })
 		}
@@ -253,14 +218,14 @@ func (d *decisions) finishComparison() {
 	if d.lastApplied < p.last {
 		return
 	}
-	if p.imports.due == 0 {
+	if d.imports.Comparisons == 0 {
 		d.markRulesCompared()
 	}
 	p.lastGaps, p.lastCustomers = p.gaps, p.customers
 	s.host.gaps.Set(s.id, p.lastGaps)
-	p.imports.last = d.now
+	d.imports.Compared(d.now)
 	*p = comparison{
-		sweep: sweep{run: p.run}, lastGaps: p.lastGaps, lastCustomers: p.lastCustomers, imports: p.imports, counting: p.counting && p.imports.due > 0,
+		sweep: sweep{run: p.run}, lastGaps: p.lastGaps, lastCustomers: p.lastCustomers, counting: p.counting && d.imports.Comparisons > 0,
 	}
 	d.publishSizes()
 }

@@ -53,12 +53,16 @@ func (s *shard) markChanged(slot uint32, c residents.Cell, id string, out behavi
 	}
 	c.Set(residents.Used)
 	s.checkpoints.add(slot, c)
+	trigger := s.fold.Trigger(out, s.host.cfg.Now)
+	if trigger == 0 {
+		return c
+	}
 	customer := fold.IsPerson(id, c.Record())
 	if customer {
 		s.pipeline.markChanged(slot, c)
 	}
 	if customer || c.MembershipsLen() > 0 {
-		s.decisions.markChanged(slot, c, s.fold.Cause(out))
+		s.decisions.markChanged(slot, c, trigger)
 	}
 	return c
 }

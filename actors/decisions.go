@@ -60,7 +60,7 @@ type decisions struct {
 	// rewriteDue makes that comparison also write the due times of all customers, because the store
 	// may lack the ones of missed customers.
 	rewriteDue bool
-	// recovered are the customers that the checkpoint lists as undecided, until they are resident.
+	// recovered are undecided customers of a checkpoint or an import, until they are resident.
 	recovered map[string]audiences.Cause
 	// stored has the transitions that are newer than the checkpoint. See applyStored.
 	stored storedTransitions
@@ -76,6 +76,7 @@ type decisions struct {
 	resuming bool
 
 	comparison comparison
+	imports    audiences.Imports
 	due        dueTimes
 
 	// Buffers for the customer that is being decided.
@@ -125,17 +126,20 @@ func (d *decisions) disabled() bool { return d.set == nil || len(d.audiences) ==
 // full reports whether decisions have to wait for commits.
 func (d *decisions) full() bool { return len(d.decided)+len(d.committing) >= maxDecided }
 
-// markChanged queues a customer for audience evaluation. A customer that a large import has changed
-// is evaluated after the import instead.
-func (d *decisions) markChanged(slot uint32, c residents.Cell, cause audiences.Cause) {
-	if d.disabled() {
-		if d.set == nil {
-			d.markMissed(cause)
-		}
+// markChanged queues a customer for audience evaluation, or has it wait for the end of an import.
+func (d *decisions) markChanged(slot uint32, c residents.Cell, t audiences.Trigger) {
+	if d.set != nil && d.disabled() {
 		return
 	}
-	if cause != audiences.Import || !d.set.Daily() || !d.comparison.imports.add(d.now, d.comparison.lastCustomers) {
-		d.enqueue(slot, c, cause)
+	if t&audiences.Imported != 0 {
+		if d.imports.Add(bytesString(c.ID()), t, d.now, d.comparison.lastCustomers); c.Record().Exists() {
+			return
+		}
+	}
+	if d.set == nil {
+		d.markMissed(t.Cause())
+	} else {
+		d.enqueue(slot, c, t.Cause())
 	}
 }
 
@@ -174,7 +178,7 @@ func (d *decisions) onScored(slot uint32) {
 	if d.disabled() || c.Has(residents.Unscored) || !fold.IsPerson(bytesString(c.ID()), c.Record()) {
 		return
 	}
-	if d.comparison.imports.due == 0 { // else all are decided after the import
+	if d.imports.Comparisons == 0 { // else all are decided after the import
 		d.enqueue(slot, c, max(c.PreviousCause(), audiences.Time))
 	}
 	if c.Has(residents.Deciding) {
@@ -198,6 +202,9 @@ func (d *decisions) step() {
 	d.now = uint32(began.Sub(s.term.began) / time.Millisecond)
 	if !d.resuming && d.canDecide() {
 		d.startComparisonIfNeeded() // first, so that a changed rule is named as the cause
+		for _, id := range d.imports.Release() {
+			d.recoverCustomer(id, audiences.Time)
+		}
 		finished := d.decideQueue(began) && d.continueComparison(began)
 		if !finished {
 			d.resuming = true
@@ -261,24 +268,41 @@ func (d *decisions) decideRules(set *audiences.Set, slot uint32, cause audiences
 	c.Set(residents.Compared)
 	c.SetCause(audiences.NoCause)
 	c.SetPreviousCause(audiences.NoCause)
+	id := bytesString(c.ID())
+	trigger, wait := d.imports.Take(id, cause)
+	if cause == audiences.Erase || !c.Record().Exists() {
+		trigger = audiences.Trigger(cause)
+		d.imports.Forget(id)
+	} else if wait {
+		return
+	}
+	if cause = trigger.Cause(); trigger&audiences.Imported != 0 {
+		set = d.set
+	}
+	if trigger&audiences.History != 0 {
+		cause = audiences.Import // evaluate finds the changes with another cause
+	}
 	if c.Has(residents.Unscored|residents.Scoring) && cause > audiences.Time {
 		c.SetPreviousCause(cause) // the new scores are an effect of the same change
 	}
-	changes, due := d.evaluate(set, bytesString(c.ID()), c.Value(), cause)
+	changes, due := d.evaluate(set, id, c.Value(), trigger)
 	if len(changes) == 0 && (cause == audiences.Erase || !c.Record().Exists()) {
 		if c.MembershipsLen() > 0 {
 			c = d.clearMemberships(slot)
 		}
 		cause = audiences.Event // the ID may have been used again
-		changes, due = d.evaluate(set, bytesString(c.ID()), c.Value(), cause)
+		changes, due = d.evaluate(set, bytesString(c.ID()), c.Value(), audiences.Trigger(cause))
 	}
 	d.scheduleDue(c, due)
 	if len(changes) == 0 {
+		d.imports.Done(bytesString(c.ID()))
 		return
 	}
 	switch rec := c.Record(); {
-	case cause == audiences.Erase || len(rec) == 0:
+	case cause == audiences.Erase || len(rec) == 0 && s.fold.ErasureMark(bytesString(c.ID())) != 0:
 		cause, renewed = audiences.Erase, false
+	case len(rec) == 0: // a retract has left nothing
+		cause, renewed = audiences.Import, false
 	case !rec.Exists():
 		cause, renewed = audiences.Merge, false
 	}
@@ -298,10 +322,10 @@ func (d *decisions) clearMemberships(slot uint32) residents.Cell {
 
 // evaluate returns which audiences a customer enters and leaves, and when time alone may change
 // that. The changes are valid until the next call.
-func (d *decisions) evaluate(set *audiences.Set, id string, v fold.Value, cause audiences.Cause) (changes []audiences.Change, due int64) {
+func (d *decisions) evaluate(set *audiences.Set, id string, v fold.Value, t audiences.Trigger) (changes []audiences.Change, due int64) {
 	s := d.shard
 	d.facts.At = s.fold.AsOf(v.Record.LastEvent(), s.host.cfg.Now().UnixMilli())
-	if !fold.IsPerson(id, v.Record) || cause == audiences.Erase {
+	if !fold.IsPerson(id, v.Record) || t.Cause() == audiences.Erase {
 		d.changes = d.set.Leave(v.Memberships, d.changes[:0])
 		return d.changes, 0
 	}
@@ -317,6 +341,9 @@ func (d *decisions) evaluate(set *audiences.Set, id string, v fold.Value, cause 
 	}()
 	d.facts.Load(set.Needs(), d.sourceOf(id, v, d.facts.At))
 	d.changes, due = set.Decide(v.Memberships, &d.facts, s.fold.Calendar, d.changes[:0])
+	if t&audiences.History != 0 && t.Cause() > audiences.Import && len(d.changes) > 0 {
+		set.MarkRecent(d.changes, t.Cause(), v.Memberships, &d.facts, d.source)
+	}
 	return d.changes, due
 }
 
@@ -356,7 +383,7 @@ func (d *decisions) addTransitions(slot uint32, id string, changes []audiences.C
 	erasure := s.fold.ErasureMark(id)
 	for _, change := range changes {
 		d.lastDecided++
-		a := change.Audience
+		a, cause := change.Audience, max(cause, change.Cause)
 		t := &footfallv1.Transition{
 			Id: rand.Text(), Audience: a.Name, RecordId: id, Change: audiences.Left, Cause: cause.String(),
 			Time: now, AsOf: asOf, Shard: uint32(s.id), Offset: int64(s.fold.Next) - 1, Sequence: d.lastDecided, Routing: change.Routing,
@@ -452,6 +479,7 @@ func (d *decisions) release(slot uint32) {
 		return
 	}
 	c.Unset(residents.Deciding)
+	d.imports.Done(bytesString(c.ID()))
 	erased := c.PreviousCause() == audiences.Erase
 	if !c.Has(residents.Unscored | residents.Scoring) {
 		c.SetPreviousCause(audiences.NoCause)
@@ -527,7 +555,7 @@ func (d *decisions) prepareEviction(slot uint32) bool {
 
 // idle reports whether every change has been decided and committed.
 func (d *decisions) idle() bool {
-	return d.disabled() || d.queueLen() == 0 && d.missed == audiences.NoCause && !d.comparison.running && d.comparison.imports.due == 0 &&
+	return d.disabled() || d.queueLen() == 0 && d.missed == audiences.NoCause && !d.comparison.running && d.imports.Idle() &&
 		len(d.decided)+len(d.committing)+len(d.recovered) == 0
 }
 
@@ -554,9 +582,6 @@ func (d *decisions) save(m *footfallv1.CheckpointMeta) {
 	weakest := d.missed
 	if d.comparison.running && (weakest == audiences.NoCause || d.comparison.cause < weakest) {
 		weakest = d.comparison.cause
-	}
-	if d.comparison.imports.due > 0 && (weakest == audiences.NoCause || audiences.Import < weakest) {
-		weakest = audiences.Import
 	}
 	waiting, minCause := maps.Clone(d.recovered), audiences.Erase
 	add := func(slot uint32) {
@@ -590,11 +615,15 @@ func (d *decisions) save(m *footfallv1.CheckpointMeta) {
 			weakest = minCause
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(waiting)) {
-		m.Undecided, m.UndecidedCauses = append(m.Undecided, id), append(m.UndecidedCauses, byte(waiting[id]))
+	triggers := maps.Collect(d.imports.Customers())
+	for id, cause := range waiting {
+		triggers[id] = triggers[id].Join(audiences.Trigger(cause))
 	}
-	if weakest != audiences.NoCause {
-		m.EvaluateAll, m.UndecidedCauses = true, append(m.UndecidedCauses, byte(weakest))
+	for _, id := range slices.Sorted(maps.Keys(triggers)) {
+		m.Undecided, m.UndecidedCauses = append(m.Undecided, id), append(m.UndecidedCauses, byte(triggers[id]))
+	}
+	if all := audiences.Trigger(weakest) | d.imports.Flags(); all != 0 {
+		m.EvaluateAll, m.UndecidedCauses = true, append(m.UndecidedCauses, byte(all))
 	}
 }
 
@@ -606,36 +635,42 @@ func (d *decisions) restore(m *footfallv1.CheckpointMeta) {
 		a.digest, a.customers = e.GetDigest(), e.GetCustomers()
 	}
 	d.comparison.restore(d.shard, m)
-	causes, t := m.GetUndecidedCauses(), d.shard.term
-	for i, id := range m.GetUndecided() {
-		if i >= len(causes) {
-			break
+	causes, ids := m.GetUndecidedCauses(), m.GetUndecided()
+	for i, id := range ids[:min(len(ids), len(causes))] {
+		if t := audiences.Trigger(causes[i]); t&audiences.Imported != 0 {
+			d.imports.Add(id, t, d.now, d.comparison.lastCustomers)
+		} else {
+			d.recoverCustomer(id, t.Cause())
 		}
-		d.recovered[id] = audiences.Cause(causes[i])
-		d.shard.loader.want(id, func() {
-			if t == d.shard.term {
-				d.requeue(id)
-			}
-		})
 	}
 	if m.GetEvaluateAll() {
-		d.missed = audiences.Time
-		if n := len(m.GetUndecided()); n < len(causes) {
-			d.missed = audiences.Cause(causes[n])
+		d.missed, d.rewriteDue = audiences.Time, true
+		if len(ids) < len(causes) {
+			all := audiences.Trigger(causes[len(ids)])
+			d.missed = max(d.missed, all.Cause())
+			d.imports.RestoreFlags(all)
 		}
-		d.rewriteDue = true
 	}
 }
 
-// requeue queues a customer of the checkpoint's list that is resident now.
-func (d *decisions) requeue(id string) {
-	cause, ok := d.recovered[id]
-	if !ok {
-		return
+// recoverCustomer queues a customer as soon as it is resident.
+func (d *decisions) recoverCustomer(id string, cause audiences.Cause) {
+	s, t := d.shard, d.shard.term
+	d.recovered[id] = max(cause, d.recovered[id])
+	requeue := func() {
+		if cause, ok := d.recovered[id]; ok && t == s.term {
+			delete(d.recovered, id)
+			if slot, ok := s.residents.Find(id); ok {
+				d.markChanged(slot, s.residents.At(slot), audiences.Trigger(cause))
+			} else if s.state == messages.ShardActive {
+				d.imports.Forget(id)
+			}
+		}
 	}
-	delete(d.recovered, id)
-	if slot, ok := d.shard.residents.Find(id); ok {
-		d.markChanged(slot, d.shard.residents.At(slot), cause)
+	if _, ok := s.residents.Find(id); ok {
+		requeue()
+	} else {
+		s.loader.want(id, requeue)
 	}
 }
 
@@ -707,7 +742,7 @@ func (d *decisions) applyStoredTransition(t *footfallv1.Transition) {
 		slot = r.Add(strings.Clone(t.GetRecordId()), fold.Value{})
 	}
 	d.apply(slot, t)
-	d.markChanged(slot, r.At(slot), audiences.Time)
+	d.markChanged(slot, r.At(slot), audiences.Trigger(audiences.Time))
 }
 
 // readStored reads the next transitions in the background.

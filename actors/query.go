@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"footfall/actors/audiences"
 	"footfall/actors/fold"
 	"footfall/actors/residents"
 	"footfall/actors/telemetry"
@@ -145,7 +144,7 @@ func (q *query) answer() {
 		}
 		if d := &s.decisions; !d.disabled() {
 			q.answers[i].Audiences = d.set.Members(cell.Memberships())
-			_, q.answers[i].Due = d.evaluate(d.set, id, cell.Value(), audiences.NoCause)
+			_, q.answers[i].Due = d.evaluate(d.set, id, cell.Value(), 0)
 		}
 	}
 	q.reply <- nil

@@ -41,10 +41,10 @@ type mailerCall struct {
 	destination, body string
 	accepted          bool
 	Data              struct {
-		ID, Change, Cause string
-		CustomerID        string `json:"customer_id"`
-		RecordID          string `json:"record_id"`
-		PreviousID        string `json:"previous_customer_id"`
+		ID, Change, Cause, Audience string
+		CustomerID                  string `json:"customer_id"`
+		RecordID                    string `json:"record_id"`
+		PreviousID                  string `json:"previous_customer_id"`
 	}
 }
 

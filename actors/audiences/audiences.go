@@ -339,6 +339,8 @@ func (c Cause) String() string {
 type Change struct {
 	Audience *Audience
 	Entered  bool
+	// Cause, if set, replaces the cause of the evaluation. See [Set.MarkRecent].
+	Cause Cause
 	// Values are the variables of the rule and their values.
 	Values []expression.Value
 	// Routing is stored with the transition; nil if all destinations may get it.
@@ -399,6 +401,7 @@ func (s *Set) Decide(st State, f *expression.Facts, cal *behavior.Calendar, into
 		into, expires = s.decideConsent(st, f, into, first)
 		due = earliest(due, expires)
 	}
+	routeExits(st, into[first:])
 	return into, due
 }
 
@@ -435,7 +438,7 @@ func (s *Set) Leave(st State, into []Change) []Change {
 			into = append(into, Change{Audience: a})
 		}
 	}
-	s.routeExits(st, into[first:])
+	routeExits(st, into[first:])
 	return into
 }
 

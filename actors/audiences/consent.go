@@ -25,15 +25,14 @@ func (s *Set) WithPurposes(purposes []string) *Set {
 // Purposes returns the tracked purposes, sorted.
 func (s *Set) Purposes() []string { return s.purposes }
 
-// routeExits sets the routing of the exits among changes.
-func (s *Set) routeExits(st State, changes []Change) {
-	if len(s.purposes) == 0 {
-		return
-	}
-	for e := range st.entries() {
-		if i := indexOfChange(changes, e.key); i >= 0 && e.member() {
+// routeExits gives the exits among changes the routing of their entries, so that a destination
+// that has received an entry also receives its exit.
+func routeExits(st State, changes []Change) {
+	for i := range changes {
+		if c := &changes[i]; !c.Entered && c.Routing == nil {
+			e := st.find(c.Audience.Key)
 			m, _ := e.decode()
-			changes[i].Routing = &footfallv1.TransitionRouting{Entry: m.Entry, WithoutConsent: m.WithoutConsent}
+			c.Routing = &footfallv1.TransitionRouting{Entry: m.Entry, EntryCause: m.Cause.String(), WithoutConsent: m.WithoutConsent}
 		}
 	}
 }
@@ -42,7 +41,7 @@ func indexOfChange(changes []Change, key uint32) int {
 	return slices.IndexFunc(changes, func(c Change) bool { return c.Audience.Key == key })
 }
 
-// decideConsent sets the routing of the changes from index first on, and appends a change for each
+// decideConsent sets the routing of the entries from index first on, and appends a change for each
 // remaining membership and each purpose whose consent has changed. expires is when the first of a
 // member's consents ends, in Unix milliseconds; 0 for never.
 func (s *Set) decideConsent(st State, f *expression.Facts, changes []Change, first int) (_ []Change, expires int64) {
@@ -57,7 +56,6 @@ func (s *Set) decideConsent(st State, f *expression.Facts, changes []Change, fir
 			lacking = append(lacking, purpose)
 		}
 	}
-	s.routeExits(st, changes[first:])
 	for i := first; i < len(changes); i++ {
 		if changes[i].Entered && len(lacking) > 0 {
 			changes[i].Routing = &footfallv1.TransitionRouting{WithoutConsent: lacking}

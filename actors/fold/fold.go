@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"footfall/actors/audiences"
 	"footfall/actors/telemetry"
 	"footfall/behavior"
 	"footfall/messages"
@@ -70,8 +69,9 @@ type Fold struct {
 	stamped int64
 	// republished is set if the same message was folded from an earlier record.
 	republished bool
-	// imported is set if the event comes from an import of the shop's history.
-	imported bool
+	// imported is set if the event comes from an import. sameSettings is set if it is an imported
+	// profile or consent whose values the customer already has.
+	imported, sameSettings bool
 	// relay is the relay that carried the event, nil if the event was published to this shard.
 	relay *footfallv1.Relay
 
@@ -374,7 +374,9 @@ func (f *Fold) applyEvent(customer, event string, to Customers) {
 				return rec
 			})
 		} else {
+			f.sameSettings = f.imported && (ev.Kind == behavior.Profile || ev.Kind == behavior.Consent) && hasSettings(to.Record(customer), ev)
 			f.result.Outcome = to.Apply(customer, ev, f.place)
+			f.sameSettings = false
 		}
 		if f.result.Outcome == behavior.Redirected {
 			from := customer
@@ -393,25 +395,6 @@ func (f *Fold) applyEvent(customer, event string, to Customers) {
 		f.Observer.Folded(customer, ev, late)
 	}
 	f.report(f.at, customer, event, to)
-}
-
-// ImportProducer is the prefix of the producer names of imports.
-const ImportProducer = "import-"
-
-// Cause returns the cause of the audience transitions that the current event triggers.
-func (f *Fold) Cause(out behavior.Outcome) audiences.Cause {
-	switch {
-	case f.event.Kind == behavior.Erase:
-		return audiences.Erase
-	case f.imported:
-		return audiences.Import
-	case f.event.Kind == behavior.Identify:
-		return audiences.Merge
-	case out == behavior.Corrected || f.event.Kind == behavior.Void:
-		return audiences.Correction
-	default:
-		return audiences.Event
-	}
 }
 
 // ErasedReason is the prefix of the reason for events that predate the erasure of their customer.

@@ -198,13 +198,12 @@ func (d *Destination) selects(t *footfallv1.Transition, start uint64) bool {
 		return false // the destination keeps no list, and the member has not entered anew
 	}
 	r := t.GetRouting()
-	if r.GetPurpose() == "" {
-		return slices.Contains(d.Causes, t.GetCause())
+	entrySelected := r.GetEntry() > start && d.selectsChange(audiences.Entered) && slices.Contains(d.Causes, r.GetEntryCause())
+	if r.GetPurpose() == "" { // an exit follows its entry, whatever its own cause
+		return entrySelected || slices.Contains(d.Causes, t.GetCause())
 	}
 	// A changed consent concerns the destination only if it has selected the member's entry.
-	return r.GetPurpose() == d.Purpose && r.GetEntry() > start && d.selectsChange(audiences.Entered) &&
-		slices.Contains(d.Causes, r.GetEntryCause()) &&
-		(t.GetCause() == audiences.ConsentCause || slices.Contains(d.Causes, t.GetCause()))
+	return r.GetPurpose() == d.Purpose && entrySelected && (t.GetCause() == audiences.ConsentCause || slices.Contains(d.Causes, t.GetCause()))
 }
 
 func (d *Destination) selectsChange(change string) bool {
