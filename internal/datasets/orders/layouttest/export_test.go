@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
-	_ "embed"
 	"encoding/csv"
 	"fmt"
 	"slices"
@@ -18,13 +17,12 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-//go:embed testdata/words.txt
-var wordsText string
+// words has the synonyms by key and language. TestMain reads them.
+var words map[string]map[string][]string
 
-// words has the synonyms by key and language.
-var words = func() map[string]map[string][]string {
+func parseWords(text string) map[string]map[string][]string {
 	all := map[string]map[string][]string{}
-	for line := range strings.Lines(wordsText) {
+	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}
@@ -35,7 +33,7 @@ var words = func() map[string]map[string][]string {
 		}
 	}
 	return all
-}()
+}
 
 // document is an order or a credit note with the amounts that a layout shows.
 type document struct {

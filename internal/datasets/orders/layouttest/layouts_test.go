@@ -28,7 +28,18 @@ var (
 	layouts   = flag.Int("layouts", local.Size(60, 500), "the number of layouts")
 	keep      = flag.String("keep", "", "write the layouts' files into this directory")
 	brief     = flag.Bool("brief", false, "print neither traits nor mappings")
+	wordsFile = flag.String("words", filepath.Join("testdata", "words.txt"), "the file with the column names and values")
 )
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	text, err := os.ReadFile(*wordsFile)
+	if err != nil {
+		panic(err)
+	}
+	words = parseWords(string(text))
+	m.Run()
+}
 
 type verdict int
 
