@@ -217,6 +217,35 @@ func TestRetractRemovesCustomer(t *testing.T) {
 	require.Empty(t, c.copies)
 }
 
+// Imports move an order back and forth between two or three IDs, often with the same time of export. It counts
+// once after each merge with its last owner, and after a retract of the last move.
+func TestMovedOrderSurvivesMerge(t *testing.T) {
+	for seed := range uint64(500) {
+		rng := rand.New(rand.NewPCG(2, seed))
+		ids := []*customer{newCustomer(utc), newCustomer(utc), newCustomer(utc)}[:2+seed%2]
+		order := Event{ID: 1, Kind: Purchase, Digest: 5, Revision: 1, Time: benchStart, AsOf: benchStart + hour, Spend: 100, Import: seed % 3}
+		owner := 0
+		ids[owner].applyAll(order)
+		for i := range 1 + rng.Uint64N(5) {
+			order.Import, order.AsOf = 10+i, order.AsOf+max(0, rng.Int64N(4)-2)
+			ids[owner].applyAll(Event{ID: 1, Kind: Void, Voids: Purchase, Digest: 9, Revision: 1, Time: benchStart, Import: order.Import, AsOf: order.AsOf})
+			owner = (owner + 1 + rng.IntN(len(ids)-1)) % len(ids)
+			ids[owner].applyAll(order)
+		}
+		merged, hasOwner := newCustomer(utc), false
+		for _, i := range rng.Perm(len(ids)) {
+			merged.merge(ids[i], 0)
+			if hasOwner = hasOwner || i == owner; hasOwner {
+				require.EqualValues(t, 100, merged.rec.Lifetime().Spend, "seed %d", seed)
+			}
+		}
+		if len(ids) == 2 { // two of three IDs do not know the order of equally new imports
+			merged.apply(&Event{Kind: Retract, Import: order.Import, Time: benchStart})
+			require.EqualValues(t, 100, merged.rec.Lifetime().Spend, "seed %d, retracted", seed)
+		}
+	}
+}
+
 func TestSpread(t *testing.T) {
 	require.Equal(t, []int64{33, 34, 33}, Spread(100, []int64{999, 1000, 1000}))
 	require.Equal(t, []int64{12, -2}, Spread(10, []int64{60, -10}))

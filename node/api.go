@@ -34,6 +34,8 @@ func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (
 		AudienceSizes: n.host,
 		Admin:         n.host,
 		Erasure:       n.host,
+		Scans:         n.host,
+		Imports:       n.storage.Store,
 		Delivery:      n.delivery,
 		Audiences:     n.audiences,
 		Catalogue:     n.products,

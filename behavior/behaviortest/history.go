@@ -289,6 +289,9 @@ func (g *Generator) restate(at time.Time) {
 		}
 		if ev := g.events[len(g.events)-1]; restatable(ev) {
 			ev.Import, ev.Revision = from, nil
+			if number := ev.GetRefund().GetBasketId(); draw%2 == 0 && restatable(&footfallv1.Event{EventId: number}) && g.hasOrder(ev.CustomerId, number) {
+				ev.EventId = number // the order's refunded total
+			}
 		}
 	default:
 		ev := proto.CloneOf(old)
@@ -300,6 +303,13 @@ func (g *Generator) restate(at time.Time) {
 		}
 		g.events = append(g.events, ev)
 	}
+}
+
+// hasOrder reports whether a customer has reported an order with this event ID.
+func (g *Generator) hasOrder(customer, id string) bool {
+	return slices.ContainsFunc(g.events, func(ev *footfallv1.Event) bool {
+		return ev.GetPurchase() != nil && ev.EventId == id && ev.CustomerId == customer
+	})
 }
 
 // sameCustomer has a customer change an own order where it matters which of both comes first: on a

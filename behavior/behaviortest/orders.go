@@ -65,24 +65,42 @@ func (m *Model) settle() {
 // isOutranked reports whether others of the refunds of an order count instead of r.
 func isOutranked(r *fact, refunds []*fact) bool {
 	fromPage := func(f *fact) bool { return revisionOf(f.event) == 0 }
-	if slices.ContainsFunc(refunds, func(f *fact) bool { return !fromPage(f) }) && fromPage(r) {
-		return true
-	}
-	var exported, imported, covered int64
+	// Single imported refunds compete with live ones, and then an imported total with the winners.
+	isTotal := func(f *fact) bool { return f.event.Import != nil && f.id == f.number }
+	served := slices.ContainsFunc(refunds, func(f *fact) bool { return !fromPage(f) })
+	var totals, singles, live []*fact
 	for _, f := range refunds {
-		if f.event.Import != nil {
-			imported, exported = imported+f.paid, max(exported, asOf(f.event))
+		switch {
+		case isTotal(f):
+			totals = append(totals, f)
+		case f.event.Import != nil:
+			singles = append(singles, f)
+		case !served || !fromPage(f):
+			live = append(live, f)
 		}
 	}
-	for _, f := range refunds {
-		if f.event.Import == nil && !fromPage(f) && f.time <= exported {
-			covered += f.paid
+	return !slices.Contains(larger(totals, larger(singles, live)), r)
+}
+
+// larger returns the refunds that count: the imported ones or the others up to their export, whichever
+// are more money, and the later others.
+func larger(imported, others []*fact) []*fact {
+	var exported, difference int64
+	for _, f := range imported {
+		difference, exported = difference+f.paid, max(exported, asOf(f.event))
+	}
+	winners := imported
+	for _, f := range others {
+		if f.time <= exported {
+			difference -= f.paid
+		} else {
+			winners = append(winners, f)
 		}
 	}
-	if r.event.Import != nil {
-		return covered >= imported
+	if difference > 0 {
+		return winners
 	}
-	return r.time <= exported && covered < imported
+	return others
 }
 
 // repay gives a refund to orders: the lines that it names first, and the newest order first.

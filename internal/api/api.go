@@ -20,6 +20,7 @@ import (
 	"footfall/internal/api/deadletters"
 	"footfall/internal/api/erasure"
 	"footfall/internal/api/feed"
+	"footfall/internal/api/imports"
 	"footfall/internal/api/lists"
 	"footfall/internal/api/routing"
 	"footfall/messages"
@@ -37,11 +38,14 @@ type Options struct {
 	AudienceSizes AudienceHost
 	Admin         AdminHost
 	Erasure       erasure.Host
+	Scans         imports.Host
 
 	Delivery Delivery
 	// Audiences has the definitions of the audiences.
 	Audiences Definitions
 	Catalogue Catalogue
+	// Imports keeps the list of imports.
+	Imports imports.Store
 	// Cluster reaches the other nodes; nil for a single node.
 	Cluster Cluster
 	// Access authenticates callers; nil accepts every call.
@@ -137,8 +141,9 @@ func New(o Options) (*API, error) {
 		delivery: o.Delivery, feeds: feed.New(o.Identity.Shards, router, o.Delivery),
 	}
 	products := &Products{catalogue: o.Catalogue}
+	importService := &imports.Service{Host: o.Scans, Store: o.Imports, Admin: admin, Router: router, Shards: o.Identity.Shards, Now: o.Now}
 
-	gateway, err := newGateway(newInProcess(i, ingest, customers, audiences, products, admin))
+	gateway, err := newGateway(newInProcess(i, ingest, customers, audiences, products, importService, admin))
 	if err != nil {
 		return nil, err
 	}
@@ -177,6 +182,7 @@ func New(o Options) (*API, error) {
 		footfallv1.RegisterCustomerServiceServer(server, customers)
 		footfallv1.RegisterAudienceServiceServer(server, audiences)
 		footfallv1.RegisterProductServiceServer(server, products)
+		footfallv1.RegisterImportServiceServer(server, importService)
 		footfallv1.RegisterAdminServiceServer(server, admin)
 		healthpb.RegisterHealthServer(server, &healthServer{a.health, o.Ready})
 		if router != nil {

@@ -657,4 +657,13 @@ func TestWriteKeyCannotChangeProducts(t *testing.T) {
 		r := g.do(t, http.MethodPost, "/v1/products:delete", "Bearer "+g.tokens[token], strings.NewReader("{}"))
 		require.Equal(t, want == codes.PermissionDenied, strings.Contains(r.body, "a write key cannot change"), r.body)
 	}
+	imports, key := footfallv1.NewImportServiceClient(g.dial(t)), as(t, g.tokens["app"])
+	refused := func(_ any, err error) { require.Equal(t, codes.PermissionDenied, status.Code(err), err) }
+	refused(imports.PutImport(key, &footfallv1.ImportInfo{}))
+	refused(imports.ListImports(key, &footfallv1.ListImportsRequest{}))
+	refused(imports.RetractImport(key, &footfallv1.RetractImportRequest{}))
+	refused(imports.UndoImport(key, &footfallv1.UndoImportRequest{}))
+	scan, err := imports.ScanOrders(key, &footfallv1.ScanOrdersRequest{})
+	require.NoError(t, err)
+	refused(scan.Recv())
 }

@@ -12,6 +12,7 @@
 //	lists, feed  pages of customers and streams of transitions, over all shards
 //	merge        one response from the responses of all members
 //	erasure      erasing a person, and the receipt
+//	imports      the list of imports, scanning the orders, and undoing an import
 //	deadletters  listing, repairing and dropping dead letters
 //	console      the web console
 //

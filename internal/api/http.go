@@ -63,6 +63,7 @@ func newGateway(conn *inProcess) (*runtime.ServeMux, error) {
 		footfallv1.RegisterCustomerServiceHandlerClient(context.Background(), mux, footfallv1.NewCustomerServiceClient(conn)),
 		footfallv1.RegisterAudienceServiceHandlerClient(context.Background(), mux, footfallv1.NewAudienceServiceClient(conn)),
 		footfallv1.RegisterProductServiceHandlerClient(context.Background(), mux, footfallv1.NewProductServiceClient(conn)),
+		footfallv1.RegisterImportServiceHandlerClient(context.Background(), mux, footfallv1.NewImportServiceClient(conn)),
 		footfallv1.RegisterAdminServiceHandlerClient(context.Background(), mux, footfallv1.NewAdminServiceClient(conn)),
 	)
 	return mux, err

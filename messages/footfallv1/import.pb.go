@@ -355,7 +355,10 @@ type ScanOrdersRequest struct {
 	// The end of the time range, exclusive.
 	Until *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
 	// Up to 100,000 order numbers. Each is compared with event_id and basket_id.
-	Numbers       []string `protobuf:"bytes,4,rep,name=numbers,proto3" json:"numbers,omitempty"`
+	Numbers []string `protobuf:"bytes,4,rep,name=numbers,proto3" json:"numbers,omitempty"`
+	// Wait only for this shard's log, not for the events that other shards relay to it. That is much
+	// faster in a cluster. Set it once a call for any shard has succeeded without it.
+	SkipRelays    bool `protobuf:"varint,5,opt,name=skip_relays,json=skipRelays,proto3" json:"skip_relays,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -416,6 +419,13 @@ func (x *ScanOrdersRequest) GetNumbers() []string {
 		return x.Numbers
 	}
 	return nil
+}
+
+func (x *ScanOrdersRequest) GetSkipRelays() bool {
+	if x != nil {
+		return x.SkipRelays
+	}
+	return false
 }
 
 // ScanOrdersResponse is a part of the result of a scan.
@@ -715,7 +725,9 @@ type RetractImportRequest struct {
 	// The ID of the import. It need not be in the list of imports.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The shard, from 0.
-	Shard         uint32 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	Shard uint32 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	// As in ScanOrdersRequest.
+	SkipRelays    bool `protobuf:"varint,3,opt,name=skip_relays,json=skipRelays,proto3" json:"skip_relays,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -762,6 +774,13 @@ func (x *RetractImportRequest) GetShard() uint32 {
 		return x.Shard
 	}
 	return 0
+}
+
+func (x *RetractImportRequest) GetSkipRelays() bool {
+	if x != nil {
+		return x.SkipRelays
+	}
+	return false
 }
 
 type RetractImportResponse struct {
@@ -934,12 +953,14 @@ const file_footfall_v1_import_proto_rawDesc = "" +
 	"\blast_day\x18\x10 \x01(\tR\alastDay\"\x14\n" +
 	"\x12ListImportsRequest\"H\n" +
 	"\x13ListImportsResponse\x121\n" +
-	"\aimports\x18\x01 \x03(\v2\x17.footfall.v1.ImportInfoR\aimports\"\xa5\x01\n" +
+	"\aimports\x18\x01 \x03(\v2\x17.footfall.v1.ImportInfoR\aimports\"\xc6\x01\n" +
 	"\x11ScanOrdersRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12.\n" +
 	"\x04from\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x120\n" +
 	"\x05until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x18\n" +
-	"\anumbers\x18\x04 \x03(\tR\anumbers\"P\n" +
+	"\anumbers\x18\x04 \x03(\tR\anumbers\x12\x1f\n" +
+	"\vskip_relays\x18\x05 \x01(\bR\n" +
+	"skipRelays\"P\n" +
 	"\x12ScanOrdersResponse\x12:\n" +
 	"\tcustomers\x18\x01 \x03(\v2\x1c.footfall.v1.ScannedCustomerR\tcustomers\"\x9a\x01\n" +
 	"\x0fScannedCustomer\x12\x1f\n" +
@@ -964,10 +985,12 @@ const file_footfall_v1_import_proto_rawDesc = "" +
 	"\brestated\x18\f \x01(\bR\brestated\x12\x1b\n" +
 	"\timport_id\x18\r \x01(\tR\bimportId\x12\x16\n" +
 	"\x06digest\x18\x0e \x01(\aR\x06digest\x12'\n" +
-	"\x05lines\x18\x0f \x03(\v2\x11.footfall.v1.LineR\x05lines\"<\n" +
+	"\x05lines\x18\x0f \x03(\v2\x11.footfall.v1.LineR\x05lines\"]\n" +
 	"\x14RetractImportRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05shard\x18\x02 \x01(\rR\x05shard\"5\n" +
+	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x1f\n" +
+	"\vskip_relays\x18\x03 \x01(\bR\n" +
+	"skipRelays\"5\n" +
 	"\x15RetractImportResponse\x12\x1c\n" +
 	"\tcustomers\x18\x01 \x01(\x04R\tcustomers\"#\n" +
 	"\x11UndoImportRequest\x12\x0e\n" +

@@ -45,6 +45,7 @@ type ImportServiceClient interface {
 	// not change the list of imports.
 	RetractImport(ctx context.Context, in *RetractImportRequest, opts ...grpc.CallOption) (*RetractImportResponse, error)
 	// UndoImport retracts an import in all shards, and records that in the list. If it fails, call again.
+	// Products, views and cart changes stay.
 	UndoImport(ctx context.Context, in *UndoImportRequest, opts ...grpc.CallOption) (*UndoImportResponse, error)
 }
 
@@ -134,6 +135,7 @@ type ImportServiceServer interface {
 	// not change the list of imports.
 	RetractImport(context.Context, *RetractImportRequest) (*RetractImportResponse, error)
 	// UndoImport retracts an import in all shards, and records that in the list. If it fails, call again.
+	// Products, views and cart changes stay.
 	UndoImport(context.Context, *UndoImportRequest) (*UndoImportResponse, error)
 	mustEmbedUnimplementedImportServiceServer()
 }
