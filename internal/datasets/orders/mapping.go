@@ -29,6 +29,9 @@ type Mapping struct {
 	Name string `yaml:"name,omitempty" json:"name,omitempty"`
 	// Source is the page on which the vendor describes the columns.
 	Source string `yaml:"source,omitempty" json:"source,omitempty"`
+	// Recognize lists the columns by which [FindReady] knows a built-in mapping's export. A table
+	// must have one name of each entry.
+	Recognize []Names `yaml:"recognize,omitempty" json:"recognize,omitempty"`
 	// Kind says what the table lists. The default is orders.
 	Kind Kind `yaml:"kind,omitempty" json:"kind,omitempty"`
 	// Has and Lines describe a JSON or Parquet export in which a row is a whole order: see
@@ -361,6 +364,19 @@ func Ready() []string {
 	return files
 }
 
+// FindReady returns the built-in mapping for a table with these columns, limited to them, or nil if
+// there is none.
+func FindReady(columns []string) *Mapping {
+	has := func(name string) bool { return slices.Contains(columns, name) }
+	for _, name := range Ready() {
+		if m := loadReady(name); !slices.ContainsFunc(m.Recognize, func(names Names) bool { return !slices.ContainsFunc(names, has) }) {
+			m.LimitTo(columns)
+			return m
+		}
+	}
+	return nil
+}
+
 // Load returns a built-in mapping by its name, or reads one from a file.
 func Load(name string) (*Mapping, error) {
 	if slices.Contains(Ready(), name) {
@@ -515,6 +531,7 @@ func (m *Mapping) location(cluster *time.Location) (*time.Location, error) {
 // Built-in mappings know more columns than each version of an export has.
 func (m *Mapping) LimitTo(columns []string) {
 	missing := func(name string) bool { return !slices.Contains(columns, name) }
+	m.Recognize = nil
 	for _, r := range roles {
 		names := r.names(&m.Columns)
 		*names = slices.DeleteFunc(*names, missing)

@@ -19,13 +19,9 @@ const SampleRows = 10_000
 // mapping if its columns are there. The caller should show the result: a column may be missing, and
 // [Convert] then says which.
 func Propose(t *tables.Table, sample []tables.Row) *Mapping {
-	for _, name := range Ready() {
-		m := loadReady(name)
-		m.LimitTo(t.Columns)
-		if c := &m.Columns; len(c.Order) > 0 && len(c.Customer) > 0 && len(c.Time) > 0 && len(c.Product) > 0 && len(c.Quantity) > 0 && len(c.Price)+len(c.Amount) > 0 {
-			m.guessDates(t, sample)
-			return m
-		}
+	if m := FindReady(t.Columns); m != nil {
+		m.Complete(t, sample)
+		return m
 	}
 	p := proposal{table: t, sample: sample, m: new(Mapping)}
 	p.assign()

@@ -1,6 +1,7 @@
 # Google Analytics 4: the tables events_… of its export to BigQuery, as JSON or Parquet. A row is an event, and value is what the shop has
 # reported: without shipping and taxes, as Google asks for it.
 source: https://support.google.com/analytics/answer/7029846
+recognize: [event_timestamp, event_name, ecommerce.transaction_id, user_pseudo_id]
 has: [event_date, event_timestamp, event_name]
 lines: items
 columns:
@@ -23,6 +24,9 @@ columns:
   department: items.item_category
   quantity: items.quantity
   price: items.price
+  product_name: items.item_name
+  category: items.item_category
+  brand: items.item_brand
 net_total: true
 rows:
   - sale: {event_name: purchase}

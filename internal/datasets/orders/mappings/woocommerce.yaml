@@ -1,5 +1,6 @@
 # WooCommerce: the extension Customer / Order / Coupon Export, format "Default - One Row per Item".
 source: https://docs.woocommerce.com/document/ordercustomer-csv-export-developer-documentation/
+recognize: [order_number, [date, order_date], status, order_total, [billing_email, customer_email], item_quantity, item_total]
 columns:
   order: order_number
   customer: [billing_email, customer_email]
@@ -13,6 +14,10 @@ columns:
   product: [item_sku, item_name]
   quantity: item_quantity
   amount: item_total
+  product_name: item_name
 rows:
-  - cancelled: {status: [cancelled, failed, trash]}
-  - unpaid: {status: [pending, on-hold, checkout-draft]}
+  - cancelled: {status: [cancelled, failed, trash, wc-cancelled, wc-failed]}
+  - unpaid: {status: [pending, on-hold, checkout-draft, wc-pending, wc-on-hold, wc-checkout-draft]}
+  - sale: {status: [completed, processing, refunded, wc-completed, wc-processing, wc-refunded]}
+attributes:
+  email: [billing_email, customer_email]
