@@ -2,10 +2,11 @@ package tables
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -25,25 +26,83 @@ const (
 	headerRows = 30
 )
 
-// detect describes a file: one File, or one for each sheet that belongs to the table.
-func detect(path string, o Options) (files []File, skipped []string, err error) {
-	in, size, err := openFile(path, new(atomic.Int64))
+// detector collects the descriptions of files: one File for each file, sheet or member of an
+// archive.
+type detector struct {
+	Options
+	work    *workspace
+	files   []File
+	skipped []string
+}
+
+// skip notes something that is not read.
+func (d *detector) skip(text string) {
+	const maxSkipped = 20
+	if len(d.skipped) < maxSkipped {
+		d.skipped = append(d.skipped, text)
+	} else if len(d.skipped) == maxSkipped {
+		d.skipped = append(d.skipped, "more files, sheets or columns are not read")
+	}
+}
+
+// add returns a function that takes the description of a binary file.
+func (d *detector) add(path string) func([]File, []string, error) error {
+	return func(files []File, skipped []string, err error) error {
+		d.files = append(d.files, files...)
+		for _, text := range skipped {
+			d.skip(text)
+		}
+		return fileError(path, err)
+	}
+}
+
+// fileError adds the name of a file to an error, which may be nil.
+func fileError(path string, err error) error {
+	if err == nil {
+		return nil
+	}
+	if text := err.Error(); strings.HasPrefix(text, "is ") || strings.HasPrefix(text, "has ") {
+		return fmt.Errorf("%s %w", path, err)
+	}
+	return fmt.Errorf("%s: %w", path, err)
+}
+
+var errEmpty = errors.New("is empty: export it again")
+
+// otherFormats are files that cannot be read, by the bytes at an offset.
+var otherFormats = []struct {
+	at          int
+	magic, text string
+}{
+	{0, "\xd0\xcf\x11\xe0", "has the format of Excel before 2007 (.xls), or a password: save it as .xlsx or .csv, without a password"},
+	{0, "%PDF-", "is a PDF document, not a table: export the data as .csv or .xlsx"},
+	{0, "\x89PNG", "is an image, not a table: export the data as .csv or .xlsx"},
+	{0, "\xff\xd8\xff", "is an image, not a table: export the data as .csv or .xlsx"},
+	{0, "SQLite format 3\x00", "is an SQLite database: export its tables as .csv"},
+	{0, "7z\xbc\xaf", "is a 7z archive: unpack it, and import its files"},
+	{0, "Rar!\x1a", "is a RAR archive: unpack it, and import its files"},
+	{257, "ustar", "is a tar archive: unpack it, and import its files"},
+	{0, "\xfd7zXZ", "is compressed with xz: decompress it first"},
+	{4, "1AY&SY", "is compressed with bzip2: decompress it first"},
+}
+
+// describe describes a file, of which only the path and the unpacked content are known.
+func (d *detector) describe(ctx context.Context, f File) error {
+	f.work, f.counted = d.work, new(atomic.Int64)
+	in, err := f.open(new(atomic.Int64))
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
-	defer func() { _ = in.Close() }()
-	magic := make([]byte, 8)
-	n, err := io.ReadFull(in, magic)
-	if n == 0 {
-		return nil, nil, fmt.Errorf("%s is empty", path)
+	defer in.close()
+	magic := make([]byte, 4)
+	n, err := in.ReadAt(magic, 0)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
 	}
-	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
-		return nil, nil, err
-	}
-	f := File{Path: path, Size: size, Compression: compressionOf(magic[:n])}
-	raw, done, err := Decompress(io.NewSectionReader(in, 0, size))
+	f.Size, f.Compression = in.Size(), compressionOf(magic[:n])
+	raw, done, err := Decompress(io.NewSectionReader(in, 0, f.Size))
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", path, err)
+		return fileError(f.Path, explainUnpacking(err))
 	}
 	defer done()
 	head := make([]byte, headSize)
@@ -51,35 +110,38 @@ func detect(path string, o Options) (files []File, skipped []string, err error) 
 	head = head[:n]
 	whole := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 	if err != nil && !whole {
-		return nil, nil, fmt.Errorf("%s: %w", path, err)
+		return fileError(f.Path, explainUnpacking(err))
 	}
-	for _, b := range []struct {
-		magic, name string
-		describe    func(File, *os.File) ([]File, []string, error)
-	}{
-		{"PAR1", "Parquet", describeParquet},
-		{"PK\x03\x04", "XLSX", describeXLSX},
-	} {
-		if !bytes.HasPrefix(head, []byte(b.magic)) {
-			continue
+	begins := func(magic string) bool { return bytes.HasPrefix(head, []byte(magic)) }
+	isParquet, isZIP := begins("PAR1"), begins("PK\x03\x04") || begins("PK\x05\x06")
+	switch {
+	case (isParquet || isZIP) && f.Compression != "":
+		if f.content, err = d.work.unpack(ctx, io.MultiReader(bytes.NewReader(head), raw)); err != nil {
+			return fileError(f.Path, err)
 		}
-		if f.Compression != "" {
-			return nil, nil, fmt.Errorf("%s is a %s file in a %s file: decompress it first", path, b.name, f.Compression)
+		return d.describe(ctx, f)
+	case isParquet:
+		return d.add(f.Path)(describeParquet(f, in))
+	case isZIP:
+		return d.describeZIP(ctx, f, in)
+	case compressionOf(head) != "":
+		return fmt.Errorf("%s is compressed twice: decompress it first", f.Path)
+	}
+	for _, other := range otherFormats {
+		// The magic of tar may be part of a word, such as mustard.
+		if bytes.HasPrefix(head[min(other.at, len(head)):], []byte(other.magic)) && (other.magic != "ustar" || bytes.IndexByte(head[:other.at], 0) >= 0) {
+			return fmt.Errorf("%s %s", f.Path, other.text)
 		}
-		files, skipped, err = b.describe(f, in.File)
-		if err != nil {
-			err = fmt.Errorf("%s: %w", path, err)
-		}
-		return files, skipped, err
 	}
-	if bytes.HasPrefix(head, []byte("\xd0\xcf\x11\xe0")) {
-		return nil, nil, fmt.Errorf("%s has the format of Excel before 2007: save it as .xlsx or .csv", path)
+	if err := f.detectText(head, whole, d.Options); err != nil {
+		return fileError(f.Path, err)
 	}
-	if err := f.detectText(head, whole, o); err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return []File{f}, nil, nil
+	d.files = append(d.files, f)
+	return nil
 }
+
+// markup matches the beginning of HTML and XML, which some shops export under the name .xls.
+var markup = regexp.MustCompile(`(?i)^<(\?xml|!doctype|html|head|meta|table)\b`)
 
 // detectText detects the encoding, format and columns of a text file from its first bytes.
 func (f *File) detectText(head []byte, whole bool, o Options) error {
@@ -96,7 +158,9 @@ func (f *File) detectText(head []byte, whole bool, o Options) error {
 	}
 	switch start := bytes.TrimSpace(text); {
 	case len(bytes.Trim(start, "\x00")) == 0:
-		return errors.New("has no text")
+		return errEmpty
+	case markup.Match(start):
+		return errors.New("is HTML or XML: open it with a spreadsheet program, and save it as .xlsx or .csv")
 	case start[0] == '{', start[0] == '[' && bytes.HasPrefix(bytes.TrimSpace(start[1:]), []byte{'{'}):
 		f.Format = NDJSON
 		return f.detectJSON(text, whole)
@@ -235,16 +299,12 @@ func findHeader(rows [][]string) header {
 		}
 	}
 	var above []string
+	titles := countTitles(rows, width)
 	for i, row := range rows[:min(len(rows), headerRows)] {
-		if len(row) < width {
+		if i < titles || len(row) < width {
 			continue
 		}
-		filled := 0
-		for _, c := range row {
-			if strings.TrimSpace(c) != "" {
-				filled++
-			}
-		}
+		filled := countFilled(row)
 		if slices.ContainsFunc(row, isValue) {
 			return header{names: columnNames(make([]string, len(row))), first: i, width: len(row)}
 		}
@@ -261,6 +321,39 @@ func findHeader(rows [][]string) header {
 		return header{names: columnNames(names), named: true, first: i + 1, width: len(row)}
 	}
 	return header{names: columnNames(make([]string, width)), first: 0, width: width}
+}
+
+// countTitles returns the number of rows above the header that are titles, such as "Period,
+// 2026-03". A spreadsheet program pads them to the width of the table.
+func countTitles(rows [][]string, width int) int {
+	longest := 0
+	for i, row := range rows[:min(len(rows), headerRows)] {
+		filled := countFilled(row)
+		if len(row) < width {
+			continue
+		}
+		if filled*2 <= width || filled <= 2 && filled < width {
+			longest = max(longest, filled)
+			continue
+		}
+		if filled <= longest || slices.ContainsFunc(row, isValue) {
+			break
+		}
+		if i > 0 && filled < len(row) && !slices.ContainsFunc(rows[i-1], isValue) {
+			return i - 1 // it may have the missing names
+		}
+		return i
+	}
+	return 0
+}
+
+func countFilled(row []string) (filled int) {
+	for _, c := range row {
+		if strings.TrimSpace(c) != "" {
+			filled++
+		}
+	}
+	return filled
 }
 
 // isValue reports whether a cell looks like a value, such as a number, a date or an ID, rather than
@@ -297,26 +390,32 @@ func columnNames(names []string) []string {
 	return out
 }
 
-// decimalComma reports whether more numbers have a decimal comma than a decimal point. It ignores
-// 1,234 and 1.234, which may be either.
+// decimalComma reports whether more numbers have a decimal comma than a decimal point.
 func decimalComma(rows [][]string) bool {
 	commas := 0
 	for _, row := range rows {
 		for _, cell := range row {
-			i := strings.LastIndexAny(cell, ".,")
-			if i < 1 || len(cell)-i-1 == 3 || len(cell)-i-1 == 0 || strings.Trim(cell[:i], "-+0123456789., '\u00a0") != "" || strings.Trim(cell[i+1:], "0123456789") != "" {
-				continue
-			}
-			// A date such as 01.12.2010 has two equal marks, as no decimal has.
-			if strings.Count(cell, cell[i:i+1]) > 1 {
-				continue
-			}
-			if cell[i] == ',' {
+			switch decimalMark(cell) {
+			case ',':
 				commas++
-			} else {
+			case '.':
 				commas--
 			}
 		}
 	}
 	return commas > 0
+}
+
+// decimalMark returns the decimal mark of a number, or else 0. It ignores 1,234 and 1.234, which
+// may have either.
+func decimalMark(cell string) byte {
+	i := strings.LastIndexAny(cell, ".,")
+	if i < 1 || len(cell)-i-1 == 3 || len(cell)-i-1 == 0 || strings.Trim(cell[:i], "-+0123456789., '\u00a0") != "" || strings.Trim(cell[i+1:], "0123456789") != "" {
+		return 0
+	}
+	// A date such as 01.12.2010 has two equal marks, as no decimal has.
+	if strings.Count(cell, cell[i:i+1]) > 1 {
+		return 0
+	}
+	return cell[i]
 }

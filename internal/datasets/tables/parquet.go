@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"math/big"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,9 @@ import (
 
 // batchRows is the number of rows in a batch of a binary format.
 const batchRows = 1024
+
+// maxBatch ends such a batch early: a value that a file stores once may be in every row.
+const maxBatch = 4 << 20
 
 func openParquet(in io.ReaderAt, size int64) (f *parquet.File, err error) {
 	defer recoverDamage(&err)
@@ -32,10 +34,10 @@ func recoverDamage(err *error) {
 	}
 }
 
-func describeParquet(f File, in *os.File) (files []File, skipped []string, err error) {
+func describeParquet(f File, in io.ReaderAt) (files []File, skipped []string, err error) {
 	file, err := openParquet(in, f.Size)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, explainUnpacking(err)
 	}
 	f.Format, f.named = Parquet, true
 	lists := map[string][]string{}
@@ -208,7 +210,9 @@ func (r *parquetReader) read(b *batch) error {
 			r.left, r.groups = 0, nil
 			return nil
 		}
-		r.left--
+		if r.left--; len(b.extra) > maxBatch {
+			break
+		}
 	}
 	return nil
 }
@@ -239,6 +243,9 @@ func (c *parquetColumn) read(b *batch, first int, whole [][]byte) error {
 			return io.ErrUnexpectedEOF
 		} else if err != nil {
 			return err
+		}
+		if part*b.width > maxRow || len(b.extra) > 16*maxBatch {
+			return errors.New("the row " + string(TooLong))
 		}
 		wanted := true
 		if c.keys != nil {

@@ -53,6 +53,7 @@ func (b *batch) addInvalid(line int64, rowErr RowError, text []byte) {
 // Rows calls each with every row, in the order of files and lines, including invalid rows. It skips
 // empty rows. Row and its fields are valid until each returns. It reads ahead while each works.
 func (t *Table) Rows(ctx context.Context, each func(*Row) error) error {
+	t.read.Store(0)
 	ctx, cancel := context.WithCancel(ctx)
 	full, free := make(chan *batch, ahead), make(chan *batch, ahead)
 	for range ahead {
@@ -110,7 +111,7 @@ func (t *Table) readFile(ctx context.Context, file int, full chan<- *batch, free
 			free <- b
 			return nil
 		} else if err != nil {
-			return err
+			return fileError(t.Files[file].Path, err)
 		}
 		full <- b // has room for all
 	}

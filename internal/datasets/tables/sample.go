@@ -36,8 +36,10 @@ func (t *Table) sampleFile(file, n int) ([]Row, error) {
 	}
 	defer done()
 	want := n
-	if t.Files[file].Size < 4*blockSize {
+	if f := &t.Files[file]; f.Size < 4*blockSize && f.Format != XLSX && f.Format != Parquet && f.Compression == "" {
 		want = math.MaxInt
+	} else if f.Size < 4*blockSize {
+		want = 10*n + 1 // a small file may unpack to any size
 	}
 	rows, err := t.readValid(r, file, want)
 	if err != nil || want != n || len(rows) < n {
@@ -78,7 +80,7 @@ func (t *Table) readValid(r rowReader, file, n int) (rows []Row, err error) {
 		if err := r.read(b); errors.Is(err, io.EOF) {
 			return rows, nil
 		} else if err != nil {
-			return nil, err
+			return nil, fileError(t.Files[file].Path, err)
 		}
 		for _, row := range b.rows {
 			if row.Error == "" && !row.empty() {

@@ -14,39 +14,46 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// countedFile counts the bytes read, for the progress of Table.
+// countedFile is the bytes of a File. It counts those that are read, for the progress of Table.
 type countedFile struct {
-	*os.File
-	read *atomic.Int64
+	*io.SectionReader
+	read  *atomic.Int64
+	close func()
 }
 
 func (f countedFile) Read(p []byte) (int, error) {
-	n, err := f.File.Read(p)
+	n, err := f.SectionReader.Read(p)
 	f.read.Add(int64(n))
 	return n, err
 }
 
 func (f countedFile) ReadAt(p []byte, at int64) (int, error) {
-	n, err := f.File.ReadAt(p, at)
+	n, err := f.SectionReader.ReadAt(p, at)
 	f.read.Add(int64(n))
 	return n, err
 }
 
-func openFile(path string, read *atomic.Int64) (countedFile, int64, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return countedFile{}, 0, err
+func (f *File) open(read *atomic.Int64) (countedFile, error) {
+	if f.content != nil {
+		return countedFile{io.NewSectionReader(f.content, 0, f.content.Size()), read, func() {}}, nil
 	}
-	info, err := f.Stat()
+	file, err := os.Open(f.Path)
+	if err != nil {
+		return countedFile{}, err
+	}
+	info, err := file.Stat()
 	if err == nil && !info.Mode().IsRegular() {
-		err = fmt.Errorf("%s is not a file", path)
+		err = fmt.Errorf("%s is not a file", f.Path)
 	}
 	if err != nil {
-		_ = f.Close()
-		return countedFile{}, 0, err
+		_ = file.Close()
+		return countedFile{}, err
 	}
-	return countedFile{f, read}, info.Size(), nil
+	return countedFile{io.NewSectionReader(file, 0, info.Size()), read, func() { _ = file.Close() }}, nil
 }
+
+// newMeter returns a meter for a pass over the file.
+func (f *File) newMeter() *meter { return &meter{workspace: f.work, counted: f.counted} }
 
 // compressionOf recognizes a compressed file by its first bytes.
 func compressionOf(head []byte) string {
@@ -91,21 +98,24 @@ type textFile struct {
 }
 
 func (f *File) openText(read *atomic.Int64) (*textFile, error) {
-	file, _, err := openFile(f.Path, read)
+	file, err := f.open(read)
 	if err != nil {
 		return nil, err
 	}
 	in, done, err := Decompress(file)
 	if err != nil {
-		_ = file.Close()
+		file.close()
 		return nil, fmt.Errorf("%s: %w", f.Path, err)
+	}
+	if f.Compression != "" {
+		in = meteredReader{in, f.newMeter()}
 	}
 	return &textFile{Reader: f.decode(in), of: f, file: file, done: done}, nil
 }
 
 func (t *textFile) close() {
 	t.done()
-	_ = t.file.Close()
+	t.file.close()
 }
 
 // seek continues in the middle of the file (share .5) or shortly before its end (share 1), mostly

@@ -1,5 +1,5 @@
-// Package tables reads the exports of shops: CSV, Parquet, XLSX and NDJSON files, plain or
-// compressed. [Open] detects the format of each file, and [Table.Rows] streams the rows of all
+// Package tables reads the exports of shops: CSV, Parquet, XLSX and NDJSON files, plain,
+// compressed or in ZIP files. [Open] detects the format of each file, and [Table.Rows] streams the rows of all
 // files in bounded memory. [Groups] collects the line items of an order, wherever they are in the
 // files.
 //
@@ -24,9 +24,11 @@
 package tables
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -47,6 +49,7 @@ const (
 
 // File describes a file, or one sheet of an XLSX file.
 type File struct {
+	// Path is the path of the file; in an archive, orders.zip/2026/orders.csv.
 	Path   string
 	Format Format
 	// Sheet is the name of the sheet in an XLSX file.
@@ -74,6 +77,19 @@ type File struct {
 	named     bool              // the file has a header
 	skip      int64             // lines or rows before the first row of data
 	positions []int             // the index in Table.Columns for each of Columns
+
+	work        *workspace
+	content     *io.SectionReader // of a file that was unpacked
+	counted     *atomic.Int64     // unpacked bytes
+	sheetMemory int64             // the size from which a sheet is kept in a temporary file
+}
+
+// Label names the file in messages, with its sheet.
+func (f *File) Label() string {
+	if f.Sheet == "" {
+		return f.Path
+	}
+	return f.Path + ", sheet " + f.Sheet
 }
 
 // Options override the detection of Open.
@@ -91,9 +107,6 @@ type Options struct {
 	// unpacked; 0 means [DefaultMaxUnpacked].
 	MaxUnpacked int64
 }
-
-// DefaultMaxUnpacked is the default of [Options].MaxUnpacked.
-const DefaultMaxUnpacked = 32 << 30
 
 // Layout has the columns of a known JSON or Parquet export. Without it, columns are missing that
 // the first rows of a file do not have.
@@ -125,7 +138,7 @@ type Table struct {
 	// them in another order. A column that a file lacks is nil in its rows. A name that a file has
 	// twice gets a number: "price", "price (2)".
 	Columns []string
-	// Skipped lists the sheets and columns that are not read, with the reasons.
+	// Skipped lists the files, sheets and columns that are not read, with the reasons.
 	Skipped []string
 
 	read atomic.Int64 // bytes
@@ -165,32 +178,38 @@ type Row struct {
 	Text  []byte
 }
 
-// Open detects format, compression, encoding, delimiter and columns of files. It reads only their
-// beginnings.
+// Open detects format, compression, encoding, delimiter and columns of files, and appends all their
+// tables: see [Table.Select]. It unpacks archives, and reads only the beginnings of other files.
 func Open(ctx context.Context, paths []string, o Options) (*Table, error) {
 	if len(paths) == 0 {
 		return nil, errors.New("there is no file to read")
 	}
-	t := &Table{}
+	d := detector{Options: o, work: &workspace{dir: o.Dir, max: cmp.Or(o.MaxUnpacked, DefaultMaxUnpacked)}}
 	for _, path := range paths {
-		if err := ctx.Err(); err != nil {
-			return nil, err
+		if err := cmp.Or(ctx.Err(), d.describe(ctx, File{Path: path})); err != nil {
+			return nil, errors.Join(err, d.work.close())
 		}
-		files, skipped, err := detect(path, o)
-		if err != nil {
-			return nil, err
-		}
-		t.Files = append(t.Files, files...)
-		t.Skipped = append(t.Skipped, skipped...)
 	}
+	for i := range d.files {
+		f := &d.files[i]
+		o.apply(f)
+		// The later parts of a file that was split into several have no header.
+		if first := slices.IndexFunc(d.files, func(other File) bool { return other.named && len(other.Columns) == len(f.Columns) }); !f.named && first >= 0 && f.Sheet == "" {
+			f.Columns = d.files[first].Columns
+		}
+	}
+	t := newTable(d.files)
+	t.Skipped = d.skipped
+	return t, nil
+}
+
+// newTable returns the table that has the rows of files, one after the other.
+func newTable(files []File) *Table {
+	t := &Table{Files: files}
 	positions := map[string]int{}
 	for i := range t.Files {
 		f := &t.Files[i]
-		o.apply(f)
-		// The later parts of a file that was split into several have no header.
-		if first := t.Files[0]; !f.named && first.named && len(f.Columns) == len(first.Columns) {
-			f.Columns = first.Columns
-		}
+		f.positions = nil
 		for _, name := range f.Columns {
 			key := strings.ToLower(name)
 			position, known := positions[key]
@@ -202,11 +221,20 @@ func Open(ctx context.Context, paths []string, o Options) (*Table, error) {
 			f.positions = append(f.positions, position)
 		}
 	}
-	return t, nil
+	return t
 }
 
-// Close removes the temporary files.
-func (t *Table) Close() error { return nil }
+// Select returns the table of some files, by their indexes. It is valid until t is closed.
+func (t *Table) Select(indexes ...int) *Table {
+	files := make([]File, len(indexes))
+	for i, index := range indexes {
+		files[i] = t.Files[index]
+	}
+	return newTable(files)
+}
+
+// Close removes the temporary files of the table, and of all that were selected or joined from it.
+func (t *Table) Close() error { return t.Files[0].work.close() }
 
 // Progress returns how many bytes of the files have been read, and how many there are.
 func (t *Table) Progress() (read, size int64) {
@@ -220,16 +248,16 @@ func (t *Table) Progress() (read, size int64) {
 func (t *Table) open(file int) (rowReader, func(), error) {
 	f := &t.Files[file]
 	if f.Format == Parquet || f.Format == XLSX {
-		in, _, err := openFile(f.Path, &t.read)
+		in, err := f.open(&t.read)
 		if err != nil {
 			return nil, nil, err
 		}
 		r, done, err := f.openBinary(in)
 		if err != nil {
-			_ = in.Close()
+			in.close()
 			return nil, nil, fmt.Errorf("%s: %w", f.Path, err)
 		}
-		return r, func() { done(); _ = in.Close() }, nil
+		return meteredRows{r, f.newMeter()}, func() { done(); in.close() }, nil
 	}
 	in, err := f.openText(&t.read)
 	if err != nil {

@@ -55,6 +55,9 @@ func (r *textReader) read(b *batch) error {
 		n, r.ended = r.in.Read(text[len(text):want])
 		text = text[:len(text)+n]
 	}
+	if errors.Is(r.ended, ErrTooLarge) {
+		return r.ended
+	}
 	whole := errors.Is(r.ended, io.EOF)
 	b.extra = b.extra[:0]
 	for len(text) > 0 {

@@ -5,23 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/xuri/excelize/v2"
 )
 
-// sheetMemory is the size from which excelize keeps the XML of a sheet in a temporary file.
-const sheetMemory = 64 << 20
-
 // openWorkbook opens an XLSX file so that its rows have canonical values.
-func openWorkbook(in io.Reader) (_ *excelize.File, err error) {
+func (f *File) openWorkbook(in io.Reader) (_ *excelize.File, err error) {
 	defer recoverDamage(&err)
-	book, err := excelize.OpenReader(in, excelize.Options{UnzipXMLSizeLimit: sheetMemory})
+	book, err := excelize.OpenReader(in, excelize.Options{UnzipXMLSizeLimit: f.sheetMemory, TmpDir: f.work.dir})
 	if err != nil {
 		return nil, err
 	}
@@ -89,15 +85,14 @@ func dateFormat(id int, code string) (days, hours bool) {
 	return id >= 14 && id <= 17 || id >= 27 && id <= 36 || id >= 50 && id <= 58, id >= 18 && id <= 22 || id >= 45 && id <= 47
 }
 
-// describeXLSX describes the visible sheets that have the same columns as the largest one.
-func describeXLSX(f File, in *os.File) (files []File, skipped []string, err error) {
-	book, err := openWorkbook(io.NewSectionReader(in, 0, f.Size))
+// describeXLSX describes the visible sheets.
+func describeXLSX(f File, in io.ReaderAt) (files []File, skipped []string, err error) {
+	book, err := f.openWorkbook(io.NewSectionReader(in, 0, f.Size))
 	if err != nil {
 		return nil, nil, err
 	}
 	defer func() { _ = book.Close() }()
 	f.Format = XLSX
-	largest, cells := 0, 0
 	for _, name := range book.GetSheetList() {
 		if visible, err := book.GetSheetVisible(name); err != nil || !visible {
 			skipped = append(skipped, fmt.Sprintf("%s: sheet %s is hidden", f.Path, name))
@@ -114,44 +109,16 @@ func describeXLSX(f File, in *os.File) (files []File, skipped []string, err erro
 		}
 		h := findHeader(rows)
 		sheet.Columns, sheet.named, sheet.skip = h.names, h.named, lines[h.first]
-		size := (len(rows) - h.first) * h.width
-		if dimension, err := book.GetSheetDimension(name); err == nil {
-			if _, last, ok := strings.Cut(dimension, ":"); ok {
-				if column, row, err := excelize.CellNameToCoordinates(last); err == nil {
-					size = max(size, column*row)
-				}
-			}
-		}
-		if size > cells {
-			largest, cells = len(files), size
-		}
+		sheet.counted = new(atomic.Int64)
 		files = append(files, sheet)
 	}
 	if len(files) == 0 {
-		return nil, nil, errors.New("has no sheet with rows")
+		return nil, nil, errEmpty
 	}
-	columns := sortedNames(files[largest].Columns)
-	files = slices.DeleteFunc(files, func(sheet File) bool {
-		other := !slices.Equal(sortedNames(sheet.Columns), columns)
-		if other {
-			skipped = append(skipped, fmt.Sprintf("%s: sheet %s has other columns than the largest sheet", f.Path, sheet.Sheet))
-		}
-		return other
-	})
 	for i := range files[1:] {
 		files[i+1].Size = 0
 	}
 	return files, skipped, nil
-}
-
-func sortedNames(columns []string) []string {
-	return slices.Sorted(func(yield func(string) bool) {
-		for _, c := range columns {
-			if !yield(strings.ToLower(c)) {
-				return
-			}
-		}
-	})
 }
 
 // sheetHead returns the first rows that have cells, without empty cells at their ends, and the
@@ -191,7 +158,7 @@ type sheetReader struct {
 }
 
 func openSheet(f *File, in io.Reader) (*sheetReader, error) {
-	book, err := openWorkbook(in)
+	book, err := f.openWorkbook(in)
 	if err != nil {
 		return nil, err
 	}
@@ -217,7 +184,7 @@ func (r *sheetReader) read(b *batch) error {
 		return io.EOF
 	}
 	b.extra = b.extra[:0]
-	for len(b.rows) < batchRows {
+	for len(b.rows) < batchRows && len(b.extra) < maxBatch {
 		r.line++
 		cells, err := r.next()
 		if err != nil {
@@ -237,6 +204,11 @@ func (r *sheetReader) read(b *batch) error {
 			if i >= len(r.file.positions) {
 				b.rows = b.rows[:len(b.rows)-1]
 				b.addInvalid(r.line, TooManyFields, []byte(strings.Join(cells, "\t")))
+				break
+			}
+			if len(b.extra) > 16*maxBatch {
+				b.rows = b.rows[:len(b.rows)-1]
+				b.addInvalid(r.line, TooLong, nil)
 				break
 			}
 			from := len(b.extra)
