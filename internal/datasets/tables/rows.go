@@ -53,6 +53,14 @@ func (b *batch) addInvalid(line int64, rowErr RowError, text []byte) {
 // Rows calls each with every row, in the order of files and lines, including invalid rows. It skips
 // empty rows. Row and its fields are valid until each returns. It reads ahead while each works.
 func (t *Table) Rows(ctx context.Context, each func(*Row) error) error {
+	if len(t.Joined) > 0 {
+		return t.newJoiner().rows(ctx, each)
+	}
+	return t.mainRows(ctx, each)
+}
+
+// mainRows is Rows without joins.
+func (t *Table) mainRows(ctx context.Context, each func(*Row) error) error {
 	t.read.Store(0)
 	ctx, cancel := context.WithCancel(ctx)
 	full, free := make(chan *batch, ahead), make(chan *batch, ahead)
@@ -64,8 +72,8 @@ func (t *Table) Rows(ctx context.Context, each func(*Row) error) error {
 	go func() {
 		defer close(done)
 		defer close(full)
-		for i := range t.Files {
-			if failed = t.readFile(ctx, i, full, free); failed != nil {
+		for i := range t.Main() {
+			if failed = t.readFile(ctx, t.first+i, full, free); failed != nil {
 				return
 			}
 		}

@@ -13,17 +13,18 @@ import (
 // are usually adjacent in the file.
 func (t *Table) Sample(ctx context.Context, n int) ([]Row, error) {
 	var out []Row
-	for i := range t.Files {
+	files := len(t.Main())
+	for i := range files {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		rows, err := t.sampleFile(i, (n-len(out)+len(t.Files)-i-1)/(len(t.Files)-i))
+		rows, err := t.sampleFile(t.first+i, (n-len(out)+files-i-1)/(files-i))
 		if err != nil {
 			return nil, err
 		}
 		out = append(out, rows...)
 	}
-	return out, nil
+	return out, t.joinSample(out)
 }
 
 func (t *Table) sampleFile(file, n int) ([]Row, error) {

@@ -1,7 +1,7 @@
 // Package tables reads the exports of shops: CSV, Parquet, XLSX and NDJSON files, plain,
 // compressed or in ZIP files. [Open] detects the format of each file, and [Table.Rows] streams the rows of all
 // files in bounded memory. [Groups] collects the line items of an order, wherever they are in the
-// files.
+// files. [Table.Join] adds the columns of another table by key.
 //
 // # Values
 //
@@ -140,8 +140,12 @@ type Table struct {
 	Columns []string
 	// Skipped lists the files, sheets and columns that are not read, with the reasons.
 	Skipped []string
+	// Joined are the tables that add columns to the rows. Files and Columns include theirs.
+	Joined []*Joined
 
-	read atomic.Int64 // bytes
+	// first and files are the main files; no files means all.
+	first, files int
+	read         atomic.Int64 // bytes
 }
 
 // RowError is the reason why a row is invalid. The set of reasons is small, so that they can be
@@ -176,6 +180,8 @@ type Row struct {
 	// most 64 KiB.
 	Error RowError
 	Text  []byte
+	// Match is not Matched if the row lacks its counterpart in a joined table.
+	Match Match
 }
 
 // Open detects format, compression, encoding, delimiter and columns of files, and appends all their
@@ -238,7 +244,7 @@ func (t *Table) Close() error { return t.Files[0].work.close() }
 
 // Progress returns how many bytes of the files have been read, and how many there are.
 func (t *Table) Progress() (read, size int64) {
-	for _, f := range t.Files {
+	for _, f := range t.Main() {
 		size += f.Size
 	}
 	return min(t.read.Load(), size), size

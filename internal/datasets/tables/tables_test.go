@@ -33,6 +33,7 @@ func write(t testing.TB, name, text string) string {
 func read(t testing.TB, o Options, paths ...string) (*Table, []string) {
 	table, err := Open(t.Context(), paths, o)
 	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, table.Close()) })
 	return table, rowsOf(t, table)
 }
 
@@ -65,12 +66,13 @@ func TestCSV(t *testing.T) {
 		text string
 		rows string
 	}{
-		"comma":       {"order,date,price\n1,2024-01-02,2.50\n2,2024-01-03,\n", "2: 1|2024-01-02|2.50 3: 2|2024-01-03|-"},
-		"semicolon":   {"order;date;price\r\n1;2024-01-02;2,50\r\n2;2024-01-03;3,5", "2: 1|2024-01-02|2,50 3: 2|2024-01-03|3,5"},
-		"two columns": {"order;price\n1,5;2,50\n2,5;3,5\n", "2: 1,5|2,50 3: 2,5|3,5"},
-		"sep":         {"sep=|\norder|price\n1|2\n", "3: 1|2"},
-		"title":       {"Orders of 2024\n\norder,date,price\n1,2024-01-02,2.50\n", "4: 1|2024-01-02|2.50"},
-		"no header":   {"1,2024-01-02,2.50\n2,2024-01-02,2.50\n", "1: 1|2024-01-02|2.50 2: 2|2024-01-02|2.50"},
+		"comma":         {"order,date,price\n1,2024-01-02,2.50\n2,2024-01-03,\n", "2: 1|2024-01-02|2.50 3: 2|2024-01-03|-"},
+		"semicolon":     {"order;date;price\r\n1;2024-01-02;2,50\r\n2;2024-01-03;3,5", "2: 1|2024-01-02|2,50 3: 2|2024-01-03|3,5"},
+		"two columns":   {"order;price\n1,5;2,50\n2,5;3,5\n", "2: 1,5|2,50 3: 2,5|3,5"},
+		"sep":           {"sep=|\norder|price\n1|2\n", "3: 1|2"},
+		"title":         {"Orders of 2024\n\norder,date,price\n1,2024-01-02,2.50\n", "4: 1|2024-01-02|2.50"},
+		"padded titles": {"Sales report,,,\nPeriod,2024-01,,\nShop,Main street,,\n,,,\norder,date,name,price\n1,2024-01-02,a,2.50\n", "6: 1|2024-01-02|a|2.50"},
+		"no header":     {"1,2024-01-02,2.50\n2,2024-01-02,2.50\n", "1: 1|2024-01-02|2.50 2: 2|2024-01-02|2.50"},
 		"quotes": {
 			"order,name,price\n1,\"a, \"\"b\"\"\nc\",2\n2,\"\",3\n3,27\" tv,4\n", "2: 1|a, \"b\"\nc|2 4: 2|-|3 5: 3|27\" tv|4",
 		},
@@ -338,11 +340,13 @@ func TestSheets(t *testing.T) {
 	require.NoError(t, book.SetSheetVisible("hidden", false))
 	text, err := book.WriteToBuffer()
 	require.NoError(t, err)
-	table, rows := read(t, Options{}, write(t, "orders.xlsx", text.String()))
+	all, _ := read(t, Options{}, write(t, "orders.xlsx", text.String()))
+	table := all.Select(1, 2)
+	rows := rowsOf(t, table)
 	require.Equal(t, []string{"Number", "Date", "Amount", "Paid"}, table.Columns)
 	require.Equal(t, []string{"4: 1000|2024-01-02|12.5|true", "6: 2000|2024-01-03|7|-", "4: 1001|2024-01-02|12.5|true", "6: 2001|2024-01-03|7|-"}, rows)
-	require.Len(t, table.Files, 2)
-	require.Len(t, table.Skipped, 2)
+	require.Len(t, all.Files, 3)
+	require.Len(t, all.Skipped, 1)
 }
 
 // TestShuffledLinesGiveTheSameGroups gathers the lines of two files, in order and shuffled over
