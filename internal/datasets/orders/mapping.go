@@ -39,8 +39,10 @@ type Mapping struct {
 	Has   Names  `yaml:"has,omitempty" json:"has,omitempty"`
 	Lines string `yaml:"lines,omitempty" json:"lines,omitempty"`
 	// Joins add the columns of other tables to each row.
-	Joins   []tables.Join `yaml:"joins,omitempty" json:"joins,omitempty"`
-	Columns Columns       `yaml:"columns" json:"columns"`
+	Joins []tables.Join `yaml:"joins,omitempty" json:"joins,omitempty"`
+	// IgnoreTables names tables of the files that are left out without a warning or a doubt.
+	IgnoreTables Names   `yaml:"ignore_tables,omitempty" json:"ignore_tables,omitempty"`
+	Columns      Columns `yaml:"columns" json:"columns"`
 
 	// Rows gives each row a kind: the first rule that matches decides. A row without a value in a
 	// rule's column takes it from the other rows of its order. A row that matches no rule is a sale,
@@ -197,6 +199,8 @@ type Columns struct {
 	ProductName Names `yaml:"product_name,omitempty" json:"product_name,omitempty"`
 	Category    Names `yaml:"category,omitempty" json:"category,omitempty"`
 	Brand       Names `yaml:"brand,omitempty" json:"brand,omitempty"`
+	// Exclude says whether recommendations leave the product out. Only a table of products has it.
+	Exclude Names `yaml:"exclude_from_recommendations,omitempty" json:"exclude_from_recommendations,omitempty"`
 }
 
 // role is a meaning of columns, as it is named in a mapping.
@@ -233,6 +237,7 @@ var roles = []role{
 	{"product_name", func(c *Columns) *Names { return &c.ProductName }},
 	{"category", func(c *Columns) *Names { return &c.Category }},
 	{"brand", func(c *Columns) *Names { return &c.Brand }},
+	{"exclude_from_recommendations", func(c *Columns) *Names { return &c.Exclude }},
 }
 
 // Roles returns the meanings of columns, as a mapping names them: order, customer and so on.

@@ -116,11 +116,19 @@ func (t *Table) Part(j *Joined) *Table {
 	return part
 }
 
+// IsMain reports whether a file, by its index, is among [Table.Main].
+func (t *Table) IsMain(file int) bool { return file >= t.first && file < t.first+len(t.Main()) }
+
 // Has reports whether a column can have values. That is not so for every column of a [Table.Part].
 func (t *Table) Has(column string) bool {
+	return slices.ContainsFunc(t.Main(), func(f File) bool { return t.FileHas(&f, column) })
+}
+
+// FileHas reports whether a column can have values in the rows of a main file.
+func (t *Table) FileHas(f *File, column string) bool {
 	position := slices.Index(t.Columns, column)
-	return slices.ContainsFunc(t.Main(), func(f File) bool { return slices.Contains(f.positions, position) }) ||
-		slices.ContainsFunc(t.Joined, func(j *Joined) bool { return slices.Contains(j.positions, position) })
+	return slices.Contains(f.positions, position) ||
+		slices.ContainsFunc(t.Joined, func(j *Joined) bool { return j.from != position && slices.Contains(j.positions, position) })
 }
 
 // NormalizeKey returns the form in which keys are compared. Spreadsheets drop leading zeros, pandas
