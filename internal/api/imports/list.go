@@ -31,7 +31,7 @@ func checkInfo(info *footfallv1.ImportInfo) error {
 	case !validID.MatchString(info.GetId()):
 		return &messages.FieldError{Field: "id", Reason: `must be 1 to 128 letters, digits, "-" and "_"`}
 	case info.GetState() < footfallv1.ImportState_IMPORT_STATE_RUNNING || info.GetState() > footfallv1.ImportState_IMPORT_STATE_UNDONE:
-		return &messages.FieldError{Field: "state", Reason: "is required, such as IMPORT_STATE_RUNNING"}
+		return &messages.FieldError{Field: "state", Reason: "must be running, done, undoing or undone"}
 	case size > maxInfoBytes:
 		return &messages.FieldError{Field: "files", Reason: fmt.Sprintf("the description has %d bytes, more than %d: name fewer files", size, maxInfoBytes)}
 	}
