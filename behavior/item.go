@@ -212,7 +212,7 @@ func mergeVersions(a, b []version) (out []version) {
 // tieRank orders equally new versions in a merge, the lowest first. other has the remaining versions
 // of the other ID. An import that moves an order voids it under the other ID, and several imports of
 // one file are equally new. So a version waits for the restated voids of the other ID, above all for
-// that of its own import.
+// the void of its own import.
 func (v *version) tieRank(other []version) int {
 	if v.void {
 		return 0

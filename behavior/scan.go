@@ -31,7 +31,7 @@ type Current struct {
 	// Voided is set if the version is a void. Covered is set for a refund that does not count, because
 	// other refunds report the same money.
 	Voided, Covered bool
-	// Digest, Import and AsOf are those of the version's [Event].
+	// Digest, Import and AsOf come from the version's [Event].
 	Digest uint32
 	Import uint64
 	AsOf   int64

@@ -28,7 +28,7 @@ func (n *testNode) imports() footfallv1.ImportServiceClient {
 	return footfallv1.NewImportServiceClient(n.conn)
 }
 
-// restate marks events as those of an import that is newer than all live events.
+// restate assigns events to an import that is newer than all live events.
 func restate(id string, events ...*footfallv1.Event) []*footfallv1.Event {
 	for _, ev := range events {
 		ev.Import = &footfallv1.Import{Id: id, AsOf: timestamppb.New(time.Unix(7e9, 0))}

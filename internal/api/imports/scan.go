@@ -165,7 +165,7 @@ func (e *encoder) add(c *behavior.Current) {
 	e.lines += len(o.Lines)
 }
 
-// endCustomer encodes the added orders as those of the customer with a record.
+// endCustomer encodes the added orders with the IDs of their customer.
 func (e *encoder) endCustomer(id string, r behavior.Record) {
 	c := &e.customer
 	if len(c.Orders) == 0 {
