@@ -3,37 +3,58 @@
 //
 // [Open] reads the files and compares them with the cluster, but changes nothing. The caller shows
 // [Import.Preview], answers its doubts with [Import.Answer], and calls [Import.Run].
+// docs/design/decisions/imports.md explains the rules.
 package imports
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"reflect"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"footfall/client"
+	"footfall/internal/datasets/input"
 	"footfall/internal/datasets/orders"
-	"footfall/internal/datasets/tables"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
 // Import is an import whose files are open. It is not safe for concurrent use.
 type Import struct {
-	options  Options
-	client   *client.Client
+	options Options
+	client  *client.Client
+	// cluster is nil if there is no client, or if its token lacks the role read.
 	cluster  *footfallv1.Cluster
 	location *time.Location
-	table    *tables.Table
-	sample   []tables.Row
-	mapping  *orders.Mapping
-	history  *orders.History
-	preview  Preview
+	// digests has the digest of each file.
+	digests []string
+
+	input *input.Input
+	// mapping has the open doubts, also those of the whole files and of the cluster. settled is the
+	// mapping with the first reading of each.
+	mapping, settled *orders.Mapping
+	history          *orders.History
+	files            fileSide
+	products         productUpdate
+	problem          error
+
+	id    string
+	shift int
+	known knownImports
+	asOf  time.Time
+	// plan compares the files with the cluster before the import, and check after it.
+	plan, check *comparison
+	preview     Preview
 }
 
 // Open reads the files, and compares them with the cluster. If the mapping does not fit the files,
@@ -43,106 +64,318 @@ func Open(ctx context.Context, c *client.Client, o Options) (_ *Import, err erro
 	if o.Now == nil {
 		o.Now = time.Now
 	}
+	if o.Progress == nil {
+		o.Progress = func(Progress) {}
+	}
 	i := &Import{options: o, client: c}
+	for _, path := range o.Files {
+		digest, err := DigestFile(path)
+		if err != nil {
+			return nil, err
+		}
+		i.digests = append(i.digests, digest)
+	}
 	if c != nil {
-		if i.cluster, err = c.GetCluster(ctx, &footfallv1.GetClusterRequest{}); err != nil && status.Code(err) != codes.PermissionDenied {
+		if i.cluster, err = getCluster(ctx, c); err != nil && status.Code(err) != codes.PermissionDenied {
 			return nil, err
 		}
 	}
 	if i.location, err = time.LoadLocation(i.cluster.GetTimezone()); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("this machine does not know the time zone %q of the cluster: %w", i.cluster.GetTimezone(), err)
 	}
-	return i, i.SetMapping(ctx, o.Mapping)
+	if err := i.SetMapping(ctx, o.Mapping); err != nil {
+		return nil, errors.Join(err, i.Close())
+	}
+	return i, nil
+}
+
+// DigestFile returns the SHA-256 of a file's content in hexadecimal.
+func DigestFile(path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	h := sha256.New()
+	_, err = io.Copy(h, f)
+	return hex.EncodeToString(h.Sum(nil)), errors.Join(err, f.Close())
+}
+
+func digestOf(parts ...any) string {
+	h := sha256.New()
+	for _, p := range parts {
+		_, _ = fmt.Fprintf(h, "%v\x00", p)
+	}
+	return hex.EncodeToString(h.Sum(nil))
+}
+
+// digest identifies the content of the files, in any order.
+func (i *Import) digest() string { return digestOf(slices.Sorted(slices.Values(i.digests))) }
+
+// call makes a unary call, and retries it while the cluster is unavailable.
+func call[T any](ctx context.Context, f func(context.Context) (T, error)) (response T, err error) {
+	err = client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) (err error) {
+		response, err = f(ctx)
+		return err
+	})
+	return response, err
+}
+
+func getCluster(ctx context.Context, c *client.Client) (*footfallv1.Cluster, error) {
+	return call(ctx, func(ctx context.Context) (*footfallv1.Cluster, error) {
+		return c.GetCluster(ctx, &footfallv1.GetClusterRequest{})
+	})
 }
 
 // SetMapping reads the files again with another mapping. With nil it proposes one.
-func (i *Import) SetMapping(ctx context.Context, m *orders.Mapping) (err error) {
-	if err := i.Close(); err != nil {
-		return err
-	}
-	if i.table, err = tables.Open(ctx, i.options.Files, tables.Options{Layouts: orders.Layouts(m)}); err != nil {
-		return err
-	}
-	if i.sample, err = i.table.Sample(ctx, orders.SampleRows); err != nil {
-		return err
-	}
-	if i.mapping = m; m == nil {
-		i.mapping = orders.Propose(i.table, i.sample)
-	}
-	i.preview = Preview{Kind: Orders, Files: i.options.Files, Columns: i.mapping.Uses(i.table, i.sample)}
-	i.history, err = orders.Convert(ctx, i.table, i.mapping, orders.Options{Location: i.location, Currency: i.cluster.GetCurrency(), Now: i.options.Now(), Dir: i.options.Dir})
+func (i *Import) SetMapping(ctx context.Context, m *orders.Mapping) error {
+	in, err := i.openInput(ctx, m)
 	if err != nil {
-		i.preview.Problem = err.Error()
-		return ctx.Err()
+		return err
 	}
-	h, revenue := i.history, int64(0)
-	for _, m := range h.Months {
-		revenue += m.Revenue
+	err = i.Close()
+	if i.input, i.mapping = in, in.Mapping; err != nil {
+		return err
 	}
-	i.preview.Rows, i.preview.Orders, i.preview.Skipped, i.preview.Total.Revenue = h.Rows, h.Orders, h.Skipped, messages.FormatMoney(revenue)
-	return nil
+	return i.read(ctx)
+}
+
+func (i *Import) openInput(ctx context.Context, m *orders.Mapping) (*input.Input, error) {
+	o := &i.options
+	if m != nil {
+		m = m.Clone()
+	}
+	return input.Open(ctx, input.Options{Files: o.Files, Mapping: m, Kind: string(o.Kind), Dir: o.Dir, MaxUnpacked: o.MaxUnpacked})
 }
 
 // Preview describes the import as it would run now.
 func (i *Import) Preview() *Preview { return &i.preview }
 
-// Mapping returns the current mapping, with its open doubts. It is nil for a table of products.
+// Mapping returns the current mapping, with all open doubts. The caller must not change it.
 func (i *Import) Mapping() *orders.Mapping { return i.mapping }
 
 // Answer chooses a reading of a doubt, both by their index in [Preview].Doubts, and reads the files
 // again. The next preview may have other doubts.
-func (i *Import) Answer(_ context.Context, doubt, reading int) error {
-	return fmt.Errorf("there is no doubt %d with a reading %d", doubt+1, reading+1)
+func (i *Import) Answer(ctx context.Context, doubt, reading int) error {
+	m := i.mapping.Clone()
+	proposed := len(i.input.Mapping.Doubts)
+	if err := m.Choose(doubt, reading); err != nil {
+		return err
+	}
+	if doubt < proposed {
+		proposed--
+	}
+	m.Doubts = m.Doubts[:proposed] // the answer may settle the others; if not, they come again
+	if !i.hasTablesOf(m) {
+		return i.SetMapping(ctx, m)
+	}
+	i.input.Mapping = m
+	return i.read(ctx)
 }
 
-// Run imports the files, waits until the cluster has applied them, and reads the closing table
-// back. Running the same import again is safe, also after an interruption.
-func (i *Import) Run(ctx context.Context) (*Result, error) {
-	if i.preview.Problem != "" {
-		return nil, errors.New(i.preview.Problem)
-	}
-	r := &Result{Preview: i.preview, Outcomes: map[string]int64{}}
-	p, err := i.client.NewPublisher(ctx, client.PublisherOptions{OnResult: func(e client.Result) { r.Outcomes[e.GetOutcome()]++ }})
-	if err != nil {
-		return nil, err
-	}
-	defer p.Close()
-	producer := "import-" + rand.Text()
-	for ev, err := range i.history.Events(ctx, 0) {
-		if err != nil {
-			return nil, err
-		}
-		r.Sent++
-		ev.Producer, ev.Sequence = producer, uint64(r.Sent)
-		if err := p.Add(ev); err != nil {
-			return nil, err
-		}
-	}
-	return r, p.Flush()
+// hasTablesOf reports whether the open tables are those that another mapping would read.
+func (i *Import) hasTablesOf(m *orders.Mapping) bool {
+	other, err := m.Likeliest()
+	return err == nil && i.settled != nil && other.Kind == i.settled.Kind && reflect.DeepEqual(other.Joins, i.settled.Joins)
 }
 
-// WriteSkipped writes the rows that [Preview].Skipped counts as CSV, each with its reason.
+// read converts the open tables with the input's mapping, compares them with the cluster, and
+// describes the result.
+func (i *Import) read(ctx context.Context) (err error) {
+	if err := i.release(); err != nil {
+		return err
+	}
+	i.problem = i.convert(ctx)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	i.mapping = i.input.Mapping.Clone()
+	if i.settled, err = i.mapping.Likeliest(); err != nil {
+		return err
+	}
+	if i.history != nil {
+		i.mapping.Doubts = append(i.mapping.Doubts, i.history.Doubts...)
+	}
+	if i.problem == nil {
+		if err := i.identify(); err != nil {
+			return err
+		}
+		if err := i.consultCluster(ctx); err != nil {
+			return err
+		}
+	}
+	if err := i.sumReadings(ctx); err != nil {
+		return err
+	}
+	i.preview = i.describe()
+	return nil
+}
+
+func (i *Import) convertOptions() orders.Options {
+	return orders.Options{Location: i.location, Currency: i.cluster.GetCurrency(), Now: i.options.Now(), Dir: i.options.Dir}
+}
+
+// convert reads all rows. Nothing is published before all are converted, so that the preview is
+// complete.
+func (i *Import) convert(ctx context.Context) (err error) {
+	in := i.input
+	if in.Kind != input.Products {
+		o := i.convertOptions()
+		o.Order = i.files.add
+		o.Progress = func(rows int64) {
+			read, size := in.Table.Progress()
+			i.options.Progress(Progress{Step: StepRead, Done: rows, Total: -1, Detail: fmt.Sprintf("rows, %d%%", 100*read/max(size, 1))})
+		}
+		if i.history, err = orders.Convert(ctx, in.Table, in.Mapping, o); err != nil {
+			return err
+		}
+	}
+	return i.readProducts(ctx)
+}
+
+// identify derives the import's ID from everything that decides its events, so that the same
+// command after a crash continues the same import.
+func (i *Import) identify() (err error) {
+	var zone, currency string
+	if h := i.history; h != nil {
+		zone, currency = h.Location.String(), h.Currency
+		if i.options.Shift != nil && h.Total() > 0 {
+			if i.shift, err = i.options.Shift(h.Last, h.Location); err != nil {
+				return err
+			}
+		}
+	}
+	m := i.settled.Clone()
+	m.Name, m.Source = "", ""
+	i.id = digestOf(i.digests, i.input.Kind, string(m.YAML()), i.options.Columns, zone, currency, i.shift)[:12]
+	return nil
+}
+
+// consultCluster reads the list of imports, chooses the as-of, and compares orders and products
+// with the cluster's.
+func (i *Import) consultCluster(ctx context.Context) (err error) {
+	if i.client != nil {
+		if i.known, err = i.findKnown(ctx); err != nil {
+			return err
+		}
+	}
+	i.asOf = i.chooseAsOf()
+	if i.cluster == nil || len(i.mapping.Doubts) > 0 {
+		return nil
+	}
+	if err := i.compareProducts(ctx); err != nil {
+		return err
+	}
+	i.plan.close()
+	if i.plan, err = i.compare(ctx, StepCompare, nil); err != nil || i.plan == nil {
+		return err
+	}
+	if doubt, found := i.plan.doubt(); found {
+		i.mapping.Doubts = append(i.mapping.Doubts, doubt)
+	}
+	return nil
+}
+
+// chooseAsOf returns the time at which the files were true.
+func (i *Import) chooseAsOf() time.Time {
+	now, asOf := i.options.Now(), i.options.AsOf
+	if asOf.IsZero() {
+		if asOf = now; i.history != nil && !i.history.Newest.IsZero() {
+			asOf = i.shifted(i.history.Newest, i.shift)
+		}
+		if first := i.known.firstStarted; !first.IsZero() && asOf.After(first) {
+			asOf = first // the files existed then
+		}
+	}
+	if asOf.After(now) {
+		asOf = now
+	}
+	if asOf.Before(i.known.asOf) {
+		asOf = i.known.asOf
+	}
+	return asOf.Truncate(time.Millisecond)
+}
+
+// sumReadings finds the revenue of each reading of each doubt.
+func (i *Import) sumReadings(ctx context.Context) error {
+	for d := range i.mapping.Doubts {
+		for r := range i.mapping.Doubts[d].Readings {
+			h := i.history // which follows the first readings
+			if r > 0 || h == nil {
+				m := i.mapping.Clone()
+				if h = nil; m.Choose(d, r) == nil {
+					h = i.sum(ctx, m)
+				}
+			}
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			reading := &i.mapping.Doubts[d].Readings[r]
+			if reading.Orders, reading.Revenue = 0, ""; h != nil {
+				reading.Orders, reading.Revenue = h.Orders, messages.FormatMoney(h.Revenue())
+			}
+		}
+	}
+	return nil
+}
+
+// sum returns the totals of the files by another mapping, or nil if it does not fit them.
+func (i *Import) sum(ctx context.Context, m *orders.Mapping) *orders.History {
+	in := i.input
+	if !i.hasTablesOf(m) {
+		var err error
+		if in, err = i.openInput(ctx, m); err != nil {
+			return nil
+		}
+		defer func() { _ = in.Close() }() // it was only read
+		m = in.Mapping
+	}
+	o := i.convertOptions()
+	o.SumOnly = true
+	o.Progress = func(rows int64) {
+		i.options.Progress(Progress{Step: StepRead, Done: rows, Total: -1, Detail: "rows in another reading"})
+	}
+	h, err := orders.Convert(ctx, in.Table, m, o)
+	if err != nil || h.Close() != nil {
+		return nil
+	}
+	return h
+}
+
+// WriteSkipped writes the rows that [Preview].Skipped counts as CSV, each with its reason. A table
+// of products has no such list.
 func (i *Import) WriteSkipped(ctx context.Context, to io.Writer) error {
+	if i.history == nil {
+		return nil
+	}
 	return i.history.WriteSkipped(ctx, to)
 }
 
-// WriteDifferences writes all orders of the lists in [Comparison] as CSV.
-func (i *Import) WriteDifferences(context.Context, io.Writer) error { return nil }
+// release frees the results of reading with a mapping.
+func (i *Import) release() (err error) {
+	if i.history != nil {
+		err = i.history.Close()
+	}
+	i.plan.close()
+	i.check.close()
+	i.files.records.clear()
+	i.history, i.plan, i.check, i.products, i.id = nil, nil, nil, productUpdate{}, ""
+	i.files = fileSide{records: spool{dir: i.options.Dir}}
+	return err
+}
 
 // Close removes the temporary files.
 func (i *Import) Close() error {
-	h := i.history
-	if i.history = nil; h == nil {
-		return nil
+	err := i.release()
+	if in := i.input; in != nil {
+		i.input, err = nil, errors.Join(err, in.Close())
 	}
-	return h.Close()
+	return err
 }
 
-// List returns the cluster's imports, the newest first.
-func List(context.Context, *client.Client) ([]Entry, error) { return nil, errors.ErrUnsupported }
-
-// Undo withdraws all events of an import. It is safe to call it again, also after an interruption.
-// progress may be nil.
-func Undo(_ context.Context, _ *client.Client, _ string, _ func(Progress)) (*Undone, error) {
-	return nil, errors.ErrUnsupported
+// zone returns the time zone of the files' days and months.
+func (i *Import) zone() *time.Location {
+	if i.history == nil {
+		return i.location
+	}
+	return cmp.Or(i.history.Location, i.location)
 }

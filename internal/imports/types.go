@@ -94,6 +94,10 @@ type Preview struct {
 	Orders    int64 `json:"orders"`
 	Refunds   int64 `json:"refunds"`
 	Cancelled int64 `json:"cancelled"`
+	Views     int64 `json:"views,omitempty"`
+	Carts     int64 `json:"carts,omitempty"`
+	Profiles  int64 `json:"profiles,omitempty"`
+	Consents  int64 `json:"consents,omitempty"`
 	// Customers have an event that counts, and OnlyCancelled counts others, all of whose orders
 	// were cancelled. Both are 0 if there are more than four million.
 	Customers     int64 `json:"customers"`
@@ -105,10 +109,16 @@ type Preview struct {
 	Last  string `json:"last_day"`
 	// AsOf is the time at which the files are taken to have been true.
 	AsOf time.Time `json:"as_of,omitzero"`
+	// Replaces has the IDs of earlier imports of the same files with another mapping. The import
+	// undoes them.
+	Replaces []string `json:"replaces,omitempty"`
 	// ShiftDays is by how many days the orders are moved.
 	ShiftDays int    `json:"shift_days,omitempty"`
 	Timezone  string `json:"timezone"`
 	Currency  string `json:"currency"`
+	// FileTimezone and FileCurrency are set if the files or the mapping show them.
+	FileTimezone string `json:"file_timezone,omitempty"`
+	FileCurrency string `json:"file_currency,omitempty"`
 	// Months has the money of the files, and Total its sum.
 	Months []Month `json:"months"`
 	Total  Month   `json:"total"`
@@ -198,12 +208,16 @@ type Comparison struct {
 	// Missing orders are of the files' days and stores, and count in the cluster, but the files lack
 	// them. They stay, unless [Options].WithdrawMissing is set.
 	Missing OrderList `json:"missing"`
+	// Override is the as-of with which the files would replace all versions in Newer.
+	Override time.Time `json:"override_as_of,omitzero"`
+	// OtherStores counts the cluster's orders of the files' days in stores that the files lack.
+	OtherStores int64 `json:"other_stores"`
 }
 
 // OrderList counts some orders, and has the first few. [Import.WriteDifferences] writes all.
 type OrderList struct {
 	Count int64 `json:"count"`
-	// Amount is their total in the cluster.
+	// Amount is their total in the cluster, or else in the files. Refunds are negative.
 	Amount string       `json:"amount"`
 	First  []Difference `json:"first"`
 }
@@ -248,6 +262,10 @@ type Refusal struct {
 type Closing struct {
 	Months []Balance `json:"months"`
 	Total  Balance   `json:"total"`
+	// Held lists the files' refunds that fit no order, and Unexplained the orders and refunds that
+	// the cluster does not have as the files do, for no known reason.
+	Held        OrderList `json:"held"`
+	Unexplained OrderList `json:"unexplained"`
 }
 
 // Balance accounts for the money of a month: File = Counted + Skipped + Held + Difference. Refunds
@@ -256,7 +274,8 @@ type Balance struct {
 	// Month is in ISO 8601, or "total".
 	Month string `json:"month"`
 	File  string `json:"file"`
-	// Counted is Sales less Refunds, of the files' orders as the cluster has them now.
+	// Counted is Sales less Refunds, as the cluster has them now: of the files' orders, and of the
+	// orders of the same days and stores that the files lack.
 	Counted string `json:"counted"`
 	Orders  int64  `json:"orders"`
 	Sales   string `json:"sales"`
@@ -294,8 +313,11 @@ type Entry struct {
 	State   string    `json:"state"`
 	Started time.Time `json:"started"`
 	AsOf    time.Time `json:"as_of,omitzero"`
-	Orders  int64     `json:"orders"`
-	Revenue string    `json:"revenue"`
-	First   string    `json:"first_day"`
-	Last    string    `json:"last_day"`
+	// Orders, Customers and Products count the content of the files.
+	Orders    int64  `json:"orders"`
+	Customers int64  `json:"customers"`
+	Products  int64  `json:"products"`
+	Revenue   string `json:"revenue"`
+	First     string `json:"first_day"`
+	Last      string `json:"last_day"`
 }

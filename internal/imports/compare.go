@@ -1,0 +1,355 @@
+package imports
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/tables"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+const (
+	// maxScanNumbers is the number of orders up to which a scan names them. Beyond it, receiving
+	// all of the cluster's orders costs less than sending the list to every shard.
+	maxScanNumbers = 20_000
+	// maxStores bounds the set of stores. Files with more cover every store.
+	maxStores = 100_000
+	// joinMemory is the memory for joining the orders of files and cluster, in bytes.
+	joinMemory = 128 << 20
+)
+
+// span is a range of times in Unix milliseconds, both inclusive.
+type span struct {
+	first, last int64
+	set         bool
+}
+
+func (s *span) extend(at int64) {
+	if !s.set {
+		*s = span{at, at, true}
+	}
+	s.first, s.last = min(s.first, at), max(s.last, at)
+}
+
+func (s *span) has(at int64) bool { return s.set && s.first <= at && at <= s.last }
+
+// fileSide collects the orders and refunds of the files.
+type fileSide struct {
+	records spool
+	// orders and refunds span the times of the orders, and of the refunds with their own numbers.
+	orders, refunds span
+	stores          map[string]bool
+	// numbers is complete if it has at most maxScanNumbers.
+	numbers map[string]bool
+	buffer  []byte
+}
+
+func (f *fileSide) add(o orders.Order) error {
+	r := record{id: o.Number, customer: messages.NormalizeID(o.Customer), store: o.Store, at: o.Time.UnixMilli(), amount: o.Total}
+	switch {
+	case o.Invalid || o.Time.IsZero():
+		r.state = unknown
+	case o.State == orders.CancelledRow:
+		r.state = cancelled
+	case o.State == orders.UnpaidRow:
+		r.state = unpaid
+	case o.State == orders.SkipRow && o.ByRule:
+		r.state = excluded
+	case o.State == orders.SkipRow:
+		r.state = unknown
+	}
+	if f.numbers == nil {
+		f.numbers, f.stores = map[string]bool{}, map[string]bool{}
+	}
+	if len(f.numbers) <= maxScanNumbers {
+		f.numbers[o.Number], f.numbers[orders.PlainNumber(o.Number)] = true, true
+	}
+	isRefund := r.state == counts && o.State == orders.RefundRow
+	if !isRefund {
+		f.put(&r)
+		if !o.Invalid && !o.Time.IsZero() {
+			f.orders.extend(r.at)
+			if len(f.stores) <= maxStores && !f.stores[o.Store] {
+				f.stores[o.Store] = true
+			}
+		}
+	}
+	if r.state != counts || o.Refunded == 0 {
+		return nil
+	}
+	if r.refund, r.amount, r.order = true, o.Refunded, o.Number; !o.RefundTime.IsZero() {
+		r.at = o.RefundTime.UnixMilli()
+	}
+	if isRefund {
+		r.order = o.RefundOf
+		f.refunds.extend(r.at)
+	}
+	f.put(&r)
+	return nil
+}
+
+func (f *fileSide) put(r *record) {
+	f.buffer = r.encode(f.buffer[:0])
+	f.records.add(f.buffer)
+}
+
+// coversStore reports whether the files would have an order of a store.
+func (f *fileSide) coversStore(store string) bool { return !f.namesStores() || f.stores[store] }
+
+func (f *fileSide) namesStores() bool {
+	return len(f.stores) <= maxStores && (len(f.stores) > 1 || len(f.stores) == 1 && !f.stores[""])
+}
+
+// comparison joins the orders and refunds of the files with those of the cluster, by number. Before
+// an import it says which events to send, and afterwards it accounts for the money.
+type comparison struct {
+	*Import
+	taken time.Time
+	// asOfMs is the import's as-of, and days the whole days of the files.
+	asOfMs int64
+	days   span
+	// times are the times of the first and the last order.
+	times span
+	// readsRefunds is set if the files would show a refund of one of their orders.
+	readsRefunds bool
+	// refused has the reason for each event ID that the cluster did not apply.
+	refused map[string]string
+
+	fresh, unchanged, otherStores int64
+	lists                         [listCount]orderList
+	// newestVersion is the time of the newest version that overrules the files.
+	newestVersion int64
+	collisions    collisions
+
+	// omit has the keys of the files' events that must not be sent, and wanted counts the others.
+	omit   []uint64
+	wanted int64
+	// copies has the refunds that move, under their new customers. voids has the other extra events.
+	copies, voids spool
+	ledger        ledger
+
+	group  group
+	buffer []byte
+}
+
+// compare scans the cluster, and reconciles each order number. It returns nil if the files have
+// neither orders nor refunds.
+func (i *Import) compare(ctx context.Context, step Step, refused map[string]string) (_ *comparison, err error) {
+	if i.files.records.n == 0 {
+		return nil, nil
+	}
+	c := i.newComparison(refused)
+	groups := tables.NewGroups(tables.GroupOptions{Dir: i.options.Dir, Memory: joinMemory})
+	defer func() {
+		if err = errors.Join(err, groups.Close()); err != nil {
+			c.close()
+		}
+	}()
+	var r record
+	var key []byte
+	add := func(encoded []byte) error {
+		if r.decode(encoded); r.origin == inFiles && i.shift != 0 {
+			r.at = c.shiftedMs(r.at, i.shift)
+			c.buffer = r.encode(c.buffer[:0])
+			encoded = c.buffer
+		}
+		key = append(key[:0], r.key()...)
+		return groups.Add(key, encoded)
+	}
+	if err := i.files.records.each(add); err != nil {
+		return nil, err
+	}
+	numbers := slices.Collect(maps.Keys(i.files.numbers))
+	err = eachShard(ctx, i.cluster, step, i.options.Progress, func(ctx context.Context, shard uint32) (func() error, error) {
+		request := &footfallv1.ScanOrdersRequest{Shard: shard}
+		if len(numbers) <= maxScanNumbers {
+			if request.Numbers = numbers; c.days.set {
+				request.From, request.Until = timestamppb.New(time.UnixMilli(c.days.first)), timestamppb.New(time.UnixMilli(c.days.last+1))
+			}
+		}
+		found := &spool{dir: i.options.Dir}
+		if err := i.scan(ctx, request, found); err != nil {
+			found.clear()
+			return nil, err
+		}
+		return func() error { defer found.clear(); return found.each(add) }, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = groups.Each(ctx, func(_ []byte, encoded [][]byte) error {
+		c.group.decode(encoded)
+		c.reconcile(&c.group)
+		return nil
+	})
+	slices.Sort(c.omit)
+	return c, err
+}
+
+func (i *Import) newComparison(refused map[string]string) *comparison {
+	dir := i.options.Dir
+	c := &comparison{
+		Import: i, taken: time.Now(), asOfMs: i.asOf.UnixMilli(), refused: refused, copies: spool{dir: dir}, voids: spool{dir: dir}, ledger: ledger{},
+		readsRefunds: i.history.Refunds > 0 || len(i.settled.Columns.Refunded) > 0 ||
+			slices.ContainsFunc(i.settled.Rows, func(r orders.Rule) bool { return r.Kind == orders.RefundRow }),
+	}
+	for n := range c.lists {
+		c.lists[n].all.dir = dir
+	}
+	times := i.files.orders
+	if !times.set {
+		times = i.files.refunds
+	}
+	if times.set {
+		c.times = span{c.shiftedMs(times.first, i.shift), c.shiftedMs(times.last, i.shift), true}
+		c.days = span{c.midnight(c.times.first).UnixMilli(), c.midnight(c.times.last).AddDate(0, 0, 1).UnixMilli() - 1, true}
+	}
+	return c
+}
+
+func (c *comparison) shiftedMs(at int64, days int) int64 {
+	return c.shifted(time.UnixMilli(at), days).UnixMilli()
+}
+
+// fileTime returns a time of the cluster as the files would have it.
+func (c *comparison) fileTime(at int64) time.Time {
+	return c.shifted(time.UnixMilli(at), -c.shift).In(c.zone())
+}
+
+// midnight returns the start of a time's day.
+func (c *comparison) midnight(at int64) time.Time {
+	year, month, day := time.UnixMilli(at).In(c.zone()).Date()
+	return time.Date(year, month, day, 0, 0, 0, 0, c.zone())
+}
+
+// scan adds the orders and refunds of a shard to a spool.
+func (i *Import) scan(ctx context.Context, request *footfallv1.ScanOrdersRequest, to *spool) error {
+	stream, err := i.client.ScanOrders(ctx, request)
+	if err != nil {
+		return err
+	}
+	var buffer []byte
+	for {
+		part, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		for _, customer := range part.GetCustomers() {
+			others := strings.Join(customer.GetOtherIds(), "\x00")
+			for _, o := range customer.GetOrders() {
+				r := record{
+					origin: i.originOf(o), refund: o.GetRefund(), id: o.GetEventId(), customer: customer.GetCustomerId(), otherIDs: others,
+					store: o.GetStoreId(), at: o.GetTimeMs(), amount: o.GetAmount(), applied: o.GetRefunded(), held: o.GetHeld(), version: o.GetAsOfMs(),
+				}
+				if r.refund {
+					r.order = o.GetBasketId()
+				}
+				if o.GetVoided() {
+					r.state = cancelled
+				}
+				buffer = r.encode(buffer[:0])
+				to.add(buffer)
+			}
+		}
+	}
+}
+
+func (i *Import) originOf(o *footfallv1.ScannedOrder) origin {
+	switch {
+	case !o.GetRestated():
+		return live
+	case o.GetImportId() == i.id:
+		return thisImport
+	case slices.Contains(i.known.earlier, o.GetImportId()):
+		return earlierReading
+	}
+	return otherImport
+}
+
+// collisions describes the files' numbers that the cluster has on another day or in another store.
+type collisions struct {
+	days, stores int64
+	// amount is the total of the cluster's orders with these numbers.
+	amount  int64
+	example string
+}
+
+func (c *comparison) collide(file, cluster *record) {
+	x := &c.collisions
+	if file.store != cluster.store && file.store != "" && cluster.store != "" {
+		x.stores++
+	} else {
+		x.days++
+	}
+	x.amount += cluster.signed()
+	where := func(r *record) string {
+		text := fmt.Sprintf("%s, %s, %s", c.fileTime(r.at).Format(time.DateOnly), r.customer, describeRecord(r))
+		if r.store != "" {
+			text += ", store " + r.store
+		}
+		return text
+	}
+	if x.example == "" {
+		x.example = fmt.Sprintf("%s is (%s) in the cluster, but (%s) in the files", file.id, where(cluster), where(file))
+	}
+}
+
+// doubt returns the question about numbers that the cluster knows from another day or store.
+func (c *comparison) doubt() (orders.Doubt, bool) {
+	x := &c.collisions
+	where, numbering, restart := "on another day", orders.PerDay, "numbers start again"
+	switch {
+	case x.days+x.stores == 0:
+		return orders.Doubt{}, false
+	case x.days == 0:
+		where, numbering, restart = "in another store", orders.PerStore, "each store has its own numbers"
+	case x.stores > 0:
+		where, numbering = "on another day or in another store", orders.PerStoreAndDay
+	}
+	amount := messages.FormatMoney(x.amount)
+	return orders.Doubt{
+		Question: fmt.Sprintf("The cluster has %s of the files %s. Are these the same orders?", plural(x.days+x.stores, "order number"), where),
+		Evidence: "For example, " + x.example + ".",
+		Readings: []orders.Reading{
+			{Text: fmt.Sprintf("No, %s: the cluster's orders (%s) stay", restart, amount), Set: orders.Patch{"numbers": string(numbering)}},
+			{Text: fmt.Sprintf("Yes: the files correct them, and replace the cluster's orders (%s)", amount), Set: orders.Patch{"numbers": string(orders.Unique)}},
+		},
+	}, true
+}
+
+// summary returns the counts and the first orders of each list.
+func (c *comparison) summary() *Comparison {
+	s := &Comparison{
+		New: c.fresh, Unchanged: c.unchanged, OtherStores: c.otherStores,
+		Changed: c.lists[changedList].summary(), Moved: c.lists[movedList].summary(), Withdrawn: c.lists[withdrawnList].summary(),
+		Newer: c.lists[newerList].summary(), Missing: c.lists[missingList].summary(),
+	}
+	if s.Newer.Count > 0 {
+		s.Override = time.UnixMilli(c.newestVersion).Truncate(time.Second).Add(time.Second).UTC()
+	}
+	return s
+}
+
+// close frees the temporary files. c may be nil.
+func (c *comparison) close() {
+	if c == nil {
+		return
+	}
+	c.copies.clear()
+	c.voids.clear()
+	for n := range c.lists {
+		c.lists[n].all.clear()
+	}
+}

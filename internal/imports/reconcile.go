@@ -1,0 +1,418 @@
+package imports
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"footfall/internal/datasets/orders"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
+)
+
+// group has the orders with one number and their refunds, of both sides. A number may belong to
+// several orders, such as the receipts of several tills.
+type group struct {
+	records []record
+	// fileOrders are sorted by time.
+	fileOrders, fileRefunds, clusterOrders, clusterRefunds []*record
+	// byKey finds the cluster's records in a large group; it is nil in a small one.
+	byKey map[uint64]*record
+}
+
+// smallGroup is the number of records up to which a linear search is faster than a map.
+const smallGroup = 16
+
+func (g *group) decode(encoded [][]byte) {
+	*g = group{
+		records:    slices.Grow(g.records[:0], len(encoded))[:len(encoded)],
+		fileOrders: g.fileOrders[:0], fileRefunds: g.fileRefunds[:0], clusterOrders: g.clusterOrders[:0], clusterRefunds: g.clusterRefunds[:0],
+	}
+	if len(encoded) > smallGroup {
+		g.byKey = map[uint64]*record{}
+	}
+	for n, b := range encoded {
+		r := &g.records[n]
+		switch r.decode(b); {
+		case r.origin == inFiles && r.refund:
+			g.fileRefunds = append(g.fileRefunds, r)
+		case r.origin == inFiles:
+			g.fileOrders = append(g.fileOrders, r)
+		case r.refund:
+			g.clusterRefunds = append(g.clusterRefunds, r)
+		default:
+			g.clusterOrders = append(g.clusterOrders, r)
+		}
+		if r.origin != inFiles && g.byKey != nil {
+			for id := range strings.SplitSeq(r.customer+"\x00"+r.otherIDs, "\x00") {
+				if id != "" {
+					g.byKey[eventKey(id, r.id, r.refund)] = r
+				}
+			}
+		}
+	}
+	slices.SortFunc(g.fileOrders, func(a, b *record) int { return cmp.Compare(a.at, b.at) })
+}
+
+// inCluster returns the cluster's order or refund with a customer and an ID, or nil.
+func (g *group) inCluster(customer, id string, refund bool) *record {
+	if g.byKey != nil {
+		return g.byKey[eventKey(customer, id, refund)]
+	}
+	list := g.clusterOrders
+	if refund {
+		list = g.clusterRefunds
+	}
+	return find(list, func(r *record) bool { return r.id == id && r.belongsTo(customer) })
+}
+
+// fileOrdersAround returns the files' orders within a day and a bit of a time.
+func (g *group) fileOrdersAround(at int64) []*record {
+	const reach = 26 * int64(time.Hour/time.Millisecond)
+	byTime := func(r *record, at int64) int { return cmp.Compare(r.at, at) }
+	from, _ := slices.BinarySearchFunc(g.fileOrders, at-reach, byTime)
+	to, _ := slices.BinarySearchFunc(g.fileOrders, at+reach, byTime)
+	return g.fileOrders[from:to]
+}
+
+// fileOrderOf returns the files' order that a refund of the files belongs to, or nil.
+func (g *group) fileOrderOf(refund *record) *record {
+	return find(g.fileOrders, func(o *record) bool { return o.id == refund.order && o.customer == refund.customer })
+}
+
+func find(list []*record, match func(*record) bool) *record {
+	if n := slices.IndexFunc(list, match); n >= 0 {
+		return list[n]
+	}
+	return nil
+}
+
+// Clocks of a shop and of its tracker differ, and exports round times. These tolerances are in
+// milliseconds.
+const (
+	timeTolerance = 60_000
+	dayTolerance  = 600_000
+)
+
+func distance(a, b *record) int64 { return max(a.at-b.at, b.at-a.at) }
+
+func (c *comparison) sameDay(a, b *record) bool {
+	return distance(a, b) < dayTolerance || c.midnight(a.at).Equal(c.midnight(b.at))
+}
+
+// sameTime reports whether two records have the same time. A date without a time is midnight, and
+// equals every time of its day.
+func (c *comparison) sameTime(a, b *record) bool {
+	return distance(a, b) < timeTolerance || c.midnight(max(a.at, b.at)).UnixMilli() == min(a.at, b.at)
+}
+
+func sameStore(a, b *record) bool { return a.store == b.store || a.store == "" || b.store == "" }
+
+// isNewer reports whether the cluster's record would overrule a restatement of the import.
+func (c *comparison) isNewer(r *record) bool { return r.version > c.asOfMs }
+
+// reconcile decides about the records of a group, and accounts for their money.
+func (c *comparison) reconcile(g *group) {
+	for n := range g.records {
+		if f := &g.records[n]; f.origin == inFiles {
+			if f.match = g.inCluster(f.customer, f.id, f.refund); f.match != nil && (f.match.match == nil || f.state == counts) {
+				f.match.match = f
+			}
+		}
+	}
+	for _, r := range g.clusterOrders {
+		if r.match == nil && r.state == counts {
+			c.reconcileStray(g, r)
+		}
+	}
+	for _, f := range g.fileOrders {
+		c.reconcileOrder(f)
+	}
+	for _, r := range g.clusterRefunds {
+		if r.match == nil && r.state == counts {
+			c.reconcileStrayRefund(g, r)
+		}
+	}
+	for _, f := range g.fileRefunds {
+		c.reconcileRefund(g, f)
+	}
+	// An order is voided after its refunds, so that an interrupted import finds the move again.
+	for _, r := range g.clusterOrders {
+		if r.fate == isMoved || r.fate == isWithdrawn {
+			c.void(r)
+		}
+	}
+	for _, f := range g.fileOrders {
+		if f.state == counts && f.fate == isNew {
+			c.fresh++
+		} else if f.state == counts && f.fate == isUnchanged {
+			c.unchanged++
+		}
+	}
+	c.account(g)
+}
+
+// reconcileStray decides about an order of the cluster that the files lack under its customer.
+func (c *comparison) reconcileStray(g *group, r *record) {
+	near := g.fileOrdersAround(r.at)
+	f := find(near, func(f *record) bool {
+		return f.state != unknown && c.sameTime(f, r) && sameStore(f, r) && (f.amount == r.amount || f.state != counts && f.amount == 0)
+	})
+	if f == nil && !slices.ContainsFunc(near, func(f *record) bool { return c.sameDay(f, r) }) {
+		otherDay := find(g.fileOrders, func(f *record) bool { return f.id == r.id && f.state == counts && f.match == nil })
+		if otherDay != nil && c.settled.Numbers == orders.Unique {
+			f = otherDay
+		} else if otherDay != nil && c.mayDoubt(r) {
+			c.collide(otherDay, r)
+		}
+	}
+	switch r.twin = f; {
+	case f == nil && r.origin == earlierReading:
+		c.withdraw(nil, r)
+	case f == nil:
+		if !slices.ContainsFunc(g.fileOrders, func(f *record) bool { return f.state == unknown && f.id == r.id }) {
+			c.checkMissing(r)
+		}
+	case c.isNewer(r) || f.match != nil && c.isNewer(f.match) && (f.match.state == counts) != (f.state == counts):
+		c.overrule(f, r)
+		if f.match != nil {
+			c.newestVersion = max(c.newestVersion, f.match.version)
+		}
+	case f.state != counts:
+		c.withdraw(f, r)
+	default:
+		r.fate, f.fate = isMoved, isMoved
+		c.list(movedList, f, r, "")
+	}
+}
+
+// mayDoubt reports whether it is a doubt that the cluster's record has the number of another day.
+// It is not if the mapping or an earlier run has settled that, or if the files are the same.
+func (c *comparison) mayDoubt(r *record) bool {
+	return c.settled.Numbers == "" && c.known.previous == nil && r.origin != earlierReading && r.origin != thisImport
+}
+
+// checkMissing lists a record that the files lack, if they should have it.
+func (c *comparison) checkMissing(r *record) {
+	last := c.times.last
+	if !c.options.AsOf.IsZero() {
+		last = max(last, c.asOfMs)
+	}
+	switch {
+	case !c.days.has(r.at), !r.refund && !c.files.orders.set:
+	case r.origin == live && r.at > last: // it came after the export
+	case !r.refund && !c.files.coversStore(r.store):
+		c.otherStores++
+	case c.options.WithdrawMissing:
+		c.withdraw(nil, r)
+	case r.at < c.times.first:
+		r.fate = isMissing
+		c.list(missingList, nil, r, "; the files begin later that day")
+	case r.at > c.times.last:
+		r.fate = isMissing
+		c.list(missingList, nil, r, "; the files end earlier that day")
+	default:
+		r.fate = isMissing
+		c.list(missingList, nil, r, "")
+	}
+}
+
+func (c *comparison) withdraw(file, cluster *record) {
+	cluster.fate = isWithdrawn
+	c.list(withdrawnList, file, cluster, "")
+}
+
+// overrule records that the cluster's version stays, although the files' differs.
+func (c *comparison) overrule(file, cluster *record) {
+	if cluster.fate = isOverruled; file != nil {
+		file.fate = isOverruled
+	}
+	c.newestVersion = max(c.newestVersion, cluster.version)
+	c.list(newerList, file, cluster, "")
+}
+
+// reconcileOrder decides about an order of the files.
+func (c *comparison) reconcileOrder(f *record) {
+	r := f.match
+	switch {
+	case f.state == unknown:
+		if r != nil && r.state == counts && r.origin == earlierReading {
+			c.withdraw(f, r)
+		}
+		return
+	case f.fate != undecided: // by its twin
+	case r == nil:
+		f.fate = isNew
+	case r.match != f: // the files have the order again, and there it counts
+	case r.state != counts && f.state != counts:
+	case f.state != counts && c.isNewer(r), r.state != counts && c.isNewer(r):
+		c.overrule(f, r)
+	case f.state != counts:
+		c.withdraw(f, r)
+	case r.state == counts && f.amount == r.amount && c.sameTime(f, r) && sameStore(f, r):
+		f.fate = isUnchanged
+	case !c.isNewer(r):
+		f.fate = isChanged
+		c.list(changedList, f, r, "")
+	case f.amount == r.amount && c.sameDay(f, r) && sameStore(f, r):
+		f.fate = isUnchanged // it came live, a little after its own time
+	default:
+		c.overrule(f, r)
+	}
+	if r != nil && r.state == counts && c.mayDoubt(r) && (!c.sameDay(f, r) || !sameStore(f, r) && (f.amount != r.amount || !c.sameTime(f, r))) {
+		c.collide(f, r)
+	}
+	if f.state == counts || f.state == cancelled {
+		// Sending an order that cannot move would count it twice.
+		c.decideSending(f, f.fate == isOverruled && (r == nil || r.state != counts))
+	}
+}
+
+// decideSending omits the event of a record if it is blocked, or if this import has written it.
+func (c *comparison) decideSending(f *record, blocked bool) {
+	r := f.match
+	written := r != nil && r.origin == thisImport && r.version >= c.asOfMs && r.state == f.state &&
+		(f.state == cancelled || r.amount == f.amount && r.at == f.at)
+	if blocked || written {
+		c.omit = append(c.omit, eventKey(f.customer, f.id, f.refund))
+	} else {
+		c.wanted++
+	}
+}
+
+// reconcileRefund decides about a refund of the files.
+func (c *comparison) reconcileRefund(g *group, f *record) {
+	r, order := f.match, g.fileOrderOf(f)
+	if order != nil && order.fate == isOverruled && (order.match == nil || order.match.state != counts) {
+		f.fate = isOverruled // like its order
+	}
+	blocked := f.fate == isOverruled
+	switch {
+	case f.fate != undecided:
+	case r != nil && r.state == counts && r.amount == f.amount:
+	case r != nil && c.isNewer(r):
+		c.overrule(f, r)
+	case r != nil, order != nil && order.fate == isUnchanged && order.match.applied < f.amount:
+		if c.list(changedList, f, r, ""); order != nil && order.fate == isUnchanged {
+			order.fate = isChanged
+		}
+	}
+	if order == nil && r != nil && r.state == counts && c.mayDoubt(r) && !c.sameDay(f, r) {
+		c.collide(f, r)
+	}
+	c.decideSending(f, blocked)
+}
+
+// reconcileStrayRefund decides about a refund of the cluster that the files lack under its customer.
+func (c *comparison) reconcileStrayRefund(g *group, r *record) {
+	var order, file *record // the refund's order in the cluster and in the files
+	if r.order != "" {
+		if order = g.inCluster(r.customer, r.order, false); order != nil {
+			file = order.match
+		}
+	}
+	switch {
+	case order != nil && order.fate == isMoved:
+		c.moveRefund(g, r, order)
+	case r.origin == earlierReading:
+		c.withdraw(nil, r)
+	case order != nil && order.fate == isWithdrawn && (r.origin != live || order.twin == nil && file == nil):
+		r.fate = isWithdrawn // with its order
+	case order != nil && file != nil && file.state == counts && order.state == counts:
+		c.checkRefundGone(g, r, file)
+	case order != nil:
+	default:
+		f := find(g.fileRefunds, func(f *record) bool { return f.id == r.id && f.amount == r.amount && c.sameTime(f, r) })
+		switch r.twin = f; {
+		case f != nil && c.isNewer(r):
+			c.overrule(f, r)
+		case f != nil:
+			r.fate, f.fate = isMoved, isMoved
+			c.list(movedList, f, r, "")
+		case r.origin == otherImport && c.files.refunds.set && !c.files.namesStores(): // refunds have no store
+			c.checkMissing(r)
+		}
+	}
+	if r.fate == isMoved || r.fate == isWithdrawn {
+		c.void(r)
+	}
+}
+
+// checkRefundGone decides about a refund that the files lack, although they have its order.
+func (c *comparison) checkRefundGone(g *group, r, order *record) {
+	if r.origin != otherImport || !c.readsRefunds || r.at > c.asOfMs {
+		return // the fold weighs live refunds against imported ones
+	}
+	// An order's refunded total has the order's number, and covers all earlier refunds.
+	hasTotal := slices.ContainsFunc(g.fileRefunds, func(f *record) bool { return f.id == order.id && f.customer == order.customer })
+	switch {
+	case r.id != r.order && !hasTotal:
+		c.checkMissing(r)
+	case c.isNewer(r):
+		c.overrule(nil, r)
+	default:
+		if c.withdraw(nil, r); order.fate == isUnchanged {
+			order.fate = isChanged
+		}
+	}
+}
+
+// moveRefund lets a refund follow its order. The copy is a restatement, so that an undo takes it
+// back. Restated refunds add up, so the copy lacks the part that the files' own refunds cover.
+func (c *comparison) moveRefund(g *group, r, from *record) {
+	r.fate = isMoved
+	to := from.twin
+	var covering int64
+	for _, f := range g.fileRefunds {
+		if f.order == to.id && f.customer == to.customer {
+			covering += f.amount
+		}
+	}
+	replaced := func(r *record) bool {
+		return r.origin == earlierReading || r.origin != live && r.id == r.order && c.readsRefunds ||
+			slices.ContainsFunc(g.fileRefunds, func(f *record) bool { return f.id == r.id && f.customer == to.customer })
+	}
+	if replaced(r) || !c.readsRefunds && r.applied+r.held == 0 { // or another refund has reported the same money
+		return
+	}
+	amount := r.amount
+	if r.at <= c.asOfMs {
+		for _, other := range g.clusterRefunds {
+			if other.customer == r.customer && other.order == r.order && other.state == counts && other.at <= c.asOfMs && other.id < r.id && !replaced(other) {
+				covering -= other.amount
+			}
+		}
+		amount -= max(covering, 0)
+	}
+	if amount > 0 {
+		c.addEvent(&c.copies, &footfallv1.Event{
+			EventId: r.id, CustomerId: to.customer, Time: timestamppb.New(time.UnixMilli(r.at)),
+			Kind: &footfallv1.Event_Refund{Refund: &footfallv1.Refund{BasketId: to.id, Amount: messages.FormatMoney(amount)}},
+		}, c.asOfMs)
+	}
+}
+
+// void withdraws a record of the cluster, unless another step does. The void is as new as the
+// record, because the decision to withdraw it has already considered its age.
+func (c *comparison) void(r *record) {
+	if r.origin == earlierReading || r.match != nil && r.match.state == cancelled {
+		return
+	}
+	void := &footfallv1.Void{}
+	if r.refund {
+		void.Kind = "refund"
+	}
+	c.addEvent(&c.voids, &footfallv1.Event{
+		EventId: r.id, CustomerId: r.customer, Time: timestamppb.New(time.UnixMilli(r.at)), Kind: &footfallv1.Event_Void{Void: void},
+	}, max(c.asOfMs, r.version))
+}
+
+func (c *comparison) addEvent(to *spool, ev *footfallv1.Event, asOf int64) {
+	ev.Import = &footfallv1.Import{Id: c.id, AsOf: timestamppb.New(time.UnixMilli(asOf))}
+	encoded, err := ev.MarshalVT()
+	to.err = cmp.Or(to.err, err)
+	to.add(encoded)
+}
