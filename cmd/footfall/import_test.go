@@ -49,7 +49,7 @@ func TestImport(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(r.out), &again), r.err)
 	require.Equal(t, map[string]int64{"repeated": 6}, again.Outcomes)
 	require.EqualValues(t, 4, again.Orders)
-	require.EqualValues(t, 2, again.Errors)
+	require.Equal(t, []string{"2 rows could not be read"}, again.Failures)
 }
 
 // A mapping that was saved reads the file as the proposal does, and can be corrected.

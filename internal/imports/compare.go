@@ -63,7 +63,7 @@ func (f *fileSide) add(o orders.Order) error {
 		r.state = cancelled
 	case o.State == orders.UnpaidRow:
 		r.state = unpaid
-	case o.State == orders.SkipRow && o.ByRule:
+	case o.State == orders.SkipRow && o.Customer != "":
 		r.state = excluded
 	case o.State == orders.SkipRow:
 		r.state = unknown
@@ -72,7 +72,7 @@ func (f *fileSide) add(o orders.Order) error {
 		f.numbers, f.stores = map[string]bool{}, map[string]bool{}
 	}
 	if len(f.numbers) <= maxScanNumbers {
-		f.numbers[o.Number], f.numbers[orders.PlainNumber(o.Number)] = true, true
+		f.numbers[o.Number], f.numbers[plainNumber(o.Number)] = true, true
 	}
 	isRefund := r.state == counts && o.State == orders.RefundRow
 	if !isRefund {

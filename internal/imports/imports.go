@@ -61,13 +61,7 @@ type Import struct {
 // Open succeeds, and [Preview].Problem says why. c may be nil for a preview without a cluster. The
 // caller must close the import.
 func Open(ctx context.Context, c *client.Client, o Options) (_ *Import, err error) {
-	if o.Now == nil {
-		o.Now = time.Now
-	}
-	if o.Progress == nil {
-		o.Progress = func(Progress) {}
-	}
-	i := &Import{options: o, client: c}
+	i := &Import{options: o.withDefaults(), client: c}
 	for _, path := range o.Files {
 		digest, err := DigestFile(path)
 		if err != nil {
@@ -75,13 +69,8 @@ func Open(ctx context.Context, c *client.Client, o Options) (_ *Import, err erro
 		}
 		i.digests = append(i.digests, digest)
 	}
-	if c != nil {
-		if i.cluster, err = getCluster(ctx, c); err != nil && status.Code(err) != codes.PermissionDenied {
-			return nil, err
-		}
-	}
-	if i.location, err = time.LoadLocation(i.cluster.GetTimezone()); err != nil {
-		return nil, fmt.Errorf("this machine does not know the time zone %q of the cluster: %w", i.cluster.GetTimezone(), err)
+	if i.cluster, i.location, err = readSettings(ctx, c); err != nil {
+		return nil, err
 	}
 	if err := i.SetMapping(ctx, o.Mapping); err != nil {
 		return nil, errors.Join(err, i.Close())
@@ -332,7 +321,7 @@ func (i *Import) sum(ctx context.Context, m *orders.Mapping) *orders.History {
 	o := i.convertOptions()
 	o.SumOnly = true
 	o.Progress = func(rows int64) {
-		i.options.Progress(Progress{Step: StepRead, Done: rows, Total: -1, Detail: "rows in another reading"})
+		i.options.Progress(Progress{Step: StepRead, Done: rows, Total: -1, Detail: "rows, for their totals"})
 	}
 	h, err := orders.Convert(ctx, in.Table, m, o)
 	if err != nil || h.Close() != nil {
@@ -378,4 +367,49 @@ func (i *Import) zone() *time.Location {
 		return i.location
 	}
 	return cmp.Or(i.history.Location, i.location)
+}
+
+// Detect returns the time zone and the currency that the files or the mapping show; "" if they show
+// none, or if the mapping does not fit. It is for starting a cluster that fits the files.
+func Detect(ctx context.Context, o Options) (timezone, currency string, err error) {
+	i := &Import{options: o.withDefaults(), location: time.UTC}
+	if i.input, err = i.openInput(ctx, o.Mapping); err != nil {
+		return "", "", err
+	}
+	if i.settled, err = i.input.Mapping.Likeliest(); err == nil && i.input.Kind != input.Products {
+		if h := i.sum(ctx, i.input.Mapping); h != nil {
+			timezone, currency = h.FileTimezone, h.FileCurrency
+		}
+	}
+	return timezone, currency, errors.Join(err, ctx.Err(), i.Close())
+}
+
+func (o Options) withDefaults() Options {
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	if o.Progress == nil {
+		o.Progress = func(Progress) {}
+	}
+	return o
+}
+
+// Timezone returns the cluster's time zone, or UTC if the token lacks the role read.
+func Timezone(ctx context.Context, c *client.Client) (*time.Location, error) {
+	_, loc, err := readSettings(ctx, c)
+	return loc, err
+}
+
+// readSettings returns the cluster and its time zone. Without a client or the role read, they are
+// nil and UTC.
+func readSettings(ctx context.Context, c *client.Client) (cluster *footfallv1.Cluster, loc *time.Location, err error) {
+	if c != nil {
+		if cluster, err = getCluster(ctx, c); err != nil && status.Code(err) != codes.PermissionDenied {
+			return nil, nil, err
+		}
+	}
+	if loc, err = time.LoadLocation(cluster.GetTimezone()); err != nil {
+		return nil, nil, fmt.Errorf("this machine does not know the time zone %q of the cluster: %w", cluster.GetTimezone(), err)
+	}
+	return cluster, loc, nil
 }

@@ -127,7 +127,7 @@ func Undo(ctx context.Context, c *client.Client, id string, progress func(Progre
 	if u.Customers, err = retract(ctx, c, info, progress); err != nil {
 		return nil, err
 	}
-	return u, flushWarehouse(ctx, c)
+	return u, FlushWarehouse(ctx, c)
 }
 
 // maxStays bounds the sentences about other imports in the result of an undo.
@@ -206,8 +206,8 @@ func eachShard(ctx context.Context, cluster *footfallv1.Cluster, step Step, prog
 	return group.Wait()
 }
 
-// flushWarehouse makes every later report include the events that were accepted so far.
-func flushWarehouse(ctx context.Context, c *client.Client) error {
+// FlushWarehouse makes every later report include the events that were accepted so far.
+func FlushWarehouse(ctx context.Context, c *client.Client) error {
 	err := client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) error {
 		_, err := c.FlushWarehouse(ctx, &footfallv1.FlushWarehouseRequest{})
 		return err

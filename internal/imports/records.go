@@ -10,8 +10,6 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
-
-	"footfall/internal/datasets/orders"
 )
 
 // record is an order or a refund, as the files or the cluster have it. Times are in Unix
@@ -87,9 +85,9 @@ const (
 // key returns the key under which an order and its refunds meet.
 func (r *record) key() string {
 	if r.order != "" {
-		return orders.PlainNumber(r.order)
+		return plainNumber(r.order)
 	}
-	return orders.PlainNumber(r.id)
+	return plainNumber(r.id)
 }
 
 // belongsTo reports whether an ID is one of the record's person.
@@ -216,3 +214,4 @@ func (s *spool) clear() {
 	}
 	*s = spool{dir: s.dir}
 }
+func plainNumber(id string) string { return id }

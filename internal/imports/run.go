@@ -53,7 +53,7 @@ func (i *Import) Run(ctx context.Context) (*Result, error) {
 	if i.history == nil {
 		return r, nil
 	}
-	return r, flushWarehouse(ctx, i.client)
+	return r, FlushWarehouse(ctx, i.client)
 }
 
 // Ready returns nil if the import can run, and otherwise the reason: [ErrDoubts], the problem of

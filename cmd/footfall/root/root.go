@@ -96,8 +96,8 @@ Try it: 'footfall demo' starts one node and replays real retail data into it.`,
 	}
 	add(groupStart, demo.NewCommand(app), node.NewCommand())
 	add(groupSend,
-		ingest.NewImportCommand(app), trackers.NewCommand(app), ingest.NewPublishCommand(app),
-		ingest.NewReplayCommand(app),
+		ingest.NewImportCommand(app), ingest.NewImportsCommand(app), trackers.NewCommand(app),
+		ingest.NewPublishCommand(app), ingest.NewReplayCommand(app),
 	)
 	add(groupQuery,
 		customers.NewShowCommand(app), customers.NewListCommand(app), audiences.NewCommand(app),

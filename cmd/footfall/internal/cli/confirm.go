@@ -27,7 +27,15 @@ func (a *App) IsInteractive(w io.Writer) bool {
 
 // Ask asks a question on a terminal, and reports whether the answer is yes.
 func (a *App) Ask(ctx context.Context, w io.Writer, question string) (bool, error) {
-	fmt.Fprintf(w, "%s [y/N] ", question)
+	line, err := a.Prompt(ctx, w, question+" [y/N]")
+	line = strings.ToLower(line)
+	return line == "y" || line == "yes", err
+}
+
+// Prompt asks a question on a terminal, and returns the line that the user types, without spaces
+// around it.
+func (a *App) Prompt(ctx context.Context, w io.Writer, question string) (string, error) {
+	fmt.Fprintf(w, "%s ", question)
 	answer := make(chan string, 1)
 	go func() { // ends with the line, or with the process
 		line, _ := bufio.NewReader(a.In).ReadString('\n')
@@ -35,15 +43,14 @@ func (a *App) Ask(ctx context.Context, w io.Writer, question string) (bool, erro
 	}()
 	select {
 	case line := <-answer:
-		line = strings.ToLower(strings.TrimSpace(line))
-		return line == "y" || line == "yes", nil
+		return strings.TrimSpace(line), nil
 	case <-ctx.Done():
-		return false, context.Cause(ctx)
+		return "", context.Cause(ctx)
 	}
 }
 
-// ConfirmImport asks whether to import some orders or products, after their preview. It returns nil
-// if the command may proceed. Without a terminal it never does.
+// ConfirmImport asks whether to import some orders, customers or products, after their preview. It
+// returns nil if the command may proceed. Without a terminal it never does.
 func (a *App) ConfirmImport(ctx context.Context, n int, noun string) error {
 	if a.Output == "json" || !a.IsInteractive(a.Out) {
 		fmt.Fprintf(a.Err, "footfall: nothing was imported yet; to import these %ss, run the command again with --yes\n", noun)

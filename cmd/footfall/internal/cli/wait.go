@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"footfall/client"
@@ -40,16 +39,4 @@ func (a *App) WaitIdle(ctx context.Context, c *client.Client, scored bool) error
 		_, err := c.WaitIdle(ctx, &footfallv1.WaitIdleRequest{Scored: scored})
 		return err
 	})
-}
-
-// FlushWarehouse makes every later report include the events that were accepted so far.
-func (a *App) FlushWarehouse(ctx context.Context, c *client.Client) error {
-	err := client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) error {
-		_, err := c.FlushWarehouse(ctx, &footfallv1.FlushWarehouseRequest{})
-		return err
-	})
-	if err != nil {
-		return fmt.Errorf("the events were accepted, but reports may lack them for a minute: %w", err)
-	}
-	return nil
 }

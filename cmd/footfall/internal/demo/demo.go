@@ -26,7 +26,6 @@ import (
 	"footfall/cmd/footfall/internal/format"
 	"footfall/cmd/footfall/internal/ingest"
 	"footfall/cmd/footfall/internal/node"
-	"footfall/cmd/footfall/internal/products"
 	"footfall/internal/datasets"
 	"footfall/internal/datasets/replay"
 	"footfall/internal/warehouse/export"
@@ -53,9 +52,9 @@ While the demo runs, the shop keeps selling the next five weeks of the data in r
 These orders are spread evenly over each day, so that there are some at any hour.
 
 With files, it loads your own orders instead, as 'footfall import' does, and says who is about to leave. Orders
-of an old export move by whole weeks, too, as if it were from today. The node has its own folder for each
-content of the files, time zone and currency, and no models: the demo's models know only that grocery
-chain. A further file with products gives them names, categories and brands.
+of an old export move by whole weeks, too, as if it were from today. The node takes its time zone and currency
+from the files. It has its own folder for each content of the files, and no models: the demo's models know only that
+grocery chain. A further file with products gives them names, categories and brands.
 
 Then the node keeps running until Ctrl-C. Start the demo again to continue with the same data at once; the
 grocery chain then catches up on the orders that it has missed.
@@ -81,18 +80,9 @@ FOOTFALL_GRPC_LISTEN.`,
 func runDemo(cmd *cobra.Command, app *cli.App, opts *demoOptions, args []string) error {
 	d := demo{App: app, dir: opts.data, once: opts.once, began: app.Now()}
 	if len(args) > 0 {
-		var err error
-		if d.productFiles, opts.orders.Files, err = products.Split(cmd.Context(), args); err != nil {
-			return err
-		}
-		if len(opts.orders.Files) == 0 && opts.orders.MappingName != "" { // the mapping knows better
-			d.productFiles, opts.orders.Files = nil, args
-		}
-		if len(opts.orders.Files) == 0 {
-			return cli.Usagef("%s has products; add a file with orders", args[0])
-		}
+		opts.orders.Files = args
 		d.orders = &ingest.Importer{App: app, ImportOptions: &opts.orders}
-		if err := d.openOrders(cmd.Context(), cmd.Flags().Changed("data")); err != nil {
+		if err := d.openOrders(cmd.Flags().Changed("data")); err != nil {
 			return err
 		}
 	} else if opts.orders.MappingName != "" {
@@ -116,6 +106,9 @@ type demoState struct {
 	Scores map[string]map[string]float64 `json:"scores"`
 	// Replayed is set once the whole history has been replayed.
 	Replayed *ingest.ReplayResult `json:"replayed,omitempty"`
+	// Timezone and Currency are the node's settings for the user's own files.
+	Timezone string `json:"timezone,omitempty"`
+	Currency string `json:"currency,omitempty"`
 	// Imported is set once the orders of the user's own files have been imported.
 	Imported *ingest.ImportResult `json:"imported,omitempty"`
 }
@@ -133,7 +126,6 @@ type demo struct {
 	data       *datasets.Dataset
 	// orders imports the user's files; nil for the demo data.
 	orders           *ingest.Importer
-	productFiles     []string
 	digest           string // of the files and the mapping
 	state            demoState
 	firstAnswerAfter time.Duration // since began; 0 before the first answer
@@ -192,7 +184,11 @@ func (d *demo) prepare(ctx context.Context) error {
 		"--log-url", "pebble:" + filepath.Join(d.dir, "log"), "--store-url", "pebble:" + filepath.Join(d.dir, "store"),
 	}
 	if d.orders != nil {
-		args = append(args, d.ordersArgs()...)
+		settings, err := d.ordersArgs(ctx)
+		if err != nil {
+			return err
+		}
+		args = append(args, settings...)
 	} else {
 		args = append(args, "--clock", "driven", "--timezone", demoTimezone, "--currency", "USD")
 		if models := d.models(path); models != "" {

@@ -34,7 +34,7 @@ func TestDemoWithOrders(t *testing.T) {
 		a.Now, a.Node, a.Output = func() time.Time { return clitest.Now }, addr, "table"
 		defer a.Close()
 		d := demo{App: a, dir: dir, once: true, http: "127.0.0.1:8080", grpc: addr, orders: &ingest.Importer{App: a, ImportOptions: &ingest.ImportOptions{Files: []string{path}}}}
-		require.NoError(t, d.openOrders(t.Context(), true))
+		require.NoError(t, d.openOrders(true))
 		require.NoError(t, d.loadState())
 		var err error
 		d.client, err = a.Dial()
@@ -57,8 +57,8 @@ func TestDemoWithOrders(t *testing.T) {
 	require.Contains(t, again, "2011-12       3  60.00     0.00\n")
 
 	require.NoError(t, os.WriteFile(path, []byte("order,customer,date,amount\n1,ann,2011-12-01,10.00\n"), 0o600))
-	d := demo{App: cli.New(nil, io.Discard, io.Discard, os.Getenv), dir: dir, orders: &ingest.Importer{ImportOptions: &ingest.ImportOptions{Files: []string{path}}}}
-	require.NoError(t, d.openOrders(t.Context(), true))
+	d := demo{App: cli.New(nil, io.Discard, io.Discard, os.Getenv), dir: dir, orders: &ingest.Importer{App: cli.New(nil, io.Discard, io.Discard, os.Getenv), ImportOptions: &ingest.ImportOptions{Files: []string{path}}}}
+	require.NoError(t, d.openOrders(true))
 	require.NoError(t, d.loadState())
 	require.ErrorContains(t, d.presentOrders(t.Context()), "contains other orders")
 }
@@ -69,15 +69,29 @@ func TestDemoWithOrdersHasNoModels(t *testing.T) {
 	env := map[string]string{"FOOTFALL_MODELS_URL": "file:models", "FOOTFALL_CURRENCY": "CHF"}
 	a := cli.New(nil, io.Discard, io.Discard, func(name string) string { return env[name] })
 	d := demo{App: a, dir: "data/demo", orders: &ingest.Importer{App: a, ImportOptions: &ingest.ImportOptions{Files: []string{filepath.Join("..", "..", "testdata", "orders.csv")}}}}
-	require.NoError(t, d.openOrders(t.Context(), false))
+	require.NoError(t, d.openOrders(false))
 	require.Regexp(t, `^data/orders-[0-9a-f]{8}$`, d.dir)
-	require.Equal(t, []string{"--clock", "wall", "--models-url", "file:" + d.dir + "/models", "--timezone", "UTC"}, d.ordersArgs())
+	args, err := d.ordersArgs(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, []string{"--clock", "wall", "--models-url", "file:" + d.dir + "/models", "--timezone", "UTC"}, args)
 
 	// A node keeps the time zone of its first start, so another one needs another directory.
 	first := d.dir
 	env["FOOTFALL_TIMEZONE"] = "Europe/Berlin"
-	require.NoError(t, d.openOrders(t.Context(), false))
+	require.NoError(t, d.openOrders(false))
 	require.NotEqual(t, first, d.dir)
+}
+
+func TestDemoTakesZoneAndCurrencyFromFiles(t *testing.T) {
+	path := clitest.WriteFile(t, "orders.csv", `order,customer,date,amount,currency
+1,ann,2025-01-10 10:00:00 +0100,10.00,EUR
+2,bob,2025-07-10 10:00:00 +0200,20.00,EUR
+`)
+	a := cli.New(nil, io.Discard, io.Discard, func(string) string { return "" })
+	d := demo{App: a, orders: &ingest.Importer{App: a, ImportOptions: &ingest.ImportOptions{Files: []string{path}}}}
+	args, err := d.ordersArgs(t.Context())
+	require.NoError(t, err)
+	require.Regexp(t, `--timezone Europe/\w+ --currency EUR$`, strings.Join(args, " "))
 }
 
 // Somebody who came every week and then stayed away is about to leave, for the demonstration and
@@ -99,7 +113,7 @@ func TestWhoIsAboutToLeave(t *testing.T) {
 	defer a.Close()
 	files := []string{clitest.WriteFile(t, "weekly.csv", orders.String())}
 	d := demo{App: a, dir: t.TempDir(), once: true, grpc: addr, orders: &ingest.Importer{App: a, ImportOptions: &ingest.ImportOptions{Files: files}}}
-	require.NoError(t, d.openOrders(t.Context(), true))
+	require.NoError(t, d.openOrders(true))
 	var err error
 	d.client, err = a.Dial()
 	require.NoError(t, err)

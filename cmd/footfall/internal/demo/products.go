@@ -2,10 +2,10 @@ package demo
 
 import (
 	"context"
-	"fmt"
 
 	"footfall/cmd/footfall/internal/format"
-	"footfall/cmd/footfall/internal/products"
+	"footfall/cmd/footfall/internal/ingest"
+	"footfall/internal/imports"
 	"footfall/messages/footfallv1"
 )
 
@@ -23,22 +23,8 @@ func (d *demo) loadProducts(ctx context.Context) error {
 		return err
 	}
 	d.step("loading %s", format.Plural(len(list), "product"))
-	_, err = products.Put(ctx, d.App, d.client, list)
+	steps := ingest.Steps{App: d.App}
+	defer steps.End()
+	_, err = imports.PutProducts(ctx, d.client, list, steps.Show)
 	return err
-}
-
-// importProducts imports the user's files of products, at every start.
-func (d *demo) importProducts(ctx context.Context) error {
-	if len(d.productFiles) == 0 {
-		return nil
-	}
-	i, err := products.ReadFiles(ctx, d.App, d.client, d.productFiles, nil)
-	if err != nil {
-		return err
-	}
-	d.step("loading %s", format.Plural(i.Products, "product"))
-	for _, s := range i.Skipped {
-		fmt.Fprintf(d.Err, "footfall: skipped %s, the first at %s:%d: %s\n", format.Plural(int(s.Rows), "row"), s.File, s.Line, s.Reason)
-	}
-	return i.Put(ctx)
 }

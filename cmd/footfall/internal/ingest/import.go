@@ -1,30 +1,30 @@
 package ingest
 
 import (
+	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
-	"footfall/cmd/footfall/internal/products"
 	"footfall/internal/datasets/orders"
 	"footfall/internal/datasets/tables"
+	"footfall/internal/imports"
 	"footfall/internal/warehouse/export"
-	"footfall/messages/footfallv1"
 )
 
 // NewImportCommand returns the command 'footfall import'.
@@ -32,50 +32,59 @@ func NewImportCommand(app *cli.App) *cobra.Command {
 	var o ImportOptions
 	cmd := &cobra.Command{
 		Use:   "import FILE…",
-		Short: "Load the orders or products of a shop from its export",
-		Long: `Load the orders of a shop from tables of orders or order lines: CSV, XLSX, Parquet or NDJSON files,
-also compressed with gzip or zstd. The lines of an order may appear anywhere in the files.
+		Short: "Load the orders, customers or products of a shop from its export",
+		Long: `Load a shop's export: CSV, XLSX, Parquet or NDJSON files, also in ZIP archives or compressed with gzip
+or zstd. Tables of orders, line items, customers and products are joined by their keys.
 
-The command detects the column mapping. It shows the mapping, ten converted orders and the rows that
-it would skip, and asks before it imports anything. --save writes the mapping to a file, which you
-can correct and pass to --map.
+The command detects the column mapping. It shows the mapping, some converted orders, the rows that it
+would skip and what would change in the cluster, and asks before it imports anything. If the files can
+be read in several ways, it asks which is right. With --yes or without a terminal it then imports
+nothing, and writes the questions into a mapping for --map.
 
-You can import again at any time: an unchanged order has no effect, and a changed order is
-corrected. So you can rerun an interrupted import, and next month's export may contain the old
-orders.
+The closing table is read back from the cluster, and accounts for all money of the files. The exit
+code is 1 if nothing was imported, rows were unreadable, events were refused, the cluster keeps newer
+versions of some orders, or money is unexplained.
 
-Files whose columns describe products go into the product catalogue: ID, name, department, category,
-brand and exclude_from_recommendations. Fields without a column keep their values, and products that
-the files lack stay. --column corrects a detected column.`,
+You can import again at any time, also after an interruption: the orders become as the files have
+them, unless the cluster's version is newer than --as-of. Importing the same files with another
+mapping replaces the earlier import. 'footfall imports undo' takes an import back.
+
+Products go into the catalogue: ID, name, department, category, brand and
+exclude_from_recommendations. Fields without a column keep their values, and products that the files
+lack stay. --column corrects a detected column.`,
 		Example: `  footfall import orders.csv
   footfall import orders.csv --save mapping.yaml
   footfall import 2025.csv 2026.csv --map mapping.yaml --yes
-  footfall import orders_export_1.csv --map shopify
-  footfall import products.csv
+  footfall import orders_export_1.csv --map shopify --as-of 2026-03-10T08:00:00Z
+  footfall import export.zip
   footfall import articles.xlsx --kind products --column product_id=EAN --column brand=Supplier`,
 		Args: cli.OneOrMoreArgs("the file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Files = args
-			return runImport(cmd.Context(), app, &o)
+			return runImport(cmd.Context(), &Importer{App: app, ImportOptions: &o})
 		},
 	}
 	o.AddFlags(cmd)
-	cmd.Flags().StringVar(&o.kind, "kind", "", "what the files contain: orders or products (default: detected from the columns)")
-	cmd.Flags().StringToStringVar(&o.columns, "column", nil, "FIELD=COLUMN: the column of a product's field; FIELD= leaves it out")
-	cmd.Flags().BoolVarP(&o.Yes, "yes", "y", false, "import without asking")
-	cmd.Flags().StringVar(&o.save, "save", "", "write the mapping into this file")
-	cmd.Flags().StringVar(&o.SkippedFile, "skipped", "", "file for the rows that are not imported (default: FILE-skipped.csv in this folder)")
+	f := cmd.Flags()
+	f.StringVar(&o.kind, "kind", "", "what the files contain: orders, customers or products (default: detected from the columns)")
+	f.StringToStringVar(&o.columns, "column", nil, "FIELD=COLUMN: the column of a product's field; FIELD= leaves it out")
+	f.BoolVarP(&o.yes, "yes", "y", false, "import without asking, unless there is a doubt")
+	f.StringVar(&o.asOf, "as-of", "", "when the files were exported: 2026-03-10T08:00:00Z, the end of a day such as 2026-03-10, or now (default: their newest time)")
+	f.BoolVar(&o.withdrawMissing, "withdraw-missing", false, "withdraw the cluster's orders of the files' days and stores that the files lack")
+	f.StringVar(&o.save, "save", "", "write the mapping into this file")
+	f.StringVar(&o.SkippedFile, "skipped", "", "file for the rows that are not imported (default: FILE-skipped.csv in this folder)")
+	f.StringVar(&o.DifferencesFile, "differences", "", "file for the orders that differ from the cluster's (default: FILE-differences.csv, if they are many)")
 	return cmd
 }
 
 // ImportOptions are the arguments and flags of 'footfall import'.
 type ImportOptions struct {
-	Files             []string
-	MappingName       string
-	save, SkippedFile string
-	Yes               bool
-	kind              string
-	columns           map[string]string
+	Files                        []string
+	MappingName                  string
+	SkippedFile, DifferencesFile string
+	save, kind, asOf             string
+	yes, withdrawMissing         bool
+	columns                      map[string]string
 }
 
 // AddFlags adds the flags that import and demo share.
@@ -83,271 +92,399 @@ func (o *ImportOptions) AddFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&o.MappingName, "map", "", "column mapping: a file, or "+strings.Join(orders.Ready(), ", "))
 }
 
-// Importer runs one import.
+// Stem returns the name of the first file without its folder and extensions.
+func (o *ImportOptions) Stem() string {
+	name, _, _ := strings.Cut(filepath.Base(o.Files[0]), ".")
+	return cmp.Or(name, "orders")
+}
+
+// Importer runs one import on the command line: it prints, asks, and writes files.
 type Importer struct {
 	*cli.App
 	*ImportOptions
-	Client   *client.Client
-	cluster  *footfallv1.Cluster
-	location *time.Location
-	Table    *tables.Table
-	Sample   []tables.Row
-	Mapping  *orders.Mapping
-	History  *orders.History
-	// Shift is the number of days by which the orders are moved.
-	Shift int
+	// Demo imports without a confirmation, and names the demo in hints. Shift is as in
+	// [imports.Options].
+	Demo   bool
+	Shift  func(newest time.Time, loc *time.Location) (days int, err error)
+	Import *imports.Import
+
+	steps Steps
 }
 
-// The kinds of files.
-const (
-	kindOrders   = "orders"
-	kindProducts = "products"
-)
-
-// detectKind returns the kind of the files, from the flags or else from the columns.
-func (o *ImportOptions) detectKind(ctx context.Context) (string, error) {
-	forOrders, forProducts := o.MappingName+o.save+o.SkippedFile != "", len(o.columns) > 0
-	switch {
-	case o.kind != "" && o.kind != kindOrders && o.kind != kindProducts:
-		return "", cli.Usagef("--kind %s: use orders or products", o.kind)
-	case forOrders && (forProducts || o.kind == kindProducts):
-		return "", cli.Usagef("--map, --save and --skipped are for orders; for products use --column")
-	case forProducts && o.kind == kindOrders:
-		return "", cli.Usagef("--column is for products; for orders use --map")
-	case forProducts || o.kind == kindProducts:
-		return kindProducts, nil
-	case forOrders || o.kind == kindOrders:
-		return kindOrders, nil
-	}
-	withProducts, others, err := products.Split(ctx, o.Files)
-	switch {
-	case err != nil || len(withProducts) == 0:
-		return kindOrders, err
-	case len(others) > 0:
-		return "", cli.Usagef("%s has products, but %s does not: import them one after the other, or set --kind", withProducts[0], others[0])
-	}
-	return kindProducts, nil
+// Steps shows the progress of an import or an undo.
+type Steps struct {
+	App     *cli.App
+	bar     *cli.Progress
+	current imports.Progress
 }
 
-func runImport(ctx context.Context, app *cli.App, o *ImportOptions) error {
-	kind, err := o.detectKind(ctx)
-	if err != nil {
-		return err
+// Show updates the progress bar, or starts one for a new step.
+func (s *Steps) Show(p imports.Progress) {
+	if s.bar == nil || p.Step != s.current.Step || p.Total != s.current.Total || p.Done < s.current.Done {
+		s.End()
+		s.bar = s.App.NewProgress(string(p.Step), p.Total)
 	}
-	if kind == kindOrders {
-		return importOrders(ctx, app, o)
-	}
-	c, err := app.Dial()
-	if err != nil {
-		return err
-	}
-	i, err := products.ReadFiles(ctx, app, c, o.Files, o.columns)
-	if err != nil {
-		return err
-	}
-	return i.Run(ctx, o.Yes)
+	s.current = p
+	s.bar.Update(p.Done, p.Detail)
 }
 
-func importOrders(ctx context.Context, app *cli.App, o *ImportOptions) (err error) {
-	i := Importer{App: app, ImportOptions: o}
-	if err := i.Open(ctx); err != nil {
-		return err
+// End removes the progress bar.
+func (s *Steps) End() {
+	if s.bar != nil {
+		s.bar.End()
+		s.bar = nil
 	}
-	if i.Client, err = app.Dial(); err != nil {
-		return err
-	}
-	err = i.Convert(ctx)
-	if o.save != "" { // even if a column is missing, so that the user can correct the mapping
-		err = errors.Join(err, os.WriteFile(o.save, i.Mapping.YAML(), 0o644))
-	}
+}
+
+// End removes the progress bar.
+func (i *Importer) End() { i.steps.End() }
+
+func runImport(ctx context.Context, i *Importer) (err error) {
+	c, err := i.Dial()
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, i.History.Close()) }()
+	if err := i.Open(ctx, c); err != nil {
+		return err
+	}
+	defer func() {
+		if closeErr := i.Import.Close(); err == nil {
+			err = closeErr
+		}
+	}()
 	if err := i.Confirm(ctx); err != nil {
 		return err
 	}
-	result, err := i.Publish(ctx)
+	result, err := i.Run(ctx)
 	if err != nil {
 		return err
 	}
-	if result.Shop, err = SummarizeShop(ctx, app, i.Client); err != nil {
-		return err
-	}
-	if app.Output == "json" {
-		err = app.PrintJSON(result)
-	} else {
-		err = PrintImportResult(app, result)
-	}
-	if err == nil && result.Errors > 0 {
-		return cli.ErrReported
-	}
-	return err
-}
-
-// Open opens the files and finds the mapping.
-func (i *Importer) Open(ctx context.Context) (err error) {
-	if i.MappingName != "" {
-		if i.Mapping, err = orders.Load(i.MappingName); err != nil {
-			return cli.Usagef("%w", err)
+	if result.Kind == imports.Orders {
+		if result.Shop, err = SummarizeShop(ctx, i.App, c); err != nil {
+			return err
 		}
 	}
-	if i.Table, err = tables.Open(ctx, i.Files, tables.Options{Layouts: orders.Layouts(i.Mapping)}); err != nil {
-		return err
-	}
-	if i.Sample, err = i.Table.Sample(ctx, orders.SampleRows); err != nil {
-		return err
-	}
-	if i.Mapping == nil {
-		i.Mapping = orders.Propose(i.Table, i.Sample)
+	if i.Output == "json" {
+		err = i.PrintJSON(result)
 	} else {
-		i.Mapping.Complete(i.Table, i.Sample)
+		err = PrintImportResult(i.App, result)
 	}
-	return nil
-}
-
-// readCluster gets the time zone, the currency and the number of shards. A token for ingest alone
-// may not read them.
-func (i *Importer) readCluster(ctx context.Context) error {
-	err := client.Retry(ctx, client.DefaultRetryTimeout, func(ctx context.Context) (err error) {
-		i.cluster, err = i.Client.GetCluster(ctx, &footfallv1.GetClusterRequest{})
-		return err
-	})
-	if err != nil && status.Code(err) != codes.PermissionDenied {
-		return err
-	}
-	i.location, err = time.LoadLocation(i.cluster.GetTimezone())
-	if err != nil {
-		return fmt.Errorf("this machine does not know the time zone %q of the cluster: %w", i.cluster.GetTimezone(), err)
-	}
-	return nil
-}
-
-// Convert reads all rows. Nothing is published before all are converted, so that the preview is
-// complete.
-func (i *Importer) Convert(ctx context.Context) (err error) {
-	if err := i.readCluster(ctx); err != nil {
-		return err
-	}
-	p := i.NewProgress("read", -1)
-	defer p.End()
-	i.History, err = orders.Convert(ctx, i.Table, i.Mapping, orders.Options{
-		Location: i.location, Currency: i.cluster.GetCurrency(), Now: i.Now(), Progress: func(rows int64) {
-			read, size := i.Table.Progress()
-			p.Update(rows, fmt.Sprintf("rows, %d%%", 100*read/max(size, 1)))
-		},
-	})
-	if err != nil && i.save == "" && ctx.Err() == nil {
-		return fmt.Errorf("%w. To change how the columns are read, write the mapping into a file with --save FILE, and use it with --map FILE", err)
+	if err == nil && len(result.Failures) > 0 {
+		err = errors.New("the import has run, but " + strings.Join(result.Failures, "; "))
 	}
 	return err
 }
 
-// Confirm prints the preview, and asks whether to import.
+// Options checks the flags, and returns them as options of an import.
+func (i *Importer) Options() (o imports.Options, err error) {
+	i.steps.App = i.App
+	o = imports.Options{
+		Files: i.Files, Kind: imports.Kind(i.kind), Columns: i.columns, WithdrawMissing: i.withdrawMissing,
+		Shift: i.Shift, Now: i.Now, Progress: i.steps.Show,
+	}
+	switch {
+	case !slices.Contains([]imports.Kind{"", imports.Orders, imports.Customers, imports.Products}, o.Kind):
+		return o, cli.Usagef("--kind %s: use orders, customers or products", i.kind)
+	case len(i.columns) > 0 && (i.MappingName != "" || o.Kind != "" && o.Kind != imports.Products):
+		return o, cli.Usagef("--column is for products without a mapping; otherwise use --map")
+	case len(i.columns) > 0:
+		o.Kind = imports.Products
+	}
+	if i.MappingName != "" {
+		if o.Mapping, err = orders.Load(i.MappingName); err != nil {
+			return o, cli.Usagef("%w", err)
+		}
+	}
+	return o, nil
+}
+
+// parseAsOf reads --as-of. A time without a zone is in the cluster's.
+func (i *Importer) parseAsOf(ctx context.Context, c *client.Client) (time.Time, error) {
+	if i.asOf == "" {
+		return time.Time{}, nil
+	} else if i.asOf == "now" {
+		return i.Now(), nil
+	}
+	text := strings.Replace(i.asOf, " ", "T", 1)
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00"} {
+		if t, err := time.Parse(layout, text); err == nil {
+			return t, nil
+		}
+	}
+	for _, layout := range []string{time.DateOnly, "2006-01-02T15:04", "2006-01-02T15:04:05"} {
+		if _, err := time.Parse(layout, text); err != nil {
+			continue
+		}
+		loc, err := imports.Timezone(ctx, c)
+		if err != nil {
+			return time.Time{}, err
+		}
+		t, err := time.ParseInLocation(layout, text, loc)
+		if layout == time.DateOnly {
+			t = t.AddDate(0, 0, 1).Add(-time.Millisecond)
+		}
+		return t, err
+	}
+	return time.Time{}, cli.Usagef("--as-of %s: write a time such as 2026-03-10T08:00:00Z, a day such as 2026-03-10, or now", i.asOf)
+}
+
+// Open reads the files and compares them with the cluster. The caller must close i.Import.
+func (i *Importer) Open(ctx context.Context, c *client.Client) error {
+	o, err := i.Options()
+	if err != nil {
+		return err
+	}
+	if o.AsOf, err = i.parseAsOf(ctx, c); err != nil {
+		return err
+	}
+	defer i.End()
+	i.Import, err = imports.Open(ctx, c, o)
+	return err
+}
+
+// Confirm prints the preview, asks about its doubts, and asks whether to import. It returns nil if
+// the import may run.
 func (i *Importer) Confirm(ctx context.Context) error {
-	for _, s := range i.History.Skipped {
+	if i.save != "" { // even if a column is missing, so that the user can correct the mapping
+		if _, err := i.saveMapping(); err != nil {
+			return err
+		}
+	}
+	p := i.Import.Preview()
+	if len(p.Doubts) > 0 {
+		if err := i.settleDoubts(ctx); err != nil {
+			return err
+		}
+		p = i.Import.Preview()
+	}
+	switch {
+	case p.Problem != "" && p.Kind == imports.Products:
+		return fmt.Errorf("%s. To name the column of a field, use --column, such as --column product_id=EAN", p.Problem)
+	case p.Problem != "" && i.save == "" && !i.Demo:
+		return fmt.Errorf("%s. To change how the columns are read, write the mapping into a file with --save FILE, and use it with --map FILE", p.Problem)
+	case p.Problem != "" && i.Demo:
+		path, err := i.saveMapping()
+		return errors.Join(fmt.Errorf("%s. Correct the mapping in %s, and run: %s", p.Problem, path, i.command(path)), err)
+	case p.Problem != "":
+		return errors.New(p.Problem)
+	}
+	for _, s := range p.Skipped {
 		if strings.HasSuffix(s.Reason, string(tables.FileDamaged)) {
 			fmt.Fprintf(i.Err, "footfall: %s is damaged at row %d: all rows after it are missing; export it again\n", s.File, s.Line)
 		}
 	}
-	if i.History.Total() == 0 {
-		if i.Output != "json" {
-			if err := i.printPreview(); err != nil {
-				return err
-			}
-		}
-		return errors.New("the files contain no orders that can be imported")
+	notReady, confirmed := i.Import.Ready(), i.yes || i.Demo
+	var err error
+	if i.Output != "json" {
+		err = printPreview(i.App, p)
+	} else if !confirmed || notReady != nil {
+		err = i.PrintJSON(p)
 	}
-	if i.Yes {
-		if i.Output == "json" {
-			return nil
-		}
-		return i.printPreview()
-	}
-	if i.Output == "json" {
-		if err := i.PrintJSON(i.preview()); err != nil {
-			return err
-		}
-	} else if err := i.printPreview(); err != nil {
+	if err = cmp.Or(err, notReady); err != nil || confirmed {
 		return err
 	}
-	return i.ConfirmImport(ctx, int(i.History.Orders), "order")
+	n, noun := content(p)
+	return i.ConfirmImport(ctx, int(n), noun)
 }
 
-// Publish sends the events and waits until they are applied.
-func (i *Importer) Publish(ctx context.Context) (*ImportResult, error) {
-	// The producer name marks the events as imported, for audiences. Each import has a new one:
-	// orders are identified by their numbers, and a shard would drop a changed order as a duplicate
-	// if it reused an old sequence number.
-	producer := make([]byte, 6)
-	_, _ = rand.Read(producer)
-	name := "import-" + hex.EncodeToString(producer)
-
-	result := &ImportResult{preview: i.preview(), Outcomes: map[string]int64{}}
-	began := i.Now()
-	bar := i.NewProgress("import", i.History.Total())
-	defer bar.End()
-	refused := map[string]int64{}
-	p, err := i.Client.NewPublisher(ctx, client.PublisherOptions{
-		Shards:     int(i.cluster.GetShards()),
-		OnRejected: func(r client.Rejection) { refused[cmp.Or(r.Field, "event")+": "+r.Reason]++ },
-		OnResult:   func(r client.Result) { result.Outcomes[r.GetOutcome()]++ },
-	})
-	if err != nil {
-		return nil, err
+// content returns how much of what an import mainly has.
+func content(p *imports.Preview) (n int64, noun string) {
+	switch {
+	case p.Kind == imports.Products:
+		return int64(p.Products), "product"
+	case p.Kind == imports.Customers:
+		return p.Customers, "customer"
+	case p.Orders == 0 && p.Events > 0:
+		return p.Events, "event"
 	}
-	err = func() error {
-		sequence := uint64(0)
-		for ev, err := range i.History.Events(ctx, i.Shift) {
+	return p.Orders, "order"
+}
+
+// settleDoubts asks about each doubt in a terminal. Otherwise it writes them into a mapping, and
+// fails.
+func (i *Importer) settleDoubts(ctx context.Context) error {
+	if i.yes || i.Output == "json" || !i.IsInteractive(i.Out) {
+		return i.reportDoubts()
+	}
+	if err := printColumns(i.App, i.Import.Preview()); err != nil {
+		return err
+	}
+	for p := i.Import.Preview(); len(p.Doubts) > 0; p = i.Import.Preview() {
+		readings := len(p.Doubts[0].Readings)
+		if err := printDoubt(i.App, p, 0); err != nil {
+			return err
+		}
+		choice := 0
+		for choice < 1 || choice > readings {
+			line, err := i.Prompt(ctx, i.Out, fmt.Sprintf("Which is right? [1-%d, or Enter to stop]", readings))
 			if err != nil {
 				return err
+			} else if line == "" {
+				return i.leaveDoubts()
 			}
-			sequence++
-			ev.Producer, ev.Sequence = name, sequence
-			if err := p.Add(ev); err != nil {
-				return err
-			}
-			if sequence%256 == 0 {
-				bar.Update(int64(sequence), ev.GetTime().AsTime().In(i.History.Location).Format(time.DateOnly))
-			}
+			choice, _ = strconv.Atoi(line) // anything else asks again
 		}
-		return p.Flush()
-	}()
-	p.Close()
+		err := i.Import.Answer(ctx, 0, choice-1)
+		if i.End(); err != nil {
+			return err
+		}
+	}
+	path, err := i.saveMapping()
 	if err != nil {
-		if sent := p.Counts().Accepted; sent > 0 {
-			return nil, fmt.Errorf("%w (%s of %s sent; run the command again to continue)", err, format.Count(sent), format.Plural(int(i.History.Total()), "event"))
-		}
-		return nil, err
-	}
-	result.Seconds = i.Now().Sub(began).Seconds()
-	for reason, n := range refused {
-		result.Refused = append(result.Refused, refusal{reason, n})
-		result.Errors += n
-	}
-	for _, s := range i.History.Skipped {
-		if s.Invalid {
-			result.Errors += s.Rows
-		}
-	}
-	return result, errors.Join(i.writeSkipped(ctx, result), i.FlushWarehouse(ctx, i.Client))
-}
-
-// writeSkipped writes the skipped rows to a file, so that the user can correct them and import that
-// file.
-func (i *Importer) writeSkipped(ctx context.Context, result *ImportResult) error {
-	if len(i.History.Skipped) == 0 {
+		fmt.Fprintf(i.Err, "footfall: the answers were not saved: %v\n", err)
 		return nil
 	}
-	path := i.SkippedFile
-	if path == "" {
-		base := filepath.Base(i.Files[0])
-		name, _, _ := strings.Cut(base, ".")
-		path = cmp.Or(name, base) + "-skipped.csv"
-	}
-	if err := export.WriteFile(path, func(w io.Writer) error { return i.History.WriteSkipped(ctx, w) }); err != nil {
-		return fmt.Errorf("the orders were imported, but writing the skipped rows failed: %w", err)
-	}
-	result.SkippedFile = path
+	fmt.Fprintf(i.Out, "\nYour answers are in %s. For the next export, add --map %s.\n\n", path, quote(path))
+	i.MappingName = path
 	return nil
+}
+
+// reportDoubts prints the columns and the doubts, and fails.
+func (i *Importer) reportDoubts() error {
+	p := i.Import.Preview()
+	if i.Output == "json" {
+		path, err := i.saveMapping()
+		return cmp.Or(err, i.PrintJSON(struct {
+			*imports.Preview
+			MappingFile string `json:"mapping_file"`
+		}{p, path}), i.leaveDoubts())
+	}
+	if err := printColumns(i.App, p); err != nil {
+		return err
+	}
+	printWarnings(i.App, p)
+	for n := range p.Doubts {
+		if err := printDoubt(i.App, p, n); err != nil {
+			return err
+		}
+	}
+	return i.leaveDoubts()
+}
+
+// leaveDoubts writes the open doubts into a mapping, and says how to answer them.
+func (i *Importer) leaveDoubts() error {
+	open := format.Plural(len(i.Import.Preview().Doubts), "open question")
+	path, err := i.saveMapping()
+	if err != nil {
+		return fmt.Errorf("nothing was imported because of %s, and the mapping could not be written: %w; name another file with --save", open, err)
+	}
+	fmt.Fprintf(i.Err, "footfall: nothing was imported because of %s. In %s, write the number of the right reading after each \"choose:\", then run:\n  %s\n",
+		open, path, i.command(path))
+	return cli.ErrReported
+}
+
+// saveMapping writes the mapping into the file of --save, or else into a file that is new or already
+// has this content. It returns the path.
+func (i *Importer) saveMapping() (string, error) {
+	text := i.Import.Mapping().YAML()
+	if i.save != "" {
+		return i.save, os.WriteFile(i.save, text, 0o644)
+	}
+	for n := 1; ; n++ {
+		path := i.Stem() + "-mapping.yaml"
+		if n > 1 {
+			path = fmt.Sprintf("%s-mapping-%d.yaml", i.Stem(), n)
+		}
+		f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+		if err == nil {
+			_, err = f.Write(text)
+			return path, errors.Join(err, f.Close())
+		} else if !errors.Is(err, fs.ErrExist) {
+			return path, err
+		}
+		if existing, err := os.ReadFile(path); err == nil && bytes.Equal(existing, text) {
+			return path, nil
+		}
+	}
+}
+
+// command returns the command line of this import with a mapping and further flags.
+func (i *Importer) command(mapping string, flags ...string) string {
+	words := append([]string{"footfall", "import"}, i.Files...)
+	if i.Demo {
+		words[0], words[1] = "bin/footfall", "demo"
+	}
+	for _, flag := range [][2]string{{"--map", mapping}, {"--kind", i.kind}, {"--as-of", i.asOf}} {
+		if flag[1] != "" && !slices.Contains(flags, flag[0]) {
+			words = append(words, flag[0], flag[1])
+		}
+	}
+	if words = append(words, flags...); i.withdrawMissing && !slices.Contains(flags, "--withdraw-missing") {
+		words = append(words, "--withdraw-missing")
+	}
+	if i.yes {
+		words = append(words, "--yes")
+	}
+	for n := range words {
+		words[n] = quote(words[n])
+	}
+	if i.Demo {
+		return strings.Join(words, " ")
+	}
+	return strings.Join(words, " ") + i.NodeFlag()
+}
+
+var plainWord = regexp.MustCompile(`^[\pL\pN_@%+=:,./-]+$`)
+
+// quote returns a word as a shell reads it.
+func quote(word string) string {
+	if plainWord.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// ImportResult is the output of 'footfall import'.
+type ImportResult struct {
+	*imports.Result
+	SkippedFile     string `json:"skipped_file,omitempty"`
+	DifferencesFile string `json:"differences_file,omitempty"`
+	// WithdrawCommand withdraws the missing orders, and OverrideCommand replaces the newer ones.
+	WithdrawCommand string       `json:"withdraw_command,omitempty"`
+	OverrideCommand string       `json:"override_command,omitempty"`
+	UndoCommand     string       `json:"undo_command,omitempty"`
+	Shop            *ShopSummary `json:"shop,omitempty"`
+}
+
+// Run imports the files, and writes the skipped rows and long lists of orders to files.
+func (i *Importer) Run(ctx context.Context) (*ImportResult, error) {
+	result, err := i.Import.Run(ctx)
+	switch i.End(); {
+	case errors.Is(err, imports.ErrDoubts): // the cluster has changed since the preview
+		return nil, i.reportDoubts()
+	case err != nil && ctx.Err() != nil:
+		return nil, cli.ResumableError(ctx, err)
+	case err != nil:
+		return nil, fmt.Errorf("%w (the import may be incomplete; run the command again to continue)", err)
+	}
+	r := &ImportResult{Result: result}
+	if r.Kind == imports.Products {
+		return r, nil
+	}
+	var lists []*imports.OrderList
+	if c := r.Comparison; c != nil {
+		lists = append(lists, &c.Changed, &c.Moved, &c.Withdrawn, &c.Newer, &c.Missing, &r.Closing.Held, &r.Closing.Unexplained)
+		if c.Missing.Count > 0 && !i.Demo {
+			r.WithdrawCommand = i.command(i.MappingName, "--withdraw-missing")
+		}
+		if c.Newer.Count > 0 && !i.Demo {
+			r.OverrideCommand = i.command(i.MappingName, "--as-of", c.Override.Format(time.RFC3339))
+		}
+	}
+	if !i.Demo {
+		r.UndoCommand = "footfall imports undo " + r.ID + i.NodeFlag()
+	}
+	if len(r.Skipped) > 0 {
+		r.SkippedFile = cmp.Or(i.SkippedFile, i.Stem()+"-skipped.csv")
+		if err := export.WriteFile(r.SkippedFile, func(w io.Writer) error { return i.Import.WriteSkipped(ctx, w) }); err != nil {
+			r.SkippedFile, r.Failures = "", append(r.Failures, fmt.Sprintf("the skipped rows were not written (%v): name another file with --skipped", err))
+		}
+	}
+	if i.DifferencesFile != "" && !i.Demo || slices.ContainsFunc(lists, func(l *imports.OrderList) bool { return l.Count > maxListed }) {
+		r.DifferencesFile = cmp.Or(i.DifferencesFile, i.Stem()+"-differences.csv")
+		if err := export.WriteFile(r.DifferencesFile, func(w io.Writer) error { return i.Import.WriteDifferences(ctx, w) }); err != nil {
+			r.DifferencesFile, r.Failures = "", append(r.Failures, fmt.Sprintf("the differences were not written (%v): name another file with --differences", err))
+		}
+	}
+	return r, nil
 }

@@ -18,6 +18,7 @@ import (
 	"footfall/cmd/footfall/internal/format"
 	"footfall/internal/datasets"
 	"footfall/internal/datasets/replay"
+	"footfall/internal/imports"
 	"footfall/messages/footfallv1"
 )
 
@@ -220,7 +221,7 @@ func ReplayInto(ctx context.Context, app *cli.App, c *client.Client, data *datas
 	if err != nil {
 		return report, err
 	}
-	return report, app.FlushWarehouse(ctx, c)
+	return report, imports.FlushWarehouse(ctx, c)
 }
 
 func printReplayResult(app *cli.App, r *ReplayResult) error {

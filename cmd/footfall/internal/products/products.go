@@ -50,7 +50,7 @@ func printPage(app *cli.App, search string, page *footfallv1.ListProductsRespons
 		_, err := fmt.Fprintf(app.Out, "No product contains %q.\n", search)
 		return err
 	}
-	if err := printProducts(app, page.GetProducts()); err != nil {
+	if err := Print(app, page.GetProducts()); err != nil {
 		return err
 	}
 	fmt.Fprintf(app.Out, "%s of %s", format.Count(len(page.GetProducts())), format.Plural(int(page.GetTotal()), "product"))
@@ -61,7 +61,8 @@ func printPage(app *cli.App, search string, page *footfallv1.ListProductsRespons
 	return err
 }
 
-func printProducts(app *cli.App, products []*footfallv1.Product) error {
+// Print prints products as a table.
+func Print(app *cli.App, products []*footfallv1.Product) error {
 	t := format.NewTable("product", "name", "department", "category", "brand", "")
 	for _, p := range products {
 		note := ""
