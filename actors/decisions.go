@@ -179,7 +179,7 @@ func (d *decisions) onScored(slot uint32) {
 		return
 	}
 	if d.imports.Comparisons == 0 { // else all are decided after the import
-		d.enqueue(slot, c, max(c.PreviousCause(), audiences.Time))
+		d.enqueue(slot, c, max(c.PreviousCause(), d.imports.ScoreCause()))
 	}
 	if c.Has(residents.Deciding) {
 		return
@@ -200,6 +200,7 @@ func (d *decisions) step() {
 	s := d.shard
 	began := s.host.cfg.Now()
 	d.now = uint32(began.Sub(s.term.began) / time.Millisecond)
+	d.imports.NoteScoring(s.pipeline.sweep.missed || s.pipeline.sweep.all, s.pipeline.idle())
 	if !d.resuming && d.canDecide() {
 		d.startComparisonIfNeeded() // first, so that a changed rule is named as the cause
 		for _, id := range d.imports.Release() {

@@ -44,6 +44,7 @@ func TestOnlyRecentOrdersAct(t *testing.T) {
 		{name: "small", others: 10, scored: true},
 		{name: "crash before a checkpoint", others: 10, crash: true},
 		{name: "crash after a checkpoint", others: 200, crash: true, checkpoint: true, passivate: true},
+		{name: "passivated before scoring", others: 3000, passivate: true, scored: true},
 		{name: "more than are tracked", others: 4500, crash: true, checkpoint: true, scored: true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -55,13 +56,14 @@ func TestOnlyRecentOrdersAct(t *testing.T) {
 				if tc.passivate {
 					n.cfg.MemoryBudget = 1
 				}
+				scorer := &echoScorer{full: true} // until all customers have been compared
+				lapsed := "purchases > 0 && since(purchase) > days(90)"
 				if tc.scored {
-					n.scorer = &echoScorer{}
+					n.scorer, lapsed = scorer, "purchases > 0 && churn_risk > 20" // the score is recency_days
 				}
-				n.audiences = rules(t, "new", "purchases == 1 && since(purchase) < days(7)", "lapsed", "purchases > 0 && since(purchase) > days(90)", "big", "spend > 500")
+				n.audiences = rules(t, "new", "purchases == 1 && since(purchase) < days(7)", "lapsed", lapsed, "big", "spend > 500")
 				n.start()
 				defer n.closeStore()
-				require.NoError(t, n.host.WaitIdle(t.Context(), true))
 
 				now := clock.now()
 				var events []*footfallv1.Event
@@ -83,6 +85,10 @@ func TestOnlyRecentOrdersAct(t *testing.T) {
 					n.crash()
 					n.start()
 				}
+				<-time.After(10 * time.Second)
+				scorer.mu.Lock()
+				scorer.full = false
+				scorer.mu.Unlock()
 				got, all := n.acting()
 				require.ElementsMatch(t, []string{"al entered big: event", "eve entered new: event"}, got)
 				require.Equal(t, tc.others+1, all, "nobody passes through an audience")

@@ -56,6 +56,8 @@ type Imports struct {
 	customers map[string]importedCustomer
 	// untracked has the imported customers beyond maxTracked. It is nil if there are none.
 	untracked *idFilter
+	// lateScores is set while imported customers wait for scores outside the shard's memory.
+	lateScores bool
 	// running is set from an imported event until the import is complete, unreleased until Release.
 	running, unreleased bool
 	began, last         uint32
@@ -119,6 +121,20 @@ func (i *Imports) Compared(now uint32) {
 	} else {
 		i.orders, i.untracked = 0, nil
 	}
+}
+
+// NoteScoring records whether the shard has to search for customers without current scores, and
+// whether it has scored all.
+func (i *Imports) NoteScoring(searching, done bool) {
+	i.lateScores = !done && (i.lateScores || searching && i.Comparisons > 0)
+}
+
+// ScoreCause returns the cause of transitions that new scores bring about without another change.
+func (i *Imports) ScoreCause() Cause {
+	if i.lateScores {
+		return Import
+	}
+	return Time
 }
 
 func (i *Imports) waiting() bool { return i.running || i.Comparisons > 0 }
@@ -191,12 +207,12 @@ func (i *Imports) Customers() iter.Seq2[string, Trigger] {
 }
 
 // Flags returns the rest of the state for a checkpoint: Imported if comparisons are due, and
-// History if untracked customers have changed.
+// History if untracked customers have changed or will.
 func (i *Imports) Flags() (t Trigger) {
 	if i.Comparisons > 0 {
 		t |= Imported
 	}
-	if i.untracked != nil {
+	if i.untracked != nil || i.lateScores {
 		t |= History
 	}
 	return t

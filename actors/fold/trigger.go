@@ -34,7 +34,7 @@ func (f *Fold) Trigger(out behavior.Outcome, now func() time.Time) audiences.Tri
 	case out == behavior.Repeated || f.sameSettings:
 		return 0
 	case (isOrder || kind == behavior.Void) && f.isRecent(now):
-		if kind == behavior.Void { // its time need not be that of its order
+		if kind == behavior.Void { // its order may be older
 			return silent
 		}
 		return audiences.Imported | audiences.Trigger(cause)
