@@ -33,7 +33,9 @@ func NewSorter(dir string) (*Sorter, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Sorter{dir: dir, w: newHistoryWriter(dir)}, nil
+	w := newHistoryWriter(dir)
+	w.seen, w.withdrawn = nil, nil // a Sorter counts no customers
+	return &Sorter{dir: dir, w: w}, nil
 }
 
 // Add adds an event that is sorted by the time at, which may differ from the event's own time.
@@ -69,12 +71,6 @@ func (s *Sorter) Events(ctx context.Context) iter.Seq2[*footfallv1.Event, error]
 
 // Total returns the number of events.
 func (s *Sorter) Total() int64 { return s.total }
-
-// Customers returns the number of customers, and how many of them have only voids. Both are 0 if
-// there are more than four million customers.
-func (s *Sorter) Customers() (all, withdrawn int64) {
-	return int64(len(s.w.seen) + len(s.w.withdrawn)), int64(len(s.w.withdrawn))
-}
 
 // Close removes the files.
 func (s *Sorter) Close() error { return errors.Join(s.w.Close(), os.RemoveAll(s.dir)) }

@@ -1,9 +1,9 @@
 package orders
 
 import (
+	"math"
+
 	"footfall/internal/cents"
-	"footfall/messages"
-	"footfall/messages/footfallv1"
 )
 
 // bill divides the total of an order into its parts, all in ten-thousandths.
@@ -18,6 +18,8 @@ type bill struct {
 	other int64
 	// onlyTotal is set if the lines have no amounts. Then other is the amount of all products.
 	onlyTotal bool
+	// excess is how far the total is above the parts, if that is more than rounding explains.
+	excess int64
 }
 
 func (b *bill) total() int64 { return b.lines - b.reduction + b.shipping + b.tax + b.other }
@@ -62,6 +64,9 @@ func (b *bill) reconcile(o *order, m *Mapping, n int) {
 	if gap(b.reduction, 0) < gap(b.reduction, b.tax) { // the prices include the tax
 		b.tax = 0
 	}
+	if gap(b.reduction, b.tax) > rounding {
+		b.excess = total - b.total()
+	}
 	b.matchTotal(total)
 }
 
@@ -75,27 +80,34 @@ func (b *bill) matchTotal(total int64) {
 	b.other = products - b.lines + b.reduction
 }
 
-// apply writes the bill into a purchase. amounts and discounts belong to its lines in the file.
-func (b *bill) apply(p *footfallv1.Purchase, amounts, discounts []int64) {
-	p.Shipping, p.Tax = optionalMoney(b.shipping), optionalMoney(b.tax)
+// item is the money of a line item.
+type item struct{ amount, discount int64 }
+
+// distribute turns the line items of the file into those of the purchase, which add up to the
+// bill. There may be one more.
+func (b *bill) distribute(items []item) []item {
 	if b.onlyTotal {
-		if len(p.Lines) > 1 {
-			p.Lines = append(p.Lines, new(footfallv1.Line))
-			discounts = append(discounts, 0)
+		if len(items) > 1 {
+			items = append(items, item{})
 		}
-		last := len(p.Lines) - 1
-		p.Lines[last].Amount, p.Lines[last].Discount = messages.FormatMoney(b.other), optionalMoney(discounts[last]+b.discount)
-		return
+		last := &items[len(items)-1]
+		last.amount, last.discount = b.other, last.discount+b.discount
+		return items
 	}
 	if b.reduction != 0 || b.discount != 0 {
+		amounts := make([]int64, len(items))
+		for i := range items {
+			amounts[i] = items[i].amount
+		}
 		less, saved := cents.Spread(b.reduction, amounts), cents.Spread(b.discount, amounts)
-		for i, l := range p.Lines {
-			l.Amount, l.Discount = messages.FormatMoney(amounts[i]-less[i]), optionalMoney(discounts[i]+saved[i])
+		for i := range items {
+			items[i].amount, items[i].discount = items[i].amount-less[i], items[i].discount+saved[i]
 		}
 	}
 	if b.other > 0 {
-		p.Lines = append(p.Lines, &footfallv1.Line{Amount: messages.FormatMoney(b.other)})
+		items = append(items, item{amount: b.other})
 	}
+	return items
 }
 
 // taxOf returns the tax on a part of the line items.
@@ -104,3 +116,110 @@ func (b *bill) taxOf(amount int64) int64 {
 }
 
 func magnitude(v int64) int64 { return max(v, -v) }
+
+// scale multiplies an amount by a factor, and rounds the result to a multiple of unit.
+func scale(amount int64, factor float64, unit int64) int64 {
+	exact := math.Round(float64(amount) * factor * 100) // without the error of binary fractions
+	return int64(math.Round(exact/float64(100*unit))) * unit
+}
+
+// sum computes the money of an order from its lines that are no refunds.
+func (c *converter) sum(o *order, lines []line) {
+	b := bill{shipping: o.shipping, tax: o.tax}
+	c.items = c.items[:0]
+	for i := range lines {
+		l := &lines[i]
+		shipping, tax := o.lineCharges(l)
+		b.lines, b.lineDiscounts, b.shipping, b.tax = b.lines+l.amount, b.lineDiscounts+l.discount, b.shipping+shipping, b.tax+tax
+		c.items = append(c.items, item{l.amount, l.discount})
+	}
+	if b.lines < 0 { // a credit note
+		o.credit, o.repaid = true, creditAmount(o, b.lines, b.shipping+b.tax, true)
+		return
+	}
+	if o.orderRate != 0 && o.orderDiscount == 0 && o.has&hasAmount != 0 {
+		o.orderDiscount = scale(b.lines, float64(o.orderRate)/rateScale, cents.Cent)
+	}
+	if c.mapping.Trust == TrustLines && o.has&hasAmount != 0 {
+		o.has &^= hasTotal
+	}
+	if o.omitted != 0 && o.has&hasTotal != 0 { // the total may include the lines that a rule excludes
+		without, with := b, b
+		without.reconcile(o, c.mapping, len(lines))
+		with.lines += o.omitted
+		if with.reconcile(o, c.mapping, len(lines)); magnitude(with.excess) < magnitude(without.excess) {
+			o.total = max(0, o.total-o.omitted)
+		}
+	}
+	b.reconcile(o, c.mapping, len(lines))
+	o.bill, o.paid = b, b.total()
+}
+
+// creditAmount returns the amount of a refund from its lines, their shipping and tax, and its
+// total. The total of a refund that is not alone may be that of its order.
+func creditAmount(o *order, lines, charges int64, alone bool) int64 {
+	parts := magnitude(lines) + magnitude(charges)
+	if o.has&hasTotal == 0 || o.total == 0 {
+		return parts
+	}
+	if o.total < 0 || o.has&hasAmount == 0 || alone && magnitude(o.total-parts) <= parts/3 {
+		return magnitude(o.total)
+	}
+	return parts
+}
+
+// sumRefunds adds the lines that were paid back to an order. alone says that it has no others.
+func (c *converter) sumRefunds(o *order, lines []line, alone bool) {
+	for len(lines) > 0 {
+		n := 1 // the lines of one refund
+		for ; n < len(lines) && sameTime(&lines[0], &lines[n]); n++ {
+			if l := &lines[n]; l.has&hasTotal != 0 && (l.total != lines[0].total || c.mapping.Repeats == AddRepeats) {
+				break
+			}
+		}
+		var credit order
+		credit.describe(lines[:n])
+		var amount, shipping, tax int64
+		for i := range lines[:n] {
+			l := &lines[i]
+			lineShipping, lineTax := credit.lineCharges(l)
+			amount, shipping, tax = amount+l.amount, shipping+lineShipping, tax+lineTax
+			o.refundAt = max(o.refundAt, l.at)
+		}
+		if alone || credit.shipping < 0 || credit.tax < 0 { // otherwise they repeat the order's
+			shipping, tax = shipping+credit.shipping, tax+credit.tax
+		}
+		whole := c.reader.whole[lines[0].file]
+		switch {
+		case alone || whole:
+		case o.bill.tax == 0:
+			tax = 0 // it is in the prices
+		case tax == 0 && credit.has&hasLineTax == 0:
+			tax = o.bill.taxOf(magnitude(amount))
+		}
+		o.repaid += creditAmount(&credit, amount, magnitude(shipping)+magnitude(tax), alone)
+		if whole && amount == 0 { // without an amount, all is paid back
+			o.repaid = max(o.repaid, o.paid)
+		}
+		lines = lines[n:]
+	}
+}
+
+// exchange converts the money of an order and its items, in whole cents. The largest item takes
+// the remainder of the rounding.
+func (o *order) exchange(items []item, rate float64) {
+	convert := func(v int64) int64 { return scale(v, rate, cents.Cent) }
+	o.paid, o.repaid = convert(o.paid), convert(o.repaid)
+	o.bill.tax = min(convert(o.bill.tax), o.paid)
+	o.bill.shipping = min(convert(o.bill.shipping), o.paid-o.bill.tax)
+	rest, largest := o.paid-o.bill.shipping-o.bill.tax, 0
+	for i := range items {
+		items[i] = item{convert(items[i].amount), convert(items[i].discount)}
+		if rest -= items[i].amount; items[i].amount > items[largest].amount {
+			largest = i
+		}
+	}
+	if len(items) > 0 {
+		items[largest].amount += rest
+	}
+}

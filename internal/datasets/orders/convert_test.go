@@ -179,8 +179,8 @@ func TestGA4(t *testing.T) {
 			require.Equal(t, []string{"2026-03: 4 orders, 155.00, refunded 42.50, without customer 0.00", "2026-04: 2 orders, 19.80, refunded 0.00, without customer 12.50"}, months(h))
 			if name == "JSON" {
 				require.Equal(t, []string{
-					"2 the row repeats an order (line 4, invalid false)", "1 the order has no customer (line 12, invalid false)",
-					"1 the order is not in EUR, the currency of the cluster (line 13, invalid false)",
+					"2 event_name has another value (line 1, invalid false)", "2 the row repeats an order (line 4, invalid false)", "1 the order has no customer (line 12, invalid false)",
+					"1 the order is in CHF, but the cluster counts EUR (line 13, invalid false)",
 				}, skipped(h))
 			}
 			var joined []string

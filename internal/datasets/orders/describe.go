@@ -125,10 +125,7 @@ func (m *Mapping) Decisions(t *tables.Table, sample []tables.Row, loc *time.Loca
 }
 
 func (m *Mapping) describeTimes(t *tables.Table, sample []tables.Row, loc *time.Location, say func(string, ...any)) {
-	r, err := newReader(m, t, loc, new(reasons))
-	if err != nil {
-		return
-	}
+	r := newReader(m, t, loc, new(reasons))
 	ambiguous, dateOnly, local := "", true, false
 	var meant time.Time
 	for i := range sample {

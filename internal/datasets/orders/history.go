@@ -18,6 +18,9 @@ type Options struct {
 	Currency string
 	// Now is the current time: orders more than a day later are not imported.
 	Now time.Time
+	// AsOf is the time of attributes and consent in a table of customers without times. The default
+	// is Now.
+	AsOf time.Time
 	// Dir is the directory for temporary files; empty means os.TempDir.
 	Dir string
 	// Progress is called every few thousand rows with their number so far.
@@ -37,6 +40,9 @@ type Order struct {
 	Number, Customer string
 	Time             time.Time
 	Store            string
+	// Unnumbered is set if the files have no number for the order. Number is then derived from its
+	// time, and orders of other customers may have the same.
+	Unnumbered bool
 	// Total is the amount paid and Refunded the amount paid back, in ten-thousandths.
 	Total, Refunded int64
 	// RefundTime is the time of the refund's event, if there is one.
@@ -90,8 +96,8 @@ type History struct {
 	Examples []Example
 	// Products has the products with a name, category or brand, by ID, as their newest row has them.
 	Products []Product
-	// Doubts are the questions that the whole files raise, beyond those of the mapping. The history
-	// follows the first reading of each. Their readings have no revenue yet.
+	// Doubts are the questions that the whole files raise, beyond those of the mapping. Their
+	// readings have no revenue yet. While there are any, the other numbers are provisional.
 	Doubts []Doubt
 	// Warnings are sentences about things that are unusual, but do not stop an import.
 	Warnings []string

@@ -21,6 +21,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"footfall/internal/datasets/tables"
+	"footfall/messages"
 )
 
 // Mapping assigns meanings to the columns of a table of orders.
@@ -84,6 +85,9 @@ type Mapping struct {
 	// Repeats says what several rows of one order mean if they are no line items. Not given, they
 	// are a doubt if it matters.
 	Repeats Repeats `yaml:"repeats,omitempty" json:"repeats,omitempty"`
+	// Overlap says what it means if several files have line items of one order. Not given, their
+	// products and totals decide.
+	Overlap Overlap `yaml:"overlap,omitempty" json:"overlap,omitempty"`
 	// Trust says what counts if an order's parts do not add up to its total. Not given, the total
 	// counts, and it is a doubt if many orders differ.
 	Trust Trust `yaml:"trust,omitempty" json:"trust,omitempty"`
@@ -137,6 +141,16 @@ const (
 	LastRepeat  Repeats = "last"
 )
 
+// Overlap says what it means if several files have line items of one order.
+type Overlap string
+
+// The meanings of overlapping files.
+const (
+	// ReplaceOverlap counts the order as the newest file has it, and AddOverlap the rows of all.
+	ReplaceOverlap Overlap = "replace"
+	AddOverlap     Overlap = "add"
+)
+
 // Trust says what counts if an order's parts do not add up to its total.
 type Trust string
 
@@ -177,6 +191,8 @@ type Columns struct {
 	OrderDiscountRate Names `yaml:"order_discount_rate,omitempty" json:"order_discount_rate,omitempty"`
 	// RefundOf is the number of the order that a refund with a number of its own belongs to.
 	RefundOf Names `yaml:"refund_of,omitempty" json:"refund_of,omitempty"`
+	// RefundCustomer replaces Customer in the rows that a rule calls refunds.
+	RefundCustomer Names `yaml:"refund_customer,omitempty" json:"refund_customer,omitempty"`
 
 	// The following columns describe a line.
 
@@ -233,6 +249,7 @@ var roles = []role{
 	{"timezone", func(c *Columns) *Names { return &c.Timezone }},
 	{"order_discount_rate", func(c *Columns) *Names { return &c.OrderDiscountRate }},
 	{"refund_of", func(c *Columns) *Names { return &c.RefundOf }},
+	{"refund_customer", func(c *Columns) *Names { return &c.RefundCustomer }},
 	{"discount_rate", func(c *Columns) *Names { return &c.DiscountRate }},
 	{"product_name", func(c *Columns) *Names { return &c.ProductName }},
 	{"category", func(c *Columns) *Names { return &c.Category }},
@@ -460,6 +477,7 @@ func (m *Mapping) validate() error {
 		checkWord("rates", m.Rates, Fraction, Percent),
 		checkWord("numbers", m.Numbers, Unique, PerDay, PerStore, PerStoreAndDay),
 		checkWord("repeats", m.Repeats, AddRepeats, FirstRepeat, LastRepeat),
+		checkWord("overlap", m.Overlap, ReplaceOverlap, AddOverlap),
 		checkWord("trust", m.Trust, TrustTotal, TrustLines),
 	}
 	for _, r := range m.Rows {
@@ -469,6 +487,9 @@ func (m *Mapping) validate() error {
 				errs = append(errs, fmt.Errorf(`rows: %s has no value; write "" for an empty one, or "*" for any`, column))
 			}
 		}
+	}
+	if n := len(m.Attributes); n > messages.MaxAttributes {
+		errs = append(errs, fmt.Errorf("attributes: there are %d; a customer may have %d", n, messages.MaxAttributes))
 	}
 	for currency, rate := range m.ExchangeRates {
 		if !(rate > 0 && rate <= 1e6) {
@@ -563,14 +584,19 @@ func (m *Mapping) Check(columns []string) error {
 	}
 	c := &m.Columns
 	switch {
+	case m.Kind == CustomersKind && len(c.Customer) == 0:
+		return fmt.Errorf("no column says who the customer is; name it in a mapping as columns.customer. The columns are %s", quoted(columns))
+	case m.Kind == CustomersKind && len(m.Attributes)+len(m.Consent) == 0:
+		return fmt.Errorf("no column says anything about the customers; name some in a mapping under attributes or consent. The columns are %s", quoted(columns))
+	case m.Kind == CustomersKind:
 	case len(c.Time) == 0:
 		return fmt.Errorf("no column says when an order was made; name it in a mapping as columns.time. The columns are %s", quoted(columns))
-	case len(c.Price)+len(c.Amount)+len(c.Total) == 0:
+	case len(c.Price)+len(c.Amount)+len(c.Total) == 0 && !slices.ContainsFunc(m.Rows, func(r Rule) bool { return isActivity(r.Kind) }):
 		return fmt.Errorf("no column says what was paid; name it in a mapping as columns.price (one piece), amount (the whole line) or total "+
 			"(the whole order). The columns are %s", quoted(columns))
-	case len(c.Customer) == 0 && !m.Guests:
+	case len(c.Customer)+len(c.Guest) == 0 && !m.Guests:
 		return fmt.Errorf("no column says who the customer is; name it in a mapping as columns.customer. The columns are %s", quoted(columns))
-	case len(c.Order) == 0 && len(c.Customer) == 0:
+	case len(c.Order)+len(c.Customer)+len(c.Guest) == 0:
 		return fmt.Errorf("no column has the number of the order; name it in a mapping as columns.order. The columns are %s", quoted(columns))
 	}
 	return nil

@@ -209,8 +209,8 @@ func (p *proposal) timeOfDay() {
 // guessDates finds out whether 03/04/2026 is in March or in April. If the sample allows both,
 // [Convert] looks at the whole file.
 func (m *Mapping) guessDates(t *tables.Table, sample []tables.Row) {
-	r, err := newReader(m, t, time.UTC, new(reasons))
-	if err != nil || len(r.at) == 0 {
+	r := newReader(m, t, time.UTC, new(reasons))
+	if len(r.at) == 0 {
 		return
 	}
 	failures := func(order DateOrder) (failed int) {

@@ -1,17 +1,13 @@
 package orders
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
-
-	"footfall/internal/datasets/tables"
 )
 
 // RowKind says what a row stands for.
@@ -162,50 +158,11 @@ func like(text, pattern string) bool {
 	}
 }
 
-// rule holds a mapping's patterns for one column.
-type rule struct {
-	column   int
-	patterns []string // in lower case
-	text     string
-}
-
-type ruleSet []rule
-
-const maxRules = 32
-
-func compileRules(m *Mapping, columns []string, kinds ...RowKind) ruleSet {
-	set := ruleSet{}
-	for _, r := range m.Rows {
-		if !slices.Contains(kinds, r.Kind) {
-			continue
-		}
-		for name, patterns := range r.When {
-			set = append(set, rule{column: slices.Index(columns, name), text: r.When.String()})
-			last := &set[len(set)-1]
-			for _, p := range patterns {
-				last.patterns = append(last.patterns, strings.ToLower(strings.TrimSpace(p)))
-			}
-		}
-	}
-	return set
-}
-
-func (s ruleSet) match(row *tables.Row) (matched, blank uint32) {
-	for i := range s {
-		value := bytes.TrimSpace(row.Fields[s[i].column])
-		if len(value) == 0 {
-			blank |= 1 << i
-			continue
-		}
-		for _, p := range s[i].patterns {
-			if value[0] < utf8.RuneSelf && p != "" && p[0] != '*' && p[0] != value[0] && p[0] != value[0]|0x20 {
-				continue
-			}
-			if like(strings.ToLower(string(value)), p) {
-				matched |= 1 << i
-				break
-			}
-		}
-	}
-	return matched, blank
+// matchesAny reports whether a value has the form of one of the patterns, ignoring case.
+func matchesAny(value string, patterns []string) bool {
+	value = strings.ToLower(value)
+	return slices.ContainsFunc(patterns, func(p string) bool {
+		p = strings.ToLower(strings.TrimSpace(p))
+		return (value == "") == (p == "") && like(value, p)
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -38,6 +39,22 @@ func TestParseTime(t *testing.T) {
 		{"20260304", "", "2026-03-04T11:00:00Z"},
 		{"1772636400", "", "2026-03-04T15:00:00Z"},
 		{"1772636400000", "", "2026-03-04T15:00:00Z"},
+		{"Mon, 2 Mar, 2026, 10:38 pm IST", "", "2026-03-02T17:08:00Z"},
+		{"Fri, 4 Sept, 2026, 9:05 am IST", "", "2026-09-04T03:35:00Z"},
+		{"Wed Mar 04 2026 15:00:00 GMT+0100 (Central European Time)", "", "2026-03-04T14:00:00Z"},
+		{"Wed Mar  4 15:00:00 PST 2026", "", "2026-03-04T23:00:00Z"},
+		{"Wednesday, March 4th, 2026 at 3:00\u202fp.m.", "", "2026-03-04T14:00:00Z"},
+		{"mar. 3 de marzo de 2026", "", "2026-03-03T11:00:00Z"},
+		{"Mi., 04.03.2026 15:00 Uhr", "", "2026-03-04T14:00:00Z"},
+		{"2026-07-04 15:00:00 PDT", "", "2026-07-04T22:00:00Z"},
+		{"2026-07-04 15:00:00 AEST", "", "2026-07-04T05:00:00Z"},
+		{"2026-07-04 15:00:00 America/New_York", "", "2026-07-04T19:00:00Z"},
+		{"2026年3月4日 15:00", "", "2026-03-04T14:00:00Z"},
+		{"20260304150000", "", "2026-03-04T14:00:00Z"},
+		{"20260304T150000Z", "", "2026-03-04T15:00:00Z"},
+		{"20260304 15:00", "", "2026-03-04T14:00:00Z"},
+		{"1772636400.25", "", "2026-03-04T15:00:00Z"},
+		{"INV 2026-03-04", "", ""},
 		{"31/02/2026", DayFirst, ""},
 		{"13/25/2026", DayFirst, ""},
 		{"2026-03-04 25:00", "", ""},
@@ -55,6 +72,25 @@ func TestParseTime(t *testing.T) {
 			continue
 		}
 		require.Equal(t, tt.want, m.in(berlin).UTC().Format(time.RFC3339Nano), "%q", tt.text)
+	}
+}
+
+func TestParseFormatted(t *testing.T) {
+	for _, tt := range []struct{ text, format, want string }{
+		{"26-03-04", "%y-%m-%d", "2026-03-04T12:00:00Z"},
+		{"15.00 04|03|2026", "%H.%M %d|%m|%Y", "2026-03-04T15:00:00Z"},
+		{"04032026 1500 -0500", "%d%m%Y %H%M %z", "2026-03-04T20:00:00Z"},
+		{"04032026 1500 PST", "%d%m%Y %H%M %Z", "2026-03-04T23:00:00Z"},
+		{"46085.625", spreadsheetFormat, "2026-03-04T15:00:00Z"},
+		{"04032026 1500 XYZ", "%d%m%Y %H%M %Z", ""},
+		{"26-02-31", "%y-%m-%d", ""},
+		{"2026-03-04", "%d%m%Y", ""},
+	} {
+		have := ""
+		if m, ok := parseFormatted([]byte(tt.text), tt.format); ok {
+			have = m.in(time.UTC).UTC().Format(time.RFC3339)
+		}
+		assert.Equal(t, tt.want, have, tt.text)
 	}
 }
 

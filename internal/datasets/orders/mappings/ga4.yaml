@@ -28,6 +28,8 @@ columns:
   category: items.item_category
   brand: items.item_brand
 net_total: true
+# A page that is loaded again reports its order again, also days later.
+numbers: unique
 rows:
   - sale: {event_name: purchase}
   - refund: {event_name: refund}

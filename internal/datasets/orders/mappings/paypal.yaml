@@ -12,6 +12,7 @@ columns:
   shipping: [Shipping and Handling Amount, Postage and Packaging Amount, Insurance Amount]
   tax: [Sales Tax, VAT, GST]
   refund_of: Reference Txn ID
+  refund_customer: [To Email Address, Name]
 rows:
   - skip: {Balance Impact: Memo}
   - skip: {Type: [Shopping Cart Item, Invoice *, Request *, Order, "*Authorization*", "*Authorisation*"]}

@@ -1,0 +1,180 @@
+package orders
+
+import (
+	"encoding/binary"
+	"math/bits"
+)
+
+// line holds the parsed values of one row. It is encoded while it waits for the other rows of its
+// order.
+type line struct {
+	file int
+	row  int64
+	// invalid is the reason why the row cannot be read, 0 for none.
+	invalid reason
+	// has tells which values the row has.
+	has values
+
+	// at is in Unix milliseconds.
+	at int64
+	// Amounts are in ten-thousandths, the quantity in thousandths, the rate in millionths.
+	amount, discount, total, orderDiscount, orderRate, refunded, quantity int64
+	// shipping and tax belong to the whole order if has says so, otherwise to the line.
+	shipping, tax int64
+	// digest is a hash of the whole row. Only rows without a product have one.
+	digest int64
+
+	// The texts are valid as long as the encoded line.
+	customer, currency, product, department, store, channel, refundOf []byte
+	// state has the values of the columns that rules test, and profile those of attributes and
+	// consent. Both are lists as in [appendValue], and empty if all values are.
+	state, profile []byte
+
+	// verdict is the result of the rules. It is not encoded: it depends on the other rows.
+	verdict
+}
+
+// values is a set of values that a row may lack.
+type values uint16
+
+const (
+	hasTime values = 1 << iota
+	hasAmount
+	hasTotal
+	hasOrderDiscount
+	hasOrderRate
+	hasRefunded
+	hasShipping
+	hasTax
+	hasLineTax
+)
+
+// rateScale is a rate of 100%.
+const rateScale = 1_000_000
+
+// value returns the money of a row alone: its amount, or else its total.
+func (l *line) value() int64 {
+	if l.has&hasAmount != 0 {
+		return l.amount
+	}
+	return l.total
+}
+
+// isItem reports whether a row is a line item rather than a whole order.
+func (l *line) isItem() bool { return len(l.product) > 0 || l.has&hasAmount != 0 }
+
+// sameTime reports whether two rows may have the same time.
+func sameTime(a, b *line) bool { return a.has&b.has&hasTime == 0 || a.at == b.at }
+
+func (l *line) numbers() [11]*int64 {
+	return [...]*int64{&l.at, &l.amount, &l.discount, &l.total, &l.orderDiscount, &l.orderRate, &l.refunded, &l.quantity, &l.shipping, &l.tax, &l.digest}
+}
+
+func (l *line) texts() [9]*[]byte {
+	return [...]*[]byte{&l.customer, &l.currency, &l.product, &l.department, &l.store, &l.channel, &l.refundOf, &l.state, &l.profile}
+}
+
+// encode appends the line to b. Most numbers are 0 and most texts empty: they take a bit each.
+func (l *line) encode(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(l.file))
+	b = binary.AppendUvarint(b, uint64(l.row))
+	b = append(b, byte(l.invalid), byte(l.has), byte(l.has>>8), 0, 0, 0, 0)
+	at, present := len(b)-4, uint32(0)
+	for i, v := range l.numbers() {
+		if *v != 0 {
+			present |= 1 << i
+			b = binary.AppendVarint(b, *v)
+		}
+	}
+	for i, text := range l.texts() {
+		if len(*text) > 0 {
+			present |= 1 << (16 + i)
+			b = appendValue(b, *text)
+		}
+	}
+	binary.LittleEndian.PutUint32(b[at:], present)
+	return b
+}
+
+// decode is the inverse of encode.
+func (l *line) decode(b []byte) {
+	file, n := binary.Uvarint(b)
+	row, m := binary.Uvarint(b[n:])
+	b = b[n+m:]
+	*l = line{}
+	l.file, l.row, l.invalid, l.has = int(file), int64(row), reason(b[0]), values(binary.LittleEndian.Uint16(b[1:]))
+	withNumber, withText := binary.LittleEndian.Uint16(b[3:]), binary.LittleEndian.Uint16(b[5:])
+	b = b[7:]
+	numbers, texts := l.numbers(), l.texts()
+	for ; withNumber != 0; withNumber &= withNumber - 1 {
+		v, n := binary.Varint(b)
+		*numbers[bits.TrailingZeros16(withNumber)], b = v, b[n:]
+	}
+	for ; withText != 0; withText &= withText - 1 {
+		*texts[bits.TrailingZeros16(withText)], b = cutValue(b)
+	}
+}
+
+// appendValue appends a value with its length to a list.
+func appendValue(list, value []byte) []byte {
+	return append(binary.AppendUvarint(list, uint64(len(value))), value...)
+}
+
+// cutValue returns the first value of a list and the others. An empty list has only empty values.
+func cutValue(list []byte) (value, rest []byte) {
+	size, n := binary.Uvarint(list)
+	end := n + int(size)
+	return list[n:end:end], list[end:]
+}
+
+// splitBy calls each for the runs of adjacent lines that are equal by a function.
+func splitBy(lines []line, equal func(a, b *line) bool, each func([]line) error) error {
+	for len(lines) > 0 {
+		n := 1
+		for n < len(lines) && equal(&lines[0], &lines[n]) {
+			n++
+		}
+		if err := each(lines[:n:n]); err != nil {
+			return err
+		}
+		lines = lines[n:]
+	}
+	return nil
+}
+
+// partition returns the lines that pass a test and the others, both in their order. It does not
+// change lines, and copies only if both parts have some.
+func partition(lines []line, test func(*line) bool) (passed, others []line) {
+	n := 0
+	for i := range lines {
+		if test(&lines[i]) {
+			n++
+		}
+	}
+	if n == 0 {
+		return nil, lines
+	}
+	if n == len(lines) {
+		return lines, nil
+	}
+	all := make([]line, len(lines))
+	passed, others = all[:0:n], all[n:n]
+	for i := range lines {
+		if test(&lines[i]) {
+			passed = append(passed, lines[i])
+		} else {
+			others = append(others, lines[i])
+		}
+	}
+	return passed, others
+}
+
+// anyLine reports whether a line passes a test.
+func anyLine(lines []line, test func(*line) bool) bool {
+	for i := range lines {
+		if test(&lines[i]) {
+			return true
+		}
+	}
+	return false
+}
