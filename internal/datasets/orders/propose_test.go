@@ -227,7 +227,7 @@ func TestProposalsConvert(t *testing.T) {
 
 func TestParseRejects(t *testing.T) {
 	for text, want := range map[string]string{
-		"colums: {}":                 "field colums not found",
+		"colums: {}":                 "the key colums is unknown",
 		"dates: year first":          `dates: "year first" is unknown`,
 		"timezone: Europe/Nowhere":   `timezone: "Europe/Nowhere" is unknown`,
 		"columns: {order: {a: b}}":   "cannot unmarshal",

@@ -74,7 +74,7 @@ func parseFormatted(b []byte, format string) (m timestamp, ok bool) {
 		return m, true
 	}
 	t, err := timefmt.Parse(string(b), format)
-	if err != nil {
+	if err != nil || overflows(t, string(b), format) {
 		return m, false
 	}
 	m.set(t)
@@ -95,6 +95,24 @@ func parseFormatted(b []byte, format string) (m timestamp, ok bool) {
 		return m, false
 	}
 	return m, validDate(m.year, m.month, m.day)
+}
+
+// overflows reports whether a time was parsed from a day beyond the end of the previous month.
+// The library reads 31 February as 3 March.
+func overflows(t time.Time, text, format string) bool {
+	day := t.AddDate(0, 0, -t.Day()).Day() + t.Day()
+	if day > 31 || !strings.Contains(text, strconv.Itoa(day)) {
+		return false
+	}
+	digits := func(text string) string {
+		return strings.Map(func(r rune) rune {
+			if r < '1' || r > '9' {
+				return -1
+			}
+			return r
+		}, text)
+	}
+	return digits(timefmt.Format(t, format)) != digits(text)
 }
 
 // parseTime reads a date, perhaps with a weekday, a time and a zone: 2026-03-04T15:00:00Z,
