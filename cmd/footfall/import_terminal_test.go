@@ -77,6 +77,21 @@ func TestImportAsks(t *testing.T) {
 	}
 }
 
+// In a terminal, a doubt is a numbered question, and the answer is saved for the next export.
+func TestImportAsksAboutDoubts(t *testing.T) {
+	t.Chdir(t.TempDir())
+	s := &shopSession{t: t, dir: "."}
+	s.ok(s.export("2025.csv", "1,ann,2025-03-01,10"))
+	s.export("2026.csv", "1,ann,2026-03-01,40")
+	shown := typeAnswer(t, "7\n2\ny\n", func(screen *os.File) {
+		a := cli.New(screen, screen, screen, func(string) string { return "" })
+		require.Equal(t, cli.ExitOK, root.Run(t.Context(), a, []string{"import", "2026.csv", "--map", "books.yaml", "--node", s.addr}))
+	})
+	require.Regexp(t, `(?s)Question: .* 40\.00 .*(Which is right\? \[1-2.*){2}--map 2026-mapping.yaml.*Import 1 order\?`, shown)
+	s.hasOrders("ann 2026-03-01 40.00")
+	s.ok("import 2026.csv --map 2026-mapping.yaml --yes", "nothing has changed")
+}
+
 // What cannot be undone needs a yes in a terminal, but not in scripts. The question names the
 // cluster.
 func TestEraseAsks(t *testing.T) {

@@ -67,12 +67,7 @@ func (c *comparison) account(g *group) {
 		case r.fate == isMoved || r.fate == isWithdrawn: // but it still counts
 			c.count(r, "", false)
 			c.listUnexplained(r.twin, r)
-		case !r.refund:
-		case r.order == "":
-			if c.days.has(r.at) && !c.files.namesStores() {
-				c.count(r, reasonRefunds, false)
-			}
-		default:
+		case r.order != "":
 			if o := g.inCluster(r.customer, r.order, false); o != nil && o.fate == isMissing {
 				c.count(r, reasonMissing, false)
 			} else if o != nil && (o.twin != nil || o.match != nil && o.match.state != unknown) {

@@ -136,7 +136,9 @@ type comparison struct {
 	wanted int64
 	// copies has the refunds that move, under their new customers. voids has the other extra events.
 	copies, voids spool
-	ledger        ledger
+	// loose has the refunds that wait for [comparison.reconcileLoose].
+	loose  spool
+	ledger ledger
 
 	group  group
 	buffer []byte
@@ -192,6 +194,13 @@ func (i *Import) compare(ctx context.Context, step Step, refused map[string]stri
 		c.reconcile(&c.group)
 		return nil
 	})
+	if err == nil && c.otherStores == 0 {
+		err = c.loose.each(func(encoded []byte) error {
+			r.decode(encoded)
+			c.reconcileLoose(&r)
+			return nil
+		})
+	}
 	slices.Sort(c.omit)
 	return c, err
 }
@@ -199,7 +208,8 @@ func (i *Import) compare(ctx context.Context, step Step, refused map[string]stri
 func (i *Import) newComparison(refused map[string]string) *comparison {
 	dir := i.options.Dir
 	c := &comparison{
-		Import: i, taken: time.Now(), asOfMs: i.asOf.UnixMilli(), refused: refused, copies: spool{dir: dir}, voids: spool{dir: dir}, ledger: ledger{},
+		Import: i, taken: time.Now(), asOfMs: i.asOf.UnixMilli(), refused: refused, copies: spool{dir: dir}, voids: spool{dir: dir},
+		loose: spool{dir: dir}, ledger: ledger{},
 		readsRefunds: i.history.Refunds > 0 || len(i.settled.Columns.Refunded) > 0 ||
 			slices.ContainsFunc(i.settled.Rows, func(r orders.Rule) bool { return r.Kind == orders.RefundRow }),
 	}
@@ -254,7 +264,11 @@ func (i *Import) scan(ctx context.Context, request *footfallv1.ScanOrdersRequest
 					store: o.GetStoreId(), at: o.GetTimeMs(), amount: o.GetAmount(), applied: o.GetRefunded(), held: o.GetHeld(), version: o.GetAsOfMs(),
 				}
 				if r.refund {
-					r.order = o.GetBasketId()
+					lines, err := (&footfallv1.Refund{Lines: o.GetLines()}).MarshalVT()
+					if err != nil {
+						return err
+					}
+					r.order, r.lines = o.GetBasketId(), string(lines)
 				}
 				if o.GetVoided() {
 					r.state = cancelled
@@ -349,6 +363,7 @@ func (c *comparison) close() {
 	}
 	c.copies.clear()
 	c.voids.clear()
+	c.loose.clear()
 	for n := range c.lists {
 		c.lists[n].all.clear()
 	}

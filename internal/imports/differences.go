@@ -120,5 +120,5 @@ func (i *Import) WriteDifferences(ctx context.Context, to io.Writer) error {
 }
 
 func plural(n int64, noun string) string {
-	return humanize.Comma(n) + " " + english.PluralWord(int(n), noun, noun+"s")
+	return humanize.Comma(n) + " " + english.PluralWord(int(n), noun, "")
 }

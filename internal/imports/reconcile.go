@@ -322,7 +322,7 @@ func (c *comparison) reconcileStrayRefund(g *group, r *record) {
 	case order != nil && order.fate == isWithdrawn && (r.origin != live || order.twin == nil && file == nil):
 		r.fate = isWithdrawn // with its order
 	case order != nil && file != nil && file.state == counts && order.state == counts:
-		c.checkRefundGone(g, r, file)
+		c.checkRefundGone(r, file)
 	case order != nil:
 	default:
 		f := find(g.fileRefunds, func(f *record) bool { return f.id == r.id && f.amount == r.amount && c.sameTime(f, r) })
@@ -332,8 +332,9 @@ func (c *comparison) reconcileStrayRefund(g *group, r *record) {
 		case f != nil:
 			r.fate, f.fate = isMoved, isMoved
 			c.list(movedList, f, r, "")
-		case r.origin == otherImport && c.files.refunds.set && !c.files.namesStores(): // refunds have no store
-			c.checkMissing(r)
+		case c.days.has(r.at):
+			c.buffer = r.encode(c.buffer[:0])
+			c.loose.add(c.buffer)
 		}
 	}
 	if r.fate == isMoved || r.fate == isWithdrawn {
@@ -341,16 +342,34 @@ func (c *comparison) reconcileStrayRefund(g *group, r *record) {
 	}
 }
 
-// checkRefundGone decides about a refund that the files lack, although they have its order.
-func (c *comparison) checkRefundGone(g *group, r, order *record) {
-	if r.origin != otherImport || !c.readsRefunds || r.at > c.asOfMs {
-		return // the fold weighs live refunds against imported ones
-	}
-	// An order's refunded total has the order's number, and covers all earlier refunds.
-	hasTotal := slices.ContainsFunc(g.fileRefunds, func(f *record) bool { return f.id == order.id && f.customer == order.customer })
-	switch {
-	case r.id != r.order && !hasTotal:
+// reconcileLoose decides about a refund of the files' days that belongs to none of their orders. It
+// has no store, so it only concerns files that cover all stores.
+func (c *comparison) reconcileLoose(r *record) {
+	if r.origin == otherImport && c.files.refunds.set {
 		c.checkMissing(r)
+	}
+	switch {
+	case r.fate == isWithdrawn:
+		c.void(r)
+	case r.fate == isMissing:
+		c.count(r, reasonMissing, false)
+	case r.order == "":
+		c.count(r, reasonRefunds, false)
+	}
+}
+
+// isTotal reports whether a refund is the refunded total of an imported order.
+func (r *record) isTotal() bool { return r.origin != live && r.id == r.order }
+
+// checkRefundGone decides about a refund that the files lack, although they have its order. Live
+// refunds stay: the fold weighs them against imported ones.
+func (c *comparison) checkRefundGone(r, order *record) {
+	switch {
+	case r.origin != otherImport || !c.readsRefunds || r.at > c.asOfMs:
+	case !r.isTotal():
+		if c.files.refunds.set {
+			c.checkMissing(r)
+		}
 	case c.isNewer(r):
 		c.overrule(nil, r)
 	default:
@@ -360,39 +379,48 @@ func (c *comparison) checkRefundGone(g *group, r, order *record) {
 	}
 }
 
-// moveRefund lets a refund follow its order. The copy is a restatement, so that an undo takes it
-// back. Restated refunds add up, so the copy lacks the part that the files' own refunds cover.
+// moveRefund lets a refund follow its order, unless the files have their own version of it. The copy
+// is a restatement, so that an undo takes it back.
 func (c *comparison) moveRefund(g *group, r, from *record) {
 	r.fate = isMoved
 	to := from.twin
-	var covering int64
-	for _, f := range g.fileRefunds {
-		if f.order == to.id && f.customer == to.customer {
-			covering += f.amount
-		}
+	inFiles := func(r *record) bool {
+		return slices.ContainsFunc(g.fileRefunds, func(f *record) bool { return f.id == r.id && f.customer == to.customer })
 	}
-	replaced := func(r *record) bool {
-		return r.origin == earlierReading || r.origin != live && r.id == r.order && c.readsRefunds ||
-			slices.ContainsFunc(g.fileRefunds, func(f *record) bool { return f.id == r.id && f.customer == to.customer })
-	}
-	if replaced(r) || !c.readsRefunds && r.applied+r.held == 0 { // or another refund has reported the same money
+	if r.origin == earlierReading || r.isTotal() && c.readsRefunds || inFiles(r) {
 		return
 	}
+	refund := &footfallv1.Refund{}
 	amount := r.amount
-	if r.at <= c.asOfMs {
+	if r.origin == live && r.at <= c.asOfMs {
+		// Single imported refunds cover live ones, but would not cover their copies.
+		var covering int64
+		for _, f := range g.fileRefunds {
+			if f.order == to.id && f.customer == to.customer && !f.isTotal() {
+				covering += f.amount
+			}
+		}
 		for _, other := range g.clusterRefunds {
-			if other.customer == r.customer && other.order == r.order && other.state == counts && other.at <= c.asOfMs && other.id < r.id && !replaced(other) {
+			switch {
+			case other.customer != r.customer || other.order != r.order || other.state != counts || other.isTotal():
+			case other.origin == otherImport && !inFiles(other):
+				covering += other.amount
+			case other.origin == live && other.at <= c.asOfMs && other.id < r.id && !inFiles(other):
 				covering -= other.amount
 			}
 		}
 		amount -= max(covering, 0)
 	}
-	if amount > 0 {
-		c.addEvent(&c.copies, &footfallv1.Event{
-			EventId: r.id, CustomerId: to.customer, Time: timestamppb.New(time.UnixMilli(r.at)),
-			Kind: &footfallv1.Event_Refund{Refund: &footfallv1.Refund{BasketId: to.id, Amount: messages.FormatMoney(amount)}},
-		}, c.asOfMs)
+	if amount <= 0 {
+		return
 	}
+	if amount == r.amount {
+		c.copies.err = cmp.Or(c.copies.err, refund.UnmarshalVT([]byte(r.lines)))
+	}
+	refund.BasketId, refund.Amount = to.id, messages.FormatMoney(amount)
+	c.addEvent(&c.copies, &footfallv1.Event{
+		EventId: r.id, CustomerId: to.customer, Time: timestamppb.New(time.UnixMilli(r.at)), Kind: &footfallv1.Event_Refund{Refund: refund},
+	}, c.asOfMs)
 }
 
 // void withdraws a record of the cluster, unless another step does. The void is as new as the

@@ -22,8 +22,10 @@ type record struct {
 	id, order string
 	customer  string
 	// otherIDs has the person's other IDs in the cluster, separated by NUL.
-	otherIDs   string
-	store      string
+	otherIDs string
+	store    string
+	// lines has the lines of a refund of the cluster, as an encoded Refund.
+	lines      string
 	at, amount int64
 
 	// applied and held divide a refund of the cluster; other refunds cover the rest. For an order,
@@ -129,7 +131,7 @@ func (r *record) encode(b []byte) []byte {
 	for _, n := range [...]int64{r.at, r.amount, r.applied, r.held, r.version} {
 		b = binary.AppendVarint(b, n)
 	}
-	for _, s := range [...]string{r.id, r.order, r.customer, r.otherIDs, r.store} {
+	for _, s := range [...]string{r.id, r.order, r.customer, r.otherIDs, r.store, r.lines} {
 		b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
 	}
 	return b
@@ -143,7 +145,7 @@ func (r *record) decode(b []byte) {
 		*n, b = v, b[size:]
 	}
 	text, at := string(b), 0
-	for _, s := range [...]*string{&r.id, &r.order, &r.customer, &r.otherIDs, &r.store} {
+	for _, s := range [...]*string{&r.id, &r.order, &r.customer, &r.otherIDs, &r.store, &r.lines} {
 		length, size := binary.Uvarint(b[at:])
 		at += size + int(length)
 		*s = text[at-int(length) : at]

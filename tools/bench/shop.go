@@ -174,20 +174,15 @@ func (s *Suite) measureLiveLoads(ctx context.Context, n *shopNode, _ shopFile) (
 	return rows, nil
 }
 
-// loadShop imports the order file and measures until the node is idle.
+// loadShop imports the order file and measures until the node is idle. Then it does so again.
 func (s *Suite) loadShop(ctx context.Context, n *shopNode, file shopFile) ([]Row, error) {
-	before, err := n.sample()
+	before, command, err := n.runImport(ctx, file)
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, filepath.Join(n.bin, "footfall"), "import", file.path, "--yes", "--node", n.GRPC)
-	cmd.Dir = n.dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("footfall import: %w\n%s", err, out)
-	}
 	commandEnded := time.Since(before.at)
-	commandCPU := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
-	commandWritten := float64(cmd.ProcessState.SysUsage().(*syscall.Rusage).Oublock * 512)
+	commandCPU := command.UserTime() + command.SystemTime()
+	commandWritten := float64(command.SysUsage().(*syscall.Rusage).Oublock * 512)
 
 	n.lines = file.lines
 	total, err := n.finishWork(ctx, before, s.loadingQuiet())
@@ -202,7 +197,15 @@ func (s *Suite) loadShop(ctx context.Context, n *shopNode, file shopFile) ([]Row
 		return nil, err
 	}
 	kept, err := directorySize(filepath.Join(n.dir, "data"))
+	if err != nil {
+		return nil, err
+	}
 	cpu := total.cpu + commandCPU
+	if before, command, err = n.runImport(ctx, file); err != nil {
+		return nil, err
+	}
+	again, err := n.awaitIdle(ctx, before, liveQuiet)
+	againCPU := again.cpu + command.UserTime() + command.SystemTime()
 	row := func(name string, value float64, unit string) Row {
 		return Row{Group: "shop: loading", Name: name, Value: value, Unit: unit}
 	}
@@ -218,7 +221,22 @@ func (s *Suite) loadShop(ctx context.Context, n *shopNode, file shopFile) ([]Row
 		row("  written to disk", (total.written+commandWritten)/1e6, "MB"),
 		row("  kept on disk", float64(kept)/1e6, "MB"),
 		row("  revenue by month through valid_orders in DuckDB", revenue, "s of CPU"),
+		row("importing the same file again: CPU until idle", againCPU.Seconds(), "s"),
+		row("  against the first import (target: at most 0.5)", againCPU.Seconds()/cpu.Seconds(), "times"),
 	}, err
+}
+
+// runImport imports the order file. It returns the node's usage before, and the ended command.
+func (n *shopNode) runImport(ctx context.Context, file shopFile) (before processSample, command *os.ProcessState, err error) {
+	if before, err = n.sample(); err != nil {
+		return before, nil, err
+	}
+	cmd := exec.CommandContext(ctx, filepath.Join(n.bin, "footfall"), "import", file.path, "--yes", "--node", n.GRPC)
+	cmd.Dir = n.dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return before, nil, fmt.Errorf("footfall import: %w\n%s", err, out)
+	}
+	return before, cmd.ProcessState, nil
 }
 
 // loadingQuiet returns how long a node must be idle after loading.

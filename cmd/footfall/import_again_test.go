@@ -1,0 +1,273 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/ingest"
+	"footfall/deploy/local"
+	"footfall/internal/imports"
+	"footfall/messages"
+)
+
+// booksMapping reads the files of [shopSession.export].
+const booksMapping = `columns: {order: order, customer: customer, time: time, total: total, refunded: refunded, store: store}
+rows:
+  - cancelled: {state: cancelled}
+  - unpaid: {state: expired}
+  - skip: {state: test}
+  - sale: {state: paid}
+`
+
+// export writes an order file, and returns the command that imports it. A row has number, customer,
+// time and total, and may have the refunded amount, the state and the store.
+func (s *shopSession) export(name string, rows ...string) string {
+	text := "order,customer,time,total,refunded,state,store\n"
+	for _, row := range rows {
+		fields := strings.Split(row, ",")
+		text += strings.Join(append(fields, []string{"0", "paid", ""}[len(fields)-4:]...), ",") + "\n"
+	}
+	s.write(name, text)
+	s.write("books.yaml", booksMapping)
+	return "import " + name + " --map books.yaml --yes"
+}
+
+// imported runs an import that must end with an exit code, and returns its result.
+func (s *shopSession) imported(code int, line string) (r ingest.ImportResult) {
+	s.t.Helper()
+	require.NoError(s.t, json.Unmarshal([]byte(s.expect(code, line+" -o json", nil)), &r))
+	return r
+}
+
+// live publishes events, each given as customer, ID, time and kind.
+func (s *shopSession) live(events ...[4]string) {
+	s.t.Helper()
+	text := ""
+	for _, e := range events {
+		text += fmt.Sprintf(`{"customer_id":%q,"event_id":%q,"time":%q,%s}`+"\n", e[0], e[1], e[2], e[3])
+	}
+	s.write("live.ndjson", text)
+	s.ok("publish live.ndjson --wait")
+}
+
+func purchase(amount string) string { return `"purchase":{"lines":[{"amount":"` + amount + `"}]}` }
+
+func (s *shopSession) spends(customer, amount string) {
+	s.t.Helper()
+	s.ok("customer "+customer, `(?m)^`+regexp.QuoteMeta(amount)+` USD spent`)
+}
+
+var importAgainCases = map[string]func(s *shopSession){
+	"nothing is sent twice": func(s *shopSession) {
+		line := s.export("a.csv", "1,ann,2026-03-01,10,4", "2,bob,2026-03-02,20,0,cancelled", "3,bob,2026-03-02,30,0,expired")
+		first, second := s.imported(0, line), s.imported(0, line)
+		require.EqualValues(s.t, 3, first.Sent, "an unpaid order that the cluster lacks has no event")
+		require.Zero(s.t, second.Sent)
+		require.Equal(s.t, first.Closing, second.Closing)
+		total := first.Closing.Total
+		require.Equal(s.t, []string{"56.00", "6.00", "50.00", "0.00"}, []string{total.File, total.Counted, total.Skipped, total.Difference})
+	},
+	"states and refunds change": func(s *shopSession) {
+		s.ok(s.export("a.csv", "1,ann,2026-03-01,10,1", "2,ann,2026-03-02,20,2", "3,ann,2026-03-03,40,4", "4,ann,2026-03-04,80,8", "5,ann,2026-03-05,160"))
+		r := s.imported(0, s.export("b.csv", "1,ann,2026-03-01,10,3", "2,ann,2026-03-02,20,1", "3,ann,2026-03-03,40",
+			"4,ann,2026-03-04,80,0,expired", "5,ann,2026-03-05,160,0,test"))
+		s.spends("ann", "66.00")
+		require.Equal(s.t, "66.00", r.Closing.Total.Counted)
+		require.NotContains(s.t, s.ok("customer ann"), "held")
+		s.ok("imports undo "+r.ID, `withdrawn from 1 customer`, `a\.csv\) also has`)
+		s.spends("ann", "295.00")
+		s.ok("imports", r.ID+` +undone .* b\.csv`, `done .* a\.csv +5 orders +295\.00`)
+		s.fails("imports undo nothing", `there is no import "nothing"`)
+	},
+	"a newer version stays until it is overridden": func(s *shopSession) {
+		s.live([4]string{"ann", "1", "2026-03-01T10:00:02Z", purchase("10")}, [4]string{"ann", "2", "2026-03-02T10:00:00Z", purchase("25")})
+		line := s.export("a.csv", "1,ann,2026-03-01,10", "2,ann,2026-03-02,20")
+		r := s.imported(cli.ExitFailed, line)
+		require.EqualValues(s.t, 1, r.Comparison.Newer.Count, "order 1 only has a more exact time")
+		require.Equal(s.t, []imports.Part{{Reason: "the cluster has a newer version", Amount: "-5.00"}}, r.Closing.Total.DifferenceBy)
+		s.spends("ann", "35.00")
+		s.ok(s.suggested(s.expect(cli.ExitFailed, line, nil), `import .*--as-of`))
+		s.spends("ann", "30.00")
+		require.Zero(s.t, s.imported(0, line).Sent, "the as-of is never lowered")
+		s.live([4]string{"ann", "2", "2026-03-02T10:00:00Z", purchase("26")})
+		s.fails(line, "newer version")
+	},
+	"an order moves with its refunds": func(s *shopSession) {
+		first := s.export("a.csv", "1,old,2026-03-01 10:00,100,10", "2,bob,2026-03-02 10:00,5")
+		s.ok(first)
+		s.live([4]string{"old", "r1", "2026-03-20T10:00:00Z", `"refund":{"basket_id":"1","amount":"7"}`})
+		r := s.imported(0, s.export("b.csv", "1,new,2026-03-01 10:00,100,10", "3,bob,2026-03-03 10:00,5", "2,bob,2026-03-02 10:00,5"))
+		require.EqualValues(s.t, 1, r.Comparison.Moved.Count)
+		s.spends("new", "83.00")
+		s.fails(first, "newer version")
+		s.hasOrders("bob 2026-03-02 5.00", "bob 2026-03-03 5.00", "new 2026-03-01 100.00")
+		s.ok("imports undo " + r.ID)
+		s.spends("old", "83.00")
+		s.hasOrders("bob 2026-03-02 5.00", "old 2026-03-01 100.00")
+	},
+	"merged IDs are one customer": func(s *shopSession) {
+		s.ok(s.export("a.csv", "1,guest:7,2026-03-01,10"))
+		s.live([4]string{"guest:7", "i", "2026-03-02T10:00:00Z", `"identify":{"known_as":"ann"}`})
+		for _, customer := range []string{"ann", "guest:7"} {
+			r := s.imported(0, s.export("b.csv", "1,"+customer+",2026-03-01,10", "2,"+customer+",2026-03-03,20"))
+			require.Zero(s.t, r.Comparison.Moved.Count)
+			require.Equal(s.t, "30.00", r.Closing.Total.Counted)
+		}
+		s.spends("ann", "30.00")
+	},
+	"a known number on another day is a doubt": func(s *shopSession) {
+		s.ok(s.export("a.csv", "1,ann,2025-03-01,10", "2,bob,2025-03-01,20"))
+		line := s.export("restart.csv", "1,ann,2026-03-01,40", "2,cy,2026-03-01,80")
+		require.NoError(s.t, os.WriteFile("restart-mapping.yaml", []byte("mine"), 0o600))
+		s.fails(line, `2 order numbers of the files on another day`, `120\.00`, `--map restart-mapping-2\.yaml --yes`)
+		s.hasOrders("ann 2025-03-01 10.00", "bob 2025-03-01 20.00")
+		text, err := os.ReadFile("restart-mapping-2.yaml")
+		require.NoError(s.t, err)
+		answer := func(reading string) string {
+			s.write("answer.yaml", regexp.MustCompile(`(?m)choose:( null)?$`).ReplaceAllString(string(text), "choose: "+reading))
+			return s.imported(0, "import restart.csv --yes --map answer.yaml").ID
+		}
+		id := answer("1")
+		s.hasOrders("ann 2025-03-01 10.00", "ann 2026-03-01 40.00", "bob 2025-03-01 20.00", "cy 2026-03-01 80.00")
+		s.ok("imports undo " + id)
+		answer("2")
+		s.hasOrders("ann 2026-03-01 40.00", "cy 2026-03-01 80.00")
+	},
+	"a corrected mapping leaves nothing behind": func(s *shopSession) {
+		s.ok(s.export("a.csv", "7,clerk,2026-01-01,1", "1,old,2026-03-04,10"))
+		s.write("b.csv", "no,till,buyer,seller,day,total,yes,other\n1,7,ann,clerk,04/03/2026,10,yes,yes\n2,8,bob,clerk,05/03/2026,20,no,yes\n")
+		s.write("wrong.yaml", "columns: {order: till, customer: seller, time: day, total: total}\ndates: month first\nnumbers: unique\nconsent: {email: other}\n")
+		s.write("right.yaml", "columns: {order: no, customer: buyer, time: day, total: total}\ndates: day first\nconsent: {email: 'yes'}\n")
+		s.ok("import b.csv --yes --map wrong.yaml")
+		s.ok("import b.csv --yes --map right.yaml", `replaces`)
+		s.hasOrders("ann 2026-03-04 10.00", "bob 2026-03-05 20.00", "clerk 2026-01-01 1.00")
+		require.NotContains(s.t, s.ok(`audiences test 'consent("email")'`, `\bann\b`), "clerk")
+	},
+	"missing orders are of the files' days and stores": func(s *shopSession) {
+		rows := []string{"1,ann,2026-03-01,10,0,paid,north", "5,ann,2026-03-03,10,0,paid,north", "4,cy,2026-03-02,80,0,paid,south", "6,cy,2026-03-04,5,0,paid,north"}
+		for n := range 7 {
+			rows = append(rows, fmt.Sprintf("2%d,bob,2026-03-02,20,5,paid,north", n))
+		}
+		s.ok(s.export("a.csv", rows...))
+		r := s.imported(0, s.export("north.csv", rows[:2]...))
+		require.Equal(s.t, []imports.Part{{Reason: "in the cluster, but not in the files", Amount: "-105.00"}}, r.Closing.Total.DifferenceBy)
+		list, err := os.ReadFile(r.DifferencesFile)
+		require.NoError(s.t, err)
+		require.Equal(s.t, 7, strings.Count(string(list), "missing,"))
+		s.ok(strings.TrimPrefix(r.WithdrawCommand, "footfall "))
+		s.hasOrders("ann 2026-03-01 10.00", "ann 2026-03-03 10.00", "cy 2026-03-02 80.00", "cy 2026-03-04 5.00")
+	},
+	"differences are named": func(s *shopSession) {
+		s.ok(s.export("a.csv", "1,ann,2026-03-01,10", "2,bob,2026-03-01,20"))
+		s.ok("erase ann")
+		s.live([4]string{"bob", "r", "2026-03-01T10:00:00Z", `"refund":{"basket_id":"2","amount":"3"}`})
+		r := s.imported(0, s.export("b.csv", "1,ann,2026-03-01,10", "2,bob,2026-03-01,20", "3,cy,2026-03-02,40,45"))
+		require.Equal(s.t, imports.Balance{
+			Month: "2026-03", File: "25.00", Counted: "17.00", Orders: 2, Sales: "60.00", Refunds: "-43.00", Skipped: "0.00", Held: "-5.00", Difference: "13.00",
+			SkippedBy:    []imports.Part{},
+			DifferenceBy: []imports.Part{{Reason: "refunds that came live or with another import", Amount: "3.00"}, {Reason: "the customer was erased", Amount: "10.00"}},
+		}, r.Closing.Months[0])
+	},
+	"line items fill the catalogue": func(s *shopSession) {
+		s.write("products.csv", "product_id,name\nmug,Large mug\n")
+		s.ok("import products.csv --yes")
+		s.write("a.csv", "order,customer,day,sku,name,brand,amount\n1,ann,2026-03-01,mug,Mug,Acme,5\n1,ann,2026-03-01,pot,Pot,Acme,9\n")
+		s.write("m.yaml", "columns: {order: order, customer: customer, time: day, product: sku, product_name: name, brand: brand, amount: amount}\n")
+		s.ok("import a.csv --yes --map m.yaml", `2 products: 1 new, 1 changed`)
+		s.ok("products", `mug +Large mug.*Acme`, `pot +Pot.*Acme`)
+	},
+	"random exports, and their undo": testRandomExports,
+}
+
+func TestImportAgain(t *testing.T) {
+	t.Chdir(t.TempDir()) // for the files that the commands write
+	// The commands mostly wait for the node, so more cases run at once than t.Parallel would allow.
+	var cases sync.WaitGroup
+	for name, run := range importAgainCases {
+		cases.Go(func() { t.Run(name, func(t *testing.T) { run(&shopSession{t: t, dir: t.TempDir()}) }) })
+	}
+	cases.Wait()
+}
+
+// testRandomExports changes a shop's orders at random. After each export the cluster has the shop's
+// orders, and each undo brings back the state before.
+func testRandomExports(s *shopSession) {
+	seed := uint64(time.Now().UnixNano())
+	s.t.Log("seed", seed)
+	random := rand.New(rand.NewPCG(seed, 0))
+	type order struct {
+		customer, state string
+		total, refunded int
+	}
+	shop := map[int]*order{}
+	day := func(number int) string {
+		return time.Date(2026, 1, 1+number, 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
+	}
+	spend := func() map[string]string {
+		var list struct{ Customers []map[string]any }
+		require.NoError(s.t, json.Unmarshal([]byte(s.ok("customers -o json")), &list))
+		all := map[string]string{}
+		for _, c := range list.Customers {
+			if c["spend"] != "0.00" {
+				all[fmt.Sprint(c["customer_id"])] = fmt.Sprint(c["spend"])
+			}
+		}
+		return all
+	}
+	var ids []string
+	states := []map[string]string{{}}
+	for round := range local.Size(4, 30) {
+		for number := range 12 {
+			o := shop[number]
+			switch change := random.IntN(6); {
+			case o == nil:
+				shop[number] = &order{fmt.Sprint("c", random.IntN(5)), "paid", 50 + random.IntN(50), 0}
+			case change == 0:
+				o.customer = fmt.Sprint("c", random.IntN(5))
+			case change == 1:
+				o.state = []string{"paid", "paid", "cancelled", "expired", "test"}[random.IntN(5)]
+			case change == 2:
+				o.total = 50 + random.IntN(50)
+			case change == 3:
+				o.refunded = max(0, random.IntN(60)-20)
+			case change == 4 && number%11 != 0:
+				delete(shop, number)
+			}
+		}
+		rows, sums := []string{fmt.Sprintf("x,other,%s,%d", day(0), round+1)}, map[string]int64{"other": int64(round + 1)}
+		for _, number := range slices.Sorted(maps.Keys(shop)) {
+			o := shop[number]
+			rows = append(rows, fmt.Sprintf("%d,%s,%s,%d,%d,%s", number, o.customer, day(number), o.total, o.refunded, o.state))
+			if o.state == "paid" {
+				sums[o.customer] += int64(o.total - o.refunded)
+			}
+		}
+		want := map[string]string{}
+		for customer, sum := range sums {
+			want[customer] = messages.FormatMoney(sum * 10_000)
+		}
+		line := s.export(fmt.Sprintf("round%d.csv", round), rows...) + " --withdraw-missing --skipped " + filepath.Join(s.dir, "skipped.csv")
+		r := s.imported(0, line)
+		require.Equal(s.t, want, spend())
+		require.Equal(s.t, []string{"0.00", "0.00"}, []string{r.Closing.Total.Held, r.Closing.Total.Difference})
+		require.Zero(s.t, s.imported(0, line).Sent)
+		ids, states = append(ids, r.ID), append(states, want)
+	}
+	for n, id := range slices.Backward(ids) {
+		s.ok("imports undo " + id)
+		require.Equal(s.t, states[n], spend())
+	}
+}
