@@ -118,6 +118,31 @@ var importAgainCases = map[string]func(s *shopSession){
 		s.spends("old", "83.00")
 		s.hasOrders("bob 2026-03-02 5.00", "old 2026-03-01 100.00")
 	},
+	"of equally new files, the last imported counts": func(s *shopSession) {
+		a, b := s.export("a.csv", "1,ann,2026-03-01,10", "2,cy,2026-03-01,5"), s.export("b.csv", "1,bob,2026-03-01,10", "2,cy,2026-03-01,6")
+		for range 2 {
+			s.ok(a)
+			s.hasOrders("ann 2026-03-01 10.00", "cy 2026-03-01 5.00")
+			require.Zero(s.t, s.imported(0, a).Sent)
+			s.ok(b)
+			s.hasOrders("bob 2026-03-01 10.00", "cy 2026-03-01 6.00")
+		}
+	},
+	"orders without numbers do not move": func(s *shopSession) {
+		s.write("m.yaml", "columns: {customer: customer, time: day, total: total}\n")
+		for _, customer := range []string{"ann", "bob"} {
+			s.write("a.csv", "customer,day,total\n"+customer+",2026-03-01,9.99\n")
+			s.ok("import a.csv --yes --map m.yaml")
+		}
+		s.hasOrders("ann 2026-03-01 9.99", "bob 2026-03-01 9.99")
+	},
+	"an overlap counts once when numbers start again": func(s *shopSession) {
+		s.ok(s.export("a.csv", "1,ann,2025-01-01,10,0,paid,north", "2,ann,2025-12-31,20,2,paid,north"))
+		line := s.export("b.csv", "2,ann,2025-12-31,20,2,paid,north", "1,ann,2026-01-01,40,0,paid,north")
+		s.write("books.yaml", booksMapping+"numbers: per store and day\n")
+		s.ok(line)
+		s.spends("ann", "68.00")
+	},
 	"merged IDs are one customer": func(s *shopSession) {
 		s.ok(s.export("a.csv", "1,guest:7,2026-03-01,10"))
 		s.live([4]string{"guest:7", "i", "2026-03-02T10:00:00Z", `"identify":{"known_as":"ann"}`})

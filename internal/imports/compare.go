@@ -1,6 +1,7 @@
 package imports
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,7 +56,7 @@ type fileSide struct {
 }
 
 func (f *fileSide) add(o orders.Order) error {
-	r := record{id: o.Number, customer: messages.NormalizeID(o.Customer), store: o.Store, at: o.Time.UnixMilli(), amount: o.Total}
+	r := record{id: o.Number, customer: messages.NormalizeID(o.Customer), store: o.Store, at: o.Time.UnixMilli(), amount: o.Total, unnumbered: o.Unnumbered}
 	switch {
 	case o.Invalid || o.Time.IsZero():
 		r.state = unknown
@@ -63,7 +64,7 @@ func (f *fileSide) add(o orders.Order) error {
 		r.state = cancelled
 	case o.State == orders.UnpaidRow:
 		r.state = unpaid
-	case o.State == orders.SkipRow && o.Customer != "":
+	case o.State == orders.SkipRow && o.ByRule:
 		r.state = excluded
 	case o.State == orders.SkipRow:
 		r.state = unknown
@@ -72,7 +73,7 @@ func (f *fileSide) add(o orders.Order) error {
 		f.numbers, f.stores = map[string]bool{}, map[string]bool{}
 	}
 	if len(f.numbers) <= maxScanNumbers {
-		f.numbers[o.Number], f.numbers[plainNumber(o.Number)] = true, true
+		f.numbers[o.Number] = true
 	}
 	isRefund := r.state == counts && o.State == orders.RefundRow
 	if !isRefund {
@@ -120,6 +121,8 @@ type comparison struct {
 	days   span
 	// times are the times of the first and the last order.
 	times span
+	// firstDay and lastDay are the days as the files write them into IDs.
+	firstDay, lastDay string
 	// readsRefunds is set if the files would show a refund of one of their orders.
 	readsRefunds bool
 	// refused has the reason for each event ID that the cluster did not apply.
@@ -130,6 +133,8 @@ type comparison struct {
 	// newestVersion is the time of the newest version that overrules the files.
 	newestVersion int64
 	collisions    collisions
+	// tied is set if the import would replace another import's version with the same as-of.
+	tied bool
 
 	// omit has the keys of the files' events that must not be sent, and wanted counts the others.
 	omit   []uint64
@@ -165,7 +170,7 @@ func (i *Import) compare(ctx context.Context, step Step, refused map[string]stri
 			c.buffer = r.encode(c.buffer[:0])
 			encoded = c.buffer
 		}
-		key = append(key[:0], r.key()...)
+		key = append(key[:0], c.numberOf(cmp.Or(r.order, r.id))...)
 		return groups.Add(key, encoded)
 	}
 	if err := i.files.records.each(add); err != nil {
@@ -173,7 +178,7 @@ func (i *Import) compare(ctx context.Context, step Step, refused map[string]stri
 	}
 	numbers := slices.Collect(maps.Keys(i.files.numbers))
 	err = eachShard(ctx, i.cluster, step, i.options.Progress, func(ctx context.Context, shard uint32) (func() error, error) {
-		request := &footfallv1.ScanOrdersRequest{Shard: shard}
+		request := &footfallv1.ScanOrdersRequest{Shard: shard, SkipRelays: shard > 0}
 		if len(numbers) <= maxScanNumbers {
 			if request.Numbers = numbers; c.days.set {
 				request.From, request.Until = timestamppb.New(time.UnixMilli(c.days.first)), timestamppb.New(time.UnixMilli(c.days.last+1))
@@ -221,10 +226,29 @@ func (i *Import) newComparison(refused map[string]string) *comparison {
 		times = i.files.refunds
 	}
 	if times.set {
+		c.firstDay, c.lastDay = time.UnixMilli(times.first).In(i.zone()).Format(time.DateOnly), time.UnixMilli(times.last).In(i.zone()).Format(time.DateOnly)
 		c.times = span{c.shiftedMs(times.first, i.shift), c.shiftedMs(times.last, i.shift), true}
 		c.days = span{c.midnight(c.times.first).UnixMilli(), c.midnight(c.times.last).AddDate(0, 0, 1).UnixMilli() - 1, true}
 	}
 	return c
+}
+
+// numberOf returns the key under which an order meets its refunds and its other versions. IDs of
+// numbers that start again begin with store and day. Without them, an order is found even if an
+// earlier import has used the plain number.
+func (c *comparison) numberOf(id string) string {
+	number := id
+	if store, rest, found := strings.Cut(number, "/"); found && c.files.stores[store] {
+		number = rest
+	}
+	day, rest, found := strings.Cut(number, "/")
+	switch {
+	case !found || len(day) != len(time.DateOnly) || day[4] != '-':
+		return number
+	case c.firstDay <= day && day <= c.lastDay:
+		return rest
+	}
+	return id // so that the group of a number does not grow with the cluster
 }
 
 func (c *comparison) shiftedMs(at int64, days int) int64 {

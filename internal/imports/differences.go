@@ -64,6 +64,7 @@ func (c *comparison) list(name int, file, cluster *record, note string) {
 	}
 	d.File += note
 	l := &c.lists[name]
+	c.tied = c.tied || name < newerList && cluster != nil && cluster.origin == otherImport && cluster.version == c.asOfMs
 	if name == heldList {
 		d.Cluster, l.amount = messages.FormatMoney(r.held)+" held", l.amount-r.held
 	} else {

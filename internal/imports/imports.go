@@ -48,7 +48,8 @@ type Import struct {
 	products         productUpdate
 	problem          error
 
-	id    string
+	// baseID derives from the files and the mapping. id is usually the same: see [nextID].
+	baseID, id    string
 	shift int
 	known knownImports
 	asOf  time.Time
@@ -221,6 +222,9 @@ func (i *Import) convert(ctx context.Context) (err error) {
 	return i.readProducts(ctx)
 }
 
+// idLength is the number of hexadecimal digits of an import's ID.
+const idLength = 12
+
 // identify derives the import's ID from everything that decides its events, so that the same
 // command after a crash continues the same import.
 func (i *Import) identify() (err error) {
@@ -235,7 +239,8 @@ func (i *Import) identify() (err error) {
 	}
 	m := i.settled.Clone()
 	m.Name, m.Source = "", ""
-	i.id = digestOf(i.digests, i.input.Kind, string(m.YAML()), i.options.Columns, zone, currency, i.shift)[:12]
+	i.baseID = digestOf(i.digests, i.input.Kind, string(m.YAML()), i.options.Columns, zone, currency, i.shift)[:idLength]
+	i.id = i.baseID
 	return nil
 }
 
@@ -246,6 +251,7 @@ func (i *Import) consultCluster(ctx context.Context) (err error) {
 		if i.known, err = i.findKnown(ctx); err != nil {
 			return err
 		}
+		i.id = i.known.id
 	}
 	i.asOf = i.chooseAsOf()
 	if i.cluster == nil || len(i.mapping.Doubts) > 0 {
@@ -257,6 +263,13 @@ func (i *Import) consultCluster(ctx context.Context) (err error) {
 	i.plan.close()
 	if i.plan, err = i.compare(ctx, StepCompare, nil); err != nil || i.plan == nil {
 		return err
+	}
+	if i.plan.tied && i.known.overtaken {
+		i.plan.close()
+		i.id, i.known.earlier, i.known.renewed = nextID(i.id), append(i.known.earlier, i.id), true
+		if i.plan, err = i.compare(ctx, StepCompare, nil); err != nil {
+			return err
+		}
 	}
 	if doubt, found := i.plan.doubt(); found {
 		i.mapping.Doubts = append(i.mapping.Doubts, doubt)

@@ -26,8 +26,14 @@ const (
 // knownImports is what the cluster's list says about the files of an import. Imports that were
 // undone do not count.
 type knownImports struct {
-	// previous is an earlier run of the same import.
-	previous *footfallv1.ImportInfo
+	// id is the import's ID. It is the base ID, or one that [nextID] has derived from it.
+	id string
+	// previous is an earlier run of the same import, and overtaken says that another import has
+	// started since.
+	previous  *footfallv1.ImportInfo
+	overtaken bool
+	// renewed is set if the import gets the next ID, and replaces its previous run.
+	renewed bool
 	// earlier has the IDs of the imports of the same files and kind with another mapping.
 	earlier []string
 	// asOf is the highest as-of of the files, and firstStarted the time of their first import.
@@ -39,13 +45,19 @@ type knownImports struct {
 func (i *Import) findKnown(ctx context.Context) (k knownImports, err error) {
 	list, err := listImports(ctx, i.client)
 	digest := i.digest()
-	for _, e := range list {
+	k.id = i.baseID
+	for id, n := i.baseID, 0; n <= len(list); id, n = nextID(id), n+1 {
+		if slices.ContainsFunc(list, func(e *footfallv1.ImportInfo) bool { return e.GetId() == id && e.GetState() != stateUndone }) {
+			k.id = id
+		}
+	}
+	for n, e := range list {
 		k.lastChange = later(k.lastChange, e.GetUpdated().AsTime())
 		if e.GetDigest() != digest || e.GetKind() != i.input.Kind || e.GetState() == stateUndone {
 			continue
 		}
-		if e.GetId() == i.id {
-			k.previous = e
+		if e.GetId() == k.id {
+			k.previous, k.overtaken = e, n > 0
 		} else if Kind(e.GetKind()) != Products {
 			k.earlier = append(k.earlier, e.GetId())
 		}
@@ -56,6 +68,10 @@ func (i *Import) findKnown(ctx context.Context) (k knownImports, err error) {
 	}
 	return k, err
 }
+
+// nextID returns the ID under which an import is repeated if it must replace equally new versions of
+// a later import. Under its old ID, the fold would ignore its events as repeats.
+func nextID(id string) string { return digestOf(id)[:idLength] }
 
 func later(a, b time.Time) time.Time {
 	if b.After(a) {
@@ -151,7 +167,7 @@ func retract(ctx context.Context, c *client.Client, info *footfallv1.ImportInfo,
 		return 0, err
 	}
 	err = eachShard(ctx, cluster, StepUndo, progress, func(ctx context.Context, shard uint32) (func() error, error) {
-		r, err := c.RetractImport(ctx, &footfallv1.RetractImportRequest{Id: info.GetId(), Shard: shard})
+		r, err := c.RetractImport(ctx, &footfallv1.RetractImportRequest{Id: info.GetId(), Shard: shard, SkipRelays: shard > 0})
 		return func() error { customers += int64(r.GetCustomers()); return nil }, err
 	})
 	if err != nil {
@@ -177,7 +193,8 @@ func retryLong(ctx context.Context, attempt func(context.Context) error) error {
 }
 
 // eachShard calls attempt for every shard until it succeeds, for several shards at a time. It then
-// calls the function that attempt has returned, for one shard at a time.
+// calls the function that attempt has returned, for one shard at a time. Shard 0 comes first and
+// alone, so that only its call has to wait for events that are on their way between shards.
 func eachShard(ctx context.Context, cluster *footfallv1.Cluster, step Step, progress func(Progress),
 	attempt func(ctx context.Context, shard uint32) (commit func() error, err error),
 ) error {
@@ -185,24 +202,29 @@ func eachShard(ctx context.Context, cluster *footfallv1.Cluster, step Step, prog
 	group.SetLimit(concurrentShards)
 	var mu sync.Mutex
 	p := Progress{Step: step, Total: int64(cluster.GetShards()), Detail: "shards"}
-	for shard := range cluster.GetShards() {
-		group.Go(func() error {
-			var commit func() error
-			err := retryLong(ctx, func(ctx context.Context) (err error) {
-				commit, err = attempt(ctx, shard)
-				return err
-			})
-			if err != nil {
-				return err
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if p.Done++; progress != nil {
-				progress(p)
-			}
-			return commit()
+	do := func(shard uint32) error {
+		var commit func() error
+		err := retryLong(ctx, func(ctx context.Context) (err error) {
+			commit, err = attempt(ctx, shard)
+			return err
 		})
+		if err != nil {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if p.Done++; progress != nil {
+			progress(p)
+		}
+		return commit()
 	}
+	group.Go(func() error {
+		err := do(0)
+		for shard := uint32(1); err == nil && shard < cluster.GetShards(); shard++ {
+			group.Go(func() error { return do(shard) })
+		}
+		return err
+	})
 	return group.Wait()
 }
 

@@ -19,8 +19,10 @@ type group struct {
 	records []record
 	// fileOrders are sorted by time.
 	fileOrders, fileRefunds, clusterOrders, clusterRefunds []*record
-	// byKey finds the cluster's records in a large group; it is nil in a small one.
+	// byKey finds the cluster's records in a large group, and byID the files' orders. Both are nil in
+	// a small one.
 	byKey map[uint64]*record
+	byID  map[string][]*record
 }
 
 // smallGroup is the number of records up to which a linear search is faster than a map.
@@ -32,7 +34,7 @@ func (g *group) decode(encoded [][]byte) {
 		fileOrders: g.fileOrders[:0], fileRefunds: g.fileRefunds[:0], clusterOrders: g.clusterOrders[:0], clusterRefunds: g.clusterRefunds[:0],
 	}
 	if len(encoded) > smallGroup {
-		g.byKey = map[uint64]*record{}
+		g.byKey, g.byID = map[uint64]*record{}, map[string][]*record{}
 	}
 	for n, b := range encoded {
 		r := &g.records[n]
@@ -40,7 +42,9 @@ func (g *group) decode(encoded [][]byte) {
 		case r.origin == inFiles && r.refund:
 			g.fileRefunds = append(g.fileRefunds, r)
 		case r.origin == inFiles:
-			g.fileOrders = append(g.fileOrders, r)
+			if g.fileOrders = append(g.fileOrders, r); g.byID != nil {
+				g.byID[r.id] = append(g.byID[r.id], r)
+			}
 		case r.refund:
 			g.clusterRefunds = append(g.clusterRefunds, r)
 		default:
@@ -80,7 +84,16 @@ func (g *group) fileOrdersAround(at int64) []*record {
 
 // fileOrderOf returns the files' order that a refund of the files belongs to, or nil.
 func (g *group) fileOrderOf(refund *record) *record {
-	return find(g.fileOrders, func(o *record) bool { return o.id == refund.order && o.customer == refund.customer })
+	return g.findFileOrder(refund.order, func(o *record) bool { return o.customer == refund.customer })
+}
+
+// findFileOrder returns an order of the files with an ID for which match is true, or nil.
+func (g *group) findFileOrder(id string, match func(*record) bool) *record {
+	list := g.fileOrders
+	if g.byID != nil {
+		list = g.byID[id]
+	}
+	return find(list, func(o *record) bool { return o.id == id && match(o) })
 }
 
 func find(list []*record, match func(*record) bool) *record {
@@ -121,6 +134,9 @@ func (c *comparison) reconcile(g *group) {
 			if f.match = g.inCluster(f.customer, f.id, f.refund); f.match != nil && (f.match.match == nil || f.state == counts) {
 				f.match.match = f
 			}
+			if f.state == excluded && f.match != nil && !c.sameTime(f, f.match) {
+				f.state = unknown // a later row with the order's number, such as a fee
+			}
 		}
 	}
 	for _, r := range g.clusterOrders {
@@ -157,23 +173,12 @@ func (c *comparison) reconcile(g *group) {
 
 // reconcileStray decides about an order of the cluster that the files lack under its customer.
 func (c *comparison) reconcileStray(g *group, r *record) {
-	near := g.fileOrdersAround(r.at)
-	f := find(near, func(f *record) bool {
-		return f.state != unknown && c.sameTime(f, r) && sameStore(f, r) && (f.amount == r.amount || f.state != counts && f.amount == 0)
-	})
-	if f == nil && !slices.ContainsFunc(near, func(f *record) bool { return c.sameDay(f, r) }) {
-		otherDay := find(g.fileOrders, func(f *record) bool { return f.id == r.id && f.state == counts && f.match == nil })
-		if otherDay != nil && c.settled.Numbers == orders.Unique {
-			f = otherDay
-		} else if otherDay != nil && c.mayDoubt(r) {
-			c.collide(otherDay, r)
-		}
-	}
+	f := c.findTwin(g, r)
 	switch r.twin = f; {
 	case f == nil && r.origin == earlierReading:
 		c.withdraw(nil, r)
 	case f == nil:
-		if !slices.ContainsFunc(g.fileOrders, func(f *record) bool { return f.state == unknown && f.id == r.id }) {
+		if g.findFileOrder(r.id, func(f *record) bool { return f.state == unknown }) == nil {
 			c.checkMissing(r)
 		}
 	case c.isNewer(r) || f.match != nil && c.isNewer(f.match) && (f.match.state == counts) != (f.state == counts):
@@ -187,6 +192,29 @@ func (c *comparison) reconcileStray(g *group, r *record) {
 		r.fate, f.fate = isMoved, isMoved
 		c.list(movedList, f, r, "")
 	}
+}
+
+// findTwin returns the files' order that is the cluster's under another customer or ID, or nil. It
+// notes a doubt if the files have the number only on other days.
+func (c *comparison) findTwin(g *group, r *record) *record {
+	if len(g.fileOrders) == 0 || g.fileOrders[0].unnumbered {
+		return nil
+	}
+	near := g.fileOrdersAround(r.at)
+	f := find(near, func(f *record) bool {
+		return f.state != unknown && (f.amount == r.amount || f.state != counts && f.amount == 0) && sameStore(f, r) && c.sameTime(f, r)
+	})
+	if f != nil || slices.ContainsFunc(near, func(f *record) bool { return c.sameDay(f, r) }) {
+		return f
+	}
+	f = g.findFileOrder(r.id, func(f *record) bool { return f.state == counts && (f.match == nil || f.match.state != counts) })
+	if c.settled.Numbers == orders.Unique {
+		return f
+	}
+	if f != nil && c.mayDoubt(r) {
+		c.collide(f, r)
+	}
+	return nil
 }
 
 // mayDoubt reports whether it is a doubt that the cluster's record has the number of another day.
@@ -325,7 +353,7 @@ func (c *comparison) reconcileStrayRefund(g *group, r *record) {
 		c.checkRefundGone(r, file)
 	case order != nil:
 	default:
-		f := find(g.fileRefunds, func(f *record) bool { return f.id == r.id && f.amount == r.amount && c.sameTime(f, r) })
+		f := find(g.fileRefunds, func(f *record) bool { return f.id == r.id && !f.unnumbered && f.amount == r.amount && c.sameTime(f, r) })
 		switch r.twin = f; {
 		case f != nil && c.isNewer(r):
 			c.overrule(f, r)

@@ -18,6 +18,8 @@ type record struct {
 	origin origin
 	state  state
 	refund bool
+	// unnumbered is set if the files have no number for the order, so that its ID is only its time.
+	unnumbered bool
 	// id is the event_id, and order the number that a refund names.
 	id, order string
 	customer  string
@@ -84,14 +86,6 @@ const (
 	isMissing
 )
 
-// key returns the key under which an order and its refunds meet.
-func (r *record) key() string {
-	if r.order != "" {
-		return plainNumber(r.order)
-	}
-	return plainNumber(r.id)
-}
-
 // belongsTo reports whether an ID is one of the record's person.
 func (r *record) belongsTo(customer string) bool {
 	if r.customer == customer || r.otherIDs == "" {
@@ -123,11 +117,14 @@ func eventKey(customer, id string, refund bool) uint64 {
 }
 
 func (r *record) encode(b []byte) []byte {
-	refund := byte(0)
+	flags := byte(0)
 	if r.refund {
-		refund = 1
+		flags |= 1
 	}
-	b = append(b, byte(r.origin), byte(r.state), refund)
+	if r.unnumbered {
+		flags |= 2
+	}
+	b = append(b, byte(r.origin), byte(r.state), flags)
 	for _, n := range [...]int64{r.at, r.amount, r.applied, r.held, r.version} {
 		b = binary.AppendVarint(b, n)
 	}
@@ -138,7 +135,7 @@ func (r *record) encode(b []byte) []byte {
 }
 
 func (r *record) decode(b []byte) {
-	*r = record{origin: origin(b[0]), state: state(b[1]), refund: b[2] == 1}
+	*r = record{origin: origin(b[0]), state: state(b[1]), refund: b[2]&1 != 0, unnumbered: b[2]&2 != 0}
 	b = b[3:]
 	for _, n := range [...]*int64{&r.at, &r.amount, &r.applied, &r.held, &r.version} {
 		v, size := binary.Varint(b)
@@ -216,4 +213,3 @@ func (s *spool) clear() {
 	}
 	*s = spool{dir: s.dir}
 }
-func plainNumber(id string) string { return id }

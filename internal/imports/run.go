@@ -34,7 +34,7 @@ func (i *Import) Run(ctx context.Context) (*Result, error) {
 	began := i.options.Now()
 	r := &Result{Preview: i.preview, Outcomes: map[string]int64{}, Failures: []string{}}
 	info := i.info()
-	complete := i.known.previous.GetState() == stateDone && i.known.previous.GetAsOf().AsTime().Equal(i.asOf)
+	complete := !i.known.renewed && i.known.previous.GetState() == stateDone && i.known.previous.GetAsOf().AsTime().Equal(i.asOf)
 	if !complete {
 		if err := putImport(ctx, i.client, info, stateRunning); err != nil {
 			return nil, err
@@ -97,9 +97,15 @@ const (
 func (i *Import) info() *footfallv1.ImportInfo {
 	p := &i.preview
 	info := &footfallv1.ImportInfo{
-		Id: i.id, Kind: string(p.Kind), Digest: i.digest(), Started: cmp.Or(i.known.previous.GetStarted(), timestamppb.New(i.options.Now())),
+		Id: i.id, Kind: string(p.Kind), Digest: i.digest(), 
 		Orders: uint64(p.Orders), Refunds: uint64(p.Refunds), Customers: uint64(p.Customers), Products: uint64(p.Products),
 		FirstDay: p.First, LastDay: p.Last,
+	}
+	if !i.known.renewed {
+		info.Started = i.known.previous.GetStarted()
+	}
+	if info.Started == nil {
+		info.Started = timestamppb.New(i.options.Now())
 	}
 	if i.history != nil {
 		info.AsOf, info.Revenue = timestamppb.New(i.asOf), messages.FormatMoney(i.history.Revenue())
@@ -143,7 +149,7 @@ func (s *sender) run(ctx context.Context) (err error) {
 	// A run that has ended has sent the events that no comparison shows, unless some were refused.
 	previous := s.known.previous
 	ended := previous.GetState() == stateDone
-	if err := s.send(ctx, s.plan, !ended || int64(previous.GetEvents()) < r.Events, !ended); err != nil {
+	if err := s.send(ctx, s.plan, !ended || s.known.renewed || int64(previous.GetEvents()) < r.Events, !ended); err != nil {
 		return err
 	}
 	replaces := len(s.known.earlier) > 0
@@ -185,15 +191,7 @@ func (s *sender) retractEarlier(ctx context.Context) error {
 	return err
 }
 
-func (s *sender) compareAgain(ctx context.Context) error {
-	// Events of merged IDs travel on to another shard.
-	err := retryLong(ctx, func(ctx context.Context) error {
-		_, err := s.client.WaitIdle(ctx, &footfallv1.WaitIdleRequest{})
-		return err
-	})
-	if err != nil {
-		return err
-	}
+func (s *sender) compareAgain(ctx context.Context) (err error) {
 	s.check.close()
 	s.check, err = s.compare(ctx, StepCheck, s.refusedIDs)
 	return err

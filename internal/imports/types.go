@@ -109,8 +109,8 @@ type Preview struct {
 	Last  string `json:"last_day"`
 	// AsOf is the time at which the files are taken to have been true.
 	AsOf time.Time `json:"as_of,omitzero"`
-	// Replaces has the IDs of earlier imports of the same files with another mapping. The import
-	// undoes them.
+	// Replaces has the IDs of earlier imports of the same files, usually with another mapping. The
+	// import undoes them.
 	Replaces []string `json:"replaces,omitempty"`
 	// ShiftDays is by how many days the orders are moved.
 	ShiftDays int    `json:"shift_days,omitempty"`

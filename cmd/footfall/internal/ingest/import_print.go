@@ -215,7 +215,7 @@ func printComparison(app *cli.App, p *imports.Preview) error {
 	}
 	app.PrintHeading("Compared with the cluster, as of " + p.AsOf.Format("2006-01-02 15:04 MST"))
 	if len(p.Replaces) > 0 {
-		fmt.Fprintf(app.Out, "These files were imported with another mapping. This import replaces that one (%s).\n", strings.Join(p.Replaces, ", "))
+		fmt.Fprintf(app.Out, "This import replaces an earlier one of the same files (%s): nothing of that stays.\n", strings.Join(p.Replaces, ", "))
 	}
 	if p.Comparison == nil {
 		return nil
