@@ -49,10 +49,10 @@ type Import struct {
 	problem          error
 
 	// baseID derives from the files and the mapping. id is usually the same: see [nextID].
-	baseID, id    string
-	shift int
-	known knownImports
-	asOf  time.Time
+	baseID, id string
+	shift      int
+	known      knownImports
+	asOf       time.Time
 	// plan compares the files with the cluster before the import, and check after it.
 	plan, check *comparison
 	preview     Preview

@@ -97,7 +97,7 @@ const (
 func (i *Import) info() *footfallv1.ImportInfo {
 	p := &i.preview
 	info := &footfallv1.ImportInfo{
-		Id: i.id, Kind: string(p.Kind), Digest: i.digest(), 
+		Id: i.id, Kind: string(p.Kind), Digest: i.digest(),
 		Orders: uint64(p.Orders), Refunds: uint64(p.Refunds), Customers: uint64(p.Customers), Products: uint64(p.Products),
 		FirstDay: p.First, LastDay: p.Last,
 	}

@@ -61,6 +61,8 @@ type Order struct {
 	// rows cannot be read or its state is unknown: then the files say nothing about it.
 	Reason  string
 	Invalid bool
+	// ByRule is set if a rule of the mapping says that a skipped order is no sale.
+	ByRule bool
 }
 
 // History is the events of converted orders. Close it.

@@ -288,6 +288,9 @@ func (c *converter) report(o *order, state RowKind, why reason) error {
 	if o.has&hasTime != 0 {
 		r.Time = time.UnixMilli(o.at)
 	}
+	if state == SkipRow && !r.Invalid && !o.credit {
+		r.ByRule = why != c.noCustomer && why != c.repeated && why != c.currencies.find(o.currency).why
+	}
 	if state == RefundRow {
 		r.Time, r.RefundOf = time.UnixMilli(o.refundAt), string(o.refundOf)
 	}
