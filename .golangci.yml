@@ -126,6 +126,11 @@ linters:
           files: ["${config-path}/internal/trackers/**", "!$test"]
           deny: *ours
           allow: [footfall/internal/cents, footfall/internal/trackers, footfall/messages, footfall/store$]
+        uploads:
+          list-mode: lax
+          files: ["${config-path}/internal/uploads/**", "!$test"]
+          deny: *ours
+          allow: [footfall/client, footfall/internal/api, footfall/internal/datasets, footfall/internal/imports]
         warehouse:
           list-mode: lax
           files: ["${config-path}/internal/warehouse/**", "!$test", "!**/warehousetest/**", "!**/reportstest/**"]

@@ -43,6 +43,7 @@ func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (
 		LogErr:        n.storage.LogErr,
 		Trainings:     trainings,
 		Trackers:      n.trackers,
+		Uploads:       n.uploads,
 		Reports:       tables,
 		Retention:     n.retentionPeriods(),
 		Ready:         n.Ready,

@@ -29,6 +29,7 @@ import (
 	"footfall/internal/products"
 	"footfall/internal/rabbitmq/broker"
 	"footfall/internal/trackers/usage"
+	"footfall/internal/uploads"
 	"footfall/internal/warehouse"
 	"footfall/internal/warehouse/reports"
 	"footfall/messages"
@@ -73,7 +74,8 @@ type Node struct {
 	products  *products.Service
 	audiences *registry.Registry
 	warehouse *warehouse.Writer // nil without one
-	scratch   *scratch          // nil without reports
+	scratch   *scratch          // nil without reports and uploads
+	uploads   *uploads.Service
 	monitor   *monitor.Service
 	trackers  *usage.Service
 	tracing   *tracing.Tracing // nil without traces
@@ -198,6 +200,9 @@ func New(o Options) (_ *Node, err error) {
 		return nil, err
 	}
 	n.trackers = usage.New(n.cfg.Name, n.storage.Store, n.logger, n.now, reg)
+	if err := n.openUploads(); err != nil {
+		return nil, err
+	}
 	if err := n.openAPI(o, tables, trainings); err != nil {
 		return nil, err
 	}
@@ -286,7 +291,8 @@ func (n *Node) Close() error {
 // All parts start at once, so that calls are answered while shards recover. They stop in this
 // order:
 //
-//  1. the node reports that it is not ready, and asks connected clients to reconnect elsewhere
+//  1. the node reports that it is not ready, cancels uploads, and asks connected clients to
+//     reconnect elsewhere
 //  2. in a cluster, it hands over the shards, and keeps serving until load balancers have noticed
 //  3. HTTP and gRPC: calls in progress end, new ones are refused
 //  4. work in the background, such as the bridge for unsharded events
@@ -313,6 +319,10 @@ func (n *Node) Run(ctx context.Context) error {
 		n.setState(draining)
 		close(stop)
 	})
+
+	uploading, stopUploads := context.WithCancel(context.Background())
+	g.Add(func() error { return n.uploads.Run(uploading) }, func(error) { stopUploads() })
+	g.Add(func() error { return serverError("local gRPC", n.api.LocalGRPC.Serve(n.uploads.Listener())) }, func(error) { n.api.LocalGRPC.Stop() })
 
 	if n.members != nil {
 		g.Add(n.members.Run, func(failure error) {

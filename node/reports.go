@@ -23,7 +23,7 @@ import (
 )
 
 // openReports sets up the reports, if the node writes a warehouse and can run SQL.
-func (n *Node) openReports(engine reports.Engine, reg prometheus.Registerer) (_ api.Reports, err error) {
+func (n *Node) openReports(engine reports.Engine, reg prometheus.Registerer) (api.Reports, error) {
 	n.monitor = &monitor.Service{Store: n.storage.Store, Serving: n.serving}
 	if n.warehouse == nil {
 		return nil, nil
@@ -34,8 +34,8 @@ func (n *Node) openReports(engine reports.Engine, reg prometheus.Registerer) (_ 
 	if engine == nil {
 		return nil, nil
 	}
-	if n.scratch, err = openScratch(n.cfg.ReportsFolder()); err != nil {
-		return nil, fmt.Errorf("reports.dir: %w", err)
+	if err := n.ensureScratch(); err != nil {
+		return nil, err
 	}
 	if err := n.warehouse.Warehouse.OpenCache(filepath.Join(n.scratch.dir, "warehouse"), n.cfg.WarehouseCache); err != nil {
 		return nil, fmt.Errorf("reports.dir: %w", err)

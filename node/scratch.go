@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 
@@ -16,6 +17,17 @@ type scratch struct {
 }
 
 const scratchPrefix = "footfall-scratch-"
+
+// ensureScratch opens the node's scratch folder, unless it is open.
+func (n *Node) ensureScratch() (err error) {
+	if n.scratch != nil {
+		return nil
+	}
+	if n.scratch, err = openScratch(n.cfg.ReportsFolder()); err != nil {
+		return fmt.Errorf("reports.dir: %w", err)
+	}
+	return nil
+}
 
 func openScratch(parent string) (*scratch, error) {
 	if err := os.MkdirAll(parent, 0o755); err != nil {

@@ -26,6 +26,7 @@ import (
 
 	"footfall/inference"
 	"footfall/inference/tensorflow"
+	"footfall/internal/uploads"
 	"footfall/internal/warehouse/duckdb"
 	"footfall/messages/redact"
 	"footfall/node"
@@ -50,6 +51,7 @@ const (
 const spareProcessors = 2
 
 func main() {
+	uploads.WorkerMain()
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(inference.Cores + spareProcessors)
 	}

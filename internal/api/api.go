@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/reflection"
@@ -66,6 +67,8 @@ type Options struct {
 	Trainings Trainings
 	Trackers  Trackers
 	Retention erasure.Retention
+	// Uploads serves the paths under /v1/uploads; it may be nil.
+	Uploads http.Handler
 	// Ready returns the response of /readyz. State returns the node's state: joining, active or
 	// draining.
 	Ready func() Readiness
@@ -88,6 +91,8 @@ type Options struct {
 // serves new connections with DrainingGRPC until the node has left its cluster.
 type API struct {
 	GRPC, DrainingGRPC *grpc.Server
+	// LocalGRPC serves the node's child processes. It checks tokens like GRPC, but has no TLS.
+	LocalGRPC *grpc.Server
 	// Shutting down HTTP ends all streams, including the gRPC streams.
 	HTTP *http.Server
 	// CancelCalls makes HTTP answer the calls in progress with an error.
@@ -151,7 +156,7 @@ func New(o Options) (*API, error) {
 		id: o.Identity, limits: o.Limits, interceptor: i, ingest: ingest, audiences: audiences, trackers: o.Trackers, logger: o.Logger,
 		ready: o.Ready, gatherer: o.Gatherer, gateway: gateway,
 		inference: inferenceHandler(inferenceServer, ingest, o.Limits, o.Logger),
-		access:    o.Access,
+		access:    o.Access, uploads: o.Uploads,
 	}
 	handler, err := s.handler()
 	if err != nil {
@@ -161,6 +166,7 @@ func New(o Options) (*API, error) {
 	a := &API{
 		GRPC:         newGRPC(i, o.Limits, o.Access, o.Tracing, maxConnectionAge),
 		DrainingGRPC: newGRPC(i, o.Limits, o.Access, o.Tracing, drainingConnectionAge),
+		LocalGRPC:    newGRPC(i, o.Limits, o.Access, o.Tracing, maxConnectionAge, grpc.Creds(insecure.NewCredentials())),
 		HTTP:         newHTTP(tracedHTTP(o.Tracing, closeWhileDraining(o.State, handler)), o.Limits, o.Access, o.Logger),
 		CancelCalls:  func() { cancel(errStopping) },
 		Report: func(ctx context.Context, r *footfallv1.GetReportRequest) (*footfallv1.Report, error) {
@@ -177,7 +183,7 @@ func New(o Options) (*API, error) {
 	a.HTTP.BaseContext = func(net.Listener) context.Context { return calls }
 	a.HTTP.RegisterOnShutdown(sync.OnceFunc(func() { close(i.stopping) }))
 	ingest.router = router
-	for _, server := range []*grpc.Server{a.GRPC, a.DrainingGRPC} {
+	for _, server := range []*grpc.Server{a.GRPC, a.DrainingGRPC, a.LocalGRPC} {
 		footfallv1.RegisterIngestServiceServer(server, ingest)
 		footfallv1.RegisterCustomerServiceServer(server, customers)
 		footfallv1.RegisterAudienceServiceServer(server, audiences)

@@ -138,11 +138,12 @@ const (
 
 // newGRPC returns a server without services, whose connections last for maxAge. Calls in progress
 // may take longer.
-func newGRPC(i *interceptor, limits Limits, guard *access.Access, tracing trace.TracerProvider, maxAge time.Duration) *grpc.Server {
+func newGRPC(i *interceptor, limits Limits, guard *access.Access, tracing trace.TracerProvider, maxAge time.Duration, overrides ...grpc.ServerOption) *grpc.Server {
 	options := tracedGRPC(tracing)
 	if guard != nil {
 		options = append(options, grpc.Creds(guard.ServerCredentials()), grpc.InTapHandle(guard.Tap))
 	}
+	options = append(options, overrides...)
 	return grpc.NewServer(append(options,
 		grpc.ChainUnaryInterceptor(i.unary),
 		grpc.ChainStreamInterceptor(i.stream),

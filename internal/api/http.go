@@ -186,6 +186,7 @@ type server struct {
 	gateway     http.Handler
 	// inference is the Open Inference Protocol; nil without models.
 	inference http.Handler
+	uploads   http.Handler // may be nil
 	access    *access.Access
 	// patterns are the patterns of all pages: a test checks that each has a role.
 	patterns []string
@@ -261,6 +262,8 @@ func (s *server) handler() (http.Handler, error) {
 			writeRoutingError(w, r, http.StatusMethodNotAllowed)
 		case r.URL.Path == "/v1/transitions" && r.Method == http.MethodGet:
 			s.audiences.serveTransitions(s.interceptor, w, r)
+		case s.uploads != nil && strings.HasPrefix(r.URL.Path, "/v1/uploads"):
+			s.serveUploads(w, r)
 		// ServeMux would redirect to a cleaned path, and customer IDs may contain ".." or "//".
 		case strings.HasPrefix(r.URL.Path, "/v1/"):
 			s.serveREST(w, r)
@@ -283,6 +286,18 @@ func (s *server) handler() (http.Handler, error) {
 			protected.ServeHTTP(w, r)
 		}
 	}))), nil
+}
+
+// serveUploads passes on the requests that the table of routes has.
+func (s *server) serveUploads(w http.ResponseWriter, r *http.Request) {
+	switch methods := access.MethodsOf(r.URL.EscapedPath()); {
+	case slices.Contains(methods, r.Method):
+		s.uploads.ServeHTTP(w, r)
+	case len(methods) > 0:
+		writeRoutingError(w, r, http.StatusMethodNotAllowed)
+	default:
+		writeRoutingError(w, r, http.StatusNotFound)
+	}
 }
 
 // serveREST serves the generated endpoints.

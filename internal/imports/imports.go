@@ -17,6 +17,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"syscall"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -25,6 +26,7 @@ import (
 	"footfall/client"
 	"footfall/internal/datasets/input"
 	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/tables"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -143,6 +145,10 @@ func (i *Import) Preview() *Preview { return &i.preview }
 // Mapping returns the current mapping, with all open doubts. The caller must not change it.
 func (i *Import) Mapping() *orders.Mapping { return i.mapping }
 
+// BaseMapping is Mapping without the doubts that reading all rows and comparing them has raised.
+// A changed mapping starts from it, because those doubts may not apply to it.
+func (i *Import) BaseMapping() *orders.Mapping { return i.input.Mapping }
+
 // Answer chooses a reading of a doubt, both by their index in [Preview].Doubts, and reads the files
 // again. The next preview may have other doubts.
 func (i *Import) Answer(ctx context.Context, doubt, reading int) error {
@@ -177,6 +183,9 @@ func (i *Import) read(ctx context.Context) (err error) {
 	i.problem = i.convert(ctx)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
+	}
+	if errors.Is(i.problem, tables.ErrTooLarge) || errors.Is(i.problem, syscall.ENOSPC) {
+		return i.problem // no mapping can correct that
 	}
 	i.mapping = i.input.Mapping.Clone()
 	if i.settled, err = i.mapping.Likeliest(); err != nil {
@@ -213,7 +222,7 @@ func (i *Import) convert(ctx context.Context) (err error) {
 		o.Order = i.files.add
 		o.Progress = func(rows int64) {
 			read, size := in.Table.Progress()
-			i.options.Progress(Progress{Step: StepRead, Done: rows, Total: -1, Detail: fmt.Sprintf("rows, %d%%", 100*read/max(size, 1))})
+			i.options.Progress(Progress{Step: StepRead, Done: rows, Total: -1, Detail: fmt.Sprintf("rows, %d%%", 100*read/max(size, 1)), Share: float64(read) / float64(max(size, 1))})
 		}
 		if i.history, err = orders.Convert(ctx, in.Table, in.Mapping, o); err != nil {
 			return err

@@ -62,6 +62,8 @@ type Progress struct {
 	Done int64 `json:"done"`
 	// Total is -1 if it is unknown.
 	Total int64 `json:"total"`
+	// Share estimates the finished part, from 0 to 1, if Total is unknown.
+	Share float64 `json:"share,omitempty"`
 	// Detail is a short text, such as the date of the current event.
 	Detail string `json:"detail,omitempty"`
 }

@@ -138,6 +138,8 @@ type Config struct {
 	// MaxMessage bounds one request, and IngestBudget all requests in progress, in bytes.
 	MaxMessage   int64
 	IngestBudget int64
+	// MaxUpload bounds the files of an import in the console, in bytes; 0 refuses all files.
+	MaxUpload int64
 	// RequestsPerSecond and RequestBurst bound the calls of one caller, Connections and
 	// ConnectionsPerAddress the connections to a listener, and Streams the concurrent calls on one
 	// gRPC connection; 0 means no limit.
@@ -223,6 +225,7 @@ func Default() *Config {
 		Streams:               1024,
 		HeaderTimeout:         10 * time.Second,
 		MaxMessage:            16 << 20,
+		MaxUpload:             1 << 30,
 		IngestBudget:          256 << 20,
 		QueryTimeout:          10 * time.Second,
 		DrainDelay:            5 * time.Second,
@@ -304,7 +307,8 @@ func (c *Config) Warehouse() string {
 	}
 }
 
-// ReportsFolder returns the folder in which the node keeps the temporary files of reports.
+// ReportsFolder returns the folder in which the node keeps the temporary files of reports and
+// uploads.
 func (c *Config) ReportsFolder() string {
 	switch {
 	case c.ReportsDir != "":

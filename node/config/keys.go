@@ -86,12 +86,13 @@ var keys = []Key{
 
 	{"reports.memory", "memory for a report's query over the node's shards; one runs at a time, and may write 16 times as much to temporary files", func(c *Config) value { return size(&c.ReportsMemory) }},
 	{"reports.threads", "threads of such a query; 0: half of the cores", func(c *Config) value { return number(&c.ReportsThreads, 0, 1024) }},
-	{"reports.dir", "folder for the temporary files of reports; empty: beside the folder of store.url, or else the system's", func(c *Config) value { return text(&c.ReportsDir, optional(parsePath)) }},
+	{"reports.dir", "folder for the temporary files of reports and uploads; empty: beside the folder of store.url, or else the system's", func(c *Config) value { return text(&c.ReportsDir, optional(parsePath)) }},
 
 	{"memory.budget", "memory for resident customers of all shards; other customers stay in the store until needed", func(c *Config) value { return size(&c.MemoryBudget) }},
 	{"checkpoint.interval", "maximum time between a change and its checkpoint", func(c *Config) value { return duration(&c.CheckpointInterval) }},
 
 	{"limits.max_message", "maximum size of a request", func(c *Config) value { return size(&c.MaxMessage) }},
+	{"limits.max_upload", "maximum size of the files of an import in the console; they may unpack to four times as much; 0: no uploads", func(c *Config) value { return sizeOrZero(&c.MaxUpload) }},
 	{"limits.requests_per_second", "maximum calls per second per token or, without tokens, per non-local address; 0: no limit", func(c *Config) value { return number(&c.RequestsPerSecond, 0, 1<<30) }},
 	{"limits.request_burst", "maximum burst of calls per caller", func(c *Config) value { return number(&c.RequestBurst, 1, 1<<30) }},
 	{"limits.connections", "maximum open connections per listener, 20 to 40 KiB of memory each; 0: no limit", func(c *Config) value { return number(&c.Connections, 0, 1<<30) }},

@@ -148,7 +148,8 @@ training:
 
 # Size limits of a pod's temporary volumes. Kubernetes evicts a pod that exceeds them. data caches models of an object
 # store, up to models.cache_size (4GiB); tmp holds models while they are uploaded or loaded, the temporary files of
-# reports (16 times reports.memory), and the cache of a warehouse in an object store.
+# reports (16 times reports.memory), the cache of a warehouse in an object store, and files that are imported in the
+# console (up to 12 times limits.max_upload).
 scratch:
   data: 6Gi
   tmp: 20Gi

@@ -15,11 +15,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"footfall/internal/uploads"
 	"footfall/internal/warehouse/duckdb"
 	"footfall/messages/footfallv1"
 	"footfall/node"
 	"footfall/node/config"
 )
+
+func TestMain(m *testing.M) {
+	uploads.WorkerMain()
+	m.Run()
+}
 
 // startShop starts a node with twelve weeks of a small shop, and returns its address.
 func startShop(t *testing.T) string {

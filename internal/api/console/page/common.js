@@ -52,11 +52,12 @@ export const link = (kind, id, name) => el('a', {href: `#/${path(kinds[kind], id
 
 // --- Calls --------------------------------------------------------------------------------------------------------------
 
-let askForToken;
+// askForToken(reason) resolves when the user has entered a token.
+export let askForToken;
 export function whenRefused(ask) { askForToken = ask }
 
 // request calls the API with the token of the user. An error has the code and field of the API's answer.
-async function request(path, {method = 'GET', body, signal, headers} = {}) {
+async function request(path, {method = 'GET', body, signal, headers, askIfDenied = true} = {}) {
   for (;;) {
     const token = sessionStorage.getItem('token');
     let response;
@@ -73,7 +74,7 @@ async function request(path, {method = 'GET', body, signal, headers} = {}) {
     if (response.ok) return response;
     const {error, reasons} = await response.json().catch(() => ({}));
     const message = error?.message ?? reasons?.join('; ') ?? `The node answers ${response.status}.`;
-    if (response.status !== 401 && response.status !== 403) throw Object.assign(new Error(message), {code: error?.code, field: error?.field});
+    if (response.status !== 401 && !(response.status === 403 && askIfDenied)) throw Object.assign(new Error(message), {code: error?.code, field: error?.field});
     if (token === sessionStorage.getItem('token')) await askForToken(message);
   }
 }
@@ -116,7 +117,7 @@ export async function follow(path, signal, each) {
   }
 }
 
-function sleep(seconds, signal) {
+export function sleep(seconds, signal) {
   return new Promise(resolve => {
     const timer = setTimeout(resolve, seconds * 1000);
     signal.addEventListener('abort', () => { clearTimeout(timer); resolve() }, {once: true});
@@ -137,7 +138,7 @@ export async function repeat(seconds, signal, refresh) {
 
 let settings;
 // shop returns the currency and time zone of the cluster.
-export async function shop() { return settings ??= await call('v1/cluster') }
+export async function shop(options) { return settings ??= await call('v1/cluster', options) }
 
 const whole = new Intl.NumberFormat('en', {maximumFractionDigits: 0});
 const decimal = new Intl.NumberFormat('en', {maximumFractionDigits: 1});

@@ -5,11 +5,12 @@ import {showCustomers} from './customers.js';
 import {showAudiences} from './audiences.js';
 import {showReports} from './reports.js';
 import {showKind} from './products.js';
+import {showImports} from './imports.js';
 import {showConnect} from './connect.js';
 import {showCluster, showModels} from './system.js';
 
 const pages = {
-  '': showToday, customers: showCustomers, audiences: showAudiences, reports: showReports, connect: showConnect, models: showModels, cluster: showCluster,
+  '': showToday, customers: showCustomers, audiences: showAudiences, reports: showReports, imports: showImports, connect: showConnect, models: showModels, cluster: showCluster,
   ...Object.fromEntries(Object.entries(kinds).map(([kind, page]) => [page, showKind(kind)])),
 };
 const main = document.getElementById('main');
@@ -31,6 +32,7 @@ async function route() {
     if (!Object.hasOwn(pages, name)) throw new Error(`There is no page “${name}”.`);
     for (const link of document.querySelectorAll('nav a')) {
       link.ariaCurrent = link.hash.replace(/^#\/?/, '') === (Object.values(kinds).includes(name) ? kinds.product : name) ? 'page' : null;
+      if (link.ariaCurrent) link.parentNode.scrollLeft = link.offsetLeft - link.parentNode.clientWidth / 2; // a phone has no room for all
     }
     content = await pages[name]({args, query: new URLSearchParams(query), signal});
   } catch (err) {

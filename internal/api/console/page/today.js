@@ -63,7 +63,8 @@ function headline(sales, leavers) {
 function revenue({days, missing: shards}) {
   const sum = days.reduce((total, d) => total + Number(d.revenue), 0), orders = days.reduce((total, d) => total + d.orders, 0);
   if (!orders) {
-    return [el('h2', {}, 'Revenue'), missing(shards), el('p', {className: 'empty'}, 'No orders yet. ', el('a', {href: '#/connect'}, 'Connect your shop'), ', or load its orders: ', el('code', {}, 'footfall import orders.csv'))];
+    return [el('h2', {}, 'Revenue'), missing(shards), el('p', {className: 'empty'}, 'No orders yet. Begin with an export of your shop, or with its live events.'),
+      el('p', {className: 'buttons'}, el('a', {href: '#/imports', className: 'button'}, 'Import your orders'), el('a', {href: '#/connect', className: 'button quiet'}, 'Connect your shop'))];
   }
   const best = days.reduce((a, b) => Number(b.revenue) > Number(a.revenue) ? b : a);
   return [
