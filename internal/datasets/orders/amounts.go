@@ -47,6 +47,12 @@ func (b *bill) reconcile(o *order, m *Mapping, n int) {
 	if b.lineDiscounts <= beyondLines {
 		beyondLines -= b.lineDiscounts
 	}
+	if m.ExcessIsTax {
+		b.discount, b.reduction = beyondLines, min(beyondLines, b.lines)
+		b.tax = max(0, total-b.shipping-b.lines+b.reduction)
+		b.matchTotal(total)
+		return
+	}
 	gap := func(reduction, tax int64) int64 { return magnitude(b.lines - reduction + b.shipping + tax - total) }
 	if m.NetTotal && gap(beyondLines, b.tax) > rounding { // some shops report the gross total anyway
 		total += b.shipping + b.tax

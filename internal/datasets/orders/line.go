@@ -25,7 +25,7 @@ type line struct {
 	digest int64
 
 	// The texts are valid as long as the encoded line.
-	customer, currency, product, department, store, channel, refundOf []byte
+	customer, currency, product, department, store, channel, refundOf, id []byte
 	// state has the values of the columns that rules test, and profile those of attributes and
 	// consent. Both are lists as in [appendValue], and empty if all values are.
 	state, profile []byte
@@ -70,8 +70,8 @@ func (l *line) numbers() [11]*int64 {
 	return [...]*int64{&l.at, &l.amount, &l.discount, &l.total, &l.orderDiscount, &l.orderRate, &l.refunded, &l.quantity, &l.shipping, &l.tax, &l.digest}
 }
 
-func (l *line) texts() [9]*[]byte {
-	return [...]*[]byte{&l.customer, &l.currency, &l.product, &l.department, &l.store, &l.channel, &l.refundOf, &l.state, &l.profile}
+func (l *line) texts() [10]*[]byte {
+	return [...]*[]byte{&l.customer, &l.currency, &l.product, &l.department, &l.store, &l.channel, &l.refundOf, &l.state, &l.profile, &l.id}
 }
 
 // encode appends the line to b. Most numbers are 0 and most texts empty: they take a bit each.

@@ -73,6 +73,9 @@ type Mapping struct {
 	SkipCurrencies Names `yaml:"skip_currencies,omitempty" json:"skip_currencies,omitempty"`
 	// NetTotal says that the total is without shipping and tax.
 	NetTotal bool `yaml:"net_total,omitempty" json:"net_total,omitempty"`
+	// ExcessIsTax says that the tax is what the total has beyond the line items, less the order's
+	// discount, and shipping. Marketplaces collect tax that no column shows.
+	ExcessIsTax bool `yaml:"excess_is_tax,omitempty" json:"excess_is_tax,omitempty"`
 	// Guests keeps orders without a customer, each under a new guest ID. Otherwise they are
 	// skipped.
 	Guests bool `yaml:"guests,omitempty" json:"guests,omitempty"`
@@ -196,6 +199,9 @@ type Columns struct {
 
 	// The following columns describe a line.
 
+	// Line tells the line items of an order apart. Rows that repeat one count once, as in a table
+	// that was joined with payments.
+	Line       Names `yaml:"line,omitempty" json:"line,omitempty"`
 	Product    Names `yaml:"product,omitempty" json:"product,omitempty"`
 	Department Names `yaml:"department,omitempty" json:"department,omitempty"`
 	Quantity   Names `yaml:"quantity,omitempty" json:"quantity,omitempty"`
@@ -250,6 +256,7 @@ var roles = []role{
 	{"order_discount_rate", func(c *Columns) *Names { return &c.OrderDiscountRate }},
 	{"refund_of", func(c *Columns) *Names { return &c.RefundOf }},
 	{"refund_customer", func(c *Columns) *Names { return &c.RefundCustomer }},
+	{"line", func(c *Columns) *Names { return &c.Line }},
 	{"discount_rate", func(c *Columns) *Names { return &c.DiscountRate }},
 	{"product_name", func(c *Columns) *Names { return &c.ProductName }},
 	{"category", func(c *Columns) *Names { return &c.Category }},

@@ -141,7 +141,7 @@ func (c *converter) convertOrder(id orderID, customer []byte, lines []line) erro
 	if markRefunds(lines); whole {
 		lines = c.dropRepeatedReports(lines)
 	} else {
-		lines = c.dropOlderVersions(id, lines)
+		lines = c.dropRepeatedItems(c.dropOlderVersions(id, lines))
 	}
 	o := order{orderID: id, customer: string(customer)}
 	if o.customer == "" && c.mapping.Guests {

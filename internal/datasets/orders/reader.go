@@ -24,7 +24,7 @@ type reader struct {
 	// These are the indexes of the columns.
 	order, customer, guest, at, zone, currency, store, channel, refundOf    []int
 	total, orderDiscount, orderRate, refunded, shipping, tax                []int
-	product, department, quantity, price, amount, discount, rate            []int
+	product, department, quantity, price, amount, discount, rate, line      []int
 	lineShipping, lineTax, productName, category, brand, refundCustomer     []int
 	state, profile                                                          [][]int
 	noOrder, noTime, badTime, badTotal, badRefunded, badQuantity, badAmount reason
@@ -62,7 +62,7 @@ func newReader(m *Mapping, t *tables.Table, loc *time.Location, reasons *reasons
 		&r.orderRate: c.OrderDiscountRate, &r.refunded: c.Refunded, &r.shipping: c.Shipping, &r.tax: c.Tax, &r.product: c.Product,
 		&r.department: c.Department, &r.quantity: c.Quantity, &r.price: c.Price, &r.amount: c.Amount, &r.discount: c.Discount,
 		&r.rate: c.DiscountRate, &r.lineShipping: c.LineShipping, &r.lineTax: c.LineTax, &r.productName: c.ProductName,
-		&r.category: c.Category, &r.brand: c.Brand, &r.refundCustomer: c.RefundCustomer,
+		&r.category: c.Category, &r.brand: c.Brand, &r.refundCustomer: c.RefundCustomer, &r.line: c.Line,
 	} {
 		*to = find(names...)
 	}
@@ -156,6 +156,7 @@ func (r *reader) read(row *tables.Row, l *line) {
 	r.readCustomer(row, l)
 	l.currency, l.product, l.department = first(row, r.currency), firstID(row, r.product), first(row, r.department)
 	l.store, l.channel, l.refundOf = firstID(row, r.store), first(row, r.channel), firstID(row, r.refundOf)
+	l.id = firstID(row, r.line)
 	r.stateBuf, r.profileBuf = listValues(r.stateBuf, row, r.state), listValues(r.profileBuf, row, r.profile)
 	l.state, l.profile = r.stateBuf, r.profileBuf
 	if text := r.joined(row, r.at, ' ', bytes.TrimSpace); len(text) > 0 {

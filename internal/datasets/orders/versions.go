@@ -224,6 +224,31 @@ func (c *converter) wholeRefund(report []line) line {
 	return refund
 }
 
+// dropRepeatedItems drops the rows that repeat a line item, as [Columns].Line shows.
+func (c *converter) dropRepeatedItems(lines []line) []line {
+	if len(c.reader.line) == 0 || len(lines) < 2 {
+		return lines
+	}
+	type item struct {
+		itemKey
+		id   string
+		kind RowKind
+		at   int64
+	}
+	seen := make(map[item]bool, len(lines))
+	var kept, repeated []line
+	for i := range lines {
+		l := &lines[i]
+		if key := (item{sameItem(l), stringOf(l.id), l.kind, l.at}); seen[key] {
+			repeated = append(repeated, *l)
+		} else {
+			seen[key], kept = len(l.id) > 0, append(kept, *l)
+		}
+	}
+	c.skipPart(repeated, c.repeated)
+	return kept
+}
+
 // dropRepeats handles the rows of an order that are no refunds and may be copies or versions of
 // each other, as [Mapping].Repeats says. Without that word, it records the doubtful orders.
 func (c *converter) dropRepeats(id orderID, lines []line) []line {

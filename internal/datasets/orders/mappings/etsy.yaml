@@ -18,4 +18,4 @@ rows:
   - cancelled: {Status: [Canceled, Cancelled]}
   - sale: {Status: ["", Completed, Paid], Adjusted Order Total: ["", "0", "0.0", "0.00", "0,00", "--"]} # an adjusted order is a doubt
 dates: month first
-trust: total
+excess_is_tax: true

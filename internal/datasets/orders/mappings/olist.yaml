@@ -6,6 +6,7 @@ columns:
   order: order_id
   customer: customer_unique_id
   time: order_purchase_timestamp
+  line: order_item_id # a table that includes payments or reviews repeats items
   product: product_id
   department: [product_category_name_english, product_category_name]
   price: price

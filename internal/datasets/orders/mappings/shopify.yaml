@@ -1,6 +1,6 @@
 # Shopify: Orders > Export. An order has a row for each line item, and its totals in the first one.
 source: https://help.shopify.com/en/manual/fulfillment/managing-orders/exporting-orders
-recognize: [Name, [Email, Phone], Created at, Financial Status, Total, Lineitem quantity, Lineitem price]
+recognize: [Name, [Email, Phone], Created at, Total, Lineitem quantity, Lineitem price]
 columns:
   order: Name
   customer: [Email, Phone]
@@ -17,6 +17,7 @@ columns:
   department: Vendor # the export has nothing better
   quantity: Lineitem quantity
   price: Lineitem price
+  discount: Lineitem discount
   product_name: Lineitem name
   brand: Vendor
 rows:
@@ -24,7 +25,7 @@ rows:
   - cancelled: {Financial Status: voided}
   - sale: {Financial Status: [paid, authorized, partially_paid, partially_refunded, refunded]}
   - sale: {Financial Status: pending, Fulfillment Status: [fulfilled, partial]} # cash on delivery
-  - unpaid: {Financial Status: [pending, expired, unpaid]}
+  - unpaid: {Financial Status: [pending, expired]}
 attributes:
   email: Email
   accepts_marketing: Accepts Marketing

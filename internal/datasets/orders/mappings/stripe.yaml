@@ -1,6 +1,6 @@
 # Stripe: Transactions > Payments > Export. A row is an attempt to pay. The converted amounts are in the currency of the account. The column Tax of
 # older exports is the tax on Stripe's fee.
-source: https://docs.stripe.com/dashboard/basics
+source: https://support.stripe.com/questions/exporting-payment-data
 recognize: [[id, ID], [Created date (UTC), Created (UTC)], Status, Converted Amount, Converted Amount Refunded, Converted Currency]
 columns:
   order: [id, ID]

@@ -16,8 +16,8 @@ columns:
   amount: item_total
   product_name: item_name
 rows:
-  - cancelled: {status: [cancelled, failed, trash, wc-cancelled, wc-failed]}
-  - unpaid: {status: [pending, on-hold, checkout-draft, wc-pending, wc-on-hold, wc-checkout-draft]}
-  - sale: {status: [completed, processing, refunded, wc-completed, wc-processing, wc-refunded]}
+  - cancelled: {status: [cancelled, failed, trash]}
+  - unpaid: {status: [pending, on-hold, checkout-draft]}
+  - sale: {status: [completed, processing, refunded]}
 attributes:
   email: [billing_email, customer_email]
