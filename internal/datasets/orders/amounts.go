@@ -178,10 +178,8 @@ func creditAmount(o *order, lines, charges int64, alone bool) int64 {
 func (c *converter) sumRefunds(o *order, lines []line, alone bool) {
 	for len(lines) > 0 {
 		n := 1 // the lines of one refund
-		for ; n < len(lines) && sameTime(&lines[0], &lines[n]); n++ {
-			if l := &lines[n]; l.has&hasTotal != 0 && (l.total != lines[0].total || c.mapping.Repeats == AddRepeats) {
-				break
-			}
+		for n < len(lines) && c.sameRefund(&lines[0], &lines[n]) {
+			n++
 		}
 		var credit order
 		credit.describe(lines[:n])
@@ -209,6 +207,17 @@ func (c *converter) sumRefunds(o *order, lines []line, alone bool) {
 		}
 		lines = lines[n:]
 	}
+}
+
+// sameRefund reports whether a line belongs to the refund that an earlier line begins.
+func (c *converter) sameRefund(first, l *line) bool {
+	if l.has&hasTotal == 0 {
+		return sameTime(first, l)
+	}
+	if l.isItem() {
+		return l.total == first.total && (sameTime(first, l) || magnitude(l.at-first.at) <= sameBasket.Milliseconds())
+	}
+	return l.total == first.total && sameTime(first, l) && c.mapping.Repeats != AddRepeats
 }
 
 // exchange converts the money of an order and its items, in whole cents. The largest item takes

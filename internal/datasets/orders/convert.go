@@ -196,7 +196,7 @@ func (c *converter) readRow(row *tables.Row, l *line) error {
 	if len(c.reader.refundCustomer) > 0 && c.rules.classify(l.state).kind == RefundRow {
 		l.customer = c.reader.firstCustomer(row, c.reader.refundCustomer)
 	}
-	c.files[l.file].add(l)
+	c.files[l.file].add(l, c.reader.clock.latest)
 	c.noteProduct(row, l)
 	number, rounded := c.reader.number(row)
 	if c.hasEvents || len(number) == 0 && c.reader.whole[l.file] {

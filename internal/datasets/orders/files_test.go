@@ -110,6 +110,15 @@ func TestClearFiles(t *testing.T) {
 			events:  []string{"03-04 ann 1 40.00"},
 			skipped: []string{"2026-03 state is failed: 40.00"},
 		},
+		"a cancellation reverses a sale": {
+			words:  "rows: [cancelled: {type: void}]",
+			files:  []string{"order,customer,time,product,amount,type\n1,ann,2026-03-02,A,40,sale\n1,ann,2026-03-04,A,-40,void"},
+			events: []string{"03-02 ann 1 A 40.00", "03-04 ann 1 refund 40.00 1"},
+		},
+		"a credit note repeats its total": {
+			files:  []string{"order,customer,time,product,amount,total\nC1,ann,2026-03-02 10:00:01,A,-4,-11\nC1,ann,2026-03-02 10:00:09,B,-6,-11"},
+			events: []string{"03-02 ann C1 refund 11.00"},
+		},
 		"rows that cannot be read": {
 			files:  []string{totalHeader + "1,ann,soon,5\n2,ann,2027-01-01,7\n3,,2026-03-02,9\n4,ann,2026-03-02,1\n,,,22"},
 			events: []string{"03-02 ann 4 1.00"},
@@ -311,6 +320,16 @@ func TestDoubts(t *testing.T) {
 			question: "Do the files overlap",
 			files:    []string{itemHeader + "1,ann,2026-03-02,A,1\n2,ann,2026-03-02,A,2\n3,ann,2026-03-02,A,4", itemHeader + "1,ann,2026-03-02,A,1\n2,ann,2026-03-02,B,8\n4,ann,2026-03-02,A,16"},
 			results:  []string{"4 29.00", "4 32.00"},
+		},
+		"one number at other times in two files": {
+			question: "Do the files overlap",
+			files:    []string{itemHeader + "1,ann,2026-03-02 09:00,A,1\n2,ann,2026-03-02 10:00,A,2\n3,ann,2026-03-02 11:00,A,4", itemHeader + "2,ann,2026-03-02 15:00,A,8"},
+			results:  []string{"3 13.00", "3 15.00"},
+		},
+		"a file for each store": {
+			question: "several orders",
+			files:    []string{"order,customer,time,store,product,amount\n1,ann,2026-03-02,north,A,4", "order,customer,time,store,product,amount\n1,ann,2026-03-02,south,A,4"},
+			results:  []string{"2 8.00", "1 8.00"},
 		},
 		"sums differ": {
 			question: "What was paid", files: []string{"order,customer,time,product,amount,total\n1,ann,2026-03-02,A,100,8\n2,ann,2026-03-02,A,50,4"},

@@ -48,6 +48,8 @@ type findings struct {
 	// has other line items, for no visible reason.
 	versions    int64
 	splitOrders tally
+	// otherOrders counts the numbers that several files have at other times and with other content.
+	otherOrders tally
 
 	// checked counts the orders with both line amounts and a total, and checkedMoney their totals.
 	checked, checkedMoney int64

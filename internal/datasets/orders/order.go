@@ -111,13 +111,19 @@ func (o *order) lineCharges(l *line) (shipping, tax int64) {
 	return shipping, tax
 }
 
-// markRefunds gives the kind RefundRow to the sales that pay money back: rows with a total below
-// zero and their further lines, and lines below zero that come long after the order.
+// markRefunds gives the kind RefundRow to the rows that pay money back: sales with a total below
+// zero and their further lines, sales below zero that come long after the order, and cancellations
+// below zero that reverse its sales.
 func markRefunds(lines []line) {
-	var begin int64
+	var begin, cancelled int64
+	sold := false
 	for i := range lines {
-		if l := &lines[i]; l.has&hasTime != 0 && (begin == 0 || l.at < begin) {
+		l := &lines[i]
+		if l.has&hasTime != 0 && (begin == 0 || l.at < begin) {
 			begin = l.at
+		}
+		if sold = sold || l.kind == SaleRow; l.kind == CancelledRow {
+			cancelled += l.value()
 		}
 	}
 	negative := false
@@ -126,8 +132,9 @@ func markRefunds(lines []line) {
 		if l.has&hasTotal != 0 || i > 0 && !sameTime(l, &lines[i-1]) {
 			negative = l.total < 0
 		}
-		if l.kind == SaleRow && (negative || l.amount < 0 && l.has&hasTime != 0 && l.at-begin > sameBasket.Milliseconds()) {
-			l.kind = RefundRow
+		if l.kind == SaleRow && (negative || l.amount < 0 && l.has&hasTime != 0 && l.at-begin > sameBasket.Milliseconds()) ||
+			l.kind == CancelledRow && sold && cancelled < 0 {
+			l.verdict = verdict{kind: RefundRow}
 		}
 	}
 }
@@ -214,7 +221,7 @@ func (c *converter) compute(o *order, sales, refunds, omitted []line) {
 		o.credit = true
 	} else {
 		o.describe(sales)
-		if c.mapping.Repeats == AddRepeats && (len(sales[0].product) == 0 || haveSeveralTotals(sales)) && !c.reader.whole[sales[0].file] {
+		if c.mapping.Repeats == AddRepeats && (!sales[0].isItem() || haveSeveralTotals(sales)) && !c.reader.whole[sales[0].file] {
 			o.addUp(sales)
 		}
 		o.omitted = o.complete(omitted)

@@ -152,18 +152,23 @@ func (c *converter) doubtNumbers() []Doubt {
 
 func (c *converter) doubtOverlap() []Doubt {
 	f := &c.findings
-	if c.mapping.Overlap != "" || f.splitOrders.n == 0 || f.versions == 0 {
+	evidence := fmt.Sprintf("They have the same products for %s, but different ones for %s.", counted(f.versions, "order"), f.splitOrders.orders())
+	switch {
+	case c.mapping.Overlap != "":
+		return nil
+	case f.otherOrders.n > 0:
+		evidence = fmt.Sprintf("They have other times and amounts for %s. If each file has its own numbers, give each a column with its store.", f.otherOrders.orders())
+	case f.splitOrders.n == 0 || f.versions == 0:
 		return nil
 	}
-	return ask("Do the files overlap, or does each have other line items of the same orders?",
-		fmt.Sprintf("They have the same products for %s, but different ones for %s.", counted(f.versions, "order"), f.splitOrders.orders()),
+	return ask("Do the files overlap, or does each have other parts of the same orders?", evidence,
 		reading("They overlap: the newer file has the whole order", "overlap", ReplaceOverlap),
-		reading("The line items of all files add up", "overlap", AddOverlap))
+		reading("The rows of all files count", "overlap", AddOverlap))
 }
 
 func (c *converter) doubtRepeats() []Doubt {
 	f, columns := &c.findings, &c.mapping.Columns
-	if c.mapping.Repeats != "" {
+	if c.mapping.Repeats != "" || f.otherOrders.n > 0 { // the question about the overlap comes first
 		return nil
 	}
 	add := reading("They are parts of the order, and add up", "repeats", AddRepeats)

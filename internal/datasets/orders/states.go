@@ -142,7 +142,7 @@ rules:
 // its first row, or into all. So a column whose value begins in a later row describes a line.
 func (c *classifier) compare(previous, l *line) {
 	const ofOrder = hasTime | hasTotal
-	if bytes.Equal(previous.state, l.state) || l.has&^previous.has&ofOrder != 0 {
+	if !c.lacksValue(previous.state) || l.has&^previous.has&ofOrder != 0 {
 		return
 	}
 	a, b := previous.state, l.state
@@ -168,8 +168,19 @@ func (c *classifier) classifyAll(lines []line) {
 	}
 }
 
+// lacksValue reports whether a state has no value in a column that may describe the whole order.
+func (c *classifier) lacksValue(state []byte) bool {
+	for _, ofLine := range c.ofLine {
+		var value []byte
+		if value, state = cutValue(state); len(value) == 0 && !ofLine {
+			return true
+		}
+	}
+	return false
+}
+
 func (c *classifier) inherit(l, from *line) {
-	if len(from.state) == 0 || bytes.Equal(l.state, from.state) || !sameTime(l, from) || !l.isItem() && l.has&hasTotal != 0 {
+	if len(from.state) == 0 || !c.lacksValue(l.state) || bytes.Equal(l.state, from.state) || !sameTime(l, from) || !l.isItem() && l.has&hasTotal != 0 {
 		return
 	}
 	if l.file != from.file && (len(l.state) > 0 || l.has&hasTotal != 0 || l.has&hasTime != 0 && from.has&hasTotal == 0) {

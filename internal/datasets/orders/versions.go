@@ -1,6 +1,7 @@
 package orders
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 )
@@ -12,15 +13,17 @@ type fileSpan struct {
 	newest int64
 }
 
-func (f *fileSpan) add(l *line) {
-	f.firstRow, f.lastRow, f.newest = cmp.Or(f.firstRow, l.row), l.row, max(f.newest, l.at)
+// add records a row. latest is the last accepted time.
+func (f *fileSpan) add(l *line, latest int64) {
+	if f.firstRow, f.lastRow = cmp.Or(f.firstRow, l.row), l.row; l.at <= latest {
+		f.newest = max(f.newest, l.at)
+	}
 }
 
 // compareFiles orders two lines by the age of their files. The newer file has the later last
 // order, or else comes later in the table.
 func (c *converter) compareFiles(a, b *line) int {
-	latest := c.reader.clock.latest
-	return cmp.Or(cmp.Compare(min(c.files[a.file].newest, latest), min(c.files[b.file].newest, latest)), cmp.Compare(a.file, b.file))
+	return cmp.Or(cmp.Compare(c.files[a.file].newest, c.files[b.file].newest), cmp.Compare(a.file, b.file))
 }
 
 func sameFile(a, b *line) bool { return a.file == b.file }
@@ -118,14 +121,18 @@ func (c *converter) areParts(id orderID, older, newer []line) bool {
 		same = sameItem
 	}
 	switch {
+	case len(a.store) > 0 && len(b.store) > 0 && !bytes.Equal(a.store, b.store): // a doubt about the numbers
+		return true
+	case a.has&b.has&hasTime != 0 && a.at != b.at && (a.total != b.total || shared(older, newer, sameItem) == 0 && !(c.isCutOff(older) && c.isCutOff(newer))):
+		c.findings.otherOrders.add(id.number)
+		return true
 	case !older[0].isItem() || !newer[0].isItem():
 	case (a.has^b.has)&(hasTotal|hasTime) != 0: // only the first row has them
 		return true
 	case a.has&hasTotal != 0 && a.has&hasAmount != 0:
-		if a.total == b.total && c.excess(slices.Concat(older, newer)) < c.excess(newer) {
-			if c.excess(slices.Concat(older, newer)) == 0 || shared(older, newer, same) == 0 {
-				return true
-			}
+		together := c.excess(slices.Concat(older, newer))
+		if a.total == b.total && together < c.excess(newer) && (together == 0 || shared(older, newer, same) == 0) {
+			return true
 		}
 	case a.total != b.total || shared(older, newer, same) > 0:
 	case c.isCutOff(older) && c.isCutOff(newer):
