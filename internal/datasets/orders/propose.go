@@ -3,33 +3,51 @@ package orders
 import (
 	"bytes"
 	"cmp"
-	"maps"
+	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"footfall/internal/datasets/orders/lexicon"
 	"footfall/internal/datasets/tables"
-	"footfall/messages"
 )
 
 // SampleRows is a good number of rows for [Propose].
 const SampleRows = 10_000
 
-// Propose derives a mapping from the names of the columns and from sample rows. It takes a built-in
-// mapping if its columns are there. The caller should show the result: a column may be missing, and
-// [Convert] then says which.
+// Propose derives a mapping from sample rows and the names of their columns, or takes a built-in
+// one that fits. The mapping's Evidence says what the values show, and its Doubts what they leave
+// open. If a necessary column is missing, [Mapping.Check] says which.
+//
+// It works in this sequence: the time, the number of the order, the customer, the rows that are no
+// sales, the sums that hold in the others, and the rules for states.
 func Propose(t *tables.Table, sample []tables.Row) *Mapping {
+	p := newProposal(t, sample)
 	if m := FindReady(t.Columns); m != nil {
 		m.Complete(t, sample)
+		m.Evidence = append(m.Evidence, p.explain(m)...)
 		return m
 	}
-	p := proposal{table: t, sample: sample, m: new(Mapping)}
-	p.assign()
-	p.timeOfDay()
-	p.m.guessDates(t, sample)
-	p.amounts()
-	p.charges()
-	p.rules()
+	if keys := p.customerKeys(); len(keys) > 0 && keys[0].kind != byGuess {
+		p.customer = keys[0].sampleColumn // until the orders are known
+	}
+	p.findTime()
+	p.findOrder()
+	for _, c := range p.columns {
+		c.compareRows(p.orders)
+	}
+	p.findCustomer()
+	if p.order == nil {
+		p.orders = groupRows(p.rows, p.visit)
+	}
+	if len(p.orders) == 0 { // there is no time
+		p.orders = groupRows(p.rows, formatCount)
+	}
+	p.findDetails()
+	p.findFlags()
+	p.states = p.stateColumns()
+	p.findMoney(p.sales(p.states))
+	p.findStates(p.states)
+	p.m.Complete(t, sample)
 	return p.m
 }
 
@@ -40,169 +58,6 @@ func (m *Mapping) Complete(t *tables.Table, sample []tables.Row) {
 	}
 	if m.Dates == "" && m.Check(t.Columns) == nil {
 		m.guessDates(t, sample)
-	}
-}
-
-type proposal struct {
-	table  *tables.Table
-	sample []tables.Row
-	m      *Mapping
-	// used has the columns that have a meaning already.
-	used []string
-}
-
-// values yields the values of a column that are not empty.
-func (p *proposal) values(column string) func(yield func(*tables.Row, []byte) bool) {
-	i := slices.Index(p.table.Columns, column)
-	return func(yield func(*tables.Row, []byte) bool) {
-		for r := range p.sample {
-			if v := bytes.TrimSpace(p.sample[r].Fields[i]); len(v) > 0 && !yield(&p.sample[r], v) {
-				return
-			}
-		}
-	}
-}
-
-// share returns how many of a column's values pass a test, from 0 to 1, and their number.
-func (p *proposal) share(column string, test func(*tables.Row, []byte) bool) (share float64, n int) {
-	passed := 0
-	for row, v := range p.values(column) {
-		if n++; test(row, v) {
-			passed++
-		}
-	}
-	return float64(passed) / float64(max(n, 1)), n
-}
-
-func (p *proposal) isNumber(row *tables.Row, v []byte) bool {
-	_, ok := messages.ParseMoneyText(v, p.table.Files[row.File].DecimalComma)
-	return ok
-}
-
-func isTime(_ *tables.Row, v []byte) bool {
-	if _, ok := parseTime(v, DayFirst); ok {
-		return true
-	}
-	_, ok := parseTime(v, MonthFirst)
-	return ok
-}
-
-// fits reports whether the values of a column can have a meaning.
-func (p *proposal) fits(role, column string) bool {
-	switch role {
-	case "time":
-		share, n := p.share(column, isTime)
-		return n == 0 || share > .9
-	case "total", "shipping", "tax", "order_discount", "refunded", "quantity", "price", "amount", "discount":
-		share, n := p.share(column, p.isNumber)
-		return n == 0 || share > .95 && (role != "tax" || !p.isRate(column))
-	case "currency":
-		share, _ := p.share(column, func(_ *tables.Row, v []byte) bool { return len(v) == 3 })
-		return share > .9
-	case "order", "customer":
-		_, n := p.share(column, isTime)
-		return n > 0
-	}
-	return true
-}
-
-// isRate reports whether a column has percentages: many rows share up to three values above zero.
-func (p *proposal) isRate(column string) bool {
-	rates, n := map[int64]bool{}, 0
-	for row, v := range p.values(column) {
-		if rate, _ := messages.ParseMoneyText(v, p.table.Files[row.File].DecimalComma); rate != 0 {
-			if rates[rate] = true; len(rates) > 3 || rate > 30*messages.MoneyScale {
-				return false
-			}
-			n++
-		}
-	}
-	return n >= 20
-}
-
-// sparseRoles are the meanings whose column may be empty in most rows.
-var sparseRoles = []string{"refunded", "discount", "order_discount", "store", "shipping", "tax"}
-
-// assign gives each meaning the column with the best name.
-func (p *proposal) assign() {
-	type candidate struct {
-		score  int
-		role   role
-		column string
-	}
-	var all []candidate
-	for _, r := range roles {
-		for _, column := range p.table.Columns {
-			if score := p.nameScore(r.name, column); score > 0 {
-				if _, n := p.share(column, isTime); n*2 < len(p.sample) && !slices.Contains(sparseRoles, r.name) {
-					score -= 300 // mostly empty
-				}
-				all = append(all, candidate{score, r, column})
-			}
-		}
-	}
-	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Compare(b.score, a.score) })
-	for _, c := range all {
-		if names := c.role.names(&p.m.Columns); len(*names) == 0 && !slices.Contains(p.used, c.column) && p.fits(c.role.name, c.column) {
-			*names = Names{c.column}
-			p.used = append(p.used, c.column)
-		}
-	}
-}
-
-// partialScore is the best score of a column whose name only begins or ends with a common one.
-const partialScore = 500
-
-// nameScore rates how well the name of a column fits a meaning; 0 is not at all.
-func (p *proposal) nameScore(role, column string) int {
-	name := Normalize(strings.TrimPrefix(column, p.table.Files[0].Lines+"."))
-	best := 0
-	for i, known := range commonNames[role] {
-		switch {
-		case name == known:
-			return 1000 - i
-		case len(known) > 3 && !slices.Contains(exactRoles, role) && (strings.HasPrefix(name, known+" ") || strings.HasSuffix(name, " "+known)):
-			best = max(best, partialScore-i)
-		}
-	}
-	return best
-}
-
-// named returns the unused column with the best name for a meaning that [Columns] does not have.
-func (p *proposal) named(role string) string {
-	best, high := "", 0
-	for _, column := range p.table.Columns {
-		if score := p.nameScore(role, column); score > high && !slices.Contains(p.used, column) {
-			best, high = column, score
-		}
-	}
-	return best
-}
-
-// timeOfDay adds a column with the time of day to one with dates.
-func (p *proposal) timeOfDay() {
-	column := p.named("time of day")
-	if column == "" {
-		return
-	}
-	if len(p.m.Columns.Time) == 0 {
-		if p.fits("time", column) {
-			p.m.Columns.Time = Names{column}
-			p.used = append(p.used, column)
-		}
-		return
-	}
-	dated, _ := p.share(p.m.Columns.Time[0], func(_ *tables.Row, v []byte) bool {
-		m, ok := parseTime(v, DayFirst)
-		return ok && m.hasTime
-	})
-	clock, n := p.share(column, func(_ *tables.Row, v []byte) bool {
-		m, ok := parseTime(append([]byte("2026-01-01 "), v...), DayFirst)
-		return ok && m.hasTime
-	})
-	if dated == 0 && n > 0 && clock > .9 {
-		p.m.Columns.Time = append(p.m.Columns.Time, column)
-		p.used = append(p.used, column)
 	}
 }
 
@@ -229,162 +84,149 @@ func (m *Mapping) guessDates(t *tables.Table, sample []tables.Row) {
 	}
 }
 
-// amounts decides whether a price is a unit price, and whether an amount is a line total or an
-// order total.
-func (p *proposal) amounts() {
-	c := &p.m.Columns
-	if len(c.Quantity) > 0 && len(c.Price)+len(c.Amount) == 1 {
-		one := append(slices.Clone(c.Price), c.Amount...)
-		switch piece, line := p.votes(one[0]); {
-		case piece > 3*line:
-			c.Price, c.Amount = one, nil
-		case line > 3*piece:
-			c.Price, c.Amount = nil, one
+// proposal is the state of [Propose].
+type proposal struct {
+	m       *Mapping
+	columns []*sampleColumn
+	rows    int
+	// orders has the rows of each order. The sample may lack some.
+	orders [][]int
+	// These are the columns that were chosen so far. Each may be nil.
+	order, time, customer, currency, product, quantity *sampleColumn
+	// paid is the amount of the most likely reading.
+	paid   moneyBase
+	states []*stateColumn
+	// refundFlags select the rows that a flag or a date marks as refunds or as refunded.
+	refundFlags []Rule
+}
+
+func newProposal(t *tables.Table, sample []tables.Row) *proposal {
+	p := &proposal{m: new(Mapping), rows: len(sample)}
+	for i := range t.Columns {
+		p.columns = append(p.columns, profileColumn(t, sample, i))
+	}
+	if p.rows >= SampleRows {
+		p.say("The following counts are from a sample of %s.", countOf(p.rows, "row"))
+	}
+	return p
+}
+
+func (p *proposal) say(format string, args ...any) {
+	p.m.Evidence = append(p.m.Evidence, fmt.Sprintf(format, args...))
+}
+
+func (p *proposal) ask(question, evidence string, readings ...Reading) {
+	p.m.Doubts = append(p.m.Doubts, Doubt{Question: question, Evidence: evidence, Readings: readings[:min(len(readings), maxReadings)]})
+}
+
+// column returns the column with a name, or nil.
+func (p *proposal) column(name string) *sampleColumn {
+	if i := slices.IndexFunc(p.columns, func(c *sampleColumn) bool { return c.name == name }); i >= 0 {
+		return p.columns[i]
+	}
+	return nil
+}
+
+// filter returns the columns without a meaning that pass a test.
+func (p *proposal) filter(test func(*sampleColumn) bool) []*sampleColumn {
+	return slices.DeleteFunc(slices.Clone(p.columns), func(c *sampleColumn) bool { return c.used || !test(c) })
+}
+
+// best returns the column whose whole name fits a meaning best, or nil. It considers the columns
+// with values and without a meaning that pass a test, which may be nil.
+func (p *proposal) best(meaning string, test func(*sampleColumn) bool) (best *sampleColumn) {
+	var high lexicon.Score
+	for _, c := range p.columns {
+		if score := c.words.Match(meaning); score.Exact() && score > high && !c.used && c.filled > 0 && (test == nil || test(c)) {
+			best, high = c, score
 		}
 	}
-	if len(c.Price) > 0 && len(c.Amount) > 0 {
-		c.Price = nil // the amount is the line total
-	}
-	if len(c.Total) == 0 || len(c.Order) == 0 {
-		return
-	}
-	// A total that differs between the rows of an order is a line total.
-	if p.differing(c.Total[0]) > .5 {
-		if len(c.Amount) == 0 {
-			c.Amount, c.Price = c.Total, nil
+	return best
+}
+
+// findDetails chooses the columns that change neither revenue nor customers, and the currency.
+func (p *proposal) findDetails() {
+	take := func(meaning string, to *Names, test func(*sampleColumn) bool) *sampleColumn {
+		c := p.best(meaning, test)
+		if c != nil {
+			*to, c.used = append(*to, c.name), true
 		}
-		c.Total = nil
+		return c
+	}
+	to := &p.m.Columns
+	if p.currency = take("currency", &to.Currency, isCurrency); p.currency == nil {
+		p.currency = take("converted currency", &to.Currency, isCurrency)
+	}
+	if codes := p.filter(func(c *sampleColumn) bool {
+		return c.share(func(v string) bool { return len(v) == 3 && lexicon.Parse(v).Has("currency code") }) > .9
+	}); p.currency == nil && len(codes) > 0 {
+		p.currency, to.Currency, codes[0].used = codes[0], codes[0].names(), true
+	}
+	take("timezone", &to.Timezone, nil)
+	isLabel := func(c *sampleColumn) bool { return c.isKey() && !c.email && (!c.flag || c.numbers != nil) }
+	isText := func(c *sampleColumn) bool { return isLabel(c) && c.numbers == nil }
+	take("store", &to.Store, isLabel)
+	take("channel", &to.Channel, isText)
+	take("refund of", &to.RefundOf, isLabel)
+	// "Items" may be a count, and "Name" or "Reference" may belong to the order.
+	isProduct := func(c *sampleColumn) bool {
+		return isLabel(c) && (c.words.Has("sku") || c.words.Has("product", "line") && (c.numbers == nil || c.words.Has("id", "reference") && c.largest > 20 ||
+			c.words.Has("id", "number") && !c.words.Has("order", "line")) || !c.words.Has("product", "line") && !c.ofOrder() && (c.ofLine() || len(c.counts) < c.filled))
+	}
+	p.product = take("product", &to.Product, isProduct)
+	name := take("product name", &to.ProductName, func(c *sampleColumn) bool {
+		return isText(c) && isProduct(c) && (c.ofLine() || c.words.Has("product", "line"))
+	})
+	if name != nil && (p.product == nil || p.product.filled < name.filled) {
+		to.Product, p.product = append(to.Product, name.name), cmp.Or(p.product, name)
+	}
+	category := take("category", &to.Category, isLabel)
+	take("brand", &to.Brand, isText)
+	if take("department", &to.Department, isLabel) == nil {
+		to.Department = category.names()
+	}
+	p.product = cmp.Or(p.product, category)
+	if c := p.best("consent", func(c *sampleColumn) bool { return c.flag }); c != nil {
+		if c.used = true; p.m.Attributes == nil {
+			p.m.Attributes = map[string]Names{}
+		}
+		p.m.Attributes["accepts_marketing"], p.m.Consent = c.names(), map[string]Names{"email": c.names()}
 	}
 }
 
-// differing returns the share of an order's further rows whose value in a column is another than in
-// the row before.
-func (p *proposal) differing(column string) float64 {
-	last, rows, differs := map[string]string{}, 0, 0
-	order := slices.Index(p.table.Columns, p.m.Columns.Order[0])
-	for row, v := range p.values(column) {
-		number := string(row.Fields[order])
-		if before, known := last[number]; known {
-			if rows++; before != string(v) {
-				differs++
-			}
-		}
-		last[number] = string(v)
-	}
-	return float64(differs) / float64(max(rows, 1))
+func isCurrency(c *sampleColumn) bool {
+	return c.numbers == nil && c.share(func(v string) bool { return len(v) == 3 }) > .9
 }
 
-// charges decides whether shipping and tax belong to the order or to the line. Without a total
-// they are added to the lines, so it replaces an amount that includes them with the one that does
-// not.
-func (p *proposal) charges() {
-	c := &p.m.Columns
-	charges := slices.Concat(c.Shipping, c.Tax)
-	ofLine := func(names Names) bool { return len(names) > 0 && (len(c.Order) == 0 || p.differing(names[0]) > .05) }
-	if ofLine(c.Shipping) {
-		c.Shipping, c.LineShipping = nil, c.Shipping
-	}
-	if ofLine(c.Tax) {
-		c.Tax, c.LineTax = nil, c.Tax
-	}
-	if len(charges) == 0 || len(c.Amount) == 0 || len(c.Total) > 0 {
-		return
-	}
-	amount := func(row *tables.Row, column string) int64 {
-		v, _ := messages.ParseMoneyText(row.Fields[slices.Index(p.table.Columns, column)], p.table.Files[row.File].DecimalComma)
-		return v
-	}
-	for _, column := range p.table.Columns {
-		charged, agree := 0, 0
-		for row := range p.values(c.Amount[0]) {
-			sum := int64(0)
-			for _, name := range charges {
-				sum += amount(row, name)
-			}
-			if sum == 0 {
-				continue
-			}
-			if charged++; amount(row, column)+sum == amount(row, c.Amount[0]) {
-				agree++
-			}
+// explain returns the evidence for a built-in mapping.
+func (p *proposal) explain(m *Mapping) []string {
+	first := func(names Names) *sampleColumn {
+		if len(names) == 0 {
+			return nil
 		}
-		if agree*2 > charged {
-			c.Amount = Names{column}
-			return
-		}
+		return p.column(names[0])
 	}
-}
-
-// votes looks for products that were bought in different quantities. If the value stays the same,
-// it is a unit price; if it grows with the quantity, it is a line total.
-func (p *proposal) votes(column string) (piece, line int) {
-	c := &p.m.Columns
-	if len(c.Product) == 0 {
-		return 0, 0
+	p.order, p.time, p.customer = first(m.Columns.Order), first(m.Columns.Time), first(m.Columns.Customer)
+	if p.order == nil || p.order.filled == 0 {
+		return nil
 	}
-	type seen struct{ quantity, value int64 }
-	products := map[string]seen{}
-	product, quantity := slices.Index(p.table.Columns, c.Product[0]), slices.Index(p.table.Columns, c.Quantity[0])
-	for row, v := range p.values(column) {
-		comma := p.table.Files[row.File].DecimalComma
-		value, ok := messages.ParseMoneyText(v, comma)
-		n, counted := messages.ParseMoneyText(row.Fields[quantity], comma)
-		if !ok || !counted || value <= 0 || n <= 0 {
-			continue
-		}
-		key := string(row.Fields[product])
-		before, known := products[key]
-		if !known {
-			products[key] = seen{n, value}
-			continue
-		}
-		if before.quantity == n {
-			continue
-		}
-		if before.value == value {
-			piece++
-		} else if one, ok := messages.MultiplyMoney(before.value, n); ok {
-			if other, ok := messages.MultiplyMoney(value, before.quantity); ok && max(one-other, other-one) <= max(n, before.quantity)/messages.MoneyScale*100 {
-				line++
+	p.groupOrders()
+	if p.customer != nil {
+		k := &customerKey{sampleColumn: p.customer}
+		k.count(p.orders)
+		k.nobody = nil
+		p.describeCustomers(k)
+	}
+	columns, quantities := p.moneyColumns(p.orders)
+	newSumSearch(p.orders, columns, quantities).run()
+	for _, c := range columns {
+		if slices.Contains(m.Columns.Total, c.name) || slices.Contains(m.Columns.Amount, c.name) {
+			for _, s := range c.chain() {
+				if text := s.String(); !slices.Contains(p.m.Evidence, text) {
+					p.say("%s", text)
+				}
 			}
 		}
 	}
-	return piece, line
-}
-
-// rules finds rows that are refunds, cancelled or not paid yet, by the words in their status and
-// type.
-func (p *proposal) rules() {
-	m := p.m
-	if column := p.named("cancelled at"); column != "" {
-		m.Rows = append(m.Rows, Rule{CancelledRow, Conditions{column: {"*"}}})
-		p.used = append(p.used, column)
-	}
-	if column := p.named("status"); column != "" {
-		p.rule(CancelledRow, column, cancelledWords)
-		p.rule(UnpaidRow, column, waitingWords)
-		p.used = append(p.used, column)
-	}
-	if column := p.named("type"); column != "" {
-		p.rule(CancelledRow, column, cancelledWords[:len(cancelledWords)-5]) // here, "refunded" is no state
-		p.rule(RefundRow, column, refundWords)
-	}
-}
-
-// rule adds the values of a column that begin with one of the words.
-func (p *proposal) rule(kind RowKind, column string, words []string) {
-	found := map[string]bool{}
-	for _, v := range p.values(column) {
-		if len(found) > 20 {
-			return // no status
-		}
-		value := Normalize(string(v))
-		if slices.ContainsFunc(words, func(w string) bool { return strings.HasPrefix(value, w) }) {
-			found[strings.ToLower(string(v))] = true
-		}
-	}
-	if len(found) == 0 {
-		return
-	}
-	p.m.Rows = append(p.m.Rows, Rule{kind, Conditions{column: slices.Sorted(maps.Keys(found))}})
+	return p.m.Evidence
 }

@@ -1,0 +1,261 @@
+package orders
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"footfall/internal/datasets/orders/lexicon"
+	"footfall/internal/datasets/tables"
+	"footfall/messages"
+)
+
+// sampleColumn is the profile of a column: its name, and what its values in the sample are.
+type sampleColumn struct {
+	name  string
+	words lexicon.Name
+	// texts has the value of each row, "" for none. counts has the rows of each value, and filled
+	// the rows with any.
+	texts  []string
+	counts map[string]int
+	filled int
+	// blanks lists the texts that the column has in place of a value, such as NULL.
+	blanks []string
+
+	// numbers has the value of each row, if nearly all are numbers.
+	numbers []float64
+	// whole is set if no number has a fraction, and percent if values have a per cent sign.
+	whole, percent bool
+	// largest is the largest magnitude, and nonzero counts the numbers other than 0.
+	largest float64
+	nonzero int
+
+	// times has the Unix time of each row, if nearly all values are dates. clock is set if they
+	// have a time of day.
+	times []int64
+	clock bool
+	// email is set for addresses, and flag for yes and no.
+	email, flag bool
+
+	// repeated, single and varying count the orders of several rows in which the column has the
+	// same value several times, one value, or different values. Orders with only zeros do not count.
+	repeated, single, varying int
+	// used is set once the column has a meaning.
+	used bool
+}
+
+func profileColumn(t *tables.Table, sample []tables.Row, index int) *sampleColumn {
+	c := &sampleColumn{name: t.Columns[index], words: lexicon.Parse(t.Columns[index]), texts: make([]string, len(sample)), counts: map[string]int{}}
+	for r := range sample {
+		v := trim(sample[r].Fields[index])
+		switch text := string(v); {
+		case text == "":
+		case isMissing(v) || text == "-" || text == "--" || text == `\N` || strings.HasPrefix(text, "0000-00-00"):
+			if !slices.Contains(c.blanks, text) {
+				c.blanks = append(c.blanks, text)
+			}
+		default:
+			c.texts[r] = text
+			c.counts[text]++
+			c.filled++
+		}
+	}
+	if c.filled == 0 {
+		return c
+	}
+	c.email = c.share(func(v string) bool { return strings.Index(v, "@") > 0 && !strings.Contains(v, " ") }) > .8
+	c.flag = len(c.counts) <= 6 && c.share(func(v string) bool { return lexicon.Is(v, "yes", "no") }) == 1
+	c.readNumbers(t, sample)
+	// A phone number or an ID may look like seconds since 1970.
+	if c.numbers == nil || c.words.Has("date", "time", "created") {
+		c.readTimes()
+	}
+	if c.times != nil {
+		c.numbers = nil
+	}
+	return c
+}
+
+func (c *sampleColumn) readNumbers(t *tables.Table, sample []tables.Row) {
+	numbers, failed := make([]float64, len(sample)), 0
+	c.whole = true
+	for r, text := range c.texts {
+		if text == "" {
+			continue
+		}
+		text, percent := strings.CutSuffix(text, "%")
+		v, ok := messages.ParseMoneyText([]byte(text), t.Files[sample[r].File].DecimalComma)
+		if !ok {
+			if failed++; failed > max(c.filled/20, min(1, c.filled/4)) {
+				return
+			}
+			continue
+		}
+		numbers[r] = float64(v) / messages.MoneyScale
+		c.percent, c.whole, c.largest = c.percent || percent, c.whole && v%messages.MoneyScale == 0, max(c.largest, math.Abs(numbers[r]))
+		if v != 0 {
+			c.nonzero++
+		}
+	}
+	c.numbers = numbers
+}
+
+func (c *sampleColumn) readTimes() {
+	var fewest int
+	for _, order := range []DateOrder{DayFirst, MonthFirst} {
+		times, failed := make([]int64, len(c.texts)), 0
+		for r, text := range c.texts {
+			if text == "" || failed > c.filled/4 {
+				continue
+			}
+			m, ok := parseTime([]byte(text), order)
+			if !ok {
+				failed++
+				continue
+			}
+			times[r], c.clock = m.in(time.UTC).Unix(), c.clock || m.hour+m.minute > 0
+		}
+		if failed <= c.filled/4 && (c.times == nil || failed < fewest) {
+			c.times, fewest = times, failed
+		}
+		if failed == 0 {
+			return
+		}
+	}
+}
+
+// share returns the share of the column's values that pass a test.
+func (c *sampleColumn) share(test func(string) bool) float64 {
+	passed := 0
+	for v, n := range c.counts {
+		if test(v) {
+			passed += n
+		}
+	}
+	return float64(passed) / float64(max(c.filled, 1))
+}
+
+// distinct returns the column's values, the most frequent one first.
+func (c *sampleColumn) distinct() []string {
+	return slices.SortedFunc(maps.Keys(c.counts), func(a, b string) int { return cmp.Or(c.counts[b]-c.counts[a], cmp.Compare(a, b)) })
+}
+
+// day returns the day of a row, or 0.
+func (c *sampleColumn) day(row int) int64 {
+	if c == nil || c.times == nil {
+		return 0
+	}
+	return c.times[row] / (24 * 60 * 60)
+}
+
+// text returns the value of a row. The column may be nil.
+func (c *sampleColumn) text(row int) string {
+	if c == nil {
+		return ""
+	}
+	return c.texts[row]
+}
+
+// firstText returns the first value that some rows have.
+func (c *sampleColumn) firstText(rows []int) string {
+	for _, r := range rows {
+		if v := c.text(r); v != "" {
+			return v
+		}
+	}
+	return ""
+}
+
+// names returns the column for a mapping. It may be nil.
+func (c *sampleColumn) names() Names {
+	if c == nil {
+		return nil
+	}
+	return Names{c.name}
+}
+
+// isKey reports whether the values can identify something.
+func (c *sampleColumn) isKey() bool {
+	return c.filled > 0 && c.times == nil && (c.numbers == nil || c.whole || c.largest > 1e9)
+}
+
+// ofOrder reports whether the column has one value for each order of several rows.
+func (c *sampleColumn) ofOrder() bool { return c.repeated+c.single > 0 && !c.ofLine() }
+
+// ofLine reports whether the rows of an order have different values.
+func (c *sampleColumn) ofLine() bool { return c.varying*50 > c.repeated+c.single+c.varying }
+
+// compareRows counts how the column's values differ within orders.
+func (c *sampleColumn) compareRows(orders [][]int) {
+	c.repeated, c.single, c.varying = 0, 0, 0
+	for _, rows := range orders {
+		if len(rows) < 2 {
+			continue
+		}
+		first, filled, same, zero := c.firstText(rows), 0, true, c.numbers != nil
+		for _, r := range rows {
+			if c.texts[r] != "" {
+				filled++
+				same, zero = same && c.texts[r] == first, zero && c.numbers[r] == 0
+			}
+		}
+		switch {
+		case filled == 0 || zero:
+		case filled == 1:
+			c.single++
+		case same:
+			c.repeated++
+		default:
+			c.varying++
+		}
+	}
+}
+
+// groupRows returns the rows with equal keys, in the order of their first rows. A row with an empty
+// key is in no group.
+func groupRows(rows int, key func(row int) string) (groups [][]int) {
+	index := map[string]int{}
+	for r := range rows {
+		k := key(r)
+		if k == "" {
+			continue
+		}
+		i, known := index[k]
+		if !known {
+			i, index[k], groups = len(groups), len(groups), append(groups, nil)
+		}
+		groups[i] = append(groups[i], r)
+	}
+	return groups
+}
+
+// agreeing counts the groups of several rows, and those of them whose rows have the same value.
+// Rows with the zero value agree with all.
+func agreeing[T comparable](groups [][]int, value func(row int) T) (same, all int) {
+	var none T
+	for _, rows := range groups {
+		if len(rows) < 2 {
+			continue
+		}
+		all++
+		first := none
+		if !slices.ContainsFunc(rows, func(r int) bool {
+			v := value(r)
+			first = cmp.Or(first, v)
+			return v != none && v != first
+		}) {
+			same++
+		}
+	}
+	return same, all
+}
+
+func median(values []float64) float64 {
+	if len(values) == 0 {
+		return 0
+	}
+	return slices.Sorted(slices.Values(values))[len(values)/2]
+}

@@ -1,0 +1,955 @@
+package orders
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+)
+
+// moneyReading is one way to compute what was paid: a base, plus terms that it does not include.
+type moneyReading struct {
+	moneyBase
+	terms []moneyTerm
+	// included are the charges and discounts that the base includes, or that do not count.
+	included []*moneyColumn
+	// perLine is set if the base's rows are added up.
+	perLine bool
+	// reasons say why the reading is not certain, and facts what speaks for it.
+	reasons, facts []string
+}
+
+func (r moneyReading) amounts() []float64 {
+	values := slices.Clone(r.values)
+	for _, t := range r.terms {
+		for i := range values {
+			values[i] += t.sign * t.values[i]
+		}
+	}
+	return values
+}
+
+func (r moneyReading) with(t moneyTerm) moneyReading {
+	r.terms = append(slices.Clone(r.terms), t)
+	return r
+}
+
+func (r moneyReading) including(c *moneyColumn) moneyReading {
+	r.included = append(slices.Clone(r.included), c)
+	return r
+}
+
+func (r moneyReading) unsure(format string, args ...any) moneyReading {
+	r.reasons = append(slices.Clone(r.reasons), fmt.Sprintf(format, args...))
+	return r
+}
+
+func (r moneyReading) because(format string, args ...any) moneyReading {
+	r.facts = append(slices.Clone(r.facts), fmt.Sprintf(format, args...))
+	return r
+}
+
+// chain returns the sums that build a column, from the column down to its line items.
+func (c *moneyColumn) chain() (chain []*moneySum) {
+	seen := []*moneyColumn{c}
+	for {
+		i := slices.IndexFunc(c.sums, func(s *moneySum) bool {
+			// What remains after a fee or a refund is no line item.
+			return !slices.Contains(seen, s.column) && s.holds*10 >= c.sums[0].holds*9 && (!s.has(feeRole, refundedRole) || s.column.role <= subtotalRole && s.column.exact) &&
+				(s.builds() || s.column.role < c.role && s.column.exact && len(s.terms) == 0 || s.column.role == c.role && c.ofOrder() && s.column.ofLine())
+		})
+		if i < 0 {
+			return chain
+		}
+		chain, c = append(chain, c.sums[i]), c.sums[i].column
+		seen = append(seen, c)
+		if chain[len(chain)-1].quantity != nil {
+			return chain
+		}
+	}
+}
+
+// moneyReader finds the readings of a set of money columns.
+type moneyReader struct {
+	*proposal
+	*sumSearch
+}
+
+// findMoney decides what was paid. Every column of numbers is part of a sum, has a name that makes
+// it harmless, or leads to another reading. Readings with different revenue are a doubt.
+func (p *proposal) findMoney(sales [][]int) {
+	columns, quantities := p.moneyColumns(sales)
+	var converted []*moneyColumn
+	if p.currency != nil && p.markConverted(columns) {
+		converted = slices.DeleteFunc(slices.Clone(columns), func(c *moneyColumn) bool { return !c.converted && !c.namedRate() })
+		columns = slices.DeleteFunc(columns, func(c *moneyColumn) bool { return c.converted })
+	}
+	search := newSumSearch(sales, slices.Concat(columns, converted), quantities)
+	read := func(columns []*moneyColumn) (moneyReader, []moneyReading) {
+		s := *search
+		s.columns = slices.DeleteFunc(slices.Clone(columns), func(c *moneyColumn) bool { return c.values == nil })
+		s.run()
+		r := moneyReader{p, &s}
+		return r, r.readings()
+	}
+	reader, readings := read(columns)
+	var mappings []*Mapping
+	for _, r := range readings {
+		mappings = append(mappings, reader.mapping(r))
+	}
+	if home, homeReadings := read(converted); len(homeReadings) > 0 {
+		currency, sure := home.homeCurrency(homeReadings[0], readings)
+		var homeMappings []*Mapping
+		for _, r := range homeReadings {
+			m := home.mapping(r)
+			if m.Columns.Currency = p.homeColumn().names(); m.Columns.Currency == nil {
+				m.Currency = currency
+			}
+			homeMappings = append(homeMappings, m)
+		}
+		if sure && (p.refundedColumn(columns) == nil || p.refundedColumn(converted) != nil) {
+			p.say("%s has the amounts in the shop's currency; %s has %s.", homeReadings[0].column.name, p.currency.name, strings.Join(p.currency.distinct(), ", "))
+			readings, mappings = nil, nil
+		} else {
+			homeReadings[0] = homeReadings[0].unsure("%s may have the amounts in the shop's currency.", homeReadings[0].column.name)
+		}
+		readings, mappings, columns = append(homeReadings, readings...), append(homeMappings, mappings...), converted
+	}
+	if len(readings) == 0 {
+		// A file in which everything is free.
+		if c := cmp.Or(p.best("paid", isNumeric), p.best("total", isNumeric), p.best("amount", isNumeric)); c != nil && c.nonzero == 0 {
+			p.m.Columns.Amount = c.names()
+		}
+		return
+	}
+	p.paid = readings[0].moneyBase
+	evidence := slices.Clone(readings[0].facts)
+	var reasons []string
+	var answers []Reading
+	for i, r := range readings[:min(len(readings), maxReadings)] {
+		text := formula(&r.moneyBase, r.terms)
+		if r.column.repeated > 0 && r.column.ofOrder() && r.quantity == nil {
+			text += map[bool]string{true: ", added up over the order's rows", false: ", once for each order"}[r.perLine]
+		}
+		answers = append(answers, Reading{Text: text, Set: Diff(mappings[0], mappings[i])})
+		for _, reason := range r.reasons {
+			if !slices.Contains(reasons, reason) {
+				reasons = append(reasons, reason)
+			}
+		}
+	}
+	mappings[0].Doubts, mappings[0].Evidence = p.m.Doubts, append(p.m.Evidence, evidence...)
+	p.m = mappings[0]
+	if len(answers) > 1 || len(reasons) > 0 {
+		p.ask("What did the customers pay?", strings.Join(reasons, " "), answers...)
+	}
+	p.checkRefunded(columns)
+}
+
+func isNumeric(c *sampleColumn) bool { return c.numbers != nil }
+
+// moneyColumns returns the columns that may have money or rates, and those that may be quantities.
+func (p *proposal) moneyColumns(sales [][]int) (columns []*moneyColumn, quantities []*sampleColumn) {
+	for _, c := range p.columns {
+		c.compareRows(sales)
+	}
+	// The number of pieces in the whole order is no line's quantity.
+	p.quantity = cmp.Or(p.best("quantity", func(c *sampleColumn) bool { return c.numbers != nil && c.ofLine() }), p.best("quantity", isNumeric))
+	if p.quantity != nil {
+		p.m.Columns.Quantity, p.quantity.used = p.quantity.names(), true
+		quantities = append(quantities, p.quantity)
+	}
+	for _, c := range p.filter(isNumeric) {
+		if len(quantities) < 3 && c.whole && c.largest > 1 && c.largest < 1000 && c.nonzero == c.filled &&
+			(c.words.Match("quantity") > 0 || p.quantity == nil && c.words.Only("amount", "number", "product", "line", "order")) {
+			quantities = append(quantities, c)
+		}
+		switch m := newMoneyColumn(c); {
+		case m == nil:
+		case c.words.Has("cents"):
+			p.say("%s seems to be in cents, and is not used: amounts must be in whole units, such as 12.50.", c.name)
+		default:
+			columns = append(columns, m)
+		}
+	}
+	return columns, quantities
+}
+
+// readings returns the readings that give different revenue, the most likely one first.
+func (r moneyReader) readings() (readings []moneyReading) {
+	tops := r.tops()
+	for _, top := range tops {
+		if len(tops) > 1 {
+			top = top.unsure("No sum explains how %s differs from the other amounts.", top.column.name)
+		}
+		list := []moneyReading{top}
+		for _, c := range r.leftovers(top) {
+			var next []moneyReading
+			for _, reading := range list {
+				next = append(next, r.place(reading, c)...)
+			}
+			list = next[:min(len(next), maxReadings)]
+		}
+		for _, reading := range list {
+			if !slices.ContainsFunc(readings, func(other moneyReading) bool { return sameAmounts(other.amounts(), reading.amounts()) }) {
+				readings = append(readings, reading)
+			}
+		}
+	}
+	return readings
+}
+
+func sameAmounts(a, b []float64) bool {
+	equal, _ := compareAmounts(a, b)
+	return equal == 1
+}
+
+// tops returns a reading for each column that is no part of another one, and that no other one
+// beats by its name.
+func (r moneyReader) tops() []moneyReading {
+	parts := map[*sampleColumn]bool{}
+	for _, c := range r.sumSearch.columns {
+		for _, s := range c.sums {
+			if !s.builds() || parts[c.sampleColumn] && slices.ContainsFunc(s.column.sums, func(back *moneySum) bool { return back.column == c && back.builds() }) {
+				continue
+			}
+			// A column that no word explains does not replace a named total.
+			if c.role == unknownRole && s.column.role >= totalRole {
+				continue
+			}
+			parts[s.column.sampleColumn], parts[s.quantity] = true, true
+			for _, t := range s.terms {
+				parts[t.sampleColumn] = true
+			}
+			for _, rate := range s.rates {
+				parts[rate.sampleColumn] = true
+			}
+		}
+	}
+	candidates := slices.DeleteFunc(slices.Clone(r.sumSearch.columns), func(c *moneyColumn) bool {
+		return c.role > paidRole || parts[c.sampleColumn] || c.percent || c.role == unknownRole && c.namedRate() && c.largest <= 100 && r.quantity == nil
+	})
+	for _, weak := range []func(*moneyColumn) bool{
+		func(c *moneyColumn) bool { return c.cost },
+		func(c *moneyColumn) bool { return c.role == unknownRole && c.whole && len(c.sums) == 0 },
+		r.describesCustomers,
+	} {
+		if rest := slices.DeleteFunc(slices.Clone(candidates), weak); len(rest) > 0 {
+			candidates = rest
+		}
+	}
+	slices.SortStableFunc(candidates, func(a, b *moneyColumn) int {
+		return cmp.Or(compareBools(b.exact, a.exact), int(b.role-a.role), compareBools(b.ofOrder(), a.ofOrder()), len(b.chain())-len(a.chain()))
+	})
+	var tops []moneyReading
+	for _, c := range candidates {
+		for _, top := range r.topsOf(c) {
+			if !slices.ContainsFunc(tops, func(other moneyReading) bool { return sameAmounts(other.values, top.values) }) {
+				tops = append(tops, top)
+			}
+		}
+	}
+	left := slices.DeleteFunc(slices.Clone(tops), func(b moneyReading) bool {
+		return slices.ContainsFunc(tops, func(a moneyReading) bool { return a.column != b.column && beats(a, b) && !beats(b, a) })
+	})
+	if len(left) == 0 {
+		return tops
+	}
+	return left
+}
+
+func compareBools(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// describesCustomers reports whether a column has one value for each customer, as the money spent
+// so far has.
+func (r moneyReader) describesCustomers(c *moneyColumn) bool {
+	same, all := agreeing(groupRows(len(r.sumSearch.orders), func(i int) string { return r.customer.firstText(r.sumSearch.orders[i]) }), func(i int) float64 {
+		return c.numbers[r.sumSearch.orders[i][0]]
+	})
+	return all >= 5 && same*10 >= all*9 && len(c.counts) > 5 && len(c.sums) == 0
+}
+
+// topsOf returns the ways to read a column: as the amount of an order, of a line, or of one piece.
+func (r moneyReader) topsOf(c *moneyColumn) []moneyReading {
+	top := moneyReading{moneyBase: r.evaluate(moneyBase{column: c}), perLine: c.role == priceRole || !c.ofOrder()}
+	chain := c.chain()
+	for _, s := range chain {
+		top = top.because("%s", s)
+	}
+	if i := slices.IndexFunc(c.sums, func(s *moneySum) bool { return s.has(feeRole) && !slices.Contains(chain, s) }); i >= 0 {
+		top = top.because("%s", c.sums[i])
+	}
+	if !c.exact && !slices.ContainsFunc(c.sums, (*moneySum).builds) {
+		top = top.unsure("Neither its name nor a sum shows that %s is what was paid.", c.name)
+	}
+	counted := len(chain) > 0 && chain[len(chain)-1].quantity != nil
+	if c.ofOrder() && c.repeated > 0 {
+		lines := top
+		lines.values, lines.perLine = r.amounts(c, true), true
+		once := top
+		once.values, once.perLine = r.amounts(c, false), false
+		const repeats = "%s has the same value in all rows of an order, in %s of several rows."
+		switch {
+		case c.role == priceRole && (c.repeated < 5 || len(c.counts) < 5 || c.words.Has("unit", "unit price")):
+		case counted && c.role == amountRole && c.repeated < 3:
+			return []moneyReading{lines}
+		case c.role == priceRole || len(chain) == 0 && (c.role < totalRole && c.repeated < 3 || len(c.counts) == 1 && c.repeated >= 3):
+			return []moneyReading{lines.unsure(repeats, c.name, countOf(c.repeated, "order")), once}
+		default:
+			return []moneyReading{once.because(repeats, c.name, countOf(c.repeated, "order"))}
+		}
+	}
+	quantity := r.quantity
+	if i := slices.IndexFunc(r.quantities, func(q *sampleColumn) bool { return q != c.sampleColumn && !q.words.Has("number") }); quantity == nil && i >= 0 && c.role == priceRole {
+		pieces := top
+		pieces.moneyBase = r.evaluate(moneyBase{column: c, quantity: r.quantities[i]})
+		return []moneyReading{pieces.unsure("%s may be the quantity.", r.quantities[i].name), top}
+	}
+	if quantity == nil || counted || c.ofOrder() && c.role != priceRole {
+		return []moneyReading{top}
+	}
+	pieces := top
+	pieces.moneyBase = r.evaluate(moneyBase{column: c, quantity: quantity})
+	unit, line, fact := r.perPiece(c)
+	saysUnit, saysLine := c.words.Has("unit", "unit price"), c.exact && c.role > priceRole && (c.role >= totalRole || c.words.Has("total", "subtotal", "line"))
+	switch {
+	case unit && !saysLine:
+		return []moneyReading{pieces.because("%s", fact)}
+	case line && !saysUnit:
+		return []moneyReading{top.because("%s", fact)}
+	case unit || line:
+		return []moneyReading{pieces.unsure("%s Its name says otherwise.", fact), top}
+	case c.role == priceRole && (c.exact || saysUnit):
+		return []moneyReading{pieces}
+	case c.exact:
+		return []moneyReading{top}
+	}
+	return []moneyReading{top, pieces}
+}
+
+// perPiece reports whether the values show that a column is the price of one piece, or the amount
+// of a line.
+func (r moneyReader) perPiece(c *moneyColumn) (unit, line bool, fact string) {
+	q := r.quantity.numbers
+	// The same product in different quantities has the same price.
+	same, grows, pairs := 0, 0, 0
+	before := map[string]int{}
+	var small, large, factors []float64
+	typical := median(q)
+	for row, v := range c.numbers {
+		if v <= 0 || q[row] <= 0 {
+			continue
+		}
+		if q[row] > typical || q[row] == typical && typical == r.quantity.largest {
+			large, factors = append(large, v), append(factors, q[row])
+		} else {
+			small = append(small, v)
+		}
+		key := r.product.text(row)
+		if last, known := before[key]; known && key != "" && q[last] != q[row] {
+			pairs++
+			ratio := math.Log(v/c.numbers[last]) / math.Log(q[row]/q[last])
+			if math.Abs(ratio) < .25 {
+				same++
+			} else if math.Abs(ratio-1) < .25 {
+				grows++
+			}
+		}
+		before[key] = row
+	}
+	switch {
+	case same*2 > pairs && same > 3*grows:
+		return true, false, fmt.Sprintf("%s stays the same when a product is bought in another quantity, in %s of %s.", c.name, formatCount(same), countOf(pairs, "case"))
+	case grows*2 > pairs && grows > 3*same:
+		return false, true, fmt.Sprintf("%s grows with %s for the same product, in %s of %s.", c.name, r.quantity.name, formatCount(grows), countOf(pairs, "case"))
+	case len(small) < 50 || len(large) < 50:
+		return false, false, ""
+	}
+	// Without such products, rows with many pieces cost more than rows with few. The opposite proves
+	// nothing, because cheap products are bought in larger quantities.
+	var few []float64
+	for row, v := range c.numbers {
+		if v > 0 && q[row] > 0 && q[row] < slices.Min(factors[:50]) {
+			few = append(few, q[row])
+		}
+	}
+	if more := median(factors) / median(few); more >= 1.5 && median(large)/median(small) > math.Pow(more, .7) {
+		return false, true, fmt.Sprintf("%s grows with %s.", c.name, r.quantity.name)
+	}
+	return false, false, ""
+}
+
+// beats reports whether names and values show that a, not b, is what was paid.
+func beats(a, b moneyReading) bool {
+	x, y := a.column, b.column
+	equal, near := compareAmounts(a.values, b.values)
+	holds := func(c *moneyColumn) int {
+		if chain := c.chain(); len(chain) > 0 {
+			return chain[0].holds
+		}
+		return 0
+	}
+	switch {
+	case !x.exact && holds(x) == 0:
+		return false
+	case !y.exact:
+		if slices.ContainsFunc(y.sums, func(s *moneySum) bool { return s.holds > holds(x) || s.column == x }) && x.role < totalRole {
+			return false
+		}
+		return x.role == paidRole || x.role == totalRole && (holds(x) > 0 || y.role < totalRole) || !near && y.role == unknownRole || !near && holds(x) > 0
+	case !x.exact:
+		return false
+	case y.words.Has("list", "unreduced") && !x.words.Has("list", "unreduced"):
+		return true
+	case !near:
+		return holds(x) > 0 && holds(y) == 0 && y.role < paidRole || x.role == paidRole && y.role == priceRole && b.quantity == nil
+	case x.role == y.role:
+		return x.words.Has("with tax", "reduced") && !y.words.Has("with tax", "reduced") || y.words.Has("without tax") && !x.words.Has("without tax") ||
+			equal > .5 && holds(x) > holds(y) || x.ofOrder() && y.ofLine() && !x.words.Has("net", "without tax")
+	case x.role < y.role:
+		return false
+	case y.role == priceRole && x.role < paidRole && !x.ofOrder():
+		return equal >= .2 || x.words.Has("with tax", "reduced")
+	case x.role == paidRole && y.role == totalRole:
+		return holds(x) >= holds(y)
+	}
+	return x.role >= totalRole || x.ofOrder() && y.ofLine()
+}
+
+// final reports whether a reading's base is the whole amount of an order.
+func (r moneyReading) final() bool {
+	c := r.column
+	return r.quantity == nil && !c.ofLine() && (c.role >= totalRole ||
+		c.role != subtotalRole && slices.ContainsFunc(c.chain(), func(s *moneySum) bool { return s.has(shippingRole) }))
+}
+
+// leftovers returns the discounts, charges and unknown amounts that no sum of a reading has.
+func (r moneyReader) leftovers(top moneyReading) (left []*moneyColumn) {
+	var placed []*moneyColumn
+	for _, s := range top.column.chain() {
+		placed = append(placed, s.column, s.unitDiscount)
+		for _, t := range s.terms {
+			placed = append(placed, t.moneyColumn)
+		}
+		for _, rate := range s.rates {
+			placed = append(placed, rate.moneyColumn)
+		}
+	}
+	columns := slices.Clone(r.sumSearch.columns)
+	slices.SortStableFunc(columns, func(a, b *moneyColumn) int {
+		return cmp.Or(int(a.role-b.role), compareBools(a.namedRate(), b.namedRate()), compareBools(b.words.Has("total"), a.words.Has("total")))
+	})
+	for _, c := range columns {
+		switch {
+		case c == top.column || c.sampleColumn == top.quantity || c.cost || slices.Contains(placed, c):
+		case c.role > unknownRole && c.role < discountRole || c.role > extraRole:
+		case slices.ContainsFunc(placed, func(other *moneyColumn) bool { return other != nil && other.role == c.role && r.restates(c, other) }):
+		default:
+			left, placed = append(left, c), append(placed, c)
+		}
+	}
+	return left
+}
+
+// restates reports whether a discount or charge is another one again: as a rate, with its tax, or
+// for the whole order.
+func (r moneyReader) restates(c, other *moneyColumn) bool {
+	if c.role == unknownRole {
+		return false
+	}
+	equal, near := compareAmounts(c.values, other.values)
+	together := true
+	for i := range c.values {
+		together = together && (c.values[i] == 0) == (other.values[i] == 0)
+	}
+	return equal > .9 || together && (c.namedRate() != other.namedRate() || near && c.words.Has("with tax", "without tax", "gross", "net"))
+}
+
+// place returns the readings that remain once a leftover column is considered.
+func (r moneyReader) place(top moneyReading, c *moneyColumn) []moneyReading {
+	base, chain := top.column, top.column.chain()
+	term := moneyTerm{c, 1, !c.ofOrder(), c.values}
+	if c.role == discountRole && c.repeated < 3 && !c.words.Has("order", "receipt", "total") || c.words.Has("line", "product") && c.repeated < 3 {
+		term.perLine, term.values = true, r.amounts(c, true)
+	}
+	without := top.including(c)
+	// A total that equals its line items may be no total at all.
+	bare := len(chain) > 0 && base.role != paidRole && !base.ofOrder() && !slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(c.role) })
+	lineItems := top.quantity != nil || base.role <= subtotalRole || base.ofLine() || len(chain) > 0 || base.words.Has("line", "product", "net", "without tax")
+	switch {
+	case c.role == unknownRole:
+		small := 0
+		for i, v := range c.values {
+			if math.Abs(v) < math.Abs(top.values[i])/2 || c.rateUnits() != nil {
+				small++
+			}
+		}
+		if top.final() || small*10 < len(c.values)*8 || c.whole && (c.nonzero*10 > r.rows*8 || len(c.counts) > 12) || !c.words.Only("amount", "total", "price", "rate", "order", "line",
+			"discount", "shipping", "tax", "fee", "extra") {
+			return []moneyReading{top}
+		}
+		return append([]moneyReading{top.unsure("No sum and no name explains the numbers in %s.", c.name), top.with(term)}, r.discounted(top, term, true)...)
+	case c.role == taxRole:
+		return r.placeTax(top, term)
+	case top.final() && !bare:
+		return []moneyReading{without}
+	case c.role == discountRole:
+		return r.placeDiscount(top, term)
+	case c.namedRate():
+		return []moneyReading{top}
+	case c.role == shippingRole && c.exact && lineItems && !top.final() && !(c.words.Has("cost") && r.hasBooks()):
+		return []moneyReading{top.with(term).because("No column includes %s, so it is added.", c.name)}
+	}
+	return []moneyReading{top.with(term).unsure("No sum shows whether %s is paid on top of %s.", c.name, base.name), top}
+}
+
+// hasBooks reports whether the table has the shop's profit or margin. Its costs are then the shop's.
+func (p *proposal) hasBooks() bool {
+	return slices.ContainsFunc(p.columns, func(c *sampleColumn) bool { return c.numbers != nil && c.words.Has("books") && !c.ofOrder() }) &&
+		p.best("price", isNumeric) == nil
+}
+
+// placeDiscount decides whether a discount still comes off an amount.
+func (r moneyReader) placeDiscount(top moneyReading, term moneyTerm) []moneyReading {
+	c, base, chain := term.moneyColumn, top.column, top.column.chain()
+	without, off := top.including(c), r.discounted(top, term, false)
+	gross := top.quantity != nil || base.role == priceRole || base.words.Has("gross", "unreduced", "list")
+	// The sums show that this discount is not part of the amount.
+	apart := len(chain) > 0 && chain[len(chain)-1].quantity != nil || c.ofOrder() && c.repeated+c.single >= 3 && base.ofLine() && !c.namedRate() && c.largest > 1
+	already, still := r.discountShows(top, c)
+	switch {
+	case base.words.Has("reduced", "paid") && !c.ofOrder():
+		return []moneyReading{without}
+	case already:
+		without = without.because("%s is lower for the same product where there is a %s, so it is already reduced.", base.name, c.name)
+		if !gross {
+			return []moneyReading{without}
+		}
+		return append([]moneyReading{without.unsure("%s may be reduced by %s already.", base.name, c.name)}, off...)
+	case !c.exact:
+	case gross || apart && (c.ofOrder() || base.role == subtotalRole) || still && base.role == subtotalRole:
+		return off
+	case !apart && !still && base.role != subtotalRole && base.words.Has("net", "revenue", "total"):
+		return []moneyReading{without}
+	}
+	return append([]moneyReading{without.unsure("No sum shows whether %s is reduced by %s already.", base.name, c.name)}, off...)
+}
+
+// discountShows compares rows of one product with and without a discount. It reports whether their
+// amounts per piece show that the discount is already taken off, or that it is not.
+func (r moneyReader) discountShows(top moneyReading, c *moneyColumn) (already, still bool) {
+	perPiece := func(row int) float64 {
+		if top.quantity == nil && r.quantity != nil && r.quantity.numbers[row] != 0 {
+			return top.column.numbers[row] / r.quantity.numbers[row]
+		}
+		return top.column.numbers[row]
+	}
+	full := map[string]float64{}
+	for row := range r.rows {
+		if c.numbers[row] == 0 && c.texts[row] != "" || c.texts[row] == "" && !c.ofOrder() {
+			full[r.product.text(row)] = perPiece(row)
+		}
+	}
+	lower, same, all := 0, 0, 0
+	for row := range r.rows {
+		if price := full[r.product.text(row)]; c.numbers[row] != 0 && price > 0 && r.product.text(row) != "" {
+			if all++; math.Abs(perPiece(row)-price) < .011 {
+				same++
+			} else if perPiece(row) < price {
+				lower++
+			}
+		}
+	}
+	return all >= 3 && lower*10 >= all*9, all >= 3 && same*10 >= all*7
+}
+
+// discounted returns the readings in which a column comes off the amount: as money, or as a rate.
+func (r moneyReader) discounted(top moneyReading, term moneyTerm, all bool) []moneyReading {
+	c := term.moneyColumn
+	term.sign = -1
+	money := top.with(term)
+	if c.words.Has("unit") && r.quantity != nil && r.quantity.largest > 1 {
+		money = money.unsure("%s seems to be for one piece, but can only come off once for each line.", c.name)
+	}
+	units := c.rateUnits()
+	if len(units) == 0 {
+		return []moneyReading{money}
+	}
+	rate := top
+	rate.rates = append(slices.Clone(top.rates), moneyRate{c, units[0], -1})
+	rate.moneyBase = r.evaluate(rate.moneyBase)
+	// Money has cents like the prices, and is not more than the line costs.
+	exceeds, shorter, round := 0, 0, 0
+	for i, v := range term.values {
+		if v > math.Abs(top.values[i])+.005 {
+			exceeds++
+		}
+	}
+	decimals := func(text string) int { return len(text) - 1 - strings.LastIndexAny("."+text, ".,") + 1 }
+	prices := top.column.share(func(v string) bool { return strings.ContainsAny(v, ".,") && decimals(v) == 2 }) == 1
+	for v := range c.counts {
+		if prices && (!strings.ContainsAny(v, ".,") || decimals(v) != 2) {
+			shorter++
+		}
+	}
+	for _, v := range c.numbers {
+		if v != 0 && (c.largest <= 1 || math.Mod(v*2, 1) == 0) {
+			round++
+		}
+	}
+	signed := c.share(func(v string) bool { return strings.ContainsAny(v, "$€£") }) > 0
+	namedMoney := c.words.Has("amount", "total", "currency code") || signed
+	switch {
+	case all:
+	case c.namedRate() && (c.percent || c.largest != 1 || !c.whole):
+		return []moneyReading{rate}
+	case namedMoney && (exceeds == 0 || signed), round*10 < c.nonzero*9:
+		return []moneyReading{money}
+	case namedMoney:
+	case c.largest < 1 && (shorter > 0 || c.nonzero >= 10 && median(top.values) >= 10):
+		return []moneyReading{rate.because("%s is a rate: all its values are below 1.", c.name)}
+	case c.largest > 1 && exceeds*50 > c.nonzero && exceeds > 1:
+		return []moneyReading{rate.because("%s is in per cent: as money, it would exceed the amount of %s.", c.name, countOf(exceeds, "order"))}
+	case c.largest > 1 && prices && shorter == 0 && c.nonzero < 10:
+		return []moneyReading{money}
+	}
+	return []moneyReading{money.unsure("%s may be money or a rate.", c.name), rate}
+}
+
+// placeTax decides whether an amount includes a tax. Tax rates are round numbers, so the tax is a
+// round share of the amount either with or without it.
+func (r moneyReader) placeTax(top moneyReading, term moneyTerm) []moneyReading {
+	c, base := term.moneyColumn, top.column
+	net, gross := base.words.Has("net", "without tax"), base.words.Has("with tax", "paid")
+	if c.namedRate() || c.nonzero >= 20 && len(c.counts) <= 4 && len(base.counts) > 10 && c.largest <= 30 {
+		if net {
+			return []moneyReading{top.because("%s is a rate, and no column has the tax itself: the amounts are without tax.", c.name)}
+		}
+		return []moneyReading{top}
+	}
+	isRound := func(tax, amount float64, rows int) bool {
+		rate := tax / amount * 100
+		return rate > 1 && rate < 30 && slices.ContainsFunc([]float64{math.Round(rate*4) / 4, 2.1, 2.6, 7.7, 8.1, 8.875}, func(round float64) bool {
+			return math.Abs(amount*round/100-tax) <= .0051*float64(rows)
+		})
+	}
+	goods := top
+	goods.terms = slices.DeleteFunc(slices.Clone(top.terms), func(t moneyTerm) bool { return t.sign > 0 })
+	onTop, within, all := 0, 0, 0
+	for _, amounts := range [][]float64{top.amounts(), goods.amounts()} {
+		a, b := 0, 0
+		all = 0
+		for i, tax := range term.values {
+			if tax == 0 {
+				continue
+			}
+			if all++; isRound(tax, amounts[i], len(r.sumSearch.orders[i])) {
+				a++
+			}
+			if isRound(tax, amounts[i]-tax, len(r.sumSearch.orders[i])) {
+				b++
+			}
+		}
+		onTop, within = max(onTop, a), max(within, b)
+	}
+	// Small amounts fit both ways, so the orders that fit only one way decide.
+	added, included := onTop*10 >= all*9 && (all-within)*5 >= all, within*10 >= all*9 && (all-onTop)*5 >= all
+	const share = "%s is a round share of the amount %s it, in %s of %s."
+	switch {
+	case top.final() && (!added || base.role == paidRole || len(base.chain()) > 0 && base.ofOrder()), gross && !added:
+		return []moneyReading{top.including(c)}
+	case included && !net:
+		return []moneyReading{top.including(c).because(share+" So the amount includes it.", c.name, "less", formatCount(within), countOf(all, "order"))}
+	case top.final() || gross || !c.exact:
+	case added:
+		return []moneyReading{top.with(term).because(share+" So it is added.", c.name, "without", formatCount(onTop), countOf(all, "order"))}
+	case !included && (net || base.role == subtotalRole):
+		return []moneyReading{top.with(term)}
+	}
+	return []moneyReading{top.with(term).unsure("No sum shows whether %s includes %s.", base.name, c.name), top}
+}
+
+// mapping returns the proposal's mapping with the columns of a reading.
+func (r moneyReader) mapping(reading moneyReading) *Mapping {
+	m := r.m.Clone()
+	m.Doubts = nil
+	to, c, chain := &m.Columns, reading.column, reading.column.chain()
+	to.Refunded = r.refundedColumn(r.sumSearch.columns).names()
+	addTerm := func(t moneyTerm) {
+		// Without numbers, two orders of one day may become one: then each row's value must count.
+		perLine := t.perLine && (t.ofLine() || t.repeated > 0 || t.role == discountRole && len(to.Total) == 0 || t.words.Has("line", "product")) || r.order == nil && t.repeated == 0
+		order, line := &to.Shipping, &to.LineShipping
+		switch {
+		case t.sign < 0:
+			order, line = &to.OrderDiscount, &to.Discount
+		case t.role == taxRole:
+			order, line = &to.Tax, &to.LineTax
+		}
+		if perLine && t.sign < 0 && len(*line) > 0 && !t.ofLine() || !perLine && (t.sign > 0 || len(*order) == 0) {
+			*order = append(*order, t.name)
+		} else {
+			*line = append(*line, t.name)
+		}
+	}
+	addRates := func(rates []moneyRate) {
+		for _, rate := range rates {
+			if rate.sign > 0 || rate.role != discountRole && reading.quantity == nil && len(reading.rates) == 0 {
+				continue
+			}
+			if rate.ofOrder() && (rate.single > 0 || rate.repeated >= 3) {
+				to.OrderDiscountRate = rate.names()
+			} else {
+				to.DiscountRate = rate.names()
+			}
+			if rate.unit == Percent && !rate.percent {
+				m.Rates = Percent
+			}
+		}
+	}
+	addSum := func(s *moneySum) (complete bool) {
+		addRates(s.rates)
+		complete = s.unitDiscount == nil && !slices.ContainsFunc(s.rates, func(rate moneyRate) bool { return rate.sign > 0 || rate.role != discountRole })
+		for _, t := range s.terms {
+			if t.role >= discountRole && t.role <= taxRole {
+				addTerm(t)
+			} else {
+				complete = false
+			}
+		}
+		return complete
+	}
+	setBase := func(b moneyBase) {
+		if b.quantity != nil {
+			to.Quantity, to.Price = b.quantity.names(), b.column.names()
+		} else if len(to.Discount)+len(to.DiscountRate) > 0 { // an amount is never reduced
+			to.Quantity, to.Price = nil, b.column.names()
+		} else {
+			to.Amount = b.column.names()
+		}
+	}
+
+	whole := reading.quantity == nil && len(reading.terms)+len(reading.rates) == 0 && (!reading.perLine || reading.final() && r.order != nil)
+	switch {
+	case whole:
+		to.Total = c.names()
+		complete := true
+		for i, s := range chain {
+			complete = addSum(s) && complete
+			if s.quantity == nil && s.column.ofLine() && s.column.role != priceRole && !slices.ContainsFunc(chain[i+1:], chargesOrOrderDiscount) &&
+				len(to.Discount)+len(to.DiscountRate) == 0 {
+				to.Amount = s.column.names()
+				for _, s := range chain[i+1:] {
+					addSum(s)
+				}
+				break
+			}
+			if i == len(chain)-1 && (s.quantity != nil || !s.column.ofOrder() && r.product != nil) {
+				setBase(s.moneyBase)
+			}
+		}
+		if len(chain) > 0 && !complete && chain[0].holds*10 >= chain[0].all*9 {
+			m.Trust = TrustTotal // the sum has a part that a mapping has no word for
+		}
+		if len(to.Price)+len(to.Amount) == 0 {
+			r.addLines(to, c)
+		}
+		for _, part := range reading.included {
+			if part.exact && part.role <= taxRole && !part.namedRate() && (part.role != discountRole || part.rateUnits() == nil || part.words.Has("amount", "total")) &&
+				!slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(part.role) || part.role != taxRole }) {
+				addTerm(moneyTerm{part, map[bool]float64{true: -1, false: 1}[part.role == discountRole], !part.ofOrder(), nil})
+			}
+		}
+		return m
+	case !reading.perLine:
+		// The amount of the whole order, but without some of its parts.
+		to.Total, m.NetTotal = c.names(), true
+		for _, t := range reading.terms {
+			addTerm(t)
+		}
+		addRates(reading.rates)
+		if len(chain) > 0 && !slices.ContainsFunc(chain, chargesOrOrderDiscount) && !chain[len(chain)-1].column.ofOrder() {
+			to.Total, m.NetTotal = nil, false
+			for _, s := range chain {
+				addSum(s)
+			}
+			setBase(chain[len(chain)-1].moneyBase)
+		} else if len(to.OrderDiscount)+len(to.OrderDiscountRate)+len(to.Discount)+len(to.DiscountRate) > 0 {
+			r.ask("Import the orders without subtracting their discounts?", fmt.Sprintf("%s is the amount of a whole order, and a mapping cannot subtract a discount "+
+				"from it. Export the amount paid, if that is another one.", c.name), Reading{Text: "yes", Set: Patch{}})
+		}
+		return m
+	}
+	for _, t := range reading.terms {
+		addTerm(t)
+	}
+	addRates(reading.rates)
+	reduced := len(to.Discount)+len(to.DiscountRate) > 0
+	switch {
+	case reading.quantity != nil:
+		setBase(reading.moneyBase)
+	case reduced && len(chain) == 1 && chain[0].quantity != nil && chain[0].holds == chain[0].all && chain[0].size()+len(chain[0].terms) == 0:
+		setBase(chain[0].moneyBase)
+	case reduced:
+		setBase(reading.moneyBase)
+	default:
+		// Shipping and tax are no line items. They are taken apart only if the sum always holds.
+		if len(chain) > 0 && chain[0].holds == chain[0].all && chain[0].size() == 0 && chain[0].has(shippingRole, taxRole) &&
+			!chain[0].has(unknownRole, extraRole, feeRole, tenderRole, refundedRole) && (chain[0].quantity != nil || !chain[0].has(discountRole)) {
+			addSum(chain[0])
+			setBase(chain[0].moneyBase)
+			chain = chain[1:]
+		} else {
+			to.Amount = c.names()
+		}
+		// The customer's savings, which do not change an amount.
+		saved := slices.Clone(reading.included)
+		for _, s := range chain {
+			for _, t := range s.terms {
+				saved = append(saved, t.moneyColumn)
+			}
+			if len(to.Amount) > 0 && len(s.rates) == 1 && s.rates[0].role == discountRole && !s.rates[0].ofOrder() {
+				addRates(s.rates)
+			}
+		}
+		for _, d := range saved {
+			if d.role == discountRole && len(to.Amount) > 0 && len(to.Discount) == 0 && !d.ofOrder() && (d.rateUnits() == nil || !slices.Contains(reading.included, d)) {
+				to.Discount = d.names()
+			}
+		}
+	}
+	return m
+}
+
+func chargesOrOrderDiscount(s *moneySum) bool {
+	return s.has(shippingRole, taxRole, extraRole, feeRole, unknownRole) || slices.ContainsFunc(s.terms, func(t moneyTerm) bool { return !t.perLine })
+}
+
+// addLines names the amounts of the line items where no sum leads from them to the total. [Convert]
+// asks if they differ too often.
+func (r moneyReader) addLines(to *Columns, total *moneyColumn) {
+	for _, role := range []moneyRole{amountRole, subtotalRole, priceRole} {
+		for _, c := range r.sumSearch.columns {
+			if c == total || c.role != role || !c.exact || c.ofOrder() && role != priceRole || !c.ofLine() && r.product == nil || c.words.Has("list") {
+				continue
+			}
+			if role == priceRole {
+				to.Price = c.names()
+			} else {
+				to.Amount = c.names()
+			}
+			return
+		}
+	}
+}
+
+// refundedColumn returns the column with the amount that was paid back, or nil.
+func (p *proposal) refundedColumn(columns []*moneyColumn) *sampleColumn {
+	var best *sampleColumn
+	for _, c := range columns {
+		if c.role == refundedRole && c.nonzero > 0 && (best == nil || best.ofLine() && !c.ofLine() || c.largest > best.largest && !c.ofLine()) {
+			best = c.sampleColumn
+		}
+	}
+	if best == nil && !slices.ContainsFunc(columns, func(c *moneyColumn) bool { return c.converted }) { // refunds are rare, so the sample may have none
+		for _, c := range p.columns {
+			if c.words.Match("refunded").Exact() && !c.used && (c.numbers != nil || c.filled == 0 && c.words.Has("amount", "total")) {
+				return c
+			}
+		}
+	}
+	return best
+}
+
+// checkRefunded asks about refunds that the mapping cannot count as the file has them.
+func (p *proposal) checkRefunded(columns []*moneyColumn) {
+	c := p.refundedColumn(columns)
+	if c == nil || c.nonzero == 0 {
+		return
+	}
+	keep, drop := columnReading("the amount that was paid back for the order", "refunded", c.names()), columnReading("nothing: no refund counts", "refunded", nil)
+	switch {
+	case c.varying > 0:
+		keep.Text = "the first value of each order was paid back"
+		p.ask("What does "+c.name+" mean?", fmt.Sprintf("It differs between the rows of %s, but a mapping takes one refunded amount for each order.", countOf(c.varying, "order")), keep, drop)
+	case !c.words.Match("refunded").Exact():
+		p.ask("What does "+c.name+" mean?", "Its name is only partly known.", keep, drop)
+	}
+}
+
+// homeColumn returns the column with the shop's currency, or nil.
+func (p *proposal) homeColumn() *sampleColumn {
+	return p.best("converted currency", func(c *sampleColumn) bool { return isCurrency(c) && len(c.counts) == 1 })
+}
+
+// markConverted marks the columns that are another one times an exchange rate. It reports whether
+// the table has amounts both in the orders' currencies and in the shop's.
+func (p *proposal) markConverted(columns []*moneyColumn) bool {
+	home, currencies := p.homeColumn(), map[string]bool{}
+	for v := range p.currency.counts {
+		currencies[strings.ToUpper(v)] = true
+	}
+	if len(currencies) == 1 && (home == nil || currencies[strings.ToUpper(home.distinct()[0])]) {
+		return false
+	}
+	for _, rate := range p.filter(func(c *sampleColumn) bool {
+		return c.numbers != nil && !c.whole && (c.words.Has("exchange") || c.words.Only("rate", "currency"))
+	}) {
+		for _, from := range columns {
+			for _, to := range columns {
+				if from == to || from.converted || !from.exact || to.exact && !to.converted {
+					continue
+				}
+				holds, all := 0, 0
+				for row, v := range from.numbers {
+					if x := rate.numbers[row]; v != 0 && x != 0 && x != 1 {
+						if all++; min(math.Abs(v*x-to.numbers[row]), math.Abs(v/x-to.numbers[row])) < .011+math.Abs(v)/5000 {
+							holds++
+						}
+					}
+				}
+				if holds*2 > all {
+					to.role, to.exact, to.converted = from.role, true, true
+					p.say("%s at the rate in %s is %s in %s of %s.", from.name, rate.name, to.name, formatCount(holds), countOf(all, "row"))
+				}
+			}
+		}
+	}
+	return slices.ContainsFunc(columns, func(c *moneyColumn) bool { return c.converted && c.role <= paidRole })
+}
+
+// homeCurrency returns the currency in which a converted reading equals the original ones. It
+// reports whether the values show that the reading is the same amount in the shop's currency.
+func (r moneyReader) homeCurrency(home moneyReading, originals []moneyReading) (currency string, sure bool) {
+	if len(originals) == 0 {
+		return "", true
+	}
+	converted, original := home.amounts(), originals[0].amounts()
+	groups := groupRows(len(original), func(i int) string { return strings.ToUpper(r.currency.firstText(r.sumSearch.orders[i])) })
+	same, present := 0, false
+	for _, orders := range groups {
+		code := strings.ToUpper(r.currency.firstText(r.sumSearch.orders[orders[0]]))
+		if c := r.homeColumn(); c != nil && strings.EqualFold(c.distinct()[0], code) {
+			present = true
+		}
+		equal := 0
+		for _, i := range orders {
+			if math.Abs(converted[i]-original[i]) < .011 {
+				equal++
+			}
+		}
+		if equal*20 >= len(orders)*19 {
+			currency = code
+			same++
+		}
+	}
+	return currency, same == 1 || same == 0 && r.homeColumn() != nil && !present && home.column.role >= originals[0].column.role
+}

@@ -1,0 +1,377 @@
+package orders
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"footfall/internal/datasets/orders/lexicon"
+)
+
+// stateClasses are the classes of states.yaml that say something about a row.
+var stateClasses = []string{
+	"partly refunded", "refunded", "refund", "cancelled", "failed", "unpaid", "waiting", "skip", "view", "cart_add", "cart_remove", "paid", "delivered", "sale", "open",
+}
+
+// maxStates bounds the different values of a column with states.
+const maxStates = 40
+
+// stateColumn is a column whose values say whether a row is a sale.
+type stateColumn struct {
+	*sampleColumn
+	// classes has the class of each value, "" if it is unknown.
+	classes map[string]string
+	// payment, shipping and kind are set if the column is about the payment, the delivery, or the
+	// type of the row.
+	payment, shipping, kind bool
+}
+
+// values returns the column's values of some classes, in lower case.
+func (c *stateColumn) values(classes ...string) (values Names) {
+	for v, class := range c.classes {
+		if slices.Contains(classes, class) {
+			values = append(values, strings.ToLower(v))
+		}
+	}
+	slices.Sort(values)
+	return slices.Compact(values)
+}
+
+// stateColumns returns the columns that have states by their names or by their values.
+func (p *proposal) stateColumns() (states []*stateColumn) {
+	for _, c := range p.filter(func(c *sampleColumn) bool {
+		return c.filled > 0 && len(c.counts) <= maxStates && c.times == nil && !c.email
+	}) {
+		s := &stateColumn{sampleColumn: c, classes: map[string]string{}, shipping: c.words.Has("shipping")}
+		known := 0
+		for v := range c.counts {
+			if s.classes[v] = lexicon.Class(v, stateClasses...); s.classes[v] != "" {
+				known++
+			}
+		}
+		status, kind := max(c.words.Match("status"), c.words.Match("shipping status")), c.words.Match("type")
+		s.payment, s.kind = c.words.Has("payment") || len(s.values("paid")) > 0 && len(s.values("delivered")) == 0, status == 0 && kind > 0
+		var is bool
+		switch {
+		case known == 0 && len(c.counts) == 1 && c.filled*2 > p.rows && !c.words.Has("status"):
+		case status > 0 && known == 0 && !c.words.Has("status", "order", "payment", "shipping"):
+			// A state may be a part of an address.
+			is = len(c.counts) <= 5 && !slices.ContainsFunc(p.columns, func(c *sampleColumn) bool { return c.words.Has("place") }) &&
+				c.share(func(v string) bool { return len(v) == 2 }) < .5
+		case status > 0 && known == 0 && s.shipping && !c.words.Has("status"): // shipping_state
+		case status > 0:
+			is = !c.flag || !c.words.Has("paid", "payment", "refund")
+		case kind > 0 && known == 0:
+			is = kind.Exact() && c.words.Has("type") && len(c.counts) <= 8 && c.share(func(v string) bool { return lexicon.Is(v, "channel") }) < .5
+		case kind > 0:
+			is = true
+		case c.flag || c.numbers != nil || c.words.Has("remark", "customer", "user", "personal", "place", "product", "sku", "category", "consent", "channel", "reason"):
+		default:
+			is = known*2 > len(c.counts) && len(s.values("paid", "delivered", "sale", "open")) < known || len(s.values("cancelled", "refunded", "unpaid")) > 0
+		}
+		if is {
+			c.used = true
+			states = append(states, s)
+		}
+	}
+	return states
+}
+
+// findFlags adds rules for columns that say yes or no, or that have the time of a cancellation.
+func (p *proposal) findFlags() {
+	for _, c := range p.filter(func(c *sampleColumn) bool { return c.flag || c.numbers == nil }) {
+		about := func(concepts ...string) bool {
+			return c.words.Has(concepts...) && c.words.Only(append(concepts, "order", "receipt", "transaction", "sale", "line", "product", "flag", "date", "time", "status", "payment")...)
+		}
+		var yes, no Names
+		for _, v := range c.distinct() {
+			if c.flag && lexicon.Is(v, "yes") {
+				yes = append(yes, strings.ToLower(v))
+			} else if c.flag {
+				no = append(no, strings.ToLower(v))
+			}
+		}
+		if c.times != nil || c.filled == 0 && !c.words.Has("flag", "status") && (c.words.Has("date", "time") || strings.HasSuffix(lexicon.Normalize(c.name), " at")) {
+			if yes = (Names{"*"}); len(c.blanks) > 0 {
+				yes = Names{"*1*", "*2*"} // a date, not NULL
+			}
+		} else if c.flag && len(yes) == 0 { // a rare flag may be missing from the sample
+			yes = Names{"true", "yes", "y", "1"}
+		} else if !c.flag {
+			continue
+		}
+		rule := func(kind RowKind, values Names) Rule { return Rule{kind, Conditions{c.name: values}} }
+		add := func(kind RowKind, values Names) {
+			if len(values) > 0 {
+				p.m.Rows, c.used = append(p.m.Rows, rule(kind, values)), true
+			}
+		}
+		marked := 0
+		for r := range p.rows {
+			if p.matches(rule(SkipRow, yes), r) {
+				marked++
+			}
+		}
+		switch {
+		case about("cancelled"):
+			add(CancelledRow, yes)
+		case about("refund", "refunded"):
+			if marked > 0 {
+				p.refundFlags = append(p.refundFlags, rule(RefundRow, yes))
+				c.used = true
+			}
+		case !c.flag:
+		case about("test"):
+			add(SkipRow, yes)
+		case about("live"):
+			add(SkipRow, no)
+		case about("paid"):
+			add(UnpaidRow, no)
+		case marked == 0 || marked == p.rows || len(no) == 0 && marked*2 > p.rows:
+		case c.words.Unknown() && !p.returnsWith(c) || c.words.Has("test", "cancelled", "suspect", "valid") && !c.words.Has("customer", "user", "email", "product", "consent"):
+			readings := []Reading{{Text: "no: all rows count", Set: Patch{}}}
+			for _, values := range []Names{yes, no} {
+				if len(values) > 0 {
+					readings = append(readings, ruleReading("rows in which it is "+oneOf(values)+" are no sales", rule(SkipRow, values)))
+				}
+			}
+			p.ask("Does "+c.name+" say whether a row is a sale?", fmt.Sprintf("It is %s in %s of %s.", oneOf(yes), formatCount(marked), countOf(p.rows, "row")), readings...)
+		}
+	}
+}
+
+// returnsWith reports whether a flag belongs to the customer: it is the same in all orders of many
+// customers, with either value.
+func (p *proposal) returnsWith(c *sampleColumn) bool {
+	customers := groupRows(len(p.orders), func(i int) string { return p.customer.firstText(p.orders[i]) })
+	same, all := agreeing(customers, func(i int) string { return c.firstText(p.orders[i]) })
+	values := map[string]int{}
+	for _, orders := range customers {
+		values[c.firstText(p.orders[orders[0]])]++
+	}
+	for _, n := range values {
+		if n < 5 {
+			return false
+		}
+	}
+	return all >= 10 && same == all
+}
+
+func ruleReading(text string, rule Rule) Reading {
+	if rule.Kind == SaleRow {
+		return Reading{Text: text, Set: Patch{RowsLast: []Rule{rule}}}
+	}
+	return Reading{Text: text, Set: Patch{RowsFirst: []Rule{rule}}}
+}
+
+// matches reports whether a row has the values of a rule.
+func (p *proposal) matches(rule Rule, row int) bool {
+	for name, patterns := range rule.When {
+		v := strings.ToLower(p.column(name).texts[row])
+		if v == "" || !slices.ContainsFunc(patterns, func(pattern string) bool { return like(v, pattern) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// sales returns the orders without the rows that are no sales. Their sums may differ.
+func (p *proposal) sales(states []*stateColumn) (sales [][]int) {
+	for _, rows := range p.orders {
+		if slices.ContainsFunc(p.m.Rows, func(rule Rule) bool { return p.matches(rule, rows[0]) }) {
+			continue
+		}
+		other := func(r int) bool {
+			return slices.ContainsFunc(states, func(c *stateColumn) bool {
+				return slices.Contains([]string{"refund", "cancelled", "failed", "unpaid", "skip", "view", "cart_add", "cart_remove"}, c.classes[c.texts[r]]) ||
+					c.classes[c.texts[r]] == "waiting" && !c.shipping
+			})
+		}
+		// Only a type describes a row rather than its order.
+		if other(rows[0]) && !slices.ContainsFunc(states, func(c *stateColumn) bool { return c.kind }) {
+			continue
+		}
+		if rows = slices.DeleteFunc(slices.Clone(rows), other); len(rows) > 0 {
+			sales = append(sales, rows)
+		}
+	}
+	if len(sales) == 0 {
+		return p.orders
+	}
+	return sales
+}
+
+// findStates adds the rules for columns with states. The rule for sales lists only known words, so
+// that [Convert] asks about all others, also those that the sample lacks.
+func (p *proposal) findStates(states []*stateColumn) {
+	add := func(kind RowKind, c *stateColumn, values Names) {
+		if len(values) > 0 {
+			p.m.Rows = append(p.m.Rows, Rule{kind, Conditions{c.name: values}})
+		}
+	}
+	var payment *stateColumn
+	var delivery []*stateColumn
+	for _, c := range states {
+		if c.payment && payment == nil {
+			payment = c
+		} else if len(c.values("delivered")) > 0 {
+			delivery = append(delivery, c)
+		}
+		add(SkipRow, c, c.values("skip"))
+		add(ViewRow, c, c.values("view"))
+		add(CartAddRow, c, c.values("cart_add"))
+		add(CartRemoveRow, c, c.values("cart_remove"))
+		add(CancelledRow, c, c.values("cancelled"))
+	}
+	sale := Conditions{}
+	for _, c := range states {
+		counts := []string{"paid", "delivered", "sale"}
+		if !c.shipping {
+			add(UnpaidRow, c, c.values("failed"))
+		}
+		// An order that waits is unpaid, unless another column says what it waits for.
+		waiting := c.values("unpaid", "waiting")
+		if c.shipping || payment != nil && c != payment {
+			counts, waiting = append(counts, "waiting", "open"), c.values("unpaid")
+		}
+		if pending := c.values("waiting"); c == payment && len(pending) > 0 {
+			for _, d := range delivery { // cash on delivery
+				rule := Rule{SaleRow, Conditions{c.name: pending, d.name: d.values("delivered")}}
+				if slices.ContainsFunc(p.orders, func(rows []int) bool { return p.matches(rule, rows[0]) }) {
+					p.m.Rows = append(p.m.Rows, rule)
+				}
+			}
+		}
+		add(UnpaidRow, c, waiting)
+		values := c.values(counts...)
+		for _, v := range c.values("refund", "refunded", "partly refunded") {
+			rule := Rule{RefundRow, Conditions{c.name: {v}}}
+			if p.placeRefund(rule, lexicon.Class(v, stateClasses...), c.kind) {
+				values = append(values, v)
+			}
+		}
+		switch unknown := len(c.values("")); {
+		case len(values) == 0 && unknown > 0:
+			p.askStates(c)
+			continue
+		case len(values) == 0 || len(states) > 1 && c != payment && (payment != nil || c.shipping):
+			values = slices.Concat(values, c.blanks, Names{""})
+		}
+		sale[c.name] = values
+		p.describeStates(c)
+	}
+	for _, rule := range p.refundFlags {
+		for name := range rule.When {
+			c := p.column(name)
+			class := "refund"
+			if c.words.Has("refunded") || c.times != nil {
+				class = "refunded"
+			}
+			p.placeRefund(rule, class, false)
+		}
+	}
+	if len(sale) > 0 {
+		p.m.Rows = append(p.m.Rows, Rule{SaleRow, sale})
+	}
+}
+
+// placeRefund decides about rows that have a word for refunds. Such a row is either the money that
+// was paid back, or the order that it was paid back for. It reports whether the rows are sales.
+func (p *proposal) placeRefund(rule Rule, class string, isType bool) (sale bool) {
+	var refunded *sampleColumn
+	if len(p.m.Columns.Refunded) > 0 {
+		refunded = p.column(p.m.Columns.Refunded[0])
+	}
+	negative := func(r int) bool {
+		return p.paid.column != nil && p.paid.column.numbers[r] < 0 || p.quantity != nil && p.quantity.numbers[r] < 0
+	}
+	numbers := map[string]bool{} // of other orders
+	for _, rows := range p.orders {
+		if !p.matches(rule, rows[0]) {
+			numbers[p.order.text(rows[0])] = p.order != nil
+		}
+	}
+	var orders, below, stated, again, credits int
+	for _, rows := range p.orders {
+		i := slices.IndexFunc(rows, func(r int) bool { return p.matches(rule, r) })
+		if i < 0 {
+			if negative(rows[0]) {
+				credits++
+			}
+			continue
+		}
+		orders++
+		if negative(rows[i]) {
+			below++
+		} else if refunded != nil && refunded.numbers != nil && slices.ContainsFunc(rows, func(r int) bool { return refunded.numbers[r] != 0 }) {
+			stated++
+		} else if numbers[p.order.text(rows[i])] {
+			again++
+		}
+	}
+	cancelled := Rule{CancelledRow, rule.When}
+	question, evidence := "What are the rows in which "+rule.When.String()+"?", ""
+	counted := Reading{Text: "sales that count in full", Set: Patch{}}
+	switch {
+	case below == orders || class == "refund" && (isType || again > 0) || again == orders:
+		p.m.Rows = append(p.m.Rows, rule)
+		return false
+	case below > 0 || stated*10 >= orders*9:
+		return true
+	case class == "partly refunded" && credits+p.refundRows() > 0:
+		return true
+	case class == "partly refunded":
+		p.ask(question, fmt.Sprintf("No column says how much of these %s was paid back.", countOf(orders, "order")),
+			counted, ruleReading("orders that do not count", cancelled))
+		return true
+	case credits+p.refundRows() >= orders:
+		return true // their refunds have rows of their own
+	case class == "refunded" && !isType && credits+p.refundRows()+stated == 0:
+		p.m.Rows = append(p.m.Rows, cancelled)
+		return false
+	default:
+		evidence = fmt.Sprintf("The amounts of these %s are above zero.", countOf(orders, "order"))
+	}
+	p.ask(question, evidence, ruleReading("orders that were paid back in full", cancelled), ruleReading("refunds of other orders", rule), counted)
+	return true
+}
+
+// refundRows counts the orders whose type says that they are refunds.
+func (p *proposal) refundRows() (n int) {
+	for _, rows := range p.orders {
+		if slices.ContainsFunc(p.states, func(c *stateColumn) bool { return c.kind && c.classes[c.texts[rows[0]]] == "refund" }) {
+			n++
+		}
+	}
+	return n
+}
+
+// askStates asks about each unknown value of a column that has no known word for a sale.
+func (p *proposal) askStates(c *stateColumn) {
+	if len(c.counts) == 1 && c.filled*2 > p.rows {
+		p.m.Rows = append(p.m.Rows, Rule{SaleRow, Conditions{c.name: append(c.values(""), "")}})
+		return
+	}
+	for _, v := range c.distinct() {
+		if c.classes[v] != "" {
+			continue
+		}
+		when := Conditions{c.name: {strings.ToLower(v)}}
+		p.ask("What are the rows in which "+c.name+" is "+v+"?", fmt.Sprintf("The value is unknown. It is in %s of %s.", formatCount(c.counts[v]), countOf(p.rows, "row")),
+			ruleReading("sales", Rule{SaleRow, when}), ruleReading("cancelled orders", Rule{CancelledRow, when}), ruleReading("orders that are not paid", Rule{UnpaidRow, when}),
+			ruleReading("refunds", Rule{RefundRow, when}), ruleReading("no orders", Rule{SkipRow, when}))
+	}
+}
+
+func (p *proposal) describeStates(c *stateColumn) {
+	const maxShown = 6
+	var parts []string
+	for i, v := range c.distinct() {
+		if i == maxShown {
+			parts = append(parts, fmt.Sprintf("and %d more", len(c.counts)-i))
+			break
+		}
+		parts = append(parts, fmt.Sprintf("%s (%s)", v, countOf(c.counts[v], "row")))
+	}
+	p.say("%s has states: %s.", c.name, strings.Join(parts, ", "))
+}
