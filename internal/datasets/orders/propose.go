@@ -47,6 +47,10 @@ func Propose(t *tables.Table, sample []tables.Row) *Mapping {
 	p.states = p.stateColumns()
 	p.findMoney(p.sales(p.states))
 	p.findStates(p.states)
+	p.checkReturns()
+	if len(p.states) == 0 {
+		p.checkLabels()
+	}
 	p.m.Complete(t, sample)
 	return p.m
 }

@@ -89,7 +89,9 @@ func (p *proposal) findTime() {
 		}
 	}
 	p.time, best.used = best, true
-	p.m.Columns.Time = p.withClock(best)
+	if p.m.Columns.Time = p.withClock(best); best.words.Has("utc") && (best.clock || len(p.m.Columns.Time) > 1) {
+		p.m.Timezone = "UTC"
+	}
 	if len(rivals) == 1 && tiers[best] > other {
 		if len(dates) > 1 {
 			p.say("Of the dates in %s, %s is the time of the order.", listColumns(dates), best.name)
@@ -390,6 +392,11 @@ func (p *proposal) findCustomer() {
 	})
 	if len(keys) == 0 {
 		return
+	}
+	if keys[0].kind == byGuess {
+		slices.SortStableFunc(keys, func(a, b *customerKey) int {
+			return cmp.Or(compareBools(b.returns() > 0, a.returns() > 0), int(b.score-a.score), b.people-a.people)
+		})
 	}
 	var email *customerKey
 	if i := slices.IndexFunc(keys, func(k *customerKey) bool { return k.kind == byEmail }); i >= 0 {

@@ -145,6 +145,9 @@ func (p *proposal) findMoney(sales [][]int) {
 		p.ask("What did the customers pay?", strings.Join(reasons, " "), answers...)
 	}
 	p.checkRefunded(columns)
+	if converted == nil && len(answers) == 1 {
+		reader.checkCharges(readings[0])
+	}
 }
 
 func isNumeric(c *sampleColumn) bool { return c.numbers != nil }
@@ -155,7 +158,10 @@ func (p *proposal) moneyColumns(sales [][]int) (columns []*moneyColumn, quantiti
 		c.compareRows(sales)
 	}
 	// The number of pieces in the whole order is no line's quantity.
-	p.quantity = cmp.Or(p.best("quantity", func(c *sampleColumn) bool { return c.numbers != nil && c.ofLine() }), p.best("quantity", isNumeric))
+	p.quantity = cmp.Or(p.best("quantity", func(c *sampleColumn) bool { return c.numbers != nil && c.ofLine() }),
+		p.best("quantity", func(c *sampleColumn) bool {
+			return c.numbers != nil && !p.describesCustomers(c, 2) && (c.repeated < 10 || len(c.counts) == 1)
+		}))
 	if p.quantity != nil {
 		p.m.Columns.Quantity, p.quantity.used = p.quantity.names(), true
 		quantities = append(quantities, p.quantity)
@@ -179,6 +185,7 @@ func (p *proposal) moneyColumns(sales [][]int) (columns []*moneyColumn, quantiti
 // readings returns the readings that give different revenue, the most likely one first.
 func (r moneyReader) readings() (readings []moneyReading) {
 	tops := r.tops()
+	var further []moneyReading
 	for _, top := range tops {
 		if len(tops) > 1 {
 			top = top.unsure("No sum explains how %s differs from the other amounts.", top.column.name)
@@ -191,13 +198,15 @@ func (r moneyReader) readings() (readings []moneyReading) {
 			}
 			list = next[:min(len(next), maxReadings)]
 		}
-		for _, reading := range list {
-			if !slices.ContainsFunc(readings, func(other moneyReading) bool { return sameAmounts(other.amounts(), reading.amounts()) }) {
-				readings = append(readings, reading)
-			}
+		readings, further = append(readings, list[0]), append(further, list[1:]...)
+	}
+	var different []moneyReading
+	for _, reading := range slices.Concat(readings, further) {
+		if !slices.ContainsFunc(different, func(other moneyReading) bool { return sameAmounts(other.amounts(), reading.amounts()) }) {
+			different = append(different, reading)
 		}
 	}
-	return readings
+	return different
 }
 
 func sameAmounts(a, b []float64) bool {
@@ -233,14 +242,15 @@ func (r moneyReader) tops() []moneyReading {
 	for _, weak := range []func(*moneyColumn) bool{
 		func(c *moneyColumn) bool { return c.cost },
 		func(c *moneyColumn) bool { return c.role == unknownRole && c.whole && len(c.sums) == 0 },
-		r.describesCustomers,
+		func(c *moneyColumn) bool { return len(c.sums) == 0 && r.describesCustomers(c.sampleColumn, 5) },
 	} {
 		if rest := slices.DeleteFunc(slices.Clone(candidates), weak); len(rest) > 0 {
 			candidates = rest
 		}
 	}
 	slices.SortStableFunc(candidates, func(a, b *moneyColumn) int {
-		return cmp.Or(compareBools(b.exact, a.exact), int(b.role-a.role), compareBools(b.ofOrder(), a.ofOrder()), len(b.chain())-len(a.chain()))
+		return cmp.Or(compareBools(b.exact, a.exact), int(b.role-a.role), compareBools(b.ofOrder(), a.ofOrder()), len(b.chain())-len(a.chain()),
+			cmp.Compare(median(b.values), median(a.values)))
 	})
 	var tops []moneyReading
 	for _, c := range candidates {
@@ -271,11 +281,11 @@ func compareBools(a, b bool) int {
 
 // describesCustomers reports whether a column has one value for each customer, as the money spent
 // so far has.
-func (r moneyReader) describesCustomers(c *moneyColumn) bool {
-	same, all := agreeing(groupRows(len(r.sumSearch.orders), func(i int) string { return r.customer.firstText(r.sumSearch.orders[i]) }), func(i int) float64 {
-		return c.numbers[r.sumSearch.orders[i][0]]
-	})
-	return all >= 5 && same*10 >= all*9 && len(c.counts) > 5 && len(c.sums) == 0
+func (p *proposal) describesCustomers(c *sampleColumn, minValues int) bool {
+	customers := groupRows(len(p.orders), func(i int) string { return p.customer.firstText(p.orders[i]) })
+	same, all := agreeing(customers, func(i int) string { return c.firstText(p.orders[i]) })
+	// A value that nearly all rows have is the same by chance.
+	return all >= 5 && same*20 >= all*19 && len(c.counts) >= minValues && c.counts[c.distinct()[0]]*10 < c.filled*8
 }
 
 // topsOf returns the ways to read a column: as the amount of an order, of a line, or of one piece.
@@ -493,8 +503,7 @@ func (r moneyReader) place(top moneyReading, c *moneyColumn) []moneyReading {
 				small++
 			}
 		}
-		if top.final() || small*10 < len(c.values)*8 || c.whole && (c.nonzero*10 > r.rows*8 || len(c.counts) > 12) || !c.words.Only("amount", "total", "price", "rate", "order", "line",
-			"discount", "shipping", "tax", "fee", "extra") {
+		if top.final() || small*10 < len(c.values)*8 || c.whole && (c.nonzero*10 > r.rows*8 || len(c.counts) > 12) || r.describesCustomers(c.sampleColumn, 2) {
 			return []moneyReading{top}
 		}
 		return append([]moneyReading{top.unsure("No sum and no name explains the numbers in %s.", c.name), top.with(term)}, r.discounted(top, term, true)...)
@@ -506,7 +515,7 @@ func (r moneyReader) place(top moneyReading, c *moneyColumn) []moneyReading {
 		return r.placeDiscount(top, term)
 	case c.namedRate():
 		return []moneyReading{top}
-	case c.role == shippingRole && c.exact && lineItems && !top.final() && !(c.words.Has("cost") && r.hasBooks()):
+	case c.role == shippingRole && c.exact && lineItems && !top.final() && !(c.words.Has("cost") && c.ofLine() && r.hasBooks()):
 		return []moneyReading{top.with(term).because("No column includes %s, so it is added.", c.name)}
 	}
 	return []moneyReading{top.with(term).unsure("No sum shows whether %s is paid on top of %s.", c.name, base.name), top}
@@ -636,46 +645,119 @@ func (r moneyReader) placeTax(top moneyReading, term moneyTerm) []moneyReading {
 		}
 		return []moneyReading{top}
 	}
-	isRound := func(tax, amount float64, rows int) bool {
-		rate := tax / amount * 100
-		return rate > 1 && rate < 30 && slices.ContainsFunc([]float64{math.Round(rate*4) / 4, 2.1, 2.6, 7.7, 8.1, 8.875}, func(round float64) bool {
-			return math.Abs(amount*round/100-tax) <= .0051*float64(rows)
-		})
-	}
 	goods := top
 	goods.terms = slices.DeleteFunc(slices.Clone(top.terms), func(t moneyTerm) bool { return t.sign > 0 })
-	onTop, within, all := 0, 0, 0
-	for _, amounts := range [][]float64{top.amounts(), goods.amounts()} {
-		a, b := 0, 0
-		all = 0
-		for i, tax := range term.values {
-			if tax == 0 {
-				continue
-			}
-			if all++; isRound(tax, amounts[i], len(r.sumSearch.orders[i])) {
-				a++
-			}
-			if isRound(tax, amounts[i]-tax, len(r.sumSearch.orders[i])) {
-				b++
-			}
-		}
-		onTop, within = max(onTop, a), max(within, b)
+	onTop, within, all := r.taxShares(term.values, top.amounts())
+	if a, b, _ := r.taxShares(term.values, goods.amounts()); max(a, b) > max(onTop, within) {
+		onTop, within = a, b
 	}
-	// Small amounts fit both ways, so the orders that fit only one way decide.
-	added, included := onTop*10 >= all*9 && (all-within)*5 >= all, within*10 >= all*9 && (all-onTop)*5 >= all
+	added, included := prevails(onTop, within, all), prevails(within, onTop, all)
+	saysIncluded := c.words.Has("included") || c.words.Has("with tax") && !c.words.Has("tax")
 	const share = "%s is a round share of the amount %s it, in %s of %s."
 	switch {
-	case top.final() && (!added || base.role == paidRole || len(base.chain()) > 0 && base.ofOrder()), gross && !added:
+	case top.final() && (!added || base.role == paidRole || len(base.chain()) > 0 && base.ofOrder()), (gross || saysIncluded) && !added:
 		return []moneyReading{top.including(c)}
 	case included && !net:
 		return []moneyReading{top.including(c).because(share+" So the amount includes it.", c.name, "less", formatCount(within), countOf(all, "order"))}
-	case top.final() || gross || !c.exact:
+	case top.final() || gross || saysIncluded:
 	case added:
 		return []moneyReading{top.with(term).because(share+" So it is added.", c.name, "without", formatCount(onTop), countOf(all, "order"))}
-	case !included && (net || base.role == subtotalRole):
+	case !included && c.exact && (net || base.role == subtotalRole):
 		return []moneyReading{top.with(term)}
 	}
 	return []moneyReading{top.with(term).unsure("No sum shows whether %s includes %s.", base.name, c.name), top}
+}
+
+// taxShares counts the orders whose tax is a round share of their amount, and of their amount less
+// the tax. If there are enough orders of one row, only these count: others may have several rates.
+func (s *sumSearch) taxShares(taxes, amounts []float64) (onTop, within, all int) {
+	isRound := func(tax, amount float64, rows int) bool {
+		rate := tax / amount * 100
+		return rate > 1 && rate < 30 && slices.ContainsFunc([]float64{math.Round(rate*4) / 4, 2.1, 2.6, 7.7, 8.1, 8.875}, func(round float64) bool {
+			return math.Abs(amount*round/100-tax) <= .006*float64(rows)
+		})
+	}
+	for _, maxRows := range []int{1, math.MaxInt} {
+		onTop, within, all = 0, 0, 0
+		for i, tax := range taxes {
+			rows := len(s.orders[i])
+			if tax == 0 || rows > maxRows {
+				continue
+			}
+			if all++; isRound(tax, amounts[i], rows) {
+				onTop++
+			}
+			if isRound(tax, amounts[i]-tax, rows) {
+				within++
+			}
+		}
+		if all >= 20 {
+			break
+		}
+	}
+	return onTop, within, all
+}
+
+// prevails reports whether one way to read a tax fits clearly more of all orders than the other.
+// Small amounts fit both ways.
+func prevails(fits, other, all int) bool {
+	return fits*10 >= all*9 && (fits-other)*5 >= all || all >= 50 && (fits-other)*3 >= all
+}
+
+// chargeRole returns what the values of an unknown charge look like: shipping has a few fixed
+// amounts, and tax is a round share of the amount. It returns unknownRole for others.
+func (r moneyReader) chargeRole(c *moneyColumn, total []float64) moneyRole {
+	const minOrders = 20
+	goods := slices.Clone(total)
+	charged := 0
+	for i, v := range c.values {
+		if v < 0 && total[i] > 0 {
+			return unknownRole
+		}
+		if v != 0 && math.Abs(v) <= math.Abs(total[i]) {
+			charged++
+		}
+	}
+	if charged < minOrders || c.whole || c.largest <= 1 {
+		return unknownRole
+	}
+	if len(c.counts) <= 12 || c.share(func(v string) bool { return c.counts[v] >= 10 }) > .9 && len(c.counts) <= 40 {
+		return shippingRole
+	}
+	for _, less := range append([]*moneyColumn{nil}, r.sumSearch.columns...) { // such as shipping without tax
+		for i := range goods {
+			if goods[i] = total[i]; less != nil {
+				goods[i] -= less.values[i]
+			}
+		}
+		if _, within, all := r.taxShares(c.values, goods); within*10 >= all*4 {
+			return taxRole
+		}
+	}
+	return unknownRole
+}
+
+// checkCharges asks about columns of unknown meaning that look like a part of a total. They do not
+// change the revenue, but the net sales.
+func (r moneyReader) checkCharges(reading moneyReading) {
+	to := r.m.Columns
+	if len(to.Total) == 0 || len(reading.column.chain()) > 0 {
+		return
+	}
+	for _, c := range r.leftovers(reading) {
+		if c.role != unknownRole || c.ofLine() || len(to.Shipping) > 0 && len(to.Tax) > 0 {
+			continue
+		}
+		readings := []Reading{columnReading("shipping", "shipping", append(to.Shipping, c.name)), columnReading("tax", "tax", append(to.Tax, c.name)), {Text: "something else", Set: Patch{}}}
+		switch r.chargeRole(c, reading.values) {
+		case taxRole:
+			readings[0], readings[1] = readings[1], readings[0]
+		case shippingRole:
+		default:
+			continue
+		}
+		r.ask("What is "+c.name+"?", fmt.Sprintf("Its values look like a part of %s, which would not count as net sales.", reading.column.name), readings...)
+	}
 }
 
 // mapping returns the proposal's mapping with the columns of a reading.
@@ -719,6 +801,13 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 		addRates(s.rates)
 		complete = s.unitDiscount == nil && !slices.ContainsFunc(s.rates, func(rate moneyRate) bool { return rate.sign > 0 || rate.role != discountRole })
 		for _, t := range s.terms {
+			if t.role == unknownRole {
+				guessed := *t.moneyColumn
+				if guessed.role = discountRole; t.sign > 0 {
+					guessed.role = r.chargeRole(t.moneyColumn, s.result.values)
+				}
+				t.moneyColumn = &guessed
+			}
 			if t.role >= discountRole && t.role <= taxRole {
 				addTerm(t)
 			} else {
@@ -763,7 +852,7 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 			r.addLines(to, c)
 		}
 		for _, part := range reading.included {
-			if part.exact && part.role <= taxRole && !part.namedRate() && (part.role != discountRole || part.rateUnits() == nil || part.words.Has("amount", "total")) &&
+			if (part.exact || !part.whole) && part.role <= taxRole && !part.namedRate() && (part.role != discountRole || part.rateUnits() == nil || part.words.Has("amount", "total")) &&
 				!slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(part.role) || part.role != taxRole }) {
 				addTerm(moneyTerm{part, map[bool]float64{true: -1, false: 1}[part.role == discountRole], !part.ofOrder(), nil})
 			}

@@ -60,7 +60,7 @@ func (p *proposal) stateColumns() (states []*stateColumn) {
 				c.share(func(v string) bool { return len(v) == 2 }) < .5
 		case status > 0 && known == 0 && s.shipping && !c.words.Has("status"): // shipping_state
 		case status > 0:
-			is = !c.flag || !c.words.Has("paid", "payment", "refund")
+			is = known > 0 || len(c.counts) <= 12 && (status.Exact() || c.numbers == nil)
 		case kind > 0 && known == 0:
 			is = kind.Exact() && c.words.Has("type") && len(c.counts) <= 8 && c.share(func(v string) bool { return lexicon.Is(v, "channel") }) < .5
 		case kind > 0:
@@ -75,6 +75,63 @@ func (p *proposal) stateColumns() (states []*stateColumn) {
 		}
 	}
 	return states
+}
+
+// checkLabels asks about columns that may have states in a language that the lexicon lacks: the
+// name is unknown, and a few words describe the orders, but neither customers nor products.
+func (p *proposal) checkLabels() {
+	for _, c := range p.filter(func(c *sampleColumn) bool {
+		return c.words.Unknown() && c.numbers == nil && c.times == nil && !c.flag && !c.ofLine() && len(c.counts) >= 2 && len(c.counts) <= 8 && len(c.counts)*2 <= c.filled
+	}) {
+		same, all := agreeing(groupRows(p.rows, p.product.text), c.text)
+		if p.describesCustomers(c, 2) || all >= 3 && same == all || c.share(func(v string) bool { return lexicon.Is(v, "channel") || lexicon.Parse(v).Has("tender") }) > .3 {
+			continue
+		}
+		values := c.distinct()
+		readings := []Reading{{Text: "no: all rows count", Set: Patch{}}, {
+			Text: "yes: " + values[0] + " is a sale; ask about the others", Set: Patch{RowsLast: []Rule{{SaleRow, Conditions{c.name: {strings.ToLower(values[0])}}}}},
+		}}
+		p.ask("Does "+c.name+" say whether a row is a sale?", "Its name is unknown, and its values are "+strings.Join(values, ", ")+".", readings...)
+	}
+}
+
+// checkReturns asks about columns that tell of returns or cancellations in a way that no rule and no
+// amount covers, such as a returned quantity or a reason.
+func (p *proposal) checkReturns() {
+	for _, c := range p.filter(func(c *sampleColumn) bool {
+		return c.words.Has("cancelled", "refund", "refunded") && c.words.Has("quantity", "reason") && c.filled > 0 && (c.numbers == nil || c.nonzero > 0)
+	}) {
+		var values Names
+		for _, v := range c.distinct() {
+			if c.numbers != nil && strings.Trim(v, "0.,") != "" || c.numbers == nil && !lexicon.Is(v, "no") {
+				values = append(values, strings.ToLower(v))
+			}
+		}
+		rule := Rule{CancelledRow, Conditions{c.name: values}}
+		if c.numbers == nil && len(values) == len(c.counts) && len(c.blanks) == 0 {
+			rule.When[c.name] = Names{"*"}
+		}
+		open := 0
+		for _, rows := range p.orders {
+			if slices.ContainsFunc(rows, func(r int) bool { return p.matches(rule, r) }) && !slices.ContainsFunc(rows, p.isPaidBack) {
+				open++
+			}
+		}
+		if open > 0 {
+			p.ask("Do rows with "+c.name+" count?", fmt.Sprintf("It has a value in %s that nothing else marks as cancelled or refunded.", countOf(open, "order")),
+				ruleReading("no: they are withdrawn in full", rule), Reading{Text: "yes: they count in full", Set: Patch{}})
+		}
+	}
+}
+
+// isPaidBack reports whether the mapping takes a row for no sale, or takes money off it.
+func (p *proposal) isPaidBack(row int) bool {
+	return p.isNegative(row) || slices.ContainsFunc(p.m.Rows, func(rule Rule) bool { return rule.Kind != SaleRow && p.matches(rule, row) }) ||
+		slices.ContainsFunc(p.m.Columns.Refunded, func(name string) bool { c := p.column(name); return c.numbers != nil && c.numbers[row] != 0 })
+}
+
+func (p *proposal) isNegative(row int) bool {
+	return p.paid.column != nil && p.paid.column.numbers[row] < 0 || p.quantity != nil && p.quantity.numbers[row] < 0
 }
 
 // findFlags adds rules for columns that say yes or no, or that have the time of a cancellation.
@@ -128,7 +185,7 @@ func (p *proposal) findFlags() {
 		case about("paid"):
 			add(UnpaidRow, no)
 		case marked == 0 || marked == p.rows || len(no) == 0 && marked*2 > p.rows:
-		case c.words.Unknown() && !p.returnsWith(c) || c.words.Has("test", "cancelled", "suspect", "valid") && !c.words.Has("customer", "user", "email", "product", "consent"):
+		case c.words.Unknown() && !p.describesCustomers(c, 2) || c.words.Has("test", "cancelled", "suspect", "valid") && !c.words.Has("customer", "user", "email", "product", "consent"):
 			readings := []Reading{{Text: "no: all rows count", Set: Patch{}}}
 			for _, values := range []Names{yes, no} {
 				if len(values) > 0 {
@@ -138,23 +195,6 @@ func (p *proposal) findFlags() {
 			p.ask("Does "+c.name+" say whether a row is a sale?", fmt.Sprintf("It is %s in %s of %s.", oneOf(yes), formatCount(marked), countOf(p.rows, "row")), readings...)
 		}
 	}
-}
-
-// returnsWith reports whether a flag belongs to the customer: it is the same in all orders of many
-// customers, with either value.
-func (p *proposal) returnsWith(c *sampleColumn) bool {
-	customers := groupRows(len(p.orders), func(i int) string { return p.customer.firstText(p.orders[i]) })
-	same, all := agreeing(customers, func(i int) string { return c.firstText(p.orders[i]) })
-	values := map[string]int{}
-	for _, orders := range customers {
-		values[c.firstText(p.orders[orders[0]])]++
-	}
-	for _, n := range values {
-		if n < 5 {
-			return false
-		}
-	}
-	return all >= 10 && same == all
 }
 
 func ruleReading(text string, rule Rule) Reading {
@@ -282,9 +322,6 @@ func (p *proposal) placeRefund(rule Rule, class string, isType bool) (sale bool)
 	if len(p.m.Columns.Refunded) > 0 {
 		refunded = p.column(p.m.Columns.Refunded[0])
 	}
-	negative := func(r int) bool {
-		return p.paid.column != nil && p.paid.column.numbers[r] < 0 || p.quantity != nil && p.quantity.numbers[r] < 0
-	}
 	numbers := map[string]bool{} // of other orders
 	for _, rows := range p.orders {
 		if !p.matches(rule, rows[0]) {
@@ -295,13 +332,13 @@ func (p *proposal) placeRefund(rule Rule, class string, isType bool) (sale bool)
 	for _, rows := range p.orders {
 		i := slices.IndexFunc(rows, func(r int) bool { return p.matches(rule, r) })
 		if i < 0 {
-			if negative(rows[0]) {
+			if p.isNegative(rows[0]) {
 				credits++
 			}
 			continue
 		}
 		orders++
-		if negative(rows[i]) {
+		if p.isNegative(rows[i]) {
 			below++
 		} else if refunded != nil && refunded.numbers != nil && slices.ContainsFunc(rows, func(r int) bool { return refunded.numbers[r] != 0 }) {
 			stated++

@@ -65,6 +65,8 @@ func newMoneyColumn(c *sampleColumn) *moneyColumn {
 		}
 	}
 	switch {
+	case c.words.Has("with tax") && c.words.Only("with tax", "currency code", "cents") && m.exact && strings.Contains(strings.ToLower(c.name), "inclu"):
+		m.role = taxRole // "VAT included"
 	case m.role == priceRole && c.words.Has("line") && !c.words.Has("unit") && c.words.Has("total", "amount"):
 		m.role = amountRole
 	case m.role >= totalRole && m.role <= paidRole && c.ofLine():
@@ -73,9 +75,20 @@ func newMoneyColumn(c *sampleColumn) *moneyColumn {
 	case c.words.Has("books", "measure", "place", "personal", "id", "number", "reference", "sku", "phone", "date", "time", "year", "month", "quantity",
 		"exchange", "status", "type", "loyalty", "category", "department", "later"):
 		return nil
+	case c.flag:
+		return nil
+	case c.words.Has("discount"):
+		m.role = discountRole
+	case c.words.Has("tax"):
+		m.role = taxRole
+	case c.words.Has("shipping"):
+		m.role = shippingRole
 	case c.words.Has("cost"):
 		m.cost = true
-	case c.whole && (c.flag || !c.words.Unknown() && !c.words.Has("amount", "total", "price", "rate", "discount", "shipping", "tax", "fee")):
+	case c.whole && !c.words.Unknown() && !c.words.Has("amount", "total", "price", "rate", "fee"):
+		return nil
+	}
+	if c.flag && c.nonzero > 0 && m.role >= discountRole && !c.words.Has("amount", "total") && c.counts["1"] > 0 { // yes or no
 		return nil
 	}
 	return m

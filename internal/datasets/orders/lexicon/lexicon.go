@@ -129,7 +129,7 @@ func Parse(column string) Name {
 			}
 		}
 	}
-	if at := strings.IndexAny(column, "./"); at > 2 && at < len(column)-2 && column[at+1] != ' ' {
+	if at := strings.IndexAny(column, "./"); at > 0 && at < len(column)-2 && column[at+1] != ' ' {
 		if table := Parse(column[:at]); table.Has("line", "order") || len(table.words) == 0 {
 			field := Parse(column[at+1:])
 			n.field = &field
@@ -137,6 +137,9 @@ func Parse(column string) Name {
 	}
 	return n
 }
+
+// shortParts are the short words that any compound may have. Others match by chance too often.
+var shortParts = []string{"id", "no", "nr", "at", "of", "is", "dt"}
 
 // endings may follow a part of a compound, or make a plural.
 var endings = []string{"", "s", "n", "e", "en", "es"}
@@ -149,9 +152,9 @@ func (l *lexicon) split(word string) []string {
 	best := make([][]string, len(word)+1) // for each beginning of the word
 	best[0] = []string{}
 	for from := range len(word) {
-		for to := from + 2; best[from] != nil && to <= len(word); to++ {
+		for to := from + 1; best[from] != nil && to <= len(word); to++ {
 			part := word[from:to]
-			if l.concepts[part] == nil || len(part) < 3 && !slices.Contains([]string{"id", "no", "nr", "at", "of", "is", "dt"}, part) {
+			if l.concepts[part] == nil || len(part) < 3 && !slices.Contains(shortParts, part) && (len(word) < 7 || len(part) == 1 && part != "d" && (part != "n" || from > 0)) {
 				continue
 			}
 			for _, ending := range endings {

@@ -26,13 +26,13 @@ phone:
   with: [customer, user, billing, number]
 order time:
   names: [order+date, order+time, order+created, order, sale+date, sale+time, sale, transaction+date, transaction+time, receipt+date, receipt+time]
-  with: [order, date, time, created, id, sale]
+  with: [order, date, time, created, id, sale, utc]
 time:
   names: [created, date, time]
-  with: [date, time, id, receipt, transaction, line]
+  with: [date, time, id, receipt, transaction, line, utc]
 payment time:
   names: [paid, payment]
-  with: [date, time, order]
+  with: [date, time, order, utc]
 timezone: {names: [timezone], with: [order]}
 year: {names: [year], with: [order, sale, receipt, transaction, id]}
 month: {names: [month], with: [order, sale, receipt, transaction, id]}
@@ -53,12 +53,12 @@ consent: {names: [consent], with: [accepts, email, customer, user, flag, status]
 refund of: {names: [list+order, list+receipt, list+transaction, refund+order], with: [id, number, reference]}
 
 quantity:
-  names: [quantity, total+quantity]
-  with: [product, line, order, sale, unit, receipt]
+  names: [quantity, order+quantity, total+quantity]
+  with: [product, line, sale, unit, receipt]
 # What an order has cost in the end.
 paid:
-  names: [grand+total, grand+amount, order+total, receipt+total, total+with tax, total+paid, amount+paid, paid, total+payment]
-  with: &sum [order, receipt, transaction, sale, total, amount, price, gross, with tax, reduced, payment, customer, revenue, currency, currency code, converted,
+  names: [grand+total, grand+amount, order+total, receipt+total, total+with tax, total+paid, amount+paid, paid, total+payment, customer+paid]
+  with: &sum [order, receipt, transaction, sale, total, amount, price, gross, with tax, reduced, payment, revenue, currency, currency code, converted,
     foreign, cents, store]
 total:
   names: [total, order+amount, receipt+amount, transaction+amount, payment+amount, payment]
@@ -71,18 +71,18 @@ subtotal:
   names: [subtotal]
   with: [order, receipt, line, product, total, amount, price, gross, net, with tax, without tax, reduced, unreduced, currency, currency code, converted, foreign, cents]
 price:
-  names: [unit+price, unit price, unit+amount, price]
+  names: [unit+price, unit price, unit+amount, price, list]
   with: [product, line, sale, order, unit, price, list, gross, net, with tax, without tax, reduced, unreduced, paid, grand, currency, currency code, converted,
     foreign, cents]
 discount:
   names: [discount]
-  with: [order, receipt, line, product, unit, total, amount, rate, sale, shipping, customer, loyalty, gross, net, with tax, without tax, currency code, converted, foreign, cents]
+  with: [order, receipt, grand, line, product, unit, total, amount, rate, sale, shipping, customer, loyalty, gross, net, with tax, without tax, currency code, converted, foreign, cents]
 shipping:
   names: [shipping]
-  with: [order, line, product, total, amount, price, cost, fee, paid, customer, extra, revenue, gross, net, with tax, without tax, currency code, converted, foreign, cents]
+  with: [order, grand, line, product, total, amount, price, cost, fee, paid, customer, extra, revenue, gross, net, with tax, without tax, currency code, converted, foreign, cents]
 tax:
   names: [tax]
-  with: [order, receipt, line, product, total, amount, rate, sale, shipping, paid, price, staff, currency code, converted, foreign, cents]
+  with: [included, grand, order, receipt, line, product, total, amount, rate, sale, shipping, paid, price, staff, currency code, converted, foreign, cents]
 extra:
   names: [extra]
   with: [order, line, total, amount, price, cost, fee, with tax, without tax, currency code, converted, cents]
@@ -92,7 +92,7 @@ fee:
 tender: {names: [tender], with: [order, total, amount, paid, payment, currency code, converted, cents]}
 refunded:
   names: [refunded, refund]
-  with: [order, line, product, total, amount, with tax, currency code, converted, foreign, cents]
+  with: [payment, order, line, product, total, amount, with tax, currency code, converted, foreign, cents]
 
 status:
   names: [payment+status, payment+state, order+status, order+state, status, state]

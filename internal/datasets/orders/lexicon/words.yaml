@@ -2,7 +2,7 @@
 # gaps do not matter, and compounds such as ORDERDATE or Bestellnummer are split into these words.
 filler: >-
   of, the, to, at, on, in, for, and, is, has, was, a, de, del, de la, du, des, la, le, l, d, da, do, di, dell, della, der, van, am, vom, im, el, en,
-  w, z, na, av, af, utc, gmt, local, set, money, raw, fk, pk, dim, txt, str, info, details, header, の, 的
+  w, z, na, av, af, local, set, money, raw, fk, pk, dim, txt, str, info, details, header, の, 的
 order: >-
   order, ordered, purchase, purchased, placed, booking, checkout, bestellung, bestell, bestellt, auftrag, kauf, commande, cde, cmd, achat, pedido,
   orden, compra, encomenda, ordine, ordini, acquisto, bestelling, bestel, besteld, aankoop, zamowienie, zamowienia, zakupu, ordre, bestallning, kop,
@@ -19,7 +19,7 @@ sale: >-
   satis, 販売, 销售
 revenue: >-
   sales, revenue, turnover, spend, spent, takings, gmv, umsatz, erlos, chiffre d affaires, ca, ventes, ventas, ingresos, ricavo, ricavi, fatturato,
-  vendite, vendas, receita, faturamento, omzet, przychod, omsattning, выручка, 売上, 销售额
+  vendite, vendas, receita, faturamento, omzet, przychod, omsattning, выручка, 売上, 销售额, besteed, depense, gastado, speso, ausgegeben
 id: >-
   id, key, uuid, guid, uid, identifier, code, cd, cod, kennung, identifiant, codigo, identificador, codice, kod, kode, kodu, identyfikator, tunnus,
   код, コード, 编码
@@ -37,7 +37,7 @@ name part: >-
 customer: >-
   customer, cust, client, buyer, shopper, purchaser, consumer, patron, household, kunde, kundin, kaufer, kaeufer, besteller, acheteur, cliente,
   comprador, acquirente, klant, koper, klient, klienta, kupujacy, kund, asiakas, asiakkaan, zakaznik, zakaznika, musteri, pelanggan, клиент, клиента,
-  покупатель, покупателя, 顧客, 客户, 买家, 購入者, 고객
+  покупатель, покупателя, 顧客, 客户, 买家, 購入者, 고객, kd, kontrahent, kontrahenta, afnemer, relatie
 user: >-
   user, username, member, membership, account, partner, contact, person, payer, guest, visitor, debtor, benutzer, nutzer, mitglied, konto, debitor,
   utilisateur, membre, compte, usuario, socio, cuenta, utente, conta, gebruiker, lid, debiteur, uzytkownik, uzytkownika, anvandare, medlem,
@@ -53,6 +53,7 @@ date: >-
   date, dt, day, datetime, timestamp, ts, when, datum, tag, zeitpunkt, zeitstempel, jour, horodatage, fecha, dia, data, giorno, dag, dzien, dato,
   pvm, paiva, paivamaara, tarih, tarihi, tanggal, дата, 日付, 日時, 日期, 日, 일자
 time: time, hour, uhrzeit, zeit, heure, hora, ora, orario, tijd, tijdstip, godzina, czas, tid, tidpunkt, klockslag, aika, cas, saat, время, 時刻, 时间
+utc: utc, gmt
 timezone: timezone, tz, zeitzone, fuseau horaire, zona horaria, fuso orario
 year: year, yr, jahr, annee, ano, anno, jaar, rok
 month: month, monat, mois, mes, mese, maand, miesiac
@@ -74,11 +75,11 @@ personal: >-
   birth, birthday, birthdate, born, dob, age, gender, sex, marital, income, signup, sign up, registered, registration, joined, join, since, first,
   last, previous, prior, lifetime, ltv, clv, ytd, tenure, segment, tier, geburt, geburtstag, alter, geschlecht, registriert, registrierung, seit,
   naissance, inscription, depuis, sexe, nacimiento, registro, alta, desde, edad, civil, nascita, registrazione, iscrizione, nascimento, cadastro,
-  geboorte, sinds, registratie, urodzenia, rejestracji, fodelse, fodd, 生年月日
+  geboorte, sinds, registratie, urodzenia, rejestracji, fodelse, fodd, 生年月日, orders count, order count, number of orders, total orders
 total: >-
   total, tot, ttl, sum, gesamt, summe, insgesamt, somme, totale, totali, totaal, suma, razem, lacznie, laczna, calkowita, totalt, summa, i alt,
-  yhteensa, celkem, toplam, итого, итог, 合計, 总, 合计, 合計金額
-grand: grand, final, overall, end, geral, general, complessivo, eind, koncowa, genel, 総
+  yhteensa, celkem, toplam, итого, итог, 合計, 总, 合计, 合計金額, totaux, totais, totalen
+grand: grand, final, overall, end, geral, general, complessivo, eind, koncowa, genel, 総, globale, globales, generale, algemeen, ogolem
 subtotal: >-
   subtotal, merchandise, goods, zwischensumme, warenwert, sous total, subtotale, imponibile, subtotaal, suma czesciowa, delsumma, ara toplam, 小計, 小计
 amount: >-
@@ -95,7 +96,10 @@ gross: >-
 net: net, netto, neto, liquido, nett
 with tax: >-
   inc tax, incl tax, including tax, with tax, tax incl, tax included, inc vat, incl vat, including vat, inkl mwst, inkl ust, ttc, con iva,
-  iva incluido, iva inclusa, com iva, incl btw, inkl moms, after tax, 税込
+  iva incluido, iva inclusa, com iva, incl btw, inkl moms, after tax, vat included, vat incl, inc gst, incl gst, tva incluse, tva comprise, 税込
+included: >-
+  included, inclusive, includes, of which, thereof, contained, enthalten, davon, darin, inklusive, inclus, incluse, compris, dont, incluido, incluida, incluso, inclusa,
+  di cui, dos quais, inbegrepen, inclusief, waarvan, w tym, zawarty, varav, ingaende, heraf, herav, 内
 without tax: >-
   ex tax, excl tax, excluding tax, without tax, before tax, pre tax, tax excl, untaxed, ex vat, excl vat, exkl mwst, ohne mwst, zzgl mwst, ht, hors taxe,
   sin iva, iva esclusa, sem iva, excl btw, exkl moms, 税抜
@@ -116,14 +120,14 @@ rate: >-
 quantity: >-
   quantity, qty, qnty, quant, units, pieces, pcs, count, number of, no of, uom qty, menge, anzahl, anz, stuck, stueck, stuckzahl, stueckzahl, stk, quantite,
   qte, nombre, nb, cantidad, cant, unidades, quantita, qta, pezzi, quantidade, qtd, qtde, aantal, stuks, hoeveelheid, ilosc, liczba, sztuk, antal, antall,
-  maara, kpl, mnozstvi, pocet, adet, miktar, количество, кол во, 数量, 個数, 수량
+  maara, kpl, mnozstvi, pocet, adet, miktar, количество, кол во, 数量, 個数, 수량, aantallen, quantidades
 line: >-
   line, line item, row, position, pos, detail, zeile, posten, ligne, linea, partida, riga, linha, regel, pozycja, pozycji, wiersz, rad, linje, rivi,
-  extended, ext, 明細
+  extended, ext, 明細, lp
 product: >-
-  product, prod, item, article, variant, listing, menu item, stock, model, produkt, artikel, art, ware, produit, producto, articulo, prodotto, prodotti,
+  product, prod, item, article, variant, listing, menu item, model, produkt, artikel, art, ware, produit, producto, articulo, prodotto, prodotti,
   articolo, produto, artigo, itens, produktu, towar, towaru, vara, vare, tuote, urun, produk, товар, товара, 商品, 品, 상품
-sku: sku, ean, gtin, upc, isbn, asin, plu, barcode, custom label, indeks, артикул
+sku: sku, ean, gtin, upc, isbn, asin, plu, barcode, custom label, indeks, артикул, stock code, ugs, codigo de barras
 category: >-
   category, cat, family, class, product line, product type, item type, product group, item group, kategorie, warengruppe, produktgruppe, artikelgruppe,
   categorie, famille, categoria, familia, rubro, productgroep, kategoria, kategori, varugrupp, категория, カテゴリ, 类别
@@ -139,7 +143,7 @@ shipping: >-
   shipping and handling, postage and packaging, versand, versendet, versandt, liefer, lieferung, geliefert, porto, fracht, port, livraison, livre,
   expedition, expedie, transport, envio, enviado, entrega, flete, portes, spedizione, spedito, consegna, trasporto, frete, verzend, verzending, verzonden,
   bezorg, lever, levering, wysylka, wysylki, dostawa, dostawy, frakt, fragt, leverans, toimitus, doprava, kargo, ongkir, доставка, доставки, 送料,
-  配送, 発送, 运费, 배송비
+  配送, 発送, 运费, 배송비, vracht, przesylka, przesylki, expedicion, envoi, postal charges
 tax: >-
   tax, vat, gst, hst, pst, cgst, sgst, igst, sales tax, duty, duties, mwst, ust, mehrwertsteuer, umsatzsteuer, steuer, tva, taxe, iva, igv, impuesto, imposta, imposte, tasse,
   imposto, icms, btw, belasting, podatek, podatku, moms, mva, skatt, alv, dph, kdv, ppn, ндс, налог, 消費税, 税
@@ -186,12 +190,12 @@ books: >-
   profit, margin, markup, cogs, cost of goods, wholesale, supplier, purchase cost, gross income, earnings, balance, outstanding, remaining, limit, budget,
   target, average, avg, einkauf, ek, einstand, gewinn, marge, deckungsbeitrag, saldo, lieferant, benefice, prix d achat, revient, fournisseur, solde,
   beneficio, ganancia, margen, proveedor, precio de compra, margine, utile, profitto, fornitore, prezzo di acquisto, lucro, margem, fornecedor, inkoop, winst,
-  kostprijs, leverancier, zysk, marza, cena zakupu, inkop, vinst, marginal, 原価, 利益, 成本, 利润
+  kostprijs, leverancier, zysk, marza, cena zakupu, inkop, vinst, marginal, 原価, 利益, 成本, 利润, rohertrag, ertrag, uitbetaling, auszahlung, reverse, versement, wyplata, utbetalning, repasse, liquidacion, accredito, proceeds, koszt wlasny, selbstkosten
 measure: >-
   weight, grams, kg, lbs, oz, g, length, lenght, width, height, depth, size, volume, cm, distance, duration, days, minutes, points, score, rating, stars, review,
   rank, level, latitude, longitude, lat, lng, lon, week, weekday, quarter, qtr, installments, sequential, sequence, seq, index, unnamed, version, photos,
   inventory, in stock, on hand, visits, guests, table, gewicht, grosse, punkte, bewertung, bestand, poids, taille, peso, talla, puntos, punti, pontos, punten,
-  waga, punkty, vikt, poang, cuotas, parcelas, 重量, ポイント
+  waga, punkty, vikt, poang, cuotas, parcelas, 重量, ポイント, stock, magazyn, magazynowy, existencias, giacenza, estoque, voorraad, lagerbestand
 place: >-
   address, street, city, town, zip, zipcode, postal, postcode, post code, country, county, province, region, territory, district, area, suburb, ip, adresse, strasse, stadt,
   ort, plz, postleitzahl, land, bundesland, rue, ville, pays, cp, direccion, calle, ciudad, localidad, pais, provincia, indirizzo, citta, cap, paese, endereco,
@@ -205,4 +209,4 @@ remark: >-
   language, locale, method, gateway, provider, option, color, colour, priority, risk, gift, taxable, exempt, requires, verified, new, repeat, returning, group,
   company, promoted, express, prime, business, b2b, online, weekend, holiday, subscription, sms, terms, plus, collect, program, notiz, bemerkung, kommentar, anmerkung, hinweis,
   sendung, geschenk, firma, farbe, neu, zahlungsart, zahlart, versandart, commentaire, remarque, suivi, cadeau, moyen, nota, comentario, observaciones, seguimiento, regalo,
-  metodo, medio, forma, commento, observacoes, presente, rastreio, opmerking, notitie, methode, uwagi, komentarz, prezent, metoda, anteckning, present, 備考, 备注
+  metodo, medio, forma, commento, observacoes, presente, rastreio, opmerking, notitie, methode, uwagi, komentarz, prezent, metoda, anteckning, present, 備考, 备注, transporteur, vettore, vervoerder, przewoznik
