@@ -44,8 +44,11 @@ func Propose(t *tables.Table, sample []tables.Row) *Mapping {
 	}
 	p.findDetails()
 	p.findFlags()
+	p.orders = p.findSummaries(p.orders)
 	p.states = p.stateColumns()
 	p.findMoney(p.sales(p.states))
+	p.checkNotation()
+	p.checkCopies()
 	p.findStates(p.states)
 	p.checkReturns()
 	if len(p.states) == 0 {

@@ -325,7 +325,7 @@ func (p *proposal) customerKeys() (keys []*customerKey) {
 			k.kind, k.score = byPhone, c.words.Match("phone")
 		default:
 			k.score = max(id, name, c.words.Match("recipient")/4)
-			if k.score == 0 && !c.words.Unknown() || c.ofLine() || c.flag {
+			if k.score == 0 && !c.words.Unknown() || c.ofLine() || c.flag || c.words.Has("name part") {
 				continue
 			}
 		}

@@ -241,6 +241,9 @@ func (r moneyReader) tops() []moneyReading {
 	})
 	for _, weak := range []func(*moneyColumn) bool{
 		func(c *moneyColumn) bool { return c.cost },
+		func(c *moneyColumn) bool { // "amount" may be the quantity
+			return slices.Contains(r.quantities, c.sampleColumn) && r.best("price", isNumeric) != nil && c.largest <= 100
+		},
 		func(c *moneyColumn) bool { return c.role == unknownRole && c.whole && len(c.sums) == 0 },
 		func(c *moneyColumn) bool { return len(c.sums) == 0 && r.describesCustomers(c.sampleColumn, 5) },
 	} {
@@ -456,7 +459,8 @@ func (r moneyReader) leftovers(top moneyReading) (left []*moneyColumn) {
 	}
 	columns := slices.Clone(r.sumSearch.columns)
 	slices.SortStableFunc(columns, func(a, b *moneyColumn) int {
-		return cmp.Or(int(a.role-b.role), compareBools(a.namedRate(), b.namedRate()), compareBools(b.words.Has("total"), a.words.Has("total")))
+		return cmp.Or(int(a.role-b.role), compareBools(a.namedRate(), b.namedRate()), compareBools(a.words.Has("shipping"), b.words.Has("shipping")),
+			compareBools(b.words.Has("total"), a.words.Has("total")))
 	})
 	for _, c := range columns {
 		switch {
@@ -639,9 +643,16 @@ func (r moneyReader) discounted(top moneyReading, term moneyTerm, all bool) []mo
 func (r moneyReader) placeTax(top moneyReading, term moneyTerm) []moneyReading {
 	c, base := term.moneyColumn, top.column
 	net, gross := base.words.Has("net", "without tax"), base.words.Has("with tax", "paid")
-	if c.namedRate() || c.nonzero >= 20 && len(c.counts) <= 4 && len(base.counts) > 10 && c.largest <= 30 {
-		if net {
-			return []moneyReading{top.because("%s is a rate, and no column has the tax itself: the amounts are without tax.", c.name)}
+	if c.words.Has("shipping") && !top.final() { // it is paid like the other tax
+		if slices.ContainsFunc(top.terms, func(t moneyTerm) bool { return t.role == taxRole }) {
+			return []moneyReading{top.with(term)}
+		}
+		if slices.ContainsFunc(top.included, func(c *moneyColumn) bool { return c.role == taxRole }) {
+			return []moneyReading{top}
+		}
+	} else if c.namedRate() || c.nonzero >= 20 && len(c.counts) <= 4 && c.largest <= 30 && (len(base.counts) > 10 || c.whole) {
+		if net && !slices.ContainsFunc(r.sumSearch.columns, func(other *moneyColumn) bool { return other != c && other.role == taxRole && !other.namedRate() }) {
+			top = top.unsure("%s is without tax, and %s is only a rate: the tax cannot be added.", base.name, c.name)
 		}
 		return []moneyReading{top}
 	}

@@ -99,7 +99,7 @@ func (p *proposal) checkLabels() {
 // amount covers, such as a returned quantity or a reason.
 func (p *proposal) checkReturns() {
 	for _, c := range p.filter(func(c *sampleColumn) bool {
-		return c.words.Has("cancelled", "refund", "refunded") && c.words.Has("quantity", "reason") && c.filled > 0 && (c.numbers == nil || c.nonzero > 0)
+		return c.words.Has("cancelled", "refund", "refunded") && c.words.Has("quantity", "reason") && c.filled > 0 && (c.numbers == nil || c.nonzero > 0 && c.nonzero*2 < p.rows)
 	}) {
 		var values Names
 		for _, v := range c.distinct() {

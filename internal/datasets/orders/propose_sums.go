@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -72,8 +73,10 @@ func newMoneyColumn(c *sampleColumn) *moneyColumn {
 	case m.role >= totalRole && m.role <= paidRole && c.ofLine():
 		m.role = amountRole
 	case m.role != unknownRole:
-	case c.words.Has("books", "measure", "place", "personal", "id", "number", "reference", "sku", "phone", "date", "time", "year", "month", "quantity",
-		"exchange", "status", "type", "loyalty", "category", "department", "later"):
+	case c.words.Has("books", "measure", "personal", "exchange"):
+		return nil
+	case c.words.Has("place", "id", "number", "reference", "sku", "phone", "date", "time", "year", "month", "quantity", "status", "type", "loyalty", "category",
+		"department", "later") && (c.whole || !c.words.Has("revenue", "total", "amount", "price", "paid")):
 		return nil
 	case c.flag:
 		return nil
@@ -95,7 +98,12 @@ func newMoneyColumn(c *sampleColumn) *moneyColumn {
 }
 
 // namedRate reports whether the name or a per cent sign says that the column has rates.
-func (c *moneyColumn) namedRate() bool { return c.percent || c.words.Has("rate") }
+func (c *moneyColumn) namedRate() bool {
+	return c.percent || c.words.Has("rate") && c.role != shippingRole && !statedRate.MatchString(c.name)
+}
+
+// statedRate matches the name of an amount such as "Tax 5%".
+var statedRate = regexp.MustCompile(`\d ?%`)
 
 // rateUnits returns the units in which the column's values could be rates.
 func (c *moneyColumn) rateUnits() []RateUnit {

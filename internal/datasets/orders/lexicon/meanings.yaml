@@ -3,8 +3,8 @@
 # "total tax" is no total. A word that words.yaml lacks makes the match partial.
 order:
   names: [order+number, order+id, order+reference, order+name, order, receipt+number, receipt+id, receipt+reference, receipt, sale+number, sale+id,
-    transaction+number, transaction+id, transaction+reference, transaction]
-  with: [order, receipt, sale, number, id, name, reference, unique, store, channel]
+    transaction+number, transaction+id, transaction+reference, transaction, order+number+store, order+id+store, order+id+channel]
+  with: [order, receipt, sale, number, id, name, reference, unique]
 # These may also be the number of a line or of a row.
 row:
   names: [number, reference, id, name, payment+id]
@@ -14,10 +14,10 @@ customer id:
   with: [customer, user, id, number, reference, order, billing, loyalty, unique]
 customer:
   names: [customer, user, customer+name, user+name, billing+name, billing]
-  with: [customer, user, order, billing]
+  with: [customer, user, order, billing, id]
 recipient:
-  names: [name, shipping+name, name part]
-  with: [customer, billing, shipping, name part]
+  names: [name, shipping+name]
+  with: [customer, billing, shipping]
 email:
   names: [customer+email, email, billing+email, user+email]
   with: [customer, user, order, billing, id]
@@ -79,7 +79,7 @@ discount:
   with: [order, receipt, grand, line, product, unit, total, amount, rate, sale, shipping, customer, loyalty, gross, net, with tax, without tax, currency code, converted, foreign, cents]
 shipping:
   names: [shipping]
-  with: [order, grand, line, product, total, amount, price, cost, fee, paid, customer, extra, revenue, gross, net, with tax, without tax, currency code, converted, foreign, cents]
+  with: [order, grand, rate, line, product, total, amount, price, cost, fee, paid, customer, extra, revenue, gross, net, with tax, without tax, currency code, converted, foreign, cents]
 tax:
   names: [tax]
   with: [included, grand, order, receipt, line, product, total, amount, rate, sale, shipping, paid, price, staff, currency code, converted, foreign, cents]

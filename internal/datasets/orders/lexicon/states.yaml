@@ -23,7 +23,7 @@ sale: >-
   achat, commande, facture, facturee, paiement, confirme, confirmee, valide, validee, en cours, en preparation, en cours de preparation, venta, compra, pedido, factura, facturado,
   confirmado, confirmada, procesando, en proceso, archivada, vendita, acquisto, ordine, fattura, pagamento, confermato, in lavorazione, in elaborazione, venda, fatura,
   faturado, processando, em processamento, verkoop, aankoop, bestelling, factuur, betaling, bevestigd, verwerkt, in behandeling, sprzedaz, zakup, zamowienie, faktura, w realizacji,
-  forsaljning, kop, behandlas, salg, satis, продажа, покупка, 販売, 購入, 购买
+  forsaljning, kop, behandlas, salg, satis, продажа, покупка, 販売, 購入, 购买, product, item, line item, sale line, shipping
 # The order waits for something. That may be its payment.
 waiting: >-
   pending, on hold, hold, holded, waiting, ausstehend, wartend, offen, in wartestellung, en attente, pendiente, en espera, in attesa, in sospeso, pendente, aguardando, em espera,

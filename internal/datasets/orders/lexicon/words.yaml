@@ -190,7 +190,7 @@ books: >-
   profit, margin, markup, cogs, cost of goods, wholesale, supplier, purchase cost, gross income, earnings, balance, outstanding, remaining, limit, budget,
   target, average, avg, einkauf, ek, einstand, gewinn, marge, deckungsbeitrag, saldo, lieferant, benefice, prix d achat, revient, fournisseur, solde,
   beneficio, ganancia, margen, proveedor, precio de compra, margine, utile, profitto, fornitore, prezzo di acquisto, lucro, margem, fornecedor, inkoop, winst,
-  kostprijs, leverancier, zysk, marza, cena zakupu, inkop, vinst, marginal, 原価, 利益, 成本, 利润, rohertrag, ertrag, uitbetaling, auszahlung, reverse, versement, wyplata, utbetalning, repasse, liquidacion, accredito, proceeds, koszt wlasny, selbstkosten
+  kostprijs, leverancier, zysk, marza, cena zakupu, inkop, vinst, marginal, 原価, 利益, 成本, 利润, rohertrag, ertrag, uitbetaling, auszahlung, reverse, versement, wyplata, utbetalning, repasse, liquidacion, accredito, proceeds, koszt wlasny, selbstkosten, себестоимость, прибыль
 measure: >-
   weight, grams, kg, lbs, oz, g, length, lenght, width, height, depth, size, volume, cm, distance, duration, days, minutes, points, score, rating, stars, review,
   rank, level, latitude, longitude, lat, lng, lon, week, weekday, quarter, qtr, installments, sequential, sequence, seq, index, unnamed, version, photos,
