@@ -3,6 +3,7 @@ package orders
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -25,7 +26,14 @@ var roleTexts = map[string]string{
 	"order_discount": "discount on the whole order", "refunded": "refunded so far", "product": "product", "department": "department",
 	"quantity": "quantity", "price": "price of one piece", "amount": "amount of the line", "discount": "discount on the line",
 	"store": "store", "channel": "sales channel", "shipping": "shipping of the order", "tax": "tax of the order",
-	"line_shipping": "shipping of the line", "line_tax": "tax of the line",
+	"line_shipping": "shipping of the line", "line_tax": "tax of the line", "timezone": "time zone",
+	"order_discount_rate": "rate of the discount on the whole order", "discount_rate": "rate of the discount on the line", "refund_of": "order of the refund",
+	"product_name": "name of the product", "category": "category", "brand": "brand",
+}
+
+var rowKindTexts = map[RowKind]string{
+	SaleRow: "a sale", RefundRow: "a refund", CancelledRow: "cancelled", UnpaidRow: "not paid", SkipRow: "skipped", ViewRow: "a view of a product",
+	CartAddRow: "an addition to a cart", CartRemoveRow: "a removal from a cart",
 }
 
 // Uses describes the use of each column, in column order.
@@ -41,6 +49,16 @@ func (m *Mapping) Uses(t *tables.Table, sample []tables.Row) []Use {
 		}
 		if slices.Contains(m.ruleColumns(), column) {
 			as = append(as, "kind of the row")
+		}
+		for _, name := range slices.Sorted(maps.Keys(m.Attributes)) {
+			if slices.Contains(m.Attributes[name], column) {
+				as = append(as, "attribute "+name)
+			}
+		}
+		for _, purpose := range slices.Sorted(maps.Keys(m.Consent)) {
+			if slices.Contains(m.Consent[purpose], column) {
+				as = append(as, "consent to "+purpose)
+			}
 		}
 		u.As = strings.Join(as, ", ")
 		for r := range sample {
@@ -90,7 +108,9 @@ func (m *Mapping) Decisions(t *tables.Table, sample []tables.Row, loc *time.Loca
 	case len(c.Amount) > 0:
 		say("%s is the amount of a whole line.", either(c.Amount))
 	case len(c.Quantity) > 0:
-		say("%s is the price of one piece: a line costs %s × %s%s.", either(c.Price), either(c.Price), either(c.Quantity), minus(c.Discount))
+		say("%s is the price of one piece: a line costs %s × %s%s.", either(c.Price), either(c.Price), either(c.Quantity), lessDiscounts(c))
+	case len(c.Price) > 0:
+		say("A line costs its %s%s.", either(c.Price), lessDiscounts(c))
 	}
 	switch charges := strings.Join(slices.Concat(c.Shipping, c.LineShipping, c.Tax, c.LineTax), " + "); {
 	case charges == "":
@@ -99,8 +119,11 @@ func (m *Mapping) Decisions(t *tables.Table, sample []tables.Row, loc *time.Loca
 	default:
 		say("%s is added. It counts as spend, but not as net sales.", charges)
 	}
-	if len(c.OrderDiscount) > 0 {
-		say("%s is spread over the order's lines by their amounts.", either(c.OrderDiscount))
+	if discounts := slices.Concat(c.OrderDiscount, c.OrderDiscountRate); len(discounts) > 0 {
+		say("%s is spread over the order's lines by their amounts.", either(discounts))
+	}
+	if rates := slices.Concat(c.DiscountRate, c.OrderDiscountRate); len(rates) > 0 {
+		say("%s is a rate: a quarter is %s or 25%%.", either(rates), map[bool]string{true: "25", false: "0.25"}[m.Rates == Percent])
 	}
 	if len(c.Currency) == 0 && currency != "" {
 		say("All amounts are in %s.", currency)
@@ -112,7 +135,10 @@ func (m *Mapping) Decisions(t *tables.Table, sample []tables.Row, loc *time.Loca
 		say("Orders below zero are refunds of earlier ones.")
 	}
 	for _, r := range m.Rows {
-		say("A row is %s if %s.", r.Kind, r.When)
+		say("A row is %s if %s.", rowKindTexts[r.Kind], r.When)
+	}
+	if len(c.Customer) > 1 {
+		say("The customer is the first value of %s.", strings.Join(c.Customer, ", "))
 	}
 	if len(c.Guest) > 0 {
 		say("Orders without %s belong to the guest %s, who joins the customer that later orders in the same browser.", either(c.Customer), either(c.Guest))
@@ -179,9 +205,12 @@ func (m *Mapping) describeDecimals(t *tables.Table, sample []tables.Row, say fun
 
 func either(names []string) string { return strings.Join(names, " or ") }
 
-func minus(discount Names) string {
-	if len(discount) == 0 {
-		return ""
+func lessDiscounts(c *Columns) (text string) {
+	if len(c.DiscountRate) > 0 {
+		text = " × (1 − " + either(c.DiscountRate) + ")"
 	}
-	return " − " + either(discount)
+	if len(c.Discount) > 0 {
+		text += " − " + either(c.Discount)
+	}
+	return text
 }

@@ -47,6 +47,7 @@ func Propose(t *tables.Table, sample []tables.Row) *Mapping {
 	p.orders = p.findSummaries(p.orders)
 	p.states = p.stateColumns()
 	p.findMoney(p.sales(p.states))
+	p.checkSummaries()
 	p.checkNotation()
 	p.checkCopies()
 	p.findStates(p.states)
@@ -103,6 +104,8 @@ type proposal struct {
 	// paid is the amount of the most likely reading.
 	paid   moneyBase
 	states []*stateColumn
+	// summarized is set if orders have a row with their sums that no rule skips.
+	summarized bool
 	// refundFlags select the rows that a flag or a date marks as refunds or as refunded.
 	refundFlags []Rule
 }

@@ -49,6 +49,7 @@ func (p *proposal) findSummaries(orders [][]int) [][]int {
 		for _, c := range summed {
 			c.used = true
 		}
+		p.summarized = true
 		return orders
 	}
 	p.say("In %s, the row in which %s adds up the others. Such rows are skipped.", countOf(len(summaries), "order"), rule.When)
@@ -81,6 +82,17 @@ func (p *proposal) markerOf(marked []int, orders [][]int) *Rule {
 		}
 	}
 	return nil
+}
+
+// checkSummaries makes sure that rows which add up others, and which no rule skips, count once.
+func (p *proposal) checkSummaries() {
+	switch to := &p.m.Columns; {
+	case !p.summarized:
+	case len(to.Total) > 0:
+		to.Price, to.Amount, to.Discount, to.DiscountRate = nil, nil, nil, nil
+	case len(to.Price)+len(to.Amount) > 0:
+		p.ask("Is each row a line item?", "One row of an order seems to add up its others. If so, remove these rows from the file.", Reading{Text: "yes", Set: Patch{}})
+	}
 }
 
 // checkCopies asks about line items that the file has twice under one ID.

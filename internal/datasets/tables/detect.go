@@ -406,11 +406,15 @@ func decimalComma(rows [][]string) bool {
 	return commas > 0
 }
 
+// currencySign matches the unit before or after a number: 12,50 €.
+var currencySign = regexp.MustCompile(`R?\p{Sc}|%$|zł$|^kr\.? | ?kr\.?$|^[A-Z]{3}\p{Zs}|\p{Zs}[A-Z]{3}$`)
+
 // decimalMark returns the decimal mark of a number, or else 0. It ignores 1,234 and 1.234, which
 // may have either.
 func decimalMark(cell string) byte {
+	cell = strings.TrimSpace(currencySign.ReplaceAllString(cell, ""))
 	i := strings.LastIndexAny(cell, ".,")
-	if i < 1 || len(cell)-i-1 == 3 || len(cell)-i-1 == 0 || strings.Trim(cell[:i], "-+0123456789., '\u00a0") != "" || strings.Trim(cell[i+1:], "0123456789") != "" {
+	if i < 1 || len(cell)-i-1 == 3 || len(cell)-i-1 == 0 || strings.Trim(cell[:i], "-+0123456789., '\u00a0\u202f") != "" || strings.Trim(cell[i+1:], "0123456789") != "" {
 		return 0
 	}
 	// A date such as 01.12.2010 has two equal marks, as no decimal has.

@@ -9,7 +9,7 @@ paid: >-
   odendi, lunas, оплачен*, 支払済*, 支払い済*, 入金済*, 已付款, 已支付
 # The goods have left the shop.
 delivered: >-
-  complete, completed, closed, done, finished, fulfilled, shipped, sent, dispatched, delivered, delivered to buyer, shipped delivered to buyer, picked up, collected, in transit,
+  complete, completed, closed, done, finished, fulfilled, shipped, dispatched, delivered, delivered to buyer, shipped delivered to buyer, picked up, collected, in transit,
   out for delivery, received, abgeschlossen, erledigt, fertig, versendet, versandt, verschickt, geliefert, ausgeliefert, zugestellt, termine, terminee, expedie, expediee, livre, livree,
   finalisee, traitee, completee, completado, completada, completo, finalizado, finalizada, enviado, enviada, entregado, entregada, cerrado, cerrada, completato, completata,
   concluso, evaso, spedito, spedita, consegnato, consegnata, chiuso, concluido, concluida, entregue, voltooid, afgerond, verzonden, geleverd, bezorgd, afgeleverd, zrealizowane,
@@ -30,7 +30,7 @@ waiting: >-
   in afwachting, wachtend, in de wacht, openstaand, oczekujace, oczekuje, oczekujacy, wstrzymane, vantande, vantar, avvaktar, afventer, venter, odottaa, beklemede, 保留*
 # The order is under way. That says nothing about its payment.
 open: >-
-  open, new, created, placed, active, partial, scheduled, backorder*, unpacked, not required, neu, ouvert, ouverte, nouveau, nouvelle, abierta, abierto, nuevo, no esta empaquetado,
+  open, sent, new, created, placed, active, partial, scheduled, backorder*, unpacked, not required, neu, ouvert, ouverte, nouveau, nouvelle, abierta, abierto, nuevo, no esta empaquetado,
   listo para enviar, no enviado, aperto, nuovo, aberto, novo, nieuw, nowe, ny, nicht versendet, non expedie, non expediee, non spedito, nao enviado, niet verzonden
 unpaid: >-
   unpaid, not paid, pending payment, payment pending, awaiting payment, waiting for payment, payment review, expired, incomplete, abandoned, draft, checkout draft, quote, quotation,
