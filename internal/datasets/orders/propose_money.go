@@ -537,7 +537,8 @@ func (r moneyReader) placeDiscount(top moneyReading, term moneyTerm) []moneyRead
 	without, off := top.including(c), r.discounted(top, term, false)
 	gross := top.quantity != nil || base.role == priceRole || base.words.Has("gross", "unreduced", "list")
 	// The sums show that this discount is not part of the amount.
-	apart := len(chain) > 0 && chain[len(chain)-1].quantity != nil || c.ofOrder() && c.repeated+c.single >= 3 && base.ofLine() && !c.namedRate() && c.largest > 1
+	apart := len(chain) > 0 && chain[len(chain)-1].quantity != nil ||
+		c.ofOrder() && base.ofLine() && (c.words.Has("order", "receipt") || c.repeated+c.single >= 3 && !c.namedRate() && c.largest > 1)
 	already, still := r.discountShows(top, c)
 	switch {
 	case base.words.Has("reduced", "paid") && !c.ofOrder():
@@ -659,18 +660,18 @@ func (r moneyReader) placeTax(top moneyReading, term moneyTerm) []moneyReading {
 	goods := top
 	goods.terms = slices.DeleteFunc(slices.Clone(top.terms), func(t moneyTerm) bool { return t.sign > 0 })
 	onTop, within, all := r.taxShares(term.values, top.amounts())
-	if a, b, _ := r.taxShares(term.values, goods.amounts()); max(a, b) > max(onTop, within) {
-		onTop, within = a, b
-	}
+	a, b, _ := r.taxShares(term.values, goods.amounts())
+	onTop, within = max(onTop, a), max(within, b)
 	added, included := prevails(onTop, within, all), prevails(within, onTop, all)
 	saysIncluded := c.words.Has("included") || c.words.Has("with tax") && !c.words.Has("tax")
 	const share = "%s is a round share of the amount %s it, in %s of %s."
 	switch {
-	case top.final() && (!added || base.role == paidRole || len(base.chain()) > 0 && base.ofOrder()), (gross || saysIncluded) && !added:
+	case top.final() && (!added || all < 3 || base.role == paidRole || len(base.chain()) > 0 && base.ofOrder()), (gross || saysIncluded) && !added:
 		return []moneyReading{top.including(c)}
 	case included && !net:
 		return []moneyReading{top.including(c).because(share+" So the amount includes it.", c.name, "less", formatCount(within), countOf(all, "order"))}
 	case top.final() || gross || saysIncluded:
+		return []moneyReading{top.including(c).unsure(share+" So it may come on top.", c.name, "without", formatCount(onTop), countOf(all, "order")), top.with(term)}
 	case added:
 		return []moneyReading{top.with(term).because(share+" So it is added.", c.name, "without", formatCount(onTop), countOf(all, "order"))}
 	case !included && c.exact && (net || base.role == subtotalRole):
@@ -863,7 +864,7 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 			r.addLines(to, c)
 		}
 		for _, part := range reading.included {
-			if (part.exact || !part.whole) && part.role <= taxRole && !part.namedRate() && (part.role != discountRole || part.rateUnits() == nil || part.words.Has("amount", "total")) &&
+			if (part.exact || !part.whole) && part.role <= taxRole && !part.namedRate() && (part.role != discountRole || part.largest > 1 || part.words.Has("amount", "total")) &&
 				!slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(part.role) || part.role != taxRole }) {
 				addTerm(moneyTerm{part, map[bool]float64{true: -1, false: 1}[part.role == discountRole], !part.ofOrder(), nil})
 			}

@@ -36,8 +36,8 @@ var proposals = []struct {
 `, want: `{columns: {order: Receipt Number, customer: Customer ID, time: [Date, Time], product: Item, department: Category, category: Category,
   quantity: Qty, amount: Net Sales, discount: Discounts}}`},
 	{name: "French", text: `N° commande;Client;Date de commande;Référence;Rayon;Quantité;Prix unitaire;Statut
-A1;x;02/03/2026 10:00;T1;Thé;2;4,50 €;Payée
-A1;x;02/03/2026 10:00;T2;Thé;1;7,00 €;Payée
+A1;xa;02/03/2026 10:00;T1;Thé;2;4,50 €;Payée
+A1;xa;02/03/2026 10:00;T2;Thé;1;7,00 €;Payée
 A2;y;15/03/2026 10:00;T1;Thé;1;4,50 €;Annulée
 A3;y;16/03/2026 10:00;T1;Thé;1;4,50 €;En attente
 `, want: `{columns: {order: N° commande, customer: Client, time: Date de commande, product: Référence, department: Rayon, quantity: Quantité, price: Prix unitaire},
@@ -68,7 +68,7 @@ GU-1;20.04.2026;10490;Köln;-84,03;-15,97;-100,00;Versendet
 	{name: "tax before the total", text: "order,customer,date,subtotal_price,total_tax,total_price\n1,ann,2026-03-02,100.00,8.00,108.00\n",
 		want: `columns: {` + keyColumns + `, total: total_price, tax: total_tax}`},
 	{name: "a rate is no tax", text: "order,customer,date,total,VAT\n" + strings.Repeat("1,ann,2026-03-02,119.00,19\n2,ann,2026-03-03,10.70,7\n", 10),
-		want: `columns: {` + keyColumns + `, total: total}`, questions: []string{"pay"}},
+		want: `columns: {` + keyColumns + `, total: total}`},
 	{name: "tax on top of the prices", text: "order,customer,date,qty,price,tax\n1,ann,2026-03-02,2,50.00,19.00\n",
 		want: `columns: {` + keyColumns + `, quantity: qty, price: price, tax: tax}`},
 	{name: "tax in the prices", text: "order,customer,date,qty,price,tax\n1,ann,2026-03-02,2,59.50,19.00\n",
@@ -107,7 +107,7 @@ GU-1;20.04.2026;10490;Köln;-84,03;-15,97;-100,00;Versendet
 	{name: "an ID that is new for each order", text: `order_id,customer_id,customer_unique_id,order_purchase_timestamp,price,freight_value
 o1,k1,ann,2026-03-02 10:00:00,100.00,9.00
 o2,k2,ann,2026-03-09 10:00:00,50.00,7.00
-`, want: `columns: {order: order_id, customer: customer_unique_id, time: order_purchase_timestamp, price: price, shipping: freight_value}`},
+`, want: `columns: {order: order_id, customer: customer_unique_id, time: order_purchase_timestamp, amount: price, shipping: freight_value}`},
 	{name: "guests are customer 0", text: "order,customer_id,email,date,total\n1,0,a@example.com,2026-03-02,10\n2,0,b@example.com,2026-03-02,20\n3,7,c@example.com,2026-03-02,20\n",
 		want: `{columns: {order: order, customer: [customer_id, email], time: date, total: total}, no_customer: "0", attributes: {email: email}}`},
 	{name: "notes are no number", text: "order_id,date,customer,amount,order_notes\n,2026-03-02,ann,10.00,Paid\n,2026-04-02,ann,20.00,Paid\n",

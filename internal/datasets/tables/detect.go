@@ -267,6 +267,9 @@ func splitHead(text []byte, delimiter byte, whole bool) (rows [][]string, lines 
 		if len(bytes.TrimSpace(text[:size])) > 0 {
 			row := make([]string, len(s.cells))
 			for i, c := range s.cells {
+				if !utf8.Valid(c) {
+					c = b.windows1252(c)
+				}
 				row[i] = string(c)
 			}
 			rows = append(rows, row)
