@@ -116,9 +116,8 @@ var importCases = map[string]func(s *shopSession){
 	"order-discount-in-trends": func(s *shopSession) {
 		s.startReportingNode()
 		s.ok("import orders.csv --yes")
-		// A vendor is a poor department, but a good brand.
-		require.Equal(s.t, []string{"80.00"}, s.column("report trends --date 2026-03-02", "spend"))
-		require.Equal(s.t, []string{"Acme"}, s.column("report trends --date 2026-03-02 --by brand", "brand"))
+		require.Equal(s.t, []string{"all", "Acme"}, s.column("report trends --date 2026-03-02", "department"))
+		require.Equal(s.t, []string{"80.00", "80.00"}, s.column("report trends --date 2026-03-02", "spend"))
 	},
 	"report-right-after-import": func(s *shopSession) {
 		s.startReportingNode()
