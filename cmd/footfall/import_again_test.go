@@ -67,7 +67,7 @@ func purchase(amount string) string { return `"purchase":{"lines":[{"amount":"` 
 
 func (s *shopSession) spends(customer, amount string) {
 	s.t.Helper()
-	s.ok("customer "+customer, `(?m)^`+regexp.QuoteMeta(amount)+` USD spent`)
+	s.ok("customer "+customer, `\s`+regexp.QuoteMeta(amount)+` USD spent`)
 }
 
 var importAgainCases = map[string]func(s *shopSession){

@@ -121,6 +121,8 @@ type comparison struct {
 	days   span
 	// times are the times of the first and the last order.
 	times span
+	// exported is the time up to which the files are known to have all orders.
+	exported int64
 	// firstDay and lastDay are the days as the files write them into IDs.
 	firstDay, lastDay string
 	// readsRefunds is set if the files would show a refund of one of their orders.
@@ -139,6 +141,9 @@ type comparison struct {
 	// omit has the keys of the files' events that must not be sent, and wanted counts the others.
 	omit   []uint64
 	wanted int64
+	// merged has the customer for the keys of events of merged guests. The cluster forgets where an
+	// old guest ID leads, and would count the order again under it.
+	merged map[uint64]string
 	// copies has the refunds that move, under their new customers. voids has the other extra events.
 	copies, voids spool
 	// loose has the refunds that wait for [comparison.reconcileLoose].
@@ -214,7 +219,7 @@ func (i *Import) newComparison(refused map[string]string) *comparison {
 	dir := i.options.Dir
 	c := &comparison{
 		Import: i, taken: time.Now(), asOfMs: i.asOf.UnixMilli(), refused: refused, copies: spool{dir: dir}, voids: spool{dir: dir},
-		loose: spool{dir: dir}, ledger: ledger{},
+		loose: spool{dir: dir}, merged: map[uint64]string{}, ledger: ledger{},
 		readsRefunds: i.history.Refunds > 0 || len(i.settled.Columns.Refunded) > 0 ||
 			slices.ContainsFunc(i.settled.Rows, func(r orders.Rule) bool { return r.Kind == orders.RefundRow }),
 	}
@@ -229,6 +234,11 @@ func (i *Import) newComparison(refused map[string]string) *comparison {
 		c.firstDay, c.lastDay = time.UnixMilli(times.first).In(i.zone()).Format(time.DateOnly), time.UnixMilli(times.last).In(i.zone()).Format(time.DateOnly)
 		c.times = span{c.shiftedMs(times.first, i.shift), c.shiftedMs(times.last, i.shift), true}
 		c.days = span{c.midnight(c.times.first).UnixMilli(), c.midnight(c.times.last).AddDate(0, 0, 1).UnixMilli() - 1, true}
+		if c.exported = c.times.last; !i.options.AsOf.IsZero() {
+			c.exported = c.asOfMs
+		} else if c.isDate(c.exported) {
+			c.exported = c.midnight(c.exported).UnixMilli()
+		}
 	}
 	return c
 }

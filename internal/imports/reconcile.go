@@ -116,10 +116,17 @@ func (c *comparison) sameDay(a, b *record) bool {
 	return distance(a, b) < dayTolerance || c.midnight(a.at).Equal(c.midnight(b.at))
 }
 
-// sameTime reports whether two records have the same time. A date without a time is midnight, and
-// equals every time of its day.
+// sameTime reports whether two records have the same time. A date without a time equals every
+// time of its day.
 func (c *comparison) sameTime(a, b *record) bool {
-	return distance(a, b) < timeTolerance || c.midnight(max(a.at, b.at)).UnixMilli() == min(a.at, b.at)
+	return distance(a, b) < timeTolerance || (c.isDate(a.at) || c.isDate(b.at)) && c.sameDay(a, b)
+}
+
+// isDate reports whether a time stands for a whole day: package orders reads a date as noon, and
+// exports write it as midnight.
+func (c *comparison) isDate(at int64) bool {
+	hour, minute, second := time.UnixMilli(at).In(c.zone()).Clock()
+	return hour%12 == 0 && minute == 0 && second == 0 && at%1000 == 0
 }
 
 func sameStore(a, b *record) bool { return a.store == b.store || a.store == "" || b.store == "" }
@@ -225,21 +232,17 @@ func (c *comparison) mayDoubt(r *record) bool {
 
 // checkMissing lists a record that the files lack, if they should have it.
 func (c *comparison) checkMissing(r *record) {
-	last := c.times.last
-	if !c.options.AsOf.IsZero() {
-		last = max(last, c.asOfMs)
-	}
 	switch {
 	case !c.days.has(r.at), !r.refund && !c.files.orders.set:
-	case r.origin == live && r.at > last: // it came after the export
+	case r.origin == live && r.at > c.exported:
 	case !r.refund && !c.files.coversStore(r.store):
 		c.otherStores++
 	case c.options.WithdrawMissing:
 		c.withdraw(nil, r)
-	case r.at < c.times.first:
+	case r.at < c.times.first && !c.isDate(c.times.first):
 		r.fate = isMissing
 		c.list(missingList, nil, r, "; the files begin later that day")
-	case r.at > c.times.last:
+	case r.at > c.times.last && !c.isDate(c.times.last):
 		r.fate = isMissing
 		c.list(missingList, nil, r, "; the files end earlier that day")
 	default:
@@ -295,19 +298,23 @@ func (c *comparison) reconcileOrder(f *record) {
 	}
 	if f.state == counts || f.state == cancelled {
 		// Sending an order that cannot move would count it twice.
-		c.decideSending(f, f.fate == isOverruled && (r == nil || r.state != counts))
+		c.decideSending(f, nil, f.fate == isOverruled && (r == nil || r.state != counts))
 	}
 }
 
-// decideSending omits the event of a record if it is blocked, or if this import has written it.
-func (c *comparison) decideSending(f *record, blocked bool) {
+// decideSending omits the event of a record if it is blocked, or if this import has written it. order
+// is the cluster's order of a refund, if there is one.
+func (c *comparison) decideSending(f, order *record, blocked bool) {
 	r := f.match
 	written := r != nil && r.origin == thisImport && r.version >= c.asOfMs && r.state == f.state &&
 		(f.state == cancelled || r.amount == f.amount && r.at == f.at)
 	if blocked || written {
 		c.omit = append(c.omit, eventKey(f.customer, f.id, f.refund))
-	} else {
-		c.wanted++
+		return
+	}
+	c.wanted++
+	if r := cmp.Or(r, order); r != nil && r.customer != f.customer && strings.HasPrefix(f.customer, messages.GuestPrefix) {
+		c.merged[eventKey(f.customer, f.id, f.refund)] = strings.Clone(r.customer)
 	}
 }
 
@@ -331,7 +338,7 @@ func (c *comparison) reconcileRefund(g *group, f *record) {
 	if order == nil && r != nil && r.state == counts && c.mayDoubt(r) && !c.sameDay(f, r) {
 		c.collide(f, r)
 	}
-	c.decideSending(f, blocked)
+	c.decideSending(f, g.inCluster(f.customer, f.order, false), blocked)
 }
 
 // reconcileStrayRefund decides about a refund of the cluster that the files lack under its customer.

@@ -245,7 +245,7 @@ func (s *sender) send(ctx context.Context, plan *comparison, settings, activity 
 		wanted := activity
 		switch ev.GetKind().(type) {
 		case *footfallv1.Event_Purchase, *footfallv1.Event_Refund, *footfallv1.Event_Void:
-			ev.Import, wanted = restated, plan == nil || !plan.omits(ev)
+			ev.Import, wanted = restated, plan == nil || plan.prepare(ev)
 		case *footfallv1.Event_Profile, *footfallv1.Event_Consent:
 			ev.Import, wanted = restated, settings
 		case *footfallv1.Event_Identify:
@@ -260,9 +260,12 @@ func (s *sender) send(ctx context.Context, plan *comparison, settings, activity 
 	return p.Flush()
 }
 
-func (c *comparison) omits(ev *footfallv1.Event) bool {
-	_, found := slices.BinarySearch(c.omit, eventKey(messages.NormalizeID(ev.GetCustomerId()), ev.GetEventId(), ev.GetRefund() != nil))
-	return found
+// prepare gives the event of a merged guest to the customer, and reports whether to send an event.
+func (c *comparison) prepare(ev *footfallv1.Event) bool {
+	key := eventKey(messages.NormalizeID(ev.GetCustomerId()), ev.GetEventId(), ev.GetRefund() != nil)
+	ev.CustomerId = cmp.Or(c.merged[key], ev.GetCustomerId())
+	_, omitted := slices.BinarySearch(c.omit, key)
+	return !omitted
 }
 
 // record counts the outcome of an event.
