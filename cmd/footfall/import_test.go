@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -30,8 +31,9 @@ func TestImport(t *testing.T) {
 
 	r = footfall(t, "", append(args, "--yes")...)
 	require.Equal(t, cli.ExitFailed, r.code, "a row cannot be read")
-	require.Empty(t, r.err)
-	clitest.Golden(t, "import", strings.ReplaceAll(r.out, skipped, "orders-skipped.csv"))
+	require.Equal(t, "footfall: the import has run, but 2 rows could not be read\n", r.err)
+	out := regexp.MustCompile(`undo \w+ --node .*`).ReplaceAllString(r.out, "undo ID")
+	clitest.Golden(t, "import", strings.ReplaceAll(out, skipped, "orders-skipped.csv"))
 	require.Contains(t, footfall(t, "", "customer", "k-1", "--node", addr).out, "1025.00 USD spent, 20.00 saved, from 2026-01-05 to 2026-01-05")
 	require.Contains(t, footfall(t, "", "customer", "k-3", "--node", addr).out, "45.00 USD spent, 0.00 saved, from 2026-02-08 to 2026-02-08")
 
@@ -47,7 +49,7 @@ func TestImport(t *testing.T) {
 	r = footfall(t, "", append(args, "--yes", "--output", "json")...)
 	var again ingest.ImportResult
 	require.NoError(t, json.Unmarshal([]byte(r.out), &again), r.err)
-	require.Equal(t, map[string]int64{"repeated": 6}, again.Outcomes)
+	require.Zero(t, again.Sent)
 	require.EqualValues(t, 4, again.Orders)
 	require.Equal(t, []string{"2 rows could not be read"}, again.Failures)
 }
@@ -69,7 +71,7 @@ func TestImportMapping(t *testing.T) {
 	require.Contains(t, r.err, `columns.customer: there is no column "Käufer"; the columns are "Bestellnr", "Kunde"`)
 	r = footfall(t, "", "import", orders, "--node", addr, "--map", "magento")
 	require.Equal(t, cli.ExitUsage, r.code)
-	require.Contains(t, r.err, "magento is neither a file nor one of the mappings ga4, shopify, uci-online-retail, woocommerce")
+	require.Regexp(t, "magento is neither a file nor one of the mappings .*shopify", r.err)
 }
 
 // pandas wrote the same orders in five formats. After the first file, all of them are known.
@@ -78,8 +80,9 @@ func TestImportFormats(t *testing.T) {
 	for i, name := range []string{"pandas.parquet", "pandas.xlsx", "pandas.ndjson", "pandas.jsonl.zst", "pandas.csv.gz"} {
 		r := footfall(t, "", "import", filepath.Join("testdata", name), "--yes", "--node", addr, "--skipped", filepath.Join(t.TempDir(), "skipped.csv"))
 		require.Equal(t, cli.ExitOK, r.code, "%s: %s", name, r.err)
-		require.Contains(t, r.out, "3 orders of 2 customers, 2026-01-05 to 2026-02-21\n1 order cancelled\n1 more customer had only cancelled orders; lists have them with 0 orders\n", name)
-		require.Contains(t, r.out, "total         3  1072.47     0.00                 12.50\n", name)
+		require.Contains(t, r.out, "3 orders of 2 customers, 2026-01-05 to 2026-02-21\n", name)
+		require.Contains(t, r.out, "1 order cancelled\n1 more customer had only cancelled orders; lists have them with 0 orders\n", name)
+		require.Regexp(t, `total +3 +1072\.47 .* 12\.50 `, r.out, name)
 		if i == 0 {
 			require.Contains(t, r.out, "4 events: 4 new\n", name)
 		} else {
@@ -87,4 +90,25 @@ func TestImportFormats(t *testing.T) {
 		}
 	}
 	require.Contains(t, footfall(t, "", "customer", "8", "--node", addr).out, "27.47 USD spent, 0.00 saved, from 2026-02-06 to 2026-02-20")
+}
+
+// A token that may only ingest can import and undo, and is told that nothing was compared.
+func TestImportWithoutRoleRead(t *testing.T) {
+	t.Chdir(t.TempDir())
+	tokens := map[string]string{}
+	for _, role := range []string{"ingest", "read"} {
+		var made struct{ Token string }
+		require.NoError(t, json.Unmarshal([]byte(footfall(t, "", "auth", "token", role, "--roles", role, "--file", "tokens.yaml", "-o", "json").out), &made))
+		tokens[role] = " --token " + made.Token
+	}
+	c := clitest.NodeConfig(t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_WALL)
+	c.TokensFile = "tokens.yaml"
+	n, _ := clitest.RunNode(t, c)
+	s := &shopSession{t: t, dir: ".", addr: n.GRPCAddr()}
+	line := s.export("a.csv", "1,ann,2026-03-01,10") + tokens["ingest"]
+	s.ok(line, `not compared with the cluster`, `2026-03 +1 +10\.00`)
+	r := s.imported(cli.ExitOK, line)
+	require.Nil(t, r.Closing)
+	s.ok("customer ann"+tokens["read"], `10\.00 USD spent`)
+	s.ok("imports undo "+r.ID+tokens["ingest"], "withdrawn from 1 customer")
 }

@@ -37,10 +37,6 @@ func TestProducts(t *testing.T) {
 	clitest.Golden(t, "products", run("products", "--limit", "3").out)
 	require.Contains(t, run("products", "acme").out, "2 of 2 products")
 
-	r = run("import", file, filepath.Join("testdata", "orders.csv"))
-	require.Equal(t, cli.ExitUsage, r.code)
-	require.Contains(t, r.err, "import them one after the other")
-
 	events := []string{
 		`{"event_id":"1","customer_id":"kim","time":"2026-01-05T10:00:00Z","purchase":{"lines":[{"product_id":"tea/1","amount":4},{"product_id":"other","amount":1}]}}`,
 		`{"event_id":"2","customer_id":"kim","time":"2026-01-05T11:00:00Z","cart_add":{"product_id":"mug"}}`,

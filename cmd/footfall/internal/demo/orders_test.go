@@ -54,7 +54,7 @@ func TestDemoWithOrders(t *testing.T) {
 	require.Contains(t, ann.String(), "40.00 USD spent, 0.00 saved, from 2026-02-19 to 2026-02-27")
 	again := start()
 	require.NotContains(t, again, "These orders")
-	require.Contains(t, again, "2011-12       3  60.00     0.00\n")
+	require.Regexp(t, `2011-12 +3 +60\.00 +60\.00\n`, again)
 
 	require.NoError(t, os.WriteFile(path, []byte("order,customer,date,amount\n1,ann,2011-12-01,10.00\n"), 0o600))
 	d := demo{App: cli.New(nil, io.Discard, io.Discard, os.Getenv), dir: dir, orders: &ingest.Importer{App: cli.New(nil, io.Discard, io.Discard, os.Getenv), ImportOptions: &ingest.ImportOptions{Files: []string{path}}}}

@@ -157,6 +157,9 @@ func printTotals(app *cli.App, p *imports.Preview) error {
 	if p.Kind == imports.Customers {
 		fmt.Fprintln(app.Out, customers)
 	} else if sales := listCounts(asPlural, counted{p.Orders, "order"}, counted{p.Refunds, "refund"}, counted{p.Views, "view"}, counted{p.Carts, "cart event"}); sales != "" {
+		if n := strings.LastIndex(sales, ", "); n >= 0 {
+			sales = sales[:n] + " and " + sales[n+2:]
+		}
 		fmt.Fprintf(app.Out, "%s of %s, %s to %s\n", sales, customers, p.First, p.Last)
 	}
 	if p.Orders+p.Refunds > 0 {
