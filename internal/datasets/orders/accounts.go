@@ -16,7 +16,7 @@ func (c *converter) localDay(at int64) int32 {
 	return int32((at/1000 + int64(offset)) / 86_400)
 }
 
-// month returns the month of a time, or that of the rows without one.
+// month returns the month of a time, or the entry for rows without one.
 func (c *converter) month(at int64, known bool) *Month {
 	t, key := c.localTime(at), 0
 	if known {
@@ -101,7 +101,7 @@ func (c *converter) skipPart(lines []line, why reason) {
 }
 
 // skipOmitted skips the rows that rules exclude from an order. Line items have only their own
-// money, without that of the whole order.
+// money, without the amounts of the whole order.
 func (c *converter) skipOmitted(omitted []line) {
 	if len(omitted) == 0 {
 		return

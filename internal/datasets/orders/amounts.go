@@ -89,7 +89,7 @@ func (b *bill) matchTotal(total int64) {
 // item is the money of a line item.
 type item struct{ amount, discount int64 }
 
-// distribute turns the line items of the file into those of the purchase, which add up to the
+// distribute turns the line items of the file into the purchase's, which add up to the
 // bill. There may be one more.
 func (b *bill) distribute(items []item) []item {
 	if b.onlyTotal {
@@ -162,7 +162,7 @@ func (c *converter) sum(o *order, lines []line) {
 }
 
 // creditAmount returns the amount of a refund from its lines, their shipping and tax, and its
-// total. The total of a refund that is not alone may be that of its order.
+// total. The total of a refund that is not alone may be its order's total.
 func creditAmount(o *order, lines, charges int64, alone bool) int64 {
 	parts := magnitude(lines) + magnitude(charges)
 	if o.has&hasTotal == 0 || o.total == 0 {

@@ -41,7 +41,7 @@ type currency struct {
 	unanswered bool
 }
 
-// maxCurrencies bounds the distinct values of the currency column that are told apart.
+// maxCurrencies bounds the distinct values of the currency column that are distinguished.
 const maxCurrencies = 200
 
 // currencies finds the rate for each currency of the files.

@@ -34,17 +34,17 @@ type findings struct {
 
 	// conflicts counts the orders whose rows have different totals or states.
 	conflicts tally
-	// severalRows counts the orders with several rows without a product, and equalRows those of
-	// them whose rows have equal amounts. severalItems and equalItems are the same for rows with a
+	// severalRows counts the orders with several rows without a product, and equalRows the
+	// ones whose rows have equal amounts. severalItems and equalItems are the same for rows with a
 	// product but no total; equalAmounts has some of these amounts.
 	severalRows, severalItems int64
 	equalRows, equalItems     tally
 	equalAmounts              map[int64]bool
-	// scattered counts the orders whose rows are not adjacent, and doubled those of them whose
+	// scattered counts the orders whose rows are not adjacent, and doubled the ones whose
 	// second half repeats the first.
 	scattered int64
 	doubled   tally
-	// versions counts the orders that several files have, and splitOrders those of which each file
+	// versions counts the orders that several files have, and splitOrders the ones of which each file
 	// has other line items, for no visible reason.
 	versions    int64
 	splitOrders tally

@@ -13,7 +13,7 @@ import (
 // Options configure [Convert].
 type Options struct {
 	// Location and Currency are the cluster's settings. The mapping may override the location.
-	// Without a currency, that of the mapping or of most rows counts.
+	// Without a currency, the currency of most rows counts, or else the mapping's.
 	Location *time.Location
 	Currency string
 	// Now is the current time: orders more than a day later are not imported.
@@ -98,7 +98,7 @@ type History struct {
 	Examples []Example
 	// Products has the products with a name, category or brand, by ID, as their newest row has them.
 	Products []Product
-	// Doubts are the questions that the whole files raise, beyond those of the mapping. Their
+	// Doubts are the questions that the whole files raise, beyond the mapping's. Their
 	// readings have no revenue yet. While there are any, the other numbers are provisional.
 	Doubts []Doubt
 	// Warnings are sentences about things that are unusual, but do not stop an import.

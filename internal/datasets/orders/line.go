@@ -26,7 +26,7 @@ type line struct {
 
 	// The texts are valid as long as the encoded line.
 	customer, currency, product, department, store, channel, refundOf, id []byte
-	// state has the values of the columns that rules test, and profile those of attributes and
+	// state has the values of the columns that rules test, and profile the attributes and the
 	// consent. Both are lists as in [appendValue], and empty if all values are.
 	state, profile []byte
 

@@ -10,7 +10,7 @@ import (
 	"footfall/messages"
 )
 
-// orderID identifies an order among those of its customer.
+// orderID identifies an order among its customer's orders.
 type orderID struct {
 	// number is the event_id. If unnumbered is set, it is the order's time.
 	number     string

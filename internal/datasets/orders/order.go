@@ -22,7 +22,7 @@ type order struct {
 	// The following values result from the lines.
 
 	bill bill
-	// paid is the total of the purchase, and repaid that of the refund, which happened at refundAt.
+	// paid is the total of the purchase, and repaid the amount of the refund at refundAt.
 	paid, repaid, refundAt int64
 	// credit is set if there is only a refund.
 	credit bool
@@ -85,7 +85,7 @@ func (o *order) complete(omitted []line) (amount int64) {
 	return amount
 }
 
-// addUp makes the amounts of the order the sums of those of its rows.
+// addUp makes the amounts of the order the sums of its rows' amounts.
 func (o *order) addUp(lines []line) {
 	o.total, o.shipping, o.tax, o.orderDiscount, o.refunded = 0, 0, 0, 0, 0
 	for i := range lines {
