@@ -128,6 +128,15 @@ var importAgainCases = map[string]func(s *shopSession){
 			s.hasOrders("bob 2026-03-01 10.00", "cy 2026-03-01 6.00")
 		}
 	},
+	"undoing an import keeps what a later one says": func(s *shopSession) {
+		s.ok(s.export("a.csv", "1,old,2026-03-01,10,1", "2,bob,2026-03-01,20", "3,cy,2026-03-01,40,4"))
+		rows := []string{"1,new,2026-03-01,10,1", "2,bob,2026-03-01,20,0,expired", "3,cy,2026-03-01,40"}
+		middle := s.imported(0, s.export("b.csv", rows...))
+		s.ok(s.export("c.csv", append(rows, "4,cy,2026-03-02,80")...))
+		s.ok("imports undo " + middle.ID)
+		s.hasOrders("cy 2026-03-01 40.00", "cy 2026-03-02 80.00", "new 2026-03-01 10.00")
+		s.spends("cy", "120.00")
+	},
 	"orders without numbers do not move": func(s *shopSession) {
 		s.write("m.yaml", "columns: {customer: customer, time: day, total: total}\n")
 		for _, customer := range []string{"ann", "bob"} {

@@ -210,7 +210,11 @@ func (i *Import) read(ctx context.Context) (err error) {
 }
 
 func (i *Import) convertOptions() orders.Options {
-	return orders.Options{Location: i.location, Currency: i.cluster.GetCurrency(), Now: i.options.Now(), Dir: i.options.Dir}
+	o := orders.Options{Location: i.location, Currency: i.cluster.GetCurrency(), Now: i.options.Now(), Dir: i.options.Dir}
+	if i.options.AsOf.Before(o.Now) {
+		o.AsOf = i.options.AsOf
+	}
+	return o
 }
 
 // convert reads all rows. Nothing is published before all are converted, so that the preview is

@@ -162,6 +162,7 @@ func (c *comparison) reconcile(g *group) {
 	for _, f := range g.fileRefunds {
 		c.reconcileRefund(g, f)
 	}
+	c.repeatVoids(g)
 	// An order is voided after its refunds, so that an interrupted import finds the move again.
 	for _, r := range g.clusterOrders {
 		if r.fate == isMoved || r.fate == isWithdrawn {
@@ -198,6 +199,37 @@ func (c *comparison) reconcileStray(g *group, r *record) {
 	default:
 		r.fate, f.fate = isMoved, isMoved
 		c.list(movedList, f, r, "")
+	}
+}
+
+// repeatVoids restates the voids of other imports that the files agree with. Otherwise undoing such
+// an import would bring back an order that this one has as unpaid, or under another customer.
+func (c *comparison) repeatVoids(g *group) {
+	for n := range g.records {
+		r := &g.records[n]
+		if r.origin != otherImport || r.state != cancelled || c.isNewer(r) || r.refund && r.match != nil {
+			continue
+		}
+		order := r
+		if r.refund { // which has the order's ID if it is its refunded total
+			if order = g.inCluster(r.customer, r.id, false); order == nil {
+				continue
+			}
+		}
+		var agreed bool
+		switch f := order.match; {
+		case f == nil:
+			agreed = slices.ContainsFunc(g.fileOrdersAround(order.at), func(f *record) bool {
+				return f.state != unknown && !f.unnumbered && f.fate != isOverruled && c.sameTime(f, order)
+			})
+		case f.state == counts:
+			agreed = r.refund && c.readsRefunds && r.at <= c.asOfMs
+		default:
+			agreed = f.state != unknown
+		}
+		if agreed {
+			c.void(r)
+		}
 	}
 }
 

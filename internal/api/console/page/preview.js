@@ -127,7 +127,7 @@ const attribute = column => `attributes.${column.normalize('NFD').toLowerCase().
 function mappingEditor({mapping, preview}, actions, draft) {
   const text = el('textarea', {name: 'mapping', ariaLabel: 'Mapping', value: draft || mapping || '', rows: 14, spellcheck: false, autocapitalize: 'off'});
   return el('section', {}, el('details', {className: 'stack mapping', open: !!draft}, el('summary', {}, 'States, formats and rates: edit the mapping as text'),
-    el('p', {className: 'soft'}, 'The mapping has all choices. Choose the saved file together with your next export, and it is read in the same way. ', el('a', {href: 'docs/start/import-orders'}, 'Its keys')), text,
+    el('p', {className: 'soft'}, 'The mapping has all choices. Choose the saved file together with your next export, and it is read in the same way. ', el('a', {href: 'docs/reference/mappings'}, 'Its keys')), text,
     el('p', {className: 'buttons'}, button('Read again with this mapping', () => actions.change({mapping: text.value})),
       preview && button('Start over', () => actions.change({kind: preview.kind})), mapping && button('Save the mapping', () => actions.download('mapping.yaml')))));
 }
