@@ -1,6 +1,8 @@
 package orders
 
 import (
+	"cmp"
+
 	"math"
 
 	"footfall/internal/cents"
@@ -166,7 +168,11 @@ func (c *converter) sum(o *order, lines []line) {
 func creditAmount(o *order, lines, charges int64, alone bool) int64 {
 	parts := magnitude(lines) + magnitude(charges)
 	if o.has&hasTotal == 0 || o.total == 0 {
-		return parts
+		if !alone {
+			return parts
+		}
+		discount := cmp.Or(magnitude(o.orderDiscount), scale(magnitude(lines), float64(o.orderRate)/rateScale, cents.Cent))
+		return parts - min(discount, magnitude(lines))
 	}
 	if o.total < 0 || o.has&hasAmount == 0 || alone && magnitude(o.total-parts) <= parts/3 {
 		return magnitude(o.total)

@@ -28,7 +28,7 @@ var roleTexts = map[string]string{
 	"store": "store", "channel": "sales channel", "shipping": "shipping of the order", "tax": "tax of the order",
 	"line_shipping": "shipping of the line", "line_tax": "tax of the line", "timezone": "time zone",
 	"order_discount_rate": "rate of the discount on the whole order", "discount_rate": "rate of the discount on the line", "refund_of": "order of the refund",
-	"product_name": "name of the product", "category": "category", "brand": "brand",
+	"product_name": "name of the product", "category": "category", "brand": "brand", "line": "ID of the line", "refund_customer": "customer of a refund",
 }
 
 var rowKindTexts = map[RowKind]string{
@@ -102,6 +102,9 @@ func (m *Mapping) Decisions(t *tables.Table, sample []tables.Row, loc *time.Loca
 	}
 	m.describeTimes(t, sample, loc, say)
 	m.describeDecimals(t, sample, say)
+	if m.Cents {
+		say("Amounts are in cents: 1250 is 12.50.")
+	}
 	switch {
 	case len(c.Total) > 0:
 		say("An order costs its %s.", either(c.Total))

@@ -62,6 +62,8 @@ type Mapping struct {
 	Rates RateUnit `yaml:"rates,omitempty" json:"rates,omitempty"`
 	// DecimalComma reports whether 1,50 is one and a half. Not given, each file is examined.
 	DecimalComma *bool `yaml:"decimal_comma,omitempty" json:"decimal_comma,omitempty"`
+	// Cents says that amounts are in hundredths: 1250 is 12.50.
+	Cents bool `yaml:"cents,omitempty" json:"cents,omitempty"`
 	// Timezone applies to times without one; the default is the cluster's.
 	Timezone string `yaml:"timezone,omitempty" json:"timezone,omitempty"`
 	// Currency applies to orders without a currency column; the default is the cluster's.

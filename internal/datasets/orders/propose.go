@@ -39,17 +39,17 @@ func Propose(t *tables.Table, sample []tables.Row) *Mapping {
 	if p.order == nil {
 		p.orders = groupRows(p.rows, p.visit)
 	}
-	if len(p.orders) == 0 { // there is no time
+	p.findDetails()
+	if p.rowsAreOrders = p.order == nil && p.product == nil && p.best("quantity", p.isQuantity) == nil; p.rowsAreOrders || len(p.orders) == 0 {
 		p.orders = groupRows(p.rows, formatCount)
 	}
-	p.findDetails()
 	p.findFlags()
 	p.orders = p.findSummaries(p.orders)
 	p.states = p.stateColumns()
 	p.findMoney(p.sales(p.states))
 	p.checkSummaries()
 	p.checkNotation()
-	p.checkCopies()
+	p.findCopies()
 	p.findStates(p.states)
 	p.checkReturns()
 	if len(p.states) == 0 {
@@ -104,6 +104,8 @@ type proposal struct {
 	// paid is the amount of the most likely reading.
 	paid   moneyBase
 	states []*stateColumn
+	// rowsAreOrders is set if the table has neither numbers of orders nor signs of line items.
+	rowsAreOrders bool
 	// summarized is set if orders have a row with their sums that no rule skips.
 	summarized bool
 	// refundFlags select the rows that a flag or a date marks as refunds or as refunded.

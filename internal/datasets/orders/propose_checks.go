@@ -1,7 +1,6 @@
 package orders
 
 import (
-	"fmt"
 	"math"
 	"regexp"
 	"slices"
@@ -95,9 +94,9 @@ func (p *proposal) checkSummaries() {
 	}
 }
 
-// checkCopies asks about line items that the file has twice under one ID.
-func (p *proposal) checkCopies() {
-	if len(p.m.Columns.Total) > 0 || p.order == nil {
+// findCopies looks for line items that the file has twice under one ID.
+func (p *proposal) findCopies() {
+	if p.order == nil {
 		return
 	}
 	for _, c := range p.filter(func(c *sampleColumn) bool {
@@ -115,8 +114,8 @@ func (p *proposal) checkCopies() {
 			}
 		}
 		if copies > 0 {
-			p.ask("Do equal rows count each?", fmt.Sprintf("In %s, all values repeat an earlier row, even %s. If they are copies, remove them from the file.",
-				countOf(copies, "row"), c.name), Reading{Text: "yes: each is a line item", Set: Patch{}})
+			p.say("In %s, all values repeat an earlier row, even %s. They count once.", countOf(copies, "row"), c.name)
+			p.m.Columns.Line = c.names()
 			return
 		}
 	}
@@ -130,30 +129,21 @@ func (p *proposal) checkNotation() {
 		return
 	}
 	c := p.paid.column
-	if !c.whole && c.share(dottedThousands.MatchString) == 1 {
-		example := c.distinct()[slices.IndexFunc(c.distinct(), func(v string) bool { return strings.Contains(v, ".") })]
+	if i := slices.IndexFunc(c.distinct(), func(v string) bool { return strings.Contains(v, ".") }); i >= 0 && !c.whole && c.share(dottedThousands.MatchString) == 1 {
+		example := c.distinct()[i]
 		p.ask("Does the point in "+example+" separate thousands?", "All points in "+c.name+" have three digits after them.",
 			Reading{Text: "yes: it separates thousands", Set: Patch{"decimal_comma": true}}, Reading{Text: "no: it separates decimals", Set: Patch{"decimal_comma": false}})
 	}
-	signs := map[string]int{}
-	for v, n := range c.counts {
-		if sign := strings.Trim(v, "0123456789.,-+−()' \u00a0\u202f"); sign != "" && len(sign) <= 4 && strings.ContainsAny(v, "0123456789") && !strings.ContainsAny(sign, "0123456789") {
-			signs[sign] += n
-		}
+	// Interfaces for programs count cents, and seconds since 1970. Prices in whole units are round.
+	round := c.share(func(v string) bool { return strings.HasSuffix(v, "0") })
+	if c.whole && !p.m.Cents && median(c.numbers) >= 300 && round < .8 && c.share(func(v string) bool { return onlyDigits([]byte(strings.TrimPrefix(v, "-"))) }) == 1 &&
+		(p.currency != nil && p.currency.share(func(v string) bool { return slices.Contains(centCurrencies, strings.ToLower(v)) }) > .5 ||
+			p.currency == nil && p.time != nil && p.time.share(func(v string) bool { return len(v) >= 10 && onlyDigits([]byte(v)) }) > .5) {
+		example := c.distinct()[0]
+		p.ask("Is "+c.name+" in cents?", "None of its values has decimals.",
+			Reading{Text: "yes: " + example + " means cents", Set: Patch{"cents": true}}, Reading{Text: "no: " + example + " means whole units", Set: Patch{}})
 	}
-	if len(signs) < 2 || p.currency != nil {
-		return
-	}
-	found := (&sampleColumn{counts: signs}).distinct()
-	var readings []Reading
-	for _, sign := range found {
-		var others Names
-		for _, other := range found {
-			if !strings.Contains(sign, other) {
-				others = append(others, "*"+strings.ToLower(other)+"*")
-			}
-		}
-		readings = append(readings, ruleReading("only those in "+sign, Rule{SkipRow, Conditions{c.name: others}}))
-	}
-	p.ask("Which amounts are in the shop's currency?", fmt.Sprintf("%s has amounts in %s. To convert them, add a column with the currency.", c.name, strings.Join(found, " and ")), readings...)
 }
+
+// centCurrencies are common currencies whose prices usually have cents.
+var centCurrencies = []string{"usd", "eur", "gbp", "cad", "aud", "nzd", "chf", "sgd", "brl", "pln"}

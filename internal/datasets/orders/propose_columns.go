@@ -70,13 +70,19 @@ func profileColumn(t *tables.Table, sample []tables.Row, index int) *sampleColum
 	c.flag = len(c.counts) <= 6 && c.share(func(v string) bool { return v[0] != '-' && lexicon.Is(v, "yes", "no") }) == 1
 	c.readNumbers(t, sample)
 	// A phone number or an ID may look like seconds since 1970.
-	if c.numbers == nil || c.words.Has("date", "time", "created") {
+	if c.numbers == nil || c.words.Has("date", "time", "created", "cancelled") || c.namesMoment() {
 		c.readTimes()
 	}
 	if c.times != nil {
 		c.numbers = nil
 	}
 	return c
+}
+
+// namesMoment reports whether the name is like "paid at" or "bestellt am".
+func (c *sampleColumn) namesMoment() bool {
+	words := strings.Fields(lexicon.Normalize(c.name))
+	return len(words) > 1 && slices.Contains([]string{"at", "on", "am", "le", "el", "il", "em", "op"}, words[len(words)-1])
 }
 
 func (c *sampleColumn) readNumbers(t *tables.Table, sample []tables.Row) {

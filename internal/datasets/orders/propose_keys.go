@@ -132,12 +132,15 @@ func (p *proposal) findOtherTime() bool {
 		return true
 	}
 	dated := func(c *sampleColumn) bool {
-		return c.words.Has("date", "created") && c.share(func(v string) bool { return len(v) >= 5 && strings.ContainsAny(v, "0123456789") }) > .9
+		return (c.words.Has("date", "created") || c.namesMoment()) && c.share(func(v string) bool { return len(v) >= 5 && strings.ContainsAny(v, "0123456789") }) > .9
 	}
 	if p.time = cmp.Or(p.best("order time", dated), p.best("time", dated)); p.time == nil {
 		return false
 	}
 	p.m.Columns.Time, p.time.used = p.time.names(), true
+	if p.time.numbers != nil && median(p.time.numbers) > 20_000 && p.time.largest < 60_000 { // days since 1900
+		p.m.TimeFormat = spreadsheetFormat
+	}
 	return true
 }
 
@@ -408,11 +411,13 @@ func (p *proposal) findCustomer() {
 		}
 		p.m.Attributes = map[string]Names{"email": email.names()}
 		p.findSharedIDs(keys[:i], email)
+		// An ID that many addresses share names something else.
+		keys = slices.DeleteFunc(keys, func(k *customerKey) bool { return k.kind == byID && k.split(email) >= 5 && k.split(email)*2 > k.people })
 	}
 	best := keys[0]
 	for _, k := range keys[1:] {
 		// An ID that is new for each order is no person, and a column that most orders lack says little.
-		if k.kind <= byEmail && best.returns() == 0 && k.split(best) > 0 && (k.kind == byID || k.split(best)*20 > k.people) {
+		if k.kind <= byEmail && best.returns()*3 < k.returns() && best.split(k) == 0 && k.split(best) > 0 && (k.kind == byID || k.split(best)*20 > k.people) {
 			p.say("%s is new for each order, while customers come back by %s.", best.name, k.name)
 			best = k
 		} else if k.kind == best.kind && k.orders > 2*best.orders || best.orders == 0 && k.kind < byGuess || best.kind == byEmail && k == email {
@@ -429,8 +434,10 @@ func (p *proposal) findCustomer() {
 		case k == best || k.orders*2 < best.orders || k.returns() == 0 && best.returns() > 0 || k == email && best.kind == byID:
 		case best.kind == byGuess:
 			rival = true
-		case best.returns() == 0:
+		case best.returns()*3 < k.returns() && best.split(k) == 0:
 			rival = k.split(best) >= 3 && k.split(best)*20 > k.people
+		case best.kind >= byName && k.kind == byGuess: // perhaps an ID that tells people of one name apart
+			rival = best.split(k) > 0 && k.split(best) == 0
 		case k.kind == best.kind && k.score == best.score:
 			rival = (k.split(best)+best.split(k))*20 > best.people
 		}

@@ -150,6 +150,12 @@ func (p *proposal) findMoney(sales [][]int) {
 	}
 }
 
+// isQuantity reports whether a column counts neither the pieces of a whole order nor a customer's
+// orders.
+func (p *proposal) isQuantity(c *sampleColumn) bool {
+	return c.numbers != nil && !p.describesCustomers(c, 2) && (c.repeated < 10 || c.ofLine() || len(c.counts) == 1)
+}
+
 func isNumeric(c *sampleColumn) bool { return c.numbers != nil }
 
 // moneyColumns returns the columns that may have money or rates, and those that may be quantities.
@@ -157,11 +163,8 @@ func (p *proposal) moneyColumns(sales [][]int) (columns []*moneyColumn, quantiti
 	for _, c := range p.columns {
 		c.compareRows(sales)
 	}
-	// The number of pieces in the whole order is no line's quantity.
 	p.quantity = cmp.Or(p.best("quantity", func(c *sampleColumn) bool { return c.numbers != nil && c.ofLine() }),
-		p.best("quantity", func(c *sampleColumn) bool {
-			return c.numbers != nil && !p.describesCustomers(c, 2) && (c.repeated < 10 || len(c.counts) == 1)
-		}))
+		p.best("quantity", p.isQuantity))
 	if p.quantity != nil {
 		p.m.Columns.Quantity, p.quantity.used = p.quantity.names(), true
 		quantities = append(quantities, p.quantity)
@@ -171,12 +174,23 @@ func (p *proposal) moneyColumns(sales [][]int) (columns []*moneyColumn, quantiti
 			(c.words.Match("quantity") > 0 || p.quantity == nil && c.words.Only("amount", "number", "product", "line", "order")) {
 			quantities = append(quantities, c)
 		}
-		switch m := newMoneyColumn(c); {
-		case m == nil:
-		case c.words.Has("cents"):
-			p.say("%s seems to be in cents, and is not used: amounts must be in whole units, such as 12.50.", c.name)
-		default:
+		if m := newMoneyColumn(c); m != nil {
 			columns = append(columns, m)
+		}
+	}
+	// Amounts in cents count only if there are no others.
+	inCents := func(c *moneyColumn) bool { return c.whole && c.words.Has("cents") }
+	if p.m.Cents = slices.ContainsFunc(columns, inCents) && !slices.ContainsFunc(columns, func(c *moneyColumn) bool {
+		return c.exact && c.role <= paidRole && !c.whole
+	}); !p.m.Cents {
+		return slices.DeleteFunc(columns, inCents), quantities
+	}
+	for _, c := range columns {
+		if inCents(c) || c.whole && c.largest > 100 {
+			c.whole, c.largest = false, c.largest/100
+			for r := range c.numbers {
+				c.numbers[r] /= 100
+			}
 		}
 	}
 	return columns, quantities
@@ -203,10 +217,36 @@ func (r moneyReader) readings() (readings []moneyReading) {
 	var different []moneyReading
 	for _, reading := range slices.Concat(readings, further) {
 		if !slices.ContainsFunc(different, func(other moneyReading) bool { return sameAmounts(other.amounts(), reading.amounts()) }) {
-			different = append(different, reading)
+			different = append(different, reading.checkDiscounts())
 		}
 	}
 	return different
+}
+
+// checkDiscounts doubts a reading with more discounts than a mapping can subtract: one from each
+// line, and one from the order, with rates in one unit.
+func (r moneyReading) checkDiscounts() moneyReading {
+	var columns []*sampleColumn
+	lines, orders := 0, 0
+	count := func(c *moneyColumn) {
+		if columns = append(columns, c.sampleColumn); c.ofLine() {
+			lines++
+		} else if c.ofOrder() {
+			orders++
+		}
+	}
+	for _, t := range r.terms {
+		if t.sign < 0 {
+			count(t.moneyColumn)
+		}
+	}
+	for _, rate := range r.rates {
+		count(rate.moneyColumn)
+	}
+	if len(columns) > 2 || lines > 1 || orders > 1 || len(r.rates) == 2 && r.rates[0].unit != r.rates[1].unit && !r.rates[0].percent && !r.rates[1].percent {
+		return r.unsure("A mapping cannot subtract all of %s as they are: export the amount paid.", listColumns(columns))
+	}
+	return r
 }
 
 func sameAmounts(a, b []float64) bool {
@@ -499,6 +539,7 @@ func (r moneyReader) place(top moneyReading, c *moneyColumn) []moneyReading {
 	// A total that equals its line items may be no total at all.
 	bare := len(chain) > 0 && base.role != paidRole && !base.ofOrder() && !slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(c.role) })
 	lineItems := top.quantity != nil || base.role <= subtotalRole || base.ofLine() || len(chain) > 0 || base.words.Has("line", "product", "net", "without tax")
+	mayInclude := top.quantity == nil && len(chain) == 0 && !c.ofOrder() && base.words.Has("total", "paid", "grand") && !base.words.Has("line", "product", "net")
 	switch {
 	case c.role == unknownRole:
 		small := 0
@@ -519,7 +560,7 @@ func (r moneyReader) place(top moneyReading, c *moneyColumn) []moneyReading {
 		return r.placeDiscount(top, term)
 	case c.namedRate():
 		return []moneyReading{top}
-	case c.role == shippingRole && c.exact && lineItems && !top.final() && !(c.words.Has("cost") && c.ofLine() && r.hasBooks()):
+	case c.role == shippingRole && c.exact && lineItems && !top.final() && !mayInclude && !(c.words.Has("cost") && c.ofLine() && r.hasBooks()):
 		return []moneyReading{top.with(term).because("No column includes %s, so it is added.", c.name)}
 	}
 	return []moneyReading{top.with(term).unsure("No sum shows whether %s is paid on top of %s.", c.name, base.name), top}
@@ -540,7 +581,12 @@ func (r moneyReader) placeDiscount(top moneyReading, term moneyTerm) []moneyRead
 	apart := len(chain) > 0 && chain[len(chain)-1].quantity != nil ||
 		c.ofOrder() && base.ofLine() && (c.words.Has("order", "receipt") || c.repeated+c.single >= 3 && !c.namedRate() && c.largest > 1)
 	already, still := r.discountShows(top, c)
+	before, after := r.sharesShow(top, off[0], term)
 	switch {
+	case !gross && !apart && c.exact && before && !already:
+		return []moneyReading{off[0].because("%s is before the discount: %s or the tax is a round share only in this way.", base.name, c.name)}
+	case !gross && !apart && after && !still:
+		return []moneyReading{without.because("%s is after the discount: %s or the tax is a round share only in this way.", base.name, c.name)}
 	case base.words.Has("reduced", "paid") && !c.ofOrder():
 		return []moneyReading{without}
 	case already:
@@ -552,10 +598,44 @@ func (r moneyReader) placeDiscount(top moneyReading, term moneyTerm) []moneyRead
 	case !c.exact:
 	case gross || apart && (c.ofOrder() || base.role == subtotalRole) || still && base.role == subtotalRole:
 		return off
-	case !apart && !still && base.role != subtotalRole && base.words.Has("net", "revenue", "total"):
+	case !apart && !still && base.role != subtotalRole && (base.words.Has("net", "revenue") || base.words.Has("total") && (base.ofLine() || !base.words.Has("product"))):
 		return []moneyReading{without}
 	}
 	return append([]moneyReading{without.unsure("No sum shows whether %s is reduced by %s already.", base.name, c.name)}, off...)
+}
+
+// sharesShow reports whether round shares show that an amount is before or after a discount: that of
+// the tax, which is due after discounts, or that of the discount itself.
+func (r moneyReader) sharesShow(top, off moneyReading, discount moneyTerm) (before, after bool) {
+	const minOrders = 10
+	amounts := top.amounts()
+	for _, c := range r.sumSearch.columns {
+		if c.role != taxRole || c.namedRate() {
+			continue
+		}
+		taxes := slices.Clone(c.values)
+		for i, v := range discount.values {
+			if v == 0 {
+				taxes[i] = 0
+			}
+		}
+		a, b, all := r.taxShares(taxes, off.amounts())
+		x, y, _ := r.taxShares(taxes, amounts)
+		// Only the first way to read the discount is tested, so a failure of both proves nothing.
+		before, after = prevails(max(a, b), max(x, y), all), prevails(max(x, y), max(a, b), all)
+		if all >= minOrders && before != after {
+			return before, after
+		}
+	}
+	if discount.rateUnits() != nil {
+		return false, false
+	}
+	lower, _, all := r.taxShares(discount.values, amounts)
+	for i, v := range discount.values {
+		amounts[i] += v
+	}
+	higher, _, _ := r.taxShares(discount.values, amounts)
+	return all >= minOrders && prevails(lower, higher, all), all >= minOrders && prevails(higher, lower, all)
 }
 
 // discountShows compares rows of one product with and without a discount. It reports whether their
@@ -713,7 +793,7 @@ func (s *sumSearch) taxShares(taxes, amounts []float64) (onTop, within, all int)
 // prevails reports whether one way to read a tax fits clearly more of all orders than the other.
 // Small amounts fit both ways.
 func prevails(fits, other, all int) bool {
-	return fits*10 >= all*9 && (fits-other)*5 >= all || all >= 50 && (fits-other)*3 >= all
+	return fits*10 >= all*9 && (fits-other)*5 >= all || all >= 50 && (fits-other)*3 >= all || all >= 20 && (fits-other)*2 >= all
 }
 
 // chargeRole returns what the values of an unknown charge look like: shipping has a few fixed
@@ -780,7 +860,8 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 	to.Refunded = r.refundedColumn(r.sumSearch.columns).names()
 	addTerm := func(t moneyTerm) {
 		// Without numbers, two orders of one day may become one: then each row's value must count.
-		perLine := t.perLine && (t.ofLine() || t.repeated > 0 || t.role == discountRole && len(to.Total) == 0 || t.words.Has("line", "product")) || r.order == nil && t.repeated == 0
+		perLine := t.perLine && (t.ofLine() || t.repeated > 0 || t.role == discountRole && len(to.Total) == 0 || t.words.Has("line", "product")) ||
+			r.order == nil && t.repeated == 0 && len(to.Total) == 0
 		order, line := &to.Shipping, &to.LineShipping
 		switch {
 		case t.sign < 0:
@@ -788,7 +869,7 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 		case t.role == taxRole:
 			order, line = &to.Tax, &to.LineTax
 		}
-		if perLine && t.sign < 0 && len(*line) > 0 && !t.ofLine() || !perLine && (t.sign > 0 || len(*order) == 0) {
+		if perLine && t.sign < 0 && len(*line)+len(to.DiscountRate) > 0 && !t.ofLine() || !perLine && (t.sign > 0 || len(*order) == 0) {
 			*order = append(*order, t.name)
 		} else {
 			*line = append(*line, t.name)
@@ -799,7 +880,7 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 			if rate.sign > 0 || rate.role != discountRole && reading.quantity == nil && len(reading.rates) == 0 {
 				continue
 			}
-			if rate.ofOrder() && (rate.single > 0 || rate.repeated >= 3) {
+			if rate.ofOrder() && (rate.single > 0 || rate.repeated >= 3) || !rate.ofLine() && len(to.DiscountRate) > 0 {
 				to.OrderDiscountRate = rate.names()
 			} else {
 				to.DiscountRate = rate.names()
@@ -838,10 +919,12 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 		}
 	}
 
-	whole := reading.quantity == nil && len(reading.terms)+len(reading.rates) == 0 && (!reading.perLine || reading.final() && r.order != nil)
+	whole := reading.quantity == nil && len(reading.terms)+len(reading.rates) == 0 && (!reading.perLine || reading.final() && (r.order != nil || r.rowsAreOrders))
 	switch {
 	case whole:
-		to.Total = c.names()
+		if to.Total = c.names(); r.rowsAreOrders {
+			m.Repeats = AddRepeats // a customer's orders of one day may have the same time
+		}
 		complete := true
 		for i, s := range chain {
 			complete = addSum(s) && complete
@@ -889,10 +972,10 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 		}
 		return m
 	}
+	addRates(reading.rates)
 	for _, t := range reading.terms {
 		addTerm(t)
 	}
-	addRates(reading.rates)
 	reduced := len(to.Discount)+len(to.DiscountRate) > 0
 	switch {
 	case reading.quantity != nil:

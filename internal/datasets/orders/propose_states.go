@@ -99,7 +99,8 @@ func (p *proposal) checkLabels() {
 // amount covers, such as a returned quantity or a reason.
 func (p *proposal) checkReturns() {
 	for _, c := range p.filter(func(c *sampleColumn) bool {
-		return c.words.Has("cancelled", "refund", "refunded") && c.words.Has("quantity", "reason") && c.filled > 0 && (c.numbers == nil || c.nonzero > 0 && c.nonzero*2 < p.rows)
+		return c.words.Has("cancelled", "refund", "refunded") && !slices.Contains(p.m.Columns.Refunded, c.name) && c.filled > 0 && (c.filled*2 < p.rows || c.numbers != nil || c.flag) &&
+			(c.words.Has("quantity", "reason", "cancelled") || len(p.m.Columns.Refunded) == 0) && (c.numbers == nil || c.nonzero > 0 && c.nonzero*2 < p.rows)
 	}) {
 		var values Names
 		for _, v := range c.distinct() {
@@ -148,7 +149,7 @@ func (p *proposal) findFlags() {
 				no = append(no, strings.ToLower(v))
 			}
 		}
-		if c.times != nil || c.filled == 0 && !c.words.Has("flag", "status") && (c.words.Has("date", "time") || strings.HasSuffix(lexicon.Normalize(c.name), " at")) {
+		if c.times != nil || c.filled == 0 && !c.words.Has("flag", "status") && (c.words.Has("date", "time") || c.namesMoment()) {
 			if yes = (Names{"*"}); len(c.blanks) > 0 {
 				yes = Names{"*1*", "*2*"} // a date, not NULL
 			}
@@ -178,6 +179,10 @@ func (p *proposal) findFlags() {
 				c.used = true
 			}
 		case !c.flag:
+			if c.words.Unknown() && marked > 0 && p.time != nil && marked*4 < p.time.filled {
+				p.ask("Does "+c.name+" mark cancelled orders?", fmt.Sprintf("Its name is unknown, and it has a date in %s of %s.", formatCount(marked), countOf(p.rows, "row")),
+					Reading{Text: "no", Set: Patch{}}, ruleReading("yes", rule(CancelledRow, yes)))
+			}
 		case about("test"):
 			add(SkipRow, yes)
 		case about("live"):

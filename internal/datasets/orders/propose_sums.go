@@ -73,6 +73,8 @@ func newMoneyColumn(c *sampleColumn) *moneyColumn {
 	case m.role >= totalRole && m.role <= paidRole && c.ofLine():
 		m.role = amountRole
 	case m.role != unknownRole:
+	case c.words.Has("rate") && c.words.Only("rate", "unit", "currency code", "cents") && !c.percent && c.largest > 2 && len(c.counts) > 4:
+		m.role, m.exact = priceRole, true // as on invoices
 	case c.words.Has("books", "measure", "personal", "exchange"):
 		return nil
 	case c.words.Has("place", "id", "number", "reference", "sku", "phone", "date", "time", "year", "month", "quantity", "status", "type", "loyalty", "category",
@@ -99,7 +101,7 @@ func newMoneyColumn(c *sampleColumn) *moneyColumn {
 
 // namedRate reports whether the name or a per cent sign says that the column has rates.
 func (c *moneyColumn) namedRate() bool {
-	return c.percent || c.words.Has("rate") && c.role != shippingRole && !statedRate.MatchString(c.name)
+	return c.percent || c.words.Has("rate") && c.role != shippingRole && c.role != priceRole && !statedRate.MatchString(c.name)
 }
 
 // statedRate matches the name of an amount such as "Tax 5%".

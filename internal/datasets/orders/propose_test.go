@@ -102,6 +102,9 @@ GU-1;20.04.2026;10490;Köln;-84,03;-15,97;-100,00;Versendet
 `, want: `{columns: {` + keyColumns + `, product: product, amount: amount}, rows: [skip: {product: total}]}`},
 	{name: "points that may separate thousands", text: "order;customer;date;total\n1;ann;2026-03-02;2.400\n",
 		want: `columns: {` + keyColumns + `, total: total}`, questions: []string{"thousands"}},
+	{name: "cents by name", text: "order,customer,date,total_cents\n1,ann,2026-03-02,1250\n", want: `{columns: {` + keyColumns + `, total: total_cents}, cents: true}`},
+	{name: "cents by chance", text: "order,customer,date,total,currency\n1,ann,2026-03-02,1299,usd\n",
+		want: `columns: {` + keyColumns + `, total: total, currency: currency}`, questions: []string{"cents"}},
 
 	// Customers, numbers and times.
 	{name: "an ID that is new for each order", text: `order_id,customer_id,customer_unique_id,order_purchase_timestamp,price,freight_value

@@ -231,6 +231,9 @@ func (r *reader) readNumber(row *tables.Row, l *line, columns []int, to *int64, 
 	if has&(hasAmount|hasTotal) != 0 && len(l.currency) == 0 && r.mapping.Currency == "" {
 		l.currency = currencyOfAmount(text)
 	}
+	if r.mapping.Cents && invalid != r.badQuantity {
+		v /= 100
+	}
 	*to = v
 	l.has |= has
 	return true

@@ -142,7 +142,7 @@ func Parse(column string) Name {
 var shortParts = []string{"id", "no", "nr", "at", "of", "is", "dt"}
 
 // endings may follow a part of a compound, or make a plural.
-var endings = []string{"", "s", "n", "e", "en", "es"}
+var endings = []string{"", "s", "n", "e", "en", "es", "er", "ar", "ow"}
 
 // split divides a word into as few known words as possible. It returns nil if something is left.
 func (l *lexicon) split(word string) []string {
@@ -236,6 +236,9 @@ func (n Name) Match(name string) Score {
 	return score
 }
 
+// maxNegation is the length of the longest word for "not".
+const maxNegation = 6
+
 // Is reports whether a value belongs to one of the classes of states.yaml.
 func Is(value string, classes ...string) bool { return Class(value, classes...) != "" }
 
@@ -255,6 +258,16 @@ func Class(value string, classes ...string) string {
 		}
 		if i := slices.IndexFunc(classes, func(class string) bool { return slices.Contains(found, class) }); i >= 0 {
 			return classes[i]
+		}
+	}
+	for at := 2; at < min(len(whole), maxNegation+1); at++ {
+		if !slices.Contains(l.classes[whole[:at]], "negation") {
+			continue
+		}
+		for _, x := range [][2]string{{"paid", "unpaid"}, {"delivered", "open"}} {
+			if slices.Contains(l.classes[whole[at:]], x[0]) && slices.Contains(classes, x[1]) {
+				return x[1]
+			}
 		}
 	}
 	return ""

@@ -10,11 +10,12 @@ row:
   names: [number, reference, id, name, payment+id]
   with: [number, id]
 customer id:
-  names: [customer+unique, customer+id, customer+number, customer+reference, user+unique, user+id, user+number, loyalty+id, loyalty+number, loyalty]
-  with: [customer, user, id, number, reference, order, billing, loyalty, unique]
+  names: [customer+unique, customer+id, customer+number, customer+reference, user+unique, user+id, user+number, loyalty+id, loyalty+number, loyalty,
+    order+customer+id, order+customer+number, order+user+id]
+  with: [customer, user, id, number, reference, billing, loyalty, unique]
 customer:
-  names: [customer, user, customer+name, user+name, billing+name, billing]
-  with: [customer, user, order, billing, id]
+  names: [customer, user, customer+name, user+name, billing+name, billing, order+customer+name]
+  with: [customer, user, billing, id]
 recipient:
   names: [name, shipping+name]
   with: [customer, billing, shipping]

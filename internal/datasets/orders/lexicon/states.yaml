@@ -1,6 +1,7 @@
 # The values of columns with states, by what they say about a row. Case, accents and gaps do not matter.
 # A value must be one of these as a whole, apart from the words in filler; * stands for any ending.
 filler: wc, order, is, status, fully, totally, bestellung, commande, pedido, ordine, event, item, product
+negation: not, not yet, un, nicht, non, pas, no, sin, nao, niet, on, nie, ej, inte, ikke
 # The order is paid.
 paid: >-
   paid, paid in full, captured, settled, succeeded, success, successful, authorized, authorised, approved, charged, cleared, payment received, payment accepted,
@@ -37,7 +38,7 @@ unpaid: >-
   quotation sent, unbezahlt, nicht bezahlt, zahlung ausstehend, zahlung offen, abgelaufen, entwurf, angebot, impaye, impayee, non paye, non payee, en attente de paiement, expire,
   expiree, brouillon, devis, no pagado, impagado, sin pagar, pendiente de pago, pago pendiente, expirado, vencido, caducado, borrador, presupuesto, non pagato, in attesa di pagamento,
   scaduto, bozza, preventivo, nao pago, aguardando pagamento, pagamento pendente, rascunho, onbetaald, niet betaald, wacht op betaling, verlopen, concept, offerte, nieoplacone,
-  oczekuje na platnosc, obetald, ej betald, ubetalt, не оплачен*, 未払*, 未入金, 待付款
+  oczekuje na platnosc, obetald, ej betald, ubetalt, не оплачен*, 未払*, 未入金, 待付款, invantar betalning, vantar pa betalning, quotation sent
 cancelled: >-
   cancel*, void, voided, deleted, trash, storn*, abgebrochen, geloscht, annul*, anul*, geannul*, makuler*, avbruten, avbestilt, peruttu, peruutettu, zrusen*, iptal*, batal, dibatalkan,
   отмен*, キャンセル*, 已取消, 取消
@@ -71,8 +72,8 @@ cart_remove: remove from cart, removed from cart, cart remove, remove cart, remo
 # A customer's ID that stands for nobody.
 nobody: >-
   0, 0 0, guest, guest customer, guest user, guest checkout, anonymous, anon, anonym*, unknown, walk in*, cash, cash customer, cash sale, no customer, na, not available, gast, gastkunde, laufkunde,
-  laufkundschaft, barverkauf, unbekannt, invite, inconnu, client de passage, invitado, anonim*, desconocido, consumidor final, publico en general, ospite, convidado, visitante, onbekend, gosc
-# Ways to sell, which a column "order type" often has.
+  laufkundschaft, barverkauf, unbekannt, invite, inconnu, client de passage, invitado, anonim*, desconocido, consumidor final, publico en general, ospite, convidado, visitante, onbekend, gosc, gaest, gaste, non member, unregistered, niezarejestrowany, client anonyme, cliente anonimo
+# Ways to sell, pay and ship, which are no states.
 channel: >-
   online, offline, web, website, webshop, app, mobile, pos, store, in store, shop, retail, wholesale, phone, marketplace, dine in, take out, takeaway, to go, delivery, pickup, drive thru,
-  standard, express, subscription, b2b, b2c, in person, cash, card, debit, physical, digital
+  standard, express, subscription, b2b, b2c, in person, cash, card, debit, physical, digital, dhl, ups, fedex, usps, dpd, gls, hermes, royal mail, visa, mastercard, amex, paypal, klarna, stripe

@@ -2,7 +2,7 @@
 # gaps do not matter, and compounds such as ORDERDATE or Bestellnummer are split into these words.
 filler: >-
   of, the, to, at, on, in, for, and, is, has, was, a, de, del, de la, du, des, la, le, l, d, da, do, di, dell, della, der, van, am, vom, im, el, en,
-  w, z, na, av, af, local, set, money, raw, fk, pk, dim, txt, str, info, details, header, の, 的
+  w, z, na, av, af, local, set, money, raw, fk, pk, dim, txt, str, info, details, header, の, 的, dos, das, los, las, degli, delle, dei, het, fur, pour, para, par
 order: >-
   order, ordered, purchase, purchased, placed, booking, checkout, bestellung, bestell, bestellt, auftrag, kauf, commande, cde, cmd, achat, pedido,
   orden, compra, encomenda, ordine, ordini, acquisto, bestelling, bestel, besteld, aankoop, zamowienie, zamowienia, zakupu, ordre, bestallning, kop,
@@ -37,7 +37,7 @@ name part: >-
 customer: >-
   customer, cust, client, buyer, shopper, purchaser, consumer, patron, household, kunde, kundin, kaufer, kaeufer, besteller, acheteur, cliente,
   comprador, acquirente, klant, koper, klient, klienta, kupujacy, kund, asiakas, asiakkaan, zakaznik, zakaznika, musteri, pelanggan, клиент, клиента,
-  покупатель, покупателя, 顧客, 客户, 买家, 購入者, 고객, kd, kontrahent, kontrahenta, afnemer, relatie
+  покупатель, покупателя, 顧客, 客户, 买家, 購入者, 고객, kd, kontrahent, kontrahenta, afnemer, relatie, full name, nom complet, nombre completo, nome completo
 user: >-
   user, username, member, membership, account, partner, contact, person, payer, guest, visitor, debtor, benutzer, nutzer, mitglied, konto, debitor,
   utilisateur, membre, compte, usuario, socio, cuenta, utente, conta, gebruiker, lid, debiteur, uzytkownik, uzytkownika, anvandare, medlem,
@@ -78,13 +78,13 @@ personal: >-
   geboorte, sinds, registratie, urodzenia, rejestracji, fodelse, fodd, 生年月日, orders count, order count, number of orders, total orders
 total: >-
   total, tot, ttl, sum, gesamt, summe, insgesamt, somme, totale, totali, totaal, suma, razem, lacznie, laczna, calkowita, totalt, summa, i alt,
-  yhteensa, celkem, toplam, итого, итог, 合計, 总, 合计, 合計金額, totaux, totais, totalen
+  yhteensa, celkem, toplam, итого, итог, 合計, 总, 合计, 合計金額, totaux, totais, totalen, extended, ext
 grand: grand, final, overall, end, geral, general, complessivo, eind, koncowa, genel, 総, globale, globales, generale, algemeen, ogolem
 subtotal: >-
-  subtotal, merchandise, goods, zwischensumme, warenwert, sous total, subtotale, imponibile, subtotaal, suma czesciowa, delsumma, ara toplam, 小計, 小计
+  subtotal, merchandise, goods, zwischensumme, warenwert, sous total, subtotale, imponibile, subtotaal, suma czesciowa, delsumma, ara toplam, 小計, 小计, merce, merci, mercancia, mercadoria, marchandise
 amount: >-
   amount, amt, value, val, betrag, wert, montant, valeur, importe, monto, valor, importo, valore, montante, bedrag, waarde, kwota, wartosc, belopp,
-  varde, belob, belop, castka, tutar, tutari, сумма, стоимость, 金額, 金额, 額, 금액
+  varde, belob, belop, castka, tutar, tutari, сумма, стоимость, 金額, 金额, 額, 금액, share, anteil
 price: price, preis, prix, tarif, precio, pvp, prezzo, preco, prijs, cena, pris, hinta, fiyat, fiyati, pret, harga, цена, 価格, 价格
 unit price: pu, mrp, apris, sold for, 単価, 单价, 단가
 unit: >-
@@ -120,7 +120,7 @@ rate: >-
 quantity: >-
   quantity, qty, qnty, quant, units, pieces, pcs, count, number of, no of, uom qty, menge, anzahl, anz, stuck, stueck, stuckzahl, stueckzahl, stk, quantite,
   qte, nombre, nb, cantidad, cant, unidades, quantita, qta, pezzi, quantidade, qtd, qtde, aantal, stuks, hoeveelheid, ilosc, liczba, sztuk, antal, antall,
-  maara, kpl, mnozstvi, pocet, adet, miktar, количество, кол во, 数量, 個数, 수량, aantallen, quantidades
+  maara, kpl, mnozstvi, pocet, adet, miktar, количество, кол во, 数量, 個数, 수량, aantallen, quantidades, kvantitet, quantum
 line: >-
   line, line item, row, position, pos, detail, zeile, posten, ligne, linea, partida, riga, linha, regel, pozycja, pozycji, wiersz, rad, linje, rivi,
   extended, ext, 明細, lp
@@ -148,7 +148,7 @@ tax: >-
   tax, vat, gst, hst, pst, cgst, sgst, igst, sales tax, duty, duties, mwst, ust, mehrwertsteuer, umsatzsteuer, steuer, tva, taxe, iva, igv, impuesto, imposta, imposte, tasse,
   imposto, icms, btw, belasting, podatek, podatku, moms, mva, skatt, alv, dph, kdv, ppn, ндс, налог, 消費税, 税
 cost: >-
-  cost, kosten, cout, costo, coste, gasto, spese, spesa, custo, koszt, koszty, kostnad, kulut, ucreti
+  cost, kosten, cout, costo, coste, gasto, spese, spesa, custo, koszt, koszty, kostnad, kulut, ucreti, purchase price, buy price, wareneinsatz
 fee: >-
   fee, charge, commission, processing, gebuhr, gebuehr, provision, frais, comision, cargo, tarifa, commissione, commissioni, taxa, comissao, oplata,
   prowizja, avgift, gebyr, 手数料
@@ -203,7 +203,7 @@ place: >-
 staff: >-
   employee, staff, cashier, seller, salesperson, salesman, rep, agent, server, clerk, operator, manager, by, register, till, terminal, device, warehouse, carrier,
   courier, affiliate, merchant, mitarbeiter, verkaufer, kassierer, kasse, lager, vendeur, caissier, caisse, vendedor, cajero, caja, venditore, cassa, medewerker,
-  verkoper, kassa, sprzedawca, saljare
+  verkoper, kassa, sprzedawca, saljare, corriere, transportadora, transportista, spediteur
 remark: >-
   note, comment, message, memo, remark, text, tag, tags, instructions, feedback, url, link, image, tracking, session, token, batch, campaign, utm, referrer, browser,
   language, locale, method, gateway, provider, option, color, colour, priority, risk, gift, taxable, exempt, requires, verified, new, repeat, returning, group,
