@@ -171,7 +171,8 @@ func (i *Import) Answer(ctx context.Context, doubt, reading int) error {
 // hasTablesOf reports whether the open tables are those that another mapping would read.
 func (i *Import) hasTablesOf(m *orders.Mapping) bool {
 	other, err := m.Likeliest()
-	return err == nil && i.settled != nil && other.Kind == i.settled.Kind && reflect.DeepEqual(other.Joins, i.settled.Joins)
+	return err == nil && i.settled != nil && other.Kind == i.settled.Kind && reflect.DeepEqual(other.Joins, i.settled.Joins) &&
+		slices.Equal(other.IgnoreTables, i.settled.IgnoreTables)
 }
 
 // read converts the open tables with the input's mapping, compares them with the cluster, and

@@ -110,7 +110,10 @@ func (d *demo) presentOrders(ctx context.Context) error {
 		}
 	}
 	r := d.state.Imported
-	var err error
+	err := r.Err()
+	if err != nil { // the other orders are worth a look
+		fmt.Fprintf(d.Err, "footfall: %v\n", err)
+	}
 	if r.Shop, err = ingest.SummarizeShop(ctx, d.App, d.client); err != nil {
 		return err
 	}

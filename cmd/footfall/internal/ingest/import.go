@@ -169,10 +169,7 @@ func runImport(ctx context.Context, i *Importer) (err error) {
 	} else {
 		err = PrintImportResult(i.App, result)
 	}
-	if err == nil && len(result.Failures) > 0 {
-		err = errors.New("the import has run, but " + strings.Join(result.Failures, "; "))
-	}
-	return err
+	return cmp.Or(err, result.Err())
 }
 
 // Options checks the flags, and returns them as options of an import.
@@ -264,7 +261,7 @@ func (i *Importer) Confirm(ctx context.Context) error {
 		return fmt.Errorf("%s. To change how the columns are read, write the mapping into a file with --save FILE, and use it with --map FILE", p.Problem)
 	case p.Problem != "" && i.Demo:
 		path, err := i.saveMapping()
-		return errors.Join(fmt.Errorf("%s. Correct the mapping in %s, and run: %s", p.Problem, path, i.command(path)), err)
+		return errors.Join(fmt.Errorf("%s. Correct the mapping in %s, and run: %s", p.Problem, path, i.command(path, i.asOf, i.withdrawMissing)), err)
 	case p.Problem != "":
 		return errors.New(p.Problem)
 	}
@@ -369,7 +366,7 @@ func (i *Importer) leaveDoubts() error {
 		return fmt.Errorf("nothing was imported because of %s, and the mapping could not be written: %w; name another file with --save", open, err)
 	}
 	fmt.Fprintf(i.Err, "footfall: nothing was imported because of %s. In %s, write the number of the right reading after each \"choose:\", then run:\n  %s\n",
-		open, path, i.command(path))
+		open, path, i.command(path, i.asOf, i.withdrawMissing))
 	return cli.ErrReported
 }
 
@@ -398,18 +395,18 @@ func (i *Importer) saveMapping() (string, error) {
 	}
 }
 
-// command returns the command line of this import with a mapping and further flags.
-func (i *Importer) command(mapping string, flags ...string) string {
+// command returns the command line of this import with other values of three flags.
+func (i *Importer) command(mapping, asOf string, withdraw bool) string {
 	words := append([]string{"footfall", "import"}, i.Files...)
 	if i.Demo {
 		words[0], words[1] = "bin/footfall", "demo"
 	}
-	for _, flag := range [][2]string{{"--map", mapping}, {"--kind", i.kind}, {"--as-of", i.asOf}} {
-		if flag[1] != "" && !slices.Contains(flags, flag[0]) {
+	for _, flag := range [][2]string{{"--map", mapping}, {"--kind", i.kind}, {"--as-of", asOf}} {
+		if flag[1] != "" {
 			words = append(words, flag[0], flag[1])
 		}
 	}
-	if words = append(words, flags...); i.withdrawMissing && !slices.Contains(flags, "--withdraw-missing") {
+	if withdraw {
 		words = append(words, "--withdraw-missing")
 	}
 	if i.yes {
@@ -446,6 +443,14 @@ type ImportResult struct {
 	Shop            *ShopSummary `json:"shop,omitempty"`
 }
 
+// Err returns the failures as an error, or nil if there are none.
+func (r *ImportResult) Err() error {
+	if len(r.Failures) == 0 {
+		return nil
+	}
+	return errors.New("the import has run, but " + strings.Join(r.Failures, "; "))
+}
+
 // Run imports the files, and writes the skipped rows and long lists of orders to files.
 func (i *Importer) Run(ctx context.Context) (*ImportResult, error) {
 	result, err := i.Import.Run(ctx)
@@ -465,10 +470,14 @@ func (i *Importer) Run(ctx context.Context) (*ImportResult, error) {
 	if c := r.Comparison; c != nil {
 		lists = append(lists, &c.Changed, &c.Moved, &c.Withdrawn, &c.Newer, &c.Missing, &r.Closing.Held, &r.Closing.Unexplained)
 		if c.Missing.Count > 0 && !i.Demo {
-			r.WithdrawCommand = i.command(i.MappingName, "--withdraw-missing")
+			asOf := i.asOf
+			if asOf == "now" { // later, it would cover orders that are not listed
+				asOf = r.AsOf.UTC().Format(time.RFC3339Nano)
+			}
+			r.WithdrawCommand = i.command(i.MappingName, asOf, true)
 		}
 		if c.Newer.Count > 0 && !i.Demo {
-			r.OverrideCommand = i.command(i.MappingName, "--as-of", c.Override.Format(time.RFC3339))
+			r.OverrideCommand = i.command(i.MappingName, c.Override.Format(time.RFC3339), false)
 		}
 	}
 	if !i.Demo {
