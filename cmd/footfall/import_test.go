@@ -92,7 +92,7 @@ func TestImportFormats(t *testing.T) {
 	require.Contains(t, footfall(t, "", "customer", "8", "--node", addr).out, "27.47 USD spent, 0.00 saved, from 2026-02-06 to 2026-02-20")
 }
 
-// A token that may only ingest can import and undo, and is told that nothing was compared.
+// A token that may only ingest can import and undo, and the output says that nothing was compared.
 func TestImportWithoutRoleRead(t *testing.T) {
 	t.Chdir(t.TempDir())
 	tokens := map[string]string{}

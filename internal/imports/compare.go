@@ -111,8 +111,8 @@ func (f *fileSide) namesStores() bool {
 	return len(f.stores) <= maxStores && (len(f.stores) > 1 || len(f.stores) == 1 && !f.stores[""])
 }
 
-// comparison joins the orders and refunds of the files with those of the cluster, by number. Before
-// an import it says which events to send, and afterwards it accounts for the money.
+// comparison joins the orders and refunds of the files with the cluster's records, by number.
+// Before an import it says which events to send, and afterwards it accounts for the money.
 type comparison struct {
 	*Import
 	taken time.Time
@@ -125,6 +125,9 @@ type comparison struct {
 	exported int64
 	// firstDay and lastDay are the days as the files write them into IDs.
 	firstDay, lastDay string
+	// numbers is the user's word on order numbers. A ready mapping knows only its own files, and not
+	// what else the cluster has.
+	numbers orders.Numbering
 	// readsRefunds is set if the files would show a refund of one of their orders.
 	readsRefunds bool
 	// refused has the reason for each event ID that the cluster did not apply.
@@ -222,6 +225,9 @@ func (i *Import) newComparison(refused map[string]string) *comparison {
 		loose: spool{dir: dir}, merged: map[uint64]string{}, ledger: ledger{},
 		readsRefunds: i.history.Refunds > 0 || len(i.settled.Columns.Refunded) > 0 ||
 			slices.ContainsFunc(i.settled.Rows, func(r orders.Rule) bool { return r.Kind == orders.RefundRow }),
+	}
+	if m := i.settled; m.Name == "" || m.Numbers != orders.Unique {
+		c.numbers = m.Numbers
 	}
 	for n := range c.lists {
 		c.lists[n].all.dir = dir
@@ -366,13 +372,16 @@ func (c *comparison) doubt() (orders.Doubt, bool) {
 	case x.stores > 0:
 		where, numbering = "on another day or in another store", orders.PerStoreAndDay
 	}
-	amount := messages.FormatMoney(x.amount)
+	amount, same := messages.FormatMoney(x.amount), orders.Patch{"numbers": string(orders.Unique)}
+	if c.settled.Name != "" {
+		same["name"] = nil // the mapping is the user's now
+	}
 	return orders.Doubt{
 		Question: fmt.Sprintf("The cluster has %s of the files %s. Are these the same orders?", plural(x.days+x.stores, "order number"), where),
 		Evidence: "For example, " + x.example + ".",
 		Readings: []orders.Reading{
 			{Text: fmt.Sprintf("No, %s: the cluster's orders (%s) stay", restart, amount), Set: orders.Patch{"numbers": string(numbering)}},
-			{Text: fmt.Sprintf("Yes: the files correct them, and replace the cluster's orders (%s)", amount), Set: orders.Patch{"numbers": string(orders.Unique)}},
+			{Text: fmt.Sprintf("Yes: the files correct them, and replace the cluster's orders (%s)", amount), Set: same},
 		},
 	}, true
 }

@@ -42,7 +42,7 @@ type Import struct {
 	digests []string
 
 	input *input.Input
-	// mapping has the open doubts, also those of the whole files and of the cluster. settled is the
+	// mapping has the open doubts, also the converter's and the comparison's. settled is the
 	// mapping with the first reading of each.
 	mapping, settled *orders.Mapping
 	history          *orders.History

@@ -247,7 +247,7 @@ func (c *comparison) findTwin(g *group, r *record) *record {
 		return f
 	}
 	f = g.findFileOrder(r.id, func(f *record) bool { return f.state == counts && (f.match == nil || f.match.state != counts) })
-	if c.settled.Numbers == orders.Unique {
+	if c.numbers == orders.Unique {
 		return f
 	}
 	if f != nil && c.mayDoubt(r) {
@@ -259,7 +259,7 @@ func (c *comparison) findTwin(g *group, r *record) *record {
 // mayDoubt reports whether it is a doubt that the cluster's record has the number of another day.
 // It is not if the mapping or an earlier run has settled that, or if the files are the same.
 func (c *comparison) mayDoubt(r *record) bool {
-	return c.settled.Numbers == "" && c.known.previous == nil && r.origin != earlierReading && r.origin != thisImport
+	return c.numbers == "" && c.known.previous == nil && r.origin != earlierReading && r.origin != thisImport
 }
 
 // checkMissing lists a record that the files lack, if they should have it.

@@ -107,7 +107,7 @@ func (r *record) signed() int64 {
 	return r.amount
 }
 
-// eventKey identifies the event of an order or a refund among those of an import.
+// eventKey identifies the event of an order or a refund within an import.
 func eventKey(customer, id string, refund bool) uint64 {
 	key := xxhash.Sum64String(customer)*0x9e3779b97f4a7c15 + xxhash.Sum64String(id)
 	if refund {
