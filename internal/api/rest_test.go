@@ -499,7 +499,10 @@ func TestPages(t *testing.T) {
 }
 
 func TestOpenAPIMatchesTheEndpoints(t *testing.T) {
-	s := serve(t, &scripted{}, withModelsAndDeadLetters)
+	s := serve(t, &scripted{}, func(o *Options) {
+		withModelsAndDeadLetters(o)
+		o.Uploads = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+	})
 	r := s.get(t, "/openapi.json")
 	require.Equal(t, http.StatusOK, r.code)
 	var doc struct {

@@ -33,7 +33,7 @@ type request struct {
 	Token       string
 	MaxUnpacked int64
 	Settings    settings
-	// Base is that of the last reply, and Question the doubt of its preview that Change answers.
+	// Base is the mapping in the last reply, and Question its preview's doubt that Change answers.
 	Base, Question string
 
 	// Change applies first. Then Run imports the files.

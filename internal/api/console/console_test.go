@@ -266,7 +266,8 @@ func open(t *testing.T, url string) *browser {
 	ctx, closeTab := chromedp.NewContext(ctx)
 	t.Cleanup(closeTab)
 	b := &browser{ctx: ctx}
-	b.do(t, chromedp.EmulateViewport(1200, 860), b.scheme("light"))
+	// The first step starts the browser, which lives as long as that step's context.
+	require.NoError(t, chromedp.Do(ctx, chromedp.EmulateViewport(1200, 860), b.scheme("light")))
 	messages := chromedp.Console(ctx)
 	go func() {
 		for m, err := range messages {
@@ -295,7 +296,9 @@ func chromium(t *testing.T) string {
 
 func (b *browser) do(t *testing.T, steps ...chromedp.Action[chromedp.Void]) {
 	t.Helper()
-	require.NoError(t, chromedp.Do(b.ctx, steps...), "%v", b.said())
+	ctx, cancel := context.WithTimeout(b.ctx, time.Minute) // steps wait for their elements
+	defer cancel()
+	require.NoError(t, chromedp.Do(ctx, steps...), "%v", b.said())
 }
 
 func (b *browser) said() []string {

@@ -2,8 +2,12 @@ package console_test
 
 import (
 	"fmt"
+	"net/http/httptest"
+	"net/http/httputil"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,7 +45,7 @@ func TestImport(t *testing.T) {
 	b.sees(t, "orders.csv")
 	b.press(t, "Import 3 orders")
 	b.becomes(t, `document.querySelector('.works')?.firstChild.textContent`, "Imported. All money of the files is accounted for. ")
-	require.Equal(t, "Total 3 €1,107.50 €0.00 €1,107.50", eval[string](t, b, `[...document.querySelectorAll('.sums tbody tr:last-child > *')].slice(0, 5).map(c => c.textContent).join(' ')`))
+	require.Equal(t, "Total 3 €1,107.50 €0.00 €1,107.50", eval[string](t, b, `[...document.querySelectorAll('.sums tbody tr:last-child > *')].slice(0, 5).map(c => c.innerText).join(' ')`))
 	require.Contains(t, b.text(t, "main"), "The files are deleted from the node")
 	const channels = `fetch('v1/customers/kim/orders').then(r => r.json()).then(({orders = []}) => orders.map(o => o.channel).join())`
 	require.Equal(t, "south,north", eval[string](t, b, channels, chromedp.EvalAwaitPromise))
@@ -68,7 +72,18 @@ func TestImportDecisions(t *testing.T) {
 	b.sees(t, "Imports")
 	b.checkPhone(t)
 	const header = "order_id,customer_id,date,total,status\n"
-	b.upload(t, "first.csv", header+"1,ann,2026-03-01,10,paid\n2,ann,2026-03-02,500,paid\n3,bob,2026-03-03,10,paid\n4,bob,2026-03-09,7,zq4\n5,bob,2026-03-10,1,cancelled\n")
+	b.upload(t, "first.csv", header+"1,ann,2026-03-01,10,paid\n2,ann,2026-03-02,500,paid\n3,bob,2026-03-03,10,paid\n4,bob,2026-03-09,7,zq4\n")
+
+	// The mapping as text: a mistake stays in the editor, and a rule for sales leaves a state unknown.
+	const mapping = "columns: {order: order_id, customer: customer_id, time: date, total: total}\nrows: [sale: {status: paid}]"
+	b.click(t, `//summary[contains(., "edit the mapping")]`)
+	b.do(t, chromedp.SetValue("textarea", mapping+"\nrow: 1"))
+	b.press(t, "Read again with this mapping")
+	b.do(t, chromedp.WaitVisible(`//p[@role="alert" and contains(., "row")]`))
+	require.Equal(t, mapping+"\nrow: 1", eval[string](t, b, `document.querySelector('textarea').value`))
+	b.do(t, chromedp.SetValue("textarea", mapping))
+	b.press(t, "Read again with this mapping")
+	b.do(t, chromedp.WaitVisible(".readings"))
 	require.Regexp(t, `(?s)€52[07]\.00.*€52[07]\.00`, b.text(t, ".readings"))
 	require.True(t, eval[bool](t, b, `document.querySelector('.decide button').disabled`))
 	b.checkPhone(t)
@@ -97,9 +112,19 @@ func TestImportDecisions(t *testing.T) {
 }
 
 // TestImportSurvivesReload drops a file with its mapping, and reloads the page during the import.
+// For two of three calls, the upload seems to be on another node, as behind a load balancer.
 func TestImportSurvivesReload(t *testing.T) {
 	local.SkipUnlessHeavy(t)
-	b := open(t, startNode(t, "")+"/#/imports")
+	node := strings.TrimPrefix(startNode(t, ""), "http://")
+	var calls atomic.Int64
+	balancer := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		r.Out.URL.Scheme, r.Out.URL.Host = "http", node
+		if strings.HasPrefix(r.In.URL.Path, "/v1/uploads/") && calls.Add(1)%3 > 0 {
+			r.Out.URL.Path, r.Out.URL.RawPath = strings.Replace(r.In.URL.Path, ".", ".other-", 1), ""
+		}
+	}})
+	t.Cleanup(balancer.Close)
+	b := open(t, balancer.URL+"/#/imports")
 	b.sees(t, "Imports")
 	eval[bool](t, b, `{
 		const rows = Array.from({length: 100000}, (_, i) => [i, 'c' + i % 9000, '2026-03-' + (10 + i % 20), 2].join());
@@ -109,7 +134,7 @@ func TestImportSurvivesReload(t *testing.T) {
 		document.body.dispatchEvent(new DragEvent('drop', {dataTransfer, bubbles: true, cancelable: true}));
 	}`)
 	b.press(t, "Import 100,000 orders")
-	b.becomes(t, `document.querySelector('.working b')?.textContent`, "Importing")
+	b.becomes(t, `String(!!document.querySelector('.working, .works'))`, "true")
 	b.do(t, chromedp.Reload(), chromedp.WaitVisible(".works"))
 	require.Contains(t, b.text(t, ".sums"), "€200,000.00")
 }

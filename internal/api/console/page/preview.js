@@ -19,6 +19,10 @@ const section = (heading, ...content) => el('section', {className: 'stack'}, el(
 const cautions = texts => (texts ?? []).map(text => el('p', {className: 'caution'}, sentence(text)));
 const figure = (name, value, note = '') => el('div', {}, el('dt', {}, name), el('dd', {}, value), el('dd', {className: 'note'}, note));
 
+// withParts shows an amount of a month. A phone has no room for the columns of the other amounts, and shows them below it.
+const withParts = (month, name, others, money) => el('span', {}, money(month[name]),
+  others.filter(other => Number(month[other])).map(other => el('small', {className: `narrow ${other === 'difference' ? 'bad' : 'soft'}`}, `${money(month[other])} ${other}`)));
+
 // preview shows what an import would do. An upload whose files could not be read has only its mapping.
 export function preview(upload, actions, draft) {
   const p = upload.preview, again = upload.state === 'failed' && (p || upload.result);
@@ -52,8 +56,8 @@ export function preview(upload, actions, draft) {
     skipped(p),
     p.comparison && comparison(p, money, 'Compared with your orders'),
     !doubts.length && p.months?.length > 0 && section('Revenue by month', el('div', {className: 'sums'}, table('Revenue by month', [
-      ['Month', m => month(m.month)], ['Orders', m => number(m.orders), 'n'], ['Revenue', m => money(m.revenue), 'n'],
-      ...['refunded', 'skipped'].map(name => [title(name), m => money(m[name]), Number(p.total[name]) ? 'n' : 'n wide']),
+      ['Month', m => month(m.month)], ['Orders', m => number(m.orders), 'n'], ['Revenue', m => withParts(m, 'revenue', ['refunded', 'skipped'], money), 'n'],
+      ['Refunded', m => money(m.refunded), 'n wide'], ['Skipped', m => money(m.skipped), 'n wide'],
     ], [...p.months, {...p.total, month: 'total'}]))),
     mappingEditor(upload, actions, draft),
     el('p', {className: 'buttons decide'}, start, reread, button('Discard', actions.discard), hint),
@@ -198,16 +202,16 @@ export function result({result: r, mapping, offers = [], downloads = [], files_k
 }
 
 function closing({months, total, held, unexplained}, money) {
-  const all = [...months ?? [], {...total, month: 'total'}], any = name => all.some(m => Number(m[name]));
   const reasons = (name, heading) => total[name]?.length > 0 && el('div', {}, el('h3', {}, heading), el('dl', {className: 'parts'}, total[name].map(({reason, amount}) =>
     el('div', {}, el('dt', {}, title(reason)), el('dd', {}, money(amount))))));
-  const column = (heading, name) => [heading, m => el('span', {className: name === 'difference' && Number(m[name]) ? 'bad' : ''}, money(m[name])), any(name) || name === 'counted' ? 'n' : 'n wide'];
+  const column = (heading, name) => [heading, m => el('span', {className: name === 'difference' && Number(m[name]) ? 'bad' : ''}, money(m[name])), 'n wide'];
   return section('To compare with your books',
     el('p', {className: 'soft'}, 'Read back from Footfall: the files’ money is counted, skipped, or held as a refund that fits no order. Refunds are subtracted.'),
     el('div', {className: 'sums'}, table('The money of each month', [
       ['Month', m => month(m.month)], ['Orders', m => number(m.orders), 'n wide'], ['Sales', m => money(m.sales), 'n wide'], ['Refunds', m => money(m.refunds), 'n wide'],
-      column('Counted', 'counted'), column('Skipped', 'skipped'), column('Held', 'held'), column('Difference', 'difference'), column('Files', 'file'),
-    ], all)),
+      ['Counted', m => withParts(m, 'counted', ['skipped', 'held', 'difference'], money), 'n'],
+      column('Skipped', 'skipped'), column('Held', 'held'), column('Difference', 'difference'), ['Files', m => money(m.file), 'n'],
+    ], [...months ?? [], {...total, month: 'total'}])),
     reasons('skipped_by', 'Skipped'), reasons('difference_by', 'Difference'),
     held.count > 0 && orderList(`${plural(held.count, 'refund')} without a fitting order`, held, money),
     unexplained.count > 0 && orderList(`${plural(unexplained.count, 'order')} with an unexplained difference`, unexplained, money));
