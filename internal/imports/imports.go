@@ -315,8 +315,8 @@ func (i *Import) chooseAsOf() time.Time {
 func (i *Import) sumReadings(ctx context.Context) error {
 	for d := range i.mapping.Doubts {
 		for r := range i.mapping.Doubts[d].Readings {
-			h := i.history // which follows the first readings
-			if r > 0 || h == nil {
+			h := i.history // which follows the first readings, but only of the input's doubts
+			if r > 0 || h == nil || len(i.mapping.Doubts) > len(i.input.Mapping.Doubts) {
 				m := i.mapping.Clone()
 				if h = nil; m.Choose(d, r) == nil {
 					h = i.sum(ctx, m)
