@@ -222,13 +222,18 @@ func (c caller) spend(id string) (sum float64) {
 	}
 	r.is(http.StatusOK)
 	var list struct {
-		Orders []struct{ Amount json.Number }
+		Orders []struct {
+			Amount json.Number
+			Counts bool
+		}
 	}
 	require.NoError(c.t, json.Unmarshal([]byte(r.body), &list))
 	for _, o := range list.Orders {
 		amount, err := o.Amount.Float64()
 		require.NoError(c.t, err, r.body)
-		sum += amount
+		if o.Counts {
+			sum += amount
+		}
 	}
 	return sum
 }

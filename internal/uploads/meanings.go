@@ -42,6 +42,9 @@ func meanings(m *orders.Mapping, kind imports.Kind) (all []Meaning) {
 	for _, role := range roles {
 		all = append(all, Meaning{"columns." + role, []string{}})
 	}
+	if kind == imports.Orders {
+		all = append(all, Meaning{"rows", []string{}})
+	}
 	if kind != imports.Products {
 		all = append(all, Meaning{"attributes.email", []string{}}, Meaning{"consent.email", []string{}})
 	}
@@ -85,6 +88,9 @@ func (a Assignment) apply(m *orders.Mapping) error {
 	}
 	switch role := m.Columns.Of(name); {
 	case key == "":
+	case key == "rows": // each other value of the column is an unknown state, which is a doubt
+		m.Rows = slices.DeleteFunc(m.Rows, func(r orders.Rule) bool { return r.Kind == orders.SaleRow })
+		m.Rows = append(m.Rows, orders.Rule{Kind: orders.SaleRow, When: orders.Conditions{column: {"paid"}}})
 	case group == "columns" && role != nil:
 		*role = set(*role)
 	case group == "attributes" && name != "":

@@ -60,6 +60,34 @@ func TestImport(t *testing.T) {
 	require.Empty(t, n.files())
 }
 
+// TestDoubts makes a column the state of the orders, which raises questions about its values.
+func TestDoubts(t *testing.T) {
+	n := startNode(t, nil)
+	u := n.reaches(uploads.Ready, n.send("orders.csv", "a,b,c,d,e\n1,ann,2026-03-01,10,paid\n2,ann,2026-03-02,7,x\n",
+		"mapping", "columns: {order: a, customer: b, time: c, total: d}"))
+	state := func(meaning string) uploads.Upload {
+		return n.reaches(uploads.Ready, n.post(u, "change", fmt.Sprintf(`{"columns":[{"column":"e","meaning":%q}]}`, meaning)))
+	}
+	require.Len(t, state("rows").Preview.Doubts, 1)
+	require.Empty(t, state("").Preview.Doubts, "the question goes with its cause")
+
+	readings := state("rows").Preview.Doubts[0].Readings
+	require.Equal(t, []string{"17.00", "10.00"}, []string{readings[0].Revenue, readings[1].Revenue})
+	n.post(u, "start", "").is(http.StatusConflict, "a question is open")
+
+	// The question and its answer outlast an idle worker.
+	idle := func() {
+		n.ahead.Add(int64(10 * time.Minute))
+		n.get("/v1/uploads").is(http.StatusOK)
+		require.Empty(t, children(t, os.Getpid()))
+	}
+	idle()
+	n.reaches(uploads.Ready, n.post(u, "change", `{"doubt":1,"reading":2}`))
+	idle()
+	n.reaches(uploads.Done, n.post(u, "start", ""))
+	require.Equal(t, 10., n.spend("ann"))
+}
+
 func TestAccess(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "tokens.yaml")
 	secrets := map[string]string{}

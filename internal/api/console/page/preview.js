@@ -78,7 +78,7 @@ function figures(p, money) {
 function question({question, evidence, readings}, money, choose) {
   return el('section', {className: 'stack doubt'}, el('h2', {}, question), el('p', {className: 'soft'}, evidence),
     el('div', {className: 'readings'}, readings.map((r, i) => el('button', {type: 'button', onclick: () => choose(i + 1)},
-      el('span', {}, r.text), r.revenue && el('span', {}, el('b', {}, money(r.revenue)), el('span', {className: 'soft'}, ` from ${plural(r.orders, 'order')}`))))));
+      el('span', {}, r.text), r.revenue && el('span', {}, el('b', {}, money(r.revenue)), el('span', {className: 'why'}, ` from ${plural(r.orders, 'order')}`))))));
 }
 
 // --- Columns ------------------------------------------------------------------------------------------------------------
@@ -86,7 +86,7 @@ function question({question, evidence, readings}, money, choose) {
 // meanings has the words for the keys of a mapping, by group. A key after + joins the columns that have it.
 const meanings = {
   Order: {
-    order: 'Order number', time: 'Date, or date and time', '+time': 'Time of day', timezone: 'Time zone', total: 'Order total', shipping: 'Shipping', tax: 'Tax', order_discount: 'Order discount',
+    order: 'Order number', time: 'Date, or date and time', '+time': 'Time of day', timezone: 'Time zone', rows: 'State or type', total: 'Order total', shipping: 'Shipping', tax: 'Tax', order_discount: 'Order discount',
     order_discount_rate: 'Order discount rate', refunded: 'Refunded so far', refund_of: 'Order of the refund', currency: 'Currency', store: 'Store', channel: 'Sales channel',
   },
   Customer: {customer: 'Customer ID', '+customer': 'Customer ID, if missing', guest: 'Guest’s browser', 'attributes.email': 'E-mail address', 'consent.email': 'Consent to e-mail'},
@@ -95,7 +95,7 @@ const meanings = {
   },
   Product: {product: 'Product ID or SKU', product_name: 'Product name', department: 'Department', category: 'Category', brand: 'Brand', exclude_from_recommendations: 'Never recommend'},
 };
-const fullKey = name => name.includes('.') ? name : name.replace(/^\+?/, '$&columns.');
+const fullKey = name => name.includes('.') || name === 'rows' ? name : name.replace(/^\+?/, '$&columns.');
 
 // columnTable has a menu for each column. The changes apply together, because each reading of large files takes a while.
 function columnTable({preview: p, meanings: offered = []}, onchange) {
@@ -107,7 +107,7 @@ function columnTable({preview: p, meanings: offered = []}, onchange) {
       Object.entries(meanings).map(([label, names]) => el('optgroup', {label},
         Object.entries(names).filter(([name]) => isOffered(fullKey(name))).map(([name, text]) => el('option', {value: fullKey(name)}, text)),
         label === 'Customer' && isOffered('attributes.email') && el('option', {value: attribute(column)}, 'Other attribute'))).filter(group => group.children.length));
-    let initial = used.length === 1 ? (used[0].columns.indexOf(column) > 0 ? '+' : '') + used[0].key : '';
+    let initial = used.length === 1 ? (used[0].key !== 'rows' && used[0].columns.indexOf(column) > 0 ? '+' : '') + used[0].key : '';
     select.value = initial;
     if (select.selectedIndex < 0 || as && !initial) { // several meanings, or one that only the mapping's text can set
       select.prepend(el('option', {value: initial = 'keep'}, title(as || 'used')));
