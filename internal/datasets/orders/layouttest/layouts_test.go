@@ -28,6 +28,7 @@ var (
 	layouts   = flag.Int("layouts", local.Size(60, 500), "the number of layouts")
 	keep      = flag.String("keep", "", "write the layouts' files into this directory")
 	brief     = flag.Bool("brief", false, "print neither traits nor mappings")
+	maxOrders = flag.Int("orders", math.MaxInt, "export only this many of the newest orders")
 	wordsFile = flag.String("words", filepath.Join("testdata", "words.txt"), "the file with the column names and values")
 )
 
@@ -64,6 +65,7 @@ type outcome struct {
 
 func TestLayouts(t *testing.T) {
 	shop, dir := newShop(), cmp.Or(*keep, t.TempDir())
+	shop = shop[max(0, len(shop)-*maxOrders):]
 	require.NoError(t, os.MkdirAll(dir, 0o750))
 	outcomes := make([]outcome, *layouts)
 	var g errgroup.Group
