@@ -1,17 +1,26 @@
 // Package input opens the files of an import. It finds out which tables they have, whether these
 // describe orders, customers or products, how they are joined, and what their columns mean.
+//
+// Files with the same columns, or nearly so, are one table. The main table is the one with the most
+// detail about sales, mostly the line items. Each of its rows gets the columns of one row of every
+// joined table, so no join repeats or drops an amount. Every other table is named in a warning, or
+// in a doubt if it may change the revenue.
 package input
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 
 	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/orders/propose"
 	"footfall/internal/datasets/productfile"
 	"footfall/internal/datasets/tables"
 )
 
-// The kinds of inputs.
+// The kinds of inputs, as [orders.Kind] has them.
 const (
 	Orders    = "orders"
 	Customers = "customers"
@@ -47,38 +56,184 @@ type Input struct {
 	Mapping *orders.Mapping
 	// Warnings name the tables and rows that are not read or not joined, for the preview.
 	Warnings []string
+
+	all  []*table
+	main *table
+	// ofOrders is Table without the tables of customers and products, whose dates, totals and prices
+	// are not those of the orders.
+	ofOrders *tables.Table
+	// ownProducts are the tables of products that are not joined.
+	ownProducts []*table
 }
 
 // Open opens files, joins their tables, and finds the kind and the mapping. If the mapping lacks a
 // necessary column, Open succeeds, so that the mapping can be saved and corrected.
-func Open(ctx context.Context, o Options) (_ *Input, err error) {
-	in := &Input{Kind: Orders, Mapping: o.Mapping}
-	if in.Table, err = tables.Open(ctx, o.Files, tables.Options{Layouts: orders.Layouts(o.Mapping), Dir: o.Dir, MaxUnpacked: o.MaxUnpacked}); err != nil {
+func Open(ctx context.Context, o Options) (*Input, error) {
+	if o.Kind != "" && o.Kind != Orders && o.Kind != Customers && o.Kind != Products {
+		return nil, fmt.Errorf("the kind %q is unknown; use orders, customers or products", o.Kind)
+	}
+	files, err := tables.Open(ctx, o.Files, tables.Options{Layouts: orders.Layouts(o.Mapping), Dir: o.Dir, MaxUnpacked: o.MaxUnpacked})
+	if err != nil {
 		return nil, err
 	}
-	if in.Sample, err = in.Table.Sample(ctx, orders.SampleRows); err != nil {
-		return nil, errors.Join(err, in.Close())
+	in := &Input{Kind: o.Kind}
+	for _, text := range files.Skipped {
+		in.warn("Not read: %s.", text)
 	}
-	in.Warnings = in.Table.Skipped
-	switch {
-	case o.Kind == Products || o.Kind == "" && o.Mapping == nil && productfile.Recognize(&in.Table.Files[0]):
-		in.Kind, in.Mapping = Products, new(orders.Mapping)
-	case in.Mapping == nil:
-		in.Mapping = orders.Propose(in.Table, in.Sample)
-	default:
-		in.Mapping.Complete(in.Table, in.Sample)
+	if o.Mapping != nil {
+		in.Mapping, in.Kind = o.Mapping.Clone(), cmp.Or(o.Kind, string(o.Mapping.Kind), Orders)
+	}
+	if err := in.open(ctx, files); err != nil {
+		return nil, errors.Join(err, files.Close())
 	}
 	return in, nil
+}
+
+func (in *Input) open(ctx context.Context, files *tables.Table) (err error) {
+	if in.all, err = splitTables(ctx, files); err != nil {
+		return err
+	}
+	proposed := in.Mapping == nil
+	if !proposed {
+		in.all = slices.DeleteFunc(in.all, func(t *table) bool { return slices.Contains(in.Mapping.IgnoreTables, t.name) })
+		if len(in.all) == 0 {
+			return errors.New("ignore_tables: the mapping ignores all tables of the files")
+		}
+	}
+	in.chooseMain()
+	switch {
+	case proposed || len(in.Mapping.Joins) == 0:
+		err = in.findJoins(ctx)
+	case len(in.all) > 1 || in.Mapping.CheckColumns(in.Table.Columns) != nil: // a file of skipped rows is joined already
+		err = in.applyJoins(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if in.Sample, err = in.Table.Sample(ctx, propose.SampleRows); err != nil {
+		return err
+	}
+	if proposed {
+		if err := in.propose(ctx); err != nil {
+			return err
+		}
+	} else if in.Kind == Orders {
+		propose.Complete(in.Mapping, in.Table, in.Sample)
+	}
+	if in.Mapping.Kind = orders.Kind(in.Kind); in.Kind == Orders {
+		in.Mapping.Kind = ""
+	}
+	if err := in.describeJoins(ctx); err != nil {
+		return err
+	}
+	in.describeOthers()
+	return nil
+}
+
+func (in *Input) warn(format string, args ...any) {
+	in.Warnings = append(in.Warnings, fmt.Sprintf(format, args...))
+}
+
+// chooseMain chooses the table whose rows are read, and so the kind if it is open.
+func (in *Input) chooseMain() {
+	rank := func(t *table) (rank int) {
+		ofOrders, money := t.kind == orders.OrdersKind, t.hasMoney()
+		for _, better := range []bool{
+			in.Mapping == nil || !slices.ContainsFunc(in.Mapping.Joins, func(j tables.Join) bool { return j.Table == t.name }),
+			len(t.sample) > 0,
+			string(t.kind) == in.Kind,
+			// A table of unknown kind with dates may have orders in an unknown language.
+			ofOrders || t.kind == "" && t.hasTime() && !t.listsOthers() && len(t.Columns) > 2,
+			ofOrders && !t.isRefunds(),
+			ofOrders && t.hasLines() && !t.isSecondary() && (t.has("order") || money),
+			ofOrders && money && (!t.isSecondary() || t.isPayments()),
+			ofOrders && !t.isSecondary(),
+			t.kind == orders.CustomersKind,
+			t.kind == orders.ProductsKind,
+		} {
+			if rank *= 2; better {
+				rank++
+			}
+		}
+		return rank
+	}
+	in.main = slices.MaxFunc(in.all, func(a, b *table) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(len(a.sample), len(b.sample)), cmp.Compare(a.Files[0].Size, b.Files[0].Size))
+	})
+	in.Kind = cmp.Or(in.Kind, string(in.main.kind), Orders)
+	in.main.kind, in.main.used, in.Table = orders.Kind(in.Kind), true, in.main.Table
+}
+
+// propose derives the mapping.
+func (in *Input) propose(ctx context.Context) error {
+	switch in.Kind {
+	case Customers:
+		in.Mapping = &orders.Mapping{Columns: orders.Columns{Customer: namesOf(in.main.customerColumn()), Time: namesOf(in.main.changeTime())}}
+		in.addAttributes(in.main)
+	case Products:
+		in.Mapping = productfile.Propose(in.Table)
+		in.addLabels()
+	default:
+		sample := in.Sample
+		if in.ofOrders != in.Table {
+			var err error
+			if sample, err = in.ofOrders.Sample(ctx, propose.SampleRows); err != nil {
+				return err
+			}
+		}
+		in.Mapping = propose.Propose(in.ofOrders, sample)
+		for _, t := range in.joinedTables() {
+			switch t.kind {
+			case orders.CustomersKind:
+				in.addCustomers(t)
+			case orders.ProductsKind:
+				in.addProducts(t)
+			case orders.OrdersKind:
+				if t.isRefunds() {
+					in.askAboutRefunds(t)
+				}
+			}
+		}
+		in.addLabels()
+	}
+	return nil
+}
+
+// namesOf returns the names that are not empty.
+func namesOf(columns ...string) (names orders.Names) {
+	for _, column := range columns {
+		if column != "" && !slices.Contains(names, column) {
+			names = append(names, column)
+		}
+	}
+	return names
 }
 
 // Products reads the tables of products by a mapping: Mapping, or one that is derived from it. It
 // returns nil if there is no such table. Where a table of orders describes the same product, the
 // entry of this list is the better one.
-func (in *Input) Products(ctx context.Context, _ *orders.Mapping) (*productfile.List, error) {
-	if in.Kind != Products {
+func (in *Input) Products(ctx context.Context, m *orders.Mapping) (*productfile.List, error) {
+	var sources []productfile.Source
+	if in.Kind == Products {
+		if err := m.CheckColumns(in.Table.Columns); err != nil {
+			return nil, err
+		}
+		sources = append(sources, productfile.Source{Table: in.Table, Mapping: m})
+	}
+	for _, j := range in.Table.Joined {
+		c, part := &m.Columns, in.Table.Part(j)
+		if in.Kind == Orders && !j.Complete && slices.ContainsFunc(c.Product, part.Has) &&
+			slices.ContainsFunc(slices.Concat(c.ProductName, c.Department, c.Category, c.Brand, c.Exclude), part.Has) {
+			sources = append(sources, productfile.Source{Table: part, Mapping: m})
+		}
+	}
+	for _, t := range in.ownProducts {
+		sources = append(sources, productfile.Source{Table: t.Table, Mapping: productfile.Propose(t.Table)})
+	}
+	if len(sources) == 0 {
 		return nil, nil
 	}
-	return productfile.Read(ctx, in.Table, nil)
+	return productfile.Read(ctx, sources...)
 }
 
 // Close removes the temporary files.

@@ -1,16 +1,17 @@
 package productfile
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/orders/propose"
 	"footfall/internal/datasets/tables"
 )
 
-// The fields of a product, as the API names them.
+// The fields of a product.
 const (
 	fieldID = iota
 	fieldName
@@ -21,8 +22,8 @@ const (
 	fieldCount
 )
 
-// Fields are the names of a product's fields.
-var Fields = [fieldCount]string{"product_id", "name", "department", "category", "brand", "exclude_from_recommendations"}
+// Roles are the names of a product's fields in a mapping.
+var Roles = [fieldCount]string{"product", "product_name", "department", "category", "brand", "exclude_from_recommendations"}
 
 // commonNames has the usual names of each field's column, best first: see [orders.Normalize].
 var commonNames = [fieldCount][]string{
@@ -49,77 +50,110 @@ var commonNames = [fieldCount][]string{
 	fieldExclude: {"exclude from recommendations", "leave out of recommendations", "exclude"},
 }
 
+// finder finds the columns of a file by their normalized names.
+type finder []string
+
+func (columns finder) find(names ...string) string {
+	for _, name := range names {
+		if i := slices.IndexFunc(columns, func(c string) bool { return orders.Normalize(c) == name }); i >= 0 {
+			return columns[i]
+		}
+	}
+	return ""
+}
+
+func (columns finder) isShopify() bool {
+	return columns.find("handle", "url handle") != "" && columns.find("option1 value") != ""
+}
+
+func (columns finder) isWooCommerce() bool {
+	return columns.find("id") != "" && columns.find(parentNames...) != "" && columns.find("type", "typ") != ""
+}
+
+var parentNames = []string{"parent", "ubergeordnetes produkt"}
+
+// IsShopExport reports whether a table is the product export of Shopify or WooCommerce, in which the
+// row of a variant lacks the values of its product.
+func IsShopExport(t *tables.Table) bool {
+	return finder(t.Columns).isShopify() || finder(t.Columns).isWooCommerce()
+}
+
+// Propose derives the mapping of a table of products from the names of its columns.
+func Propose(t *tables.Table) *orders.Mapping {
+	m := &orders.Mapping{Kind: orders.ProductsKind}
+	add := func(field int, column string) {
+		names := m.Columns.Of(Roles[field])
+		if i := slices.IndexFunc(t.Columns, func(c string) bool { return strings.EqualFold(c, column) }); i >= 0 && !slices.Contains(*names, t.Columns[i]) {
+			*names = append(*names, t.Columns[i])
+		}
+	}
+	for _, f := range t.Main() {
+		columns := finder(f.Columns)
+		if columns.isShopify() {
+			add(fieldCategory, columns.find("type")) // the shop's own word comes first
+		}
+		var found [fieldCount]string
+		for field, names := range commonNames {
+			found[field] = columns.find(names...)
+		}
+		for field := range fieldExclude {
+			best := 0
+			for _, column := range columns {
+				if fit := propose.Fit(column, strings.ReplaceAll(Roles[field], "_", " ")); fit > best && (found[field] == "" || best > 0) && !slices.Contains(found[:], column) {
+					found[field], best = column, fit
+				}
+			}
+		}
+		found[fieldID] = cmp.Or(found[fieldID], found[fieldName]) // as in files of orders
+		for field, column := range found {
+			add(field, column)
+		}
+	}
+	return m
+}
+
 // layout has the indexes of a file's columns in a row; -1 means that the file has none.
 type layout struct {
-	fields [fieldCount]int
-	// shopify and wooCommerce mark the exports of these shops, in which the row of a variant lacks
-	// the values of its product.
+	path string
+	// fields has the columns of each field. The first with a value counts.
+	fields [fieldCount][]int
+	// shopify and wooCommerce mark the exports of these shops: see [IsShopExport].
 	shopify, wooCommerce bool
-	// handle, options and taxonomy belong to Shopify; postID and parent to WooCommerce.
-	handle, taxonomy, postID, parent int
-	options                          [3]int
+	// handle and options belong to Shopify; postID and parent to WooCommerce.
+	handle, postID, parent int
+	options                [3]int
 	// lists marks the fields whose column has several values, separated by commas.
 	lists [fieldCount]bool
 }
 
-// Recognize reports whether the names of a file's columns say that it has products.
-func Recognize(f *tables.File) bool {
-	l, err := findLayout(f, f.Columns, nil)
-	return err == nil && !orders.Recognize(f) && l.found() > 1
-}
-
-// found returns the number of different columns that the fields have.
-func (l *layout) found() int {
-	columns := map[int]bool{}
-	for _, i := range l.fields {
-		columns[i] = true
+// findLayout finds the columns of one of the table's main files.
+func (s Source) findLayout(f *tables.File) (*layout, error) {
+	t, columns := s.Table, finder(f.Columns)
+	index := func(column string) int {
+		return slices.IndexFunc(t.Columns, func(c string) bool { return strings.EqualFold(c, column) })
 	}
-	delete(columns, -1)
-	return len(columns)
-}
-
-// findLayout finds a file's columns in the rows of its table. chosen has the user's columns
-// by field; "" leaves a field out.
-func findLayout(f *tables.File, columns []string, chosen map[string]string) (*layout, error) {
-	find := func(names ...string) int {
-		for _, name := range names {
-			if i := slices.IndexFunc(f.Columns, func(c string) bool { return orders.Normalize(c) == name }); i >= 0 {
-				return slices.IndexFunc(columns, func(c string) bool { return strings.EqualFold(c, f.Columns[i]) })
-			}
-		}
-		return -1
+	l := &layout{
+		path: f.Label(), handle: index(columns.find("handle", "url handle")), postID: index(columns.find("id")), parent: index(columns.find(parentNames...)),
 	}
-	l := &layout{handle: find("handle", "url handle"), taxonomy: -1, postID: find("id"), parent: find("parent", "ubergeordnetes produkt")}
-	for field, names := range commonNames {
-		l.fields[field] = find(names...)
+	if len(t.Main()) == len(t.Files) { // a join may rename these columns
+		l.shopify, l.wooCommerce = columns.isShopify(), columns.isWooCommerce()
 	}
 	for i := range l.options {
-		l.options[i] = find(fmt.Sprintf("option%d value", i+1))
+		l.options[i] = index(columns.find(fmt.Sprintf("option%d value", i+1)))
 	}
-	l.shopify, l.wooCommerce = l.handle >= 0 && l.options[0] >= 0, l.postID >= 0 && l.parent >= 0 && find("type", "typ") >= 0
-	if _, ok := chosen[Fields[fieldCategory]]; !ok && l.shopify && find("type") >= 0 {
-		l.fields[fieldCategory], l.taxonomy = find("type"), l.fields[fieldCategory] // the shop's own word comes first
-	}
-	for _, name := range slices.Sorted(maps.Keys(chosen)) {
-		field, column := slices.Index(Fields[:], name), chosen[name]
-		if field < 0 {
-			return nil, fmt.Errorf("a product has no field %q; choose one of %s", name, strings.Join(Fields[:], ", "))
-		}
-		if l.fields[field] = -1; column == "" {
-			continue
-		}
-		if l.fields[field] = find(orders.Normalize(column)); l.fields[field] < 0 {
-			return nil, fmt.Errorf("%s has no column %q; it has %s", f.Path, column, strings.Join(f.Columns, ", "))
+	for field, role := range Roles {
+		for _, column := range *s.Mapping.Columns.Of(role) {
+			if t.FileHas(f, column) {
+				l.fields[field] = append(l.fields[field], index(column))
+				l.lists[field] = l.lists[field] || l.wooCommerce || column == columns.find("categories") || column == columns.find("brands")
+			}
 		}
 	}
-	if l.fields[fieldID] < 0 { // as in files of orders
-		l.fields[fieldID] = l.fields[fieldName]
+	if s.Mapping.Kind != orders.ProductsKind && slices.Equal(l.fields[fieldDepartment], l.fields[fieldCategory]) {
+		l.fields[fieldDepartment] = nil // the category stands in for the department of line items
 	}
-	if l.fields[fieldID] < 0 {
-		return nil, fmt.Errorf("%s has no column with a usual name for the ID of a product, such as SKU; it has %s", f.Path, strings.Join(f.Columns, ", "))
-	}
-	for _, field := range []int{fieldCategory, fieldBrand} {
-		l.lists[field] = l.fields[field] >= 0 && (l.wooCommerce || l.fields[field] == find("categories", "brands"))
+	if len(l.fields[fieldID]) == 0 {
+		return nil, fmt.Errorf("no column of %s identifies a product; name it in a mapping as columns.product. The columns are %s", f.Label(), strings.Join(f.Columns, ", "))
 	}
 	return l, nil
 }

@@ -3,7 +3,7 @@
 package productfile
 
 import (
-	"cmp"
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -27,7 +27,6 @@ type List struct {
 	// Skipped counts the invalid rows by reason.
 	Skipped []Skip
 
-	table *tables.Table
 	index map[string]int // in Entries, by ID
 }
 
@@ -49,7 +48,6 @@ type Skip struct {
 type Entry struct {
 	catalogue.Product
 	layout *layout
-	file   int
 	line   int64
 }
 
@@ -58,31 +56,51 @@ type Entry struct {
 func (e *Entry) Update(previous catalogue.Product) catalogue.Product {
 	p := e.Product
 	for field, text := range texts(&p) {
-		if e.layout.fields[field] < 0 {
+		if len(e.layout.fields[field]) == 0 {
 			*text = *texts(&previous)[field]
 		}
 	}
-	if e.layout.fields[fieldExclude] < 0 {
+	if len(e.layout.fields[fieldExclude]) == 0 {
 		p.ExcludeFromRecommendations = previous.ExcludeFromRecommendations
 	}
 	return p
 }
 
-// texts returns the fields of a product that are texts, in the order of Fields.
+// texts returns the fields of a product that are texts, in the order of Roles.
 func texts(p *catalogue.Product) [fieldExclude]*string {
 	return [...]*string{&p.ID, &p.Name, &p.Department, &p.Category, &p.Brand}
 }
 
-// Read reads the products of a table. chosen overrides the detected column of some fields.
-func Read(ctx context.Context, t *tables.Table, chosen map[string]string) (*List, error) {
-	list := &List{table: t, index: map[string]int{}}
-	layouts := make([]*layout, len(t.Files))
-	for i := range t.Files {
-		var err error
-		if layouts[i], err = findLayout(&t.Files[i], t.Columns, chosen); err != nil {
+// Source is a table with products, and its mapping. Columns that the table cannot have are ignored,
+// so it may be a part of a table of orders.
+type Source struct {
+	Table   *tables.Table
+	Mapping *orders.Mapping
+}
+
+// Read reads the products of some tables.
+func Read(ctx context.Context, sources ...Source) (*List, error) {
+	list := &List{index: map[string]int{}}
+	for _, s := range sources {
+		if err := list.read(ctx, s); err != nil {
 			return nil, err
 		}
-		list.describe(layouts[i])
+	}
+	return list, nil
+}
+
+func (list *List) read(ctx context.Context, s Source) error {
+	t := s.Table
+	layouts := make([]*layout, len(t.Files))
+	for i := range t.Files {
+		if !t.IsMain(i) {
+			continue
+		}
+		var err error
+		if layouts[i], err = s.findLayout(&t.Files[i]); err != nil {
+			return err
+		}
+		list.describe(t, layouts[i])
 	}
 	type variation struct {
 		Entry
@@ -96,7 +114,7 @@ func Read(ctx context.Context, t *tables.Table, chosen map[string]string) (*List
 	)
 	err := t.Rows(ctx, func(row *tables.Row) error {
 		list.Rows++
-		e := Entry{layout: layouts[row.File], file: row.File, line: row.Line}
+		e := Entry{layout: layouts[row.File], line: row.Line}
 		if row.Error != "" {
 			list.skip(&e, "the row "+string(row.Error))
 			return nil
@@ -133,17 +151,16 @@ func Read(ctx context.Context, t *tables.Table, chosen map[string]string) (*List
 		inherit(&v.Product, parents[v.parent])
 		list.add(v.Entry)
 	}
-	return list, err
+	return err
 }
 
 // describe adds the columns and notes of a file, unless another file has the same.
-func (list *List) describe(l *layout) {
-	for field, i := range l.fields {
-		if i < 0 {
-			continue
-		}
-		if use := (Use{Fields[field], list.table.Columns[i]}); !slices.Contains(list.Columns, use) {
-			list.Columns = append(list.Columns, use)
+func (list *List) describe(t *tables.Table, l *layout) {
+	for field, columns := range l.fields {
+		for _, i := range columns {
+			if use := (Use{Roles[field], t.Columns[i]}); !slices.Contains(list.Columns, use) {
+				list.Columns = append(list.Columns, use)
+			}
 		}
 	}
 	note := func(applies bool, text string) {
@@ -152,39 +169,46 @@ func (list *List) describe(l *layout) {
 		}
 	}
 	note(l.shopify, "This is an export of Shopify: each variant is a product, and rows with only an image are left out.")
-	note(l.taxonomy >= 0, "A product without a Type gets the last part of its Product Category.")
+	note(l.shopify && len(l.fields[fieldCategory]) > 1, "A product without a Type gets the last part of its Product Category.")
 	note(l.wooCommerce, "This is an export of WooCommerce: variations get the category and brand of their parent.")
 	note(l.shopify || l.wooCommerce, "A product without an SKU has its name as ID, as in the shop's export of orders.")
 	note(l.lists[fieldCategory], "Of several categories, the most specific one counts.")
-	note(l.fields[fieldID] == l.fields[fieldName], "There is no column with IDs, so line items must name their products in the same way.")
+	note(slices.Equal(l.fields[fieldID], l.fields[fieldName]), "There is no column with IDs, so line items must name their products in the same way.")
 }
 
-// value returns a field as one line of text; "" if the column is -1.
-func value(row *tables.Row, column int) string {
-	if column < 0 {
-		return ""
+// first returns the first value of some columns, which may be -1.
+func first(row *tables.Row, columns []int) []byte {
+	for _, column := range columns {
+		if column >= 0 && len(bytes.TrimSpace(row.Fields[column])) > 0 {
+			return row.Fields[column]
+		}
 	}
-	return strings.Join(strings.FieldsFunc(string(row.Fields[column]), func(r rune) bool { return r == ' ' || unicode.IsControl(r) }), " ")
+	return nil
+}
+
+// value returns the first value of some columns as one line of text.
+func value(row *tables.Row, columns ...int) string {
+	return strings.Join(strings.FieldsFunc(string(first(row, columns)), func(r rune) bool { return r == ' ' || unicode.IsControl(r) }), " ")
 }
 
 // parse reads the product of a row. It returns the reason if that is impossible.
 func (e *Entry) parse(row *tables.Row) (reason string) {
 	l := e.layout
 	for field, text := range texts(&e.Product) {
-		*text = value(row, l.fields[field])
+		*text = value(row, l.fields[field]...)
 	}
 	var rounded bool
-	if e.ID, rounded = orders.ProductID(row.Fields[l.fields[fieldID]]); rounded {
+	if e.ID, rounded = orders.ProductID(first(row, l.fields[fieldID])); rounded {
 		return "product_id was rounded by a spreadsheet, such as 1.23E+12: export it again, and do not save it with the spreadsheet"
 	}
-	e.Category = mostSpecific(cmp.Or(e.Category, value(row, l.taxonomy)), l.lists[fieldCategory])
+	e.Category = mostSpecific(e.Category, l.lists[fieldCategory])
 	e.Brand = mostSpecific(e.Brand, l.lists[fieldBrand])
-	switch strings.ToLower(value(row, l.fields[fieldExclude])) {
+	switch strings.ToLower(value(row, l.fields[fieldExclude]...)) {
 	case "true", "yes", "y", "1", "x":
 		e.ExcludeFromRecommendations = true
 	case "false", "no", "n", "0", "":
 	default:
-		return Fields[fieldExclude] + " is neither true nor false"
+		return Roles[fieldExclude] + " is neither true nor false"
 	}
 	return ""
 }
@@ -225,7 +249,7 @@ func (e *Entry) nameVariant(row *tables.Row) bool {
 	if name := strings.Join(options, " / "); name != "" && name != "Default Title" && e.Name != "" {
 		e.Name += " - " + name
 	}
-	return len(options) > 0 || e.ID != "" || value(row, e.layout.fields[fieldName]) != ""
+	return len(options) > 0 || e.ID != "" || value(row, e.layout.fields[fieldName]...) != ""
 }
 
 func (list *List) add(e Entry) {
@@ -261,7 +285,7 @@ func (list *List) Find(id string) *Entry {
 func (list *List) skip(e *Entry, reason string) {
 	i := slices.IndexFunc(list.Skipped, func(s Skip) bool { return s.Reason == reason })
 	if i < 0 {
-		i, list.Skipped = len(list.Skipped), append(list.Skipped, Skip{Reason: reason, File: list.table.Files[e.file].Path, Line: e.line})
+		i, list.Skipped = len(list.Skipped), append(list.Skipped, Skip{Reason: reason, File: e.layout.path, Line: e.line})
 	}
 	list.Skipped[i].Rows++
 }

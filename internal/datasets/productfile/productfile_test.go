@@ -78,8 +78,7 @@ mug,Mug,,Acme,Home > Mugs,,Title,Default Title,,,MUG,8.00,,
 	} {
 		t.Run(name, func(t *testing.T) {
 			table := open(t, tt.file)
-			require.True(t, Recognize(&table.Files[0]))
-			list, err := Read(t.Context(), table, nil)
+			list, err := Read(t.Context(), Source{table, Propose(table)})
 			require.NoError(t, err)
 			var have []string
 			for _, e := range list.Entries {
@@ -94,28 +93,17 @@ mug,Mug,,Acme,Home > Mugs,,Title,Default Title,,,MUG,8.00,,
 	}
 }
 
-func TestOrdersAreNoProducts(t *testing.T) {
-	for _, header := range []string{
-		"Name,Email,Created at,Lineitem name,Lineitem sku,Vendor",
-		"InvoiceNo,StockCode,Description,Quantity,InvoiceDate,UnitPrice",
-		"Date,SKU,Category,Qty,Net Sales",
-		"SKU,Brand,Sold on date,Loyalty customer",
-		"SKU,Weight",
-	} {
-		require.False(t, Recognize(&tables.File{Columns: strings.Split(header, ",")}), header)
-	}
-}
-
 func TestChosenAndMissingColumns(t *testing.T) {
 	table := open(t, "SKU,EAN,Name,Brand\na,1,A,Acme\n", "ean,Category\n2,Tea\n")
-	list, err := Read(t.Context(), table, map[string]string{"product_id": "ean", "brand": ""})
+	m := Propose(table)
+	m.Columns.Product, m.Columns.Brand = []string{"EAN"}, nil
+	list, err := Read(t.Context(), Source{table, m})
 	require.NoError(t, err)
 	previous := catalogue.Product{Name: "n", Department: "d", Category: "c", Brand: "b", ExcludeFromRecommendations: true}
 	require.Equal(t, catalogue.Product{ID: "1", Name: "A", Department: "d", Category: "c", Brand: "b", ExcludeFromRecommendations: true}, list.Find("1").Update(previous))
 	require.Equal(t, catalogue.Product{ID: "2", Name: "n", Department: "d", Category: "Tea", Brand: "b", ExcludeFromRecommendations: true}, list.Find("2").Update(previous))
 
-	_, err = Read(t.Context(), table, map[string]string{"name": "Label"})
-	require.ErrorContains(t, err, `has no column "Label"; it has SKU, EAN, Name, Brand`)
-	_, err = Read(t.Context(), table, map[string]string{"colour": "SKU"})
-	require.ErrorContains(t, err, `no field "colour"; choose one of product_id, name`)
+	m.Columns.Product = []string{"SKU"}
+	_, err = Read(t.Context(), Source{table, m})
+	require.ErrorContains(t, err, "identifies a product; name it in a mapping as columns.product. The columns are ean, Category")
 }
