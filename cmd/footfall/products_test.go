@@ -29,8 +29,9 @@ func TestProducts(t *testing.T) {
 
 	flags := clitest.WriteFile(t, "flags.csv", "Nr,Hidden\nbag,yes\nmug,no\nwrap,yes\n")
 	r = run("import", flags, "--kind", "products", "--yes")
-	require.Contains(t, r.err, "it has Nr, Hidden. To name the column of a field, use --column")
-	r = run("import", flags, "--column", "product_id=Nr", "--column", "exclude_from_recommendations=Hidden", "--yes")
+	require.Contains(t, r.err, "name it in a mapping as columns.product. The columns are Nr, Hidden")
+	mapping := clitest.WriteFile(t, "flags.yaml", "kind: products\ncolumns: {product: Nr, exclude_from_recommendations: Hidden}")
+	r = run("import", flags, "--map", mapping, "--yes")
 	require.Equal(t, cli.ExitOK, r.code, r.err)
 	require.Contains(t, r.out, "3 products: 1 new, 1 changed, 1 unchanged; the catalogue keeps its 1 other product\n")
 	require.Contains(t, run("import", file, "--yes", "-o", "json").out, `"unchanged": 3`)

@@ -30,12 +30,7 @@ type productUpdate struct {
 
 func (i *Import) readProducts(ctx context.Context) (err error) {
 	u := &i.products
-	if len(i.options.Columns) > 0 && i.input.Kind == input.Products {
-		u.table, err = productfile.Read(ctx, i.input.Table, i.options.Columns)
-	} else {
-		u.table, err = i.input.Products(ctx, i.input.Mapping)
-	}
-	if err != nil {
+	if u.table, err = i.input.Products(ctx, i.input.Mapping); err != nil {
 		u.table = nil
 		return err
 	}
@@ -152,7 +147,7 @@ func (i *Import) describeProducts(p *Preview) {
 	for _, use := range u.table.Columns {
 		p.Columns = append(p.Columns, orders.Use{Column: use.Column, As: use.Field})
 	}
-	if c := u.counts; c != nil && c.Changed+c.Unchanged > 0 && len(u.table.Columns) < len(productfile.Fields) {
+	if c := u.counts; c != nil && c.Changed+c.Unchanged > 0 && len(u.table.Columns) < len(productfile.Roles) {
 		p.Decisions = append(p.Decisions, "Fields without a column keep their values.")
 	}
 	n := min(productExamples, len(u.all))

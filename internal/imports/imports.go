@@ -253,7 +253,7 @@ func (i *Import) identify() (err error) {
 	}
 	m := i.settled.Clone()
 	m.Name, m.Source = "", ""
-	i.baseID = digestOf(i.digests, i.input.Kind, string(m.YAML()), i.options.Columns, zone, currency, i.shift)[:idLength]
+	i.baseID = digestOf(i.digests, i.input.Kind, string(m.YAML()), zone, currency, i.shift)[:idLength]
 	i.id = i.baseID
 	return nil
 }

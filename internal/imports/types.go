@@ -23,10 +23,8 @@ type Options struct {
 	Files []string
 	// Kind is detected from the mapping or the columns if it is empty.
 	Kind Kind
-	// Mapping says how to read orders or customers. Without it, Open proposes one.
+	// Mapping says how to read the files. Without it, Open proposes one.
 	Mapping *orders.Mapping
-	// Columns overrides the detected column of some fields of products.
-	Columns map[string]string
 	// AsOf is the time of the export. The default is the newest time in the files.
 	AsOf time.Time
 	// WithdrawMissing voids the orders that [Comparison].Missing counts.

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"footfall/internal/datasets/orders"
-	"footfall/internal/datasets/orders/propose"
 )
 
 // addCustomers adds the columns of a table of customers to the mapping of orders.
@@ -16,7 +15,7 @@ func (in *Input) addCustomers(t *table) {
 	c := &m.Columns
 	person := t.column("customer id")
 	switch {
-	case person != t.joined.Key && propose.Mentions(person, "unique"):
+	case person != t.joined.Key && mentions(person, "unique"):
 		c.Customer = namesOf(t.nameOf(person), from)
 		m.Evidence = append(m.Evidence, fmt.Sprintf("%s identifies the person, who may have several values of %s.", t.nameOf(person), from))
 	case len(c.Customer) == 0:
@@ -62,15 +61,15 @@ func (in *Input) addAttributes(t *table) {
 		refusal := refusalName.MatchString(name)
 		switch {
 		case column == email, len(t.values(column)) == 0, slices.Contains(slices.Concat(m.Columns.Customer, m.Columns.Time), t.nameOf(column)),
-			t.joined != nil && column == t.joined.Key, propose.Fit(column, "customer id") > 0:
-		case !refusal && !purposes[purpose] && propose.Fit(strings.ReplaceAll(name, "sms", ""), "consent") > 0 && t.distinct(column) <= 8:
+			t.joined != nil && column == t.joined.Key, fit(column, "customer id") > 0:
+		case !refusal && !purposes[purpose] && fit(strings.ReplaceAll(name, "sms", ""), "consent") > 0 && t.distinct(column) <= 8:
 			add(&m.Consent, purpose, column)
 			purposes[purpose] = true
 		case secretName.MatchString(name), key == "", len(key) > maxAttributeName, len(m.Attributes) >= maxAttributes,
 			t.share(column, func(v []byte) bool { return len(v) > maxAttributeValue }) > 0:
 		default:
 			add(&m.Attributes, key, column)
-			if strings.Contains(name, "unsub") || strings.Contains(key, "opt_out") || refusal && propose.Mentions(column, "consent", "email") {
+			if strings.Contains(name, "unsub") || strings.Contains(key, "opt_out") || refusal && mentions(column, "consent", "email") {
 				in.warn("%s seems to say who refuses messages. It becomes the attribute %s, but no consent.", column, key)
 			}
 		}

@@ -15,7 +15,6 @@ import (
 	"slices"
 
 	"footfall/internal/datasets/orders"
-	"footfall/internal/datasets/orders/propose"
 	"footfall/internal/datasets/productfile"
 	"footfall/internal/datasets/tables"
 )
@@ -110,7 +109,7 @@ func (in *Input) open(ctx context.Context, files *tables.Table) (err error) {
 	if err != nil {
 		return err
 	}
-	if in.Sample, err = in.Table.Sample(ctx, propose.SampleRows); err != nil {
+	if in.Sample, err = in.Table.Sample(ctx, orders.SampleRows); err != nil {
 		return err
 	}
 	if proposed {
@@ -118,7 +117,7 @@ func (in *Input) open(ctx context.Context, files *tables.Table) (err error) {
 			return err
 		}
 	} else if in.Kind == Orders {
-		propose.Complete(in.Mapping, in.Table, in.Sample)
+		in.Mapping.Complete(in.Table, in.Sample)
 	}
 	if in.Mapping.Kind = orders.Kind(in.Kind); in.Kind == Orders {
 		in.Mapping.Kind = ""
@@ -174,14 +173,15 @@ func (in *Input) propose(ctx context.Context) error {
 		in.Mapping = productfile.Propose(in.Table)
 		in.addLabels()
 	default:
-		sample := in.Sample
-		if in.ofOrders != in.Table {
+		t, sample := in.Table, in.Sample
+		if in.ofOrders != t && (orders.FindReady(t.Columns) == nil || orders.FindReady(in.ofOrders.Columns) != nil) {
 			var err error
-			if sample, err = in.ofOrders.Sample(ctx, propose.SampleRows); err != nil {
+			t = in.ofOrders
+			if sample, err = t.Sample(ctx, orders.SampleRows); err != nil {
 				return err
 			}
 		}
-		in.Mapping = propose.Propose(in.ofOrders, sample)
+		in.Mapping = orders.Propose(t, sample)
 		for _, t := range in.joinedTables() {
 			switch t.kind {
 			case orders.CustomersKind:

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"footfall/internal/datasets/orders"
-	"footfall/internal/datasets/orders/propose"
 	"footfall/internal/datasets/productfile"
 	"footfall/internal/datasets/tables"
 )
@@ -146,7 +145,7 @@ func (t *table) refundColumn() string { return t.column("refunded", "paid", "tot
 // labelRole returns the role for which a table has the names, such as category, or "".
 func (t *table) labelRole() string {
 	for _, role := range []string{"category", "department", "brand"} {
-		if t.isAbout(role) || propose.Mentions(t.Columns[0], role) {
+		if t.isAbout(role) || mentions(t.Columns[0], role) {
 			return role
 		}
 	}
@@ -157,7 +156,7 @@ func (t *table) labelRole() string {
 func (t *table) labelColumn(key string) string {
 	for _, concept := range []string{t.labelRole(), "name"} {
 		for _, column := range t.Columns {
-			if column != key && propose.Mentions(column, concept) && !propose.Mentions(column, "id", "number") {
+			if column != key && mentions(column, concept) && !mentions(column, "id", "number") {
 				return column
 			}
 		}
@@ -173,7 +172,7 @@ func (in *Input) addLabels() {
 			continue
 		}
 		names := namesOf(t.nameOf(t.labelColumn(t.joined.Key)))
-		if !propose.Mentions(t.joined.From, "id", "number") {
+		if !mentions(t.joined.From, "id", "number") {
 			names = append(names, t.joined.From) // a translation may lack some
 		}
 		if slices.Contains(c.Department, t.joined.From) {

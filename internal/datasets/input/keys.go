@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"footfall/internal/datasets/orders"
-	"footfall/internal/datasets/orders/propose"
 	"footfall/internal/datasets/tables"
 )
 
@@ -96,7 +95,7 @@ func (l *link) share() float64 { return float64(len(l.found)) / float64(max(l.tr
 
 func (l *link) score(to *table) float64 {
 	score := l.share() + l.unique + float64(l.names)/2
-	if isBareID(l.key) || propose.Mentions(l.key, "id", "number", "sku") {
+	if isBareID(l.key) || mentions(l.key, "id", "number", "sku") {
 		score += .2 // rather than a name or an address
 	}
 	if subject(l.from, l.column) == to.kind && to.kind != "" {
@@ -113,7 +112,7 @@ func isDistinctive(v []byte) bool { return distinctiveValue.Match(v) }
 // subject returns the kind of thing that a column identifies, or "".
 func subject(t *table, column string) orders.Kind {
 	fits := func(meanings ...string) bool {
-		return slices.ContainsFunc(meanings, func(meaning string) bool { return propose.Fit(column, meaning) > 0 })
+		return slices.ContainsFunc(meanings, func(meaning string) bool { return fit(column, meaning) > 0 })
 	}
 	switch {
 	case isCount(column):
@@ -140,7 +139,7 @@ func agree(from *table, column string, to *table, key string) agreement {
 	switch {
 	case keySubject != "" && to.kind != "" && keySubject != to.kind:
 	case name == keyName && !isBareID(key):
-		if keySubject != "" || propose.Mentions(key, "id", "number", "reference") || to.kind == "" && key == to.Columns[0] {
+		if keySubject != "" || mentions(key, "id", "number", "reference") || to.kind == "" && key == to.Columns[0] {
 			return sameName
 		}
 	case isBareID(key) && isStem(to.name, column):
@@ -149,7 +148,7 @@ func agree(from *table, column string, to *table, key string) agreement {
 		return sameMeaning
 	case to.kind == "" && key == cmp.Or(to.ownID(), to.Columns[0]):
 		for _, concept := range []string{"category", "department", "brand"} {
-			if to.isAbout(concept) && propose.Mentions(column, concept) {
+			if to.isAbout(concept) && mentions(column, concept) {
 				return sameMeaning
 			}
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"footfall/internal/datasets/orders"
-	"footfall/internal/datasets/orders/propose"
+	"footfall/internal/datasets/orders/lexicon"
 	"footfall/internal/datasets/productfile"
 	"footfall/internal/datasets/tables"
 )
@@ -117,12 +117,23 @@ func (t *table) label() string {
 	return t.Files[0].Label()
 }
 
+// fit rates how well the whole name of a column fits a meaning of the lexicon; 0 is not at all.
+func fit(column, meaning string) lexicon.Score {
+	if score := lexicon.Parse(column).Match(meaning); score.Exact() {
+		return score
+	}
+	return 0
+}
+
+// mentions reports whether a name has a word for one of the lexicon's concepts.
+func mentions(name string, concepts ...string) bool { return lexicon.Parse(name).Has(concepts...) }
+
 // column returns the column whose name fits best, for the first of the meanings that has one.
 func (t *table) column(meanings ...string) string {
 	for _, meaning := range meanings {
-		best, high := "", 0
+		best, high := "", lexicon.Score(0)
 		for _, column := range t.Columns {
-			if score := propose.Fit(strings.TrimPrefix(column, t.Files[0].Lines+"."), meaning); score > high && !isCount(column) {
+			if score := fit(strings.TrimPrefix(column, t.Files[0].Lines+"."), meaning); score > high && !isCount(column) {
 				best, high = column, score
 			}
 		}
@@ -142,7 +153,7 @@ func isCount(column string) bool {
 }
 
 // isAbout reports whether the table's name has a word for one of the concepts.
-func (t *table) isAbout(concepts ...string) bool { return propose.Mentions(t.name, concepts...) }
+func (t *table) isAbout(concepts ...string) bool { return mentions(t.name, concepts...) }
 
 func (t *table) isRefunds() bool  { return t.isAbout("refund", "refunded", "cancelled") }
 func (t *table) isPayments() bool { return t.isAbout("payment") }
@@ -252,7 +263,7 @@ func (t *table) listsProducts() bool {
 	case id != "" || t.isAbout("product"):
 		return described || named || t.has("price") && !t.has("quantity")
 	}
-	return (described || t.has("price")) && (named || t.ownID() == "" && !propose.Mentions(t.Columns[0], "id"))
+	return (described || t.has("price")) && (named || t.ownID() == "" && !mentions(t.Columns[0], "id"))
 }
 
 func (t *table) listsCustomers() bool {
@@ -261,10 +272,10 @@ func (t *table) listsCustomers() bool {
 		return false
 	}
 	mentioned := func(concepts ...string) bool {
-		return slices.ContainsFunc(t.Columns, func(c string) bool { return propose.Mentions(c, concepts...) })
+		return slices.ContainsFunc(t.Columns, func(c string) bool { return mentions(c, concepts...) })
 	}
 	money := t.hasMoney() || slices.ContainsFunc(t.Columns, func(c string) bool {
-		return t.share(c, decimalValue.Match) > .3 && !propose.Mentions(c, "measure", "place", "books", "personal")
+		return t.share(c, decimalValue.Match) > .3 && !mentions(c, "measure", "place", "books", "personal")
 	})
 	switch unique := t.uniqueness(id); {
 	case t.isAbout("customer", "user", "consent", "loyalty"):

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"footfall/internal/datasets/orders"
-	"footfall/internal/datasets/orders/propose"
+	"footfall/internal/datasets/orders/lexicon"
 	"footfall/internal/datasets/tables"
 )
 
@@ -97,9 +97,9 @@ func Propose(t *tables.Table) *orders.Mapping {
 			found[field] = columns.find(names...)
 		}
 		for field := range fieldExclude {
-			best := 0
+			best := lexicon.Score(0)
 			for _, column := range columns {
-				if fit := propose.Fit(column, strings.ReplaceAll(Roles[field], "_", " ")); fit > best && (found[field] == "" || best > 0) && !slices.Contains(found[:], column) {
+				if fit := lexicon.Parse(column).Match(strings.ReplaceAll(Roles[field], "_", " ")); fit.Exact() && fit > best && (found[field] == "" || best > 0) && !slices.Contains(found[:], column) {
 					found[field], best = column, fit
 				}
 			}

@@ -51,13 +51,15 @@ mapping replaces the earlier import. 'footfall imports undo' takes an import bac
 
 Products go into the catalogue: ID, name, department, category, brand and
 exclude_from_recommendations. Fields without a column keep their values, and products that the files
-lack stay. --column corrects a detected column.`,
+lack stay.
+
+Tables of orders, line items, customers and products are joined by their keys, in any order.`,
 		Example: `  footfall import orders.csv
   footfall import orders.csv --save mapping.yaml
   footfall import 2025.csv 2026.csv --map mapping.yaml --yes
   footfall import orders_export_1.csv --map shopify --as-of 2026-03-10T08:00:00Z
   footfall import export.zip
-  footfall import articles.xlsx --kind products --column product_id=EAN --column brand=Supplier`,
+  footfall import articles.xlsx --kind products --save products.yaml`,
 		Args: cli.OneOrMoreArgs("the file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Files = args
@@ -67,7 +69,6 @@ lack stay. --column corrects a detected column.`,
 	o.AddFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&o.kind, "kind", "", "what the files contain: orders, customers or products (default: detected from the columns)")
-	f.StringToStringVar(&o.columns, "column", nil, "FIELD=COLUMN: the column of a product's field; FIELD= leaves it out")
 	f.BoolVarP(&o.yes, "yes", "y", false, "import without asking, unless there is a doubt")
 	f.StringVar(&o.asOf, "as-of", "", "when the files were exported: 2026-03-10T08:00:00Z, the end of a day such as 2026-03-10, or now (default: their newest time)")
 	f.BoolVar(&o.withdrawMissing, "withdraw-missing", false, "withdraw the cluster's orders of the files' days and stores that the files lack")
@@ -84,7 +85,6 @@ type ImportOptions struct {
 	SkippedFile, DifferencesFile string
 	save, kind, asOf             string
 	yes, withdrawMissing         bool
-	columns                      map[string]string
 }
 
 // AddFlags adds the flags that import and demo share.
@@ -176,16 +176,11 @@ func runImport(ctx context.Context, i *Importer) (err error) {
 func (i *Importer) Options() (o imports.Options, err error) {
 	i.steps.App = i.App
 	o = imports.Options{
-		Files: i.Files, Kind: imports.Kind(i.kind), Columns: i.columns, WithdrawMissing: i.withdrawMissing,
+		Files: i.Files, Kind: imports.Kind(i.kind), WithdrawMissing: i.withdrawMissing,
 		Shift: i.Shift, Now: i.Now, Progress: i.steps.Show,
 	}
-	switch {
-	case !slices.Contains([]imports.Kind{"", imports.Orders, imports.Customers, imports.Products}, o.Kind):
+	if !slices.Contains([]imports.Kind{"", imports.Orders, imports.Customers, imports.Products}, o.Kind) {
 		return o, cli.Usagef("--kind %s: use orders, customers or products", i.kind)
-	case len(i.columns) > 0 && (i.MappingName != "" || o.Kind != "" && o.Kind != imports.Products):
-		return o, cli.Usagef("--column is for products without a mapping; otherwise use --map")
-	case len(i.columns) > 0:
-		o.Kind = imports.Products
 	}
 	if i.MappingName != "" {
 		if o.Mapping, err = orders.Load(i.MappingName); err != nil {
@@ -255,8 +250,6 @@ func (i *Importer) Confirm(ctx context.Context) error {
 		p = i.Import.Preview()
 	}
 	switch {
-	case p.Problem != "" && p.Kind == imports.Products:
-		return fmt.Errorf("%s. To name the column of a field, use --column, such as --column product_id=EAN", p.Problem)
 	case p.Problem != "" && i.save == "" && !i.Demo:
 		return fmt.Errorf("%s. To change how the columns are read, write the mapping into a file with --save FILE, and use it with --map FILE", p.Problem)
 	case p.Problem != "" && i.Demo:
