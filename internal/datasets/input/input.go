@@ -140,7 +140,7 @@ func (in *Input) chooseMain() {
 		for _, better := range []bool{
 			in.Mapping == nil || !slices.ContainsFunc(in.Mapping.Joins, func(j tables.Join) bool { return j.Table == t.name }),
 			len(t.sample) > 0,
-			string(t.kind) == in.Kind,
+			in.Kind != "" && string(t.kind) == in.Kind,
 			// A table of unknown kind with dates may have orders in an unknown language.
 			ofOrders || t.kind == "" && t.hasTime() && !t.listsOthers() && len(t.Columns) > 2,
 			ofOrders && !t.isRefunds(),

@@ -205,8 +205,8 @@ func TestRowsThatDoNotMatch(t *testing.T) {
 	var b bytes.Buffer
 	require.NoError(t, r.history.WriteSkipped(t.Context(), &b))
 	for _, want := range []string{
-		"items.csv,5,orders has this order several times", "items.csv,6,orders lacks this order", "orders.csv,7,the order has no line items",
-		"orders.csv,8,the row has fewer", "customers.csv,4,customer_id is empty",
+		`items.csv,5,"orders has this order several times`, "items.csv,6,orders lacks this order", "orders.csv,7,the order has no line items",
+		"orders.csv,8,the row has fewer", "customers.csv,4,the row has no customer",
 	} {
 		require.Contains(t, b.String(), want)
 	}

@@ -10,6 +10,7 @@ import (
 	"footfall/internal/datasets/orders"
 	"footfall/internal/datasets/productfile"
 	"footfall/internal/datasets/tables"
+	"footfall/messages"
 )
 
 // nameOf returns the name that a column of the table has in the joined table, or "" for "".
@@ -90,8 +91,9 @@ func (in *Input) findJoins(ctx context.Context) error {
 	}
 	read := func() []*table { return append([]*table{in.main}, in.joinedTables()...) }
 	always := func(*table, *link) bool { return true }
-	ofOrder := func(_ *table, l *link) bool {
-		return subject(l.from, l.column) == orders.OrdersKind || subject(l.from, l.column) == "" && l.names != sameMeaning
+	ofOrder := func(t *table, l *link) bool {
+		of := subject(l.from, l.column)
+		return of == orders.OrdersKind || of == "" && (subject(t, l.key) == orders.OrdersKind || !t.has("order") && l.unique > .9)
 	}
 	if in.Kind == Orders {
 		// Two tables that both have whole sales are two exports, even if they share some numbers.
@@ -140,7 +142,19 @@ func (t *table) isOnePerOrder() bool {
 	return t.has("order") && (t.refundColumn() == "" || len(t.sample) < tableSample && t.uniqueness(t.column("order")) == 1 && len(t.Files) == 1)
 }
 
-func (t *table) refundColumn() string { return t.column("refunded", "paid", "total", "amount") }
+func (t *table) refundColumn() string {
+	for _, meaning := range []string{"refunded", "paid", "total", "amount"} {
+		if column := t.column(meaning); column != "" && t.share(column, isAmount) > .5 {
+			return column
+		}
+	}
+	return ""
+}
+
+func isAmount(v []byte) bool {
+	_, ok := messages.ParseMoneyText(v, false)
+	return ok || decimalValue.Match(v)
+}
 
 // labelRole returns the role for which a table has the names, such as category, or "".
 func (t *table) labelRole() string {
@@ -260,9 +274,9 @@ func (in *Input) describeJoins(ctx context.Context) error {
 		switch {
 		case match.Unnamed == 0:
 		case j.Complete && len(m.Columns.Total) > 0:
-			in.warn("%s has no rows for %s of %s: they count with their total, without products.", in.main.name, count(match.Unnamed, "order"), j.Table)
+			in.warn("%s lacks the line items of %s. Such orders count with their total.", in.main.name, count(match.Unnamed, "order"))
 		case j.Complete:
-			in.warn("%s has no rows for %s of %s: they have no amount, and are no sales.", in.main.name, count(match.Unnamed, "order"), j.Table)
+			in.warn("%s lacks the line items of %s. Such orders have no amount, and are skipped.", in.main.name, count(match.Unnamed, "order"))
 		case t.isRefunds():
 			in.warn("%s names %s that the files lack.", j.Table, count(match.Unnamed, "order"))
 		}
@@ -270,7 +284,7 @@ func (in *Input) describeJoins(ctx context.Context) error {
 			effect = "these orders are skipped"
 		}
 		if j.Conflicts > 0 {
-			in.warn("%s repeats a %s with other values in %s, such as %s: %s.", j.Table, j.Key, count(j.Conflicts, "row"), j.Conflict, effect)
+			in.warn("In %s, the %s of %s is there twice, with other values, such as %s: %s.", j.Table, j.Key, count(j.Conflicts, "row"), j.Conflict, effect)
 		}
 		if j.Replaced > 0 {
 			in.warn("The files of %s differ in %s with the same %s, such as %s: the later file counts.", j.Table, count(j.Replaced, "row"), j.Key, j.Conflict)

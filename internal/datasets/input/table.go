@@ -277,7 +277,8 @@ func (t *table) listsCustomers() bool {
 	money := t.hasMoney() || slices.ContainsFunc(t.Columns, func(c string) bool {
 		return t.share(c, decimalValue.Match) > .3 && !mentions(c, "measure", "place", "books", "personal")
 	})
-	switch unique := t.uniqueness(id); {
+	unique := t.uniqueness(id)
+	switch {
 	case t.isAbout("customer", "user", "consent", "loyalty"):
 		return unique > .9 || !money || !t.hasTime()
 	case slices.ContainsFunc(t.Columns, isCount):

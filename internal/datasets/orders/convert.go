@@ -31,6 +31,9 @@ type converter struct {
 	// name, and profiles the attributes by customer.
 	groups, credits, profiles *tables.Groups
 	files                     []fileSpan
+	joins                     joinedTables
+	// asOf is the time of a customer's row without one, in Unix milliseconds.
+	asOf int64
 
 	months   map[int]*Month
 	examples []Example
@@ -125,6 +128,8 @@ func newConverter(t *tables.Table, m *Mapping, o Options) (*converter, error) {
 		empty:          reasons.excluded("the row is empty"),
 	}
 	c.reader.clock.latest = o.Now.Add(24 * time.Hour).UnixMilli()
+	c.asOf = cmp.Or(o.AsOf, o.Now).UnixMilli()
+	c.prepareJoins(t)
 	if !o.SumOnly {
 		if c.history.sorter, err = datasets.NewSorter(o.Dir); err != nil {
 			return nil, err
@@ -158,6 +163,9 @@ func (c *converter) convert(ctx context.Context, t *tables.Table) error {
 	if err := c.credits.Each(ctx, c.convertDeferred); err != nil {
 		return err
 	}
+	if err := c.readJoinedCustomers(ctx); err != nil {
+		return err
+	}
 	return c.profiles.Each(ctx, c.convertProfile)
 }
 
@@ -181,12 +189,11 @@ func (c *converter) readRow(row *tables.Row, l *line) error {
 		}
 	}
 	if row.Error != "" {
-		why := c.reasons.invalid("the row %s", row.Error)
-		c.reasons.list[why].damaged = true
-		c.reasons.skip(row.File, row.Line, why)
+		c.skipUnreadable(row)
 		return nil
 	}
 	c.reader.read(row, l)
+	c.joins.checkMatch(row, l)
 	if c.reader.clock.wrongOrder {
 		return errWrongOrder
 	}
@@ -229,6 +236,12 @@ func (c *converter) readRow(row *tables.Row, l *line) error {
 		return err
 	}
 	return c.groups.Add(append([]byte{guestKey}, c.reader.browser...), c.buf)
+}
+
+func (c *converter) skipUnreadable(row *tables.Row) {
+	why := c.reasons.add("the row "+string(row.Error), row.Error != tables.Footer)
+	c.reasons.list[why].damaged = true
+	c.reasons.skip(row.File, row.Line, why)
 }
 
 // keyOf returns the key of a row's order, or the reason why it has none. A row without a number

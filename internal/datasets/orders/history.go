@@ -104,9 +104,11 @@ type History struct {
 	// Warnings are sentences about things that are unusual, but do not stop an import.
 	Warnings []string
 
-	table   *tables.Table
-	reasons *reasons
-	sorter  *datasets.Sorter
+	table *tables.Table
+	// customers are the joined tables whose rows are read, too.
+	customers []*tables.Table
+	reasons   *reasons
+	sorter    *datasets.Sorter
 }
 
 // Month is the money of a month, in ten-thousandths.

@@ -53,6 +53,9 @@ type Mapping struct {
 	// purpose. The customer's newest order with a value counts.
 	Attributes map[string]Names `yaml:"attributes,omitempty" json:"attributes,omitempty"`
 	Consent    map[string]Names `yaml:"consent,omitempty" json:"consent,omitempty"`
+	// UnclearConsent says what a value of consent means that is neither yes nor no. Not given, such
+	// a value is a doubt.
+	UnclearConsent UnclearConsent `yaml:"unclear_consent,omitempty" json:"unclear_consent,omitempty"`
 
 	// Dates says how to read 03/04/2026. Not given, [Convert] looks for a date that decides.
 	Dates DateOrder `yaml:"dates,omitempty" json:"dates,omitempty"`
@@ -111,6 +114,15 @@ const (
 	OrdersKind    Kind = "orders"
 	CustomersKind Kind = "customers"
 	ProductsKind  Kind = "products"
+)
+
+// UnclearConsent says what a value of consent means that is neither yes nor no.
+type UnclearConsent string
+
+// The meanings of such values. None grants consent.
+const (
+	SkipUnclear   UnclearConsent = "skip"
+	RefuseUnclear UnclearConsent = "refuse"
 )
 
 // RateUnit says whether a quarter is written as 0.25 or as 25.
@@ -483,6 +495,7 @@ func (m *Mapping) validate() error {
 		err,
 		checkWord("kind", m.Kind, OrdersKind, CustomersKind, ProductsKind),
 		checkWord("dates", m.Dates, DayFirst, MonthFirst),
+		checkWord("unclear_consent", m.UnclearConsent, SkipUnclear, RefuseUnclear),
 		checkWord("rates", m.Rates, Fraction, Percent),
 		checkWord("numbers", m.Numbers, Unique, PerDay, PerStore, PerStoreAndDay),
 		checkWord("repeats", m.Repeats, AddRepeats, FirstRepeat, LastRepeat),
@@ -584,12 +597,20 @@ func (m *Mapping) LimitTo(columns []string) {
 	})
 }
 
-// Check returns an error if the mapping does not suffice for a table of orders with these columns.
-func (m *Mapping) Check(columns []string) error {
+// CheckColumns returns an error if the mapping names another column than these.
+func (m *Mapping) CheckColumns(columns []string) error {
 	for key, name := range m.UsedColumns() {
 		if !slices.Contains(columns, name) {
 			return fmt.Errorf("%s: there is no column %q; the columns are %s", key, name, quoted(columns))
 		}
+	}
+	return nil
+}
+
+// Check returns an error if the mapping does not suffice for a table of orders with these columns.
+func (m *Mapping) Check(columns []string) error {
+	if err := m.CheckColumns(columns); err != nil {
+		return err
 	}
 	c := &m.Columns
 	switch {

@@ -180,6 +180,9 @@ func (c *converter) convertOrder(id orderID, customer []byte, lines []line) erro
 	}
 	lines = append(sales[:len(sales):len(sales)], refunds...)
 	if why := c.check(&o); why != 0 {
+		if why == c.noValue && !c.history.table.IsMain(lines[0].file) {
+			why = c.joins.noLines
+		}
 		return c.skipComputed(&o, lines, SkipRow, why)
 	}
 	if o.credit {
@@ -291,6 +294,9 @@ func (c *converter) report(o *order, state RowKind, why reason) error {
 	r := Order{
 		Number: o.number, Unnumbered: o.unnumbered, Customer: o.customer, Store: text([]byte(string(o.store))), Total: o.paid, Refunded: o.repaid,
 		State: state, Reason: c.reasons.list[why].text, Invalid: c.reasons.list[why].invalid,
+	}
+	if why != 0 && why == c.joins.noLines { // the table of line items may be incomplete
+		r.Invalid = true
 	}
 	if o.has&hasTime != 0 {
 		r.Time = time.UnixMilli(o.at)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -62,12 +63,12 @@ func (c *converter) noteProfile(customer string, at int64, lines []line, counts 
 // readCustomer reads a row of a table of customers.
 func (c *converter) readCustomer(l *line) error {
 	if l.has&hasTime == 0 {
-		l.at = c.Now.UnixMilli()
-		if !c.AsOf.IsZero() {
-			l.at = c.AsOf.UnixMilli()
-		}
+		l.at = c.asOf
 	}
-	why := cmp.Or(c.rules.classify(l.state).why, l.invalid)
+	why, alone := l.invalid, c.mapping.Kind == CustomersKind
+	if alone { // otherwise the rules are about orders
+		why = cmp.Or(c.rules.classify(l.state).why, why)
+	}
 	switch {
 	case why != 0:
 	case len(l.customer) == 0:
@@ -85,7 +86,9 @@ func (c *converter) readCustomer(l *line) error {
 		c.reasons.skip(l.file, l.row, why)
 		return nil
 	}
-	c.findings.noteCustomer(stringOf(l.customer), 0)
+	if alone {
+		c.findings.noteCustomer(stringOf(l.customer), 0)
+	}
 	return c.noteProfile(stringOf(l.customer), l.at, []line{*l}, true)
 }
 
@@ -123,6 +126,7 @@ func (c *converter) convertProfile(customer []byte, records [][]byte) error {
 		granted, ok := ParseConsent(stringOf(s.value))
 		if !ok && len(s.value) > 0 {
 			c.findings.unclearConsent.add(string(s.value))
+			ok = c.mapping.UnclearConsent == RefuseUnclear
 		}
 		if !ok || granted && !known {
 			continue
@@ -168,5 +172,8 @@ func (c *converter) addSetting(ev *footfallv1.Event, at int64, count *int64) err
 		return nil
 	}
 	*count++
+	if c.mapping.Kind != CustomersKind { // First and Last stay those of the orders
+		return c.history.sorter.Add(ev, time.UnixMilli(at), afterOrder)
+	}
 	return c.add(ev, at, afterOrder)
 }

@@ -13,7 +13,7 @@ import (
 
 // doubts returns the questions that the whole files raise. Each reading settles its question.
 func (c *converter) doubts() []Doubt {
-	return slices.Concat(c.doubtDates(), c.doubtRates(), c.doubtStates(), c.doubtCurrencies(), c.doubtNumbers(), c.doubtOverlap(), c.doubtRepeats(), c.doubtSums())
+	return slices.Concat(c.doubtDates(), c.doubtRates(), c.doubtStates(), c.doubtCurrencies(), c.doubtNumbers(), c.doubtOverlap(), c.doubtRepeats(), c.doubtSums(), c.doubtConsent())
 }
 
 func ask(question, evidence string, readings ...Reading) []Doubt {
@@ -58,6 +58,17 @@ func (c *converter) doubtDates() []Doubt {
 		slices.Reverse(readings)
 	}
 	return ask(fmt.Sprintf("Does %s have the day or the month first?", clock.ambiguous), "No date has a day above 12.", readings...)
+}
+
+func (c *converter) doubtConsent() []Doubt {
+	t := c.findings.unclearConsent
+	if t.n == 0 || c.mapping.UnclearConsent != "" {
+		return nil
+	}
+	return ask(fmt.Sprintf("What does a consent such as %q mean?", t.example),
+		fmt.Sprintf("The consent of %s is neither yes nor no. If it means yes, write yes in the file.", counted(t.n, "customer")),
+		reading("Nothing: their consent stays as it is", "unclear_consent", SkipUnclear),
+		reading("They have not agreed", "unclear_consent", RefuseUnclear))
 }
 
 func (c *converter) doubtRates() []Doubt {

@@ -29,26 +29,33 @@ func (h *History) WriteSkipped(ctx context.Context, to io.Writer) error {
 		return err
 	}
 	record := make([]string, len(header))
-	err := h.table.Rows(ctx, func(row *tables.Row) error {
-		if len(rows) == 0 {
+	byFile, left := make([][]skippedRow, len(h.table.Files)), len(rows)
+	for _, s := range rows {
+		byFile[s.file] = append(byFile[s.file], s)
+	}
+	write := func(row *tables.Row) error {
+		if left == 0 {
 			return errEnough
 		}
-		if int(rows[0].file) != row.File || rows[0].row != row.Line {
+		rows := byFile[row.File]
+		if len(rows) == 0 || rows[0].row != row.Line {
 			return nil
 		}
 		clear(record)
-		record[0], record[1], record[2] = h.table.Files[row.File].Path, strconv.FormatInt(row.Line, 10), h.reasons.list[rows[0].reason].text
+		record[0], record[1], record[2] = h.table.Files[row.File].Label(), strconv.FormatInt(row.Line, 10), h.reasons.list[rows[0].reason].text
 		for i, v := range row.Fields {
 			record[3+i] = string(v)
 		}
 		if damaged {
 			record[len(record)-1] = string(row.Text)
 		}
-		rows = rows[1:]
+		byFile[row.File], left = rows[1:], left-1
 		return w.Write(record)
-	})
-	if err != nil && !errors.Is(err, errEnough) {
-		return err
+	}
+	for _, t := range append([]*tables.Table{h.table}, h.customers...) {
+		if err := t.Rows(ctx, write); err != nil && !errors.Is(err, errEnough) {
+			return err
+		}
 	}
 	w.Flush()
 	return w.Error()

@@ -26,7 +26,7 @@ func (c *converter) warnings() []string {
 	if f.unnumbered > 0 {
 		w.warn("%s is empty in %s. There, what a customer buys at one time is one order.", strings.Join(c.mapping.Columns.Order, " and "), counted(f.unnumbered, "row"))
 	}
-	if t := f.unclearConsent; t.n > 0 {
+	if t := f.unclearConsent; t.n > 0 && c.mapping.UnclearConsent == SkipUnclear {
 		w.warn("The consent of %s is neither yes nor no, such as %q. It is not imported.", counted(t.n, "customer"), t.example)
 	}
 	if t := f.invalidSettings; t.n > 0 {

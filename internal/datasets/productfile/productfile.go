@@ -115,7 +115,9 @@ func (list *List) read(ctx context.Context, s Source) error {
 	err := t.Rows(ctx, func(row *tables.Row) error {
 		list.Rows++
 		e := Entry{layout: layouts[row.File], line: row.Line}
-		if row.Error != "" {
+		if row.Error == tables.Footer {
+			return nil
+		} else if row.Error != "" {
 			list.skip(&e, "the row "+string(row.Error))
 			return nil
 		}

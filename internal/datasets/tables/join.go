@@ -158,7 +158,7 @@ func (j *Joined) load(ctx context.Context, t *Table) error {
 	out := bufio.NewWriterSize(file, blockSize)
 	var buf []byte
 	err = t.Rows(ctx, func(row *Row) error {
-		if j.Rows++; row.Error != "" {
+		if j.Rows++; row.Error != "" && row.Error != Footer {
 			j.Invalid++
 		}
 		for i, field := range row.Fields {

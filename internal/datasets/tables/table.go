@@ -160,6 +160,8 @@ const (
 	NULBytes      RowError = "contains NUL bytes"
 	TooLong       RowError = "is longer than 1 MiB"
 	NotJSON       RowError = "is not a JSON object"
+	// Footer is a remark after the last row, such as "180 records". Nothing is lost with it.
+	Footer RowError = "is a remark below the table"
 	// FileDamaged is the last row of a file that cannot be read to its end, such as a truncated
 	// one. All later rows are missing.
 	FileDamaged RowError = "is where the file is damaged: the rows after it are missing"

@@ -72,6 +72,8 @@ func TestCSV(t *testing.T) {
 		"sep":           {"sep=|\norder|price\n1|2\n", "3: 1|2"},
 		"title":         {"Orders of 2024\n\norder,date,price\n1,2024-01-02,2.50\n", "4: 1|2024-01-02|2.50"},
 		"padded titles": {"Sales report,,,\nPeriod,2024-01,,\nShop,Main street,,\n,,,\norder,date,name,price\n1,2024-01-02,a,2.50\n", "6: 1|2024-01-02|a|2.50"},
+		"footer":        {"order,name,date,price\n1,a,2024-01-02,2\n2,b,2024-01-02,2\n2,rows sent\nSeller: x", "2: 1|a|2024-01-02|2 3: 2|b|2024-01-02|2 4! " + string(Footer) + " 5! " + string(Footer)},
+		"cut off":       {"order,name,date,price\n1,a,2024-01-02,2\n2,Kim Lee", "2: 1|a|2024-01-02|2 3! " + string(TooFewFields)},
 		"no header":     {"1,2024-01-02,2.50\n2,2024-01-02,2.50\n", "1: 1|2024-01-02|2.50 2: 2|2024-01-02|2.50"},
 		"quotes": {
 			"order,name,price\n1,\"a, \"\"b\"\"\nc\",2\n2,\"\",3\n3,27\" tv,4\n", "2: 1|a, \"b\"\nc|2 4: 2|-|3 5: 3|27\" tv|4",

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"regexp"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/charmap"
@@ -85,10 +87,38 @@ func (r *textReader) read(b *batch) error {
 		text = text[size:]
 	}
 	r.rest = append(r.rest[:0], text...)
-	if r.ended != nil && !whole {
+	if whole {
+		b.markFooter()
+	} else if r.ended != nil {
 		b.addInvalid(r.line+1, FileDamaged, r.rest)
 	}
 	return nil
+}
+
+// remark matches words such as "records downloaded" or "Seller ID : shop".
+var remark = regexp.MustCompile(`\pL.*[ :].*\pL|(?i)\b(rows|records)\b`)
+
+// markFooter finds remarks among the last rows of a file: they have words, few fields and no amount.
+// A single one without a line end may be a row that was cut off.
+func (b *batch) markFooter() {
+	first := len(b.rows)
+	for ; first > 0; first-- {
+		row := &b.rows[first-1]
+		if row.Error == "" && row.empty() {
+			continue
+		}
+		cells := strings.FieldsFunc(string(row.Text), func(r rune) bool { return strings.ContainsRune(",;|\t\r\n", r) })
+		if row.Error != TooFewFields || len(cells) > min(3, b.width/2) || !remark.Match(row.Text) ||
+			slices.ContainsFunc(cells, func(cell string) bool { return decimalMark(cell) != 0 }) {
+			break
+		}
+	}
+	rest := b.rows[first:]
+	for i := range rest {
+		if rest[i].Error != "" && (len(rest) > 1 || bytes.HasSuffix(rest[i].Text, []byte{'\n'})) {
+			rest[i].Error = Footer
+		}
+	}
 }
 
 // seek continues in the middle of the file (share .5) or shortly before its end (share 1). It
