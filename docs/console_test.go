@@ -44,7 +44,6 @@ func TestConsole(t *testing.T) {
 		{[]string{"reference/events.md"}, 10},
 		{[]string{"start/import-orders.md", "guides/import-from-google-analytics.md"}, 6},
 		{[]string{"guides/import-again.md"}, 6},
-		{[]string{"start/import-orders.md"}, 6},
 		{[]string{"guides/import-several-tables.md"}, 10},
 		{[]string{"start/connect-a-shop.md"}, 2},
 	} {
