@@ -8,7 +8,6 @@ import (
 
 	"footfall/behavior/catalogue"
 	"footfall/client"
-	"footfall/internal/datasets/input"
 	"footfall/internal/datasets/orders"
 	"footfall/internal/datasets/productfile"
 	"footfall/messages/footfallv1"

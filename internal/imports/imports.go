@@ -202,6 +202,9 @@ func (i *Import) read(ctx context.Context) (err error) {
 		if err := i.consultCluster(ctx); err != nil {
 			return err
 		}
+		if err := i.dateCustomers(ctx); err != nil {
+			return err
+		}
 	}
 	if err := i.sumReadings(ctx); err != nil {
 		return err
@@ -234,6 +237,22 @@ func (i *Import) convert(ctx context.Context) (err error) {
 		}
 	}
 	return i.readProducts(ctx)
+}
+
+// dateCustomers converts a table of customers again, now that the as-of is known. So importing an
+// old file again does not grant a consent that was withdrawn since.
+func (i *Import) dateCustomers(ctx context.Context) error {
+	if i.input.Kind != input.Customers {
+		return nil
+	}
+	o := i.convertOptions()
+	o.AsOf = i.asOf
+	h, err := orders.Convert(ctx, i.input.Table, i.input.Mapping, o)
+	if err != nil {
+		return err
+	}
+	h, i.history = i.history, h
+	return h.Close()
 }
 
 // idLength is the number of hexadecimal digits of an import's ID.

@@ -270,6 +270,14 @@ func (c *converter) keyOf(number []byte, l *line) ([]byte, reason) {
 // totalWords begin the rows of totals that some exports end with.
 var totalWords = Names{"total", "total:", "totals", "grand total", "subtotal", "sum", "summe", "gesamt", "gesamtsumme", "totale", "totaal", "suma", "razem"}
 
+// isTotals reports whether a row begins with a word such as Total, and has only numbers after it.
+func isTotals(row *tables.Row) bool {
+	i := slices.IndexFunc(row.Fields, func(field []byte) bool { return len(field) > 0 })
+	return i >= 0 && matchesAny(stringOf(trim(row.Fields[i])), totalWords) && !slices.ContainsFunc(row.Fields[i+1:], func(field []byte) bool {
+		return len(trim(field)) > 0 && !bytes.ContainsAny(field, "0123456789")
+	})
+}
+
 // continues reports whether a row without a number is a further line item of the order above it.
 func (c *converter) continues(l *line) bool {
 	p := &c.previous

@@ -149,7 +149,6 @@ func TestClearFiles(t *testing.T) {
 		"the number only in the first row": {
 			files:   []string{itemHeader + "1,ann,2026-03-02,A,1\n,,,B,2\n2,bob,2026-03-03,A,4\n,bob,2026-03-03,B,8\n,,,Total,15"},
 			events:  []string{"03-02 ann 1 A 1.00 B 2.00", "03-03 bob 2 A 4.00 B 8.00"},
-			skipped: []string{"order and time are empty, as in a row of totals: 15.00"},
 		},
 		"no numbers": {
 			files:  []string{totalHeader + ",ann,2026-03-02,1\n,ann,2026-03-02,2\n,ann,2026-04-02,4"},
