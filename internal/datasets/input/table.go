@@ -228,6 +228,8 @@ func (t *table) detectKind() orders.Kind {
 	switch {
 	case t.has("order"):
 		return orders.OrdersKind
+	case t.isAbout("category", "department", "brand") && !t.has("product") && !t.hasCustomer() && !t.hasMoney():
+		return ""
 	case t.listsProducts():
 		return orders.ProductsKind
 	case t.listsCustomers():
@@ -257,8 +259,6 @@ func (t *table) listsProducts() bool {
 	named := len(m.Columns.ProductName) > 0 && !slices.Equal(m.Columns.ProductName, m.Columns.Product)
 	switch {
 	case len(m.Columns.Product) == 0:
-		return false
-	case t.isAbout("category", "department", "brand") && id == "":
 		return false
 	case id != "" || t.isAbout("product"):
 		return described || named || t.has("price") && !t.has("quantity")

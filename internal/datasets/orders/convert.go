@@ -203,6 +203,10 @@ func (c *converter) readRow(row *tables.Row, l *line) error {
 	if len(c.reader.refundCustomer) > 0 && c.rules.classify(l.state).kind == RefundRow {
 		l.customer = c.reader.firstCustomer(row, c.reader.refundCustomer)
 	}
+	if l.has&hasTime == 0 && isTotals(row) { // its money is that of the other rows
+		c.reasons.skip(l.file, l.row, c.reasons.excluded("the row has totals"))
+		return nil
+	}
 	c.files[l.file].add(l, c.reader.clock.latest)
 	c.noteProduct(row, l)
 	number, rounded := c.reader.number(row)

@@ -202,11 +202,11 @@ place: >-
   cidade, cep, uf, bairro, adres, straat, plaats, stad, woonplaats, miasto, kraj, ulica, pocztowy, postnummer, город, 住所, 地址
 staff: >-
   employee, staff, cashier, seller, salesperson, salesman, rep, agent, server, clerk, operator, manager, by, register, till, terminal, device, warehouse, carrier,
-  courier, shipper, affiliate, merchant, mitarbeiter, verkaufer, kassierer, kasse, lager, vendeur, caissier, caisse, vendedor, cajero, caja, venditore, cassa, medewerker,
+  courier, shipper, ship via, affiliate, merchant, mitarbeiter, verkaufer, kassierer, kasse, lager, vendeur, caissier, caisse, vendedor, cajero, caja, venditore, cassa, medewerker,
   verkoper, kassa, sprzedawca, saljare, corriere, transportadora, transportista, spediteur
 remark: >-
   note, comment, message, memo, remark, text, tag, tags, instructions, feedback, url, link, image, tracking, session, token, batch, campaign, utm, referrer, browser,
-  language, locale, method, via, gateway, provider, option, color, colour, priority, risk, gift, taxable, exempt, requires, verified, new, repeat, returning, group,
+  language, locale, method, gateway, provider, option, color, colour, priority, risk, gift, taxable, exempt, requires, verified, new, repeat, returning, group,
   company, promoted, express, prime, business, b2b, online, weekend, holiday, subscription, sms, terms, plus, collect, program, notiz, bemerkung, kommentar, anmerkung, hinweis,
   sendung, geschenk, firma, farbe, neu, zahlungsart, zahlart, versandart, commentaire, remarque, suivi, cadeau, moyen, nota, comentario, observaciones, seguimiento, regalo,
   metodo, medio, forma, commento, observacoes, presente, rastreio, opmerking, notitie, methode, uwagi, komentarz, prezent, metoda, anteckning, present, 備考, 备注, transporteur, vettore, vervoerder, przewoznik
