@@ -116,6 +116,8 @@ func (m *Mapping) Decisions(t *tables.Table, sample []tables.Row, loc *time.Loca
 		say("A line costs its %s%s.", either(c.Price), lessDiscounts(c))
 	}
 	switch charges := strings.Join(slices.Concat(c.Shipping, c.LineShipping, c.Tax, c.LineTax), " + "); {
+	case m.ExcessIsTax && len(c.Total) > 0:
+		say("What it has beyond the line items and shipping is tax. Shipping and tax count as spend, but not as net sales.")
 	case charges == "":
 	case len(c.Total) > 0 && !m.NetTotal:
 		say("That includes %s, which counts as spend, but not as net sales.", charges)
@@ -174,7 +176,7 @@ func (m *Mapping) describeTimes(t *tables.Table, sample []tables.Row, loc *time.
 	}
 	if dateOnly {
 		say("Orders have a date without a time: they count at noon.")
-	} else if local {
+	} else if local && len(m.Columns.Timezone) == 0 {
 		say("Times are in the time zone %s.", loc)
 	} else {
 		say("Times, days and months are shown in the time zone %s.", loc)
