@@ -43,9 +43,6 @@ func (c *converter) account(o *order, why reason) {
 		}
 		s := &m.Skipped[i]
 		s.Orders, s.Revenue, s.Refunded = s.Orders+orders, s.Revenue+revenue, s.Refunded+refunded
-		if why == c.noCustomer {
-			m.NoCustomer += revenue - refunded
-		}
 	}
 	if o.credit {
 		book(o.refundAt, 1, 0, o.repaid)

@@ -2,7 +2,6 @@ package orders
 
 import (
 	"cmp"
-
 	"math"
 
 	"footfall/internal/cents"
@@ -141,7 +140,7 @@ func (c *converter) sum(o *order, lines []line) {
 		b.lines, b.lineDiscounts, b.shipping, b.tax = b.lines+l.amount, b.lineDiscounts+l.discount, b.shipping+shipping, b.tax+tax
 		c.items = append(c.items, item{l.amount, l.discount})
 	}
-	if b.lines < 0 { // a credit note
+	if b.lines < 0 || b.lines == 0 && o.total <= 0 && b.shipping+b.tax < 0 { // a credit note
 		o.credit, o.repaid = true, creditAmount(o, b.lines, b.shipping+b.tax, true)
 		return
 	}
@@ -163,18 +162,16 @@ func (c *converter) sum(o *order, lines []line) {
 	o.bill, o.paid = b, b.total()
 }
 
-// creditAmount returns the amount of a refund from its lines, their shipping and tax, and its
-// total. The total of a refund that is not alone may be its order's total.
-func creditAmount(o *order, lines, charges int64, alone bool) int64 {
-	parts := magnitude(lines) + magnitude(charges)
+// creditAmount returns the amount of a refund from its total, or from its lines, discount, shipping
+// and tax. Unless own is set, a total above zero may be its order's.
+func creditAmount(o *order, lines, charges int64, own bool) int64 {
+	lines = magnitude(lines)
+	discount := cmp.Or(o.orderDiscount, scale(lines, float64(o.orderRate)/rateScale, cents.Cent))
+	parts := max(0, lines-discount) + magnitude(charges)
 	if o.has&hasTotal == 0 || o.total == 0 {
-		if !alone {
-			return parts
-		}
-		discount := cmp.Or(magnitude(o.orderDiscount), scale(magnitude(lines), float64(o.orderRate)/rateScale, cents.Cent))
-		return parts - min(discount, magnitude(lines))
+		return parts
 	}
-	if o.total < 0 || o.has&hasAmount == 0 || alone && magnitude(o.total-parts) <= parts/3 {
+	if o.total < 0 || o.has&hasAmount == 0 || own && magnitude(o.total-parts) <= parts/3 {
 		return magnitude(o.total)
 	}
 	return parts
@@ -196,8 +193,12 @@ func (c *converter) sumRefunds(o *order, lines []line, alone bool) {
 			amount, shipping, tax = amount+l.amount, shipping+lineShipping, tax+lineTax
 			o.refundAt = max(o.refundAt, l.at)
 		}
-		if alone || credit.shipping < 0 || credit.tax < 0 { // otherwise they repeat the order's
+		own := alone || credit.total != 0 && o.total != 0 && credit.total != o.total // the values of the whole refund
+		if own || credit.shipping < 0 || credit.tax < 0 {                            // otherwise they repeat the order's
 			shipping, tax = shipping+credit.shipping, tax+credit.tax
+		}
+		if !own && credit.orderDiscount > 0 && credit.orderDiscount == o.orderDiscount { // the rows repeat the order's
+			credit.orderDiscount = cents.Spread(o.bill.reduction, []int64{magnitude(amount), o.bill.lines - magnitude(amount)})[0]
 		}
 		whole := c.reader.whole[lines[0].file]
 		switch {
@@ -207,7 +208,7 @@ func (c *converter) sumRefunds(o *order, lines []line, alone bool) {
 		case tax == 0 && credit.has&hasLineTax == 0:
 			tax = o.bill.taxOf(magnitude(amount))
 		}
-		o.repaid += creditAmount(&credit, amount, magnitude(shipping)+magnitude(tax), alone)
+		o.repaid += creditAmount(&credit, amount, magnitude(shipping)+magnitude(tax), own)
 		if whole && amount == 0 { // without an amount, all is paid back
 			o.repaid = max(o.repaid, o.paid)
 		}

@@ -41,6 +41,9 @@ func (c *clock) parse(text, zone []byte) (at int64, ok bool) {
 		m, ok = parseFormatted(text, c.format)
 	} else if m, ok = parseTime(text, c.order); m.ordered {
 		c.checkOrder(text, &m, ok)
+	} else if !ok {
+		m, ok = parseFormatted(text, spreadsheetFormat)
+		ok = ok && m.year >= 2000 && m.year < 2100
 	}
 	if !ok || len(zone) > 0 && !m.zoned && !m.setZone(stringOf(zone)) {
 		return 0, false

@@ -203,7 +203,7 @@ func (c *converter) readRow(row *tables.Row, l *line) error {
 	if len(c.reader.refundCustomer) > 0 && c.rules.classify(l.state).kind == RefundRow {
 		l.customer = c.reader.firstCustomer(row, c.reader.refundCustomer)
 	}
-	if l.has&hasTime == 0 && isTotals(row) { // its money is that of the other rows
+	if l.has&hasTime == 0 && isTotals(row) { // the other rows have its money
 		c.reasons.skip(l.file, l.row, c.reasons.excluded("the row has totals"))
 		return nil
 	}

@@ -91,8 +91,14 @@ func (s shop) customers() []string {
 func months(h *History) []string {
 	var all []string
 	for _, m := range h.Months {
+		var noCustomer int64
+		for _, s := range m.Skipped {
+			if s.Reason == "the order has no customer" {
+				noCustomer = s.Revenue - s.Refunded
+			}
+		}
 		all = append(all, fmt.Sprintf("%s: %d orders, %s, refunded %s, without customer %s", m.Month, m.Orders, messages.FormatMoney(m.Revenue),
-			messages.FormatMoney(m.Refunded), messages.FormatMoney(m.NoCustomer)))
+			messages.FormatMoney(m.Refunded), messages.FormatMoney(noCustomer)))
 	}
 	return all
 }

@@ -3,6 +3,7 @@ package orders
 import (
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"footfall/deploy/local"
 	"footfall/internal/datasets/tables"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -115,6 +117,20 @@ func TestClearFiles(t *testing.T) {
 			files:  []string{"order,customer,time,product,amount,type\n1,ann,2026-03-02,A,40,sale\n1,ann,2026-03-04,A,-40,void"},
 			events: []string{"03-02 ann 1 A 40.00", "03-04 ann 1 refund 40.00 1"},
 		},
+		"discounts of refunds": {
+			files: []string{"order,customer,time,price,quantity,order_discount,shipping\nC1,ann,2026-03-09,100,-1,-10,\nC2,ann,2026-03-09,0,1,,-5\n" +
+				"3,bob,2026-03-02,50,2,10,\n3,bob,2026-03-09,50,-1,10,"},
+			events: []string{"03-02 bob 3 90.00 -10.00", "03-09 ann C1 refund 90.00", "03-09 ann C2 refund 5.00", "03-09 bob 3 refund 45.00 3"},
+		},
+		"days of a spreadsheet, and its total": {
+			files:  []string{totalHeader + "1,ann,46085,5\n2,ann,2026-03-05,7\n,,TOTAL,12"},
+			events: []string{"03-04 ann 1 5.00", "03-05 ann 2 7.00"},
+		},
+		"a refund with the order's number and its own total": {
+			words:  "rows: [refund: {type: refund}]",
+			files:  []string{"order,customer,time,product,amount,shipping,total,type\n1,ann,2026-03-02,A,40,5,45,sale\n1,ann,2026-03-09,A,20,5,25,refund"},
+			events: []string{"03-02 ann 1 A 40.00 5.00", "03-09 ann 1 refund 25.00 1"},
+		},
 		"a credit note repeats its total": {
 			files:  []string{"order,customer,time,product,amount,total\nC1,ann,2026-03-02 10:00:01,A,-4,-11\nC1,ann,2026-03-02 10:00:09,B,-6,-11"},
 			events: []string{"03-02 ann C1 refund 11.00"},
@@ -147,8 +163,8 @@ func TestClearFiles(t *testing.T) {
 			skipped: []string{"2026-03 the order has no customer: 3.00"},
 		},
 		"the number only in the first row": {
-			files:   []string{itemHeader + "1,ann,2026-03-02,A,1\n,,,B,2\n2,bob,2026-03-03,A,4\n,bob,2026-03-03,B,8\n,,,Total,15"},
-			events:  []string{"03-02 ann 1 A 1.00 B 2.00", "03-03 bob 2 A 4.00 B 8.00"},
+			files:  []string{itemHeader + "1,ann,2026-03-02,A,1\n,,,B,2\n2,bob,2026-03-03,A,4\n,bob,2026-03-03,B,8\n,,,Total,15"},
+			events: []string{"03-02 ann 1 A 1.00 B 2.00", "03-03 bob 2 A 4.00 B 8.00"},
 		},
 		"no numbers": {
 			files:  []string{totalHeader + ",ann,2026-03-02,1\n,ann,2026-03-02,2\n,ann,2026-04-02,4"},
@@ -351,6 +367,51 @@ func TestDoubts(t *testing.T) {
 			}
 			require.Equal(t, c.results, results)
 		})
+	}
+}
+
+// In disorderly files, every amount is either imported or skipped, and answers end the questions.
+func TestAllMoneyIsAccountedFor(t *testing.T) {
+	for seed := range uint64(local.Size(100, 3000)) {
+		r := rand.New(rand.NewPCG(seed, 1))
+		pick := func(values ...string) string { return values[r.IntN(len(values))] }
+		var files []string
+		var want int64
+		for range 1 + r.IntN(3) {
+			text := "order,customer,time,store,product,amount,state,currency,refund_of\n"
+			for range 3 + r.IntN(8) {
+				amount := int64(r.IntN(12) - 3)
+				want += amount * messages.MoneyScale
+				text += strings.Join([]string{
+					pick("1", "1", "2", "3", ""), pick("ann", "ann", "bob", ""),
+					pick("2026-03-02", "2026-03-02", "2026-03-02", "2026-03-02 09:00", "2026-04-09", "2030-01-01", "soon", ""), pick("", "", "north", "south"),
+					pick("A", "B", "C", ""), fmt.Sprint(amount), pick("paid", "paid", "paid", "paid", "", "void", "open", "test", "odd"),
+					pick("USD", "USD", "USD", "", "", "EUR"), pick("", "", "1"),
+				}, ",") + "\n"
+			}
+			files = append(files, text)
+		}
+		table, m := mapped(t, "rows: [sale: {state: paid}, cancelled: {state: void}, unpaid: {state: open}, skip: {state: test}]", files...)
+		var asked []string
+		for {
+			h, err := Convert(t.Context(), table, m, Options{Currency: "USD", Now: now, SumOnly: true})
+			require.NoError(t, err)
+			var have int64
+			for _, month := range h.Months {
+				revenue, refunded := month.File()
+				have += revenue - refunded
+			}
+			require.Equal(t, want, have, "seed %d\n%s\n%s", seed, m.YAML(), strings.Join(files, "\n"))
+			if len(h.Doubts) == 0 {
+				break
+			}
+			d := h.Doubts[r.IntN(len(h.Doubts))]
+			require.NotContains(t, asked, d.Question, "seed %d", seed)
+			asked = append(asked, d.Question)
+			// A rule for refunds would change the signs of amounts.
+			d.Readings = slices.DeleteFunc(d.Readings, func(r Reading) bool { return strings.Contains(r.Text, "refunds") })
+			require.NoError(t, m.Apply(d.Readings[r.IntN(len(d.Readings))].Set))
+		}
 	}
 }
 

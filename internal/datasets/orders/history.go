@@ -121,8 +121,6 @@ type Month struct {
 	Revenue, Refunded int64
 	// Skipped has the money that is in no event, by reason. Cancelled orders are among it.
 	Skipped []SkippedMoney
-	// NoCustomer is the part of Skipped that has no customer: sales less refunds.
-	NoCustomer int64
 }
 
 // SkippedMoney is the money of a month that is not imported for one reason, as far as it can be

@@ -133,7 +133,7 @@ func markRefunds(lines []line) {
 			negative = l.total < 0
 		}
 		if l.kind == SaleRow && (negative || l.amount < 0 && l.has&hasTime != 0 && l.at-begin > sameBasket.Milliseconds()) ||
-			l.kind == CancelledRow && sold && cancelled < 0 {
+			l.kind == CancelledRow && sold && cancelled < 0 && l.value() < 0 {
 			l.verdict = verdict{kind: RefundRow}
 		}
 	}
