@@ -37,7 +37,7 @@ type converter struct {
 
 	months   map[int]*Month
 	examples []Example
-	products map[string]*product
+	products map[uint64]*product // by the hash of the ID
 	findings findings
 
 	// settingNames has the names of the attributes, then the purposes, as in a line's profile.
@@ -115,7 +115,7 @@ func newConverter(t *tables.Table, m *Mapping, o Options) (*converter, error) {
 		Options: o, mapping: m, history: &History{Location: loc, table: t, reasons: reasons}, reasons: reasons,
 		reader: newReader(m, t, loc, reasons), rules: newClassifier(m, reasons),
 		currencies: currencies{home: o.Currency, given: given, byText: map[string]*currency{}},
-		files:      make([]fileSpan, len(t.Files)), months: map[int]*Month{}, products: map[string]*product{},
+		files:      make([]fileSpan, len(t.Files)), months: map[int]*Month{}, products: map[uint64]*product{},
 		findings:  findings{customers: map[uint64]uint32{}, days: map[int32]int64{}},
 		hasEvents: slices.ContainsFunc(m.Rows, func(r Rule) bool { return isActivity(r.Kind) }),
 

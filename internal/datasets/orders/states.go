@@ -21,24 +21,47 @@ type unknownState struct {
 	orders int64
 }
 
-// Bounds of a classifier's memory.
-const (
-	maxCachedStates  = 1 << 16
-	maxUnknownStates = 20
-)
+// maxUnknownStates bounds the unknown states that are distinguished.
+const maxUnknownStates = 20
+
+// compiledRule is a rule with its verdict.
+type compiledRule struct {
+	conditions []condition
+	verdict
+}
+
+// condition has the patterns for one of the columns of a state, in lower case.
+type condition struct {
+	column   int
+	patterns []string
+}
+
+// holds reports whether a value in lower case matches one of the patterns.
+func (c *condition) holds(value string) bool {
+	for _, p := range c.patterns {
+		if p == "" || value == "" {
+			if p == value {
+				return true
+			}
+		} else if (p[0] == value[0] || p[0] == '*') && like(value, p) {
+			return true
+		}
+	}
+	return false
+}
 
 // classifier applies the rules of a mapping.
 type classifier struct {
-	rules    []Rule
-	verdicts []verdict // by rule
-	columns  []string
+	rules   []compiledRule
+	columns []string
 	// saleColumns are the columns that say whether a row is a sale; nil if there is no rule for sales.
 	saleColumns []string
 	// ofLine is set for the columns that have shown to describe a line. An empty value there is not
 	// taken from the order's other rows.
 	ofLine []bool
 
-	cache     map[string]verdict
+	// lastState and last cache the last verdict, and values is a buffer for the values of a state.
+	values    []string
 	lastState []byte
 	last      verdict
 
@@ -49,15 +72,23 @@ type classifier struct {
 }
 
 func newClassifier(m *Mapping, reasons *reasons) *classifier {
-	c := &classifier{rules: m.Rows, columns: m.ruleColumns(), cache: map[string]verdict{}, unknown: map[string]*unknownState{}}
-	c.ofLine = make([]bool, len(c.columns))
+	c := &classifier{columns: m.ruleColumns(), unknown: map[string]*unknownState{}}
+	c.ofLine, c.values = make([]bool, len(c.columns)), make([]string, len(c.columns))
 	sales, tested := 0, map[string]int{}
 	for i, r := range m.Rows {
 		v := verdict{kind: r.Kind}
 		if r.Kind == CancelledRow || r.Kind == UnpaidRow || r.Kind == SkipRow {
 			v.why = reasons.excluded("%s", describeRule(r, m.Rows[:i]))
 		}
-		c.verdicts = append(c.verdicts, v)
+		rule := compiledRule{verdict: v}
+		for column, patterns := range r.When {
+			cond := condition{column: slices.Index(c.columns, column)}
+			for _, p := range patterns {
+				cond.patterns = append(cond.patterns, strings.ToLower(strings.TrimSpace(p)))
+			}
+			rule.conditions = append(rule.conditions, cond)
+		}
+		c.rules = append(c.rules, rule)
 		if r.Kind == SaleRow {
 			sales++
 			for column := range r.When {
@@ -92,40 +123,36 @@ func (c *classifier) classify(state []byte) verdict {
 	if c.last.kind != "" && bytes.Equal(state, c.lastState) {
 		return c.last
 	}
-	v, cached := c.cache[string(state)]
-	if !cached {
-		if len(c.cache) == maxCachedStates {
-			clear(c.cache)
-		}
-		v = c.match(state)
-		c.cache[string(state)] = v
-	}
-	c.lastState, c.last = append(c.lastState[:0], state...), v
-	return v
+	c.lastState, c.last = append(c.lastState[:0], state...), c.match(state)
+	return c.last
 }
 
 func (c *classifier) match(state []byte) verdict {
-	row := make(map[string]string, len(c.columns))
-	for _, column := range c.columns {
+	rest := state
+	for i := range c.values {
 		var value []byte
-		value, state = cutValue(state)
-		row[column] = string(value)
+		value, rest = cutValue(rest)
+		c.values[i] = strings.ToLower(stringOf(value))
 	}
 rules:
-	for i, r := range c.rules {
-		for column, patterns := range r.When {
-			if !matchesAny(row[column], patterns) {
+	for i := range c.rules {
+		r := &c.rules[i]
+		for j := range r.conditions {
+			if cond := &r.conditions[j]; !cond.holds(c.values[cond.column]) {
 				continue rules
 			}
 		}
-		return c.verdicts[i]
+		return r.verdict
 	}
 	if len(c.saleColumns) == 0 {
 		return verdict{kind: SaleRow}
 	}
 	when := Conditions{}
-	for _, column := range c.saleColumns {
-		when[column] = Names{row[column]}
+	for _, column := range c.columns {
+		var value []byte
+		if value, state = cutValue(state); slices.Contains(c.saleColumns, column) {
+			when[column] = Names{string(value)}
+		}
 	}
 	key := strings.ToLower(when.String())
 	unknown := c.unknown[key]
