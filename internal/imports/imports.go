@@ -181,7 +181,11 @@ func (i *Import) read(ctx context.Context) (err error) {
 	if err := i.release(); err != nil {
 		return err
 	}
-	i.problem = i.convert(ctx)
+	converted, err := i.input.Mapping.Likeliest()
+	if err != nil {
+		return err
+	}
+	i.problem = i.convert(ctx, converted)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -189,11 +193,14 @@ func (i *Import) read(ctx context.Context) (err error) {
 		return i.problem // no mapping can correct that
 	}
 	i.mapping = i.input.Mapping.Clone()
-	if i.settled, err = i.mapping.Likeliest(); err != nil {
-		return err
+	if len(i.mapping.Doubts) == 0 {
+		i.mapping.Dates = converted.Dates // the files may have decided
 	}
 	if i.history != nil {
-		i.mapping.Doubts = append(i.mapping.Doubts, i.history.Doubts...)
+		i.mapping.Doubts, converted.Doubts = append(i.mapping.Doubts, i.history.Doubts...), i.history.Doubts
+	}
+	if i.settled, err = converted.Likeliest(); err != nil {
+		return err
 	}
 	if i.problem == nil {
 		if err := i.identify(); err != nil {
@@ -223,7 +230,7 @@ func (i *Import) convertOptions() orders.Options {
 
 // convert reads all rows. Nothing is published before all are converted, so that the preview is
 // complete.
-func (i *Import) convert(ctx context.Context) (err error) {
+func (i *Import) convert(ctx context.Context, m *orders.Mapping) (err error) {
 	in := i.input
 	if in.Kind != input.Products {
 		o := i.convertOptions()
@@ -232,7 +239,7 @@ func (i *Import) convert(ctx context.Context) (err error) {
 			read, size := in.Table.Progress()
 			i.options.Progress(Progress{Step: StepRead, Done: rows, Total: -1, Detail: fmt.Sprintf("rows, %d%%", 100*read/max(size, 1)), Share: float64(read) / float64(max(size, 1))})
 		}
-		if i.history, err = orders.Convert(ctx, in.Table, in.Mapping, o); err != nil {
+		if i.history, err = orders.Convert(ctx, in.Table, m, o); err != nil {
 			return err
 		}
 	}

@@ -65,8 +65,10 @@ func (i *Import) Ready() error {
 		return ErrDoubts
 	case i.problem != nil:
 		return i.problem
-	case p.Events > 0 || p.Products > 0 && p.Kind == Products || p.Comparison != nil && p.Comparison.Withdrawn.Count > 0 && len(p.Replaces) == 0:
+	case p.Events > 0 || p.Products > 0 && p.Kind == Products:
 		return nil
+	case p.Comparison != nil && len(p.Replaces) == 0 && (p.Comparison.Withdrawn.Count+p.Comparison.Newer.Count > 0 || i.known.previous != nil):
+		return nil // the files have only unpaid orders, which the cluster knows
 	}
 	return fmt.Errorf("the files contain no %s that can be imported", p.Kind)
 }
