@@ -243,7 +243,7 @@ func (i *Importer) Confirm(ctx context.Context) error {
 		}
 	}
 	p := i.Import.Preview()
-	if len(p.Doubts) > 0 {
+	if len(p.Doubts) > 0 && (p.Problem == "" || slices.ContainsFunc(p.Doubts, hasUsableReading)) {
 		if err := i.settleDoubts(ctx); err != nil {
 			return err
 		}
@@ -275,6 +275,10 @@ func (i *Importer) Confirm(ctx context.Context) error {
 	}
 	n, noun := content(p)
 	return i.ConfirmImport(ctx, int(n), noun)
+}
+
+func hasUsableReading(d imports.Doubt) bool {
+	return slices.ContainsFunc(d.Readings, func(r imports.Reading) bool { return r.Revenue != "" })
 }
 
 // content returns how much of what an import mainly has.
@@ -358,7 +362,8 @@ func (i *Importer) leaveDoubts() error {
 	if err != nil {
 		return fmt.Errorf("nothing was imported because of %s, and the mapping could not be written: %w; name another file with --save", open, err)
 	}
-	fmt.Fprintf(i.Err, "footfall: nothing was imported because of %s. In %s, write the number of the right reading after each \"choose:\", then run:\n  %s\n",
+	fmt.Fprintf(i.Err, "footfall: nothing was imported because of %s. In %s, write the number of the right reading after each \"choose:\", then run:\n  %s\n"+
+		"If no reading is right, correct the mapping yourself, and delete the question.\n",
 		open, path, i.command(path, i.asOf, i.withdrawMissing))
 	return cli.ErrReported
 }
