@@ -52,9 +52,7 @@ func Propose(t *tables.Table, sample []tables.Row) *Mapping {
 	p.findCopies()
 	p.findStates(p.states)
 	p.checkReturns()
-	if len(p.states) == 0 {
-		p.checkLabels()
-	}
+	p.checkLabels()
 	p.m.Complete(t, sample)
 	return p.m
 }
@@ -117,7 +115,7 @@ func newProposal(t *tables.Table, sample []tables.Row) *proposal {
 	for i := range t.Columns {
 		p.columns = append(p.columns, profileColumn(t, sample, i))
 	}
-	if p.rows >= SampleRows {
+	if p.rows > SampleRows/2 {
 		p.say("The following counts are from a sample of %s.", countOf(p.rows, "row"))
 	}
 	return p

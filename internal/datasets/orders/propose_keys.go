@@ -60,6 +60,14 @@ func (p *proposal) findTime() {
 		return
 	}
 	if len(dates) == 0 {
+		dates = p.filter(func(c *sampleColumn) bool {
+			if c.numbers != nil && c.words.Unknown() {
+				c.readTimes() // perhaps seconds since 1970
+			}
+			return c.numbers != nil && c.times != nil
+		})
+	}
+	if len(dates) == 0 {
 		return
 	}
 	best := dates[0]
@@ -188,7 +196,7 @@ func (p *proposal) findOrder() {
 	for _, c := range p.filter(func(c *sampleColumn) bool { return c.isKey() && !c.email && c != p.customer && c.filled*10 >= p.rows }) {
 		k := candidate{sampleColumn: c, score: c.words.Match("order"), groups: groupRows(p.rows, c.text)}
 		numbered := c.share(func(v string) bool { return strings.ContainsAny(v, "0123456789") }) > .5
-		if k.score == 0 && c.words.Match("row") == 0 && !c.words.Unknown() || !numbered && (!k.score.Exact() || !c.words.Has("id", "number", "reference")) {
+		if k.score == 0 && c.words.Match("row") == 0 && !c.words.Vague() || !numbered && (!k.score.Exact() || !c.words.Has("id", "number", "reference")) {
 			continue
 		}
 		k.sound, k.several = agreeing(k.groups, func(r int) string {
@@ -241,6 +249,8 @@ func (p *proposal) findOrder() {
 	case len(others) > 0 && others[0].several == 0 && (!lineItems || p.best("product", nil) == nil && !p.time.clock) &&
 		(others[0].words.Match("row").Exact() || others[0].score > 0):
 		chosen = &others[0]
+	case len(others) > 0 && others[0].several == 0 && !lineItems && len(visits) > 0 && len(visits) < p.time.filled && p.customer != nil && others[0].counts["1"] == 0:
+		chosen = &others[0] // it tells a customer's orders of one day apart
 	}
 	if chosen == nil {
 		p.orders = visits
@@ -328,7 +338,7 @@ func (p *proposal) customerKeys() (keys []*customerKey) {
 			k.kind, k.score = byPhone, c.words.Match("phone")
 		default:
 			k.score = max(id, name, c.words.Match("recipient")/4)
-			if k.score == 0 && !c.words.Unknown() || c.ofLine() || c.flag || c.words.Has("name part") {
+			if k.score == 0 && !c.words.Vague() || c.ofLine() || c.flag || c.words.Has("name part") {
 				continue
 			}
 		}
@@ -341,8 +351,22 @@ func (p *proposal) customerKeys() (keys []*customerKey) {
 // count finds the placeholders and the customers of a key.
 func (k *customerKey) count(orders [][]int) {
 	seen := map[string]bool{}
+	// A word among addresses or numbers is a placeholder in any language.
+	usual := "0123456789"
+	if k.email {
+		usual = "@"
+	}
+	var words []string
 	for v := range k.counts {
-		if len(v) < 20 && (lexicon.Is(v, "nobody") || strings.Trim(v, "0") == "" || v == "-1") {
+		if !strings.ContainsAny(v, usual) {
+			words = append(words, v)
+		}
+	}
+	if len(words) > 2 || len(k.counts) < 20 {
+		words = nil
+	}
+	for v, n := range k.counts {
+		if len(v) < 20 && (lexicon.Is(v, "nobody") || strings.Trim(v, "0") == "" || v == "-1") || n >= 5 && slices.Contains(words, v) {
 			k.nobody = append(k.nobody, v)
 		}
 	}
@@ -417,7 +441,7 @@ func (p *proposal) findCustomer() {
 	best := keys[0]
 	for _, k := range keys[1:] {
 		// An ID that is new for each order is no person, and a column that most orders lack says little.
-		if k.kind <= byEmail && best.returns()*3 < k.returns() && best.split(k) == 0 && k.split(best) > 0 && (k.kind == byID || k.split(best)*20 > k.people) {
+		if k.kind <= byEmail && best.returns()*3 < k.returns() && best.split(k) == 0 && k.split(best) > 0 && (k.kind == byID || k.split(best)*20 > k.people || k.split(best) >= 5) {
 			p.say("%s is new for each order, while customers come back by %s.", best.name, k.name)
 			best = k
 		} else if k.kind == best.kind && k.orders > 2*best.orders || best.orders == 0 && k.kind < byGuess || best.kind == byEmail && k == email {
@@ -435,7 +459,7 @@ func (p *proposal) findCustomer() {
 		case best.kind == byGuess:
 			rival = true
 		case best.returns()*3 < k.returns() && best.split(k) == 0:
-			rival = k.split(best) >= 3 && k.split(best)*20 > k.people
+			rival = k.split(best) >= 3 && (k.split(best)*20 > k.people || best.returns() == 0)
 		case best.kind >= byName && k.kind == byGuess: // perhaps an ID that tells people of one name apart
 			rival = best.split(k) > 0 && k.split(best) == 0
 		case k.kind == best.kind && k.score == best.score:
@@ -504,8 +528,6 @@ func (p *proposal) withEmail(id, email *customerKey) [][]*customerKey {
 		return [][]*customerKey{emailFirst}
 	case both*20 > len(p.orders) || email.split(id)*10 > email.people:
 		return [][]*customerKey{idFirst, emailFirst}
-	case id.orders == len(p.orders) && len(p.orders) == p.rows && p.rows < SampleRows && len(id.nobody) == 0:
-		return [][]*customerKey{{id}}
 	}
 	return [][]*customerKey{idFirst}
 }

@@ -16,6 +16,8 @@ type moneyReading struct {
 	included []*moneyColumn
 	// perLine is set if the base's rows are added up.
 	perLine bool
+	// asTotal is set if the base counts as the order's total, although its name does not say so.
+	asTotal bool
 	// reasons say why the reading is not certain, and facts what speaks for it.
 	reasons, facts []string
 }
@@ -89,9 +91,16 @@ func (p *proposal) findMoney(sales [][]int) {
 	read := func(columns []*moneyColumn) (moneyReader, []moneyReading) {
 		s := *search
 		s.columns = slices.DeleteFunc(slices.Clone(columns), func(c *moneyColumn) bool { return c.values == nil })
-		s.run()
 		r := moneyReader{p, &s}
-		return r, r.readings()
+		if s.run(); r.classifyTerms() {
+			s.run()
+		}
+		readings := r.readings()
+		if len(readings) > 0 && r.classifyRefunds(readings[0]) {
+			s.run()
+			readings = r.readings()
+		}
+		return r, readings
 	}
 	reader, readings := read(columns)
 	var mappings []*Mapping
@@ -200,9 +209,14 @@ func (p *proposal) moneyColumns(sales [][]int) (columns []*moneyColumn, quantiti
 func (r moneyReader) readings() (readings []moneyReading) {
 	tops := r.tops()
 	var further []moneyReading
+	several := slices.ContainsFunc(tops, func(top moneyReading) bool { return top.column != tops[0].column })
+	if top := slices.Clone(tops[:min(1, len(tops))]); len(top) > 0 && top[0].column.role == unknownRole && len(top[0].reasons) > 0 {
+		top[0].asTotal = true
+		tops = append(top, tops...)
+	}
 	for _, top := range tops {
-		if len(tops) > 1 {
-			top = top.unsure("No sum explains how %s differs from the other amounts.", top.column.name)
+		if several {
+			top = top.unsure("No sum explains how the amounts in %s differ.", listColumns(columnsOf(tops)))
 		}
 		list := []moneyReading{top}
 		for _, c := range r.leftovers(top) {
@@ -221,6 +235,15 @@ func (r moneyReader) readings() (readings []moneyReading) {
 		}
 	}
 	return different
+}
+
+func columnsOf(readings []moneyReading) (columns []*sampleColumn) {
+	for _, r := range readings {
+		if !slices.Contains(columns, r.column.sampleColumn) {
+			columns = append(columns, r.column.sampleColumn)
+		}
+	}
+	return columns
 }
 
 // checkDiscounts doubts a reading with more discounts than a mapping can subtract: one from each
@@ -242,6 +265,9 @@ func (r moneyReading) checkDiscounts() moneyReading {
 	}
 	for _, rate := range r.rates {
 		count(rate.moneyColumn)
+	}
+	if len(columns) > 0 && !r.perLine && !r.column.hasLines() {
+		return r.unsure("A mapping cannot subtract %s from %s, which is the amount of a whole order: export the amount paid.", listColumns(columns), r.column.name)
 	}
 	if len(columns) > 2 || lines > 1 || orders > 1 || len(r.rates) == 2 && r.rates[0].unit != r.rates[1].unit && !r.rates[0].percent && !r.rates[1].percent {
 		return r.unsure("A mapping cannot subtract all of %s as they are: export the amount paid.", listColumns(columns))
@@ -481,7 +507,7 @@ func beats(a, b moneyReading) bool {
 // final reports whether a reading's base is the whole amount of an order.
 func (r moneyReading) final() bool {
 	c := r.column
-	return r.quantity == nil && !c.ofLine() && (c.role >= totalRole ||
+	return r.quantity == nil && !c.ofLine() && (r.asTotal || c.role >= totalRole ||
 		c.role != subtotalRole && slices.ContainsFunc(c.chain(), func(s *moneySum) bool { return s.has(shippingRole) }))
 }
 
@@ -537,7 +563,7 @@ func (r moneyReader) place(top moneyReading, c *moneyColumn) []moneyReading {
 	}
 	without := top.including(c)
 	// A total that equals its line items may be no total at all.
-	bare := len(chain) > 0 && base.role != paidRole && !base.ofOrder() && !slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(c.role) })
+	bare := len(chain) > 0 && !chain[0].has(unknownRole, feeRole) && chain[0].column.role != unknownRole && base.role != paidRole && !base.ofOrder() && !slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(c.role) })
 	lineItems := top.quantity != nil || base.role <= subtotalRole || base.ofLine() || len(chain) > 0 || base.words.Has("line", "product", "net", "without tax")
 	mayInclude := top.quantity == nil && len(chain) == 0 && !c.ofOrder() && base.words.Has("total", "paid", "grand") && !base.words.Has("line", "product", "net")
 	switch {
@@ -829,11 +855,82 @@ func (r moneyReader) chargeRole(c *moneyColumn, total []float64) moneyRole {
 	return unknownRole
 }
 
+// classifyTerms gives roles to the unknown terms of sums that nearly always hold, by their values.
+// It reports whether there was any.
+func (r moneyReader) classifyTerms() (found bool) {
+	roles := map[*moneyColumn]moneyRole{}
+	for _, c := range r.sumSearch.columns {
+		for _, s := range c.sums {
+			for _, t := range s.terms {
+				if t.role == unknownRole && roles[t.moneyColumn] == unknownRole && s.all >= 20 && s.holds*10 >= s.all*9 {
+					roles[t.moneyColumn] = r.termRole(s, t)
+				}
+			}
+		}
+	}
+	for c, role := range roles {
+		c.role, found = role, found || role != unknownRole
+	}
+	return found
+}
+
+// termRole returns the role that the values of a term show, or unknownRole.
+func (r moneyReader) termRole(s *moneySum, t moneyTerm) moneyRole {
+	magnitudes, small := make([]float64, len(t.values)), 0
+	for i, v := range t.values {
+		if magnitudes[i] = math.Abs(v); v != 0 && magnitudes[i] < s.result.values[i]*.08 {
+			small++
+		}
+	}
+	ofBase, _, nonzero := r.taxShares(magnitudes, s.values)
+	switch subtracted := t.sign*(slices.Max(t.values)+slices.Min(t.values)) < 0; {
+	case subtracted && median(magnitudes) == 0 && (ofBase*10 >= nonzero*6 && nonzero >= 5 || s.quantity != nil && s.result.role >= amountRole):
+		return discountRole // most orders have none, and it is a round share of the amount before it
+	case subtracted:
+		return unknownRole
+	}
+	if role := r.chargeRole(t.moneyColumn, s.result.values); role != unknownRole {
+		return role
+	}
+	if small*10 >= s.all*8 && !s.column.exact && s.quantity == nil && len(s.terms) == 1 {
+		return feeRole
+	}
+	return unknownRole
+}
+
+// classifyRefunds looks for a column of unknown meaning that is 0 in most orders, and in others often
+// the whole amount. It reports whether there is one. The user is asked about it.
+func (r moneyReader) classifyRefunds(reading moneyReading) bool {
+	if r.refundedColumn(r.sumSearch.columns) != nil {
+		return false
+	}
+	paid := reading.amounts()
+	for _, c := range r.sumSearch.columns {
+		if c.role != unknownRole && c.role != tenderRole && (c.exact || c.role > paidRole) || c == reading.column || c.words.Has("tender") && !strings.Contains(strings.ToLower(c.name), "credit") {
+			continue
+		}
+		nonzero, whole := 0, 0
+		for i, v := range c.values {
+			if v != 0 {
+				nonzero++
+			}
+			if share := math.Abs(v / paid[i]); share > .8 && share < 1.35 {
+				whole++
+			}
+		}
+		if nonzero*10 <= len(paid)*4 && whole > 0 && whole*5 >= nonzero {
+			c.role, c.exact = refundedRole, false
+			return true
+		}
+	}
+	return false
+}
+
 // checkCharges asks about columns of unknown meaning that look like a part of a total. They do not
 // change the revenue, but the net sales.
 func (r moneyReader) checkCharges(reading moneyReading) {
 	to := r.m.Columns
-	if len(to.Total) == 0 || len(reading.column.chain()) > 0 {
+	if len(to.Total) == 0 || slices.ContainsFunc(reading.column.chain(), func(s *moneySum) bool { return !s.has(feeRole) }) {
 		return
 	}
 	for _, c := range r.leftovers(reading) {
@@ -894,14 +991,7 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 		addRates(s.rates)
 		complete = s.unitDiscount == nil && !slices.ContainsFunc(s.rates, func(rate moneyRate) bool { return rate.sign > 0 || rate.role != discountRole })
 		for _, t := range s.terms {
-			if t.role == unknownRole {
-				guessed := *t.moneyColumn
-				if guessed.role = discountRole; t.sign > 0 {
-					guessed.role = r.chargeRole(t.moneyColumn, s.result.values)
-				}
-				t.moneyColumn = &guessed
-			}
-			if t.role >= discountRole && t.role <= taxRole {
+			if t.role >= discountRole && t.role <= taxRole || t.role == unknownRole && t.sign < 0 {
 				addTerm(t)
 			} else {
 				complete = false
@@ -960,15 +1050,12 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 			addTerm(t)
 		}
 		addRates(reading.rates)
-		if len(chain) > 0 && !slices.ContainsFunc(chain, chargesOrOrderDiscount) && !chain[len(chain)-1].column.ofOrder() {
+		if c.hasLines() {
 			to.Total, m.NetTotal = nil, false
 			for _, s := range chain {
 				addSum(s)
 			}
 			setBase(chain[len(chain)-1].moneyBase)
-		} else if len(to.OrderDiscount)+len(to.OrderDiscountRate)+len(to.Discount)+len(to.DiscountRate) > 0 {
-			r.ask("Import the orders without subtracting their discounts?", fmt.Sprintf("%s is the amount of a whole order, and a mapping cannot subtract a discount "+
-				"from it. Export the amount paid, if that is another one.", c.name), Reading{Text: "yes", Set: Patch{}})
 		}
 		return m
 	}
@@ -1013,6 +1100,13 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 	return m
 }
 
+// hasLines reports whether a column is the sum of line items, and nothing else.
+func (c *moneyColumn) hasLines() bool {
+	chain := c.chain()
+	return len(chain) > 0 && !slices.ContainsFunc(chain, chargesOrOrderDiscount) && !chain[len(chain)-1].column.ofOrder()
+}
+
+// chargesOrOrderDiscount reports whether a sum has more than line items and their discounts.
 func chargesOrOrderDiscount(s *moneySum) bool {
 	return s.has(shippingRole, taxRole, extraRole, feeRole, unknownRole) || slices.ContainsFunc(s.terms, func(t moneyTerm) bool { return !t.perLine })
 }
@@ -1065,7 +1159,7 @@ func (p *proposal) checkRefunded(columns []*moneyColumn) {
 		keep.Text = "the first value of each order was paid back"
 		p.ask("What does "+c.name+" mean?", fmt.Sprintf("It differs between the rows of %s, but a mapping takes one refunded amount for each order.", countOf(c.varying, "order")), keep, drop)
 	case !c.words.Match("refunded").Exact():
-		p.ask("What does "+c.name+" mean?", "Its name is only partly known.", keep, drop)
+		p.ask("What does "+c.name+" mean?", fmt.Sprintf("It has an amount in %s of %s, as refunds have, but its name is unclear.", formatCount(c.nonzero), countOf(p.rows, "row")), keep, drop)
 	}
 }
 

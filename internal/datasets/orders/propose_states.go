@@ -54,11 +54,7 @@ func (p *proposal) stateColumns() (states []*stateColumn) {
 		var is bool
 		switch {
 		case known == 0 && len(c.counts) == 1 && c.filled*2 > p.rows && !c.words.Has("status"):
-		case status > 0 && known == 0 && !c.words.Has("status", "order", "payment", "shipping"):
-			// A state may be a part of an address.
-			is = len(c.counts) <= 5 && !slices.ContainsFunc(p.columns, func(c *sampleColumn) bool { return c.words.Has("place") }) &&
-				c.share(func(v string) bool { return len(v) == 2 }) < .5
-		case status > 0 && known == 0 && s.shipping && !c.words.Has("status"): // shipping_state
+		case status > 0 && !c.words.Has("status", "order", "payment") && p.isRegion(s):
 		case status > 0:
 			is = known > 0 || len(c.counts) <= 12 && (status.Exact() || c.numbers == nil)
 		case kind > 0 && known == 0:
@@ -77,21 +73,71 @@ func (p *proposal) stateColumns() (states []*stateColumn) {
 	return states
 }
 
-// checkLabels asks about columns that may have states in a language that the lexicon lacks: the
-// name is unknown, and a few words describe the orders, but neither customers nor products.
+// isRegion reports whether a column named "state" is a part of an address.
+func (p *proposal) isRegion(c *stateColumn) bool {
+	switch {
+	case c.share(func(v string) bool { return (len(v) == 2 || len(v) == 3) && v == strings.ToUpper(v) && v[0] > '9' }) > .5:
+		return true
+	case len(c.values("")) < len(c.counts) && c.share(func(v string) bool { return c.classes[v] != "" }) > .1, c.numbers != nil && len(c.counts) <= 8:
+		return false
+	case c.share(func(v string) bool { return len(v) == 1 }) > .5:
+		return false
+	}
+	places := slices.ContainsFunc(p.columns, func(c *sampleColumn) bool { return c.words.Has("place") })
+	return c.shipping || len(c.counts) > 6 || p.describesCustomers(c.sampleColumn, 2) || places && (p.rows < 20 || slices.ContainsFunc(p.columns, func(place *sampleColumn) bool {
+		same, all := agreeing(groupRows(p.rows, place.text), c.text)
+		return place.words.Has("place") && all >= 3 && same*10 >= all*9 && c.counts[c.distinct()[0]]*10 < c.filled*8
+	}))
+}
+
+// mayBeState reports whether a column's name has a word that is about an order's validity.
+func mayBeState(c *sampleColumn) bool {
+	return c.words.Has("test", "cancelled", "suspect", "valid", "paid", "later", "status") && !c.words.Has("customer", "user", "email", "product", "consent", "personal", "tender", "staff") ||
+		c.words.Has("payment") && c.flag
+}
+
+// checkLabels asks about columns that may have states in words that the lexicon lacks: one of a few
+// values is the usual one, and the name does not rule it out.
 func (p *proposal) checkLabels() {
 	for _, c := range p.filter(func(c *sampleColumn) bool {
-		return c.words.Unknown() && c.numbers == nil && c.times == nil && !c.flag && !c.ofLine() && len(c.counts) >= 2 && len(c.counts) <= 8 && len(c.counts)*2 <= c.filled
+		return (c.words.Vague() || mayBeState(c)) && c.times == nil && !c.flag && !c.ofLine() && c.filled > 0 && len(c.counts) <= 8 &&
+			(c.numbers == nil || c.whole && c.largest < 10 && c != p.paid.quantity && !c.words.Has("amount", "total")) && (len(c.counts)*2 <= c.filled || mayBeState(c))
 	}) {
+		values := c.distinct()
+		usual, empty := 0, 0
+		for _, rows := range p.orders {
+			switch c.firstText(rows) {
+			case values[0]:
+				usual++
+			case "":
+				empty++
+			}
+		}
 		same, all := agreeing(groupRows(p.rows, p.product.text), c.text)
-		if p.describesCustomers(c, 2) || all >= 3 && same == all || c.share(func(v string) bool { return lexicon.Is(v, "channel") || lexicon.Parse(v).Has("tender") }) > .3 {
+		harmless := c.share(func(v string) bool { // a code of a coupon or a country, or a way to pay
+			return lexicon.Is(v, "channel") || lexicon.Parse(v).Has("tender") || c.numbers == nil && (strings.ContainsAny(v, "0123456789") || len(v) == 2 && v == strings.ToUpper(v))
+		}) > .3
+		if usual == len(p.orders) || !mayBeState(c) && (max(usual, empty)*2 < len(p.orders) || harmless || p.describesCustomers(c, 2) || all >= 3 && same == all && empty == 0) {
 			continue
 		}
-		values := c.distinct()
-		readings := []Reading{{Text: "no: all rows count", Set: Patch{}}, {
-			Text: "yes: " + values[0] + " is a sale; ask about the others", Set: Patch{RowsLast: []Rule{{SaleRow, Conditions{c.name: {strings.ToLower(values[0])}}}}},
-		}}
-		p.ask("Does "+c.name+" say whether a row is a sale?", "Its name is unknown, and its values are "+strings.Join(values, ", ")+".", readings...)
+		sale := Names{strings.ToLower(values[0])}
+		if empty > usual {
+			sale = Names{""}
+		}
+		var others Names
+		for _, v := range values {
+			if v = strings.ToLower(v); v != sale[0] {
+				others = append(others, v)
+			}
+		}
+		readings := []Reading{{Text: "no: all rows count", Set: Patch{}}}
+		if len(others) > 0 {
+			readings = append(readings, ruleReading("yes: rows in which it is "+oneOf(others)+" do not count", Rule{UnpaidRow, Conditions{c.name: others}}))
+		}
+		for i := 0; len(others) > 1 && i < len(others); i++ {
+			readings = append(readings, ruleReading("yes: rows in which it is "+others[i]+" do not count", Rule{UnpaidRow, Conditions{c.name: others[i : i+1]}}))
+		}
+		p.ask("Does "+c.name+" say whether a row is a sale?", "Its values are "+strings.Join(values, ", ")+".", readings...)
 	}
 }
 
@@ -179,7 +225,7 @@ func (p *proposal) findFlags() {
 				c.used = true
 			}
 		case !c.flag:
-			if c.words.Unknown() && marked > 0 && p.time != nil && marked*4 < p.time.filled {
+			if c.words.Vague() && marked > 0 && p.time != nil && marked*4 < p.time.filled {
 				p.ask("Does "+c.name+" mark cancelled orders?", fmt.Sprintf("Its name is unknown, and it has a date in %s of %s.", formatCount(marked), countOf(p.rows, "row")),
 					Reading{Text: "no", Set: Patch{}}, ruleReading("yes", rule(CancelledRow, yes)))
 			}
@@ -190,13 +236,14 @@ func (p *proposal) findFlags() {
 		case about("paid"):
 			add(UnpaidRow, no)
 		case marked == 0 || marked == p.rows || len(no) == 0 && marked*2 > p.rows:
-		case c.words.Unknown() && !p.describesCustomers(c, 2) || c.words.Has("test", "cancelled", "suspect", "valid") && !c.words.Has("customer", "user", "email", "product", "consent"):
+		case c.words.Vague() && !p.describesCustomers(c, 2) || mayBeState(c):
 			readings := []Reading{{Text: "no: all rows count", Set: Patch{}}}
 			for _, values := range []Names{yes, no} {
 				if len(values) > 0 {
 					readings = append(readings, ruleReading("rows in which it is "+oneOf(values)+" are no sales", rule(SkipRow, values)))
 				}
 			}
+			c.used = true
 			p.ask("Does "+c.name+" say whether a row is a sale?", fmt.Sprintf("It is %s in %s of %s.", oneOf(yes), formatCount(marked), countOf(p.rows, "row")), readings...)
 		}
 	}

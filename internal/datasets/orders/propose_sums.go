@@ -213,6 +213,8 @@ func (s *moneySum) has(roles ...moneyRole) bool {
 // term of unknown meaning can also be read backwards, unless the result's name says otherwise.
 func (s *moneySum) builds() bool {
 	switch {
+	case s.result.ofLine() && s.column.ofOrder() && s.quantity == nil, s.column.role == paidRole && s.result.role < totalRole && s.has(discountRole):
+		return false
 	case slices.ContainsFunc(s.terms, func(t moneyTerm) bool { return t.role == refundedRole && t.sign < 0 }):
 		return false
 	case s.has(unknownRole, tenderRole):
@@ -388,6 +390,9 @@ func (s *sumSearch) run() {
 	slices.SortStableFunc(sources, func(a, b *moneyColumn) int { return int(b.role - a.role) })
 	sources = sources[:min(len(sources), maxSources)]
 	terms := s.terms()
+	for _, c := range s.columns {
+		c.sums = nil
+	}
 	for _, c := range sources {
 		bases := s.bases(c)
 		for _, result := range sources {
@@ -506,16 +511,32 @@ func (s *sumSearch) fit(result *moneyColumn, b moneyBase, all []moneyTerm) *mone
 			}
 		}
 	}
-	// A quantity proves nothing where it is 1.
-	several, proven := 0, 0
-	for k, i := range orders {
-		if b.quantity != nil && slices.ContainsFunc(s.orders[i], func(r int) bool { return b.quantity.numbers[r] != 1 }) {
-			if several++; holds(best, k) {
-				proven++
+	// A term or a rate proves nothing where it is 0.
+	supported := func(applies func(order int) bool) bool {
+		all, proven := 0, 0
+		for k, i := range orders {
+			if applies(i) {
+				if all++; holds(best, k) {
+					proven++
+				}
 			}
 		}
+		return proven*3 >= all
 	}
-	if most*2 <= len(orders) || proven*3 < several || b.quantity != nil && several == 0 && b.column.role != priceRole {
+	for i := len(best) - 1; i >= 0; i-- {
+		if !supported(func(order int) bool { return best[i].values[order] != 0 }) {
+			best = slices.Delete(best, i, i+1)
+			most = count(best, 1, 0)
+		}
+	}
+	if slices.ContainsFunc(b.rates, func(r moneyRate) bool { return !supported(func(order int) bool { return r.values[order] != 0 }) }) {
+		return nil
+	}
+	// A quantity proves nothing where it is 1.
+	several := func(order int) bool {
+		return b.quantity != nil && slices.ContainsFunc(s.orders[order], func(r int) bool { return b.quantity.numbers[r] != 1 })
+	}
+	if most*2 <= len(orders) || !supported(several) || b.quantity != nil && b.column.role != priceRole && !slices.ContainsFunc(orders, several) {
 		return nil
 	}
 	slices.SortStableFunc(best, func(a, b moneyTerm) int { return int(a.role - b.role) })

@@ -198,6 +198,15 @@ func (n Name) Only(concepts ...string) bool {
 // Unknown reports whether the name has no known word.
 func (n Name) Unknown() bool { return len(n.words) == 0 }
 
+// Vague reports whether the name says nothing about its subject: it has no known word, or an unknown
+// one beside words such as "order" or "date".
+func (n Name) Vague() bool {
+	if n.field != nil {
+		return n.field.Vague()
+	}
+	return n.Unknown() || n.unknown > 0 && n.Only("order", "receipt", "transaction", "sale", "flag", "date", "time", "type", "name", "id", "number", "payment")
+}
+
 func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(s string) bool { return slices.Contains(b, s) })
 }

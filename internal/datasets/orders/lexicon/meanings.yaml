@@ -89,7 +89,7 @@ extra:
   with: [order, line, total, amount, price, cost, fee, with tax, without tax, currency code, converted, cents]
 fee:
   names: [fee, payment+cost, transaction+cost]
-  with: [order, line, total, amount, payment, transaction, tender, channel, sale, staff, currency code, converted, cents]
+  with: [remark, order, line, total, amount, payment, transaction, tender, channel, sale, staff, currency code, converted, cents]
 tender: {names: [tender], with: [order, total, amount, paid, payment, currency code, converted, cents]}
 refunded:
   names: [refunded, refund]

@@ -28,7 +28,7 @@ sale: >-
 # The order waits for something. That may be its payment.
 waiting: >-
   pending, on hold, hold, holded, waiting, ausstehend, wartend, offen, in wartestellung, en attente, pendiente, en espera, in attesa, in sospeso, pendente, aguardando, em espera,
-  in afwachting, wachtend, in de wacht, openstaand, oczekujace, oczekuje, oczekujacy, wstrzymane, vantande, vantar, avvaktar, afventer, venter, odottaa, beklemede, 保留*
+  in afwachting, wachtend, in de wacht, openstaand, oczekujace, oczekuje, oczekujacy, wstrzymane, vantande, vantar, avvaktar, afventer, venter, odottaa, beklemede, 保留*, 入金待ち, odeme bekleniyor, bekliyor, ожидает оплаты, в ожидании
 # The order is under way. That says nothing about its payment.
 open: >-
   open, sent, new, created, placed, active, partial, scheduled, backorder*, unpacked, not required, neu, ouvert, ouverte, nouveau, nouvelle, abierta, abierto, nuevo, no esta empaquetado,
@@ -59,7 +59,7 @@ refund: >-
   refund, return, credit, credit note, credit memo, payment refund, sales return, chargeback, gutschrift, retoure, erstattung, ruckerstattung, rueckerstattung, ruckgabe, rueckgabe, remboursement,
   retour, avoir, devolucion, reembolso, abono, nota de credito, reso, rimborso, nota di credito, devolucao, estorno, terugbetaling, creditnota, creditfactuur, restitutie, zwrot, korekta,
   retur, aterbetalning, kreditnota, iade, возврат, 返品, 返金, 退款, 退货
-skip: test, testing, testbestellung, sandbox, prueba, teste, essai, payout, transfer, withdrawal, wishlist, add to wishlist, fav, favorite, search, login, begin checkout, session start
+skip: test, testing, testbestellung, sandbox, prueba, teste, essai, payout, transfer, withdrawal, wishlist, add to wishlist, fav, favorite, search, login, begin checkout, session start, testowe, testowy, testorder, testordre
 view: >-
   view, viewed, page view, pv, detail, detail view, click, ansicht, aufruf, seitenaufruf, produktansicht, angesehen, vue, consultation, vista, visita, visualizacion, visualizzazione, visualizacao,
   weergave, bekeken, wyswietlenie, visning, просмотр, 閲覧, 浏览

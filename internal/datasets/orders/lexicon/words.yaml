@@ -2,7 +2,7 @@
 # gaps do not matter, and compounds such as ORDERDATE or Bestellnummer are split into these words.
 filler: >-
   of, the, to, at, on, in, for, and, is, has, was, a, de, del, de la, du, des, la, le, l, d, da, do, di, dell, della, der, van, am, vom, im, el, en,
-  w, z, na, av, af, local, set, money, raw, fk, pk, dim, txt, str, info, details, header, の, 的, dos, das, los, las, degli, delle, dei, het, fur, pour, para, par
+  w, z, na, av, af, local, set, money, raw, fk, pk, dim, txt, str, info, details, header, の, 的, dos, das, los, las, degli, delle, dei, het, fur, pour, para, par, il, op, den
 order: >-
   order, ordered, purchase, purchased, placed, booking, checkout, bestellung, bestell, bestellt, auftrag, kauf, commande, cde, cmd, achat, pedido,
   orden, compra, encomenda, ordine, ordini, acquisto, bestelling, bestel, besteld, aankoop, zamowienie, zamowienia, zakupu, ordre, bestallning, kop,
@@ -67,7 +67,7 @@ payment: >-
   payment, pay, financial, zahlung, bezahl, paiement, reglement, pago, pagamento, betaling, betaal, platnosc, platnosci, betalning, odeme, оплаты, 支付
 later: >-
   updated, update, modified, changed, edited, synced, exported, export, imported, loaded, closed, completed, processed, approved, due, required,
-  expected, estimated, promised, expiry, expires, expiration, until, printed, settled, settlement, payout, geandert, geaendert, aktualisiert, anderung,
+  expected, estimated, promised, expiry, expires, expiration, until, printed, settled, settlement, geandert, geaendert, aktualisiert, anderung,
   fallig, falligkeit, modifie, modification, mise a jour, mis a jour, maj, echeance, actualizado, actualizacion, modificado, modificacion,
   vencimiento, aggiornato, aggiornamento, modifica, scadenza, atualizado, atualizacao, gewijzigd, bijgewerkt, aktualizacji, modyfikacji, uppdaterad,
   andrad, 更新
@@ -190,7 +190,7 @@ books: >-
   profit, margin, markup, cogs, cost of goods, wholesale, supplier, purchase cost, gross income, earnings, balance, outstanding, remaining, limit, budget,
   target, average, avg, einkauf, ek, einstand, gewinn, marge, deckungsbeitrag, saldo, lieferant, benefice, prix d achat, revient, fournisseur, solde,
   beneficio, ganancia, margen, proveedor, precio de compra, margine, utile, profitto, fornitore, prezzo di acquisto, lucro, margem, fornecedor, inkoop, winst,
-  kostprijs, leverancier, zysk, marza, cena zakupu, inkop, vinst, marginal, 原価, 利益, 成本, 利润, rohertrag, ertrag, uitbetaling, auszahlung, reverse, versement, wyplata, utbetalning, repasse, liquidacion, accredito, proceeds, koszt wlasny, selbstkosten, себестоимость, прибыль
+  kostprijs, leverancier, zysk, marza, cena zakupu, inkop, vinst, marginal, 原価, 利益, 成本, 利润, rohertrag, ertrag, uitbetaling, auszahlung, reverse, versement, wyplata, utbetalning, repasse, liquidacion, accredito, proceeds, koszt wlasny, selbstkosten, себестоимость, прибыль, payout
 measure: >-
   weight, grams, kg, lbs, oz, g, length, lenght, width, height, depth, size, volume, cm, distance, duration, days, minutes, points, score, rating, stars, review,
   rank, level, latitude, longitude, lat, lng, lon, week, weekday, quarter, qtr, installments, sequential, sequence, seq, index, unnamed, version, photos,
