@@ -90,6 +90,9 @@ func (c *converter) convertSale(o *order, lines []line, n int) error {
 	month.Orders, month.Revenue = month.Orders+1, month.Revenue+o.paid
 	c.history.Orders++
 	c.findings.noteCustomer(o.customer, 1)
+	if f := &c.findings; o.paid > f.largest {
+		f.largest, f.largestOrder = o.paid, o.number
+	}
 	c.findings.days[c.localDay(o.at)]++
 	c.example(Example{Event: ev, Paid: o.paid, Refunded: o.repaid})
 	return cmp.Or(c.add(ev, o.at, isOrder), c.noteProfile(o.customer, o.at, lines, true), c.report(o, SaleRow, 0))

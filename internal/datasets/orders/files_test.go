@@ -419,16 +419,18 @@ func TestWarnings(t *testing.T) {
 	returning := repeatRows(20, "a%d,c%[1]d,2026-03-02,1\nb%[1]d,c%[1]d,2026-03-%02[1]d,1")
 	for want, text := range map[string]string{
 		"": totalHeader + returning,
-		`The customer "till" has 12 of 52 orders`: totalHeader + returning + repeatRows(12, "t%d,till,2026-03-02,1"),
-		`The customer "0" has 2 of 42 orders`:     totalHeader + returning + repeatRows(2, "t%d,0,2026-03-02,1"),
-		"No value of customer comes twice":        totalHeader + repeatRows(3, "%d,c%[1]d,2026-03-02,1"),
-		"the offsets of America/Los_Angeles":      totalHeader + "1,ann,2026-01-05 10:00 -0800,1\n2,ann,2026-07-05 10:00 -0700,1",
-		"Most orders are in EUR":                  totalHeader + "1,ann,2026-01-05,€1",
-		"implausibly early: up to 2001-01-01":     totalHeader + returning + "z,c1,2001-01-01,1",
-		"on day 20 of a month":                    totalHeader + returning + repeatRows(24, "z%d,z%[1]d,20%02[1]d-03-20,1"),
-		"only with the month first":               totalHeader + "1,ann,13/01/2026,1\n2,ann,01/13/2026,1",
-		"total is above its parts":                "order,customer,time,amount,total\n1,ann,2026-03-02,50,55",
-		"The rows differ in tax":                  "order,customer,time,product,amount,tax\n1,ann,2026-03-02,A,50,5\n1,ann,2026-03-02,B,10,1",
+		`The customer "till" has 12 of 52 orders`:   totalHeader + returning + repeatRows(12, "t%d,till,2026-03-02,1"),
+		`The customer "0" has 2 of 42 orders`:       totalHeader + returning + repeatRows(2, "t%d,0,2026-03-02,1"),
+		"No value of customer comes twice":          totalHeader + repeatRows(3, "%d,c%[1]d,2026-03-02,1"),
+		"the offsets of America/Los_Angeles":        totalHeader + "1,ann,2026-01-05 10:00 -0800,1\n2,ann,2026-07-05 10:00 -0700,1",
+		"Refunds are 30.00, against sales of 40.00": totalHeader + returning + "r,c1,2026-03-21,-30",
+		"Order z has 40.00":                         totalHeader + returning + "z,c1,2026-03-21,40",
+		"Most orders are in EUR":                    totalHeader + "1,ann,2026-01-05,€1",
+		"implausibly early: up to 2001-01-01":       totalHeader + returning + "z,c1,2001-01-01,1",
+		"on day 20 of a month":                      totalHeader + returning + repeatRows(24, "z%d,z%[1]d,20%02[1]d-03-20,1"),
+		"only with the month first":                 totalHeader + "1,ann,13/01/2026,1\n2,ann,01/13/2026,1",
+		"total is above its parts":                  "order,customer,time,amount,total\n1,ann,2026-03-02,50,55",
+		"The rows differ in tax":                    "order,customer,time,product,amount,tax\n1,ann,2026-03-02,A,50,5\n1,ann,2026-03-02,B,10,1",
 	} {
 		table, m := mapped(t, "", text)
 		warnings := convertWith(t, table, m, "USD").Warnings

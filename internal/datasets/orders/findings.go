@@ -57,6 +57,9 @@ type findings struct {
 	// unevenCharges counts the orders whose rows differ in a value of the whole order.
 	unevenCharges tally
 
+	// largest is the highest total of a purchase, and largestOrder its number.
+	largest      int64
+	largestOrder string
 	// unnumbered counts the rows without a value in the column of order numbers.
 	unnumbered int64
 	// days counts the orders by day since 1970.

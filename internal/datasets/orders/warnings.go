@@ -134,6 +134,18 @@ func (c *converter) warnOfAmounts(w *warner) {
 				orList(columns.Total), m.n, counted(f.checked, "order"), messages.FormatMoney(m.difference), m.describe())
 		}
 	}
+	var revenue, refunded int64
+	for _, m := range c.history.Months {
+		revenue, refunded = revenue+m.Revenue, refunded+m.Refunded
+	}
+	const minOrders = 20
+	if c.history.Orders >= minOrders && refunded > revenue/2 {
+		w.warn("Refunds are %s, against sales of %s. If rows below zero are payments or transfers, skip them with a rule under rows.",
+			messages.FormatMoney(refunded), messages.FormatMoney(revenue))
+	}
+	if c.history.Orders >= minOrders && f.largest > 0 && f.largest >= revenue/2 {
+		w.warn("Order %s has %s, at least as much as all others together. If it is a sum or a test, skip it with a rule under rows.", f.largestOrder, messages.FormatMoney(f.largest))
+	}
 	if t := f.unevenCharges; t.n > 0 && c.mapping.Repeats != AddRepeats && f.conflicts.n == 0 {
 		w.warn("The rows differ in %s for %s, and only the first value counts. If it belongs to the line item, name it as line_shipping, line_tax or discount.",
 			orList(slices.Concat(columns.Shipping, columns.Tax, columns.OrderDiscount)), t.orders())
