@@ -172,7 +172,7 @@ func (c *converter) addSetting(ev *footfallv1.Event, at int64, count *int64) err
 		return nil
 	}
 	*count++
-	if c.mapping.Kind != CustomersKind { // First and Last stay those of the orders
+	if c.mapping.Kind != CustomersKind { // First and Last stay the times of orders
 		return c.history.sorter.Add(ev, time.UnixMilli(at), afterOrder)
 	}
 	return c.add(ev, at, afterOrder)
