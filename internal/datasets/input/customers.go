@@ -61,7 +61,7 @@ func (in *Input) addAttributes(t *table) {
 		refusal := refusalName.MatchString(name)
 		switch {
 		case column == email, len(t.values(column)) == 0, slices.Contains(slices.Concat(m.Columns.Customer, m.Columns.Time), t.nameOf(column)),
-			t.joined != nil && column == t.joined.Key, fit(column, "customer id") > 0:
+			t.joined != nil && column == t.joined.Key, isBareID(column), fit(column, "customer id") > 0:
 		case !refusal && !purposes[purpose] && fit(strings.ReplaceAll(name, "sms", ""), "consent") > 0 && t.distinct(column) <= 8:
 			add(&m.Consent, purpose, column)
 			purposes[purpose] = true

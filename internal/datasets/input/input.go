@@ -59,7 +59,7 @@ type Input struct {
 	all  []*table
 	main *table
 	// ofOrders is Table without the tables of customers and products, whose dates, totals and prices
-	// are not those of the orders.
+	// say nothing about the orders.
 	ofOrders *tables.Table
 	// ownProducts are the tables of products that are not joined.
 	ownProducts []*table
@@ -191,6 +191,8 @@ func (in *Input) propose(ctx context.Context) error {
 			case orders.OrdersKind:
 				if t.isRefunds() {
 					in.askAboutRefunds(t)
+				} else {
+					in.takeOrderNumber(t)
 				}
 			}
 		}

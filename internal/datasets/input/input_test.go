@@ -216,6 +216,19 @@ func TestRowsThatDoNotMatch(t *testing.T) {
 	require.Equal(t, "30.00", again.revenue())
 }
 
+// TestOrderNumber checks that an order keeps its number, and that a line item without an order does
+// not join the order above it.
+func TestOrderNumber(t *testing.T) {
+	r := convert(t, nil, files{
+		"orders.csv":    "id,order_number,user_id,created_at\n1,R71,7,2026-01-05\n2,R72,8,2026-01-06\n3,R73,7,2026-01-07\n",
+		"items.csv":     shop["items.csv"] + "5,9,mug,3,10.00\n",
+		"addresses.csv": "id,user_id,first_name,city\n1,7,Kim,Ulm\n2,8,Lee,Rom\n",
+		"users.csv":     "id,email\n7,kim@x.de\n8,lee@x.de\n",
+	}.write(t)...)
+	require.Equal(t, "150.00", r.revenue())
+	require.Subset(t, r.events, []string{"7 orders R73", "7 2026-01-07 map[city:Ulm email:kim@x.de first_name:Kim]"})
+}
+
 func TestLayouts(t *testing.T) {
 	for name, c := range map[string]struct {
 		files   files
@@ -223,6 +236,9 @@ func TestLayouts(t *testing.T) {
 		// answered is the revenue after the first reading of the only doubt; empty means no doubt.
 		answered string
 	}{
+		"an unknown name of the key": {files: files{
+			"a.csv": "order_no,customer,date\n1,a,2026-01-05\n2,a,2026-01-06\n", "b.csv": "xq,sku,qty,unit_price\n1,mug,2,10.00\n1,pot,1,40.00\n2,mug,1,10.00\n",
+		}, revenue: "70.00"},
 		"bare IDs": {files: shop, revenue: "150.00"},
 		"a total in both tables": {files: files{
 			"orders.csv":      "order_id,customer,date,total\n1,a,2026-01-05,60.00\n2,a,2026-01-06,10.00\n3,b,2026-01-07,5.00\n",

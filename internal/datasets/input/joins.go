@@ -113,8 +113,17 @@ func (in *Input) findJoins(ctx context.Context) error {
 		in.ofOrders = in.Table
 		ofOrders := read()
 		err := cmp.Or(
-			try(1, ofOrders, func(t *table) bool { return t.kind == orders.CustomersKind }, always),
-			try(1, read()[:1], func(t *table) bool { return t.kind == orders.ProductsKind && !productfile.IsShopExport(t.Table) }, always),
+			try(1, ofOrders, func(t *table) bool {
+				return t.kind == orders.CustomersKind && t.isAbout("customer", "user") && !t.isAbout("place")
+			}, always),
+			try(-1, ofOrders, func(t *table) bool { return t.kind == orders.CustomersKind }, func(_ *table, l *link) bool { return l.unique > .95 }),
+			try(1, read()[:1], func(t *table) bool {
+				return t.kind == orders.ProductsKind && !productfile.IsShopExport(t.Table) ||
+					t.kind == "" && t.has("price") && t.has("product name") && !t.listsOthers() && !in.main.has("product") // such as books or tracks
+			}, func(t *table, _ *link) bool {
+				t.kind = orders.ProductsKind
+				return true
+			}),
 			try(1, ofOrders, func(t *table) bool {
 				return in.Mapping == nil && t.kind == orders.OrdersKind && t.isRefunds() && !t.hasLines() && len(t.Columns) > 1 && t.isOnePerOrder()
 			}, ofOrder),
@@ -170,7 +179,8 @@ func (t *table) labelRole() string {
 func (t *table) labelColumn(key string) string {
 	for _, concept := range []string{t.labelRole(), "name"} {
 		for _, column := range t.Columns {
-			if column != key && mentions(column, concept) && !mentions(column, "id", "number") {
+			// A key that is no ID is a name already, unless another column translates it.
+			if column != key && mentions(column, concept) && !mentions(column, "id", "number") && (concept != "name" || mentions(key, "id", "number")) {
 				return column
 			}
 		}
@@ -199,6 +209,19 @@ func (in *Input) addLabels() {
 	}
 }
 
+// takeOrderNumber identifies orders as their table alone would, rather than by the key of the join.
+// So they are the same orders with and without their line items.
+func (in *Input) takeOrderNumber(t *table) {
+	c := &in.Mapping.Columns
+	if in.Mapping.Name != "" || len(c.Order) > 0 && !slices.Equal(c.Order, namesOf(t.joined.From)) {
+		return
+	}
+	c.Order = namesOf(t.joined.From)
+	if own := orders.Propose(t.Table, t.sample).Columns.Order; len(own) == 1 && len(t.values(own[0])) == len(t.sample) && t.uniqueness(own[0]) >= t.uniqueness(t.joined.Key) {
+		c.Order = namesOf(t.nameOf(own[0]))
+	}
+}
+
 // addProducts adds the columns of a table of products to the mapping of orders.
 func (in *Input) addProducts(t *table) {
 	c, own := &in.Mapping.Columns, productfile.Propose(t.Table)
@@ -215,7 +238,7 @@ func (in *Input) addProducts(t *table) {
 		for _, column := range *own.Columns.Of(role) {
 			names = append(names, t.nameOf(column))
 		}
-		if role == "department" { // that of the sale comes first
+		if role == "department" { // the line item's department comes first
 			c.Department = namesOf(slices.Concat(c.Department, names)...)
 		} else {
 			*c.Of(role) = namesOf(slices.Concat(names, *c.Of(role))...)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/orders/lexicon"
 	"footfall/internal/datasets/tables"
 )
 
@@ -49,7 +50,8 @@ func findLink(ctx context.Context, read []*table, to *table) (*link, error) {
 			for _, column := range from.Columns {
 				l := &link{from: from, column: column, key: key, names: agree(from, column, to, key), unique: unique, found: map[string]bool{}}
 				// Small numbers, dates and amounts are equal by chance.
-				if l.names == unrelated && (unique < 1 || to.share(key, isDistinctive) < .9 || from.share(column, isDistinctive) < .9) {
+				unknown := subject(to, key) == orders.OrdersKind && !from.has("order") && lexicon.Parse(column).Unknown()
+				if l.names == unrelated && !unknown && (unique < 1 || to.share(key, isDistinctive) < .9 || from.share(column, isDistinctive) < .9) {
 					continue
 				}
 				if wanted[k] == nil {
@@ -131,7 +133,7 @@ func subject(t *table, column string) orders.Kind {
 	return ""
 }
 
-// agree compares the name of a column with that of another table's key. A key must identify what
+// agree compares the name of a column with the name of another table's key. A key must identify what
 // its table lists: the customer_id of a table of orders is none, even if no customer comes twice.
 func agree(from *table, column string, to *table, key string) agreement {
 	name, keyName := strings.ReplaceAll(orders.Normalize(column), " ", ""), strings.ReplaceAll(orders.Normalize(key), " ", "")

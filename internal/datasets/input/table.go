@@ -234,7 +234,8 @@ func (t *table) detectKind() orders.Kind {
 		return orders.ProductsKind
 	case t.listsCustomers():
 		return orders.CustomersKind
-	case t.isAbout("order", "receipt", "transaction", "sale"), t.hasCustomer() && (t.hasTime() || t.hasMoney()) && !t.listsOthers():
+	case t.isAbout("order", "receipt", "transaction", "sale"), t.hasCustomer() && (t.hasTime() || t.hasMoney()) && !t.listsOthers(),
+		t.has("product") && t.has("quantity") && t.hasMoney() && t.uniqueness(t.column("product")) < .9:
 		return orders.OrdersKind
 	}
 	return ""

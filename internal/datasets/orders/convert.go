@@ -193,7 +193,9 @@ func (c *converter) readRow(row *tables.Row, l *line) error {
 		return nil
 	}
 	c.reader.read(row, l)
-	c.joins.checkMatch(row, l)
+	if c.joins.checkMatch(row, l); row.Match != tables.Matched {
+		c.previousKey = c.previousKey[:0] // it does not continue the order above it
+	}
 	if c.reader.clock.wrongOrder {
 		return errWrongOrder
 	}

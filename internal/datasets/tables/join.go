@@ -44,7 +44,7 @@ type Joined struct {
 	// items and orders. [Table.Rows] then sets [Row].Match, and ends with this table's unnamed and
 	// invalid rows.
 	Complete bool
-	// Columns has the name in the joined table for each column of this one. That of Key is From. A
+	// Columns has the name in the joined table for each column of this one. Key becomes From. A
 	// name that an earlier table has gets this table's name: products.price.
 	Columns []string
 	// Rows counts the rows, and Invalid those that cannot be read.
@@ -96,7 +96,7 @@ func (t *Table) Join(ctx context.Context, j Join, other *Table) (*Table, error) 
 	return out, joined.load(ctx, other)
 }
 
-// Main returns the files that the rows come from, without those of joined tables.
+// Main returns the files that the rows come from, without the joined tables' files.
 func (t *Table) Main() []File {
 	if t.files == 0 {
 		return t.Files

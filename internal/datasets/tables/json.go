@@ -127,7 +127,8 @@ func (o *objects) put(b *batch, fields [][]byte, _ bool) {
 // detectJSON finds the columns of NDJSON, an array of objects, or objects that follow each other.
 func (f *File) detectJSON(text []byte, whole bool) error {
 	line, _, _ := bytes.Cut(bytes.TrimSpace(text), []byte{'\n'})
-	f.lines = line[0] == '{' && fastjson.ValidateBytes(line) == nil
+	_, err := fastjson.ParseBytes(line) // unlike ValidateBytes, it limits the depth
+	f.lines = line[0] == '{' && err == nil
 	f.named = true
 	var rows [][]string
 	o := objects{lines: f.lines}

@@ -84,6 +84,9 @@ func (t *Table) readValid(r rowReader, file, n int) (rows []Row, err error) {
 			return nil, fileError(t.Files[file].Path, err)
 		}
 		for _, row := range b.rows {
+			if row.Error == FileDamaged && len(rows) == 0 && row.Line == 1 && t.Files[file].Format == Parquet {
+				return nil, fileError(t.Files[file].Path, explainUnpacking(errors.New(string(row.Text))))
+			}
 			if row.Error == "" && !row.empty() {
 				rows = append(rows, row) // the batch is not used again
 			}

@@ -14,7 +14,7 @@ import (
 	"github.com/xuri/excelize/v2"
 )
 
-// zipped returns a ZIP file with names and contents in turn. A name with "secret" is marked as
+// zipped returns a ZIP file with alternating names and contents. A name with "secret" is marked as
 // encrypted.
 func zipped(t *testing.T, members ...string) string {
 	var b bytes.Buffer
@@ -97,6 +97,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		"(.ods): save it as":                                    zipped(t, "META-INF/manifest.xml", ""),
 		"(.xls), or a password: save it as":                     "\xd0\xcf\x11\xe0\xa1\xb1",
 		"is HTML or XML: open it":                               "<html><table>",
+		"is not a list of JSON objects":                         strings.Repeat(`{"a":`, 100_000),
 		"is a PDF document":                                     "%PDF-1.7\n",
 		"is empty: export it again":                             "",
 	} {
