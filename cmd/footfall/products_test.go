@@ -51,3 +51,20 @@ func TestProducts(t *testing.T) {
 	require.Equal(t, "Deleted 1 of 2 products; the catalogue has 3.\n", run("products", "delete", "tea/1", "unknown").out)
 	require.Equal(t, "No product contains \"tea\".\n", run("products", "tea").out)
 }
+
+// TestOldConsentStaysOld imports a table of customers again after one has withdrawn consent.
+func TestOldConsentStaysOld(t *testing.T) {
+	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+	run := func(in string, args ...string) string {
+		r := footfall(t, in, append(args, "--node", addr)...)
+		require.Equal(t, cli.ExitOK, r.code, r.err)
+		return r.out
+	}
+	file := clitest.WriteFile(t, "list.csv", "Customer ID,Newsletter\nkim,yes\n")
+	run("", "import", file, "--yes", "--as-of", "2026-01-05")
+	const granted = `"granted":\s*true`
+	require.Regexp(t, granted, run("", "customer", "kim", "-o", "json"))
+	run(`{"event_id":"no","customer_id":"kim","time":"2026-01-08T10:00:00Z","consent":{"purpose":"email","granted":false}}`, "publish", "-", "--wait")
+	run("", "import", file, "--yes")
+	require.NotRegexp(t, granted, run("", "customer", "kim", "-o", "json"))
+}

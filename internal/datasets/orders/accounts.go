@@ -189,7 +189,7 @@ func (c *converter) finish() {
 	slices.SortFunc(h.Months, func(a, b Month) int { return cmp.Compare(cmp.Or(a.Month, "none"), cmp.Or(b.Month, "none")) })
 	for _, r := range c.reasons.list {
 		if r.rows > 0 {
-			h.Skipped = append(h.Skipped, Skip{Reason: r.text, Rows: r.rows, Invalid: r.invalid, File: h.table.Files[r.first.file].Path, Line: r.first.row})
+			h.Skipped = append(h.Skipped, Skip{Reason: r.text, Rows: r.rows, Invalid: r.invalid, File: h.table.Files[r.first.file].Label(), Line: r.first.row})
 		}
 	}
 	slices.SortFunc(h.Skipped, func(a, b Skip) int {

@@ -85,11 +85,11 @@ func (m *Mapping) Decisions(t *tables.Table, sample []tables.Row, loc *time.Loca
 	say := func(format string, args ...any) { list = append(list, fmt.Sprintf(format, args...)) }
 	c := &m.Columns
 
-	for _, f := range t.Files {
+	for _, f := range t.Main() {
 		for _, r := range roles {
 			for _, name := range *r.names(c) {
-				if !slices.Contains(f.Columns, name) {
-					say("%s has no column %s.", f.Path, name)
+				if !t.FileHas(&f, name) {
+					say("%s has no column %s.", f.Label(), name)
 				}
 			}
 		}
