@@ -16,11 +16,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
+	"footfall/cmd/footfall/internal/clitest"
 	"footfall/cmd/footfall/internal/ingest"
 	"footfall/deploy/local"
 	"footfall/internal/imports"
 	"footfall/messages"
+	"footfall/messages/footfallv1"
 )
 
 // booksMapping reads the files of [shopSession.export].
@@ -72,7 +75,7 @@ func (s *shopSession) spends(customer, amount string) {
 
 var importAgainCases = map[string]func(s *shopSession){
 	"nothing is sent twice": func(s *shopSession) {
-		line := s.export("a.csv", "1,ann,2026-03-01,10,4", "2,bob,2026-03-02,20,0,cancelled", "3,bob,2026-03-02,30,0,expired")
+		line := s.export("a.csv", "1,ann,2026-03-01,10,4", "2,bob,2026-03-02,20,0,cancelled", "3,bob,"+time.Now().UTC().Format(time.DateOnly)+",30,0,expired")
 		first, second := s.imported(0, line), s.imported(0, line)
 		require.EqualValues(s.t, 3, first.Sent, "an unpaid order that the cluster lacks has no event")
 		require.Zero(s.t, second.Sent)
@@ -214,6 +217,25 @@ var importAgainCases = map[string]func(s *shopSession){
 			SkippedBy:    []imports.Part{},
 			DifferenceBy: []imports.Part{{Reason: "refunds that came live or with another import", Amount: "3.00"}, {Reason: "the customer was erased", Amount: "10.00"}},
 		}, r.Closing.Months[0])
+	},
+	"orders ahead of a driven clock are named": func(s *shopSession) {
+		s.addr, _ = clitest.StartNode(s.t, s.t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN, 2)
+		c, err := client.Dial(s.addr, client.Options{})
+		require.NoError(s.t, err)
+		defer func() { require.NoError(s.t, c.Close()) }()
+		_, err = c.Tick(s.t.Context(), &footfallv1.TickRequest{Date: "2026-03-01"})
+		require.NoError(s.t, err)
+		s.ok(s.export("a.csv", "1,ann,2026-03-01,10", "2,ann,2026-06-01,20"), `other \(1\): 20\.00, dated ahead of the cluster's clock`)
+	},
+	"a table of customers is as new as its first import": func(s *shopSession) {
+		s.write("a.csv", "customer_id,email,city\nann,ann@example.com,Rome\n")
+		s.write("b.csv", "customer_id,email,city\nann,ann@example.com,Oslo\n")
+		s.ok("import a.csv --yes --kind customers")
+		s.ok("import b.csv --yes --kind customers")
+		s.ok("import a.csv --yes --kind customers", "nothing has changed")
+		s.ok("customer ann", "Oslo")
+		s.ok("import a.csv --yes --kind customers --as-of now")
+		s.ok("customer ann", "Rome")
 	},
 	"line items fill the catalogue": func(s *shopSession) {
 		s.write("products.csv", "product_id,name\nmug,Large mug\n")

@@ -64,7 +64,8 @@ func TestImportMapping(t *testing.T) {
 	require.NoError(t, err)
 	clitest.Golden(t, "import-mapping", string(text))
 	second := footfall(t, "", "import", orders, "--node", addr, "--map", path)
-	require.Equal(t, first, second)
+	evidence := regexp.MustCompile(`(?s)What the values show\n.*?\n\n`) // only a proposal has it
+	require.Equal(t, evidence.ReplaceAllString(first.out, ""), evidence.ReplaceAllString(second.out, ""))
 
 	require.NoError(t, os.WriteFile(path, []byte(strings.Replace(string(text), "customer: Kunde", "customer: Käufer", 1)), 0o600))
 	r := footfall(t, "", "import", orders, "--node", addr, "--map", path)

@@ -320,7 +320,7 @@ func (i *Import) consultCluster(ctx context.Context) (err error) {
 // chooseAsOf returns the time at which the files were true.
 func (i *Import) chooseAsOf() time.Time {
 	now, asOf := i.options.Now(), i.options.AsOf
-	if asOf.IsZero() {
+	if asOf.IsZero() && i.known.previous == nil { // otherwise the earlier run has decided
 		if asOf = now; i.history != nil && !i.history.Newest.IsZero() {
 			asOf = i.shifted(i.history.Newest, i.shift)
 		}
@@ -383,8 +383,11 @@ func (i *Import) sum(ctx context.Context, m *orders.Mapping) *orders.History {
 	return h
 }
 
-// WriteSkipped writes the rows that [Preview].Skipped counts as CSV, each with its reason. A table
-// of products has no such list.
+// HasSkippedRows reports whether [Import.WriteSkipped] would write any row.
+func (i *Import) HasSkippedRows() bool { return i.history != nil && len(i.history.Skipped) > 0 }
+
+// WriteSkipped writes the rows that [Preview].Skipped counts as CSV, each with its reason, except
+// for the rows of tables of products.
 func (i *Import) WriteSkipped(ctx context.Context, to io.Writer) error {
 	if i.history == nil {
 		return nil

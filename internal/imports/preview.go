@@ -61,7 +61,9 @@ func (i *Import) describe() Preview {
 
 func (i *Import) describeEvents(p *Preview) {
 	h := i.history
-	p.Decisions = append(p.Decisions, i.settled.Decisions(i.input.Table, i.input.Sample, h.Location, h.Currency)...)
+	if p.Kind == Orders {
+		p.Decisions = append(p.Decisions, i.settled.Decisions(i.input.Table, i.input.Sample, h.Location, h.Currency)...)
+	}
 	p.Warnings, p.Skipped = append(p.Warnings, h.Warnings...), append(p.Skipped, h.Skipped...)
 	p.Rows, p.Events, p.Orders, p.Refunds, p.Cancelled = h.Rows, h.Total(), h.Orders, h.Refunds, h.Cancelled
 	p.Views, p.Carts, p.Profiles, p.Consents = h.Views, h.Carts, h.Profiles, h.Consents

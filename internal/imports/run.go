@@ -149,9 +149,11 @@ func (s *sender) run(ctx context.Context) (err error) {
 		return nil
 	}
 	// A run that has ended has sent the events that no comparison shows, unless some were refused.
+	// A later as-of dates a table of customers anew.
 	previous := s.known.previous
 	ended := previous.GetState() == stateDone
-	if err := s.send(ctx, s.plan, !ended || s.known.renewed || int64(previous.GetEvents()) < r.Events, !ended); err != nil {
+	settings := !ended || s.known.renewed || int64(previous.GetEvents()) < r.Events || s.asOf.After(previous.GetAsOf().AsTime())
+	if err := s.send(ctx, s.plan, settings, !ended); err != nil {
 		return err
 	}
 	replaces := len(s.known.earlier) > 0

@@ -481,7 +481,7 @@ func (i *Importer) Run(ctx context.Context) (*ImportResult, error) {
 	if !i.Demo {
 		r.UndoCommand = "footfall imports undo " + r.ID + i.NodeFlag()
 	}
-	if len(r.Skipped) > 0 {
+	if i.Import.HasSkippedRows() {
 		r.SkippedFile = cmp.Or(i.SkippedFile, i.Stem()+"-skipped.csv")
 		if err := export.WriteFile(r.SkippedFile, func(w io.Writer) error { return i.Import.WriteSkipped(ctx, w) }); err != nil {
 			r.SkippedFile, r.Failures = "", append(r.Failures, fmt.Sprintf("the skipped rows were not written (%v): name another file with --skipped", err))
