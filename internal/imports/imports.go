@@ -149,6 +149,10 @@ func (i *Import) Mapping() *orders.Mapping { return i.mapping }
 // A changed mapping starts from it, because those doubts may not apply to it.
 func (i *Import) BaseMapping() *orders.Mapping { return i.input.Mapping }
 
+// Columns describes every column of the files. For products, [Preview].Columns has only the used
+// ones.
+func (i *Import) Columns() []orders.Use { return i.settled.Uses(i.input.Table, i.input.Sample) }
+
 // Answer chooses a reading of a doubt, both by their index in [Preview].Doubts, and reads the files
 // again. The next preview may have other doubts.
 func (i *Import) Answer(ctx context.Context, doubt, reading int) error {

@@ -43,7 +43,7 @@ func (i *Import) describe() Preview {
 		p.Doubts = append(p.Doubts, doubt)
 	}
 	if p.Kind != Products {
-		p.Columns = i.settled.Uses(in.Table, in.Sample)
+		p.Columns = i.Columns()
 	}
 	if i.history != nil {
 		i.describeEvents(&p)

@@ -265,8 +265,9 @@ func (j *job) reopen(ctx context.Context, r request, s settings) (err error) {
 }
 
 func (j *job) preview() Outcome {
-	p, m := j.open.Preview(), j.open.Mapping()
-	return Outcome{Preview: p, Mapping: string(m.YAML()), Meanings: meanings(m, p.Kind)}
+	p, m := *j.open.Preview(), j.open.Mapping()
+	p.Columns = j.open.Columns()
+	return Outcome{Preview: &p, Mapping: string(m.YAML()), Meanings: meanings(m, p.Kind)}
 }
 
 // writeDownloads writes the tables about a finished import. An error does not fail the import.

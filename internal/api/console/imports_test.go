@@ -6,6 +6,7 @@ import (
 	"net/http/httputil"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -47,6 +48,9 @@ func TestImport(t *testing.T) {
 	b.becomes(t, `document.querySelector('.works')?.firstChild.textContent`, "Imported. All money of the files is accounted for. ")
 	require.Equal(t, "Total 3 €1,107.50 €0.00 €1,107.50", eval[string](t, b, `[...document.querySelectorAll('.sums tbody tr:last-child > *')].slice(0, 5).map(c => c.innerText).join(' ')`))
 	require.Contains(t, b.text(t, "main"), "The files are deleted from the node")
+	eval[bool](t, b, `{ const create = URL.createObjectURL; !!(URL.createObjectURL = blob => (blob.text().then(text => window.saved = text), create(blob))) }`)
+	b.press(t, "Download the skipped rows")
+	b.becomes(t, `String(window.saved?.includes('1004,,2026-02-08'))`, "true")
 	const channels = `fetch('v1/customers/kim/orders').then(r => r.json()).then(({orders = []}) => orders.map(o => o.channel).join())`
 	require.Equal(t, "south,north", eval[string](t, b, channels, chromedp.EvalAwaitPromise))
 
@@ -111,6 +115,39 @@ func TestImportDecisions(t *testing.T) {
 	require.Empty(t, b.said())
 }
 
+// TestImportOtherTables corrects a column of products, and imports customers and joined tables.
+func TestImportOtherTables(t *testing.T) {
+	local.SkipUnlessHeavy(t)
+	b := open(t, startNode(t, "")+"/#/imports")
+	b.sees(t, "Imports")
+	run := func(button, path, want string) {
+		b.press(t, button)
+		b.do(t, chromedp.WaitVisible(".works"))
+		require.Contains(t, eval[string](t, b, `fetch('`+path+`').then(r => r.text())`, chromedp.EvalAwaitPromise), want)
+		b.press(t, "Done")
+		b.sees(t, "Imports")
+	}
+	choose := func(column, meaning string) {
+		b.do(t, chromedp.Focus(`[aria-label="Meaning of `+column+`"]`), chromedp.KeyEvent(meaning))
+		b.press(t, "Read again with these columns")
+		b.becomes(t, `String(!document.querySelector('main [inert]'))`, "true")
+	}
+	b.upload(t, "products.csv", "sku,name,category,x\nc-1,Cup,Kitchen,Acme\np-1,Pot,Kitchen,Zenith\n")
+	choose("x", "Brand")
+	run("Import 2 products", "v1/products/p-1", `"brand":"Zenith"`)
+
+	b.upload(t, "customers.csv", "customer_id,email,Taille préférée\nkim,kim@shop.example,M\nlee,lee@shop.example,L\nmia,mia@shop.example,L\n")
+	choose("Taille préférée", "Not")
+	choose("Taille préférée", "Other")
+	run("Import 3 customers", "v1/customers/kim", `"taille_preferee":"M"`)
+
+	b.upload(t, "orders.csv", "order_id,customer_id,date\n1,kim,2026-03-01\n2,lee,2026-03-02\n3,kim,2026-03-04\n",
+		"lines.csv", "order_id,sku,quantity,price,x\n1,c-1,2,5.00,A\n1,p-1,1,20.00,B\n2,c-1,1,5.00,A\n3,c-1,1,5.00,A\n")
+	choose("x", "Department")
+	run("Import 3 orders", "v1/customers/kim/orders", `"department":"B"`)
+	require.Empty(t, b.said())
+}
+
 // TestImportSurvivesReload drops a file with its mapping, and reloads the page during the import.
 // For two of three calls, the upload seems to be on another node, as behind a load balancer.
 func TestImportSurvivesReload(t *testing.T) {
@@ -159,13 +196,17 @@ func TestImportNeedsItsRole(t *testing.T) {
 	b.do(t, chromedp.WaitVisible(`//div[@class="outcome" and contains(., "not compared")]`))
 }
 
-// upload chooses a file on the page of imports, and waits for its preview.
-func (b *browser) upload(t *testing.T, name, content string) {
+// upload chooses files on the page of imports, each as name and content, and waits for the preview.
+func (b *browser) upload(t *testing.T, files ...string) {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), name)
-	require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
-	b.do(t, chromedp.SetUploadFiles("input[type=file]", []string{path}))
-	b.sees(t, name)
+	var names, paths []string
+	for file := range slices.Chunk(files, 2) {
+		path := filepath.Join(t.TempDir(), file[0])
+		require.NoError(t, os.WriteFile(path, []byte(file[1]), 0o600))
+		names, paths = append(names, file[0]), append(paths, path)
+	}
+	b.do(t, chromedp.SetUploadFiles("input[type=file]", paths))
+	b.sees(t, strings.Join(names, ", "))
 }
 
 // press waits for a button that can be used, and presses it with the keyboard.

@@ -32,7 +32,7 @@ function denied(err) {
   return [el('h1', {}, 'Imports'), el('section', {className: 'stack'},
     el('h2', {}, 'This token may not import'),
     el('p', {}, sentence(err.message), ' An import changes your orders, so it needs the role ingest. Whoever runs Footfall can make you such a token:'),
-    el('pre', {tabIndex: 0}, el('code', {}, 'footfall auth token NAME --roles read,ingest --file tokens.yaml')),
+    el('pre', {}, el('code', {}, 'footfall auth token NAME --roles read,ingest --file tokens.yaml')),
     el('p', {}, el('button', {onclick: () => askForToken('Enter a token with the role ingest.').then(() => go(location.hash), () => {})}, 'Enter another token')))];
 }
 

@@ -95,6 +95,7 @@ const meanings = {
   },
   Product: {product: 'Product ID or SKU', product_name: 'Product name', department: 'Department', category: 'Category', brand: 'Brand', exclude_from_recommendations: 'Never recommend'},
 };
+const shownUnused = 8;
 const fullKey = name => name.includes('.') || name === 'rows' ? name : name.replace(/^\+?/, '$&columns.');
 
 // columnTable has a menu for each column. The changes apply together, because each reading of large files takes a while.
@@ -102,12 +103,12 @@ function columnTable({preview: p, meanings: offered = []}, onchange) {
   const isOffered = key => offered.some(m => m.key === key.replace('+', ''));
   const menus = [];
   function menu({column, as}) {
-    const used = offered.filter(m => m.columns.includes(column));
+    const keys = offered.filter(m => m.columns.includes(column));
     const select = el('select', {ariaLabel: `Meaning of ${column}`, onchange}, el('option', {value: ''}, 'Not used'),
       Object.entries(meanings).map(([label, names]) => el('optgroup', {label},
         Object.entries(names).filter(([name]) => isOffered(fullKey(name))).map(([name, text]) => el('option', {value: fullKey(name)}, text)),
         label === 'Customer' && isOffered('attributes.email') && el('option', {value: attribute(column)}, 'Other attribute'))).filter(group => group.children.length));
-    let initial = used.length === 1 ? (used[0].key !== 'rows' && used[0].columns.indexOf(column) > 0 ? '+' : '') + used[0].key : '';
+    let initial = keys.length === 1 ? (keys[0].key !== 'rows' && keys[0].columns.indexOf(column) > 0 ? '+' : '') + keys[0].key : '';
     select.value = initial;
     if (select.selectedIndex < 0 || as && !initial) { // several meanings, or one that only the mapping's text can set
       select.prepend(el('option', {value: initial = 'keep'}, title(as || 'used')));
@@ -116,10 +117,13 @@ function columnTable({preview: p, meanings: offered = []}, onchange) {
     menus.push({column, select, initial});
     return select;
   }
-  const element = el('div', {className: 'meanings'}, table('The meaning of each column', [
+  const list = columns => table('The meaning of each column', [
     ['Column', c => el('span', {}, c.column, el('span', {className: 'narrow why'}, c.example))], ['For example', c => c.example, 'wide soft'],
-    ['Meaning', c => offered.length ? menu(c) : c.as],
-  ], (p.columns ?? []).toSorted((a, b) => !a.as - !b.as)));
+    ['Meaning', menu],
+  ], columns);
+  const used = p.columns?.filter(c => c.as) ?? [], unused = p.columns?.filter(c => !c.as) ?? [];
+  const element = el('div', {className: 'meanings'}, p.problem || unused.length <= shownUnused ? list([...used, ...unused])
+    : [list(used), el('details', {className: 'list'}, el('summary', {}, `${number(unused.length)} columns are not used`), list(unused))]);
   const changes = () => menus.filter(({select, initial}) => select.value !== initial)
     .map(({column, select: {value}}) => ({column, meaning: value.replace(/^\+/, ''), add: value.startsWith('+')})).toSorted((a, b) => a.add - b.add);
   return {element, changes};
@@ -130,8 +134,8 @@ const attribute = column => `attributes.${column.normalize('NFD').toLowerCase().
 
 function mappingEditor({mapping, preview}, actions, draft) {
   const text = el('textarea', {name: 'mapping', ariaLabel: 'Mapping', value: draft || mapping || '', rows: 14, spellcheck: false, autocapitalize: 'off'});
-  return el('section', {}, el('details', {className: 'stack mapping', open: !!draft}, el('summary', {}, 'States, formats and rates: edit the mapping as text'),
-    el('p', {className: 'soft'}, 'The mapping has all choices. Choose the saved file together with your next export, and it is read in the same way. ', el('a', {href: 'docs/reference/mappings'}, 'Its keys')), text,
+  return el('section', {}, el('details', {className: 'stack mapping', open: !!draft}, el('summary', {}, 'Save or edit the mapping: states, formats, rates and joins'),
+    el('p', {className: 'soft'}, 'The mapping has all choices. Choose the saved file together with your next export, and it is read in the same way. ', el('a', {href: 'docs/reference/mappings', target: '_blank'}, 'Its keys')), text,
     el('p', {className: 'buttons'}, button('Read again with this mapping', () => actions.change({mapping: text.value})),
       preview && button('Start over', () => actions.change({kind: preview.kind})), mapping && button('Save the mapping', () => actions.download('mapping.yaml')))));
 }
@@ -181,16 +185,18 @@ export function result({result: r, mapping, offers = [], downloads = [], files_k
   const offer = (name, heading, text, action, consequence, change) => offers.includes(name) && el('section', {className: 'stack doubt'},
     el('h2', {}, heading(plural(c[name].count, 'order'))), el('p', {className: 'soft'}, text), differences(c[name]),
     el('p', {}, button(action, async () => await actions.confirmed(`${action}?`, consequence(`${plural(c[name].count, 'order')} worth ${money(c[name].amount)}`), action) && actions.start(change))));
-  const unchecked = r.kind === 'orders' && r.orders > 0 && !r.closing;
+  const unchecked = r.kind === 'orders' && r.orders > 0 && !r.closing, differs = r.closing?.months?.some(m => Number(m.difference));
   return [
     el('div', {className: 'outcome', role: 'status'}, failures.length
       ? el('div', {className: 'problem'}, el('b', {}, 'Imported, but Footfall does not equal the files:'), bullets(failures.map(sentence)))
+      : differs ? el('p', {className: 'caution'}, el('b', {}, 'Imported, but Footfall’s sums differ from the files.'), ' The reasons are below.')
       : el('p', {className: 'works'}, r.closing ? 'Imported. All money of the files is accounted for. ' : unchecked ? 'Imported, but not compared with your orders. ' : 'Imported. ', el('a', {href: '#/'}, 'See your shop'))),
     cautions(r.warnings),
     figures(r, money),
-    offer('newer', n => `Footfall has a newer version of ${n}`, 'They were changed after the files were exported, so they stay as they are.', 'Use the files’ version',
+    offer('newer', n => `Footfall has a newer version of ${n}`,
+      r.as_of && `The files count as exported on ${fullDay(r.as_of)}, ${clock(r.as_of)}. Later versions stay as they are, unless you know that the files are right.`, 'Use the files’ version',
       n => `The files count as newer, and replace ${n}.`, {as_of: c?.override_as_of ?? 'now'}),
-    offer('missing', n => `The files lack ${n} of the same days`, 'They still count. If your shop has deleted them, withdraw them. If they come from another export, leave them.', 'Withdraw these orders',
+    offer('missing', n => `The files lack ${n} of the same days`, 'Such orders still count. Withdraw them if your shop has deleted them, but not if they come from another export or channel.', 'Withdraw these orders',
       n => `${n} will no longer count. Undoing the import takes this back, too.`, {withdraw_missing: true}),
     r.closing && closing(r.closing, money),
     c && comparison(r, money, 'What has changed', offers, saved('differences.csv', 'Download the differences')),
