@@ -2,9 +2,12 @@ package orders
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"math"
 
 	"footfall/internal/cents"
+	"footfall/internal/datasets/tables"
 )
 
 // bill divides the total of an order into its parts, all in ten-thousandths.
@@ -21,6 +24,43 @@ type bill struct {
 	onlyTotal bool
 	// excess is how far the total is above the parts, if that is more than rounding explains.
 	excess int64
+	// prices says whether the prices include the tax: as the total shows if the order adds up, and
+	// otherwise as the bill was given.
+	prices pricing
+}
+
+// pricing says whether prices include the tax.
+type pricing byte
+
+const (
+	unknownPricing pricing = iota
+	taxIncluded
+	taxAdded
+)
+
+// pricingRows is the number of rows that findPricing reads.
+const pricingRows = 2000
+
+// findPricing returns the pricing that nine in ten of the first orders show by their totals. It
+// decides for the orders that do not add up, because a tip or a fee may be as large as the tax.
+func findPricing(ctx context.Context, t *tables.Table, m *Mapping, o Options) (pricing, error) {
+	if cols := &m.Columns; len(cols.Total) == 0 || len(cols.Tax)+len(cols.LineTax) == 0 || len(cols.Price)+len(cols.Amount) == 0 {
+		return unknownPricing, nil
+	}
+	o.SumOnly, o.Order, o.Progress = true, nil, nil
+	c, err := newConverter(t, m, o)
+	if err != nil {
+		return unknownPricing, err
+	}
+	c.maxRows = pricingRows
+	err = errors.Join(c.convert(ctx, t), c.closeGroups())
+	switch included, added := c.pricings[taxIncluded], c.pricings[taxAdded]; {
+	case included > 0 && included >= 9*added:
+		return taxIncluded, err
+	case added > 0 && added >= 9*included:
+		return taxAdded, err
+	}
+	return unknownPricing, err
 }
 
 func (b *bill) total() int64 { return b.lines - b.reduction + b.shipping + b.tax + b.other }
@@ -68,7 +108,16 @@ func (b *bill) reconcile(o *order, m *Mapping, n int) {
 			best, b.reduction, b.discount = g, reduction, max(reduction, beyondLines)
 		}
 	}
-	if gap(b.reduction, 0) < gap(b.reduction, b.tax) { // the prices include the tax
+	included := gap(b.reduction, 0) < gap(b.reduction, b.tax)
+	switch addsUp := min(gap(b.reduction, 0), gap(b.reduction, b.tax)) <= rounding; {
+	case !addsUp && b.prices != unknownPricing:
+		included = b.prices == taxIncluded
+	case addsUp && b.tax > 2*rounding && included:
+		b.prices = taxIncluded
+	case addsUp && b.tax > 2*rounding:
+		b.prices = taxAdded
+	}
+	if included {
 		b.tax = 0
 	}
 	if gap(b.reduction, b.tax) > rounding {
@@ -132,7 +181,7 @@ func scale(amount int64, factor float64, unit int64) int64 {
 
 // sum computes the money of an order from its lines that are no refunds.
 func (c *converter) sum(o *order, lines []line) {
-	b := bill{shipping: o.shipping, tax: o.tax}
+	b := bill{shipping: o.shipping, tax: o.tax, prices: c.pricing}
 	c.items = c.items[:0]
 	for i := range lines {
 		l := &lines[i]
@@ -159,6 +208,7 @@ func (c *converter) sum(o *order, lines []line) {
 		}
 	}
 	b.reconcile(o, c.mapping, len(lines))
+	c.pricings[b.prices]++
 	o.bill, o.paid = b, b.total()
 }
 

@@ -1,6 +1,7 @@
 package orders
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -53,6 +54,27 @@ func TestShopifyAmounts(t *testing.T) {
 			m, h := convert(t, "EUR", write(t, header+order+c.first+"\n"+order+",,,,,,B,1,40,0\n"))
 			require.Equal(t, "shopify", m.Name)
 			require.Equal(t, []string{c.want}, sales(t, h))
+		})
+	}
+}
+
+// An order with a tip does not show whether its prices include the tax. The other orders do.
+func TestTaxOfOrdersThatDoNotAddUp(t *testing.T) {
+	for name, c := range map[string]struct{ usual, tipped, want string }{
+		"included": {"100", "115", "A 100.00, 15.00"},
+		"added":    {"116", "102", "A 86.00, tax 16.00"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file := []byte("number,customer,date,sku,price,tax,total\n1,ann,2026-03-01,A,100,16," + c.tipped + "\n")
+			for i := range pricingRows + 10 {
+				file = fmt.Appendf(file, "%d,bob,2026-03-02,A,100,16,%s\n", i+2, c.usual)
+			}
+			table, _ := open(t, write(t, string(file)))
+			m, err := Parse([]byte("columns: {order: number, customer: customer, time: date, product: sku, price: price, tax: tax, total: total}"))
+			require.NoError(t, err)
+			all := sales(t, convertWith(t, table, m, "EUR"))
+			require.Len(t, all, pricingRows+11)
+			require.Equal(t, c.want, all[0])
 		})
 	}
 }

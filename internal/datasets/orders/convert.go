@@ -34,6 +34,11 @@ type converter struct {
 	joins                     joinedTables
 	// asOf is the time of a customer's row without one, in Unix milliseconds.
 	asOf int64
+	// maxRows limits the rows that are read; 0 means all.
+	maxRows int64
+	// pricing applies to the orders that do not add up, and pricings counts the orders by theirs.
+	pricing  pricing
+	pricings [taxAdded + 1]int
 
 	months   map[int]*Month
 	examples []Example
@@ -82,11 +87,16 @@ func Convert(ctx context.Context, t *tables.Table, m *Mapping, o Options) (h *Hi
 }
 
 func convertOnce(ctx context.Context, t *tables.Table, m *Mapping, o Options) (*History, error) {
+	prices, err := findPricing(ctx, t, m, o)
+	if err != nil {
+		return nil, err
+	}
 	c, err := newConverter(t, m, o)
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(c.convert(ctx, t), c.groups.Close(), c.credits.Close(), c.profiles.Close()); err != nil {
+	c.pricing = prices
+	if err := errors.Join(c.convert(ctx, t), c.closeGroups()); err != nil {
 		return nil, errors.Join(err, c.history.Close())
 	}
 	if m.Dates == "" && !c.reader.clock.guessed {
@@ -141,15 +151,28 @@ func newConverter(t *tables.Table, m *Mapping, o Options) (*converter, error) {
 	return c, nil
 }
 
+func (c *converter) closeGroups() error {
+	return errors.Join(c.groups.Close(), c.credits.Close(), c.profiles.Close())
+}
+
+// errMaxRows stops the reading of a table after maxRows.
+var errMaxRows = errors.New("enough rows were read")
+
 func (c *converter) convert(ctx context.Context, t *tables.Table) error {
 	var l line
-	if err := t.Rows(ctx, func(row *tables.Row) error { return c.readRow(row, &l) }); err != nil {
+	err := t.Rows(ctx, func(row *tables.Row) error {
+		if c.maxRows > 0 && c.history.Rows >= c.maxRows {
+			return errMaxRows
+		}
+		return c.readRow(row, &l)
+	})
+	if err != nil && !errors.Is(err, errMaxRows) {
 		return err
 	}
 	c.history.FileCurrency = c.currencies.commonest()
 	c.currencies.setRates(c.mapping, c.reasons)
 	c.history.Currency, c.validator.Currency = c.currencies.home, c.currencies.home
-	err := c.groups.Each(ctx, func(key []byte, encoded [][]byte) error {
+	err = c.groups.Each(ctx, func(key []byte, encoded [][]byte) error {
 		lines := c.decode(encoded)
 		if key[0] == guestKey {
 			return c.identify(string(key[1:]), lines)
