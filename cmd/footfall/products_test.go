@@ -4,11 +4,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/clitest"
+	"footfall/cmd/footfall/root"
 	"footfall/messages/footfallv1"
 )
 
@@ -52,19 +54,26 @@ func TestProducts(t *testing.T) {
 	require.Equal(t, "No product contains \"tea\".\n", run("products", "tea").out)
 }
 
-// TestOldConsentStaysOld imports a table of customers again after one has withdrawn consent.
+// TestOldConsentStaysOld imports a table of customers with a corrected mapping, after one has
+// withdrawn consent.
 func TestOldConsentStaysOld(t *testing.T) {
 	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
+	now := clitest.Now
 	run := func(in string, args ...string) string {
-		r := footfall(t, in, append(args, "--node", addr)...)
-		require.Equal(t, cli.ExitOK, r.code, r.err)
-		return r.out
+		now = now.Add(time.Hour)
+		var out strings.Builder
+		a := cli.New(strings.NewReader(in), &out, &out, func(string) string { return "" })
+		a.Now = func() time.Time { return now }
+		require.Equal(t, cli.ExitOK, root.Run(t.Context(), a, append(args, "--node", addr)), out.String())
+		return out.String()
 	}
 	file := clitest.WriteFile(t, "list.csv", "Customer ID,Newsletter\nkim,yes\n")
-	run("", "import", file, "--yes", "--as-of", "2026-01-05")
+	run("", "import", file, "--yes")
 	const granted = `"granted":\s*true`
 	require.Regexp(t, granted, run("", "customer", "kim", "-o", "json"))
-	run(`{"event_id":"no","customer_id":"kim","time":"2026-01-08T10:00:00Z","consent":{"purpose":"email","granted":false}}`, "publish", "-", "--wait")
-	run("", "import", file, "--yes")
+	run(`{"event_id":"no","customer_id":"kim","time":"`+now.Format(time.RFC3339Nano)+`","consent":{"purpose":"email","granted":false}}`,
+		"publish", "-", "--wait")
+	mapping := "{kind: customers, columns: {customer: Customer ID}, attributes: {news: Newsletter}, consent: {email: Newsletter}}"
+	run("", "import", file, "--yes", "--map", clitest.WriteFile(t, "list.yaml", mapping))
 	require.NotRegexp(t, granted, run("", "customer", "kim", "-o", "json"))
 }
