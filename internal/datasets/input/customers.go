@@ -9,6 +9,21 @@ import (
 	"footfall/internal/datasets/orders"
 )
 
+// proposeCustomers derives the mapping of a table of customers without orders.
+func (in *Input) proposeCustomers() {
+	t := in.main
+	id, email := t.customerColumn(), t.column("email")
+	switch {
+	case email == "" || email == id:
+	case slices.Contains(t.Columns, "Total Spent") && slices.Contains(t.Columns, "Tax Exempt"): // Shopify's orders have no other ID
+		id = email
+	default:
+		in.warn("%s identifies the customers. If your orders name them by %s, write that as columns.customer in a mapping.", id, email)
+	}
+	in.Mapping = &orders.Mapping{Columns: orders.Columns{Customer: namesOf(id), Time: namesOf(t.changeTime())}}
+	in.addAttributes(t)
+}
+
 // addCustomers adds the columns of a table of customers to the mapping of orders.
 func (in *Input) addCustomers(t *table) {
 	m, from := in.Mapping, t.joined.From

@@ -167,8 +167,7 @@ func (in *Input) chooseMain() {
 func (in *Input) propose(ctx context.Context) error {
 	switch in.Kind {
 	case Customers:
-		in.Mapping = &orders.Mapping{Columns: orders.Columns{Customer: namesOf(in.main.customerColumn()), Time: namesOf(in.main.changeTime())}}
-		in.addAttributes(in.main)
+		in.proposeCustomers()
 	case Products:
 		in.Mapping = productfile.Propose(in.Table)
 		in.addLabels()

@@ -318,6 +318,11 @@ func TestCustomers(t *testing.T) {
 		"7 2026-06-01 map[email:kim@x.de]", "7 2026-06-01 email true", "7 2026-06-01 sms false", "8 2026-06-01 email false",
 	}, r.events)
 
+	require.Contains(t, r.warned(), "If your orders name them by Email")
+
+	shopify := header + ",Total Spent,Total Orders,Tax Exempt\n'7,kim@x.de,,yes,no,10.00,1,no\n"
+	require.Contains(t, convert(t, nil, files{"customers_export.csv": shopify}.write(t)...).events, "kim@x.de 2026-06-01 email true")
+
 	r = convert(t, nil, files{"export.csv": "email,newsletter,updated_at\nkim@x.de,yes,2026-03-01\nkim@x.de,no,2026-02-01\nlee@x.de,perhaps,2026-02-01\n"}.write(t)...)
 	require.Contains(t, r.events, "kim@x.de 2026-03-01 email true")
 	require.Len(t, r.doubts(), 1)
