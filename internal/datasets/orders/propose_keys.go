@@ -199,6 +199,9 @@ func (p *proposal) findOrder() {
 		if k.score == 0 && c.words.Match("row") == 0 && !c.words.Vague() || !numbered && (!k.score.Exact() || !c.words.Has("id", "number", "reference")) {
 			continue
 		}
+		if same, all := agreeing(groupRows(p.rows, p.customer.text), c.text); all >= 5 && same == all && len(c.counts)*2 < len(visits) {
+			continue // the customer's number of orders
+		}
 		k.sound, k.several = agreeing(k.groups, func(r int) string {
 			if p.time.text(r) == "" {
 				return ""

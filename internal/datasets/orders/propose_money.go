@@ -558,7 +558,7 @@ func (r moneyReader) restates(c, other *moneyColumn) bool {
 func (r moneyReader) place(top moneyReading, c *moneyColumn) []moneyReading {
 	base, chain := top.column, top.column.chain()
 	term := moneyTerm{c, 1, !c.ofOrder(), c.values}
-	if c.role == discountRole && c.repeated < 3 && !c.words.Has("order", "receipt", "total") || c.words.Has("line", "product") && c.repeated < 3 {
+	if c.role == discountRole && c.repeated < 3 && !c.words.Has("order", "receipt", "cart", "total") || c.words.Has("line", "product") && c.repeated < 3 {
 		term.perLine, term.values = true, r.amounts(c, true)
 	}
 	without := top.including(c)
@@ -605,7 +605,7 @@ func (r moneyReader) placeDiscount(top moneyReading, term moneyTerm) []moneyRead
 	gross := top.quantity != nil || base.role == priceRole || base.words.Has("gross", "unreduced", "list")
 	// The sums show that this discount is not part of the amount.
 	apart := len(chain) > 0 && chain[len(chain)-1].quantity != nil ||
-		c.ofOrder() && base.ofLine() && (c.words.Has("order", "receipt") || c.repeated+c.single >= 3 && !c.namedRate() && c.largest > 1)
+		c.ofOrder() && base.ofLine() && (c.words.Has("order", "receipt", "cart") || c.repeated+c.single >= 3 && !c.namedRate() && c.largest > 1)
 	already, still := r.discountShows(top, c)
 	before, after := r.sharesShow(top, off[0], term)
 	switch {

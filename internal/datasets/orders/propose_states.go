@@ -58,7 +58,7 @@ func (p *proposal) stateColumns() (states []*stateColumn) {
 		case status > 0:
 			is = known > 0 || len(c.counts) <= 12 && (status.Exact() || c.numbers == nil)
 		case kind > 0 && known == 0:
-			is = kind.Exact() && c.words.Has("type") && len(c.counts) <= 8 && c.share(func(v string) bool { return lexicon.Is(v, "channel") }) < .5
+			is = kind.Exact() && c.words.Has("type") && len(c.counts) <= 8 && (c.numbers != nil || c.filled*2 > p.rows || len(c.counts) == 1) && c.share(func(v string) bool { return lexicon.Is(v, "channel") }) < .5
 		case kind > 0:
 			is = true
 		case c.flag || c.numbers != nil || c.words.Has("remark", "customer", "user", "personal", "place", "product", "sku", "category", "consent", "channel", "reason"):
@@ -92,7 +92,7 @@ func (p *proposal) isRegion(c *stateColumn) bool {
 
 // mayBeState reports whether a column's name has a word that is about an order's validity.
 func mayBeState(c *sampleColumn) bool {
-	return c.words.Has("test", "cancelled", "suspect", "valid", "paid", "later", "status") && !c.words.Has("customer", "user", "email", "product", "consent", "personal", "tender", "staff") ||
+	return c.words.Has("test", "cancelled", "suspect", "valid", "paid", "later", "status") && !c.words.Has("customer", "user", "email", "product", "consent", "personal", "tender", "staff", "remark") ||
 		c.words.Has("payment") && c.flag
 }
 
@@ -117,7 +117,7 @@ func (p *proposal) checkLabels() {
 		harmless := c.share(func(v string) bool { // a code of a coupon or a country, or a way to pay
 			return lexicon.Is(v, "channel") || lexicon.Parse(v).Has("tender") || c.numbers == nil && (strings.ContainsAny(v, "0123456789") || len(v) == 2 && v == strings.ToUpper(v))
 		}) > .3
-		if usual == len(p.orders) || !mayBeState(c) && (max(usual, empty)*2 < len(p.orders) || harmless || p.describesCustomers(c, 2) || all >= 3 && same == all && empty == 0) {
+		if usual == len(p.orders) || harmless || !mayBeState(c) && (max(usual, empty)*2 < len(p.orders) || p.describesCustomers(c, 2) || all >= 3 && same == all && empty == 0) {
 			continue
 		}
 		sale := Names{strings.ToLower(values[0])}
@@ -335,7 +335,7 @@ func (p *proposal) findStates(states []*stateColumn) {
 			}
 		}
 		add(UnpaidRow, c, waiting)
-		values := c.values(counts...)
+		values := slices.Concat(c.values(counts...), p.usualStates(c, payment))
 		for _, v := range c.values("refund", "refunded", "partly refunded") {
 			rule := Rule{RefundRow, Conditions{c.name: {v}}}
 			if p.placeRefund(rule, lexicon.Class(v, stateClasses...), c.kind) {
@@ -365,6 +365,24 @@ func (p *proposal) findStates(states []*stateColumn) {
 	if len(sale) > 0 {
 		p.m.Rows = append(p.m.Rows, Rule{SaleRow, sale})
 	}
+}
+
+// usualStates returns the unknown words that the values show to be sales: the state of most orders
+// if all known words are for other orders, and common states of delivery if the payment has its own.
+func (p *proposal) usualStates(c, payment *stateColumn) (values Names) {
+	if c.kind || c.numbers != nil || len(p.orders) < 50 {
+		return nil
+	}
+	for _, v := range c.distinct() {
+		switch share := c.counts[v] * 100 / c.filled; {
+		case c.classes[v] != "":
+		case c.shipping && payment != nil && payment != c && len(payment.values("paid")) > 0 && share >= 10,
+			share >= 70 && c.filled*3 > p.rows && len(c.values("cancelled", "failed", "unpaid")) > 0 && len(c.values("paid", "delivered", "sale")) == 0:
+			p.say("%s %s is an unknown word, but so common that it counts as a sale.", c.name, v)
+			values = append(values, strings.ToLower(v))
+		}
+	}
+	return values
 }
 
 // placeRefund decides about rows that have a word for refunds. Such a row is either the money that

@@ -66,7 +66,7 @@ func newMoneyColumn(c *sampleColumn) *moneyColumn {
 		}
 	}
 	switch {
-	case c.words.Has("with tax") && c.words.Only("with tax", "currency code", "cents") && m.exact && strings.Contains(strings.ToLower(c.name), "inclu"):
+	case c.words.Has("with tax") && c.words.Only("with tax", "currency code", "cents") && m.exact && includedTax.MatchString(c.name):
 		m.role = taxRole // "VAT included"
 	case m.role == priceRole && c.words.Has("line") && !c.words.Has("unit") && c.words.Has("total", "amount"):
 		m.role = amountRole
@@ -93,6 +93,10 @@ func newMoneyColumn(c *sampleColumn) *moneyColumn {
 	case c.whole && !c.words.Unknown() && !c.words.Has("amount", "total", "price", "rate", "fee"):
 		return nil
 	}
+	// A discount that most rows lack is one, whatever else its name says.
+	if m.role == discountRole && !m.exact && c.nonzero*2 < len(c.numbers) && c.nonzero >= 10 {
+		m.exact = true
+	}
 	if c.flag && c.nonzero > 0 && m.role >= discountRole && !c.words.Has("amount", "total") && c.counts["1"] > 0 { // yes or no
 		return nil
 	}
@@ -103,6 +107,9 @@ func newMoneyColumn(c *sampleColumn) *moneyColumn {
 func (c *moneyColumn) namedRate() bool {
 	return c.percent || c.words.Has("rate") && c.role != shippingRole && c.role != priceRole && !statedRate.MatchString(c.name)
 }
+
+// includedTax matches names such as "VAT included", in which the tax comes first.
+var includedTax = regexp.MustCompile(`(?i)(vat|tax|iva|tva).?(inclu|compr)`)
 
 // statedRate matches the name of an amount such as "Tax 5%".
 var statedRate = regexp.MustCompile(`\d ?%`)

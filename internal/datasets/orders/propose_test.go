@@ -148,9 +148,9 @@ o2,k2,ann,2026-03-09 10:00:00,50.00,7.00
   sale: {payment status: paid, delivery status: [delivered, pending, ""]}]}`},
 	{name: "states as codes", text: "order,customer,date,total,status\n1,ann,2026-03-02,30.00,5\n2,bob,2026-03-02,9.00,9\n",
 		want: `columns: {` + keyColumns + `, total: total}`, questions: []string{"status is 5", "status is 9"}},
-	{name: "states in an unknown language", text: generated("order,customer,date,total,Állapot", func(i int) string {
-		return fmt.Sprintf("%d,c%d,2026-03-02,%d.50,%s", i, i%7, i, []string{"Teljesítve", "Teljesítve", "Törölve"}[i%3])
-	}), want: `columns: {` + keyColumns + `, total: total}`, questions: []string{"Állapot"}},
+	{name: "states in an unknown language", text: generated("order,customer,date,total,Būsena", func(i int) string {
+		return fmt.Sprintf("%d,c%d,2026-03-02,%d.50,%s", i, i%7, i, []string{"Įvykdytas", "Įvykdytas", "Atšauktas"}[i%3])
+	}), want: `columns: {` + keyColumns + `, total: total}`, questions: []string{"Būsena"}},
 	{name: "a state of an address", text: "order,customer,date,total,city,state\n1,ann,2026-03-02,30.00,Austin,Texas\n2,bob,2026-03-02,9.00,Reno,Nevada\n",
 		want: `columns: {` + keyColumns + `, total: total}`},
 	{name: "a returned quantity", text: "order,customer,date,amount,returned qty\n1,ann,2026-03-02,30.00,0\n2,bob,2026-03-02,9.00,2\n3,bob,2026-03-02,8.00,0\n",

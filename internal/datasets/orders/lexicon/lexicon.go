@@ -256,7 +256,18 @@ func Class(value string, classes ...string) string {
 	l := load()
 	words := strings.Fields(Normalize(value))
 	whole := strings.Join(words, "")
-	core := strings.Join(slices.DeleteFunc(words, func(w string) bool { return slices.Contains(l.classes[w], "filler") }), "")
+	has := func(class string) func(string) bool {
+		return func(word string) bool { return slices.Contains(l.classes[word], class) }
+	}
+	if by := slices.IndexFunc(words, has("by")); by > 0 && l.classes[whole] == nil {
+		return Class(strings.Join(words[:by], " "), classes...)
+	}
+	for n := 1; n < len(words) && slices.Contains(classes, "unpaid"); n++ { // "en attente de virement"
+		if has("waiting")(strings.Join(words[:n], "")) && slices.ContainsFunc(words[n:], has("payment")) {
+			return "unpaid"
+		}
+	}
+	core := strings.Join(slices.DeleteFunc(words, has("filler")), "")
 	for _, word := range []string{whole, core} {
 		found := slices.Clone(l.classes[word])
 		for _, stem := range l.stems {

@@ -3,7 +3,7 @@
 # "total tax" is no total. A word that words.yaml lacks makes the match partial.
 order:
   names: [order+number, order+id, order+reference, order+name, order, receipt+number, receipt+id, receipt+reference, receipt, sale+number, sale+id,
-    transaction+number, transaction+id, transaction+reference, transaction, order+number+store, order+id+store, order+id+channel]
+    transaction+number, transaction+id, transaction+reference, transaction, order+number+store, order+id+store, order+id+channel, cart+id, cart+number, cart]
   with: [order, receipt, sale, number, id, name, reference, unique]
 # These may also be the number of a line or of a row.
 row:
@@ -51,45 +51,45 @@ department: {names: [department], with: [product, line, name]}
 category: {names: [category, category+id, category+sub], with: [product, line, name]}
 brand: {names: [brand], with: [product, line, name]}
 consent: {names: [consent], with: [accepts, email, customer, user, flag, status]}
-refund of: {names: [list+order, list+receipt, list+transaction, refund+order], with: [id, number, reference]}
+refund of: {names: [list+order, list+receipt, list+transaction, refund+order, refund+receipt], with: [id, number, reference]}
 
 quantity:
   names: [quantity, order+quantity, total+quantity]
   with: [product, line, sale, unit, receipt]
 # What an order has cost in the end.
 paid:
-  names: [grand+total, grand+amount, order+total, receipt+total, total+with tax, total+paid, amount+paid, paid, total+payment, customer+paid]
+  names: [grand+total, grand+amount, order+total, receipt+total, total+with tax, total+paid, amount+paid, paid, total+payment, customer+paid, net+paid]
   with: &sum [order, receipt, transaction, sale, total, amount, price, gross, with tax, reduced, payment, revenue, currency, currency code, converted,
     foreign, cents, store]
 total:
-  names: [total, order+amount, receipt+amount, transaction+amount, payment+amount, payment]
+  names: [total, order+amount, receipt+amount, transaction+amount, payment+amount, payment, cart+total]
   with: *sum
 amount:
   names: [line+total, line+amount, product+total, product+amount, revenue, amount, total, line+price, gross, with tax, net, without tax]
   with: [order, receipt, transaction, sale, line, product, total, amount, price, revenue, gross, net, with tax, without tax, reduced, unreduced, paid, grand,
     currency, currency code, converted, foreign, cents, store]
 subtotal:
-  names: [subtotal]
+  names: [subtotal, cart+amount]
   with: [order, receipt, line, product, total, amount, price, gross, net, with tax, without tax, reduced, unreduced, currency, currency code, converted, foreign, cents]
 price:
-  names: [unit+price, unit price, unit+amount, price, list]
+  names: [unit+price, unit price, unit+amount, price, list, unit]
   with: [product, line, sale, order, unit, price, list, gross, net, with tax, without tax, reduced, unreduced, paid, grand, currency, currency code, converted,
     foreign, cents]
 discount:
   names: [discount]
-  with: [order, receipt, grand, line, product, unit, total, amount, rate, sale, shipping, customer, loyalty, gross, net, with tax, without tax, currency code, converted, foreign, cents]
+  with: [order, receipt, cart, type, grand, line, product, unit, total, amount, rate, sale, shipping, customer, loyalty, gross, net, with tax, without tax, currency code, converted, foreign, cents]
 shipping:
   names: [shipping]
-  with: [order, grand, rate, line, product, total, amount, price, cost, fee, paid, customer, extra, revenue, gross, net, with tax, without tax, currency code, converted, foreign, cents]
+  with: [order, cart, grand, rate, line, product, total, amount, price, cost, fee, paid, customer, extra, revenue, gross, net, with tax, without tax, currency code, converted, foreign, cents]
 tax:
   names: [tax]
-  with: [included, grand, order, receipt, line, product, total, amount, rate, sale, shipping, paid, price, staff, currency code, converted, foreign, cents]
+  with: [included, cart, grand, order, receipt, line, product, total, amount, rate, sale, shipping, paid, price, staff, currency code, converted, foreign, cents]
 extra:
   names: [extra]
   with: [order, line, total, amount, price, cost, fee, with tax, without tax, currency code, converted, cents]
 fee:
-  names: [fee, payment+cost, transaction+cost]
-  with: [remark, order, line, total, amount, payment, transaction, tender, channel, sale, staff, currency code, converted, cents]
+  names: [fee, payment+cost, transaction+cost, channel+cost]
+  with: [remark, cost, order, line, total, amount, payment, transaction, tender, channel, sale, staff, currency code, converted, cents]
 tender: {names: [tender], with: [order, total, amount, paid, payment, currency code, converted, cents]}
 refunded:
   names: [refunded, refund]
