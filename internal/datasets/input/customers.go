@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/orders/lexicon"
 )
 
 // proposeCustomers derives the mapping of a table of customers without orders.
@@ -67,7 +68,7 @@ func (in *Input) addAttributes(t *table) {
 		add(&m.Attributes, "email", email)
 	}
 	for _, column := range t.Columns {
-		name := orders.Normalize(column)
+		name := lexicon.Normalize(column)
 		key := strings.ReplaceAll(name, " ", "_")
 		purpose := "email"
 		if slices.Contains(strings.Fields(name), "sms") {
@@ -109,7 +110,7 @@ var (
 // is no such time: an address may be newer.
 func (t *table) changeTime() string {
 	for _, column := range t.Columns {
-		if changeName.MatchString(orders.Normalize(column)) && t.share(column, isoDate.Match) == 1 {
+		if changeName.MatchString(lexicon.Normalize(column)) && t.share(column, isoDate.Match) == 1 {
 			return column
 		}
 	}

@@ -136,7 +136,7 @@ func subject(t *table, column string) orders.Kind {
 // agree compares the name of a column with the name of another table's key. A key must identify what
 // its table lists: the customer_id of a table of orders is none, even if no customer comes twice.
 func agree(from *table, column string, to *table, key string) agreement {
-	name, keyName := strings.ReplaceAll(orders.Normalize(column), " ", ""), strings.ReplaceAll(orders.Normalize(key), " ", "")
+	name, keyName := strings.ReplaceAll(lexicon.Normalize(column), " ", ""), strings.ReplaceAll(lexicon.Normalize(key), " ", "")
 	keySubject := subject(to, key)
 	switch {
 	case keySubject != "" && to.kind != "" && keySubject != to.kind:
@@ -160,8 +160,8 @@ func agree(from *table, column string, to *table, key string) agreement {
 
 // isStem reports whether a column such as category_id is named after a table such as categories.
 func isStem(tableName, column string) bool {
-	words := strings.Fields(orders.Normalize(tableName))
-	return len(words) > 0 && slices.ContainsFunc(strings.Fields(orders.Normalize(column)), func(word string) bool {
+	words := strings.Fields(lexicon.Normalize(tableName))
+	return len(words) > 0 && slices.ContainsFunc(strings.Fields(lexicon.Normalize(column)), func(word string) bool {
 		last := words[len(words)-1]
 		return len(word) > 3 && len(last) <= len(word)+3 && strings.HasPrefix(last, word[:len(word)-1])
 	})

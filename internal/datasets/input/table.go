@@ -148,7 +148,7 @@ func (t *table) has(meanings ...string) bool { return t.column(meanings...) != "
 
 // isCount reports whether a column has a customer's number of orders.
 func isCount(column string) bool {
-	name := strings.TrimPrefix(strings.TrimPrefix(orders.Normalize(column), "total "), "number of ")
+	name := strings.TrimPrefix(strings.TrimPrefix(lexicon.Normalize(column), "total "), "number of ")
 	return slices.Contains([]string{"orders", "order count", "orders count", "purchases", "transactions", "bestellungen", "commandes", "pedidos", "ordini"}, name)
 }
 
@@ -219,7 +219,7 @@ func (t *table) ownID() string {
 }
 
 func isBareID(column string) bool {
-	return slices.Contains([]string{"id", "entity id", "uuid", "key", "pk", "code", "number", "no", "nr", "nummer", "numero", "codigo", "codice"}, orders.Normalize(column))
+	return slices.Contains([]string{"id", "entity id", "uuid", "key", "pk", "code", "number", "no", "nr", "nummer", "numero", "codigo", "codice"}, lexicon.Normalize(column))
 }
 
 // detectKind finds out what the table lists. In doubt a table with money has orders, because their

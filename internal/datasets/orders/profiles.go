@@ -10,28 +10,26 @@ import (
 	"strings"
 	"time"
 
+	"footfall/internal/datasets/orders/lexicon"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
 // The values that grant and refuse consent, as [Normalize] writes them.
-var (
-	grantingWords = strings.Split("yes,y,true,t,1,1 0,x,on,ja,j,wahr,oui,vrai,si,sim,tak,subscribed,opt in,opted in,optin,granted,accepted,agreed,confirmed", ",")
-	refusingWords = strings.Split("no,n,false,f,0,0 0,off,nein,falsch,non,faux,nao,nee,nie,nej,unsubscribed,not subscribed,never subscribed,opt out,"+
-		"opted out,optout,denied,declined,refused,revoked,withdrawn,pending,redacted,invalid,cleaned", ",")
-)
-
 // ParseConsent reads a value of a column of consent, such as yes, 0 or unsubscribed. ok is false
 // if it is neither a grant nor a refusal.
 func ParseConsent(value string) (granted, ok bool) {
-	if !slices.Contains(grantingWords, value) && !slices.Contains(refusingWords, value) {
-		if strings.HasPrefix(value, "-") { // some databases write -1 for true, others for unknown
-			return false, false
-		}
-		value = Normalize(value)
+	switch value {
+	case "yes", "true", "1":
+		return true, true
+	case "no", "false", "0":
+		return false, true
 	}
-	granted = slices.Contains(grantingWords, value)
-	return granted, granted || slices.Contains(refusingWords, value)
+	if strings.HasPrefix(value, "-") { // some databases write -1 for true, others for unknown
+		return false, false
+	}
+	class := lexicon.Whole(value, "yes", "granted", "no", "refused")
+	return class == "yes" || class == "granted", class != ""
 }
 
 // noteProfile keeps the attributes and consent of a customer's order. counts says whether the row

@@ -52,6 +52,7 @@ func Propose(t *tables.Table, sample []tables.Row) *Mapping {
 	p.findCopies()
 	p.findStates(p.states)
 	p.checkReturns()
+	p.checkPayments()
 	p.checkLabels()
 	p.m.Complete(t, sample)
 	return p.m
@@ -98,7 +99,7 @@ type proposal struct {
 	// orders has the rows of each order. The sample may lack some.
 	orders [][]int
 	// These are the columns that were chosen so far. Each may be nil.
-	order, time, customer, currency, product, quantity *sampleColumn
+	order, time, customer, currency, product, quantity, paidAt *sampleColumn
 	// paid is the amount of the most likely reading.
 	paid   moneyBase
 	states []*stateColumn

@@ -136,8 +136,10 @@ func (p *proposal) checkNotation() {
 	}
 	// Interfaces for programs count cents, and seconds since 1970. Prices in whole units are round.
 	round := c.share(func(v string) bool { return strings.HasSuffix(v, "0") })
-	if c.whole && !p.m.Cents && median(c.numbers) >= 300 && round < .8 && c.share(func(v string) bool { return onlyDigits([]byte(strings.TrimPrefix(v, "-"))) }) == 1 &&
+	taxed := len(p.m.Columns.Tax)+len(p.m.Columns.LineTax) > 0 // a tax in whole units is unusual
+	if c.whole && !p.m.Cents && median(c.numbers) >= 300 && (round < .8 || taxed) && c.share(func(v string) bool { return onlyDigits([]byte(strings.TrimPrefix(v, "-"))) }) == 1 &&
 		(p.currency != nil && p.currency.share(func(v string) bool { return slices.Contains(centCurrencies, strings.ToLower(v)) }) > .5 ||
+			p.currency == nil && c.name == strings.ToLower(c.name) && strings.Contains(c.name, "_") && taxed ||
 			p.currency == nil && p.time != nil && p.time.share(func(v string) bool { return len(v) >= 10 && onlyDigits([]byte(v)) }) > .5) {
 		example := c.distinct()[0]
 		p.ask("Is "+c.name+" in cents?", "None of its values has decimals.",

@@ -67,7 +67,8 @@ func profileColumn(t *tables.Table, sample []tables.Row, index int) *sampleColum
 		return c
 	}
 	c.email = c.share(func(v string) bool { return strings.Index(v, "@") > 0 && !strings.Contains(v, " ") }) > .8
-	c.flag = len(c.counts) <= 6 && c.share(func(v string) bool { return v[0] != '-' && lexicon.Is(v, "yes", "no") }) == 1
+	c.flag = len(c.counts) <= 6 && c.share(func(v string) bool { return v[0] != '-' && lexicon.Is(v, "yes", "no") }) == 1 &&
+		(len(c.counts) <= 2 || c.share(func(v string) bool { return len(v) > 1 }) == 1) // F, X and N are codes
 	c.readNumbers(t, sample)
 	// A phone number or an ID may look like seconds since 1970.
 	if c.numbers == nil || c.words.Has("date", "time", "created", "cancelled") || c.namesMoment() {

@@ -61,7 +61,7 @@ func (p *proposal) findTime() {
 	}
 	if len(dates) == 0 {
 		dates = p.filter(func(c *sampleColumn) bool {
-			if c.numbers != nil && c.words.Unknown() {
+			if c.numbers != nil && (c.words.Vague() || c.words.Match("order time") > 0) {
 				c.readTimes() // perhaps seconds since 1970
 			}
 			return c.numbers != nil && c.times != nil
@@ -462,7 +462,7 @@ func (p *proposal) findCustomer() {
 		case best.kind == byGuess:
 			rival = true
 		case best.returns()*3 < k.returns() && best.split(k) == 0:
-			rival = k.split(best) >= 3 && (k.split(best)*20 > k.people || best.returns() == 0)
+			rival = (k.split(best) >= 3 || k.kind < byGuess && k.split(best) >= 2) && (k.split(best)*20 > k.people || best.returns() == 0)
 		case best.kind >= byName && k.kind == byGuess: // perhaps an ID that tells people of one name apart
 			rival = best.split(k) > 0 && k.split(best) == 0
 		case k.kind == best.kind && k.score == best.score:

@@ -210,21 +210,20 @@ func (r moneyReader) readings() (readings []moneyReading) {
 	tops := r.tops()
 	var further []moneyReading
 	several := slices.ContainsFunc(tops, func(top moneyReading) bool { return top.column != tops[0].column })
-	if top := slices.Clone(tops[:min(1, len(tops))]); len(top) > 0 && top[0].column.role == unknownRole && len(top[0].reasons) > 0 {
-		top[0].asTotal = true
-		tops = append(top, tops...)
-	}
 	for _, top := range tops {
 		if several {
 			top = top.unsure("No sum explains how the amounts in %s differ.", listColumns(columnsOf(tops)))
 		}
-		list := []moneyReading{top}
-		for _, c := range r.leftovers(top) {
-			var next []moneyReading
-			for _, reading := range list {
-				next = append(next, r.place(reading, c)...)
+		list := r.placeAll(top)
+		if c := top.column; (len(list) > 1 || len(top.reasons) > 0) && (c.repeated == 0 || c.role == unknownRole) && (c.role == unknownRole || c.role == amountRole && !c.words.Has("line", "product", "net")) {
+			top.asTotal = true // it may include everything
+			if top.final() {
+				first := r.placeAll(top)[0]
+				for _, reading := range list {
+					first.reasons = slices.Concat(first.reasons, reading.reasons)
+				}
+				list = append([]moneyReading{first}, list...)
 			}
-			list = next[:min(len(next), maxReadings)]
 		}
 		readings, further = append(readings, list[0]), append(further, list[1:]...)
 	}
@@ -235,6 +234,19 @@ func (r moneyReader) readings() (readings []moneyReading) {
 		}
 	}
 	return different
+}
+
+// placeAll returns the readings that remain once all leftover columns are considered.
+func (r moneyReader) placeAll(top moneyReading) []moneyReading {
+	list := []moneyReading{top}
+	for _, c := range r.leftovers(top) {
+		var next []moneyReading
+		for _, reading := range list {
+			next = append(next, r.place(reading, c)...)
+		}
+		list = next[:min(len(next), maxReadings)]
+	}
+	return list
 }
 
 func columnsOf(readings []moneyReading) (columns []*sampleColumn) {
@@ -558,12 +570,12 @@ func (r moneyReader) restates(c, other *moneyColumn) bool {
 func (r moneyReader) place(top moneyReading, c *moneyColumn) []moneyReading {
 	base, chain := top.column, top.column.chain()
 	term := moneyTerm{c, 1, !c.ofOrder(), c.values}
-	if c.role == discountRole && c.repeated < 3 && !c.words.Has("order", "receipt", "cart", "total") || c.words.Has("line", "product") && c.repeated < 3 {
+	if c.words.Has("line", "product") && c.repeated < 3 {
 		term.perLine, term.values = true, r.amounts(c, true)
 	}
 	without := top.including(c)
 	// A total that equals its line items may be no total at all.
-	bare := len(chain) > 0 && !chain[0].has(unknownRole, feeRole) && chain[0].column.role != unknownRole && base.role != paidRole && !base.ofOrder() && !slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(c.role) })
+	bare := len(chain) > 0 && !chain[0].has(unknownRole, feeRole, shippingRole) && chain[len(chain)-1].quantity != nil && base.role != paidRole && !base.ofOrder() && !slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(c.role) })
 	lineItems := top.quantity != nil || base.role <= subtotalRole || base.ofLine() || len(chain) > 0 || base.words.Has("line", "product", "net", "without tax")
 	mayInclude := top.quantity == nil && len(chain) == 0 && !c.ofOrder() && base.words.Has("total", "paid", "grand") && !base.words.Has("line", "product", "net")
 	switch {
@@ -580,7 +592,10 @@ func (r moneyReader) place(top moneyReading, c *moneyColumn) []moneyReading {
 		return append([]moneyReading{top.unsure("No sum and no name explains the numbers in %s.", c.name), top.with(term)}, r.discounted(top, term, true)...)
 	case c.role == taxRole:
 		return r.placeTax(top, term)
-	case top.final() && !bare:
+	case top.final() && len(chain) == 0 && c.role == shippingRole && base.role == totalRole && !base.words.Has("total") && !top.asTotal && !base.ofOrder():
+		// "Order value" is often the goods alone.
+		return []moneyReading{without.unsure("No sum shows whether %s includes %s.", base.name, c.name), top.with(term)}
+	case top.final() && !bare, c.role == discountRole && c.ofLine() && base.ofOrder() && len(chain) > 0 && chain[len(chain)-1].quantity == nil:
 		return []moneyReading{without}
 	case c.role == discountRole:
 		return r.placeDiscount(top, term)
@@ -602,10 +617,14 @@ func (p *proposal) hasBooks() bool {
 func (r moneyReader) placeDiscount(top moneyReading, term moneyTerm) []moneyReading {
 	c, base, chain := term.moneyColumn, top.column, top.column.chain()
 	without, off := top.including(c), r.discounted(top, term, false)
-	gross := top.quantity != nil || base.role == priceRole || base.words.Has("gross", "unreduced", "list")
+	gross := top.quantity != nil || base.role == priceRole || base.words.Has("gross", "unreduced", "list") && base.role < totalRole &&
+		!slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(taxRole, shippingRole) })
+	// A line item's amount may be reduced by its own discount, but hardly by that of its order.
+	ofLine := c.ofLine() || c.words.Has("line", "product") || !c.ofOrder() && !c.words.Has("order", "receipt", "cart") &&
+		!slices.ContainsFunc(r.sumSearch.columns, func(other *moneyColumn) bool { return other != c && other.role == discountRole && other.ofLine() }) || !base.ofLine()
 	// The sums show that this discount is not part of the amount.
 	apart := len(chain) > 0 && chain[len(chain)-1].quantity != nil ||
-		c.ofOrder() && base.ofLine() && (c.words.Has("order", "receipt", "cart") || c.repeated+c.single >= 3 && !c.namedRate() && c.largest > 1)
+		c.ofOrder() && base.ofLine() && (c.words.Has("order", "receipt", "cart") || c.repeated >= 10 || c.repeated+c.single >= 3 && !c.namedRate() && c.largest > 1)
 	already, still := r.discountShows(top, c)
 	before, after := r.sharesShow(top, off[0], term)
 	switch {
@@ -613,9 +632,9 @@ func (r moneyReader) placeDiscount(top moneyReading, term moneyTerm) []moneyRead
 		return []moneyReading{off[0].because("%s is before the discount: %s or the tax is a round share only in this way.", base.name, c.name)}
 	case !gross && !apart && after && !still:
 		return []moneyReading{without.because("%s is after the discount: %s or the tax is a round share only in this way.", base.name, c.name)}
-	case base.words.Has("reduced", "paid") && !c.ofOrder():
+	case base.words.Has("reduced", "paid") && ofLine && !c.ofOrder():
 		return []moneyReading{without}
-	case already:
+	case already && ofLine:
 		without = without.because("%s is lower for the same product where there is a %s, so it is already reduced.", base.name, c.name)
 		if !gross {
 			return []moneyReading{without}
@@ -624,7 +643,7 @@ func (r moneyReader) placeDiscount(top moneyReading, term moneyTerm) []moneyRead
 	case !c.exact:
 	case gross || apart && (c.ofOrder() || base.role == subtotalRole) || still && base.role == subtotalRole:
 		return off
-	case !apart && !still && base.role != subtotalRole && (base.words.Has("net", "revenue") || base.words.Has("total") && (base.ofLine() || !base.words.Has("product"))):
+	case !apart && !still && ofLine && base.role != subtotalRole && (base.words.Has("net", "revenue") || base.words.Has("total") && (base.ofLine() || !base.words.Has("product"))):
 		return []moneyReading{without}
 	}
 	return append([]moneyReading{without.unsure("No sum shows whether %s is reduced by %s already.", base.name, c.name)}, off...)
@@ -930,10 +949,22 @@ func (r moneyReader) classifyRefunds(reading moneyReading) bool {
 // change the revenue, but the net sales.
 func (r moneyReader) checkCharges(reading moneyReading) {
 	to := r.m.Columns
-	if len(to.Total) == 0 || slices.ContainsFunc(reading.column.chain(), func(s *moneySum) bool { return !s.has(feeRole) }) {
+	if len(to.Total) == 0 {
 		return
 	}
-	for _, c := range r.leftovers(reading) {
+	var added []*moneyColumn
+	for _, s := range reading.column.chain() {
+		for _, t := range s.terms {
+			if t.sign > 0 && !s.has(feeRole) {
+				added = append(added, t.moneyColumn)
+			}
+		}
+	}
+	columns := added
+	if !slices.ContainsFunc(reading.column.chain(), func(s *moneySum) bool { return !s.has(feeRole) && s.holds*10 >= s.all*9 }) {
+		columns = slices.Concat(added, r.leftovers(reading))
+	}
+	for _, c := range columns {
 		if c.role != unknownRole || c.ofLine() || len(to.Shipping) > 0 && len(to.Tax) > 0 {
 			continue
 		}
@@ -943,7 +974,9 @@ func (r moneyReader) checkCharges(reading moneyReading) {
 			readings[0], readings[1] = readings[1], readings[0]
 		case shippingRole:
 		default:
-			continue
+			if !slices.Contains(added, c) {
+				continue
+			}
 		}
 		r.ask("What is "+c.name+"?", fmt.Sprintf("Its values look like a part of %s, which would not count as net sales.", reading.column.name), readings...)
 	}
@@ -953,6 +986,7 @@ func (r moneyReader) checkCharges(reading moneyReading) {
 func (r moneyReader) mapping(reading moneyReading) *Mapping {
 	m := r.m.Clone()
 	m.Doubts = nil
+	defer r.separateDiscounts(&m.Columns)
 	to, c, chain := &m.Columns, reading.column, reading.column.chain()
 	to.Refunded = r.refundedColumn(r.sumSearch.columns).names()
 	addTerm := func(t moneyTerm) {
@@ -1037,7 +1071,7 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 			r.addLines(to, c)
 		}
 		for _, part := range reading.included {
-			if (part.exact || !part.whole) && part.role <= taxRole && !part.namedRate() && (part.role != discountRole || part.largest > 1 || part.words.Has("amount", "total")) &&
+			if (part.exact || !part.whole) && part.role <= taxRole && part.largest <= c.largest && !part.namedRate() && (part.role != discountRole || part.largest > 1 || part.words.Has("amount", "total")) &&
 				!slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(part.role) || part.role != taxRole }) {
 				addTerm(moneyTerm{part, map[bool]float64{true: -1, false: 1}[part.role == discountRole], !part.ofOrder(), nil})
 			}
@@ -1098,6 +1132,18 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 		}
 	}
 	return m
+}
+
+// separateDiscounts leaves one discount to the line, because a mapping subtracts no more. One that
+// does not vary within orders becomes the order's.
+func (p *proposal) separateDiscounts(to *Columns) {
+	for _, x := range [][2]*Names{{&to.Discount, &to.OrderDiscount}, {&to.DiscountRate, &to.OrderDiscountRate}} {
+		i := slices.IndexFunc(*x[0], func(name string) bool { c := p.column(name); return !c.ofLine() && !c.words.Has("line", "product") })
+		if i >= 0 && len(to.Discount)+len(to.DiscountRate) > 1 && len(to.OrderDiscount)+len(to.OrderDiscountRate) == 0 {
+			*x[1] = Names{(*x[0])[i]}
+			*x[0] = slices.Delete(*x[0], i, i+1)
+		}
+	}
 }
 
 // hasLines reports whether a column is the sum of line items, and nothing else.

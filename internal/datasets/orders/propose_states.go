@@ -8,11 +8,6 @@ import (
 	"footfall/internal/datasets/orders/lexicon"
 )
 
-// stateClasses are the classes of states.yaml that say something about a row.
-var stateClasses = []string{
-	"partly refunded", "refunded", "refund", "cancelled", "failed", "unpaid", "waiting", "skip", "view", "cart_add", "cart_remove", "paid", "delivered", "sale", "open",
-}
-
 // maxStates bounds the different values of a column with states.
 const maxStates = 40
 
@@ -45,16 +40,19 @@ func (p *proposal) stateColumns() (states []*stateColumn) {
 		s := &stateColumn{sampleColumn: c, classes: map[string]string{}, shipping: c.words.Has("shipping")}
 		known := 0
 		for v := range c.counts {
-			if s.classes[v] = lexicon.Class(v, stateClasses...); s.classes[v] != "" {
+			if s.classes[v] = lexicon.State(v); s.classes[v] != "" {
 				known++
 			}
+		}
+		if c.counts["draft"] > 0 && c.counts["sent"] > 0 { // a quotation or an invoice, not a parcel
+			s.classes["sent"] = ""
 		}
 		status, kind := max(c.words.Match("status"), c.words.Match("shipping status")), c.words.Match("type")
 		s.payment, s.kind = c.words.Has("payment") || len(s.values("paid")) > 0 && len(s.values("delivered")) == 0, status == 0 && kind > 0
 		var is bool
 		switch {
 		case known == 0 && len(c.counts) == 1 && c.filled*2 > p.rows && !c.words.Has("status"):
-		case status > 0 && !c.words.Has("status", "order", "payment") && p.isRegion(s):
+		case status > 0 && !c.words.Has("status", "payment") && p.isRegion(s):
 		case status > 0:
 			is = known > 0 || len(c.counts) <= 12 && (status.Exact() || c.numbers == nil)
 		case kind > 0 && known == 0:
@@ -70,6 +68,15 @@ func (p *proposal) stateColumns() (states []*stateColumn) {
 			states = append(states, s)
 		}
 	}
+	// A column that only sums up another one in other words adds nothing.
+	all := slices.Clone(states)
+	states = slices.DeleteFunc(states, func(c *stateColumn) bool {
+		return p.rows >= 50 && slices.ContainsFunc(all, func(other *stateColumn) bool {
+			same, groups := agreeing(groupRows(p.rows, other.text), c.text)
+			return same == groups && len(other.counts) > len(c.counts) && len(c.values("cancelled", "failed", "unpaid", "waiting", "refund", "refunded", "skip")) == 0 &&
+				len(other.values("cancelled")) > 0 && len(c.values("")) > 0
+		})
+	})
 	return states
 }
 
@@ -84,7 +91,9 @@ func (p *proposal) isRegion(c *stateColumn) bool {
 		return false
 	}
 	places := slices.ContainsFunc(p.columns, func(c *sampleColumn) bool { return c.words.Has("place") })
-	return c.shipping || len(c.counts) > 6 || p.describesCustomers(c.sampleColumn, 2) || places && (p.rows < 20 || slices.ContainsFunc(p.columns, func(place *sampleColumn) bool {
+	other := slices.ContainsFunc(p.columns, func(c *sampleColumn) bool { return c.words.Has("status") && c.words.Match("status") > 0 })
+	zones := slices.ContainsFunc(p.columns, func(c *sampleColumn) bool { return c.words.Has("place") && c.numbers == nil && len(c.counts) > 1 })
+	return c.shipping || other || len(c.counts) > 6 || zones && c.counts[c.distinct()[0]]*10 < c.filled*7 || p.describesCustomers(c.sampleColumn, 2) || places && (p.rows < 20 || slices.ContainsFunc(p.columns, func(place *sampleColumn) bool {
 		same, all := agreeing(groupRows(p.rows, place.text), c.text)
 		return place.words.Has("place") && all >= 3 && same*10 >= all*9 && c.counts[c.distinct()[0]]*10 < c.filled*8
 	}))
@@ -138,6 +147,32 @@ func (p *proposal) checkLabels() {
 			readings = append(readings, ruleReading("yes: rows in which it is "+others[i]+" do not count", Rule{UnpaidRow, Conditions{c.name: others[i : i+1]}}))
 		}
 		p.ask("Does "+c.name+" say whether a row is a sale?", "Its values are "+strings.Join(values, ", ")+".", readings...)
+	}
+}
+
+// checkPayments asks about orders without a time of payment if no state says what they are, and
+// about refunds that are too many to be refunds.
+func (p *proposal) checkPayments() {
+	unpaid, sales, refunds := 0, 0., 0.
+	for _, rows := range p.orders {
+		if p.paidAt != nil && p.paidAt.firstText(rows) == "" && !slices.ContainsFunc(rows, p.isPaidBack) {
+			unpaid++
+		}
+		for _, r := range rows {
+			if p.paid.column != nil && p.isNegative(r) {
+				refunds++
+			} else {
+				sales++
+			}
+		}
+	}
+	if unpaid > 0 && len(p.states) == 0 {
+		p.ask("Do orders without "+p.paidAt.name+" count?", fmt.Sprintf("It is empty in %s of %s.", formatCount(unpaid), countOf(len(p.orders), "order")),
+			ruleReading("no: they are not paid", Rule{UnpaidRow, Conditions{p.paidAt.name: append(Names{""}, p.paidAt.blanks...)}}), Reading{Text: "yes", Set: Patch{}})
+	}
+	if refunds >= 10 && refunds > sales*.6 {
+		p.ask("Are the amounts below zero refunds?", fmt.Sprintf("There are %s of them, and %s others. They may be payments or expenses.", formatCount(int(refunds)), formatCount(int(sales))),
+			ruleReading("no: they do not count", Rule{SkipRow, Conditions{p.paid.column.name: {"-*", "(*", "*-"}}}), Reading{Text: "yes", Set: Patch{}})
 	}
 }
 
@@ -224,6 +259,8 @@ func (p *proposal) findFlags() {
 				p.refundFlags = append(p.refundFlags, rule(RefundRow, yes))
 				c.used = true
 			}
+		case c.times != nil && about("paid"):
+			p.paidAt = c
 		case !c.flag:
 			if c.words.Vague() && marked > 0 && p.time != nil && marked*4 < p.time.filled {
 				p.ask("Does "+c.name+" mark cancelled orders?", fmt.Sprintf("Its name is unknown, and it has a date in %s of %s.", formatCount(marked), countOf(p.rows, "row")),
@@ -338,7 +375,7 @@ func (p *proposal) findStates(states []*stateColumn) {
 		values := slices.Concat(c.values(counts...), p.usualStates(c, payment))
 		for _, v := range c.values("refund", "refunded", "partly refunded") {
 			rule := Rule{RefundRow, Conditions{c.name: {v}}}
-			if p.placeRefund(rule, lexicon.Class(v, stateClasses...), c.kind) {
+			if p.placeRefund(rule, lexicon.State(v), c.kind) {
 				values = append(values, v)
 			}
 		}

@@ -66,6 +66,9 @@ func newMoneyColumn(c *sampleColumn) *moneyColumn {
 		}
 	}
 	switch {
+	case c.largest < 60_000 && c.nonzero > 0 && !slices.ContainsFunc(c.numbers, func(v float64) bool { return v != 0 && v < 35_000 }) &&
+		(c.namesMoment() || m.role == shippingRole && len(c.counts) > 10):
+		return nil // a date of a spreadsheet
 	case c.words.Has("with tax") && c.words.Only("with tax", "currency code", "cents") && m.exact && includedTax.MatchString(c.name):
 		m.role = taxRole // "VAT included"
 	case m.role == priceRole && c.words.Has("line") && !c.words.Has("unit") && c.words.Has("total", "amount"):

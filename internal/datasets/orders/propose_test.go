@@ -84,7 +84,7 @@ GU-1;20.04.2026;10490;Köln;-84,03;-15,97;-100,00;Versendet
 	{name: "a sum shows per cent", text: "order,customer,date,price,quantity,discount,line total\n1,ann,2026-03-02,20.00,10,5,190.00\n2,bob,2026-03-03,30.00,5,10,135.00\n",
 		want: `{columns: {` + keyColumns + `, quantity: quantity, amount: line total, discount_rate: discount}, rates: percent}`},
 	{name: "two amounts that nothing relates", text: "order,customer,date,gross,net\n1,ann,2026-03-02,100.00,91.30\n",
-		want: `columns: {` + keyColumns + `, amount: gross}`, questions: []string{"pay"}},
+		want: `columns: {` + keyColumns + `, total: gross}`, questions: []string{"pay"}},
 	{name: "a name that matches in part", text: "order,customer,date,blorb total\n1,ann,2026-03-02,10.50\n",
 		want: `columns: {` + keyColumns + `, total: blorb total}`, questions: []string{"pay"}},
 	{name: "unknown names in a sum", text: generated("order,customer,date,sku,qty,price,f1,f2,total", func(i int) string {

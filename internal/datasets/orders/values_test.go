@@ -114,12 +114,3 @@ func TestLike(t *testing.T) {
 		require.Equal(t, tt.want, like(tt.text, tt.pattern), "%v", tt)
 	}
 }
-
-func TestNormalize(t *testing.T) {
-	for name, want := range map[string]string{
-		"InvoiceNo": "invoice no", "CustomerID": "customer id", "order_date": "order date", "N° de commande": "n de commande", "Größe": "grosse",
-		"Währung ": "wahrung", "Lineitem quantity": "lineitem quantity", "ORDER ID": "order id",
-	} {
-		require.Equal(t, want, Normalize(name))
-	}
-}

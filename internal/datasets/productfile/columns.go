@@ -25,7 +25,7 @@ const (
 // Roles are the names of a product's fields in a mapping.
 var Roles = [fieldCount]string{"product", "product_name", "department", "category", "brand", "exclude_from_recommendations"}
 
-// commonNames has the usual names of each field's column, best first: see [orders.Normalize].
+// commonNames has the usual names of each field's column, best first: see [lexicon.Normalize].
 var commonNames = [fieldCount][]string{
 	fieldID: {
 		"sku", "variant sku", "product id", "product code", "product sku", "product number", "stock code", "item id", "item code", "item sku", "item number",
@@ -55,7 +55,7 @@ type finder []string
 
 func (columns finder) find(names ...string) string {
 	for _, name := range names {
-		if i := slices.IndexFunc(columns, func(c string) bool { return orders.Normalize(c) == name }); i >= 0 {
+		if i := slices.IndexFunc(columns, func(c string) bool { return lexicon.Normalize(c) == name }); i >= 0 {
 			return columns[i]
 		}
 	}

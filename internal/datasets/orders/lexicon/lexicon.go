@@ -150,6 +150,7 @@ func (l *lexicon) split(word string) []string {
 		return []string{word}
 	}
 	best := make([][]string, len(word)+1) // for each beginning of the word
+	costs := make([]int, len(word)+1)
 	best[0] = []string{}
 	for from := range len(word) {
 		for to := from + 1; best[from] != nil && to <= len(word); to++ {
@@ -158,9 +159,9 @@ func (l *lexicon) split(word string) []string {
 				continue
 			}
 			for _, ending := range endings {
-				end := to + len(ending)
-				if strings.HasPrefix(word[to:], ending) && (ending == "" || len(part) > 2) && (best[end] == nil || len(best[end]) > len(best[from])+1) {
-					best[end] = append(slices.Clone(best[from]), part)
+				end, cost := to+len(ending), costs[from]+3+len(ending)
+				if strings.HasPrefix(word[to:], ending) && (ending == "" || len(part) > 2) && (best[end] == nil || cost < costs[end]) {
+					best[end], costs[end] = append(slices.Clone(best[from]), part), cost
 				}
 			}
 		}
@@ -245,50 +246,103 @@ func (n Name) Match(name string) Score {
 	return score
 }
 
-// maxNegation is the length of the longest word for "not".
-const maxNegation = 6
+// Is reports whether a value as a whole belongs to one of the classes of states.yaml.
+func Is(value string, classes ...string) bool { return Whole(value, classes...) != "" }
 
-// Is reports whether a value belongs to one of the classes of states.yaml.
-func Is(value string, classes ...string) bool { return Class(value, classes...) != "" }
+// Whole returns the first of some classes of states.yaml that has a value as a whole, or "".
+func Whole(value string, classes ...string) string {
+	return firstOf(classes, load().find(strings.ReplaceAll(Normalize(value), " ", "")))
+}
 
-// Class returns the first of some classes of states.yaml to which a value belongs, or "".
-func Class(value string, classes ...string) string {
-	l := load()
-	words := strings.Fields(Normalize(value))
-	whole := strings.Join(words, "")
-	has := func(class string) func(string) bool {
-		return func(word string) bool { return slices.Contains(l.classes[word], class) }
-	}
-	if by := slices.IndexFunc(words, has("by")); by > 0 && l.classes[whole] == nil {
-		return Class(strings.Join(words[:by], " "), classes...)
-	}
-	for n := 1; n < len(words) && slices.Contains(classes, "unpaid"); n++ { // "en attente de virement"
-		if has("waiting")(strings.Join(words[:n], "")) && slices.ContainsFunc(words[n:], has("payment")) {
-			return "unpaid"
-		}
-	}
-	core := strings.Join(slices.DeleteFunc(words, has("filler")), "")
-	for _, word := range []string{whole, core} {
-		found := slices.Clone(l.classes[word])
-		for _, stem := range l.stems {
-			// An ending is short: "cancellation requested" is not "cancelled".
-			if rest, ok := strings.CutPrefix(word, stem[:len(stem)-1]); ok && len(rest) <= 6 {
-				found = append(found, l.classes[stem]...)
-			}
-		}
-		if i := slices.IndexFunc(classes, func(class string) bool { return slices.Contains(found, class) }); i >= 0 {
-			return classes[i]
-		}
-	}
-	for at := 2; at < min(len(whole), maxNegation+1); at++ {
-		if !slices.Contains(l.classes[whole[:at]], "negation") {
-			continue
-		}
-		for _, x := range [][2]string{{"paid", "unpaid"}, {"delivered", "open"}} {
-			if slices.Contains(l.classes[whole[at:]], x[0]) && slices.Contains(classes, x[1]) {
-				return x[1]
-			}
-		}
+func firstOf(wanted, found []string) string {
+	if i := slices.IndexFunc(wanted, func(class string) bool { return slices.Contains(found, class) }); i >= 0 {
+		return wanted[i]
 	}
 	return ""
+}
+
+// find returns the classes of a word.
+func (l *lexicon) find(word string) []string {
+	found := slices.Clone(l.classes[word])
+	for _, stem := range l.stems {
+		// An ending is short: "cancellation requested" is not "cancelled".
+		if rest, ok := strings.CutPrefix(word, stem[:len(stem)-1]); ok && len(rest) <= 6 {
+			found = append(found, l.classes[stem]...)
+		}
+	}
+	return found
+}
+
+// inflect returns the classes of a word in any gender and number, perhaps after a prefix for "not".
+func (l *lexicon) inflect(word string) []string {
+	const minStem, maxNegation = 5, 6
+	if found := l.find(word); found != nil {
+		return found
+	}
+	if stem := strings.TrimRight(word, "aeiosy"); len(stem) >= minStem && len(word)-len(stem) <= 3 {
+		for _, ending := range []string{"", "o", "e", "a", "y"} {
+			if found := l.classes[stem+ending]; overlap(found, states) {
+				return found
+			}
+		}
+	}
+	for at := 2; at+3 < len(word) && at <= maxNegation; at++ {
+		if found := l.classes[word[at:]]; slices.Contains(l.classes[word[:at]], "negation") && overlap(found, []string{"paid", "delivered"}) {
+			return []string{negate(firstOf(states, found))}
+		}
+	}
+	return nil
+}
+
+func negate(state string) string {
+	return map[string]string{"paid": "unpaid", "delivered": "open"}[state]
+}
+
+// states are the classes that say something about a row. In a phrase, an earlier one prevails.
+var states = []string{
+	"partly refunded", "refunded", "refund", "cancelled", "failed", "unpaid", "waiting", "skip", "view", "cart_add", "cart_remove", "paid", "delivered", "sale", "open",
+}
+
+// State returns the class of states.yaml that says what a value means for its row, such as paid or
+// cancelled. It returns "" if a word of the value is unknown, or if its words contradict each other.
+func State(value string) string {
+	l, words := load(), strings.Fields(Normalize(value))
+	if state := firstOf(states, l.find(strings.Join(words, ""))); state != "" {
+		return state
+	}
+	var found []string
+	for len(words) > 0 && (found == nil || !slices.Contains(l.classes[words[0]], "by")) {
+		n := min(len(words), maxPhrase)
+		for n > 1 && l.classes[strings.Join(words[:n], "")] == nil {
+			n--
+		}
+		classes := l.inflect(strings.Join(words[:n], ""))
+		if classes == nil {
+			return ""
+		}
+		// "Payment" alone is a sale, but in a phrase it is the subject.
+		found, words = append(found, firstOf(slices.Concat([]string{"filler", "negation", "partly", "payment", "delivery"}, states), classes)), words[n:]
+	}
+	has := func(classes ...string) bool { return overlap(found, classes) }
+	switch state := firstOf(states, found); {
+	case has(""):
+		return ""
+	case has("negation"):
+		if state = negate(state); state == "open" && has("payment") { // "payment not received"
+			return "unpaid"
+		}
+		return state
+	case has("partly"):
+		return map[string]string{"refunded": "partly refunded", "refund": "partly refunded", "delivered": "sale"}[state]
+	case has("refunded", "refund", "cancelled") && has("waiting", "failed", "open"), has("delivery") && has("failed", "cancelled"):
+		return ""
+	case has("waiting") && has("payment"), state == "open" && has("payment"):
+		return "unpaid"
+	case has("waiting") && has("delivery"):
+		return "sale"
+	case has("payment") && (state == "delivered" || state == "sale"):
+		return "paid"
+	default:
+		return state
+	}
 }

@@ -58,7 +58,7 @@ quantity:
   with: [product, line, sale, unit, receipt]
 # What an order has cost in the end.
 paid:
-  names: [grand+total, grand+amount, order+total, receipt+total, total+with tax, total+paid, amount+paid, paid, total+payment, customer+paid, net+paid]
+  names: [grand+total, grand+amount, order+total, receipt+total, total+with tax, amount+with tax, total+paid, amount+paid, paid, total+payment, customer+paid, net+paid]
   with: &sum [order, receipt, transaction, sale, total, amount, price, gross, with tax, reduced, payment, revenue, currency, currency code, converted,
     foreign, cents, store]
 total:

@@ -1,9 +1,11 @@
 # The values of columns with states, by what they say about a row. Case, accents and gaps do not matter.
-# A value must be one of these as a whole, apart from the words in filler; * stands for any ending.
-filler: wc, order, is, status, fully, totally, bestellung, commande, pedido, ordine, event, item, product
+# Each word of a value must be one of these, apart from its gender and number; * stands for any ending.
+filler: wc, order, is, status, fully, totally, bestellung, commande, pedido, ordine, event, item, product, was, has, been, the, a, in, full, for, of, de, du, del, di, do, da, la, le, el, auf, op, na, wurde, ist, est, successfully, already, vollstandig, komplett, bestelling, zamowienie, sale, and
 # What follows one of these words does not count: "cancelled by the buyer".
 by: by, von, vom, durch, par, por, dal, dalla, pelo, pela, door, przez, av
 payment: payment, zahlung, paiement, virement, cheque, pago, pagamento, bonifico, betaling, platnosc, betalning, transfer
+partly: partial, partially, partly, part, teilweise, teil, partiel, partiellement, parcial, parcialmente, parziale, parzialmente, gedeeltelijk, deels, czesciowo, delvis
+delivery: shipment, shipping, delivery, dispatch, fulfillment, fulfilment, pickup, versand, lieferung, livraison, expedition, envio, entrega, spedizione, verzending, wysylka, leverans
 negation: not, not yet, un, nicht, non, pas, no, sin, nao, niet, on, nie, ej, inte, ikke
 # The order is paid.
 paid: >-
@@ -22,7 +24,7 @@ delivered: >-
   afgeleverd, zrealizowane, zakonczone, wyslane, dostarczone, slutford, skickad, levererad, klar, avslutad, gennemfort, afsendt, leveret,
   fullfort, toimitettu, dokonceno, tamamlandi, teslim edildi, selesai, выполнен*, доставлен*, завершен*, 完了, 発送済*, 已完成, 已发货, handed over,
   despatched, unterwegs, abgeholt, recue, en cours de livraison, retiree, en camino, despachado, en transito, retirado, in consegna,
-  in transito, ritirato, em transito, a caminho, afgehandeld, onderweg, opgehaald, odebrane, w drodze, pa vag, teljesitve, finalizat, livrat
+  in transito, ritirato, em transito, a caminho, afgehandeld, onderweg, opgehaald, odebrane, w drodze, pa vag, teljesitve, finalizat, livrat, sent
 # The row is a sale.
 sale: >-
   sale, sales, sales order, sold, purchase, purchased, buy, order, ordered, payment, charge, invoice, invoiced, receipt, sales receipt,
@@ -40,10 +42,10 @@ waiting: >-
   pending, on hold, hold, holded, waiting, ausstehend, wartend, offen, in wartestellung, en attente, pendiente, en espera, in attesa,
   in sospeso, pendente, aguardando, em espera, in afwachting, wachtend, in de wacht, openstaand, oczekujace, oczekuje, oczekujacy,
   wstrzymane, vantande, vantar, avvaktar, afventer, venter, odottaa, beklemede, 保留*, 入金待ち, odeme bekleniyor, bekliyor, ожидает оплаты,
-  в ожидании
+  в ожидании, awaiting, await, wartet, warten, attente, attesa, espera, esperando, wacht, wachten, oczekiwanie, vantar, invantar, due, outstanding, needs, requires
 # The order is under way. That says nothing about its payment.
 open: >-
-  open, sent, new, created, placed, active, partial, scheduled, backorder*, unpacked, not required, neu, ouvert, ouverte, nouveau, nouvelle,
+  open, new, created, placed, active, partial, scheduled, backorder*, unpacked, not required, neu, ouvert, ouverte, nouveau, nouvelle,
   abierta, abierto, nuevo, no esta empaquetado, listo para enviar, no enviado, aperto, nuovo, aberto, novo, nieuw, nowe, ny,
   nicht versendet, non expedie, non expediee, non spedito, nao enviado, niet verzonden, to ship, a expedier, por enviar, da spedire,
   te verzenden, a enviar, do wyslania, att skicka
@@ -62,7 +64,7 @@ cancelled: >-
 failed: >-
   failed, failure, payment failed, payment error, declined, denied, rejected, refused, fraud, fehlgeschlagen, abgelehnt, echoue, echouee,
   echec, refuse, refusee, erreur de paiement, fallido, fallida, rechazado, rechazada, fallito, non riuscito, rifiutato, falhou, falha,
-  recusado, mislukt, geweigerd, nieudane, odrzucone, misslyckad, misslyckades, nekad, 失敗, denegado, denegada, negado, negada
+  recusado, mislukt, geweigerd, nieudane, odrzucone, misslyckad, misslyckades, nekad, 失敗, denegado, denegada, negado, negada, fail, error, decline, reject, unsuccessful, fehler, erreur, errore, erro, fout, blad, fel, bounced
 # The order was paid back.
 refunded: >-
   refunded, returned, returned to seller, reversed, charged back, restocked, erstattet, ruckerstattet, rueckerstattet, zuruckerstattet,
@@ -93,6 +95,9 @@ cart_add: >-
 cart_remove: remove from cart, removed from cart, cart remove, remove cart, remove from basket, aus dem warenkorb, retrait panier
 "yes": "true, t, yes, y, 1, 1 0, x, o, s, ja, j, wahr, oui, vrai, si, verdadero, vero, sim, verdadeiro, waar, tak, sant, evet, ano, да, はい, 是, subscribed"
 "no": "false, f, no, n, 0, 0 0, nein, falsch, non, faux, falso, nao, nee, onwaar, nie, nej, nei, falskt, hayir, ne, нет, いいえ, 否, unsubscribed, not subscribed"
+# Further values of a column of consent.
+granted: "on, opt in, opted in, granted, accepted, agreed, confirmed"
+refused: "off, never subscribed, opt out, opted out, denied, declined, refused, revoked, withdrawn, pending, redacted, invalid, cleaned"
 # A customer's ID that stands for nobody.
 nobody: >-
   0, 0 0, guest, guest customer, guest user, guest checkout, anonymous, anon, anonym*, unknown, walk in*, cash, cash customer, cash sale,

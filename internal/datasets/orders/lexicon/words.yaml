@@ -4,7 +4,7 @@ filler: >-
   of, the, to, at, on, in, for, and, is, has, was, a, de, del, de la, du, des, la, le, l, d, da, do, di, dell, della, der, van, am, vom, im,
   el, en, w, z, na, av, af, local, set, money, raw, fk, pk, dim, txt, str, info, details, header, の, 的, dos, das, los, las, degli, delle,
   dei, het, fur, pour, para, par, il, op, den, dal, dalla, zu, zum, vid, till, y, e, o, od, za, czy, es, est, ist, via, given, applied, all,
-  alle
+  alle, level, niveau, ebene
 order: >-
   order, ordered, purchase, purchased, placed, booking, checkout, bestellung, bestell, bestellt, auftrag, kauf, commande, cde, cmd, achat,
   pedido, orden, compra, encomenda, ordine, ordini, acquisto, bestelling, bestel, besteld, aankoop, zamowienie, zamowienia, zakupu, ordre,
@@ -55,7 +55,7 @@ user: >-
   user, username, member, membership, account, partner, contact, person, payer, guest, visitor, debtor, benutzer, nutzer, mitglied, konto,
   debitor, utilisateur, membre, compte, usuario, socio, cuenta, utente, conta, gebruiker, lid, debiteur, uzytkownik, uzytkownika, anvandare,
   medlem, пользователь, 会員, 用户, 会员, login, debitoren, adherent, afiliado, abonnent, contacto, contatto, contato, kontakt, party
-loyalty: loyalty, loyalty card, kundenkarte, treue, fidelite, carte de fidelite, fidelidad, fedelta, tessera, klantenkaart
+loyalty: loyalty, loyalty card, kundenkarte, treue, fidelite, carte de fidelite, fidelidad, fedelta, tessera, klantenkaart, lylty, lylty card, loyalty card
 billing: billing, bill to, billed to, from, facturation, facturacion, fatturazione
 email: >-
   email, mail, email address, mail address, email adresse, mail adresse, adresse email, adresse mail, courriel, correo, correo electronico,
@@ -102,7 +102,7 @@ personal: >-
 total: >-
   total, tot, ttl, sum, gesamt, summe, insgesamt, somme, totale, totali, totaal, suma, razem, lacznie, laczna, calkowita, totalt, summa,
   i alt, yhteensa, celkem, toplam, итого, итог, 合計, 总, 合计, 合計金額, totaux, totais, totalen, extended, ext, calkowity, laczny, som, samlet,
-  osszesen, osszeg, συνολο, tong, jumlah, المجموع, totala
+  osszesen, osszeg, συνολο, tong, jumlah, المجموع
 grand: >-
   grand, final, overall, end, geral, general, complessivo, eind, koncowa, genel, 総, globale, globales, generale, algemeen, ogolem, slut,
   definitivo, finale, vegosszeg
@@ -119,7 +119,7 @@ price: >-
 unit price: pu, mrp, apris, sold for, 単価, 单价, 단가, e preis, p unitario, p unit, vlr unit
 unit: >-
   unit, each, per, per unit, per item, piece, einzel, stuck, stueck, pro, je, unitaire, unite, unitario, unidad, por, unidade, stuk,
-  eenheid, jednostkowa, jedn, styck, enhet, stk, yksikko, birim, satuan, cad, cadauno, einheit, za sztuke, sztuke, ea, apiece, unitar, kus
+  eenheid, jednostkowa, jedn, styck, enhet, stk, yksikko, birim, satuan, cad, cadauno, einheit, za sztuke, sztuke, ea, apiece, unitar, kus, average, avg
 list: >-
   list, regular, original, catalog, msrp, rrp, compare at, uvp, listen, catalogue, lista, listino, tabela, advies, katalogowa, ordinarie,
   was price, streich, normal, barre, public, anterior, pieno, regularna, van prijs, conseille, recommended, suggested, sugerido,
@@ -191,7 +191,7 @@ shipping: >-
   verzend, verzending, verzonden, bezorg, lever, levering, wysylka, wysylki, dostawa, dostawy, frakt, fragt, leverans, toimitus, doprava,
   kargo, ongkir, доставка, доставки, 送料, 配送, 発送, 运费, 배송비, vracht, przesylka, przesylki, expedicion, envoi, postal charges, p p, s h,
   p and p, despatch, despatched, sent, haulage, verschickt, zustell, expediee, livree, acheminement, despacho, transporte, expedicao,
-  remessa, verstuurd, wyslano, avsand, forsendelse, szallitas, livrare, teslimat, μεταφορικα, van chuyen
+  remessa, verstuurd, wyslano, avsand, forsendelse, szallitas, livrare, teslimat, μεταφορικα, van chuyen, dostawe, wysylke
 tax: >-
   tax, vat, gst, hst, pst, cgst, sgst, igst, sales tax, duty, duties, mwst, ust, mehrwertsteuer, umsatzsteuer, steuer, tva, taxe, iva, igv,
   impuesto, imposta, imposte, tasse, imposto, icms, btw, belasting, podatek, podatku, moms, mva, skatt, alv, dph, kdv, ppn, ндс, налог, 消費税,
@@ -252,16 +252,16 @@ accepts: accepts, accept, accepted, allows, allowed, ok, akzeptiert, erlaubt, ac
 # Money and numbers that the customer has not paid.
 books: >-
   profit, margin, markup, cogs, cost of goods, wholesale, supplier, purchase cost, gross income, earnings, balance, outstanding, remaining,
-  limit, budget, target, average, avg, einkauf, ek, einstand, gewinn, marge, deckungsbeitrag, saldo, lieferant, benefice, prix d achat,
+  limit, budget, target, einkauf, ek, einstand, gewinn, marge, deckungsbeitrag, saldo, lieferant, benefice, prix d achat,
   revient, fournisseur, solde, beneficio, ganancia, margen, proveedor, precio de compra, margine, utile, profitto, fornitore,
   prezzo di acquisto, lucro, margem, fornecedor, inkoop, winst, kostprijs, leverancier, zysk, marza, cena zakupu, inkop, vinst, marginal,
   原価, 利益, 成本, 利润, rohertrag, ertrag, uitbetaling, auszahlung, reverse, versement, wyplata, utbetalning, repasse, liquidacion, accredito,
   proceeds, koszt wlasny, selbstkosten, себестоимость, прибыль, payout, contribution, deposited, you receive, spanne, gain, utilidad,
   guadagno, ricarico, ganho, narzut, cmv, nabycia, sjalvkostnad, inpris, uberwiesen, percu, depositado, bonifico, gestort, przelew, insatt,
-  costo del venduto, ebit
+  costo del venduto, ebit, preco de compra, buying price
 measure: >-
   weight, grams, kg, lbs, oz, g, length, lenght, width, height, depth, size, volume, cm, distance, duration, days, minutes, points, score,
-  rating, stars, review, rank, level, latitude, longitude, lat, lng, lon, week, weekday, quarter, qtr, installments, sequential, sequence,
+  rating, stars, review, rank, latitude, longitude, lat, lng, lon, week, weekday, quarter, qtr, installments, sequential, sequence,
   seq, index, unnamed, version, photos, inventory, in stock, on hand, visits, guests, table, gewicht, grosse, punkte, bewertung, bestand,
   poids, taille, peso, talla, puntos, punti, pontos, punten, waga, punkty, vikt, poang, cuotas, parcelas, 重量, ポイント, stock, magazyn,
   magazynowy, existencias, giacenza, estoque, voorraad, lagerbestand, mass, masse, massa, masa, kilo, kilos, quilos, gram, gramm, parcel,
