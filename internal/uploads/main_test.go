@@ -20,16 +20,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"footfall/deploy/local"
 	"footfall/internal/uploads"
 	"footfall/node"
 	"footfall/node/config"
-	"footfall/node/nodetest"
 )
 
 func TestMain(m *testing.M) {
 	uploads.WorkerMain()
-	local.NodeMain(nodetest.Serve)
 	m.Run()
 }
 
@@ -38,6 +35,7 @@ type caller struct {
 	t      *testing.T
 	url    string
 	header http.Header
+	client *http.Client
 }
 
 // testNode is a node in this process.
@@ -73,7 +71,7 @@ func startNode(t *testing.T, change func(*config.Config)) *testNode {
 		require.Empty(t, children(t, os.Getpid()))
 	})
 	n.node = running
-	n.caller = caller{t, "http://" + running.HTTPAddr(), http.Header{}}
+	n.caller = caller{t, "http://" + running.HTTPAddr(), http.Header{}, http.DefaultClient}
 	await(t, func() bool { return running.Ready().Ready })
 	return n
 }
@@ -137,7 +135,7 @@ func (c caller) do(method, path string, body io.Reader) response {
 	req, err := http.NewRequestWithContext(c.t.Context(), method, c.url+path, body)
 	require.NoError(c.t, err)
 	req.Header = c.header
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := c.client.Do(req)
 	require.NoError(c.t, err)
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)

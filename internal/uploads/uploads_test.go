@@ -3,6 +3,8 @@ package uploads_test
 import (
 	"bytes"
 	"compress/gzip"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"net/http"
@@ -88,6 +90,7 @@ func TestDoubts(t *testing.T) {
 	require.Equal(t, 10., n.spend("ann"))
 }
 
+// TestAccess calls a node with tokens and TLS, over HTTP/2.
 func TestAccess(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "tokens.yaml")
 	secrets := map[string]string{}
@@ -102,7 +105,16 @@ func TestAccess(t *testing.T) {
 		require.NoError(t, access.AddToken(file, token))
 		secrets[name] = secret
 	}
-	n := startNode(t, func(c *config.Config) { c.TokensFile = file })
+	ca, err := access.NewAuthority("test", time.Now())
+	require.NoError(t, err)
+	cert, key, err := ca.SignFiles(t.TempDir(), access.CertificateSpec{TrustDomain: "footfall", Node: "a", Hosts: []string{"127.0.0.1"}, From: time.Now(), Validity: time.Hour})
+	require.NoError(t, err)
+	n := startNode(t, func(c *config.Config) { c.TokensFile, c.TLS.Cert, c.TLS.Key = file, cert, key })
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(ca.Cert)
+	n.url = "https://" + n.node.HTTPAddr()
+	n.client = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true}}
+	t.Cleanup(n.client.CloseIdleConnections)
 	as := func(name string) caller { return n.with("Authorization", "Bearer "+secrets[name]) }
 	u := as("ann").reaches(uploads.Ready, as("ann").send("orders.csv", three))
 
@@ -122,10 +134,11 @@ func TestAccess(t *testing.T) {
 	// The import has the caller's rights: without the role read, it learns nothing of the cluster.
 	blind := as("blind").reaches(uploads.Ready, as("blind").send("orders.csv", three))
 	blind = as("blind").reaches(uploads.Done, as("blind").post(blind, "start", ""))
+	require.NotNil(t, u.Preview.Comparison)
 	require.Nil(t, blind.Result.Comparison)
 	require.Nil(t, blind.Result.Closing)
 
-	// A token that is deleted cannot go on.
+	// Another token with the same name is another caller.
 	secret, token, err := access.NewToken("ann", access.RolesOf(access.Ingest), time.Time{})
 	require.NoError(t, err)
 	require.NoError(t, os.Remove(file))
@@ -264,15 +277,18 @@ func TestWorkerFails(t *testing.T) {
 	require.Equal(t, 520., n.spend("ann"))
 }
 
-// TestKilledNodeLeavesNothing kills a node that has an upload and a worker.
+// TestKilledNodeLeavesNothing kills a footfall-node that has an upload and a worker.
 func TestKilledNodeLeavesNothing(t *testing.T) {
 	dir := t.TempDir()
-	n := local.TestNode(t, local.NodeOptions{Name: "a", Settings: map[string]string{
+	command := func(file string) local.Command {
+		return local.Command{Path: local.Binary(t, "footfall-node"), Args: []string{"--config", file}, Env: os.Environ()}
+	}
+	n := local.TestNode(t, local.NodeOptions{Name: "a", Command: command, Settings: map[string]string{
 		"shards": "2", "node.roles": "shards", "log.url": "pebble:" + dir + "/log", "store.url": "pebble:" + dir + "/store",
 	}})
 	require.NoError(t, n.Start(t.Context()))
 	require.NoError(t, n.AwaitReady(t.Context()))
-	c := caller{t, "http://" + n.HTTP, http.Header{}}
+	c := caller{t, "http://" + n.HTTP, http.Header{}, http.DefaultClient}
 	u := c.reaches(uploads.Ready, c.send("orders.csv", three))
 	worker := children(t, n.Process().Pid())[0]
 	require.NoError(t, n.Kill())

@@ -64,7 +64,7 @@ type reply struct {
 }
 
 // WorkerMain serves the node's requests and exits, if a node has started this process as a worker.
-// Otherwise it does nothing. Every binary that runs a node must call it first.
+// Otherwise it does nothing. A binary whose node accepts uploads must call it first.
 func WorkerMain() {
 	if len(os.Args) != 2 || os.Args[1] != workerFlag {
 		return

@@ -76,7 +76,8 @@ nodes:
   resources:
     requests: {cpu: "2", memory: 4Gi}
     limits: {memory: 4Gi}
-  # GOMEMLIMIT. It must be below the memory limit, with space for TensorFlow and reports.
+  # GOMEMLIMIT. It must be below the memory limit, with space for TensorFlow, reports, and up to 1 GiB while files
+  # are imported in the console.
   goMemoryLimit: 2560MiB
   nodeSelector: {}
   tolerations: []
