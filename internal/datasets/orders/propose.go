@@ -116,11 +116,14 @@ func newProposal(t *tables.Table, sample []tables.Row) *proposal {
 	for i := range t.Columns {
 		p.columns = append(p.columns, profileColumn(t, sample, i))
 	}
-	if p.rows > SampleRows/2 {
+	if p.isSample() {
 		p.say("The following counts are from a sample of %s.", countOf(p.rows, "row"))
 	}
 	return p
 }
+
+// isSample reports whether the files may have more rows.
+func (p *proposal) isSample() bool { return p.rows > SampleRows/2 }
 
 func (p *proposal) say(format string, args ...any) {
 	p.m.Evidence = append(p.m.Evidence, fmt.Sprintf(format, args...))

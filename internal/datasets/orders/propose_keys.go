@@ -209,7 +209,7 @@ func (p *proposal) findOrder() {
 			return fmt.Sprint(p.customer.text(r), p.time.day(r))
 		})
 		switch sound := k.sound*10 >= k.several*8; {
-		case k.score.Exact() && (sound || c.words.Has("id", "number", "reference") || k.several < 5):
+		case k.score.Exact() && (sound || c.words.Has("id", "number", "reference") || p.rows < 10):
 			named = append(named, k)
 		case sound && c.filled*10 >= p.rows*9:
 			others = append(others, k)
@@ -329,7 +329,9 @@ func (p *proposal) customerKeys() (keys []*customerKey) {
 				continue
 			}
 		case id.Exact() && (!c.flag || c.numbers != nil):
-			k.kind, k.score = byID, id
+			if k.kind, k.score = byID, id; c.words.Has("order") { // perhaps new for each order
+				k.score /= 2
+			}
 		case c.flag && c.numbers == nil:
 			continue
 		case name.Exact():

@@ -150,12 +150,38 @@ func (p *proposal) findMoney(sales [][]int) {
 	}
 	mappings[0].Doubts, mappings[0].Evidence = p.m.Doubts, append(p.m.Evidence, evidence...)
 	p.m = mappings[0]
+	p.addRareParts()
 	if len(answers) > 1 || len(reasons) > 0 {
 		p.ask("What did the customers pay?", strings.Join(reasons, " "), answers...)
 	}
 	p.checkRefunded(columns)
 	if converted == nil && len(answers) == 1 {
 		reader.checkCharges(readings[0])
+	}
+}
+
+// addRareParts names the discounts and shipping that are 0 in a sample, but perhaps not in the rest
+// of the file. A total includes them anyway.
+func (p *proposal) addRareParts() {
+	to := &p.m.Columns
+	if !p.isSample() || len(to.Total) > 0 {
+		return
+	}
+	for _, c := range p.filter(func(c *sampleColumn) bool { return c.nonzero == 0 && (c.numbers != nil || c.filled == 0 && c.words.Has("amount", "total", "rate")) }) {
+		var role *Names
+		switch discount := c.words.Match("discount").Exact(); {
+		case discount && c.words.Has("rate"):
+			p.say("%s is 0 in the sample, and is not used.", c.name)
+		case discount && c.words.Has("order", "receipt", "cart"):
+			role = &to.OrderDiscount
+		case discount && len(to.Price) > 0 && len(to.DiscountRate) == 0:
+			role = &to.Discount
+		case c.words.Match("shipping").Exact() && len(to.LineShipping) == 0 && len(to.Price) > 0:
+			role = &to.Shipping
+		}
+		if role != nil && len(*role) == 0 {
+			*role = c.names()
+		}
 	}
 }
 
@@ -509,11 +535,23 @@ func beats(a, b moneyReading) bool {
 	case x.role < y.role:
 		return false
 	case y.role == priceRole && x.role < paidRole && !x.ofOrder():
-		return equal >= .2 || x.words.Has("with tax", "reduced")
+		return equal >= .2 || agreesInRows(x, b.moneyBase) || x.words.Has("with tax", "reduced")
 	case x.role == paidRole && y.role == totalRole:
 		return holds(x) >= holds(y)
 	}
 	return x.role >= totalRole || x.ofOrder() && y.ofLine()
+}
+
+// agreesInRows reports whether a column is price × quantity in a good part of the rows, if not in
+// whole orders.
+func agreesInRows(c *moneyColumn, b moneyBase) bool {
+	same := 0
+	for r, v := range c.numbers {
+		if v != 0 && b.quantity != nil && math.Abs(v-b.column.numbers[r]*b.quantity.numbers[r]) < .011 {
+			same++
+		}
+	}
+	return same*3 >= c.nonzero
 }
 
 // final reports whether a reading's base is the whole amount of an order.
@@ -1072,7 +1110,9 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 		}
 		for _, part := range reading.included {
 			if (part.exact || !part.whole) && part.role <= taxRole && part.largest <= c.largest && !part.namedRate() && (part.role != discountRole || part.largest > 1 || part.words.Has("amount", "total")) &&
-				!slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(part.role) || part.role != taxRole }) {
+				!slices.ContainsFunc(chain, func(s *moneySum) bool {
+					return s.has(part.role) || part.role != taxRole && s.column.exact && (s.column.role <= subtotalRole || s.column.ofLine())
+				}) {
 				addTerm(moneyTerm{part, map[bool]float64{true: -1, false: 1}[part.role == discountRole], !part.ofOrder(), nil})
 			}
 		}

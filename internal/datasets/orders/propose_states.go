@@ -32,6 +32,17 @@ func (c *stateColumn) values(classes ...string) (values Names) {
 	return slices.Compact(values)
 }
 
+// isSparse reports whether most orders have no state, as in a column for exceptions.
+func (c *stateColumn) isSparse(orders [][]int) bool {
+	filled := 0
+	for _, rows := range orders {
+		if c.firstText(rows) != "" {
+			filled++
+		}
+	}
+	return filled*2 < len(orders)
+}
+
 // stateColumns returns the columns that have states by their names or by their values.
 func (p *proposal) stateColumns() (states []*stateColumn) {
 	for _, c := range p.filter(func(c *sampleColumn) bool {
@@ -46,6 +57,15 @@ func (p *proposal) stateColumns() (states []*stateColumn) {
 		}
 		if c.counts["draft"] > 0 && c.counts["sent"] > 0 { // a quotation or an invoice, not a parcel
 			s.classes["sent"] = ""
+		}
+		if c.words.Has("refund", "refunded") && c.words.Has("status", "state") { // "completed" is the refund here
+			for v, class := range s.classes {
+				if c.counts[v]*2 > p.rows {
+					s.classes[v] = "sale"
+				} else if class != "refunded" && class != "partly refunded" {
+					s.classes[v] = ""
+				}
+			}
 		}
 		status, kind := max(c.words.Match("status"), c.words.Match("shipping status")), c.words.Match("type")
 		s.payment, s.kind = c.words.Has("payment") || len(s.values("paid")) > 0 && len(s.values("delivered")) == 0, status == 0 && kind > 0
@@ -71,7 +91,7 @@ func (p *proposal) stateColumns() (states []*stateColumn) {
 	// A column that only sums up another one in other words adds nothing.
 	all := slices.Clone(states)
 	states = slices.DeleteFunc(states, func(c *stateColumn) bool {
-		return p.rows >= 50 && slices.ContainsFunc(all, func(other *stateColumn) bool {
+		return p.rows >= 50 && !c.isSparse(p.orders) && !c.words.Has("refund", "refunded") && slices.ContainsFunc(all, func(other *stateColumn) bool {
 			same, groups := agreeing(groupRows(p.rows, other.text), c.text)
 			return same == groups && len(other.counts) > len(c.counts) && len(c.values("cancelled", "failed", "unpaid", "waiting", "refund", "refunded", "skip")) == 0 &&
 				len(other.values("cancelled")) > 0 && len(c.values("")) > 0
@@ -363,6 +383,9 @@ func (p *proposal) findStates(states []*stateColumn) {
 		if c.shipping || payment != nil && c != payment {
 			counts, waiting = append(counts, "waiting", "open"), c.values("unpaid")
 		}
+		if c.words.Has("payment") && c.counts["Open"]+c.counts["open"]+c.counts["OPEN"] > 0 {
+			waiting = append(waiting, "open")
+		}
 		if pending := c.values("waiting"); c == payment && len(pending) > 0 {
 			for _, d := range delivery { // cash on delivery
 				rule := Rule{SaleRow, Conditions{c.name: pending, d.name: d.values("delivered")}}
@@ -372,7 +395,7 @@ func (p *proposal) findStates(states []*stateColumn) {
 			}
 		}
 		add(UnpaidRow, c, waiting)
-		values := slices.Concat(c.values(counts...), p.usualStates(c, payment))
+		values := slices.Concat(c.values(counts...), p.usualStates(c))
 		for _, v := range c.values("refund", "refunded", "partly refunded") {
 			rule := Rule{RefundRow, Conditions{c.name: {v}}}
 			if p.placeRefund(rule, lexicon.State(v), c.kind) {
@@ -383,7 +406,7 @@ func (p *proposal) findStates(states []*stateColumn) {
 		case len(values) == 0 && unknown > 0:
 			p.askStates(c)
 			continue
-		case len(values) == 0 || len(states) > 1 && c != payment && (payment != nil || c.shipping):
+		case len(values) == 0 || c.isSparse(p.orders) || len(states) > 1 && c != payment && (payment != nil || c.shipping):
 			values = slices.Concat(values, c.blanks, Names{""})
 		}
 		sale[c.name] = values
@@ -405,15 +428,17 @@ func (p *proposal) findStates(states []*stateColumn) {
 }
 
 // usualStates returns the unknown words that the values show to be sales: the state of most orders
-// if all known words are for other orders, and common states of delivery if the payment has its own.
-func (p *proposal) usualStates(c, payment *stateColumn) (values Names) {
+// if all known words are for other orders, and common states of delivery if another column has the state of the order or payment.
+func (p *proposal) usualStates(c *stateColumn) (values Names) {
 	if c.kind || c.numbers != nil || len(p.orders) < 50 {
 		return nil
 	}
 	for _, v := range c.distinct() {
 		switch share := c.counts[v] * 100 / c.filled; {
 		case c.classes[v] != "":
-		case c.shipping && payment != nil && payment != c && len(payment.values("paid")) > 0 && share >= 10,
+		case c.shipping && share >= 10 && slices.ContainsFunc(p.states, func(other *stateColumn) bool {
+			return other != c && !other.kind && len(other.values("paid", "delivered")) > 0
+		}),
 			share >= 70 && c.filled*3 > p.rows && len(c.values("cancelled", "failed", "unpaid")) > 0 && len(c.values("paid", "delivered", "sale")) == 0:
 			p.say("%s %s is an unknown word, but so common that it counts as a sale.", c.name, v)
 			values = append(values, strings.ToLower(v))

@@ -65,6 +65,8 @@ GU-1;20.04.2026;10490;Köln;-84,03;-15,97;-100,00;Versendet
 		want: `columns: {` + keyColumns + `, product: sku, amount: total}`},
 	{name: "an amount that is repeated once", text: "order,customer,date,sku,amount\n1,5,2026-03-02,A,30.00\n1,5,2026-03-02,B,30.00\n",
 		want: `columns: {` + keyColumns + `, product: sku, amount: amount}`, questions: []string{"pay"}},
+	{name: "prices that stop at 100", text: "order,customer,date,qty,price,sales\n1,a,2026-03-02,30,95.70,2871.00\n1,a,2026-03-02,49,100,5205.27\n",
+		want: `columns: {` + keyColumns + `, quantity: qty, amount: sales}`},
 	{name: "tax before the total", text: "order,customer,date,subtotal_price,total_tax,total_price\n1,ann,2026-03-02,100.00,8.00,108.00\n",
 		want: `columns: {` + keyColumns + `, total: total_price, tax: total_tax}`},
 	{name: "a rate is no tax", text: "order,customer,date,total,VAT\n" + strings.Repeat("1,ann,2026-03-02,119.00,19\n2,ann,2026-03-03,10.70,7\n", 10),
@@ -151,6 +153,8 @@ o2,k2,ann,2026-03-09 10:00:00,50.00,7.00
 	{name: "states in an unknown language", text: generated("order,customer,date,total,Būsena", func(i int) string {
 		return fmt.Sprintf("%d,c%d,2026-03-02,%d.50,%s", i, i%7, i, []string{"Įvykdytas", "Įvykdytas", "Atšauktas"}[i%3])
 	}), want: `columns: {` + keyColumns + `, total: total}`, questions: []string{"Būsena"}},
+	{name: "the state of a refund", text: "order,customer,date,total,refund status\n1,ann,2026-03-02,30.00,\n2,bob,2026-03-02,9.00,completed\n3,bob,2026-03-03,8.00,\n",
+		want: `columns: {` + keyColumns + `, total: total}`, questions: []string{"refund status is completed"}},
 	{name: "a state of an address", text: "order,customer,date,total,city,state\n1,ann,2026-03-02,30.00,Austin,Texas\n2,bob,2026-03-02,9.00,Reno,Nevada\n",
 		want: `columns: {` + keyColumns + `, total: total}`},
 	{name: "a returned quantity", text: "order,customer,date,amount,returned qty\n1,ann,2026-03-02,30.00,0\n2,bob,2026-03-02,9.00,2\n3,bob,2026-03-02,8.00,0\n",

@@ -98,7 +98,7 @@ personal: >-
   iscrizione, nascimento, cadastro, geboorte, sinds, registratie, urodzenia, rejestracji, fodelse, fodd, 生年月日, orders count, order count,
   number of orders, total orders, geboren, ne le, nee le, nato, nata, cumpleanos, aniversario, urodziny, sedan, klient od, cliente dal,
   bisherig, bisherige, bisheriger, cumul, cumulative, acumulado, acumulada, cumulati, cumulato, accumulated, to date, tot nu toe, hittills,
-  obrot, ultima, ultimo, derniere, dernier, letzte, laatste, ostatnia, senast, ultimas
+  obrot, ultima, ultimo, derniere, dernier, letzte, laatste, ostatnia, senast, ultimas, churn, churned
 total: >-
   total, tot, ttl, sum, gesamt, summe, insgesamt, somme, totale, totali, totaal, suma, razem, lacznie, laczna, calkowita, totalt, summa,
   i alt, yhteensa, celkem, toplam, итого, итог, 合計, 总, 合计, 合計金額, totaux, totais, totalen, extended, ext, calkowity, laczny, som, samlet,
@@ -147,7 +147,7 @@ currency: >-
   currency, curr, ccy, wahrung, waehrung, devise, monnaie, moneda, divisa, valuta, moeda, munt, waluta, valuutta, mena, para birimi, валюта,
   通貨, 币种, wkz, iso currency, waluty, penznem
 currency code: >-
-  usd, eur, euro, gbp, chf, cad, aud, nzd, sek, nok, dkk, pln, czk, huf, brl, mxn, ars, clp, inr, jpy, cny, zar, try, rub, idr, sgd, aed
+  usd, eur, euro, gbp, chf, cad, aud, nzd, sek, nok, dkk, pln, czk, huf, brl, mxn, ars, clp, inr, jpy, cny, zar, try, rub, idr, sgd, aed, dollar, dollars, euros
 exchange: exchange, fx, conversion, kurs, wechselkurs, umrechnung, change, cambio, wisselkoers, koers, vaxelkurs
 cents: cents, cent, minor, minor units, pence, centimes, centavos, centesimi
 rate: >-
@@ -158,7 +158,7 @@ quantity: >-
   stueckzahl, stk, quantite, qte, nombre, nb, cantidad, cant, unidades, quantita, qta, pezzi, quantidade, qtd, qtde, aantal, stuks,
   hoeveelheid, ilosc, liczba, sztuk, antal, antall, maara, kpl, mnozstvi, pocet, adet, miktar, количество, кол во, 数量, 個数, 수량, aantallen,
   quantidades, kvantitet, quantum, uds, ud, piezas, unita, aant, szt, st, mangd, pezzo, unites, menny, mennyiseg, cantitate, ποσοτητα,
-  so luong
+  so luong, boxes, packs, cases, nights, tickets sold
 line: >-
   line, line item, row, position, pos, detail, zeile, posten, ligne, linea, partida, riga, linha, regel, pozycja, pozycji, wiersz, rad,
   linje, rivi, extended, ext, 明細, lp, renglon, posizione, posicion, posicao, radek
