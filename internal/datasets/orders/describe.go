@@ -98,6 +98,9 @@ func (m *Mapping) Decisions(t *tables.Table, sample []tables.Row, loc *time.Loca
 		say("Attributes and consent count from %s. An empty cell changes nothing.", strings.Join(append(slices.Clone(c.Time), "the import's as-of"), ", or else from "))
 		return list
 	}
+	if m.Kind != "" && m.Kind != OrdersKind {
+		return list
+	}
 	if m.Lines != "" {
 		say("Each row is a whole order with its %s. If an order is there several times, the earliest counts.", m.Lines)
 	}

@@ -463,6 +463,8 @@ func (p *proposal) findCustomer() {
 		case k == best || k.orders*2 < best.orders || k.returns() == 0 && best.returns() > 0 || k == email && best.kind == byID:
 		case best.kind == byGuess:
 			rival = true
+		case best.kind == byID && best.words.Has("order") && k.kind < byGuess:
+			rival = k.split(best) > 0
 		case best.returns()*3 < k.returns() && best.split(k) == 0:
 			rival = (k.split(best) >= 3 || k.kind < byGuess && k.split(best) >= 2) && (k.split(best)*20 > k.people || best.returns() == 0)
 		case best.kind >= byName && k.kind == byGuess: // perhaps an ID that tells people of one name apart

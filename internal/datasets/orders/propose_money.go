@@ -167,7 +167,9 @@ func (p *proposal) addRareParts() {
 	if !p.isSample() || len(to.Total) > 0 {
 		return
 	}
-	for _, c := range p.filter(func(c *sampleColumn) bool { return c.nonzero == 0 && (c.numbers != nil || c.filled == 0 && c.words.Has("amount", "total", "rate")) }) {
+	for _, c := range p.filter(func(c *sampleColumn) bool {
+		return c.nonzero == 0 && (c.numbers != nil || c.filled == 0 && c.words.Has("amount", "total", "rate"))
+	}) {
 		var role *Names
 		switch discount := c.words.Match("discount").Exact(); {
 		case discount && c.words.Has("rate"):
@@ -323,8 +325,10 @@ func sameAmounts(a, b []float64) bool {
 func (r moneyReader) tops() []moneyReading {
 	parts := map[*sampleColumn]bool{}
 	for _, c := range r.sumSearch.columns {
+		// The money spent so far equals the total for customers with one order.
+		lifetime := len(c.sums) > 0 && r.describesCustomers(c.sampleColumn, 5)
 		for _, s := range c.sums {
-			if !s.builds() || parts[c.sampleColumn] && slices.ContainsFunc(s.column.sums, func(back *moneySum) bool { return back.column == c && back.builds() }) {
+			if !s.builds() || lifetime && s.holds*10 < s.all*9 || parts[c.sampleColumn] && slices.ContainsFunc(s.column.sums, func(back *moneySum) bool { return back.column == c && back.builds() }) {
 				continue
 			}
 			// A column that no word explains does not replace a named total.
@@ -349,7 +353,9 @@ func (r moneyReader) tops() []moneyReading {
 			return slices.Contains(r.quantities, c.sampleColumn) && r.best("price", isNumeric) != nil && c.largest <= 100
 		},
 		func(c *moneyColumn) bool { return c.role == unknownRole && c.whole && len(c.sums) == 0 },
-		func(c *moneyColumn) bool { return len(c.sums) == 0 && r.describesCustomers(c.sampleColumn, 5) },
+		func(c *moneyColumn) bool { return 
+			return r.describesCustomers(c.sampleColumn, 5) && !slices.ContainsFunc(c.sums, func(s *moneySum) bool { return s.holds*10 >= s.all*9 })
+		},
 	} {
 		if rest := slices.DeleteFunc(slices.Clone(candidates), weak); len(rest) > 0 {
 			candidates = rest
@@ -392,7 +398,7 @@ func (p *proposal) describesCustomers(c *sampleColumn, minValues int) bool {
 	customers := groupRows(len(p.orders), func(i int) string { return p.customer.firstText(p.orders[i]) })
 	same, all := agreeing(customers, func(i int) string { return c.firstText(p.orders[i]) })
 	// A value that nearly all rows have is the same by chance.
-	return all >= 5 && same*20 >= all*19 && len(c.counts) >= minValues && c.counts[c.distinct()[0]]*10 < c.filled*8
+	return (all >= 5 || all >= 2 && !c.flag && (minValues > 2 || c.numbers != nil)) && same*20 >= all*19 && len(c.counts) >= minValues && c.counts[c.distinct()[0]]*10 < c.filled*8
 }
 
 // topsOf returns the ways to read a column: as the amount of an order, of a line, or of one piece.
@@ -789,7 +795,7 @@ func (r moneyReader) discounted(top moneyReading, term moneyTerm, all bool) []mo
 	case all:
 	case c.namedRate() && (c.percent || c.largest != 1 || !c.whole):
 		return []moneyReading{rate}
-	case namedMoney && (exceeds == 0 || signed), round*10 < c.nonzero*9:
+	case namedMoney && (exceeds == 0 || signed) && (signed || !prices || shorter < len(c.counts) || !c.whole || len(c.counts) < 3), round*10 < c.nonzero*9:
 		return []moneyReading{money}
 	case namedMoney:
 	case c.largest < 1 && (shorter > 0 || c.nonzero >= 10 && median(top.values) >= 10):
