@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/orders/propose"
 	"footfall/internal/datasets/tables"
 )
 
@@ -141,7 +142,7 @@ func convertOrders(ctx context.Context, dir, path string, n int) (cpu time.Durat
 	if err != nil {
 		return 0, err
 	}
-	h, err := orders.Convert(ctx, t, orders.Propose(t, sample), orders.Options{
+	h, err := orders.Convert(ctx, t, propose.Propose(t, sample), orders.Options{
 		Location: time.UTC, Currency: "GBP", Now: time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC), Dir: dir,
 	})
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"slices"
 
 	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/orders/propose"
 	"footfall/internal/datasets/productfile"
 	"footfall/internal/datasets/tables"
 )
@@ -180,7 +181,7 @@ func (in *Input) propose(ctx context.Context) error {
 				return err
 			}
 		}
-		in.Mapping = orders.Propose(t, sample)
+		in.Mapping = propose.Propose(t, sample)
 		for _, t := range in.joinedTables() {
 			switch t.kind {
 			case orders.CustomersKind:

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/orders/propose"
 	"footfall/internal/datasets/productfile"
 	"footfall/internal/datasets/tables"
 	"footfall/messages"
@@ -217,7 +218,7 @@ func (in *Input) takeOrderNumber(t *table) {
 		return
 	}
 	c.Order = namesOf(t.joined.From)
-	if own := orders.Propose(t.Table, t.sample).Columns.Order; len(own) == 1 && len(t.values(own[0])) == len(t.sample) && t.uniqueness(own[0]) >= t.uniqueness(t.joined.Key) {
+	if own := propose.Propose(t.Table, t.sample).Columns.Order; len(own) == 1 && len(t.values(own[0])) == len(t.sample) && t.uniqueness(own[0]) >= t.uniqueness(t.joined.Key) {
 		c.Order = namesOf(t.nameOf(own[0]))
 	}
 }

@@ -42,7 +42,7 @@ func (c *clock) parse(text, zone []byte) (at int64, ok bool) {
 	} else if m, ok = parseTime(text, c.order); m.ordered {
 		c.checkOrder(text, &m, ok)
 	} else if !ok {
-		m, ok = parseFormatted(text, spreadsheetFormat)
+		m, ok = parseFormatted(text, SpreadsheetFormat)
 		ok = ok && m.year >= 2000 && m.year < 2100
 	}
 	if !ok || len(zone) > 0 && !m.zoned && !m.setZone(stringOf(zone)) {

@@ -1,6 +1,6 @@
 // Package orders converts tables of orders, such as the export of a shop, into events.
 //
-// A [Mapping] assigns a meaning to each column. [Propose] derives one from the names and the values
+// A [Mapping] assigns a meaning to each column. Package propose derives one from the names and the values
 // of the columns; the built-in mappings are in the directory mappings. [Convert] groups the rows of
 // each order, wherever they are in the files, and returns a [History]: the events sorted by time,
 // and the outcome of every row.

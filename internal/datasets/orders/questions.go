@@ -131,7 +131,7 @@ func (c *converter) doubtCurrencies() []Doubt {
 	if file := c.history.FileCurrency; file != home {
 		evidence += fmt.Sprintf(" If the shop counts %s, start a node with --currency %[1]s.", file)
 	}
-	return ask(fmt.Sprintf("What about the orders in %s?", oneOf(codes)), evidence,
+	return ask(fmt.Sprintf("What about the orders in %s?", OneOf(codes)), evidence,
 		reading("Skip them", "skip_currencies", slices.Concat(c.mapping.SkipCurrencies, codes)),
 		Reading{Text: "All amounts are in " + home + " already", Set: Patch{"columns": Patch{"currency": nil}, "currency": home}})
 }

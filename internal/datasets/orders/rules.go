@@ -51,7 +51,7 @@ func (c Conditions) String() string {
 	}
 	var parts []string
 	for _, column := range slices.Sorted(maps.Keys(c)) {
-		parts = append(parts, column+" is "+oneOf(c[column]))
+		parts = append(parts, column+" is "+OneOf(c[column]))
 	}
 	return strings.Join(parts, " and ")
 }
@@ -103,8 +103,8 @@ func (r *Rule) UnmarshalJSON(text []byte) error {
 	return r.setObject(object)
 }
 
-// oneOf lists patterns: "cancelled, failed or trash".
-func oneOf(patterns []string) string {
+// OneOf lists patterns: "cancelled, failed or trash".
+func OneOf(patterns []string) string {
 	const maxShown = 4
 	shown := slices.Clone(patterns)
 	for i, p := range shown {
@@ -136,8 +136,8 @@ func (m *Mapping) ruleColumns() (columns []string) {
 	return columns
 }
 
-// like reports whether a text has the form of a pattern, in which * stands for any characters.
-func like(text, pattern string) bool {
+// Like reports whether a text has the form of a pattern, in which * stands for any characters.
+func Like(text, pattern string) bool {
 	before, after, found := strings.Cut(pattern, "*")
 	if !found {
 		return text == pattern
@@ -163,6 +163,6 @@ func matchesAny(value string, patterns []string) bool {
 	value = strings.ToLower(value)
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		p = strings.ToLower(strings.TrimSpace(p))
-		return (value == "") == (p == "") && like(value, p)
+		return (value == "") == (p == "") && Like(value, p)
 	})
 }

@@ -43,7 +43,7 @@ func (c *condition) holds(value string) bool {
 			if p == value {
 				return true
 			}
-		} else if (p[0] == value[0] || p[0] == '*') && like(value, p) {
+		} else if (p[0] == value[0] || p[0] == '*') && Like(value, p) {
 			return true
 		}
 	}

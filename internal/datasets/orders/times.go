@@ -58,13 +58,13 @@ func (m *timestamp) set(t time.Time) {
 	m.hour, m.minute, m.second, m.nanos = t.Hour(), t.Minute(), t.Second(), t.Nanosecond()
 }
 
-// spreadsheetFormat is the time format of days since 1900, which spreadsheets write for a cell that
+// SpreadsheetFormat is the time format of days since 1900, which spreadsheets write for a cell that
 // has lost its format.
-const spreadsheetFormat = "spreadsheet"
+const SpreadsheetFormat = "spreadsheet"
 
-// parseFormatted reads a time in a format of strftime, or in [spreadsheetFormat].
+// parseFormatted reads a time in a format of strftime, or in [SpreadsheetFormat].
 func parseFormatted(b []byte, format string) (m timestamp, ok bool) {
-	if format == spreadsheetFormat {
+	if format == SpreadsheetFormat {
 		days, err := strconv.ParseFloat(strings.Replace(string(b), ",", ".", 1), 64)
 		if err != nil || !(days > 0 && days < 1e5) {
 			return m, false

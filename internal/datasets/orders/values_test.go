@@ -81,7 +81,7 @@ func TestParseFormatted(t *testing.T) {
 		{"15.00 04|03|2026", "%H.%M %d|%m|%Y", "2026-03-04T15:00:00Z"},
 		{"04032026 1500 -0500", "%d%m%Y %H%M %z", "2026-03-04T20:00:00Z"},
 		{"04032026 1500 PST", "%d%m%Y %H%M %Z", "2026-03-04T23:00:00Z"},
-		{"46085.625", spreadsheetFormat, "2026-03-04T15:00:00Z"},
+		{"46085.625", SpreadsheetFormat, "2026-03-04T15:00:00Z"},
 		{"04032026 1500 XYZ", "%d%m%Y %H%M %Z", ""},
 		{"26-3-3 10:31", "%y-%m-%d %H:%M", "2026-03-03T10:31:00Z"},
 		{"26-02-31", "%y-%m-%d", ""},
@@ -111,6 +111,6 @@ func TestLike(t *testing.T) {
 		{"abcd", "a*b*d", true},
 		{"abd", "a*c*d", false},
 	} {
-		require.Equal(t, tt.want, like(tt.text, tt.pattern), "%v", tt)
+		require.Equal(t, tt.want, Like(tt.text, tt.pattern), "%v", tt)
 	}
 }

@@ -1,28 +1,26 @@
-package orders
+// Package propose derives the mapping of a table of orders from its values and from the names of its
+// columns. What they leave open becomes a doubt of the mapping.
+package propose
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
-	"time"
 
+	"footfall/internal/datasets/orders"
 	"footfall/internal/datasets/orders/lexicon"
 	"footfall/internal/datasets/tables"
 )
 
-// SampleRows is a good number of rows for [Propose].
-const SampleRows = 10_000
-
 // Propose derives a mapping from sample rows and the names of their columns, or takes a built-in
 // one that fits. The mapping's Evidence says what the values show, and its Doubts what they leave
-// open. If a necessary column is missing, [Mapping.Check] says which.
+// open. If a necessary column is missing, [orders.Mapping.Check] says which.
 //
 // It works in this sequence: the time, the number of the order, the customer, the rows that are no
 // sales, the sums that hold in the others, and the rules for states.
-func Propose(t *tables.Table, sample []tables.Row) *Mapping {
+func Propose(t *tables.Table, sample []tables.Row) *orders.Mapping {
 	p := newProposal(t, sample)
-	if m := FindReady(t.Columns); m != nil {
+	if m := orders.FindReady(t.Columns); m != nil {
 		m.Complete(t, sample)
 		m.Evidence = append(m.Evidence, p.explain(m)...)
 		return m
@@ -58,42 +56,9 @@ func Propose(t *tables.Table, sample []tables.Row) *Mapping {
 	return p.m
 }
 
-// Complete infers the order of day and month from the rows, if the mapping does not set it.
-func (m *Mapping) Complete(t *tables.Table, sample []tables.Row) {
-	if m.Name != "" {
-		m.LimitTo(t.Columns)
-	}
-	if m.Dates == "" && m.Check(t.Columns) == nil {
-		m.guessDates(t, sample)
-	}
-}
-
-// guessDates finds out whether 03/04/2026 is in March or in April. If the sample allows both,
-// [Convert] looks at the whole file.
-func (m *Mapping) guessDates(t *tables.Table, sample []tables.Row) {
-	r := newReader(m, t, time.UTC, new(reasons))
-	if len(r.at) == 0 {
-		return
-	}
-	failures := func(order DateOrder) (failed int) {
-		for i := range sample {
-			if _, ok := parseTime(r.joined(&sample[i], r.at, ' ', bytes.TrimSpace), order); !ok {
-				failed++
-			}
-		}
-		return failed
-	}
-	dayFailed, monthFailed := failures(DayFirst), failures(MonthFirst)
-	if dayFailed < monthFailed {
-		m.Dates = DayFirst
-	} else if monthFailed < dayFailed {
-		m.Dates = MonthFirst
-	}
-}
-
 // proposal is the state of [Propose].
 type proposal struct {
-	m       *Mapping
+	m       *orders.Mapping
 	columns []*sampleColumn
 	rows    int
 	// orders has the rows of each order. The sample may lack some.
@@ -108,11 +73,11 @@ type proposal struct {
 	// summarized is set if orders have a row with their sums that no rule skips.
 	summarized bool
 	// refundFlags select the rows that a flag or a date marks as refunds or as refunded.
-	refundFlags []Rule
+	refundFlags []orders.Rule
 }
 
 func newProposal(t *tables.Table, sample []tables.Row) *proposal {
-	p := &proposal{m: new(Mapping), rows: len(sample)}
+	p := &proposal{m: new(orders.Mapping), rows: len(sample)}
 	for i := range t.Columns {
 		p.columns = append(p.columns, profileColumn(t, sample, i))
 	}
@@ -123,14 +88,14 @@ func newProposal(t *tables.Table, sample []tables.Row) *proposal {
 }
 
 // isSample reports whether the files may have more rows.
-func (p *proposal) isSample() bool { return p.rows > SampleRows/2 }
+func (p *proposal) isSample() bool { return p.rows > orders.SampleRows/2 }
 
 func (p *proposal) say(format string, args ...any) {
 	p.m.Evidence = append(p.m.Evidence, fmt.Sprintf(format, args...))
 }
 
-func (p *proposal) ask(question, evidence string, readings ...Reading) {
-	p.m.Doubts = append(p.m.Doubts, Doubt{Question: question, Evidence: evidence, Readings: readings[:min(len(readings), maxReadings)]})
+func (p *proposal) ask(question, evidence string, readings ...orders.Reading) {
+	p.m.Doubts = append(p.m.Doubts, orders.Doubt{Question: question, Evidence: evidence, Readings: readings[:min(len(readings), maxReadings)]})
 }
 
 // column returns the column with a name, or nil.
@@ -160,7 +125,7 @@ func (p *proposal) best(meaning string, test func(*sampleColumn) bool) (best *sa
 
 // findDetails chooses the columns that change neither revenue nor customers, and the currency.
 func (p *proposal) findDetails() {
-	take := func(meaning string, to *Names, test func(*sampleColumn) bool) *sampleColumn {
+	take := func(meaning string, to *orders.Names, test func(*sampleColumn) bool) *sampleColumn {
 		c := p.best(meaning, test)
 		if c != nil {
 			*to, c.used = append(*to, c.name), true
@@ -202,9 +167,9 @@ func (p *proposal) findDetails() {
 	p.product = cmp.Or(p.product, category)
 	if c := p.best("consent", func(c *sampleColumn) bool { return c.flag }); c != nil {
 		if c.used = true; p.m.Attributes == nil {
-			p.m.Attributes = map[string]Names{}
+			p.m.Attributes = map[string]orders.Names{}
 		}
-		p.m.Attributes["accepts_marketing"], p.m.Consent = c.names(), map[string]Names{"email": c.names()}
+		p.m.Attributes["accepts_marketing"], p.m.Consent = c.names(), map[string]orders.Names{"email": c.names()}
 	}
 }
 
@@ -213,8 +178,8 @@ func isCurrency(c *sampleColumn) bool {
 }
 
 // explain returns the evidence for a built-in mapping.
-func (p *proposal) explain(m *Mapping) []string {
-	first := func(names Names) *sampleColumn {
+func (p *proposal) explain(m *orders.Mapping) []string {
+	first := func(names orders.Names) *sampleColumn {
 		if len(names) == 0 {
 			return nil
 		}

@@ -1,4 +1,4 @@
-package orders
+package propose
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"footfall/internal/datasets/orders"
 	"footfall/internal/datasets/orders/lexicon"
 )
 
@@ -118,24 +119,24 @@ var includedTax = regexp.MustCompile(`(?i)(vat|tax|iva|tva).?(inclu|compr)`)
 var statedRate = regexp.MustCompile(`\d ?%`)
 
 // rateUnits returns the units in which the column's values could be rates.
-func (c *moneyColumn) rateUnits() []RateUnit {
+func (c *moneyColumn) rateUnits() []orders.RateUnit {
 	switch {
 	case c.role != discountRole && c.role != taxRole && c.role != unknownRole || c.cost || c.nonzero == 0 || c.largest > 100:
 		return nil
 	case c.percent:
-		return []RateUnit{Percent}
+		return []orders.RateUnit{orders.Percent}
 	case !c.namedRate() && len(c.counts) > 60 && (c.largest > 1 || c.role == unknownRole):
 		return nil
 	case c.largest <= 1:
-		return []RateUnit{Fraction}
+		return []orders.RateUnit{orders.Fraction}
 	}
-	return []RateUnit{Percent}
+	return []orders.RateUnit{orders.Percent}
 }
 
 // moneyRate is a column of rates that raises or lowers an amount.
 type moneyRate struct {
 	*moneyColumn
-	unit RateUnit
+	unit orders.RateUnit
 	sign float64
 }
 
@@ -178,7 +179,7 @@ func (b *moneyBase) String() string {
 	}
 	for _, r := range b.rates {
 		name := r.name
-		if r.unit == Percent {
+		if r.unit == orders.Percent {
 			name += " in per cent"
 		}
 		text += fmt.Sprintf(" × (1 %s %s)", signText(r.sign), name)
@@ -307,7 +308,7 @@ func (s *sumSearch) evaluate(b moneyBase) moneyBase {
 				if rate.texts[r] == "" && rate.single > rate.repeated && rate.ofOrder() { // only in the order's first row
 					share = math.Abs(rate.numbers[rows[0]])
 				}
-				if rate.unit == Percent {
+				if rate.unit == orders.Percent {
 					share /= 100
 				}
 				v *= 1 + rate.sign*share

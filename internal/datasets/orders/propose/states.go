@@ -1,10 +1,11 @@
-package orders
+package propose
 
 import (
 	"fmt"
 	"slices"
 	"strings"
 
+	"footfall/internal/datasets/orders"
 	"footfall/internal/datasets/orders/lexicon"
 )
 
@@ -22,7 +23,7 @@ type stateColumn struct {
 }
 
 // values returns the column's values of some classes, in lower case.
-func (c *stateColumn) values(classes ...string) (values Names) {
+func (c *stateColumn) values(classes ...string) (values orders.Names) {
 	for v, class := range c.classes {
 		if slices.Contains(classes, class) {
 			values = append(values, strings.ToLower(v))
@@ -149,22 +150,22 @@ func (p *proposal) checkLabels() {
 		if usual == len(p.orders) || harmless || !mayBeState(c) && (max(usual, empty)*2 < len(p.orders) || p.describesCustomers(c, 2) || all >= 3 && same == all && empty == 0) {
 			continue
 		}
-		sale := Names{strings.ToLower(values[0])}
+		sale := orders.Names{strings.ToLower(values[0])}
 		if empty > usual {
-			sale = Names{""}
+			sale = orders.Names{""}
 		}
-		var others Names
+		var others orders.Names
 		for _, v := range values {
 			if v = strings.ToLower(v); v != sale[0] {
 				others = append(others, v)
 			}
 		}
-		readings := []Reading{{Text: "no: all rows count", Set: Patch{}}}
+		readings := []orders.Reading{{Text: "no: all rows count", Set: orders.Patch{}}}
 		if len(others) > 0 {
-			readings = append(readings, ruleReading("yes: rows in which it is "+oneOf(others)+" do not count", Rule{UnpaidRow, Conditions{c.name: others}}))
+			readings = append(readings, ruleReading("yes: rows in which it is "+orders.OneOf(others)+" do not count", orders.Rule{Kind: orders.UnpaidRow, When: orders.Conditions{c.name: others}}))
 		}
 		for i := 0; len(others) > 1 && i < len(others); i++ {
-			readings = append(readings, ruleReading("yes: rows in which it is "+others[i]+" do not count", Rule{UnpaidRow, Conditions{c.name: others[i : i+1]}}))
+			readings = append(readings, ruleReading("yes: rows in which it is "+others[i]+" do not count", orders.Rule{Kind: orders.UnpaidRow, When: orders.Conditions{c.name: others[i : i+1]}}))
 		}
 		p.ask("Does "+c.name+" say whether a row is a sale?", "Its values are "+strings.Join(values, ", ")+".", readings...)
 	}
@@ -188,11 +189,11 @@ func (p *proposal) checkPayments() {
 	}
 	if unpaid > 0 && len(p.states) == 0 {
 		p.ask("Do orders without "+p.paidAt.name+" count?", fmt.Sprintf("It is empty in %s of %s.", formatCount(unpaid), countOf(len(p.orders), "order")),
-			ruleReading("no: they are not paid", Rule{UnpaidRow, Conditions{p.paidAt.name: append(Names{""}, p.paidAt.blanks...)}}), Reading{Text: "yes", Set: Patch{}})
+			ruleReading("no: they are not paid", orders.Rule{Kind: orders.UnpaidRow, When: orders.Conditions{p.paidAt.name: append(orders.Names{""}, p.paidAt.blanks...)}}), orders.Reading{Text: "yes", Set: orders.Patch{}})
 	}
 	if refunds >= 10 && refunds > sales*.6 {
 		p.ask("Are the amounts below zero refunds?", fmt.Sprintf("There are %s of them, and %s others. They may be payments or expenses.", formatCount(int(refunds)), formatCount(int(sales))),
-			ruleReading("no: they do not count", Rule{SkipRow, Conditions{p.paid.column.name: {"-*", "(*", "*-"}}}), Reading{Text: "yes", Set: Patch{}})
+			ruleReading("no: they do not count", orders.Rule{Kind: orders.SkipRow, When: orders.Conditions{p.paid.column.name: {"-*", "(*", "*-"}}}), orders.Reading{Text: "yes", Set: orders.Patch{}})
 	}
 }
 
@@ -203,15 +204,15 @@ func (p *proposal) checkReturns() {
 		return c.words.Has("cancelled", "refund", "refunded") && !slices.Contains(p.m.Columns.Refunded, c.name) && c.filled > 0 && (c.filled*2 < p.rows || c.numbers != nil || c.flag) &&
 			(c.words.Has("quantity", "reason", "cancelled") || len(p.m.Columns.Refunded) == 0) && (c.numbers == nil || c.nonzero > 0 && c.nonzero*2 < p.rows)
 	}) {
-		var values Names
+		var values orders.Names
 		for _, v := range c.distinct() {
 			if c.numbers != nil && strings.Trim(v, "0.,") != "" || c.numbers == nil && !lexicon.Is(v, "no") {
 				values = append(values, strings.ToLower(v))
 			}
 		}
-		rule := Rule{CancelledRow, Conditions{c.name: values}}
+		rule := orders.Rule{Kind: orders.CancelledRow, When: orders.Conditions{c.name: values}}
 		if c.numbers == nil && len(values) == len(c.counts) && len(c.blanks) == 0 {
-			rule.When[c.name] = Names{"*"}
+			rule.When[c.name] = orders.Names{"*"}
 		}
 		open := 0
 		for _, rows := range p.orders {
@@ -221,14 +222,14 @@ func (p *proposal) checkReturns() {
 		}
 		if open > 0 {
 			p.ask("Do rows with "+c.name+" count?", fmt.Sprintf("It has a value in %s that nothing else marks as cancelled or refunded.", countOf(open, "order")),
-				ruleReading("no: they are withdrawn in full", rule), Reading{Text: "yes: they count in full", Set: Patch{}})
+				ruleReading("no: they are withdrawn in full", rule), orders.Reading{Text: "yes: they count in full", Set: orders.Patch{}})
 		}
 	}
 }
 
 // isPaidBack reports whether the mapping takes a row for no sale, or takes money off it.
 func (p *proposal) isPaidBack(row int) bool {
-	return p.isNegative(row) || slices.ContainsFunc(p.m.Rows, func(rule Rule) bool { return rule.Kind != SaleRow && p.matches(rule, row) }) ||
+	return p.isNegative(row) || slices.ContainsFunc(p.m.Rows, func(rule orders.Rule) bool { return rule.Kind != orders.SaleRow && p.matches(rule, row) }) ||
 		slices.ContainsFunc(p.m.Columns.Refunded, func(name string) bool { c := p.column(name); return c.numbers != nil && c.numbers[row] != 0 })
 }
 
@@ -242,7 +243,7 @@ func (p *proposal) findFlags() {
 		about := func(concepts ...string) bool {
 			return c.words.Has(concepts...) && c.words.Only(append(concepts, "order", "receipt", "transaction", "sale", "line", "product", "flag", "date", "time", "status", "payment")...)
 		}
-		var yes, no Names
+		var yes, no orders.Names
 		for _, v := range c.distinct() {
 			if c.flag && lexicon.Is(v, "yes") {
 				yes = append(yes, strings.ToLower(v))
@@ -251,32 +252,34 @@ func (p *proposal) findFlags() {
 			}
 		}
 		if c.times != nil || c.filled == 0 && !c.words.Has("flag", "status") && (c.words.Has("date", "time") || c.namesMoment()) {
-			if yes = (Names{"*"}); len(c.blanks) > 0 {
-				yes = Names{"*1*", "*2*"} // a date, not NULL
+			if yes = (orders.Names{"*"}); len(c.blanks) > 0 {
+				yes = orders.Names{"*1*", "*2*"} // a date, not NULL
 			}
 		} else if c.flag && len(yes) == 0 { // a rare flag may be missing from the sample
-			yes = Names{"true", "yes", "y", "1"}
+			yes = orders.Names{"true", "yes", "y", "1"}
 		} else if !c.flag {
 			continue
 		}
-		rule := func(kind RowKind, values Names) Rule { return Rule{kind, Conditions{c.name: values}} }
-		add := func(kind RowKind, values Names) {
+		rule := func(kind orders.RowKind, values orders.Names) orders.Rule {
+			return orders.Rule{Kind: kind, When: orders.Conditions{c.name: values}}
+		}
+		add := func(kind orders.RowKind, values orders.Names) {
 			if len(values) > 0 {
 				p.m.Rows, c.used = append(p.m.Rows, rule(kind, values)), true
 			}
 		}
 		marked := 0
 		for r := range p.rows {
-			if p.matches(rule(SkipRow, yes), r) {
+			if p.matches(rule(orders.SkipRow, yes), r) {
 				marked++
 			}
 		}
 		switch {
 		case about("cancelled"):
-			add(CancelledRow, yes)
+			add(orders.CancelledRow, yes)
 		case about("refund", "refunded"):
 			if marked > 0 {
-				p.refundFlags = append(p.refundFlags, rule(RefundRow, yes))
+				p.refundFlags = append(p.refundFlags, rule(orders.RefundRow, yes))
 				c.used = true
 			}
 		case c.times != nil && about("paid"):
@@ -284,40 +287,40 @@ func (p *proposal) findFlags() {
 		case !c.flag:
 			if c.words.Vague() && marked > 0 && p.time != nil && marked*4 < p.time.filled {
 				p.ask("Does "+c.name+" mark cancelled orders?", fmt.Sprintf("Its name is unknown, and it has a date in %s of %s.", formatCount(marked), countOf(p.rows, "row")),
-					Reading{Text: "no", Set: Patch{}}, ruleReading("yes", rule(CancelledRow, yes)))
+					orders.Reading{Text: "no", Set: orders.Patch{}}, ruleReading("yes", rule(orders.CancelledRow, yes)))
 			}
 		case about("test"):
-			add(SkipRow, yes)
+			add(orders.SkipRow, yes)
 		case about("live"):
-			add(SkipRow, no)
+			add(orders.SkipRow, no)
 		case about("paid"):
-			add(UnpaidRow, no)
+			add(orders.UnpaidRow, no)
 		case marked == 0 || marked == p.rows || len(no) == 0 && marked*2 > p.rows:
 		case c.words.Vague() && !p.describesCustomers(c, 2) || mayBeState(c):
-			readings := []Reading{{Text: "no: all rows count", Set: Patch{}}}
-			for _, values := range []Names{yes, no} {
+			readings := []orders.Reading{{Text: "no: all rows count", Set: orders.Patch{}}}
+			for _, values := range []orders.Names{yes, no} {
 				if len(values) > 0 {
-					readings = append(readings, ruleReading("rows in which it is "+oneOf(values)+" are no sales", rule(SkipRow, values)))
+					readings = append(readings, ruleReading("rows in which it is "+orders.OneOf(values)+" are no sales", rule(orders.SkipRow, values)))
 				}
 			}
 			c.used = true
-			p.ask("Does "+c.name+" say whether a row is a sale?", fmt.Sprintf("It is %s in %s of %s.", oneOf(yes), formatCount(marked), countOf(p.rows, "row")), readings...)
+			p.ask("Does "+c.name+" say whether a row is a sale?", fmt.Sprintf("It is %s in %s of %s.", orders.OneOf(yes), formatCount(marked), countOf(p.rows, "row")), readings...)
 		}
 	}
 }
 
-func ruleReading(text string, rule Rule) Reading {
-	if rule.Kind == SaleRow {
-		return Reading{Text: text, Set: Patch{RowsLast: []Rule{rule}}}
+func ruleReading(text string, rule orders.Rule) orders.Reading {
+	if rule.Kind == orders.SaleRow {
+		return orders.Reading{Text: text, Set: orders.Patch{orders.RowsLast: []orders.Rule{rule}}}
 	}
-	return Reading{Text: text, Set: Patch{RowsFirst: []Rule{rule}}}
+	return orders.Reading{Text: text, Set: orders.Patch{orders.RowsFirst: []orders.Rule{rule}}}
 }
 
 // matches reports whether a row has the values of a rule.
-func (p *proposal) matches(rule Rule, row int) bool {
+func (p *proposal) matches(rule orders.Rule, row int) bool {
 	for name, patterns := range rule.When {
 		v := strings.ToLower(p.column(name).texts[row])
-		if v == "" || !slices.ContainsFunc(patterns, func(pattern string) bool { return like(v, pattern) }) {
+		if v == "" || !slices.ContainsFunc(patterns, func(pattern string) bool { return orders.Like(v, pattern) }) {
 			return false
 		}
 	}
@@ -327,7 +330,7 @@ func (p *proposal) matches(rule Rule, row int) bool {
 // sales returns the orders without the rows that are no sales. Their sums may differ.
 func (p *proposal) sales(states []*stateColumn) (sales [][]int) {
 	for _, rows := range p.orders {
-		if slices.ContainsFunc(p.m.Rows, func(rule Rule) bool { return p.matches(rule, rows[0]) }) {
+		if slices.ContainsFunc(p.m.Rows, func(rule orders.Rule) bool { return p.matches(rule, rows[0]) }) {
 			continue
 		}
 		other := func(r int) bool {
@@ -351,11 +354,11 @@ func (p *proposal) sales(states []*stateColumn) (sales [][]int) {
 }
 
 // findStates adds the rules for columns with states. The rule for sales lists only known words, so
-// that [Convert] asks about all others, also those that the sample lacks.
+// that [orders.Convert] asks about all others, also those that the sample lacks.
 func (p *proposal) findStates(states []*stateColumn) {
-	add := func(kind RowKind, c *stateColumn, values Names) {
+	add := func(kind orders.RowKind, c *stateColumn, values orders.Names) {
 		if len(values) > 0 {
-			p.m.Rows = append(p.m.Rows, Rule{kind, Conditions{c.name: values}})
+			p.m.Rows = append(p.m.Rows, orders.Rule{Kind: kind, When: orders.Conditions{c.name: values}})
 		}
 	}
 	var payment *stateColumn
@@ -366,17 +369,17 @@ func (p *proposal) findStates(states []*stateColumn) {
 		} else if len(c.values("delivered")) > 0 {
 			delivery = append(delivery, c)
 		}
-		add(SkipRow, c, c.values("skip"))
-		add(ViewRow, c, c.values("view"))
-		add(CartAddRow, c, c.values("cart_add"))
-		add(CartRemoveRow, c, c.values("cart_remove"))
-		add(CancelledRow, c, c.values("cancelled"))
+		add(orders.SkipRow, c, c.values("skip"))
+		add(orders.ViewRow, c, c.values("view"))
+		add(orders.CartAddRow, c, c.values("cart_add"))
+		add(orders.CartRemoveRow, c, c.values("cart_remove"))
+		add(orders.CancelledRow, c, c.values("cancelled"))
 	}
-	sale := Conditions{}
+	sale := orders.Conditions{}
 	for _, c := range states {
 		counts := []string{"paid", "delivered", "sale"}
 		if !c.shipping {
-			add(UnpaidRow, c, c.values("failed"))
+			add(orders.UnpaidRow, c, c.values("failed"))
 		}
 		// An order that waits is unpaid, unless another column says what it waits for.
 		waiting := c.values("unpaid", "waiting")
@@ -388,16 +391,16 @@ func (p *proposal) findStates(states []*stateColumn) {
 		}
 		if pending := c.values("waiting"); c == payment && len(pending) > 0 {
 			for _, d := range delivery { // cash on delivery
-				rule := Rule{SaleRow, Conditions{c.name: pending, d.name: d.values("delivered")}}
+				rule := orders.Rule{Kind: orders.SaleRow, When: orders.Conditions{c.name: pending, d.name: d.values("delivered")}}
 				if slices.ContainsFunc(p.orders, func(rows []int) bool { return p.matches(rule, rows[0]) }) {
 					p.m.Rows = append(p.m.Rows, rule)
 				}
 			}
 		}
-		add(UnpaidRow, c, waiting)
+		add(orders.UnpaidRow, c, waiting)
 		values := slices.Concat(c.values(counts...), p.usualStates(c))
 		for _, v := range c.values("refund", "refunded", "partly refunded") {
-			rule := Rule{RefundRow, Conditions{c.name: {v}}}
+			rule := orders.Rule{Kind: orders.RefundRow, When: orders.Conditions{c.name: {v}}}
 			if p.placeRefund(rule, lexicon.State(v), c.kind) {
 				values = append(values, v)
 			}
@@ -407,7 +410,7 @@ func (p *proposal) findStates(states []*stateColumn) {
 			p.askStates(c)
 			continue
 		case len(values) == 0 || c.isSparse(p.orders) || len(states) > 1 && c != payment && (payment != nil || c.shipping):
-			values = slices.Concat(values, c.blanks, Names{""})
+			values = slices.Concat(values, c.blanks, orders.Names{""})
 		}
 		sale[c.name] = values
 		p.describeStates(c)
@@ -423,13 +426,13 @@ func (p *proposal) findStates(states []*stateColumn) {
 		}
 	}
 	if len(sale) > 0 {
-		p.m.Rows = append(p.m.Rows, Rule{SaleRow, sale})
+		p.m.Rows = append(p.m.Rows, orders.Rule{orders.SaleRow, sale})
 	}
 }
 
 // usualStates returns the unknown words that the values show to be sales: the state of most orders
 // if all known words are for other orders, and common states of delivery if another column has the state of the order or payment.
-func (p *proposal) usualStates(c *stateColumn) (values Names) {
+func (p *proposal) usualStates(c *stateColumn) (values orders.Names) {
 	if c.kind || c.numbers != nil || len(p.orders) < 50 {
 		return nil
 	}
@@ -449,7 +452,7 @@ func (p *proposal) usualStates(c *stateColumn) (values Names) {
 
 // placeRefund decides about rows that have a word for refunds. Such a row is either the money that
 // was paid back, or the order that it was paid back for. It reports whether the rows are sales.
-func (p *proposal) placeRefund(rule Rule, class string, isType bool) (sale bool) {
+func (p *proposal) placeRefund(rule orders.Rule, class string, isType bool) (sale bool) {
 	var refunded *sampleColumn
 	if len(p.m.Columns.Refunded) > 0 {
 		refunded = p.column(p.m.Columns.Refunded[0])
@@ -460,7 +463,7 @@ func (p *proposal) placeRefund(rule Rule, class string, isType bool) (sale bool)
 			numbers[p.order.text(rows[0])] = p.order != nil
 		}
 	}
-	var orders, below, stated, again, credits int
+	var marked, below, stated, again, credits int
 	for _, rows := range p.orders {
 		i := slices.IndexFunc(rows, func(r int) bool { return p.matches(rule, r) })
 		if i < 0 {
@@ -469,7 +472,7 @@ func (p *proposal) placeRefund(rule Rule, class string, isType bool) (sale bool)
 			}
 			continue
 		}
-		orders++
+		marked++
 		if p.isNegative(rows[i]) {
 			below++
 		} else if refunded != nil && refunded.numbers != nil && slices.ContainsFunc(rows, func(r int) bool { return refunded.numbers[r] != 0 }) {
@@ -478,28 +481,28 @@ func (p *proposal) placeRefund(rule Rule, class string, isType bool) (sale bool)
 			again++
 		}
 	}
-	cancelled := Rule{CancelledRow, rule.When}
+	cancelled := orders.Rule{Kind: orders.CancelledRow, When: rule.When}
 	question, evidence := "What are the rows in which "+rule.When.String()+"?", ""
-	counted := Reading{Text: "sales that count in full", Set: Patch{}}
+	counted := orders.Reading{Text: "sales that count in full", Set: orders.Patch{}}
 	switch {
-	case below == orders || class == "refund" && (isType || again > 0) || again == orders:
+	case below == marked || class == "refund" && (isType || again > 0) || again == marked:
 		p.m.Rows = append(p.m.Rows, rule)
 		return false
-	case below > 0 || stated*10 >= orders*9:
+	case below > 0 || stated*10 >= marked*9:
 		return true
 	case class == "partly refunded" && credits+p.refundRows() > 0:
 		return true
 	case class == "partly refunded":
-		p.ask(question, fmt.Sprintf("No column says how much of these %s was paid back.", countOf(orders, "order")),
+		p.ask(question, fmt.Sprintf("No column says how much of these %s was paid back.", countOf(marked, "order")),
 			counted, ruleReading("orders that do not count", cancelled))
 		return true
-	case credits+p.refundRows() >= orders:
+	case credits+p.refundRows() >= marked:
 		return true // their refunds have rows of their own
 	case class == "refunded" && !isType && credits+p.refundRows()+stated == 0:
 		p.m.Rows = append(p.m.Rows, cancelled)
 		return false
 	default:
-		evidence = fmt.Sprintf("The amounts of these %s are above zero.", countOf(orders, "order"))
+		evidence = fmt.Sprintf("The amounts of these %s are above zero.", countOf(marked, "order"))
 	}
 	p.ask(question, evidence, ruleReading("orders that were paid back in full", cancelled), ruleReading("refunds of other orders", rule), counted)
 	return true
@@ -518,17 +521,17 @@ func (p *proposal) refundRows() (n int) {
 // askStates asks about each unknown value of a column that has no known word for a sale.
 func (p *proposal) askStates(c *stateColumn) {
 	if len(c.counts) == 1 && c.filled*2 > p.rows {
-		p.m.Rows = append(p.m.Rows, Rule{SaleRow, Conditions{c.name: append(c.values(""), "")}})
+		p.m.Rows = append(p.m.Rows, orders.Rule{Kind: orders.SaleRow, When: orders.Conditions{c.name: append(c.values(""), "")}})
 		return
 	}
 	for _, v := range c.distinct() {
 		if c.classes[v] != "" {
 			continue
 		}
-		when := Conditions{c.name: {strings.ToLower(v)}}
+		when := orders.Conditions{c.name: {strings.ToLower(v)}}
 		p.ask("What are the rows in which "+c.name+" is "+v+"?", fmt.Sprintf("The value is unknown. It is in %s of %s.", formatCount(c.counts[v]), countOf(p.rows, "row")),
-			ruleReading("sales", Rule{SaleRow, when}), ruleReading("cancelled orders", Rule{CancelledRow, when}), ruleReading("orders that are not paid", Rule{UnpaidRow, when}),
-			ruleReading("refunds", Rule{RefundRow, when}), ruleReading("no orders", Rule{SkipRow, when}))
+			ruleReading("sales", orders.Rule{Kind: orders.SaleRow, When: when}), ruleReading("cancelled orders", orders.Rule{Kind: orders.CancelledRow, When: when}), ruleReading("orders that are not paid", orders.Rule{Kind: orders.UnpaidRow, When: when}),
+			ruleReading("refunds", orders.Rule{Kind: orders.RefundRow, When: when}), ruleReading("no orders", orders.Rule{Kind: orders.SkipRow, When: when}))
 	}
 }
 

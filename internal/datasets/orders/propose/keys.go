@@ -1,4 +1,4 @@
-package orders
+package propose
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"footfall/internal/datasets/orders"
 	"footfall/internal/datasets/orders/lexicon"
 )
 
@@ -106,7 +107,7 @@ func (p *proposal) findTime() {
 		}
 		return
 	}
-	var readings []Reading
+	var readings []orders.Reading
 	for _, c := range rivals {
 		readings = append(readings, columnReading(fmt.Sprintf("%s, such as %s", c.name, c.distinct()[0]), "time", p.withClock(c)))
 	}
@@ -131,7 +132,7 @@ func (p *proposal) findOtherTime() bool {
 	}
 	year, month, day := p.best("year", number(2200)), p.best("month", nil), cmp.Or(p.best("order time", number(31)), p.best("time", number(31)))
 	if year != nil && month != nil && day != nil {
-		p.m.Columns.Time = Names{year.name, month.name, day.name}
+		p.m.Columns.Time = orders.Names{year.name, month.name, day.name}
 		year.used, month.used, day.used = true, true, true
 		p.time = &sampleColumn{texts: make([]string, p.rows)}
 		for r := range p.rows {
@@ -147,24 +148,24 @@ func (p *proposal) findOtherTime() bool {
 	}
 	p.m.Columns.Time, p.time.used = p.time.names(), true
 	if p.time.numbers != nil && median(p.time.numbers) > 20_000 && p.time.largest < 60_000 { // days since 1900
-		p.m.TimeFormat = spreadsheetFormat
+		p.m.TimeFormat = orders.SpreadsheetFormat
 	}
 	return true
 }
 
 // withClock returns a column with dates, and the column with their time of day if there is one.
-func (p *proposal) withClock(date *sampleColumn) Names {
+func (p *proposal) withClock(date *sampleColumn) orders.Names {
 	isClock := func(c *sampleColumn) bool {
 		return c.times == nil && c.numbers == nil && date.share(func(v string) bool { return strings.Contains(v, ":") }) == 0 && c.share(func(v string) bool {
-			m, ok := parseTime([]byte("2026-01-01 "+v), DayFirst)
-			return ok && m.hasTime
+			_, clock, _ := orders.ParseTime("2026-01-01 "+v, orders.DayFirst)
+			return clock
 		}) > .9
 	}
 	clock := cmp.Or(p.best("order time", isClock), p.best("time", isClock))
 	if clock == nil {
 		return date.names()
 	}
-	return Names{date.name, clock.name}
+	return orders.Names{date.name, clock.name}
 }
 
 // visit returns the key of the rows that one customer has at one time.
@@ -354,7 +355,7 @@ func (p *proposal) customerKeys() (keys []*customerKey) {
 }
 
 // count finds the placeholders and the customers of a key.
-func (k *customerKey) count(orders [][]int) {
+func (k *customerKey) count(groups [][]int) {
 	seen := map[string]bool{}
 	// A word among addresses or numbers is a placeholder in any language.
 	usual := "0123456789"
@@ -375,10 +376,10 @@ func (k *customerKey) count(orders [][]int) {
 			k.nobody = append(k.nobody, v)
 		}
 	}
-	k.nobody = append(k.nobody, slices.DeleteFunc(slices.Clone(k.blanks), func(v string) bool { return isMissing([]byte(v)) })...)
+	k.nobody = append(k.nobody, slices.DeleteFunc(slices.Clone(k.blanks), func(v string) bool { _, missing := orders.Value([]byte(v)); return missing })...)
 	slices.Sort(k.nobody)
-	k.ids, k.orders = make([]string, len(orders)), 0
-	for i, rows := range orders {
+	k.ids, k.orders = make([]string, len(groups)), 0
+	for i, rows := range groups {
 		if v := k.firstText(rows); v != "" && !slices.Contains(k.nobody, v) {
 			k.ids[i] = strings.ToLower(v)
 			seen[k.ids[i]] = true
@@ -438,7 +439,7 @@ func (p *proposal) findCustomer() {
 				email = k
 			}
 		}
-		p.m.Attributes = map[string]Names{"email": email.names()}
+		p.m.Attributes = map[string]orders.Names{"email": email.names()}
 		p.findSharedIDs(keys[:i], email)
 		// An ID that many addresses share names something else.
 		keys = slices.DeleteFunc(keys, func(k *customerKey) bool { return k.kind == byID && k.split(email) >= 5 && k.split(email)*2 > k.people })
@@ -476,10 +477,10 @@ func (p *proposal) findCustomer() {
 			lists = append(lists, []*customerKey{k})
 		}
 	}
-	var readings []Reading
+	var readings []orders.Reading
 	var facts []string
 	for i, list := range lists {
-		var names, nobody Names
+		var names, nobody orders.Names
 		for _, k := range list {
 			names, nobody = append(names, k.name), append(nobody, k.nobody...)
 			k.used = true
@@ -494,8 +495,8 @@ func (p *proposal) findCustomer() {
 	p.customer = lists[0][0].sampleColumn
 	p.describeCustomers(lists[0][0])
 	if best.kind == byGuess {
-		readings = append(readings[:min(len(readings), maxReadings-1)], Reading{
-			Text: "none: each order belongs to a new guest", Set: Patch{"columns": map[string]any{"customer": nil}, "guests": true},
+		readings = append(readings[:min(len(readings), maxReadings-1)], orders.Reading{
+			Text: "none: each order belongs to a new guest", Set: orders.Patch{"columns": map[string]any{"customer": nil}, "guests": true},
 		})
 	}
 	if len(readings) > 1 {
@@ -540,21 +541,21 @@ func (p *proposal) withEmail(id, email *customerKey) [][]*customerKey {
 }
 
 func (p *proposal) describeCustomers(k *customerKey) {
-	orders := map[string]int{}
+	counts := map[string]int{}
 	again := 0
 	for _, id := range k.ids {
-		if orders[id]++; id != "" && orders[id] == 2 {
+		if counts[id]++; id != "" && counts[id] == 2 {
 			again++
 		}
 	}
 	p.say("%s; %s ordered more than once.", k, formatCount(again))
 	if len(k.nobody) > 0 {
-		p.say("%s %s stands for no customer.", k.name, oneOf(k.nobody))
+		p.say("%s %s stands for no customer.", k.name, orders.OneOf(k.nobody))
 	}
 }
 
-func columnReading(text, role string, names Names) Reading {
-	return Reading{Text: text, Set: Patch{"columns": map[string]any{role: names}}}
+func columnReading(text, role string, names orders.Names) orders.Reading {
+	return orders.Reading{Text: text, Set: orders.Patch{"columns": map[string]any{role: names}}}
 }
 
 // listColumns lists names: "a, b and c".

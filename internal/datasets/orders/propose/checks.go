@@ -1,10 +1,12 @@
-package orders
+package propose
 
 import (
 	"math"
 	"regexp"
 	"slices"
 	"strings"
+
+	"footfall/internal/datasets/orders"
 )
 
 // findSummaries looks for rows that add up the other rows of their order, and returns the orders
@@ -64,20 +66,20 @@ func (p *proposal) findSummaries(orders [][]int) [][]int {
 
 // markerOf returns a rule that skips some rows by a word that only one row of each order has, and
 // never its only row. It returns nil if there is none.
-func (p *proposal) markerOf(marked []int, orders [][]int) *Rule {
+func (p *proposal) markerOf(marked []int, groups [][]int) *orders.Rule {
 	for _, c := range p.columns {
 		word := c.texts[marked[0]]
-		if word == "" || c.numbers != nil || c.times != nil || c.counts[word]*10 < len(orders)*8 || slices.ContainsFunc(marked, func(r int) bool { return c.texts[r] != word }) {
+		if word == "" || c.numbers != nil || c.times != nil || c.counts[word]*10 < len(groups)*8 || slices.ContainsFunc(marked, func(r int) bool { return c.texts[r] != word }) {
 			continue
 		}
 		once := 0
-		for _, rows := range orders {
+		for _, rows := range groups {
 			if len(rows) > 1 && len(slices.DeleteFunc(slices.Clone(rows), func(r int) bool { return c.texts[r] != word })) == 1 {
 				once++
 			}
 		}
-		if once*10 >= len(orders)*9 && c.filled > c.counts[word] {
-			return &Rule{SkipRow, Conditions{c.name: {strings.ToLower(word)}}}
+		if once*10 >= len(groups)*9 && c.filled > c.counts[word] {
+			return &orders.Rule{Kind: orders.SkipRow, When: orders.Conditions{c.name: {strings.ToLower(word)}}}
 		}
 	}
 	return nil
@@ -90,7 +92,7 @@ func (p *proposal) checkSummaries() {
 	case len(to.Total) > 0:
 		to.Price, to.Amount, to.Discount, to.DiscountRate = nil, nil, nil, nil
 	case len(to.Price)+len(to.Amount) > 0:
-		p.ask("Is each row a line item?", "One row of an order seems to add up its others. If so, remove these rows from the file.", Reading{Text: "yes", Set: Patch{}})
+		p.ask("Is each row a line item?", "One row of an order seems to add up its others. If so, remove these rows from the file.", orders.Reading{Text: "yes", Set: orders.Patch{}})
 	}
 }
 
@@ -132,18 +134,18 @@ func (p *proposal) checkNotation() {
 	if i := slices.IndexFunc(c.distinct(), func(v string) bool { return strings.Contains(v, ".") }); i >= 0 && !c.whole && c.share(dottedThousands.MatchString) == 1 {
 		example := c.distinct()[i]
 		p.ask("Does the point in "+example+" separate thousands?", "All points in "+c.name+" have three digits after them.",
-			Reading{Text: "yes: it separates thousands", Set: Patch{"decimal_comma": true}}, Reading{Text: "no: it separates decimals", Set: Patch{"decimal_comma": false}})
+			orders.Reading{Text: "yes: it separates thousands", Set: orders.Patch{"decimal_comma": true}}, orders.Reading{Text: "no: it separates decimals", Set: orders.Patch{"decimal_comma": false}})
 	}
 	// Interfaces for programs count cents, and seconds since 1970. Prices in whole units are round.
 	round := c.share(func(v string) bool { return strings.HasSuffix(v, "0") })
 	taxed := len(p.m.Columns.Tax)+len(p.m.Columns.LineTax) > 0 // a tax in whole units is unusual
-	if c.whole && !p.m.Cents && median(c.numbers) >= 300 && (round < .8 || taxed) && c.share(func(v string) bool { return onlyDigits([]byte(strings.TrimPrefix(v, "-"))) }) == 1 &&
+	if c.whole && !p.m.Cents && median(c.numbers) >= 300 && (round < .8 || taxed) && c.share(func(v string) bool { return strings.Trim(v, "-0123456789") == "" }) == 1 &&
 		(p.currency != nil && p.currency.share(func(v string) bool { return slices.Contains(centCurrencies, strings.ToLower(v)) }) > .5 ||
 			p.currency == nil && c.name == strings.ToLower(c.name) && strings.Contains(c.name, "_") && taxed ||
-			p.currency == nil && p.time != nil && p.time.share(func(v string) bool { return len(v) >= 10 && onlyDigits([]byte(v)) }) > .5) {
+			p.currency == nil && p.time != nil && p.time.share(func(v string) bool { return len(v) >= 10 && strings.Trim(v, "0123456789") == "" }) > .5) {
 		example := c.distinct()[0]
 		p.ask("Is "+c.name+" in cents?", "None of its values has decimals.",
-			Reading{Text: "yes: " + example + " means cents", Set: Patch{"cents": true}}, Reading{Text: "no: " + example + " means whole units", Set: Patch{}})
+			orders.Reading{Text: "yes: " + example + " means cents", Set: orders.Patch{"cents": true}}, orders.Reading{Text: "no: " + example + " means whole units", Set: orders.Patch{}})
 	}
 }
 

@@ -1,4 +1,4 @@
-package orders
+package propose
 
 import (
 	"cmp"
@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"footfall/internal/datasets/orders"
 )
 
 // moneyReading is one way to compute what was paid: a base, plus terms that it does not include.
@@ -103,13 +105,13 @@ func (p *proposal) findMoney(sales [][]int) {
 		return r, readings
 	}
 	reader, readings := read(columns)
-	var mappings []*Mapping
+	var mappings []*orders.Mapping
 	for _, r := range readings {
 		mappings = append(mappings, reader.mapping(r))
 	}
 	if home, homeReadings := read(converted); len(homeReadings) > 0 {
 		currency, sure := home.homeCurrency(homeReadings[0], readings)
-		var homeMappings []*Mapping
+		var homeMappings []*orders.Mapping
 		for _, r := range homeReadings {
 			m := home.mapping(r)
 			if m.Columns.Currency = p.homeColumn().names(); m.Columns.Currency == nil {
@@ -135,13 +137,13 @@ func (p *proposal) findMoney(sales [][]int) {
 	p.paid = readings[0].moneyBase
 	evidence := slices.Clone(readings[0].facts)
 	var reasons []string
-	var answers []Reading
+	var answers []orders.Reading
 	for i, r := range readings[:min(len(readings), maxReadings)] {
 		text := formula(&r.moneyBase, r.terms)
 		if r.column.repeated > 0 && r.column.ofOrder() && r.quantity == nil {
 			text += map[bool]string{true: ", added up over the order's rows", false: ", once for each order"}[r.perLine]
 		}
-		answers = append(answers, Reading{Text: text, Set: Diff(mappings[0], mappings[i])})
+		answers = append(answers, orders.Reading{Text: text, Set: orders.Diff(mappings[0], mappings[i])})
 		for _, reason := range r.reasons {
 			if !slices.Contains(reasons, reason) {
 				reasons = append(reasons, reason)
@@ -170,7 +172,7 @@ func (p *proposal) addRareParts() {
 	for _, c := range p.filter(func(c *sampleColumn) bool {
 		return c.nonzero == 0 && (c.numbers != nil || c.filled == 0 && c.words.Has("amount", "total", "rate"))
 	}) {
-		var role *Names
+		var role *orders.Names
 		switch discount := c.words.Match("discount").Exact(); {
 		case discount && c.words.Has("rate"):
 			p.say("%s is 0 in the sample, and is not used.", c.name)
@@ -353,7 +355,7 @@ func (r moneyReader) tops() []moneyReading {
 			return slices.Contains(r.quantities, c.sampleColumn) && r.best("price", isNumeric) != nil && c.largest <= 100
 		},
 		func(c *moneyColumn) bool { return c.role == unknownRole && c.whole && len(c.sums) == 0 },
-		func(c *moneyColumn) bool { return 
+		func(c *moneyColumn) bool {
 			return r.describesCustomers(c.sampleColumn, 5) && !slices.ContainsFunc(c.sums, func(s *moneySum) bool { return s.holds*10 >= s.all*9 })
 		},
 	} {
@@ -1012,7 +1014,7 @@ func (r moneyReader) checkCharges(reading moneyReading) {
 		if c.role != unknownRole || c.ofLine() || len(to.Shipping) > 0 && len(to.Tax) > 0 {
 			continue
 		}
-		readings := []Reading{columnReading("shipping", "shipping", append(to.Shipping, c.name)), columnReading("tax", "tax", append(to.Tax, c.name)), {Text: "something else", Set: Patch{}}}
+		readings := []orders.Reading{columnReading("shipping", "shipping", append(to.Shipping, c.name)), columnReading("tax", "tax", append(to.Tax, c.name)), {Text: "something else", Set: orders.Patch{}}}
 		switch r.chargeRole(c, reading.values) {
 		case taxRole:
 			readings[0], readings[1] = readings[1], readings[0]
@@ -1027,7 +1029,7 @@ func (r moneyReader) checkCharges(reading moneyReading) {
 }
 
 // mapping returns the proposal's mapping with the columns of a reading.
-func (r moneyReader) mapping(reading moneyReading) *Mapping {
+func (r moneyReader) mapping(reading moneyReading) *orders.Mapping {
 	m := r.m.Clone()
 	m.Doubts = nil
 	defer r.separateDiscounts(&m.Columns)
@@ -1060,8 +1062,8 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 			} else {
 				to.DiscountRate = rate.names()
 			}
-			if rate.unit == Percent && !rate.percent {
-				m.Rates = Percent
+			if rate.unit == orders.Percent && !rate.percent {
+				m.Rates = orders.Percent
 			}
 		}
 	}
@@ -1091,7 +1093,7 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 	switch {
 	case whole:
 		if to.Total = c.names(); r.rowsAreOrders {
-			m.Repeats = AddRepeats // a customer's orders of one day may have the same time
+			m.Repeats = orders.AddRepeats // a customer's orders of one day may have the same time
 		}
 		complete := true
 		for i, s := range chain {
@@ -1109,7 +1111,7 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 			}
 		}
 		if len(chain) > 0 && !complete && chain[0].holds*10 >= chain[0].all*9 {
-			m.Trust = TrustTotal // the sum has a part that a mapping has no word for
+			m.Trust = orders.TrustTotal // the sum has a part that a mapping has no word for
 		}
 		if len(to.Price)+len(to.Amount) == 0 {
 			r.addLines(to, c)
@@ -1182,11 +1184,11 @@ func (r moneyReader) mapping(reading moneyReading) *Mapping {
 
 // separateDiscounts leaves one discount to the line, because a mapping subtracts no more. One that
 // does not vary within orders becomes the order's.
-func (p *proposal) separateDiscounts(to *Columns) {
-	for _, x := range [][2]*Names{{&to.Discount, &to.OrderDiscount}, {&to.DiscountRate, &to.OrderDiscountRate}} {
+func (p *proposal) separateDiscounts(to *orders.Columns) {
+	for _, x := range [][2]*orders.Names{{&to.Discount, &to.OrderDiscount}, {&to.DiscountRate, &to.OrderDiscountRate}} {
 		i := slices.IndexFunc(*x[0], func(name string) bool { c := p.column(name); return !c.ofLine() && !c.words.Has("line", "product") })
 		if i >= 0 && len(to.Discount)+len(to.DiscountRate) > 1 && len(to.OrderDiscount)+len(to.OrderDiscountRate) == 0 {
-			*x[1] = Names{(*x[0])[i]}
+			*x[1] = orders.Names{(*x[0])[i]}
 			*x[0] = slices.Delete(*x[0], i, i+1)
 		}
 	}
@@ -1203,9 +1205,9 @@ func chargesOrOrderDiscount(s *moneySum) bool {
 	return s.has(shippingRole, taxRole, extraRole, feeRole, unknownRole) || slices.ContainsFunc(s.terms, func(t moneyTerm) bool { return !t.perLine })
 }
 
-// addLines names the amounts of the line items where no sum leads from them to the total. [Convert]
+// addLines names the amounts of the line items where no sum leads from them to the total. [orders.Convert]
 // asks if they differ too often.
-func (r moneyReader) addLines(to *Columns, total *moneyColumn) {
+func (r moneyReader) addLines(to *orders.Columns, total *moneyColumn) {
 	for _, role := range []moneyRole{amountRole, subtotalRole, priceRole} {
 		for _, c := range r.sumSearch.columns {
 			if c == total || c.role != role || !c.exact || c.ofOrder() && role != priceRole || !c.ofLine() && r.product == nil || c.words.Has("list") {

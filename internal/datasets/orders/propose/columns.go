@@ -1,4 +1,4 @@
-package orders
+package propose
 
 import (
 	"cmp"
@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
+	"footfall/internal/datasets/orders"
 	"footfall/internal/datasets/orders/lexicon"
 	"footfall/internal/datasets/tables"
 	"footfall/messages"
@@ -50,10 +50,9 @@ type sampleColumn struct {
 func profileColumn(t *tables.Table, sample []tables.Row, index int) *sampleColumn {
 	c := &sampleColumn{name: t.Columns[index], words: lexicon.Parse(t.Columns[index]), texts: make([]string, len(sample)), counts: map[string]int{}}
 	for r := range sample {
-		v := trim(sample[r].Fields[index])
-		switch text := string(v); {
+		switch text, missing := orders.Value(sample[r].Fields[index]); {
 		case text == "":
-		case isMissing(v) || text == "-" || text == "--" || text == `\N` || strings.HasPrefix(text, "0000-00-00"):
+		case missing || text == "-" || text == "--" || text == `\N` || strings.HasPrefix(text, "0000-00-00"):
 			if !slices.Contains(c.blanks, text) {
 				c.blanks = append(c.blanks, text)
 			}
@@ -112,18 +111,18 @@ func (c *sampleColumn) readNumbers(t *tables.Table, sample []tables.Row) {
 
 func (c *sampleColumn) readTimes() {
 	var fewest int
-	for _, order := range []DateOrder{DayFirst, MonthFirst} {
+	for _, order := range []orders.DateOrder{orders.DayFirst, orders.MonthFirst} {
 		times, failed := make([]int64, len(c.texts)), 0
 		for r, text := range c.texts {
 			if text == "" || failed > c.filled/4 {
 				continue
 			}
-			m, ok := parseTime([]byte(text), order)
+			at, clock, ok := orders.ParseTime(text, order)
 			if !ok {
 				failed++
 				continue
 			}
-			times[r], c.clock = m.in(time.UTC).Unix(), c.clock || m.hour+m.minute > 0
+			times[r], c.clock = at.Unix(), c.clock || clock && at.Hour()+at.Minute() > 0
 		}
 		if failed <= c.filled/4 && (c.times == nil || failed < fewest) {
 			c.times, fewest = times, failed
@@ -177,11 +176,11 @@ func (c *sampleColumn) firstText(rows []int) string {
 }
 
 // names returns the column for a mapping. It may be nil.
-func (c *sampleColumn) names() Names {
+func (c *sampleColumn) names() orders.Names {
 	if c == nil {
 		return nil
 	}
-	return Names{c.name}
+	return orders.Names{c.name}
 }
 
 // isKey reports whether the values can identify something.

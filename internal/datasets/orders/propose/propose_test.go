@@ -1,11 +1,16 @@
-package orders
+package propose
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/tables"
 )
 
 // generated returns a file with a header and 60 rows.
@@ -165,7 +170,7 @@ func TestPropose(t *testing.T) {
 	for _, tt := range proposals {
 		t.Run(tt.name, func(t *testing.T) {
 			m := Propose(open(t, write(t, tt.text)))
-			again, err := Parse(m.YAML())
+			again, err := orders.Parse(m.YAML())
 			require.NoError(t, err)
 			require.Len(t, again.Doubts, len(tt.questions), "%s", m.YAML())
 			for i, d := range m.Doubts {
@@ -174,7 +179,7 @@ func TestPropose(t *testing.T) {
 					require.NoError(t, again.Clone().Choose(i, reading))
 				}
 			}
-			want, err := Parse([]byte(tt.want))
+			want, err := orders.Parse([]byte(tt.want))
 			require.NoError(t, err)
 			again.Doubts, again.Dates = nil, ""
 			require.Equal(t, string(want.YAML()), string(again.YAML()))
@@ -196,50 +201,23 @@ func TestEvidence(t *testing.T) {
 		"total has the same value in all rows of an order, in 1 order of several rows.",
 	}, m.Evidence)
 
-	m = Propose(open(t, "testdata/shopify.csv"))
+	m = Propose(open(t, "../testdata/shopify.csv"))
 	require.Equal(t, "shopify", m.Name)
 	require.Contains(t, strings.Join(m.Evidence, "\n"), "= Total in")
 }
 
-// The refund of one sale, and orders that have no number.
-func TestProposalsConvert(t *testing.T) {
-	table := map[string]string{}
-	for _, p := range proposals {
-		table[p.name] = p.text
-	}
-	_, h := convert(t, "EUR", write(t, table["refunds as rows of a type"]))
-	s := shop{}
-	s.add(t, h)
-	require.Equal(t, []string{
-		"c1: 0 purchases, 1 refunds, spent 0.00, repaid 10.00, saved 0.00",
-		"c2: 2 purchases, 0 refunds, spent 50.00, repaid 0.00, saved 0.00 from 2026-03-02 to 2026-03-02",
-	}, s.customers())
-
-	// A credit note that has only a total, and a customer whose only order was cancelled.
-	_, h = convert(t, "EUR", write(t, table["German, net and gross"]))
-	require.Equal(t, []int64{1, 1}, []int64{h.Customers, h.OnlyCancelled})
-	s = shop{}
-	s.add(t, h)
-	require.Equal(t, []string{
-		"10395: 0 purchases, 0 refunds, spent 0.00, repaid 0.00, saved 0.00",
-		"10490: 1 purchases, 1 refunds, spent 1134.56, repaid 100.00, saved 0.00 from 2026-04-03 to 2026-04-03",
-	}, s.customers())
-
-	_, h = convert(t, "EUR", write(t, table["no number of the order"]))
-	s = shop{}
-	s.add(t, h)
-	require.Equal(t, []string{"12: 2 purchases, 0 refunds, spent 11.00, repaid 0.00, saved 0.00 from 2026-03-02 to 2026-03-09"}, s.customers())
+func open(t *testing.T, path string) (*tables.Table, []tables.Row) {
+	t.Helper()
+	table, err := tables.Open(t.Context(), []string{path}, tables.Options{})
+	require.NoError(t, err)
+	sample, err := table.Sample(t.Context(), orders.SampleRows)
+	require.NoError(t, err)
+	return table, sample
 }
 
-func TestParseRejects(t *testing.T) {
-	for text, want := range map[string]string{
-		"colums: {}":                 "the key colums is unknown",
-		"dates: year first":          `dates: "year first" is unknown`,
-		"timezone: Europe/Nowhere":   `timezone: "Europe/Nowhere" is unknown`,
-		"columns: {order: {a: b}}":   "cannot unmarshal",
-		"columns: {customer: [a, b]": "did not find expected",
-	} {
-		_, err := Parse([]byte(text))
-		require.ErrorContains(t, err, want, text)
-	}
+func write(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "orders.csv")
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
 }
