@@ -1,6 +1,7 @@
 package input
 
 import (
+	"cmp"
 	"context"
 	"path"
 	"regexp"
@@ -251,17 +252,18 @@ func (t *table) listsProducts() bool {
 	if t.hasCustomer() || t.isAbout("order", "receipt", "transaction") {
 		return false
 	}
-	id := t.column("product")
-	if t.hasTime() && (t.has("paid", "total", "amount") || t.has("quantity") && id != "" && t.uniqueness(id) < .9 && !productfile.IsShopExport(t.Table)) {
+	m := productfile.Propose(t.Table)
+	if len(m.Columns.Product) == 0 {
 		return false
 	}
-	m := productfile.Propose(t.Table)
+	id := t.column("product")
+	repeats := t.uniqueness(cmp.Or(id, m.Columns.Product[0])) < .9 && !productfile.IsShopExport(t.Table)
+	if t.hasTime() && (t.has("paid", "total", "amount") || repeats && slices.ContainsFunc(t.Columns, func(c string) bool { return mentions(c, "quantity") })) {
+		return false
+	}
 	described := len(m.Columns.Category)+len(m.Columns.Brand)+len(m.Columns.Department)+len(m.Columns.Exclude) > 0
 	named := len(m.Columns.ProductName) > 0 && !slices.Equal(m.Columns.ProductName, m.Columns.Product)
-	switch {
-	case len(m.Columns.Product) == 0:
-		return false
-	case id != "" || t.isAbout("product"):
+	if id != "" || t.isAbout("product") {
 		return described || named || t.has("price") && !t.has("quantity")
 	}
 	return (described || t.has("price")) && (named || t.ownID() == "" && !mentions(t.Columns[0], "id"))
