@@ -55,7 +55,7 @@ refund of: {names: [list+order, list+receipt, list+transaction, refund+order, re
 
 quantity:
   names: [quantity, order+quantity, total+quantity]
-  with: [product, line, sale, unit, receipt]
+  with: [product, line, sale, unit, receipt, number]
 # What an order has cost in the end.
 paid:
   names: [grand+total, grand+amount, order+total, receipt+total, total+with tax, amount+with tax, total+paid, amount+paid, paid, total+payment, customer+paid, net+paid]

@@ -124,10 +124,10 @@ list: >-
   list, regular, original, catalog, msrp, rrp, compare at, uvp, listen, catalogue, lista, listino, tabela, advies, katalogowa, ordinarie,
   was price, streich, normal, barre, public, anterior, pieno, regularna, van prijs, conseille, recommended, suggested, sugerido,
   consigliato, origine, originale, originele, oorspronkelijke, parent, related, ursprunglig, ursprungs, pierwotne, origem
-gross: gross, brutto, brut, bruto, lordo
+gross: gross, brut, bruto, lordo
 net: net, netto, neto, liquido, nett
 with tax: >-
-  inc tax, incl tax, including tax, with tax, tax incl, tax included, inc vat, incl vat, including vat, inkl mwst, inkl ust, ttc, con iva,
+  brutto, inc tax, incl tax, including tax, with tax, tax incl, tax included, inc vat, incl vat, including vat, inkl mwst, inkl ust, ttc, con iva,
   iva incluido, iva inclusa, com iva, incl btw, inkl moms, after tax, vat included, vat incl, inc gst, incl gst, tva incluse, tva comprise,
   税込
 included: >-

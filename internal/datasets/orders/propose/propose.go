@@ -147,6 +147,9 @@ func (p *proposal) findDetails() {
 	take("store", &to.Store, isLabel)
 	take("channel", &to.Channel, isText)
 	take("refund of", &to.RefundOf, isLabel)
+	if p.order == nil { // no order would have the number that a refund names
+		to.RefundOf = nil
+	}
 	// "Items" may be a count, and "Name" or "Reference" may belong to the order.
 	isProduct := func(c *sampleColumn) bool {
 		return isLabel(c) && (c.words.Has("sku") || c.words.Has("product", "line") && (c.numbers == nil || c.words.Has("id", "reference") && c.largest > 20 ||

@@ -51,7 +51,7 @@ A3;y;16/03/2026 10:00;T1;Thé;1;4,50 €;En attente
 AU-1;03.04.2026;10490;Köln;1.037,45;197,11;1.234,56;Versendet
 AU-2;19.04.2026;10395;Bonn;14,96;2,84;17,80;Storniert
 GU-1;20.04.2026;10490;Köln;-84,03;-15,97;-100,00;Versendet
-`, want: `{columns: {order: Auftragsnr., customer: Kundennr., time: Auftragsdatum, amount: Nettobetrag, tax: MwSt.},
+`, want: `{columns: {order: Auftragsnr., customer: Kundennr., time: Auftragsdatum, total: Bruttobetrag, tax: MwSt.},
   rows: [cancelled: {Status: storniert}, sale: {Status: versendet}]}`},
 	{name: "capitals without gaps", text: "ORDERNUMBER,ORDERDATE,CUSTOMERNAME,PHONE,SALES\n1,3/24/2026 0:00,bob,5550100,20.00\n",
 		want: `columns: {order: ORDERNUMBER, customer: CUSTOMERNAME, time: ORDERDATE, amount: SALES}`},
