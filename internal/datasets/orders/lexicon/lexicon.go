@@ -199,8 +199,8 @@ func (n Name) Only(concepts ...string) bool {
 // Unknown reports whether the name has no known word.
 func (n Name) Unknown() bool { return len(n.words) == 0 }
 
-// Vague reports whether the name says nothing about its subject: it has no known word, or an unknown
-// one beside words such as "order" or "date".
+// Vague reports whether the name says nothing about its subject: it has no known word, or an
+// unknown one beside words such as "order" or "date".
 func (n Name) Vague() bool {
 	if n.field != nil {
 		return n.field.Vague()
@@ -304,7 +304,8 @@ var states = []string{
 }
 
 // State returns the class of states.yaml that says what a value means for its row, such as paid or
-// cancelled. It returns "" if a word of the value is unknown, or if its words contradict each other.
+// cancelled. It returns "" if a word of the value is unknown, or if its words contradict each
+// other.
 func State(value string) string {
 	l, words := load(), strings.Fields(Normalize(value))
 	if state := firstOf(states, l.find(strings.Join(words, ""))); state != "" {

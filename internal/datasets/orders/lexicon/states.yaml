@@ -2,7 +2,7 @@
 # Each word of a value must be one of these, apart from its gender and number; * stands for any ending.
 filler: wc, order, is, status, fully, totally, bestellung, commande, pedido, ordine, event, item, product, was, has, been, the, a, in, full, for, of, de, du, del, di, do, da, la, le, el, auf, op, na, wurde, ist, est, successfully, already, vollstandig, komplett, bestelling, zamowienie, sale, and
 # What follows one of these words does not count: "cancelled by the buyer".
-by: by, von, vom, durch, par, por, dal, dalla, pelo, pela, door, przez, av
+by: by, von, vom, durch, par, por, dal, dalla, pelo, pela, dóór, przez, av
 payment: payment, zahlung, paiement, virement, cheque, pago, pagamento, bonifico, betaling, platnosc, betalning, transfer
 partly: partial, partially, partly, part, teilweise, teil, partiel, partiellement, parcial, parcialmente, parziale, parzialmente, gedeeltelijk, deels, czesciowo, delvis
 delivery: shipment, shipping, delivery, dispatch, fulfillment, fulfilment, pickup, versand, lieferung, livraison, expedition, envio, entrega, spedizione, verzending, wysylka, leverans

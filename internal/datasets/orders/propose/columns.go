@@ -41,7 +41,8 @@ type sampleColumn struct {
 	email, flag bool
 
 	// repeated, single and varying count the orders of several rows in which the column has the
-	// same value several times, one value, or different values. Orders with only zeros do not count.
+	// same value several times, one value, or different values. Orders with only zeros do not
+	// count.
 	repeated, single, varying int
 	// used is set once the column has a meaning.
 	used bool
@@ -238,7 +239,7 @@ func groupRows(rows int, key func(row int) string) (groups [][]int) {
 	return groups
 }
 
-// agreeing counts the groups of several rows, and those of them whose rows have the same value.
+// agreeing counts the groups of several rows, and the ones whose rows have the same value.
 // Rows with the zero value agree with all.
 func agreeing[T comparable](groups [][]int, value func(row int) T) (same, all int) {
 	var none T

@@ -389,7 +389,7 @@ func (k *customerKey) count(groups [][]int) {
 	k.nobody, k.people = slices.Compact(k.nobody), len(seen)
 }
 
-// partners returns, for each customer of a key, those of another key in the same orders.
+// partners returns, for each customer of a key, the customers by another key in the same orders.
 func (k *customerKey) partners(other *customerKey) map[string]map[string]bool {
 	partners := map[string]map[string]bool{}
 	for i, id := range k.ids {
@@ -446,7 +446,8 @@ func (p *proposal) findCustomer() {
 	}
 	best := keys[0]
 	for _, k := range keys[1:] {
-		// An ID that is new for each order is no person, and a column that most orders lack says little.
+		// An ID that is new for each order is no person, and a column that most orders lack says
+		// little.
 		if k.kind <= byEmail && best.returns()*3 < k.returns() && best.split(k) == 0 && k.split(best) > 0 && (k.kind == byID || k.split(best)*20 > k.people || k.split(best) >= 5) {
 			p.say("%s is new for each order, while customers come back by %s.", best.name, k.name)
 			best = k

@@ -499,8 +499,8 @@ func (r moneyReader) perPiece(c *moneyColumn) (unit, line bool, fact string) {
 	case len(small) < 50 || len(large) < 50:
 		return false, false, ""
 	}
-	// Without such products, rows with many pieces cost more than rows with few. The opposite proves
-	// nothing, because cheap products are bought in larger quantities.
+	// Without such products, rows with many pieces cost more than rows with few. The opposite
+	// proves nothing, because cheap products are bought in larger quantities.
 	var few []float64
 	for row, v := range c.numbers {
 		if v > 0 && q[row] > 0 && q[row] < slices.Min(factors[:50]) {
@@ -653,7 +653,8 @@ func (r moneyReader) place(top moneyReading, c *moneyColumn) []moneyReading {
 	return []moneyReading{top.with(term).unsure("No sum shows whether %s is paid on top of %s.", c.name, base.name), top}
 }
 
-// hasBooks reports whether the table has the shop's profit or margin. Its costs are then the shop's.
+// hasBooks reports whether the table has the shop's profit or margin. Its costs are then the
+// shop's.
 func (p *proposal) hasBooks() bool {
 	return slices.ContainsFunc(p.columns, func(c *sampleColumn) bool { return c.numbers != nil && c.words.Has("books") && !c.ofOrder() }) &&
 		p.best("price", isNumeric) == nil
@@ -665,7 +666,7 @@ func (r moneyReader) placeDiscount(top moneyReading, term moneyTerm) []moneyRead
 	without, off := top.including(c), r.discounted(top, term, false)
 	gross := top.quantity != nil || base.role == priceRole || base.words.Has("gross", "unreduced", "list") && base.role < totalRole &&
 		!slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(taxRole, shippingRole) })
-	// A line item's amount may be reduced by its own discount, but hardly by that of its order.
+	// A line item's amount may be reduced by its own discount, but hardly by its order's.
 	ofLine := c.ofLine() || c.words.Has("line", "product") || !c.ofOrder() && !c.words.Has("order", "receipt", "cart") &&
 		!slices.ContainsFunc(r.sumSearch.columns, func(other *moneyColumn) bool { return other != c && other.role == discountRole && other.ofLine() }) || !base.ofLine()
 	// The sums show that this discount is not part of the amount.
@@ -695,8 +696,8 @@ func (r moneyReader) placeDiscount(top moneyReading, term moneyTerm) []moneyRead
 	return append([]moneyReading{without.unsure("No sum shows whether %s is reduced by %s already.", base.name, c.name)}, off...)
 }
 
-// sharesShow reports whether round shares show that an amount is before or after a discount: that of
-// the tax, which is due after discounts, or that of the discount itself.
+// sharesShow reports whether round shares show that an amount is before or after a discount: the
+// share of the tax, which is due after discounts, or of the discount itself.
 func (r moneyReader) sharesShow(top, off moneyReading, discount moneyTerm) (before, after bool) {
 	const minOrders = 10
 	amounts := top.amounts()
@@ -963,8 +964,8 @@ func (r moneyReader) termRole(s *moneySum, t moneyTerm) moneyRole {
 	return unknownRole
 }
 
-// classifyRefunds looks for a column of unknown meaning that is 0 in most orders, and in others often
-// the whole amount. It reports whether there is one. The user is asked about it.
+// classifyRefunds looks for a column of unknown meaning that is 0 in most orders, and in others
+// often the whole amount. It reports whether there is one. The user is asked about it.
 func (r moneyReader) classifyRefunds(reading moneyReading) bool {
 	if r.refundedColumn(r.sumSearch.columns) != nil {
 		return false
@@ -1205,8 +1206,8 @@ func chargesOrOrderDiscount(s *moneySum) bool {
 	return s.has(shippingRole, taxRole, extraRole, feeRole, unknownRole) || slices.ContainsFunc(s.terms, func(t moneyTerm) bool { return !t.perLine })
 }
 
-// addLines names the amounts of the line items where no sum leads from them to the total. [orders.Convert]
-// asks if they differ too often.
+// addLines names the amounts of the line items where no sum leads from them to the total.
+// [orders.Convert] asks if they differ too often.
 func (r moneyReader) addLines(to *orders.Columns, total *moneyColumn) {
 	for _, role := range []moneyRole{amountRole, subtotalRole, priceRole} {
 		for _, c := range r.sumSearch.columns {

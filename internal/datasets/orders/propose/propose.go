@@ -1,5 +1,5 @@
-// Package propose derives the mapping of a table of orders from its values and from the names of its
-// columns. What they leave open becomes a doubt of the mapping.
+// Package propose derives the mapping of a table of orders from its values and from the names of
+// its columns. What they leave open becomes a doubt of the mapping.
 package propose
 
 import (

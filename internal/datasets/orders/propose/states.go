@@ -197,8 +197,8 @@ func (p *proposal) checkPayments() {
 	}
 }
 
-// checkReturns asks about columns that tell of returns or cancellations in a way that no rule and no
-// amount covers, such as a returned quantity or a reason.
+// checkReturns asks about columns that tell of returns or cancellations in a way that no rule and
+// no amount covers, such as a returned quantity or a reason.
 func (p *proposal) checkReturns() {
 	for _, c := range p.filter(func(c *sampleColumn) bool {
 		return c.words.Has("cancelled", "refund", "refunded") && !slices.Contains(p.m.Columns.Refunded, c.name) && c.filled > 0 && (c.filled*2 < p.rows || c.numbers != nil || c.flag) &&
@@ -431,7 +431,8 @@ func (p *proposal) findStates(states []*stateColumn) {
 }
 
 // usualStates returns the unknown words that the values show to be sales: the state of most orders
-// if all known words are for other orders, and common states of delivery if another column has the state of the order or payment.
+// if all known words are for other orders, and common states of delivery if another column has the
+// state of the order or payment.
 func (p *proposal) usualStates(c *stateColumn) (values orders.Names) {
 	if c.kind || c.numbers != nil || len(p.orders) < 50 {
 		return nil
