@@ -217,6 +217,38 @@ func TestRetractRemovesCustomer(t *testing.T) {
 	require.Empty(t, c.copies)
 }
 
+// Exports give a customer's current values with the time of the same order.
+func TestNewerExportCorrectsSettings(t *testing.T) {
+	c := newCustomer(utc)
+	export := func(id uint64, asOf int64, city string, granted bool) {
+		from := Event{ID: 1, Revision: 1, Time: benchStart, Import: id, AsOf: benchStart + asOf}
+		profile, consent := from, from
+		profile.Kind, profile.Attributes = Profile, []Attribute{{"city", city}}
+		consent.Kind, consent.Name, consent.Granted = Consent, "email", granted
+		c.applyAll(profile, consent)
+	}
+	has := func(city string, granted bool) {
+		t.Helper()
+		got, _ := c.rec.Consent("email", 0)
+		require.Equal(t, []any{city, granted}, []any{c.rec.Attribute("city"), got})
+	}
+	for id := range uint64(2 * maxFallbacks) {
+		export(100+id, hour, "Zug", false)
+	}
+	export(1, 2*hour, "Rome", true)
+	has("Rome", true)
+	export(2, hour, "Ulm", false)
+	has("Rome", true)
+	export(3, 2*hour, "Oslo", false)
+	export(1, 2*hour, "Rome", true) // a repeat
+	has("Oslo", false)
+	c.apply(&Event{Kind: Retract, Import: 3, Time: benchStart})
+	has("Rome", true)
+	c.applyAll(Event{ID: 2, Kind: Consent, Revision: 1, Time: benchStart, Name: "email"})
+	export(4, 3*hour, "Bern", true)
+	has("Bern", false)
+}
+
 // Imports move an order back and forth between two or three IDs, often with the same time of export. It counts
 // once after each merge with its last owner, and after a retract of the last move.
 func TestMovedOrderSurvivesMerge(t *testing.T) {

@@ -65,10 +65,10 @@ func (e *Env) Merge(rec Record, other History, id string, after int64) Record {
 		p.addAlias(a.id, a.day)
 	}
 	p.mergeEvents(q)
-	for _, s := range q.attributes {
+	for _, s := range slices.Backward(q.attributes) { // so that equally new ones keep their order
 		putSetting(&p.attributes, s)
 	}
-	for _, s := range q.consents {
+	for _, s := range slices.Backward(q.consents) {
 		putSetting(&p.consents, s)
 	}
 	p.attributes, p.consents = limitKeys(p.attributes), limitKeys(p.consents)

@@ -20,7 +20,20 @@ func (s *Selection) MayMatch(r Record) bool {
 
 func (s *Selection) matches(it *item) bool {
 	v := it.version()
-	return s.From <= v.at.time() && v.at.time() < s.Until || s.Numbers[it.id] || s.Numbers[v.number]
+	return s.From <= v.at.time() && v.at.time() < s.Until || s.Numbers[it.id] || s.Numbers[it.versions[it.numbered()].number]
+}
+
+// numbered returns the index of the version that has an item's number: the current one, or the last
+// report of a voided order.
+func (it *item) numbered() int {
+	if it.kind == Purchase && it.version().void {
+		for i := range slices.Backward(it.versions) {
+			if !it.versions[i].void {
+				return i
+			}
+		}
+	}
+	return it.current
 }
 
 // Current is the current version of an order or a refund, whether or not it counts.
@@ -28,8 +41,8 @@ type Current struct {
 	Order
 	// Kind is Purchase or Refund.
 	Kind Kind
-	// Voided is set if the version is a void. Covered is set for a refund that does not count, because
-	// other refunds report the same money.
+	// Voided is set if the version is a void; an order then keeps its Number. Covered is set for a
+	// refund that does not count, because other refunds report the same money.
 	Voided, Covered bool
 	// Digest, Import and AsOf come from the version's [Event].
 	Digest uint32
@@ -51,7 +64,11 @@ func (h History) Scan(s *Selection, do func(*Current)) {
 	report := func(it *item) {
 		v := it.version()
 		c = Current{Kind: it.kind, Voided: v.void, Covered: it.outranked, Digest: v.digest, Import: v.source, AsOf: v.asOf}
-		it.order(&c.Order)
+		if it.order(&c.Order); it.numbered() != it.current {
+			var o Order
+			(&item{id: it.id, kind: it.kind, versions: it.versions, current: it.numbered()}).order(&o)
+			c.Number = o.Number
+		}
 		do(&c)
 	}
 	hasRefunds := h.Record.refundTotals() != refundTotals{}

@@ -21,6 +21,9 @@ type setting struct {
 	at         int64
 	// event is the key of the event, source its import; 0 for a live event.
 	event, source uint64
+	// asOf orders settings with the same time: an export gives a customer's current values with the
+	// time of an order. It is 0 for a live event, and maxAsOf for a live refusal of consent.
+	asOf int64
 	// public is set if a web page has set the attribute (revision 0).
 	public bool
 	// granted and until belong to a consent.
@@ -31,11 +34,15 @@ type setting struct {
 // maxFallbacks bounds the settings of one key.
 const maxFallbacks = 8
 
+// maxAsOf is the largest as-of that a setting can store.
+const maxAsOf = 1<<48 - 1
+
 // The flags of an encoded setting.
 const (
 	settingPublic = 1 << iota
 	settingGranted
 	settingSource
+	settingAsOf
 )
 
 func (r *reader) setting() setting {
@@ -44,6 +51,9 @@ func (r *reader) setting() setting {
 	if flags&settingSource != 0 {
 		s.source = r.number(8)
 	}
+	if flags&settingAsOf != 0 {
+		s.asOf = int64(r.number(6))
+	}
 	s.until, s.key, s.value = int64(r.uvarint()), r.text(), r.text()
 	return s
 }
@@ -51,10 +61,13 @@ func (r *reader) setting() setting {
 func appendSettings(b []byte, list []setting) []byte {
 	for i := range list {
 		s := &list[i]
-		b = append(b, byte(bit(s.public, settingPublic)|bit(s.granted, settingGranted)|bit(s.source != 0, settingSource)))
+		b = append(b, byte(bit(s.public, settingPublic)|bit(s.granted, settingGranted)|bit(s.source != 0, settingSource)|bit(s.asOf != 0, settingAsOf)))
 		b = appendNumber(appendNumber(b, 6, uint64(s.at)), 5, s.event)
 		if s.source != 0 {
 			b = binary.LittleEndian.AppendUint64(b, s.source)
+		}
+		if s.asOf != 0 {
+			b = appendNumber(b, 6, uint64(s.asOf))
 		}
 		b = appendText(appendText(binary.AppendUvarint(b, uint64(s.until)), s.key), s.value)
 	}
@@ -74,19 +87,28 @@ func (r Record) settings(part byte) iter.Seq[setting] {
 	}
 }
 
-// compareSettings orders settings by key, and then by precedence: attributes from web pages come
-// last, otherwise the newest comes first. Of two consents at the same time, the stricter one does.
+// compareAges orders settings by key, and then by precedence: attributes from web pages come last,
+// otherwise the newest comes first.
+func compareAges(a, b setting) int {
+	return cmp.Or(strings.Compare(a.key, b.key), cmp.Compare(bit(a.public, 1), bit(b.public, 1)), cmp.Compare(b.at, a.at), cmp.Compare(b.asOf, a.asOf))
+}
+
+// compareSettings also orders equally new settings. Of two consents, the stricter one comes first.
 func compareSettings(a, b setting) int {
 	end := func(s *setting) int64 { return cmp.Or(s.until, math.MaxInt64) }
 	return cmp.Or(
-		strings.Compare(a.key, b.key), cmp.Compare(bit(a.public, 1), bit(b.public, 1)), cmp.Compare(b.at, a.at),
-		cmp.Compare(bit(a.granted, 1), bit(b.granted, 1)), cmp.Compare(end(&a), end(&b)),
-		strings.Compare(b.value, a.value), cmp.Compare(b.event, a.event), cmp.Compare(a.source, b.source))
+		compareAges(a, b), cmp.Compare(bit(a.granted, 1), bit(b.granted, 1)), cmp.Compare(end(&a), end(&b)),
+		strings.Compare(b.value, a.value), cmp.Compare(b.event, a.event))
 }
 
-// putSetting adds a setting unless it can never apply, and reports whether it did.
+// putSetting adds a setting unless it can never apply, and reports whether it did. Of equally new
+// settings of several imports, the one that is added last comes first.
 func putSetting(list *[]setting, s setting) bool {
 	at, known := slices.BinarySearchFunc(*list, s, compareSettings)
+	if s.source != 0 {
+		at, _ = slices.BinarySearchFunc(*list, s, compareAges)
+		known = slices.ContainsFunc((*list)[at:], func(o setting) bool { return o.source == s.source && compareSettings(o, s) <= 0 })
+	}
 	first := at
 	for ; first > 0 && (*list)[first-1].key == s.key; first-- {
 		before := (*list)[first-1].source
@@ -129,6 +151,11 @@ func (s *setting) isUnset() bool { return s.value == "" && !s.granted }
 // whether that has changed anything.
 func (p *person) set(ev *Event, key uint64) (changed bool) {
 	s := setting{at: ev.Time, event: key, source: ev.Import}
+	if ev.Import != 0 {
+		s.asOf = min(max(ev.AsOf, 1), maxAsOf-1)
+	} else if ev.Kind == Consent && !ev.Granted {
+		s.asOf = maxAsOf
+	}
 	if ev.Kind == Consent {
 		s.key, s.granted, s.until = ev.Name, ev.Granted, ev.Until
 		changed = putSetting(&p.consents, s)

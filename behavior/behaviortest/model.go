@@ -443,18 +443,46 @@ func (m *Model) Totals() (t Totals) {
 	return t
 }
 
-// Attributes returns the attributes that are set. The newest event decides; of two at the same
-// time, the greater value. Events of revision 0 only set what no other event has set.
-func (m *Model) Attributes() map[string]string {
-	values, times := map[string]string{}, map[string]int64{}
-	for _, f := range m.facts {
-		rank := f.time
-		if f.revision == 0 {
-			rank -= math.MaxInt64 / 2
+// settings returns the profile and consent events in the order of the log.
+func (m *Model) settings() []*fact {
+	position := func(f *fact) int {
+		return slices.IndexFunc(m.log, func(ev *footfallv1.Event) bool { return ev.GetEventId() == f.event.GetEventId() })
+	}
+	list := m.sorted("profile", "consent")
+	slices.SortStableFunc(list, func(a, b *fact) int { return cmp.Compare(position(a), position(b)) })
+	return list
+}
+
+// overrules reports whether a setting replaces one that is earlier in the log, or nil. The newer
+// event decides. At the same time, a live refusal does, then the newer export, then the later import,
+// and then tie. Attributes of revision 0 yield to all others.
+func (f *fact) overrules(old *fact, tie bool) bool {
+	age := func(f *fact) []int64 {
+		age := []int64{0, f.time, 0}
+		if f.revision == 0 && f.event.GetProfile() != nil {
+			age[0] = -1
 		}
+		if from := f.event.GetImport(); from != nil {
+			age[2] = from.GetAsOf().AsTime().UnixMilli()
+		} else if c := f.event.GetConsent(); c != nil && !c.GetGranted() {
+			age[2] = math.MaxInt64
+		}
+		return age
+	}
+	if old == nil {
+		return true
+	}
+	order := slices.Compare(age(f), age(old))
+	return order > 0 || order == 0 && (tie || f.event.GetImport().GetId() != old.event.GetImport().GetId())
+}
+
+// Attributes returns the attributes that are set. Of two equally new ones, the greater value counts.
+func (m *Model) Attributes() map[string]string {
+	values, from := map[string]string{}, map[string]*fact{}
+	for _, f := range m.settings() {
 		for name, value := range f.event.GetProfile().GetAttributes() {
-			if at, ok := times[name]; !ok || rank > at || rank == at && value > values[name] {
-				values[name], times[name] = value, rank
+			if f.overrules(from[name], value > values[name]) {
+				values[name], from[name] = value, f
 			}
 		}
 	}
@@ -462,11 +490,10 @@ func (m *Model) Attributes() map[string]string {
 	return values
 }
 
-// Consents returns the consents by purpose. The newest event decides; of two at the same time, the
-// stricter one.
+// Consents returns the consents by purpose. Of two equally new ones, the stricter one counts.
 func (m *Model) Consents() map[string]Consent {
-	consents, times := map[string]Consent{}, map[string]int64{}
-	for _, f := range m.facts {
+	consents, from := map[string]Consent{}, map[string]*fact{}
+	for _, f := range m.settings() {
 		c := f.event.GetConsent()
 		if c == nil {
 			continue
@@ -476,8 +503,8 @@ func (m *Model) Consents() map[string]Consent {
 			next.Until = c.Until.AsTime().UnixMilli()
 		}
 		stricter := old.Granted && !next.Granted || old.Granted == next.Granted && next.Until != 0 && (old.Until == 0 || next.Until < old.Until)
-		if at, ok := times[c.Purpose]; !ok || f.time > at || f.time == at && stricter {
-			consents[c.Purpose], times[c.Purpose] = next, f.time
+		if f.overrules(from[c.Purpose], stricter) {
+			consents[c.Purpose], from[c.Purpose] = next, f
 		}
 	}
 	return consents

@@ -1,7 +1,10 @@
 package main
 
 import (
+	"bytes"
+	"compress/gzip"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -244,6 +247,85 @@ var importAgainCases = map[string]func(s *shopSession){
 		s.write("m.yaml", "columns: {order: order, customer: customer, time: day, product: sku, product_name: name, brand: brand, amount: amount}\n")
 		s.ok("import a.csv --yes --map m.yaml", `2 products: 1 new, 1 changed`)
 		s.ok("products", `mug +Large mug.*Acme`, `pot +Pot.*Acme`)
+	},
+	"live orders are found by their basket_id": func(s *shopSession) {
+		order := func(number, amount string) [4]string {
+			return [4]string{"ann", "event-" + number, "2026-03-01T10:00:00Z", `"purchase":{"basket_id":"` + number + `","lines":[{"amount":"` + amount + `"}]}`}
+		}
+		s.live(order("1", "10"), order("2", "20"), order("3", "40"), order("4", "80"), order("5", "160"),
+			[4]string{"ann", "r", "2026-03-02T10:00:00Z", `"refund":{"basket_id":"5","amount":"7"}`})
+		rows := []string{"1,ann,2026-03-01,10,1", "2,ann,2026-03-01,22", "3,ann,2026-03-01,40,0,cancelled", "4,ann,2026-03-01,80,0,expired", "5,bob,2026-03-01,160"}
+		line := s.export("a.csv", rows...)
+		r := s.imported(0, line+" --as-of now")
+		s.hasOrders("ann 2026-03-01 10.00", "ann 2026-03-01 22.00", "bob 2026-03-01 160.00")
+		s.spends("ann", "31.00")
+		s.spends("bob", "153.00")
+		require.Zero(s.t, r.Comparison.Missing.Count)
+		require.Zero(s.t, s.imported(0, line).Sent)
+		s.fails(s.export("older.csv", "3,ann,2026-03-01,40"), "newer version")
+		s.spends("ann", "31.00")
+		s.ok("imports undo " + r.ID)
+		s.spends("ann", "303.00")
+	},
+	"a live refund follows its order to a new number": func(s *shopSession) {
+		s.ok(s.export("a.csv", "2,ann,2025-12-31,20,0,paid,north"))
+		s.live([4]string{"ann", "r", "2026-01-05T10:00:00Z", `"refund":{"basket_id":"2","amount":"7"}`})
+		line := s.export("b.csv", "2,ann,2025-12-31,20,0,paid,north", "2,bob,2026-01-01,40,0,paid,south")
+		s.write("books.yaml", booksMapping+"numbers: per store\n")
+		r := s.imported(0, line)
+		s.spends("ann", "13.00")
+		require.Zero(s.t, s.imported(0, line).Sent)
+		s.ok("imports undo " + r.ID)
+		s.spends("ann", "13.00")
+	},
+	"an empty cancelled receipt of another till withdraws nothing": func(s *shopSession) {
+		s.ok(s.export("till1.csv", "1,ann,2026-03-01,10"))
+		s.ok(s.export("till2.csv", "1,bob,2026-03-01,0,0,cancelled", "2,bob,2026-03-01,5"))
+		s.hasOrders("ann 2026-03-01 10.00", "bob 2026-03-01 5.00")
+	},
+	"an older export warns of orders that a newer one lacks": func(s *shopSession) {
+		newer := s.export("newer.csv", "0,bob,2026-03-01,5", "1,ann,2026-03-02,40,0,expired", "2,bob,2026-03-09,5")
+		require.NotContains(s.t, s.ok(newer), "newer import")
+		s.ok(s.export("older.csv", "9,cy,2026-02-01,1", "0,bob,2026-03-01,5", "1,ann,2026-03-02,40"), `(?s)1 order \(40\.00\).*newer\s+import.*newer\.csv`)
+		s.ok(newer)
+		s.hasOrders("bob 2026-03-01 5.00", "bob 2026-03-09 5.00", "cy 2026-02-01 1.00")
+	},
+	"a newer export corrects attributes and consent": func(s *shopSession) {
+		s.write("m.yaml", "columns: {order: order, customer: customer, time: day, total: total}\nattributes: {city: city}\nconsent: {email: mails}\n")
+		for _, values := range [][2]string{{"Zug", "no"}, {"Bern", "yes"}} {
+			s.write("a.csv", "order,customer,day,total,city,mails\n1,ann,2026-03-01,10,"+values[0]+","+values[1]+"\n")
+			s.ok("import a.csv --yes --map m.yaml")
+			s.ok("customer ann", values[0])
+		}
+		s.ok(`audiences test 'consent("email")'`, `\bann\b`)
+	},
+	"an erased customer does not return after an undo": func(s *shopSession) {
+		s.write("a.csv", "customer_id,email,city\nann,ann@example.com,Rome\nbob,bob@example.com,Oslo\n")
+		r := s.imported(0, "import a.csv --yes --kind customers")
+		s.ok("erase ann")
+		for range 2 {
+			s.ok("imports undo " + r.ID)
+			s.ok("import a.csv --yes --kind customers")
+		}
+		s.ok("customer bob", "Oslo")
+		s.fails("customer ann")
+	},
+	"a damaged file withdraws nothing": func(s *shopSession) {
+		var rows []string
+		for n := range 5000 {
+			rows = append(rows, fmt.Sprintf("%d,c%d,2026-03-01,%d", n, n%7, 1+n))
+		}
+		s.ok(s.export("a.csv", rows[len(rows)-1]))
+		s.export("b.csv", rows...)
+		text, err := os.ReadFile(filepath.Join(s.dir, "b.csv"))
+		require.NoError(s.t, err)
+		var packed bytes.Buffer
+		w := gzip.NewWriter(&packed)
+		_, err = w.Write(text)
+		require.NoError(s.t, errors.Join(err, w.Close()))
+		s.write("b.csv.gz", packed.String()[:packed.Len()*3/4])
+		s.fails("import b.csv.gz --map books.yaml --withdraw-missing --yes", "is damaged, so it cannot show")
+		s.hasOrders("c1 2026-03-01 5000.00")
 	},
 	"random exports, and their undo": testRandomExports,
 }

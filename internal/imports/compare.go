@@ -138,15 +138,15 @@ type comparison struct {
 	// newestVersion is the time of the newest version that overrules the files.
 	newestVersion int64
 	collisions    collisions
+	outdated      outdated
 	// tied is set if the import would replace another import's version with the same as-of.
 	tied bool
 
 	// omit has the keys of the files' events that must not be sent, and wanted counts the others.
 	omit   []uint64
 	wanted int64
-	// merged has the customer for the keys of events of merged guests. The cluster forgets where an
-	// old guest ID leads, and would count the order again under it.
-	merged map[uint64]string
+	// renamed has the IDs under which the cluster knows some of the files' events, by their keys.
+	renamed map[uint64]eventIDs
 	// copies has the refunds that move, under their new customers. voids has the other extra events.
 	copies, voids spool
 	// loose has the refunds that wait for [comparison.reconcileLoose].
@@ -156,6 +156,10 @@ type comparison struct {
 	group  group
 	buffer []byte
 }
+
+// eventIDs replace the IDs of an event, unless they are empty. Otherwise its order would count twice:
+// the cluster forgets where an old guest ID leads, and a live order's event_id may not be its number.
+type eventIDs struct{ customer, event string }
 
 // compare scans the cluster, and reconciles each order number. It returns nil if the files have
 // neither orders nor refunds.
@@ -222,7 +226,7 @@ func (i *Import) newComparison(refused map[string]string) *comparison {
 	dir := i.options.Dir
 	c := &comparison{
 		Import: i, taken: time.Now(), asOfMs: i.asOf.UnixMilli(), refused: refused, copies: spool{dir: dir}, voids: spool{dir: dir},
-		loose: spool{dir: dir}, merged: map[uint64]string{}, ledger: ledger{},
+		loose: spool{dir: dir}, renamed: map[uint64]eventIDs{}, ledger: ledger{}, outdated: outdated{byDay: map[string]*footfallv1.ImportInfo{}},
 		readsRefunds: i.history.Refunds > 0 || len(i.settled.Columns.Refunded) > 0 ||
 			slices.ContainsFunc(i.settled.Rows, func(r orders.Rule) bool { return r.Kind == orders.RefundRow }),
 	}
@@ -309,6 +313,8 @@ func (i *Import) scan(ctx context.Context, request *footfallv1.ScanOrdersRequest
 						return err
 					}
 					r.order, r.lines = o.GetBasketId(), string(lines)
+				} else if number := o.GetBasketId(); number != "" && number != r.id {
+					r.id, r.eventID = number, r.id
 				}
 				if o.GetVoided() {
 					r.state = cancelled
@@ -384,6 +390,35 @@ func (c *comparison) doubt() (orders.Doubt, bool) {
 			{Text: fmt.Sprintf("Yes: the files correct them, and replace the cluster's orders (%s)", amount), Set: same},
 		},
 	}, true
+}
+
+// outdated describes the new orders of days that a newer import covers. That import may have them as
+// unpaid, which leaves no trace in the cluster, or the shop may have deleted them.
+type outdated struct {
+	orders, amount int64
+	// by is one of these imports, and byDay has the one for each day so far, or nil.
+	by    *footfallv1.ImportInfo
+	byDay map[string]*footfallv1.ImportInfo
+}
+
+func (c *comparison) checkOutdated(f *record) {
+	x := &c.outdated
+	if len(c.known.others) == 0 {
+		return
+	}
+	day := time.UnixMilli(f.at).In(c.zone()).Format(time.DateOnly)
+	by, known := x.byDay[day]
+	if !known {
+		if n := slices.IndexFunc(c.known.others, func(e *footfallv1.ImportInfo) bool {
+			return e.GetAsOf().AsTime().After(c.asOf) && e.GetFirstDay() <= day && day <= e.GetLastDay()
+		}); n >= 0 {
+			by = c.known.others[n]
+		}
+		x.byDay[day] = by
+	}
+	if by != nil {
+		x.orders, x.amount, x.by = x.orders+1, x.amount+f.amount, cmp.Or(x.by, by)
+	}
 }
 
 // summary returns the counts and the first orders of each list.

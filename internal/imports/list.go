@@ -24,7 +24,7 @@ const (
 )
 
 // knownImports is what the cluster's list says about the files of an import. Imports that were
-// undone do not count.
+// undone count only for firstStarted.
 type knownImports struct {
 	// id is the import's ID. It is the base ID, or one that [nextID] has derived from it.
 	id string
@@ -36,7 +36,10 @@ type knownImports struct {
 	renewed bool
 	// earlier has the IDs of the imports of the same files and kind with another mapping.
 	earlier []string
-	// asOf is the highest as-of of the files, and firstStarted the time of their first import.
+	// others are the imports of other files with orders.
+	others []*footfallv1.ImportInfo
+	// asOf is the highest as-of of the files, and firstStarted the time of their first import. Dated
+	// later, their rows would bring back the customers who were erased since.
 	asOf, firstStarted time.Time
 	// lastChange is the time at which any entry of the list last changed.
 	lastChange time.Time
@@ -53,7 +56,20 @@ func (i *Import) findKnown(ctx context.Context) (k knownImports, err error) {
 	}
 	for n, e := range list {
 		k.lastChange = later(k.lastChange, e.GetUpdated().AsTime())
-		if e.GetDigest() != digest || e.GetKind() != i.input.Kind || e.GetState() == stateUndone {
+		if e.GetDigest() != digest {
+			if Kind(e.GetKind()) == Orders && e.GetState() != stateUndone {
+				k.others = append(k.others, e)
+			}
+			continue
+		}
+		started := e.GetStarted().AsTime()
+		if asOf := e.GetAsOf().AsTime(); Kind(e.GetKind()) == Customers && asOf.Before(started) {
+			started = asOf // the entry may have replaced an undone one
+		}
+		if k.firstStarted.IsZero() || started.Before(k.firstStarted) {
+			k.firstStarted = started
+		}
+		if e.GetKind() != i.input.Kind || e.GetState() == stateUndone {
 			continue
 		}
 		if e.GetId() == k.id {
@@ -62,9 +78,6 @@ func (i *Import) findKnown(ctx context.Context) (k knownImports, err error) {
 			k.earlier = append(k.earlier, e.GetId())
 		}
 		k.asOf = later(k.asOf, e.GetAsOf().AsTime())
-		if started := e.GetStarted().AsTime(); k.firstStarted.IsZero() || started.Before(k.firstStarted) {
-			k.firstStarted = started
-		}
 	}
 	return k, err
 }

@@ -3,6 +3,7 @@ package imports
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -120,6 +121,12 @@ func (i *Import) warnings() (list []string) {
 			i.asOf.In(i.zone()).Format(minuteLayout)))
 	} else if asked.After(i.asOf.Add(time.Minute)) {
 		list = append(list, "The given as-of is in the future, so the files count as of now.")
+	}
+	if c := i.plan; c != nil && c.outdated.orders > 0 {
+		x := &c.outdated
+		list = append(list, fmt.Sprintf("The files add %s (%s) to the days of a newer import, %s. If that is an export of the same orders, "+
+			"these may be unpaid or deleted by now: import it again afterwards.",
+			plural(x.orders, "order"), messages.FormatMoney(x.amount), strings.Join(x.by.GetFiles(), ", ")))
 	}
 	if len(i.known.earlier) > 0 && i.history.Views+i.history.Carts > 0 {
 		list = append(list, "Views and carts of the earlier import of these files cannot be withdrawn.")

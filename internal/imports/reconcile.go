@@ -52,8 +52,8 @@ func (g *group) decode(encoded [][]byte) {
 		}
 		if r.origin != inFiles && g.byKey != nil {
 			for id := range strings.SplitSeq(r.customer+"\x00"+r.otherIDs, "\x00") {
-				if id != "" {
-					g.byKey[eventKey(id, r.id, r.refund)] = r
+				if key := eventKey(id, r.id, r.refund); id != "" && (g.byKey[key] == nil || r.precedes(g.byKey[key])) {
+					g.byKey[key] = r
 				}
 			}
 		}
@@ -61,8 +61,13 @@ func (g *group) decode(encoded [][]byte) {
 	slices.SortFunc(g.fileOrders, func(a, b *record) int { return cmp.Compare(a.at, b.at) })
 }
 
+// precedes chooses among a customer's orders with one number and several event IDs.
+func (r *record) precedes(other *record) bool {
+	return cmp.Or(cmp.Compare(r.state, other.state), cmp.Compare(r.eventID, other.eventID)) < 0
+}
+
 // inCluster returns the cluster's order or refund with a customer and an ID, or nil.
-func (g *group) inCluster(customer, id string, refund bool) *record {
+func (g *group) inCluster(customer, id string, refund bool) (found *record) {
 	if g.byKey != nil {
 		return g.byKey[eventKey(customer, id, refund)]
 	}
@@ -70,7 +75,12 @@ func (g *group) inCluster(customer, id string, refund bool) *record {
 	if refund {
 		list = g.clusterRefunds
 	}
-	return find(list, func(r *record) bool { return r.id == id && r.belongsTo(customer) })
+	for _, r := range list {
+		if r.id == id && r.belongsTo(customer) && (found == nil || r.precedes(found)) {
+			found = r
+		}
+	}
+	return found
 }
 
 // fileOrdersAround returns the files' orders within a day and a bit of a time.
@@ -172,6 +182,7 @@ func (c *comparison) reconcile(g *group) {
 	for _, f := range g.fileOrders {
 		if f.state == counts && f.fate == isNew {
 			c.fresh++
+			c.checkOutdated(f)
 		} else if f.state == counts && f.fate == isUnchanged {
 			c.unchanged++
 		}
@@ -241,7 +252,10 @@ func (c *comparison) findTwin(g *group, r *record) *record {
 	}
 	near := g.fileOrdersAround(r.at)
 	f := find(near, func(f *record) bool {
-		return f.state != unknown && (f.amount == r.amount || f.state != counts && f.amount == 0) && sameStore(f, r) && c.sameTime(f, r)
+		// Exports may clear the amount of a cancelled order. Then only an exact time identifies it.
+		cleared := f.state != counts && f.amount == 0 && !c.isDate(f.at) && !c.isDate(r.at)
+		sameOrder := f.id == r.id && r.belongsTo(f.customer) // under a second event ID
+		return f.state != unknown && (f.amount == r.amount || cleared || sameOrder) && sameStore(f, r) && c.sameTime(f, r)
 	})
 	if f != nil || slices.ContainsFunc(near, func(f *record) bool { return c.sameDay(f, r) }) {
 		return f
@@ -340,13 +354,21 @@ func (c *comparison) decideSending(f, order *record, blocked bool) {
 	r := f.match
 	written := r != nil && r.origin == thisImport && r.version >= c.asOfMs && r.state == f.state &&
 		(f.state == cancelled || r.amount == f.amount && r.at == f.at)
-	if blocked || written {
+	// A live order with its own event ID stays as it is, so that renamed does not grow with the files.
+	if blocked || written || f.fate == isUnchanged && r.origin == live && r.eventID != "" {
 		c.omit = append(c.omit, eventKey(f.customer, f.id, f.refund))
 		return
 	}
 	c.wanted++
+	var ids eventIDs
 	if r := cmp.Or(r, order); r != nil && r.customer != f.customer && strings.HasPrefix(f.customer, messages.GuestPrefix) {
-		c.merged[eventKey(f.customer, f.id, f.refund)] = strings.Clone(r.customer)
+		ids.customer = strings.Clone(r.customer)
+	}
+	if r != nil {
+		ids.event = strings.Clone(r.eventID)
+	}
+	if ids != (eventIDs{}) {
+		c.renamed[eventKey(f.customer, f.id, f.refund)] = ids
 	}
 }
 
@@ -383,7 +405,9 @@ func (c *comparison) reconcileStrayRefund(g *group, r *record) {
 	}
 	switch {
 	case order != nil && order.fate == isMoved:
-		c.moveRefund(g, r, order)
+		if c.moveRefund(g, r, order) {
+			return
+		}
 	case r.origin == earlierReading:
 		c.withdraw(nil, r)
 	case order != nil && order.fate == isWithdrawn && (r.origin != live || order.twin == nil && file == nil):
@@ -447,15 +471,16 @@ func (c *comparison) checkRefundGone(r, order *record) {
 }
 
 // moveRefund lets a refund follow its order, unless the files have their own version of it. The copy
-// is a restatement, so that an undo takes it back.
-func (c *comparison) moveRefund(g *group, r, from *record) {
+// is a restatement, so that an undo takes it back. If only the order's number changes, the copy
+// replaces the refund, which then must not be voided.
+func (c *comparison) moveRefund(g *group, r, from *record) (replaced bool) {
 	r.fate = isMoved
 	to := from.twin
 	inFiles := func(r *record) bool {
 		return slices.ContainsFunc(g.fileRefunds, func(f *record) bool { return f.id == r.id && f.customer == to.customer })
 	}
 	if r.origin == earlierReading || r.isTotal() && c.readsRefunds || inFiles(r) {
-		return
+		return false
 	}
 	refund := &footfallv1.Refund{}
 	amount := r.amount
@@ -479,15 +504,20 @@ func (c *comparison) moveRefund(g *group, r, from *record) {
 		amount -= max(covering, 0)
 	}
 	if amount <= 0 {
-		return
+		return false
 	}
 	if amount == r.amount {
 		c.copies.err = cmp.Or(c.copies.err, refund.UnmarshalVT([]byte(r.lines)))
 	}
 	refund.BasketId, refund.Amount = to.id, messages.FormatMoney(amount)
+	customer, asOf := to.customer, c.asOfMs
+	if replaced = r.belongsTo(customer); replaced {
+		customer, asOf = r.customer, max(asOf, r.version)
+	}
 	c.addEvent(&c.copies, &footfallv1.Event{
-		EventId: r.id, CustomerId: to.customer, Time: timestamppb.New(time.UnixMilli(r.at)), Kind: &footfallv1.Event_Refund{Refund: refund},
-	}, c.asOfMs)
+		EventId: r.id, CustomerId: customer, Time: timestamppb.New(time.UnixMilli(r.at)), Kind: &footfallv1.Event_Refund{Refund: refund},
+	}, asOf)
+	return replaced
 }
 
 // void withdraws a record of the cluster, unless another step does. The void is as new as the
@@ -501,7 +531,7 @@ func (c *comparison) void(r *record) {
 		void.Kind = "refund"
 	}
 	c.addEvent(&c.voids, &footfallv1.Event{
-		EventId: r.id, CustomerId: r.customer, Time: timestamppb.New(time.UnixMilli(r.at)), Kind: &footfallv1.Event_Void{Void: void},
+		EventId: cmp.Or(r.eventID, r.id), CustomerId: r.customer, Time: timestamppb.New(time.UnixMilli(r.at)), Kind: &footfallv1.Event_Void{Void: void},
 	}, max(c.asOfMs, r.version))
 }
 

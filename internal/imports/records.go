@@ -20,9 +20,12 @@ type record struct {
 	refund bool
 	// unnumbered is set if the files have no number for the order, so that its ID is only its time.
 	unnumbered bool
-	// id is the event_id, and order the number that a refund names.
+	// id is the number of an order or the event_id of a refund, and order the number that a refund
+	// names.
 	id, order string
-	customer  string
+	// eventID is the event_id of an order of the cluster, if that is not its number.
+	eventID  string
+	customer string
 	// otherIDs has the person's other IDs in the cluster, separated by NUL.
 	otherIDs string
 	store    string
@@ -128,7 +131,7 @@ func (r *record) encode(b []byte) []byte {
 	for _, n := range [...]int64{r.at, r.amount, r.applied, r.held, r.version} {
 		b = binary.AppendVarint(b, n)
 	}
-	for _, s := range [...]string{r.id, r.order, r.customer, r.otherIDs, r.store, r.lines} {
+	for _, s := range [...]string{r.id, r.order, r.customer, r.otherIDs, r.store, r.lines, r.eventID} {
 		b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
 	}
 	return b
@@ -142,7 +145,7 @@ func (r *record) decode(b []byte) {
 		*n, b = v, b[size:]
 	}
 	text, at := string(b), 0
-	for _, s := range [...]*string{&r.id, &r.order, &r.customer, &r.otherIDs, &r.store, &r.lines} {
+	for _, s := range [...]*string{&r.id, &r.order, &r.customer, &r.otherIDs, &r.store, &r.lines, &r.eventID} {
 		length, size := binary.Uvarint(b[at:])
 		at += size + int(length)
 		*s = text[at-int(length) : at]

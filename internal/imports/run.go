@@ -15,6 +15,8 @@ import (
 
 	"footfall/behavior"
 	"footfall/client"
+	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/tables"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -60,11 +62,14 @@ func (i *Import) Run(ctx context.Context) (*Result, error) {
 // the mapping, or that the files have nothing to import.
 func (i *Import) Ready() error {
 	p := &i.preview
+	damaged := slices.IndexFunc(p.Skipped, func(s orders.Skip) bool { return strings.HasSuffix(s.Reason, string(tables.FileDamaged)) })
 	switch {
 	case len(p.Doubts) > 0:
 		return ErrDoubts
 	case i.problem != nil:
 		return i.problem
+	case damaged >= 0 && i.options.WithdrawMissing:
+		return fmt.Errorf("%s is damaged, so it cannot show which orders were deleted: export it again", p.Skipped[damaged].File)
 	case p.Events > 0 || p.Products > 0 && p.Kind == Products:
 		return nil
 	case p.Comparison != nil && len(p.Replaces) == 0 && (p.Comparison.Withdrawn.Count+p.Comparison.Newer.Count > 0 || i.known.previous != nil):
@@ -264,10 +269,14 @@ func (s *sender) send(ctx context.Context, plan *comparison, settings, activity 
 	return p.Flush()
 }
 
-// prepare gives the event of a merged guest to the customer, and reports whether to send an event.
+// prepare gives an event the IDs under which the cluster knows it, and reports whether to send an event.
 func (c *comparison) prepare(ev *footfallv1.Event) bool {
 	key := eventKey(messages.NormalizeID(ev.GetCustomerId()), ev.GetEventId(), ev.GetRefund() != nil)
-	ev.CustomerId = cmp.Or(c.merged[key], ev.GetCustomerId())
+	ids := c.renamed[key]
+	if p := ev.GetPurchase(); p != nil && ids.event != "" {
+		p.BasketId = ev.GetEventId()
+	}
+	ev.CustomerId, ev.EventId = cmp.Or(ids.customer, ev.GetCustomerId()), cmp.Or(ids.event, ev.GetEventId())
 	_, omitted := slices.BinarySearch(c.omit, key)
 	return !omitted
 }

@@ -569,7 +569,7 @@ type ScannedOrder struct {
 	Held int64 `protobuf:"varint,8,opt,name=held,proto3" json:"held,omitempty"`
 	// Set for a refund that does not count, because other refunds report the same money.
 	Covered bool `protobuf:"varint,9,opt,name=covered,proto3" json:"covered,omitempty"`
-	// Set if the current version is a void. It has no basket_id, store_id, amounts or lines.
+	// Set if the current version is a void. It has no store_id, amounts or lines.
 	Voided bool `protobuf:"varint,10,opt,name=voided,proto3" json:"voided,omitempty"`
 	// How new the current version is. A restatement with an earlier as_of yields to it.
 	AsOfMs int64 `protobuf:"varint,11,opt,name=as_of_ms,json=asOfMs,proto3" json:"as_of_ms,omitempty"`

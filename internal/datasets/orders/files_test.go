@@ -106,6 +106,17 @@ func TestClearFiles(t *testing.T) {
 			events:  []string{"03-02 ann 1 B 10.00 5.00"},
 			skipped: []string{"2026-03 product is GIFT: 50.00"},
 		},
+		"a receipt without a customer is not another customer's": {
+			words: "guests: true\nnumbers: per store",
+			files: []string{"order,customer,time,product,amount,total\n1,ann,2026-03-02,A,1,\n1,,2026-03-09,B,2,\n1,,,C,4,\n" +
+				"2,,2026-03-02 09:00,A,8,8\n2,bob,2026-03-02 15:00,A,16,48\n2,,2026-03-02 15:00,B,32,48\n2,,2026-03-09,B,-32,"},
+			events: []string{"03-02 ann 1 A 1.00", "03-02 bob 2 A 16.00 B 32.00", "03-02 guest:2 2 A 8.00", "03-09 bob 2 refund 32.00 2", "03-09 guest:1 1 B 2.00 C 4.00"},
+		},
+		"two tills, one without customers": {
+			words:  "guests: true",
+			files:  []string{totalHeader + "1,ann,2026-03-02,40\n1,,2026-03-02,7"},
+			events: []string{"03-02 ann 1 40.00", "03-02 guest:1 1 7.00"},
+		},
 		"a failed attempt, then paid": {
 			words:   "rows: [cancelled: {state: failed}]",
 			files:   []string{"order,customer,time,total,state\n1,ann,2026-03-02,40,failed\n1,ann,2026-03-04,40,paid"},

@@ -106,10 +106,16 @@ func (c *converter) convertUnnumbered(id orderID, lines []line) error {
 }
 
 // convertCustomers converts the order of each customer among lines. A line without a customer
-// belongs to the one before it.
+// belongs to the one before it, unless it begins another sale.
 func (c *converter) convertCustomers(id orderID, lines []line) error {
 	if len(c.reader.guest) > 0 {
 		adopt(lines)
+	}
+	lines, anonymous := c.separateAnonymous(lines)
+	if len(anonymous) > 0 {
+		if err := c.convertOrder(id, nil, anonymous); err != nil {
+			return err
+		}
 	}
 	one := true
 	var customer []byte
@@ -134,6 +140,35 @@ func (c *converter) convertCustomers(id orderID, lines []line) error {
 	return splitBy(lines, func(a, b *line) bool { return bytes.Equal(a.customer, b.customer) }, func(lines []line) error {
 		return c.convertOrder(id, lines[0].customer, lines)
 	})
+}
+
+// separateAnonymous finds the sales without a customer that share only their number with a customer's
+// order: they are of another day or store, or have another total.
+func (c *converter) separateAnonymous(lines []line) (named, anonymous []line) {
+	first := slices.IndexFunc(lines, func(l line) bool { return len(l.customer) > 0 })
+	if first < 0 || c.mapping.Numbers == Unique || !anyLine(lines, func(l *line) bool { return len(l.customer) == 0 && l.has&(hasTime|hasTotal) != 0 }) {
+		return lines, nil
+	}
+	owner, apart := &lines[first], false
+	for i := range lines {
+		switch l := &lines[i]; {
+		case len(l.customer) > 0:
+			if apart = false; !bytes.Equal(l.customer, owner.customer) {
+				owner = l
+			}
+		case l.has&(hasTime|hasTotal) != 0 && l.value() > 0 && l.total >= 0 && c.rules.classify(l.state).kind == SaleRow:
+			// At the same time, line items or repeated rows may have their own totals.
+			otherTotal := l.total > 0 && owner.total > 0 && l.total != owner.total && (!sameTime(l, owner) || !l.isItem() && c.mapping.Repeats == "")
+			apart = otherTotal || l.has&owner.has&hasTime != 0 && magnitude(l.at-owner.at) > sameBasket.Milliseconds() ||
+				len(l.store) > 0 && len(owner.store) > 0 && !bytes.Equal(l.store, owner.store)
+		}
+		if apart {
+			anonymous = append(anonymous, lines[i])
+		} else {
+			named = append(named, lines[i])
+		}
+	}
+	return named, anonymous
 }
 
 // adopt gives the lines of a guest to the customer with the same order: a page was loaded again
