@@ -193,7 +193,7 @@ func (e *export) judge(ctx context.Context, path string, m *orders.Mapping) (o o
 type attempt struct {
 	difference
 	mapping *orders.Mapping
-	// doubts are those of the mapping, followed by those of the whole file.
+	// doubts has the mapping's doubts, followed by the history's.
 	doubts  []orders.Doubt
 	refusal error
 	// invalid is a reason why rows cannot be read.
