@@ -172,6 +172,10 @@ func (w *historyWriter) spill() error {
 		return err
 	}
 	w.runs = append(w.runs, f)
+	// An unlinked file disappears with the process, even after a crash.
+	if err := os.Remove(f.Name()); err != nil {
+		return err
+	}
 	out := bufio.NewWriterSize(f, blockSize)
 	var head [13]byte
 	for _, e := range w.run {
@@ -230,7 +234,7 @@ func (w *historyWriter) Finish(ctx context.Context, path string) (err error) {
 func (w *historyWriter) Close() error {
 	var err error
 	for _, f := range w.runs {
-		err = errors.Join(err, f.Close(), os.Remove(f.Name()))
+		err = errors.Join(err, f.Close())
 	}
 	w.runs = nil
 	return err

@@ -2,10 +2,7 @@ package datasets
 
 import (
 	"context"
-	"errors"
 	"iter"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -17,25 +14,16 @@ import (
 // Sorter sorts any number of events by time. It keeps up to 64 MiB of them in memory and the rest
 // in temporary files.
 type Sorter struct {
-	dir   string
 	w     *historyWriter
 	total int64
 }
 
-// NewSorter returns an empty Sorter with its files in a new subdirectory of dir; empty means
-// os.TempDir. The caller must Close it.
-func NewSorter(dir string) (*Sorter, error) {
-	if dir == "" {
-		dir = os.TempDir()
-	}
-	removeOld(filepath.Join(dir, "footfall-events-*")) // of killed processes: they have personal data
-	dir, err := os.MkdirTemp(dir, "footfall-events-*")
-	if err != nil {
-		return nil, err
-	}
+// NewSorter returns an empty Sorter with its files in dir; empty means os.TempDir. The caller must
+// Close it.
+func NewSorter(dir string) *Sorter {
 	w := newHistoryWriter(dir)
 	w.seen, w.withdrawn = nil, nil // a Sorter counts no customers
-	return &Sorter{dir: dir, w: w}, nil
+	return &Sorter{w: w}
 }
 
 // Add adds an event that is sorted by the time at, which may differ from the event's own time.
@@ -73,4 +61,4 @@ func (s *Sorter) Events(ctx context.Context) iter.Seq2[*footfallv1.Event, error]
 func (s *Sorter) Total() int64 { return s.total }
 
 // Close removes the files.
-func (s *Sorter) Close() error { return errors.Join(s.w.Close(), os.RemoveAll(s.dir)) }
+func (s *Sorter) Close() error { return s.w.Close() }

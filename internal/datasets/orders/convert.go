@@ -141,9 +141,7 @@ func newConverter(t *tables.Table, m *Mapping, o Options) (*converter, error) {
 	c.asOf = cmp.Or(o.AsOf, o.Now).UnixMilli()
 	c.prepareJoins(t)
 	if !o.SumOnly {
-		if c.history.sorter, err = datasets.NewSorter(o.Dir); err != nil {
-			return nil, err
-		}
+		c.history.sorter = datasets.NewSorter(o.Dir)
 	}
 	c.groups = tables.NewGroups(tables.GroupOptions{Dir: o.Dir})
 	c.credits = tables.NewGroups(tables.GroupOptions{Dir: o.Dir, Memory: 64 << 20})
