@@ -267,6 +267,11 @@ var importAgainCases = map[string]func(s *shopSession){
 		s.ok("imports undo " + r.ID)
 		s.spends("ann", "303.00")
 	},
+	"live orders are also found by their event_id": func(s *shopSession) {
+		s.live([4]string{"ann", "1", "2026-03-01T10:00:00Z", `"purchase":{"basket_id":"cart-7","lines":[{"amount":"10"}]}`})
+		s.ok(s.export("a.csv", "1,bob,2026-03-01,10") + " --as-of now")
+		s.hasOrders("bob 2026-03-01 10.00")
+	},
 	"a live refund follows its order to a new number": func(s *shopSession) {
 		s.ok(s.export("a.csv", "2,ann,2025-12-31,20,0,paid,north"))
 		s.live([4]string{"ann", "r", "2026-01-05T10:00:00Z", `"refund":{"basket_id":"2","amount":"7"}`})

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/internal/datasets/orders"
@@ -52,7 +53,14 @@ type fileSide struct {
 	stores          map[string]bool
 	// numbers is complete if it has at most maxScanNumbers.
 	numbers map[string]bool
-	buffer  []byte
+	// hashes has the hashes of all numbers. A comparison sorts them.
+	hashes []uint64
+	buffer []byte
+}
+
+func (f *fileSide) has(number string) bool {
+	_, found := slices.BinarySearch(f.hashes, xxhash.Sum64String(number))
+	return found
 }
 
 func (f *fileSide) add(o orders.Order) error {
@@ -75,6 +83,7 @@ func (f *fileSide) add(o orders.Order) error {
 	if len(f.numbers) <= maxScanNumbers {
 		f.numbers[o.Number] = true
 	}
+	f.hashes = append(f.hashes, xxhash.Sum64String(o.Number))
 	isRefund := r.state == counts && o.State == orders.RefundRow
 	if !isRefund {
 		f.put(&r)
@@ -167,6 +176,7 @@ func (i *Import) compare(ctx context.Context, step Step, refused map[string]stri
 	if i.files.records.n == 0 {
 		return nil, nil
 	}
+	slices.Sort(i.files.hashes)
 	c := i.newComparison(refused)
 	groups := tables.NewGroups(tables.GroupOptions{Dir: i.options.Dir, Memory: joinMemory})
 	defer func() {
@@ -313,8 +323,8 @@ func (i *Import) scan(ctx context.Context, request *footfallv1.ScanOrdersRequest
 						return err
 					}
 					r.order, r.lines = o.GetBasketId(), string(lines)
-				} else if number := o.GetBasketId(); number != "" && number != r.id {
-					r.id, r.eventID = number, r.id
+				} else if number := o.GetBasketId(); number != "" && number != r.id && (i.files.has(number) || !i.files.has(r.id)) {
+					r.id, r.eventID = number, r.id // unless the files number their orders by the event_id
 				}
 				if o.GetVoided() {
 					r.state = cancelled

@@ -51,9 +51,7 @@ mapping replaces the earlier import. 'footfall imports undo' takes an import bac
 
 Products go into the catalogue: ID, name, department, category, brand and
 exclude_from_recommendations. Fields without a column keep their values, and products that the files
-lack stay.
-
-Tables of orders, line items, customers and products are joined by their keys, in any order.`,
+lack stay.`,
 		Example: `  footfall import orders.csv
   footfall import orders.csv --save mapping.yaml
   footfall import 2025.csv 2026.csv --map mapping.yaml --yes
