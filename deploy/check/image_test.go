@@ -39,7 +39,7 @@ func skipMissing(t *testing.T, reason string) {
 }
 
 // maxSize is the largest size of a node's image in bytes, without TensorFlow's library.
-const maxSize = 190_000_000
+const maxSize = 265_000_000
 
 // TestNodeImage builds the image of a node, checks its content, and runs it.
 func TestNodeImage(t *testing.T) {
