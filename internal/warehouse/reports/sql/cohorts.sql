@@ -19,16 +19,14 @@ grid: {rows: cohort, columns: months, cells: [share, customers, spend_each, spen
 gauges: {row: cohort, column: months, values: [share]}
 */
 
-CREATE MACRO month_of(day) AS CAST(date_trunc('month', day) AS DATE);
-
 CREATE TABLE node_months AS
 WITH first_orders AS (
-  SELECT customer_id, month_of(min(day)) AS cohort FROM customer_orders WHERE day <= $date GROUP BY customer_id
-  HAVING cohort > month_of($date) - to_months($months)
+  SELECT customer_id, start_of('month', min(day)) AS cohort FROM customer_orders WHERE day <= $date GROUP BY customer_id
+  HAVING cohort > start_of('month', $date) - to_months($months)
 )
-SELECT cohort, month_of(day) AS month, count(DISTINCT customer_id) AS customers, sum(spend) AS spend
+SELECT cohort, start_of('month', day) AS month, count(DISTINCT customer_id) AS customers, sum(spend) AS spend
 FROM valid_orders JOIN first_orders USING (customer_id)
-WHERE day <= $date AND day >= month_of($date) - to_months($months)
+WHERE day <= $date AND day >= start_of('month', $date) - to_months($months)
 GROUP BY ALL;
 
 CREATE TABLE report_rows AS

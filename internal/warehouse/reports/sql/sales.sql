@@ -85,7 +85,6 @@ chart:
 
 -- Time. A span has the days of a row: a month, a week or a day within the period, or all of it.
 
-CREATE MACRO start_of(unit, day) AS CAST(date_trunc(unit, day) AS DATE);
 CREATE MACRO days_between(first, last) AS CAST(unnest(generate_series(first, last, INTERVAL 1 DAY)) AS DATE);
 
 -- How much earlier the comparison is. Weeks keep their weekdays, and months their days.
@@ -190,7 +189,6 @@ CREATE VIEW row_keys AS
 SELECT *, first AS span FROM spans {{range $groups}}CROSS JOIN top_{{.}} {{end}}
 {{if eq (len $groups) 2}}SEMI JOIN node_measures USING ({{index $groups 0}}_rank, {{index $groups 1}}_rank){{end}};
 
-CREATE MACRO orders_filter(name, value) AS coalesce('.' || name || '(' || quoted(value) || ')', '');
 CREATE MACRO change(now, before) AS CASE WHEN before > 0 THEN (now - before) / before END;
 
 {{define "measure"}}

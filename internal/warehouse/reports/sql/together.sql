@@ -146,7 +146,7 @@ with_first AS (
 SELECT first, second, count(*) AS customers FROM with_first w ANTI JOIN bought b ON b.customer_id = w.customer_id AND b.item = w.second
 WHERE is_customer(customer_id) GROUP BY first, second;
 
-CREATE MACRO days_with(filters) AS filters || one_filter('store', $store, '', '') || days_filter(first_day(), $date) || '.days()';
+CREATE MACRO days_with(filters) AS filters || orders_filter('store', $store) || days_filter(first_day(), $date) || '.days()';
 
 CREATE TABLE report_rows AS
 SELECT

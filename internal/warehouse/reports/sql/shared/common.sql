@@ -8,8 +8,12 @@ CREATE VIEW customer_lines AS SELECT * FROM valid_order_lines WHERE is_customer(
 -- An amount that was calculated, rounded to cents. NULL after a division by zero.
 CREATE MACRO cents(amount) AS CASE WHEN isfinite(CAST(amount AS DOUBLE)) THEN CAST(amount AS DECIMAL(18, 2)) END;
 
--- A value as a string of the expression language, and the filter for the orders of some days.
+-- The first day of a day's week or month.
+CREATE MACRO start_of(unit, day) AS CAST(date_trunc(unit, day) AS DATE);
+
+-- A value as a string of the expression language; a filter for orders, '' if its value is NULL; and the filter for some days.
 CREATE MACRO quoted(value) AS CAST(to_json(CAST(value AS VARCHAR)) AS VARCHAR);
+CREATE MACRO orders_filter(name, value) AS coalesce('.' || name || '(' || quoted(value) || ')', '');
 CREATE MACRO days_filter(first, last) AS '.between(' || quoted(first) || ', ' || quoted(last) || ')';
 
 CREATE TABLE node_order_days AS SELECT min(day) AS first_day, max(day) AS last_day FROM valid_orders;

@@ -18,7 +18,7 @@ CREATE MACRO line_in_focus(id, line_department) AS
 -- A filter may appear only once, so a row's own value replaces the focus of the same dimension:
 -- focus_filter_with('brand', 'Acme'). The value '' selects the line items without a brand.
 CREATE MACRO one_filter(name, given, dimension, value) AS
-  coalesce('.' || name || '(' || quoted(CASE WHEN name = dimension THEN coalesce(value, '') ELSE given END) || ')', '');
+  orders_filter(name, CASE WHEN name = dimension THEN coalesce(value, '') ELSE given END);
 CREATE MACRO focus_filter_with(dimension, value) AS
   one_filter('product', $product, dimension, value) || one_filter('brand', $brand, dimension, value)
   || one_filter('category', $category, dimension, value) || one_filter('department', $department, dimension, value)

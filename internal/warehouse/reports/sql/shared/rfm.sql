@@ -45,7 +45,7 @@ visits AS MATERIALIZED (
   SELECT list_filter(order_ages, lambda age, i: age >= 0 AND age IS DISTINCT FROM order_ages[i - 1]) AS ages, spend
   FROM histories
 ),
-gaps AS (SELECT unnest(list_transform(ages[2:], lambda age, i: age - ages[i])) AS gap, len(ages) - 1 AS n FROM visits WHERE len(ages) > 1),
+gaps AS (SELECT unnest(ages[2:]) - unnest(ages[:-2]) AS gap, len(ages) - 1 AS n FROM visits WHERE len(ages) > 1),
 standings AS (
   SELECT ages, spend, CASE WHEN $from IS NOT NULL THEN list_filter(ages, lambda age: age >= $to - $from) END AS earlier_ages
   FROM visits WHERE len(ages) > 0
