@@ -41,12 +41,13 @@ rows:
 // export writes an order file, and returns the command that imports it. A row has number, customer,
 // time and total, and may have the refunded amount, the state and the store.
 func (s *shopSession) export(name string, rows ...string) string {
-	text := "order,customer,time,total,refunded,state,store\n"
+	var text strings.Builder
+	text.WriteString("order,customer,time,total,refunded,state,store\n")
 	for _, row := range rows {
 		fields := strings.Split(row, ",")
-		text += strings.Join(append(fields, []string{"0", "paid", ""}[len(fields)-4:]...), ",") + "\n"
+		text.WriteString(strings.Join(append(fields, []string{"0", "paid", ""}[len(fields)-4:]...), ",") + "\n")
 	}
-	s.write(name, text)
+	s.write(name, text.String())
 	s.write("books.yaml", booksMapping)
 	return "import " + name + " --map books.yaml --yes"
 }
@@ -61,11 +62,11 @@ func (s *shopSession) imported(code int, line string) (r ingest.ImportResult) {
 // live publishes events, each given as customer, ID, time and kind.
 func (s *shopSession) live(events ...[4]string) {
 	s.t.Helper()
-	text := ""
+	var text strings.Builder
 	for _, e := range events {
-		text += fmt.Sprintf(`{"customer_id":%q,"event_id":%q,"time":%q,%s}`+"\n", e[0], e[1], e[2], e[3])
+		fmt.Fprintf(&text, `{"customer_id":%q,"event_id":%q,"time":%q,%s}`+"\n", e[0], e[1], e[2], e[3])
 	}
-	s.write("live.ndjson", text)
+	s.write("live.ndjson", text.String())
 	s.ok("publish live.ndjson --wait")
 }
 

@@ -77,10 +77,10 @@ func TestImportSurvivesKill(t *testing.T) {
 			require.NoError(t, cmd.Start())
 			running, ended := context.WithCancel(t.Context())
 			go func() { _ = cmd.Wait(); ended() }()
-			for running.Err() == nil && !hasImportSince(running, c, state, before) {
-				time.Sleep(5 * time.Millisecond)
-			}
-			time.Sleep(rand.N(100 * time.Millisecond))
+			require.Eventually(t, func() bool {
+				return running.Err() != nil || hasImportSince(running, c, state, before)
+			}, 2*time.Minute, 5*time.Millisecond)
+			time.Sleep(rand.N(100 * time.Millisecond)) //nolint:forbidigo // the kill comes at a random moment
 			if running.Err() == nil {
 				kills[state]++
 			}

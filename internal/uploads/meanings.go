@@ -66,8 +66,8 @@ func (a Assignment) apply(m *orders.Mapping) error {
 	column, key := a.Column, a.Meaning
 	group, name, _ := strings.Cut(key, ".")
 	// The choice answers a doubt about this meaning, whose first reading would otherwise override it.
-	for i := len(m.Doubts) - 1; i >= 0; i-- {
-		if group == "columns" && isAbout(m.Doubts[i], name) {
+	for i, v := range slices.Backward(m.Doubts) {
+		if group == "columns" && isAbout(v, name) {
 			if err := m.Choose(i, 0); err != nil {
 				return err
 			}

@@ -103,7 +103,7 @@ func (s *Service) readForm(r *http.Request, dir string) (names []string, mapping
 	left := s.MaxBytes
 	for {
 		part, err := form.NextPart()
-		if err == io.EOF { //nolint:errorlint // a wrapped EOF means that the form is incomplete
+		if err == io.EOF { // a wrapped EOF means that the form is incomplete
 			return names, mapping, nil
 		}
 		if err != nil {

@@ -113,8 +113,8 @@ func (s *Service) eachCustomer(ctx context.Context, shard int, want func(behavio
 	long := map[string]int64{} // the customers with many pages, and their times
 	_, err := s.Host.Select(ctx, shard, &listing.Request{Guests: true, Limit: 1, Each: func(c *expression.Source) {
 		switch {
-		case !want(c.History.Record):
-		case hasManyPages(c.History.Record):
+		case !want(c.Record):
+		case hasManyPages(c.Record):
 			long[strings.Clone(c.ID)] = c.At
 		default:
 			visit(c.ID, c.History, c.At)

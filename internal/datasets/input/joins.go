@@ -102,7 +102,7 @@ func (in *Input) findJoins(ctx context.Context) error {
 		for _, withCustomer := range []bool{true, false} {
 			isOrders := func(t *table) bool {
 				return len(in.Table.Joined) == 0 && (t.kind == orders.OrdersKind || t.kind == "" && !t.listsOthers()) && !t.isSecondary() && t.hasTime() &&
-					t.hasCustomer() == withCustomer && !(t.has("product") && in.main.has("product"))
+					t.hasCustomer() == withCustomer && (!t.has("product") || !in.main.has("product"))
 			}
 			if err := try(1, read(), isOrders, func(t *table, l *link) bool { return ofOrder(t, l) && (!whole || in.main.hasLines() && l.share() > .8) }); err != nil {
 				return err

@@ -389,18 +389,19 @@ func TestAllMoneyIsAccountedFor(t *testing.T) {
 		var files []string
 		var want int64
 		for range 1 + r.IntN(3) {
-			text := "order,customer,time,store,product,amount,state,currency,refund_of\n"
+			var text strings.Builder
+			text.WriteString("order,customer,time,store,product,amount,state,currency,refund_of\n")
 			for range 3 + r.IntN(8) {
 				amount := int64(r.IntN(12) - 3)
 				want += amount * messages.MoneyScale
-				text += strings.Join([]string{
+				text.WriteString(strings.Join([]string{
 					pick("1", "1", "2", "3", ""), pick("ann", "ann", "bob", ""),
 					pick("2026-03-02", "2026-03-02", "2026-03-02", "2026-03-02 09:00", "2026-04-09", "2030-01-01", "soon", ""), pick("", "", "north", "south"),
 					pick("A", "B", "C", ""), fmt.Sprint(amount), pick("paid", "paid", "paid", "paid", "", "void", "open", "test", "odd"),
 					pick("USD", "USD", "USD", "", "", "EUR"), pick("", "", "1"),
-				}, ",") + "\n"
+				}, ",") + "\n")
 			}
-			files = append(files, text)
+			files = append(files, text.String())
 		}
 		table, m := mapped(t, "rows: [sale: {state: paid}, cancelled: {state: void}, unpaid: {state: open}, skip: {state: test}]", files...)
 		var asked []string

@@ -15,7 +15,6 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// The values that grant and refuse consent, as [Normalize] writes them.
 // ParseConsent reads a value of a column of consent, such as yes, 0 or unsubscribed. ok is false
 // if it is neither a grant nor a refusal.
 func ParseConsent(value string) (granted, ok bool) {

@@ -67,7 +67,8 @@ func (r *Rule) setObject(object map[RowKind]Conditions) error {
 	if len(object) != 1 {
 		return fmt.Errorf("rows: a rule has %d kinds; write each on its own line, such as - cancelled: {Status: void}", len(object))
 	}
-	for r.Kind, r.When = range object {
+	for kind, when := range object {
+		r.Kind, r.When = kind, when
 	}
 	return nil
 }

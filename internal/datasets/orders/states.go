@@ -187,7 +187,7 @@ func (c *classifier) classifyAll(lines []line) {
 	for i := 1; i < len(lines); i++ {
 		c.inherit(&lines[i], &lines[i-1])
 	}
-	for i := len(lines) - 1; i >= 0; i-- {
+	for i := range slices.Backward(lines) {
 		if i+1 < len(lines) {
 			c.inherit(&lines[i], &lines[i+1])
 		}

@@ -123,7 +123,7 @@ func (c *converter) areParts(id orderID, older, newer []line) bool {
 	switch {
 	case len(a.store) > 0 && len(b.store) > 0 && !bytes.Equal(a.store, b.store): // a doubt about the numbers
 		return true
-	case a.has&b.has&hasTime != 0 && a.at != b.at && (a.total != b.total || shared(older, newer, sameItem) == 0 && !(c.isCutOff(older) && c.isCutOff(newer))):
+	case a.has&b.has&hasTime != 0 && a.at != b.at && (a.total != b.total || shared(older, newer, sameItem) == 0 && (!c.isCutOff(older) || !c.isCutOff(newer))):
 		c.findings.otherOrders.add(id.number)
 		return true
 	case !older[0].isItem() || !newer[0].isItem():

@@ -190,9 +190,10 @@ func (i *Importer) Options() (o imports.Options, err error) {
 
 // parseAsOf reads --as-of. A time without a zone is in the cluster's.
 func (i *Importer) parseAsOf(ctx context.Context, c *client.Client) (time.Time, error) {
-	if i.asOf == "" {
+	switch i.asOf {
+	case "":
 		return time.Time{}, nil
-	} else if i.asOf == "now" {
+	case "now":
 		return i.Now(), nil
 	}
 	text := strings.Replace(i.asOf, " ", "T", 1)

@@ -3,6 +3,7 @@ package layouttest
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 )
 
@@ -37,12 +38,7 @@ func (l *layout) choose(trait string, values ...string) {
 
 // is reports whether a trait has one of the values.
 func (l *layout) is(trait string, values ...string) bool {
-	for _, v := range values {
-		if l.traits[trait] == v {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(values, l.traits[trait])
 }
 
 // has reports whether a trait is set, and not "no".

@@ -175,7 +175,7 @@ func (e *export) judge(ctx context.Context, path string, m *orders.Mapping) (o o
 		} else if best.distance() == 0 {
 			o.verdict = askedWell
 		} else {
-			o.reason += "In the best reading, " + best.difference.String()
+			o.reason += "In the best reading, " + best.String()
 		}
 	case first.refusal != nil:
 		o.verdict, o.reason = stopped, first.refusal.Error()
@@ -184,7 +184,7 @@ func (e *export) judge(ctx context.Context, path string, m *orders.Mapping) (o o
 	case first.untrue == 0 && first.invalid != "": // the command names the rows, and exits with 1
 		o.verdict, o.reason = stopped, first.invalid
 	default:
-		o.verdict, o.reason = silentlyWrong, first.difference.String()
+		o.verdict, o.reason = silentlyWrong, first.String()
 	}
 	return o, nil
 }

@@ -647,7 +647,7 @@ func (r moneyReader) place(top moneyReading, c *moneyColumn) []moneyReading {
 		return r.placeDiscount(top, term)
 	case c.namedRate():
 		return []moneyReading{top}
-	case c.role == shippingRole && c.exact && lineItems && !top.final() && !mayInclude && !(c.words.Has("cost") && c.ofLine() && r.hasBooks()):
+	case c.role == shippingRole && c.exact && lineItems && !top.final() && !mayInclude && (!c.words.Has("cost") || !c.ofLine() || !r.hasBooks()):
 		return []moneyReading{top.with(term).because("No column includes %s, so it is added.", c.name)}
 	}
 	return []moneyReading{top.with(term).unsure("No sum shows whether %s is paid on top of %s.", c.name, base.name), top}

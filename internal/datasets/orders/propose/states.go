@@ -426,7 +426,7 @@ func (p *proposal) findStates(states []*stateColumn) {
 		}
 	}
 	if len(sale) > 0 {
-		p.m.Rows = append(p.m.Rows, orders.Rule{orders.SaleRow, sale})
+		p.m.Rows = append(p.m.Rows, orders.Rule{Kind: orders.SaleRow, When: sale})
 	}
 }
 

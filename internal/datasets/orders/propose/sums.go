@@ -38,8 +38,18 @@ var moneyMeanings = []struct {
 	role    moneyRole
 	meaning string
 }{
-	{refundedRole, "refunded"}, {discountRole, "discount"}, {taxRole, "tax"}, {shippingRole, "shipping"}, {extraRole, "extra"}, {feeRole, "fee"},
-	{tenderRole, "tender"}, {subtotalRole, "subtotal"}, {paidRole, "paid"}, {totalRole, "total"}, {priceRole, "price"}, {amountRole, "amount"},
+	{refundedRole, "refunded"},
+	{discountRole, "discount"},
+	{taxRole, "tax"},
+	{shippingRole, "shipping"},
+	{extraRole, "extra"},
+	{feeRole, "fee"},
+	{tenderRole, "tender"},
+	{subtotalRole, "subtotal"},
+	{paidRole, "paid"},
+	{totalRole, "total"},
+	{priceRole, "price"},
+	{amountRole, "amount"},
 }
 
 // moneyColumn is a column of numbers that may be money, or a rate.
@@ -534,8 +544,8 @@ func (s *sumSearch) fit(result *moneyColumn, b moneyBase, all []moneyTerm) *mone
 		}
 		return proven*3 >= all
 	}
-	for i := len(best) - 1; i >= 0; i-- {
-		if !supported(func(order int) bool { return best[i].values[order] != 0 }) {
+	for i, v := range slices.Backward(best) {
+		if !supported(func(order int) bool { return v.values[order] != 0 }) {
 			best = slices.Delete(best, i, i+1)
 			most = count(best, 1, 0)
 		}
