@@ -359,6 +359,14 @@ func (f *Fold) applyEvent(customer, event string, to Customers) {
 		f.report(f.at, customer, event, to)
 		return
 	}
+	// A list of customers has the time of its import, which does not show that the person came back.
+	if ev.Import != 0 && (ev.Kind == behavior.Profile || ev.Kind == behavior.Consent) && f.ErasureMark(customer) != 0 && !to.Record(customer).Exists() {
+		f.Erased++
+		f.refuse("time", "the customer was erased: imported attributes and consent are refused until a new order or a live event")
+		f.result.Erased = true
+		f.report(f.at, customer, event, to)
+		return
+	}
 	if strings.HasPrefix(customer, messages.GuestPrefix) && f.Expired(customer, to.Record(customer)) {
 		to.Update(customer, Clear)
 	}

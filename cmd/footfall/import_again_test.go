@@ -52,6 +52,19 @@ func (s *shopSession) export(name string, rows ...string) string {
 	return "import " + name + " --map books.yaml --yes"
 }
 
+// customerList writes a list of customers without dates, and returns the command that imports it.
+func (s *shopSession) customerList(name string, rows ...string) string {
+	s.write(name, "Email,First Name,Accepts Email Marketing\n"+strings.Join(rows, "\n")+"\n")
+	return "import " + name + " --yes"
+}
+
+// shopify is like export for Shopify. A row has number, e-mail address, state and consent.
+func (s *shopSession) shopify(name string, rows ...string) string {
+	const rest = ",100,2026-03-01 10:00:00 +0000,1,Lamp,100\n"
+	s.write(name, "Name,Email,Financial Status,Accepts Marketing,Total,Created at,Lineitem quantity,Lineitem name,Lineitem price\n"+strings.Join(rows, rest)+rest)
+	return "import " + name + " --yes"
+}
+
 // imported runs an import that must end with an exit code, and returns its result.
 func (s *shopSession) imported(code int, line string) (r ingest.ImportResult) {
 	s.t.Helper()
@@ -332,6 +345,62 @@ var importAgainCases = map[string]func(s *shopSession){
 		s.write("b.csv.gz", packed.String()[:packed.Len()*3/4])
 		s.fails("import b.csv.gz --map books.yaml --withdraw-missing --yes", "is damaged, so it cannot show")
 		s.hasOrders("c1 2026-03-01 5000.00")
+	},
+	"a list does not bring an erased customer back": func(s *shopSession) {
+		s.ok(s.customerList("a.csv", "b@x.com,Bo,yes"))
+		s.ok("erase b@x.com", `uploads`)
+		out := s.ok(s.customerList("b.csv", "b@x.com,Bo,yes", "d@x.com,Di,no"), `2 events refused: the customer was erased`)
+		require.NotRegexp(s.t, `(?i)\borders?\b`, out)
+		s.fails("customer b@x.com")
+		s.ok("customer d@x.com", "Di")
+		later := time.Now().UTC().Add(time.Minute).Format(time.RFC3339)
+		r := s.imported(0, s.export("orders.csv", "1,b@x.com,2026-03-01,10", "2,b@x.com,"+later+",20"))
+		require.Equal(s.t, []int64{1, 1}, []int64{r.Comparison.New, r.Comparison.Erased})
+		s.ok(s.customerList("c.csv", "b@x.com,Bob,yes"))
+		s.ok("customer b@x.com", "Bob")
+	},
+	"an opt-out outranks an earlier list, but no dated consent": func(s *shopSession) {
+		agree := func(want ...string) {
+			s.t.Helper()
+			for _, rule := range []string{`consent("email")`, `attributes.accepts_marketing == "yes"`} {
+				got := regexp.MustCompile(`\w@x\.com`).FindAllString(s.ok("audiences test '"+rule+"'"), -1)
+				require.ElementsMatch(s.t, want, got, rule)
+			}
+		}
+		s.ok(s.shopify("a.csv", "#1,a@x.com,paid,yes", "#2,b@x.com,paid,yes"))
+		s.ok(s.customerList("list.csv", "b@x.com,Bo,yes"))
+		line := s.shopify("b.csv", "#1,a@x.com,paid,no", "#2,b@x.com,paid,no", "#3,c@x.com,paid,yes")
+		r := s.imported(0, line)
+		require.Regexp(s.t, `withdraw 1 consent .*b@x\.com`, strings.Join(r.Notes, " "))
+		agree("c@x.com")
+		s.ok("imports undo " + r.ID)
+		agree("a@x.com", "b@x.com")
+		s.ok(line)
+		s.ok(s.customerList("later.csv", "b@x.com,Bo,yes", "c@x.com,Cy,no"))
+		agree("b@x.com")
+		s.live([4]string{"a@x.com", "c", "2026-04-01T10:00:00Z", `"consent":{"purpose":"email","granted":true}`})
+		s.ok(line, `No effect: 2 opt-outs .*a@x\.com, b@x\.com`)
+	},
+	"a known number of another customer and amount is a doubt": func(s *shopSession) {
+		first := s.imported(0, s.export("net.csv", "1,Ann,2026-03-01,100"))
+		line := s.export("gross.csv", "1,ann,2026-03-01,120", "2,bob,2026-03-02,5")
+		s.fails(line, `1 order number of the files for another customer`, `Import `+first.ID+` \(net\.csv\)`)
+		s.write("books.yaml", booksMapping+"numbers: per day\n")
+		r := s.imported(0, line)
+		s.hasOrders("Ann 2026-03-01 100.00", "ann 2026-03-01 120.00", "bob 2026-03-02 5.00")
+		s.ok("imports undo " + r.ID)
+		s.write("books.yaml", booksMapping+"numbers: unique\n")
+		require.Empty(s.t, s.imported(0, line).Notes)
+		s.hasOrders("ann 2026-03-01 120.00", "bob 2026-03-02 5.00")
+	},
+	"a move names what stays under the previous ID": func(s *shopSession) {
+		s.ok(s.export("a.csv", "1,old,2026-02-01,10", "2,old,2026-03-01,20"))
+		s.ok(s.export("b.csv", "2,new,2026-03-01,20"), `old to new\. If both IDs are one person, merge`)
+	},
+	"files without sales say why": func(s *shopSession) {
+		s.fails(s.shopify("a.csv", "#1,a@x.com,pending,yes"), `no orders that can be imported: .*pending`)
+		s.ok(s.shopify("b.csv", "#1,a@x.com,pending,no"), `no orders that count as sales: .*pending`)
+		s.fails(s.shopify("c.csv", "#1,,paid,no"), `guests: true`)
 	},
 	"random exports, and their undo": testRandomExports,
 }

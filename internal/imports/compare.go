@@ -48,6 +48,8 @@ func (s *span) has(at int64) bool { return s.set && s.first <= at && at <= s.las
 // fileSide collects the orders and refunds of the files.
 type fileSide struct {
 	records spool
+	// optOuts has purpose and customer of each refused consent, separated by NUL.
+	optOuts spool
 	// orders and refunds span the times of the orders, and of the refunds with their own numbers.
 	orders, refunds span
 	stores          map[string]bool
@@ -143,11 +145,15 @@ type comparison struct {
 	refused map[string]string
 
 	fresh, unchanged, otherStores int64
-	lists                         [listCount]orderList
+	// erased counts the fresh orders that the cluster has refused because of an erasure.
+	erased int64
+	lists  [listCount]orderList
 	// newestVersion is the time of the newest version that overrules the files.
 	newestVersion int64
 	collisions    collisions
 	outdated      outdated
+	// movedTo has the new customer of moved orders by their previous one, for maxLookup of them.
+	movedTo map[string]string
 	// tied is set if the import would replace another import's version with the same as-of.
 	tied bool
 
@@ -236,7 +242,8 @@ func (i *Import) newComparison(refused map[string]string) *comparison {
 	dir := i.options.Dir
 	c := &comparison{
 		Import: i, taken: time.Now(), asOfMs: i.asOf.UnixMilli(), refused: refused, copies: spool{dir: dir}, voids: spool{dir: dir},
-		loose: spool{dir: dir}, renamed: map[uint64]eventIDs{}, ledger: ledger{}, outdated: outdated{byDay: map[string]*footfallv1.ImportInfo{}},
+		loose: spool{dir: dir}, renamed: map[uint64]eventIDs{}, movedTo: map[string]string{},
+		ledger: ledger{}, outdated: outdated{byDay: map[string]*footfallv1.ImportInfo{}},
 		readsRefunds: i.history.Refunds > 0 || len(i.settled.Columns.Refunded) > 0 ||
 			slices.ContainsFunc(i.settled.Rows, func(r orders.Rule) bool { return r.Kind == orders.RefundRow }),
 	}
@@ -326,6 +333,9 @@ func (i *Import) scan(ctx context.Context, request *footfallv1.ScanOrdersRequest
 				} else if number := o.GetBasketId(); number != "" && number != r.id && (i.files.has(number) || !i.files.has(r.id)) {
 					r.id, r.eventID = number, r.id // unless the files number their orders by the event_id
 				}
+				if r.origin == otherImport {
+					r.source = o.GetImportId()
+				}
 				if o.GetVoided() {
 					r.state = cancelled
 				}
@@ -348,9 +358,10 @@ func (i *Import) originOf(o *footfallv1.ScannedOrder) origin {
 	return otherImport
 }
 
-// collisions describes the files' numbers that the cluster has on another day or in another store.
+// collisions describes the files' numbers that the cluster has on another day, in another store,
+// or for another customer with another amount or time.
 type collisions struct {
-	days, stores int64
+	days, stores, customers int64
 	// amount is the total of the cluster's orders with these numbers.
 	amount  int64
 	example string
@@ -358,9 +369,12 @@ type collisions struct {
 
 func (c *comparison) collide(file, cluster *record) {
 	x := &c.collisions
-	if file.store != cluster.store && file.store != "" && cluster.store != "" {
+	switch {
+	case !sameStore(file, cluster):
 		x.stores++
-	} else {
+	case c.sameDay(file, cluster):
+		x.customers++
+	default:
 		x.days++
 	}
 	x.amount += cluster.signed()
@@ -373,27 +387,40 @@ func (c *comparison) collide(file, cluster *record) {
 	}
 	if x.example == "" {
 		x.example = fmt.Sprintf("%s is (%s) in the cluster, but (%s) in the files", file.id, where(cluster), where(file))
+		if cluster.origin == live {
+			x.example += ". The cluster's order came live"
+		}
+		for _, e := range c.known.others {
+			if e.GetId() == cluster.source {
+				x.example += fmt.Sprintf(". Import %s (%s) wrote the cluster's order; if its mapping was wrong, undo it first", e.GetId(), strings.Join(e.GetFiles(), ", "))
+			}
+		}
 	}
 }
 
-// doubt returns the question about numbers that the cluster knows from another day or store.
+// doubt returns the question about numbers that the cluster has for orders that look different.
 func (c *comparison) doubt() (orders.Doubt, bool) {
 	x := &c.collisions
 	where, numbering, restart := "on another day", orders.PerDay, "numbers start again"
 	switch {
-	case x.days+x.stores == 0:
+	case x.days+x.stores+x.customers == 0:
 		return orders.Doubt{}, false
-	case x.days == 0:
+	case x.days+x.stores == 0:
+		where, restart = "for another customer, with another amount or time", "these are other orders, such as another till's"
+	case x.days+x.customers == 0:
 		where, numbering, restart = "in another store", orders.PerStore, "each store has its own numbers"
 	case x.stores > 0:
 		where, numbering = "on another day or in another store", orders.PerStoreAndDay
+	}
+	if x.customers > 0 && x.days+x.stores > 0 {
+		where += ", or for another customer"
 	}
 	amount, same := messages.FormatMoney(x.amount), orders.Patch{"numbers": string(orders.Unique)}
 	if c.settled.Name != "" {
 		same["name"] = nil // the mapping is the user's now
 	}
 	return orders.Doubt{
-		Question: fmt.Sprintf("The cluster has %s of the files %s. Are these the same orders?", plural(x.days+x.stores, "order number"), where),
+		Question: fmt.Sprintf("The cluster has %s of the files %s. Are these the same orders?", plural(x.days+x.stores+x.customers, "order number"), where),
 		Evidence: "For example, " + x.example + ".",
 		Readings: []orders.Reading{
 			{Text: fmt.Sprintf("No, %s: the cluster's orders (%s) stay", restart, amount), Set: orders.Patch{"numbers": string(numbering)}},

@@ -38,6 +38,9 @@ type Import struct {
 	// cluster is nil if there is no client, or if its token lacks the role read.
 	cluster  *footfallv1.Cluster
 	location *time.Location
+	// opened is the current time of every conversion, and bounds the as-of. So rows without a time
+	// get exactly the as-of.
+	opened time.Time
 	// digests has the digest of each file.
 	digests []string
 
@@ -65,6 +68,7 @@ type Import struct {
 // caller must close the import.
 func Open(ctx context.Context, c *client.Client, o Options) (_ *Import, err error) {
 	i := &Import{options: o.withDefaults(), client: c}
+	i.opened = i.options.Now()
 	for _, path := range o.Files {
 		digest, err := DigestFile(path)
 		if err != nil {
@@ -225,8 +229,8 @@ func (i *Import) read(ctx context.Context) (err error) {
 }
 
 func (i *Import) convertOptions() orders.Options {
-	o := orders.Options{Location: i.location, Currency: i.cluster.GetCurrency(), Now: i.options.Now(), Dir: i.options.Dir}
-	if i.options.AsOf.Before(o.Now) {
+	o := orders.Options{Location: i.location, Currency: i.cluster.GetCurrency(), Now: i.opened, Dir: i.options.Dir}
+	if !i.options.AsOf.After(o.Now) {
 		o.AsOf = i.options.AsOf
 	}
 	return o
@@ -239,6 +243,9 @@ func (i *Import) convert(ctx context.Context, m *orders.Mapping) (err error) {
 	if in.Kind != input.Products {
 		o := i.convertOptions()
 		o.Order = i.files.add
+		o.OptOut = func(customer, purpose string) {
+			i.files.optOuts.add([]byte(purpose + "\x00" + messages.NormalizeID(customer)))
+		}
 		o.Progress = func(rows int64) {
 			read, size := in.Table.Progress()
 			i.options.Progress(Progress{Step: StepRead, Done: rows, Total: -1, Detail: fmt.Sprintf("rows, %d%%", 100*read/max(size, 1)), Share: float64(read) / float64(max(size, 1))})
@@ -323,7 +330,7 @@ func (i *Import) consultCluster(ctx context.Context) (err error) {
 
 // chooseAsOf returns the time at which the files were true.
 func (i *Import) chooseAsOf() time.Time {
-	now, asOf := i.options.Now(), i.options.AsOf
+	now, asOf := i.opened, i.options.AsOf
 	if asOf.IsZero() && i.known.previous == nil { // otherwise the earlier run has decided
 		if asOf = now; i.history != nil && !i.history.Newest.IsZero() {
 			asOf = i.shifted(i.history.Newest, i.shift)
@@ -407,8 +414,9 @@ func (i *Import) release() (err error) {
 	i.plan.close()
 	i.check.close()
 	i.files.records.clear()
+	i.files.optOuts.clear()
 	i.history, i.plan, i.check, i.products, i.id = nil, nil, nil, productUpdate{}, ""
-	i.files = fileSide{records: spool{dir: i.options.Dir}}
+	i.files = fileSide{records: spool{dir: i.options.Dir}, optOuts: spool{dir: i.options.Dir}}
 	return err
 }
 
@@ -433,6 +441,7 @@ func (i *Import) zone() *time.Location {
 // none, or if the mapping does not fit. It is for starting a cluster that fits the files.
 func Detect(ctx context.Context, o Options) (timezone, currency string, err error) {
 	i := &Import{options: o.withDefaults(), location: time.UTC}
+	i.opened = i.options.Now()
 	if i.input, err = i.openInput(ctx, o.Mapping); err != nil {
 		return "", "", err
 	}

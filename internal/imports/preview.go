@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/internal/datasets"
+	"footfall/internal/datasets/input"
 	"footfall/internal/datasets/orders"
 	"footfall/messages"
 )
@@ -121,6 +122,9 @@ func (i *Import) warnings() (list []string) {
 			i.asOf.In(i.zone()).Format(minuteLayout)))
 	} else if asked.After(i.asOf.Add(time.Minute)) {
 		list = append(list, "The given as-of is in the future, so the files count as of now.")
+	}
+	if h := i.history; i.input.Kind == input.Orders && h.Orders+h.Refunds+h.Views+h.Carts == 0 && len(h.Skipped) > 0 && h.Total() > 0 {
+		list = append(list, "The files contain no orders that count as sales"+whySkipped(&Preview{Skipped: h.Skipped})+".")
 	}
 	if c := i.plan; c != nil && c.outdated.orders > 0 {
 		x := &c.outdated

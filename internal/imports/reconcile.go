@@ -182,7 +182,9 @@ func (c *comparison) reconcile(g *group) {
 	for _, f := range g.fileOrders {
 		if f.state == counts && f.fate == isNew {
 			c.fresh++
-			c.checkOutdated(f)
+			if c.checkOutdated(f); c.refused[f.id] == reasonErased {
+				c.erased++
+			}
 		} else if f.state == counts && f.fate == isUnchanged {
 			c.unchanged++
 		}
@@ -210,6 +212,9 @@ func (c *comparison) reconcileStray(g *group, r *record) {
 	default:
 		r.fate, f.fate = isMoved, isMoved
 		c.list(movedList, f, r, "")
+		if !r.belongsTo(f.customer) && len(c.movedTo) < maxLookup {
+			c.movedTo[strings.Clone(r.customer)] = strings.Clone(f.customer)
+		}
 	}
 }
 
@@ -245,7 +250,8 @@ func (c *comparison) repeatVoids(g *group) {
 }
 
 // findTwin returns the files' order that is the cluster's under another customer or ID, or nil. It
-// notes a doubt if the files have the number only on other days.
+// notes a doubt if the files have the number for an order that the cluster lacks, and that differs
+// in more than its customer.
 func (c *comparison) findTwin(g *group, r *record) *record {
 	if len(g.fileOrders) == 0 || g.fileOrders[0].unnumbered {
 		return nil
@@ -257,10 +263,13 @@ func (c *comparison) findTwin(g *group, r *record) *record {
 		sameOrder := f.id == r.id && r.belongsTo(f.customer) // under a second event ID
 		return f.state != unknown && (f.amount == r.amount || cleared || sameOrder) && sameStore(f, r) && c.sameTime(f, r)
 	})
-	if f != nil || slices.ContainsFunc(near, func(f *record) bool { return c.sameDay(f, r) }) {
+	if f != nil {
 		return f
 	}
-	f = g.findFileOrder(r.id, func(f *record) bool { return f.state == counts && (f.match == nil || f.match.state != counts) })
+	onItsDay := slices.ContainsFunc(near, func(f *record) bool { return c.sameDay(f, r) })
+	f = g.findFileOrder(r.id, func(f *record) bool {
+		return f.state == counts && (f.match == nil || f.match.state != counts) && (!onItsDay || c.sameDay(f, r) && sameStore(f, r))
+	})
 	if c.numbers == orders.Unique {
 		return f
 	}
@@ -270,7 +279,7 @@ func (c *comparison) findTwin(g *group, r *record) *record {
 	return nil
 }
 
-// mayDoubt reports whether it is a doubt that the cluster's record has the number of another day.
+// mayDoubt reports whether it is a doubt that the cluster's record has the number of a different order.
 // It is not if the mapping or an earlier run has settled that, or if the files are the same.
 func (c *comparison) mayDoubt(r *record) bool {
 	return c.numbers == "" && c.known.previous == nil && r.origin != earlierReading && r.origin != thisImport

@@ -29,6 +29,8 @@ type record struct {
 	// otherIDs has the person's other IDs in the cluster, separated by NUL.
 	otherIDs string
 	store    string
+	// source is the ID of the other import that wrote a record of the cluster.
+	source string
 	// lines has the lines of a refund of the cluster, as an encoded Refund.
 	lines      string
 	at, amount int64
@@ -131,7 +133,7 @@ func (r *record) encode(b []byte) []byte {
 	for _, n := range [...]int64{r.at, r.amount, r.applied, r.held, r.version} {
 		b = binary.AppendVarint(b, n)
 	}
-	for _, s := range [...]string{r.id, r.order, r.customer, r.otherIDs, r.store, r.lines, r.eventID} {
+	for _, s := range [...]string{r.id, r.order, r.customer, r.otherIDs, r.store, r.lines, r.eventID, r.source} {
 		b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
 	}
 	return b
@@ -145,7 +147,7 @@ func (r *record) decode(b []byte) {
 		*n, b = v, b[size:]
 	}
 	text, at := string(b), 0
-	for _, s := range [...]*string{&r.id, &r.order, &r.customer, &r.otherIDs, &r.store, &r.lines, &r.eventID} {
+	for _, s := range [...]*string{&r.id, &r.order, &r.customer, &r.otherIDs, &r.store, &r.lines, &r.eventID, &r.source} {
 		length, size := binary.Uvarint(b[at:])
 		at += size + int(length)
 		*s = text[at-int(length) : at]

@@ -46,6 +46,9 @@ func (i *Import) Run(ctx context.Context) (*Result, error) {
 	if err := s.run(ctx); err != nil {
 		return nil, err
 	}
+	if err := s.checkCustomers(ctx, info.GetStarted().AsTime()); err != nil {
+		return nil, err
+	}
 	info.Events = uint64(max(r.Events-s.failed, 0))
 	if err := putImport(ctx, i.client, info, stateDone); err != nil {
 		return nil, err
@@ -75,7 +78,19 @@ func (i *Import) Ready() error {
 	case p.Comparison != nil && len(p.Replaces) == 0 && (p.Comparison.Withdrawn.Count+p.Comparison.Newer.Count > 0 || i.known.previous != nil):
 		return nil // the files have only unpaid orders, which the cluster knows
 	}
-	return fmt.Errorf("the files contain no %s that can be imported", p.Kind)
+	return fmt.Errorf("the files contain no %s that can be imported%s", p.Kind, whySkipped(p))
+}
+
+// whySkipped ends a sentence about files without sales: with the main reason, and its remedy.
+func whySkipped(p *Preview) string {
+	if len(p.Skipped) == 0 {
+		return ""
+	}
+	why := ": " + p.Skipped[0].Reason + " (" + plural(p.Skipped[0].Rows, "row") + ")"
+	if slices.ContainsFunc(p.Skipped, func(s orders.Skip) bool { return s.Reason == orders.NoCustomerReason }) {
+		why += ". To count orders without a customer, write guests: true into the mapping: --save FILE writes it, and --map FILE uses it"
+	}
+	return why
 }
 
 // refresh compares again if the comparison is old, or if another import has run since.
@@ -206,22 +221,27 @@ func (s *sender) compareAgain(ctx context.Context) (err error) {
 	return err
 }
 
+// newPublisher returns a publisher, and the function that adds an event to it.
+func (s *sender) newPublisher(ctx context.Context) (*client.Publisher, func(*footfallv1.Event) error, error) {
+	p, err := s.client.NewPublisher(ctx, client.PublisherOptions{Shards: max(int(s.cluster.GetShards()), 1), OnResult: s.record})
+	// The producer name marks the events as imported, for audiences. Each run has a new one, because
+	// a shard would drop an event as a duplicate if it reused a sequence number.
+	producer := "import-" + strings.ToLower(rand.Text()[:12])
+	return p, func(ev *footfallv1.Event) error {
+		s.result.Sent++
+		ev.Producer, ev.Sequence = producer, p.Rows()+1
+		return p.Add(ev)
+	}, err
+}
+
 // send publishes the orders and refunds that a comparison asks for, or all if it is nil. settings
 // adds attributes, consents and merges, and activity adds views and carts.
 func (s *sender) send(ctx context.Context, plan *comparison, settings, activity bool) error {
-	p, err := s.client.NewPublisher(ctx, client.PublisherOptions{Shards: max(int(s.cluster.GetShards()), 1), OnResult: s.record})
+	p, add, err := s.newPublisher(ctx)
 	if err != nil {
 		return err
 	}
 	defer p.Close()
-	// The producer name marks the events as imported, for audiences. Each run has a new one, because
-	// a shard would drop an event as a duplicate if it reused a sequence number.
-	producer := "import-" + strings.ToLower(rand.Text()[:12])
-	add := func(ev *footfallv1.Event) error {
-		s.result.Sent++
-		ev.Producer, ev.Sequence = producer, p.Rows()+1
-		return p.Add(ev)
-	}
 	if plan != nil {
 		// A refund is copied before it is voided, so that no interruption loses it.
 		for _, extra := range []*spool{&plan.copies, &plan.voids} {
@@ -327,6 +347,8 @@ func (i *Import) conclude(r *Result, s *sender) {
 	}
 	after, comparison := i.check.summary(), *r.Comparison
 	comparison.Newer, comparison.Override, comparison.Missing = after.Newer, after.Override, after.Missing
+	comparison.Erased = min(i.check.erased, comparison.New)
+	comparison.New -= comparison.Erased
 	r.Comparison = &comparison
 	if after.Newer.Count > 0 {
 		fail("the cluster keeps a newer version of %s", plural(after.Newer.Count, "order"))

@@ -194,6 +194,9 @@ type Catalogue struct {
 // Comparison counts the orders of the files by what the cluster had before the import.
 type Comparison struct {
 	New int64 `json:"new"`
+	// Erased orders were refused, because their customer was erased. Only the cluster can tell, so
+	// a preview counts them as new.
+	Erased int64 `json:"erased"`
 	// Unchanged orders have the same customer, time, store, total and refunds.
 	Unchanged int64 `json:"unchanged"`
 	// Changed orders get the files' version.
@@ -246,6 +249,8 @@ type Result struct {
 	Closing *Closing `json:"closing,omitempty"`
 	// CatalogueSize is the number of products in the catalogue, if the import has sent any.
 	CatalogueSize uint64 `json:"catalogue_size,omitempty"`
+	// Notes say in a sentence each what the user should know about some customers.
+	Notes []string `json:"notes,omitempty"`
 	// Failures say in a sentence each why the cluster does not equal the files: unreadable rows,
 	// refused events, newer versions, unexplained money. If there is one, the command exits with 1.
 	Failures []string `json:"failures"`

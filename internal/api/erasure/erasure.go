@@ -108,6 +108,10 @@ func (s *Eraser) Erase(ctx context.Context, r *footfallv1.EraseCustomerRequest) 
 			DeletionDate: behavior.FormatDate(s.Calendar.DayOf(now.Add(retention.Transitions)) + 1),
 		},
 		{
+			Name: "uploads", Contents: "files that were uploaded in the console and are not imported yet; deleted an hour after their last change",
+			DeletionDate: behavior.FormatDate(s.Calendar.DayOf(now.Add(time.Hour))),
+		},
+		{
 			Name: "exports", Contents: "files that 'footfall features', 'footfall customers' and 'footfall customer export' have written",
 			Action: "Delete the customer's rows, or the files.",
 		},

@@ -80,7 +80,9 @@ func (in *Input) addAttributes(t *table) {
 			t.joined != nil && column == t.joined.Key, isBareID(column), fit(column, "customer id") > 0:
 		case !refusal && !purposes[purpose] && fit(strings.ReplaceAll(name, "sms", ""), "consent") > 0 && t.distinct(column) <= 8:
 			add(&m.Consent, purpose, column)
-			purposes[purpose] = true
+			if purposes[purpose] = true; purpose == "email" { // as for orders, so that neither outlives the other
+				add(&m.Attributes, orders.AcceptsMarketing, column)
+			}
 		case secretName.MatchString(name), key == "", len(key) > maxAttributeName, len(m.Attributes) >= maxAttributes,
 			t.share(column, func(v []byte) bool { return len(v) > maxAttributeValue }) > 0:
 		default:

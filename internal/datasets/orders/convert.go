@@ -65,6 +65,9 @@ type converter struct {
 	buf      []byte
 }
 
+// NoCustomerReason is why an order without a customer is skipped, unless [Mapping].Guests is set.
+const NoCustomerReason = "the order has no customer"
+
 // errWrongOrder means that the guessed order of day and month is wrong.
 var errWrongOrder = errors.New("dates have another order of day and month")
 
@@ -132,7 +135,7 @@ func newConverter(t *tables.Table, m *Mapping, o Options) (*converter, error) {
 		inInvalidOrder: reasons.invalid("another row of the order cannot be read"),
 		future:         reasons.invalid("the order is dated in the future"),
 		noValue:        reasons.invalid("the order has no amount"),
-		noCustomer:     reasons.excluded("the order has no customer"),
+		noCustomer:     reasons.excluded(NoCustomerReason),
 		repeated:       reasons.excluded("the row repeats an order"),
 		replaced:       reasons.excluded("another file has the same order"),
 		empty:          reasons.excluded("the row is empty"),

@@ -31,6 +31,8 @@ type Options struct {
 	// Order, if set, is called once for each order of the files, whatever its state, in no
 	// particular sequence. It may keep the order. An error stops Convert.
 	Order func(Order) error
+	// OptOut, if set, is called for each consent that a customer refuses. It must not keep customer.
+	OptOut func(customer, purpose string)
 }
 
 // Order is an order of the files, or a refund with a number of its own.

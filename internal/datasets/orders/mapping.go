@@ -625,7 +625,8 @@ func (m *Mapping) Check(columns []string) error {
 		return fmt.Errorf("no column says what was paid; name it in a mapping as columns.price (one piece), amount (the whole line) or total "+
 			"(the whole order). The columns are %s", quoted(columns))
 	case len(c.Customer)+len(c.Guest) == 0 && !m.Guests:
-		return fmt.Errorf("no column says who the customer is; name it in a mapping as columns.customer. The columns are %s", quoted(columns))
+		return fmt.Errorf("no column says who the customer is; name it in a mapping as columns.customer, or write guests: true there "+
+			"to give each order to a new guest. The columns are %s", quoted(columns))
 	case len(c.Order)+len(c.Customer)+len(c.Guest) == 0:
 		return fmt.Errorf("no column has the number of the order; name it in a mapping as columns.order. The columns are %s", quoted(columns))
 	}

@@ -15,6 +15,9 @@ import (
 	"footfall/messages/footfallv1"
 )
 
+// AcceptsMarketing is the attribute in which proposed mappings repeat the consent to e-mail.
+const AcceptsMarketing = "accepts_marketing"
+
 // ParseConsent reads a value of a column of consent, such as yes, 0 or unsubscribed. ok is false
 // if it is neither a grant nor a refusal.
 func ParseConsent(value string) (granted, ok bool) {
@@ -167,6 +170,9 @@ func (c *converter) addSetting(ev *footfallv1.Event, at int64, count *int64) err
 	if f := c.validator.Validate(ev); f != nil {
 		c.findings.invalidSettings.add(errorText(f))
 		return nil
+	}
+	if consent := ev.GetConsent(); consent != nil && !consent.GetGranted() && c.OptOut != nil {
+		c.OptOut(ev.GetCustomerId(), consent.GetPurpose())
 	}
 	*count++
 	if c.mapping.Kind != CustomersKind { // First and Last stay the times of orders

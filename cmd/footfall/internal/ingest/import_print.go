@@ -226,6 +226,9 @@ func printComparison(app *cli.App, p *imports.Preview) error {
 	fmt.Fprintln(app.Out, listCounts(asState, counted{c.New, "new"}, counted{c.Unchanged, "unchanged"}, counted{c.Changed.Count, "changed"},
 		counted{c.Moved.Count, "moved"}, counted{c.Withdrawn.Count, "withdrawn"}, counted{c.Newer.Count, "newer in the cluster"},
 		counted{c.Missing.Count, "only in the cluster"}))
+	if c.New > 0 {
+		fmt.Fprintln(app.Out, "Orders of erased customers count as new here, but the cluster will refuse them.")
+	}
 	return printOrders(app, namedList{"changed", &c.Changed}, namedList{"moved", &c.Moved}, namedList{"withdrawn", &c.Withdrawn})
 }
 
@@ -294,6 +297,12 @@ func PrintImportResult(app *cli.App, r *ImportResult) error {
 	}
 	for _, f := range r.Refused {
 		fmt.Fprintf(app.Out, "%s refused: %s\n", format.Plural(int(f.Events), "event"), f.Reason)
+	}
+	if c := r.Comparison; c != nil && c.Erased > 0 {
+		fmt.Fprintf(app.Out, "Not imported: %s of erased customers.\n", format.Plural(int(c.Erased), "order"))
+	}
+	for _, note := range r.Notes {
+		fmt.Fprintln(app.Out, format.Printable(note))
 	}
 	if r.SkippedFile != "" {
 		fmt.Fprintf(app.Out, "The skipped rows are in %s, each with its reason.\n", r.SkippedFile)

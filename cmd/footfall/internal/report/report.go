@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"math/big"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 	"github.com/spf13/cobra"
+	"golang.org/x/text/currency"
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"footfall/cmd/footfall/internal/cli"
@@ -150,6 +152,7 @@ func printReport(app *cli.App, r *footfallv1.Report, showRules bool) error {
 		printNotes(app.Err, r)
 		return err
 	}
+	roundAmounts(r)
 	days := r.GetAsOf()
 	if from := r.GetParameters()["from"]; from != "" {
 		days = from + " to " + days
@@ -168,6 +171,25 @@ func printReport(app *cli.App, r *footfallv1.Report, showRules bool) error {
 		fmt.Fprintln(app.Out, gap)
 	}
 	return nil
+}
+
+// roundAmounts rounds the amounts of a report to the usual decimals of its currency. A refund that
+// is spread over line items leaves fractions of a cent.
+func roundAmounts(r *footfallv1.Report) {
+	decimals := 2
+	if unit, err := currency.ParseISO(r.GetCurrency()); err == nil {
+		decimals, _ = currency.Standard.Rounding(unit)
+	}
+	for _, c := range r.GetColumns() {
+		for _, row := range r.GetRows() {
+			if c.GetType() != string(reports.Amount) {
+				break
+			}
+			if amount, ok := new(big.Rat).SetString(row.GetFields()[c.GetName()].GetStringValue()); ok {
+				row.Fields[c.GetName()] = structpb.NewStringValue(amount.FloatString(decimals))
+			}
+		}
+	}
 }
 
 func printNotes(w io.Writer, r *footfallv1.Report) {
@@ -297,9 +319,9 @@ func reportGrid(r *footfallv1.Report) table.Writer {
 // reportCell formats a value for people.
 func reportCell(c *footfallv1.ReportColumn, v *structpb.Value) string {
 	if _, ok := v.GetKind().(*structpb.Value_NumberValue); !ok {
-		if whole, cents, ok := strings.Cut(v.GetStringValue(), "."); ok && c.GetType() == string(reports.Amount) {
+		if whole, _, _ := strings.Cut(v.GetStringValue(), "."); c.GetType() == string(reports.Amount) {
 			if n, err := strconv.ParseInt(whole, 10, 64); err == nil && n != 0 { // -0.50 keeps its sign
-				return format.Count(n) + "." + cents
+				return format.Count(n) + v.GetStringValue()[len(whole):]
 			}
 		}
 		if v.GetStringValue() == "" && c.GetIdentifies() != "" && c.GetMain() {

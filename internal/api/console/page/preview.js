@@ -174,6 +174,7 @@ function comparison({comparison: c}, money, heading, offered = [], ...more) {
     newer: 'newer in Footfall than in the file', missing: 'of the same days that the file lacks',
   };
   return section(heading, el('p', {}, `${plural(c.new, 'new order')}, ${number(c.unchanged)} known and unchanged.`),
+    c.erased > 0 && el('p', {}, `Not imported: ${plural(c.erased, 'order')} of erased customers.`),
     Object.entries(lists).filter(([name]) => c[name].count && !offered.includes(name)).map(([name, text]) => orderList(`${plural(c[name].count, 'order')} ${text}`, c[name], money)),
     c.other_stores > 0 && el('p', {className: 'soft'}, `Footfall also has ${plural(c.other_stores, 'order')} of these days from other stores.`), ...more);
 }
@@ -191,7 +192,7 @@ export function result({result: r, mapping, offers = [], downloads = [], files_k
       ? el('div', {className: 'problem'}, el('b', {}, 'Imported, but Footfall does not equal the files:'), bullets(failures.map(sentence)))
       : differs ? el('p', {className: 'caution'}, el('b', {}, 'Imported, but Footfall’s sums differ from the files.'), ' The reasons are below.')
       : el('p', {className: 'works'}, r.closing ? 'Imported. All money of the files is accounted for. ' : unchecked ? 'Imported, but not compared with your orders. ' : 'Imported. ', el('a', {href: '#/'}, 'See your shop'))),
-    cautions(r.warnings),
+    cautions([...r.warnings ?? [], ...r.notes ?? []]),
     figures(r, money),
     offer('newer', n => `Footfall has a newer version of ${n}`,
       r.as_of && `The files count as exported on ${fullDay(r.as_of)}, ${clock(r.as_of)}. Later versions stay as they are, unless you know that the files are right.`, 'Use the files’ version',

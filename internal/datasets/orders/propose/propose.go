@@ -172,7 +172,7 @@ func (p *proposal) findDetails() {
 		if c.used = true; p.m.Attributes == nil {
 			p.m.Attributes = map[string]orders.Names{}
 		}
-		p.m.Attributes["accepts_marketing"], p.m.Consent = c.names(), map[string]orders.Names{"email": c.names()}
+		p.m.Attributes[orders.AcceptsMarketing], p.m.Consent = c.names(), map[string]orders.Names{"email": c.names()}
 	}
 }
 
