@@ -316,7 +316,7 @@ func TestCustomers(t *testing.T) {
 	r := convert(t, nil, files{"export.csv": header + "\n7,kim@x.de,x1,yes,no\n8,,x2,no,\n"}.write(t)...)
 	require.Empty(t, r.doubts())
 	require.ElementsMatch(t, []string{
-		"7 2026-06-01 map[email:kim@x.de]", "7 2026-06-01 email true", "7 2026-06-01 sms false", "8 2026-06-01 email false",
+		"7 2026-06-01 map[accepts_marketing:yes email:kim@x.de]", "8 2026-06-01 map[accepts_marketing:no]", "7 2026-06-01 email true", "7 2026-06-01 sms false", "8 2026-06-01 email false",
 	}, r.events)
 
 	require.Contains(t, r.warned(), "If your orders name them by Email")
