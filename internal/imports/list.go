@@ -156,7 +156,7 @@ func Undo(ctx context.Context, c *client.Client, id string, progress func(Progre
 	if u.Customers, err = retract(ctx, c, info, progress); err != nil {
 		return nil, err
 	}
-	return u, FlushWarehouse(ctx, c)
+	return u, nil
 }
 
 // maxStays bounds the sentences about other imports in the result of an undo.
@@ -166,27 +166,28 @@ const maxStays = 6
 // of changed customers.
 func retract(ctx context.Context, c *client.Client, info *footfallv1.ImportInfo, progress func(Progress)) (customers int64, err error) {
 	cluster, err := getCluster(ctx, c)
-	if status.Code(err) == codes.PermissionDenied { // the node knows its shards, but shows no progress
-		err = retryLong(ctx, func(ctx context.Context) error {
-			r, err := c.UndoImport(ctx, &footfallv1.UndoImportRequest{Id: info.GetId()})
-			customers = int64(r.GetCustomers())
-			return err
+	switch {
+	case err == nil: // a pass over the shards shows the progress
+		if err = putImport(ctx, c, info, stateUndoing); err != nil {
+			return 0, err
+		}
+		err = eachShard(ctx, cluster, StepUndo, progress, func(ctx context.Context, shard uint32) (func() error, error) {
+			r, err := c.RetractImport(ctx, &footfallv1.RetractImportRequest{Id: info.GetId(), Shard: shard, SkipRelays: shard > 0})
+			return func() error { customers += int64(r.GetCustomers()); return nil }, err
 		})
-		return customers, err
-	} else if err != nil {
-		return 0, err
+	case status.Code(err) == codes.PermissionDenied: // only the node knows its shards
+		err = nil
 	}
-	if err := putImport(ctx, c, info, stateUndoing); err != nil {
-		return 0, err
-	}
-	err = eachShard(ctx, cluster, StepUndo, progress, func(ctx context.Context, shard uint32) (func() error, error) {
-		r, err := c.RetractImport(ctx, &footfallv1.RetractImportRequest{Id: info.GetId(), Shard: shard, SkipRelays: shard > 0})
-		return func() error { customers += int64(r.GetCustomers()); return nil }, err
-	})
 	if err != nil {
 		return 0, err
 	}
-	return customers, putImport(ctx, c, info, stateUndone)
+	// The node finds the remaining customers, such as those that a merge has moved meanwhile.
+	err = retryLong(ctx, func(ctx context.Context) error {
+		r, err := c.UndoImport(ctx, &footfallv1.UndoImportRequest{Id: info.GetId()})
+		customers += int64(r.GetCustomers())
+		return err
+	})
+	return customers, err
 }
 
 const (
