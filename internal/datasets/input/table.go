@@ -284,6 +284,8 @@ func (t *table) listsCustomers() bool {
 	switch {
 	case t.isAbout("customer", "user", "consent", "loyalty"):
 		return unique > .9 || !money || !t.hasTime()
+	case money && slices.ContainsFunc(t.Columns, t.describesOrder):
+		return false
 	case slices.ContainsFunc(t.Columns, isCount):
 		return unique > .9
 	case money:
@@ -291,6 +293,12 @@ func (t *table) listsCustomers() bool {
 	}
 	// A table of orders whose lines are in another has an ID, a customer and a time.
 	return mentioned("consent", "name part") || unique > .9 && (t.ownID() == "" || t.ownID() == id || !t.hasTime())
+}
+
+// describesOrder reports whether a column has the time of an order, or a part of its total.
+func (t *table) describesOrder(column string) bool {
+	return fit(column, "order time") > 0 && mentions(column, "date", "time", "created") ||
+		fit(column, "subtotal")+fit(column, "shipping")+fit(column, "tax") > 0 && t.share(column, decimalValue.Match) > .3
 }
 
 // customerColumn returns the column that identifies the customer in a table of customers.

@@ -360,7 +360,7 @@ func countFilled(row []string) (filled int) {
 }
 
 // isValue reports whether a cell looks like a value, such as a number, a date or an ID, rather than
-// a column name.
+// a column name. A letter with two digits, such as F12, may be a name.
 func isValue(cell string) bool {
 	digits, letters := 0, 0
 	for _, c := range cell {
@@ -371,7 +371,7 @@ func isValue(cell string) bool {
 			letters++
 		}
 	}
-	return digits > letters
+	return digits > letters && (letters == 0 || digits > 2)
 }
 
 // columnNames makes each name unique and not empty.

@@ -96,6 +96,21 @@ func TestLayouts(t *testing.T) {
 	assert.GreaterOrEqual(t, 100*counts[right], 85*len(outcomes), "only %d of %d layouts are right without a question", counts[right], len(outcomes))
 }
 
+// These layouts were once silently wrong. A change of the generator or its words draws others.
+func TestHardLayouts(t *testing.T) {
+	shop := newShop()
+	for newest, seeds := range map[int][]uint64{
+		len(shop): {338, 70055, 70147, 70436},
+		25:        {90186, 90242, 90258, 200051, 200084, 200388, 200484, 201021, 201391, 201592, 202368},
+	} {
+		for _, seed := range seeds {
+			o, err := newExport(shop[len(shop)-newest:], seed).judge(t.Context(), filepath.Join(t.TempDir(), "orders.csv"), nil)
+			require.NoError(t, err)
+			assert.LessOrEqual(t, o.verdict, askedWell, "seed %d with %d orders: %s: %s%s", seed, newest, o.verdict, o.reason, o.details)
+		}
+	}
+}
+
 // The comparison accepts the right mapping, and notices each kind of mistake.
 func TestWrongMappingsAreNoticed(t *testing.T) {
 	const mapping = `{columns: {order: number, customer: customer, time: time, total: total, shipping: shipping, tax: tax, refunded: refunded},

@@ -256,6 +256,12 @@ func (p *proposal) findOrder() {
 	case len(others) > 0 && others[0].several == 0 && !lineItems && len(visits) > 0 && len(visits) < p.time.filled && p.customer != nil && others[0].counts["1"] == 0:
 		chosen = &others[0] // it tells a customer's orders of one day apart
 	}
+	// Refunds name their orders by the right column.
+	if of := p.best("refund of", nil); of != nil && len(named) == 0 {
+		if i := slices.IndexFunc(others, func(k candidate) bool { return of.share(func(v string) bool { return k.counts[v] > 0 }) > .5 }); i >= 0 {
+			chosen = &others[i]
+		}
+	}
 	if chosen == nil {
 		p.orders = visits
 		return
@@ -465,7 +471,7 @@ func (p *proposal) findCustomer() {
 		case k == best || k.orders*2 < best.orders || k.returns() == 0 && best.returns() > 0 || k == email && best.kind == byID:
 		case best.kind == byGuess:
 			rival = true
-		case best.kind == byID && best.words.Has("order") && k.kind < byGuess:
+		case best.kind == byID && best.words.Has("order") && (k.kind < byGuess || best.returns() == 0):
 			rival = k.split(best) > 0
 		case best.returns()*3 < k.returns() && best.split(k) == 0:
 			rival = (k.split(best) >= 3 || k.kind < byGuess && k.split(best) >= 2) && (k.split(best)*20 > k.people || best.returns() == 0)

@@ -325,12 +325,14 @@ func sameAmounts(a, b []float64) bool {
 // tops returns a reading for each column that is no part of another one, and that no other one
 // beats by its name.
 func (r moneyReader) tops() []moneyReading {
-	parts := map[*sampleColumn]bool{}
+	parts, lifetime := map[*sampleColumn]bool{}, map[*moneyColumn]bool{}
 	for _, c := range r.sumSearch.columns {
-		// The money spent so far equals the total for customers with one order.
-		lifetime := len(c.sums) > 0 && r.describesCustomers(c.sampleColumn, 5)
+		// The money spent so far equals the total for customers with one order. If it may be that,
+		// it displaces no other column.
+		same, all := r.agreeingCustomers(c.sampleColumn)
+		lifetime[c] = all > 0 && same*20 >= all*19 && len(c.counts) >= 5 && c.role != priceRole && !c.ofLine()
 		for _, s := range c.sums {
-			if !s.builds() || lifetime && s.holds*10 < s.all*9 || parts[c.sampleColumn] && slices.ContainsFunc(s.column.sums, func(back *moneySum) bool { return back.column == c && back.builds() }) {
+			if !s.builds() || lifetime[c] && !lifetime[s.column] && s.holds < s.all || parts[c.sampleColumn] && slices.ContainsFunc(s.column.sums, func(back *moneySum) bool { return back.column == c && back.builds() }) {
 				continue
 			}
 			// A column that no word explains does not replace a named total.
@@ -376,7 +378,9 @@ func (r moneyReader) tops() []moneyReading {
 		}
 	}
 	left := slices.DeleteFunc(slices.Clone(tops), func(b moneyReading) bool {
-		return slices.ContainsFunc(tops, func(a moneyReading) bool { return a.column != b.column && beats(a, b) && !beats(b, a) })
+		return slices.ContainsFunc(tops, func(a moneyReading) bool {
+			return a.column != b.column && (!lifetime[a.column] || lifetime[b.column]) && beats(a, b) && !beats(b, a)
+		})
 	})
 	if len(left) == 0 {
 		return tops
@@ -397,10 +401,21 @@ func compareBools(a, b bool) int {
 // describesCustomers reports whether a column has one value for each customer, as the money spent
 // so far has.
 func (p *proposal) describesCustomers(c *sampleColumn, minValues int) bool {
-	customers := groupRows(len(p.orders), func(i int) string { return p.customer.firstText(p.orders[i]) })
-	same, all := agreeing(customers, func(i int) string { return c.firstText(p.orders[i]) })
+	same, all := p.agreeingCustomers(c)
 	// A value that nearly all rows have is the same by chance.
 	return (all >= 5 || all >= 2 && !c.flag && (minValues > 2 || c.numbers != nil)) && same*20 >= all*19 && len(c.counts) >= minValues && c.counts[c.distinct()[0]]*10 < c.filled*8
+}
+
+// agreeingCustomers counts the customers with several orders, and those among them whose orders
+// have the same value in a column.
+func (p *proposal) agreeingCustomers(c *sampleColumn) (same, all int) {
+	customers := groupRows(len(p.orders), func(i int) string {
+		if id := p.customer.firstText(p.orders[i]); !slices.Contains(p.m.NoCustomer, id) {
+			return id
+		}
+		return ""
+	})
+	return agreeing(customers, func(i int) string { return c.firstText(p.orders[i]) })
 }
 
 // topsOf returns the ways to read a column: as the amount of an order, of a line, or of one piece.
@@ -794,11 +809,13 @@ func (r moneyReader) discounted(top moneyReading, term moneyTerm, all bool) []mo
 	}
 	signed := c.share(func(v string) bool { return strings.ContainsAny(v, "$€£") }) > 0
 	namedMoney := c.words.Has("amount", "total", "currency code") || signed
+	// A few whole numbers may be per cents whatever their name: they hardly ever exceed an amount.
+	few := c.nonzero < 10 && !top.column.whole && c.share(func(v string) bool { return strings.Trim(v, "-0123456789") == "" }) == 1
 	switch {
 	case all:
 	case c.namedRate() && (c.percent || c.largest != 1 || !c.whole):
 		return []moneyReading{rate}
-	case namedMoney && (exceeds == 0 || signed) && (signed || !prices || shorter < len(c.counts) || !c.whole || len(c.counts) < 3), round*10 < c.nonzero*9:
+	case namedMoney && !few && (exceeds == 0 || signed) && (signed || !prices || shorter < len(c.counts) || !c.whole || len(c.counts) < 3), round*10 < c.nonzero*9:
 		return []moneyReading{money}
 	case namedMoney:
 	case c.largest < 1 && (shorter > 0 || c.nonzero >= 10 && median(top.values) >= 10):
@@ -1090,10 +1107,12 @@ func (r moneyReader) mapping(reading moneyReading) *orders.Mapping {
 		}
 	}
 
-	whole := reading.quantity == nil && len(reading.terms)+len(reading.rates) == 0 && (!reading.perLine || reading.final() && (r.order != nil || r.rowsAreOrders))
+	// Only a total keeps the charges that it includes out of the net sales.
+	charged := !c.ofLine() && slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(taxRole, unknownRole) && s.quantity == nil })
+	whole := reading.quantity == nil && len(reading.terms)+len(reading.rates) == 0 && (!reading.perLine || (reading.final() || charged) && (r.order != nil || r.product == nil))
 	switch {
 	case whole:
-		if to.Total = c.names(); r.rowsAreOrders {
+		if to.Total = c.names(); r.rowsAreOrders || r.order == nil && reading.perLine {
 			m.Repeats = orders.AddRepeats // a customer's orders of one day may have the same time
 		}
 		complete := true

@@ -75,7 +75,7 @@ func (p *proposal) stateColumns() (states []*stateColumn) {
 		case known == 0 && len(c.counts) == 1 && c.filled*2 > p.rows && !c.words.Has("status"):
 		case status > 0 && !c.words.Has("status", "payment") && p.isRegion(s):
 		case status > 0:
-			is = known > 0 || len(c.counts) <= 12 && (status.Exact() || c.numbers == nil)
+			is = known > 0 || len(c.counts) <= 12 && (status.Exact() || c.numbers == nil || c.whole && !c.flag)
 		case kind > 0 && known == 0:
 			is = kind.Exact() && c.words.Has("type") && len(c.counts) <= 8 && (c.numbers != nil || c.filled*2 > p.rows || len(c.counts) == 1) && c.share(func(v string) bool { return lexicon.Is(v, "channel") }) < .5
 		case kind > 0:

@@ -91,6 +91,8 @@ func newMoneyColumn(c *sampleColumn) *moneyColumn {
 		m.role, m.exact = priceRole, true // as on invoices
 	case c.words.Has("books", "measure", "personal", "exchange"):
 		return nil
+	case c.words.Has("discount") && c.words.Has("amount", "total", "rate") && !c.words.Has("quantity", "number"): // "promo code amount"
+		m.role = discountRole
 	case c.words.Has("place", "id", "number", "reference", "sku", "phone", "date", "time", "year", "month", "quantity", "status", "type", "loyalty", "category",
 		"department", "later") && (c.whole || !c.words.Has("revenue", "total", "amount", "price", "paid")):
 		return nil
