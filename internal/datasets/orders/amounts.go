@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 
 	"footfall/internal/cents"
 	"footfall/internal/datasets/tables"
@@ -38,29 +39,42 @@ const (
 	taxAdded
 )
 
-// pricingRows is the number of rows that findPricing reads.
-const pricingRows = 2000
+// habits are what the totals of the first orders show about all.
+type habits struct {
+	// pricing is what nine in ten orders have. It decides for those that do not add up, because a
+	// tip or a fee may be as large as the tax.
+	pricing pricing
+	// charge is the mean amount by which totals exceed their parts, if no column has the shipping.
+	charge int64
+}
 
-// findPricing returns the pricing that nine in ten of the first orders show by their totals. It
-// decides for the orders that do not add up, because a tip or a fee may be as large as the tax.
-func findPricing(ctx context.Context, t *tables.Table, m *Mapping, o Options) (pricing, error) {
-	if cols := &m.Columns; len(cols.Total) == 0 || len(cols.Tax)+len(cols.LineTax) == 0 || len(cols.Price)+len(cols.Amount) == 0 {
-		return unknownPricing, nil
+// habitRows is the number of rows that findHabits reads.
+const habitRows = 2000
+
+// findHabits converts the first rows, unless the mapping has no use for the result.
+func findHabits(ctx context.Context, t *tables.Table, m *Mapping, o Options) (h habits, err error) {
+	cols := &m.Columns
+	needsCharge := len(cols.Shipping)+len(cols.LineShipping) == 0 && slices.ContainsFunc(m.Rows, func(r Rule) bool { return r.Kind == RefundRow })
+	if len(cols.Total) == 0 || len(cols.Price)+len(cols.Amount) == 0 || len(cols.Tax)+len(cols.LineTax) == 0 && !needsCharge {
+		return h, nil
 	}
 	o.SumOnly, o.Order, o.Progress = true, nil, nil
 	c, err := newConverter(t, m, o)
 	if err != nil {
-		return unknownPricing, err
+		return h, err
 	}
-	c.maxRows = pricingRows
+	c.maxRows = habitRows
 	err = errors.Join(c.convert(ctx, t), c.closeGroups())
 	switch included, added := c.pricings[taxIncluded], c.pricings[taxAdded]; {
 	case included > 0 && included >= 9*added:
-		return taxIncluded, err
+		h.pricing = taxIncluded
 	case added > 0 && added >= 9*included:
-		return taxAdded, err
+		h.pricing = taxAdded
 	}
-	return unknownPricing, err
+	if above := &c.findings.above; needsCharge && above.n > 0 {
+		h.charge = above.difference / above.n
+	}
+	return h, err
 }
 
 func (b *bill) total() int64 { return b.lines - b.reduction + b.shipping + b.tax + b.other }
@@ -190,7 +204,7 @@ func (c *converter) sum(o *order, lines []line) {
 		c.items = append(c.items, item{l.amount, l.discount})
 	}
 	if b.lines < 0 || b.lines == 0 && o.total <= 0 && b.shipping+b.tax < 0 { // a credit note
-		o.credit, o.repaid = true, creditAmount(o, b.lines, b.shipping+b.tax, true)
+		o.credit, o.repaid = true, c.creditAmount(o, b.lines, b.shipping+b.tax, true)
 		return
 	}
 	if o.orderRate != 0 && o.orderDiscount == 0 && o.has&hasAmount != 0 {
@@ -214,14 +228,15 @@ func (c *converter) sum(o *order, lines []line) {
 
 // creditAmount returns the amount of a refund from its total, or from its lines, discount, shipping
 // and tax. Unless own is set, a total above zero may be its order's.
-func creditAmount(o *order, lines, charges int64, own bool) int64 {
+func (c *converter) creditAmount(o *order, lines, charges int64, own bool) int64 {
 	lines = magnitude(lines)
 	discount := cmp.Or(o.orderDiscount, scale(lines, float64(o.orderRate)/rateScale, cents.Cent))
 	parts := max(0, lines-discount) + magnitude(charges)
 	if o.has&hasTotal == 0 || o.total == 0 {
 		return parts
 	}
-	if o.total < 0 || o.has&hasAmount == 0 || own && magnitude(o.total-parts) <= parts/3 {
+	// Shipping that no column shows may be more than a small refund's products.
+	if gap := o.total - parts; o.total < 0 || o.has&hasAmount == 0 || own && gap >= -parts/3 && gap <= max(parts/3, 3*c.charge) {
 		return magnitude(o.total)
 	}
 	return parts
@@ -258,7 +273,7 @@ func (c *converter) sumRefunds(o *order, lines []line, alone bool) {
 		case tax == 0 && credit.has&hasLineTax == 0:
 			tax = o.bill.taxOf(magnitude(amount))
 		}
-		o.repaid += creditAmount(&credit, amount, magnitude(shipping)+magnitude(tax), own)
+		o.repaid += c.creditAmount(&credit, amount, magnitude(shipping)+magnitude(tax), own)
 		if whole && amount == 0 { // without an amount, all is paid back
 			o.repaid = max(o.repaid, o.paid)
 		}

@@ -66,14 +66,14 @@ func TestTaxOfOrdersThatDoNotAddUp(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := []byte("number,customer,date,sku,price,tax,total\n1,ann,2026-03-01,A,100,16," + c.tipped + "\n")
-			for i := range pricingRows + 10 {
+			for i := range habitRows + 10 {
 				file = fmt.Appendf(file, "%d,bob,2026-03-02,A,100,16,%s\n", i+2, c.usual)
 			}
 			table, _ := open(t, write(t, string(file)))
 			m, err := Parse([]byte("columns: {order: number, customer: customer, time: date, product: sku, price: price, tax: tax, total: total}"))
 			require.NoError(t, err)
 			all := sales(t, convertWith(t, table, m, "EUR"))
-			require.Len(t, all, pricingRows+11)
+			require.Len(t, all, habitRows+11)
 			require.Equal(t, c.want, all[0])
 		})
 	}

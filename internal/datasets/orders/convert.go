@@ -36,8 +36,8 @@ type converter struct {
 	asOf int64
 	// maxRows limits the rows that are read; 0 means all.
 	maxRows int64
-	// pricing applies to the orders that do not add up, and pricings counts the orders by theirs.
-	pricing  pricing
+	habits
+	// pricings counts the orders by their pricing.
 	pricings [taxAdded + 1]int
 
 	months   map[int]*Month
@@ -90,7 +90,7 @@ func Convert(ctx context.Context, t *tables.Table, m *Mapping, o Options) (h *Hi
 }
 
 func convertOnce(ctx context.Context, t *tables.Table, m *Mapping, o Options) (*History, error) {
-	prices, err := findPricing(ctx, t, m, o)
+	usual, err := findHabits(ctx, t, m, o)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func convertOnce(ctx context.Context, t *tables.Table, m *Mapping, o Options) (*
 	if err != nil {
 		return nil, err
 	}
-	c.pricing = prices
+	c.habits = usual
 	if err := errors.Join(c.convert(ctx, t), c.closeGroups()); err != nil {
 		return nil, errors.Join(err, c.history.Close())
 	}

@@ -100,7 +100,7 @@ func TestLayouts(t *testing.T) {
 func TestHardLayouts(t *testing.T) {
 	shop := newShop()
 	for newest, seeds := range map[int][]uint64{
-		len(shop): {338, 70055, 70147, 70436},
+		len(shop): {338, 70055, 70147, 70436, 101641, 102000, 102239, 102259},
 		25:        {90186, 90242, 90258, 200051, 200084, 200388, 200484, 201021, 201391, 201592, 202368},
 	} {
 		for _, seed := range seeds {

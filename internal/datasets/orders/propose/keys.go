@@ -253,8 +253,10 @@ func (p *proposal) findOrder() {
 	case len(others) > 0 && others[0].several == 0 && (!lineItems || p.best("product", nil) == nil && !p.time.clock) &&
 		(others[0].words.Match("row").Exact() || others[0].score > 0):
 		chosen = &others[0]
-	case len(others) > 0 && others[0].several == 0 && !lineItems && len(visits) > 0 && len(visits) < p.time.filled && p.customer != nil && others[0].counts["1"] == 0:
-		chosen = &others[0] // it tells a customer's orders of one day apart
+	case !lineItems && len(visits) > 0 && len(visits) < p.time.filled && p.customer != nil:
+		if i := slices.IndexFunc(others, func(k candidate) bool { return k.several == 0 && k.counts["1"] == 0 }); i >= 0 && others[0].several == 0 {
+			chosen = &others[i] // it tells a customer's orders of one day apart
+		}
 	}
 	// Refunds name their orders by the right column.
 	if of := p.best("refund of", nil); of != nil && len(named) == 0 {
@@ -471,7 +473,7 @@ func (p *proposal) findCustomer() {
 		case k == best || k.orders*2 < best.orders || k.returns() == 0 && best.returns() > 0 || k == email && best.kind == byID:
 		case best.kind == byGuess:
 			rival = true
-		case best.kind == byID && best.words.Has("order") && (k.kind < byGuess || best.returns() == 0):
+		case best.kind == byID && best.words.Has("order") && (k.kind < byGuess || best.returns() < k.returns() && best.split(k) == 0):
 			rival = k.split(best) > 0
 		case best.returns()*3 < k.returns() && best.split(k) == 0:
 			rival = (k.split(best) >= 3 || k.kind < byGuess && k.split(best) >= 2) && (k.split(best)*20 > k.people || best.returns() == 0)

@@ -935,6 +935,16 @@ func (r moneyReader) chargeRole(c *moneyColumn, total []float64) moneyRole {
 			return taxRole
 		}
 	}
+	// If the total has shipping that no column shows, only orders without any show the rate.
+	rates := map[float64]int{}
+	for i, v := range c.values {
+		goods := total[i] - v
+		if rate := math.Round(v / goods * 100); rate >= 5 && rate < 30 && math.Abs(goods*rate/100-v) <= .011 {
+			if rates[rate]++; rates[rate] >= max(5, charged/10) {
+				return taxRole
+			}
+		}
+	}
 	return unknownRole
 }
 
@@ -1025,7 +1035,7 @@ func (r moneyReader) checkCharges(reading moneyReading) {
 		}
 	}
 	columns := added
-	if !slices.ContainsFunc(reading.column.chain(), func(s *moneySum) bool { return !s.has(feeRole) && s.holds*10 >= s.all*9 }) {
+	if r.m.Trust == orders.TrustTotal || !slices.ContainsFunc(reading.column.chain(), func(s *moneySum) bool { return !s.has(feeRole) && s.holds*10 >= s.all*9 }) {
 		columns = slices.Concat(added, r.leftovers(reading))
 	}
 	for _, c := range columns {
