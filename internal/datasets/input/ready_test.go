@@ -85,7 +85,7 @@ bob@example.com #2 at 03-03 15:00: 20.00 + shipping 4.00 + tax 0.00, saved 0.00
 +15550100 #4 refunds 20.00 of "#4"
 +15550100 #4 at 03-05 15:00: 40.00 + shipping 0.00 + tax 0.00, saved 0.00
 ann@example.com #5 void
-ann@example.com #7 at 03-07 17:00: 24.00 + shipping 0.00 + tax 0.00, saved 0.00
+ann@example.com #7 at 03-07 17:00: 20.00 + shipping 0.00 + tax 4.00, saved 0.00
 +15550100 accepts_marketing: no
 +15550100 consent to email: false
 ann@example.com accepts_marketing: yes

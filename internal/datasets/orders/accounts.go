@@ -106,12 +106,7 @@ func (c *converter) skipOmitted(omitted []line) {
 	lines := slices.Clone(omitted)
 	for i := range lines {
 		if l := &lines[i]; l.isItem() {
-			if l.has&hasShipping != 0 {
-				l.shipping = 0
-			}
-			if l.has&hasTax != 0 {
-				l.tax = 0
-			}
+			l.shipping, l.tax = 0, 0
 			l.has &= hasTime | hasAmount
 		}
 	}

@@ -19,6 +19,8 @@ type bill struct {
 	// is 0 if they are already reduced.
 	discount, reduction int64
 	shipping, tax       int64
+	// includedTax is the tax that the line items include. Then tax is 0 until they are distributed.
+	includedTax int64
 	// other is the part of the total that no column explains, such as a fee.
 	other int64
 	// onlyTotal is set if the lines have no amounts. Then other is the amount of all products.
@@ -132,6 +134,9 @@ func (b *bill) reconcile(o *order, m *Mapping, n int) {
 		b.prices = taxAdded
 	}
 	if included {
+		if b.prices == taxIncluded && b.tax*4 <= total { // more is no tax
+			b.includedTax = b.tax
+		}
 		b.tax = 0
 	}
 	if gap(b.reduction, b.tax) > rounding {
@@ -165,19 +170,30 @@ func (b *bill) distribute(items []item) []item {
 		return items
 	}
 	if b.reduction != 0 || b.discount != 0 {
-		amounts := make([]int64, len(items))
-		for i := range items {
-			amounts[i] = items[i].amount
-		}
+		amounts := amountsOf(items)
 		less, saved := cents.Spread(b.reduction, amounts), cents.Spread(b.discount, amounts)
 		for i := range items {
 			items[i].amount, items[i].discount = items[i].amount-less[i], items[i].discount+saved[i]
 		}
 	}
+	if tax := min(b.includedTax, b.lines-b.reduction); tax > 0 { // net sales are without tax
+		for i, part := range cents.Spread(tax, amountsOf(items)) {
+			items[i].amount -= part
+		}
+		b.tax, b.lines, b.includedTax = tax, b.lines-tax, 0
+	}
 	if b.other > 0 {
 		items = append(items, item{amount: b.other})
 	}
 	return items
+}
+
+func amountsOf(items []item) []int64 {
+	amounts := make([]int64, len(items))
+	for i := range items {
+		amounts[i] = items[i].amount
+	}
+	return amounts
 }
 
 // taxOf returns the tax on a part of the line items.
@@ -199,8 +215,7 @@ func (c *converter) sum(o *order, lines []line) {
 	c.items = c.items[:0]
 	for i := range lines {
 		l := &lines[i]
-		shipping, tax := o.lineCharges(l)
-		b.lines, b.lineDiscounts, b.shipping, b.tax = b.lines+l.amount, b.lineDiscounts+l.discount, b.shipping+shipping, b.tax+tax
+		b.lines, b.lineDiscounts, b.shipping, b.tax = b.lines+l.amount, b.lineDiscounts+l.discount, b.shipping+l.lineShipping, b.tax+l.lineTax
 		c.items = append(c.items, item{l.amount, l.discount})
 	}
 	if b.lines < 0 || b.lines == 0 && o.total <= 0 && b.shipping+b.tax < 0 { // a credit note
@@ -222,6 +237,11 @@ func (c *converter) sum(o *order, lines []line) {
 		}
 	}
 	b.reconcile(o, c.mapping, len(lines))
+	for i := range lines { // the total says how many pieces there were
+		if lines[i].has&lacksQuantity != 0 && b.other > 0 {
+			c.items[i].amount, b.lines, b.other, b.excess = c.items[i].amount+b.other, b.lines+b.other, 0, 0
+		}
+	}
 	c.pricings[b.prices]++
 	o.bill, o.paid = b, b.total()
 }
@@ -254,8 +274,7 @@ func (c *converter) sumRefunds(o *order, lines []line, alone bool) {
 		var amount, shipping, tax int64
 		for i := range lines[:n] {
 			l := &lines[i]
-			lineShipping, lineTax := credit.lineCharges(l)
-			amount, shipping, tax = amount+l.amount, shipping+lineShipping, tax+lineTax
+			amount, shipping, tax = amount+l.amount, shipping+l.lineShipping, tax+l.lineTax
 			o.refundAt = max(o.refundAt, l.at)
 		}
 		own := alone || credit.total != 0 && o.total != 0 && credit.total != o.total // the values of the whole refund

@@ -38,7 +38,7 @@ func TestShopifyAmounts(t *testing.T) {
 	const header = "Name,Email,Created at,Location,Source,Shipping,Taxes,Total,Discount Amount,Lineitem sku,Lineitem quantity,Lineitem price,Lineitem discount\n"
 	for name, c := range map[string]struct{ first, want string }{
 		"tax on top":                   {"Mall,pos,5,8,113,0,A,1,60,0", "A 60.00, B 40.00, shipping 5.00, tax 8.00, store Mall, channel pos"},
-		"tax in the prices":            {",,5,16,105,0,A,1,60,0", "A 60.00, B 40.00, shipping 5.00"},
+		"tax in the prices":            {",,5,16,105,0,A,1,60,0", "A 50.40, B 33.60, shipping 5.00, tax 16.00"},
 		"a discount on the order":      {",,5,8,93,20,A,1,60,0", "A 48.00 -12.00, B 32.00 -8.00, shipping 5.00, tax 8.00"},
 		"a discount as large as a tax": {",,0,10,100,10,A,1,60,0", "A 54.00 -6.00, B 36.00 -4.00, tax 10.00"},
 		"a discount on a line":         {",,0,0,80,20,A,1,60,20", "A 40.00 -20.00, B 40.00"},
@@ -61,7 +61,7 @@ func TestShopifyAmounts(t *testing.T) {
 // An order with a tip does not show whether its prices include the tax. The other orders do.
 func TestTaxOfOrdersThatDoNotAddUp(t *testing.T) {
 	for name, c := range map[string]struct{ usual, tipped, want string }{
-		"included": {"100", "115", "A 100.00, 15.00"},
+		"included": {"100", "115", "A 84.00, 15.00, tax 16.00"},
 		"added":    {"116", "102", "A 86.00, tax 16.00"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -112,6 +112,14 @@ func TestAmountsOfOtherFiles(t *testing.T) {
 		"charges of lines": {
 			"order,customer,date,sku,price,freight_value,tax\n1,ann,2026-03-02,A,30,2,3\n1,ann,2026-03-02,B,10,1,1\n", []string{"A 30.00, B 10.00, shipping 3.00, tax 4.00"},
 		},
+		"charges of the order and of its lines": {
+			"order,customer,date,sku,net amount,item tax,shipping,shipping tax\n1,ann,2026-03-02,A,30,3,5,0.50\n1,ann,2026-03-02,B,10,1,5,0.50\n",
+			[]string{"A 30.00, B 10.00, shipping 5.00, tax 4.50"},
+		},
+		"an empty quantity": {
+			"order,customer,date,sku,qty,unit price,total\n1,ann,2026-03-02,A,2,5,10\n2,ann,2026-03-03,A,3,5,15\n3,ann,2026-03-04,A,,5,20\n4,ann,2026-03-05,A,,5,\n5,ann,2026-03-06,A,1,5,5\n",
+			[]string{"A 10.00", "A 15.00", "A 20.00", "A 5.00"},
+		},
 		"returns get their tax back": {
 			"order,customer,date,sku,amount,tax\n1,ann,2026-03-02,A,30,3\n1,ann,2026-03-02,B,10,1\n1,ann,2026-03-05,B,-10,-1\n2,ann,2026-03-09,A,-30,-3\n",
 			[]string{"refund 11.00", "A 30.00, B 10.00, tax 4.00", "refund 33.00"},
@@ -122,6 +130,18 @@ func TestAmountsOfOtherFiles(t *testing.T) {
 			require.Equal(t, c.want, sales(t, h))
 		})
 	}
+}
+
+func TestSignsOfCurrencies(t *testing.T) {
+	_, h := convert(t, "ILS", write(t, "order,customer,date,total\n1,ann,2026-03-02,₪39.00\n2,ann,2026-03-03,12.50 ₪\n3,ann,2026-03-04,₡900\n"))
+	require.Equal(t, []string{"39.00", "12.50"}, sales(t, h))
+	require.Len(t, h.Doubts, 1)
+	require.Contains(t, h.Doubts[0].Question, "₡")
+}
+
+func TestProductsWithoutAmountsAreAWarning(t *testing.T) {
+	_, h := convert(t, "EUR", write(t, "order,customer,date,sku,total\n1,ann,2026-03-02,A,60\n1,ann,2026-03-02,B,60\n"))
+	require.Contains(t, strings.Join(h.Warnings, "\n"), "The products have no amounts in order 1")
 }
 
 func TestEmailAddresses(t *testing.T) {

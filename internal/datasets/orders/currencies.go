@@ -10,6 +10,7 @@ import (
 // currencySigns has the currencies that a sign can stand for, the most common one first.
 var currencySigns = map[string][]string{
 	"€": {"EUR"}, "EURO": {"EUR"}, "£": {"GBP"}, "₹": {"INR"}, "₽": {"RUB"}, "₺": {"TRY"}, "ZŁ": {"PLN"}, "R$": {"BRL"}, "US$": {"USD"},
+	"₪": {"ILS"}, "₩": {"KRW"}, "₫": {"VND"}, "₴": {"UAH"}, "₦": {"NGN"}, "₱": {"PHP"}, "฿": {"THB"}, "৳": {"BDT"}, "₸": {"KZT"}, "￥": {"JPY", "CNY"},
 	"¥": {"JPY", "CNY"}, "KR": {"SEK", "NOK", "DKK", "ISK"},
 	"$": {"USD", "CAD", "AUD", "NZD", "MXN", "SGD", "HKD", "TWD", "ARS", "CLP", "COP", "UYU", "BRL"},
 }

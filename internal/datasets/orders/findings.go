@@ -57,6 +57,9 @@ type findings struct {
 	// unevenCharges counts the orders whose rows differ in a value of the whole order.
 	unevenCharges tally
 
+	// unpriced counts the orders of several products that have only a total.
+	unpriced tally
+
 	// largest is the highest total of a purchase, and largestOrder its number.
 	largest      int64
 	largestOrder string
@@ -159,6 +162,9 @@ func (f *findings) noteSale(o *order, lines []line) {
 	}
 	if uneven {
 		f.unevenCharges.add(o.number)
+	}
+	if o.bill.onlyTotal && len(lines) > 1 && len(lines[0].product) > 0 {
+		f.unpriced.add(o.number)
 	}
 	if o.has&hasTotal == 0 || o.has&hasAmount == 0 {
 		return

@@ -19,8 +19,8 @@ type line struct {
 	at int64
 	// Amounts are in ten-thousandths, the quantity in thousandths, the rate in millionths.
 	amount, discount, total, orderDiscount, orderRate, refunded, quantity int64
-	// shipping and tax belong to the whole order if has says so, otherwise to the line.
-	shipping, tax int64
+	// shipping and tax belong to the whole order.
+	shipping, tax, lineShipping, lineTax int64
 	// digest is a hash of the whole row. Only rows without a product have one.
 	digest int64
 
@@ -47,6 +47,8 @@ const (
 	hasShipping
 	hasTax
 	hasLineTax
+	// lacksQuantity is set if the amount is the price of one piece, because the quantity is empty.
+	lacksQuantity
 )
 
 // rateScale is a rate of 100%.
@@ -66,8 +68,9 @@ func (l *line) isItem() bool { return len(l.product) > 0 || l.has&hasAmount != 0
 // sameTime reports whether two rows may have the same time.
 func sameTime(a, b *line) bool { return a.has&b.has&hasTime == 0 || a.at == b.at }
 
-func (l *line) numbers() [11]*int64 {
-	return [...]*int64{&l.at, &l.amount, &l.discount, &l.total, &l.orderDiscount, &l.orderRate, &l.refunded, &l.quantity, &l.shipping, &l.tax, &l.digest}
+func (l *line) numbers() [13]*int64 {
+	return [...]*int64{&l.at, &l.amount, &l.discount, &l.total, &l.orderDiscount, &l.orderRate, &l.refunded, &l.quantity, &l.shipping, &l.tax, &l.digest,
+		&l.lineShipping, &l.lineTax}
 }
 
 func (l *line) texts() [10]*[]byte {

@@ -33,6 +33,9 @@ type Mapping struct {
 	// Recognize lists the columns by which [FindReady] knows a built-in mapping's export. A table
 	// must have one name of each entry.
 	Recognize []Names `yaml:"recognize,omitempty" json:"recognize,omitempty"`
+	// Others lists further columns of that export with money or states, which the mapping ignores on
+	// purpose; * stands for any characters. A table with any other such column is not that export.
+	Others Names `yaml:"others,omitempty" json:"others,omitempty"`
 	// Kind says what the table lists. The default is orders.
 	Kind Kind `yaml:"kind,omitempty" json:"kind,omitempty"`
 	// Has and Lines describe a JSON or Parquet export in which a row is a whole order: see
@@ -224,7 +227,7 @@ type Columns struct {
 	Price    Names `yaml:"price,omitempty" json:"price,omitempty"`
 	Amount   Names `yaml:"amount,omitempty" json:"amount,omitempty"`
 	Discount Names `yaml:"discount,omitempty" json:"discount,omitempty"`
-	// LineShipping and LineTax are added up for an order without Shipping and Tax.
+	// LineShipping and LineTax are added up, and come on top of Shipping and Tax.
 	LineShipping Names `yaml:"line_shipping,omitempty" json:"line_shipping,omitempty"`
 	LineTax      Names `yaml:"line_tax,omitempty" json:"line_tax,omitempty"`
 	// DiscountRate is the line's discount as a share of price × quantity.
@@ -407,17 +410,25 @@ func Ready() []string {
 	return files
 }
 
-// FindReady returns the built-in mapping for a table with these columns, limited to them, or nil if
-// there is none.
+// FindReady returns the built-in mapping for a table with these columns, or nil if there is none.
 func FindReady(columns []string) *Mapping {
 	has := func(name string) bool { return slices.Contains(columns, name) }
 	for _, name := range Ready() {
 		if m := loadReady(name); !slices.ContainsFunc(m.Recognize, func(names Names) bool { return !slices.ContainsFunc(names, has) }) {
-			m.LimitTo(columns)
 			return m
 		}
 	}
 	return nil
+}
+
+// Knows reports whether the mapping uses a column, or ignores it on purpose.
+func (m *Mapping) Knows(column string) bool {
+	for _, name := range m.UsedColumns() {
+		if name == column {
+			return true
+		}
+	}
+	return matchesAny(column, m.Others)
 }
 
 // Load returns a built-in mapping by its name, or reads one from a file.
@@ -579,7 +590,7 @@ func (m *Mapping) location(cluster *time.Location) (*time.Location, error) {
 // Built-in mappings know more columns than each version of an export has.
 func (m *Mapping) LimitTo(columns []string) {
 	missing := func(name string) bool { return !slices.Contains(columns, name) }
-	m.Recognize = nil
+	m.Recognize, m.Others = nil, nil
 	for _, r := range roles {
 		names := r.names(&m.Columns)
 		*names = slices.DeleteFunc(*names, missing)

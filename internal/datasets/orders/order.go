@@ -47,12 +47,7 @@ func (o *order) takeAmounts(l *line) {
 	if l.has&hasTotal != 0 {
 		o.total = cmp.Or(o.total, l.total)
 	}
-	if l.has&hasShipping != 0 {
-		o.shipping = cmp.Or(o.shipping, l.shipping)
-	}
-	if l.has&hasTax != 0 {
-		o.tax = cmp.Or(o.tax, l.tax)
-	}
+	o.shipping, o.tax = cmp.Or(o.shipping, l.shipping), cmp.Or(o.tax, l.tax)
 	o.orderDiscount, o.orderRate = cmp.Or(o.orderDiscount, magnitude(l.orderDiscount)), cmp.Or(o.orderRate, l.orderRate)
 	o.refunded = max(o.refunded, magnitude(l.refunded))
 }
@@ -91,24 +86,8 @@ func (o *order) addUp(lines []line) {
 	for i := range lines {
 		l := &lines[i]
 		o.total, o.orderDiscount, o.refunded = o.total+l.total, o.orderDiscount+magnitude(l.orderDiscount), o.refunded+magnitude(l.refunded)
-		if l.has&hasShipping != 0 {
-			o.shipping += l.shipping
-		}
-		if l.has&hasTax != 0 {
-			o.tax += l.tax
-		}
+		o.shipping, o.tax = o.shipping+l.shipping, o.tax+l.tax
 	}
-}
-
-// lineCharges returns the shipping and tax of a line, unless the order has its own.
-func (o *order) lineCharges(l *line) (shipping, tax int64) {
-	if o.has&hasShipping == 0 {
-		shipping = l.shipping
-	}
-	if o.has&hasTax == 0 {
-		tax = l.tax
-	}
-	return shipping, tax
 }
 
 // markRefunds gives the kind RefundRow to the rows that pay money back: sales with a total below
@@ -199,7 +178,11 @@ func (c *converter) convertOrder(id orderID, customer []byte, lines []line) erro
 // and gives each line its own.
 func (c *converter) findInvalid(lines []line) (why reason) {
 	for i := range lines {
-		if l := &lines[i]; why == 0 && l.unknown != nil {
+		l := &lines[i]
+		if l.has&lacksQuantity != 0 && l.kind == SaleRow && !anyLine(lines, func(l *line) bool { return l.has&hasTotal != 0 }) {
+			l.invalid = cmp.Or(l.invalid, c.reader.noQuantity)
+		}
+		if why == 0 && l.unknown != nil {
 			l.unknown.orders++
 			why = l.why
 		} else {

@@ -28,7 +28,7 @@ type reader struct {
 	lineShipping, lineTax, productName, category, brand, refundCustomer     []int
 	state, profile                                                          [][]int
 	noOrder, noTime, badTime, badTotal, badRefunded, badQuantity, badAmount reason
-	roundedOrder, roundedCustomer, badShipping, badTax, badRate             reason
+	roundedOrder, roundedCustomer, badShipping, badTax, badRate, noQuantity reason
 
 	// largeRate is the first rate above 1 without a per cent sign.
 	largeRate string
@@ -94,6 +94,7 @@ func newReader(m *Mapping, t *tables.Table, loc *time.Location, reasons *reasons
 	r.badTotal, r.badRefunded = invalid(notAmount, c.Total, c.OrderDiscount), invalid(notAmount, c.Refunded)
 	r.badShipping, r.badTax = invalid(notAmount, c.Shipping, c.LineShipping), invalid(notAmount, c.Tax, c.LineTax)
 	r.badAmount, r.badQuantity = invalid(notAmount, c.Price, c.Amount, c.Discount), invalid("%s is not a number", c.Quantity)
+	r.noQuantity = invalid("%s is empty, and no total says what was paid", c.Quantity)
 	r.badRate = invalid("%s is not a rate from 0 to 100%%", c.DiscountRate, c.OrderDiscountRate)
 	return r
 }
@@ -221,7 +222,7 @@ func (r *reader) readNumber(row *tables.Row, l *line, columns []int, to *int64, 
 	if len(text) == 0 {
 		return false
 	}
-	v, ok := messages.ParseMoneyText(text, r.comma[row.File])
+	v, ok := ParseAmount(text, r.comma[row.File])
 	if !ok {
 		if !isBlankAmount(text) {
 			l.invalid = invalid
@@ -239,14 +240,13 @@ func (r *reader) readNumber(row *tables.Row, l *line, columns []int, to *int64, 
 	return true
 }
 
-// addNumbers adds up the values of some columns, and reports whether there is any.
-func (r *reader) addNumbers(row *tables.Row, l *line, columns []int, to *int64, has values, invalid reason) (found bool) {
+// addNumbers adds up the values of some columns.
+func (r *reader) addNumbers(row *tables.Row, l *line, columns []int, to *int64, has values, invalid reason) {
 	for i := range columns {
 		if v := int64(0); r.readNumber(row, l, columns[i:i+1], &v, has, invalid) {
-			*to, found = *to+v, true
+			*to += v
 		}
 	}
-	return found
 }
 
 // readRate returns the first value of some columns in millionths.
@@ -277,14 +277,13 @@ func (r *reader) readAmounts(row *tables.Row, l *line) {
 	if l.orderRate = r.readRate(row, l, r.orderRate); l.orderRate != 0 {
 		l.has |= hasOrderRate
 	}
-	if !r.addNumbers(row, l, r.shipping, &l.shipping, hasShipping, r.badShipping) {
-		r.addNumbers(row, l, r.lineShipping, &l.shipping, 0, r.badShipping)
-	}
-	if !r.addNumbers(row, l, r.tax, &l.tax, hasTax, r.badTax) {
-		r.addNumbers(row, l, r.lineTax, &l.tax, hasLineTax, r.badTax)
-	}
+	r.addNumbers(row, l, r.shipping, &l.shipping, hasShipping, r.badShipping)
+	r.addNumbers(row, l, r.lineShipping, &l.lineShipping, 0, r.badShipping)
+	r.addNumbers(row, l, r.tax, &l.tax, hasTax, r.badTax)
+	r.addNumbers(row, l, r.lineTax, &l.lineTax, hasLineTax, r.badTax)
 	quantity := int64(messages.MoneyScale)
-	if r.readNumber(row, l, r.quantity, &quantity, 0, r.badQuantity) {
+	counted := r.readNumber(row, l, r.quantity, &quantity, 0, r.badQuantity)
+	if counted {
 		l.quantity = quantity / 10
 	}
 	r.readNumber(row, l, r.discount, &l.discount, 0, r.badAmount)
@@ -295,6 +294,9 @@ func (r *reader) readAmounts(row *tables.Row, l *line) {
 			l.discount = scale(magnitude(l.amount), rate/(1-rate), cents.Cent)
 		}
 	} else if r.readNumber(row, l, r.price, &price, hasAmount, r.badAmount) {
+		if !counted && len(r.quantity) > 0 && price > 0 && !r.whole[row.File] {
+			l.has |= lacksQuantity
+		}
 		amount, ok := messages.MultiplyMoney(price, quantity)
 		if !ok {
 			l.invalid = r.badAmount

@@ -225,9 +225,10 @@ func (c *converter) wholeRefund(report []line) line {
 		}
 	}
 	if c.mapping.NetTotal && refund.amount != 0 {
-		refund.amount = magnitude(refund.amount) + magnitude(refund.shipping+refund.tax)
+		refund.amount = magnitude(refund.amount) + magnitude(refund.shipping+refund.tax+refund.lineShipping+refund.lineTax)
 	}
 	refund.has, refund.total, refund.shipping, refund.tax = refund.has&hasTime|hasAmount, 0, 0, 0
+	refund.lineShipping, refund.lineTax = 0, 0
 	return refund
 }
 

@@ -146,6 +146,9 @@ func (c *converter) warnOfAmounts(w *warner) {
 	if c.history.Orders >= minOrders && f.largest > 0 && f.largest >= revenue/2 {
 		w.warn("Order %s has %s, at least as much as all others together. If it is a sum or a test, skip it with a rule under rows.", f.largestOrder, messages.FormatMoney(f.largest))
 	}
+	if t := f.unpriced; t.n > 0 {
+		w.warn("The products have no amounts in %s, so this money belongs to no product. If a column has them, name it as columns.price (one piece) or amount.", t.orders())
+	}
 	if t := f.unevenCharges; t.n > 0 && c.mapping.Repeats != AddRepeats && f.conflicts.n == 0 {
 		w.warn("The rows differ in %s for %s, and only the first value counts. If it belongs to the line item, name it as line_shipping, line_tax or discount.",
 			orList(slices.Concat(columns.Shipping, columns.Tax, columns.OrderDiscount)), t.orders())

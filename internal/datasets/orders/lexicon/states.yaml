@@ -1,6 +1,6 @@
 # The values of columns with states, by what they say about a row. Case, accents and gaps do not matter.
 # Each word of a value must be one of these, apart from its gender and number; * stands for any ending.
-filler: wc, order, is, status, fully, totally, bestellung, commande, pedido, ordine, event, item, product, was, has, been, the, a, in, full, for, of, de, du, del, di, do, da, la, le, el, auf, op, na, wurde, ist, est, successfully, already, vollstandig, komplett, bestelling, zamowienie, sale, and
+filler: wc, order, is, status, fully, totally, bestellung, commande, pedido, ordine, event, item, product, was, has, been, the, a, in, full, for, of, de, du, del, di, do, da, la, le, el, auf, op, na, wurde, ist, est, successfully, already, vollstandig, komplett, bestelling, zamowienie, sale, and, bank, bancaire, bancaria, bancario
 # What follows one of these words does not count: "cancelled by the buyer".
 by: by, von, vom, durch, par, por, dal, dalla, pelo, pela, dóór, przez, av
 payment: payment, zahlung, paiement, virement, cheque, pago, pagamento, bonifico, betaling, platnosc, betalning, transfer
@@ -36,7 +36,7 @@ sale: >-
   pagamento, confermato, in lavorazione, in elaborazione, venda, fatura, faturado, processando, em processamento, verkoop, aankoop,
   bestelling, factuur, betaling, bevestigd, verwerkt, in behandeling, sprzedaz, zakup, zamowienie, faktura, w realizacji, forsaljning, kop,
   behandlas, salg, satis, продажа, покупка, 販売, 購入, 购买, product, item, line item, sale line, shipping, bon, beleg, ticket, scontrino,
-  paragon, kvitto, boleta, nota fiscal, kassenbon
+  paragon, kvitto, boleta, nota fiscal, kassenbon, to invoice, locked
 # The order waits for something. That may be its payment.
 waiting: >-
   pending, on hold, hold, holded, waiting, ausstehend, wartend, offen, in wartestellung, en attente, pendiente, en espera, in attesa,
@@ -48,7 +48,7 @@ open: >-
   open, new, created, placed, active, partial, scheduled, backorder*, unpacked, not required, neu, ouvert, ouverte, nouveau, nouvelle,
   abierta, abierto, nuevo, no esta empaquetado, listo para enviar, no enviado, aperto, nuovo, aberto, novo, nieuw, nowe, ny,
   nicht versendet, non expedie, non expediee, non spedito, nao enviado, niet verzonden, to ship, a expedier, por enviar, da spedire,
-  te verzenden, a enviar, do wyslania, att skicka
+  te verzenden, a enviar, do wyslania, att skicka, on time, shipping on time, late, late delivery, delayed, advance shipping
 unpaid: >-
   unpaid, not paid, pending payment, payment pending, awaiting payment, waiting for payment, payment review, expired, incomplete, abandoned,
   draft, checkout draft, quote, quotation, quotation sent, unbezahlt, nicht bezahlt, zahlung ausstehend, zahlung offen, abgelaufen, entwurf,

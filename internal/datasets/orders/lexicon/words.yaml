@@ -102,10 +102,10 @@ personal: >-
 total: >-
   total, tot, ttl, sum, gesamt, summe, insgesamt, somme, totale, totali, totaal, suma, razem, lacznie, laczna, calkowita, totalt, summa,
   i alt, yhteensa, celkem, toplam, итого, итог, 合計, 总, 合计, 合計金額, totaux, totais, totalen, extended, ext, calkowity, laczny, som, samlet,
-  osszesen, osszeg, συνολο, tong, jumlah, المجموع
+  osszesen, osszeg, συνολο, tong, jumlah, المجموع, g t
 grand: >-
   grand, final, overall, end, geral, general, complessivo, eind, koncowa, genel, 総, globale, globales, generale, algemeen, ogolem, slut,
-  definitivo, finale, vegosszeg
+  definitivo, finale, vegosszeg, g t
 subtotal: >-
   subtotal, merchandise, goods, zwischensumme, warenwert, sous total, subtotale, imponibile, subtotaal, suma czesciowa, delsumma,
   ara toplam, 小計, 小计, merce, merci, mercancia, mercadoria, marchandise, goederen, varuvarde, mellemsum, valisumma, mezisoucet, подытог
@@ -204,7 +204,7 @@ fee: >-
   oplata, prowizja, avgift, gebyr, 手数料, frais bancaires, trattenuta, paypal fee, stripe fee, komisyon, комиссия
 extra: >-
   tip, gratuity, surcharge, handling, service, gift wrap, wrapping, insurance, deposit, rounding, adjustment, donation, trinkgeld, zuschlag,
-  pfand, pourboire, propina, recargo, mancia, gorjeta, fooi, napiwek, dricks
+  pfand, pourboire, propina, recargo, mancia, gorjeta, fooi, napiwek, dricks, add on, add ons, extras, upsell, cargo
 tender: >-
   gift card, gift certificate, store credit, credit, cash, card, tender, tendered, wallet, redeemed, guthaben, geschenkkarte, carte cadeau,
   tarjeta, carte, karte, cartao, carta
@@ -286,4 +286,4 @@ remark: >-
   zahlungsart, zahlart, versandart, commentaire, remarque, suivi, cadeau, moyen, nota, comentario, observaciones, seguimiento, regalo,
   metodo, medio, forma, commento, observacoes, presente, rastreio, opmerking, notitie, methode, uwagi, komentarz, prezent, metoda,
   anteckning, present, 備考, 备注, transporteur, vettore, vervoerder, przewoznik, offer, avantage, actie code, kampanj, urgent, urgente, eilig,
-  spoed, pilne, annotazioni, notatka, meddelande, zahlungsweise, betaalwijze, betalsatt, fraktsatt, metod, meio, sposob, sesion, sessie
+  spoed, pilne, annotazioni, notatka, meddelande, zahlungsweise, betaalwijze, betalsatt, fraktsatt, metod, meio, sposob, sesion, sessie, download, permissions, discontinued

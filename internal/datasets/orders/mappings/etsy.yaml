@@ -1,6 +1,7 @@
 # Etsy: Settings > Options > Download Data > Orders. A row is an order. Order Total includes the tax that Etsy collects, which no column shows.
 source: https://help.etsy.com/hc/en-us/articles/360000343328
 recognize: [Sale Date, Order ID, Buyer User ID, Order Value, Order Total]
+others: [Adjusted *]
 columns:
   order: Order ID
   customer: [Buyer User ID, Buyer, Full Name]

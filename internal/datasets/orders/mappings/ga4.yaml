@@ -4,6 +4,7 @@ source: https://support.google.com/analytics/answer/7029846
 recognize: [event_timestamp, event_name, ecommerce.transaction_id, user_pseudo_id]
 has: [event_date, event_timestamp, event_name]
 lines: items
+others: "*"
 columns:
   order: ecommerce.transaction_id
   customer: user_id

@@ -2,6 +2,7 @@
 # customer_id is new for each order.
 source: https://www.kaggle.com/datasets/olistbr/brazilian-ecommerce
 recognize: [order_id, order_item_id, order_status, order_purchase_timestamp, customer_unique_id, price, freight_value]
+others: ["*freight*", "*deliver*", "*shipping*"] # derived from its own
 columns:
   order: order_id
   customer: customer_unique_id

@@ -2,6 +2,7 @@
 # purchases from sales, also in exports without Balance Impact.
 source: https://developer.paypal.com/docs/reports/online-reports/activity-download/
 recognize: [Date, Time, [TimeZone, Time Zone, Time zone], Type, Status, Currency, Gross, From Email Address, To Email Address, Transaction ID]
+others: ["* Status"]
 columns:
   order: Transaction ID
   customer: [From Email Address, Name]

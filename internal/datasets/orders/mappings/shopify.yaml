@@ -1,6 +1,7 @@
 # Shopify: Orders > Export. An order has a row for each line item, and its totals in the first one.
 source: https://help.shopify.com/en/manual/fulfillment/managing-orders/exporting-orders
 recognize: [Name, [Email, Phone], Created at, Total, Lineitem quantity, Lineitem price]
+others: [Lineitem fulfillment status]
 columns:
   order: Name
   customer: [Email, Phone]

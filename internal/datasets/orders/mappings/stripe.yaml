@@ -2,6 +2,7 @@
 # older exports is the tax on Stripe's fee.
 source: https://support.stripe.com/questions/exporting-payment-data
 recognize: [[id, ID], [Created date (UTC), Created (UTC)], Status, Converted Amount, Converted Amount Refunded, Converted Currency]
+others: ["* Status", Refunded date*]
 columns:
   order: [id, ID]
   customer: [Customer Email, Customer ID] # a guest has no Customer ID

@@ -1,6 +1,7 @@
 # WooCommerce: the extension Customer / Order / Coupon Export, format "Default - One Row per Item".
 source: https://docs.woocommerce.com/document/ordercustomer-csv-export-developer-documentation/
 recognize: [order_number, [date, order_date], status, order_total, [billing_email, customer_email], item_quantity, item_total]
+others: ["*refund*"]
 columns:
   order: order_number
   customer: [billing_email, customer_email]

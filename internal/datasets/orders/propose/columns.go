@@ -27,6 +27,8 @@ type sampleColumn struct {
 
 	// numbers has the value of each row, if nearly all are numbers.
 	numbers []float64
+	// unreadable is the first value that is no number.
+	unreadable string
 	// whole is set if no number has a fraction, and percent if values have a per cent sign.
 	whole, percent bool
 	// largest is the largest magnitude, and nonzero counts the numbers other than 0.
@@ -48,8 +50,18 @@ type sampleColumn struct {
 	used bool
 }
 
+// amazonNames says what the columns of Amazon's order reports mean. Its prices are for all pieces
+// of a line item, which their names hide.
+var amazonNames = map[string]string{
+	"item-price": "line subtotal before discount", "shipping-price": "line shipping", "shipping-tax": "line shipping tax",
+	"gift-wrap-price": "line gift wrap", "gift-wrap-tax": "line shipping tax",
+}
+
 func profileColumn(t *tables.Table, sample []tables.Row, index int) *sampleColumn {
 	c := &sampleColumn{name: t.Columns[index], words: lexicon.Parse(t.Columns[index]), texts: make([]string, len(sample)), counts: map[string]int{}}
+	if meaning := amazonNames[c.name]; meaning != "" && slices.Contains(t.Columns, "purchase-date") {
+		c.words = lexicon.Parse(meaning)
+	}
 	for r := range sample {
 		switch text, missing := orders.Value(sample[r].Fields[index]); {
 		case text == "":
@@ -69,9 +81,11 @@ func profileColumn(t *tables.Table, sample []tables.Row, index int) *sampleColum
 	c.email = c.share(func(v string) bool { return strings.Index(v, "@") > 0 && !strings.Contains(v, " ") }) > .8
 	c.flag = len(c.counts) <= 6 && c.share(func(v string) bool { return v[0] != '-' && lexicon.Is(v, "yes", "no") }) == 1 &&
 		(len(c.counts) <= 2 || c.share(func(v string) bool { return len(v) > 1 }) == 1) // F, X and N are codes
-	c.readNumbers(t, sample)
+	c.readNumbers(t, sample, max(c.filled/20, min(1, c.filled/4)))
 	// A phone number or an ID may look like seconds since 1970.
-	if c.numbers == nil || c.words.Has("date", "time", "created", "cancelled") || c.namesMoment() {
+	isID := c.words.Has("id", "number", "reference", "phone", "order", "receipt", "transaction", "customer", "user") &&
+		c.share(func(v string) bool { return strings.Trim(v, "0123456789") == "" }) > .9
+	if c.numbers == nil && !isID || c.words.Has("date", "time", "created", "cancelled") || c.namesMoment() {
 		c.readTimes()
 	}
 	if c.times != nil {
@@ -86,7 +100,7 @@ func (c *sampleColumn) namesMoment() bool {
 	return len(words) > 1 && slices.Contains([]string{"at", "on", "am", "le", "el", "il", "em", "op"}, words[len(words)-1])
 }
 
-func (c *sampleColumn) readNumbers(t *tables.Table, sample []tables.Row) {
+func (c *sampleColumn) readNumbers(t *tables.Table, sample []tables.Row, maxFailed int) {
 	numbers, failed := make([]float64, len(sample)), 0
 	c.whole = true
 	for r, text := range c.texts {
@@ -94,9 +108,10 @@ func (c *sampleColumn) readNumbers(t *tables.Table, sample []tables.Row) {
 			continue
 		}
 		text, percent := strings.CutSuffix(text, "%")
-		v, ok := messages.ParseMoneyText([]byte(text), t.Files[sample[r].File].DecimalComma)
+		v, ok := orders.ParseAmount([]byte(text), t.Files[sample[r].File].DecimalComma)
 		if !ok {
-			if failed++; failed > max(c.filled/20, min(1, c.filled/4)) {
+			c.unreadable = cmp.Or(c.unreadable, text)
+			if failed++; failed > maxFailed {
 				return
 			}
 			continue
@@ -187,6 +202,17 @@ func (c *sampleColumn) names() orders.Names {
 // isKey reports whether the values can identify something.
 func (c *sampleColumn) isKey() bool {
 	return c.filled > 0 && c.times == nil && (c.numbers == nil || c.whole || c.largest > 1e9)
+}
+
+// countsRows reports whether most numbers are one more than the one before them.
+func (c *sampleColumn) countsRows() bool {
+	steps := 0
+	for r := 1; r < len(c.numbers); r++ {
+		if c.numbers[r] == c.numbers[r-1]+1 {
+			steps++
+		}
+	}
+	return c.whole && steps >= 2 && steps*10 >= (len(c.numbers)-1)*9
 }
 
 // ofOrder reports whether the column has one value for each order of several rows.

@@ -422,6 +422,21 @@ func (k *customerKey) split(other *customerKey) (n int) {
 	return n
 }
 
+// hides reports whether one value of a key is in most of its orders, and there stands for most
+// customers of another key, as the shop's own address does.
+func (k *customerKey) hides(other *customerKey) bool {
+	if k.orders == 0 || k.words.Has("unique") || other.kind == byGuess && k.orders < 5 {
+		return false
+	}
+	usual, n := strings.ToLower(k.distinct()[0]), 0
+	for _, id := range k.ids {
+		if id == usual {
+			n++
+		}
+	}
+	return n*2 > k.orders && len(k.partners(other)[usual])*2 > max(other.people, 2)
+}
+
 // findCustomer chooses the columns that name the customer.
 func (p *proposal) findCustomer() {
 	keys := p.customerKeys()
@@ -439,6 +454,15 @@ func (p *proposal) findCustomer() {
 			return cmp.Or(compareBools(b.returns() > 0, a.returns() > 0), int(b.score-a.score), b.people-a.people)
 		})
 	}
+	var shared []*customerKey
+	dropShared := func(from int) {
+		for i := len(keys) - 1; i >= 0; i-- {
+			if keys[i].kind >= from && slices.ContainsFunc(keys, keys[i].hides) {
+				shared, keys = append(shared, keys[i]), slices.Delete(keys, i, i+1)
+			}
+		}
+	}
+	dropShared(byEmail)
 	var email *customerKey
 	if i := slices.IndexFunc(keys, func(k *customerKey) bool { return k.kind == byEmail }); i >= 0 {
 		email = keys[i]
@@ -452,6 +476,7 @@ func (p *proposal) findCustomer() {
 		// An ID that many addresses share names something else.
 		keys = slices.DeleteFunc(keys, func(k *customerKey) bool { return k.kind == byID && k.split(email) >= 5 && k.split(email)*2 > k.people })
 	}
+	dropShared(byID) // unless that value has become a placeholder
 	best := keys[0]
 	for _, k := range keys[1:] {
 		// An ID that is new for each order is no person, and a column that most orders lack says
@@ -483,6 +508,11 @@ func (p *proposal) findCustomer() {
 			rival = (k.split(best)+best.split(k))*20 > best.people
 		}
 		if rival {
+			lists = append(lists, []*customerKey{k})
+		}
+	}
+	for _, k := range shared {
+		if k.kind < best.kind || k.kind == best.kind && k.score >= best.score {
 			lists = append(lists, []*customerKey{k})
 		}
 	}
@@ -550,9 +580,14 @@ func (p *proposal) withEmail(id, email *customerKey) [][]*customerKey {
 }
 
 func (p *proposal) describeCustomers(k *customerKey) {
-	counts := map[string]int{}
+	counts, seen := map[string]int{}, map[[2]string]bool{}
 	again := 0
-	for _, id := range k.ids {
+	for i, id := range k.ids {
+		order := [2]string{id, p.order.firstText(p.orders[i])}
+		if seen[order] && order[1] != "" { // a refund
+			continue
+		}
+		seen[order] = true
 		if counts[id]++; id != "" && counts[id] == 2 {
 			again++
 		}

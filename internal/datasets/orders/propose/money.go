@@ -128,10 +128,7 @@ func (p *proposal) findMoney(sales [][]int) {
 		readings, mappings, columns = append(homeReadings, readings...), append(homeMappings, mappings...), converted
 	}
 	if len(readings) == 0 {
-		// A file in which everything is free.
-		if c := cmp.Or(p.best("paid", isNumeric), p.best("total", isNumeric), p.best("amount", isNumeric)); c != nil && c.nonzero == 0 {
-			p.m.Columns.Amount = c.names()
-		}
+		p.findOddMoney(sales)
 		return
 	}
 	p.paid = readings[0].moneyBase
@@ -143,7 +140,9 @@ func (p *proposal) findMoney(sales [][]int) {
 		if r.column.repeated > 0 && r.column.ofOrder() && r.quantity == nil {
 			text += map[bool]string{true: ", added up over the order's rows", false: ", once for each order"}[r.perLine]
 		}
-		answers = append(answers, orders.Reading{Text: text, Set: orders.Diff(mappings[0], mappings[i])})
+		if !slices.ContainsFunc(mappings[:i], func(m *orders.Mapping) bool { return len(orders.Diff(m, mappings[i])) == 0 }) {
+			answers = append(answers, orders.Reading{Text: text, Set: orders.Diff(mappings[0], mappings[i])})
+		}
 		for _, reason := range r.reasons {
 			if !slices.Contains(reasons, reason) {
 				reasons = append(reasons, reason)
@@ -159,6 +158,28 @@ func (p *proposal) findMoney(sales [][]int) {
 	p.checkRefunded(columns)
 	if converted == nil && len(answers) == 1 {
 		reader.checkCharges(readings[0])
+	}
+}
+
+// findOddMoney looks for a column that is named as money, but whose values are all 0, or often no
+// amounts.
+func (p *proposal) findOddMoney(sales [][]int) {
+	named := func(test func(*sampleColumn) bool) *sampleColumn {
+		return cmp.Or(p.best("paid", test), p.best("total", test), p.best("amount", test), p.best("price", test))
+	}
+	if c := named(isNumeric); c != nil && c.nonzero == 0 {
+		p.m.Columns.Amount = c.names()
+	} else if c := named(func(c *sampleColumn) bool {
+		return c.numbers == nil && c.times == nil && c.share(func(v string) bool { return strings.ContainsAny(v, "0123456789") }) > .5
+	}); c != nil {
+		p.ask("Import without the rows in which "+c.name+" is not an amount?", fmt.Sprintf("It has values such as %q. Write all amounts in one notation, such as 1234.50.", c.unreadable),
+			orders.Reading{Text: "yes", Set: orders.Patch{}})
+		c.nonzero = 0
+		c.readNumbers(p.table, p.sample, c.filled)
+		if p.quantity != nil {
+			p.quantity.used = false
+		}
+		p.findMoney(sales)
 	}
 }
 
@@ -209,8 +230,8 @@ func (p *proposal) moneyColumns(sales [][]int) (columns []*moneyColumn, quantiti
 		quantities = append(quantities, p.quantity)
 	}
 	for _, c := range p.filter(isNumeric) {
-		if len(quantities) < 3 && c.whole && c.largest > 1 && c.largest < 1000 && c.nonzero == c.filled &&
-			(c.words.Match("quantity") > 0 || p.quantity == nil && c.words.Only("amount", "number", "product", "line", "order")) {
+		if len(quantities) < 3 && c.whole && c.largest > 1 && c.largest < 1000 && (p.quantity == nil && c.words.Has("quantity") && c.words.Only("quantity", "refund", "net") && c.nonzero*2 > c.filled ||
+			c.nonzero == c.filled && (c.words.Match("quantity") > 0 || p.quantity == nil && c.words.Only("amount", "number", "product", "line", "order"))) {
 			quantities = append(quantities, c)
 		}
 		if m := newMoneyColumn(c); m != nil {
@@ -238,6 +259,11 @@ func (p *proposal) moneyColumns(sales [][]int) (columns []*moneyColumn, quantiti
 // readings returns the readings that give different revenue, the most likely one first.
 func (r moneyReader) readings() (readings []moneyReading) {
 	tops := r.tops()
+	if len(tops) == 1 && r.mayBeLineAmount(tops[0]) {
+		line := tops[0]
+		line.moneyBase = r.evaluate(moneyBase{column: line.column})
+		tops = []moneyReading{tops[0].unsure("Nothing shows whether %s is for one piece or for all of a row.", line.column.name), line}
+	}
 	var further []moneyReading
 	several := slices.ContainsFunc(tops, func(top moneyReading) bool { return top.column != tops[0].column })
 	for _, top := range tops {
@@ -264,6 +290,24 @@ func (r moneyReader) readings() (readings []moneyReading) {
 		}
 	}
 	return different
+}
+
+// mayBeLineAmount reports whether only the word "price" speaks for multiplying a column by the
+// quantity. The amount of a line would be a multiple of its quantity.
+func (r moneyReader) mayBeLineAmount(top moneyReading) bool {
+	c := top.column
+	if top.quantity == nil || len(top.facts) > 0 || c.words.Has("unit", "unit price", "list", "rate") {
+		return false
+	}
+	several, multiples := 0, 0
+	for row, q := range top.quantity.numbers {
+		if q > 1 && c.numbers[row] != 0 {
+			if several++; math.Abs(math.Remainder(c.numbers[row]*100, q)) < .01 {
+				multiples++
+			}
+		}
+	}
+	return several > 0 && multiples*10 >= several*9
 }
 
 // placeAll returns the readings that remain once all leftover columns are considered.
@@ -604,7 +648,7 @@ func (r moneyReader) leftovers(top moneyReading) (left []*moneyColumn) {
 	for _, c := range columns {
 		switch {
 		case c == top.column || c.sampleColumn == top.quantity || c.cost || slices.Contains(placed, c):
-		case c.role > unknownRole && c.role < discountRole || c.role > extraRole:
+		case c.role > unknownRole && c.role < discountRole && (c.exact || c.role == priceRole || len(c.sums) > 0) || c.role > extraRole:
 		case slices.ContainsFunc(placed, func(other *moneyColumn) bool { return other != nil && other.role == c.role && r.restates(c, other) }):
 		default:
 			left, placed = append(left, c), append(placed, c)
@@ -639,15 +683,22 @@ func (r moneyReader) place(top moneyReading, c *moneyColumn) []moneyReading {
 	bare := len(chain) > 0 && !chain[0].has(unknownRole, feeRole, shippingRole) && chain[len(chain)-1].quantity != nil && base.role != paidRole && !base.ofOrder() && !slices.ContainsFunc(chain, func(s *moneySum) bool { return s.has(c.role) })
 	lineItems := top.quantity != nil || base.role <= subtotalRole || base.ofLine() || len(chain) > 0 || base.words.Has("line", "product", "net", "without tax")
 	mayInclude := top.quantity == nil && len(chain) == 0 && !c.ofOrder() && base.words.Has("total", "paid", "grand") && !base.words.Has("line", "product", "net")
+	other := slices.IndexFunc(top.terms, func(t moneyTerm) bool {
+		return t.role == c.role && t.ofOrder() != c.ofOrder() && t.words.Has("shipping") == c.words.Has("shipping")
+	})
 	switch {
-	case c.role == unknownRole:
+	case other >= 0 && (c.role == shippingRole || c.role == taxRole) && !c.namedRate(): // one for the order, one for its lines
+		instead := top
+		instead.terms = slices.Replace(slices.Clone(top.terms), other, other+1, term)
+		return []moneyReading{top.unsure("No sum shows whether %s and %s are both paid.", top.terms[other].name, c.name), instead, top.with(term)}
+	case c.role < discountRole:
 		small := 0
 		for i, v := range c.values {
 			if math.Abs(v) < math.Abs(top.values[i])/2 || c.rateUnits() != nil {
 				small++
 			}
 		}
-		if top.final() || small*10 < len(c.values)*8 || c.whole && (c.nonzero*10 > r.rows*8 || len(c.counts) > 12) || r.describesCustomers(c.sampleColumn, 2) {
+		if top.final() && !(bare && c.words.Has("total", "amount")) || small*10 < len(c.values)*8 || c.whole && (c.nonzero*10 > r.rows*8 || len(c.counts) > 12) || r.describesCustomers(c.sampleColumn, 2) {
 			return []moneyReading{top}
 		}
 		return append([]moneyReading{top.unsure("No sum and no name explains the numbers in %s.", c.name), top.with(term)}, r.discounted(top, term, true)...)
@@ -781,7 +832,17 @@ func (r moneyReader) discounted(top moneyReading, term moneyTerm, all bool) []mo
 	if c.words.Has("unit") && r.quantity != nil && r.quantity.largest > 1 {
 		money = money.unsure("%s seems to be for one piece, but can only come off once for each line.", c.name)
 	}
-	units := c.rateUnits()
+	units, fractions := c.rateUnits(), 0
+	for _, v := range c.numbers {
+		if v > 0 && v < 1 {
+			fractions++
+		}
+	}
+	// A few wrong values do not make money of a rate.
+	flawed := c.largest > 1 && !c.namedRate() && !c.words.Has("amount", "total") && fractions*10 >= c.nonzero*8 && median(top.values) >= 20
+	if flawed {
+		units = []orders.RateUnit{orders.Fraction}
+	}
 	if len(units) == 0 {
 		return []moneyReading{money}
 	}
@@ -812,7 +873,7 @@ func (r moneyReader) discounted(top moneyReading, term moneyTerm, all bool) []mo
 	// A few whole numbers may be per cents whatever their name: they hardly ever exceed an amount.
 	few := c.nonzero < 10 && !top.column.whole && c.share(func(v string) bool { return strings.Trim(v, "-0123456789") == "" }) == 1
 	switch {
-	case all:
+	case all || flawed:
 	case c.namedRate() && (c.percent || c.largest != 1 || !c.whole):
 		return []moneyReading{rate}
 	case namedMoney && !few && (exceeds == 0 || signed) && (signed || !prices || shorter < len(c.counts) || !c.whole || len(c.counts) < 3), round*10 < c.nonzero*9:
@@ -1146,7 +1207,12 @@ func (r moneyReader) mapping(reading moneyReading) *orders.Mapping {
 		if len(to.Price)+len(to.Amount) == 0 {
 			r.addLines(to, c)
 		}
-		for _, part := range reading.included {
+		for i, part := range reading.included {
+			if slices.ContainsFunc(reading.included[:i], func(other *moneyColumn) bool {
+				return other.role == part.role && part.role != discountRole && !other.namedRate() && other.ofOrder() != part.ofOrder() && other.words.Has("shipping") == part.words.Has("shipping")
+			}) {
+				continue // the order's may include those of its lines
+			}
 			if (part.exact || !part.whole) && part.role <= taxRole && part.largest <= c.largest && !part.namedRate() && (part.role != discountRole || part.largest > 1 || part.words.Has("amount", "total")) &&
 				!slices.ContainsFunc(chain, func(s *moneySum) bool {
 					return s.has(part.role) || part.role != taxRole && s.column.exact && (s.column.role <= subtotalRole || s.column.ofLine())

@@ -5,6 +5,7 @@ package propose
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"footfall/internal/datasets/orders"
@@ -20,7 +21,7 @@ import (
 // sales, the sums that hold in the others, and the rules for states.
 func Propose(t *tables.Table, sample []tables.Row) *orders.Mapping {
 	p := newProposal(t, sample)
-	if m := orders.FindReady(t.Columns); m != nil {
+	if m := orders.FindReady(t.Columns); m != nil && p.fits(m) {
 		m.Complete(t, sample)
 		m.Evidence = append(m.Evidence, p.explain(m)...)
 		return m
@@ -37,6 +38,7 @@ func Propose(t *tables.Table, sample []tables.Row) *orders.Mapping {
 	if p.order == nil {
 		p.orders = groupRows(p.rows, p.visit)
 	}
+	p.dropNumberedItems()
 	p.findDetails()
 	if p.rowsAreOrders = p.order == nil && p.product == nil && p.best("quantity", p.isQuantity) == nil; p.rowsAreOrders || len(p.orders) == 0 {
 		p.orders = groupRows(p.rows, formatCount)
@@ -59,6 +61,8 @@ func Propose(t *tables.Table, sample []tables.Row) *orders.Mapping {
 // proposal is the state of [Propose].
 type proposal struct {
 	m       *orders.Mapping
+	table   *tables.Table
+	sample  []tables.Row
 	columns []*sampleColumn
 	rows    int
 	// orders has the rows of each order. The sample may lack some.
@@ -77,7 +81,7 @@ type proposal struct {
 }
 
 func newProposal(t *tables.Table, sample []tables.Row) *proposal {
-	p := &proposal{m: new(orders.Mapping), rows: len(sample)}
+	p := &proposal{m: new(orders.Mapping), table: t, sample: sample, rows: len(sample)}
 	for i := range t.Columns {
 		p.columns = append(p.columns, profileColumn(t, sample, i))
 	}
@@ -123,6 +127,28 @@ func (p *proposal) best(meaning string, test func(*sampleColumn) bool) (best *sa
 	return best
 }
 
+// dropNumberedItems leaves out line items that stand side by side, as in "Item 1 SKU" and "Item 2
+// SKU", if the order has a total. A mapping would give all its money to the first.
+func (p *proposal) dropNumberedItems() {
+	families := map[string][]*sampleColumn{}
+	for _, c := range p.filter(func(c *sampleColumn) bool {
+		return c.words.Has("product", "line") && !c.ofLine() && digits.MatchString(c.name)
+	}) {
+		key := digits.ReplaceAllString(c.name, "")
+		families[key] = append(families[key], c)
+	}
+	if cmp.Or(p.best("paid", isNumeric), p.best("total", isNumeric)) == nil {
+		return
+	}
+	for _, family := range families {
+		for _, c := range family {
+			c.used = len(family) > 1
+		}
+	}
+}
+
+var digits = regexp.MustCompile(`\d+`)
+
 // findDetails chooses the columns that change neither revenue nor customers, and the currency.
 func (p *proposal) findDetails() {
 	take := func(meaning string, to *orders.Names, test func(*sampleColumn) bool) *sampleColumn {
@@ -157,7 +183,7 @@ func (p *proposal) findDetails() {
 	}
 	p.product = take("product", &to.Product, isProduct)
 	name := take("product name", &to.ProductName, func(c *sampleColumn) bool {
-		return isText(c) && isProduct(c) && (c.ofLine() || c.words.Has("product", "line"))
+		return isText(c) && isProduct(c) && !(c.words.Has("order") && c.words.Has("id")) && (c.ofLine() || c.words.Has("product", "line"))
 	})
 	if name != nil && (p.product == nil || p.product.filled < name.filled) {
 		to.Product, p.product = append(to.Product, name.name), cmp.Or(p.product, name)
@@ -178,6 +204,30 @@ func (p *proposal) findDetails() {
 
 func isCurrency(c *sampleColumn) bool {
 	return c.numbers == nil && c.share(func(v string) bool { return len(v) == 3 }) > .9
+}
+
+// fits reports whether a built-in mapping knows all columns that may change the revenue. A total
+// includes any discounts and charges.
+func (p *proposal) fits(m *orders.Mapping) bool {
+	lacksRefunded := len(m.Columns.Refunded) > 0 && !slices.ContainsFunc(m.Columns.Refunded, func(name string) bool { return p.column(name) != nil })
+	foreign := p.filter(func(c *sampleColumn) bool {
+		switch {
+		case c.filled == 0 || c.numbers != nil && c.nonzero == 0:
+			return false
+		case lacksRefunded && (c.words.Has("refund", "refunded") || c.words.Has("status") && c.share(func(v string) bool { return lexicon.Is(v, "refunded", "partly refunded") }) > 0):
+			return true
+		case m.Knows(c.name):
+			return false
+		}
+		if money := newMoneyColumn(c); money != nil && c.numbers != nil && money.role >= discountRole && money.role <= extraRole {
+			return len(m.Columns.Total) == 0
+		}
+		return c.words.Has("refund", "refunded", "cancelled", "test") && !c.words.Has("remark") || c.words.Has("status") && c.words.Match("status").Exact()
+	})
+	if len(foreign) > 0 {
+		p.say("The columns resemble the export %s, but its built-in mapping would not account for %s.", m.Name, listColumns(foreign))
+	}
+	return len(foreign) == 0
 }
 
 // explain returns the evidence for a built-in mapping.

@@ -76,12 +76,12 @@ GU-1;20.04.2026;10490;Köln;-84,03;-15,97;-100,00;Versendet
 		want: `columns: {` + keyColumns + `, total: total_price, tax: total_tax}`},
 	{name: "a rate is no tax", text: "order,customer,date,total,VAT\n" + strings.Repeat("1,ann,2026-03-02,119.00,19\n2,ann,2026-03-03,10.70,7\n", 10),
 		want: `columns: {` + keyColumns + `, total: total}`},
-	{name: "tax on top of the prices", text: "order,customer,date,qty,price,tax\n1,ann,2026-03-02,2,50.00,19.00\n",
-		want: `columns: {` + keyColumns + `, quantity: qty, price: price, tax: tax}`},
-	{name: "tax in the prices", text: "order,customer,date,qty,price,tax\n1,ann,2026-03-02,2,59.50,19.00\n",
-		want: `columns: {` + keyColumns + `, quantity: qty, price: price}`},
-	{name: "tax of 20% on top or of 25% within", text: "order,customer,date,qty,price,tax\n1,ann,2026-03-02,2,50.00,20.00\n",
-		want: `columns: {` + keyColumns + `, quantity: qty, price: price, tax: tax}`, questions: []string{"pay"}},
+	{name: "tax on top of the prices", text: "order,customer,date,qty,unit price,tax\n1,ann,2026-03-02,2,50.00,19.00\n",
+		want: `columns: {` + keyColumns + `, quantity: qty, price: unit price, tax: tax}`},
+	{name: "tax in the prices", text: "order,customer,date,qty,unit price,tax\n1,ann,2026-03-02,2,59.50,19.00\n",
+		want: `columns: {` + keyColumns + `, quantity: qty, price: unit price}`},
+	{name: "tax of 20% on top or of 25% within", text: "order,customer,date,qty,unit price,tax\n1,ann,2026-03-02,2,50.00,20.00\n",
+		want: `columns: {` + keyColumns + `, quantity: qty, price: unit price, tax: tax}`, questions: []string{"pay"}},
 	{name: "gross, fee and net", text: "order,customer,date,Net,Fee,Gross\n1,ann,2026-03-02,96.80,-3.20,100.00\n",
 		want: `columns: {` + keyColumns + `, amount: Gross}`},
 	{name: "a discount that is a rate", text: "order,customer,date,unitPrice,quantity,discount\n1,ann,2026-03-02,20.00,10,0.25\n2,bob,2026-03-03,20.00,5,0.1\n",
@@ -112,8 +112,39 @@ GU-1;20.04.2026;10490;Köln;-84,03;-15,97;-100,00;Versendet
 	{name: "cents by name", text: "order,customer,date,total_cents\n1,ann,2026-03-02,1250\n", want: `{columns: {` + keyColumns + `, total: total_cents}, cents: true}`},
 	{name: "cents by chance", text: "order,customer,date,total,currency\n1,ann,2026-03-02,1299,usd\n",
 		want: `columns: {` + keyColumns + `, total: total, currency: currency}`, questions: []string{"cents"}},
+	{name: "a price that may be for all pieces", text: "order,customer,date,qty,price\n1,ann,2026-03-02,3,29.97\n2,bob,2026-03-02,1,5.00\n",
+		want: `columns: {` + keyColumns + `, quantity: qty, price: price}`, questions: []string{"pay"}},
+	{name: "a price that the quantity does not divide", text: "order,customer,date,qty,price\n1,ann,2026-03-02,3,29.99\n",
+		want: `columns: {` + keyColumns + `, quantity: qty, price: price}`},
+	{name: "Amazon's prices", text: "order-id,purchase-date,buyer-id,sku,quantity-purchased,item-price,item-tax,shipping-price,shipping-tax\n1,2026-03-02,a,A,3,90.00,6.30,4.00,0.28\n1,2026-03-02,a,B,1,20.00,1.40,4.00,0.28\n",
+		want: `columns: {order: order-id, customer: buyer-id, time: purchase-date, product: sku, quantity: quantity-purchased, amount: item-price,
+  line_shipping: shipping-price, line_tax: [item-tax, shipping-tax]}`},
+	{name: "the columns of a built-in mapping, and a discount", text: "InvoiceNo,StockCode,Quantity,InvoiceDate,UnitPrice,CustomerID,Discount %\n1,A,2,2026-03-02,5.00,7,10%\n",
+		want: `columns: {order: InvoiceNo, customer: CustomerID, time: InvoiceDate, product: StockCode, quantity: Quantity, price: UnitPrice, discount_rate: Discount %}`},
+	{name: "the columns of a built-in mapping, and a state", text: "InvoiceNo,StockCode,Quantity,InvoiceDate,UnitPrice,CustomerID,ReturnStatus\n1,A,2,2026-03-02,5.00,7,Not Returned\n2,A,2,2026-03-02,5.00,8,Returned\n3,A,-1,2026-03-03,5.00,7,Not Returned\n",
+		want: `{columns: {order: InvoiceNo, customer: CustomerID, time: InvoiceDate, product: StockCode, quantity: Quantity, price: UnitPrice},
+  rows: [cancelled: {ReturnStatus: returned}, sale: {ReturnStatus: not returned}]}`},
+	{name: "a built-in mapping without its refunded amount", text: "Name,Email,Created at,Financial Status,Total,Lineitem quantity,Lineitem price\n#1,a@example.com,2026-03-02,paid,10.00,2,5.00\n#2,a@example.com,2026-03-03,refunded,7.00,1,7.00\n",
+		want: `{columns: {order: Name, customer: Email, time: Created at, total: Total, quantity: Lineitem quantity, price: Lineitem price}, attributes: {email: Email},
+  rows: [cancelled: {Financial Status: refunded}, sale: {Financial Status: paid}]}`},
+	{name: "a rate with a wrong value", text: generated("order,customer,date,qty,unit price,discount", func(i int) string {
+		return fmt.Sprintf("%d,c%d,2026-03-02,2,%d.50,%d.%02d", i, i%7, 20+i, i/59, i)
+	}),
+		want: `columns: {` + keyColumns + `, quantity: qty, price: unit price, discount: discount}`, questions: []string{"pay"}},
+	{name: "shipping of the order and of its lines", text: "order,customer,date,sku,amount,freight,postage\n1,ann,2026-03-02,A,30.00,1.50,4.00\n1,ann,2026-03-02,B,20.00,1.00,4.00\n",
+		want: `columns: {` + keyColumns + `, product: sku, amount: amount, line_shipping: freight}`, questions: []string{"pay"}},
+	{name: "a quantity less refunds, and a cost that is the price", text: "order,customer,date,sku,Quantity (- Refund),Item Cost,total\n1,ann,2026-03-02,A,2,7.50,18.00\n1,ann,2026-03-02,B,1,3.00,18.00\n",
+		want: `columns: {` + keyColumns + `, product: sku, quantity: Quantity (- Refund), price: Item Cost, total: total}`},
+	{name: "an amount beside the total of the goods", text: "order,customer,date,qty,unit price,total,blorb total\n1,ann,2026-03-02,2,50.00,100.00,7.31\n",
+		want: `columns: {` + keyColumns + `, quantity: qty, price: unit price, total: total}`, questions: []string{"pay"}},
+	{name: "a total that is not always a number", text: "order,customer,date,total\n1,ann,2026-03-02,10.50\n2,ann,2026-03-03,ca. 20\n",
+		want: `columns: {` + keyColumns + `, total: total}`, questions: []string{"total is not an amount"}},
+	{name: "an index and a way of shipping", text: ",order,customer,date,amount,shipping method\n0,7,ann,2026-03-02,10.50,2\n1,8,ann,2026-03-03,20.50,1\n2,9,ann,2026-03-04,30.50,3\n",
+		want: `columns: {` + keyColumns + `, amount: amount}`},
 
 	// Customers, numbers and times.
+	{name: "the shop's own address", text: "order,date,total,Absender E-Mail,Empfänger E-Mail\n1,2026-03-02,10.00,a@example.com,shop@example.com\n2,2026-03-03,20.00,b@example.com,shop@example.com\n",
+		want: `{columns: {order: order, customer: Absender E-Mail, time: date, total: total}, attributes: {email: Absender E-Mail}}`, questions: []string{"customer"}},
 	{name: "an ID that is new for each order", text: `order_id,customer_id,customer_unique_id,order_purchase_timestamp,price,freight_value
 o1,k1,ann,2026-03-02 10:00:00,100.00,9.00
 o2,k2,ann,2026-03-09 10:00:00,50.00,7.00
@@ -126,6 +157,10 @@ o2,k2,ann,2026-03-09 10:00:00,50.00,7.00
 		want: `columns: {customer: household, time: day, amount: sales value}`},
 	{name: "the ID of a line", text: "id,customer,date,sku,amount\n1,ann,2026-03-02 10:00,A,5.00\n2,ann,2026-03-02 10:00,B,3.00\n",
 		want: `columns: {customer: customer, time: date, product: sku, amount: amount}`},
+	{name: "an ID that looks like seconds since 1970", text: "order id,customer,date,total\n1712345678,ann,2026-03-02,5.00\n",
+		want: `columns: {order: order id, customer: customer, time: date, total: total}`},
+	{name: "line items side by side", text: "order,customer,date,order total,Item 1 SKU,Item 1 Total,Item 2 SKU,Item 2 Total\n1,ann,2026-03-02,9.00,A,5.00,B,4.00\n2,ann,2026-03-03,5.00,A,5.00,,\n",
+		want: `columns: {` + keyColumns + `, total: order total}`},
 	{name: "other dates", text: "order,customer,birth date,shipped at,date,total\n1,ann,1990-01-01,2026-03-05,2026-03-02,5.00\n",
 		want: `columns: {` + keyColumns + `, total: total}`},
 	{name: "only the date of shipping", text: "order,customer,ship date,total\n1,ann,2026-03-05,5.00\n",
@@ -158,6 +193,14 @@ o2,k2,ann,2026-03-09 10:00:00,50.00,7.00
 	{name: "states in an unknown language", text: generated("order,customer,date,total,Būsena", func(i int) string {
 		return fmt.Sprintf("%d,c%d,2026-03-02,%d.50,%s", i, i%7, i, []string{"Įvykdytas", "Įvykdytas", "Atšauktas"}[i%3])
 	}), want: `columns: {` + keyColumns + `, total: total}`, questions: []string{"Būsena"}},
+	{name: "an unknown state of most orders", text: generated("order,customer,date,total,status", func(i int) string {
+		return fmt.Sprintf("%d,c%d,2026-03-02,%d.50,%s", i, i%7, i, []string{"blorb", "cancelled"}[i/50])
+	}),
+		want: `{columns: {` + keyColumns + `, total: total}, rows: [cancelled: {status: cancelled}]}`, questions: []string{"status is blorb"}},
+	{name: "an unknown state of nearly all orders", text: generated("order,customer,date,total,status", func(i int) string {
+		return fmt.Sprintf("%d,c%d,2026-03-02,%d.50,%s", i, i%7, i, []string{"blorb", "cancelled"}[i/58])
+	}),
+		want: `{columns: {` + keyColumns + `, total: total}, rows: [cancelled: {status: cancelled}, sale: {status: blorb}]}`},
 	{name: "the state of a refund", text: "order,customer,date,total,refund status\n1,ann,2026-03-02,30.00,\n2,bob,2026-03-02,9.00,completed\n3,bob,2026-03-03,8.00,\n",
 		want: `columns: {` + keyColumns + `, total: total}`, questions: []string{"refund status is completed"}},
 	{name: "a state of an address", text: "order,customer,date,total,city,state\n1,ann,2026-03-02,30.00,Austin,Texas\n2,bob,2026-03-02,9.00,Reno,Nevada\n",
@@ -200,6 +243,9 @@ func TestEvidence(t *testing.T) {
 		"qty × price + shipping = total in 2 of 3 orders.",
 		"total has the same value in all rows of an order, in 1 order of several rows.",
 	}, m.Evidence)
+
+	m = Propose(open(t, write(t, "order,customer,date,total\n1,ann,2026-03-02,10.00\n1,ann,2026-03-09,-10.00\n")))
+	require.Contains(t, strings.Join(m.Evidence, "\n"), "0 ordered more than once", "a refund is no further order")
 
 	m = Propose(open(t, "../testdata/shopify.csv"))
 	require.Equal(t, "shopify", m.Name)

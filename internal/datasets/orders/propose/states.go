@@ -130,7 +130,7 @@ func mayBeState(c *sampleColumn) bool {
 // values is the usual one, and the name does not rule it out.
 func (p *proposal) checkLabels() {
 	for _, c := range p.filter(func(c *sampleColumn) bool {
-		return (c.words.Vague() || mayBeState(c)) && c.times == nil && !c.flag && !c.ofLine() && c.filled > 0 && len(c.counts) <= 8 &&
+		return (c.words.Vague() || mayBeState(c) && !(c.words.Has("cancelled") && c.words.Has("reason") && c.filled*2 < p.rows)) && c.times == nil && !c.flag && !c.ofLine() && c.filled > 0 && len(c.counts) <= 8 &&
 			(c.numbers == nil || c.whole && c.largest < 10 && c != p.paid.quantity && !c.words.Has("amount", "total")) && (len(c.counts)*2 <= c.filled || mayBeState(c))
 	}) {
 		values := c.distinct()
@@ -147,7 +147,7 @@ func (p *proposal) checkLabels() {
 		harmless := c.share(func(v string) bool { // a code of a coupon or a country, or a way to pay
 			return lexicon.Is(v, "channel") || lexicon.Parse(v).Has("tender") || c.numbers == nil && (strings.ContainsAny(v, "0123456789") || len(v) == 2 && v == strings.ToUpper(v))
 		}) > .3
-		if usual == len(p.orders) || harmless || !mayBeState(c) && (max(usual, empty)*2 < len(p.orders) || p.describesCustomers(c, 2) || all >= 3 && same == all && empty == 0) {
+		if usual == len(p.orders) || harmless || !mayBeState(c) && (max(usual, empty)*2 < max(len(p.orders), 3) || p.describesCustomers(c, 2) || all >= 3 && same == all && empty == 0) {
 			continue
 		}
 		sale := orders.Names{strings.ToLower(values[0])}
@@ -398,7 +398,7 @@ func (p *proposal) findStates(states []*stateColumn) {
 			}
 		}
 		add(orders.UnpaidRow, c, waiting)
-		values := slices.Concat(c.values(counts...), p.usualStates(c))
+		values := slices.Concat(c.values(counts...), p.usualState(c))
 		for _, v := range c.values("refund", "refunded", "partly refunded") {
 			rule := orders.Rule{Kind: orders.RefundRow, When: orders.Conditions{c.name: {v}}}
 			if p.placeRefund(rule, lexicon.State(v), c.kind) {
@@ -430,25 +430,16 @@ func (p *proposal) findStates(states []*stateColumn) {
 	}
 }
 
-// usualStates returns the unknown words that the values show to be sales: the state of most orders
-// if all known words are for other orders, and common states of delivery if another column has the
-// state of the order or payment.
-func (p *proposal) usualStates(c *stateColumn) (values orders.Names) {
-	if c.kind || c.numbers != nil || len(p.orders) < 50 {
+// usualState returns an unknown word that can only mean a sale: nearly all rows have it, and the
+// known words are all for other orders.
+func (p *proposal) usualState(c *stateColumn) orders.Names {
+	v := c.distinct()[0]
+	if c.kind || c.numbers != nil || len(p.orders) < 50 || c.classes[v] != "" || c.counts[v]*100 < c.filled*95 || c.isSparse(p.orders) ||
+		len(c.values("cancelled", "failed", "unpaid")) == 0 || len(c.values("paid", "delivered", "sale")) > 0 {
 		return nil
 	}
-	for _, v := range c.distinct() {
-		switch share := c.counts[v] * 100 / c.filled; {
-		case c.classes[v] != "":
-		case c.shipping && share >= 10 && slices.ContainsFunc(p.states, func(other *stateColumn) bool {
-			return other != c && !other.kind && len(other.values("paid", "delivered")) > 0
-		}),
-			share >= 70 && c.filled*3 > p.rows && len(c.values("cancelled", "failed", "unpaid")) > 0 && len(c.values("paid", "delivered", "sale")) == 0:
-			p.say("%s %s is an unknown word, but so common that it counts as a sale.", c.name, v)
-			values = append(values, strings.ToLower(v))
-		}
-	}
-	return values
+	p.say("%s %s is an unknown word, but nearly all orders have it, so it counts as a sale.", c.name, v)
+	return orders.Names{strings.ToLower(v)}
 }
 
 // placeRefund decides about rows that have a word for refunds. Such a row is either the money that
@@ -458,17 +449,19 @@ func (p *proposal) placeRefund(rule orders.Rule, class string, isType bool) (sal
 	if len(p.m.Columns.Refunded) > 0 {
 		refunded = p.column(p.m.Columns.Refunded[0])
 	}
-	numbers := map[string]bool{} // of other orders
+	numbers, customers := map[string]bool{}, map[string]bool{} // of other orders, and of these
 	for _, rows := range p.orders {
 		if !p.matches(rule, rows[0]) {
 			numbers[p.order.text(rows[0])] = p.order != nil
+		} else {
+			customers[p.customer.firstText(rows)] = true
 		}
 	}
 	var marked, below, stated, again, credits int
 	for _, rows := range p.orders {
 		i := slices.IndexFunc(rows, func(r int) bool { return p.matches(rule, r) })
 		if i < 0 {
-			if p.isNegative(rows[0]) {
+			if p.isNegative(rows[0]) && customers[p.customer.firstText(rows)] {
 				credits++
 			}
 			continue

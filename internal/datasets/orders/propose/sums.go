@@ -96,7 +96,7 @@ func newMoneyColumn(c *sampleColumn) *moneyColumn {
 	case c.words.Has("place", "id", "number", "reference", "sku", "phone", "date", "time", "year", "month", "quantity", "status", "type", "loyalty", "category",
 		"department", "later") && (c.whole || !c.words.Has("revenue", "total", "amount", "price", "paid")):
 		return nil
-	case c.flag:
+	case c.flag, c.countsRows(), c.whole && c.largest < 10 && c.words.Has("remark", "staff"): // such as a way of shipping
 		return nil
 	case c.words.Has("discount"):
 		m.role = discountRole
