@@ -178,12 +178,15 @@ func (p *proposal) findDetails() {
 	}
 	// "Items" may be a count, and "Name" or "Reference" may belong to the order.
 	isProduct := func(c *sampleColumn) bool {
+		if c.words.Has("order") && c.words.Has("id") && !c.words.Has("name", "sku") && len(c.counts) == c.filled { // the ID of the line item
+			return false
+		}
 		return isLabel(c) && (c.words.Has("sku") || c.words.Has("product", "line") && (c.numbers == nil || c.words.Has("id", "reference") && c.largest > 20 ||
 			c.words.Has("id", "number") && !c.words.Has("order", "line")) || !c.words.Has("product", "line") && !c.ofOrder() && (c.ofLine() || len(c.counts) < c.filled))
 	}
 	p.product = take("product", &to.Product, isProduct)
 	name := take("product name", &to.ProductName, func(c *sampleColumn) bool {
-		return isText(c) && isProduct(c) && !(c.words.Has("order") && c.words.Has("id")) && (c.ofLine() || c.words.Has("product", "line"))
+		return isText(c) && isProduct(c) && (c.ofLine() || c.words.Has("product", "line"))
 	})
 	if name != nil && (p.product == nil || p.product.filled < name.filled) {
 		to.Product, p.product = append(to.Product, name.name), cmp.Or(p.product, name)

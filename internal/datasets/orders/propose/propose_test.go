@@ -201,6 +201,10 @@ o2,k2,ann,2026-03-09 10:00:00,50.00,7.00
 		return fmt.Sprintf("%d,c%d,2026-03-02,%d.50,%s", i, i%7, i, []string{"blorb", "cancelled"}[i/58])
 	}),
 		want: `{columns: {` + keyColumns + `, total: total}, rows: [cancelled: {status: cancelled}, sale: {status: blorb}]}`},
+	{name: "closed beside complete", text: "order,customer,date,total,status\n1,ann,2026-03-02,30.00,Complete\n2,bob,2026-03-02,9.00,Closed\n",
+		want: `{columns: {` + keyColumns + `, total: total}, rows: [sale: {status: complete}]}`},
+	{name: "a type that is the way to pay", text: "order,customer,date,total,type,Order Item Id\n1,ann,2026-03-02,30.00,CASH,501\n2,bob,2026-03-02,9.00,TRANSFER,502\n",
+		want: `columns: {` + keyColumns + `, total: total}`},
 	{name: "the state of a refund", text: "order,customer,date,total,refund status\n1,ann,2026-03-02,30.00,\n2,bob,2026-03-02,9.00,completed\n3,bob,2026-03-03,8.00,\n",
 		want: `columns: {` + keyColumns + `, total: total}`, questions: []string{"refund status is completed"}},
 	{name: "a state of an address", text: "order,customer,date,total,city,state\n1,ann,2026-03-02,30.00,Austin,Texas\n2,bob,2026-03-02,9.00,Reno,Nevada\n",

@@ -78,8 +78,8 @@ func (p *proposal) stateColumns() (states []*stateColumn) {
 			is = known > 0 || len(c.counts) <= 12 && (status.Exact() || c.numbers == nil || c.whole && !c.flag)
 		case kind > 0 && known == 0:
 			is = kind.Exact() && c.words.Has("type") && len(c.counts) <= 8 && (c.numbers != nil || c.filled*2 > p.rows || len(c.counts) == 1) && c.share(func(v string) bool { return lexicon.Is(v, "channel") }) < .5
-		case kind > 0:
-			is = true
+		case kind > 0: // beside cash and cards, a transfer is a way to pay
+			is = len(s.values("refund", "refunded", "cancelled")) > 0 || c.share(func(v string) bool { return lexicon.Is(v, "channel") && lexicon.State(v) == "" }) < .25
 		case c.flag || c.numbers != nil || c.words.Has("remark", "customer", "user", "personal", "place", "product", "sku", "category", "consent", "channel", "reason"):
 		default:
 			is = known*2 > len(c.counts) && len(s.values("paid", "delivered", "sale", "open")) < known || len(s.values("cancelled", "refunded", "unpaid")) > 0
@@ -364,6 +364,11 @@ func (p *proposal) findStates(states []*stateColumn) {
 	var payment *stateColumn
 	var delivery []*stateColumn
 	for _, c := range states {
+		for v := range c.classes { // Magento closes the orders that it pays back
+			if strings.EqualFold(v, "closed") && slices.Contains(c.values("delivered"), "complete") && len(p.m.Columns.Refunded) == 0 {
+				c.classes[v] = ""
+			}
+		}
 		if c.payment && payment == nil {
 			payment = c
 		} else if len(c.values("delivered")) > 0 {
