@@ -1211,7 +1211,7 @@ func (r moneyReader) mapping(reading moneyReading) *orders.Mapping {
 			if slices.ContainsFunc(reading.included[:i], func(other *moneyColumn) bool {
 				return other.role == part.role && part.role != discountRole && !other.namedRate() && other.ofOrder() != part.ofOrder() && other.words.Has("shipping") == part.words.Has("shipping")
 			}) {
-				continue // the order's may include those of its lines
+				continue // the order's charge may include the charges of its lines
 			}
 			if (part.exact || !part.whole) && part.role <= taxRole && part.largest <= c.largest && !part.namedRate() && (part.role != discountRole || part.largest > 1 || part.words.Has("amount", "total")) &&
 				!slices.ContainsFunc(chain, func(s *moneySum) bool {
