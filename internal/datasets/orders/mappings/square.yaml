@@ -1,7 +1,6 @@
 # Square: Reports > Item sales > Export > Detail CSV. A row is a line item. A refund has its own Transaction ID, and does not name its sale.
 source: https://squareup.com/help/us/en/article/5072-summaries-and-reports-from-the-online-dashboard
 recognize: [Date, Time, Item, Qty, [Price Point Name, Modifiers Applied], Net Sales, Transaction ID]
-others: [Fulfillment Note]
 columns:
   order: Transaction ID
   customer: Customer ID

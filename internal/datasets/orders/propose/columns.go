@@ -237,6 +237,8 @@ func (c *sampleColumn) compareRows(orders [][]int) {
 		}
 		switch {
 		case filled == 0 || zero:
+		case filled == 1 && c.texts[rows[0]] == "" && c.largest > 1 && c.words.Only("discount", "amount") && c.words.Has("discount") && !c.percent:
+			c.varying++ // an order's discount would be in its first row
 		case filled == 1:
 			c.single++
 		case same:

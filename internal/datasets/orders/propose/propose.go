@@ -222,7 +222,7 @@ func (p *proposal) fits(m *orders.Mapping) bool {
 		case m.Knows(c.name):
 			return false
 		}
-		if money := newMoneyColumn(c); money != nil && c.numbers != nil && money.role >= discountRole && money.role <= extraRole {
+		if money := newMoneyColumn(c); money != nil && c.numbers != nil && (money.exact || !c.whole) && money.role >= discountRole && money.role <= extraRole {
 			return len(m.Columns.Total) == 0
 		}
 		return c.words.Has("refund", "refunded", "cancelled", "test") && !c.words.Has("remark") || c.words.Has("status") && c.words.Match("status").Exact()
