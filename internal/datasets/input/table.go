@@ -170,7 +170,7 @@ func (t *table) hasTime() bool {
 
 var (
 	dateValue    = regexp.MustCompile(`^\d{1,4}[-./]\d{1,2}[-./]\d{1,4}|\d\d:\d\d|\d \pL{3,9},? \d{4}`)
-	decimalValue = regexp.MustCompile(`^\D{0,4}[\d., ]*\d[.,]\d\d?\D{0,4}$`)
+	decimalValue = regexp.MustCompile(`^\D{0,4}[\d., ]*\d[.,](\d\d?|\d{4})\D{0,4}$`)
 )
 
 // values returns the values of a column in the sample that are not empty, as keys are compared.
@@ -258,7 +258,7 @@ func (t *table) listsProducts() bool {
 	}
 	id := t.column("product")
 	repeats := t.uniqueness(cmp.Or(id, m.Columns.Product[0])) < .9 && !productfile.IsShopExport(t.Table)
-	if t.hasTime() && (t.has("paid", "total", "amount") || repeats && slices.ContainsFunc(t.Columns, func(c string) bool { return mentions(c, "quantity") })) {
+	if t.hasTime() && (t.has("paid", "total", "amount") || repeats && slices.ContainsFunc(t.Columns, func(c string) bool { return mentions(c, "quantity") || t.describesOrder(c) })) {
 		return false
 	}
 	described := len(m.Columns.Category)+len(m.Columns.Brand)+len(m.Columns.Department)+len(m.Columns.Exclude) > 0

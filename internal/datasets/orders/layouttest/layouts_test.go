@@ -96,12 +96,13 @@ func TestLayouts(t *testing.T) {
 	assert.GreaterOrEqual(t, 100*counts[right], 85*len(outcomes), "only %d of %d layouts are right without a question", counts[right], len(outcomes))
 }
 
-// These layouts were once silently wrong. A change of the generator or its words draws others.
+// Each of these layouts needs a rule that the first 500 do not. A change of the generator or of its
+// words draws other layouts.
 func TestHardLayouts(t *testing.T) {
 	shop := newShop()
 	for newest, seeds := range map[int][]uint64{
-		len(shop): {338, 70055, 70147, 70436, 101641, 102000, 102239, 102259},
-		25:        {90186, 90242, 90258, 200051, 200084, 200388, 200484, 201021, 201391, 201592, 202368},
+		len(shop): {338, 70055, 70147, 70436, 101641, 102000, 102239, 102259, 112994},
+		25:        {90186, 90242, 90258, 200051, 200084, 200388, 200484, 201021, 201391, 201592, 202368, 213521, 213621, 214215, 215147},
 	} {
 		for _, seed := range seeds {
 			o, err := newExport(shop[len(shop)-newest:], seed).judge(t.Context(), filepath.Join(t.TempDir(), "orders.csv"), nil)

@@ -1148,8 +1148,8 @@ func (r moneyReader) mapping(reading moneyReading) *orders.Mapping {
 			}
 			if rate.ofOrder() && (rate.single > 0 || rate.repeated >= 3) || !rate.ofLine() && len(to.DiscountRate) > 0 {
 				to.OrderDiscountRate = rate.names()
-			} else {
-				to.DiscountRate = rate.names()
+			} else if !slices.Contains(to.DiscountRate, rate.name) {
+				to.DiscountRate = append(to.DiscountRate, rate.name)
 			}
 			if rate.unit == orders.Percent && !rate.percent {
 				m.Rates = orders.Percent
@@ -1204,6 +1204,13 @@ func (r moneyReader) mapping(reading moneyReading) *orders.Mapping {
 		if len(chain) > 0 && !complete && chain[0].holds*10 >= chain[0].all*9 {
 			m.Trust = orders.TrustTotal // the sum has a part that a mapping has no word for
 		}
+		for _, tax := range r.sumSearch.columns { // the sum may have the tax's rate in place of its amount
+			if tax.role == taxRole && !tax.namedRate() && len(to.Tax)+len(to.LineTax) == 0 && slices.ContainsFunc(chain, func(s *moneySum) bool {
+				return slices.ContainsFunc(s.rates, func(rate moneyRate) bool { return rate.sign > 0 }) && !slices.ContainsFunc(s.rates, func(rate moneyRate) bool { return rate.moneyColumn == tax })
+			}) {
+				addTerm(moneyTerm{tax, 1, !tax.ofOrder(), nil})
+			}
+		}
 		if len(to.Price)+len(to.Amount) == 0 {
 			r.addLines(to, c)
 		}
@@ -1217,6 +1224,10 @@ func (r moneyReader) mapping(reading moneyReading) *orders.Mapping {
 				!slices.ContainsFunc(chain, func(s *moneySum) bool {
 					return s.has(part.role) || part.role != taxRole && s.column.exact && (s.column.role <= subtotalRole || s.column.ofLine())
 				}) {
+				if units := part.rateUnits(); part.role == discountRole && len(units) > 0 && r.exceedsLine(part, to.Price) {
+					addRates([]moneyRate{{part, units[0], -1}})
+					continue
+				}
 				addTerm(moneyTerm{part, map[bool]float64{true: -1, false: 1}[part.role == discountRole], !part.ofOrder(), nil})
 			}
 		}
@@ -1276,6 +1287,20 @@ func (r moneyReader) mapping(reading moneyReading) *orders.Mapping {
 		}
 	}
 	return m
+}
+
+// exceedsLine reports whether the discount of a line, as money, would be more than its price ×
+// quantity in some row.
+func (r moneyReader) exceedsLine(discount *moneyColumn, price orders.Names) bool {
+	if len(price) == 0 || r.quantity == nil || discount.ofOrder() {
+		return false
+	}
+	for row, v := range r.column(price[0]).numbers {
+		if amount := v * r.quantity.numbers[row]; amount > 0 && math.Abs(discount.numbers[row]) > amount+.011 {
+			return true
+		}
+	}
+	return false
 }
 
 // separateDiscounts leaves one discount to the line, because a mapping subtracts no more. One that

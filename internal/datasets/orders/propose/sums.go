@@ -438,7 +438,8 @@ func (s *sumSearch) run() {
 	}
 }
 
-// compareSums puts the sum first that holds more often, and of equal ones the simpler one.
+// compareSums puts the sum first that holds more often, and of equal ones the simpler one. Products
+// cost more than their shipping, so the larger of two unknown columns is the base.
 func compareSums(a, b *moneySum) int {
 	size := func(s *moneySum) int {
 		n := 2 * (s.size() + len(s.terms))
@@ -453,7 +454,10 @@ func compareSums(a, b *moneySum) int {
 		}
 		return n
 	}
-	return cmp.Or(b.holds-a.holds, size(a)-size(b))
+	if order := cmp.Or(b.holds-a.holds, size(a)-size(b)); order != 0 || a.column.role != unknownRole || b.column.role != unknownRole {
+		return order
+	}
+	return cmp.Compare(median(b.values), median(a.values))
 }
 
 // fit returns the sum that leads from a base to a result in most orders, or nil.
