@@ -3,6 +3,8 @@ package messages
 import (
 	"bytes"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 // ParseMoneyText parses a formatted amount, such as 12.5, "1.234,56 €", (12.50) or 12,50-, into
@@ -90,7 +92,10 @@ func currencySign(b []byte) bool { return currencySize(b) > 0 }
 
 // currencySize returns the length of a currency, a blank or a minus that ASCII does not have.
 func currencySize(b []byte) int {
-	for _, s := range []string{"€", "£", "¥", "₹", "₽", "₺", "zł", "kr", "\u00a0", "\u202f", "\u2009", "\u2212", "$", "R$"} {
+	if r, size := utf8.DecodeRune(b); unicode.Is(unicode.Sc, r) && r != '¢' { // cents are another unit
+		return size
+	}
+	for _, s := range []string{"zł", "kr", "\u00a0", "\u202f", "\u2009", "\u2212", "R$"} {
 		if len(b) >= len(s) && string(b[:len(s)]) == s {
 			return len(s)
 		}

@@ -12,12 +12,14 @@ import (
 // order holds the amounts of an order, in ten-thousandths.
 type order struct {
 	items []item
-	// paid is the amount paid for all products, after discounts and without tax and shipping. It is
-	// valid only if known is set.
+	// paid is the amount paid for all products, after discounts, with includedTax and without
+	// shipping. It is valid only if known is set.
 	paid  int64
 	known bool
-	// discount is the order-level discount. tax is 0 if the prices include it.
+	// discount is the order-level discount.
 	discount, shipping, tax int64
+	// includedTax equals tax if the prices include it, otherwise 0.
+	includedTax int64
 }
 
 // item is a line item of an order.
@@ -73,7 +75,8 @@ func readOrder(f *propertyValues, list []propertyValues, refund bool) *order {
 		o.paid, o.known = v-charges, true
 	}
 	if o.known && equals(total, o.paid+o.shipping) {
-		o.tax = 0
+		o.tax = min(o.tax, max(0, o.paid))
+		o.includedTax = o.tax
 	}
 	if o.known {
 		o.fillMissingPrices(o.paid + o.discount - sum)
@@ -118,9 +121,9 @@ func (o *order) fillMissingPrices(rest int64) {
 	}
 }
 
-// lines returns the line items of a purchase. Their amounts add up to the amount paid, and their
-// discounts to the order's discount. Unparsable values are passed through, so that the validator
-// refuses them with a reason.
+// lines returns the line items of a purchase. Their amounts add up to the amount paid without tax,
+// and their discounts to the order's discount. Unparsable values are passed through, so that the
+// validator refuses them with a reason.
 func (o *order) lines(f *propertyValues, list []propertyValues) []*footfallv1.Line {
 	lines, sum := make([]*footfallv1.Line, len(o.items)), int64(0)
 	for i := range lines {
@@ -141,24 +144,28 @@ func (o *order) lines(f *propertyValues, list []propertyValues) []*footfallv1.Li
 	}
 	if !o.known {
 		lines[0].Discount = f[discount]
-	} else if o.paid != sum || o.discount != 0 {
+	} else if o.paid != sum || o.discount != 0 || o.includedTax != 0 {
 		o.applyDiscount(lines, sum)
 	}
 	return lines
 }
 
-// applyDiscount spreads the order's discount over the lines. sum is their cost before the discount.
+// applyDiscount takes the order's discount and the included tax off the lines. sum is their cost
+// before that.
 func (o *order) applyDiscount(lines []*footfallv1.Line, sum int64) {
 	costs := make([]int64, len(lines))
 	for i, it := range o.items {
 		costs[i] = it.cost
 	}
 	discounts, paid := cents.Spread(o.discount, costs), cents.Spread(o.paid, costs)
-	for i, line := range lines {
-		if o.paid == sum-o.discount {
+	if o.paid == sum-o.discount {
+		for i := range paid {
 			paid[i] = costs[i] - discounts[i]
 		}
-		line.Amount = messages.FormatMoney(paid[i])
+	}
+	taxes := cents.Spread(o.includedTax, paid)
+	for i, line := range lines {
+		line.Amount = messages.FormatMoney(paid[i] - taxes[i])
 		if saved := o.items[i].saved + discounts[i]; saved > 0 {
 			line.Discount = messages.FormatMoney(saved)
 		}
@@ -224,7 +231,7 @@ func (o *order) refundLines(amount int64, list []propertyValues) (lines []*footf
 		costs[i], units[i] = magnitude(it.cost), magnitude(it.units)
 		sum, priced = sum+costs[i], priced && it.priced
 	}
-	worth := sum - o.discount
+	worth := sum - o.discount - o.includedTax
 	if !priced || worth <= 0 {
 		costs, worth = units, net
 	}

@@ -188,8 +188,8 @@ func TestChargesStoreAndChannel(t *testing.T) {
 	}
 	for properties, want := range map[string]string{
 		`{"total":30,"tax":2,"shipping":3,"store_id":7.0,"affiliation":"x","channel":"pos",` + two + `}`: "[19.00 6.00] shipping=3.00 tax=2.00 store=7 channel=pos",
-		`{"total":28,"tax":4,"shipping":3,"affiliation":"Outlet",` + two + `}`:                           "[19.00 6.00] shipping=3.00 tax= store=Outlet channel=",
-		`{"total":28,"subtotal":25,"tax":4,"shipping":3}`:                                                "[25.00] shipping=3.00 tax= store= channel=",
+		`{"total":28,"tax":4,"shipping":3,"affiliation":"Outlet",` + two + `}`:                           "[15.96 5.04] shipping=3.00 tax=4.00 store=Outlet channel=",
+		`{"total":28,"subtotal":25,"tax":4,"shipping":3}`:                                                "[21.00] shipping=3.00 tax=4.00 store= channel=",
 		`{"revenue":25,"tax":2}`:                          "[25.00] shipping= tax=2.00 store= channel=",
 		`{"total":30,"tax":2,"shipping":3}`:               "[25.00] shipping=3.00 tax=2.00 store= channel=",
 		`{"total":25,"tax":"included","shipping":"free"}`: "[25.00] shipping= tax= store= channel=",
@@ -209,7 +209,7 @@ func TestLinesOfRefunds(t *testing.T) {
 		`{` + two + `}`:                                                "25.00, a 1 19.00, b 2 6.00",
 		`{"tax":2,"shipping":3,` + two + `}`:                           "30.00, a 1 19.00, b 2 6.00",
 		`{"total":-30,"tax":-5,` + two + `}`:                           "30.00, a 1 19.00, b 2 6.00",
-		`{"total":25,"tax":4,` + two + `}`:                             "25.00, a 1 19.00, b 2 6.00",
+		`{"total":25,"tax":4,` + two + `}`:                             "25.00, a 1 15.96, b 2 5.04",
 		`{"discount":2.5,` + two + `}`:                                 "22.50, a 1 17.10, b 2 5.40",
 		`{"total":5,` + two + `}`:                                      "5.00, a 0 3.80, b 0 1.20",
 		`{"total":9,"products":[{"id":"a"},{"id":"b","quantity":2}]}`:  "9.00, a 1 3.00, b 2 6.00",

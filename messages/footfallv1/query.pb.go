@@ -2778,7 +2778,7 @@ func (x *EraseReceipt) GetLocations() []*DataLocation {
 // DataLocation is one location of a customer's data.
 type DataLocation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// state, log, base_snapshot, warehouse, dead_letters, transitions, exports, backups or
+	// state, log, base_snapshot, warehouse, dead_letters, transitions, exports, uploads, backups or
 	// destinations.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// A description of the stored data.

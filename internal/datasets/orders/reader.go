@@ -222,7 +222,7 @@ func (r *reader) readNumber(row *tables.Row, l *line, columns []int, to *int64, 
 	if len(text) == 0 {
 		return false
 	}
-	v, ok := ParseAmount(text, r.comma[row.File])
+	v, ok := messages.ParseMoneyText(text, r.comma[row.File])
 	if !ok {
 		if !isBlankAmount(text) {
 			l.invalid = invalid

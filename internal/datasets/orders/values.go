@@ -3,7 +3,6 @@ package orders
 import (
 	"bytes"
 	"strings"
-	"unicode"
 
 	"footfall/messages"
 )
@@ -66,19 +65,6 @@ func isMissing(id []byte) bool {
 		}
 	}
 	return false
-}
-
-// ParseAmount is [messages.ParseMoneyText] with the signs of all currencies.
-func ParseAmount(text []byte, comma bool) (amount int64, ok bool) {
-	if amount, ok = messages.ParseMoneyText(text, comma); ok {
-		return amount, true
-	}
-	return messages.ParseMoneyText(bytes.Map(func(r rune) rune {
-		if unicode.Is(unicode.Sc, r) && r != '¢' {
-			return '$'
-		}
-		return r
-	}, text), comma)
 }
 
 // isBlankAmount reports whether a text stands for a missing amount, such as "-" or "N/A".

@@ -108,7 +108,7 @@ func (c *sampleColumn) readNumbers(t *tables.Table, sample []tables.Row, maxFail
 			continue
 		}
 		text, percent := strings.CutSuffix(text, "%")
-		v, ok := orders.ParseAmount([]byte(text), t.Files[sample[r].File].DecimalComma)
+		v, ok := messages.ParseMoneyText([]byte(text), t.Files[sample[r].File].DecimalComma)
 		if !ok {
 			c.unreadable = cmp.Or(c.unreadable, text)
 			if failed++; failed > maxFailed {
