@@ -258,7 +258,8 @@ func (t *table) listsProducts() bool {
 	}
 	id := t.column("product")
 	repeats := t.uniqueness(cmp.Or(id, m.Columns.Product[0])) < .9 && !productfile.IsShopExport(t.Table)
-	if t.hasTime() && (t.has("paid", "total", "amount") || repeats && slices.ContainsFunc(t.Columns, func(c string) bool { return mentions(c, "quantity") || t.describesOrder(c) })) {
+	if t.hasTime() && (t.has("paid", "total", "amount", "refund of") || repeats && mentions(id, "order") ||
+		repeats && slices.ContainsFunc(t.Columns, func(c string) bool { return mentions(c, "quantity") || t.describesOrder(c) })) {
 		return false
 	}
 	described := len(m.Columns.Category)+len(m.Columns.Brand)+len(m.Columns.Department)+len(m.Columns.Exclude) > 0
