@@ -27,6 +27,9 @@ SELECT count(net_sales + units + orders + customers + new_customers) FROM (
 // reports for its dashboards after a minute.
 const restartQuiet = 6 * time.Second
 
+// latencyRounds is how often queries are timed without reports, and then with them.
+const latencyRounds = 3
+
 // reports loads the large shop, then measures its reports.
 func (s *Suite) reports(ctx context.Context) error { return s.onShop(ctx, s.measureReports) }
 
@@ -69,22 +72,30 @@ func (s *Suite) measureReports(ctx context.Context, n *shopNode, file shopFile) 
 	if _, err := n.awaitIdle(ctx, processSample{at: time.Now()}, s.loadingQuiet()); err != nil {
 		return rows, err
 	}
-	for _, busy := range []bool{false, true} {
-		end := time.Now().Add(time.Duration(s.size(int(liveDuration))))
+	// The phases alternate, because the machine's noise changes more than reports do.
+	latencies, days := map[bool][]time.Duration{}, 730
+	for phase := range 2 * latencyRounds {
+		busy, end := phase%2 == 1, time.Now().Add(time.Duration(s.size(int(liveDuration/latencyRounds))))
 		var group errgroup.Group
 		group.Go(func() (err error) {
-			for days := 729; busy && err == nil && time.Now().Before(end); days-- {
+			for busy && err == nil && time.Now().Before(end) {
+				days--
 				_, err = n.measureReport(ctx, sales(days))
 			}
 			return err
 		})
-		latencies, err := n.timeQueries(ctx, s.size(s.Shop.Customers), end)
+		measured, err := n.timeQueries(ctx, s.size(s.Shop.Customers), end)
 		if err := errors.Join(err, group.Wait()); err != nil {
 			return rows, err
 		}
-		slices.Sort(latencies)
-		add(map[bool]string{false: "query p99 without reports", true: "query p99 while reports run"}[busy], latencies[len(latencies)*99/100].Seconds()*1e3, "ms")
+		latencies[busy] = append(latencies[busy], measured...)
 	}
+	p99 := func(all []time.Duration) float64 {
+		slices.Sort(all)
+		return all[len(all)*99/100].Seconds() * 1e3
+	}
+	add("query p99 without reports", p99(latencies[false]), "ms")
+	add("query p99 while reports run", p99(latencies[true]), "ms")
 	return rows, nil
 }
 

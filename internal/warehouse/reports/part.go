@@ -46,7 +46,7 @@ func (r *Reports) Part(ctx context.Context, request *footfallv1.GetReportPartReq
 	if request.GetTable() == "" {
 		return out, nil
 	}
-	if out.Rows, err = r.computePart(ctx, request, shards); errors.Is(err, ErrShardMoved) {
+	if out.Rows, err = r.computePart(ctx, report, request, shards); errors.Is(err, ErrShardMoved) {
 		return &footfallv1.ReportPart{}, nil
 	}
 	return out, err
@@ -67,11 +67,8 @@ type partQuery struct {
 }
 
 // computePart returns the rows of a gathered table for some shards, as a Parquet file.
-func (r *Reports) computePart(ctx context.Context, request *footfallv1.GetReportPartRequest, shards []int) (rows []byte, err error) {
-	q := &partQuery{request: request, shards: shards}
-	if q.report, err = find(r.o.Reports, request.GetReport()); err != nil {
-		return nil, err
-	}
+func (r *Reports) computePart(ctx context.Context, report *Report, request *footfallv1.GetReportPartRequest, shards []int) (rows []byte, err error) {
+	q := &partQuery{request: request, report: report, shards: shards}
 	if q.values, err = q.report.normalize(request.GetParameters()); err != nil {
 		return nil, err
 	}

@@ -107,7 +107,7 @@ func (r *Reports) Make(ctx context.Context, request *footfallv1.GetReportRequest
 	if err != nil {
 		return nil, err
 	}
-	c := &call{Reports: r, gather: gather, flush: flush, defined: map[string]bool{}}
+	c := &call{Reports: r, report: report, gather: gather, flush: flush, defined: map[string]bool{}}
 	c.out = &footfallv1.Report{Name: report.Name, Currency: r.o.Currency, Parameters: values}
 	if err := c.checkSelection(ctx, values); err != nil {
 		return nil, err
@@ -145,6 +145,7 @@ type call struct {
 	*Reports
 	*session
 	*plan
+	report *Report
 	gather Gather
 	flush  bool
 	today  int32
@@ -268,7 +269,7 @@ func (c *call) gatherTable(ctx context.Context, d *definition) (err error) {
 		c.noteAge(part)
 	}
 	if len(files) == 0 { // no owner has answered, but the table needs its columns
-		empty, err := c.computePart(ctx, request, nil)
+		empty, err := c.computePart(ctx, c.report, request, nil)
 		if err != nil {
 			return err
 		}
