@@ -69,8 +69,10 @@ func (l *line) isItem() bool { return len(l.product) > 0 || l.has&hasAmount != 0
 func sameTime(a, b *line) bool { return a.has&b.has&hasTime == 0 || a.at == b.at }
 
 func (l *line) numbers() [13]*int64 {
-	return [...]*int64{&l.at, &l.amount, &l.discount, &l.total, &l.orderDiscount, &l.orderRate, &l.refunded, &l.quantity, &l.shipping, &l.tax, &l.digest,
-		&l.lineShipping, &l.lineTax}
+	return [...]*int64{
+		&l.at, &l.amount, &l.discount, &l.total, &l.orderDiscount, &l.orderRate, &l.refunded, &l.quantity, &l.shipping, &l.tax, &l.digest,
+		&l.lineShipping, &l.lineTax,
+	}
 }
 
 func (l *line) texts() [10]*[]byte {
