@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -129,18 +130,19 @@ func TestImportFiles(t *testing.T) {
 	// export writes a file, and returns what its clerks and buyers have spent.
 	const count = 600
 	export := func(name string, moves bool) (clerks, buyers map[string]int64) {
-		text := "order,clerk,buyer,time,total,refunded\n"
+		var text strings.Builder
+		text.WriteString("order,clerk,buyer,time,total,refunded\n")
 		clerks, buyers = map[string]int64{}, map[string]int64{}
 		for n := range count {
 			clerk, buyer, total, refunded := fmt.Sprint("clerk-", n%7), customer(n), int64(10+n%90), int64(n%4)
 			if moves && n%3 == 0 {
 				buyer += "-new"
 			}
-			text += fmt.Sprintf("%d,%s,%s,%s,%d,%d\n", n, clerk, buyer, monday.Add(time.Duration(n)*time.Hour).Format(time.RFC3339), total, refunded)
+			fmt.Fprintf(&text, "%d,%s,%s,%s,%d,%d\n", n, clerk, buyer, monday.Add(time.Duration(n)*time.Hour).Format(time.RFC3339), total, refunded)
 			clerks[clerk] += (total - refunded) * 10_000
 			buyers[buyer] += (total - refunded) * 10_000
 		}
-		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text.String()), 0o600))
 		return clerks, buyers
 	}
 	run := func(m *member, name, column string) *imports.Result {

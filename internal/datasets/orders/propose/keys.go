@@ -456,9 +456,9 @@ func (p *proposal) findCustomer() {
 	}
 	var shared []*customerKey
 	dropShared := func(from int) {
-		for i := len(keys) - 1; i >= 0; i-- {
-			if keys[i].kind >= from && slices.ContainsFunc(keys, keys[i].hides) {
-				shared, keys = append(shared, keys[i]), slices.Delete(keys, i, i+1)
+		for i, v := range slices.Backward(keys) {
+			if v.kind >= from && slices.ContainsFunc(keys, v.hides) {
+				shared, keys = append(shared, v), slices.Delete(keys, i, i+1)
 			}
 		}
 	}

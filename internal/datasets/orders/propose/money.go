@@ -698,7 +698,7 @@ func (r moneyReader) place(top moneyReading, c *moneyColumn) []moneyReading {
 				small++
 			}
 		}
-		if top.final() && !(bare && c.words.Has("total", "amount")) || small*10 < len(c.values)*8 || c.whole && (c.nonzero*10 > r.rows*8 || len(c.counts) > 12) || r.describesCustomers(c.sampleColumn, 2) {
+		if top.final() && (!bare || !c.words.Has("total", "amount")) || small*10 < len(c.values)*8 || c.whole && (c.nonzero*10 > r.rows*8 || len(c.counts) > 12) || r.describesCustomers(c.sampleColumn, 2) {
 			return []moneyReading{top}
 		}
 		return append([]moneyReading{top.unsure("No sum and no name explains the numbers in %s.", c.name), top.with(term)}, r.discounted(top, term, true)...)

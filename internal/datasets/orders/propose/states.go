@@ -130,7 +130,7 @@ func mayBeState(c *sampleColumn) bool {
 // values is the usual one, and the name does not rule it out.
 func (p *proposal) checkLabels() {
 	for _, c := range p.filter(func(c *sampleColumn) bool {
-		return (c.words.Vague() || mayBeState(c) && !(c.words.Has("cancelled") && c.words.Has("reason") && c.filled*2 < p.rows)) && c.times == nil && !c.flag && !c.ofLine() && c.filled > 0 && len(c.counts) <= 8 &&
+		return (c.words.Vague() || mayBeState(c) && (!c.words.Has("cancelled") || !c.words.Has("reason") || c.filled*2 >= p.rows)) && c.times == nil && !c.flag && !c.ofLine() && c.filled > 0 && len(c.counts) <= 8 &&
 			(c.numbers == nil || c.whole && c.largest < 10 && c != p.paid.quantity && !c.words.Has("amount", "total")) && (len(c.counts)*2 <= c.filled || mayBeState(c))
 	}) {
 		values := c.distinct()
