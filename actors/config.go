@@ -25,7 +25,8 @@ type Config struct {
 	Currency string
 	// Clock is the clock mode of a cluster whose log does not name one yet.
 	Clock footfallv1.ClockMode
-	// MemoryBudget bounds the resident customers of all shards together, in bytes (2 GiB).
+	// MemoryBudget bounds the resident customers of the owned shards together, in bytes (2 GiB),
+	// until [Host.SetMemoryBudget] changes it.
 	MemoryBudget int64
 	// CheckpointInterval is the time between two checkpoints of a shard that has changes (10 s).
 	CheckpointInterval time.Duration

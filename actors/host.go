@@ -69,6 +69,9 @@ type Host struct {
 	// maintenance.
 	promptDecisions atomic.Int64
 
+	// memoryBudget is divided among the shards that have a term, which owned counts.
+	memoryBudget, owned atomic.Int64
+
 	shards  []*shard
 	scanner *logscan.Scanner
 
@@ -95,6 +98,7 @@ func NewHost(cfg Config, log store.Log, store Store, scorer Scorer) (*Host, erro
 		limiter: limiter.New(cfg.Databases), scanner: logscan.New(cfg.foldConfig(), log, store, cfg.Logger),
 		committers: make([]committer, max(cfg.Databases, 1)),
 	}
+	h.memoryBudget.Store(cfg.MemoryBudget)
 	h.audiences.Publish = h.sendAudiences
 	for i := range h.committers {
 		h.committers[i].host = h

@@ -211,8 +211,19 @@ const minBudget = 64 << 10
 // budget returns how many bytes of residents the shard may hold. It leaves room for others next to
 // the largest customer, or a sweep would never end.
 func (l *loader) budget() int64 {
-	cfg := &l.shard.host.cfg
-	return max(cfg.MemoryBudget/int64(cfg.Shards), minBudget, 4*l.shard.residents.Largest())
+	h := l.shard.host
+	return max(h.memoryBudget.Load()/max(h.owned.Load(), 1), minBudget, 4*l.shard.residents.Largest())
+}
+
+// SetMemoryBudget sets the bytes for the resident customers of all owned shards.
+func (h *Host) SetMemoryBudget(bytes int64) { h.memoryBudget.Store(bytes) }
+
+// ResidentBytes returns the memory of the resident customers.
+func (h *Host) ResidentBytes() (bytes int64) {
+	for _, s := range h.shards {
+		bytes += s.loadStatus().ResidentBytes
+	}
+	return bytes
 }
 
 // overBudget reports whether the residents exceed the budget by a quarter. Then folding waits for

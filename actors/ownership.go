@@ -94,6 +94,7 @@ func (s *shard) startTerm() {
 	ctx, cancel := context.WithCancel(s.host.ctx)
 	t.cancel = cancel
 	s.term, s.state, s.err = t, messages.ShardAcquiring, nil
+	s.host.owned.Add(1)
 	s.background.Go(func() {
 		a, err := s.acquireFromStore(ctx)
 		s.send(acquired{term: t, acquisition: a, err: err})
@@ -276,6 +277,7 @@ func (s *shard) drain(epoch uint64, unsure bool) {
 		}
 	case messages.ShardIdle, messages.ShardFailed:
 		s.state, s.term = messages.ShardDraining, &term{}
+		s.host.owned.Add(1)
 		switch {
 		case epoch > 0:
 			s.epoch = epoch
@@ -375,6 +377,7 @@ func (s *shard) fail(err error) {
 func (s *shard) endTerm() {
 	if t := s.term; t != nil {
 		s.term = nil
+		s.host.owned.Add(-1)
 		for _, cancel := range []context.CancelFunc{t.cancel, t.stopWork} {
 			if cancel != nil {
 				cancel()

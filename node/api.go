@@ -1,6 +1,8 @@
 package node
 
 import (
+	"cmp"
+
 	"footfall/behavior"
 	"footfall/internal/api"
 	"footfall/internal/warehouse"
@@ -20,12 +22,12 @@ func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (
 			Timezone:     n.cfg.Location.String(),
 			Started:      n.now(),
 			Zone:         n.cfg.Zone,
-			MemoryBudget: n.cfg.MemoryBudget,
+			MemoryBudget: n.split.Customers,
 			HTTPAddress:  advertisedAddress(n.cfg.HTTPAdvertise, n.httpListener),
 			GRPCAddress:  advertisedAddress(n.cfg.GRPCAdvertise, n.grpcListener),
 		},
 		Limits: api.Limits{
-			Message: n.cfg.MaxMessage, Ingest: n.cfg.IngestBudget, Query: n.cfg.QueryTimeout,
+			Message: n.cfg.MaxMessage, Ingest: cmp.Or(n.cfg.IngestBudget, max(n.split.Requests, n.cfg.MaxMessage)), Query: n.cfg.QueryTimeout,
 			Streams: uint32(n.cfg.Streams), Headers: n.cfg.HeaderTimeout,
 		},
 		Access:        n.access,

@@ -29,7 +29,7 @@ func TestFailoverToLaggingReplica(t *testing.T) {
 	receiver := newHook(t)
 	c := withHook(t, brokerConfig(t.TempDir(), broker.URL()), receiver)
 	c.StoreDir, c.StoreDatabases, c.ClusterListen = "", []string{postgres.URL("")}, "127.0.0.1:0"
-	c.Shards, c.MemoryBudget, c.WarehouseInterval, c.DrainDelay = 2, 1, 100*time.Millisecond, 0
+	c.Shards, c.CustomerMemory, c.WarehouseInterval, c.DrainDelay = 2, 1, 100*time.Millisecond, 0
 	c.WarehouseURL, c.Destinations[0].Audiences = t.TempDir(), []string{"vips"}
 	n := startWithVIPs(t, c)
 

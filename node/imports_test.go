@@ -157,7 +157,7 @@ func TestScanOrders(t *testing.T) {
 	require.Equal(t, []any{flat.Digest, flat.AsOf, flat.Time, "north"}, []any{o.GetDigest(), o.GetAsOfMs(), o.GetTimeMs(), o.GetStoreId()})
 
 	n.stop(t)
-	c.MemoryBudget = 1
+	c.CustomerMemory = 1
 	n = startNode(t, c)
 	check()
 	shards, err := n.ListShards(t.Context(), &footfallv1.ListShardsRequest{})
@@ -178,7 +178,7 @@ func TestScanOrders(t *testing.T) {
 // time, the cluster is as before.
 func TestUndoImport(t *testing.T) {
 	c := testConfig(t.TempDir())
-	c.MemoryBudget, c.WarehouseInterval = 1, time.Millisecond
+	c.CustomerMemory, c.WarehouseInterval = 1, time.Millisecond
 	n := startNode(t, c)
 	audience := footfallv1.NewAudienceServiceClient(n.conn)
 	_, err := audience.SaveAudience(t.Context(), &footfallv1.SaveAudienceRequest{Name: "buyers", Where: "purchases > 0"})

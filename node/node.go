@@ -34,6 +34,7 @@ import (
 	"footfall/internal/warehouse/reports"
 	"footfall/messages"
 	"footfall/node/config"
+	"footfall/node/memory"
 	"footfall/node/tracing"
 	"footfall/store/storage"
 )
@@ -45,8 +46,11 @@ type Options struct {
 	// Runner runs models; without one the node runs none, whatever its roles.
 	Runner inference.Runner
 	// SQL runs the queries of reports; without it the node makes none.
-	SQL    reports.Engine
-	Logger *slog.Logger
+	SQL reports.Engine
+	// TrimMalloc returns the free memory of the C allocator to the system. A program sets it if the
+	// node has the process to itself; only then is memory.limit enforced by measuring.
+	TrimMalloc func()
+	Logger     *slog.Logger
 	// Registry receives the metrics of the node, which /metrics serves.
 	Registry *prometheus.Registry
 	// Now is the clock (time.Now).
@@ -65,6 +69,9 @@ type Node struct {
 	logger *slog.Logger
 	now    func() time.Time
 	state  atomic.Int32
+
+	split  memory.Split
+	memory *memory.Governor
 
 	broker    *broker.Broker // nil if the log is a directory
 	storage   *storage.Storage
@@ -117,6 +124,10 @@ func New(o Options) (_ *Node, err error) {
 		}
 	}()
 
+	if n.split, err = memory.ThisMachine().Split(n.cfg.MemoryLimit, n.cfg.MemoryParts()); err != nil {
+		return nil, fmt.Errorf("memory.limit: %w", err)
+	}
+
 	// Open the ports first, so that starting a node twice fails immediately with a clear error.
 	for _, l := range []struct {
 		key, addr string
@@ -166,7 +177,6 @@ func New(o Options) (_ *Node, err error) {
 		Location:           n.cfg.Location,
 		Currency:           n.cfg.Currency,
 		Clock:              n.cfg.Clock,
-		MemoryBudget:       n.cfg.MemoryBudget,
 		CheckpointInterval: n.cfg.CheckpointInterval,
 		Databases:          len(n.cfg.StoreDatabases),
 		KeepOutcomes:       n.cfg.Warehouse() != "",
@@ -179,6 +189,9 @@ func New(o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
+	n.memory = memory.NewGovernor(memory.Options{
+		Split: n.split, Customers: n.host, MaxCustomerBytes: n.cfg.CustomerMemory, TrimMalloc: o.TrimMalloc, Logger: n.logger, Registry: reg,
+	})
 	n.host.WhileOwned(n.runRetention)
 	if n.broker != nil {
 		n.host.WhileOwned(n.broker.DeadLetterRelay(n.storage.DeadLetters(), n.host.DeadLetters).Run)
@@ -342,6 +355,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 
 	background, stopBackground := context.WithCancel(context.Background())
+	g.Add(func() error { return n.memory.Run(background, n.started) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.access.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.delivery.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.products.Run(background) }, func(error) { stopBackground() })
@@ -376,6 +390,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.debugListener != nil {
 		n.logger.Info("listening for debuggers", "address", n.debugListener.Addr().String())
 	}
+	n.logger.Info("memory is split", "memory", n.split)
 	n.warnExposed()
 	for _, name := range n.cfg.Unknown {
 		n.logger.Warn("an environment variable names no key and is ignored", "name", name)

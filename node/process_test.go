@@ -36,7 +36,7 @@ func testProcess(t *testing.T, dir string, changes map[string]string) *local.Nod
 		"node.roles": config.RoleShards, "shards": "4", "clock": "driven",
 		"log.url": "pebble:" + filepath.Join(dir, "log"), "store.url": "pebble:" + filepath.Join(dir, "store"),
 		"models.url": "file:" + filepath.Join(dir, "models"), "models.cache": filepath.Join(dir, "cache"),
-		"checkpoint.interval": "50ms", "drain.timeout": "20s", "memory.budget": "64KiB",
+		"checkpoint.interval": "50ms", "drain.timeout": "20s", "debug.customer_memory": "64KiB",
 	}
 	maps.Copy(settings, changes)
 	return local.TestNode(t, local.NodeOptions{Name: "test", Settings: settings})

@@ -23,12 +23,14 @@ const connectTimeout = 30 * time.Second
 func (n *Node) openStorage(reg prometheus.Registerer) error {
 	identity := storage.Identity(n.cfg.Shards, n.cfg.Location, n.cfg.Currency)
 	o := storage.Options{
-		LogDir:    n.cfg.LogDir,
-		StoreDir:  n.cfg.StoreDir,
-		Databases: n.cfg.StoreDatabases,
-		Identity:  identity,
-		Reserve:   n.cfg.DiskReserve,
-		Logger:    n.logger,
+		LogDir:      n.cfg.LogDir,
+		StoreDir:    n.cfg.StoreDir,
+		Databases:   n.cfg.StoreDatabases,
+		Identity:    identity,
+		Reserve:     n.cfg.DiskReserve,
+		LogMemory:   n.split.Log,
+		StoreMemory: n.split.Store,
+		Logger:      n.logger,
 	}
 	if n.cfg.LogBroker != "" {
 		ctx, cancel := context.WithTimeout(context.Background(), connectTimeout)

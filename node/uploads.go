@@ -10,6 +10,7 @@ import (
 func (n *Node) openUploads() (err error) {
 	o := uploads.Options{
 		Node: n.cfg.Name, MaxBytes: n.cfg.MaxUpload, Now: n.now, Logger: n.logger,
+		Memory: n.split.Upload, Borrow: n.memory.BorrowForChild,
 		Reserve: 2 * n.cfg.DiskReserve, // log and store stop at the reserve
 	}
 	if o.MaxBytes > 0 {

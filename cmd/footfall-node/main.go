@@ -52,6 +52,7 @@ const spareProcessors = 2
 
 func main() {
 	uploads.WorkerMain()
+	tuneMalloc()
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(inference.Cores + spareProcessors)
 	}
@@ -131,12 +132,13 @@ func serve(ctx context.Context, cfg *config.Config, logger *slog.Logger) error {
 		logger.Info("models run with", "library", tf.Version())
 	}
 	n, err := node.New(node.Options{
-		Config:   cfg,
-		Version:  version,
-		Runner:   runner,
-		SQL:      duckdb.Engine{},
-		Logger:   logger,
-		Registry: prometheus.NewRegistry(),
+		Config:     cfg,
+		Version:    version,
+		Runner:     runner,
+		SQL:        duckdb.Engine{},
+		TrimMalloc: trimMalloc,
+		Logger:     logger,
+		Registry:   prometheus.NewRegistry(),
 	})
 	if err != nil {
 		return err

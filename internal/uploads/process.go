@@ -2,6 +2,7 @@ package uploads
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -33,6 +34,7 @@ type worker struct {
 	// used is the time of the last reply.
 	used     time.Time
 	pid      int
+	memory   int64 // the limit, in bytes
 	kill     context.CancelFunc
 	requests io.Writer
 	replies  chan reply
@@ -52,16 +54,20 @@ func (s *Service) startWorker(u *upload) (*worker, error) {
 	}
 	defer socket.Close() //nolint:errcheck // the worker has a copy
 	ctx, kill := context.WithCancel(u.ctx)
-	w := &worker{upload: u, kill: kill, replies: make(chan reply), exited: make(chan struct{})}
+	w := &worker{upload: u, memory: min(cmp.Or(s.Memory, maxWorkerMemory), maxWorkerMemory), kill: kill, replies: make(chan reply), exited: make(chan struct{})}
 	// This path names the running binary even after an upgrade has replaced its file.
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", workerFlag)
 	cmd.Args[0] = os.Args[0]
 	// The node's other variables may hold passwords.
-	cmd.Env = []string{fmt.Sprint("GOMEMLIMIT=", maxWorkerMemory/4*3)}
+	cmd.Env = []string{fmt.Sprint("GOMEMLIMIT=", w.memory/4*3)}
 	for _, name := range []string{"LD_LIBRARY_PATH", "ZONEINFO"} {
 		cmd.Env = append(cmd.Env, name+"="+os.Getenv(name))
 	}
 	cmd.ExtraFiles, cmd.Stderr = []*os.File{socket}, &w.stderr
+	release := func() {}
+	if s.Borrow != nil {
+		release = s.Borrow(ctx, w.memory)
+	}
 	var stdout io.Reader
 	if w.requests, err = cmd.StdinPipe(); err == nil {
 		stdout, err = cmd.StdoutPipe()
@@ -71,11 +77,13 @@ func (s *Service) startWorker(u *upload) (*worker, error) {
 	}
 	if err != nil {
 		kill()
+		release()
 		return nil, err
 	}
 	w.pid = cmd.Process.Pid
 	u.busy.Go(func() {
 		defer close(w.exited)
+		defer release()
 		err := w.readReplies(ctx, stdout)
 		kill()
 		if w.err = cmd.Wait(); err != nil {
@@ -158,8 +166,8 @@ func (w *worker) checkMemory() error {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", w.pid)) // it fails if the worker has exited
 	var size, resident, shared int64
 	_, _ = fmt.Sscan(string(text), &size, &resident, &shared) // then the numbers stay 0
-	if (resident-shared)*int64(os.Getpagesize()) > maxWorkerMemory {
-		return fmt.Errorf("reading the files needs more than %s of memory, which is the limit: %s", formatBytes(maxWorkerMemory), useCommand)
+	if (resident-shared)*int64(os.Getpagesize()) > w.memory {
+		return fmt.Errorf("reading the files needs more than %s of memory, which is the limit: %s", formatBytes(w.memory), useCommand)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ const (
 	useCommand = "import the files with the command line: footfall import FILE"
 )
 
-// maxWorkerMemory bounds the memory of the worker, in bytes. Only tests change it.
+// maxWorkerMemory caps [Options].Memory. Only tests change it.
 var maxWorkerMemory int64 = 1 << 30
 
 // Options configure [New].
@@ -62,8 +62,12 @@ type Options struct {
 	MaxBytes int64
 	// Reserve is the free disk space that uploads must leave, in bytes.
 	Reserve int64
-	Now     func() time.Time
-	Logger  *slog.Logger
+	// Memory bounds the memory of the worker, in bytes; 0 means 1 GiB. Borrow, if set, makes room for
+	// it until release is called.
+	Memory int64
+	Borrow func(ctx context.Context, bytes int64) (release func())
+	Now    func() time.Time
+	Logger *slog.Logger
 }
 
 // Service keeps the uploads of a node, and serves their API.

@@ -11,6 +11,7 @@ import (
 
 	"footfall/internal/delivery"
 	"footfall/messages/footfallv1"
+	"footfall/node/memory"
 )
 
 // Config is the configuration of one node.
@@ -122,20 +123,21 @@ type Config struct {
 	// WarehouseCache limits the bytes of an object store's files that reports keep on disk.
 	WarehouseCache int64
 
-	// ReportsMemory limits the bytes of a report's query, and ReportsThreads its threads; 0 means half
-	// of the cores. ReportsDir is for temporary files: see ReportsFolder.
-	ReportsMemory  int64
+	// ReportsThreads limits the threads of a report's query; 0 means half of the cores. ReportsDir is
+	// for temporary files: see ReportsFolder.
 	ReportsThreads int
 	ReportsDir     string
 
-	// MemoryBudget bounds the memory of resident customers in bytes.
-	MemoryBudget       int64
-	CheckpointInterval time.Duration
+	// MemoryLimit bounds the resident memory of the node in bytes; 0 follows the container or the
+	// machine. CustomerMemory, if not 0, caps the customers' share of it.
+	MemoryLimit, CustomerMemory int64
+	CheckpointInterval          time.Duration
 	// AudiencesFile has definitions of audiences, besides the shipped and the saved ones; empty:
 	// none.
 	AudiencesFile string
 
-	// MaxMessage bounds one request, and IngestBudget all requests in progress, in bytes.
+	// MaxMessage bounds one request, and IngestBudget all requests in progress, in bytes; 0
+	// means a share of MemoryLimit.
 	MaxMessage   int64
 	IngestBudget int64
 	// MaxUpload bounds the files of an import in the console, in bytes; 0 refuses all files.
@@ -214,8 +216,6 @@ func Default() *Config {
 		WarehouseURL:          WarehouseAuto,
 		WarehouseInterval:     time.Hour,
 		WarehouseCache:        10 << 30,
-		ReportsMemory:         448 << 20,
-		MemoryBudget:          2 << 30,
 		CheckpointInterval:    10 * time.Second,
 		TrustDomain:           "footfall",
 		RequestsPerSecond:     10_000,
@@ -226,7 +226,6 @@ func Default() *Config {
 		HeaderTimeout:         10 * time.Second,
 		MaxMessage:            16 << 20,
 		MaxUpload:             1 << 30,
-		IngestBudget:          256 << 20,
 		QueryTimeout:          10 * time.Second,
 		DrainDelay:            5 * time.Second,
 		DrainTimeout:          30 * time.Second,
@@ -279,13 +278,21 @@ func (c *Config) Validate() error {
 	if c.DrainDelay > c.DrainTimeout/2 {
 		report("drain.delay", "is more than half of drain.timeout: too little time would be left for calls in progress")
 	}
-	if c.IngestBudget < c.MaxMessage {
+	if _, err := memory.NewSplit(c.MemoryLimit, c.MemoryParts()); c.MemoryLimit > 0 && err != nil {
+		report("memory.limit", err.Error())
+	}
+	if c.IngestBudget > 0 && c.IngestBudget < c.MaxMessage {
 		report("ingest.budget", "is below limits.max_message: no request of that size would be accepted")
 	}
 	if len(errs) > 0 {
 		return errs
 	}
 	return nil
+}
+
+// MemoryParts returns the parts of the node that share MemoryLimit.
+func (c *Config) MemoryParts() memory.Parts {
+	return memory.Parts{Log: c.LogBroker == "", Store: !c.Clustered(), Reports: c.Warehouse() != "", Uploads: c.MaxUpload > 0}
 }
 
 // Clustered reports whether the node is part of a cluster: whether its store can be shared.

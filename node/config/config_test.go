@@ -67,7 +67,7 @@ log: {retention: {age: soon}}
 currency: [usd]
 shards: 16
 node: {name: {first: x}}
-`, []string{"FOOTFALL_CLOCK=sun", "FOOTFALL_TIMEZONE=Local"}, "--memory-budget=lots", "--checkpoint-interval=0s")
+`, []string{"FOOTFALL_CLOCK=sun", "FOOTFALL_TIMEZONE=Local"}, "--memory-limit=lots", "--checkpoint-interval=0s")
 	var errs FieldErrors
 	require.ErrorAs(t, err, &errs)
 	got := map[string]string{}
@@ -86,7 +86,7 @@ node: {name: {first: x}}
 		"node.name":           "node.yaml:10 must be one value, or a list of values",
 		"clock":               `FOOTFALL_CLOCK must be wall or driven, not "sun"`,
 		"timezone":            "FOOTFALL_TIMEZONE must be a name of the time zone database, like America/New_York: the zone of a machine may change",
-		"memory.budget":       `--memory-budget must be a size like 512MiB or 2GiB, not "lots"`,
+		"memory.limit":        `--memory-limit must be a size like 512MiB or 2GiB, not "lots"`,
 		"checkpoint.interval": "--checkpoint-interval must be above 0",
 	}, got)
 	require.Contains(t, err.Error(), "configuration has ")
@@ -148,9 +148,9 @@ func TestValues(t *testing.T) {
 		{"log.retention.age", "-1h", "below 0"},
 		{"log.retention.age", "0", ""},
 		{"log.retention.age", "99999999999d", "duration"},
-		{"memory.budget", "0", "above 0"},
-		{"memory.budget", "9999999999GiB", "size"},
-		{"memory.budget", "-1", "size"},
+		{"memory.limit", "512MiB", "needs at least"},
+		{"memory.limit", "9999999999GiB", "size"},
+		{"memory.limit", "-1", "size"},
 		{"inference.max_rows", "0", "from 1"},
 		{"inference.devices", "auto", ""},
 		{"inference.devices", "GPU:0, GPU:1", ""},
@@ -223,11 +223,11 @@ func TestUnknownVariables(t *testing.T) {
 }
 
 func TestWriteYAMLRoundTrip(t *testing.T) {
-	c, err := load(t, "timezone: Europe/Berlin\nlog: {retention: {age: 35d}}\ninference: {max_delay: 1500us, devices: [CPU:0, CPU:1], gpu_memory: 80%, gpu_visible: [0, 2]}", []string{"FOOTFALL_MEMORY_BUDGET=1536MiB"}, "--insecure", "--http-listen=0.0.0.0:80")
+	c, err := load(t, "timezone: Europe/Berlin\nlog: {retention: {age: 35d}}\ninference: {max_delay: 1500us, devices: [CPU:0, CPU:1], gpu_memory: 80%, gpu_visible: [0, 2]}", []string{"FOOTFALL_MEMORY_LIMIT=1536MiB"}, "--insecure", "--http-listen=0.0.0.0:80")
 	require.NoError(t, err)
 	var out strings.Builder
 	require.NoError(t, c.WriteYAML(&out))
-	require.Contains(t, out.String(), "budget: 1536MiB # "+keyByName["memory.budget"].Usage+" (FOOTFALL_MEMORY_BUDGET)")
+	require.Contains(t, out.String(), "limit: 1536MiB # "+keyByName["memory.limit"].Usage+" (FOOTFALL_MEMORY_LIMIT)")
 	again, err := load(t, out.String(), nil)
 	require.NoError(t, err)
 	c.sources, again.sources = nil, nil

@@ -30,6 +30,7 @@ var keys = []Key{
 	{"grpc.listen", "address of gRPC", func(c *Config) value { return text(&c.GRPCListen, parseListen) }},
 	{"grpc.advertise", "HOST:PORT at which other nodes reach grpc.listen; empty: grpc.listen", func(c *Config) value { return text(&c.GRPCAdvertise, optional(parseAddress)) }},
 	{"debug.listen", "address of pprof; empty: off", func(c *Config) value { return text(&c.DebugListen, optional(parseListen)) }},
+	{"debug.customer_memory", "caps the memory of resident customers, to test a node with more customers than memory; 0: no cap", func(c *Config) value { return sizeOrZero(&c.CustomerMemory) }},
 	{"insecure", "listen beyond loopback without TLS, tokens or gossip keys", func(c *Config) value { return boolean(&c.Insecure) }},
 	{"trusted_proxies", "addresses or networks (CIDR) of proxies whose X-Forwarded-For names the client, for limits and logs", func(c *Config) value { return networks(&c.TrustedProxies) }},
 
@@ -84,11 +85,10 @@ var keys = []Key{
 	{"warehouse.cache", "disk space in reports.dir for the files of an object store; it must hold all files that a report reads on this node", func(c *Config) value { return size(&c.WarehouseCache) }},
 	{"warehouse.retention", "how long the warehouse keeps a month after its end; 0: forever", func(c *Config) value { return durationOrZero(&c.WarehouseAge) }},
 
-	{"reports.memory", "memory for a report's query over the node's shards; one runs at a time, and may write 16 times as much to temporary files", func(c *Config) value { return size(&c.ReportsMemory) }},
-	{"reports.threads", "threads of such a query; 0: half of the cores", func(c *Config) value { return number(&c.ReportsThreads, 0, 1024) }},
+	{"reports.threads", "threads of a report's query over the node's shards; one runs at a time; 0: half of the cores", func(c *Config) value { return number(&c.ReportsThreads, 0, 1024) }},
 	{"reports.dir", "folder for the temporary files of reports and uploads; empty: beside the folder of store.url, or else the system's", func(c *Config) value { return text(&c.ReportsDir, optional(parsePath)) }},
 
-	{"memory.budget", "memory for resident customers of all shards; other customers stay in the store until needed", func(c *Config) value { return size(&c.MemoryBudget) }},
+	{"memory.limit", "maximum resident memory of the node, with reports and uploads; customers that do not fit stay in the store until needed; 0: 90% of the container's limit, or else half of the machine's memory", func(c *Config) value { return sizeOrZero(&c.MemoryLimit) }},
 	{"checkpoint.interval", "maximum time between a change and its checkpoint", func(c *Config) value { return duration(&c.CheckpointInterval) }},
 
 	{"limits.max_message", "maximum size of a request", func(c *Config) value { return size(&c.MaxMessage) }},
@@ -99,7 +99,7 @@ var keys = []Key{
 	{"limits.connections_per_address", "maximum open connections from one address, except trusted_proxies; 0: no limit", func(c *Config) value { return number(&c.ConnectionsPerAddress, 0, 1<<30) }},
 	{"limits.streams", "maximum concurrent calls on one gRPC connection", func(c *Config) value { return number(&c.Streams, 1, 1<<20) }},
 	{"limits.header_timeout", "timeout for a TLS handshake and for request headers", func(c *Config) value { return duration(&c.HeaderTimeout) }},
-	{"ingest.budget", "maximum total size of publish requests in flight; trackers may use half", func(c *Config) value { return size(&c.IngestBudget) }},
+	{"ingest.budget", "maximum total size of publish requests in flight; trackers may use half; 0: 1/32 of memory.limit, from 32 to 256 MiB", func(c *Config) value { return sizeOrZero(&c.IngestBudget) }},
 	{"query.timeout", "timeout of queries without a deadline; histories and lists get six times as long, and reports thirty times", func(c *Config) value { return duration(&c.QueryTimeout) }},
 	{"drain.delay", "how long a member keeps accepting connections during shutdown; longer than load balancers need to notice that it is not ready", func(c *Config) value { return durationOrZero(&c.DrainDelay) }},
 	{"drain.timeout", "timeout of a graceful shutdown; running calls get half of it", func(c *Config) value { return duration(&c.DrainTimeout) }},

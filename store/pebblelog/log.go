@@ -1,6 +1,7 @@
 package pebblelog
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -25,13 +26,14 @@ type Options struct {
 	Logger *slog.Logger
 	// Reserve is the free disk space, in bytes, below which appends are refused; 0 means none.
 	Reserve int64
+	// Memory is the bytes for the block cache and the memtables together; 0 means 64 MiB.
+	Memory int64
 
 	// Only tests set the remaining fields. fs is the file system; nil means the disk.
 	fs vfs.FS
-	// cacheBytes bounds the memory for records that slow readers read from disk (64 MiB).
+	// cacheBytes bounds the memory for records that slow readers read from disk.
 	cacheBytes int64
-	// memTableBytes is the size of each of Pebble's write buffers, of which there are up to four
-	// (64 MiB).
+	// memTableBytes is the size of each of Pebble's write buffers, of which there are up to four.
 	memTableBytes uint64
 }
 
@@ -102,11 +104,12 @@ func Open(dir string, o Options) (*Log, error) {
 
 // tune returns settings for keys that only grow and bodies that never change.
 func tune(o *Options) *pebble.Options {
+	memory := cmp.Or(o.Memory, 64<<20)
 	if o.cacheBytes == 0 {
-		o.cacheBytes = 64 << 20
+		o.cacheBytes = memory / 4
 	}
 	if o.memTableBytes == 0 {
-		o.memTableBytes = 64 << 20
+		o.memTableBytes = uint64(memory / 4)
 	}
 	p := &pebble.Options{
 		FormatMajorVersion: pebble.FormatValueSeparation,

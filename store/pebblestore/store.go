@@ -1,6 +1,7 @@
 package pebblestore
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -26,13 +27,14 @@ type Options struct {
 	Logger *slog.Logger
 	// Reserve is the free disk space, in bytes, below which writes are refused; 0 means none.
 	Reserve int64
+	// Memory is the bytes for the block cache and the memtables together; 0 means 192 MiB.
+	Memory int64
 
 	// Only tests set the remaining fields. fs is the file system; nil means the disk.
 	fs vfs.FS
-	// cacheBytes bounds the memory for blocks read from disk (64 MiB).
+	// cacheBytes bounds the memory for blocks read from disk.
 	cacheBytes int64
-	// memTableBytes is the size of each of Pebble's write buffers, of which there are up to four
-	// (64 MiB).
+	// memTableBytes is the size of each of Pebble's write buffers, of which there are up to four.
 	memTableBytes uint64
 	// deadLetters and deadLetterBytes bound the dead letters of each shard (10,000 and 16 MiB).
 	deadLetters, deadLetterBytes uint64
@@ -98,11 +100,12 @@ func Open(dir string, o Options) (*Store, error) {
 
 // tune returns settings for small values that are overwritten often.
 func tune(o *Options) *pebble.Options {
+	memory := cmp.Or(o.Memory, 192<<20)
 	if o.cacheBytes == 0 {
-		o.cacheBytes = 64 << 20
+		o.cacheBytes = memory / 2
 	}
 	if o.memTableBytes == 0 {
-		o.memTableBytes = 64 << 20
+		o.memTableBytes = uint64(memory / 6)
 	}
 	p := &pebble.Options{
 		FormatMajorVersion: pebble.FormatValueSeparation,

@@ -47,7 +47,10 @@ type Options struct {
 	// Reserve is the free disk space, in bytes, below which log and store refuse writes; 0 means
 	// none.
 	Reserve int64
-	Logger  *slog.Logger
+	// LogMemory and StoreMemory are the bytes for the caches and memtables of Pebble; 0 selects a
+	// default.
+	LogMemory, StoreMemory int64
+	Logger                 *slog.Logger
 }
 
 // Identity returns the identity of data that this program folds with these settings.
@@ -71,7 +74,7 @@ func Open(o Options) (_ *Storage, err error) {
 	s.Log = o.Log
 	if o.LogDir != "" {
 		log, err := openIn("log.url", o.LogDir, func(dir string) (*pebblelog.Log, error) {
-			return pebblelog.Open(dir, pebblelog.Options{Logger: o.Logger, Reserve: o.Reserve})
+			return pebblelog.Open(dir, pebblelog.Options{Logger: o.Logger, Reserve: o.Reserve, Memory: o.LogMemory})
 		})
 		if err != nil {
 			return nil, err
@@ -125,7 +128,7 @@ func openStore(o Options) (store.CheckpointStore, error) {
 		return s, nil
 	}
 	s, err := openIn("store.url", o.StoreDir, func(dir string) (*pebblestore.Store, error) {
-		return pebblestore.Open(dir, pebblestore.Options{Logger: o.Logger, Reserve: o.Reserve})
+		return pebblestore.Open(dir, pebblestore.Options{Logger: o.Logger, Reserve: o.Reserve, Memory: o.StoreMemory})
 	})
 	if err != nil {
 		return nil, err

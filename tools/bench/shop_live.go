@@ -26,7 +26,7 @@ type liveLoad struct {
 	rate float64
 	// batch is the number of orders per request; senders is the maximum of concurrent requests.
 	batch, senders int
-	// budget, if not 0, restarts the node with this memory.budget in bytes per customer.
+	// budget, if not 0, restarts the node with this debug.customer_memory in bytes per customer.
 	budget int
 }
 
@@ -51,7 +51,7 @@ const (
 func (s *Suite) sendLiveOrders(ctx context.Context, n *shopNode, load liveLoad) ([]Row, error) {
 	customers := s.size(s.Shop.Customers)
 	if load.budget > 0 {
-		n.Settings["memory.budget"] = strconv.Itoa(load.budget * customers)
+		n.Settings["debug.customer_memory"] = strconv.Itoa(load.budget * customers)
 		if err := n.restart(ctx); err != nil {
 			return nil, err
 		}

@@ -143,12 +143,21 @@ func (r *Reports) lookUp(q *partQuery) (key cacheKey, rows []byte, err error) {
 }
 
 // runPart runs a query. It fails with [fs.ErrNotExist] if the writer has replaced one of the files.
-func (r *Reports) runPart(ctx context.Context, q *partQuery) (rows []byte, err error) {
+func (r *Reports) runPart(ctx context.Context, q *partQuery) ([]byte, error) {
+	rows, err := r.runPartWithin(ctx, q, min(r.o.Memory, usualMemory))
+	if _, exceeded := errors.AsType[memoryError](err); exceeded && r.o.Memory > usualMemory {
+		return r.runPartWithin(ctx, q, r.o.Memory)
+	}
+	return rows, err
+}
+
+// runPartWithin is runPart with so many bytes of memory.
+func (r *Reports) runPartWithin(ctx context.Context, q *partQuery, memory int64) (rows []byte, err error) {
 	var functions []Function
 	if q.usesForecasts() {
 		functions = forecastFunctions(r.o.Value())
 	}
-	s, err := r.openSession(ctx, r.o.Memory, q.request.GetToday(), functions)
+	s, err := r.openSession(ctx, memory, q.request.GetToday(), functions)
 	if err != nil {
 		return nil, err
 	}

@@ -34,7 +34,9 @@ type Options struct {
 	Dir string
 	// Memory limits the bytes of a query over the node's shards, and Threads its threads. One such
 	// query runs at a time. The calls that the node adds up share a further quarter of Memory.
-	Memory             int64
+	Memory int64
+	// Borrow, if set, makes room for so many bytes until release is called.
+	Borrow             func(ctx context.Context, bytes int64) (release func())
 	Threads            int
 	Timezone, Currency string
 	// Shards returns the requested shards for which this node can answer, and their latest current day.
@@ -69,6 +71,14 @@ type Reports struct {
 
 // maxCalls is the number of reports that a node adds up at once. Further calls wait.
 const maxCalls = 2
+
+const (
+	// minCallMemory is the minimum memory for adding up a report, in bytes.
+	minCallMemory = 56 << 20
+	// usualMemory is the memory with which a query over the node's shards runs first. DuckDB uses
+	// all that it is allowed, although most queries need far less.
+	usualMemory = 384 << 20
+)
 
 // New returns the reports of a node.
 func New(o Options) *Reports {
@@ -124,7 +134,7 @@ func (r *Reports) Make(ctx context.Context, request *footfallv1.GetReportRequest
 		return nil, err
 	}
 	defer r.calls.Release(1)
-	if c.session, err = r.openSession(ctx, r.o.Memory/4/maxCalls, c.today, nil); err != nil {
+	if c.session, err = r.openSession(ctx, max(r.o.Memory/4/maxCalls, minCallMemory), c.today, nil); err != nil {
 		return nil, err
 	}
 	defer c.close()

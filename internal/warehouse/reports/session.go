@@ -42,7 +42,17 @@ type session struct {
 	conn   *sql.Conn
 	dir    string
 	memory int64
+	// release returns the borrowed memory. It may be nil.
+	release func()
 }
+
+// memoryError reports that a query has exceeded its memory or its temporary files.
+type memoryError struct{ error }
+
+func (e memoryError) Unwrap() error { return e.error }
+
+// GRPCStatus keeps the message of the status as it is.
+func (e memoryError) GRPCStatus() *status.Status { return status.Convert(e.error) }
 
 // spillPerMemory limits the temporary files of a session, as a multiple of its memory.
 const spillPerMemory = 16
@@ -58,6 +68,9 @@ func (r *Reports) openSession(ctx context.Context, memory int64, today int32, fu
 			s.close()
 		}
 	}()
+	if r.o.Borrow != nil {
+		s.release = r.o.Borrow(ctx, memory*5/4) // DuckDB does not count all of its memory
+	}
 	s.db, err = r.o.Engine.Open(ctx, url.Values{
 		"threads":                      {strconv.Itoa(r.o.Threads)},
 		"memory_limit":                 {fmt.Sprint(memory, "B")},
@@ -88,6 +101,9 @@ func (s *session) close() {
 		_ = s.db.Close()
 	}
 	_ = os.RemoveAll(s.dir)
+	if s.release != nil {
+		s.release()
+	}
 }
 
 func (s *session) exec(ctx context.Context, statement string, arguments ...any) error {
@@ -103,9 +119,9 @@ func (s *session) explain(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case s.engine.OutOfMemory(err):
-		return status.Errorf(codes.FailedPrecondition,
-			"the report needs more than %s of memory or %s of temporary files: choose a shorter period or coarser dimensions, or raise reports.memory",
-			humanize.IBytes(uint64(s.memory)), humanize.IBytes(uint64(spillPerMemory*s.memory)))
+		return memoryError{status.Errorf(codes.FailedPrecondition,
+			"the report needs more than %s of memory or %s of temporary files: choose a shorter period or coarser dimensions, or raise memory.limit",
+			humanize.IBytes(uint64(s.memory)), humanize.IBytes(uint64(spillPerMemory*s.memory)))}
 	default:
 		return err
 	}
