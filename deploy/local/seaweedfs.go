@@ -2,6 +2,7 @@ package local
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -16,6 +17,9 @@ import (
 type SeaweedFS struct {
 	// Endpoint is the HTTP address of the S3 API.
 	Endpoint string
+
+	ports   *Ports
+	process *Process
 }
 
 // The bucket and the credentials of every [SeaweedFS] server.
@@ -30,22 +34,48 @@ func (s *SeaweedFS) URL(prefix string) string {
 	return "s3://" + S3Bucket + "/" + prefix + "?region=us-east-1&use_path_style=true&endpoint=" + s.Endpoint
 }
 
+// ErrNoSeaweedFS reports that SeaweedFS is not installed.
+var ErrNoSeaweedFS = errors.New("SeaweedFS is missing: run tools/scripts/seaweedfs.sh")
+
 // TestSeaweedFS starts SeaweedFS with an empty bucket, and stops it when the test ends.
 func TestSeaweedFS(tb TB) *SeaweedFS {
 	tb.Helper()
-	weed, err := exec.LookPath("weed")
-	if err != nil {
-		if weed, err = exec.LookPath(filepath.Join(Checkout(tb), ".tools", "seaweedfs", "bin", "weed")); err != nil {
-			SkipMissing(tb, "SeaweedFS is missing: run tools/scripts/seaweedfs.sh")
-		}
+	s, err := StartSeaweedFS(tb.Context(), Checkout(tb), tb.TempDir())
+	if errors.Is(err, ErrNoSeaweedFS) {
+		SkipMissing(tb, err.Error())
 	}
-	ports, err := ReservePorts(8)
 	if err != nil {
 		tb.Fatalf("%v", err)
 	}
-	tb.Cleanup(ports.Release)
+	tb.Cleanup(func() {
+		if err := s.Kill(); err != nil {
+			tb.Errorf("%v", err)
+		}
+	})
+	return s
+}
 
-	dir := tb.TempDir()
+// StartSeaweedFS starts SeaweedFS with an empty bucket in the existing directory dir. It returns
+// [ErrNoSeaweedFS] if the program is neither on the PATH nor installed in the checkout.
+func StartSeaweedFS(ctx context.Context, checkout, dir string) (_ *SeaweedFS, err error) {
+	weed, err := exec.LookPath("weed")
+	if err != nil {
+		if weed, err = exec.LookPath(filepath.Join(checkout, ".tools", "seaweedfs", "bin", "weed")); err != nil {
+			return nil, ErrNoSeaweedFS
+		}
+	}
+	if weed, err = filepath.Abs(weed); err != nil {
+		return nil, err
+	}
+	s := &SeaweedFS{}
+	if s.ports, err = ReservePorts(8); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, s.Kill())
+		}
+	}()
 	args := []string{
 		"server", "-dir=" + dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false",
 		"-master.volumeSizeLimitMB=64", "-volume.max=100", "-volume.minFreeSpace=0", "-s3", "-s3.port.iceberg=0",
@@ -53,36 +83,39 @@ func TestSeaweedFS(tb TB) *SeaweedFS {
 	}
 	httpPort, grpcPort := map[string]int{}, map[string]int{}
 	for _, part := range []string{"master", "volume", "filer", "s3"} {
-		httpPort[part], grpcPort[part] = ports.Next(), ports.Next()
+		httpPort[part], grpcPort[part] = s.ports.Next(), s.ports.Next()
 		args = append(args, fmt.Sprintf("-%s.port=%d", part, httpPort[part]), fmt.Sprintf("-%s.port.grpc=%d", part, grpcPort[part]))
 	}
-	process, err := StartProcess(Command{
+	s.process, err = StartProcess(Command{
 		Title: "SeaweedFS", Path: weed, Args: args, Dir: dir, Log: filepath.Join(dir, "weed.log"),
 		Env: append(os.Environ(), "AWS_ACCESS_KEY_ID="+S3AccessKey, "AWS_SECRET_ACCESS_KEY="+S3SecretKey),
 	})
 	if err != nil {
-		tb.Fatalf("%v", err)
+		return nil, err
 	}
-	tb.Cleanup(func() {
-		if err := process.Kill(); err != nil {
-			tb.Errorf("%v", err)
-		}
-	})
-
-	ctx, cancel := context.WithTimeout(tb.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
-	ctx, stop := process.Watch(ctx)
+	ctx, stop := s.process.Watch(ctx)
 	defer stop(nil)
-	s := &SeaweedFS{Endpoint: "http://" + Address(httpPort["s3"])}
+	s.Endpoint = "http://" + Address(httpPort["s3"])
 	if err := Await(ctx, s.checkHealth); err != nil {
-		tb.Fatalf("SeaweedFS did not start: %v", err)
+		return nil, fmt.Errorf("SeaweedFS did not start: %w", err)
 	}
 	shell := exec.CommandContext(ctx, weed, "shell", "-master="+Address(httpPort["master"])+"."+strconv.Itoa(grpcPort["master"]))
 	shell.Dir, shell.Stdin = dir, strings.NewReader("s3.bucket.create -name "+S3Bucket+"\n")
 	if out, err := shell.CombinedOutput(); err != nil {
-		tb.Fatalf("create the bucket: %v\n%s", err, out)
+		return nil, fmt.Errorf("create the bucket: %w\n%s", err, out)
 	}
-	return s
+	return s, nil
+}
+
+// Kill ends the server and releases its ports.
+func (s *SeaweedFS) Kill() error {
+	defer s.ports.Release()
+	if s.process == nil {
+		return nil
+	}
+	return s.process.Kill()
 }
 
 func (s *SeaweedFS) checkHealth(ctx context.Context) error {

@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
@@ -66,50 +65,9 @@ func (m *eventGenerator) next() *footfallv1.Event {
 	}
 }
 
-// encoded makes n events, each encoded as protobuf.
-func encoded(m *eventGenerator, n int) ([][]byte, error) {
-	out := make([][]byte, n)
-	for i := range out {
-		b, err := m.next().MarshalVT()
-		if err != nil {
-			return nil, err
-		}
-		out[i] = b
-	}
-	return out, nil
-}
-
 // shardMessage is a message for a shard's log: an encoded batch of events.
 type shardMessage struct {
 	shard  int
 	events int
 	body   []byte
-}
-
-// batched makes n events in batches for the shards' logs. The events of each shard keep their
-// order.
-func batched(m *eventGenerator, n int) ([]shardMessage, error) {
-	var (
-		out  []shardMessage
-		open [shards]shardMessage
-	)
-	for range n {
-		ev := m.next()
-		shard := messages.ShardOf(ev.CustomerId, shards)
-		b := &open[shard]
-		b.shard = shard
-		if err := b.add(ev); err != nil {
-			return nil, err
-		}
-		if b.events == batchEvents {
-			out = append(out, *b)
-			*b = shardMessage{}
-		}
-	}
-	for _, b := range open {
-		if b.events > 0 {
-			out = append(out, b)
-		}
-	}
-	return out, nil
 }

@@ -62,7 +62,7 @@ func (s *Suite) newOrderCost(ctx context.Context, customers, stored int) (cost o
 		return cost, err
 	}
 	defer remove()
-	r, err := s.open(ctx, dir, nil)
+	r, err := s.open(ctx, dir)
 	if err != nil {
 		return cost, err
 	}
@@ -73,7 +73,7 @@ func (s *Suite) newOrderCost(ctx context.Context, customers, stored int) (cost o
 		return cost, err
 	}
 	msgs = slices.Clone(msgs[stored/batchEvents:])
-	if r, err = s.open(ctx, dir, nil); err != nil {
+	if r, err = s.open(ctx, dir); err != nil {
 		return cost, err
 	}
 	defer func() { err = errors.Join(err, r.close(ctx)) }()

@@ -203,7 +203,7 @@ func (s *Suite) peerDurable(ctx context.Context, p datasets.PeerStream) (rate fl
 	defer remove()
 	cfg := s.hostConfig()
 	cfg.FeaturesAlways = true
-	r, err := s.openWith(ctx, dir, cfg, nil)
+	r, err := s.openWith(ctx, dir, cfg)
 	if err != nil {
 		return 0, err
 	}

@@ -1,288 +1,239 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/common/expfmt"
-	"github.com/prometheus/common/model"
-	"github.com/prometheus/procfs"
+	"github.com/cenkalti/backoff/v5"
+	"github.com/dustin/go-humanize"
+	"golang.org/x/sync/errgroup"
 
 	"footfall/deploy/local"
+	"footfall/messages/footfallv1"
 )
 
-// A node is idle once it has stayed below idleCPU and idleWrites for a quiet period. The period
-// itself is not counted.
-const (
-	// idleCPU is a share of one core.
-	idleCPU = 0.1
-	// idleWrites is in bytes per second.
-	idleWrites = 50_000
-	// liveQuiet is longer than the checkpoint interval plus the warehouse writer's polling interval.
-	liveQuiet = 16 * time.Second
-	// loadingQuiet also covers the jobs that run once a minute, such as log retention.
-	loadingQuiet = 65 * time.Second
-	// idleTimeout bounds the wait for an idle node.
-	idleTimeout = 2 * time.Hour
-)
+// shopRun is one run of the benchmark "shop" with one build: its nodes, and the rows so far.
+type shopRun struct {
+	suite     *Suite
+	file      shopFile
+	bin, dir  string
+	customers int
+	models    int
+	// legacy is set for a build like commit 75fe751: it has memory.budget instead of memory.limit,
+	// and cannot be asked to write its warehouse.
+	legacy bool
+	// memoryLimit is the target for the peak memory of a node, in bytes; 0 means none.
+	memoryLimit uint64
 
-// shopNode is the node that the benchmark "shop" measures.
-type shopNode struct {
-	*local.Node
-	bin, dir string
-	models   int
-	http     *http.Client
-	// lines is the number of order lines that the node has accepted.
-	lines int64
+	nodes []*local.Node
+	// servers is nil for a single node.
+	servers *shopServers
+	// entries are the nodes that get requests, in turn.
+	entries []*local.Node
+	http    *http.Client
+	calls   atomic.Uint64
+	// lines counts the accepted order lines, probes the customers of probes.
+	lines, probes atomic.Int64
+	// flushed is the time of the last flush of the warehouse.
+	flushed time.Time
+
+	// loadingCPU is in seconds; residentBytes is the mean memory of a customer after loading.
+	loadingCPU, residentBytes float64
+	// group and note are those of the next row.
+	group, note string
+	// busy is set if the last wait for idle nodes has expired.
+	busy bool
+	rows []Row
 }
 
-// startShopNode starts a node in dir. It sets only the listen addresses and the models.
-func (s *Suite) startShopNode(ctx context.Context, bin, dir string) (_ *shopNode, err error) {
-	n := &shopNode{dir: dir, http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256}, Timeout: time.Minute}}
-	if n.bin, err = filepath.Abs(bin); err != nil {
-		return nil, err
+// defaultMemoryGoal is the target for the peak memory of a node with up to a million customers.
+const defaultMemoryGoal = 2 << 30
+
+// start starts the nodes of a build, and the servers of a cluster. It sets only addresses and the
+// location of the models. The caller must call close, also after an error.
+func (r *shopRun) start(ctx context.Context, bin string) (err error) {
+	if r.bin, err = filepath.Abs(bin); err != nil {
+		return err
 	}
-	models := filepath.Join(dir, "models")
-	if err := os.CopyFS(models, os.DirFS(s.Models)); err != nil {
-		return nil, err
+	program, models := filepath.Join(r.bin, "footfall-node"), filepath.Join(r.dir, "models")
+	help, err := exec.CommandContext(ctx, program, "--help").CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%s --help: %w\n%s", program, err, help)
+	}
+	r.legacy = !bytes.Contains(help, []byte("--memory-limit"))
+	if err := os.CopyFS(models, os.DirFS(r.suite.Models)); err != nil {
+		return err
 	}
 	contracts, _ := filepath.Glob(filepath.Join(models, "*", "1", "model.yaml")) // the pattern is valid
-	n.models = len(contracts)
-	n.Node, err = local.NewNode(local.NodeOptions{
-		Name: "n1", Dir: dir, Settings: map[string]string{"models.url": "file:" + models},
-		Command: func(file string) local.Command {
-			return local.Command{
-				Path: filepath.Join(n.bin, "footfall-node"), Args: []string{"--config", file}, Dir: dir, Env: withoutSettings(os.Environ()),
-			}
-		},
-	})
-	if err != nil {
-		return nil, err
-	}
-	if err := n.restart(ctx); err != nil {
-		return nil, errors.Join(err, n.Close())
-	}
-	return n, nil
-}
+	r.models = len(contracts)
+	r.http = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256}, Timeout: 5 * time.Minute}
 
-// restart shuts the node down gracefully if it runs, starts it, and waits until it is ready.
-func (n *shopNode) restart(ctx context.Context) error {
-	if err := n.Stop(ctx); err != nil {
+	options, settings, env := &r.suite.Shop, map[string]string{"models.url": "file:" + models}, withoutSettings(os.Environ())
+	if options.MemoryLimit != "" {
+		settings["memory.limit"] = options.MemoryLimit
+		if r.memoryLimit, err = humanize.ParseBytes(options.MemoryLimit); err != nil {
+			return fmt.Errorf("--memory-limit: %w", err)
+		}
+	} else if r.customers <= 1_000_000 {
+		r.memoryLimit = defaultMemoryGoal
+	}
+	if options.Nodes > 1 {
+		r.servers = &shopServers{}
+		if err := r.servers.start(ctx, r.dir); err != nil {
+			return err
+		}
+		maps.Copy(settings, r.servers.settings())
+		env = append(env, "AWS_ACCESS_KEY_ID="+local.S3AccessKey, "AWS_SECRET_ACCESS_KEY="+local.S3SecretKey)
+	}
+	for i := range max(options.Nodes, 1) {
+		name := "n" + strconv.Itoa(i+1)
+		dir := filepath.Join(r.dir, name)
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			return err
+		}
+		n, err := local.NewNode(local.NodeOptions{Name: name, Dir: dir, Settings: settings, Command: func(file string) local.Command {
+			return local.Command{Path: program, Args: []string{"--config", file}, Dir: dir, Env: append(slices.Clip(env), "TMPDIR="+dir)}
+		}})
+		if err != nil {
+			return err
+		}
+		r.nodes = append(r.nodes, n)
+	}
+	r.entries = r.nodes
+	if err := local.JoinNodes(r.nodes...); err != nil {
 		return err
 	}
-	if err := n.Start(ctx); err != nil {
+	return r.restart(ctx)
+}
+
+// close ends the nodes and the servers.
+func (r *shopRun) close(ctx context.Context) error {
+	err := local.CloseNodes(r.nodes)
+	if r.servers != nil {
+		err = errors.Join(err, r.servers.stop(ctx))
+	}
+	return err
+}
+
+// restart shuts the running nodes down gracefully, starts all, and waits until they share the shards.
+func (r *shopRun) restart(ctx context.Context) error {
+	for _, step := range []func(*local.Node, context.Context) error{(*local.Node).Stop, (*local.Node).Start, (*local.Node).AwaitReady} {
+		var group errgroup.Group
+		for _, n := range r.nodes {
+			group.Go(func() error { return step(n, ctx) })
+		}
+		if err := group.Wait(); err != nil {
+			return err
+		}
+	}
+	r.flushed = time.Time{}
+	if r.servers == nil {
+		return nil
+	}
+	_, err := r.nodes[0].AwaitBalance(ctx, len(r.nodes))
+	return err
+}
+
+// restartWith restarts the nodes with another value of a setting.
+func (r *shopRun) restartWith(ctx context.Context, key, value string) error {
+	for _, n := range r.nodes {
+		n.Settings[key] = value
+	}
+	return r.restart(ctx)
+}
+
+// Notes of rows whose work was not measured completely, or not alone.
+const (
+	notIdle   = "still busy at the end"
+	afterBusy = "includes earlier work"
+)
+
+// beginGroup sets the group of the following rows.
+func (r *shopRun) beginGroup(name string) {
+	r.group, r.note = name, ""
+	r.suite.say("%s, %s:", time.Now().Format(time.TimeOnly), name)
+}
+
+// add adds a row, and reports it at once.
+func (r *shopRun) add(name string, value float64, unit string, g goal) {
+	row := Row{Group: r.group, Name: name, Value: value, Unit: unit, Note: r.note, goal: g}
+	r.rows = append(r.rows, row)
+	r.suite.say("  %s: %s %s", row.title(), formatValue(value), unit)
+}
+
+// value returns the value of an earlier row, or 0.
+func (r *shopRun) value(group, name string) float64 {
+	if i := slices.IndexFunc(r.rows, Row{Group: group, Name: name}.isSame); i >= 0 {
+		return r.rows[i].Value
+	}
+	return 0
+}
+
+// alone returns a goal that applies only to a single node.
+func (r *shopRun) alone(g goal) goal {
+	if r.servers != nil {
+		return goal{}
+	}
+	return g
+}
+
+func (r *shopRun) addPeakMemory(cost *workCost) {
+	r.add("peak memory of a node", cost.peakMemory/(1<<20), "MiB", goal{max: float64(r.memoryLimit >> 20)})
+}
+
+// residentCount counts the customers of all shards. bytes is the memory of the resident ones.
+type residentCount struct{ all, resident, bytes float64 }
+
+func (r *shopRun) residents(ctx context.Context) (c residentCount, err error) {
+	list, err := r.nodes[0].ListShards(ctx, &footfallv1.ListShardsRequest{})
+	for _, s := range list.GetShards() {
+		c.all += float64(s.GetCustomers())
+		c.resident += float64(s.GetResident())
+		c.bytes += float64(s.GetResidentBytes())
+	}
+	return c, err
+}
+
+// warehouseTable returns the number of rows and bytes of a table, or of all tables for "".
+func (r *shopRun) warehouseTable(ctx context.Context, table string) (rows, size int64, err error) {
+	list, err := r.nodes[0].ListWarehouseFiles(ctx, &footfallv1.ListWarehouseFilesRequest{Table: table})
+	for _, f := range list.GetFiles() {
+		rows, size = rows+int64(f.GetRows()), size+int64(f.GetBytes())
+	}
+	return rows, size, err
+}
+
+// errUnscored reports that a customer lacks the score of a model.
+var errUnscored = errors.New("not every model has scored the customer")
+
+// checkScores returns errUnscored unless every model has scored a customer.
+func (r *shopRun) checkScores(ctx context.Context, id string) error {
+	body, err := r.callWithRetry(ctx, http.MethodGet, "/v1/customers/"+id, "")
+	if err != nil {
 		return err
 	}
-	return n.AwaitReady(ctx)
-}
-
-// processSample is the resource usage of the node's process since its start.
-type processSample struct {
-	at  time.Time
-	cpu time.Duration
-	// written and peakMemory are in bytes.
-	written, peakMemory float64
-}
-
-func (n *shopNode) sample() (processSample, error) {
-	if err := n.Crashed(); err != nil {
-		return processSample{}, err
-	}
-	p, err := procfs.NewProc(n.Process().Pid())
-	if err != nil {
-		return processSample{}, err
-	}
-	stat, statErr := p.Stat()
-	status, statusErr := p.NewStatus()
-	counters, ioErr := p.IO()
-	return processSample{
-		at: time.Now(), cpu: time.Duration(stat.CPUTime() * float64(time.Second)),
-		written: float64(counters.WriteBytes), peakMemory: float64(status.VmHWM),
-	}, errors.Join(statErr, statusErr, ioErr)
-}
-
-// workCost is the total cost of some work, including the work that the node defers.
-type workCost struct {
-	// wall is the time until the node was idle; warehouse is the time until the warehouse had every
-	// order line.
-	wall, warehouse, cpu time.Duration
-	// written and peakMemory are in bytes.
-	written, peakMemory float64
-}
-
-// finishWork waits until scores, audiences, checkpoints, the warehouse and compactions are
-// complete, and returns the cost since the sample before.
-//
-// The warehouse writer holds a small remainder back for warehouse.interval, an hour by default, but
-// right after a start it writes the remainders of the shards that are active by then. So finishWork
-// restarts the node until the warehouse is complete, and adds the cost by which these restarts exceed
-// a further one.
-func (n *shopNode) finishWork(ctx context.Context, before processSample, quiet time.Duration) (workCost, error) {
-	cost, err := n.awaitIdle(ctx, before, quiet)
-	if err != nil || cost.warehouse > 0 {
-		return cost, err
-	}
-	var restarts []workCost
-	for len(restarts) < 2 || restarts[len(restarts)-2].warehouse == 0 {
-		if len(restarts) == maxRestarts {
-			lines, err := n.warehouseLines(ctx)
-			return cost, errors.Join(fmt.Errorf("after %d restarts the warehouse has %d order lines, but the node accepted %d", maxRestarts, lines, n.lines), err)
-		}
-		if err := n.restart(ctx); err != nil {
-			return cost, err
-		}
-		restart, err := n.awaitIdle(ctx, processSample{at: time.Now()}, liveQuiet)
-		if err != nil {
-			return cost, err
-		}
-		restarts = append(restarts, restart)
-	}
-	plain := restarts[len(restarts)-1]
-	for _, restart := range restarts {
-		cost.cpu += max(restart.cpu-plain.cpu, 0)
-		cost.written += max(restart.written-plain.written, 0)
-		cost.wall += max(restart.wall-plain.wall, 0)
-	}
-	cost.warehouse = cost.wall
-	return cost, nil
-}
-
-// maxRestarts bounds the restarts of finishWork.
-const maxRestarts = 8
-
-// awaitIdle waits until the node has been idle for the quiet period and reports no backlog. The
-// result's warehouse is 0 if the warehouse is still incomplete.
-func (n *shopNode) awaitIdle(ctx context.Context, before processSample, quiet time.Duration) (cost workCost, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, idleTimeout, fmt.Errorf("the node is still busy after %v", idleTimeout))
-	defer cancel()
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	var window []processSample // the samples of the last quiet period
-	for {
-		now, err := n.sample()
-		if err != nil {
-			return cost, err
-		}
-		if cost.warehouse == 0 {
-			if lines, err := n.warehouseLines(ctx); err != nil {
-				return cost, err
-			} else if lines == n.lines {
-				cost.warehouse = now.at.Sub(before.at)
-			}
-		}
-		window = append(window, now)
-		for len(window) > 1 && now.at.Sub(window[1].at) >= quiet {
-			window = window[1:]
-		}
-		if first := window[0]; now.at.Sub(first.at) >= quiet && isIdle(window) {
-			if backlog, err := n.hasBacklog(ctx); err != nil {
-				return cost, err
-			} else if !backlog {
-				cost.wall, cost.cpu = first.at.Sub(before.at), first.cpu-before.cpu
-				cost.written, cost.peakMemory = now.written-before.written, now.peakMemory
-				return cost, nil
-			}
-			window = nil
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return cost, context.Cause(ctx)
-		}
-	}
-}
-
-// isIdle reports whether usage stayed below the idle limits in every five consecutive samples. The
-// mean of the whole window would hide a short burst of work.
-func isIdle(window []processSample) bool {
-	const span = 5
-	for i := span; i < len(window); i++ {
-		from, to := window[i-span], window[i]
-		seconds := to.at.Sub(from.at).Seconds()
-		if (to.cpu-from.cpu).Seconds() > idleCPU*seconds || to.written-from.written > idleWrites*seconds {
-			return false
-		}
-	}
-	return true
-}
-
-// backlogGauges are all 0 when the node has no work queued.
-var backlogGauges = []string{
-	"footfall_shard_lag_messages", "footfall_shard_unscored_customers", "footfall_shard_undecided_customers", "footfall_warehouse_late_seconds",
-}
-
-func (n *shopNode) hasBacklog(ctx context.Context) (bool, error) {
-	body, err := n.call(ctx, http.MethodGet, "/metrics", "")
-	if err != nil {
-		return false, err
-	}
-	parser := expfmt.NewTextParser(model.UTF8Validation)
-	families, err := parser.TextToMetricFamilies(strings.NewReader(string(body)))
-	if err != nil {
-		return false, err
-	}
-	for _, name := range backlogGauges {
-		if families[name] == nil {
-			return false, fmt.Errorf("the node has no metric %s", name)
-		}
-		for _, m := range families[name].GetMetric() {
-			if m.GetGauge().GetValue() > 0 {
-				return true, nil
-			}
-		}
-	}
-	return false, nil
-}
-
-// warehouseLines returns the number of order lines in the warehouse.
-func (n *shopNode) warehouseLines(ctx context.Context) (lines int64, err error) {
-	var list struct {
-		Files []struct {
-			Table string
-			Rows  json.Number
-		}
-	}
-	if err := n.getJSON(ctx, "/v1/warehouse/files", &list); err != nil {
-		return 0, err
-	}
-	for _, f := range list.Files {
-		rows, err := f.Rows.Int64()
-		if err != nil {
-			return 0, err
-		}
-		if f.Table == "order_lines" {
-			lines += rows
-		}
-	}
-	return lines, nil
-}
-
-// checkScores returns an error unless every model has scored the shop's most frequent customer.
-func (n *shopNode) checkScores(ctx context.Context) error {
 	var customer struct{ Scores []json.RawMessage }
-	if err := n.getJSON(ctx, "/v1/customers/c0", &customer); err != nil {
+	if err := json.Unmarshal(body, &customer); err != nil {
 		return err
 	}
-	if len(customer.Scores) != n.models {
-		return fmt.Errorf("customer c0 has %d scores, but there are %d models", len(customer.Scores), n.models)
+	if len(customer.Scores) != r.models {
+		return fmt.Errorf("%w: %s has %d of %d scores", errUnscored, id, len(customer.Scores), r.models)
 	}
 	return nil
-}
-
-func (n *shopNode) getJSON(ctx context.Context, path string, into any) error {
-	body, err := n.call(ctx, http.MethodGet, path, "")
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(body, into)
 }
 
 // statusError is an HTTP response other than 200.
@@ -293,14 +244,36 @@ type statusError struct {
 
 func (e *statusError) Error() string { return fmt.Sprintf("HTTP status %d: %s", e.code, e.body) }
 
-// call sends an HTTP request with an optional NDJSON body and returns the response body.
-func (n *shopNode) call(ctx context.Context, method, path, ndjson string) ([]byte, error) {
+// hasStatus reports whether err is a response with one of the codes.
+func hasStatus(err error, codes ...int) bool {
+	status, ok := errors.AsType[*statusError](err)
+	return ok && slices.Contains(codes, status.code)
+}
+
+// callWithRetry is call, repeated while the node is overloaded or unavailable.
+func (r *shopRun) callWithRetry(ctx context.Context, method, path, ndjson string) ([]byte, error) {
+	return backoff.Retry(ctx, func() ([]byte, error) {
+		body, err := r.call(ctx, method, path, ndjson)
+		if hasStatus(err, http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusGatewayTimeout) {
+			return nil, err
+		}
+		return body, backoff.Permanent(err)
+	}, backoff.WithBackOff(backoff.NewConstantBackOff(50*time.Millisecond)))
+}
+
+// call sends an HTTP request with an optional NDJSON body to the next node, and returns the body of
+// the response.
+func (r *shopRun) call(ctx context.Context, method, path, ndjson string) ([]byte, error) {
+	return r.callNode(ctx, r.entries[r.calls.Add(1)%uint64(len(r.entries))], method, path, ndjson)
+}
+
+func (r *shopRun) callNode(ctx context.Context, n *local.Node, method, path, ndjson string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.HTTP+path, strings.NewReader(ndjson))
 	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("Content-Type", "application/x-ndjson")
-	resp, err := n.http.Do(req)
+	resp, err := r.http.Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -310,4 +283,14 @@ func (n *shopNode) call(ctx context.Context, method, path, ndjson string) ([]byt
 		err = &statusError{resp.StatusCode, string(body)}
 	}
 	return body, err
+}
+
+// sleep waits for a duration or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }

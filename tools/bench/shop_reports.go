@@ -5,9 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
-	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -31,92 +30,86 @@ const restartQuiet = 6 * time.Second
 const latencyRounds = 3
 
 // reports loads the large shop, then measures its reports.
-func (s *Suite) reports(ctx context.Context) error { return s.onShop(ctx, s.measureReports) }
+func (s *Suite) reports(ctx context.Context) error {
+	return s.onShop(ctx, []shopPhase{{"reports", measureReports}})
+}
 
 // measureReports measures each report on a restarted node, so that no cache helps. A build without
 // the report sales gets only the rows before it.
-func (s *Suite) measureReports(ctx context.Context, n *shopNode, file shopFile) (rows []Row, err error) {
-	add := func(name string, value float64, unit string) {
-		rows = append(rows, Row{Group: "shop: reports", Name: name, Value: value, Unit: unit})
-	}
+func measureReports(ctx context.Context, r *shopRun) (err error) {
+	r.beginGroup("reports")
+	add := func(name string, value float64, unit string) { r.add(name, value, unit, goal{}) }
 	sales := func(daysBack int) string {
 		return "sales?by=month,department&from=" + time.Now().AddDate(0, 0, -daysBack).Format(time.DateOnly)
 	}
 	var cold reportCost
 	for _, query := range []string{"rfm", "flow", "cohorts", "trends", "together?by=product", sales(730)} {
-		s.say("shop: %s, report %s", n.bin, query)
-		if err := n.restart(ctx); err != nil {
-			return rows, err
+		name, _, _ := strings.Cut(query, "&")
+		if err := r.restart(ctx); err != nil {
+			return err
 		}
-		if _, err := n.awaitIdle(ctx, processSample{at: time.Now()}, restartQuiet); err != nil {
-			return rows, err
+		if _, err := r.awaitIdle(ctx, sample{}, restartQuiet, false); err != nil {
+			return err
 		}
-		if cold, err = n.measureReport(ctx, query); err != nil {
-			return rows, err
+		if cold, err = r.measureReport(ctx, query); err != nil {
+			return err
 		}
-		again, err := n.measureReport(ctx, query)
+		again, err := r.measureReport(ctx, query)
 		if err != nil {
-			return rows, err
+			return err
 		}
-		add("report "+query+", cold", cold.cpu.Seconds(), "s of CPU")
-		add("  adds to the resident memory", cold.memory/(1<<20), "MiB")
-		add("  asked again", again.wall.Seconds(), "s")
+		add(name+", cold", cold.cpu, "s of CPU")
+		add(name+" adds to the resident memory", cold.memory/(1<<20), "MiB")
+		add(name+", asked again", again.wall.Seconds(), "s")
 	}
-	_, plain, err := runDuckDB(ctx, filepath.Dir(file.path), "", duckDBSalesSQL)
+	_, plain, err := runDuckDB(ctx, filepath.Dir(r.file.path), "", duckDBSalesSQL)
 	if err != nil {
-		return rows, err
+		return err
 	}
-	add(fmt.Sprintf("report sales, cold, against DuckDB alone on plain tables (%.1f s)", plain.Seconds()), cold.cpu.Seconds()/plain.Seconds(), "times")
+	add("sales, cold, against DuckDB alone on plain tables", cold.cpu/plain.Seconds(), "times")
 
 	// The dashboards' reports must not run during the baseline.
-	if _, err := n.awaitIdle(ctx, processSample{at: time.Now()}, s.loadingQuiet()); err != nil {
-		return rows, err
+	if _, err := r.awaitIdle(ctx, sample{}, r.minuteQuiet(), false); err != nil {
+		return err
 	}
 	// The phases alternate, because the machine's noise changes more than reports do.
 	latencies, days := map[bool][]time.Duration{}, 730
 	for phase := range 2 * latencyRounds {
-		busy, end := phase%2 == 1, time.Now().Add(time.Duration(s.size(int(liveDuration/latencyRounds))))
+		busy, end := phase%2 == 1, time.Now().Add(r.liveDuration()/latencyRounds)
 		var group errgroup.Group
 		group.Go(func() (err error) {
 			for busy && err == nil && time.Now().Before(end) {
 				days--
-				_, err = n.measureReport(ctx, sales(days))
+				_, err = r.measureReport(ctx, sales(days))
 			}
 			return err
 		})
-		measured, err := n.timeQueries(ctx, s.size(s.Shop.Customers), end)
+		measured, err := probeFor(ctx, time.Until(end), liveQueryRate, r.queryCustomer)
 		if err := errors.Join(err, group.Wait()); err != nil {
-			return rows, err
+			return err
 		}
 		latencies[busy] = append(latencies[busy], measured...)
 	}
-	p99 := func(all []time.Duration) float64 {
-		slices.Sort(all)
-		return all[len(all)*99/100].Seconds() * 1e3
-	}
-	add("query p99 without reports", p99(latencies[false]), "ms")
-	add("query p99 while reports run", p99(latencies[true]), "ms")
-	return rows, nil
+	add("query p99 without reports", quantile(latencies[false], .99), "ms")
+	add("query p99 while reports run", quantile(latencies[true], .99), "ms")
+	return nil
 }
 
-// reportCost is the cost of a report for the node. memory is the peak of the added bytes.
+// reportCost is the cost of a report for the node. cpu is in seconds, and memory is
+// the peak of the added bytes.
 type reportCost struct {
-	wall, cpu time.Duration
-	memory    float64
+	wall        time.Duration
+	cpu, memory float64
 }
 
-func (n *shopNode) measureReport(ctx context.Context, query string) (reportCost, error) {
-	// This resets the peak of the resident memory to its current size: see proc_pid_clear_refs(5).
-	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", n.Process().Pid()), []byte("5"), 0); err != nil {
-		return reportCost{}, err
-	}
-	before, err := n.sample()
+func (r *shopRun) measureReport(ctx context.Context, query string) (reportCost, error) {
+	before, err := r.beginWork(ctx)
 	if err != nil {
 		return reportCost{}, err
 	}
-	if _, err := n.call(ctx, http.MethodGet, "/v1/reports/"+query, ""); err != nil {
+	if _, err := r.call(ctx, http.MethodGet, "/v1/reports/"+query, ""); err != nil {
 		return reportCost{}, fmt.Errorf("report %s: %w", query, err)
 	}
-	after, err := n.sample()
-	return reportCost{after.at.Sub(before.at), after.cpu - before.cpu, after.peakMemory - before.peakMemory}, err
+	after, err := r.sample(ctx)
+	return reportCost{after.at.Sub(before.at), after.counters[nodeCPU] - before.counters[nodeCPU], after.peakMemory - before.peakMemory}, err
 }

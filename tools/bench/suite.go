@@ -13,6 +13,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dustin/go-humanize"
+	"github.com/prometheus/procfs"
+
 	"footfall/deploy/local"
 )
 
@@ -33,6 +36,11 @@ type Row struct {
 	// Target is the required result, such as "≤ 2 ms". Met says whether this run reached it.
 	Target string `json:"target,omitempty"`
 	Met    *bool  `json:"met,omitempty"`
+	// Note says why the value or the limit is incomplete, if it is.
+	Note string `json:"note,omitempty"`
+
+	// goal sets the target of a row of "shop", once its median and its baseline are known.
+	goal goal
 }
 
 // Suite runs benchmarks and collects their results in Rows.
@@ -60,31 +68,13 @@ var benchmarks = []struct {
 	name, about string
 	run         func(*Suite, context.Context) error
 }{
-	{"shop", "a large shop on the built node with default settings and all models: loading, then live orders", (*Suite).shop},
+	{"shop", "a large shop on built nodes with default settings and all models: loading, then live orders", (*Suite).shop},
 	{"reports", "the same shop: loading, then its reports, cold and asked again, and queries beside them", (*Suite).reports},
-	{"decode", "decoding events from protobuf", (*Suite).decode},
-	{"fold", "decoding and folding events in a plain loop: the limit for ingest", (*Suite).foldLoop},
-	{"ingest", "events through the durable log, shards and checkpoints", (*Suite).ingest},
-	{"orders", "a new order for customers with 100, 10,000 and a million orders", (*Suite).longHistories},
-	{"audiences", "ingest with and without audiences", (*Suite).audiences},
-	{"new-audience", "a new audience for a million customers", (*Suite).newRule},
-	{"warehouse", "ingest with and without the warehouse; the size of a retailer's order lines", (*Suite).history},
-	{"peer-stream", "a fixed stream, through the shards and through the durable log, interleaved with other programs", (*Suite).peerStream},
-	{"memory", "memory of a million resident customers", (*Suite).memory},
-	{"query", "queries during ingest", (*Suite).query},
-	{"delivery", "from an event to a webhook's call, during ingest", (*Suite).delivery},
-	{"telemetry", "ingest with and without telemetry; a scrape", (*Suite).telemetry},
-	{"recovery", "replaying a log; starting with a million customers", (*Suite).recovery},
-	{"lists", "counts and lists of customers by expression", (*Suite).lists},
-	{"inference", "throughput of models; latency of single requests; reloading versions", (*Suite).inferenceActors},
-	{"drift", "comparing rows with training rows; what counting inputs adds to scoring", (*Suite).drift},
-	{"threads", "folding and scoring in one process, by number of threads for models", (*Suite).threads},
-	{"rabbitmq", "the log on RabbitMQ streams", (*Suite).rabbitMQ},
-	{"cluster", "three nodes against one; forwarded queries; nodes that join, leave and are killed", (*Suite).cluster},
 	{"import", "reading an export of 10M order lines, gathering them to orders, converting them to events", (*Suite).importFile},
+	{"warehouse", "the size of a real retailer's order lines in the warehouse", (*Suite).journeySize},
+	{"orders", "a new order for customers with 100, 10,000 and a million orders", (*Suite).longHistories},
+	{"peer-stream", "a fixed stream, through the shards and through the durable log, interleaved with other programs", (*Suite).peerStream},
 	{"trackers", "calls of tracker SDKs, compared with the same events; memory of 10,000 connected browsers", (*Suite).trackers},
-	{"value", "learning the parameters of forecasts from a million customers", (*Suite).value},
-	{"operate", "draining a node and restoring a backup, with a million customers", (*Suite).operate},
 }
 
 // Run runs the named benchmarks, by default all.
@@ -152,9 +142,8 @@ func (s *Suite) add(r Row) {
 	s.Rows = append(s.Rows, r)
 }
 
-// atLeast and atMost set a target for the value.
-func (r Row) atLeast(v float64, target string) Row { return r.target(r.Value >= v, "≥ "+target) }
-func (r Row) atMost(v float64, target string) Row  { return r.target(r.Value <= v, "≤ "+target) }
+// atMost sets a target for the value.
+func (r Row) atMost(v float64, target string) Row { return r.target(r.Value <= v, "≤ "+target) }
 
 // ratioAtLeast and ratioAtMost set a target for the ratio.
 func (r Row) ratioAtLeast(v float64) Row {
@@ -178,7 +167,9 @@ type Results struct {
 	Time    time.Time `json:"time"`
 	Machine Machine   `json:"machine"`
 	Quick   bool      `json:"quick"`
-	Rows    []Row     `json:"rows"`
+	// Customers is the size of the shop.
+	Customers int   `json:"customers"`
+	Rows      []Row `json:"rows"`
 }
 
 // Machine describes the machine that the results come from.
@@ -191,7 +182,12 @@ type Machine struct {
 
 // ThisMachine returns the description of this machine.
 func ThisMachine() Machine {
-	m := Machine{CPU: runtime.GOARCH, Cores: runtime.NumCPU(), Go: runtime.Version(), Memory: memory()}
+	m := Machine{CPU: runtime.GOARCH, Cores: runtime.NumCPU(), Go: runtime.Version()}
+	if proc, err := procfs.NewDefaultFS(); err == nil {
+		if info, err := proc.Meminfo(); err == nil && info.MemTotalBytes != nil {
+			m.Memory = humanize.IBytes(*info.MemTotalBytes)
+		}
+	}
 	if b, err := os.ReadFile("/proc/cpuinfo"); err == nil {
 		for line := range strings.Lines(string(b)) {
 			if name, ok := strings.CutPrefix(line, "model name"); ok {
@@ -205,7 +201,7 @@ func ThisMachine() Machine {
 
 // WriteJSON atomically writes the results to a file.
 func (s *Suite) WriteJSON(path string, now time.Time) error {
-	b, err := json.MarshalIndent(Results{Time: now, Machine: ThisMachine(), Quick: s.Quick, Rows: s.Rows}, "", "  ")
+	b, err := json.MarshalIndent(Results{Time: now, Machine: ThisMachine(), Quick: s.Quick, Customers: s.size(s.Shop.Customers), Rows: s.Rows}, "", "  ")
 	if err != nil {
 		return err
 	}
@@ -245,6 +241,23 @@ func median(n int, do func() (float64, error)) (float64, error) {
 		}
 		all = append(all, v)
 	}
-	slices.Sort(all)
-	return all[len(all)/2], nil
+	return medianOf(all), nil
+}
+
+func medianOf(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
+
+// quantile returns a quantile of one or more durations, in milliseconds.
+func quantile(times []time.Duration, q float64) float64 {
+	return slices.Sorted(slices.Values(times))[int(q*float64(len(times)))].Seconds() * 1e3
+}
+
+// count formats a number, with k or M if it is round.
+func count(n int) string {
+	switch {
+	case n >= 1_000_000 && n%1_000_000 == 0:
+		return fmt.Sprintf("%dM", n/1_000_000)
+	case n >= 1000 && n%1000 == 0:
+		return fmt.Sprintf("%dk", n/1000)
+	}
+	return humanize.Comma(int64(n))
 }

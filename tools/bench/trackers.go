@@ -36,6 +36,9 @@ func (s *Suite) trackers(ctx context.Context) error {
 	return errors.Join(s.trackerCalls(ctx), s.browsers(ctx, false), s.browsers(ctx, true))
 }
 
+// publishers is the number of concurrent requests.
+const publishers = 8
+
 // webNode is a node in a process of its own, so that clients do not count.
 type webNode struct {
 	*local.Node

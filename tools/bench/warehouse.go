@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"time"
 
@@ -19,65 +18,32 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// history measures the cost of writing the warehouse: ingest with and without it, interleaved, and
-// the size of a retailer's order lines.
-func (s *Suite) history(ctx context.Context) error {
-	customers, n := s.size(100_000), s.size(4_000_000)
-	msgs, err := batched(newEventGenerator(customers, n, 84), n)
-	if err != nil {
-		return err
-	}
-	rounds := 5
-	if s.Quick {
-		rounds = 3
-	}
-	var rates [2][]float64 // without, with
-	for round := range rounds {
-		s.say("  warehouse: round %d of %d", round+1, rounds)
-		for i := range rates {
-			with := (round + i) % 2 // the order alternates, since a run may slow down the next one
-			rate, err := s.ingestWithWarehouse(ctx, msgs, n, with == 1)
-			if err != nil {
-				return err
-			}
-			rates[with] = append(rates[with], rate)
-		}
-	}
-	s.add(Row{
-		Group: "warehouse", Name: "ingest while the node writes the warehouse, per core", Value: medianOf(rates[1]), Unit: "events/s",
-		Limit: medianOf(rates[0]), Against: "the same without",
-	}.ratioAtLeast(.9))
-	return s.journeySize(ctx)
-}
-
 // historyEngine is an engine that writes a warehouse.
 type historyEngine struct {
 	*engine
 	writer *warehouse.Writer
 }
 
-func (s *Suite) openHistory(ctx context.Context, dir string, with bool) (r historyEngine, err error) {
+func (s *Suite) openHistory(ctx context.Context, dir string) (r historyEngine, err error) {
 	r.engine = &engine{}
 	if r.storage, err = s.openStorage(dir); err != nil {
 		return r, err
 	}
 	cfg := s.hostConfig()
-	cfg.KeepOutcomes, cfg.CheckpointInterval = with, time.Second // the writer gets the events at once
+	cfg.KeepOutcomes, cfg.CheckpointInterval = true, time.Second // the writer gets the events at once
 	if r.host, err = actors.NewHost(cfg, r.storage.Log, r.storage.Store, nil); err != nil {
 		return r, errors.Join(err, r.storage.Close())
 	}
-	if with {
-		w, err := warehouse.Open(ctx, filepath.Join(dir, "warehouse"))
-		if err != nil {
-			return r, err
-		}
-		r.writer = warehouse.NewWriter(warehouse.Options{
-			Warehouse: w, Currency: cfg.Currency, Shards: r.host, Store: r.storage.Store, Log: r.storage.Log.UUID(), SingleNode: true, Interval: time.Second, Calendar: behavior.NewCalendar(time.UTC),
-			Predicts: func(string, string) string { return "" },
-			Now:      time.Now, Logger: s.Logger, Registry: prometheus.NewRegistry(),
-		})
-		r.host.WhileOwned(r.writer.Own)
+	w, err := warehouse.Open(ctx, filepath.Join(dir, "warehouse"))
+	if err != nil {
+		return r, err
 	}
+	r.writer = warehouse.NewWriter(warehouse.Options{
+		Warehouse: w, Currency: cfg.Currency, Shards: r.host, Store: r.storage.Store, Log: r.storage.Log.UUID(), SingleNode: true, Interval: time.Second, Calendar: behavior.NewCalendar(time.UTC),
+		Predicts: func(string, string) string { return "" },
+		Now:      time.Now, Logger: s.Logger, Registry: prometheus.NewRegistry(),
+	})
+	r.host.WhileOwned(r.writer.Own)
 	return r, r.host.Start(ctx)
 }
 
@@ -113,26 +79,7 @@ func eventsIn(files []warehouse.FileInfo) (rows int) {
 	return rows
 }
 
-// ingestWithWarehouse ingests messages, with a warehouse or without. It returns events per second
-// of CPU time.
-func (s *Suite) ingestWithWarehouse(ctx context.Context, msgs []shardMessage, n int, with bool) (rate float64, err error) {
-	dir, remove, err := s.dir("warehouse")
-	if err != nil {
-		return 0, err
-	}
-	defer remove()
-	r, err := s.openHistory(ctx, dir, with)
-	if err != nil {
-		return 0, err
-	}
-	runtime.GC()
-	u := measure()
-	err = errors.Join(publish(ctx, r.storage.Log, slices.Values(msgs)), r.host.WaitIdle(ctx, false))
-	_, cpu := u.since()
-	return perSecond(n, cpu), errors.Join(err, r.close(ctx))
-}
-
-// journeySize writes the Complete Journey, a year of real orders.
+// journeySize measures the warehouse's size for the Complete Journey, a year of real orders.
 func (s *Suite) journeySize(ctx context.Context) error {
 	data, err := datasets.Open(ctx, "completejourney", datasets.Options{})
 	if err != nil {
@@ -144,7 +91,7 @@ func (s *Suite) journeySize(ctx context.Context) error {
 		return err
 	}
 	defer remove()
-	r, err := s.openHistory(ctx, dir, true)
+	r, err := s.openHistory(ctx, dir)
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,6 @@ printf 'export LD_RUN_PATH=%q\n' "$wheel"
 # Python with the locked packages, for Go tests that compare results with it.
 printf 'export FOOTFALL_PYTHON=%q\n' "$root/.venv/bin/python"
 # Python with a client of the Open Inference Protocol, if `make oip-client` has installed it.
-[ ! -e "$root/.tools/evidently/ready" ] || printf 'export FOOTFALL_EVIDENTLY_PYTHON=%q\n' "$root/.tools/evidently/bin/python"
 [ ! -e "$root/.tools/oip-client/ready" ] || printf 'export FOOTFALL_OIP_PYTHON=%q\n' "$root/.tools/oip-client/bin/python"
 # Python with the SDKs of trackers, if `make tracker-sdks` has installed them.
 [ ! -e "$root/.tools/trackers/ready" ] || printf 'export FOOTFALL_TRACKERS_PYTHON=%q\n' "$root/.tools/trackers/bin/python"

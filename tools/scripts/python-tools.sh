@@ -4,7 +4,6 @@
 #	tools/scripts/python-tools.sh oip-client    Triton's client of the Open Inference Protocol
 #	tools/scripts/python-tools.sh trackers      SDKs of trackers, which make tracker-sdks installs
 #	tools/scripts/python-tools.sh spark         PySpark, which needs Java, too
-#	tools/scripts/python-tools.sh evidently     Evidently, for a benchmark
 #	tools/scripts/python-tools.sh lab           JupyterLab, Matplotlib, MLflow and DVC; this environment also sees the packages of .venv
 set -euo pipefail
 # shellcheck source=tools/scripts/lib.sh
@@ -17,10 +16,9 @@ oip-client) title="a client of the Open Inference Protocol (60 MB" lock=training
 trackers) title="SDKs of trackers for Python (20 MB" lock=training/requirements-trackers.txt build=() ;;
 # There is no wheel of PySpark.
 spark) title="PySpark (450 MB" lock=training/requirements-spark.txt build=(--no-binary=pyspark) ;;
-evidently) title="Evidently (400 MB" lock=training/requirements-evidently.txt build=() ;;
 # There is no wheel of antlr4-python3-runtime.
 lab) title="JupyterLab, Matplotlib, MLflow and DVC (500 MB" lock=training/requirements-lab.txt build=(--no-binary=antlr4-python3-runtime) ;;
-*) die "tools/scripts/python-tools.sh: ${name:-no name} is unknown: use oip-client, trackers, spark, evidently or lab" ;;
+*) die "tools/scripts/python-tools.sh: ${name:-no name} is unknown: use oip-client, trackers, spark or lab" ;;
 esac
 dir=.tools/$name
 
