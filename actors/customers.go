@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"footfall/actors/audiences"
 	"footfall/actors/fold"
 	"footfall/actors/residents"
 	"footfall/behavior"
@@ -59,7 +60,7 @@ func (s *shard) markChanged(slot uint32, c residents.Cell, id string, out behavi
 	}
 	customer := fold.IsPerson(id, c.Record())
 	if customer {
-		s.pipeline.markChanged(slot, c)
+		s.pipeline.markChanged(slot, c, trigger&audiences.Imported == 0)
 	}
 	if customer || c.MembershipsLen() > 0 {
 		s.decisions.markChanged(slot, c, trigger)

@@ -27,6 +27,9 @@ import (
 //	all, after a changed rule        │                                          │
 //	or a day (comparison.go) ────────┘                memberships ◄─────────────┘
 //
+// Rules that read scores are decided for a changed customer when its new scores arrive, all others
+// at once.
+//
 // A membership is a decision: the owner makes it once and stores it as a transition, and nobody
 // recomputes it. The current memberships are therefore the last checkpoint plus the later
 // transitions in the store.
@@ -41,17 +44,18 @@ type decisions struct {
 	// set has the current rules. While it is nil, nobody is decided. given is the host's set from
 	// which it was made, without removed audiences.
 	set, given *audiences.Set
+	// scored has the rules of set that read scores, unscored the others. Both are nil if none does.
+	scored, unscored *audiences.Set
 	// purposes are the purposes whose consents the memberships track, once no comparison is
 	// pending.
 	purposes []string
 	// audiences has the audiences of set, and removed ones that still have members.
 	audiences map[uint32]*audienceMembers
 
-	// queue[head:] has the customers to decide; entries without a cause are skipped. now is the
-	// time of the last step, in milliseconds since the term began.
-	queue []queuedCustomer
-	head  int
-	now   uint32
+	// queue has the customers to decide, and late those that await scores; entries without a cause
+	// are skipped. now is the time of the last step, as shard.termMillis.
+	queue, late residents.Queue
+	now         uint32
 	// missed is the weakest cause among the changed customers that were not queued. If it is set,
 	// all customers have to be compared.
 	missed audiences.Cause
@@ -88,24 +92,20 @@ type decisions struct {
 	meaningsAt uint32
 }
 
-// queuedCustomer is an entry of the queue.
-type queuedCustomer struct {
-	slot  uint32
-	since uint32 // as decisions.now
-}
-
 type decidedTransition struct {
 	slot       uint32
 	transition *footfallv1.Transition
 }
 
 const (
-	// maxDecisionDelay is how long a changed customer may wait for a decision. The delay lets new
-	// scores arrive and, under load, combines many events of a customer into one decision.
+	// maxDecisionDelay is how long a changed customer may wait for a decision under load. The delay
+	// combines many events of a customer into one decision.
 	maxDecisionDelay = 700 * time.Millisecond
+	// maxScoreWait is how long rules wait for new scores before they use the previous ones.
+	maxScoreWait = 2 * time.Second
 	// maxPromptDecisions is how many customers the process decides without delay per
 	// [maintainInterval]. Further ones wait for maxDecisionDelay.
-	maxPromptDecisions = 1000
+	maxPromptDecisions = 2000
 	// decideSlice is how long a shard decides before it handles other messages.
 	decideSlice = 500 * time.Microsecond
 	// maxDecided bounds the transitions that wait for a commit.
@@ -146,12 +146,10 @@ func (d *decisions) markChanged(slot uint32, c residents.Cell, t audiences.Trigg
 // enqueue queues a customer, unless it is already queued. The strongest cause wins.
 func (d *decisions) enqueue(slot uint32, c residents.Cell, cause audiences.Cause) {
 	had := c.Cause()
-	if cause <= had {
-		return
-	}
-	c.SetCause(cause)
-	if had == audiences.NoCause {
-		d.queue = append(d.queue, queuedCustomer{slot, d.now})
+	c.SetCause(max(cause, had))
+	if cause != audiences.NoCause && (had == audiences.NoCause || c.AwaitsScores()) {
+		c.SetAwaitsScores(false)
+		d.queue.Push(slot, d.now)
 	}
 }
 
@@ -172,21 +170,25 @@ func (d *decisions) requestComparison(cause audiences.Cause) {
 	}
 }
 
-// onScored queues or decides a customer whose scores have arrived.
+// onScored decides the rules that read scores for a customer whose scores have arrived.
 func (d *decisions) onScored(slot uint32) {
 	c := d.shard.residents.At(slot)
 	if d.disabled() || c.Has(residents.Unscored) || !fold.IsPerson(bytesString(c.ID()), c.Record()) {
 		return
 	}
+	cause := c.Cause()
 	if d.imports.Comparisons == 0 { // else all are decided after the import
-		d.enqueue(slot, c, max(c.PreviousCause(), d.imports.ScoreCause()))
+		cause = max(cause, c.PreviousCause(), d.imports.ScoreCause())
 	}
-	if c.Has(residents.Deciding) {
-		return
+	if !c.Has(residents.Deciding) {
+		c.SetPreviousCause(audiences.NoCause)
 	}
-	c.SetPreviousCause(audiences.NoCause)
-	if c.Cause() != audiences.NoCause && d.canDecide() && d.shard.host.allowPromptDecision() {
-		d.decide(slot, audiences.NoCause)
+	switch queued := c.Cause() != audiences.NoCause && !c.AwaitsScores(); {
+	case d.scored == nil || cause == audiences.NoCause:
+	case queued || !d.canDecide() || !c.Has(residents.Compared):
+		d.enqueue(slot, c, cause)
+	default:
+		d.decideRules(d.scored, slot, cause)
 	}
 }
 
@@ -199,14 +201,16 @@ func (d *decisions) canDecide() bool {
 func (d *decisions) step() {
 	s := d.shard
 	began := s.host.cfg.Now()
-	d.now = uint32(began.Sub(s.term.began) / time.Millisecond)
-	d.imports.NoteScoring(s.pipeline.sweep.missed || s.pipeline.sweep.all, s.pipeline.idle())
+	d.now = s.termMillis(began)
+	d.imports.NoteScoring(s.pipeline.sweep.missed || s.pipeline.sweep.searching, d.scored == nil || s.pipeline.bulkIdle())
 	if !d.resuming && d.canDecide() {
-		d.startComparisonIfNeeded() // first, so that a changed rule is named as the cause
-		for _, id := range d.imports.Release() {
-			d.recoverCustomer(id, audiences.Time)
+		d.startComparisonIfNeeded()                                          // first, so that a changed rule is named as the cause
+		if !d.comparison.running || d.comparison.cause != audiences.Import { // it decides them anyway
+			for _, id := range d.imports.Release() {
+				d.recoverCustomer(id, audiences.Time)
+			}
 		}
-		finished := d.decideQueue(began) && d.continueComparison(began)
+		finished := d.decideQueue(&d.queue, maxDecisionDelay, began) && d.decideQueue(&d.late, maxScoreWait, began) && d.continueComparison(began)
 		if !finished {
 			d.resuming = true
 			s.send(resumeDeciding{inTerm{s.term}})
@@ -224,28 +228,32 @@ func (d *decisions) sliceEnded(began time.Time, n int) bool {
 	return n%16 == 15 && d.shard.host.cfg.Now().Sub(began) > decideSlice
 }
 
-// decideQueue decides the queued customers that need not wait longer. It reports false if the time
-// slice ended first.
-func (d *decisions) decideQueue(began time.Time) (finished bool) {
-	s := d.shard
-	r := s.residents
-	for n := 0; d.head < len(d.queue) && !d.full(); n++ {
-		next := d.queue[d.head]
-		waits := r.InUse(next.slot) && r.At(next.slot).Cause() != audiences.NoCause && !r.At(next.slot).Has(residents.Deciding)
-		if waits {
-			if young := d.now-next.since < uint32(maxDecisionDelay/time.Millisecond); young && (s.pipeline.enabled() || !s.host.allowPromptDecision()) {
-				break
-			}
-			if d.sliceEnded(began, n) {
-				return false
-			}
-			d.decide(next.slot, audiences.NoCause)
+// decideQueue decides the customers of a queue that need not wait longer. It reports false if the
+// time slice ended first.
+func (d *decisions) decideQueue(q *residents.Queue, maxWait time.Duration, began time.Time) (finished bool) {
+	r, late := d.shard.residents, q == &d.late
+	for n := 0; q.Len() > 0 && !d.full(); n++ {
+		slot := q.Entries()[0].Slot
+		if !r.InUse(slot) || r.At(slot).Cause() == audiences.NoCause || r.At(slot).Has(residents.Deciding) || r.At(slot).AwaitsScores() != late {
+			q.Pop()
+			continue
 		}
-		d.head++
-	}
-	// Compact the queue once half of it is consumed.
-	if d.head > 0 && d.head >= len(d.queue)/2 {
-		d.queue, d.head = d.queue[:copy(d.queue, d.queue[d.head:])], 0
+		if young := q.Age(d.now) < uint32(maxWait.Milliseconds()); young && (late || !d.shard.host.allowPromptDecision()) {
+			break
+		}
+		if d.sliceEnded(began, n) {
+			return false
+		}
+		q.Pop()
+		if c := r.At(slot); late || d.scored == nil || !c.Has(residents.Unscored|residents.Scoring) || c.Cause() == audiences.Erase || !c.Record().Exists() {
+			d.decide(slot, audiences.NoCause)
+			continue
+		}
+		d.decideRules(d.unscored, slot, audiences.NoCause)
+		c := r.At(slot)
+		c.SetCause(max(c.PreviousCause(), audiences.Time))
+		c.SetAwaitsScores(true)
+		d.late.Push(slot, d.now)
 	}
 	return true
 }
@@ -254,7 +262,7 @@ func (d *decisions) decideQueue(began time.Time) (finished bool) {
 // pending cause applies.
 func (d *decisions) decide(slot uint32, cause audiences.Cause) { d.decideRules(d.set, slot, cause) }
 
-// decideRules is decide for some of the rules. A changed customer must be decided by all.
+// decideRules is decide for some of the rules. In the end, all must decide a changed customer.
 func (d *decisions) decideRules(set *audiences.Set, slot uint32, cause audiences.Cause) {
 	s := d.shard
 	c := s.residents.At(slot)
@@ -263,11 +271,13 @@ func (d *decisions) decideRules(set *audiences.Set, slot uint32, cause audiences
 		return
 	}
 	renewed := !c.Has(residents.Compared)
-	if renewed && d.comparison.counting {
-		d.eachMember(c.Memberships(), func(a *audienceMembers) { a.customers++ })
+	if renewed && set != d.unscored { // else the other rules have yet to see the customer
+		if c.Set(residents.Compared); d.comparison.counting {
+			d.eachMember(c.Memberships(), func(a *audienceMembers) { a.customers++ })
+		}
 	}
-	c.Set(residents.Compared)
 	c.SetCause(audiences.NoCause)
+	c.SetAwaitsScores(false)
 	c.SetPreviousCause(audiences.NoCause)
 	id := bytesString(c.ID())
 	trigger, wait := d.imports.Take(id, cause)
@@ -492,8 +502,10 @@ func (d *decisions) release(slot uint32) {
 	} else if !c.Record().Exists() {
 		c.SetCause(max(c.Cause(), audiences.Merge))
 	}
-	if c.Cause() != audiences.NoCause {
-		d.queue = append(d.queue, queuedCustomer{slot, d.now})
+	if c.AwaitsScores() {
+		d.late.Push(slot, d.now)
+	} else if c.Cause() != audiences.NoCause {
+		d.queue.Push(slot, d.now)
 	}
 }
 
@@ -561,14 +573,11 @@ func (d *decisions) idle() bool {
 }
 
 // queueLen returns an upper bound of the number of queued customers.
-func (d *decisions) queueLen() int { return len(d.queue) - d.head }
+func (d *decisions) queueLen() int { return d.queue.Len() + d.late.Len() }
 
 // oldestAge returns how long the first customer of the queue has waited.
 func (d *decisions) oldestAge() time.Duration {
-	if d.queueLen() == 0 {
-		return 0
-	}
-	return time.Duration(d.now-d.queue[d.head].since) * time.Millisecond
+	return time.Duration(max(d.queue.Age(d.now), d.late.Age(d.now))) * time.Millisecond
 }
 
 // save stores the state of the decisions in a checkpoint. If too many customers are undecided, the
@@ -607,8 +616,8 @@ func (d *decisions) save(m *footfallv1.CheckpointMeta) {
 			add(one.slot)
 		}
 	}
-	for _, next := range d.queue[d.head:] {
-		add(next.slot)
+	for _, next := range slices.Concat(d.queue.Entries(), d.late.Entries()) {
+		add(next.Slot)
 	}
 	if len(waiting) > maxUndecidedIDs {
 		clear(waiting)

@@ -6,18 +6,21 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"footfall/actors/audiences"
 	"footfall/actors/audiences/expression"
 	"footfall/actors/limiter"
 	"footfall/actors/logscan"
+	"footfall/actors/pacer"
 	"footfall/actors/residents"
 	"footfall/actors/telemetry"
 	"footfall/behavior"
@@ -55,6 +58,11 @@ type Host struct {
 	hasLease  func(shard int) bool // nil on a standalone node
 	// rules are the last rules that an active shard of this node has folded; nil without one.
 	rules atomic.Pointer[messages.Rules]
+
+	// rounds paces the scoring of all shards. bulkRows bounds the rows of imports and sweeps at the
+	// scorer.
+	rounds   *pacer.Pacer
+	bulkRows *semaphore.Weighted
 
 	// audiences has the audience rules and the catalogue.
 	audiences audiences.Binder
@@ -97,6 +105,7 @@ func NewHost(cfg Config, log store.Log, store Store, scorer Scorer) (*Host, erro
 		cfg: cfg, log: log, store: store, scorer: scorer, calendar: calendar,
 		limiter: limiter.New(cfg.Databases), scanner: logscan.New(cfg.foldConfig(), log, store, cfg.Logger),
 		committers: make([]committer, max(cfg.Databases, 1)),
+		rounds:     pacer.New(scoringPeriod, cfg.Now), bulkRows: semaphore.NewWeighted(int64(2 * ScoreRows * runtime.GOMAXPROCS(0))),
 	}
 	h.memoryBudget.Store(cfg.MemoryBudget)
 	h.audiences.Publish = h.sendAudiences

@@ -19,8 +19,8 @@ import (
 // Metrics are the Prometheus metrics of the shards. Most are read from the shards' status at each
 // scrape and cost nothing in between. Only shards that run on this node have series.
 type Metrics struct {
-	apply, append, handoff, commits prometheus.Histogram
-	transitions                     *prometheus.CounterVec
+	apply, append, handoff, commits, scoreDelay prometheus.Histogram
+	transitions                                 *prometheus.CounterVec
 	// results and newer count over all shards of the process.
 	results *prometheus.CounterVec
 	newer   prometheus.Counter
@@ -69,6 +69,10 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		commits: factory.NewHistogram(prometheus.HistogramOpts{
 			Name: "footfall_transitions_commit_seconds", Help: "How long the store took to write the transitions of a node's shards.",
 			Buckets: prometheus.ExponentialBuckets(250e-6, 2, 14),
+		}),
+		scoreDelay: factory.NewHistogram(prometheus.HistogramOpts{
+			Name: "footfall_score_delay_seconds", Help: "Time from folding a live event until its customer had new scores.",
+			Buckets: []float64{.01, .05, .1, .25, .4, .5, .6, .7, .8, .9, 1, 1.5, 2, 5, 15, 60},
 		}),
 		transitions: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_audience_transitions_total", Help: "Customers that entered or left an audience, by cause.",
@@ -184,6 +188,13 @@ func (m *Metrics) deleteAudience(audience string) {
 func (m *Metrics) observeCommit(took time.Duration) {
 	if m != nil {
 		m.commits.Observe(took.Seconds())
+	}
+}
+
+// observeScoreDelay records how long a customer waited for its scores; m may be nil.
+func (m *Metrics) observeScoreDelay(millis uint32) {
+	if m != nil {
+		m.scoreDelay.Observe(float64(max(0, int32(millis))) / 1e3) // the clock may have gone back
 	}
 }
 

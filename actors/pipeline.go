@@ -2,6 +2,7 @@ package actors
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -20,18 +21,23 @@ import (
 // It runs behind the fold and never delays it. A customer that changes while it waits is scored
 // once, with its newest state. After the end of a day, or when a model version is replaced, a sweep
 // scores all customers.
+//
+// All shards of a node submit their customers in the same rounds, so that the models run on large
+// batches. Imports and sweeps are bulk work: the node bounds its rows at the scorer, so that live
+// changes never wait behind many of them.
 type pipeline struct {
 	shard *shard
 
-	// queue[head:] has the slots to score. Slots without the flag Unscored are skipped.
-	queue []uint32
-	head  int
-	// inFlight counts the requests at the scorer. refused is a request that did not fit into its
+	// live and bulk have the customers with the flag Unscored, except those that are being scored.
+	live, bulk scoringQueue
+	// joined is set while the shard waits for a round, permitting while it waits for bulk rows.
+	joined, permitting bool
+	// jobs are the requests without a reply. The last unsent of them did not fit into the scorer's
 	// queue.
-	inFlight int
-	refused  *scoringJob
-	retryAt  time.Time
-	sweep    sweep
+	jobs    []*scoringJob
+	unsent  int
+	retryAt time.Time
+	sweep   sweep
 	// recovered are customers that the checkpoint lists as unscored.
 	recovered []string
 
@@ -40,13 +46,22 @@ type pipeline struct {
 	// sweptAt is when a replaced version last started a sweep.
 	sweptAt time.Time
 
-	// queued and taken count the customers that have entered and left the queue. traced has the
-	// traced records whose customers are still in it.
-	queued, taken uint64
-	traced        []tracedRecord
+	// traced has the traced records whose customers are still queued.
+	traced []tracedRecord
 	// cancelled has the slots whose customer was removed while it was being scored.
 	cancelled map[uint32]bool
 	snapshot  behavior.Snapshot // reused for each customer
+}
+
+// scoringQueue has customers to score. Entries whose flags do not match the queue are skipped.
+type scoringQueue struct {
+	residents.Queue
+	// until is the value of Pushed at the last round. Later entries wait for the next one.
+	until uint64
+	// swept is the value of Pushed when the sweep last found a customer to score.
+	swept uint64
+	// jobs counts the queue's requests without a reply.
+	jobs int
 }
 
 // sweep visits every customer once: first the residents, then the passivated customers.
@@ -58,24 +73,29 @@ type sweep struct {
 	next    uint32 // slot
 	after   string // customer ID in the store
 	scanned bool   // the store has been read to its end
-	// all treats every score as outdated, whatever its time.
-	all bool
-	// missed is set if an unscored customer was evicted, so that a sweep with all must follow.
-	missed bool
+	// missed is set if an unscored customer was evicted, so that another sweep must find it.
+	// searching is set for that sweep.
+	missed, searching bool
 }
 
 // scoringJob is a request to the scorer with the customers of its rows.
 type scoringJob struct {
-	term     *term
-	slots    []uint32
-	times    []int64
-	position messages.Position
-	request  messages.ScoreRequest
-	spans    []trace.Span
+	term      *term
+	queue     *scoringQueue
+	first     uint64 // queue.Popped before the job
+	customers []residents.Queued
+	times     []int64
+	began     uint32 // as shard.termMillis
+	permitted int64  // the rows that the job holds of Host.bulkRows
+	position  messages.Position
+	request   messages.ScoreRequest
+	spans     []trace.Span
 }
 
 const (
-	// maxInFlight bounds the requests of a shard at the scorer.
+	// scoringPeriod is the time between two rounds of a busy node.
+	scoringPeriod = 500 * time.Millisecond
+	// maxInFlight bounds the requests of each queue of a shard at the scorer.
 	maxInFlight = 2
 	// maxUnscoredIDs bounds the list of unscored customers in a checkpoint; beyond it recovery
 	// sweeps all customers.
@@ -88,18 +108,37 @@ const (
 	sequenceCount = 50
 )
 
-func (p *pipeline) reset(s *shard) { *p = pipeline{shard: s} }
+func (p *pipeline) reset(s *shard) {
+	for _, job := range p.jobs[len(p.jobs)-p.unsent:] {
+		s.host.bulkRows.Release(job.permitted)
+	}
+	*p = pipeline{shard: s}
+}
 
 func (p *pipeline) enabled() bool { return p.shard != nil && p.shard.host.scorer != nil }
 
-// markChanged queues a customer whose newest state is not scored.
-func (p *pipeline) markChanged(slot uint32, c residents.Cell) {
-	if !p.enabled() || c.Has(residents.Unscored) {
+// markChanged queues a customer whose state has changed.
+func (p *pipeline) markChanged(slot uint32, c residents.Cell, live bool) {
+	fold.SetOutdated(c.Scores(), true)
+	if p.enabled() {
+		p.enqueue(slot, c, live)
+	}
+}
+
+// enqueue queues a customer, or moves it from the bulk queue to the live one.
+func (p *pipeline) enqueue(slot uint32, c residents.Cell, live bool) {
+	if c.Has(residents.Unscored) && (!live || c.LiveChange()) {
 		return
 	}
 	c.Set(residents.Unscored)
-	p.queue = append(p.queue, slot)
-	p.queued++
+	c.SetLiveChange(live)
+	switch {
+	case c.Has(residents.Scoring): // a customer is in one request at a time: see finishScoring
+	case live:
+		p.live.Push(slot, p.shard.termMillis(p.shard.host.cfg.Now()))
+	default:
+		p.bulk.Push(slot, 0)
+	}
 }
 
 // cancel cancels the queued and running scoring of a customer whose record was removed, so that a
@@ -107,6 +146,7 @@ func (p *pipeline) markChanged(slot uint32, c residents.Cell) {
 func (p *pipeline) cancel(slot uint32) {
 	c := p.shard.residents.At(slot)
 	c.Unset(residents.Unscored)
+	c.SetLiveChange(false)
 	if c.Has(residents.Scoring) {
 		if p.cancelled == nil {
 			p.cancelled = map[uint32]bool{}
@@ -115,53 +155,72 @@ func (p *pipeline) cancel(slot uint32) {
 	}
 }
 
-// finishScoring clears a customer's flag Scoring, and reports whether the scoring was cancelled.
-func (p *pipeline) finishScoring(slot uint32) (forgotten bool) {
-	p.shard.residents.At(slot).Unset(residents.Scoring)
-	forgotten = p.cancelled[slot]
+// finishScoring clears a customer's flag Scoring, and queues it if it has changed meanwhile. It
+// reports whether the scoring was cancelled.
+func (p *pipeline) finishScoring(slot uint32, job *scoringJob) (cancelled bool) {
+	c := p.shard.residents.At(slot)
+	c.Unset(residents.Scoring)
+	if c.LiveChange() {
+		p.live.Push(slot, job.began)
+	} else if c.Has(residents.Unscored) {
+		p.bulk.Push(slot, 0)
+	}
+	cancelled = p.cancelled[slot]
 	delete(p.cancelled, slot)
-	return forgotten
+	return cancelled
 }
 
 // queueLen returns how many customers are queued; the rest of a sweep is not counted.
 func (p *pipeline) queueLen() int {
-	n := len(p.queue) - p.head
-	if p.refused != nil {
-		n += len(p.refused.slots)
+	n := p.live.Len() + p.bulk.Len()
+	for _, job := range p.jobs[len(p.jobs)-p.unsent:] {
+		n += len(job.customers)
 	}
 	return n
 }
 
 // idle reports whether the newest state of every customer is scored.
 func (p *pipeline) idle() bool {
-	return !p.enabled() || p.queueLen() == 0 && p.inFlight == 0 && !p.sweep.running && !p.sweep.missed && len(p.recovered) == 0
+	return !p.enabled() || p.live.Len()+p.live.jobs == 0 && p.bulkIdle()
+}
+
+// bulkIdle reports whether imports and sweeps have left no customer to score.
+func (p *pipeline) bulkIdle() bool {
+	return p.bulk.Len()+p.bulk.jobs+len(p.recovered) == 0 && !p.sweep.running && !p.sweep.missed
 }
 
 func (p *pipeline) startSweep() {
-	p.sweep = sweep{running: true, run: p.sweep.run + 1, all: p.sweep.all || p.sweep.missed}
+	p.sweep = sweep{running: true, run: p.sweep.run + 1, searching: p.sweep.searching || p.sweep.missed}
 }
 
-// sweepCustomer queues a customer if a score is older than the end of the last day or comes from a
-// replaced version. It also removes expired guests.
+// sweepCustomer queues a customer if a score is outdated, is older than the end of the last day or
+// comes from a replaced version. It also removes expired guests.
 func (p *pipeline) sweepCustomer(slot uint32) {
 	cell := p.shard.residents.At(slot)
-	id := string(cell.ID())
+	id := bytesString(cell.ID())
 	if p.shard.fold.Expired(id, cell.Record()) {
-		p.shard.Update(id, fold.Clear)
+		p.shard.Update(strings.Clone(id), fold.Clear)
 		return
 	}
 	if !p.enabled() || !fold.IsPerson(id, cell.Record()) {
 		return
 	}
 	scores := cell.Scores()
-	fresh := len(scores) > 0 && !p.sweep.all
+	fresh := !fold.Outdated(scores)
 	for at := 0; at < len(scores); at += fold.ScoreBytes {
 		score := fold.ReadScore(scores[at:])
 		fresh = fresh && score.Time >= p.shard.fold.DayEnd && !p.serving.Replaced(p.models, score.Model)
 	}
 	if !fresh {
-		p.markChanged(slot, cell)
+		p.enqueue(slot, cell, false)
+		p.live.swept, p.bulk.swept = p.live.Pushed(), p.bulk.Pushed()
 	}
+}
+
+// sweptAreScored reports whether the customers that the sweep has found so far are scored.
+func (p *pipeline) sweptAreScored() bool {
+	return p.live.Popped() >= p.live.swept && p.bulk.Popped() >= p.bulk.swept &&
+		!slices.ContainsFunc(p.jobs, func(job *scoringJob) bool { return job.first < job.queue.swept })
 }
 
 // queueRecovered queues the customers of the checkpoint's list once they are resident.
@@ -169,7 +228,7 @@ func (p *pipeline) queueRecovered() {
 	r := p.shard.residents
 	for _, id := range p.recovered {
 		if slot, ok := r.Find(id); ok {
-			p.markChanged(slot, r.At(slot))
+			p.enqueue(slot, r.At(slot), false)
 		}
 	}
 	p.recovered = nil
@@ -180,121 +239,142 @@ func (p *pipeline) queueRecovered() {
 func (p *pipeline) needsScan() bool {
 	s := p.shard
 	return p.sweep.running && !s.residents.Complete && !p.sweep.scanned && p.sweep.next >= s.residents.Slots() &&
-		p.queueLen() == 0 && s.residents.Size() <= s.loader.budget()
+		p.bulk.Len() == 0 && s.residents.Size() <= s.loader.budget()
 }
 
-// submit sends requests to the scorer as long as it accepts them.
+// submit sends the customers whose round has come to the scorer, as long as it accepts them.
 func (p *pipeline) submit() {
-	s := p.shard
-	if s.state == messages.ShardRecovering || p.inFlight >= maxInFlight {
+	s, t := p.shard, p.shard.term
+	if s.state != messages.ShardActive {
 		return
-	}
-	if !p.enabled() {
-		p.advanceSweep()
-		return
-	}
-	if !p.retryAt.IsZero() && s.host.cfg.Now().Before(p.retryAt) {
-		return
-	}
-	for p.inFlight < maxInFlight {
-		job := p.refused
-		if job == nil {
-			job = p.nextJob()
-		}
-		if job == nil {
-			return
-		}
-		p.refused = nil
-		if !s.host.scorer.Score(&job.request) {
-			p.refused = job
-			return
-		}
-		p.inFlight++
-	}
-}
-
-// nextJob builds a request with the features of the next queued customers, or returns nil.
-func (p *pipeline) nextJob() *scoringJob {
-	s := p.shard
-	if p.sweep.missed && !p.sweep.running {
-		p.startSweep()
 	}
 	p.advanceSweep()
-	slots := p.dequeue()
-	n := len(slots)
-	if n == 0 {
-		return nil
+	if !p.enabled() || !p.retryAt.IsZero() && s.host.cfg.Now().Before(p.retryAt) {
+		return
 	}
+	if s.isAwaited() {
+		p.startRound()
+	}
+	for p.sendJobs() && p.live.jobs < maxInFlight && p.live.Popped() < p.live.until {
+		p.addJob(&p.live, ScoreRows)
+	}
+	// A full request and a sweep gain nothing by waiting for a round.
+	due := p.bulk.Len() >= ScoreRows || p.sweep.running || p.bulk.Popped() < p.bulk.until
+	if rows := min(p.bulk.Len(), ScoreRows); due && rows > 0 && !p.permitting && p.unsent == 0 && p.bulk.jobs < maxInFlight {
+		p.permitting = true
+		s.background.Go(func() {
+			if s.host.bulkRows.Acquire(t.owned, int64(rows)) == nil {
+				s.send(bulkPermitted{term: t, rows: rows})
+			}
+		})
+	}
+	if !p.joined && (p.live.Pushed() > p.live.until || !due && p.bulk.Len() > 0) {
+		p.joined = true
+		s.host.rounds.Join(func() { s.send(roundStarted{inTerm{t}}) })
+	}
+}
+
+// startRound lets all queued customers be scored.
+func (p *pipeline) startRound() { p.live.until, p.bulk.until = p.live.Pushed(), p.bulk.Pushed() }
+
+// onPermitted builds a request of the bulk queue.
+func (p *pipeline) onPermitted(s *shard, t *term, rows int) {
+	if t == s.term {
+		p.permitting = false
+	}
+	if t != s.term || s.state != messages.ShardActive {
+		s.host.bulkRows.Release(int64(rows))
+		return
+	}
+	p.addJob(&p.bulk, rows)
+}
+
+// sendJobs offers the unsent requests to the scorer, and reports whether it has accepted all.
+func (p *pipeline) sendJobs() bool {
+	for p.unsent > 0 && p.shard.host.scorer.Score(&p.jobs[len(p.jobs)-p.unsent].request) {
+		p.unsent--
+	}
+	return p.unsent == 0
+}
+
+// addJob builds a request with the features of the next customers of a queue, if there are any.
+func (p *pipeline) addJob(q *scoringQueue, maxRows int) {
+	s, now := p.shard, p.shard.host.cfg.Now()
 	job := &scoringJob{
-		term: s.term, slots: slots, times: make([]int64, n),
+		term: s.term, queue: q, first: q.Popped(), customers: p.dequeue(q, maxRows), began: s.termMillis(now),
 		position: messages.Position{Offset: max(s.fold.Next, 1) - 1}, // the whole record before the next one
 	}
+	if q == &p.bulk {
+		job.permitted = int64(maxRows)
+	}
+	n := len(job.customers)
+	if n == 0 {
+		s.host.bulkRows.Release(job.permitted)
+		return
+	}
+	p.jobs = append(p.jobs, job)
+	p.unsent++
+	q.jobs++
+	job.times = make([]int64, n)
 	job.request = messages.ScoreRequest{
 		Rows:      n,
 		Features:  make([]float32, n*featureCount),
 		Sequences: make([]float32, n*sequenceCount),
 		Customers: make([]uint64, n),
-		Reply:     func(r messages.ScoreReply) { s.send(scoresComputed{job: job, reply: &r}) },
+		Reply: func(r messages.ScoreReply) {
+			s.host.bulkRows.Release(job.permitted)
+			s.send(scoresComputed{job: job, reply: &r})
+		},
 	}
 	if len(p.traced) > 0 {
 		p.startSpans(job)
 	}
-	now := s.host.cfg.Now().UnixMilli()
 	defer p.snapshot.Close()
-	for i, slot := range slots {
-		cell := s.residents.At(slot)
-		cell.Set(residents.Scoring)
+	for i, next := range job.customers {
+		cell := s.residents.At(next.Slot)
 		job.request.Customers[i] = messages.CustomerHash(cell.ID())
 		rec := cell.Record()
-		job.times[i] = s.fold.AsOf(rec.LastEvent(), now)
+		job.times[i] = s.fold.AsOf(rec.LastEvent(), now.UnixMilli())
 		p.snapshot.Load(rec, job.times[i], s.fold.Calendar)
 		p.snapshot.Row(job.request.Features[i*featureCount:], job.request.Sequences[i*sequenceCount:])
 	}
-	return job
 }
 
-// dequeue removes up to ScoreRows customers from the queue. A customer that is being scored moves
-// to the end, so that it is in one request at a time.
-func (p *pipeline) dequeue() []uint32 {
-	r, waiting := p.shard.residents, p.queue[p.head:]
-	slots := make([]uint32, 0, min(len(waiting), ScoreRows))
-	n := 0
-	for ; n < len(waiting) && len(slots) < ScoreRows; n++ {
-		slot := waiting[n]
-		if !r.InUse(slot) || !r.At(slot).Has(residents.Unscored) {
+// dequeue removes up to maxRows customers from a queue, and flags them as Scoring.
+func (p *pipeline) dequeue(q *scoringQueue, maxRows int) []residents.Queued {
+	r := p.shard.residents
+	out := make([]residents.Queued, 0, min(q.Len(), maxRows))
+	for q.Len() > 0 && len(out) < maxRows {
+		next := q.Pop()
+		if !r.InUse(next.Slot) {
 			continue
 		}
-		if r.At(slot).Has(residents.Scoring) {
-			p.queue = append(p.queue, slot)
-			p.queued++
-			continue
+		if c := r.At(next.Slot); c.Has(residents.Unscored) && !c.Has(residents.Scoring) && c.LiveChange() == (q == &p.live) {
+			c.Unset(residents.Unscored)
+			c.SetLiveChange(false)
+			c.Set(residents.Scoring)
+			out = append(out, next)
 		}
-		r.At(slot).Unset(residents.Unscored)
-		slots = append(slots, slot)
 	}
-	p.head += n
-	p.taken += uint64(n)
-	// Compact the queue once half of it is consumed.
-	if p.head >= len(p.queue)/2 {
-		p.queue, p.head = p.queue[:copy(p.queue, p.queue[p.head:])], 0
-	}
-	return slots
+	return out
 }
 
-// advanceSweep queues customers of the sweep until the queue fills a request.
+// advanceSweep queues customers of the sweep until the bulk queue fills a request.
 func (p *pipeline) advanceSweep() {
+	if p.sweep.missed && !p.sweep.running {
+		p.startSweep()
+	}
 	if !p.sweep.running {
 		return
 	}
 	r := p.shard.residents
-	for len(p.queue)-p.head < ScoreRows && p.sweep.next < r.Slots() {
-		if r.InUse(p.sweep.next) {
+	for ; p.bulk.Len() < ScoreRows && p.sweep.next < r.Slots(); p.sweep.next++ {
+		if r.PrefetchAfter(p.sweep.next); r.InUse(p.sweep.next) {
 			p.sweepCustomer(p.sweep.next)
 		}
-		p.sweep.next++
 	}
-	if p.sweep.next >= r.Slots() && (r.Complete || p.sweep.scanned) && p.queueLen() == 0 {
-		p.sweep.running, p.sweep.all = false, false
+	if p.sweep.next >= r.Slots() && (r.Complete || p.sweep.scanned) && p.sweptAreScored() {
+		p.sweep.running, p.sweep.searching = false, false
 	}
 }
 
@@ -305,15 +385,18 @@ func (p *pipeline) onScored(job *scoringJob, reply *messages.ScoreReply) {
 	if s == nil || job.term != s.term {
 		return
 	}
-	p.inFlight--
+	p.jobs = slices.DeleteFunc(p.jobs, func(other *scoringJob) bool { return other == job })
+	job.queue.jobs--
+	now, live := s.host.cfg.Now(), job.queue == &p.live
 	if reply.Err != nil {
 		s.logger.Warn("scoring failed; retrying", "rows", job.request.Rows, "error", reply.Err)
-		p.retryAt = s.host.cfg.Now().Add(time.Second)
-		for _, slot := range job.slots {
-			if !p.finishScoring(slot) {
-				p.markChanged(slot, s.residents.At(slot))
+		p.retryAt = now.Add(time.Second)
+		for _, one := range job.customers {
+			if !p.finishScoring(one.Slot, job) {
+				p.enqueue(one.Slot, s.residents.At(one.Slot), live)
 			}
 		}
+		job.queue.swept = job.queue.Pushed()
 		return
 	}
 	p.retryAt = time.Time{}
@@ -325,8 +408,9 @@ func (p *pipeline) onScored(job *scoringJob, reply *messages.ScoreReply) {
 	for j, model := range reply.Models {
 		numbers[j] = p.models.Number(model.Model, model.Version)
 	}
-	for i, slot := range job.slots {
-		if p.finishScoring(slot) {
+	for i, one := range job.customers {
+		slot := one.Slot
+		if p.finishScoring(slot, job) {
 			continue
 		}
 		if len(reply.Models) == 0 {
@@ -348,7 +432,11 @@ func (p *pipeline) onScored(job *scoringJob, reply *messages.ScoreReply) {
 				Position: job.position, Time: job.times[i],
 			})
 		}
+		fold.SetOutdated(scores, s.residents.At(slot).Has(residents.Unscored))
 		s.residents.SetScores(slot, scores)
+		if live {
+			s.host.cfg.Metrics.observeScoreDelay(s.termMillis(now) - one.Since)
+		}
 		s.checkpoints.add(slot, s.residents.At(slot))
 		s.decisions.onScored(slot)
 	}
@@ -370,24 +458,24 @@ func (p *pipeline) setServing(models []messages.ModelScores) {
 }
 
 // save stores the model versions and the unscored customers in a checkpoint. If there are too many,
-// or a sweep is running, the next owner sweeps all customers instead.
+// or a sweep is running, the next owner sweeps instead, and scores the outdated ones.
 func (p *pipeline) save(m *footfallv1.CheckpointMeta) {
 	m.Models, m.Serving = slices.Clone(p.models.Refs), p.serving.Refs()
 	if !p.enabled() {
 		return
 	}
-	n := p.queueLen() + p.inFlight*ScoreRows + len(p.recovered)
-	if p.sweep.running || p.sweep.missed || n > maxUnscoredIDs {
-		m.Sweeping = true
-		return
+	lists := [][]residents.Queued{p.live.Entries(), p.bulk.Entries()}
+	n := p.live.Len() + p.bulk.Len() + len(p.recovered)
+	for _, job := range p.jobs {
+		lists, n = append(lists, job.customers), n+len(job.customers)
 	}
-	if n == 0 {
+	if m.Sweeping = p.sweep.running || p.sweep.missed || n > maxUnscoredIDs; m.Sweeping {
 		return
 	}
 	m.Unscored = slices.Clone(p.recovered)
-	for cell := range p.shard.residents.All {
-		if cell.Has(residents.Unscored | residents.Scoring) {
-			m.Unscored = append(m.Unscored, string(cell.ID()))
+	for _, one := range slices.Concat(lists...) {
+		if r := p.shard.residents; r.InUse(one.Slot) && r.At(one.Slot).Has(residents.Unscored|residents.Scoring) {
+			m.Unscored = append(m.Unscored, string(r.At(one.Slot).ID()))
 		}
 	}
 }

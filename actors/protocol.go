@@ -179,6 +179,8 @@ type (
 	// so that the messages before them are handled first.
 	resumeFolding  struct{ inTerm }
 	resumeDeciding struct{ inTerm }
+	// roundStarted reports that the shards of the node submit their customers to the scorer.
+	roundStarted struct{ inTerm }
 	// checkpointPermitted reports that the limiter has granted a permit.
 	checkpointPermitted struct {
 		inTerm
@@ -254,6 +256,12 @@ type (
 		term *term
 		read *storeRead
 		err  error
+	}
+	// bulkPermitted grants rows of Host.bulkRows, which have to be released.
+	bulkPermitted struct {
+		command
+		term *term
+		rows int
 	}
 	// scoresComputed delivers the scorer's reply. The job may have open spans.
 	scoresComputed struct {
@@ -356,6 +364,9 @@ func (s *shard) handle(m message) {
 		s.inbox.resuming = false
 	case resumeDeciding:
 		s.decisions.resuming = false
+	case roundStarted:
+		s.pipeline.joined = false
+		s.pipeline.startRound()
 	case checkpointPermitted:
 		s.checkpoints.onPermit(m.permit)
 	case checkpointWritten:
@@ -383,6 +394,8 @@ func (s *shard) handle(m message) {
 		s.onAcquired(m.term, m.acquisition, m.err)
 	case customersLoaded:
 		s.loader.onLoaded(m.term, m.read, m.err)
+	case bulkPermitted:
+		s.pipeline.onPermitted(s, m.term, m.rows)
 	case scoresComputed:
 		s.pipeline.onScored(m.job, m.reply)
 

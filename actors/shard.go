@@ -33,7 +33,7 @@ import (
 //  2. A checkpoint holds exactly the customers that have changed since the previous one, as of its
 //     log position.
 //  3. Records are folded in the order of their offsets; the fold refuses any other.
-//  4. The mailbox is bounded at its sources: the reader has two batches, the scorer two requests,
+//  4. The mailbox is bounded at its sources: the reader has two batches, the scorer four requests,
 //     callers maxQueries.
 //  5. A score replaces only an older score of its model.
 //  6. At most one read of the store is in flight, and no customer is evicted meanwhile, so a loaded
@@ -216,6 +216,9 @@ func (s *shard) notActiveError() error {
 
 // bytesString returns b as a string without copying it. The string must not outlive b.
 func bytesString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+
+// termMillis returns the milliseconds from the start of the term until a time.
+func (s *shard) termMillis(at time.Time) uint32 { return uint32(at.Sub(s.term.began).Milliseconds()) }
 
 // running reports whether the shard is acquired and has not failed or been released since.
 func (s *shard) running() bool { return s.term != nil && s.term.running }

@@ -48,7 +48,7 @@ func (s *shard) startQuerySpan(ctx context.Context, customers int) trace.Span {
 type tracedRecord struct {
 	parent trace.SpanContext
 	offset uint64
-	// until is the value of pipeline.taken at which the record's customers have left the queue.
+	// until is the value of pipeline.live.Popped at which the record's customers have left the queue.
 	until uint64
 }
 
@@ -81,7 +81,7 @@ func (s *shard) foldTraced(rec *messages.Record) error {
 	if of := span.SpanContext(); of.IsSampled() {
 		s.inbox.exemplar = of.TraceID().String()
 		if p := &s.pipeline; p.enabled() && len(p.traced) < maxTraced {
-			p.traced = append(p.traced, tracedRecord{of, rec.Offset, p.queued})
+			p.traced = append(p.traced, tracedRecord{of, rec.Offset, p.live.Pushed()})
 		}
 	}
 	return err
@@ -90,7 +90,7 @@ func (s *shard) foldTraced(rec *messages.Record) error {
 // startSpans starts the spans of a scoring request that contains customers of traced records.
 func (p *pipeline) startSpans(job *scoringJob) {
 	s := p.shard
-	for len(p.traced) > 0 && p.traced[0].until <= p.taken {
+	for len(p.traced) > 0 && p.traced[0].until <= p.live.Popped() {
 		t := p.traced[0]
 		p.traced = p.traced[:copy(p.traced, p.traced[1:])]
 		_, span := s.host.cfg.Tracer.Start(trace.ContextWithSpanContext(context.Background(), t.parent), "score",

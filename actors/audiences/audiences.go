@@ -59,6 +59,7 @@ type Audience struct {
 	where, stay *expression.Expression // stay is nil if where alone counts
 	reentry     reentry
 	parents     []*Audience // the audiences that the rule names
+	scored      bool        // the rule reads a score or the segment, itself or through a parent
 }
 
 // Compile compiles audiences. An audience whose rule does not compile, names an unknown audience or
@@ -172,6 +173,7 @@ func compile(d *footfallv1.Audience) (a Audience, invalid *messages.FieldError) 
 		return a, &messages.FieldError{Field: "reentry", Reason: err.Error()}
 	}
 	a.Basis = a.ownBasis()
+	a.scored = slices.ContainsFunc(a.expressions(), (*expression.Expression).ReadsScores)
 	return a, nil
 }
 
@@ -242,11 +244,28 @@ func (s *Set) With(names ...string) *Set {
 // memberships of the other audiences from the state, and leaves them as they are. It is for customers
 // who have not changed since their last decision.
 func (s *Set) Only(keep func(*Audience) bool) *Set {
+	out := s.subset(func(a *Audience) bool { return a.Err == nil && keep(a) })
+	out.partial = true
+	return out
+}
+
+// SplitByScores returns a set with the rules that read scores, also through the audiences that they
+// name, and a set with the others. Deciding by the others and then by the former equals deciding by
+// all. Both are nil if no rule reads a score.
+func (s *Set) SplitByScores() (scored, unscored *Set) {
+	isScored := func(a *Audience) bool { return a.Err == nil && a.scored }
+	if !slices.ContainsFunc(s.rules, isScored) {
+		return nil, nil
+	}
+	return s.subset(isScored), s.subset(func(a *Audience) bool { return !isScored(a) })
+}
+
+func (s *Set) subset(keep func(*Audience) bool) *Set {
 	out := *s
-	drop := func(a *Audience) bool { return a.Err != nil || !keep(a) }
+	drop := func(a *Audience) bool { return !keep(a) }
 	out.rules = slices.DeleteFunc(slices.Clone(s.rules), drop)
 	out.dependent = slices.DeleteFunc(slices.Clone(s.dependent), drop)
-	out.needs, out.partial = 0, true
+	out.needs = 0
 	for _, a := range out.rules {
 		for _, rule := range a.expressions() {
 			out.needs |= rule.Needs()

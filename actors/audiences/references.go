@@ -146,6 +146,7 @@ func (g graph) link() (dependent []*Audience, errs []error) {
 			parent := g[name]
 			a.parents = append(a.parents, parent)
 			a.Daily, a.Basis = a.Daily || parent.Daily, strongerBasis(a.Basis, parent.Basis)
+			a.scored = a.scored || parent.scored
 			digests = binary.BigEndian.AppendUint64(digests, parent.Digest)
 		}
 		h := fnv.New64a()

@@ -21,9 +21,9 @@ type Score struct {
 
 // ScoreBytes is the size of an encoded score:
 //
-//	model u16 │ 2 spare │ value f32 │ epoch u32 │ index u32 │ offset u64 │ time i64
+//	model u16 │ outdated u8 │ spare │ value f32 │ epoch u32 │ index u32 │ offset u64 │ time i64
 //
-// model is an index into the shard's list of model versions.
+// model is an index into the shard's list of model versions. For outdated, see [Outdated].
 const ScoreBytes = 32
 
 // maxScores bounds the scores of a customer.
@@ -62,6 +62,20 @@ func ReadScore(b []byte) PackedScore {
 	}
 }
 
+// Outdated reports whether a customer has no encoded scores, or has changed since they were
+// computed. The mark is stored with the first score, so any owner can find the customers to score.
+func Outdated(scores []byte) bool { return len(scores) == 0 || scores[2] != 0 }
+
+// SetOutdated sets or clears the mark that [Outdated] reads.
+func SetOutdated(scores []byte, outdated bool) {
+	if len(scores) == 0 {
+		return
+	}
+	if scores[2] = 0; outdated {
+		scores[2] = 1
+	}
+}
+
 // supersedes reports whether s may replace t. The log position decides, then the time of the
 // features.
 func (s PackedScore) supersedes(t PackedScore) bool {
@@ -88,20 +102,27 @@ func (t *ModelTable) Number(model, version string) uint16 {
 	return uint16(len(t.Refs) - 1)
 }
 
-// sameModel reports whether two numbers are versions of the same model.
-func (t *ModelTable) sameModel(a, b uint16) bool {
-	return a == b || t.Refs[a].GetModel() == t.Refs[b].GetModel()
+// find returns the offset of the score of any version of a model; -1 if there is none. It first
+// looks for the same version, which needs no comparison of names.
+func (t *ModelTable) find(scores []byte, number uint16) int {
+	for at := 0; at < len(scores); at += ScoreBytes {
+		if binary.LittleEndian.Uint16(scores[at:]) == number {
+			return at
+		}
+	}
+	for at := 0; at < len(scores); at += ScoreBytes {
+		if t.Refs[binary.LittleEndian.Uint16(scores[at:])].GetModel() == t.Refs[number].GetModel() {
+			return at
+		}
+	}
+	return -1
 }
 
 // Merge adds s to the encoded scores of a customer. It replaces an older score of the same model;
 // an older s changes nothing.
 func (t *ModelTable) Merge(scores []byte, s PackedScore) []byte {
-	for at := 0; at < len(scores); at += ScoreBytes {
-		old := ReadScore(scores[at:])
-		if !t.sameModel(old.Model, s.Model) {
-			continue
-		}
-		if s.supersedes(old) {
+	if at := t.find(scores, s.Model); at >= 0 {
+		if s.supersedes(ReadScore(scores[at:])) {
 			s.put(scores[at:])
 		}
 		return scores

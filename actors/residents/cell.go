@@ -85,7 +85,31 @@ func (c Cell) SetCause(v audiences.Cause) { c[19] = c[19]&^7 | byte(v) }
 func (c Cell) PreviousCause() audiences.Cause { return audiences.Cause(c[19] >> 3 & 7) }
 
 // SetPreviousCause sets the value of PreviousCause.
-func (c Cell) SetPreviousCause(v audiences.Cause) { c[19] = c[19]&7 | byte(v)<<3 }
+func (c Cell) SetPreviousCause(v audiences.Cause) { c[19] = c[19]&^(7<<3) | byte(v)<<3 }
+
+// The bits above the causes.
+const (
+	bitLive         = 1 << 6
+	bitAwaitsScores = 1 << 7
+)
+
+func (c Cell) setBit(bit byte, on bool) {
+	if c[19] &^= bit; on {
+		c[19] |= bit
+	}
+}
+
+// LiveChange reports whether the customer is Unscored because of a live event.
+func (c Cell) LiveChange() bool { return c[19]&bitLive != 0 }
+
+// SetLiveChange sets the value of LiveChange.
+func (c Cell) SetLiveChange(on bool) { c.setBit(bitLive, on) }
+
+// AwaitsScores reports whether Cause only remains for the rules that read scores.
+func (c Cell) AwaitsScores() bool { return c[19]&bitAwaitsScores != 0 }
+
+// SetAwaitsScores sets the value of AwaitsScores.
+func (c Cell) SetAwaitsScores(on bool) { c.setBit(bitAwaitsScores, on) }
 
 // Due returns the customer's earliest pending due time in Unix seconds, or 0 if none is known.
 func (c Cell) Due() uint32 { return binary.LittleEndian.Uint32(c[20:]) }

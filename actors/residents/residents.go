@@ -337,24 +337,39 @@ func (r *Table) SetRecord(slot uint32, c Cell, rec behavior.Record) Cell {
 	return c
 }
 
-// SetScores sets the scores of a slot.
+// SetScores sets the scores of a slot. They must not share the memory of the cell.
 func (r *Table) SetScores(slot uint32, scores []byte) {
 	c := r.At(slot)
-	if len(scores) == len(c.Scores()) {
-		copy(c.Scores(), scores)
+	if !r.replace(slot, c, cellHeader+c.idLen(), len(c.Scores()), scores) {
+		r.move(slot, c, fold.Value{Scores: scores, Memberships: c.Memberships(), Record: c.Record()})
 		return
 	}
-	r.move(slot, c, fold.Value{Scores: scores, Memberships: c.Memberships(), Record: c.Record()})
+	c[7] = byte(len(scores) / fold.ScoreBytes)
 }
 
-// SetMemberships sets the memberships of a slot.
+// SetMemberships sets the memberships of a slot. They must not share the memory of the cell.
 func (r *Table) SetMemberships(slot uint32, state audiences.State) {
 	c := r.At(slot)
-	if len(state) == c.MembershipsLen() {
-		copy(c.Memberships(), state)
+	if !r.replace(slot, c, c.recordStart()-c.MembershipsLen(), c.MembershipsLen(), state) {
+		r.move(slot, c, fold.Value{Scores: c.Scores(), Memberships: state, Record: c.Record()})
 		return
 	}
-	r.move(slot, c, fold.Value{Scores: c.Scores(), Memberships: state, Record: c.Record()})
+	c[16], c[17], c[18] = byte(len(state)), byte(len(state)>>8), byte(len(state)>>16)
+}
+
+// replace replaces size bytes of a cell from an offset on, and shifts the rest. It reports false if
+// they do not fit, or if the cell shrinks to less than half. The caller updates the header.
+func (r *Table) replace(slot uint32, c Cell, at, size int, with []byte) bool {
+	if grows := len(with) - size; grows != 0 {
+		need := c.need()
+		if need+grows > len(c) || need+grows < need/2 {
+			return false
+		}
+		copy(c[at+len(with):], c[at+size:need])
+		r.addLive(r.slots[slot], grows)
+	}
+	copy(c[at:], with)
+	return true
 }
 
 // move rewrites the cell of a slot in a new location and returns it.

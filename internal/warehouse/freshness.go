@@ -367,7 +367,7 @@ func (w *Writer) hasScores(shard int, day string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f := w.fresh[shard]
-	return !st.Sweeping && st.Unscored == 0 || f != nil && f.scoredDay >= day
+	return !st.Sweeping || f != nil && f.scoredDay >= day
 }
 
 // isFlushing reports whether a caller waits for a round of the group. The caller holds Writer.mu.

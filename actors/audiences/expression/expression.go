@@ -91,6 +91,11 @@ func (e *Expression) Needs() Needs { return e.needs }
 // Models returns the names of the models whose scores the expression reads.
 func (e *Expression) Models() []string { return e.scores }
 
+// ReadsScores reports whether the expression reads the score of a model or the segment.
+func (e *Expression) ReadsScores() bool {
+	return len(e.scores) > 0 || slices.Contains(e.Variables(), "segment")
+}
+
 // Audiences returns the names of the audiences whose membership the expression reads.
 func (e *Expression) Audiences() (names []string) {
 	for _, a := range e.audiences {
