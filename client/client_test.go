@@ -19,11 +19,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/client"
 	"footfall/deploy/local"
 	"footfall/internal/api/access"
+	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/node"
 	"footfall/node/config"
@@ -124,6 +126,47 @@ func TestPublisherKeepsAnEmailAddressInOneBatch(t *testing.T) {
 	}
 	require.NoError(t, p.Flush())
 	require.Equal(t, 3, <-sizes)
+}
+
+// wire is a destination that decodes its batches as a node does.
+type wire chan *footfallv1.EventBatch
+
+func (w wire) Publish(_ context.Context, in *footfallv1.EventBatch, _ ...grpc.CallOption) (*footfallv1.PublishResponse, error) {
+	encoded, err := proto.Marshal(in)
+	batch := new(footfallv1.EventBatch)
+	err = errors.Join(err, batch.UnmarshalVT(encoded))
+	w <- batch
+	return &footfallv1.PublishResponse{Accepted: uint32(len(batch.GetEvents()))}, err
+}
+
+func TestBulkPublisherSendsLargeBatchesOfOneShard(t *testing.T) {
+	const shards, events = 20, 60_000
+	batches := make(wire, events)
+	p := client.NewPublisher(t.Context(), batches, client.PublisherOptions{Shards: shards, Bulk: true})
+	defer p.Close()
+	producer := strings.Repeat("p", 100)
+	fields, err := (&footfallv1.Event{Producer: producer}).MarshalVT()
+	require.NoError(t, err)
+	for n := range uint64(events) {
+		if ev := (&footfallv1.Event{CustomerId: fmt.Sprint(n), Sequence: n + 1}); n%3 == 0 {
+			ev.Producer = producer
+			require.NoError(t, p.Add(ev))
+		} else {
+			require.NoError(t, p.AddEncoded(ev, fields))
+		}
+	}
+	require.NoError(t, p.Flush())
+	require.EqualValues(t, events, p.Counts().Accepted)
+	require.Len(t, batches, 2*shards)
+	close(batches)
+	var last [shards]uint64
+	for batch := range batches {
+		shard := messages.ShardOf(batch.GetEvents()[0].GetCustomerId(), shards)
+		for _, ev := range batch.GetEvents() {
+			require.True(t, messages.ShardOf(ev.GetCustomerId(), shards) == shard && ev.GetSequence() > last[shard] && ev.GetProducer() == producer, ev)
+			last[shard] = ev.GetSequence()
+		}
+	}
 }
 
 func TestDialRejectsInvalidOptions(t *testing.T) {

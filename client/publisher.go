@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -18,6 +20,10 @@ import (
 const (
 	maxBatchEvents = 1_000
 	maxBatchBytes  = 1 << 20
+	// maxBulkBytes is the size of a bulk batch, and maxBulkPending bounds the incomplete ones of all
+	// shards together.
+	maxBulkBytes   = 256 << 10
+	maxBulkPending = 64 << 20
 	// queueCount is the maximum number of concurrent requests.
 	queueCount = 8
 )
@@ -73,8 +79,13 @@ type Publisher struct {
 	onRejected   func(Rejection)
 	onResult     func(Result)
 
-	rows     uint64
-	queues   [queueCount]queue
+	maxEvents, maxBytes int // of a batch
+
+	rows uint64
+	// pending has the incomplete batches, and queues the full ones. Both are indexed by shard, modulo
+	// their length. A queue sends one batch at a time, which keeps each shard in order.
+	pending  []batch
+	queues   [queueCount]chan batch
 	inFlight sync.WaitGroup // unacknowledged batches
 	running  sync.WaitGroup // goroutines of the queues
 
@@ -82,16 +93,12 @@ type Publisher struct {
 	counts Counts
 }
 
-// queue sends the events of some shards one batch at a time, which keeps each shard in order.
-type queue struct {
-	pending batch
-	send    chan batch
-}
-
 type batch struct {
-	events []*footfallv1.Event
-	rows   []uint64
-	bytes  int
+	// events come before encoded, which has further events as the fields of an EventBatch.
+	events  []*footfallv1.Event
+	encoded []byte
+	rows    []uint64
+	bytes   int
 }
 
 // PublisherOptions configure a [Publisher]. All fields are optional. The callbacks are called one
@@ -99,6 +106,9 @@ type batch struct {
 type PublisherOptions struct {
 	// Shards is the number of shards of the cluster. Without it, batches are sent one at a time.
 	Shards int
+	// Bulk collects a large batch for each shard, which costs the cluster less per event. It suits
+	// many events that may wait until Flush.
+	Bulk bool
 	// RetryTimeout is how long the node may be unavailable before publishing fails. The default is
 	// [DefaultRetryTimeout].
 	RetryTimeout time.Duration
@@ -142,13 +152,16 @@ func NewPublisher(ctx context.Context, ingest Ingest, o PublisherOptions) *Publi
 	p := &Publisher{
 		ingest: ingest, shards: max(o.Shards, 1), retryTimeout: cmp.Or(o.RetryTimeout, DefaultRetryTimeout),
 		onRejected: o.OnRejected, onResult: o.OnResult,
+		pending: make([]batch, queueCount), maxEvents: maxBatchEvents, maxBytes: maxBatchBytes,
+	}
+	if o.Bulk {
+		p.pending, p.maxEvents, p.maxBytes = make([]batch, p.shards), messages.MaxEvents, min(maxBulkBytes, maxBulkPending/p.shards)
 	}
 	p.ctx, p.cancel = context.WithCancelCause(ctx)
 	for i := range p.queues {
-		q := &p.queues[i]
-		q.send = make(chan batch, 1)
+		p.queues[i] = make(chan batch, 1)
 		p.running.Go(func() {
-			for b := range q.send {
+			for b := range p.queues[i] {
 				if err := p.publish(b); err != nil {
 					p.cancel(err)
 				}
@@ -162,29 +175,52 @@ func NewPublisher(ctx context.Context, ingest Ingest, o PublisherOptions) *Publi
 // Add buffers an event, which the caller must not change afterwards. The event is sent when its
 // batch is full, or by Send or Flush. Add blocks while too many batches are in flight, and may
 // return the error of an earlier batch.
-func (p *Publisher) Add(ev *footfallv1.Event) error {
+func (p *Publisher) Add(ev *footfallv1.Event) error { return p.add(ev, nil, false) }
+
+// AddEncoded is Add for an event of which some fields are already encoded. head has the others,
+// among them the customer ID. The caller may reuse both arguments. The destination must be a gRPC
+// client, because the batch has such events as unknown fields.
+func (p *Publisher) AddEncoded(head *footfallv1.Event, fields []byte) error {
+	return p.add(head, fields, true)
+}
+
+func (p *Publisher) add(ev *footfallv1.Event, fields []byte, encode bool) error {
 	if p.ctx.Err() != nil {
 		return context.Cause(p.ctx)
 	}
-	p.rows++
-	q := &p.queues[messages.ShardOf(messages.NormalizeID(ev.GetCustomerId()), p.shards)%queueCount]
-	size := ev.SizeVT()
-	if q.pending.bytes+size > maxBatchBytes {
-		p.dispatch(q)
+	i := messages.ShardOf(messages.NormalizeID(ev.GetCustomerId()), p.shards) % len(p.pending)
+	b, headSize := &p.pending[i], ev.SizeVT()
+	size := protowire.SizeTag(eventsField) + protowire.SizeBytes(headSize+len(fields))
+	if b.bytes+size > p.maxBytes {
+		p.dispatch(i)
 	}
-	q.pending.events = append(q.pending.events, ev)
-	q.pending.rows = append(q.pending.rows, p.rows)
-	q.pending.bytes += size
-	if len(q.pending.events) == maxBatchEvents {
-		p.dispatch(q)
+	if encode || len(b.encoded) > 0 {
+		if b.encoded == nil {
+			b.encoded = make([]byte, 0, p.maxBytes)
+		}
+		encoded := protowire.AppendVarint(protowire.AppendTag(b.encoded, eventsField, protowire.BytesType), uint64(headSize+len(fields)))
+		encoded = slices.Grow(encoded, headSize)[:len(encoded)+headSize]
+		if _, err := ev.MarshalToSizedBufferVT(encoded); err != nil {
+			return err
+		}
+		b.encoded = append(encoded, fields...)
+	} else {
+		b.events = append(b.events, ev)
+	}
+	p.rows++
+	if b.rows, b.bytes = append(b.rows, p.rows), b.bytes+size; len(b.rows) == p.maxEvents {
+		p.dispatch(i)
 	}
 	return nil
 }
 
+// eventsField is the number of EventBatch.events.
+const eventsField = 1
+
 // Send sends incomplete batches without waiting for acknowledgements.
 func (p *Publisher) Send() {
-	for i := range p.queues {
-		p.dispatch(&p.queues[i])
+	for i := range p.pending {
+		p.dispatch(i)
 	}
 }
 
@@ -202,7 +238,7 @@ func (p *Publisher) Flush() error {
 func (p *Publisher) Close() {
 	p.cancel(context.Canceled)
 	for i := range p.queues {
-		close(p.queues[i].send)
+		close(p.queues[i])
 	}
 	p.running.Wait()
 }
@@ -217,22 +253,23 @@ func (p *Publisher) Counts() Counts {
 // Rows returns the number of added events.
 func (p *Publisher) Rows() uint64 { return p.rows }
 
-func (p *Publisher) dispatch(q *queue) {
-	if len(q.pending.events) == 0 {
+func (p *Publisher) dispatch(i int) {
+	if len(p.pending[i].rows) == 0 {
 		return
 	}
 	p.inFlight.Add(1)
-	q.send <- q.pending // the goroutine of the queue receives until Close, even after an error
-	q.pending = batch{}
+	p.queues[i%queueCount] <- p.pending[i] // its goroutine receives until Close, even after an error
+	p.pending[i] = batch{}
 }
 
 // publish sends one batch and retries until it is acknowledged.
 func (p *Publisher) publish(b batch) error {
 	var response *footfallv1.PublishResponse
-	attempts := 0
+	request, attempts := &footfallv1.EventBatch{Events: b.events}, 0
+	request.ProtoReflect().SetUnknown(b.encoded)
 	err := Retry(p.ctx, p.retryTimeout, func(ctx context.Context) (err error) {
 		attempts++
-		response, err = p.ingest.Publish(ctx, &footfallv1.EventBatch{Events: b.events})
+		response, err = p.ingest.Publish(ctx, request)
 		return err
 	})
 	if err != nil {
@@ -240,7 +277,7 @@ func (p *Publisher) publish(b batch) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.counts.Sent += uint64(len(b.events))
+	p.counts.Sent += uint64(len(b.rows))
 	p.counts.Accepted += uint64(response.GetAccepted())
 	p.counts.Rejected += uint64(len(response.GetRejected()))
 	p.counts.Resent += uint64(attempts - 1)
@@ -257,8 +294,8 @@ func (p *Publisher) publish(b batch) error {
 			p.onResult(Result{b.rows[i], r})
 		}
 	}
-	if n := uint64(response.GetAccepted()) + uint64(len(response.GetRejected())); n != uint64(len(b.events)) {
-		return fmt.Errorf("invalid response: the node answered for %d events of a batch of %d; use a client of the same version as the node", n, len(b.events))
+	if n := uint64(response.GetAccepted()) + uint64(len(response.GetRejected())); n != uint64(len(b.rows)) {
+		return fmt.Errorf("invalid response: the node answered for %d events of a batch of %d; use a client of the same version as the node", n, len(b.rows))
 	}
 	return nil
 }

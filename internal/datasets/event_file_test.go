@@ -22,6 +22,7 @@ import (
 	"pgregory.net/rapid"
 
 	"footfall/internal/datasets/eventfile"
+	"footfall/internal/datasets/spill"
 	"footfall/internal/datasets/tables"
 	"footfall/messages"
 	pb "footfall/messages/footfallv1"
@@ -167,6 +168,7 @@ func TestHistorySorts(t *testing.T) {
 		dir := filepath.Join(root, strconv.Itoa(runs))
 		require.NoError(t, os.Mkdir(dir, 0o700))
 		w := newHistoryWriter(dir)
+		w.sorter = spill.NewSorter(dir, rapid.IntRange(1, 2000).Draw(r, "run size"))
 		defer w.Close()
 		type key struct {
 			time int64
@@ -178,9 +180,6 @@ func TestHistorySorts(t *testing.T) {
 			k := key{rapid.Int64Range(0, 20).Draw(r, "time"), byte(rapid.IntRange(0, 2).Draw(r, "rank")), n}
 			want = append(want, k)
 			require.NoError(t, w.Add(&pb.Event{EventId: strconv.Itoa(n), CustomerId: "c", Time: &timestamppb.Timestamp{Seconds: k.time}}, k.rank))
-			if rapid.IntRange(0, 9).Draw(r, "spill") == 0 {
-				require.NoError(t, w.spill())
-			}
 		}
 		slices.SortFunc(want, func(a, b key) int {
 			return cmp.Or(cmp.Compare(a.time, b.time), cmp.Compare(a.rank, b.rank), cmp.Compare(a.n, b.n))
@@ -214,9 +213,7 @@ func TestHistorySpillsWhenFull(t *testing.T) {
 	for i := range n {
 		ev.EventId, ev.Time = strconv.Itoa(i), timestamppb.New(time.Unix(int64(n-i), 0))
 		require.NoError(t, w.Add(ev, 0))
-		require.LessOrEqual(t, len(w.buf), runSize)
 	}
-	require.GreaterOrEqual(t, len(w.runs), 2)
 	path := filepath.Join(dir, "history")
 	require.NoError(t, w.Finish(t.Context(), path))
 	require.NoError(t, w.Close())

@@ -3,8 +3,6 @@ package datasets
 import (
 	"bufio"
 	"bytes"
-	"cmp"
-	"container/heap"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -24,6 +22,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/internal/datasets/spill"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -67,60 +66,38 @@ type historyMeta struct {
 	Rejects  []*RowError `json:"rejects,omitempty"`
 }
 
-// historyWriter sorts events into a history file with an external merge sort: Add writes sorted
-// runs to temporary files, and Finish merges them.
+// historyWriter sorts events into a history file.
 type historyWriter struct {
-	dir  string
-	buf  []byte
-	run  []runEntry
-	runs []*os.File
-	meta historyMeta
+	dir    string
+	sorter *spill.Sorter
+	buf    []byte
+	meta   historyMeta
 	// seen has the hashes of customer IDs. withdrawn has the hashes of customers with only voids so
 	// far.
 	seen, withdrawn map[uint64]struct{}
-	// readErr is the first error from reading a run.
-	readErr error
-}
-
-// runEntry is one event of the run in memory: buf[from:to].
-type runEntry struct {
-	time     int64
-	rank     byte
-	from, to int
 }
 
 // newHistoryWriter returns a writer with its temporary files in dir, which the caller removes.
 func newHistoryWriter(dir string) *historyWriter {
-	return &historyWriter{dir: dir, meta: historyMeta{Kinds: map[string]int64{}}, seen: map[uint64]struct{}{}, withdrawn: map[uint64]struct{}{}}
+	return &historyWriter{
+		dir: dir, sorter: spill.NewSorter(dir, runSize), meta: historyMeta{Kinds: map[string]int64{}},
+		seen: map[uint64]struct{}{}, withdrawn: map[uint64]struct{}{},
+	}
 }
 
 // Add adds an event, which must have a time. Events with the same time are sorted by rank.
 func (w *historyWriter) Add(ev *footfallv1.Event, rank byte) error {
-	return w.addAt(ev, nanos(ev.Time), rank)
-}
-
-// addAt is like Add, but sorts by the given time.
-func (w *historyWriter) addAt(ev *footfallv1.Event, at int64, rank byte) error {
 	size := ev.SizeVT()
-	if len(w.buf)+size > runSize && len(w.run) > 0 {
-		if err := w.spill(); err != nil {
-			return err
-		}
-	}
-	from := len(w.buf)
-	if from+size > cap(w.buf) {
-		w.buf = slices.Grow(w.buf, max(size, min(from, runSize-from))) // twice as large: else most of the time goes to copying
-	}
-	w.buf = w.buf[:from+size]
-	if _, err := ev.MarshalToSizedBufferVT(w.buf[from:]); err != nil {
+	w.buf = slices.Grow(w.buf[:0], size)[:size]
+	if _, err := ev.MarshalToSizedBufferVT(w.buf); err != nil {
 		return err
 	}
-	w.run = append(w.run, runEntry{at, rank, from, from + size})
 	w.meta.Kinds[messages.KindName(ev)]++
 	if w.seen != nil {
 		w.count(xxhash.Sum64String(ev.CustomerId), ev.GetVoid() != nil)
 	}
-	return nil
+	w.buf = append(spill.AppendInt(w.buf, nanos(ev.Time)), rank)
+	return w.sorter.Add(w.buf[size:], w.buf[:size])
 }
 
 func (w *historyWriter) count(customer uint64, void bool) {
@@ -157,41 +134,8 @@ func nanos(t *timestamppb.Timestamp) int64 {
 	}
 }
 
-func (w *historyWriter) sort() {
-	// Positions in the buffer follow the order of Add.
-	slices.SortFunc(w.run, func(a, b runEntry) int {
-		return cmp.Or(cmp.Compare(a.time, b.time), cmp.Compare(a.rank, b.rank), cmp.Compare(a.from, b.from))
-	})
-}
-
-// spill sorts the run in memory and writes it to a temporary file.
-func (w *historyWriter) spill() error {
-	w.sort()
-	f, err := os.CreateTemp(w.dir, "run-*")
-	if err != nil {
-		return err
-	}
-	w.runs = append(w.runs, f)
-	// An unlinked file disappears with the process, even after a crash.
-	if err := os.Remove(f.Name()); err != nil {
-		return err
-	}
-	out := bufio.NewWriterSize(f, blockSize)
-	var head [13]byte
-	for _, e := range w.run {
-		binary.LittleEndian.PutUint64(head[:], uint64(e.time))
-		head[8] = e.rank
-		binary.LittleEndian.PutUint32(head[9:], uint32(e.to-e.from))
-		_, _ = out.Write(head[:])
-		_, _ = out.Write(w.buf[e.from:e.to])
-	}
-	w.run, w.buf = w.run[:0], w.buf[:0]
-	return out.Flush()
-}
-
 // Finish writes the history file atomically.
 func (w *historyWriter) Finish(ctx context.Context, path string) (err error) {
-	w.sort()
 	f, err := renameio.NewPendingFile(path, renameio.WithTempDir(w.dir))
 	if err != nil {
 		return err
@@ -202,20 +146,17 @@ func (w *historyWriter) Finish(ctx context.Context, path string) (err error) {
 		return err
 	}
 	var first, last int64
-	for at, body := range w.merged() {
-		if w.meta.Events == 0 {
-			first = at
+	err = w.sorter.Each(func(key, body []byte) error {
+		if last = spill.Int(key); w.meta.Events == 0 {
+			first = last
 		}
-		last = at
 		if w.meta.Events++; w.meta.Events%4096 == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if err := blocks.add(body); err != nil {
-			return err
-		}
-	}
-	if w.readErr != nil {
-		return w.readErr
+		return blocks.add(body)
+	})
+	if err != nil {
+		return err
 	}
 	if w.meta.Events > 0 {
 		w.meta.First, w.meta.Last = time.Unix(0, first).UTC(), time.Unix(0, last).UTC()
@@ -231,113 +172,7 @@ func (w *historyWriter) Finish(ctx context.Context, path string) (err error) {
 }
 
 // Close deletes the temporary files.
-func (w *historyWriter) Close() error {
-	var err error
-	for _, f := range w.runs {
-		err = errors.Join(err, f.Close())
-	}
-	w.runs = nil
-	return err
-}
-
-// merged yields the time and the encoding of all events, sorted. On an error it stops and sets
-// readErr.
-func (w *historyWriter) merged() iter.Seq2[int64, []byte] {
-	return func(yield func(int64, []byte) bool) {
-		h := &runHeap{}
-		for i, f := range w.runs {
-			if _, w.readErr = f.Seek(0, io.SeekStart); w.readErr != nil {
-				return
-			}
-			in := bufio.NewReaderSize(f, blockSize)
-			h.add(i, func(r *openRun) error {
-				var head [13]byte
-				if _, err := io.ReadFull(in, head[:]); err != nil {
-					return err
-				}
-				r.time, r.rank = int64(binary.LittleEndian.Uint64(head[:])), head[8]
-				size := int(binary.LittleEndian.Uint32(head[9:]))
-				r.body = slices.Grow(r.body[:0], size)[:size]
-				if _, err := io.ReadFull(in, r.body); err != nil {
-					return io.ErrUnexpectedEOF
-				}
-				return nil
-			})
-		}
-		at := 0
-		h.add(len(w.runs), func(r *openRun) error {
-			if at == len(w.run) {
-				return io.EOF
-			}
-			e := w.run[at]
-			at++
-			r.time, r.rank, r.body = e.time, e.rank, w.buf[e.from:e.to]
-			return nil
-		})
-		for h.Len() > 0 {
-			top := h.runs[0]
-			if top.err != nil {
-				w.readErr = top.err
-				return
-			}
-			if !yield(top.time, top.body) {
-				return
-			}
-			if top.advance() {
-				heap.Fix(h, 0)
-			} else {
-				heap.Pop(h)
-			}
-		}
-	}
-}
-
-// runHeap is a heap of the runs that have more events, ordered by their next event.
-type runHeap struct{ runs []*openRun }
-
-type openRun struct {
-	order int
-	// next reads the next event into the fields below.
-	next func(r *openRun) error
-	time int64
-	rank byte
-	body []byte
-	err  error
-}
-
-// advance reads the next event. It returns false at the end of the run. After an error it sorts the
-// run first, so that merged reports the error.
-func (r *openRun) advance() bool {
-	if r.err = r.next(r); errors.Is(r.err, io.EOF) {
-		return false
-	}
-	if r.err != nil {
-		r.time = math.MinInt64
-	}
-	return true
-}
-
-func (h *runHeap) add(order int, next func(*openRun) error) {
-	if r := (&openRun{order: order, next: next}); r.advance() {
-		heap.Push(h, r)
-	}
-}
-
-func (h *runHeap) Len() int { return len(h.runs) }
-
-func (h *runHeap) Less(i, j int) bool {
-	a, b := h.runs[i], h.runs[j]
-	return cmp.Or(cmp.Compare(a.time, b.time), cmp.Compare(a.rank, b.rank), cmp.Compare(a.order, b.order)) < 0
-}
-
-func (h *runHeap) Swap(i, j int) { h.runs[i], h.runs[j] = h.runs[j], h.runs[i] }
-func (h *runHeap) Push(r any)    { h.runs = append(h.runs, r.(*openRun)) }
-
-func (h *runHeap) Pop() any {
-	last := h.runs[len(h.runs)-1]
-	h.runs = h.runs[:len(h.runs)-1]
-	return last
-}
+func (w *historyWriter) Close() error { return w.sorter.Close() }
 
 // blockWriter packs events into compressed blocks.
 type blockWriter struct {

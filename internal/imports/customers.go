@@ -83,7 +83,7 @@ func (s *sender) enforceOptOuts(ctx context.Context, started time.Time) error {
 			undated[e.GetAsOf().AsTime().UnixMilli()] = true
 		}
 	}
-	p, add, err := s.newPublisher(ctx)
+	p, err := s.newPublisher(ctx)
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (s *sender) enforceOptOuts(ctx context.Context, started time.Time) error {
 		restate := func(name string, ev *footfallv1.Event) error {
 			ev.EventId, ev.CustomerId, ev.Time = name+"/"+strconv.FormatInt(at, 10), id, consent.GetTime()
 			ev.Import = &footfallv1.Import{Id: s.id, AsOf: timestamppb.New(s.opened)}
-			return add(ev)
+			return p.add(ev, nil)
 		}
 		if consent.GetGranted() {
 			if !undated[at] {

@@ -221,23 +221,32 @@ func (s *sender) compareAgain(ctx context.Context) (err error) {
 	return err
 }
 
-// newPublisher returns a publisher, and the function that adds an event to it.
-func (s *sender) newPublisher(ctx context.Context) (*client.Publisher, func(*footfallv1.Event) error, error) {
-	p, err := s.client.NewPublisher(ctx, client.PublisherOptions{Shards: max(int(s.cluster.GetShards()), 1), OnResult: s.record})
+// publisher publishes the events of an import, and records their outcomes.
+type publisher struct {
+	*client.Publisher
+	result   *Result
+	producer string
+}
+
+func (s *sender) newPublisher(ctx context.Context) (*publisher, error) {
+	p, err := s.client.NewPublisher(ctx, client.PublisherOptions{Shards: max(int(s.cluster.GetShards()), 1), Bulk: true, OnResult: s.record})
 	// The producer name marks the events as imported, for audiences. Each run has a new one, because
 	// a shard would drop an event as a duplicate if it reused a sequence number.
-	producer := "import-" + strings.ToLower(rand.Text()[:12])
-	return p, func(ev *footfallv1.Event) error {
-		s.result.Sent++
-		ev.Producer, ev.Sequence = producer, p.Rows()+1
-		return p.Add(ev)
-	}, err
+	return &publisher{p, s.result, "import-" + strings.ToLower(rand.Text()[:12])}, err
+}
+
+// add adds an event. content has further fields of it, encoded.
+func (p *publisher) add(ev *footfallv1.Event, content []byte) error {
+	p.result.Sent++
+	ev.Producer, ev.Sequence = p.producer, p.Rows()+1
+	return p.AddEncoded(ev, content)
 }
 
 // send publishes the orders and refunds that a comparison asks for, or all if it is nil. settings
-// adds attributes, consents and merges, and activity adds views and carts.
+// adds attributes, consents and merges, and activity adds views and carts. The events go customer by
+// customer, so that the cluster folds, scores and checkpoints each about once.
 func (s *sender) send(ctx context.Context, plan *comparison, settings, activity bool) error {
-	p, add, err := s.newPublisher(ctx)
+	p, err := s.newPublisher(ctx)
 	if err != nil {
 		return err
 	}
@@ -250,7 +259,7 @@ func (s *sender) send(ctx context.Context, plan *comparison, settings, activity 
 				if err := ev.UnmarshalVT(encoded); err != nil {
 					return err
 				}
-				return add(ev)
+				return p.add(ev, nil)
 			})
 			if err = cmp.Or(err, p.Flush()); err != nil {
 				return err
@@ -263,42 +272,53 @@ func (s *sender) send(ctx context.Context, plan *comparison, settings, activity 
 	}
 	restated := &footfallv1.Import{Id: s.id, AsOf: timestamppb.New(s.asOf)}
 	progress := Progress{Step: StepImport, Total: h.Total()}
-	for ev, err := range h.Events(ctx, s.shift) {
-		if err != nil {
-			return err
-		}
+	err = h.Each(ctx, s.shift, func(e orders.EncodedEvent) error {
 		if progress.Done++; progress.Done%256 == 0 {
-			progress.Detail = ev.GetTime().AsTime().In(h.Location).Format(time.DateOnly)
 			s.options.Progress(progress)
 		}
 		wanted := activity
-		switch ev.GetKind().(type) {
-		case *footfallv1.Event_Purchase, *footfallv1.Event_Refund, *footfallv1.Event_Void:
-			ev.Import, wanted = restated, plan == nil || plan.prepare(ev)
-		case *footfallv1.Event_Profile, *footfallv1.Event_Consent:
-			ev.Import, wanted = restated, settings
-		case *footfallv1.Event_Identify:
+		switch kind := e.Kind(); kind {
+		case "purchase", "refund", "void":
+			e.Head.Import, wanted = restated, true
+			if plan != nil {
+				return plan.send(p, e, kind == "refund")
+			}
+		case "profile", "consent":
+			e.Head.Import, wanted = restated, settings
+		case "identify":
 			wanted = settings
 		}
-		if wanted {
-			if err := add(ev); err != nil {
-				return err
-			}
+		if !wanted {
+			return nil
 		}
+		return p.add(e.Head, e.Content)
+	})
+	if err != nil {
+		return err
 	}
 	return p.Flush()
 }
 
-// prepare gives an event the IDs under which the cluster knows it, and reports whether to send an event.
-func (c *comparison) prepare(ev *footfallv1.Event) bool {
-	key := eventKey(messages.NormalizeID(ev.GetCustomerId()), ev.GetEventId(), ev.GetRefund() != nil)
-	ids := c.renamed[key]
-	if p := ev.GetPurchase(); p != nil && ids.event != "" {
-		p.BasketId = ev.GetEventId()
+// send publishes an order, a refund or a void under the IDs by which the cluster knows it, unless
+// the comparison omits it.
+func (c *comparison) send(p *publisher, e orders.EncodedEvent, refund bool) error {
+	key := eventKey(e.Head.GetCustomerId(), e.Head.GetEventId(), refund)
+	if _, omitted := slices.BinarySearch(c.omit, key); omitted {
+		return nil
+	}
+	ids, renamed := c.renamed[key]
+	if !renamed {
+		return p.add(e.Head, e.Content)
+	}
+	ev, err := e.Decode()
+	if err != nil {
+		return err
+	}
+	if purchase := ev.GetPurchase(); purchase != nil && ids.event != "" {
+		purchase.BasketId = ev.GetEventId()
 	}
 	ev.CustomerId, ev.EventId = cmp.Or(ids.customer, ev.GetCustomerId()), cmp.Or(ids.event, ev.GetEventId())
-	_, omitted := slices.BinarySearch(c.omit, key)
-	return !omitted
+	return p.add(ev, nil)
 }
 
 // record counts the outcome of an event.

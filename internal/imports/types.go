@@ -62,7 +62,7 @@ type Progress struct {
 	Total int64 `json:"total"`
 	// Share estimates the finished part, from 0 to 1, if Total is unknown.
 	Share float64 `json:"share,omitempty"`
-	// Detail is a short text, such as the date of the current event.
+	// Detail is a short text, such as the unit of Done.
 	Detail string `json:"detail,omitempty"`
 }
 

@@ -44,8 +44,13 @@ func eventLines(t *testing.T, h *orders.History) (lines []string) {
 		return float64(total) / 10000
 	}
 	settings := map[string]string{}
+	var events []*footfallv1.Event
 	for ev, err := range h.Events(t.Context(), 0) {
 		require.NoError(t, err)
+		events = append(events, ev)
+	}
+	slices.SortStableFunc(events, func(a, b *footfallv1.Event) int { return a.GetTime().AsTime().Compare(b.GetTime().AsTime()) })
+	for _, ev := range events {
 		head := fmt.Sprint(ev.GetCustomerId(), " ", ev.GetEventId())
 		switch k := ev.GetKind().(type) {
 		case *footfallv1.Event_Purchase:

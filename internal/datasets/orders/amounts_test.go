@@ -158,5 +158,5 @@ func TestEmailAddresses(t *testing.T) {
 		require.NoError(t, err)
 		customers = append(customers, ev.CustomerId)
 	}
-	require.Equal(t, []string{"ann@example.com", "guest:bob@example.com", "Till@Mall"}, customers)
+	require.Equal(t, []string{"Till@Mall", "ann@example.com", "guest:bob@example.com"}, customers)
 }

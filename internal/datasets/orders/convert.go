@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"footfall/internal/datasets"
+	"footfall/internal/datasets/spill"
 	"footfall/internal/datasets/tables"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -58,11 +58,11 @@ type converter struct {
 	previousKey []byte
 
 	// These buffers are reused for each order.
-	lines    []line
-	items    []item
-	purchase []*footfallv1.Line
-	amounts  []byte
-	buf      []byte
+	lines           []line
+	items           []item
+	purchase        []*footfallv1.Line
+	amounts         []byte
+	buf, key, value []byte
 }
 
 // NoCustomerReason is why an order without a customer is skipped, unless [Mapping].Guests is set.
@@ -144,7 +144,7 @@ func newConverter(t *tables.Table, m *Mapping, o Options) (*converter, error) {
 	c.asOf = cmp.Or(o.AsOf, o.Now).UnixMilli()
 	c.prepareJoins(t)
 	if !o.SumOnly {
-		c.history.sorter = datasets.NewSorter(o.Dir)
+		c.history.sorter = spill.NewSorter(o.Dir, runSize)
 	}
 	c.groups = tables.NewGroups(tables.GroupOptions{Dir: o.Dir})
 	c.credits = tables.NewGroups(tables.GroupOptions{Dir: o.Dir, Memory: 64 << 20})

@@ -3,7 +3,7 @@
 // A [Mapping] assigns a meaning to each column. Package propose derives one from the names and
 // the values of the columns; the built-in mappings are in the directory mappings. [Convert] groups
 // the rows of each order, wherever they are in the files, and returns a [History]: the events
-// sorted by time, and the outcome of every row.
+// sorted by customer and time, and the outcome of every row.
 //
 // A [Doubt] is a question that the files leave open. Each of its readings is a change of the mapping
 // that settles it. docs/reference/mappings.md describes every word of a mapping.

@@ -33,7 +33,7 @@ func (c *converter) validate(what string, ev *footfallv1.Event) reason {
 	return 0
 }
 
-// add adds an event, which is sorted by a time in Unix milliseconds.
+// add is [converter.store] for an event that counts for the first and the last time of the history.
 func (c *converter) add(ev *footfallv1.Event, at int64, rank byte) error {
 	t := ev.Time.AsTime()
 	if h := c.history; h.First.IsZero() {
@@ -46,7 +46,7 @@ func (c *converter) add(ev *footfallv1.Event, at int64, rank byte) error {
 	if c.SumOnly {
 		return nil
 	}
-	return c.history.sorter.Add(ev, time.UnixMilli(at), rank)
+	return c.store(ev, at, rank)
 }
 
 // convertSale adds the purchase of a computed order, and its refund. The first n lines are its

@@ -490,3 +490,18 @@ func TestDiff(t *testing.T) {
 		}
 	}
 }
+
+func TestEventsComeCustomerByCustomer(t *testing.T) {
+	table, m := mapped(t, "", `order,customer,time,total,refunded
+1,c2,2026-01-01,10,0
+2,c10,2026-01-04,10,0
+3,c1,2026-01-05,10,3
+4,c2,2025-01-02,10,0
+5,c1,2026-01-03,10,0`)
+	var got []string
+	for ev, err := range convertWith(t, table, m, "EUR").Events(t.Context(), 0) {
+		require.NoError(t, err)
+		got = append(got, ev.GetCustomerId()+" "+messages.KindName(ev)+" "+ev.GetEventId())
+	}
+	require.Equal(t, []string{"c1 purchase 5", "c1 refund 3", "c1 purchase 3", "c10 purchase 2", "c2 purchase 4", "c2 purchase 1"}, got)
+}

@@ -1,11 +1,9 @@
 package orders
 
 import (
-	"context"
-	"iter"
 	"time"
 
-	"footfall/internal/datasets"
+	"footfall/internal/datasets/spill"
 	"footfall/internal/datasets/tables"
 	"footfall/messages/footfallv1"
 )
@@ -110,7 +108,7 @@ type History struct {
 	// customers are the joined tables whose rows are read, too.
 	customers []*tables.Table
 	reasons   *reasons
-	sorter    *datasets.Sorter
+	sorter    *spill.Sorter
 }
 
 // Month is the money of a month, in ten-thousandths.
@@ -169,24 +167,7 @@ func (h *History) Total() int64 {
 	if h.sorter == nil {
 		return 0
 	}
-	return h.sorter.Total()
-}
-
-// Events yields the events in order of time, moved by a number of days.
-func (h *History) Events(ctx context.Context, shift int) iter.Seq2[*footfallv1.Event, error] {
-	return func(yield func(*footfallv1.Event, error) bool) {
-		if h.sorter == nil {
-			return
-		}
-		for ev, err := range h.sorter.Events(ctx) {
-			if err == nil && shift != 0 {
-				ev.Time = datasets.Shift(ev.Time, shift, h.Location)
-			}
-			if !yield(ev, err) {
-				return
-			}
-		}
-	}
+	return h.sorter.Len()
 }
 
 // Close removes the temporary files.

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"footfall/internal/datasets/orders/lexicon"
 	"footfall/messages"
@@ -176,7 +175,7 @@ func (c *converter) addSetting(ev *footfallv1.Event, at int64, count *int64) err
 	}
 	*count++
 	if c.mapping.Kind != CustomersKind { // First and Last stay the times of orders
-		return c.history.sorter.Add(ev, time.UnixMilli(at), afterOrder)
+		return c.store(ev, at, afterOrder)
 	}
 	return c.add(ev, at, afterOrder)
 }

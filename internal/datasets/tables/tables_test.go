@@ -132,7 +132,7 @@ func TestGroups(t *testing.T) {
 			want[key] = append(want[key], line)
 			require.NoError(t, g.Add([]byte(key), []byte(line)))
 		}
-		require.Equal(t, memory != 0, g.file != nil)
+		require.Equal(t, memory != 0, g.store.Written() > 0)
 		require.NoError(t, g.Each(t.Context(), func(key []byte, lines [][]byte) error {
 			require.Equal(t, want[string(key)], strings.Split(string(bytes.Join(lines, []byte{'\n'})), "\n"), string(key))
 			delete(want, string(key))
