@@ -1,5 +1,7 @@
 package actors
 
+import "time"
+
 // dispatcher runs the mailboxes of shards on a pool of goroutines. A new goroutine would first have
 // to grow its stack, which takes longer than folding a few events.
 type dispatcher struct {
@@ -27,6 +29,9 @@ func (d *dispatcher) work(run func()) {
 	}
 }
 
-// Throughput implements [actor.Dispatcher]. With 0, a busy shard yields after every message.
-// Otherwise it would hold its processor for 10 ms at a time and delay API calls.
-func (d *dispatcher) Throughput() int { return 0 }
+// Throughput implements [actor.Dispatcher]: the number of short messages after which a shard yields.
+// Yielding wakes a thread, which costs more than most messages.
+func (d *dispatcher) Throughput() int { return 8 }
+
+// yieldAfter is the duration of a message after which a shard yields.
+const yieldAfter = 200 * time.Microsecond

@@ -115,7 +115,7 @@ func testReadFolded(t *testing.T, rnd *rand.Rand) {
 		}
 		events = append(events, ev)
 		shard := messages.ShardOf(ev.GetCustomerId(), 4)
-		results, err := n.host.AppendApplied(t.Context(), shard, []*footfallv1.Event{ev})
+		results, err := n.host.AppendApplied(t.Context(), shard, messages.EncodeEvents(shard, ev))
 		require.NoError(t, err)
 		published[shard] = append(published[shard], text(&results[0]))
 		for source, next := shard, results[0]; next.Sequence > 0; {
@@ -199,7 +199,7 @@ func TestReadFoldedTrimmed(t *testing.T) {
 		h, err := NewHost(cfg, data.Log, data.Store, nil)
 		require.NoError(t, err)
 		require.NoError(t, h.Start(t.Context()))
-		_, err = h.AppendApplied(t.Context(), 0, events)
+		_, err = h.AppendApplied(t.Context(), 0, messages.EncodeEvents(0, events...))
 		require.NoError(t, err)
 		require.NoError(t, h.Checkpoint(t.Context()))
 		do(h, h.ShardStatus(0).Epoch)

@@ -14,8 +14,8 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 	"golang.org/x/sync/semaphore"
-	"google.golang.org/protobuf/encoding/protowire"
 
+	"footfall/actors/appender"
 	"footfall/actors/audiences"
 	"footfall/actors/audiences/expression"
 	"footfall/actors/limiter"
@@ -48,6 +48,7 @@ type Scorer interface {
 type Host struct {
 	cfg       Config
 	log       store.Log
+	appender  *appender.Appender
 	store     Store
 	scorer    Scorer // nil: nothing is scored
 	calendar  *behavior.Calendar
@@ -108,6 +109,7 @@ func NewHost(cfg Config, log store.Log, store Store, scorer Scorer) (*Host, erro
 		rounds:     pacer.New(scoringPeriod, cfg.Now), bulkRows: semaphore.NewWeighted(int64(2 * ScoreRows * runtime.GOMAXPROCS(0))),
 	}
 	h.memoryBudget.Store(cfg.MemoryBudget)
+	h.appender = appender.New(h.appendRecords, cfg.Now)
 	h.audiences.Publish = h.sendAudiences
 	for i := range h.committers {
 		h.committers[i].host = h
@@ -274,12 +276,6 @@ func (h *Host) AskMany(ctx context.Context, ids []string) ([]*Answer, error) {
 	return out, nil
 }
 
-// Limits of a record that Append writes.
-const (
-	maxBatchEvents = 1000
-	maxBatchBytes  = 256 << 10
-)
-
 // Append writes events of one shard to its log, in order. They must have passed the validator, and
 // are accepted once it returns nil.
 //
@@ -288,36 +284,29 @@ const (
 // a backup that would lack them. Other nodes and direct publishers do not know of the failure;
 // their events are folded once the shard works again.
 func (h *Host) Append(ctx context.Context, shard int, events []*footfallv1.Event) error {
-	return h.AppendAll(ctx, map[int][]*footfallv1.Event{shard: events})[shard]
+	return h.AppendAll(ctx, messages.EncodeEvents(shard, events...))[shard]
 }
 
-// AppendAll is Append for the events of several shards, in one write to the log. It returns the
-// errors by shard, none if all events are accepted.
-func (h *Host) AppendAll(ctx context.Context, byShard map[int][]*footfallv1.Event) (failed map[int]error) {
-	failed = map[int]error{}
-	appends := make([]messages.ShardRecords, 0, len(byShard))
-	count := 0
-	for _, shard := range slices.Sorted(maps.Keys(byShard)) {
-		if len(byShard[shard]) == 0 {
-			continue
-		}
-		if st := h.shards[shard].loadStatus(); st.State == messages.ShardFailed && messages.IsPermanent(st.Err) {
-			failed[shard] = &NotActiveError{Shard: shard, State: st.State, Err: st.Err}
-			continue
-		}
-		records, err := h.encodeEvents(byShard[shard])
-		if err != nil {
-			failed[shard] = err
-			continue
-		}
-		appends = append(appends, messages.ShardRecords{Shard: shard, Records: records})
-		count += len(byShard[shard])
-	}
-	for i, err := range h.appendRecords(ctx, count, appends) {
-		if err != nil {
-			failed[appends[i].Shard] = err
+// AppendAll is Append for the events of several shards, in one write to the log, which small calls
+// may share: see [appender.Appender]. It returns the errors by shard, none if all are accepted.
+func (h *Host) AppendAll(ctx context.Context, events []messages.EncodedEvent) (failed map[int]error) {
+	for _, ev := range events {
+		if refusal := h.shards[ev.Shard].refusal.Load(); refusal != nil {
+			if failed == nil {
+				failed = map[int]error{}
+			}
+			failed[ev.Shard] = refusal
 		}
 	}
+	appendEvents := h.appender.Append
+	if h.isTraced(ctx) { // its records carry its trace
+		appendEvents = h.appender.AppendNow
+	}
+	if failed == nil {
+		return appendEvents(ctx, events)
+	}
+	others := slices.DeleteFunc(slices.Clone(events), func(ev messages.EncodedEvent) bool { return failed[ev.Shard] != nil })
+	maps.Copy(failed, appendEvents(ctx, others))
 	return failed
 }
 
@@ -332,25 +321,6 @@ func (h *Host) AppendRefused(ctx context.Context, shard int, events []*footfallv
 		}
 	}
 	return h.appendToShard(ctx, shard, 0, records)
-}
-
-// encodeEvents packs events into records.
-func (h *Host) encodeEvents(events []*footfallv1.Event) ([]messages.Record, error) {
-	var records []messages.Record
-	for now := h.cfg.Now().UnixMilli(); len(events) > 0; {
-		n, size := 0, 0
-		for n < len(events) && n < maxBatchEvents && (n == 0 || size < maxBatchBytes) {
-			size += protowire.SizeTag(messages.BatchEvents) + protowire.SizeBytes(events[n].SizeVT())
-			n++
-		}
-		body := make([]byte, size) // MarshalVT would add up the sizes again
-		if _, err := (&footfallv1.EventBatch{Events: events[:n]}).MarshalToSizedBufferVT(body); err != nil {
-			return nil, fmt.Errorf("encode events: %w", err)
-		}
-		records = append(records, messages.Record{Type: messages.BatchRecord, FromNode: true, Time: now, Body: body})
-		events = events[n:]
-	}
-	return records, nil
 }
 
 // appendRecords writes records to the logs of shards. events is the number of events in them, for

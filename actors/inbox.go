@@ -71,7 +71,7 @@ func (s *shard) readLog(ctx context.Context, r store.Reader, t *term, free <-cha
 				}
 				return
 			}
-			s.send(batchRead{inTerm{t}, batch})
+			s.deliver(batchRead{inTerm{t}, batch})
 		case <-ctx.Done():
 			return
 		}

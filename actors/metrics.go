@@ -22,7 +22,7 @@ type Metrics struct {
 	apply, append, handoff, commits, scoreDelay prometheus.Histogram
 	transitions                                 *prometheus.CounterVec
 	// results and newer count over all shards of the process.
-	results *prometheus.CounterVec
+	results []prometheus.Counter // in the order of byResult
 	newer   prometheus.Counter
 	events  telemetry.Metrics
 	host    atomic.Pointer[Host]
@@ -77,15 +77,15 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		transitions: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_audience_transitions_total", Help: "Customers that entered or left an audience, by cause.",
 		}, []string{"audience", "change", "cause"}),
-		results: factory.NewCounterVec(prometheus.CounterOpts{
-			Name: "footfall_event_results_total", Help: "Events that this process has folded, by result; erased means refused because the customer was erased.",
-		}, []string{"result"}),
 		newer: factory.NewCounter(prometheus.CounterOpts{
 			Name: "footfall_newer_records_total", Help: "Control records that this process skipped because only newer versions know their kind.",
 		}),
 	}
+	results := factory.NewCounterVec(prometheus.CounterOpts{
+		Name: "footfall_event_results_total", Help: "Events that this process has folded, by result; erased means refused because the customer was erased.",
+	}, []string{"result"})
 	for _, r := range byResult(fold.Counts{}) {
-		m.results.WithLabelValues(r.name) // so that rates are right from the first event on
+		m.results = append(m.results, results.WithLabelValues(r.name))
 	}
 	reg.MustRegister(m)
 	return m
@@ -229,7 +229,7 @@ func (c *processCounter) update(s *shard) {
 		before := byResult(last)
 		for i, r := range byResult(now) {
 			if n := r.events - before[i].events; n > 0 {
-				m.results.WithLabelValues(r.name).Add(float64(n))
+				m.results[i].Add(float64(n))
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package actors
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -271,14 +272,25 @@ type (
 	}
 )
 
-// Receive implements [actor.Actor]. It handles one message, and then starts all work that has
-// become possible.
+// Receive implements [actor.Actor]. After a long message it yields, because a busy shard would
+// otherwise hold its processor for 10 ms at a time and delay API calls.
 func (s *shard) Receive(ctx actor.Context) {
 	m, ok := ctx.Message().(message)
 	if !ok {
 		return // lifecycle message of the actor system
 	}
+	began := s.host.cfg.Now()
 	s.stateMu.Lock()
+	s.mailed.Add(-1)
+	s.receiveAndUnlock(m)
+	if s.host.cfg.Now().Sub(began) > yieldAfter {
+		runtime.Gosched()
+	}
+}
+
+// receiveAndUnlock handles one message, and then starts all work that has become possible. The
+// caller has locked stateMu.
+func (s *shard) receiveAndUnlock(m message) {
 	defer s.stateMu.Unlock()
 	defer s.recoverPanic()
 	if m.validIn(s.term) {
@@ -405,7 +417,20 @@ func (s *shard) handle(m message) {
 }
 
 // send puts a message into the shard's mailbox. Any goroutine may call it.
-func (s *shard) send(m message) { s.host.system.Root.Send(s.pid, m) }
+func (s *shard) send(m message) {
+	s.mailed.Add(1)
+	s.host.system.Root.Send(s.pid, m)
+}
+
+// deliver is send for a caller that has nothing else to do. If the shard is idle, it handles the
+// message in the caller's goroutine, which saves waking another one.
+func (s *shard) deliver(m message) {
+	if s.mailed.Load() == 0 && s.stateMu.TryLock() {
+		s.receiveAndUnlock(m)
+		return
+	}
+	s.send(m)
+}
 
 // message is a message to a shard. Each one embeds either command or inTerm.
 type message interface {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"footfall/actors/appender"
 	"footfall/actors/fold"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -122,15 +123,15 @@ func (e *UnknownResultError) Unwrap() error { return e.Err }
 // AppendApplied is like Append, but waits until the events are folded and returns their results. On
 // a node that does not own the shard it returns a *NotActiveError. After an *UnknownResultError all
 // events are in the log, and the results cover only the first ones.
-func (h *Host) AppendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]fold.Result, error) {
-	s := h.shards[shard]
-	records, err := h.encodeEvents(events)
-	if err != nil {
-		return nil, err
+func (h *Host) AppendApplied(ctx context.Context, shard int, events []messages.EncodedEvent) ([]fold.Result, error) {
+	if len(events) == 0 {
+		return nil, nil
 	}
+	s, records := h.shards[shard], appender.Pack(events, h.cfg.Now())[0].Records
 	waiters := make([]*recordWaiter, len(records))
 	for i, rec := range records {
 		waiters[i] = &recordWaiter{key: bodyKey{messages.RecordSum(rec.Type, rec.Body), len(rec.Body)}, reply: make(chan error, 1)}
+		waiters[i].results = make([]fold.Result, 0, min(len(events), appender.MaxEvents))
 	}
 	registered := make(chan error, 1)
 	s.send(awaitRecords{waiters: waiters, reply: registered})

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/actors/appender"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -30,7 +31,7 @@ func idIn(shard int, prefix string) string {
 func (n *testNode) outcome(ev *footfallv1.Event) string {
 	n.t.Helper()
 	shard := messages.ShardOf(ev.GetCustomerId(), n.cfg.Shards)
-	results, err := n.host.AppendApplied(n.t.Context(), shard, []*footfallv1.Event{ev})
+	results, err := n.host.AppendApplied(n.t.Context(), shard, messages.EncodeEvents(shard, ev))
 	require.NoError(n.t, err)
 	require.Len(n.t, results, 1)
 	r := results[0]
@@ -71,10 +72,10 @@ func TestAppendApplied(t *testing.T) {
 
 		// Many events have their results in their order.
 		var events []*footfallv1.Event
-		for i := range 2*maxBatchEvents + 10 {
+		for i := range 2*appender.MaxEvents + 10 {
 			events = append(events, purchase("900", fmt.Sprintf("m-%d", i/2), day1, "1.00")) // each twice
 		}
-		results, err := n.host.AppendApplied(t.Context(), messages.ShardOf("900", 4), events)
+		results, err := n.host.AppendApplied(t.Context(), messages.ShardOf("900", 4), messages.EncodeEvents(messages.ShardOf("900", 4), events...))
 		require.NoError(t, err)
 		require.Len(t, results, len(events))
 		for i, r := range results {
@@ -87,7 +88,7 @@ func TestAppendApplied(t *testing.T) {
 		got := map[string]int{}
 		for range 10 {
 			wg.Go(func() {
-				r, err := n.host.AppendApplied(t.Context(), messages.ShardOf("901", 4), []*footfallv1.Event{purchase("901", "b-1", day1, "1.00")})
+				r, err := n.host.AppendApplied(t.Context(), messages.ShardOf("901", 4), messages.EncodeEvents(messages.ShardOf("901", 4), purchase("901", "b-1", day1, "1.00")))
 				mu.Lock()
 				defer mu.Unlock()
 				if err == nil {
@@ -112,7 +113,7 @@ func TestResultsOfLostShards(t *testing.T) {
 		hold, held := make(chan struct{}), make(chan struct{})
 		waiting := make(chan error, 1)
 		append1 := func(ctx context.Context, id string) {
-			results, err := n.host.AppendApplied(ctx, shard, []*footfallv1.Event{purchase("900", id, day1, "1.00")})
+			results, err := n.host.AppendApplied(ctx, shard, messages.EncodeEvents(shard, purchase("900", id, day1, "1.00")))
 			if len(results) > 0 {
 				err = errors.New("has a result")
 			}

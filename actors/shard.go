@@ -93,11 +93,14 @@ type shard struct {
 	sizes     atomic.Pointer[audienceSizes]
 	// background tracks the goroutines of the current and previous terms.
 	background sync.WaitGroup
+	mailed     atomic.Int64 // messages in the mailbox
 	queries    atomic.Int64
 	walks      atomic.Int64
 	sales      *salesCache
 	lastTick   atomicDay
 
+	// refusal is the error for appends while the shard has failed permanently, else nil.
+	refusal  atomic.Pointer[NotActiveError]
 	statusMu sync.Mutex // guards status
 	status   Status
 }
@@ -180,6 +183,11 @@ func (s *shard) publishStatus() {
 		}
 	}
 	st.InactiveSince = s.inactiveSince
+	var refusal *NotActiveError
+	if s.state == messages.ShardFailed && messages.IsPermanent(s.err) {
+		refusal = &NotActiveError{Shard: s.id, State: s.state, Err: s.err}
+	}
+	s.refusal.Store(refusal)
 	if f := s.fold; f != nil {
 		st.Next, st.Clock, st.lastTick, st.ticked = f.Next, f.Clock, f.LastTick, f.Ticked
 		st.Events, st.Repeated, st.Rejected, st.AfterErase = f.Events, f.Repeated, f.Rejected, f.AfterErase

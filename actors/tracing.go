@@ -16,10 +16,14 @@ import (
 //
 //	call ─► append ─ ─ the log ─ ─► fold ─► score
 
+func (h *Host) isTraced(ctx context.Context) bool {
+	return h.cfg.Tracer != nil && trace.SpanContextFromContext(ctx).IsSampled()
+}
+
 // startAppendSpan starts the span of an append if its call is traced, and adds the trace to the
 // records.
 func (h *Host) startAppendSpan(ctx context.Context, events int, appends []messages.ShardRecords) (context.Context, trace.Span) {
-	if h.cfg.Tracer == nil || !trace.SpanContextFromContext(ctx).IsSampled() {
+	if !h.isTraced(ctx) {
 		return ctx, nil
 	}
 	ctx, span := h.cfg.Tracer.Start(ctx, "append", trace.WithSpanKind(trace.SpanKindProducer),
@@ -36,7 +40,7 @@ func (h *Host) startAppendSpan(ctx context.Context, events int, appends []messag
 
 // startQuerySpan starts the span of a query if its call is traced.
 func (s *shard) startQuerySpan(ctx context.Context, customers int) trace.Span {
-	if s.host.cfg.Tracer == nil || !trace.SpanContextFromContext(ctx).IsSampled() {
+	if !s.host.isTraced(ctx) {
 		return nil
 	}
 	_, span := s.host.cfg.Tracer.Start(ctx, "query", trace.WithAttributes(

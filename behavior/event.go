@@ -277,6 +277,9 @@ func FlattenScanned(p *messages.ScannedPurchase, into *Event) {
 	into.ID, into.EventID, into.Time = EventID(p.EventID), p.EventID, millisOf(p.Seconds, p.Nanos)
 	into.Kind, into.Revision, into.Lines = Purchase, p.Revision, p.Lines
 	into.Store, into.Channel, into.Shipping, into.Tax = p.StoreID, p.Channel, p.Shipping, p.Tax
+	if p.ImportID != "" {
+		into.Import, into.AsOf = ImportKey(p.ImportID), max(1, millisOf(p.AsOfSeconds, p.AsOfNanos))
+	}
 	into.completeOrder(p.BasketID)
 }
 

@@ -106,6 +106,9 @@ func TestFlattenScanned(t *testing.T) {
 	scanned, got := messages.ScannedPurchase{}, Event{Until: 9, Attributes: []Attribute{{"x", "y"}}}
 	for i := range 1000 {
 		ev := benchEvent(i, 100)
+		if i%3 == 0 {
+			ev.Import = &footfallv1.Import{Id: "orders.csv", AsOf: &timestamppb.Timestamp{Seconds: int64(i), Nanos: 999_999}}
+		}
 		raw, err := ev.MarshalVT()
 		require.NoError(t, err)
 		require.True(t, validator.ScanPurchase(0, raw, &scanned))

@@ -5,10 +5,45 @@ import (
 	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"footfall/messages/footfallv1"
 )
 
 // BatchEvents is the number of the field events in an EventBatch.
 const BatchEvents protowire.Number = 1
+
+// EncodedEvent is an event in protobuf, with the shard of its customer.
+type EncodedEvent struct {
+	Shard int
+	Body  []byte
+}
+
+// EncodeEvents encodes events of one shard.
+func EncodeEvents(shard int, events ...*footfallv1.Event) []EncodedEvent {
+	out := make([]EncodedEvent, len(events))
+	for i, ev := range events {
+		out[i] = EncodedEvent{shard, appendEvent(nil, ev)}
+	}
+	return out
+}
+
+// appendEvent appends the protobuf encoding of an event.
+func appendEvent(b []byte, ev *footfallv1.Event) []byte {
+	at, size := len(b), ev.SizeVT()
+	b = slices.Grow(b, size)[:at+size]
+	_, _ = ev.MarshalToSizedBufferVT(b[at:]) // never fails
+	return b
+}
+
+// AppendToBatch appends an encoded event to an encoded EventBatch.
+func AppendToBatch(batch, event []byte) []byte {
+	return protowire.AppendBytes(protowire.AppendTag(batch, BatchEvents, protowire.BytesType), event)
+}
+
+// SizeInBatch returns the number of bytes that [AppendToBatch] appends.
+func SizeInBatch(event []byte) int {
+	return protowire.SizeTag(BatchEvents) + protowire.SizeBytes(len(event))
+}
 
 // NextInBatch reads the first field of an encoded EventBatch. It returns the field's event, nil for
 // an unknown field, and its length, negative if the field is unreadable. The event is a part of b.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -20,6 +21,17 @@ type DecodedEvent struct {
 	EventID, CustomerID string
 	// Raw is the event's part of the body; nil for an event that arrived already decoded.
 	Raw []byte
+	// Valid is the protobuf encoding of an event that [Validator.ScanEvents] has found valid. Event
+	// is nil then.
+	Valid []byte
+}
+
+// Encode returns the protobuf encoding of an event without a FieldError.
+func (d *DecodedEvent) Encode() []byte {
+	if d.Valid != nil {
+		return d.Valid
+	}
+	return appendEvent(nil, d.Event)
 }
 
 // Mentions reports whether an event is of a customer, or says that another ID is that customer.
@@ -54,22 +66,98 @@ func DecodedEvents(events []*footfallv1.Event) []DecodedEvent {
 // affect the others. The error says why the body cannot be divided into events. Rules are not
 // checked: see [Validator].
 func DecodeEvents(t RecordType, body []byte) ([]DecodedEvent, error) {
+	events, err := splitEvents(t, body)
+	decodeRest(t, events)
+	return events, err
+}
+
+// ScanEvents is [DecodeEvents] for events that are only validated and passed on. Common events that
+// are valid and not later than latest, in Unix seconds, get Valid instead of Event, which takes no
+// allocation. Their IDs refer to the memory of body. The caller must validate all other events.
+func (v *Validator) ScanEvents(t RecordType, body []byte, latest int64) ([]DecodedEvent, error) {
+	events, err := splitEvents(t, body)
+	if err != nil {
+		return nil, err
+	}
+	m := scanMemories.Get().(*scanMemory)
+	defer scanMemories.Put(m)
+	var encoded []byte
+	if t == JSONRecord {
+		encoded = make([]byte, 0, len(body)/2)
+	}
+	for i := range events {
+		d := &events[i]
+		if t != JSONRecord {
+			if p := &m.purchase; v.scanEvent(d.Raw, p) && p.Seconds <= latest {
+				d.Valid, d.EventID, d.CustomerID = d.Raw, p.EventID, p.CustomerID
+			}
+		} else if ev := m.json.scan(bytesString(d.Raw)); ev != nil && v.Validate(ev) == nil && ev.Time.Seconds <= latest {
+			at := len(encoded)
+			encoded = appendEvent(encoded, ev)
+			d.Valid, d.EventID, d.CustomerID = slices.Clip(encoded[at:]), ev.EventId, ev.CustomerId
+		}
+	}
+	decodeRest(t, events)
+	return events, nil
+}
+
+// scanMemory is the memory that ScanEvents reuses for each event.
+type scanMemory struct {
+	purchase ScannedPurchase
+	json     jsonEvent
+}
+
+var scanMemories = sync.Pool{New: func() any { return new(scanMemory) }}
+
+// splitEvents returns the events of a body with only Raw set. It ignores fields of a batch that
+// this version does not know.
+func splitEvents(t RecordType, body []byte) ([]DecodedEvent, error) {
+	var parts [][]byte
 	switch t {
 	case EventRecord:
-		return []DecodedEvent{decodeProtobufEvent(body)}, nil
+		parts = [][]byte{body}
 	case BatchRecord:
-		return decodeBatch(body)
+		for rest := body; len(rest) > 0; {
+			raw, n := NextInBatch(rest)
+			if n < 0 {
+				return nil, fmt.Errorf("is not a protobuf batch of events: %w", protowire.ParseError(n))
+			}
+			if raw != nil {
+				if len(parts) == MaxEvents { // an empty event takes two bytes of the body and much more memory
+					return nil, fmt.Errorf("holds more than %d events", MaxEvents)
+				}
+				parts = append(parts, raw)
+			}
+			rest = rest[n:]
+		}
 	case JSONRecord:
-		parts, err := SplitJSONEvents(body)
-		if err != nil {
+		var err error
+		if parts, err = SplitJSONEvents(body); err != nil {
 			return nil, err
 		}
-		out := make([]DecodedEvent, len(parts))
-		ParallelFor(len(parts), func(i int) { out[i] = decodeJSONEvent(parts[i]) })
-		return out, nil
 	default:
 		return nil, fmt.Errorf("record type %d holds no events", t)
 	}
+	events := make([]DecodedEvent, len(parts))
+	for i, raw := range parts {
+		events[i].Raw = raw
+	}
+	return events, nil
+}
+
+// decodeRest decodes the events that do not have Valid.
+func decodeRest(t RecordType, events []DecodedEvent) {
+	var rest []*DecodedEvent
+	for i := range events {
+		if events[i].Valid == nil {
+			rest = append(rest, &events[i])
+		}
+	}
+	decode := decodeProtobufEvent
+	if t == JSONRecord {
+		decode = decodeJSONEvent
+	}
+	ParallelFor(len(rest), func(i int) { *rest[i] = decode(rest[i].Raw) })
 }
 
 func decodeJSONEvent(raw []byte) DecodedEvent {
@@ -79,25 +167,6 @@ func decodeJSONEvent(raw []byte) DecodedEvent {
 		d.EventID, d.CustomerID = PeekJSONEvent(raw)
 	}
 	return d
-}
-
-// decodeBatch ignores fields of the batch that this version does not know.
-func decodeBatch(body []byte) ([]DecodedEvent, error) {
-	var out []DecodedEvent
-	for rest := body; len(rest) > 0; {
-		raw, n := NextInBatch(rest)
-		if n < 0 {
-			return nil, fmt.Errorf("is not a protobuf batch of events: %w", protowire.ParseError(n))
-		}
-		if raw != nil {
-			if len(out) == MaxEvents { // an empty event takes two bytes of the body and much more memory
-				return nil, fmt.Errorf("holds more than %d events", MaxEvents)
-			}
-			out = append(out, decodeProtobufEvent(raw))
-		}
-		rest = rest[n:]
-	}
-	return out, nil
 }
 
 func decodeProtobufEvent(raw []byte) DecodedEvent {

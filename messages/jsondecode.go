@@ -38,7 +38,7 @@ func DecodeJSONEvent(raw []byte) (*footfallv1.Event, *FieldError) {
 // PeekJSONEvent returns the event_id and customer_id of an event that may be invalid, for error
 // reports. Each is "" if it cannot be read.
 func PeekJSONEvent(raw []byte) (eventID, customerID string) {
-	if ev := scanJSONEvent(raw); ev != nil && len(raw) <= MaxJSONEvent && len(ev.EventId) <= MaxID && len(ev.CustomerId) <= MaxID {
+	if ev := scanJSONEvent(raw); ev != nil && len(ev.EventId) <= MaxID && len(ev.CustomerId) <= MaxID {
 		return ev.EventId, ev.CustomerId
 	}
 	var id struct {

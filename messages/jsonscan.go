@@ -16,16 +16,40 @@ import (
 // null, empty strings, exponents, quantities of 0 or quantity_thousandths. It returns nil for any
 // other event, which [UnmarshalJSON] must then decode, taking several times as long. It accepts
 // only JSON that UnmarshalJSON accepts, and returns the same event.
-func scanJSONEvent(raw []byte) *footfallv1.Event {
-	if !utf8.Valid(raw) {
+func scanJSONEvent(raw []byte) *footfallv1.Event { return new(jsonEvent).scan(string(raw)) }
+
+// jsonEvent is the memory of a scanned event and of its most common parts.
+type jsonEvent struct {
+	event    footfallv1.Event
+	time     timestamppb.Timestamp
+	kind     footfallv1.Event_Purchase
+	purchase footfallv1.Purchase
+	lines    []*footfallv1.Line
+}
+
+// scan is scanJSONEvent. The event refers to raw, and the next call overwrites it.
+func (m *jsonEvent) scan(raw string) *footfallv1.Event {
+	if len(raw) > MaxJSONEvent || !utf8.ValidString(raw) {
 		return nil
 	}
-	s, ev := jsonScanner{s: string(raw)}, new(footfallv1.Event)
-	s.event(ev)
+	*m = jsonEvent{lines: m.lines}
+	s := jsonScanner{s: raw, memory: m}
+	s.event(&m.event)
 	if s.next(); s.stopped || s.at < len(s.s) {
 		return nil
 	}
-	return ev
+	return &m.event
+}
+
+// addLine adds an empty line to the purchase.
+func (m *jsonEvent) addLine() *footfallv1.Line {
+	n := len(m.purchase.Lines)
+	if n == len(m.lines) {
+		m.lines = append(m.lines, new(footfallv1.Line))
+	}
+	m.purchase.Lines = m.lines[: n+1 : n+1]
+	*m.lines[n] = footfallv1.Line{}
+	return m.lines[n]
 }
 
 // jsonScanner reads JSON that may be invalid. It stops at the first unusual token: it sets stopped
@@ -34,6 +58,7 @@ type jsonScanner struct {
 	s       string
 	at      int
 	stopped bool
+	memory  *jsonEvent
 }
 
 func (r *jsonScanner) stop() { r.stopped, r.at = true, len(r.s) }
@@ -181,7 +206,8 @@ func (r *jsonScanner) event(ev *footfallv1.Event) {
 			if reason != "" || ev.Time != nil {
 				r.stop()
 			}
-			ev.Time = &timestamppb.Timestamp{Seconds: t.Unix(), Nanos: int32(t.Nanosecond())}
+			ev.Time = &r.memory.time
+			ev.Time.Seconds, ev.Time.Nanos = t.Unix(), int32(t.Nanosecond())
 		case "producer":
 			r.textOf(&ev.Producer)
 		case "sequence":
@@ -208,9 +234,9 @@ func (r *jsonScanner) event(ev *footfallv1.Event) {
 func (r *jsonScanner) kind(name string, ev *footfallv1.Event) {
 	switch name {
 	case "purchase":
-		p := new(footfallv1.Purchase)
-		ev.Kind = &footfallv1.Event_Purchase{Purchase: p}
-		r.purchase(p)
+		m := r.memory
+		ev.Kind, m.kind.Purchase = &m.kind, &m.purchase
+		r.purchase(&m.purchase)
 	case "page_view", "pageView":
 		p := new(footfallv1.PageView)
 		ev.Kind = &footfallv1.Event_PageView{PageView: p}
@@ -248,9 +274,7 @@ func (r *jsonScanner) purchase(p *footfallv1.Purchase) {
 				r.stop()
 			}
 			for r.take('['); !r.stopped; r.take(',') {
-				l := new(footfallv1.Line)
-				p.Lines = append(p.Lines, l)
-				if r.line(l); r.next() == ']' {
+				if r.line(r.memory.addLine()); r.next() == ']' {
 					r.at++
 					break
 				}

@@ -16,6 +16,10 @@ type ScannedPurchase struct {
 	// Seconds and Nanos are the event's time.
 	Seconds int64
 	Nanos   int32
+	// ImportID is empty unless the event is a restatement, as of AsOfSeconds and AsOfNanos.
+	ImportID    string
+	AsOfSeconds int64
+	AsOfNanos   int32
 	// BasketID, StoreID and Channel are empty if the purchase has none.
 	BasketID, StoreID, Channel string
 	// Shipping and Tax are in ten-thousandths.
@@ -37,7 +41,15 @@ type ScannedLine struct {
 // validate the event, which takes several times as long. ScanPurchase accepts only events that
 // [Validator.ValidateIn] accepts, and reads the same values as a decoder. It reuses into.Lines.
 func (v *Validator) ScanPurchase(shard int, raw []byte, into *ScannedPurchase) bool {
-	s := unsafe.String(unsafe.SliceData(raw), len(raw))
+	return v.scanEvent(raw, into) && ShardOf(into.CustomerID, v.Shards) == shard
+}
+
+// bytesString returns b as a string without copying it, so b must not change.
+func bytesString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+
+// scanEvent is ScanPurchase for an event of any shard.
+func (v *Validator) scanEvent(raw []byte, into *ScannedPurchase) (ok bool) {
+	s := bytesString(raw)
 	var instant, purchase string
 	into.EventID, s = scanText(s, eventIDTag)
 	into.CustomerID, s = scanText(s, customerIDTag)
@@ -52,22 +64,36 @@ func (v *Validator) ScanPurchase(shard int, raw []byte, into *ScannedPurchase) b
 		}
 		into.Revision = uint32(revision)
 	}
+	into.ImportID, into.AsOfSeconds, into.AsOfNanos = "", 0, 0
+	if s != "" && s[0] == importTag {
+		var restated string
+		if restated, s = scanLong(s, importTag); into.Revised || !into.scanImport(restated) {
+			return false
+		}
+	}
 	purchase, s = scanLong(s, purchaseTag)
+	into.Seconds, into.Nanos, ok = scanTime(instant)
 	rules := v.rules()
-	return s == "" && into.scanTime(instant) && into.Seconds >= rules.earliest &&
+	return s == "" && ok && into.Seconds >= rules.earliest &&
 		rules.checkEventID(into.EventID) == "" && rules.checkCustomerID(into.CustomerID) == "" &&
 		(into.Producer == "") == (into.Sequence == 0) && checkName(into.Producer) == "" &&
-		v.scanPurchase(purchase, into) && ShardOf(into.CustomerID, v.Shards) == shard
+		v.scanPurchase(purchase, into)
 }
 
-func (t *ScannedPurchase) scanTime(s string) bool {
-	if s == "" { // also true for an event without a time
-		return false
+func scanTime(s string) (_ int64, _ int32, ok bool) {
+	if s == "" { // also true for a missing time
+		return 0, 0, false
 	}
 	seconds, s := scanNumber(s, secondsTag)
 	nanos, s := scanNumber(s, nanosTag)
-	t.Seconds, t.Nanos = int64(seconds), int32(nanos)
-	return s == "" && seconds < endTime && nanos < 1e9
+	return int64(seconds), int32(nanos), s == "" && seconds < endTime && nanos < 1e9
+}
+
+func (t *ScannedPurchase) scanImport(s string) (ok bool) {
+	t.ImportID, s = scanText(s, importIDTag)
+	asOf, s := scanText(s, asOfTag)
+	t.AsOfSeconds, t.AsOfNanos, ok = scanTime(asOf)
+	return ok && s == "" && checkRequiredID(t.ImportID) == ""
 }
 
 func (v *Validator) scanPurchase(s string, into *ScannedPurchase) bool {
@@ -165,7 +191,11 @@ const (
 	producerTag   = 4<<3 | textTag
 	sequenceTag   = 5<<3 | numberTag
 	revisionTag   = 6<<3 | numberTag
+	importTag     = 7<<3 | textTag
 	purchaseTag   = 10<<3 | textTag
+
+	importIDTag = 1<<3 | textTag
+	asOfTag     = 2<<3 | textTag
 
 	secondsTag = 1<<3 | numberTag
 	nanosTag   = 2<<3 | numberTag

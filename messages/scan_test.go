@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
@@ -26,7 +27,7 @@ func encode(tb testing.TB, ev *pb.Event) []byte {
 // and accepts what the validator accepts. It returns what ScanPurchase returned.
 func checkScan(tb rapid.TB, shard int, raw []byte) bool {
 	tb.Helper()
-	got := ScannedPurchase{Lines: []ScannedLine{{Department: "left from the last event", Amount: 7}}}
+	got := ScannedPurchase{ImportID: "left", AsOfSeconds: 1, AsOfNanos: 1, Lines: []ScannedLine{{Department: "left from the last event", Amount: 7}}}
 	v := testValidator
 	if !v.ScanPurchase(shard, raw, &got) {
 		return false
@@ -44,6 +45,9 @@ func checkScan(tb rapid.TB, shard int, raw []byte) bool {
 	}
 	if ev.Revision != nil {
 		want.Revision = *ev.Revision
+	}
+	if from := ev.Import; from != nil {
+		want.ImportID, want.AsOfSeconds, want.AsOfNanos = from.Id, from.AsOf.Seconds, from.AsOf.Nanos
 	}
 	for _, l := range purchase.Purchase.Lines {
 		line := ScannedLine{ProductID: l.ProductId, Department: l.Department, Quantity: l.Quantity, Thousandths: l.QuantityThousandths}
@@ -76,6 +80,7 @@ func TestScanPurchaseAccepts(t *testing.T) {
 		"the first instant":  func(ev *pb.Event, _ *pb.Purchase) { ev.Time = at(defaultRules.earliest) },
 		"the last instant":   func(ev *pb.Event, _ *pb.Purchase) { ev.Time = at(endTime - 1); ev.Time.Nanos = 999_999_999 },
 		"a large sequence":   func(ev *pb.Event, _ *pb.Purchase) { ev.Sequence = 1<<63 - 1 },
+		"an import":          func(ev *pb.Event, _ *pb.Purchase) { ev.Import = &pb.Import{Id: "i", AsOf: at(1e9)} },
 		"no currency":        func(_ *pb.Event, p *pb.Purchase) { p.Currency = "" },
 		"names beyond ASCII": func(_ *pb.Event, p *pb.Purchase) { p.Lines[0].Department = "BÄCKEREI" },
 		"a line of little":   func(_ *pb.Event, p *pb.Purchase) { p.Lines[1] = &pb.Line{Amount: "0"} },
@@ -135,6 +140,13 @@ func TestScanPurchaseRefuses(t *testing.T) {
 		"too many nanoseconds": func(ev *pb.Event, _ *pb.Purchase) { ev.Time.Nanos = 1e9 },
 		"no sequence":          func(ev *pb.Event, _ *pb.Purchase) { ev.Sequence = 0 },
 		"a huge sequence":      func(ev *pb.Event, _ *pb.Purchase) { ev.Sequence = 1 << 63 },
+		"an empty import":      func(ev *pb.Event, _ *pb.Purchase) { ev.Import = &pb.Import{} },
+		"no import ID":         func(ev *pb.Event, _ *pb.Purchase) { ev.Import = &pb.Import{AsOf: at(1e9)} },
+		"no time of import":    func(ev *pb.Event, _ *pb.Purchase) { ev.Import = &pb.Import{Id: "i"} },
+		"a late import":        func(ev *pb.Event, _ *pb.Purchase) { ev.Import = &pb.Import{Id: "i", AsOf: at(endTime)} },
+		"a revised import": func(ev *pb.Event, _ *pb.Purchase) {
+			ev.Import, ev.Revision = &pb.Import{Id: "i", AsOf: at(1e9)}, proto.Uint32(1)
+		},
 		"no kind":              func(ev *pb.Event, _ *pb.Purchase) { ev.Kind = nil },
 		"no lines":             func(_ *pb.Event, p *pb.Purchase) { p.Lines = nil },
 		"too many lines":       func(_ *pb.Event, p *pb.Purchase) { p.Lines = slices.Repeat(p.Lines[:1], MaxLines+1) },
@@ -238,5 +250,59 @@ func BenchmarkScanPurchase(b *testing.B) {
 		if !v.ScanPurchase(shard, raw, &into) {
 			b.Fatal("not accepted")
 		}
+	}
+}
+
+// ScanEvents finds only valid events valid, and reads what DecodeEvents reads.
+func TestScanEvents(t *testing.T) {
+	latest := goodPurchase().Time.Seconds
+	events := goodEvents()
+	for _, change := range []func(*pb.Event, *pb.Purchase){
+		func(_ *pb.Event, p *pb.Purchase) {
+			p.Lines = append(p.Lines, &pb.Line{Amount: "1.00", Discount: "0.10"})
+		},
+		func(_ *pb.Event, p *pb.Purchase) { p.Lines, p.StoreId = []*pb.Line{{Amount: "1.00"}}, "" },
+		func(_ *pb.Event, p *pb.Purchase) { p.Lines = nil },
+		func(_ *pb.Event, p *pb.Purchase) { p.Currency = "EUR" },
+		func(ev *pb.Event, _ *pb.Purchase) { ev.Time = at(latest + 1) },
+		func(ev *pb.Event, _ *pb.Purchase) { ev.Time = nil },
+		func(ev *pb.Event, _ *pb.Purchase) { ev.CustomerId = "Kim@example.com" },
+		func(*pb.Event, *pb.Purchase) {},
+	} {
+		ev := goodPurchase()
+		change(ev, ev.GetPurchase())
+		events = append(events, ev)
+	}
+	bodies := map[RecordType][]byte{}
+	for _, ev := range events {
+		text, err := protojson.Marshal(ev)
+		require.NoError(t, err)
+		bodies[JSONRecord] = append(append(bodies[JSONRecord], text...), '\n')
+		bodies[BatchRecord] = AppendToBatch(bodies[BatchRecord], encode(t, ev))
+	}
+	v := testValidator
+	for kind, body := range bodies {
+		want, err := DecodeEvents(kind, body)
+		require.NoError(t, err)
+		got, err := v.ScanEvents(kind, body, latest)
+		require.NoError(t, err)
+		require.Len(t, got, len(events))
+		for i := range got {
+			var ev pb.Event
+			require.NoError(t, proto.Unmarshal(got[i].Encode(), &ev))
+			require.True(t, proto.Equal(want[i].Event, &ev), "%v", &ev)
+			require.Equal(t, []string{ev.EventId, ev.CustomerId}, []string{got[i].EventID, got[i].CustomerID})
+			if got[i].Valid != nil {
+				require.Nil(t, v.Validate(&ev))
+				require.LessOrEqual(t, ev.Time.Seconds, latest)
+			}
+		}
+		require.NotNil(t, got[len(got)-1].Valid)
+
+		many := bytes.Repeat(append(slices.Clone(got[len(got)-1].Raw), '\n'), 500)
+		if kind == BatchRecord {
+			many = bytes.Repeat(AppendToBatch(nil, got[len(got)-1].Raw), 500)
+		}
+		require.Less(t, testing.AllocsPerRun(5, func() { _, _ = v.ScanEvents(kind, many, latest) }), 50., "none per event")
 	}
 }

@@ -33,6 +33,8 @@ type histogramScan struct {
 	next  uint32
 	began time.Time
 	round Histogram
+	// slots and settled are the numbers of slots when this round and the latest one began.
+	slots, settled uint32
 	// latest is the last complete round. It does not change once it is published.
 	latest *Histogram
 }
@@ -65,26 +67,34 @@ var recencies = [...]struct {
 // ScanInterval is the minimum time between two scans.
 const ScanInterval = 5 * time.Second
 
-// slotsPerStep is how many slots a step visits.
-const slotsPerStep = 64
+// Slots that a step visits. A scan is fast only if there is no result for about this number of
+// customers, as after a start or an import: each slot costs a cache miss, also on an idle node.
+const (
+	slotsPerStep     = 4
+	slotsPerFastStep = 64
+)
 
 func (s *histogramScan) step(now time.Time, residents Residents) {
 	if s.next == 0 {
 		if !s.began.IsZero() && now.Sub(s.began) < ScanInterval {
 			return
 		}
-		s.began, s.round = now, Histogram{}
+		s.began, s.round, s.slots = now, Histogram{}, residents.Slots()
 	}
 	slots, at := residents.Slots(), residents.Now()
-	for end := min(s.next+slotsPerStep, slots); s.next < end; s.next++ {
-		if rec := residents.Visit(s.next, s.round.addScore); rec.Exists() {
+	n, addScore := uint32(slotsPerStep), s.round.addScore
+	if slots > s.settled+s.settled/8 {
+		n = slotsPerFastStep
+	}
+	for end := min(s.next+n, slots); s.next < end; s.next++ {
+		if rec := residents.Visit(s.next, addScore); rec.Exists() {
 			s.round.addCustomer(rec, at)
 		}
 	}
 	if s.next < slots {
 		return
 	}
-	s.next = 0
+	s.next, s.settled = 0, s.slots
 	done := s.round
 	done.models = residents.Models()
 	s.latest = &done

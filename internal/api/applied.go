@@ -24,11 +24,11 @@ const outcomeAccepted = "accepted"
 const unknownReason = "the event is in the log, but its outcome was not known in time: it counts once, even if you send it again"
 
 // appendApplied appends events to the log of a shard and waits until its owner has folded them. It
-// returns the result of each.
+// returns the result of each, without the event's ID.
 //
 // A node that loses the connection to the owner publishes the events again: the shard drops the
 // second copy and answers repeated.
-func (g *Ingest) appendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]*footfallv1.EventResult, error) {
+func (g *Ingest) appendApplied(ctx context.Context, shard int, events []messages.EncodedEvent) ([]*footfallv1.EventResult, error) {
 	// The known results must reach the caller before its deadline.
 	until, cancel := withEarlierDeadline(ctx)
 	defer cancel()
@@ -44,12 +44,14 @@ func (g *Ingest) appendApplied(ctx context.Context, shard int, events []*footfal
 				return nil, err
 			}
 			known = make([]*footfallv1.EventResult, len(events))
-			for i, ev := range events {
-				known[i] = &footfallv1.EventResult{Outcome: outcomeAccepted, Reason: unknownReason}
+			memory := make([]footfallv1.EventResult, len(events))
+			for i := range memory {
+				r := &memory[i]
+				r.Outcome, r.Reason = outcomeAccepted, unknownReason
 				if i < len(results) {
-					known[i] = g.finalResult(until, shard, &results[i])
+					g.setFinalResult(until, shard, &results[i], r)
 				}
-				known[i].EventId = ev.GetEventId()
+				known[i] = r
 			}
 			return known, nil
 		},
@@ -57,7 +59,13 @@ func (g *Ingest) appendApplied(ctx context.Context, shard int, events []*footfal
 			if known != nil {
 				return known, nil
 			}
-			r, err := footfallv1.NewIngestServiceClient(owner).PublishApplied(ctx, &footfallv1.EventBatch{Events: events})
+			var body []byte
+			for _, ev := range events {
+				body = messages.AppendToBatch(body, ev.Body)
+			}
+			batch := &footfallv1.EventBatch{}
+			keepEncoded(batch, body)
+			r, err := footfallv1.NewIngestServiceClient(owner).PublishApplied(ctx, batch)
 			if err == nil && len(r.GetResults()) != len(events) {
 				return nil, fmt.Errorf("the owner of shard %d answered with %d results for %d events", shard, len(r.GetResults()), len(events))
 			}
@@ -78,21 +86,25 @@ func withEarlierDeadline(ctx context.Context) (context.Context, context.CancelFu
 	return context.WithDeadline(ctx, end.Add(-min(time.Until(end)/4, 500*time.Millisecond)))
 }
 
-// finalResult returns the final outcome of an event. The events of a merged ID are relayed to the
-// shard of the ID it redirects to, possibly several times, and finalResult follows the relays.
-func (g *Ingest) finalResult(ctx context.Context, shard int, first *fold.Result) *footfallv1.EventResult {
-	ctx = routing.NewCall(ctx)
+// setFinalResult sets the final outcome of an event, unless it stays unknown. The events of a merged
+// ID are relayed to the shard of the ID it redirects to, possibly several times, and setFinalResult
+// follows the relays.
+func (g *Ingest) setFinalResult(ctx context.Context, shard int, first *fold.Result, into *footfallv1.EventResult) {
+	if first.Outcome == behavior.Applied && first.Sequence == 0 { // nearly all events
+		into.Outcome, into.Reason = behavior.Applied.String(), ""
+		return
+	}
 	r := relayResult(first)
 	for r.GetNextSequence() > 0 {
 		var err error
 		next := int(r.GetNextShard())
-		r, err = g.awaitRelay(ctx, &footfallv1.AwaitRelayRequest{Shard: r.GetNextShard(), Source: uint32(shard), Sequence: r.GetNextSequence()})
+		r, err = g.awaitRelay(routing.NewCall(ctx), &footfallv1.AwaitRelayRequest{Shard: r.GetNextShard(), Source: uint32(shard), Sequence: r.GetNextSequence()})
 		if err != nil {
-			return &footfallv1.EventResult{Outcome: outcomeAccepted, Reason: unknownReason}
+			return
 		}
 		shard = next
 	}
-	return &footfallv1.EventResult{Outcome: r.GetOutcome(), Field: r.GetField(), Reason: r.GetReason()}
+	into.Outcome, into.Field, into.Reason = r.GetOutcome(), r.GetField(), r.GetReason()
 }
 
 // awaitRelay returns the result of a relay from the owner of the shard that receives it.

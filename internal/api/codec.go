@@ -52,9 +52,8 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) {
 // Unmarshal implements encoding.CodecV2. The message does not refer to data afterwards.
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if batch, ok := v.(*footfallv1.EventBatch); ok {
-		// An event has about twenty strings. They share one copy of the data instead of having one
-		// each.
-		return batch.UnmarshalVTUnsafe(data.Materialize())
+		keepEncoded(batch, data.Materialize())
+		return nil
 	}
 	buf := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buf.Free()
@@ -66,6 +65,20 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 		return fmt.Errorf("%T is not a protobuf message", v)
 	}
 	return protobuf.Unmarshal(buf.ReadOnlyData(), m)
+}
+
+// keepEncoded makes an empty batch hold encoded events, which marshaling returns unchanged. Most
+// events reach the log without being decoded: see [messages.Validator.ScanEvents].
+func keepEncoded(batch *footfallv1.EventBatch, encoded []byte) {
+	batch.ProtoReflect().SetUnknown(encoded)
+}
+
+// encodingOf returns the encoding of a batch, without a copy after [keepEncoded].
+func encodingOf(batch *footfallv1.EventBatch) ([]byte, error) {
+	if len(batch.GetEvents()) == 0 {
+		return batch.ProtoReflect().GetUnknown(), nil
+	}
+	return batch.MarshalVT()
 }
 
 // copyInto copies a message into another of the same type.

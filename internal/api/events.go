@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"mime"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -56,7 +58,7 @@ func (g *Ingest) serveEvents(i *interceptor, limit int64) http.HandlerFunc {
 		}
 		var response *footfallv1.PublishResponse
 		err = i.call(r.Context(), "POST /v1/events", func() error {
-			events, err := decodeBody(kind, body)
+			events, err := g.decodeBody(r.Context(), kind, body)
 			if err != nil {
 				return &messages.FieldError{Field: "body", Reason: err.Error()}
 			}
@@ -76,17 +78,17 @@ func (g *Ingest) serveEvents(i *interceptor, limit int64) http.HandlerFunc {
 
 // waitsForResults reports whether a request has wait=applied, the only parameter.
 func waitsForResults(r *http.Request) (bool, *messages.FieldError) {
+	if r.URL.RawQuery == "" {
+		return false, nil
+	}
 	query := r.URL.Query()
 	wait, ok := query["wait"]
 	switch {
 	case !ok:
-		if r.URL.RawQuery != "" {
-			for _, name := range slices.Sorted(maps.Keys(query)) {
-				return false, &messages.FieldError{Field: name, Reason: "no such parameter: the call takes wait"}
-			}
-			return false, &messages.FieldError{Reason: "the query is malformed"}
+		for _, name := range slices.Sorted(maps.Keys(query)) {
+			return false, &messages.FieldError{Field: name, Reason: "no such parameter: the call takes wait"}
 		}
-		return false, nil
+		return false, &messages.FieldError{Reason: "the query is malformed"}
 	case len(query) > 1 || len(wait) > 1 || wait[0] != "applied":
 		return false, &messages.FieldError{Field: "wait", Reason: "must be \"applied\", without other parameters: /v1/events?wait=applied"}
 	}
@@ -94,7 +96,13 @@ func waitsForResults(r *http.Request) (bool, *messages.FieldError) {
 }
 
 func writePublishResponse(w http.ResponseWriter, response *footfallv1.PublishResponse) {
-	body := marshaler.Append(nil, response)
+	var body []byte
+	if len(response.GetRejected()) == 0 && len(response.GetResults()) == 0 { // reflection takes longer than the event
+		body = append(make([]byte, 0, 48), `{"accepted":`...)
+		body = append(strconv.AppendUint(body, uint64(response.GetAccepted()), 10), `,"rejected":[]}`...)
+	} else {
+		body = marshaler.Append(nil, response)
+	}
 	if without, ok := bytes.CutSuffix(body, []byte(`,"results":[]}`)); ok {
 		body = append(without, '}') // the client does not wait for results
 	}
@@ -204,8 +212,11 @@ func (e *mediaTypeError) Error() string {
 // mediaType returns the media type of a Content-Type if the endpoint accepts it; without one it is
 // JSON.
 func mediaType(contentType string) (string, error) {
-	if contentType == "" {
+	switch contentType {
+	case "":
 		return typeJSON, nil
+	case typeJSON, typeNDJSON, typeProtobuf:
+		return contentType, nil
 	}
 	kind, params, err := mime.ParseMediaType(contentType)
 	if err != nil {
@@ -225,11 +236,11 @@ func mediaType(contentType string) (string, error) {
 }
 
 // decodeBody decodes the events of a body of a type that mediaType returned.
-func decodeBody(kind string, body []byte) ([]messages.DecodedEvent, error) {
+func (g *Ingest) decodeBody(ctx context.Context, kind string, body []byte) ([]messages.DecodedEvent, error) {
 	if kind == typeProtobuf {
-		return messages.DecodeEvents(protobufType(body), body)
+		return g.decode(ctx, protobufType(body), body)
 	}
-	events, err := messages.DecodeEvents(messages.JSONRecord, body)
+	events, err := g.decode(ctx, messages.JSONRecord, body)
 	if err != nil && kind == typeForm && bytes.IndexByte(body, '\n') < 0 {
 		err = fmt.Errorf("%w (curl -d removes the line breaks of a file: use --data-binary)", err)
 	}

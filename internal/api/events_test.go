@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -310,12 +311,12 @@ func FuzzBody(f *testing.F) {
 		if err != nil {
 			return
 		}
-		events, err := decodeBody(kind, body)
+		events, err := newIngest(&scripted{}, Identity{Shards: 1}, Limits{}, nil, time.Now).decodeBody(t.Context(), kind, body)
 		if err != nil {
 			return
 		}
 		for _, ev := range events {
-			require.NotEqual(t, ev.Event == nil, ev.FieldError == nil)
+			require.NotEqual(t, ev.Event == nil && ev.Valid == nil, ev.FieldError == nil)
 			if ev.FieldError != nil {
 				require.NotEmpty(t, ev.FieldError.Reason)
 			}

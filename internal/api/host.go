@@ -25,11 +25,11 @@ import (
 // other host interfaces.
 type IngestHost interface {
 	// AppendAll appends events to several shards. It returns the errors by shard.
-	AppendAll(ctx context.Context, byShard map[int][]*footfallv1.Event) (failed map[int]error)
+	AppendAll(ctx context.Context, events []messages.EncodedEvent) (failed map[int]error)
 	// AppendRefused writes refused events to the log, so that they become dead letters.
 	AppendRefused(ctx context.Context, shard int, events []*footfallv1.RefusedEvent) error
 	// AppendApplied appends events and waits for their outcomes.
-	AppendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]fold.Result, error)
+	AppendApplied(ctx context.Context, shard int, events []messages.EncodedEvent) ([]fold.Result, error)
 	// AwaitRelay waits for the outcome of a relayed event.
 	AwaitRelay(ctx context.Context, shard, source int, sequence uint64) (fold.Result, error)
 	// NoteRejected fails the queries that wait for an event.

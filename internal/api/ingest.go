@@ -72,15 +72,33 @@ func (g *Ingest) PublishApplied(ctx context.Context, batch *footfallv1.EventBatc
 }
 
 func (g *Ingest) publishBatch(ctx context.Context, batch *footfallv1.EventBatch, applied bool) (*footfallv1.PublishResponse, error) {
-	if n := len(batch.GetEvents()); n == 0 || n > messages.MaxEvents {
-		return nil, &messages.FieldError{Field: "events", Reason: fmt.Sprintf("must hold 1 to %d events, not %d", messages.MaxEvents, n)}
+	body, err := encodingOf(batch)
+	if err != nil {
+		return nil, err
 	}
-	size, budget := int64(batch.SizeVT()), g.budgetOf(ctx)
+	size, budget := int64(len(body)), g.budgetOf(ctx)
 	if err := budget.acquire(size); err != nil {
 		return nil, err
 	}
 	defer budget.release(size)
-	return g.publish(ctx, messages.DecodedEvents(batch.GetEvents()), applied)
+	events, err := g.decode(ctx, messages.BatchRecord, body)
+	if err != nil {
+		return nil, &messages.FieldError{Field: "events", Reason: err.Error()}
+	}
+	if len(events) == 0 {
+		return nil, &messages.FieldError{Field: "events", Reason: fmt.Sprintf("must hold 1 to %d events, not 0", messages.MaxEvents)}
+	}
+	return g.publish(ctx, events, applied)
+}
+
+// decode returns the events of a body, for publish.
+func (g *Ingest) decode(ctx context.Context, t messages.RecordType, body []byte) ([]messages.DecodedEvent, error) {
+	if access.Public(ctx) { // restrictToWriteKey changes every event
+		return messages.DecodeEvents(t, body)
+	}
+	validator := g.validator
+	validator.Rules = g.host.EventRules()
+	return validator.ScanEvents(t, body, g.now().Add(maxAhead).Unix()-1)
 }
 
 // budgetOf returns the budget for the requests of a caller.
@@ -101,8 +119,8 @@ func (g *Ingest) publish(ctx context.Context, events []messages.DecodedEvent, ap
 		return nil, status.Error(codes.PermissionDenied, "a write key cannot wait for results, because they reveal data about a customer")
 	}
 	response := &footfallv1.PublishResponse{}
-	byShard := make(map[int][]*footfallv1.Event)
-	indexes := make(map[int][]int) // of the events in byShard; only with applied
+	valid := make([]messages.EncodedEvent, 0, len(events))
+	byShard := map[int][]int{} // indexes of the valid events; only with applied
 	var remote remoteRejections
 	if !routing.IsForwarded(ctx) { // the node that received the call has validated them
 		g.validate(ctx, events)
@@ -119,16 +137,16 @@ func (g *Ingest) publish(ctx context.Context, events []messages.DecodedEvent, ap
 			}
 			continue
 		}
-		shard := g.shardOf(ev)
-		byShard[shard] = append(byShard[shard], ev.Event)
-		if applied {
-			indexes[shard] = append(indexes[shard], i)
+		if shard := g.shardOf(ev); applied {
+			byShard[shard] = append(byShard[shard], i)
+		} else {
+			valid = append(valid, messages.EncodedEvent{Shard: shard, Body: ev.Encode()})
 		}
 		response.Accepted++
 	}
 	remote.notify(ctx, g.router, g.metrics)
 	if !applied {
-		if err := g.appendAll(ctx, byShard); err != nil {
+		if err := g.appendAll(ctx, valid); err != nil {
 			return nil, err
 		}
 		return response, nil
@@ -138,10 +156,15 @@ func (g *Ingest) publish(ctx context.Context, events []messages.DecodedEvent, ap
 		ctx, cancel = context.WithTimeout(ctx, g.resultTimeout)
 		defer cancel()
 	}
-	err := eachShard(byShard, func(shard int, events []*footfallv1.Event) error {
-		results, err := g.appendApplied(ctx, shard, events)
+	err := eachShard(byShard, func(shard int, indexes []int) error {
+		own := make([]messages.EncodedEvent, len(indexes))
+		for i, at := range indexes {
+			own[i] = messages.EncodedEvent{Shard: shard, Body: events[at].Encode()}
+		}
+		results, err := g.appendApplied(ctx, shard, own)
 		for i, r := range results {
-			response.Results[indexes[shard][i]] = r
+			r.EventId = events[indexes[i]].EventID
+			response.Results[indexes[i]] = r
 		}
 		return err
 	})
@@ -169,6 +192,9 @@ func (g *Ingest) validate(ctx context.Context, events []messages.DecodedEvent) {
 	public := access.Public(ctx)
 	for i := range events {
 		ev := &events[i]
+		if ev.Valid != nil {
+			continue
+		}
 		ev.CustomerID = messages.NormalizeID(ev.CustomerID)
 		messages.NormalizeIDs(ev.Event)
 		if ev.FieldError == nil && public {
@@ -300,14 +326,21 @@ func firstError(failed map[int]error, shards int) error {
 	return &PartialError{Shards: shards, Failed: len(failed), Err: err}
 }
 
-func (g *Ingest) appendAll(ctx context.Context, byShard map[int][]*footfallv1.Event) error {
-	failed := g.host.AppendAll(ctx, byShard)
+func (g *Ingest) appendAll(ctx context.Context, events []messages.EncodedEvent) error {
+	failed := g.host.AppendAll(ctx, events)
+	if len(failed) == 0 {
+		return nil
+	}
+	shards := map[int]bool{}
+	for _, ev := range events {
+		shards[ev.Shard] = true
+	}
 	for shard, err := range failed {
 		if _, ok := errors.AsType[*actors.NotActiveError](err); !ok {
 			failed[shard] = fmt.Errorf("the log of shard %d: %w", shard, err)
 		}
 	}
-	return firstError(failed, len(byShard))
+	return firstError(failed, len(shards))
 }
 
 // PartialError reports that the logs of some shards accepted their events and others failed.

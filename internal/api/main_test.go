@@ -137,9 +137,22 @@ func (h *scripted) Append(_ context.Context, shard int, events []*footfallv1.Eve
 	return nil
 }
 
-func (h *scripted) AppendAll(ctx context.Context, byShard map[int][]*footfallv1.Event) map[int]error {
+// decodeByShard decodes the events that a host gets.
+func decodeByShard(events []messages.EncodedEvent) map[int][]*footfallv1.Event {
+	byShard := map[int][]*footfallv1.Event{}
+	for _, encoded := range events {
+		ev := &footfallv1.Event{}
+		if err := ev.UnmarshalVT(encoded.Body); err != nil {
+			panic(err)
+		}
+		byShard[encoded.Shard] = append(byShard[encoded.Shard], ev)
+	}
+	return byShard
+}
+
+func (h *scripted) AppendAll(ctx context.Context, events []messages.EncodedEvent) map[int]error {
 	failed := map[int]error{}
-	for shard, events := range byShard {
+	for shard, events := range decodeByShard(events) {
 		if err := h.Append(ctx, shard, events); err != nil {
 			failed[shard] = err
 		}
@@ -165,8 +178,8 @@ func (h *scripted) Value() *value.Model { return nil }
 
 func (h *scripted) AudiencesAt(*actors.Answer, int64) []audiences.Member { return nil }
 
-func (h *scripted) AppendApplied(ctx context.Context, shard int, events []*footfallv1.Event) ([]fold.Result, error) {
-	if err := h.Append(ctx, shard, events); err != nil {
+func (h *scripted) AppendApplied(ctx context.Context, shard int, events []messages.EncodedEvent) ([]fold.Result, error) {
+	if err := h.Append(ctx, shard, decodeByShard(events)[shard]); err != nil {
 		return nil, err
 	}
 	results := make([]fold.Result, len(events))

@@ -201,11 +201,11 @@ type slowHost struct {
 	timeout time.Duration
 }
 
-func (h *slowHost) AppendAll(ctx context.Context, byShard map[int][]*footfallv1.Event) map[int]error {
+func (h *slowHost) AppendAll(ctx context.Context, events []messages.EncodedEvent) map[int]error {
 	deadline, _ := ctx.Deadline()
 	h.timeout = time.Until(deadline)
 	failed := map[int]error{}
-	for shard := range byShard {
+	for shard := range decodeByShard(events) {
 		failed[shard] = context.DeadlineExceeded
 	}
 	return failed

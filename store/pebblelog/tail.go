@@ -2,8 +2,11 @@ package pebblelog
 
 import "footfall/messages"
 
-// tailBytes bounds the size of the bodies in a shard's tail.
-const tailBytes = 512 << 10
+// tailBytes and tailRecords bound a shard's tail. Each record is work for the garbage collector.
+const (
+	tailBytes   = 256 << 10
+	tailRecords = 64
+)
 
 // tail keeps a shard's newest records in memory. A reader that keeps up gets the appended bodies
 // from it, without a copy or decompression. The shard's readMu guards it.
@@ -16,11 +19,11 @@ type tail struct {
 	bytes int
 }
 
-// add appends a record and drops the oldest ones beyond tailBytes.
+// add appends a record and drops the oldest ones beyond the bounds.
 func (t *tail) add(r messages.Record) {
 	t.records = append(t.records, r)
 	t.bytes += len(r.Body)
-	for t.bytes > tailBytes && t.head < len(t.records)-1 {
+	for (t.bytes > tailBytes || len(t.records)-t.head > tailRecords) && t.head < len(t.records)-1 {
 		t.bytes -= len(t.records[t.head].Body)
 		t.records[t.head] = messages.Record{}
 		t.head++

@@ -15,7 +15,6 @@ import (
 	"footfall/behavior/catalogue"
 	"footfall/internal/api/lists"
 	"footfall/messages"
-	"footfall/messages/footfallv1"
 	"footfall/store/storage"
 )
 
@@ -45,13 +44,13 @@ func TestNameChecker(t *testing.T) {
 		require.NoError(t, h.Start(t.Context()))
 		return h
 	}
-	events := map[int][]*footfallv1.Event{}
+	var events []messages.EncodedEvent
 	add := func(customer string, day int, kind string) {
 		at := time.Date(2020, 1, 1+day, 12, 0, 0, 0, time.UTC).Format(time.RFC3339)
 		ev, invalid := messages.DecodeJSONEvent(fmt.Appendf(nil, `{"event_id":"%d","customer_id":%q,"time":%q,%s}`, day, customer, at, kind))
 		require.Nil(t, invalid)
 		shard := messages.ShardOf(customer, shards)
-		events[shard] = append(events[shard], ev)
+		events = append(events, messages.EncodeEvents(shard, ev)...)
 	}
 	const usual = `"purchase":{"lines":[{"product_id":"milk","department":"DAIRY","amount":1}]}`
 	add("zoe", 0, `"purchase":{"store_id":"Harbour","channel":"web","lines":[{"product_id":"coat-1","department":"WOMEN","amount":1}]}`)
