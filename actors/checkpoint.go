@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"footfall/actors/audiences"
 	"footfall/actors/limiter"
 	"footfall/actors/residents"
 	"footfall/messages"
@@ -30,10 +31,12 @@ type checkpointer struct {
 	permit *limiter.Permit
 	// granted is set once the permit is granted, expedited once a caller waits for it.
 	granted, expedited bool
-	due, retryAt       time.Time
+	retryAt            time.Time
+	schedule           limiter.Schedule
 
-	last  time.Time
-	saved messages.LogPosition // of the last checkpoint
+	last     time.Time
+	saved    messages.LogPosition // of the last checkpoint
+	savedDay int32                // its watermark; the warehouse waits for a later one
 
 	// requested are callers that wait for the next checkpoint; waiting are callers that wait for
 	// the one in progress.
@@ -121,10 +124,7 @@ func (c *checkpointer) writeIfDue() {
 
 func (c *checkpointer) isDue(now time.Time, requested bool) bool {
 	s := c.shard
-	if c.due.IsZero() { // spread the first checkpoints of the shards over the interval
-		c.due = now.Add(s.host.cfg.CheckpointInterval * time.Duration(s.id+1) / time.Duration(s.host.cfg.Shards))
-	}
-	switch unchanged := len(c.changed) == 0 && len(c.deadLetters) == 0 && s.fold.Next == c.saved.Next && !s.decisions.due.changed(); {
+	switch unchanged := len(c.changed) == 0 && len(c.deadLetters) == 0 && s.fold.Next == c.saved.Next && len(s.decisions.due.unsaved) == 0 && !s.decisions.due.deletable(); {
 	case s.state == messages.ShardDraining:
 		return true
 	case now.Before(c.retryAt) && len(c.requested) == 0:
@@ -133,10 +133,17 @@ func (c *checkpointer) isDue(now time.Time, requested bool) bool {
 		return true
 	case unchanged:
 		return false
-	default:
-		return c.changedBytes+int64(s.fold.Outcomes.Size()) >= s.host.cfg.CheckpointBytes || !now.Before(c.due) ||
-			s.residents.Size() > s.loader.budget() && len(c.changed) > 0
+	case c.permit != nil, c.changedBytes+int64(s.fold.Outcomes.Size()) >= s.host.cfg.CheckpointBytes:
+		return true
+	case len(c.changed) > 0 && s.residents.Size() > s.loader.budget() && (4*len(c.changed) >= s.residents.Len() || s.loader.overBudget()):
+		return true // changed customers cannot be evicted
 	}
+	d := &s.decisions
+	return c.schedule.IsDue(now, limiter.Backlog{
+		Work: s.fold.Processed() + d.lastApplied, Customers: len(c.changed), Standalone: s.notify == nil,
+		Awaited:   len(c.deadLetters) > 0 || s.fold.AfterErase > c.saved.Next || s.fold.LastTick != c.savedDay || !c.retryAt.IsZero(),
+		Importing: d.imports.Comparisons > 0 || d.comparison.running && d.comparison.cause == audiences.Import,
+	})
 }
 
 // acquirePermit reports whether the limiter has granted a permit, and requests one if necessary.
@@ -182,13 +189,13 @@ func (c *checkpointer) write(now time.Time) {
 	c.writing, c.changed = c.changed, c.writing[:0]
 	c.changedBytes, c.deadLetters, c.values = 0, nil, nil
 	c.waiting, c.requested = c.requested, nil
-	c.inProgress = true
-	c.due = now.Add(s.host.cfg.CheckpointInterval)
+	c.inProgress, c.retryAt, c.savedDay = true, time.Time{}, s.fold.LastTick
+	c.schedule.Restart(now, s.fold.Processed()+s.decisions.lastApplied)
 	pin := c.pin
 	p, t := c.permit, s.term
 	c.permit, c.granted = nil, false
 	s.background.Go(func() {
-		// Pebble needs a sixth less CPU for sorted customers, including the time to sort.
+		// Both stores write sorted customers faster.
 		slices.SortFunc(cp.Customers, func(a, b messages.CustomerRecord) int { return strings.Compare(a.ID, b.ID) })
 		err := s.host.store.Checkpoint(s.host.ctx, cp)
 		cp.Customers = nil
@@ -219,7 +226,11 @@ var customerCopiesPool = sync.Pool{New: func() any { return new(customerCopies) 
 
 // copyCustomers copies the changed customers out of the residents.
 func (c *checkpointer) copyCustomers(into *customerCopies) {
-	out, bytes := slices.Grow(into.records[:0], len(c.changed)), slices.Grow(into.bytes[:0], int(c.changedBytes+c.changedBytes/8))
+	size := 0 // customers may have grown since they were added
+	for _, slot := range c.changed {
+		size += len(c.shard.residents.At(slot))
+	}
+	out, bytes := slices.Grow(into.records[:0], len(c.changed)), slices.Grow(into.bytes[:0], size)
 	for _, slot := range c.changed {
 		customer := c.shard.residents.At(slot)
 		customer.Unset(residents.Changed)

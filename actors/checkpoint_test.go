@@ -12,6 +12,7 @@ import (
 
 	"footfall/actors/limiter"
 	"footfall/messages"
+	"footfall/messages/footfallv1"
 )
 
 // heldCheckpoints holds each checkpoint of a store until a test sends its result.
@@ -135,6 +136,62 @@ func TestDatabasesLimitCheckpointsSeparately(t *testing.T) {
 			held.results[i] <- nil
 		}
 		n.stop()
+	})
+}
+
+// TestImportCheckpointsCustomersOnce imports for several intervals, customer by customer and beside
+// live orders. Each customer is written once, with its scores and memberships.
+func TestImportCheckpointsCustomersOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const customers = 3000
+		n, s := newAudienceNode(t)
+		n.cfg.Shards, n.cfg.CheckpointInterval, n.scorer = 1, defaultCheckpointInterval, &echoScorer{}
+		n.audiences = rules(t, "buyer", "purchases >= 1")
+		n.start()
+		defer n.closeStore()
+		for i := 0; i < customers; i += 100 {
+			var events []*footfallv1.Event
+			for j := range 100 {
+				id := fmt.Sprint("c", i+j)
+				events = append(events, restated(id, day1, 9000, "1.00"), restated(id, day1, 8000, "1.00"))
+			}
+			n.publish(append(events, purchase("c0", fmt.Sprint("live", i), day1, "1.00"))...)
+			<-time.After(time.Second)
+		}
+		<-time.After(3 * n.cfg.CheckpointInterval)
+		require.Equal(t, n.host.Status()[0].Next, n.host.Checkpointed(0).Next)
+		_, members := n.committed()
+		require.Len(t, members, customers)
+		require.NoError(t, n.host.Checkpoint(t.Context()))
+		require.EqualValues(t, customers, s.customers.Load())
+	})
+}
+
+// TestBusyShardPostponesCheckpoints sends an order every second. TestSchedule has the other reasons
+// for a checkpoint.
+func TestBusyShardPostponesCheckpoints(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, s := newAudienceNode(t)
+		n.cfg.Shards, n.cfg.CheckpointInterval = 1, defaultCheckpointInterval
+		n.start()
+		defer n.closeStore()
+		order := 0
+		checkpointsIn := func(seconds int) int64 {
+			for range seconds {
+				order++
+				n.publish(purchase("ann", fmt.Sprint(order), day1, "1.00"))
+				<-time.After(time.Second)
+			}
+			return s.checkpoints.Swap(0)
+		}
+		require.Zero(t, checkpointsIn(60))
+		n.publish(erase("bob", "1", day1))
+		require.EqualValues(t, 1, checkpointsIn(30), "the warehouse waits for the erasure")
+		_, err := n.host.Tick(t.Context(), "2017-01-01")
+		require.NoError(t, err)
+		require.EqualValues(t, 1, checkpointsIn(30), "and for the end of the day")
+		<-time.After(n.cfg.CheckpointInterval)
+		require.Equal(t, n.host.Status()[0].Next, n.host.Checkpointed(0).Next, "the shard is quiet")
 	})
 }
 

@@ -28,7 +28,8 @@ type Config struct {
 	// MemoryBudget bounds the resident customers of the owned shards together, in bytes (2 GiB),
 	// until [Host.SetMemoryBudget] changes it.
 	MemoryBudget int64
-	// CheckpointInterval is the time between two checkpoints of a shard that has changes (10 s).
+	// CheckpointInterval is the time between two checkpoints of a shard that has changes (10 s). A
+	// busy shard may wait longer: see [limiter.Schedule].
 	CheckpointInterval time.Duration
 	// CheckpointBytes starts a checkpoint early once so many bytes have changed in a shard (32
 	// MiB).

@@ -42,6 +42,14 @@ type faultyStore struct {
 	store.CheckpointStore
 	mu   sync.Mutex
 	fail func() (written bool, err error)
+	// checkpoints and customers count what Checkpoint was given.
+	checkpoints, customers atomic.Int64
+}
+
+func (s *faultyStore) Checkpoint(ctx context.Context, c *messages.Checkpoint) error {
+	s.checkpoints.Add(1)
+	s.customers.Add(int64(len(c.Customers)))
+	return s.CheckpointStore.Checkpoint(ctx, c)
 }
 
 func (s *faultyStore) AppendTransitions(ctx context.Context, batches []messages.ShardTransitions) []error {

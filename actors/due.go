@@ -32,8 +32,9 @@ type dueTimes struct {
 	// that are being loaded, plus one for the read itself.
 	rows, waiting int
 	// through is the time up to which all due customers are decided, so that the next checkpoint
-	// can delete their rows. deleted is the value that the last checkpoint used.
-	through, deleted int64
+	// can delete their rows. deleted is the value that the last checkpoint used, done the number of
+	// rows that were read since.
+	through, deleted, done int64
 	// lag is how late the last customer was found, in milliseconds.
 	lag int64
 }
@@ -52,8 +53,11 @@ func (q *dueTimes) add(at int64, id string) {
 	}
 }
 
-// changed reports whether the next checkpoint has something to write.
-func (q *dueTimes) changed() bool { return len(q.unsaved) > 0 || q.through > q.deleted }
+// deletable reports whether the next checkpoint deletes rows. It does so hourly or for many rows,
+// because each deletion slows Pebble's reads. A new owner decides the remaining rows again.
+func (q *dueTimes) deletable() bool {
+	return q.through-q.deleted > time.Hour.Milliseconds() || q.through > q.deleted && q.done >= maxDueRows/4
+}
 
 // scheduleDue records the next due time of a resident customer, unless an earlier one is pending.
 func (d *decisions) scheduleDue(c residents.Cell, due int64) {
@@ -123,7 +127,7 @@ func (d *decisions) onDueRead(rows []messages.DueCustomer, err error) {
 		d.decideDue(due)
 	}
 	if q.rows = len(rows); q.rows > 0 {
-		q.after = rows[q.rows-1]
+		q.after, q.done = rows[q.rows-1], q.done+int64(q.rows)
 	}
 	d.finishDueStep()
 }
@@ -177,8 +181,8 @@ func (d *decisions) finishDueStep() {
 // take returns the due times for a checkpoint, and the time up to which it deletes old ones.
 func (q *dueTimes) take() (due []messages.DueCustomer, through int64) {
 	q.saving, q.unsaved = q.unsaved, nil
-	if q.through > q.deleted {
-		through = q.through
+	if q.deletable() {
+		through, q.done = q.through, 0
 	}
 	return q.saving, through
 }

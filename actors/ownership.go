@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"footfall/actors/fold"
+	"footfall/actors/limiter"
 	"footfall/actors/residents"
 	"footfall/actors/telemetry"
 	"footfall/messages"
@@ -205,6 +206,7 @@ func (s *shard) onAcquired(t *term, a acquisition, err error) {
 	s.decisions.setAudiences(s.host.audiences.Set())
 	s.decisions.continueAfter(a.transitions, a.delivered)
 	s.counter.start(s.fold)
+	s.checkpoints.schedule = limiter.NewSchedule(s.host.cfg.Now(), s.host.cfg.CheckpointInterval, s.id, s.host.cfg.Shards, s.fold.Processed()+s.decisions.lastApplied)
 	s.state, t.running = messages.ShardRecovering, true
 	s.notifyState()
 	s.inbox.start(s, a.reader)

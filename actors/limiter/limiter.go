@@ -1,4 +1,7 @@
-// Package limiter limits the concurrent checkpoints per database. More at once would be no faster,
+// Package limiter limits how often a shard writes a checkpoint ([Schedule]), and how many shards do
+// so at once.
+//
+// A [Limiter] bounds the concurrent checkpoints per database. More at once would be no faster,
 // and each would take as long as the slowest. Requested checkpoints go before due ones. Each
 // database has its own queue, so that an outage of one does not delay the others.
 //

@@ -18,7 +18,8 @@
 //
 // # Layout
 //
-// Keys begin with the shard (2 bytes, big endian) and a kind (1 byte):
+// Keys begin with the sum of a region and the shard (2 bytes, big endian) and a kind (1 byte). Base
+// snapshots have a region of their own, and so have transitions with deliveries.
 //
 //	0x01                         owner: epoch (8 bytes) and name
 //	0x04 offset (8) index (4)    footfall.v1.DeadLetter

@@ -1,6 +1,7 @@
 package pebblestore
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -25,15 +26,44 @@ const (
 	baseKind     = 23
 	baseRowKind  = 24
 
-	// shardBase is added to the shard, since keys that begin with a zero byte belong to pebbledb.
-	shardBase = 0x0100
 	prefixLen = 3
 	sumLen    = 4
 )
 
+// A region is added to the shard in the first two bytes of a key. Data that are written at
+// different rates lie in different regions, so that compacting one does not rewrite the other. Keys
+// that begin with a zero byte belong to no shard.
+const (
+	checkpointRegion = 0x0100
+	baseRegion       = 0x5000
+	transitionRegion = 0xa000
+)
+
+func regionOf(kind byte) uint16 {
+	switch kind {
+	case baseKind, baseRowKind:
+		return baseRegion
+	case transitionKind, deliveryKind:
+		return transitionRegion
+	default:
+		return checkpointRegion
+	}
+}
+
+// spanPolicy ends Pebble's tables where a region ends. Only transitions go to blob files: they
+// never change, and nobody reads them at random.
+func spanPolicy(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
+	for _, region := range [...]uint16{baseRegion, transitionRegion} {
+		if end = binary.BigEndian.AppendUint16(nil, region); bytes.Compare(start, end) < 0 {
+			return pebble.SpanPolicy{ValueStoragePolicy: pebble.ValueStorageLowReadLatency}, end, nil
+		}
+	}
+	return pebble.SpanPolicy{}, nil, nil
+}
+
 // appendKey appends the prefix of the keys of a kind.
 func appendKey(b []byte, shard int, kind byte) []byte {
-	b = binary.BigEndian.AppendUint16(b, uint16(shard)+shardBase)
+	b = binary.BigEndian.AppendUint16(b, uint16(shard)+regionOf(kind))
 	return append(b, kind)
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -38,6 +37,8 @@ type Options struct {
 	memTableBytes uint64
 	// deadLetters and deadLetterBytes bound the dead letters of each shard (10,000 and 16 MiB).
 	deadLetters, deadLetterBytes uint64
+	// minTableBytes is the size from which a checkpoint is written as a table (256 KiB).
+	minTableBytes int
 }
 
 // Store implements store.CheckpointStore in a directory.
@@ -49,11 +50,13 @@ type Options struct {
 //  3. Without the mutex, wait for the sync, which Pebble shares among all waiting writes.
 //
 // Acquire writes the next epoch to the same log. So the next owner finds every batch of the older
-// epoch, and none comes after.
+// epoch, and none comes after. A large checkpoint bypasses the log: see [Store.Checkpoint].
 type Store struct {
 	db *pebbledb.DB
 	// The bounds for the dead letters of a shard.
 	maxDeadLetters, maxDeadLetterBytes uint64
+
+	minTableBytes int
 
 	mu     sync.Mutex
 	shards map[int]*shard
@@ -77,6 +80,10 @@ type shard struct {
 	// Pebble already returns its rows.
 	syncing []uint64
 
+	// ingestMu keeps the epoch from changing while a table is ingested. That takes too long for mu,
+	// which reads and transitions need. Lock it before mu.
+	ingestMu sync.Mutex
+
 	// baseMu orders base snapshots.
 	baseMu sync.Mutex
 }
@@ -95,7 +102,12 @@ func Open(dir string, o Options) (*Store, error) {
 	if o.deadLetterBytes == 0 {
 		o.deadLetterBytes = 16 << 20
 	}
-	return &Store{db: db, maxDeadLetters: o.deadLetters, maxDeadLetterBytes: o.deadLetterBytes, shards: map[int]*shard{}}, nil
+	if o.minTableBytes == 0 {
+		o.minTableBytes = 256 << 10
+	}
+	return &Store{
+		db: db, maxDeadLetters: o.deadLetters, maxDeadLetterBytes: o.deadLetterBytes, minTableBytes: o.minTableBytes, shards: map[int]*shard{},
+	}, nil
 }
 
 // tune returns settings for small values that are overwritten often.
@@ -113,22 +125,34 @@ func tune(o *Options) *pebble.Options {
 		CacheSize:                   o.cacheBytes + 2*int64(o.memTableBytes),
 		MemTableSize:                o.memTableBytes,
 		MemTableStopWritesThreshold: 4,
-		L0CompactionThreshold:       4,
+		// A compaction rewrites all customers of a shard, so it waits for six overlapping tables,
+		// which Pebble counts twice.
+		L0CompactionThreshold:     12,
+		L0CompactionFileThreshold: 2000,
 		// Pebble must never delay a commit for a compaction.
 		L0StopWritesThreshold: 1 << 20,
-		LBaseMaxBytes:         512 << 20,
+		LBaseMaxBytes:         1 << 30,
 		BytesPerSync:          1 << 20,
 		WALBytesPerSync:       1 << 20,
-		FlushDelayDeleteRange: 10 * time.Second,
+		// Each flush, however small, counts as a table that overlaps all shards. So deleted ranges
+		// must rarely cause one.
+		FlushDelayDeleteRange: time.Hour,
 	}
-	p.TargetFileSizes[0] = 16 << 20
+	p.TargetFileSizes[0], p.TargetFileSizes[1] = 16<<20, 8<<20
 	p.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	for i := range p.Levels {
 		p.Levels[i].BlockSize = 16 << 10
 		p.Levels[i].IndexBlockSize = 1 << 20 // one level of index
 		p.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
+	// Neither reads nor a few deleted keys are worth a compaction.
 	p.Experimental.ReadSamplingMultiplier = -1
+	p.Experimental.TombstoneDenseCompactionThreshold = -1
+	p.Experimental.SpanPolicyFunc = spanPolicy
+	p.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
+		// Transitions expire in the order of their blob files, so these need no rewriting.
+		return pebble.ValueSeparationPolicy{Enabled: true, MinimumSize: 64, MaxBlobReferenceDepth: 1 << 20, TargetGarbageRatio: 1}
+	}
 	return p
 }
 
@@ -307,6 +331,8 @@ func (s *Store) Acquire(ctx context.Context, shard int, owner string) (epoch uin
 	}
 	defer leave()
 	b := s.db.Pebble.NewBatch()
+	sh.ingestMu.Lock()
+	defer sh.ingestMu.Unlock()
 	sh.mu.Lock()
 	epoch = sh.epoch + 1
 	err = s.db.CheckWritable(b.Len())
@@ -369,79 +395,6 @@ func (s *Store) Owner(ctx context.Context, shard int) (owner string, epoch uint6
 
 func setOwner(b *pebble.Batch, shard int, epoch uint64, owner string) error {
 	return set(b, key(shard, ownerKind), append(binary.BigEndian.AppendUint64(nil, epoch), owner...))
-}
-
-// Checkpoint implements store.CheckpointWriter.
-func (s *Store) Checkpoint(ctx context.Context, c *messages.Checkpoint) error {
-	if c.Meta == nil {
-		return fmt.Errorf("store shard %d: the checkpoint has no meta", c.Shard)
-	}
-	sh, leave, err := s.enterFenced(ctx, c.Shard, c.Epoch)
-	if err != nil {
-		return err
-	}
-	defer leave()
-	size := 0
-	for i := range c.Customers {
-		size += len(c.Customers[i].ID) + len(c.Customers[i].Value) + 24
-	}
-	b := s.db.Pebble.NewBatchWithSize(size + 4096)
-	if err := encode(b, c); err != nil {
-		return errors.Join(err, b.Close())
-	}
-	err = s.commitFenced(sh, c.Epoch, b, func(b *pebble.Batch) error {
-		if len(c.Dead) > 0 {
-			dead, err := s.addDeadLetters(b, sh, c.Dead)
-			if err != nil {
-				return err
-			}
-			// Counted before the write: if that fails, the store refuses everything that follows.
-			s.deadDropped.Add(dead.dropped - sh.dead.dropped)
-			sh.dead = dead
-		}
-		if c.Release {
-			return release(b, sh, c.Shard, c.Epoch)
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	s.checkpoints.Add(1)
-	s.customers.Add(uint64(len(c.Customers)))
-	s.bytes.Add(uint64(size))
-	return nil
-}
-
-// encode adds a checkpoint to a batch, without its dead letters.
-func encode(b *pebble.Batch, c *messages.Checkpoint) error {
-	meta, err := proto.Marshal(c.Meta)
-	if err != nil {
-		return fmt.Errorf("store shard %d: checkpoint meta: %w", c.Shard, err)
-	}
-	if err := set(b, key(c.Shard, metaKind), meta); err != nil {
-		return err
-	}
-	k := make([]byte, 0, 64)
-	for i := range c.Customers {
-		r := &c.Customers[i]
-		if r.ID == "" {
-			return fmt.Errorf("store shard %d: customer %d of the checkpoint has no ID", c.Shard, i)
-		}
-		k = customerKey(k, c.Shard, r.ID)
-		if len(r.Value) == 0 {
-			err = b.Delete(k, nil)
-		} else {
-			err = set(b, k, r.Value)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if err := encodeValues(b, c.Shard, c.Values); err != nil {
-		return err
-	}
-	return encodeDue(b, c)
 }
 
 // Load implements store.CheckpointReader.

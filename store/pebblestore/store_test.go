@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -37,16 +38,22 @@ func open(t *testing.T, dir string, o Options) *Store {
 	return s
 }
 
-func TestConformance(t *testing.T) {
+func TestConformance(t *testing.T) { testConformance(t, 0) }
+
+// TestConformanceOfTables writes every checkpoint as a table.
+func TestConformanceOfTables(t *testing.T) { testConformance(t, -1) }
+
+func testConformance(t *testing.T, minTableBytes int) {
 	storetest.Run(t, func(t *testing.T) storetest.Harness {
-		fs := vfs.NewMem()
-		s := open(t, "store", mem(fs))
+		o := mem(vfs.NewMem())
+		o.minTableBytes = minTableBytes
+		s := open(t, "store", o)
 		return storetest.Harness{
 			Store:       s,
 			DeadLetters: 20,
 			Reopen: func(t *testing.T) store.CheckpointStore {
 				require.NoError(t, s.Close())
-				s = open(t, "store", mem(fs))
+				s = open(t, "store", o)
 				return s
 			},
 			Corrupt: func(t *testing.T, shard int, id string) { flip(t, s, customerKey(nil, shard, id), -1) },
@@ -231,7 +238,7 @@ func TestFailingDisk(t *testing.T) {
 			left.Store(1 << 40)
 			inj := errorfs.InjectorFunc(func(op errorfs.Op) error {
 				switch op.Kind {
-				case errorfs.OpCreate, errorfs.OpReuseForWrite, errorfs.OpFileWrite, errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpFileSyncTo, errorfs.OpRename:
+				case errorfs.OpCreate, errorfs.OpReuseForWrite, errorfs.OpFileWrite, errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpFileSyncTo, errorfs.OpRename, errorfs.OpLink:
 					if left.Add(-1) < 0 {
 						return syscall.ENOSPC
 					}
@@ -240,6 +247,7 @@ func TestFailingDisk(t *testing.T) {
 			})
 			o := mem(errorfs.Wrap(disk, inj))
 			o.memTableBytes = 256 << 10 // so that there are flushes and compactions
+			o.minTableBytes = 20_000
 			s := open(t, "store", o)
 			const shards = 3
 			var epochs [shards]uint64
@@ -255,7 +263,11 @@ func TestFailingDisk(t *testing.T) {
 				wg.Go(func() {
 					for next := uint64(1); ; next++ {
 						c := &messages.Checkpoint{Shard: i, Epoch: epochs[i], Meta: &footfallv1.CheckpointMeta{NextOffset: next}}
-						for j := range 20 {
+						count := 20
+						if n%2 == 1 && next%4 != 0 { // tables, and batches that they overlap
+							count = 30
+						}
+						for j := range count {
 							c.Customers = append(c.Customers, messages.CustomerRecord{ID: fmt.Sprint(j), Value: fmt.Appendf(make([]byte, 800), " %d", next)})
 						}
 						err := s.AppendTransitions(t.Context(), []messages.ShardTransitions{{
@@ -297,7 +309,11 @@ func TestFailingDisk(t *testing.T) {
 					rs, err := s.Scan(t.Context(), i, epochs[i], "", 1<<20)
 					require.NoError(t, err)
 					for _, r := range rs {
-						require.Equal(t, fmt.Sprintf(" %d", next), string(r.Value[800:]), "a mix of two checkpoints")
+						want := next
+						if j, _ := strconv.Atoi(r.ID); j >= 20 && next%4 == 0 {
+							want--
+						}
+						require.Equal(t, fmt.Sprintf(" %d", want), string(r.Value[800:]), "a mix of two checkpoints")
 					}
 				}
 			}

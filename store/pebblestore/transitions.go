@@ -138,13 +138,7 @@ func encodeTransitions(b *pebble.Batch, t *messages.ShardTransitions) error {
 	for i := range t.Deliveries {
 		d := &t.Deliveries[i]
 		k := append(key(t.Shard, deliveryKind), d.Destination...)
-		var err error
-		if len(d.Body) == 0 {
-			err = b.Delete(k, nil)
-		} else {
-			err = set(b, k, d.Body)
-		}
-		if err != nil {
+		if err := setOrDelete(batchWriter{b}, k, d.Body); err != nil {
 			return err
 		}
 	}
@@ -189,8 +183,17 @@ func (s *Store) DeleteTransitions(ctx context.Context, shard int, epoch, through
 	if through < math.MaxUint64 {
 		end = transitionKey(shard, through+1)
 	}
+	// The range begins at the oldest transition, because the cost of overlapping ranges in Pebble's
+	// write buffer grows with the square of their number.
+	var first []byte
+	if err := s.forEach(ctx, transitionKey(shard, 0), end, 1, func(k, _ []byte) string {
+		first = slices.Clone(k)
+		return ""
+	}); err != nil || first == nil {
+		return err
+	}
 	b := s.db.Pebble.NewBatch()
-	if err := b.DeleteRange(transitionKey(shard, 0), end, nil); err != nil {
+	if err := b.DeleteRange(first, end, nil); err != nil {
 		return errors.Join(err, b.Close())
 	}
 	return s.writeFenced(sh, epoch, b, nil) // on a full disk, too: this frees space
@@ -208,26 +211,6 @@ func (s *Store) Deliveries(ctx context.Context, shard int, epoch uint64) ([]mess
 		return nil, err
 	}
 	return out, nil
-}
-
-// encodeDue adds the due times of a checkpoint to a batch.
-func encodeDue(b *pebble.Batch, c *messages.Checkpoint) error {
-	if c.DueThrough > 0 {
-		if err := b.DeleteRange(key(c.Shard, dueKind), dueKey(nil, c.Shard, messages.DueCustomer{At: c.DueThrough + 1}), nil); err != nil {
-			return err
-		}
-	}
-	var k []byte
-	for i := range c.Due {
-		if c.Due[i].At <= 0 {
-			return fmt.Errorf("store shard %d: due moment %d is %d: it must be above 0", c.Shard, i, c.Due[i].At)
-		}
-		k = dueKey(k, c.Shard, c.Due[i])
-		if err := set(b, k, nil); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // Due implements store.CheckpointReader.

@@ -5,27 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"github.com/cockroachdb/pebble/v2"
+	"strings"
 
 	"footfall/messages"
 )
 
-// encodeValues adds changes of a shard's values to a batch.
-func encodeValues(b *pebble.Batch, shard int, values []messages.ShardValue) error {
-	for i := range values {
-		v := &values[i]
+// encodeValues writes changes of a shard's values, in the order of their keys.
+func encodeValues(w keyWriter, shard int, values []messages.ShardValue) error {
+	for _, v := range sortUnique(values, func(a, b messages.ShardValue) int { return strings.Compare(a.Name, b.Name) }) {
 		if v.Name == "" {
-			return fmt.Errorf("store shard %d: value %d has no name", shard, i)
+			return fmt.Errorf("store shard %d: a value has no name", shard)
 		}
-		k := append(key(shard, valueKind), v.Name...)
-		var err error
-		if len(v.Body) == 0 {
-			err = b.Delete(k, nil)
-		} else {
-			err = set(b, k, v.Body)
-		}
-		if err != nil {
+		if err := setOrDelete(w, append(key(shard, valueKind), v.Name...), v.Body); err != nil {
 			return err
 		}
 	}
@@ -40,7 +31,7 @@ func (s *Store) PutValues(ctx context.Context, shard int, epoch uint64, values [
 	}
 	defer leave()
 	b := s.db.Pebble.NewBatch()
-	if err := encodeValues(b, shard, values); err != nil {
+	if err := encodeValues(batchWriter{b}, shard, values); err != nil {
 		return errors.Join(err, b.Close())
 	}
 	return s.commitFenced(sh, epoch, b, nil)

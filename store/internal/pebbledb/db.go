@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"footfall/messages"
@@ -57,6 +58,10 @@ type DB struct {
 	guard   *guard
 	lock    *pebble.Lock
 	reserve uint64
+
+	// tableOptions are the options of the tables of WriteTable, and tables numbers their files.
+	tableOptions sstable.WriterOptions
+	tables       atomic.Uint64
 
 	failed atomic.Pointer[messages.UnavailableError]
 	// unchecked counts the bytes written since the last check of the free space.
@@ -131,6 +136,8 @@ func Open(dir string, o Options) (*DB, error) {
 	if err != nil {
 		return nil, errors.Join(db.unavailable(err), lock.Close())
 	}
+	po.EnsureDefaults()
+	db.tableOptions = po.MakeWriterOptions(0, db.Pebble.TableFormat())
 	db.guard.armed.Store(true)
 	return db, nil
 }
@@ -322,7 +329,7 @@ type Stats struct {
 	// DiskBytes is the size of the database on disk.
 	DiskBytes uint64
 	// WALBytes counts bytes written to Pebble's log, WrittenBytes the bytes written to its tables
-	// by flushes and compactions.
+	// by flushes, ingestions and compactions.
 	WALBytes, WrittenBytes uint64
 	// ReadAmplification is how many tables a read may have to search.
 	ReadAmplification int
@@ -341,7 +348,7 @@ func (db *DB) Stats() Stats {
 	var written uint64
 	for i := range m.Levels {
 		l := &m.Levels[i]
-		written += l.TableBytesFlushed + l.TableBytesCompacted
+		written += l.TableBytesFlushed + l.TableBytesIngested + l.TableBytesCompacted
 		if i == 0 {
 			// Pebble counts the blobs of a flush as compacted, too.
 			written += l.BlobBytesFlushed

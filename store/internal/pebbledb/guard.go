@@ -1,6 +1,7 @@
 package pebbledb
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -155,9 +156,16 @@ func (g *guard) Stat(name string) (vfs.FileInfo, error) {
 	return g.FS.Stat(name)
 }
 
+// Link never freezes the guard, since some file systems have no hard links. After errNoLink, Pebble
+// copies the table that it ingests.
 func (g *guard) Link(oldname, newname string) error {
-	return g.change("link", newname, func() error { return g.FS.Link(oldname, newname) })
+	if g.frozen() != nil || g.FS.Link(oldname, newname) != nil {
+		return errNoLink
+	}
+	return nil
 }
+
+var errNoLink = errors.New("the file cannot be linked")
 
 func (g *guard) Rename(oldname, newname string) error {
 	return g.change("rename", newname, func() error { return g.FS.Rename(oldname, newname) })

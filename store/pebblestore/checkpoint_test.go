@@ -1,0 +1,112 @@
+package pebblestore
+
+import (
+	"math/rand/v2"
+	"slices"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	"github.com/stretchr/testify/require"
+
+	"footfall/messages"
+)
+
+// loaded returns a store in which each shard has one large checkpoint under epoch 1.
+func loaded(t *testing.T, fs vfs.FS, shards int) *Store {
+	t.Helper()
+	s, rnd := open(t, "store", mem(fs)), rand.New(rand.NewPCG(1, 2))
+	for shard := range shards {
+		epoch, err := s.Acquire(t.Context(), shard, "node-a")
+		require.NoError(t, err)
+		c := benchCheckpoint(rnd, shard, 2000, 1<<20)
+		c.Epoch = epoch
+		require.NoError(t, s.Checkpoint(t.Context(), c))
+	}
+	return s
+}
+
+func tableNumbers(t *testing.T, s *Store) (numbers []uint64) {
+	t.Helper()
+	levels, err := s.db.Pebble.SSTables()
+	require.NoError(t, err)
+	for _, table := range slices.Concat(levels...) {
+		numbers = append(numbers, uint64(table.FileNum))
+	}
+	return numbers
+}
+
+// A large checkpoint is written once. Neither transitions nor the small checkpoints of a node
+// without traffic cause its customers to be written again.
+func TestCustomersAreWrittenOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const shards = 4
+		s := loaded(t, vfs.NewMem(), shards)
+		first := s.Stats()
+		require.Less(t, first.WALBytes+first.WrittenBytes, first.CustomerBytes*11/10)
+		tables := tableNumbers(t, s)
+		require.Len(t, tables, shards)
+
+		rnd := rand.New(rand.NewPCG(3, 4))
+		for seq := range uint64(1000) {
+			body := benchCustomer(rnd, 0).Value
+			batches := make([]messages.ShardTransitions, shards)
+			for shard := range batches {
+				batches[shard] = messages.ShardTransitions{Shard: shard, Epoch: 1}
+				for i := range uint64(4) {
+					batches[shard].Rows = append(batches[shard].Rows, messages.TransitionRow{Seq: 4*seq + i + 1, Body: body})
+				}
+			}
+			require.Equal(t, make([]error, shards), s.AppendTransitions(t.Context(), batches))
+			synctest.Wait()
+		}
+		require.Subset(t, tableNumbers(t, s), tables)
+
+		for i := range int64(90) {
+			for shard := range shards {
+				c := benchCheckpoint(rnd, shard, 1, 1<<20)
+				c.Epoch, c.DueThrough = 1, i+1
+				require.NoError(t, s.Checkpoint(t.Context(), c))
+			}
+			<-time.After(10 * time.Second)
+		}
+		require.Subset(t, tableNumbers(t, s), tables)
+	})
+}
+
+func TestFileSystemWithoutLinks(t *testing.T) {
+	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpLink {
+			return syscall.EPERM
+		}
+		return nil
+	}))
+	got, err := loaded(t, fs, 1).Scan(t.Context(), 0, 1, "", 1)
+	require.NoError(t, err)
+	require.Len(t, got, 1)
+}
+
+// A checkpoint is refused if the shard is acquired while its table is being written.
+func TestAcquireDuringTable(t *testing.T) {
+	var s *Store
+	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) (err error) {
+		if op.Kind == errorfs.OpCreate && op.Path == "store/temporary.000002.dbtmp" {
+			_, err = s.Acquire(t.Context(), 0, "node-b")
+		}
+		return err
+	}))
+	s = loaded(t, fs, 1)
+	c := benchCheckpoint(rand.New(rand.NewPCG(3, 4)), 0, 2000, 1<<20)
+	c.Epoch, c.Meta.NextOffset = 1, 2
+	var stale *messages.StaleEpochError
+	require.ErrorAs(t, s.Checkpoint(t.Context(), c), &stale)
+	meta, err := s.Load(t.Context(), 0, 2)
+	require.NoError(t, err)
+	require.EqualValues(t, 1, meta.GetNextOffset())
+	files, err := fs.List("store")
+	require.NoError(t, err)
+	require.NotContains(t, files, "temporary.000002.dbtmp")
+}
