@@ -135,7 +135,7 @@ func (c *checkpointer) isDue(now time.Time, requested bool) bool {
 		return false
 	case c.permit != nil, c.changedBytes+int64(s.fold.Outcomes.Size()) >= s.host.cfg.CheckpointBytes:
 		return true
-	case len(c.changed) > 0 && s.residents.Size() > s.loader.budget() && (4*len(c.changed) >= s.residents.Len() || s.loader.overBudget()):
+	case s.loader.needsCheckpoint():
 		return true // changed customers cannot be evicted
 	}
 	d := &s.decisions
@@ -250,6 +250,7 @@ func (c *checkpointer) copyCustomers(into *customerCopies) {
 func (c *checkpointer) onWritten(cp *messages.Checkpoint, at messages.LogPosition, pin chan<- pinnedCheckpoint, err error) {
 	s := c.shard
 	c.inProgress = false
+	s.loader.onCheckpoint()
 	for _, reply := range c.waiting {
 		reply <- err
 	}

@@ -551,7 +551,7 @@ func (d *decisions) prepareEviction(slot uint32) bool {
 	s := d.shard
 	c := s.residents.At(slot)
 	if cause := c.Cause(); cause != audiences.NoCause {
-		if s.state == messages.ShardActive && !d.full() || !s.loader.overBudget() {
+		if s.state == messages.ShardActive && !d.full() || !s.loader.dropsWork() {
 			return false // it is decided soon
 		}
 		d.markMissed(cause)

@@ -150,7 +150,7 @@ func (d *decisions) decideDue(due messages.DueCustomer) {
 			return
 		}
 		if slot, ok := s.residents.Find(due.ID); ok && s.state == messages.ShardActive {
-			s.residents.At(slot).Unset(residents.Used)
+			s.loader.markCold(slot)
 			d.decide(slot, audiences.Time)
 		}
 		d.finishDueStep()

@@ -54,6 +54,7 @@ type Host struct {
 	calendar  *behavior.Calendar
 	system    *actor.ActorSystem
 	limiter   *limiter.Limiter
+	scans     limiter.Scans
 	traces    telemetry.PendingTraces
 	ownedWork []func(ctx context.Context, shard int, epoch uint64)
 	hasLease  func(shard int) bool // nil on a standalone node
@@ -105,6 +106,7 @@ func NewHost(cfg Config, log store.Log, store Store, scorer Scorer) (*Host, erro
 	h := &Host{
 		cfg: cfg, log: log, store: store, scorer: scorer, calendar: calendar,
 		limiter: limiter.New(cfg.Databases), scanner: logscan.New(cfg.foldConfig(), log, store, cfg.Logger),
+		scans:      limiter.NewScans(cfg.Databases),
 		committers: make([]committer, max(cfg.Databases, 1)),
 		rounds:     pacer.New(scoringPeriod, cfg.Now), bulkRows: semaphore.NewWeighted(int64(2 * ScoreRows * runtime.GOMAXPROCS(0))),
 	}

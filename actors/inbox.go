@@ -22,7 +22,7 @@ type inbox struct {
 	// checked is set once the customers of that record were looked up, loading while missing ones
 	// are being loaded.
 	checked, loading bool
-	// absent are customers of that record that the store does not have.
+	// absent are customers of queue[0] that the store does not have, unless they are resident.
 	absent map[string]bool
 	// resuming is set while a resumeFolding message is in the mailbox.
 	resuming bool
@@ -41,6 +41,8 @@ type inbox struct {
 
 const (
 	readBatches = 2
+	// maxLookAhead is the number of missing customers at which a read stops looking ahead.
+	maxLookAhead = 512
 	// foldSlice is how long a shard folds before it handles other messages. It checks the clock
 	// after every eventsPerClockCheck events.
 	foldSlice           = 500 * time.Microsecond
@@ -99,23 +101,24 @@ func (s *shard) foldQueued() {
 	}
 	began := s.host.cfg.Now()
 	before := s.fold.Processed()
-	for len(b.queue) > 0 && !s.checkpoints.blocksFold() && !s.relays.full() {
+	for len(b.queue) > 0 && (b.checked || !s.checkpoints.blocksFold()) && !s.relays.full() {
 		batch := b.queue[0]
 		if b.next == len(batch.Records) {
 			b.queue = b.queue[:copy(b.queue, b.queue[1:])]
-			b.next = 0
+			b.next, b.absent = 0, nil
 			batch.Reset()
 			b.free <- batch
 			continue
 		}
 		rec := &batch.Records[b.next]
 		if !s.residents.Complete {
+			s.loader.evict()                              // a busy shard waits for customers whenever it is not here
 			if b.checked = true; s.loadCustomersOf(rec) { // checked: nothing is evicted until the record is folded
 				b.loading = true
 				break
 			}
 		}
-		b.checked, b.absent = false, nil
+		b.checked = false
 		b.folding = true
 		s.waiters.results.begin(rec)
 		err := s.foldTraced(rec)
@@ -167,6 +170,11 @@ func (s *shard) loadCustomersOf(rec *messages.Record) bool {
 		s.fold.EachPage(rec, s, want)
 	}
 	if missing > 0 {
+		// One read also fetches the customers of the next records, as far as memory allows.
+		ahead, most := s.inbox.queue[0].Records[s.inbox.next+1:], int(min(maxLookAhead, s.loader.budget()>>13))
+		for i := 0; i < len(ahead) && len(s.loader.wanted) < most && ahead[i].Type != messages.ControlRecord; i++ {
+			s.fold.EachCustomer(&ahead[i], want)
+		}
 		ids := slices.Collect(maps.Keys(s.loader.wanted))
 		s.loader.afterRead = append(s.loader.afterRead, func() {
 			s.inbox.loading = false

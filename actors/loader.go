@@ -1,8 +1,10 @@
 package actors
 
 import (
+	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"footfall/actors/fold"
 	"footfall/actors/residents"
@@ -10,12 +12,14 @@ import (
 )
 
 // loader loads customers from the store on demand and evicts others to stay within the memory
-// budget. One read is in flight at a time; requests that arrive meanwhile are batched into the
-// next.
+// budget. A few reads by ID and one scan are in flight at a time, so that a query waits neither for
+// the fold nor for a sweep. Further requests are batched into the next read.
 type loader struct {
 	shard *shard
 
-	reading bool
+	// reads are the reads in flight; scanning is set if one is a scan.
+	reads    []*storeRead
+	scanning bool
 	// wanted has the requested customers by ID, with the callbacks to run once they are resident or
 	// known to be absent.
 	wanted map[string][]func()
@@ -30,14 +34,26 @@ type loader struct {
 	evicted bool
 	// moves counts the customers that were loaded or evicted.
 	moves uint64
-	// hand is the slot at which the eviction clock stands.
-	hand uint32
+
+	clock residents.Clock
+	// coldDue is set if cold customers may have become evictable, coldFull while scans wait for a
+	// checkpoint of them. resuming is set while a resumeEvicting message is in the mailbox.
+	coldDue, coldFull, resuming bool
 }
 
-// scanBytes is the maximum size of one scan of the store.
-const scanBytes = 256 << 10
+const (
+	// scanBytes is the maximum size of one scan of the store.
+	scanBytes = 128 << 10
+	// maxReads bounds the reads of a shard in flight, including a scan.
+	maxReads = 4
+)
 
-func (l *loader) reset() { *l = loader{shard: l.shard} }
+func (l *loader) reset() {
+	for _, read := range l.reads {
+		close(read.ended)
+	}
+	*l = loader{shard: l.shard}
+}
 
 // fail runs all callbacks, which then find that the shard is not active.
 func (l *loader) fail() {
@@ -71,6 +87,12 @@ type storeRead struct {
 	values    [][]byte
 	waiting   map[string][]func()
 	afterRead []func()
+	// started is set before the store is called. outdated is set if a checkpoint has ended since,
+	// so that the read may return older values than the store has.
+	started  atomic.Bool
+	outdated bool
+	// ended is closed once the shard has handled the result, or the term has ended.
+	ended chan struct{}
 
 	scan  bool
 	sweep *sweep // nil for the preload
@@ -79,44 +101,53 @@ type storeRead struct {
 	found []messages.CustomerRecord
 }
 
-// startRead starts the next read, in order of priority: requested customers, the scan of a
-// comparison, the scan of a sweep, the preload.
+// startRead starts a read of the requested customers, and the next scan.
 func (l *loader) startRead() {
 	s := l.shard
-	if l.reading || s.state == messages.ShardDraining {
+	if s.state == messages.ShardDraining {
 		return
 	}
-	next := &storeRead{}
-	switch {
-	case len(l.wanted) > 0:
-		next.waiting, next.afterRead = l.wanted, l.afterRead
+	if len(l.wanted) > 0 && len(l.reads) < maxReads {
+		l.start(&storeRead{ids: slices.Sorted(maps.Keys(l.wanted)), waiting: l.wanted, afterRead: l.afterRead})
 		l.wanted, l.afterRead = nil, nil
-		for id := range next.waiting {
-			next.ids = append(next.ids, id)
-		}
-		slices.Sort(next.ids)
+	}
+	switch {
+	case l.scanning || l.coldDue || l.coldFull:
 	case s.decisions.needsScan():
-		next.scan, next.sweep = true, &s.decisions.comparison.sweep
+		l.startScan(&s.decisions.comparison.sweep)
 	case s.pipeline.needsScan():
-		next.scan, next.sweep = true, &s.pipeline.sweep
-	case l.preload && s.state == messages.ShardActive && s.residents.Size() < l.budget()*3/4:
-		next.scan, next.after = true, l.after
-	default:
-		return
+		l.startScan(&s.pipeline.sweep)
+	case l.preload && s.state == messages.ShardActive && s.residents.Size() < l.budget()*7/8:
+		l.start(&storeRead{scan: true, after: l.after})
 	}
-	if next.sweep != nil {
-		next.after, next.run = next.sweep.after, next.sweep.run
-	}
-	l.reading = true
-	t, epoch, limit := s.term, s.epoch, int(min(scanBytes, l.budget()/8))
+}
+
+func (l *loader) startScan(w *sweep) {
+	l.start(&storeRead{scan: true, sweep: w, after: w.after, run: w.run})
+}
+
+func (l *loader) start(read *storeRead) {
+	s := l.shard
+	read.ended = make(chan struct{})
+	l.reads, l.scanning = append(l.reads, read), l.scanning || read.scan
+	t, epoch, limit := s.term, s.epoch, int(min(scanBytes, l.budget()/16))
 	s.background.Go(func() {
 		var err error
-		if next.scan {
-			next.found, err = s.host.store.Scan(s.host.ctx, s.id, epoch, next.after, limit)
-		} else {
-			next.values, err = s.host.store.Get(s.host.ctx, s.id, epoch, next.ids)
+		if !read.scan {
+			read.started.Store(true)
+			read.values, err = s.host.store.Get(s.host.ctx, s.id, epoch, read.ids)
+			s.send(customersLoaded{term: t, read: read, err: err})
+			return
 		}
-		s.send(customersLoaded{term: t, read: next, err: err})
+		s.host.scans.Do(s.id, read.ended, func() {
+			read.started.Store(true)
+			read.found, err = s.host.store.Scan(s.host.ctx, s.id, epoch, read.after, limit)
+			s.send(customersLoaded{term: t, read: read, err: err})
+			select { // handling the customers costs more than reading them
+			case <-read.ended:
+			case <-s.host.ctx.Done():
+			}
+		})
 	})
 }
 
@@ -132,7 +163,9 @@ func (l *loader) onLoaded(t *term, read *storeRead, err error) {
 	if t != s.term {
 		return
 	}
-	l.reading = false
+	l.reads = slices.DeleteFunc(l.reads, func(other *storeRead) bool { return other == read })
+	l.scanning = l.scanning && !read.scan
+	defer close(read.ended)
 	if err != nil {
 		s.fail(err)
 		return
@@ -164,7 +197,6 @@ func (l *loader) onLoaded(t *term, read *storeRead, err error) {
 	for _, then := range read.afterRead {
 		then()
 	}
-	s.pipeline.queueRecovered()
 }
 
 // add makes a stored customer resident, unless it already is. If the value is corrupt, it fails the
@@ -183,9 +215,18 @@ func (l *loader) add(id string, value []byte, used bool) bool {
 	l.moves++
 	s.decisions.onLoaded(slot)
 	if !used {
-		s.residents.At(slot).Unset(residents.Used)
+		l.markCold(slot)
 	}
 	return true
+}
+
+// markCold has a customer evicted as soon as possible, unless it is used or memory is plentiful.
+func (l *loader) markCold(slot uint32) {
+	l.shard.residents.At(slot).Unset(residents.Used)
+	if l.evicted {
+		l.clock.AddCold(slot)
+		l.coldDue = true
+	}
 }
 
 // advanceScan records the progress of a scan.
@@ -208,11 +249,15 @@ func (l *loader) advanceScan(read *storeRead) {
 // minBudget is the minimum budget of a shard, whatever the configuration.
 const minBudget = 64 << 10
 
-// budget returns how many bytes of residents the shard may hold. It leaves room for others next to
-// the largest customer, or a sweep would never end.
+// share returns the shard's part of the host's budget, in bytes.
+func (l *loader) share() int64 {
+	return l.shard.host.memoryBudget.Load() / max(l.shard.host.owned.Load(), 1)
+}
+
+// budget returns how many bytes of residents the shard may hold; the rest of its share is for
+// holes. It leaves room for others next to the largest customer, or a sweep would never end.
 func (l *loader) budget() int64 {
-	h := l.shard.host
-	return max(h.memoryBudget.Load()/max(h.owned.Load(), 1), minBudget, 4*l.shard.residents.Largest())
+	return max(l.share()/16*13, minBudget, 4*l.shard.residents.Largest())
 }
 
 // SetMemoryBudget sets the bytes for the resident customers of all owned shards.
@@ -226,49 +271,68 @@ func (h *Host) ResidentBytes() (bytes int64) {
 	return bytes
 }
 
-// overBudget reports whether the residents exceed the budget by a quarter. Then folding waits for
-// checkpoints, and unscored customers may be evicted; the next sweep finds them again.
-func (l *loader) overBudget() bool { return l.shard.residents.Size() > l.budget()*5/4 }
+// overBudget reports whether eviction has fallen behind. Then folding waits for checkpoints.
+func (l *loader) overBudget() bool {
+	budget := l.budget()
+	return l.shard.residents.Size() > budget+min(budget/4, 1<<20)
+}
 
-// maxEvictSteps bounds how many slots evict visits at once.
-const maxEvictSteps = 8192
+// dropsWork reports whether customers are evicted although they wait for scores or a decision. A
+// sweep has to find them again.
+func (l *loader) dropsWork() bool { return l.clock.Backlog() && l.overBudget() }
 
-// evict passivates customers that were not used recently, until the residents fit the budget. It is
-// the clock algorithm: each use sets the flag Used, the hand clears it, and a customer whose flag
-// is still clear when the hand returns is evicted. Nothing is evicted while a record waits for its
-// customers, because some of them are already resident.
+// needsCheckpoint reports whether so many customers are changed, and so cannot be evicted, that
+// they displace the ones in use or hold up a scan.
+func (l *loader) needsCheckpoint() bool {
+	r, changed := l.shard.residents, len(l.shard.checkpoints.changed)
+	return changed > 0 && (l.coldFull || l.overBudget() || 2*changed >= r.Len() && r.Size() > l.budget()/16*15)
+}
+
+// onCheckpoint is called when a checkpoint has ended.
+func (l *loader) onCheckpoint() {
+	for _, read := range l.reads {
+		read.outdated = read.started.Load()
+	}
+	l.clock.Wake()
+	l.coldDue, l.coldFull = l.evicted, false
+}
+
+// evict passivates customers until the residents fit the budget. Nothing is evicted while a record
+// or stored transitions wait for their customers, because some of them are already resident.
 func (l *loader) evict() {
-	s, r := l.shard, l.shard.residents
-	if l.reading || s.inbox.loading || s.inbox.checked || r.Size() <= l.budget() {
+	s, r, budget := l.shard, l.shard.residents, l.budget()
+	if r.Allocated() > max(l.share(), budget) {
+		r.CompactTight()
+	}
+	if !l.coldDue && r.Size() <= budget || s.inbox.checked || s.decisions.stored.busy || s.decisions.stored.loaded ||
+		slices.ContainsFunc(l.reads, func(read *storeRead) bool { return read.outdated }) {
 		return
 	}
-	for range min(2*r.Slots(), maxEvictSteps) {
-		if r.Size() <= l.budget()*7/8 {
-			break
-		}
-		l.hand = (l.hand + 1) % r.Slots()
-		slot := l.hand
-		if !r.InUse(slot) {
-			continue
-		}
-		c := r.At(slot)
-		if c.Has(residents.Used) {
-			c.Unset(residents.Used)
-			continue
-		}
-		if c.Has(residents.Pinned) {
-			continue
-		}
-		if c.Has(residents.Unscored) && !l.overBudget() || !s.decisions.prepareEviction(slot) {
-			continue
-		}
-		if c.Has(residents.Unscored) {
-			s.pipeline.sweep.missed = true
-		}
-		s.sales.onEvicted(residents.Hash(bytesString(c.ID())), c.Record())
-		r.Evict(slot)
-		l.moves++
-		r.Complete, l.evicted, l.preload = false, true, false
+	if l.coldDue {
+		l.coldDue, l.coldFull = false, l.clock.EvictCold(r, l.evictCustomer) > budget/8
+	}
+	if l.clock.Evict(r, budget, l.evictCustomer) && !l.resuming {
+		l.resuming = true
+		s.send(resumeEvicting{inTerm{s.term}})
 	}
 	r.Compact()
+}
+
+// evictCustomer passivates a customer that is not pinned, unless it waits for scores or a decision.
+func (l *loader) evictCustomer(slot uint32) bool {
+	s, r := l.shard, l.shard.residents
+	c := r.At(slot)
+	if c.Has(residents.Unscored) && !l.dropsWork() || !s.decisions.prepareEviction(slot) {
+		return false
+	}
+	if c.Has(residents.Unscored) {
+		s.pipeline.sweep.missed = true
+	}
+	id := bytesString(c.ID())
+	s.sales.onEvicted(residents.Hash(id), c.Record())
+	delete(s.inbox.absent, id)
+	r.Evict(slot)
+	l.moves++
+	r.Complete, l.evicted, l.preload = false, true, false
+	return true
 }

@@ -239,7 +239,7 @@ func (p *pipeline) queueRecovered() {
 func (p *pipeline) needsScan() bool {
 	s := p.shard
 	return p.sweep.running && !s.residents.Complete && !p.sweep.scanned && p.sweep.next >= s.residents.Slots() &&
-		p.bulk.Len() == 0 && s.residents.Size() <= s.loader.budget()
+		p.bulk.Len() == 0 && !s.loader.overBudget()
 }
 
 // submit sends the customers whose round has come to the scorer, as long as it accepts them.
@@ -491,6 +491,7 @@ func (p *pipeline) restore(m *footfallv1.CheckpointMeta) {
 		p.shard.loader.want(id, nil)
 		p.recovered = append(p.recovered, id)
 	}
+	p.shard.loader.afterRead = append(p.shard.loader.afterRead, p.queueRecovered)
 	if m.GetSweeping() {
 		p.sweep.missed = true
 		p.startSweep()

@@ -182,6 +182,8 @@ type (
 	resumeDeciding struct{ inTerm }
 	// roundStarted reports that the shards of the node submit their customers to the scorer.
 	roundStarted struct{ inTerm }
+	// resumeEvicting does the same for the eviction of many customers.
+	resumeEvicting struct{ inTerm }
 	// checkpointPermitted reports that the limiter has granted a permit.
 	checkpointPermitted struct {
 		inTerm
@@ -374,6 +376,8 @@ func (s *shard) handle(m message) {
 		}
 	case resumeFolding:
 		s.inbox.resuming = false
+	case resumeEvicting:
+		s.loader.resuming = false
 	case resumeDeciding:
 		s.decisions.resuming = false
 	case roundStarted:

@@ -52,7 +52,6 @@ type query struct {
 	ids   []string
 	// withPages adds the resident pages of the order history to the answers.
 	withPages bool
-	absent    map[string]bool // customers that the store does not have
 	answers   []*Answer
 	reply     chan error
 }
@@ -70,7 +69,7 @@ func (q *query) tryInline() (answered bool) {
 	if s.state != messages.ShardActive || !s.residents.Complete && slices.ContainsFunc(q.ids, s.notResident) {
 		return false
 	}
-	q.answer()
+	q.run()
 	return true
 }
 
@@ -79,73 +78,72 @@ func (s *shard) notResident(id string) bool {
 	return !ok
 }
 
-// run answers if every customer is resident or known to be absent. Otherwise it loads the missing
-// customers and starts over, because others may have been evicted meanwhile.
+// run answers for each customer as soon as it is resident or known to be absent.
 func (q *query) run() {
 	s := q.shard
 	if s.state != messages.ShardActive {
 		q.reply <- s.notActiveError()
 		return
 	}
+	s.work.Queries++
+	q.answers = make([]*Answer, len(q.ids))
 	missing, t := 0, s.term
-	for _, id := range q.ids {
-		if _, ok := s.residents.Find(id); ok || s.residents.Complete || q.absent[id] {
+	for i, id := range q.ids {
+		if s.residents.Complete || !s.notResident(id) {
+			q.answers[i] = q.answer(id)
 			continue
 		}
 		missing++
 		s.loader.want(id, func() {
-			if _, ok := s.residents.Find(id); !ok && t == s.term { // a later term has to read it itself
-				if q.absent == nil {
-					q.absent = map[string]bool{}
-				}
-				q.absent[id] = true
+			if t == s.term {
+				q.answers[i] = q.answer(id)
 			}
-			if missing--; missing == 0 {
+			if missing--; missing > 0 {
+				return
+			}
+			if t == s.term && s.state == messages.ShardActive {
+				q.reply <- nil
+			} else { // a later term has to read the customers itself
 				q.run()
 			}
 		})
 	}
 	if missing == 0 {
-		q.answer()
+		q.reply <- nil
 	}
 }
 
-func (q *query) answer() {
-	s := q.shard
-	s.work.Queries++
-	now := s.host.cfg.Now().UnixMilli()
-	q.answers = make([]*Answer, len(q.ids))
-	for i, id := range q.ids {
-		slot, ok := s.residents.Find(id)
-		if !ok {
-			continue
-		}
-		cell := s.residents.At(slot)
-		cell.Set(residents.Used)
-		if s.fold.Expired(id, cell.Record()) {
-			continue
-		}
-		if other := cell.Record().Redirect(); other != "" {
-			q.answers[i] = &Answer{CustomerID: id, Shard: s.id, Epoch: s.epoch, Redirect: other}
-			continue
-		}
-		if !cell.Record().Exists() {
-			continue
-		}
-		scores := s.pipeline.models.Decode(cell.Scores())
-		slices.SortFunc(scores, func(a, b fold.Score) int { return strings.Compare(a.Model, b.Model) })
-		rec := behavior.Record(slices.Clone(cell.Record()))
-		q.answers[i] = &Answer{
-			CustomerID: id, Shard: s.id, Epoch: s.epoch, Record: rec, Scores: scores, Calendar: s.fold.Calendar,
-			AsOf: s.fold.AsOf(rec.LastEvent(), now), Next: s.fold.Next,
-		}
-		if q.withPages {
-			q.answers[i].Pages = s.copyResidentPages(id, rec)
-		}
-		if d := &s.decisions; !d.disabled() {
-			q.answers[i].Audiences = d.set.Members(cell.Memberships())
-			_, q.answers[i].Due = d.evaluate(d.set, id, cell.Value(), 0)
-		}
+// answer returns the state of a resident customer, or nil.
+func (q *query) answer(id string) *Answer {
+	s, now := q.shard, q.shard.host.cfg.Now().UnixMilli()
+	slot, ok := s.residents.Find(id)
+	if !ok {
+		return nil
 	}
-	q.reply <- nil
+	cell := s.residents.At(slot)
+	cell.Set(residents.Used)
+	if s.fold.Expired(id, cell.Record()) {
+		return nil
+	}
+	if other := cell.Record().Redirect(); other != "" {
+		return &Answer{CustomerID: id, Shard: s.id, Epoch: s.epoch, Redirect: other}
+	}
+	if !cell.Record().Exists() {
+		return nil
+	}
+	scores := s.pipeline.models.Decode(cell.Scores())
+	slices.SortFunc(scores, func(a, b fold.Score) int { return strings.Compare(a.Model, b.Model) })
+	rec := behavior.Record(slices.Clone(cell.Record()))
+	a := &Answer{
+		CustomerID: id, Shard: s.id, Epoch: s.epoch, Record: rec, Scores: scores, Calendar: s.fold.Calendar,
+		AsOf: s.fold.AsOf(rec.LastEvent(), now), Next: s.fold.Next,
+	}
+	if q.withPages {
+		a.Pages = s.copyResidentPages(id, rec)
+	}
+	if d := &s.decisions; !d.disabled() {
+		a.Audiences = d.set.Members(cell.Memberships())
+		_, a.Due = d.evaluate(d.set, id, cell.Value(), 0)
+	}
+	return a
 }

@@ -36,8 +36,8 @@ import (
 //  4. The mailbox is bounded at its sources: the reader has two batches, the scorer four requests,
 //     callers maxQueries.
 //  5. A score replaces only an older score of its model.
-//  6. At most one read of the store is in flight, and no customer is evicted meanwhile, so a loaded
-//     customer is never older than an evicted one.
+//  6. No customer is evicted while a read of the store is in flight that began before the last
+//     checkpoint ended, so a loaded customer is never older than an evicted one.
 //  7. Only customers that are scored and in the last checkpoint are evicted.
 //  8. Memberships change only by transitions that are in the store: see decisions.
 //  9. The mailbox never blocks: log, store and scorer answer by message. The one exception is a

@@ -115,8 +115,8 @@ const (
 	walkSlice = 500 * time.Microsecond
 	// walkBytes is the approximate size of one read of the store. A walk that may end early starts
 	// with walkFirstBytes.
-	walkBytes      = 1 << 20
-	walkFirstBytes = walkBytes / 16
+	walkBytes      = 512 << 10
+	walkFirstBytes = walkBytes / 8
 )
 
 func (h *Host) walk(ctx context.Context, shard int, w *walk) error {
@@ -258,24 +258,35 @@ func (w *walk) readStore() (err error) {
 	if w.stopAt != nil {
 		size = walkFirstBytes
 	}
-	for after := w.after; ; size = min(2*size, walkBytes) {
-		chunk, err = s.host.store.Scan(w.ctx, s.id, w.epoch, after, size)
-		if err != nil || len(chunk) == 0 {
-			return err
+	after, done := w.after, false
+	for ; !done && err == nil; size = min(2*size, walkBytes) {
+		if !s.host.scans.Do(s.id, w.ctx.Done(), func() {
+			if chunk, err = s.host.store.Scan(w.ctx, s.id, w.epoch, after, size); err == nil && len(chunk) > 0 {
+				after = chunk[len(chunk)-1].ID
+				done, err = w.visitStored(chunk)
+			}
+			done, chunk = done || len(chunk) == 0, nil
+		}) {
+			return w.ctx.Err()
 		}
-		for _, c := range chunk {
-			if w.stopAt != nil && w.stopAt(c.ID) {
-				return nil
-			}
-			if _, again := w.seen[residents.Hash(c.ID)]; again || behavior.PageOwner(c.ID) != c.ID {
-				continue
-			}
-			v, err := fold.ParseValue(c.ID, c.Value)
-			if err != nil {
-				return fmt.Errorf("shard %d: %w", s.id, err)
-			}
-			w.visit(&w.reader, c.ID, v)
-		}
-		after = chunk[len(chunk)-1].ID
 	}
+	return err
+}
+
+// visitStored visits the customers of a scan, and reports whether the walk ends among them.
+func (w *walk) visitStored(chunk []messages.CustomerRecord) (done bool, err error) {
+	for _, c := range chunk {
+		if w.stopAt != nil && w.stopAt(c.ID) {
+			return true, nil
+		}
+		if _, again := w.seen[residents.Hash(c.ID)]; again || behavior.PageOwner(c.ID) != c.ID {
+			continue
+		}
+		v, err := fold.ParseValue(c.ID, c.Value)
+		if err != nil {
+			return true, fmt.Errorf("shard %d: %w", w.shard.id, err)
+		}
+		w.visit(&w.reader, c.ID, v)
+	}
+	return false, nil
 }

@@ -392,6 +392,7 @@ func (r *Table) Evict(slot uint32) {
 const (
 	wasteBusy, spareBusy = 3, 256
 	wasteIdle, spareIdle = 20, 8
+	wasteTight           = 8
 )
 
 // Compact compacts as far as is worthwhile for a busy shard.
@@ -403,6 +404,9 @@ const idleSegments = 32
 // CompactIdle takes one step towards the smallest size. The next event of a customer then has to
 // move the record again, so only idle shards call it.
 func (r *Table) CompactIdle() { r.compact(wasteIdle, spareIdle, idleSegments) }
+
+// CompactTight takes one step towards holes of an eighth, for a busy shard that is short of memory.
+func (r *Table) CompactTight() { r.compact(wasteTight, spareIdle, idleSegments) }
 
 // compact empties up to maxSegments segments, until holes and spare bytes are at most 1/nth of the
 // memory.

@@ -84,12 +84,12 @@ func (s *Store) closeIter(ctx context.Context, it *pebble.Iterator, subject stri
 	}
 }
 
-// copyInto copies v to the end of buf and returns the copy. If buf is full, it begins a new one,
+// copyInto copies v to the end of buf and returns the copy. If buf is full, it begins a larger one,
 // so that earlier copies do not move.
 func copyInto(buf, v []byte) (copied, rest []byte) {
 	const chunk = 64 << 10
 	if cap(buf)-len(buf) < len(v) {
-		buf = make([]byte, 0, max(chunk, len(v)))
+		buf = make([]byte, 0, max(min(4*cap(buf), chunk), len(v)))
 	}
 	at := len(buf)
 	buf = append(buf, v...)
