@@ -311,6 +311,9 @@ func (l *loader) evict() {
 	if l.coldDue {
 		l.coldDue, l.coldFull = false, l.clock.EvictCold(r, l.evictCustomer) > budget/8
 	}
+	if (s.checkpoints.inProgress || l.needsCheckpoint()) && !l.overBudget() {
+		return // afterwards there are more customers to choose from
+	}
 	if l.clock.Evict(r, budget, l.evictCustomer) && !l.resuming {
 		l.resuming = true
 		s.send(resumeEvicting{inTerm{s.term}})

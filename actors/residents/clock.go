@@ -42,10 +42,12 @@ func (k *Clock) Evict(r *Table, bytes int64, evict func(slot uint32) bool) (more
 		if c.Has(Unscored) || c.Cause() != 0 {
 			k.waiting++
 		}
-		if c.Has(Used) {
+		switch {
+		case c.Has(Pinned): // it keeps its flag, or a sweep would make all customers look unused
+		case c.Has(Used):
 			c.Unset(Used)
 			k.fruitless = 0
-		} else if !c.Has(Pinned) && evict(k.hand) {
+		case evict(k.hand):
 			k.fruitless = 0
 		}
 	}

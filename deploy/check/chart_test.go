@@ -473,7 +473,7 @@ func TestChartChecksum(t *testing.T) {
 	v := values(t, "minimal")
 	before := sum(v)
 	require.Equal(t, before, sum(values(t, "minimal")))
-	v["config"] = map[string]any{"memory.budget": "3GiB"}
+	v["config"] = map[string]any{"memory.limit": "3GiB"}
 	require.NotEqual(t, before, sum(v))
 }
 

@@ -101,11 +101,12 @@ func shardsRow() row {
 		series("Age of checkpoints", "Age of the latest checkpoint, for the ten shards with the oldest. Normal: up to checkpoint.interval, and more for shards without new events.", unitSeconds,
 			q(`topk(10, time() - max by (shard) (footfall_shard_last_checkpoint_timestamp_seconds{shard=~"$shard"}))`, "shard {{shard}}")).
 			runbook("FootfallCheckpointOld"),
-		series("Customers", "Customers in memory (resident) and only in the store (passivated). If many are passivated, shards often wait for the store: raise memory.budget.", unitShort,
+		series("Customers", "Customers in memory (resident) and only in the store (passivated). If many are passivated, shards often wait for the store: raise memory.limit.", unitShort,
 			q(`sum by (state) (footfall_shard_customers{instance=~"$node",shard=~"$shard"})`, "{{state}}")).
 			stacked().colored(map[string]string{"resident": blue, "passivated": orange}),
-		series("Memory of customers", "Memory of the resident customers of each node. memory.budget limits it.", unitBytes,
-			q(`sum by (instance) (footfall_shard_resident_bytes{instance=~"$node",shard=~"$shard"})`, "{{instance}}")).stacked(),
+		series("Memory of customers", "Memory of the resident customers of each node, and their budget: what the other parts leave of memory.limit.", unitBytes,
+			q(`sum by (instance) (footfall_shard_resident_bytes{instance=~"$node",shard=~"$shard"})`, "{{instance}}"),
+			q(`footfall_memory_customers_budget_bytes{instance=~"$node"}`, "{{instance}} budget")),
 		series("Headroom of the log", "Messages between the start of the log and the checkpoint, for the ten shards with the lowest values. At 0 retention removes messages that are not folded, and the shard fails with log_gap.",
 			unitShort, q(`bottomk(10, footfall_log_headroom_messages{shard=~"$shard"})`, "shard {{shard}}")).runbook("FootfallLogHeadroomLow", "FootfallShardFailed"),
 		series("Warehouse late", "How long events have waited for the warehouse although they were due. Normal: seconds, and up to an hour after an import.", unitSeconds,
@@ -177,8 +178,8 @@ func nodesRow() row {
 	const node = `{job=~".*footfall.*",instance=~"$node"}`
 	return folded("Nodes",
 		series("CPU", "CPU time that each node uses, in cores.", unitCores, q(`rate(process_cpu_seconds_total`+node+`[$__rate_interval])`, "{{instance}}")),
-		series("Memory", "Resident memory of each node, including TensorFlow. Customers take up to memory.budget of it.", unitBytes,
-			q(`process_resident_memory_bytes`+node, "{{instance}}")).runbook("FootfallMemoryNearLimit"),
+		series("Memory", "Resident memory of each node, including TensorFlow and reports, and its memory.limit.", unitBytes,
+			q(`process_resident_memory_bytes`+node, "{{instance}}"), q(`footfall_memory_limit_bytes{instance=~"$node"}`, "{{instance}} limit")).runbook("FootfallMemoryNearLimit"),
 		series("Gossip", "Health score of each node's gossip. Normal: 0. It rises if the node's CPU is busy or the network loses packets.", "none",
 			q(`footfall_gossip_health_score{instance=~"$node"}`, "{{instance}}")).limits(2, 4).runbook("FootfallMemberFlapping"),
 		series("Connections", "Open connections of clients and other nodes, by listener.", "none", q(`sum by (listener) (footfall_connections{instance=~"$node"})`, "{{listener}}")).stacked(),

@@ -134,7 +134,7 @@ func (r *shopRun) whileSending(ctx context.Context, l liveLoad, do func(context.
 // memory, and repeats the load of batches.
 func measureQuarterResident(ctx context.Context, r *shopRun) error {
 	// A shard evicts customers before its memory is full.
-	const headroom = 1.1
+	const headroom = 1.2
 	key, size := "debug.customer_memory", headroom*r.residentBytes*float64(r.customers)/4/float64(len(r.nodes))
 	if r.legacy {
 		key = "memory.budget"

@@ -21,7 +21,8 @@ cluster:
   currency: USD
   clock: wall
 
-# Further keys of the nodes' configuration (docs/reference/configuration.md), such as {"memory.budget": 4GiB}.
+# Further keys of the nodes' configuration (docs/reference/configuration.md), such as {"log.retention.age": 60d}.
+# memory.limit follows resources.limits.memory.
 config: {}
 
 # The chart does not install RabbitMQ and PostgreSQL. Put their URLs into a secret, since they contain passwords.
@@ -76,9 +77,6 @@ nodes:
   resources:
     requests: {cpu: "2", memory: 4Gi}
     limits: {memory: 4Gi}
-  # GOMEMLIMIT. It must be below the memory limit, with space for TensorFlow, reports, and up to 1 GiB while files
-  # are imported in the console.
-  goMemoryLimit: 2560MiB
   nodeSelector: {}
   tolerations: []
   affinity: {}
@@ -108,7 +106,6 @@ inference:
   resources:
     requests: {cpu: "2", memory: 6Gi}
     limits: {memory: 6Gi}
-  goMemoryLimit: 2GiB
   runtimeClassName: ""
   nodeSelector: {}
   tolerations:
@@ -149,7 +146,7 @@ training:
 
 # Size limits of a pod's temporary volumes. Kubernetes evicts a pod that exceeds them. data caches models of an object
 # store, up to models.cache_size (4GiB); tmp holds models while they are uploaded or loaded, the temporary files of
-# reports (16 times reports.memory), the cache of a warehouse in an object store, and files that are imported in the
+# reports (6 GiB and a sixth of the memory limit), the cache of a warehouse in an object store, and files that are imported in the
 # console (up to 12 times limits.max_upload).
 scratch:
   data: 6Gi

@@ -56,14 +56,14 @@ groups:
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallLeaseLapsed
       - alert: FootfallMemoryNearLimit
         expr: >-
-          process_resident_memory_bytes{job=~".*footfall.*"} > 0.9 * (go_gc_gomemlimit_bytes{job=~".*footfall.*"} < 1e15)
+          process_resident_memory_bytes{job=~".*footfall.*"} > 0.98 * footfall_memory_limit_bytes
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.cluster }}: {{ $labels.instance }} is close to its memory limit'
           description: >-
-            {{ $labels.instance }} has used {{ $value | humanize1024 }}B for ten minutes, more than 90% of GOMEMLIMIT.
-            Above that limit garbage collection uses up the CPU, and then the kernel kills the process.
+            {{ $labels.instance }} has used {{ $value | humanize1024 }}B for ten minutes, more than 98% of memory.limit.
+            Evicting customers has not helped, and the kernel may kill the process.
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallMemoryNearLimit
       - alert: FootfallAPIPanic
         expr: increase(footfall_api_panics_total[15m]) > 0

@@ -101,13 +101,13 @@ tests:
                 The lease of n1 expired before the node renewed it. Queries for its shards waited until then.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallLeaseLapsed
 
-  # n1 uses 95% of GOMEMLIMIT. A node without a limit causes no alert.
+  # n1 uses 99% of memory.limit. n2 is full of customers, which is normal.
   - interval: 1m
     input_series:
-      - {series: 'process_resident_memory_bytes{cluster="staging",job="footfall",instance="n1"}', values: '1900000000x30'}
-      - {series: 'go_gc_gomemlimit_bytes{cluster="staging",job="footfall",instance="n1"}', values: '2000000000x30'}
+      - {series: 'process_resident_memory_bytes{cluster="staging",job="footfall",instance="n1"}', values: '1980000000x30'}
+      - {series: 'footfall_memory_limit_bytes{cluster="staging",job="footfall",instance="n1"}', values: '2000000000x30'}
       - {series: 'process_resident_memory_bytes{cluster="staging",job="footfall",instance="n2"}', values: '1900000000x30'}
-      - {series: 'go_gc_gomemlimit_bytes{cluster="staging",job="footfall",instance="n2"}', values: '9223372036854775807x30'}
+      - {series: 'footfall_memory_limit_bytes{cluster="staging",job="footfall",instance="n2"}', values: '2000000000x30'}
     alert_rule_test:
       - {alertname: FootfallMemoryNearLimit, eval_time: 9m, exp_alerts: []}
       - alertname: FootfallMemoryNearLimit
@@ -117,8 +117,8 @@ tests:
             exp_annotations:
               summary: 'staging: n1 is close to its memory limit'
               description: >-
-                n1 has used 1.77GiB for ten minutes, more than 90% of GOMEMLIMIT. Above that limit garbage collection
-                uses up the CPU, and then the kernel kills the process.
+                n1 has used 1.844GiB for ten minutes, more than 98% of memory.limit. Evicting customers has not helped,
+                and the kernel may kill the process.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallMemoryNearLimit
 
   # One call panics.

@@ -29,7 +29,7 @@ tests:
       - {series: 'footfall_cluster_lease_lapses_total{cluster="production",instance="n1"}', values: '0x480'}
       - {series: 'footfall_api_panics_total{cluster="production",instance="n1"}', values: '0x480'}
       - {series: 'process_resident_memory_bytes{cluster="production",job="footfall",instance="n1"}', values: '1500000000x480'}
-      - {series: 'go_gc_gomemlimit_bytes{cluster="production",job="footfall",instance="n1"}', values: '2000000000x480'}
+      - {series: 'footfall_memory_limit_bytes{cluster="production",job="footfall",instance="n1"}', values: '2000000000x480'}
       # Of a thousand events per minute ten are invalid.
       - {series: 'footfall_shard_events_total{cluster="production",instance="n1",shard="1"}', values: '0+1000x480'}
       - {series: 'footfall_shard_lag_messages{cluster="production",instance="n1",shard="1"}', values: '0 5 20 3 0 1500 200 0x473'}

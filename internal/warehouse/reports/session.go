@@ -54,8 +54,8 @@ func (e memoryError) Unwrap() error { return e.error }
 // GRPCStatus keeps the message of the status as it is.
 func (e memoryError) GRPCStatus() *status.Status { return status.Convert(e.error) }
 
-// spillPerMemory limits the temporary files of a session, as a multiple of its memory.
-const spillPerMemory = 16
+// maxSpill returns the limit of the session's temporary files, in bytes.
+func (s *session) maxSpill() int64 { return min(16*s.memory, 6<<30+s.memory) }
 
 // openSession opens a session with the variables $today and $currency.
 func (r *Reports) openSession(ctx context.Context, memory int64, today int32, functions []Function) (_ *session, err error) {
@@ -75,7 +75,7 @@ func (r *Reports) openSession(ctx context.Context, memory int64, today int32, fu
 		"threads":                      {strconv.Itoa(r.o.Threads)},
 		"memory_limit":                 {fmt.Sprint(memory, "B")},
 		"temp_directory":               {filepath.Join(s.dir, "spill")},
-		"max_temp_directory_size":      {fmt.Sprint(spillPerMemory*memory, "B")},
+		"max_temp_directory_size":      {fmt.Sprint(s.maxSpill(), "B")},
 		"autoinstall_known_extensions": {"false"},
 		"autoload_known_extensions":    {"false"},
 	}, functions)
@@ -121,7 +121,7 @@ func (s *session) explain(ctx context.Context, err error) error {
 	case s.engine.OutOfMemory(err):
 		return memoryError{status.Errorf(codes.FailedPrecondition,
 			"the report needs more than %s of memory or %s of temporary files: choose a shorter period or coarser dimensions, or raise memory.limit",
-			humanize.IBytes(uint64(s.memory)), humanize.IBytes(uint64(spillPerMemory*s.memory)))}
+			humanize.IBytes(uint64(s.memory)), humanize.IBytes(uint64(s.maxSpill())))}
 	default:
 		return err
 	}

@@ -7,6 +7,5 @@ store: {secretName: dev-urls}
 nodes:
   replicas: 1
   resources: {requests: {cpu: 250m, memory: 1Gi}, limits: {memory: 2Gi}}
-  goMemoryLimit: 1GiB
 networkPolicy: {enabled: false}
 monitoring: {serviceMonitor: {enabled: true}}

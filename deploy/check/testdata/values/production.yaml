@@ -2,7 +2,7 @@
 image: {repository: images.example.com/footfall, digest: "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"}
 imagePullSecrets: [{name: images}]
 cluster: {shards: 256, timezone: America/New_York, currency: USD}
-config: {memory.budget: 6GiB, checkpoint.interval: 30s, log.retention.age: 60d, models.url: "gs://models", warehouse.url: "gs://warehouse", models.cache_size: 8GiB, trace.endpoint: "grpc://collector.tracing:4317"}
+config: {memory.limit: 10GiB, checkpoint.interval: 30s, log.retention.age: 60d, models.url: "gs://models", warehouse.url: "gs://warehouse", models.cache_size: 8GiB, trace.endpoint: "grpc://collector.tracing:4317"}
 log: {secretName: rabbitmq, secretKey: url, tlsSecretName: rabbitmq-tls, tlsClientCertificate: true, ports: [5671]}
 store: {secretName: postgres, secretKey: urls, tlsSecretName: postgres-ca}
 tls: {trustDomain: shop.example.com, secretName: footfall-nodes}
@@ -13,7 +13,6 @@ nodes:
   resources:
     requests: {cpu: "4", memory: 12Gi}
     limits: {memory: 12Gi}
-  goMemoryLimit: 9GiB
   topologySpread:
     - {topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: DoNotSchedule}
     - {topologyKey: kubernetes.io/hostname, whenUnsatisfiable: DoNotSchedule}

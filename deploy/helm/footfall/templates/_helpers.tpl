@@ -104,7 +104,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 
 {{/* The environment variables that the chart sets. */}}
 {{- define "footfall.env" -}}
-FOOTFALL_NODE_NAME FOOTFALL_NODE_ROLES POD_IP FOOTFALL_HTTP_ADVERTISE FOOTFALL_GRPC_ADVERTISE FOOTFALL_CLUSTER_ADVERTISE FOOTFALL_TLS_CERT_FILE FOOTFALL_TLS_KEY_FILE FOOTFALL_LOG_URL FOOTFALL_STORE_URL GOMEMLIMIT
+FOOTFALL_NODE_NAME FOOTFALL_NODE_ROLES POD_IP FOOTFALL_HTTP_ADVERTISE FOOTFALL_GRPC_ADVERTISE FOOTFALL_CLUSTER_ADVERTISE FOOTFALL_TLS_CERT_FILE FOOTFALL_TLS_KEY_FILE FOOTFALL_LOG_URL FOOTFALL_STORE_URL
 {{- end -}}
 
 {{/* The configuration file of all pods. */}}
@@ -224,8 +224,6 @@ spec:
           valueFrom: {secretKeyRef: {name: {{ $root.Values.log.secretName }}, key: {{ $root.Values.log.secretKey }}}}
         - name: FOOTFALL_STORE_URL
           valueFrom: {secretKeyRef: {name: {{ $root.Values.store.secretName }}, key: {{ $root.Values.store.secretKey }}}}
-        - name: GOMEMLIMIT
-          value: {{ $pool.goMemoryLimit }}
         {{- with $pool.extraEnv }}{{ toYaml . | nindent 8 }}{{ end }}
       ports:
         - {name: http, containerPort: 8080}
