@@ -347,8 +347,6 @@ spec:
               valueFrom: {secretKeyRef: {name: footfall-urls, key: log-url}}
             - name: FOOTFALL_STORE_URL
               valueFrom: {secretKeyRef: {name: footfall-urls, key: store-url}}
-            - name: GOMEMLIMIT
-              value: 2560MiB
           ports:
             - {name: http, containerPort: 8080}
             - {name: grpc, containerPort: 8081}

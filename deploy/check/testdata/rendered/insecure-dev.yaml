@@ -172,8 +172,6 @@ spec:
               valueFrom: {secretKeyRef: {name: dev-urls, key: log-url}}
             - name: FOOTFALL_STORE_URL
               valueFrom: {secretKeyRef: {name: dev-urls, key: store-url}}
-            - name: GOMEMLIMIT
-              value: 1GiB
           ports:
             - {name: http, containerPort: 8080}
             - {name: grpc, containerPort: 8081}

@@ -187,7 +187,7 @@ data:
     log.tls.key: /etc/footfall/log-tls/tls.key
     checkpoint.interval: "30s"
     log.retention.age: "60d"
-    memory.budget: "6GiB"
+    memory.limit: "10GiB"
     models.cache_size: "8GiB"
     models.url: "gs://models"
     trace.endpoint: "grpc://collector.tracing:4317"
@@ -442,8 +442,6 @@ spec:
               valueFrom: {secretKeyRef: {name: rabbitmq, key: url}}
             - name: FOOTFALL_STORE_URL
               valueFrom: {secretKeyRef: {name: postgres, key: urls}}
-            - name: GOMEMLIMIT
-              value: 9GiB
             - name: TF_NUM_INTEROP_THREADS
               value: "1"
             - name: GOOGLE_APPLICATION_CREDENTIALS
