@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/klauspost/compress/s2"
 	"google.golang.org/protobuf/proto"
 
 	"footfall/messages"
@@ -147,7 +148,7 @@ func (w *batchSender) customers(ctx context.Context, c *messages.Checkpoint, ord
 		// must not move.
 		n, size := 0, 0
 		for n < len(order) && size < sendBytes {
-			size += sumLen + len(c.Customers[order[n]].Value)
+			size += sumLen + s2.MaxEncodedLen(len(c.Customers[order[n]].Value))
 			n++
 		}
 		buf := make([]byte, 0, size)
@@ -160,7 +161,7 @@ func (w *batchSender) customers(ctx context.Context, c *messages.Checkpoint, ord
 				continue
 			}
 			from := len(buf)
-			buf = appendWithChecksum(buf, customerKind, c.Shard, id, r.Value)
+			buf = appendCustomer(buf, c.Shard, id, r.Value)
 			ids, values = append(ids, id), append(values, buf[from:len(buf):len(buf)])
 		}
 		order = order[n:]

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"hash/crc32"
 
+	"github.com/klauspost/compress/s2"
+
 	"footfall/messages"
 )
 
@@ -30,14 +32,38 @@ func sum(kind byte, shard int, key, value []byte) uint32 {
 	return crc32.Update(crc32.Update(crc32.Checksum(head[:], castagnoli), castagnoli, key), castagnoli, value)
 }
 
-// appendWithChecksum appends the checksum of a value, then the value.
-func appendWithChecksum(b []byte, kind byte, shard int, key, value []byte) []byte {
-	b = binary.LittleEndian.AppendUint32(b, sum(kind, shard, key, value))
-	return append(b, value...)
+// withChecksum returns the checksum of a value, followed by the value.
+func withChecksum(kind byte, shard int, key, value []byte) []byte {
+	return append(binary.LittleEndian.AppendUint32(make([]byte, 0, sumLen+len(value)), sum(kind, shard, key, value)), value...)
 }
 
-func withChecksum(kind byte, shard int, key, value []byte) []byte {
-	return appendWithChecksum(make([]byte, 0, sumLen+len(value)), kind, shard, key, value)
+// appendCustomer appends a customer's value compressed with S2, after the checksum of the compressed
+// bytes. b must have the capacity for sumLen and [s2.MaxEncodedLen] more bytes. PostgreSQL does not
+// compress rows of this size, and each byte saved here is saved in the table, the write-ahead log and
+// every replica.
+func appendCustomer(b []byte, shard int, id, value []byte) []byte {
+	compressed := s2.Encode(b[len(b)+sumLen:cap(b)], value)
+	b = binary.LittleEndian.AppendUint32(b, sum(customerKind, shard, id, compressed))
+	return b[:len(b)+len(compressed)]
+}
+
+// decodeCustomer reverses appendCustomer, into bytes of a chunk. It returns *messages.CorruptError
+// for a damaged value.
+func decodeCustomer(into *chunk, shard int, id, stored []byte) ([]byte, error) {
+	subject := func() string { return fmt.Sprintf("store shard %d customer %q", shard, id) }
+	compressed, err := verify(customerKind, shard, id, stored, subject)
+	if err != nil {
+		return nil, err
+	}
+	var value []byte
+	size, err := s2.DecodedLen(compressed)
+	if err == nil {
+		value, err = s2.Decode(into.take(size), compressed)
+	}
+	if err != nil {
+		return nil, &messages.CorruptError{What: subject(), Reason: err.Error()}
+	}
+	return value, nil
 }
 
 // verify returns a stored value without its checksum, or *messages.CorruptError, in which subject

@@ -75,7 +75,7 @@ func TestOlderTables(t *testing.T) {
 			INSERT INTO footfall_schema VALUES (1, `+strconv.Itoa(version)+`);
 			CREATE TABLE footfall_identity (name text PRIMARY KEY, value text NOT NULL)`)
 		_, err := Open(t.Context(), []string{addr}, Options{})
-		require.ErrorContains(t, err, "its tables have version "+strconv.Itoa(version)+", and this program needs version 10 or later")
+		require.ErrorContains(t, err, "its tables have version "+strconv.Itoa(version)+", and this program needs version 11 or later")
 
 		conn, err := pgx.Connect(t.Context(), addr)
 		require.NoError(t, err)

@@ -54,7 +54,7 @@ func (s *Store) Get(ctx context.Context, shard int, epoch uint64, ids []string) 
 		}
 	}
 	var id, stored pgtype.DriverBytes
-	var buf []byte
+	var buf chunk
 	hits := 0
 	err := s.readFenced(ctx, shard, epoch, `
 		SELECT `+fenceColumns+`, c.id, c.value FROM footfall_shards s
@@ -66,11 +66,11 @@ func (s *Store) Get(ctx context.Context, shard int, epoch uint64, ids []string) 
 			if id == nil {
 				return nil
 			}
-			v, err := verifyCustomer(shard, id, stored)
+			v, err := decodeCustomer(&buf, shard, id, stored)
 			if err != nil {
 				return err
 			}
-			out[first[string(id)]], buf = copyInto(buf, v)
+			out[first[string(id)]] = v
 			return nil
 		})
 	if err != nil {
@@ -87,20 +87,19 @@ func (s *Store) Get(ctx context.Context, shard int, epoch uint64, ids []string) 
 	return out, nil
 }
 
-func verifyCustomer(shard int, id, stored []byte) ([]byte, error) {
-	return verify(customerKind, shard, id, stored, func() string { return fmt.Sprintf("store shard %d customer %q", shard, id) })
-}
+// chunk holds the IDs and values that a read returns, so that they need few allocations.
+type chunk []byte
 
-// copyInto copies v to the end of buf and returns the copy. If buf is full, it begins a new one,
-// so that earlier copies do not move.
-func copyInto(buf, v []byte) (copied, rest []byte) {
-	const chunk = 64 << 10
-	if cap(buf)-len(buf) < len(v) {
-		buf = make([]byte, 0, max(chunk, len(v)))
+// take returns n unused bytes. If the chunk is full, it begins a new one, so that earlier results do
+// not move.
+func (c *chunk) take(n int) []byte {
+	const minSize, maxSize = 1 << 10, 64 << 10 // most calls of Get read one customer
+	if cap(*c)-len(*c) < n {
+		*c = make([]byte, 0, max(n, min(max(4*cap(*c), minSize), maxSize)))
 	}
-	at := len(buf)
-	buf = append(buf, v...)
-	return buf[at:len(buf):len(buf)], buf
+	at := len(*c)
+	*c = (*c)[:at+n]
+	return (*c)[at : at+n : at+n]
 }
 
 // Scan implements store.CheckpointReader.
@@ -131,7 +130,7 @@ type page struct {
 func (s *Store) scan(shard int, after string, limit int, read func(*page) error) ([]messages.CustomerRecord, error) {
 	var (
 		out  []messages.CustomerRecord
-		buf  []byte
+		buf  chunk
 		size int
 	)
 	for {
@@ -150,15 +149,13 @@ func (s *Store) scan(shard int, after string, limit int, read func(*page) error)
 			if size > limit {
 				return nil // the estimate was too high
 			}
-			v, err := verifyCustomer(shard, p.id, p.stored)
+			v, err := decodeCustomer(&buf, shard, p.id, p.stored)
 			if err != nil {
 				return err
 			}
-			r := messages.CustomerRecord{}
-			var id []byte
-			id, buf = copyInto(buf, p.id)
-			r.ID = unsafe.String(unsafe.SliceData(id), len(id))
-			r.Value, buf = copyInto(buf, v)
+			id := buf.take(len(p.id))
+			copy(id, p.id)
+			r := messages.CustomerRecord{ID: unsafe.String(unsafe.SliceData(id), len(id)), Value: v}
 			if len(out) > 0 && r.ID <= out[len(out)-1].ID {
 				return &messages.CorruptError{What: fmt.Sprintf("store shard %d customers", shard), Reason: fmt.Sprintf("%q comes after %q", r.ID, out[len(out)-1].ID)}
 			}

@@ -1,4 +1,4 @@
--- The initial schema. Versions 1 to 9 belong to builds before the first release, and are refused.
+-- The initial schema. Versions 1 to 10 belong to builds before the first release, and are refused.
 --
 -- Binary columns other than keys begin with a checksum: see checksum.go. IDs are bytes rather than
 -- text, so that their order does not depend on the database's collation.
@@ -47,16 +47,17 @@ CREATE TABLE IF NOT EXISTS footfall_checkpoints (
 	-- A random number for each write. A retry uses it to see whether the previous attempt committed.
 	write_id bigint NOT NULL,
 	meta     bytea  NOT NULL
-);
+) WITH (fillfactor = 30, toast_tuple_target = 8160);
 
 -- Rows are updated often. Free space in each page lets PostgreSQL write the new version of a row
--- next to the old one.
+-- next to the old one. The store compresses the values. With the default toast_tuple_target,
+-- PostgreSQL would try that again for each row over 2 KB, and then move the value to a second table.
 CREATE TABLE IF NOT EXISTS footfall_customers (
 	shard int   NOT NULL,
 	id    bytea NOT NULL,
 	value bytea NOT NULL,
 	PRIMARY KEY (shard, id)
-) WITH (fillfactor = 80);
+) WITH (fillfactor = 80, toast_tuple_target = 8160);
 
 CREATE TABLE IF NOT EXISTS footfall_dead_letters (
 	shard   int    NOT NULL,
@@ -78,7 +79,7 @@ CREATE TABLE IF NOT EXISTS footfall_base_customers (
 	id         bytea  NOT NULL,
 	value      bytea  NOT NULL,
 	PRIMARY KEY (shard, generation, id)
-);
+) WITH (toast_tuple_target = 8160);
 
 -- Transitions into and out of audiences.
 CREATE TABLE IF NOT EXISTS footfall_transitions (
