@@ -142,14 +142,17 @@ func (h *Host) StartMaintenance() {
 	h.maintenance.Go(func() {
 		t := time.NewTicker(maintainInterval)
 		defer t.Stop()
-		for {
+		idleTicks := int(max(1, min(idleTimeout, h.cfg.CheckpointInterval/10)/maintainInterval))
+		for tick := 0; ; tick++ {
 			select {
 			case <-t.C:
 				h.refreshRules()
 				h.promptDecisions.Store(0)
 				now := h.cfg.Now()
 				for _, s := range h.shards {
-					s.send(maintain{now: now})
+					if !s.settled.Load() || (tick+s.id)%idleTicks == 0 {
+						s.send(maintain{now: now})
+					}
 				}
 			case <-ctx.Done():
 				return

@@ -49,7 +49,7 @@ type (
 
 // Commands that change the behaviour of a running shard.
 type (
-	// maintain is sent every maintainInterval.
+	// maintain is sent periodically: see maintainInterval.
 	maintain struct {
 		command
 		now time.Time

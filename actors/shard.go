@@ -99,6 +99,8 @@ type shard struct {
 	sales      *salesCache
 	lastTick   atomicDay
 
+	// settled is set while the shard has no work that waits for a deadline or a retry.
+	settled atomic.Bool
 	// refusal is the error for appends while the shard has failed permanently, else nil.
 	refusal  atomic.Pointer[NotActiveError]
 	statusMu sync.Mutex // guards status
@@ -135,7 +137,7 @@ func (s *shard) recoverPanic() {
 }
 
 const (
-	// maintainInterval is how often shards check the clock.
+	// maintainInterval is how often shards check the clock. Settled ones do so once per idleTimeout.
 	maintainInterval = 100 * time.Millisecond
 	// idleTimeout is the time without events after which a shard compacts its memory fully.
 	idleTimeout = time.Second
@@ -188,6 +190,8 @@ func (s *shard) publishStatus() {
 		refusal = &NotActiveError{Shard: s.id, State: s.state, Err: s.err}
 	}
 	s.refusal.Store(refusal)
+	s.settled.Store(s.state == messages.ShardIdle ||
+		s.state == messages.ShardActive && len(s.inbox.queue)+len(s.relays.pending) == 0 && s.pipeline.idle() && s.decisions.idle())
 	if f := s.fold; f != nil {
 		st.Next, st.Clock, st.lastTick, st.ticked = f.Next, f.Clock, f.LastTick, f.Ticked
 		st.Events, st.Repeated, st.Rejected, st.AfterErase = f.Events, f.Repeated, f.Rejected, f.AfterErase

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -387,4 +388,25 @@ func TestTelemetryDoesNotAllocate(t *testing.T) {
 	observer := new(telemetry.Metrics).Observe(day1)
 	require.Equal(t, plain, allocations(observer, nil))
 	require.Equal(t, plain, allocations(observer, sdktrace.NewTracerProvider().Tracer("test")))
+}
+
+// An idle shard checks the clock about once per second.
+func TestIdleShardsAreRarelyWoken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newTestNode(t, &echoScorer{})
+		var reads atomic.Int64
+		n.cfg.Shards, n.cfg.CheckpointInterval = 64, 10*time.Second
+		n.cfg.Now = func() time.Time {
+			reads.Add(1)
+			return time.Now()
+		}
+		n.start()
+		defer n.stop()
+		n.publish(purchase("900", "b-1", day1, "1.00"))
+		<-time.After(time.Minute)
+		reads.Store(0)
+		const seconds, readsPerMessage = 10, 10
+		<-time.After(seconds * time.Second)
+		require.Less(t, reads.Load(), int64(seconds*n.cfg.Shards*readsPerMessage))
+	})
 }

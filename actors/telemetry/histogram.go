@@ -30,9 +30,9 @@ type ModelVersion struct{ Model, Version string }
 // publishes complete rounds only. Passivated customers are assumed to be distributed like resident
 // ones.
 type histogramScan struct {
-	next  uint32
-	began time.Time
-	round Histogram
+	next           uint32
+	began, stepped time.Time
+	round          Histogram
 	// slots and settled are the numbers of slots when this round and the latest one began.
 	slots, settled uint32
 	// latest is the last complete round. It does not change once it is published.
@@ -67,14 +67,22 @@ var recencies = [...]struct {
 // ScanInterval is the minimum time between two scans.
 const ScanInterval = 5 * time.Second
 
+// stepInterval is the minimum time between two steps. It leaves room for the jitter of a caller
+// that comes once per second.
+const stepInterval = 950 * time.Millisecond
+
 // Slots that a step visits. A scan is fast only if there is no result for about this number of
-// customers, as after a start or an import: each slot costs a cache miss, also on an idle node.
+// customers, as after a start or an import: each slot costs cache misses, also on an idle node.
 const (
-	slotsPerStep     = 4
-	slotsPerFastStep = 64
+	slotsPerStep     = 32
+	slotsPerFastStep = 640
 )
 
 func (s *histogramScan) step(now time.Time, residents Residents) {
+	if now.Sub(s.stepped).Abs() < stepInterval {
+		return
+	}
+	s.stepped = now
 	if s.next == 0 {
 		if !s.began.IsZero() && now.Sub(s.began) < ScanInterval {
 			return

@@ -32,8 +32,9 @@ func TestScanSlowsDown(t *testing.T) {
 		now       = time.Unix(1e9, 0)
 	)
 	step := func() {
-		now = now.Add(100 * time.Millisecond)
+		now = now.Add(time.Second)
 		scan.step(now, &residents)
+		scan.step(now.Add(100*time.Millisecond), &residents) // too early
 	}
 	stepsOfRound := func() (steps int) {
 		for previous := scan.latest; scan.latest == previous; steps++ {

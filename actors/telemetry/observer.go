@@ -9,7 +9,7 @@ import (
 )
 
 // Observer collects the telemetry of one shard during one term of ownership. It belongs to the
-// shard's goroutine, which calls Step several times per second.
+// shard's goroutine, which calls Step about once per second, or more often.
 type Observer struct {
 	metrics *Metrics
 

@@ -139,7 +139,7 @@ func tune(o *Options) *pebble.Options {
 	p.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
 		return pebble.ValueSeparationPolicy{
 			Enabled:     true,
-			MinimumSize: 256,
+			MinimumSize: 64, // below a record with one order
 			// A table may refer to one blob file for each flush since its last compaction. Pebble
 			// must not rewrite bodies to reduce their number.
 			MaxBlobReferenceDepth: 1 << 20,
