@@ -39,7 +39,11 @@ func (h *Host) AudienceSizes(shard int) (sizes map[string]uint64, evaluating boo
 	if st := s.loadStatus(); st.State != messages.ShardActive || now == nil {
 		return nil, true, &NotActiveError{Shard: shard, State: st.State, Err: st.Err}
 	}
-	return now.customers, now.evaluating || pending || now.set != set, nil
+	sizes = make(map[string]uint64, len(now.customers))
+	for name, customers := range now.customers {
+		sizes[name] = customers.Load()
+	}
+	return sizes, now.evaluating || pending || now.set != set, nil
 }
 
 // Committed returns a channel that receives a value after transitions of a shard were committed. It

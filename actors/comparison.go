@@ -71,7 +71,7 @@ func (d *decisions) startComparison(cause audiences.Cause) {
 	}
 	if d.comparison.counting {
 		for _, a := range d.audiences {
-			a.customers = 0
+			a.customers.Store(0)
 		}
 	}
 }
@@ -188,7 +188,7 @@ func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 	rules := cmp.Or(p.rules, d.set)
 	if changes, due := d.evaluate(rules, found.ID, v, 0); len(changes) == 0 && !d.imports.Has(found.ID) {
 		if p.counting {
-			d.eachMember(v.Memberships, func(a *audienceMembers) { a.customers++ })
+			d.eachMember(v.Memberships, func(a *audienceMembers) { a.count(true) })
 		}
 		if p.rewriteDue {
 			d.due.add(due, found.ID)
@@ -238,7 +238,7 @@ func (d *decisions) markRulesCompared() {
 		}
 	}
 	for key, a := range d.audiences {
-		if now := d.set.Of(key); a.customers == 0 && (now == nil || now.Removed) {
+		if now := d.set.Of(key); a.customers.Load() == 0 && (now == nil || now.Removed) {
 			delete(d.audiences, key)
 			d.shard.host.cfg.Metrics.deleteAudience(a.name)
 		}

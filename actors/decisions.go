@@ -2,7 +2,6 @@ package actors
 
 import (
 	"cmp"
-	"crypto/rand"
 	"maps"
 	"slices"
 	"strings"
@@ -82,6 +81,9 @@ type decisions struct {
 	comparison comparison
 	imports    audiences.Imports
 	due        dueTimes
+
+	// evaluations counts the customers whose rules were evaluated, also for queries.
+	evaluations uint64
 
 	// Buffers for the customer that is being decided.
 	facts   expression.Facts
@@ -273,7 +275,7 @@ func (d *decisions) decideRules(set *audiences.Set, slot uint32, cause audiences
 	renewed := !c.Has(residents.Compared)
 	if renewed && set != d.unscored { // else the other rules have yet to see the customer
 		if c.Set(residents.Compared); d.comparison.counting {
-			d.eachMember(c.Memberships(), func(a *audienceMembers) { a.customers++ })
+			d.eachMember(c.Memberships(), func(a *audienceMembers) { a.count(true) })
 		}
 	}
 	c.SetCause(audiences.NoCause)
@@ -350,6 +352,7 @@ func (d *decisions) evaluate(set *audiences.Set, id string, v fold.Value, t audi
 			changes, due = nil, 0
 		}
 	}()
+	d.evaluations++
 	d.facts.Load(set.Needs(), d.sourceOf(id, v, d.facts.At))
 	d.changes, due = set.Decide(v.Memberships, &d.facts, s.fold.Calendar, d.changes[:0])
 	if t&audiences.History != 0 && t.Cause() > audiences.Import && len(d.changes) > 0 {
@@ -362,7 +365,7 @@ func (d *decisions) evaluate(set *audiences.Set, id string, v fold.Value, t audi
 func (d *decisions) sourceOf(id string, v fold.Value, at int64) *expression.Source {
 	s := d.shard
 	d.source = expression.Source{ID: id, History: s.history(id, v.Record), Calendar: s.fold.Calendar, At: at, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Catalogue: d.set.Catalogue(), Scores: d.source.Scores[:0]}
-	for scores := v.Scores; len(scores) > 0; scores = scores[fold.ScoreBytes:] {
+	for scores := v.Scores; len(scores) > 0 && d.scored != nil; scores = scores[fold.ScoreBytes:] {
 		score := fold.ReadScore(scores)
 		if int(score.Model) >= len(s.pipeline.models.Refs) {
 			continue
@@ -396,7 +399,7 @@ func (d *decisions) addTransitions(slot uint32, id string, changes []audiences.C
 		d.lastDecided++
 		a, cause := change.Audience, max(cause, change.Cause)
 		t := &footfallv1.Transition{
-			Id: rand.Text(), Audience: a.Name, RecordId: id, Change: audiences.Left, Cause: cause.String(),
+			Id: audiences.NewTransitionID(), Audience: a.Name, RecordId: id, Change: audiences.Left, Cause: cause.String(),
 			Time: now, AsOf: asOf, Shard: uint32(s.id), Offset: int64(s.fold.Next) - 1, Sequence: d.lastDecided, Routing: change.Routing,
 		}
 		if change.Entered {
@@ -475,7 +478,6 @@ func (d *decisions) onCommitted(err error) {
 	}
 	clear(d.committing)
 	d.committing = d.committing[:0]
-	d.publishSizes()
 	select {
 	case s.committed <- struct{}{}:
 	default: // the last value has not been received yet
@@ -560,7 +562,7 @@ func (d *decisions) prepareEviction(slot uint32) bool {
 	d.eachMember(c.Memberships(), func(a *audienceMembers) {
 		a.members.Set(slot, false)
 		if counted { // the scan of the store will count it again
-			a.customers--
+			a.count(false)
 		}
 	})
 	return true
@@ -585,7 +587,7 @@ func (d *decisions) oldestAge() time.Duration {
 func (d *decisions) save(m *footfallv1.CheckpointMeta) {
 	m.Transitions, m.Purposes = d.lastApplied, d.purposes
 	for _, a := range d.audiences {
-		m.Evaluated = append(m.Evaluated, &footfallv1.EvaluatedAudience{Name: a.name, Digest: a.digest, Customers: a.customers})
+		m.Evaluated = append(m.Evaluated, &footfallv1.EvaluatedAudience{Name: a.name, Digest: a.digest, Customers: a.customers.Load()})
 	}
 	slices.SortFunc(m.Evaluated, func(a, b *footfallv1.EvaluatedAudience) int { return cmp.Compare(a.GetName(), b.GetName()) })
 	d.comparison.save(m)
@@ -642,7 +644,8 @@ func (d *decisions) restore(m *footfallv1.CheckpointMeta) {
 	d.lastApplied, d.lastDecided, d.purposes = m.GetTransitions(), m.GetTransitions(), m.GetPurposes()
 	for _, e := range m.GetEvaluated() {
 		a := d.membersOf(audiences.KeyOf(e.GetName()), e.GetName())
-		a.digest, a.customers = e.GetDigest(), e.GetCustomers()
+		a.digest = e.GetDigest()
+		a.customers.Store(e.GetCustomers())
 	}
 	d.comparison.restore(d.shard, m)
 	causes, ids := m.GetUndecidedCauses(), m.GetUndecided()

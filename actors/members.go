@@ -2,6 +2,7 @@ package actors
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"footfall/actors/audiences"
 	"footfall/actors/residents"
@@ -14,17 +15,17 @@ type audienceMembers struct {
 	// digest identifies the rule with which all customers were last compared, 0 from a change
 	// of the rule until the comparison has ended.
 	digest uint64
-	// customers counts the members, including passivated ones. members has the slots of the
-	// resident ones.
-	customers uint64
+	// customers counts the members, including passivated ones; any goroutine may read it. members
+	// has the slots of the resident ones.
+	customers atomic.Uint64
 	members   residents.SlotSet
 }
 
 func (a *audienceMembers) count(entered bool) {
 	if entered {
-		a.customers++
+		a.customers.Add(1)
 	} else {
-		a.customers--
+		a.customers.Add(^uint64(0))
 	}
 }
 
@@ -40,15 +41,11 @@ func (d *decisions) membersOf(key uint32, name string) *audienceMembers {
 
 // eachMember calls do with each audience of a customer.
 func (d *decisions) eachMember(st audiences.State, do func(*audienceMembers)) {
-	if len(st) == 0 {
-		return
-	}
-	st.Members(func(m *audiences.Member) bool {
-		if a := d.audiences[m.Key]; a != nil {
+	for key := range st.Keys {
+		if a := d.audiences[key]; a != nil {
 			do(a)
 		}
-		return true
-	})
+	}
 }
 
 // setAudiences replaces the rules. All customers are compared with changed ones.
@@ -95,22 +92,22 @@ func (d *decisions) setAudiences(set *audiences.Set) {
 
 // audienceSizes are the numbers of members by audience.
 type audienceSizes struct {
-	customers map[string]uint64
+	customers map[string]*atomic.Uint64
 	// evaluating is set while customers are being compared with changed rules.
 	evaluating bool
 	set        *audiences.Set // as decisions.given
 }
 
-// publishSizes updates the sizes that other goroutines read.
+// publishSizes updates the list of audiences whose sizes other goroutines read.
 func (d *decisions) publishSizes() {
 	if d.set == nil {
 		return
 	}
-	sizes := &audienceSizes{customers: make(map[string]uint64, len(d.audiences)), evaluating: d.comparison.counting, set: d.given}
+	sizes := &audienceSizes{customers: make(map[string]*atomic.Uint64, len(d.audiences)), evaluating: d.comparison.counting, set: d.given}
 	for key, a := range d.audiences {
 		now := d.set.Of(key)
 		if now != nil && !now.Removed {
-			sizes.customers[a.name] = a.customers
+			sizes.customers[a.name] = &a.customers
 		}
 		sizes.evaluating = sizes.evaluating || now == nil || now.Removed || now.Err == nil && now.Digest != a.digest
 	}

@@ -144,7 +144,7 @@ func (w *walk) start() {
 	w.reader, w.term, w.epoch = s.newReader(), s.term, s.epoch
 	w.complete, w.moves = s.residents.Complete, s.loader.moves
 	if a := s.decisions.audiences[w.members]; w.members != 0 {
-		w.indexed = a == nil || uint64(a.members.Len()) == a.customers
+		w.indexed = a == nil || uint64(a.members.Len()) == a.customers.Load()
 		w.complete = w.complete || w.indexed
 	}
 	w.step()

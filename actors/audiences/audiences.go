@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"hash/fnv"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"unicode"
@@ -364,6 +365,21 @@ type Change struct {
 	Values []expression.Value
 	// Routing is stored with the transition; nil if all destinations may get it.
 	Routing *footfallv1.TransitionRouting
+}
+
+// NewTransitionID returns a random ID of 26 letters and digits. It need not be secret, so it comes
+// from the runtime's ChaCha8 generator, which needs no system call.
+func NewTransitionID() string {
+	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
+	var id [26]byte
+	var bits uint64
+	for i := range id {
+		if i%12 == 0 {
+			bits = rand.Uint64()
+		}
+		id[i], bits = alphabet[bits%32], bits/32
+	}
+	return string(id[:])
 }
 
 // SetValues stores the values of the change in its transition.

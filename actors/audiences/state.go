@@ -6,6 +6,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"footfall/actors/audiences/expression"
@@ -136,6 +137,15 @@ func (st State) Members(each func(*Member) bool) {
 	}
 }
 
+// Keys yields the key of every audience that the customer is in.
+func (st State) Keys(yield func(uint32) bool) {
+	for e := st.next(); e.exists(); e = st.next() {
+		if e.member() && !yield(e.key) {
+			return
+		}
+	}
+}
+
 // In reports whether the customer is in an audience.
 func (st State) In(key uint32) bool {
 	e := st.find(key)
@@ -181,7 +191,8 @@ func (s *Set) Apply(st State, t *footfallv1.Transition, cal *behavior.Calendar) 
 		case e.key != key:
 			add(e)
 		case t.GetChange() == Left:
-			left := State(appendEntry(nil, key, NoCause, e.since, nil))
+			var buf [16]byte
+			left := State(appendEntry(buf[:0], key, NoCause, e.since, nil))
 			add(left.next())
 		}
 	}
@@ -209,7 +220,7 @@ const (
 )
 
 func appendMember(b []byte, key uint32, since int64, t *footfallv1.Transition) []byte {
-	values := make([]expression.Value, 0, len(t.GetValues())+len(t.GetTexts()))
+	values := make([]expression.Value, 0, maxValues)
 	for name, number := range t.GetValues() {
 		values = append(values, expression.Value{Name: name, Number: number})
 	}
@@ -217,14 +228,14 @@ func appendMember(b []byte, key uint32, since int64, t *footfallv1.Transition) [
 		values = append(values, expression.Value{Name: name, Text: text})
 	}
 	slices.SortFunc(values, func(a, b expression.Value) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Text, b.Text))
+		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Text, b.Text))
 	})
 	cause := Cause(max(slices.Index(causes[:], t.GetCause()), int(Time)))
 	m := Member{Offset: uint64(t.GetOffset()), Entry: t.GetSequence(), WithoutConsent: t.GetRouting().GetWithoutConsent()}
 	if t.GetCustomerId() != t.GetRecordId() {
 		m.CustomerID = t.GetCustomerId()
 	}
-	return appendEntry(b, key, cause, since, appendValues(m.appendHeader(nil), values))
+	return appendEntry(b, key, cause, since, appendValues(m.appendHeader(make([]byte, 0, 128)), values))
 }
 
 func appendEntry(b []byte, key uint32, cause Cause, since int64, rest []byte) []byte {

@@ -155,6 +155,7 @@ func (e *Expression) Variables() []string {
 // Values appends the variables of the expression and their values, in the order in which they
 // occur. Missing ones are left out.
 func (e *Expression) Values(f *Facts, into []Value) []Value {
+	into = slices.Grow(into, len(e.reads))
 	for i := range e.reads {
 		if v, ok := e.reads[i].value(f); ok {
 			v.Name = e.reads[i].name
