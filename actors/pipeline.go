@@ -85,6 +85,7 @@ type scoringJob struct {
 	first     uint64 // queue.Popped before the job
 	customers []residents.Queued
 	times     []int64
+	sweep     int    // sweep.run when the job was built
 	began     uint32 // as shard.termMillis
 	permitted int64  // the rows that the job holds of Host.bulkRows
 	position  messages.Position
@@ -212,7 +213,9 @@ func (p *pipeline) sweepCustomer(slot uint32) {
 		fresh = fresh && score.Time >= p.shard.fold.DayEnd && !p.serving.Replaced(p.models, score.Model)
 	}
 	if !fresh {
-		p.enqueue(slot, cell, false)
+		if !cell.Has(residents.Scoring) { // else onScored sees to it
+			p.enqueue(slot, cell, false)
+		}
 		p.live.swept, p.bulk.swept = p.live.Pushed(), p.bulk.Pushed()
 	}
 }
@@ -301,7 +304,7 @@ func (p *pipeline) sendJobs() bool {
 func (p *pipeline) addJob(q *scoringQueue, maxRows int) {
 	s, now := p.shard, p.shard.host.cfg.Now()
 	job := &scoringJob{
-		term: s.term, queue: q, first: q.Popped(), customers: p.dequeue(q, maxRows), began: s.termMillis(now),
+		term: s.term, queue: q, first: q.Popped(), sweep: p.sweep.run, customers: p.dequeue(q, maxRows), began: s.termMillis(now),
 		position: messages.Position{Offset: max(s.fold.Next, 1) - 1}, // the whole record before the next one
 	}
 	if q == &p.bulk {
@@ -438,6 +441,9 @@ func (p *pipeline) onScored(job *scoringJob, reply *messages.ScoreReply) {
 			s.host.cfg.Metrics.observeScoreDelay(s.termMillis(now) - one.Since)
 		}
 		s.checkpoints.add(slot, s.residents.At(slot))
+		if job.sweep != p.sweep.run { // the scores may be older than the reason for the sweep
+			p.sweepCustomer(slot)
+		}
 		s.decisions.onScored(slot)
 	}
 }
