@@ -24,6 +24,15 @@ const (
 	backoff   = 50 * window
 	// quiet is the time without a request after which grouping ends.
 	quiet = 4 * window
+
+	// slowWrite is the duration of a write from which the log counts as slow.
+	slowWrite = 2 * window
+	// bulkRequest is the number of events from which a request never waits, and maxGroupEvents the
+	// number at which a group stops waiting for a slow log.
+	bulkRequest    = 256
+	maxGroupEvents = 8192
+	// maxDelay bounds how long a group waits for a slow log.
+	maxDelay = 200 * time.Millisecond
 )
 
 // WriteFunc writes records to the logs of shards, as AppendShards of a log does. events is the
@@ -39,11 +48,19 @@ type WriteFunc func(ctx context.Context, events int, appends []messages.ShardRec
 // Waiting only slows down clients that send the next request after the response to the previous
 // one. Grouping therefore starts only once two requests overlap, and continues only while requests
 // still arrive in the second half of the window.
+//
+// RabbitMQ takes its time for each record, and a request of a hundred events has a record for most
+// shards. So while the log is slow, such requests join a group too, which waits for the write before
+// it. The log then gets fewer records instead of a longer queue.
 type Appender struct {
 	write WriteFunc
 	now   func() time.Time
 	// writing counts the small requests that are being written alone.
 	writing atomic.Int64
+	// inFlight counts the writes of groups and of requests below bulkRequest. slow is set if the last
+	// one took slowWrite or longer.
+	inFlight atomic.Int64
+	slow     atomic.Bool
 
 	mu sync.Mutex // guards the fields below
 	// open is the group that requests join, or nil.
@@ -61,6 +78,8 @@ type group struct {
 	requests int
 	opened   time.Time
 	timer    *time.Timer
+	// delay is the sum of the timer's periods.
+	delay time.Duration
 	// waiting counts the callers that have not given up. The last one to do so cancels the write.
 	waiting int
 	cancel  context.CancelFunc
@@ -76,13 +95,16 @@ func New(write WriteFunc, now func() time.Time) *Appender { return &Appender{wri
 // It returns the errors by shard, none if all events are accepted. After an error the events may be
 // in the log nevertheless. Their bodies must not change, even after it has returned.
 func (a *Appender) Append(ctx context.Context, events []messages.EncodedEvent) (failed map[int]error) {
-	if len(events) == 0 || len(events) >= largeRequest {
+	if len(events) == 0 || len(events) >= bulkRequest {
 		return a.AppendNow(ctx, events)
+	}
+	if len(events) >= largeRequest && !a.isCongested() {
+		return a.appendTimed(ctx, events)
 	}
 	g := a.join(events)
 	if g == nil {
 		defer a.writing.Add(-1)
-		return a.AppendNow(ctx, events)
+		return a.appendTimed(ctx, events)
 	}
 	select {
 	case <-g.done:
@@ -102,6 +124,19 @@ func (a *Appender) AppendNow(ctx context.Context, events []messages.EncodedEvent
 	return failed
 }
 
+// appendTimed is AppendNow, and records whether the log is slow.
+func (a *Appender) appendTimed(ctx context.Context, events []messages.EncodedEvent) (failed map[int]error) {
+	a.inFlight.Add(1)
+	defer a.inFlight.Add(-1)
+	began := a.now()
+	failed = a.AppendNow(ctx, events)
+	a.slow.Store(a.now().Sub(began) >= slowWrite)
+	return failed
+}
+
+// isCongested reports whether a write to a slow log is in flight.
+func (a *Appender) isCongested() bool { return a.slow.Load() && a.inFlight.Load() > 0 }
+
 // join adds a request to the open group, or opens one. If waiting does not pay, it counts the
 // request in writing and returns nil.
 func (a *Appender) join(events []messages.EncodedEvent) *group {
@@ -113,7 +148,7 @@ func (a *Appender) join(events []messages.EncodedEvent) *group {
 	}
 	a.last = now
 	if a.open == nil {
-		if a.credit == 0 && (a.writing.Load() == 0 || now.Before(a.resumeAt)) {
+		if a.credit == 0 && !a.isCongested() && (a.writing.Load() == 0 || now.Before(a.resumeAt)) {
 			a.writing.Add(1)
 			return nil
 		}
@@ -125,7 +160,7 @@ func (a *Appender) join(events []messages.EncodedEvent) *group {
 	g := a.open
 	g.events = append(g.events, events...)
 	g.waiting++
-	if g.requests++; g.requests == maxRequests {
+	if g.requests++; g.requests >= maxRequests && !a.isCongested() || len(g.events) >= maxGroupEvents {
 		a.open, a.credit = nil, maxMisses
 		if g.timer.Stop() {
 			g.timer.Reset(0)
@@ -148,11 +183,15 @@ func (a *Appender) leave(g *group) {
 	}
 }
 
-// commit closes a group and writes its events.
+// commit closes a group and writes its events, or lets it wait for a slow log.
 func (a *Appender) commit(ctx context.Context, g *group) {
-	defer g.cancel()
 	a.mu.Lock()
 	if a.open == g {
+		if g.delay += window; a.isCongested() && g.delay < maxDelay {
+			g.timer.Reset(window)
+			a.mu.Unlock()
+			return
+		}
 		a.open = nil
 		if a.last.Sub(g.opened) >= window/2 {
 			a.credit = maxMisses
@@ -161,8 +200,9 @@ func (a *Appender) commit(ctx context.Context, g *group) {
 		}
 	}
 	a.mu.Unlock()
-	g.failed = a.AppendNow(ctx, g.events)
+	g.failed = a.appendTimed(ctx, g.events)
 	close(g.done)
+	g.cancel()
 }
 
 // errorsOf returns the errors of the shards that events belong to.

@@ -206,3 +206,56 @@ func TestPack(t *testing.T) {
 	require.Equal(t, []int{0, 3, 7}, shards)
 	require.Equal(t, []int{2, 6, 2}, records)
 }
+
+// Requests of a hundred events share records only if the log cannot keep up with them.
+func TestSlowLogGetsFewerRecords(t *testing.T) {
+	const requests, size, shards = 200, 100, 64
+	for perRecord, maxRecords := range map[time.Duration]int{0: requests * shards, time.Millisecond: requests * shards / 2} {
+		synctest.Test(t, func(t *testing.T) {
+			l, broker := &testLog{}, make(chan struct{}, 1)
+			a := New(func(ctx context.Context, events int, appends []messages.ShardRecords) []error {
+				broker <- struct{}{} // one record at a time
+				<-time.After(perRecord * time.Duration(len(appends)))
+				<-broker
+				return l.write(ctx, events, appends)
+			}, time.Now)
+			var all sync.WaitGroup
+			for i := range requests {
+				var events []messages.EncodedEvent
+				for j := range size {
+					events = append(events, event(1+j%shards, i*size+j)...)
+				}
+				all.Go(func() {
+					assert.Empty(t, a.Append(t.Context(), events))
+					assert.Equal(t, 1, l.shardOf(fmt.Sprint(i*size)), "accepted before it was written")
+				})
+				<-time.After(20 * time.Millisecond)
+			}
+			all.Wait()
+			require.Len(t, l.events, requests*size)
+			require.LessOrEqual(t, l.records, maxRecords)
+			require.Equal(t, perRecord == 0, l.writes == requests)
+		})
+	}
+}
+
+// A write that hangs, as for a stream without a leader, does not hold back the other shards.
+func TestHangingWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &testLog{}
+		a := New(func(ctx context.Context, events int, appends []messages.ShardRecords) []error {
+			if <-time.After(slowWrite); appends[0].Shard == 2 {
+				<-ctx.Done()
+			}
+			return l.write(ctx, events, appends)
+		}, time.Now)
+		require.Empty(t, a.Append(t.Context(), event(1, 0)))
+		ctx, cancel := context.WithCancel(t.Context())
+		var hanging sync.WaitGroup
+		hanging.Go(func() { assert.NotEmpty(t, a.Append(ctx, event(2, 1))) })
+		synctest.Wait()
+		require.Empty(t, a.Append(t.Context(), event(1, 2)))
+		cancel()
+		hanging.Wait()
+	})
+}

@@ -49,6 +49,7 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&s.Dir, "dir", "", "directory for temporary logs and stores (default: the system's)")
 	flags.IntVar(&s.Shop.Customers, "customers", 100_000, "shop: number of customers")
 	flags.IntVar(&s.Shop.Nodes, "nodes", 1, "shop: number of nodes; several share RabbitMQ, PostgreSQL and an object store")
+	flags.IntVar(&s.Shop.Shards, "shards", 0, "shop: number of shards (default: the node's)")
 	flags.StringSliceVar(&s.Shop.Phases, "phases", phaseNames(), "shop: the phases to run after loading")
 	flags.DurationVar(&s.Shop.Duration, "duration", 30*time.Second, "shop: duration of each live load")
 	flags.DurationVar(&s.Shop.MaxWait, "max-wait", 2*time.Hour, "shop: maximum wait for idle nodes after each phase; rows say if it expired")

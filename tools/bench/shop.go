@@ -32,6 +32,8 @@ type ShopOptions struct {
 	Customers int
 	// Nodes is the number of nodes. Several nodes share RabbitMQ, PostgreSQL and an object store.
 	Nodes int
+	// Shards, if not 0, is the number of shards.
+	Shards int
 	// Phases names the phases that follow loading.
 	Phases []string
 	// Duration is how long each live load runs.

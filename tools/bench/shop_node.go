@@ -42,7 +42,7 @@ type shopRun struct {
 	nodes []*local.Node
 	// servers is nil for a single node.
 	servers *shopServers
-	// entries are the nodes that get requests, in turn.
+	// entries are the nodes that get requests, round-robin.
 	entries []*local.Node
 	http    *http.Client
 	calls   atomic.Uint64
@@ -90,6 +90,9 @@ func (r *shopRun) start(ctx context.Context, bin string) (err error) {
 		}
 	} else if r.customers <= 1_000_000 {
 		r.memoryLimit = defaultMemoryGoal
+	}
+	if options.Shards > 0 {
+		settings["shards"] = strconv.Itoa(options.Shards)
 	}
 	if options.Nodes > 1 {
 		r.servers = &shopServers{}
@@ -202,7 +205,7 @@ func (r *shopRun) residents(ctx context.Context) (c residentCount, err error) {
 	list, err := r.nodes[0].ListShards(ctx, &footfallv1.ListShardsRequest{})
 	for _, s := range list.GetShards() {
 		c.all += float64(s.GetCustomers())
-		c.resident += float64(s.GetResident())
+		c.resident += float64(min(s.GetResident(), s.GetCustomers())) // pages of orders are residents, too
 		c.bytes += float64(s.GetResidentBytes())
 	}
 	return c, err
