@@ -372,7 +372,7 @@ spec:
         team: crm
       annotations:
         # A change of the configuration restarts the pods, one after the other.
-        checksum/config: 3c2baf1e26d3f6ed7c641e65a7413a9206cba0d7136bfe0b9245a631deb7f196
+        checksum/config: 1cc18780b72ba654fd20466c68ebfee8c7c09b6722bcfc0f0828c43646a52ed5
         example.com/team: crm
     spec:
       serviceAccountName: shop-footfall
