@@ -301,7 +301,8 @@ func (l *loader) onCheckpoint() {
 // or stored transitions wait for their customers, because some of them are already resident.
 func (l *loader) evict() {
 	s, r, budget := l.shard, l.shard.residents, l.budget()
-	if r.Allocated() > max(l.share(), budget) {
+	// Imported customers do not change again soon, so they need no spare bytes.
+	if r.Allocated() > max(l.share(), budget) || s.decisions.imports.Comparisons > 0 {
 		r.CompactTight()
 	}
 	if !l.coldDue && r.Size() <= budget || s.inbox.checked || s.decisions.stored.busy || s.decisions.stored.loaded ||

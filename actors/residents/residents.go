@@ -405,7 +405,7 @@ const idleSegments = 32
 // move the record again, so only idle shards call it.
 func (r *Table) CompactIdle() { r.compact(wasteIdle, spareIdle, idleSegments) }
 
-// CompactTight takes one step towards holes of an eighth, for a busy shard that is short of memory.
+// CompactTight takes one step towards holes of an eighth, for a shard that is short of memory.
 func (r *Table) CompactTight() { r.compact(wasteTight, spareIdle, idleSegments) }
 
 // compact empties up to maxSegments segments, until holes and spare bytes are at most 1/nth of the

@@ -133,6 +133,9 @@ func (g *Governor) borrow(ctx context.Context, account *int64, bytes int64) (rel
 	if g.o.TrimMalloc == nil {
 		return func() { add(-bytes) }
 	}
+	if bytes > garbageBytes { // so that the peak is not the sum of the loan and an earlier peak
+		debug.FreeOSMemory()
+	}
 	ctx, cancel := context.WithTimeout(ctx, loanTimeout)
 	defer cancel()
 	for ctx.Err() == nil && !g.adjust() {
