@@ -133,10 +133,8 @@ func (c *checkpointer) isDue(now time.Time, requested bool) bool {
 		return true
 	case unchanged:
 		return false
-	case c.permit != nil, c.changedBytes+int64(s.fold.Outcomes.Size()) >= s.host.cfg.CheckpointBytes:
+	case c.permit != nil, s.loader.needsCheckpoint(), c.size() >= s.host.cfg.CheckpointBytes:
 		return true
-	case s.loader.needsCheckpoint():
-		return true // changed customers cannot be evicted
 	}
 	d := &s.decisions
 	return c.schedule.IsDue(now, limiter.Backlog{
@@ -144,6 +142,13 @@ func (c *checkpointer) isDue(now time.Time, requested bool) bool {
 		Awaited:   len(c.deadLetters) > 0 || s.fold.AfterErase > c.saved.Next || s.fold.LastTick != c.savedDay || !c.retryAt.IsZero(),
 		Importing: d.imports.Comparisons > 0 || d.comparison.running && d.comparison.cause == audiences.Import,
 	})
+}
+
+// size estimates the bytes of the next checkpoint. changedBytes alone is too low for new customers,
+// which grow after they were added.
+func (c *checkpointer) size() int64 {
+	r := c.shard.residents
+	return max(c.changedBytes, r.Size()/int64(max(r.Len(), 1))*int64(len(c.changed))) + int64(c.shard.fold.Outcomes.Size())
 }
 
 // acquirePermit reports whether the limiter has granted a permit, and requests one if necessary.

@@ -45,7 +45,7 @@ const (
 	// MaxReplay and MaxStandaloneReplay are the events and transitions of a shard from which it no
 	// longer postpones a checkpoint. A cluster has about a second to replay a node's shards; a
 	// standalone node replays only when it starts after a crash.
-	MaxReplay           = 256
+	MaxReplay           = 512
 	MaxStandaloneReplay = 4096
 
 	// maxIntervals and maxDelay bound the wait of a change. maxDelay is below the threshold of the

@@ -221,8 +221,8 @@ func (s *Service) expire(ctx context.Context, t *term) error {
 	}
 	old := s.o.Now().Add(-s.o.Retention)
 	after, checkpointed := uint64(0), uint64(0)
-	for {
-		found, err := t.log.load(ctx, after, pageSize)
+	for limit := 1; ; limit = pageSize { // usually not even the oldest has expired
+		found, err := t.log.load(ctx, after, limit)
 		if err != nil {
 			return err
 		}

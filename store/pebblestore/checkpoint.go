@@ -16,7 +16,7 @@ import (
 	"footfall/messages"
 )
 
-// Checkpoint implements store.CheckpointWriter. It writes a large checkpoint as a sorted table,
+// Checkpoint implements store.CheckpointWriter. It writes a large checkpoint as sorted tables,
 // unless the checkpoint changes the owner or the dead letters, which need the shard's mutex.
 func (s *Store) Checkpoint(ctx context.Context, c *messages.Checkpoint) error {
 	if c.Meta == nil {
@@ -45,31 +45,36 @@ func (s *Store) Checkpoint(ctx context.Context, c *messages.Checkpoint) error {
 	return nil
 }
 
-// ingestCheckpoint writes a checkpoint of about size bytes as a table.
+// ingestCheckpoint writes a checkpoint of about size bytes as tables. The customers get their own,
+// so that Pebble need not merge it with earlier ones if an import fills a shard in order of ID.
 func (s *Store) ingestCheckpoint(sh *shard, c *messages.Checkpoint, size int) error {
 	if err := s.db.CheckWritable(size); err != nil {
 		return err
 	}
-	table, err := s.db.WriteTable(func(w *sstable.Writer) error { return encode(&tableWriter{Writer: w}, c) })
-	if err != nil {
-		return err
+	var tables []string
+	defer func() { s.db.RemoveTables(tables) }()
+	for _, encode := range [...]func(keyWriter, *messages.Checkpoint) error{encodeCustomers, encodeRest} {
+		table, err := s.db.WriteTable(func(w *sstable.Writer) error { return encode(&tableWriter{Writer: w}, c) })
+		if err != nil {
+			return err
+		}
+		tables = append(tables, table)
 	}
 	sh.ingestMu.Lock()
 	defer sh.ingestMu.Unlock()
 	sh.mu.Lock()
-	err = s.checkEpoch(sh, c.Epoch)
+	err := s.checkEpoch(sh, c.Epoch)
 	sh.mu.Unlock()
 	if err != nil {
-		s.db.RemoveTable(table)
 		return err
 	}
-	return s.db.Ingest(table)
+	return s.db.Ingest(tables)
 }
 
 // commitCheckpoint writes a checkpoint of about size bytes as a batch.
 func (s *Store) commitCheckpoint(sh *shard, c *messages.Checkpoint, size int) error {
 	b := s.db.Pebble.NewBatchWithSize(size + 4096)
-	if err := encode(batchWriter{b}, c); err != nil {
+	if err := errors.Join(encodeCustomers(batchWriter{b}, c), encodeRest(batchWriter{b}, c)); err != nil {
 		return errors.Join(err, b.Close())
 	}
 	return s.commitFenced(sh, c.Epoch, b, func(b *pebble.Batch) error {
@@ -89,15 +94,8 @@ func (s *Store) commitCheckpoint(sh *shard, c *messages.Checkpoint, size int) er
 	})
 }
 
-// encode writes a checkpoint without its dead letters, in the order of the keys.
-func encode(w keyWriter, c *messages.Checkpoint) error {
-	meta, err := proto.Marshal(c.Meta)
-	if err != nil {
-		return fmt.Errorf("store shard %d: checkpoint meta: %w", c.Shard, err)
-	}
-	if err := w.set(key(c.Shard, metaKind), meta); err != nil {
-		return err
-	}
+// encodeCustomers writes the customers of a checkpoint, in the order of their keys.
+func encodeCustomers(w keyWriter, c *messages.Checkpoint) error {
 	k := make([]byte, 0, 64)
 	for _, r := range sortUnique(c.Customers, func(a, b messages.CustomerRecord) int { return strings.Compare(a.ID, b.ID) }) {
 		if r.ID == "" {
@@ -107,6 +105,18 @@ func encode(w keyWriter, c *messages.Checkpoint) error {
 		if err := setOrDelete(w, k, r.Value); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// encodeRest writes a checkpoint without its customers and dead letters, in the order of the keys.
+func encodeRest(w keyWriter, c *messages.Checkpoint) error {
+	meta, err := proto.Marshal(c.Meta)
+	if err != nil {
+		return fmt.Errorf("store shard %d: checkpoint meta: %w", c.Shard, err)
+	}
+	if err := w.set(key(c.Shard, metaKind), meta); err != nil {
+		return err
 	}
 	if err := encodeDue(w, c); err != nil {
 		return err

@@ -3,6 +3,7 @@ package pebblestore
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -29,28 +30,43 @@ func loaded(t *testing.T, fs vfs.FS, shards int) *Store {
 	return s
 }
 
-func tableNumbers(t *testing.T, s *Store) (numbers []uint64) {
+// customerTables returns the numbers of the tables with customers.
+func customerTables(t *testing.T, s *Store) (numbers []uint64) {
 	t.Helper()
 	levels, err := s.db.Pebble.SSTables()
 	require.NoError(t, err)
 	for _, table := range slices.Concat(levels...) {
-		numbers = append(numbers, uint64(table.FileNum))
+		if table.Smallest.UserKey[0] == customerRegion {
+			numbers = append(numbers, uint64(table.FileNum))
+		}
 	}
 	return numbers
 }
 
-// A large checkpoint is written once. Neither transitions nor the small checkpoints of a node
-// without traffic cause its customers to be written again.
+// A large checkpoint is written once. Neither further customers, nor transitions, nor the small
+// checkpoints of a node without traffic cause its customers to be written again.
 func TestCustomersAreWrittenOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const shards = 4
 		s := loaded(t, vfs.NewMem(), shards)
 		first := s.Stats()
 		require.Less(t, first.WALBytes+first.WrittenBytes, first.CustomerBytes*11/10)
-		tables := tableNumbers(t, s)
+		tables := customerTables(t, s)
 		require.Len(t, tables, shards)
 
+		// An import in order of ID takes many checkpoints if memory is short.
 		rnd := rand.New(rand.NewPCG(3, 4))
+		for part := range 12 {
+			c := benchCheckpoint(rnd, 0, 0, 0)
+			for i := range 400 {
+				c.Epoch, c.Customers = 1, append(c.Customers, benchCustomer(rnd, 1<<20+400*part+i))
+			}
+			require.NoError(t, s.Checkpoint(t.Context(), c))
+			tables = append(tables, customerTables(t, s)...)
+			synctest.Wait()
+		}
+		require.Subset(t, customerTables(t, s), tables)
+
 		for seq := range uint64(1000) {
 			body := benchCustomer(rnd, 0).Value
 			batches := make([]messages.ShardTransitions, shards)
@@ -63,7 +79,7 @@ func TestCustomersAreWrittenOnce(t *testing.T) {
 			require.Equal(t, make([]error, shards), s.AppendTransitions(t.Context(), batches))
 			synctest.Wait()
 		}
-		require.Subset(t, tableNumbers(t, s), tables)
+		require.Subset(t, customerTables(t, s), tables)
 
 		for i := range int64(90) {
 			for shard := range shards {
@@ -73,7 +89,7 @@ func TestCustomersAreWrittenOnce(t *testing.T) {
 			}
 			<-time.After(10 * time.Second)
 		}
-		require.Subset(t, tableNumbers(t, s), tables)
+		require.Subset(t, customerTables(t, s), tables)
 	})
 }
 
@@ -93,7 +109,7 @@ func TestFileSystemWithoutLinks(t *testing.T) {
 func TestAcquireDuringTable(t *testing.T) {
 	var s *Store
 	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) (err error) {
-		if op.Kind == errorfs.OpCreate && op.Path == "store/temporary.000002.dbtmp" {
+		if op.Kind == errorfs.OpCreate && s != nil && strings.HasSuffix(op.Path, ".dbtmp") {
 			_, err = s.Acquire(t.Context(), 0, "node-b")
 		}
 		return err
@@ -103,10 +119,10 @@ func TestAcquireDuringTable(t *testing.T) {
 	c.Epoch, c.Meta.NextOffset = 1, 2
 	var stale *messages.StaleEpochError
 	require.ErrorAs(t, s.Checkpoint(t.Context(), c), &stale)
-	meta, err := s.Load(t.Context(), 0, 2)
+	meta, err := s.Load(t.Context(), 0, stale.Stored)
 	require.NoError(t, err)
 	require.EqualValues(t, 1, meta.GetNextOffset())
 	files, err := fs.List("store")
 	require.NoError(t, err)
-	require.NotContains(t, files, "temporary.000002.dbtmp")
+	require.NotContains(t, strings.Join(files, " "), ".dbtmp")
 }

@@ -18,8 +18,9 @@
 //
 // # Layout
 //
-// Keys begin with the sum of a region and the shard (2 bytes, big endian) and a kind (1 byte). Base
-// snapshots have a region of their own, and so have transitions with deliveries.
+// Keys begin with a region (1 byte), the shard (2 bytes, big endian) and a kind (1 byte). The
+// regions keep customers, customers of base snapshots, transitions with deliveries, and the rest
+// apart. The kinds are:
 //
 //	0x01                         owner: epoch (8 bytes) and name
 //	0x04 offset (8) index (4)    footfall.v1.DeadLetter

@@ -1,7 +1,6 @@
 package pebblestore
 
 import (
-	"bytes"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -26,44 +25,48 @@ const (
 	baseKind     = 23
 	baseRowKind  = 24
 
-	prefixLen = 3
+	prefixLen = 4
 	sumLen    = 4
 )
 
-// A region is added to the shard in the first two bytes of a key. Data that are written at
-// different rates lie in different regions, so that compacting one does not rewrite the other. Keys
-// that begin with a zero byte belong to no shard.
+// The first byte of a key is its region. Data that are written at different rates lie in different
+// regions, so that compacting one does not rewrite the other. Region 0 belongs to no shard.
 const (
-	checkpointRegion = 0x0100
-	baseRegion       = 0x5000
-	transitionRegion = 0xa000
+	shardRegion = 1 + iota
+	customerRegion
+	baseRegion
+	transitionRegion
 )
 
-func regionOf(kind byte) uint16 {
+func regionOf(kind byte) byte {
 	switch kind {
-	case baseKind, baseRowKind:
+	case customerKind:
+		return customerRegion
+	case baseRowKind:
 		return baseRegion
 	case transitionKind, deliveryKind:
 		return transitionRegion
 	default:
-		return checkpointRegion
+		return shardRegion
 	}
 }
 
 // spanPolicy ends Pebble's tables where a region ends. Only transitions go to blob files: they
 // never change, and nobody reads them at random.
 func spanPolicy(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
-	for _, region := range [...]uint16{baseRegion, transitionRegion} {
-		if end = binary.BigEndian.AppendUint16(nil, region); bytes.Compare(start, end) < 0 {
-			return pebble.SpanPolicy{ValueStoragePolicy: pebble.ValueStorageLowReadLatency}, end, nil
-		}
+	region := byte(shardRegion)
+	if len(start) > 0 {
+		region = max(region, start[0])
 	}
-	return pebble.SpanPolicy{}, nil, nil
+	if region >= transitionRegion {
+		return pebble.SpanPolicy{}, nil, nil
+	}
+	return pebble.SpanPolicy{ValueStoragePolicy: pebble.ValueStorageLowReadLatency}, []byte{region + 1}, nil
 }
 
 // appendKey appends the prefix of the keys of a kind.
 func appendKey(b []byte, shard int, kind byte) []byte {
-	b = binary.BigEndian.AppendUint16(b, uint16(shard)+regionOf(kind))
+	b = binary.BigEndian.AppendUint16(append(b, regionOf(kind)), uint16(shard))
 	return append(b, kind)
 }
 

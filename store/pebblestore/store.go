@@ -125,13 +125,13 @@ func tune(o *Options) *pebble.Options {
 		CacheSize:                   o.cacheBytes + 2*int64(o.memTableBytes),
 		MemTableSize:                o.memTableBytes,
 		MemTableStopWritesThreshold: 4,
-		// A compaction rewrites all customers of a shard, so it waits for six overlapping tables,
+		// A compaction rewrites all customers of a shard, so it waits for eight overlapping tables,
 		// which Pebble counts twice.
-		L0CompactionThreshold:     12,
+		L0CompactionThreshold:     16,
 		L0CompactionFileThreshold: 2000,
 		// Pebble must never delay a commit for a compaction.
 		L0StopWritesThreshold: 1 << 20,
-		LBaseMaxBytes:         1 << 30,
+		LBaseMaxBytes:         512 << 20,
 		BytesPerSync:          1 << 20,
 		WALBytesPerSync:       1 << 20,
 		// Each flush, however small, counts as a table that overlaps all shards. So deleted ranges
@@ -141,7 +141,7 @@ func tune(o *Options) *pebble.Options {
 	p.TargetFileSizes[0], p.TargetFileSizes[1] = 16<<20, 8<<20
 	p.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	for i := range p.Levels {
-		p.Levels[i].BlockSize = 16 << 10
+		p.Levels[i].BlockSize = 8 << 10
 		p.Levels[i].IndexBlockSize = 1 << 20 // one level of index
 		p.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}

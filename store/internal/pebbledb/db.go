@@ -138,6 +138,8 @@ func Open(dir string, o Options) (*DB, error) {
 	}
 	po.EnsureDefaults()
 	db.tableOptions = po.MakeWriterOptions(0, db.Pebble.TableFormat())
+	// Most tables are soon compacted, and then compressed.
+	db.tableOptions.Compression = sstable.NoCompression
 	db.guard.armed.Store(true)
 	return db, nil
 }
