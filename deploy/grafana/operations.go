@@ -98,7 +98,7 @@ func shardsRow() row {
 			q(`topk(10, sum by (shard) (footfall_shard_lag_messages{shard=~"$shard"}))`, "shard {{shard}}")).runbook("FootfallLagGrowing"),
 		ranks("Busiest shards", "Share of a core that folding takes, for the ten busiest shards. Normal: similar for all. A shard far above the others has a customer with very many events.", unitShare,
 			q(`topk(10, sum by (shard) (rate(footfall_shard_apply_seconds_total{shard=~"$shard"}[$__rate_interval])))`, "shard {{shard}}")).limits(0.5, 0.9),
-		series("Age of checkpoints", "Age of the latest checkpoint, for the ten shards with the oldest. Normal: up to checkpoint.interval, and more for shards without new events.", unitSeconds,
+		series("Age of checkpoints", "Age of the latest checkpoint, for the ten shards with the oldest. Normal: up to three minutes, and more for shards without new events.", unitSeconds,
 			q(`topk(10, time() - max by (shard) (footfall_shard_last_checkpoint_timestamp_seconds{shard=~"$shard"}))`, "shard {{shard}}")).
 			runbook("FootfallCheckpointOld"),
 		series("Customers", "Customers in memory (resident) and only in the store (passivated). If many are passivated, shards often wait for the store: raise memory.limit.", unitShort,

@@ -89,7 +89,7 @@ var keys = []Key{
 	{"reports.dir", "folder for the temporary files of reports and uploads; empty: beside the folder of store.url, or else the system's", func(c *Config) value { return text(&c.ReportsDir, optional(parsePath)) }},
 
 	{"memory.limit", "maximum resident memory of the node, with reports and uploads; customers that do not fit stay in the store until needed; 0: 90% of the container's limit, or else half of the machine's memory", func(c *Config) value { return sizeOrZero(&c.MemoryLimit) }},
-	{"checkpoint.interval", "maximum time between a change and its checkpoint", func(c *Config) value { return duration(&c.CheckpointInterval) }},
+	{"checkpoint.interval", "time between two checkpoints of a shard; a busy shard with little to replay waits up to 18 intervals or 3 minutes", func(c *Config) value { return duration(&c.CheckpointInterval) }},
 
 	{"limits.max_message", "maximum size of a request", func(c *Config) value { return size(&c.MaxMessage) }},
 	{"limits.max_upload", "maximum size of the files of an import in the console; they may unpack to four times as much; 0: no uploads", func(c *Config) value { return sizeOrZero(&c.MaxUpload) }},
