@@ -20,6 +20,13 @@ func (s *Store) Get(ctx context.Context, shard int, epoch uint64, ids []string) 
 		return nil, err
 	}
 	defer leave()
+	if len(ids) <= maxPointReads {
+		out, err := s.getEach(shard, ids)
+		if err := s.finishRead(sh, epoch, err); err != nil {
+			return nil, err
+		}
+		return out, nil
+	}
 	// Reading in the order of keys reads each block once.
 	order := make([]int, len(ids))
 	for i := range order {
@@ -65,6 +72,35 @@ func (s *Store) Get(ctx context.Context, shard int, epoch uint64, ids []string) 
 	}
 	s.gets.Add(uint64(len(ids)))
 	s.hits.Add(uint64(hits))
+	return out, nil
+}
+
+// maxPointReads is the number of customers up to which Get reads them one by one. A point read
+// stops at the newest version, whereas an iterator reads a block for each older one, too.
+const maxPointReads = 16
+
+// getEach reads customers one by one. The caller must have called Enter.
+func (s *Store) getEach(shard int, ids []string) ([][]byte, error) {
+	out := make([][]byte, len(ids))
+	var k []byte
+	for i, id := range ids {
+		s.gets.Add(1)
+		k = customerKey(k, shard, id)
+		stored, closer, err := s.db.Pebble.Get(k)
+		if errors.Is(err, pebble.ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return nil, s.db.ReadError(fmt.Sprintf("store shard %d customers", shard), err)
+		}
+		v, damage := verify(k, stored)
+		out[i] = slices.Clone(v)
+		_ = closer.Close() // read-only
+		if damage != "" {
+			return nil, s.db.FailCorrupt(fmt.Sprintf("store shard %d customer %q", shard, id), damage)
+		}
+		s.hits.Add(1)
+	}
 	return out, nil
 }
 
