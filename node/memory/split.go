@@ -44,8 +44,8 @@ type Split struct {
 	// Report is the maximum for a report's query, and Upload for the process that reads uploaded
 	// files. Both borrow from Customers while they run.
 	Report, Upload int64
-	// Requests is the part of Heap for the bodies of requests, Warehouse its part for the writer.
-	Requests, Warehouse int64
+	// Requests is the part of Heap for the bodies of requests.
+	Requests int64
 }
 
 // NewSplit splits a limit in bytes. The error names the minimum if the limit is below it.
@@ -67,7 +67,7 @@ func split(limit int64, parts Parts) Split {
 	share := func(nth, minMiB, maxMiB int64) int64 { return min(max(limit/nth/mib, minMiB), maxMiB) * mib }
 	s := Split{
 		Limit: limit, Margin: share(16, 64, 1024), Program: programBytes,
-		Heap: share(8, 160, 1024), Requests: share(32, 32, 256), Warehouse: share(14, 48, 150),
+		Heap: share(8, 160, 1024), Requests: share(32, 32, 256),
 	}
 	if parts.Log {
 		s.Log = share(48, 24, 64)
