@@ -53,8 +53,8 @@ func (a *account) name(reason string, amount int64) {
 // account enters the cluster's records of a group into the ledger, and names the differences to the
 // files. It is meaningful once the import has run.
 func (c *comparison) account(g *group) {
-	for n := range g.records {
-		switch r := &g.records[n]; {
+	for _, r := range g.records {
+		switch {
 		case r.origin == inFiles:
 			c.accountFile(r)
 		case r.state != counts || r.match != nil && r.match.state == unknown:

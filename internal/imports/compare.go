@@ -9,13 +9,15 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/internal/datasets/orders"
-	"footfall/internal/datasets/tables"
+	"footfall/internal/datasets/spill"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -26,8 +28,8 @@ const (
 	maxScanNumbers = 20_000
 	// maxStores bounds the set of stores. Files with more cover every store.
 	maxStores = 100_000
-	// joinMemory is the memory for joining the orders of files and cluster, in bytes.
-	joinMemory = 128 << 20
+	// listMemory is the memory for the lists of the files, and for those of a comparison, in bytes.
+	listMemory = 32 << 20
 )
 
 // span is a range of times in Unix milliseconds, both inclusive.
@@ -47,20 +49,28 @@ func (s *span) has(at int64) bool { return s.set && s.first <= at && at <= s.las
 
 // fileSide collects the orders and refunds of the files.
 type fileSide struct {
-	records spool
-	// optOuts has purpose and customer of each refused consent, separated by NUL.
-	optOuts spool
+	store   *spill.Store
+	records *spill.List
+	// optOuts has customer and purpose of each refused consent.
+	optOuts *spill.List
 	// orders and refunds span the times of the orders, and of the refunds with their own numbers.
 	orders, refunds span
 	stores          map[string]bool
 	// numbers is complete if it has at most maxScanNumbers.
 	numbers map[string]bool
-	// hashes has the hashes of all numbers. A comparison sorts them.
-	hashes []uint64
-	buffer []byte
+	// hashes has the hashes of all numbers. They are sorted when they are first needed.
+	hashes     []uint64
+	sortHashes sync.Once
+	buffer     []byte
+}
+
+func newFileSide(dir string) fileSide {
+	store := spill.NewStore(dir, listMemory)
+	return fileSide{store: store, records: store.NewList(spill.BlockSize), optOuts: store.NewList(spill.BlockSize), numbers: map[string]bool{}, stores: map[string]bool{}}
 }
 
 func (f *fileSide) has(number string) bool {
+	f.sortHashes.Do(func() { slices.Sort(f.hashes) })
 	_, found := slices.BinarySearch(f.hashes, xxhash.Sum64String(number))
 	return found
 }
@@ -78,9 +88,6 @@ func (f *fileSide) add(o orders.Order) error {
 		r.state = excluded
 	case o.State == orders.SkipRow:
 		r.state = unknown
-	}
-	if f.numbers == nil {
-		f.numbers, f.stores = map[string]bool{}, map[string]bool{}
 	}
 	if len(f.numbers) <= maxScanNumbers {
 		f.numbers[o.Number] = true
@@ -112,7 +119,7 @@ func (f *fileSide) add(o orders.Order) error {
 
 func (f *fileSide) put(r *record) {
 	f.buffer = r.encode(f.buffer[:0])
-	f.records.add(f.buffer)
+	f.records.Add(nil, f.buffer)
 }
 
 // coversStore reports whether the files would have an order of a store.
@@ -163,10 +170,15 @@ type comparison struct {
 	// renamed has the IDs under which the cluster knows some of the files' events, by their keys.
 	renamed map[uint64]eventIDs
 	// copies has the refunds that move, under their new customers. voids has the other extra events.
-	copies, voids spool
+	copies, voids *spill.List
 	// loose has the refunds that wait for [comparison.reconcileLoose].
-	loose  spool
+	loose  *spill.List
 	ledger ledger
+	// store holds the lists, and err is the first error of making an event.
+	store *spill.Store
+	err   error
+	// joined counts the records that had to be grouped by number.
+	joined int64
 
 	group  group
 	buffer []byte
@@ -179,31 +191,17 @@ type eventIDs struct{ customer, event string }
 // compare scans the cluster, and reconciles each order number. It returns nil if the files have
 // neither orders nor refunds.
 func (i *Import) compare(ctx context.Context, step Step, refused map[string]string) (_ *comparison, err error) {
-	if i.files.records.n == 0 {
+	if i.files.records.Len() == 0 {
 		return nil, nil
 	}
-	slices.Sort(i.files.hashes)
 	c := i.newComparison(refused)
-	groups := tables.NewGroups(tables.GroupOptions{Dir: i.options.Dir, Memory: joinMemory})
+	store := spill.NewStore(i.options.Dir, listMemory)
 	defer func() {
-		if err = errors.Join(err, groups.Close()); err != nil {
+		if err = errors.Join(err, store.Close()); err != nil {
 			c.close()
 		}
 	}()
-	var r record
-	var key []byte
-	add := func(encoded []byte) error {
-		if r.decode(encoded); r.origin == inFiles && i.shift != 0 {
-			r.at = c.shiftedMs(r.at, i.shift)
-			c.buffer = r.encode(c.buffer[:0])
-			encoded = c.buffer
-		}
-		key = append(key[:0], c.numberOf(cmp.Or(r.order, r.id))...)
-		return groups.Add(key, encoded)
-	}
-	if err := i.files.records.each(add); err != nil {
-		return nil, err
-	}
+	cluster := store.NewList(spill.BlockSize)
 	numbers := slices.Collect(maps.Keys(i.files.numbers))
 	err = eachShard(ctx, i.cluster, step, i.options.Progress, func(ctx context.Context, shard uint32) (func() error, error) {
 		request := &footfallv1.ScanOrdersRequest{Shard: shard, SkipRelays: shard > 0}
@@ -212,37 +210,28 @@ func (i *Import) compare(ctx context.Context, step Step, refused map[string]stri
 				request.From, request.Until = timestamppb.New(time.UnixMilli(c.days.first)), timestamppb.New(time.UnixMilli(c.days.last+1))
 			}
 		}
-		found := &spool{dir: i.options.Dir}
+		found := store.NewList(spill.BlockSize)
 		if err := i.scan(ctx, request, found); err != nil {
-			found.clear()
+			found.Clear()
 			return nil, err
 		}
-		return func() error { defer found.clear(); return found.each(add) }, nil
+		return func() error { cluster.Take(found); return cluster.Err() }, nil
 	})
-	if err != nil {
-		return nil, err
+	if err == nil {
+		err = c.join(ctx, cluster)
 	}
-	err = groups.Each(ctx, func(_ []byte, encoded [][]byte) error {
-		c.group.decode(encoded)
-		c.reconcile(&c.group)
-		return nil
-	})
 	if err == nil && c.otherStores == 0 {
-		err = c.loose.each(func(encoded []byte) error {
-			r.decode(encoded)
-			c.reconcileLoose(&r)
-			return nil
-		})
+		err = c.eachRecord(ctx, c.loose, func(_ string, r *record) error { c.reconcileLoose(r); return nil })
 	}
-	slices.Sort(c.omit)
-	return c, err
+	return c, cmp.Or(err, c.err)
 }
 
 func (i *Import) newComparison(refused map[string]string) *comparison {
-	dir := i.options.Dir
+	store := spill.NewStore(i.options.Dir, listMemory)
+	newList := func() *spill.List { return store.NewList(spill.BlockSize) }
 	c := &comparison{
-		Import: i, taken: time.Now(), asOfMs: i.asOf.UnixMilli(), refused: refused, copies: spool{dir: dir}, voids: spool{dir: dir},
-		loose: spool{dir: dir}, renamed: map[uint64]eventIDs{}, movedTo: map[string]string{},
+		Import: i, taken: time.Now(), asOfMs: i.asOf.UnixMilli(), refused: refused, store: store, copies: newList(), voids: newList(),
+		loose: newList(), renamed: map[uint64]eventIDs{}, movedTo: map[string]string{},
 		ledger: ledger{}, outdated: outdated{byDay: map[string]*footfallv1.ImportInfo{}},
 		readsRefunds: i.history.Refunds > 0 || len(i.settled.Columns.Refunded) > 0 ||
 			slices.ContainsFunc(i.settled.Rows, func(r orders.Rule) bool { return r.Kind == orders.RefundRow }),
@@ -251,7 +240,7 @@ func (i *Import) newComparison(refused map[string]string) *comparison {
 		c.numbers = m.Numbers
 	}
 	for n := range c.lists {
-		c.lists[n].all.dir = dir
+		c.lists[n].all = newList()
 	}
 	times := i.files.orders
 	if !times.set {
@@ -303,18 +292,20 @@ func (c *comparison) midnight(at int64) time.Time {
 	return time.Date(year, month, day, 0, 0, 0, 0, c.zone())
 }
 
-// scan adds the orders and refunds of a shard to a spool.
-func (i *Import) scan(ctx context.Context, request *footfallv1.ScanOrdersRequest, to *spool) error {
+// scan adds the orders and refunds of a shard to a list.
+func (i *Import) scan(ctx context.Context, request *footfallv1.ScanOrdersRequest, to *spill.List) error {
 	stream, err := i.client.ScanOrders(ctx, request)
 	if err != nil {
 		return err
 	}
 	var buffer []byte
 	for {
-		part, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
+		// An empty message keeps the response as it came. The generated decoder is much faster than gRPC's.
+		var raw emptypb.Empty
+		var part footfallv1.ScanOrdersResponse
+		if err := stream.RecvMsg(&raw); errors.Is(err, io.EOF) {
 			return nil
-		} else if err != nil {
+		} else if err = cmp.Or(err, part.UnmarshalVTUnsafe(raw.ProtoReflect().GetUnknown())); err != nil {
 			return err
 		}
 		for _, customer := range part.GetCustomers() {
@@ -340,7 +331,7 @@ func (i *Import) scan(ctx context.Context, request *footfallv1.ScanOrdersRequest
 					r.state = cancelled
 				}
 				buffer = r.encode(buffer[:0])
-				to.add(buffer)
+				to.Add(nil, buffer)
 			}
 		}
 	}
@@ -473,13 +464,7 @@ func (c *comparison) summary() *Comparison {
 
 // close frees the temporary files. c may be nil.
 func (c *comparison) close() {
-	if c == nil {
-		return
-	}
-	c.copies.clear()
-	c.voids.clear()
-	c.loose.clear()
-	for n := range c.lists {
-		c.lists[n].all.clear()
+	if c != nil {
+		_ = c.store.Close() // its content is no longer needed
 	}
 }

@@ -46,7 +46,7 @@ func (s *sender) note(f *finding, noun, format string) {
 // moved. started is the time of the import's first run.
 func (s *sender) checkCustomers(ctx context.Context, started time.Time) error {
 	if s.cluster == nil {
-		if n := s.files.optOuts.n; n > 0 {
+		if n := s.files.optOuts.Len(); n > 0 {
 			s.result.Notes = append(s.result.Notes, "The token lacks the role read, so "+plural(n, "opt-out")+" could not be checked: a newer consent may still apply.")
 		}
 		return nil
@@ -70,7 +70,7 @@ func (s *sender) checkCustomers(ctx context.Context, started time.Time) error {
 // without a time of their own, and notes the refusals that still have no effect. Such a consent has
 // its import's as-of, which says nothing about when the customer decided.
 func (s *sender) enforceOptOuts(ctx context.Context, started time.Time) error {
-	if s.files.optOuts.n == 0 {
+	if s.files.optOuts.Len() == 0 {
 		return nil
 	}
 	list, err := listImports(ctx, s.client)
@@ -134,9 +134,8 @@ func (s *sender) eachOptOut(ctx context.Context, visit func(id string, c *footfa
 			return err
 		})
 	}
-	err := s.files.optOuts.each(func(entry []byte) error {
-		purpose, id, _ := strings.Cut(string(entry), "\x00")
-		if purposes[id] = append(purposes[id], purpose); len(purposes) < maxLookup {
+	err := s.files.optOuts.Each(func(id, purpose []byte) error {
+		if purposes[string(id)] = append(purposes[string(id)], string(purpose)); len(purposes) < maxLookup {
 			return nil
 		}
 		return flush()

@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 
+	"footfall/internal/datasets/spill"
 	"footfall/messages"
 )
 
@@ -36,7 +37,7 @@ type orderList struct {
 	amount int64
 	// first has the earliest orders, and all has every order with its fields separated by NUL.
 	first []Difference
-	all   spool
+	all   *spill.List
 }
 
 // list adds an order to a list. One of its two records may be nil.
@@ -46,7 +47,7 @@ func (c *comparison) list(name int, file, cluster *record, note string) {
 		r = file
 	}
 	d := Difference{
-		Order: r.id, Customer: r.customer, Time: c.fileTime(r.at).Format(minuteLayout), Cluster: describeRecord(cluster), File: describeRecord(file),
+		Order: strings.Clone(r.id), Customer: strings.Clone(r.customer), Time: c.fileTime(r.at).Format(minuteLayout), Cluster: describeRecord(cluster), File: describeRecord(file),
 	}
 	if file != nil && cluster != nil && file.state == counts && cluster.state == counts {
 		if !cluster.belongsTo(file.customer) {
@@ -70,7 +71,7 @@ func (c *comparison) list(name int, file, cluster *record, note string) {
 	} else {
 		l.amount += r.signed()
 	}
-	l.all.add([]byte(strings.Join([]string{d.Order, d.Customer, d.Time, d.Cluster, d.File}, "\x00")))
+	l.all.Add(nil, []byte(strings.Join([]string{d.Order, d.Customer, d.Time, d.Cluster, d.File}, "\x00")))
 	at, _ := slices.BinarySearchFunc(l.first, d, func(a, b Difference) int {
 		return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Order, b.Order), cmp.Compare(a.Customer, b.Customer))
 	})
@@ -93,7 +94,7 @@ func describeRecord(r *record) string {
 }
 
 func (l *orderList) summary() OrderList {
-	return OrderList{Count: l.all.n, Amount: messages.FormatMoney(l.amount), First: append([]Difference{}, l.first...)}
+	return OrderList{Count: l.all.Len(), Amount: messages.FormatMoney(l.amount), First: append([]Difference{}, l.first...)}
 }
 
 // WriteDifferences writes all orders of the lists in [Comparison] and [Closing] as CSV.
@@ -109,7 +110,7 @@ func (i *Import) WriteDifferences(ctx context.Context, to io.Writer) error {
 		} else if c == nil || n >= heldList {
 			continue
 		}
-		err := c.lists[n].all.each(func(entry []byte) error {
+		err := c.lists[n].all.Each(func(_, entry []byte) error {
 			return cmp.Or(ctx.Err(), w.Write(append([]string{name}, strings.Split(string(entry), "\x00")...)))
 		})
 		if err != nil {

@@ -244,7 +244,7 @@ func (i *Import) convert(ctx context.Context, m *orders.Mapping) (err error) {
 		o := i.convertOptions()
 		o.Order = i.files.add
 		o.OptOut = func(customer, purpose string) {
-			i.files.optOuts.add([]byte(purpose + "\x00" + messages.NormalizeID(customer)))
+			i.files.optOuts.Add([]byte(messages.NormalizeID(customer)), []byte(purpose))
 		}
 		o.Progress = func(rows int64) {
 			read, size := in.Table.Progress()
@@ -413,10 +413,11 @@ func (i *Import) release() (err error) {
 	}
 	i.plan.close()
 	i.check.close()
-	i.files.records.clear()
-	i.files.optOuts.clear()
+	if i.files.store != nil {
+		err = errors.Join(err, i.files.store.Close())
+	}
 	i.history, i.plan, i.check, i.products, i.id = nil, nil, nil, productUpdate{}, ""
-	i.files = fileSide{records: spool{dir: i.options.Dir}, optOuts: spool{dir: i.options.Dir}}
+	i.files = newFileSide(i.options.Dir)
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/spill"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -16,7 +17,7 @@ import (
 // group has the orders with one number and their refunds, of both sides. A number may belong to
 // several orders, such as the receipts of several tills.
 type group struct {
-	records []record
+	records []*record
 	// fileOrders are sorted by time.
 	fileOrders, fileRefunds, clusterOrders, clusterRefunds []*record
 	// byKey finds the cluster's records in a large group, and byID the files' orders. Both are nil in
@@ -28,17 +29,14 @@ type group struct {
 // smallGroup is the number of records up to which a linear search is faster than a map.
 const smallGroup = 16
 
-func (g *group) decode(encoded [][]byte) {
-	*g = group{
-		records:    slices.Grow(g.records[:0], len(encoded))[:len(encoded)],
-		fileOrders: g.fileOrders[:0], fileRefunds: g.fileRefunds[:0], clusterOrders: g.clusterOrders[:0], clusterRefunds: g.clusterRefunds[:0],
-	}
-	if len(encoded) > smallGroup {
+func (g *group) set(records []*record) {
+	g.records, g.byKey, g.byID = append(g.records[:0], records...), nil, nil
+	g.fileOrders, g.fileRefunds, g.clusterOrders, g.clusterRefunds = g.fileOrders[:0], g.fileRefunds[:0], g.clusterOrders[:0], g.clusterRefunds[:0]
+	if len(records) > smallGroup {
 		g.byKey, g.byID = map[uint64]*record{}, map[string][]*record{}
 	}
-	for n, b := range encoded {
-		r := &g.records[n]
-		switch r.decode(b); {
+	for _, r := range records {
+		switch {
 		case r.origin == inFiles && r.refund:
 			g.fileRefunds = append(g.fileRefunds, r)
 		case r.origin == inFiles:
@@ -58,7 +56,9 @@ func (g *group) decode(encoded [][]byte) {
 			}
 		}
 	}
-	slices.SortFunc(g.fileOrders, func(a, b *record) int { return cmp.Compare(a.at, b.at) })
+	if len(g.fileOrders) > 1 {
+		slices.SortFunc(g.fileOrders, func(a, b *record) int { return cmp.Compare(a.at, b.at) })
+	}
 }
 
 // precedes chooses among a customer's orders with one number and several event IDs.
@@ -146,8 +146,8 @@ func (c *comparison) isNewer(r *record) bool { return r.version > c.asOfMs }
 
 // reconcile decides about the records of a group, and accounts for their money.
 func (c *comparison) reconcile(g *group) {
-	for n := range g.records {
-		if f := &g.records[n]; f.origin == inFiles {
+	for _, f := range g.records {
+		if f.origin == inFiles {
 			if f.match = g.inCluster(f.customer, f.id, f.refund); f.match != nil && (f.match.match == nil || f.state == counts) {
 				f.match.match = f
 			}
@@ -221,8 +221,7 @@ func (c *comparison) reconcileStray(g *group, r *record) {
 // repeatVoids restates the voids of other imports that the files agree with. Otherwise undoing such
 // an import would bring back an order that this one has as unpaid, or under another customer.
 func (c *comparison) repeatVoids(g *group) {
-	for n := range g.records {
-		r := &g.records[n]
+	for _, r := range g.records {
 		if r.origin != otherImport || r.state != cancelled || c.isNewer(r) || r.refund && r.match != nil {
 			continue
 		}
@@ -434,7 +433,7 @@ func (c *comparison) reconcileStrayRefund(g *group, r *record) {
 			c.list(movedList, f, r, "")
 		case c.days.has(r.at):
 			c.buffer = r.encode(c.buffer[:0])
-			c.loose.add(c.buffer)
+			c.loose.Add(nil, c.buffer)
 		}
 	}
 	if r.fate == isMoved || r.fate == isWithdrawn {
@@ -516,14 +515,14 @@ func (c *comparison) moveRefund(g *group, r, from *record) (replaced bool) {
 		return false
 	}
 	if amount == r.amount {
-		c.copies.err = cmp.Or(c.copies.err, refund.UnmarshalVT([]byte(r.lines)))
+		c.err = cmp.Or(c.err, refund.UnmarshalVT([]byte(r.lines)))
 	}
 	refund.BasketId, refund.Amount = to.id, messages.FormatMoney(amount)
 	customer, asOf := to.customer, c.asOfMs
 	if replaced = r.belongsTo(customer); replaced {
 		customer, asOf = r.customer, max(asOf, r.version)
 	}
-	c.addEvent(&c.copies, &footfallv1.Event{
+	c.addEvent(c.copies, &footfallv1.Event{
 		EventId: r.id, CustomerId: customer, Time: timestamppb.New(time.UnixMilli(r.at)), Kind: &footfallv1.Event_Refund{Refund: refund},
 	}, asOf)
 	return replaced
@@ -539,14 +538,14 @@ func (c *comparison) void(r *record) {
 	if r.refund {
 		void.Kind = "refund"
 	}
-	c.addEvent(&c.voids, &footfallv1.Event{
+	c.addEvent(c.voids, &footfallv1.Event{
 		EventId: cmp.Or(r.eventID, r.id), CustomerId: r.customer, Time: timestamppb.New(time.UnixMilli(r.at)), Kind: &footfallv1.Event_Void{Void: void},
 	}, max(c.asOfMs, r.version))
 }
 
-func (c *comparison) addEvent(to *spool, ev *footfallv1.Event, asOf int64) {
+func (c *comparison) addEvent(to *spill.List, ev *footfallv1.Event, asOf int64) {
 	ev.Import = &footfallv1.Import{Id: c.id, AsOf: timestamppb.New(time.UnixMilli(asOf))}
 	encoded, err := ev.MarshalVT()
-	to.err = cmp.Or(to.err, err)
-	to.add(encoded)
+	c.err = cmp.Or(c.err, err)
+	to.Add(nil, encoded)
 }

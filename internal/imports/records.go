@@ -1,13 +1,9 @@
 package imports
 
 import (
-	"bufio"
-	"bytes"
 	"encoding/binary"
-	"fmt"
-	"io"
-	"os"
 	"strings"
+	"unsafe"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -121,100 +117,67 @@ func eventKey(customer, id string, refund bool) uint64 {
 	return key
 }
 
+// The flags of an encoded record.
+const (
+	refundFlag = 1 << iota
+	unnumberedFlag
+	// rareFlag is set if the fields follow that most records lack.
+	rareFlag
+)
+
 func (r *record) encode(b []byte) []byte {
 	flags := byte(0)
 	if r.refund {
-		flags |= 1
+		flags |= refundFlag
 	}
 	if r.unnumbered {
-		flags |= 2
+		flags |= unnumberedFlag
 	}
-	b = append(b, byte(r.origin), byte(r.state), flags)
-	for _, n := range [...]int64{r.at, r.amount, r.applied, r.held, r.version} {
-		b = binary.AppendVarint(b, n)
+	if r.applied != 0 || r.held != 0 || len(r.order)+len(r.otherIDs)+len(r.lines)+len(r.eventID)+len(r.source) > 0 {
+		flags |= rareFlag
 	}
-	for _, s := range [...]string{r.id, r.order, r.customer, r.otherIDs, r.store, r.lines, r.eventID, r.source} {
-		b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
+	// The fields that adjacent records share come first, so that they compress well.
+	b = binary.LittleEndian.AppendUint64(append(b, byte(r.origin), byte(r.state), flags), uint64(r.version))
+	b = appendText(appendText(appendText(b, r.customer), r.store), r.id)
+	b = binary.AppendVarint(binary.AppendVarint(b, r.at), r.amount)
+	if flags&rareFlag != 0 {
+		b = binary.AppendVarint(binary.AppendVarint(b, r.applied), r.held)
+		for _, text := range [...]string{r.order, r.otherIDs, r.lines, r.eventID, r.source} {
+			b = appendText(b, text)
+		}
 	}
 	return b
 }
 
+// decode is the inverse of encode. The record's texts share the memory of b.
 func (r *record) decode(b []byte) {
-	*r = record{origin: origin(b[0]), state: state(b[1]), refund: b[2]&1 != 0, unnumbered: b[2]&2 != 0}
-	b = b[3:]
-	for _, n := range [...]*int64{&r.at, &r.amount, &r.applied, &r.held, &r.version} {
-		v, size := binary.Varint(b)
-		*n, b = v, b[size:]
-	}
-	text, at := string(b), 0
-	for _, s := range [...]*string{&r.id, &r.order, &r.customer, &r.otherIDs, &r.store, &r.lines, &r.eventID, &r.source} {
-		length, size := binary.Uvarint(b[at:])
-		at += size + int(length)
-		*s = text[at-int(length) : at]
+	flags := b[2]
+	*r = record{origin: origin(b[0]), state: state(b[1]), refund: flags&refundFlag != 0, unnumbered: flags&unnumberedFlag != 0}
+	r.version = int64(binary.LittleEndian.Uint64(b[3:]))
+	r.customer, b = cutText(b[11:])
+	r.store, b = cutText(b)
+	r.id, b = cutText(b)
+	r.at, b = cutNumber(b)
+	if r.amount, b = cutNumber(b); flags&rareFlag != 0 {
+		r.applied, b = cutNumber(b)
+		r.held, b = cutNumber(b)
+		for _, text := range [...]*string{&r.order, &r.otherIDs, &r.lines, &r.eventID, &r.source} {
+			*text, b = cutText(b)
+		}
 	}
 }
 
-// spoolMemory is how many bytes a spool keeps in memory.
-const spoolMemory = 4 << 20
-
-// spool is a list of byte strings in bounded memory. The first error of add is returned by each.
-type spool struct {
-	dir    string
-	n      int64
-	buffer []byte
-	file   *os.File
-	size   int64 // of the file
-	err    error
+func appendText(b []byte, text string) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
 }
 
-func (s *spool) add(entry []byte) {
-	s.n++
-	s.buffer = append(binary.AppendUvarint(s.buffer, uint64(len(entry))), entry...)
-	if len(s.buffer) < spoolMemory {
-		return
-	}
-	if s.file == nil && s.err == nil {
-		if s.file, s.err = os.CreateTemp(s.dir, "footfall-import-"); s.err == nil {
-			s.err = os.Remove(s.file.Name()) // so that it disappears with the process
-		}
-	}
-	if s.err == nil {
-		_, s.err = s.file.Write(s.buffer)
-	}
-	s.size, s.buffer = s.size+int64(len(s.buffer)), s.buffer[:0]
+func cutText(b []byte) (text string, rest []byte) {
+	size, n := binary.Uvarint(b)
+	b = b[n:]
+	return unsafe.String(unsafe.SliceData(b), size), b[size:]
 }
 
-// each calls visit with every entry, which is valid until visit returns.
-func (s *spool) each(visit func([]byte) error) error {
-	if s.err != nil {
-		return fmt.Errorf("temporary file: %w", s.err)
-	}
-	var all io.Reader = bytes.NewReader(s.buffer)
-	if s.file != nil {
-		all = io.MultiReader(io.NewSectionReader(s.file, 0, s.size), all)
-	}
-	in := bufio.NewReaderSize(all, 64<<10)
-	var entry []byte
-	for range s.n {
-		size, err := binary.ReadUvarint(in)
-		if err == nil {
-			entry = append(entry[:0], make([]byte, size)...)
-			_, err = io.ReadFull(in, entry)
-		}
-		if err != nil {
-			return fmt.Errorf("temporary file: %w", err)
-		}
-		if err := visit(entry); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// clear empties the spool and frees its file.
-func (s *spool) clear() {
-	if s.file != nil {
-		_ = s.file.Close() // its content is no longer needed
-	}
-	*s = spool{dir: s.dir}
+func cutNumber(b []byte) (number int64, rest []byte) {
+	number, n := binary.Varint(b)
+	return number, b[n:]
 }

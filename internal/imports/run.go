@@ -16,6 +16,7 @@ import (
 	"footfall/behavior"
 	"footfall/client"
 	"footfall/internal/datasets/orders"
+	"footfall/internal/datasets/spill"
 	"footfall/internal/datasets/tables"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -194,7 +195,7 @@ func (s *sender) run(ctx context.Context) (err error) {
 	}
 	// The versions that the earlier readings had replaced are current again.
 	sent := r.Sent
-	if s.check.copies.n+s.check.voids.n+s.check.lists[unexplainedList].all.n > 0 {
+	if s.check.copies.Len()+s.check.voids.Len()+s.check.lists[unexplainedList].all.Len() > 0 {
 		err = s.send(ctx, s.check, false, false)
 	}
 	if err != nil || r.Sent == sent {
@@ -253,8 +254,8 @@ func (s *sender) send(ctx context.Context, plan *comparison, settings, activity 
 	defer p.Close()
 	if plan != nil {
 		// A refund is copied before it is voided, so that no interruption loses it.
-		for _, extra := range []*spool{&plan.copies, &plan.voids} {
-			err := extra.each(func(encoded []byte) error {
+		for _, extra := range []*spill.List{plan.copies, plan.voids} {
+			err := extra.Each(func(_, encoded []byte) error {
 				ev := new(footfallv1.Event)
 				if err := ev.UnmarshalVT(encoded); err != nil {
 					return err
@@ -269,6 +270,9 @@ func (s *sender) send(ctx context.Context, plan *comparison, settings, activity 
 	h := s.history
 	if others := h.Total() - h.Orders - h.Refunds - h.Cancelled; plan != nil && plan.wanted == 0 && (others == 0 || !settings && !activity) {
 		return nil
+	}
+	if plan != nil {
+		slices.Sort(plan.omit)
 	}
 	restated := &footfallv1.Import{Id: s.id, AsOf: timestamppb.New(s.asOf)}
 	progress := Progress{Step: StepImport, Total: h.Total()}

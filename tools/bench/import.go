@@ -149,10 +149,8 @@ func convertOrders(ctx context.Context, dir, path string, n int) (cpu time.Durat
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, h.Close()) }()
-	for _, err := range h.Events(ctx, 0) {
-		if err != nil {
-			return 0, err
-		}
+	if err := h.Each(ctx, 0, func(orders.EncodedEvent) error { return nil }); err != nil {
+		return 0, err
 	}
 	if _, cpu = u.since(); h.Rows != int64(n) || len(h.Skipped) > 0 {
 		err = fmt.Errorf("%d of %d lines were read, and skipped: %v", h.Rows, n, h.Skipped)

@@ -56,6 +56,9 @@ type converter struct {
 	// and previousKey the key of that order.
 	previous    line
 	previousKey []byte
+	// run has the last lines, which all have the key runKey.
+	run    lineRun
+	runKey []byte
 
 	// These buffers are reused for each order.
 	lines           []line
@@ -170,6 +173,9 @@ func (c *converter) convert(ctx context.Context, t *tables.Table) error {
 	if err != nil && !errors.Is(err, errMaxRows) {
 		return err
 	}
+	if err := c.endRun(); err != nil {
+		return err
+	}
 	c.history.FileCurrency = c.currencies.commonest()
 	c.currencies.setRates(c.mapping, c.reasons)
 	c.history.Currency, c.validator.Currency = c.currencies.home, c.currencies.home
@@ -195,9 +201,9 @@ func (c *converter) convert(ctx context.Context, t *tables.Table) error {
 
 // decode returns the lines of a group. They are valid until the next call.
 func (c *converter) decode(encoded [][]byte) []line {
-	c.lines = slices.Grow(c.lines[:0], len(encoded))[:len(encoded)]
-	for i, b := range encoded {
-		c.lines[i].decode(b)
+	c.lines = c.lines[:0]
+	for _, run := range encoded {
+		c.lines = appendLines(c.lines, run)
 	}
 	return c.lines
 }
@@ -261,11 +267,35 @@ func (c *converter) readRow(row *tables.Row, l *line) error {
 		c.currencies.find(l.currency).rows++
 	}
 	c.remember(key, l)
-	c.buf = l.encode(c.buf[:0])
-	if err := c.groups.Add(key, c.buf); err != nil || len(c.reader.browser) == 0 || row.Part > 0 {
-		return err
+	if !bytes.Equal(key, c.runKey) || len(c.run.encoded) > maxRun {
+		if err := c.endRun(); err != nil {
+			return err
+		}
+		c.runKey = append(c.runKey[:0], key...)
 	}
-	return c.groups.Add(append([]byte{guestKey}, c.reader.browser...), c.buf)
+	if c.run.add(l); len(c.reader.browser) == 0 || row.Part > 0 {
+		return nil
+	}
+	return c.addToBrowser(l)
+}
+
+// maxRun is the size at which a run of lines ends, in bytes.
+const maxRun = 4 << 10
+
+// endRun adds the adjacent rows of an order to its group.
+func (c *converter) endRun() error {
+	if len(c.run.encoded) == 0 {
+		return nil
+	}
+	err := c.groups.Add(c.runKey, c.run.encoded)
+	c.run.reset()
+	return err
+}
+
+// addToBrowser adds a line to the group of the current row's browser.
+func (c *converter) addToBrowser(l *line) error {
+	c.buf, c.key = l.encode(c.buf), append(append(c.key[:0], guestKey), c.reader.browser...)
+	return c.groups.Add(c.key, c.buf)
 }
 
 func (c *converter) skipUnreadable(row *tables.Row) {

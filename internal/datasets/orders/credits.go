@@ -34,7 +34,7 @@ func (c *converter) noteOrder(o *order, why reason) error {
 		return nil
 	}
 	l := line{customer: []byte(o.customer), invalid: why}
-	c.buf = l.encode(c.buf[:0])
+	c.buf = l.encode(c.buf)
 	return c.credits.Add([]byte(o.number), c.buf)
 }
 
@@ -45,7 +45,7 @@ func (c *converter) deferCredit(o *order, lines []line) error {
 	for i := range lines {
 		l.state = binary.AppendUvarint(binary.AppendUvarint(l.state, uint64(lines[i].file)), uint64(lines[i].row))
 	}
-	c.buf = l.encode(c.buf[:0])
+	c.buf = l.encode(c.buf)
 	return c.credits.Add(o.refundOf, c.buf)
 }
 

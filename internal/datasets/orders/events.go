@@ -186,8 +186,7 @@ func (c *converter) convertActivity(l *line) error {
 	if err := c.add(ev, l.at, beforeOrder); err != nil || len(c.reader.browser) == 0 {
 		return err
 	}
-	c.buf = l.encode(c.buf[:0])
-	return c.groups.Add(append([]byte{guestKey}, c.reader.browser...), c.buf)
+	return c.addToBrowser(l)
 }
 
 // identify joins a guest who has events of their own with the customers that have used the same

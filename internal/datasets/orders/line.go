@@ -1,8 +1,10 @@
 package orders
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math/bits"
+	"slices"
 )
 
 // line holds the parsed values of one row. It is encoded while it waits for the other rows of its
@@ -79,45 +81,83 @@ func (l *line) texts() [10]*[]byte {
 	return [...]*[]byte{&l.customer, &l.currency, &l.product, &l.department, &l.store, &l.channel, &l.refundOf, &l.state, &l.profile, &l.id}
 }
 
-// encode appends the line to b. Most numbers are 0 and most texts empty: they take a bit each.
-func (l *line) encode(b []byte) []byte {
-	b = binary.AppendUvarint(b, uint64(l.file))
-	b = binary.AppendUvarint(b, uint64(l.row))
-	b = append(b, byte(l.invalid), byte(l.has), byte(l.has>>8), 0, 0, 0, 0)
-	at, present := len(b)-4, uint32(0)
+// lineRun encodes consecutive lines. Each has only the values that differ from the line before it:
+// most are 0 or empty, or belong to the whole order.
+type lineRun struct {
+	encoded []byte
+	// These are the values of the last line. Its texts point into encoded.
+	row     int64
+	head    uint64
+	numbers [13]int64
+	texts   [10][]byte
+}
+
+// The bits for the values that an encoded line has. Those of the numbers come first.
+const (
+	firstTextBit = 16
+	headBit      = 31
+)
+
+func (r *lineRun) reset() { *r = lineRun{encoded: r.encoded[:0]} }
+
+func (r *lineRun) add(l *line) {
+	at, changed := len(r.encoded), uint32(0)
+	b := binary.AppendVarint(append(r.encoded, 0, 0, 0, 0), l.row-r.row)
+	r.row = l.row
+	if head := uint64(l.file)<<24 | uint64(l.has)<<8 | uint64(l.invalid); head != r.head {
+		changed, r.head, b = 1<<headBit, head, binary.AppendUvarint(b, head)
+	}
 	for i, v := range l.numbers() {
-		if *v != 0 {
-			present |= 1 << i
-			b = binary.AppendVarint(b, *v)
+		if *v != r.numbers[i] {
+			changed, r.numbers[i], b = changed|1<<i, *v, binary.AppendVarint(b, *v)
 		}
 	}
 	for i, text := range l.texts() {
-		if len(*text) > 0 {
-			present |= 1 << (16 + i)
+		if len(*text)+len(r.texts[i]) > 0 && !bytes.Equal(*text, r.texts[i]) {
 			b = appendValue(b, *text)
+			changed, r.texts[i] = changed|1<<(firstTextBit+i), b[len(b)-len(*text):]
 		}
 	}
-	binary.LittleEndian.PutUint32(b[at:], present)
-	return b
+	binary.LittleEndian.PutUint32(b[at:], changed)
+	r.encoded = b
 }
 
-// decode is the inverse of encode.
-func (l *line) decode(b []byte) {
-	file, n := binary.Uvarint(b)
-	row, m := binary.Uvarint(b[n:])
-	b = b[n+m:]
-	*l = line{}
-	l.file, l.row, l.invalid, l.has = int(file), int64(row), reason(b[0]), values(binary.LittleEndian.Uint16(b[1:]))
-	withNumber, withText := binary.LittleEndian.Uint16(b[3:]), binary.LittleEndian.Uint16(b[5:])
-	b = b[7:]
-	numbers, texts := l.numbers(), l.texts()
-	for ; withNumber != 0; withNumber &= withNumber - 1 {
-		v, n := binary.Varint(b)
-		*numbers[bits.TrailingZeros16(withNumber)], b = v, b[n:]
+// encode returns a run of one line, which reuses buf.
+func (l *line) encode(buf []byte) []byte {
+	r := lineRun{encoded: buf[:0]}
+	r.add(l)
+	return r.encoded
+}
+
+// appendLines decodes the lines of a run.
+func appendLines(lines []line, b []byte) []line {
+	for first := true; len(b) > 0; first = false {
+		lines = slices.Grow(lines, 1)[:len(lines)+1]
+		l := &lines[len(lines)-1]
+		if first {
+			*l = line{}
+		} else {
+			*l = lines[len(lines)-2]
+		}
+		changed := binary.LittleEndian.Uint32(b)
+		rows, n := binary.Varint(b[4:])
+		if l.row, b = l.row+rows, b[4+n:]; changed&(1<<headBit) != 0 {
+			head, n := binary.Uvarint(b)
+			l.file, l.has, l.invalid, b = int(head>>24), values(head>>8), reason(head), b[n:]
+		}
+		numbers, texts := l.numbers(), l.texts()
+		for left := uint16(changed); left != 0; left &= left - 1 {
+			v, n := binary.Varint(b)
+			*numbers[bits.TrailingZeros16(left)], b = v, b[n:]
+		}
+		for left := uint16(changed &^ (1 << headBit) >> firstTextBit); left != 0; left &= left - 1 {
+			text := texts[bits.TrailingZeros16(left)]
+			if *text, b = cutValue(b); len(*text) == 0 {
+				*text = nil
+			}
+		}
 	}
-	for ; withText != 0; withText &= withText - 1 {
-		*texts[bits.TrailingZeros16(withText)], b = cutValue(b)
-	}
+	return lines
 }
 
 // appendValue appends a value with its length to a list.

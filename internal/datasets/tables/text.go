@@ -62,6 +62,12 @@ func (r *textReader) read(b *batch) error {
 	}
 	whole := errors.Is(r.ended, io.EOF)
 	b.extra = b.extra[:0]
+	// Checking a block costs much less than checking each of its rows.
+	complete := text[:bytes.LastIndexByte(text, '\n')+1]
+	if !utf8.Valid(complete) || bytes.IndexByte(complete, 0) >= 0 {
+		complete = nil
+	}
+	unchecked := len(text) - len(complete)
 	for len(text) > 0 {
 		if r.drop || r.line < r.skip {
 			end := bytes.IndexByte(text, '\n')
@@ -83,7 +89,7 @@ func (r *textReader) read(b *batch) error {
 		if size > maxRow {
 			rowErr, r.drop = TooLong, text[size-1] != '\n'
 		}
-		r.add(b, text[:size], rowErr)
+		r.add(b, text[:size], rowErr, len(text)-size >= unchecked)
 		text = text[size:]
 	}
 	r.rest = append(r.rest[:0], text...)
@@ -131,18 +137,18 @@ func (r *textReader) seek(share float64) bool {
 	return true
 }
 
-// add appends a row to the batch.
-func (r *textReader) add(b *batch, row []byte, rowErr RowError) {
+// add appends a row to the batch. clean says that it is known to be UTF-8 without NUL bytes.
+func (r *textReader) add(b *batch, row []byte, rowErr RowError, clean bool) {
 	line := r.line + 1
 	if r.unknown {
 		line = 0
 	}
 	r.line += int64(bytes.Count(row, []byte{'\n'}))
-	if bytes.IndexByte(row, 0) >= 0 {
+	if !clean && bytes.IndexByte(row, 0) >= 0 {
 		rowErr = NULBytes
 	}
 	if rowErr == "" {
-		r.format.put(b, b.add(line), utf8.Valid(row))
+		r.format.put(b, b.add(line), clean || utf8.Valid(row))
 	} else if len(bytes.TrimSpace(row)) > 0 {
 		b.addInvalid(line, rowErr, row)
 	}
