@@ -5,14 +5,20 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+	"unsafe"
 )
 
 // ParseMoneyText parses a formatted amount, such as 12.5, "1.234,56 €", (12.50) or 12,50-, into
 // ten-thousandths. comma selects the comma as the decimal separator. A thousands separator must be
 // followed by three digits, so that a wrong choice is an error instead of a hundredfold amount.
 func ParseMoneyText(b []byte, comma bool) (amount int64, ok bool) {
-	if v, err := ParseMoney(string(b)); err == nil && !comma {
-		return v, true
+	if len(b) == 1 && b[0]-'0' <= 9 { // most quantities
+		return int64(b[0]-'0') * MoneyScale, true
+	}
+	if !comma {
+		if v, err := ParseMoney(unsafe.String(unsafe.SliceData(b), len(b))); err == nil {
+			return v, true
+		}
 	}
 	var plain [40]byte
 	n, negative, digits := 0, false, false

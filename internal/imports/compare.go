@@ -29,7 +29,7 @@ const (
 	// maxStores bounds the set of stores. Files with more cover every store.
 	maxStores = 100_000
 	// listMemory is the memory for the lists of the files, and for those of a comparison, in bytes.
-	listMemory = 32 << 20
+	listMemory = 16 << 20
 )
 
 // span is a range of times in Unix milliseconds, both inclusive.

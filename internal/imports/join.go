@@ -28,8 +28,17 @@ type buckets struct {
 	sums []uint64
 	// inCluster is set if the cluster has a record.
 	inCluster []bool
-	buffer    []byte
+	// pending has the next changes. Applied together, their cache misses overlap.
+	pending []bucketChange
+	buffer  []byte
 }
+
+type bucketChange struct {
+	index, sum uint64
+	inCluster  bool
+}
+
+const maxPending = 256
 
 func (b *buckets) indexOf(number string) uint64 {
 	return xxhash.Sum64String(number) >> 32 * uint64(len(b.sums)) >> 32
@@ -45,10 +54,20 @@ func (b *buckets) add(number string, r *record) {
 		sum = xxhash.Sum64(b.buffer)
 	}
 	if r.origin == inFiles {
-		b.sums[n] -= sum
-	} else {
-		b.sums[n], b.inCluster[n] = b.sums[n]+sum, true
+		sum = -sum
 	}
+	if b.pending = append(b.pending, bucketChange{n, sum, r.origin != inFiles}); len(b.pending) == maxPending {
+		b.flush()
+	}
+}
+
+func (b *buckets) flush() {
+	for _, change := range b.pending {
+		if b.sums[change.index] += change.sum; change.inCluster {
+			b.inCluster[change.index] = true
+		}
+	}
+	b.pending = b.pending[:0]
 }
 
 // join reconciles the records of the files with the cluster's, number by number. It groups only the
@@ -58,21 +77,23 @@ func (c *comparison) join(ctx context.Context, cluster *spill.List) (err error) 
 	if cluster.Len() == 0 {
 		return c.eachRecord(ctx, files, func(_ string, r *record) error { c.reconcileRecords(r); return nil })
 	}
-	size := min(files.Len()+cluster.Len(), maxBuckets)
+	size := min(max(files.Len(), cluster.Len()), maxBuckets)
 	b := buckets{sums: make([]uint64, size), inCluster: make([]bool, size), buffer: make([]byte, 0, 256)}
 	for _, side := range []*spill.List{files, cluster} {
 		if err := c.eachRecord(ctx, side, func(number string, r *record) error { b.add(number, r); return nil }); err != nil {
 			return err
 		}
 	}
+	b.flush()
+	differ := slices.ContainsFunc(b.sums, func(sum uint64) bool { return sum != 0 })
 	groups := tables.NewGroups(tables.GroupOptions{Dir: c.options.Dir, Memory: joinMemory})
 	defer func() { err = errors.Join(err, groups.Close()) }()
 	var twin record
 	route := func(number string, r *record) error {
 		switch n := b.indexOf(number); {
-		case !b.inCluster[n]:
+		case differ && !b.inCluster[n]:
 			c.reconcileRecords(r)
-		case b.sums[n] != 0:
+		case differ && b.sums[n] != 0:
 			c.joined++
 			c.buffer = r.encode(append(c.buffer[:0], number...))
 			return groups.Add(c.buffer[:len(number)], c.buffer[len(number):])
@@ -82,10 +103,12 @@ func (c *comparison) join(ctx context.Context, cluster *spill.List) (err error) 
 		}
 		return nil
 	}
-	if slices.ContainsFunc(b.sums, func(sum uint64) bool { return sum != 0 }) {
-		err = c.eachRecord(ctx, files, route)
+	if differ {
+		if err := c.eachRecord(ctx, files, route); err != nil {
+			return err
+		}
 	}
-	if err = cmp.Or(err, c.eachRecord(ctx, cluster, route)); err != nil {
+	if err := c.eachRecord(ctx, cluster, route); err != nil {
 		return err
 	}
 	var records []record

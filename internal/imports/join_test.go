@@ -24,7 +24,11 @@ var differences = []func(r record) []record{
 	func(r record) []record { r.state = cancelled; return []record{r} },
 	func(r record) []record { r.origin, r.eventID = live, "event"; return []record{r} },
 	func(r record) []record { r.origin, r.version = otherImport, r.version+1; return []record{r} },
-	func(r record) []record { twice := r; twice.origin, twice.eventID = live, "event"; return []record{r, twice} },
+	func(r record) []record {
+		twice := r
+		twice.origin, twice.eventID = live, "event"
+		return []record{r, twice}
+	},
 	func(r record) []record {
 		return []record{r, {origin: live, refund: true, id: "refund", order: r.id, customer: r.customer, at: r.at, amount: 5, applied: 5}}
 	},

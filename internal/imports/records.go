@@ -172,7 +172,10 @@ func appendText(b []byte, text string) []byte {
 }
 
 func cutText(b []byte) (text string, rest []byte) {
-	size, n := binary.Uvarint(b)
+	size, n := uint64(b[0]), 1
+	if size >= 0x80 {
+		size, n = binary.Uvarint(b)
+	}
 	b = b[n:]
 	return unsafe.String(unsafe.SliceData(b), size), b[size:]
 }

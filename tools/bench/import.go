@@ -62,7 +62,7 @@ func (s *Suite) importFile(ctx context.Context) error {
 		rates []float64
 	}{
 		{count(n) + " order lines of a CSV file, read and gathered to orders, per core", own},
-		{"the same, converted to events in order of time, per core", events},
+		{"the same, converted to events sorted by customer, per core", events},
 	} {
 		slices.Sort(r.rates)
 		row := Row{Group: "import", Name: r.name, Value: r.rates[1], Unit: "lines/s"}

@@ -125,10 +125,10 @@ const (
 
 // example keeps the newest examples of both kinds.
 func (c *converter) example(e Example) {
-	if c.SumOnly {
+	special := func(e Example) bool { return e.Cancelled || e.Refunded > 0 }
+	if c.SumOnly || !special(e) && e.Event.Time.Seconds < c.oldestExample {
 		return
 	}
-	special := func(e Example) bool { return e.Cancelled || e.Refunded > 0 }
 	newest := func(a, b Example) int {
 		return cmp.Or(b.Event.Time.AsTime().Compare(a.Event.Time.AsTime()), cmp.Compare(a.Event.EventId, b.Event.EventId),
 			cmp.Compare(a.Event.CustomerId, b.Event.CustomerId))
@@ -143,6 +143,9 @@ func (c *converter) example(e Example) {
 		}
 	}
 	if n == limit {
+		if !special(e) {
+			c.oldestExample = c.examples[last].Event.Time.Seconds
+		}
 		if newest(e, c.examples[last]) > 0 {
 			return
 		}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -42,8 +43,10 @@ type converter struct {
 
 	months   map[int]*Month
 	examples []Example
-	products map[uint64]*product // by the hash of the ID
-	findings findings
+	// oldestExample is the time of the oldest usual example in Unix seconds, once there are enough.
+	oldestExample int64
+	products      map[uint64]*product // by the hash of the ID
+	findings      findings
 
 	// settingNames has the names of the attributes, then the purposes, as in a line's profile.
 	settingNames []string
@@ -61,6 +64,7 @@ type converter struct {
 	runKey []byte
 
 	// These buffers are reused for each order.
+	sale            *footfallv1.Event
 	lines           []line
 	items           []item
 	purchase        []*footfallv1.Line
@@ -130,8 +134,9 @@ func newConverter(t *tables.Table, m *Mapping, o Options) (*converter, error) {
 	c := &converter{
 		Options: o, mapping: m, history: &History{Location: loc, table: t, reasons: reasons}, reasons: reasons,
 		reader: newReader(m, t, loc, reasons), rules: newClassifier(m, reasons),
-		currencies: currencies{home: o.Currency, given: given, byText: map[string]*currency{}},
-		files:      make([]fileSpan, len(t.Files)), months: map[int]*Month{}, products: map[uint64]*product{},
+		currencies:    currencies{home: o.Currency, given: given, byText: map[string]*currency{}},
+		oldestExample: math.MinInt64,
+		files:         make([]fileSpan, len(t.Files)), months: map[int]*Month{}, products: map[uint64]*product{},
 		findings:  findings{customers: map[uint64]uint32{}, days: map[int32]int64{}},
 		hasEvents: slices.ContainsFunc(m.Rows, func(r Rule) bool { return isActivity(r.Kind) }),
 
@@ -145,6 +150,8 @@ func newConverter(t *tables.Table, m *Mapping, o Options) (*converter, error) {
 	}
 	c.reader.clock.latest = o.Now.Add(24 * time.Hour).UnixMilli()
 	c.asOf = cmp.Or(o.AsOf, o.Now).UnixMilli()
+	c.sale = newEvent("", "", 0)
+	c.sale.Kind = &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{}}
 	c.prepareJoins(t)
 	if !o.SumOnly {
 		c.history.sorter = spill.NewSorter(o.Dir, runSize)

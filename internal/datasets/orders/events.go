@@ -65,11 +65,10 @@ func (c *converter) convertSale(o *order, lines []line, n int) error {
 		}
 		to.Amount, to.Discount = c.money(item.amount), optionalMoney(item.discount)
 	}
-	ev := newEvent(o.number, o.customer, o.at)
-	ev.Kind = &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{
-		Lines: c.purchase[:len(c.items)], StoreId: text(o.store), Channel: text(o.channel),
-		Shipping: optionalMoney(o.bill.shipping), Tax: optionalMoney(o.bill.tax),
-	}}
+	ev, p, at := c.sale, c.sale.GetPurchase(), time.UnixMilli(o.at)
+	ev.EventId, ev.CustomerId, ev.Time.Seconds, ev.Time.Nanos = o.number, o.customer, at.Unix(), int32(at.Nanosecond())
+	p.Lines, p.StoreId, p.Channel = c.purchase[:len(c.items)], text(o.store), text(o.channel)
+	p.Shipping, p.Tax = optionalMoney(o.bill.shipping), optionalMoney(o.bill.tax)
 	why := c.validate("order", ev)
 	var refund *footfallv1.Event
 	if o.repaid > 0 && why == 0 {

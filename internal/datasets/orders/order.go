@@ -2,6 +2,7 @@ package orders
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"footfall/messages"
@@ -275,7 +276,7 @@ func (c *converter) report(o *order, state RowKind, why reason) error {
 		return err
 	}
 	r := Order{
-		Number: o.number, Unnumbered: o.unnumbered, Customer: o.customer, Store: text([]byte(string(o.store))), Total: o.paid, Refunded: o.repaid,
+		Number: o.number, Unnumbered: o.unnumbered, Customer: o.customer, Store: strings.Clone(text(o.store)), Total: o.paid, Refunded: o.repaid,
 		State: state, Reason: c.reasons.list[why].text, Invalid: c.reasons.list[why].invalid,
 	}
 	if why != 0 && why == c.joins.noLines { // the table of line items may be incomplete

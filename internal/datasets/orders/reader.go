@@ -101,12 +101,10 @@ func newReader(m *Mapping, t *tables.Table, loc *time.Location, reasons *reasons
 
 // first returns the first value of some columns.
 func first(row *tables.Row, columns []int) []byte {
-	for _, c := range columns {
-		if v := trim(row.Fields[c]); len(v) > 0 {
-			return v
-		}
+	if len(columns) == 0 { // which is usual, and then costs no call
+		return nil
 	}
-	return nil
+	return findValue(row, columns, false)
 }
 
 // firstID returns the first value of some columns as an ID.
@@ -114,7 +112,18 @@ func firstID(row *tables.Row, columns []int) []byte {
 	if len(columns) == 0 {
 		return nil
 	}
-	return parseID(first(row, columns))
+	return findValue(row, columns, true)
+}
+
+func findValue(row *tables.Row, columns []int, isID bool) []byte {
+	for _, c := range columns {
+		if v := trim(row.Fields[c]); len(v) > 0 && isID {
+			return parseID(v)
+		} else if len(v) > 0 {
+			return v
+		}
+	}
+	return nil
 }
 
 // joined returns the values of some columns, with a separator between them. The result is valid
@@ -158,8 +167,10 @@ func (r *reader) read(row *tables.Row, l *line) {
 	l.currency, l.product, l.department = first(row, r.currency), firstID(row, r.product), first(row, r.department)
 	l.store, l.channel, l.refundOf = firstID(row, r.store), first(row, r.channel), firstID(row, r.refundOf)
 	l.id = firstID(row, r.line)
-	r.stateBuf, r.profileBuf = listValues(r.stateBuf, row, r.state), listValues(r.profileBuf, row, r.profile)
-	l.state, l.profile = r.stateBuf, r.profileBuf
+	if len(r.state)+len(r.profile) > 0 {
+		r.stateBuf, r.profileBuf = listValues(r.stateBuf, row, r.state), listValues(r.profileBuf, row, r.profile)
+		l.state, l.profile = r.stateBuf, r.profileBuf
+	}
 	if text := r.joined(row, r.at, ' ', bytes.TrimSpace); len(text) > 0 {
 		if at, ok := r.clock.parse(text, first(row, r.zone)); ok {
 			l.at, l.has = at, hasTime
@@ -202,12 +213,11 @@ func (r *reader) readCustomer(row *tables.Row, l *line) {
 // number returns the number of a row's order, which is valid until the next call. It is empty if
 // the row has none, and also if a spreadsheet has rounded it.
 func (r *reader) number(row *tables.Row) (number []byte, rounded bool) {
-	for _, column := range r.order {
-		if isRounded(parseID(row.Fields[column])) {
-			return nil, true
-		}
+	number = r.joined(row, r.order, '-', parseID)
+	if bytes.IndexByte(number, '+') >= 0 && slices.ContainsFunc(r.order, func(column int) bool { return isRounded(parseID(row.Fields[column])) }) {
+		return nil, true
 	}
-	if number = r.joined(row, r.order, '-', parseID); isMissing(number) || bytes.IndexByte(number, 0) >= 0 {
+	if isMissing(number) || bytes.IndexByte(number, 0) >= 0 {
 		return nil, false
 	}
 	return number, false
@@ -215,9 +225,10 @@ func (r *reader) number(row *tables.Row) (number []byte, rounded bool) {
 
 // readNumber reads the first value of some columns, and reports whether there is a valid one.
 func (r *reader) readNumber(row *tables.Row, l *line, columns []int, to *int64, has values, invalid reason) bool {
-	if len(columns) == 0 {
-		return false
-	}
+	return len(columns) > 0 && r.parseNumber(row, l, columns, to, has, invalid)
+}
+
+func (r *reader) parseNumber(row *tables.Row, l *line, columns []int, to *int64, has values, invalid reason) bool {
 	text := first(row, columns)
 	if len(text) == 0 {
 		return false

@@ -18,7 +18,7 @@ import (
 )
 
 // runSize bounds the events that are sorted in memory at once, in bytes.
-const runSize = 64 << 20
+const runSize = 32 << 20
 
 // store adds an event to the history. Among its customer's events it is sorted by a time in Unix
 // milliseconds, which may differ from its own, and then by rank.

@@ -142,7 +142,9 @@ func parseDate(b []byte, order DateOrder) (m timestamp, ok bool) {
 	var digits [3]int
 	named := -1
 	for i := range parts {
-		if i > 0 {
+		if rest := b[s.at:]; i > 0 && len(rest) > 1 && rest[0]-'-' <= '/'-'-' && rest[1]-'0' <= 9 { // one of -./ and a digit
+			s.at++
+		} else if i > 0 {
 			s.skipWords("st", "nd", "rd", "th", "er", "年", "月", "년", "월")
 			s.skip("/.-, ")
 			s.skipWords("de ", "del ", "of ")

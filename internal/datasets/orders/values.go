@@ -10,16 +10,26 @@ import (
 // trim returns a value without blanks, and nothing for "(not set)", which Google Analytics writes
 // for a missing value.
 func trim(b []byte) []byte {
+	if isPlain(b) {
+		return b
+	}
 	if b = bytes.TrimSpace(b); string(b) == "(not set)" {
 		return nil
 	}
 	return b
 }
 
+// isPlain reports whether a value begins and ends with an ASCII letter, a digit or the like, as most
+// do. It then has neither blanks nor quotes nor parentheses around it.
+func isPlain(b []byte) bool { return len(b) > 0 && b[0]-'0' <= 'z'-'0' && b[len(b)-1]-'0' <= 'z'-'0' }
+
 // parseID returns an ID without the traces of spreadsheets: blanks, the apostrophe that makes a
 // number text, and the decimals that pandas gives to numbers with gaps.
 func parseID(b []byte) []byte {
-	return messages.TrimFloatSuffix(bytes.TrimPrefix(trim(b), []byte("'")))
+	if !isPlain(b) {
+		b = bytes.TrimPrefix(trim(b), []byte("'"))
+	}
+	return messages.TrimFloatSuffix(b)
 }
 
 // normalizeID is [messages.NormalizeID] for bytes.
@@ -56,11 +66,11 @@ func isMissing(id []byte) bool {
 	if len(id) == 0 {
 		return true
 	}
-	if len(id) > len("undefined") || id[0]-'0' <= 9 {
+	if len(id) > len("undefined") || id[0]-'0' <= 9 || id[len(id)-1]-'0' <= 9 {
 		return false
 	}
 	for _, text := range missingIDs {
-		if strings.EqualFold(string(id), text) {
+		if len(id) == len(text) && strings.EqualFold(stringOf(id), text) {
 			return true
 		}
 	}

@@ -48,7 +48,7 @@ func (s *Sorter) Add(key, value []byte) error {
 		}
 	}
 	if n := len(s.text); n+size > cap(s.text) { // append would grow it in many small steps
-		s.text = append(make([]byte, 0, max(n+size, min(4*n, s.runSize))), s.text...)
+		s.text = append(make([]byte, 0, max(n+size, min(max(32*n, s.runSize>>10), s.runSize))), s.text...)
 	}
 	if n := len(s.entries); n == cap(s.entries) {
 		s.entries = slices.Grow(s.entries, n)

@@ -235,8 +235,11 @@ func appendEntry(b, key, value []byte) []byte {
 
 // Cut returns the first of some encoded entries, and the others.
 func Cut(entries []byte) (key, value, rest []byte) {
-	keySize, n := binary.Uvarint(entries)
-	valueSize, m := binary.Uvarint(entries[n:])
+	keySize, n, valueSize, m := uint64(entries[0]), 1, uint64(entries[1]), 1
+	if keySize|valueSize >= 0x80 {
+		keySize, n = binary.Uvarint(entries)
+		valueSize, m = binary.Uvarint(entries[n:])
+	}
 	from := n + m + int(keySize)
 	to := from + int(valueSize)
 	return entries[n+m : from : from], entries[from:to:to], entries[to:]

@@ -71,15 +71,14 @@ func (s *splitter) checkWidth() RowError {
 
 // splitPlain splits a line in which quotes have no meaning.
 func (s *splitter) splitPlain(line []byte) {
-	s.cells = s.cells[:0]
+	cells := s.cells[:0]
 	for {
 		i := bytes.IndexByte(line, s.delimiter)
 		if i < 0 {
-			s.cells = append(s.cells, line)
+			s.cells = append(cells, line)
 			return
 		}
-		s.cells = append(s.cells, line[:i])
-		line = line[i+1:]
+		cells, line = append(cells, line[:i]), line[i+1:]
 	}
 }
 
