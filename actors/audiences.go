@@ -60,6 +60,12 @@ func (h *Host) Transitions(ctx context.Context, shard int, after uint64, limit i
 	return h.store.Transitions(ctx, shard, st.Epoch, after, limit)
 }
 
+func (h *Host) writeTransitions(ctx context.Context, batches []messages.ShardTransitions) []error {
+	began := h.cfg.Now()
+	defer func() { h.cfg.Metrics.observeCommit(h.cfg.Now().Sub(began)) }()
+	return h.store.AppendTransitions(ctx, batches)
+}
+
 // allowPromptDecision reports whether one more customer may be decided without delay.
 func (h *Host) allowPromptDecision() bool { return h.promptDecisions.Add(1) <= maxPromptDecisions }
 

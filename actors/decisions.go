@@ -446,10 +446,8 @@ func (d *decisions) commit(now time.Time) {
 	}
 	d.commitInFlight = true
 	t := s.term
-	s.host.committerOf(s.id).add(pendingCommit{
-		messages.ShardTransitions{Shard: s.id, Epoch: s.epoch, Rows: rows},
-		func(err error) { s.send(transitionsCommitted{inTerm{t}, err}) },
-	})
+	batch := messages.ShardTransitions{Shard: s.id, Epoch: s.epoch, Rows: rows}
+	s.host.committers[s.id%len(s.host.committers)].Add(s.host.ctx, batch, func(err error) { s.send(transitionsCommitted{inTerm{t}, err}) })
 }
 
 // onCommitted applies committed transitions to the memberships, or schedules a retry.

@@ -18,6 +18,7 @@ import (
 	"footfall/actors/appender"
 	"footfall/actors/audiences"
 	"footfall/actors/audiences/expression"
+	"footfall/actors/committer"
 	"footfall/actors/limiter"
 	"footfall/actors/logscan"
 	"footfall/actors/pacer"
@@ -72,9 +73,8 @@ type Host struct {
 	gaps expression.GapTotals
 	// value predicts orders and revenue; nil before the first fit.
 	value atomic.Pointer[value.Model]
-	// committers has one committer per database. commits tracks their goroutines.
-	committers []committer
-	commits    sync.WaitGroup
+	// committers has one committer per database.
+	committers []committer.Committer
 	// promptDecisions counts the customers that were decided without delay since the last
 	// maintenance.
 	promptDecisions atomic.Int64
@@ -107,14 +107,14 @@ func NewHost(cfg Config, log store.Log, store Store, scorer Scorer) (*Host, erro
 		cfg: cfg, log: log, store: store, scorer: scorer, calendar: calendar,
 		limiter: limiter.New(cfg.Databases), scanner: logscan.New(cfg.foldConfig(), log, store, cfg.Logger),
 		scans:      limiter.NewScans(cfg.Databases),
-		committers: make([]committer, max(cfg.Databases, 1)),
+		committers: make([]committer.Committer, max(cfg.Databases, 1)),
 		rounds:     pacer.New(scoringPeriod, cfg.Now), bulkRows: semaphore.NewWeighted(int64(2 * ScoreRows * runtime.GOMAXPROCS(0))),
 	}
 	h.memoryBudget.Store(cfg.MemoryBudget)
 	h.appender = appender.New(h.appendRecords, cfg.Now)
 	h.audiences.Publish = h.sendAudiences
 	for i := range h.committers {
-		h.committers[i].host = h
+		h.committers[i].Write, h.committers[i].Now = h.writeTransitions, cfg.Now
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.system = actor.NewActorSystem(actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return cfg.Logger }))
@@ -214,7 +214,9 @@ func (h *Host) stop(ctx context.Context) error {
 		s.background.Wait()
 		s.standby.close()
 	}
-	h.commits.Wait()
+	for i := range h.committers {
+		h.committers[i].Wait()
+	}
 	h.system.Shutdown()
 	return errors.Join(errs...)
 }

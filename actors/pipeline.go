@@ -304,7 +304,7 @@ func (p *pipeline) sendJobs() bool {
 func (p *pipeline) addJob(q *scoringQueue, maxRows int) {
 	s, now := p.shard, p.shard.host.cfg.Now()
 	job := &scoringJob{
-		term: s.term, queue: q, first: q.Popped(), sweep: p.sweep.run, customers: p.dequeue(q, maxRows), began: s.termMillis(now),
+		term: s.term, queue: q, first: q.Popped(), sweep: p.sweep.run, customers: s.residents.TakeUnscored(&q.Queue, maxRows, q == &p.live), began: s.termMillis(now),
 		position: messages.Position{Offset: max(s.fold.Next, 1) - 1}, // the whole record before the next one
 	}
 	if q == &p.bulk {
@@ -341,25 +341,6 @@ func (p *pipeline) addJob(q *scoringQueue, maxRows int) {
 		p.snapshot.Load(rec, job.times[i], s.fold.Calendar)
 		p.snapshot.Row(job.request.Features[i*featureCount:], job.request.Sequences[i*sequenceCount:])
 	}
-}
-
-// dequeue removes up to maxRows customers from a queue, and flags them as Scoring.
-func (p *pipeline) dequeue(q *scoringQueue, maxRows int) []residents.Queued {
-	r := p.shard.residents
-	out := make([]residents.Queued, 0, min(q.Len(), maxRows))
-	for q.Len() > 0 && len(out) < maxRows {
-		next := q.Pop()
-		if !r.InUse(next.Slot) {
-			continue
-		}
-		if c := r.At(next.Slot); c.Has(residents.Unscored) && !c.Has(residents.Scoring) && c.LiveChange() == (q == &p.live) {
-			c.Unset(residents.Unscored)
-			c.SetLiveChange(false)
-			c.Set(residents.Scoring)
-			out = append(out, next)
-		}
-	}
-	return out
 }
 
 // advanceSweep queues customers of the sweep until the bulk queue fills a request.
@@ -421,20 +402,7 @@ func (p *pipeline) onScored(job *scoringJob, reply *messages.ScoreReply) {
 			continue
 		}
 		scores := append(scratch[:0], s.residents.At(slot).Scores()...)
-		for j := range reply.Models {
-			model := &reply.Models[j]
-			value := i
-			if model.Rows != nil {
-				var chosen bool
-				if value, chosen = slices.BinarySearch(model.Rows, uint32(i)); !chosen {
-					continue
-				}
-			}
-			scores = p.models.Merge(scores, fold.PackedScore{
-				Model: numbers[j], Value: model.Values[value], Epoch: uint32(s.epoch),
-				Position: job.position, Time: job.times[i],
-			})
-		}
+		scores = p.models.MergeRow(scores, reply.Models, numbers, i, fold.PackedScore{Epoch: uint32(s.epoch), Position: job.position, Time: job.times[i]})
 		fold.SetOutdated(scores, s.residents.At(slot).Has(residents.Unscored))
 		s.residents.SetScores(slot, scores)
 		if live {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/actors/audiences"
+	"footfall/actors/committer"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -188,7 +189,7 @@ func TestRulesWithScoresWait(t *testing.T) {
 				n.start()
 				defer n.closeStore()
 				entries := func() (out []string) {
-					<-time.After(4 * commitInterval)
+					<-time.After(4 * committer.Interval)
 					all, _ := n.committed()
 					for _, tr := range all {
 						require.Equal(t, audiences.Entered, tr.GetChange())

@@ -44,7 +44,7 @@ type Config struct {
 	QueueRows int
 	// InFlight is the number of concurrent batches. The default is 2, so that one batch is prepared
 	// or answered while another computes. On the CPU, where a small model uses one core per run,
-	// the default is the number of cores minus one if that is larger.
+	// the default is the number of cores minus one, so that a backlog leaves a core to the rest.
 	InFlight int
 	// RunTimeout is the duration after which a run counts as hanging: 10 s by default.
 	RunTimeout time.Duration
@@ -164,7 +164,7 @@ const maxInFlight = 64
 
 func inFlight(device string, cores int) int {
 	if strings.HasPrefix(device, "CPU") {
-		return min(max(2, cores-1), maxInFlight)
+		return min(max(1, cores-1), maxInFlight)
 	}
 	return 2
 }

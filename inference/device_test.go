@@ -113,7 +113,7 @@ func start(tb testing.TB, dir string, runner *fakeRunner, change func(*Config)) 
 	metrics := NewMetrics(f.reg)
 	config := Config{
 		System: newSystem(), Registry: registry, Runner: runner, Metrics: metrics,
-		MaxRows: 8, MaxDelay: 2 * time.Millisecond, QueueRows: 32,
+		MaxRows: 8, MaxDelay: 2 * time.Millisecond, QueueRows: 32, InFlight: 2,
 		Log: slog.New(slog.NewTextHandler(f.log, nil)),
 	}
 	if change != nil {
@@ -560,10 +560,10 @@ func TestConfigFaults(t *testing.T) {
 }
 
 func TestInFlight(t *testing.T) {
-	for want, have := range map[int]int{2: inFlight("CPU:0", 1), 15: inFlight("CPU:1", 16), maxInFlight: inFlight("CPU:0", 256)} {
+	for want, have := range map[int]int{1: inFlight("CPU:0", 1), 15: inFlight("CPU:1", 16), maxInFlight: inFlight("CPU:0", 256)} {
 		require.Equal(t, want, have)
 	}
-	require.Equal(t, 2, inFlight("CPU:0", 2))
+	require.Equal(t, 1, inFlight("CPU:0", 2))
 	require.Equal(t, 2, inFlight("GPU:0", 16))
 }
 

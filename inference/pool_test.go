@@ -109,7 +109,7 @@ func startPool(tb testing.TB, dir string, m *machine, change func(*PoolConfig)) 
 	config := PoolConfig{
 		Config: Config{
 			System: newSystem(), Registry: registry, Runner: m, Metrics: metrics,
-			MaxRows: 8, MaxDelay: 2 * time.Millisecond, QueueRows: 32, RunTimeout: time.Second,
+			MaxRows: 8, MaxDelay: 2 * time.Millisecond, QueueRows: 32, InFlight: 2, RunTimeout: time.Second,
 			Log: slog.New(slog.DiscardHandler),
 		},
 		Devices: []string{"CPU:0", "CPU:1"},

@@ -3,6 +3,7 @@ package fold
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -133,6 +134,22 @@ func (t *ModelTable) Merge(scores []byte, s PackedScore) []byte {
 	var b [ScoreBytes]byte
 	s.put(b[:])
 	return append(scores, b[:]...)
+}
+
+// MergeRow merges the values that models gave one row of a request. numbers has the numbers of the
+// models, and s the other fields of the scores.
+func (t *ModelTable) MergeRow(scores []byte, models []messages.ModelScores, numbers []uint16, row int, s PackedScore) []byte {
+	for j := range models {
+		value, chosen := row, true
+		if rows := models[j].Rows; rows != nil {
+			value, chosen = slices.BinarySearch(rows, uint32(row))
+		}
+		if chosen {
+			s.Model, s.Value = numbers[j], models[j].Values[value]
+			scores = t.Merge(scores, s)
+		}
+	}
+	return scores
 }
 
 // Decode returns the scores with the names of their models.

@@ -1,5 +1,5 @@
 // Package pacer gathers the work of a node's shards into rounds. A run of a model has a fixed cost
-// of about a hundred rows, so the shards offer their rows at the same moment, a few times a second.
+// of dozens of rows, so the shards offer their rows at the same moment, a few times a second.
 package pacer
 
 import (

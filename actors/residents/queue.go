@@ -53,3 +53,22 @@ func (q *Queue) Age(now uint32) uint32 {
 	}
 	return now - q.entries[q.head].Since
 }
+
+// TakeUnscored removes up to limit customers from a queue, and changes their flag Unscored to
+// Scoring. It drops the entries of other customers, and of those whose LiveChange is not live.
+func (r *Table) TakeUnscored(q *Queue, limit int, live bool) []Queued {
+	out := make([]Queued, 0, min(q.Len(), limit))
+	for q.Len() > 0 && len(out) < limit {
+		next := q.Pop()
+		if !r.InUse(next.Slot) {
+			continue
+		}
+		if c := r.At(next.Slot); c.Has(Unscored) && !c.Has(Scoring) && c.LiveChange() == live {
+			c.Unset(Unscored)
+			c.SetLiveChange(false)
+			c.Set(Scoring)
+			out = append(out, next)
+		}
+	}
+	return out
+}

@@ -409,7 +409,11 @@ groups:
             cannot load a model. Other devices do its work.
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallInferenceDeviceOut
       - alert: FootfallScoringLag
-        expr: 'footfall:shard_unscored:ratio > 0.1'
+        expr: >-
+          footfall:shard_unscored:ratio > 0.1
+          unless on (cluster)
+          sum by (cluster) (rate(footfall_score_delay_seconds_bucket{le="1.5"}[5m]))
+          / sum by (cluster) (rate(footfall_score_delay_seconds_count[5m])) > 0.99
         for: 15m
         labels: {severity: warning}
         annotations:

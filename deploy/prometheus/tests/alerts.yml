@@ -707,6 +707,16 @@ tests:
                 their older scores.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallScoringLag
 
+  # A fifth of the customers wait for the next round, and get their scores in time.
+  - interval: 1m
+    input_series:
+      - {series: 'footfall_shard_unscored_customers{cluster="staging",instance="n1",shard="3"}', values: '200x40'}
+      - {series: 'footfall_shard_customers{cluster="staging",instance="n1",shard="3",state="resident"}', values: '1000x40'}
+      - {series: 'footfall_score_delay_seconds_bucket{cluster="staging",instance="n1",le="1.5"}', values: '0+24000x40'}
+      - {series: 'footfall_score_delay_seconds_count{cluster="staging",instance="n1"}', values: '0+24000x40'}
+    alert_rule_test:
+      - {alertname: FootfallScoringLag, eval_time: 20m, exp_alerts: []}
+
   # Scores are no numbers.
   - interval: 1m
     input_series:
