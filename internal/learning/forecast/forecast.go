@@ -25,6 +25,10 @@ type Host interface {
 	SetValue(m *value.Model)
 }
 
+// enoughBuyers is the number of customers from which a fit reads no further shard. Shards are random
+// samples, so more would cost memory and scans without changing the parameters.
+const enoughBuyers = 500_000
+
 // Service keeps the parameters of one node up to date.
 type Service struct {
 	Host   Host
@@ -114,7 +118,7 @@ func (s *Service) learn(ctx context.Context) error {
 		all   []value.Buyer
 		tried []value.Tried
 	)
-	for i := range own {
+	for i := 0; i < len(own) && len(all) < enoughBuyers; i++ {
 		buyers, some, err := s.Host.Buyers(ctx, own[i].Shard)
 		if err != nil {
 			return err
