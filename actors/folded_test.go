@@ -44,7 +44,7 @@ func (r *foldedReader) read(shard, limit int) {
 			require.True(t, last == messages.Position{} || last.Before(ev.Position), "%v after %v", ev.Position, last)
 			last = ev.Position
 			line := strings.TrimSuffix(ev.Outcome+": "+ev.Reason, ": ")
-			r.all[shard] = append(r.all[shard], fmt.Sprintf("%v %s %s %s", ev.Position, ev.CustomerID, ev.Event.GetEventId(), line))
+			r.all[shard] = append(r.all[shard], fmt.Sprintf("%v %s %s %s", ev.Position, ev.CustomerID, eventID(ev), line))
 			if relay := ev.Control.GetRelay(); relay != nil {
 				key := fmt.Sprint(shard, relay.GetSource(), relay.GetSequence())
 				if _, known := r.relayed[key]; known {
@@ -64,6 +64,13 @@ func (r *foldedReader) read(shard, limit int) {
 		require.NoError(t, r.node.durable.PutValues(t.Context(), shard, epoch, drop))
 		r.at[shard] = next
 	}
+}
+
+func eventID(ev *logscan.Event) string {
+	if ev.Purchase != nil {
+		return ev.Purchase.EventID
+	}
+	return ev.Event.GetEventId()
 }
 
 // TestReadFolded publishes repeats, corrections, invalid and early events, events of customers with
@@ -224,8 +231,8 @@ func TestReadFoldedTrimmed(t *testing.T) {
 		require.LessOrEqual(t, retain(epoch, unread), unread)
 		var got []string
 		next, err := h.ReadFolded(t.Context(), 0, epoch, messages.LogPosition{}, math.MaxInt, func(ev *logscan.Event) error {
-			if ev.Event != nil {
-				got = append(got, ev.Event.GetEventId()+" "+ev.Outcome)
+			if eventID(ev) != "" {
+				got = append(got, eventID(ev)+" "+ev.Outcome)
 			}
 			return nil
 		})

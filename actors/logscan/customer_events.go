@@ -39,12 +39,12 @@ func (s *Scanner) ReadCustomerEvents(ctx context.Context, shard int, owned bool,
 			}
 			continue
 		}
-		if from, err = s.readParts(ctx, shard, from, parts, math.MaxInt, func(ev *Event) error {
+		if from, err = s.readParts(ctx, shard, from, parts, &eventReader{limit: math.MaxInt, each: func(ev *Event) error {
 			if !customers[ev.CustomerID] {
 				return nil
 			}
 			return each(ev)
-		}); err != nil {
+		}}); err != nil {
 			return err
 		}
 	}

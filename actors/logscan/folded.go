@@ -22,6 +22,9 @@ type Event struct {
 	CustomerID string
 	// Event is nil if the event cannot be read, and for control records that bring none.
 	Event *footfallv1.Event
+	// Purchase takes the place of Event for most applied purchases without Changes, because
+	// scanning is several times as fast as decoding. Only ReadFolded sets it.
+	Purchase *messages.ScannedPurchase
 	// Control is nil for published events.
 	Control *footfallv1.Control
 	// Raw has the event's own bytes. Type says how to read them.
@@ -32,12 +35,14 @@ type Event struct {
 	Outcome, Reason string
 	// Changes are the fold's changes of the customer's orders, refunds and visible ID.
 	Changes behavior.Changes
+	// Stop may be set by the callback of ReadFolded, which then returns after the event's message.
+	Stop bool
 }
 
 // ReadFolded calls each with a shard's events between two log positions, in order, and returns
 // where to continue. It stops after about limit events. until must be the position of the last
-// checkpoint, and epoch the shard's current epoch. each must not retain the Event itself, but may
-// retain the data that it points to.
+// checkpoint, and epoch the shard's current epoch. each must not retain the Event or the data
+// that it points to.
 //
 // If the outcomes of a range were not stored, ReadFolded first recovers them by a replay. If that
 // is impossible because the log was trimmed, it skips the range and logs an error.
@@ -57,7 +62,7 @@ func (s *Scanner) ReadFolded(ctx context.Context, shard int, epoch uint64, from,
 			}
 			continue
 		}
-		read, err := s.readParts(ctx, shard, next, parts, limit, each)
+		read, err := s.readParts(ctx, shard, next, parts, &eventReader{scan: true, limit: limit, each: each})
 		if _, trimmed := errors.AsType[*messages.LogGapError](err); trimmed && read == next {
 			if next, err = s.skipLostRange(ctx, shard, epoch, next, until); err != nil {
 				return next, err
@@ -89,39 +94,64 @@ func (s *Scanner) outcomesAfter(ctx context.Context, shard int, epoch, offset ui
 
 // readParts reads the log from a position in the first part on, through all parts that follow
 // without a gap.
-func (s *Scanner) readParts(ctx context.Context, shard int, next messages.LogPosition, parts []*fold.OutcomesPart, limit int, each func(*Event) error) (messages.LogPosition, error) {
-	count, last := 0, 0
-	counted := func(ev *Event) error {
-		count++
-		return each(ev)
-	}
+func (s *Scanner) readParts(ctx context.Context, shard int, next messages.LogPosition, parts []*fold.OutcomesPart, r *eventReader) (messages.LogPosition, error) {
+	r.shard, r.validator = shard, messages.Validator{Shards: s.cfg.Shards, Currency: s.cfg.Currency}
+	last := 0
 	for last+1 < len(parts) && parts[last+1].GetFirst() == parts[last].GetEnd() {
 		last++
 	}
-	for rec, err := range records(ctx, s.log, logRange{shard: shard, from: next, until: parts[last].GetEnd(), retain: true}) {
-		if err != nil || count >= limit {
+	for rec, err := range records(ctx, s.log, logRange{shard: shard, from: next, until: parts[last].GetEnd(), retain: !r.scan}) {
+		if err != nil {
 			return next, err
 		}
 		if next.Next == parts[0].GetEnd() {
 			parts = parts[1:]
 		}
-		if err := eachEvent(parts[0], rec, counted); err != nil {
+		if err := r.readRecord(parts[0], rec); err != nil {
 			return next, err
 		}
 		next = messages.LogPosition{Next: rec.Offset + 1, Sum: rec.Sum}
+		if r.limit <= 0 {
+			break
+		}
 	}
 	return next, nil
 }
 
-// eachEvent calls do with the events of a record, in the order in which they were folded.
-func eachEvent(p *fold.OutcomesPart, rec *messages.Record, do func(*Event) error) (err error) {
+// eventReader passes the events of a shard's records to each.
+type eventReader struct {
+	each func(*Event) error
+	// limit is the number of events that are still wanted.
+	limit int
+	// scan allows Event.Purchase, and the reuse of the records' memory.
+	scan bool
+
+	shard     int
+	validator messages.Validator
+	event     Event
+	purchase  messages.ScannedPurchase
+}
+
+var applied = behavior.Applied.String()
+
+// readRecord calls each with the events of a record, in the order in which they were folded.
+func (r *eventReader) readRecord(p *fold.OutcomesPart, rec *messages.Record) (err error) {
 	one := func(index uint32, kind messages.RecordType, raw []byte) {
-		if err == nil {
-			ev := Event{Position: messages.Position{Offset: rec.Offset, Index: index}, Record: rec, Raw: raw, Type: kind}
+		if err != nil {
+			return
+		}
+		ev := &r.event
+		*ev = Event{Position: messages.Position{Offset: rec.Offset, Index: index}, Record: rec, Raw: raw, Type: kind}
+		ev.Outcome, ev.Reason = p.At(ev.Position)
+		ev.Changes = p.ChangesAt(ev.Position)
+		if r.scan && kind == messages.EventRecord && ev.Outcome == applied && len(ev.Changes.Orders) == 0 && r.validator.ScanPurchase(r.shard, raw, &r.purchase) {
+			ev.Purchase, ev.CustomerID = &r.purchase, r.purchase.CustomerID
+		} else {
 			ev.decode()
-			ev.Outcome, ev.Reason = p.At(ev.Position)
-			ev.Changes = p.ChangesAt(ev.Position)
-			err = do(&ev)
+		}
+		r.limit--
+		if err = r.each(ev); ev.Stop {
+			r.limit = 0
 		}
 	}
 	if rec.Type == messages.ControlRecord {

@@ -5,17 +5,15 @@ import (
 	"context"
 	"maps"
 	"slices"
-
-	"github.com/parquet-go/parquet-go"
 )
 
-// Files are merged in tiers of size. Merging a row costs more CPU than writing it first.
+// Files are merged in tiers of size. Only small row groups are encoded again: see minCopiedRows.
 const (
 	// tinyFile is the number of rows below which a file costs about the same, whatever its size.
 	tinyFile = 2 << 10
 	// smallFile is the number of rows from which a file is cheap to read.
 	smallFile = 16 << 10
-	// maxMergedRows limits a merge to a few seconds, because a flush waits for it.
+	// maxMergedRows limits the memory and the time of a merge, because a flush waits for it.
 	maxMergedRows = 1 << 20
 )
 
@@ -52,7 +50,8 @@ func mergeable(files []FileInfo, past bool) (out []FileInfo) {
 // compact merges small files. It leaves that to a later round during an import, which would merge
 // them again, and while a caller waits for a flush.
 func (g *group) compact(ctx context.Context) error {
-	if waiting, written := g.backlog(); waiting >= some+written/8 {
+	if waiting, written := g.backlog(); waiting >= some+written/8 || g.loading && g.Now().Sub(g.compacted) < g.Interval {
+		g.untidy = true
 		return nil
 	}
 	byMonth := map[string][]FileInfo{}
@@ -75,11 +74,12 @@ func (g *group) compact(ctx context.Context) error {
 		}
 		g.untidy = g.untidy || len(files) < len(byMonth[key]) // the rest may be mergeable, too
 	}
+	g.compacted = g.Now()
 	return nil
 }
 
-// replace merges files of one table and month into one, without the rows for which drop is true.
-func (g *group) replace(ctx context.Context, files []FileInfo, drop func(parquet.Row) bool) error {
+// replace merges files of one table and month into one, without the rows that a filter drops.
+func (g *group) replace(ctx context.Context, files []FileInfo, drop *filter) error {
 	of := g.nextFile(files[0].From, files[0].Next)
 	of.Table, of.Month = files[0].Table, files[0].Month
 	var (
@@ -91,7 +91,7 @@ func (g *group) replace(ctx context.Context, files []FileInfo, drop func(parquet
 		ch.replace(f.File)
 		names = append(names, f.File)
 	}
-	merged := newFile{of, func(yield yieldFunc) ([]byte, int64, error) { return g.Warehouse.merge(ctx, names, drop, yield) }}
+	merged := newFile{of, func(yield yieldFunc) (encoded, error) { return g.Warehouse.merge(ctx, names, drop, yield) }}
 	if err := g.commitFiles(ctx, []newFile{merged}, &ch); err != nil {
 		return err
 	}

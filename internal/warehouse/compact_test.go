@@ -52,7 +52,7 @@ func TestMergeable(t *testing.T) {
 // TestImportIsWrittenByMonth writes an import that needs several chunks. A chunk has a few months of
 // all shards, not all months of a few shards.
 func TestImportIsWrittenByMonth(t *testing.T) {
-	const parts, months, ordersPerMonth = 3, 8, 2 * eventsPerRead
+	const parts, months, ordersPerMonth = 3, 8, eventsPerRead
 	log, first := make(shards, parts), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	lines := slices.Repeat([]*footfallv1.Line{{Amount: "1"}}, 12)
 	for shard := range log {
@@ -66,6 +66,7 @@ func TestImportIsWrittenByMonth(t *testing.T) {
 	house, err := Open(t.Context(), t.TempDir())
 	require.NoError(t, err)
 	g := ownerOf(t, house, log, parts, time.Now)
+	g.Memory = 8 << 20
 	require.NoError(t, g.writePending(t.Context()))
 	var files, rows int64
 	for _, f := range g.catalog.list() {

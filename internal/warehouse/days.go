@@ -1,6 +1,7 @@
 package warehouse
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -8,8 +9,10 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/parquet-go/parquet-go"
 
 	"footfall/actors"
+	"footfall/actors/fold"
 	"footfall/behavior"
 )
 
@@ -23,10 +26,18 @@ const nextOrder = "next_order_28d"
 // maxHorizon is the longest horizon, in days.
 const maxHorizon = 28
 
-// markChanged records that a customer has an event since the last snapshot.
+// bytesPerChanged is the memory of an entry of group.changed.
+const bytesPerChanged = 24
+
+// markChanged records that a customer has an event since the last snapshot. If there are too many
+// to remember, the next snapshot has all customers.
 func (g *group) markChanged(customer string) {
-	if g.changed != nil {
-		g.changed[xxhash.Sum64String(customer)] = struct{}{}
+	if g.changed == nil {
+		return
+	}
+	g.changed[xxhash.Sum64String(customer)] = struct{}{}
+	if int64(len(g.changed))*bytesPerChanged > g.Memory/6 {
+		g.changed = nil
 	}
 }
 
@@ -50,45 +61,89 @@ func (g *group) endDays(ctx context.Context) error {
 	if len(due) == 0 {
 		return nil
 	}
-	d := days{changed: g.changed, counts: Counts{}}
+	d := &days{changed: g.changed, counts: Counts{}, quality: map[qualityKey]*Quality{}}
+	defer d.reset()
 	var ch change
 	for i, shard := range due {
 		at := g.catalog.positions[shard]
-		if err := g.endDay(ctx, &d, shard, at); err != nil {
+		if err := g.endDay(ctx, d, due[i:], at); err != nil {
 			return err
 		}
 		at.Customers = last
 		ch.position(shard, at)
-		if len(d.customers)+len(d.scores)+len(d.outcomes) < maxBufferedRows && i < len(due)-1 {
+		if d.customers.size+d.scores.size+d.outcomes.size < g.Memory/3 && i < len(due)-1 {
 			continue
 		}
 		of := g.nextFile(0, 0)
 		files := slices.Concat(
-			Customers.splitByMonth(of, d.customers), Scores.splitByMonth(of, d.scores), Outcomes.splitByMonth(of, d.outcomes),
-			QualityOfModels.splitByMonth(of, g.quality(d.scores, d.outcomes)), Distributions.splitByMonth(of, d.counts.Rows()))
+			d.customers.files(of, nil), d.scores.files(of, nil), d.outcomes.files(of, nil),
+			QualityOfModels.splitByMonth(of, d.qualityRows()), Distributions.splitByMonth(of, d.counts.Rows()))
 		if err := g.commitFiles(ctx, files, &ch); err != nil {
 			return err
 		}
-		ch, d.customers, d.scores, d.outcomes, d.counts = change{}, nil, nil, nil, Counts{}
+		ch = change{}
+		d.reset()
 	}
 	g.changed = map[uint64]struct{}{}
 	return nil
 }
 
-// days gathers the rows of the end of a day.
+// days gathers the rows of the end of a day. A commit has whole shards, so one shard's rows may
+// exceed the writer's memory.
 type days struct {
 	changed   map[uint64]struct{}
-	customers []Customer
-	scores    []Score
-	outcomes  []Outcome
+	customers buffer[Customer]
+	scores    buffer[Score]
+	outcomes  buffer[Outcome]
 	counts    Counts
-	// earlier has the scores of all shards whose outcomes are known now, by customer.
-	earlier map[string][]Score
+	quality   map[qualityKey]*Quality
+	versions  []modelVersion
+	// earlier has the scores whose outcomes are known now, sorted by customer, for earlierShards.
+	earlier       []earlierScore
+	earlierShards []int
 }
 
-// endDay adds the customers of a shard who have events since the last written day, and at the
-// beginning of a month all of them.
-func (g *group) endDay(ctx context.Context, d *days, shard int, at position) error {
+// reset removes the rows.
+func (d *days) reset() {
+	d.customers.reset()
+	d.scores.reset()
+	d.outcomes.reset()
+	clear(d.counts)
+	clear(d.quality)
+}
+
+// modelVersion is a version of a model. horizon is 0 if its scores have no outcomes.
+type modelVersion struct {
+	model, version, label string
+	horizon               int32
+}
+
+// versionIndex returns the index of a version in d.versions, to which it adds a new one.
+func (g *group) versionIndex(d *days, model, version string) int32 {
+	for i := range d.versions {
+		if v := &d.versions[i]; v.model == model && v.version == version {
+			return int32(i)
+		}
+	}
+	label := g.Predicts(model, version)
+	d.versions = append(d.versions, modelVersion{model, version, label, horizons[label]})
+	return int32(len(d.versions) - 1)
+}
+
+// earlierScore is a stored score of the customer whose ID has a hash.
+type earlierScore struct {
+	customer     uint64
+	day, version int32
+	score        float32
+}
+
+// earlierBytes is about the memory of the earlier scores of one customer that can be due at once.
+const earlierBytes = 4 * 24
+
+// endDay adds the customers of the first of the remaining shards who have events since the last
+// written day, and at the beginning of a month all of them.
+func (g *group) endDay(ctx context.Context, d *days, remaining []int, at position) error {
+	shard := remaining[0]
 	day, err := behavior.ParseDate(at.Day)
 	if err != nil {
 		return err
@@ -99,35 +154,48 @@ func (g *group) endDay(ctx context.Context, d *days, shard int, at position) err
 			return err
 		}
 	}
-	if d.earlier == nil {
-		if d.earlier, err = g.scoresDue(ctx, before, day); err != nil {
+	if !slices.Contains(d.earlierShards, shard) {
+		if err := g.readScoresDue(ctx, d, remaining, before, day); err != nil {
 			return err
 		}
 	}
 	all := d.changed == nil || len(at.Customers) < 7 || at.Customers[:7] != at.Day[:7]
+	var (
+		customer Customer
+		row      Score
+	)
 	return g.Shards.States(ctx, shard, func(string) bool { return true }, func(s *actors.State) {
 		var view behavior.Snapshot
 		view.Load(s.Record, s.At, s.Calendar)
 		defer view.Close()
 		d.counts.Customer(&view.View, before, day)
 		hash := xxhash.Sum64String(s.CustomerID)
-		for _, score := range d.earlier[s.CustomerID] {
-			if o, ok := g.outcome(s, &view.View, &score); ok {
-				d.outcomes = append(d.outcomes, o)
+		i, _ := slices.BinarySearchFunc(d.earlier, hash, func(e earlierScore, hash uint64) int { return cmp.Compare(e.customer, hash) })
+		for ; i < len(d.earlier) && d.earlier[i].customer == hash; i++ {
+			e := &d.earlier[i]
+			v := &d.versions[e.version]
+			if o, ok := g.outcome(s, &view.View, &Score{CustomerID: s.CustomerID, Day: e.day, Model: v.model, Version: v.version, Score: e.score, Shard: int32(shard)}); ok {
+				d.outcomes.add(&Outcomes, &o)
+				d.addOutcome(&o, e.version)
 			}
 		}
 		if _, changed := d.changed[hash]; all || changed {
-			d.customers = append(d.customers, customerRow(s, &view, shard, day, at.Log.Next))
+			customer = customerRow(s, &view, shard, day, at.Log.Next)
+			d.customers.add(&Customers, &customer)
 		}
 		if !isScored(hash, before, day) {
 			return
 		}
-		id := strings.Clone(s.CustomerID)
+		slices.SortFunc(s.Scores, func(a, b fold.Score) int { return strings.Compare(a.Model, b.Model) })
 		for _, score := range s.Scores {
-			d.scores = append(d.scores, Score{
-				CustomerID: id, Day: day, Model: score.Model, Version: score.Version, Score: score.Value, Computed: time.UnixMilli(score.Time).UTC(),
+			row = Score{
+				CustomerID: s.CustomerID, Day: day, Model: score.Model, Version: score.Version, Score: score.Value, Computed: time.UnixMilli(score.Time).UTC(),
 				Shard: int32(shard), LogOffset: int64(at.Log.Next),
-			})
+			}
+			d.scores.add(&Scores, &row)
+			if v := g.versionIndex(d, score.Model, score.Version); d.versions[v].horizon > 0 {
+				d.qualityOf(v, day, row.Shard, clipScore(d.versions[v].label, row.Score)).Scored++
+			}
 		}
 	})
 }
@@ -142,13 +210,13 @@ func isScored(hash uint64, after, through int32) bool {
 func customerRow(s *actors.State, view *behavior.Snapshot, shard int, day int32, next uint64) Customer {
 	l := view.Lifetime()
 	c := Customer{
-		CustomerID: strings.Clone(s.CustomerID), Day: day, Purchases: int64(l.Purchases), ShoppingDays: int64(l.ShoppingDays),
+		CustomerID: s.CustomerID, Day: day, Purchases: int64(l.Purchases), ShoppingDays: int64(l.ShoppingDays),
 		Spend: l.Spend, Refunded: l.Refunded, Discount: l.Discount, LastEvent: time.UnixMilli(l.LastEvent).UTC(),
-		Audiences: append([]string(nil), s.Audiences...), Shard: int32(shard), LogOffset: int64(next),
+		Audiences: s.Audiences, Shard: int32(shard), LogOffset: int64(next),
 	}
 	c.Spend28, c.Spend84 = view.Spend()
 	if l.ShoppingDays > 0 {
-		c.FirstShoppingDay, c.LastShoppingDay = &l.FirstShoppingDay, &l.LastShoppingDay
+		c.FirstShoppingDay, c.LastShoppingDay = new(l.FirstShoppingDay), new(l.LastShoppingDay)
 	}
 	for _, a := range s.Record.Attributes() {
 		if c.Attributes == nil {
@@ -159,29 +227,52 @@ func customerRow(s *actors.State, view *behavior.Snapshot, shard int, day int32,
 	return c
 }
 
-// scoresDue returns the scores whose outcomes became known after one day and up to another, by
-// customer.
-func (g *group) scoresDue(ctx context.Context, after, through int32) (map[string][]Score, error) {
-	out := map[string][]Score{}
+// readScoresDue reads the scores whose outcomes became known after one day and up to another, for
+// as many of the remaining shards as fit into memory.
+func (g *group) readScoresDue(ctx context.Context, d *days, remaining []int, after, through int32) error {
+	n := 0
+	for size := int64(0); n < len(remaining) && (n == 0 || size < g.Memory/4); n++ {
+		size += earlierBytes * int64(g.Shards.ShardStatus(remaining[n]).Customers)
+	}
+	d.earlier, d.earlierShards = d.earlier[:0], remaining[:n]
+	firstShard, lastShard := int32(remaining[0]), int32(remaining[n-1])
+	hasDue := func(group parquet.RowGroup) bool {
+		if lowest, highest := boundsOf(group, "shard"); highest < firstShard || lowest > lastShard {
+			return false
+		}
+		first, last := boundsOf(group, "day")
+		for _, horizon := range horizons {
+			if last > after-horizon && first <= through-horizon {
+				return true
+			}
+		}
+		return false
+	}
 	first, last := monthOfDay(after+1-maxHorizon).String(), monthOfDay(through).String()
 	for _, f := range g.catalog.list() {
 		if f.Table != Scores.Name || f.Month < first || f.Month > last {
 			continue
 		}
-		err := Read(ctx, g.Warehouse, f.File, nil, func(rows []Score) error {
+		err := read(ctx, g.Warehouse, f.File, nil, hasDue, func(rows []Score) error {
 			for _, r := range rows {
-				days, known := horizons[g.Predicts(r.Model, r.Version)]
-				if end := r.Day + days; known && end > after && end <= through {
-					out[r.CustomerID] = append(out[r.CustomerID], r)
+				v := g.versionIndex(d, r.Model, r.Version)
+				if end := r.Day + d.versions[v].horizon; end > r.Day && end > after && end <= through && r.Shard >= firstShard && r.Shard <= lastShard {
+					d.earlier = append(d.earlier, earlierScore{xxhash.Sum64String(r.CustomerID), r.Day, v, r.Score})
 				}
 			}
 			return g.throttle.yield(ctx)
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return out, nil
+	slices.SortFunc(d.earlier, func(a, b earlierScore) int {
+		if a.customer != b.customer {
+			return cmp.Compare(a.customer, b.customer)
+		}
+		return cmp.Or(cmp.Compare(a.day, b.day), strings.Compare(d.versions[a.version].model, d.versions[b.version].model))
+	})
+	return nil
 }
 
 // outcome returns the outcome of a score that is due. ok is false if the prediction did not apply
@@ -218,45 +309,48 @@ func (g *group) outcome(s *actors.State, view *behavior.View, score *Score) (o O
 // campaigns is the feature that counts the running campaigns.
 var campaigns = behavior.FeatureIndex("campaigns")
 
-// quality aggregates scores and outcomes by version, day, shard and score bin.
-func (g *group) quality(scores []Score, outcomes []Outcome) (out []Quality) {
-	index := map[Quality]int{}
-	sums := func(day int32, model, version, label string, shard int32, score float64) *Quality {
-		logit := math.Log(score / (1 - score))
-		if label == nextOrder {
-			logit = math.Log1p(score)
-		}
-		key := Quality{Day: day, Model: model, Version: version, Label: label, Shard: shard, Bin: int32(math.Floor(4 * logit))}
-		i, ok := index[key]
-		if !ok {
-			i = len(out)
-			index[key], out = i, append(out, key)
-		}
-		return &out[i]
+// qualityKey identifies a row of the table quality.
+type qualityKey struct{ version, day, shard, bin int32 }
+
+// qualityOf returns the sums of the bin of a clipped score.
+func (d *days) qualityOf(version, day, shard int32, score float64) *Quality {
+	v, logit := &d.versions[version], math.Log(score/(1-score))
+	if v.label == nextOrder {
+		logit = math.Log1p(score)
 	}
-	for _, s := range scores {
-		if label := g.Predicts(s.Model, s.Version); horizons[label] > 0 {
-			sums(s.Day, s.Model, s.Version, label, s.Shard, clipScore(label, s.Score)).Scored++
-		}
+	key := qualityKey{version, day, shard, int32(math.Floor(4 * logit))}
+	q := d.quality[key]
+	if q == nil {
+		q = &Quality{Day: day, Model: v.model, Version: v.version, Label: v.label, Shard: shard, Bin: key.bin}
+		d.quality[key] = q
 	}
-	for _, o := range outcomes {
-		p := clipScore(o.Label, o.Score)
-		q := sums(o.Day, o.Model, o.Version, o.Label, o.Shard, p)
-		switch {
-		case o.Paid != nil:
-			q.Loss += math.Abs(p - float64(*o.Paid)/10_000)
-		case o.Label == nextOrder:
-			continue // without an order there is no amount
-		case o.Happened:
-			q.Loss -= math.Log(p)
-		default:
-			q.Loss -= math.Log(1 - p)
-		}
-		q.Customers++
-		q.Scores += p
-		if o.Happened {
-			q.Happened++
-		}
+	return q
+}
+
+// addOutcome adds an outcome to the sums of its bin.
+func (d *days) addOutcome(o *Outcome, version int32) {
+	p := clipScore(o.Label, o.Score)
+	q := d.qualityOf(version, o.Day, o.Shard, p)
+	switch {
+	case o.Paid != nil:
+		q.Loss += math.Abs(p - float64(*o.Paid)/10_000)
+	case o.Label == nextOrder:
+		return // without an order there is no amount
+	case o.Happened:
+		q.Loss -= math.Log(p)
+	default:
+		q.Loss -= math.Log(1 - p)
+	}
+	q.Customers++
+	q.Scores += p
+	if o.Happened {
+		q.Happened++
+	}
+}
+
+func (d *days) qualityRows() (out []Quality) {
+	for _, q := range d.quality {
+		out = append(out, *q)
 	}
 	return out
 }

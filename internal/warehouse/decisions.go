@@ -14,17 +14,13 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// addNewOrder adds the rows of an applied purchase that has changed no other order or refund.
-func (r *Rows) addNewOrder(row *Event, ev *footfallv1.Event) error {
-	if err := behavior.Flatten(ev, &r.event); err != nil {
-		return fmt.Errorf("the order at %d.%d: %w", row.LogOffset, row.LogIndex, err)
-	}
-	first, o := len(r.Lines), r.event.NewOrder()
+// addNewOrder adds the rows of the flattened purchase, which has changed no other order or refund.
+func (r *Rows) addNewOrder(row *Event) {
+	o := r.flat.NewOrder()
 	r.addOrder(row, &o, 0)
-	for i := first; i < len(r.Lines); i++ {
-		r.sold = append(r.sold, int32(i))
+	for i := range r.orderLines {
+		r.sent.add(&r.sent.departments, r.orderLines[i].Department, r.order.Day)
 	}
-	return nil
 }
 
 // addChanges adds the rows of the changes that an event has made.
@@ -34,7 +30,7 @@ func (r *Rows) addChanges(row *Event, changes *behavior.Changes) error {
 		return fmt.Errorf("the event at %d.%d: %w", row.LogOffset, row.LogIndex, err)
 	}
 	withdraw := func(kind behavior.Kind, id string) {
-		r.Withdrawals = append(r.Withdrawals, Withdrawal{row.CustomerID, kind.String(), id, row.Written, row.Shard, row.LogOffset, row.LogIndex})
+		r.withdrawals.add(&Withdrawals, &Withdrawal{row.CustomerID, kind.String(), id, row.Written, row.Shard, row.LogOffset, row.LogIndex})
 	}
 	ordinal := int32(0)
 	for i := range decoded {
@@ -55,33 +51,35 @@ func (r *Rows) addChanges(row *Event, changes *behavior.Changes) error {
 		withdraw(behavior.Identify, "")
 	}
 	if visible := cmp.Or(changes.Identity.Name, row.CustomerID); visible != row.CustomerID || changes.Identity.Shared {
-		r.VisibleIDs = append(r.VisibleIDs, VisibleID{row.CustomerID, visible, changes.Identity.Shared, row.Written, row.Shard, row.LogOffset, row.LogIndex})
+		r.visibleIDs.add(&VisibleIDs, &VisibleID{row.CustomerID, visible, changes.Identity.Shared, row.Written, row.Shard, row.LogOffset, row.LogIndex})
 	}
 	return nil
 }
 
 func (r *Rows) addOrder(row *Event, o *behavior.Order, ordinal int32) {
-	r.lines = o.Lines(r.lines)
-	order := Order{
-		CustomerID: row.CustomerID, Time: time.UnixMilli(o.Time).UTC(), Day: r.Calendar.Day(o.Time), EventID: o.EventID, OrderID: nullIfEmpty(o.Number),
-		StoreID: nullIfEmpty(o.Store), Channel: nullIfEmpty(o.Channel), Currency: r.Currency, Lines: int32(len(r.lines)),
+	r.orderLines = o.Lines(r.orderLines)
+	order := &r.order
+	*order = Order{
+		CustomerID: row.CustomerID, Time: time.UnixMilli(o.Time).UTC(), Day: r.Calendar.Day(o.Time), EventID: o.EventID, OrderID: r.nullIfEmpty(o.Number),
+		StoreID: r.nullIfEmpty(o.Store), Channel: r.nullIfEmpty(o.Channel), Currency: r.Currency, Lines: int32(len(r.orderLines)),
 		Amount: o.Paid, Discount: o.Discount, Shipping: o.Shipping, Tax: o.Tax, Repaid: o.Repaid, Counts: o.Counts(),
 		Shard: row.Shard, LogOffset: row.LogOffset, LogIndex: row.LogIndex, Ordinal: ordinal,
 	}
-	for i, l := range r.lines {
+	for i, l := range r.orderLines {
 		counts, units := order.Counts && l.Counts(), int64(0)
 		if counts {
 			units = l.Units()
 		}
 		order.NetSales += l.Amount - l.Repaid
 		order.Units += units
-		r.Lines = append(r.Lines, OrderLine{
+		r.line = OrderLine{
 			CustomerID: row.CustomerID, Time: order.Time, Day: order.Day, Line: int32(i), ProductID: l.ProductID, Department: l.Department,
 			Quantity: l.Quantity, Units: units, Amount: l.Amount, Discount: l.Discount, Repaid: l.Repaid, Counts: counts,
 			Shard: row.Shard, LogOffset: row.LogOffset, LogIndex: row.LogIndex, Ordinal: ordinal,
-		})
+		}
+		r.lines.add(&OrderLines, &r.line)
 	}
-	r.Orders = append(r.Orders, order)
+	r.orders.add(&Orders, order)
 }
 
 func (r *Rows) addRefund(row *Event, o *behavior.Order) {
@@ -89,11 +87,11 @@ func (r *Rows) addRefund(row *Event, o *behavior.Order) {
 		CustomerID: row.CustomerID, Time: time.UnixMilli(o.Time).UTC(), EventID: o.EventID, OrderID: nullIfEmpty(o.Number),
 		Amount: o.Paid, Held: o.Paid - o.Repaid, Shard: row.Shard, LogOffset: row.LogOffset, LogIndex: row.LogIndex,
 	}
-	r.lines = o.Lines(r.lines)
-	for _, l := range r.lines {
+	r.orderLines = o.Lines(r.orderLines)
+	for _, l := range r.orderLines {
 		refund.Lines = append(refund.Lines, RefundLine{l.ProductID, l.Quantity, l.Amount})
 	}
-	r.Refunds = append(r.Refunds, refund)
+	r.refunds.add(&Refunds, &refund)
 }
 
 // Withdrawn identifies the rows of orders, refunds and visible_ids that no longer hold, as the views do.

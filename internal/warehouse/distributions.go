@@ -3,6 +3,7 @@ package warehouse
 import (
 	"math"
 	"strconv"
+	"strings"
 
 	"footfall/behavior"
 )
@@ -107,21 +108,36 @@ func number(n float64) string {
 	return strconv.Itoa(int(n))
 }
 
-// Events adds the kinds, publishers and departments of applied events.
-func (c Counts) Events(rows *Rows, cal *behavior.Calendar) {
-	for i := range rows.Events {
-		e := &rows.Events[i]
-		if e.Result != applied || e.EventID == "" { // control records have no ID
-			continue
+// sentCounts counts the values that publishers have sent, by value and day. Its keys are faster to
+// look up than those of [Counts].
+type sentCounts struct {
+	kinds, publishers, departments map[string]map[int32]int64
+	// size estimates the memory in bytes that the counts take until they are written.
+	size int64
+}
+
+func (s *sentCounts) add(feature *map[string]map[int32]int64, value string, day int32) {
+	days := (*feature)[value]
+	if days == nil {
+		if *feature == nil {
+			*feature = map[string]map[int32]int64{}
 		}
-		day := cal.Day(e.Time.UnixMilli())
-		c.add(day, Kind, e.Kind)
-		if e.Producer != nil {
-			c.add(day, Publisher, *e.Producer)
-		}
+		days = map[int32]int64{}
+		(*feature)[strings.Clone(value)] = days
 	}
-	for _, i := range rows.sold {
-		c.add(cal.Day(rows.Lines[i].Time.UnixMilli()), Department, rows.Lines[i].Department)
+	before := len(days)
+	days[day]++
+	s.size += 200 * int64(len(days)-before)
+}
+
+// Events adds the kinds, publishers and departments of applied events.
+func (c Counts) Events(rows *Rows) {
+	for feature, values := range map[string]map[string]map[int32]int64{Kind: rows.sent.kinds, Publisher: rows.sent.publishers, Department: rows.sent.departments} {
+		for value, days := range values {
+			for day, n := range days {
+				c[Distribution{Day: day, Feature: feature, Value: value}] += n
+			}
+		}
 	}
 }
 

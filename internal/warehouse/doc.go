@@ -6,5 +6,6 @@
 //	end of a day ─────► customers, scores, outcomes, quality, distributions
 //
 // Money is DECIMAL(18, 4), an instant a timestamp in UTC with microseconds, a day a date. Each file
-// has the rows of one table, month and shard, sorted by customer: see [File].
+// has the rows of one table, month and shard: see [File]. Each of its row groups is sorted by
+// customer.
 package warehouse

@@ -1,7 +1,6 @@
 package warehouse
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -33,7 +32,7 @@ type erasure struct {
 }
 
 func newErasure(row *Event, relay *footfallv1.Relay, now time.Time) erasure {
-	e := erasure{Customer: row.CustomerID, Shard: row.Shard, Offset: row.LogOffset, Index: row.LogIndex, Since: now}
+	e := erasure{Customer: strings.Clone(row.CustomerID), Shard: row.Shard, Offset: row.LogOffset, Index: row.LogIndex, Since: now}
 	if fold.KeepsNewer(relay) {
 		e.KeepAfter = row.Time.UnixMilli()
 	}
@@ -51,36 +50,15 @@ func (e *erasure) name() string {
 	return fmt.Sprintf("%s%04d-%012d-%d", erasePrefix, e.Shard, e.Offset, e.Index)
 }
 
-// covers reports whether a row must be deleted. Rows after the erase event belong to a new
-// customer.
-func (e *erasure) covers(customer string, shard int32, offset int64, index int32) bool {
-	return customer == e.Customer && shard == e.Shard && (offset < e.Offset || offset == e.Offset && index <= e.Index)
+// covers reports whether a row of the customer must be deleted. Rows after the erase event belong
+// to a new customer.
+func (e *erasure) covers(shard int32, offset int64, index int32) bool {
+	return shard == e.Shard && (offset < e.Offset || offset == e.Offset && index <= e.Index)
 }
 
 // eraseKind is the kind of erase events. These rows and the customer's withdrawals stay until all
 // files are rewritten, because readers use them to hide the customer's remaining rows.
 const eraseKind = "erase"
-
-// dropErasedRows drops the rows of erased customers from a chunk.
-func (g *group) dropErasedRows(c *chunk) {
-	all := append(g.pendingErasures(), c.erasures...)
-	if len(all) == 0 {
-		return
-	}
-	gone := func(customer string, shard int32, offset int64, index int32) bool {
-		return slices.ContainsFunc(all, func(e erasure) bool { return e.covers(customer, shard, offset, index) })
-	}
-	c.Events = slices.DeleteFunc(c.Events, func(r Event) bool {
-		return r.Kind != eraseKind && slices.ContainsFunc(all, func(e erasure) bool {
-			return e.covers(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) && !e.keeps(r.Kind, r.Time.UnixMilli())
-		})
-	})
-	c.Lines = slices.DeleteFunc(c.Lines, func(r OrderLine) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) })
-	c.Orders = slices.DeleteFunc(c.Orders, func(r Order) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) })
-	c.Refunds = slices.DeleteFunc(c.Refunds, func(r Refund) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) })
-	c.VisibleIDs = slices.DeleteFunc(c.VisibleIDs, func(r VisibleID) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, r.LogIndex) })
-	c.transitions = slices.DeleteFunc(c.transitions, func(r Transition) bool { return gone(r.CustomerID, r.Shard, r.LogOffset, 0) })
-}
 
 // redactor removes the data of erased customers from the events of a shard that arrive after the
 // erasure: refused events, repeats and the relays of a merge.
@@ -152,13 +130,11 @@ func (g *group) erase(ctx context.Context) error {
 		return nil
 	}
 	var (
-		customers  []string
 		tombstones []Tombstone
 		ch         change
 	)
 	erasures := g.pendingErasures() // a flush may add more, whose markers have to stay
 	for _, e := range erasures {
-		customers = append(customers, e.Customer)
 		tombstone, err := g.tombstone(ctx, &e)
 		if err != nil {
 			return err
@@ -172,12 +148,13 @@ func (g *group) erase(ctx context.Context) error {
 				return err
 			}
 		}
-		has, err := g.Warehouse.has(ctx, f.File, customers)
+		drop := dropErased(erasures, f.Table, true)
+		has, err := g.Warehouse.has(ctx, f.File, drop)
 		if err != nil {
 			return err
 		}
 		if has {
-			if err := g.replace(ctx, []FileInfo{f}, dropErased(erasures, f.Table, true)); err != nil {
+			if err := g.replace(ctx, []FileInfo{f}, drop); err != nil {
 				return err
 			}
 		}
@@ -192,9 +169,9 @@ func (g *group) tombstone(ctx context.Context, e *erasure) (Tombstone, error) {
 	return Tombstone{Customer: fmt.Sprintf("%016x", hash), Time: e.Since, Shard: e.Shard, LogOffset: e.Offset}, err
 }
 
-// has reports whether a file has rows of one of some customers.
-func (w *Warehouse) has(ctx context.Context, f File, customers []string) (bool, error) {
-	if !hasCustomers(layouts[f.Table].schema) {
+// has reports whether a file has rows of the customers of a filter.
+func (w *Warehouse) has(ctx context.Context, f File, drop *filter) (bool, error) {
+	if drop == nil {
 		return false, nil
 	}
 	content, size, err := w.files.open(ctx, f.Path())
@@ -207,10 +184,31 @@ func (w *Warehouse) has(ctx context.Context, f File, customers []string) (bool, 
 		return false, err
 	}
 	for _, group := range file.RowGroups() {
-		for _, id := range customers {
-			if from, to, err := rowsOf(group, id); err != nil || from < to {
-				return true, err
-			}
+		if has, err := drop.concernsGroup(group); err != nil || has {
+			return true, err
+		}
+	}
+	return false, nil
+}
+
+// filter selects the rows to delete from a table. A nil filter selects none.
+type filter struct {
+	// erasures has the customers whose rows drops may select.
+	erasures map[string][]erasure
+	drops    func(parquet.Row) bool
+}
+
+// concerns reports whether the filter may drop rows of a customer.
+func (f *filter) concerns(customer string) bool { return f != nil && f.erasures[customer] != nil }
+
+// concernsGroup reports whether the filter may drop rows of a row group.
+func (f *filter) concernsGroup(group parquet.RowGroup) (bool, error) {
+	if f == nil {
+		return false, nil
+	}
+	for id := range f.erasures {
+		if from, to, err := rowsOf(group, id); err != nil || from < to {
+			return true, err
 		}
 	}
 	return false, nil
@@ -218,9 +216,9 @@ func (w *Warehouse) has(ctx context.Context, f File, customers []string) (bool, 
 
 // dropErased returns a filter for the rows to delete from a table, or nil if there are none. With
 // dropMarkers it also matches erase events, withdrawals, and the orders that tie withdrawals to lines.
-func dropErased(erasures []erasure, table string, dropMarkers bool) func(parquet.Row) bool {
+func dropErased(erasures []erasure, table string, dropMarkers bool) *filter {
 	schema := layouts[table].schema
-	if len(erasures) == 0 || !hasCustomers(schema) || (table == Withdrawals.Name || table == Orders.Name) && !dropMarkers {
+	if len(erasures) == 0 || !layouts[table].hasCustomers() || (table == Withdrawals.Name || table == Orders.Name) && !dropMarkers {
 		return nil
 	}
 	column := func(name string) int {
@@ -234,7 +232,11 @@ func dropErased(erasures []erasure, table string, dropMarkers bool) func(parquet
 	if table == Events.Name {
 		dated = column("time")
 	}
-	return func(row parquet.Row) bool {
+	f := &filter{erasures: map[string][]erasure{}}
+	for _, e := range erasures {
+		f.erasures[e.Customer] = append(f.erasures[e.Customer], e)
+	}
+	f.drops = func(row parquet.Row) bool {
 		var (
 			id, kindName        []byte
 			at, in, pos, millis int64
@@ -257,11 +259,12 @@ func dropErased(erasures []erasure, table string, dropMarkers bool) func(parquet
 				pos = int64(v.Int32())
 			}
 		}
-		for _, e := range erasures {
-			if bytes.Equal(id, []byte(e.Customer)) && e.covers(e.Customer, int32(in), at, int32(pos)) && !e.keeps(string(kindName), millis) {
+		for _, e := range f.erasures[string(id)] {
+			if e.covers(int32(in), at, int32(pos)) && !e.keeps(string(kindName), millis) {
 				return true
 			}
 		}
 		return false
 	}
+	return f
 }

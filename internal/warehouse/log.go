@@ -26,56 +26,150 @@ type Rows struct {
 	Currency string
 	Calendar *behavior.Calendar
 
-	Events      []Event
-	Orders      []Order
-	Lines       []OrderLine
-	Refunds     []Refund
-	VisibleIDs  []VisibleID
-	Withdrawals []Withdrawal
+	events      buffer[Event]
+	orders      buffer[Order]
+	lines       buffer[OrderLine]
+	refunds     buffer[Refund]
+	visibleIDs  buffer[VisibleID]
+	withdrawals buffer[Withdrawal]
+	sent        sentCounts
 
-	// sold has the indexes of the Lines of new orders. event and lines are buffers.
-	sold  []int32
-	event behavior.Event
-	lines []behavior.OrderLine
+	// The fields below are reused, so that the rows of a purchase allocate nothing. event is the row
+	// of the last call of Add.
+	event      Event
+	order      Order
+	line       OrderLine
+	texts      arena[string]
+	amounts    arena[int64]
+	lineCount  int32
+	asOf       time.Time
+	flat       behavior.Event
+	orderLines []behavior.OrderLine
 }
 
-// Len returns the number of rows of all tables.
-func (r *Rows) Len() int {
-	return len(r.Events) + len(r.Orders) + len(r.Lines) + len(r.Refunds) + len(r.VisibleIDs) + len(r.Withdrawals)
+// arena holds the values of optional fields.
+type arena[T any] []T
+
+func (a *arena[T]) add(v T) *T {
+	*a = append(*a, v)
+	return &(*a)[len(*a)-1]
 }
 
-// reset removes all rows, and keeps the memory of the large tables.
+// nullIfEmpty returns nil for "", or a pointer that is valid until the next call of Add.
+func (r *Rows) nullIfEmpty(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return r.texts.add(s)
+}
+
+// size returns the memory of the rows in bytes.
+func (r *Rows) size() int64 {
+	return r.events.size + r.orders.size + r.lines.size + r.refunds.size + r.visibleIDs.size + r.withdrawals.size + r.sent.size
+}
+
+// reset removes all rows.
 func (r *Rows) reset() {
-	*r = Rows{Currency: r.Currency, Calendar: r.Calendar, Events: r.Events[:0], Orders: r.Orders[:0], Lines: r.Lines[:0], sold: r.sold[:0]}
+	r.events.reset()
+	r.orders.reset()
+	r.lines.reset()
+	r.refunds.reset()
+	r.visibleIDs.reset()
+	r.withdrawals.reset()
+	r.sent = sentCounts{}
 }
 
 // Write writes the rows into new files. in names the files, but for Table and Month.
 func (r *Rows) Write(ctx context.Context, w *Warehouse, in File) error {
-	_, err := w.writeFiles(ctx, r.splitByMonth(in))
+	_, err := w.writeFiles(ctx, r.files(in, nil))
 	return err
 }
 
-// splitByMonth returns the new files of all tables. A concurrent reader finds the lines of every
-// order, because they come first.
-func (r *Rows) splitByMonth(in File) []newFile {
+// files returns the new files of all tables. A concurrent reader finds the lines of every order,
+// because they come first.
+func (r *Rows) files(in File, erased func(table string) *filter) []newFile {
 	return slices.Concat(
-		OrderLines.splitByMonth(in, r.Lines), VisibleIDs.splitByMonth(in, r.VisibleIDs), Orders.splitByMonth(in, r.Orders),
-		Refunds.splitByMonth(in, r.Refunds), Withdrawals.splitByMonth(in, r.Withdrawals), Events.splitByMonth(in, r.Events))
+		r.lines.files(in, erased), r.visibleIDs.files(in, erased), r.orders.files(in, erased),
+		r.refunds.files(in, erased), r.withdrawals.files(in, erased), r.events.files(in, erased))
 }
 
-// Add adds the rows of an event of a shard's log. It fails if the event's changes are damaged.
+// Add copies the rows of an event of a shard's log. The events of a shard must come in order. It
+// fails if the event's changes are damaged.
 func (r *Rows) Add(shard int, e *logscan.Event) error {
-	ev := e.Event
-	row := Event{
-		CustomerID: cmp.Or(e.CustomerID, ev.GetCustomerId()), EventID: ev.GetEventId(), Kind: messages.KindName(ev), Result: e.Outcome, Reason: nullIfEmpty(e.Reason),
-		Producer: nullIfEmpty(ev.GetProducer()),
-		Shard:    int32(shard), LogOffset: int64(e.Position.Offset), LogIndex: int32(e.Position.Index),
+	r.texts, r.amounts = r.texts[:0], r.amounts[:0]
+	row := &r.event
+	*row = Event{
+		Result: e.Outcome, Reason: r.nullIfEmpty(e.Reason), Shard: int32(shard), LogOffset: int64(e.Position.Offset), LogIndex: int32(e.Position.Index),
 		Written: time.UnixMilli(e.Record.Time).UTC(), FromNode: e.Record.FromNode,
 	}
 	if id := e.Record.MessageID; id != (messages.MessageID{}) {
 		row.MessageID = nullIfEmpty(hex.EncodeToString(id[:]))
 	}
-	c := columns{row: &row, exact: ev != nil && len(ev.ProtoReflect().GetUnknown()) == 0}
+	newOrder := true
+	if e.Purchase != nil {
+		r.setScanned(e)
+		behavior.FlattenScanned(e.Purchase, &r.flat)
+	} else if newOrder = r.setDecoded(e); newOrder {
+		if err := behavior.Flatten(e.Event, &r.flat); err != nil {
+			return fmt.Errorf("the order at %d.%d: %w", row.LogOffset, row.LogIndex, err)
+		}
+	}
+	r.events.add(&Events, row)
+	if row.Result == applied && row.EventID != "" { // control records have no ID
+		day := r.Calendar.Day(row.Time.UnixMilli())
+		r.sent.add(&r.sent.kinds, row.Kind, day)
+		if row.Producer != nil {
+			r.sent.add(&r.sent.publishers, *row.Producer, day)
+		}
+	}
+	if newOrder {
+		r.addNewOrder(row)
+	}
+	return r.addChanges(row, &e.Changes)
+}
+
+// setScanned fills the columns of a scanned purchase, as setDecoded does after decoding it.
+func (r *Rows) setScanned(e *logscan.Event) {
+	row, p := &r.event, e.Purchase
+	row.CustomerID, row.EventID, row.Kind, row.Time = p.CustomerID, p.EventID, behavior.Purchase.String(), time.Unix(p.Seconds, int64(p.Nanos)).UTC()
+	row.Producer, row.Currency, row.StoreID, row.Channel = r.nullIfEmpty(p.Producer), r.nullIfEmpty(p.Currency), r.nullIfEmpty(p.StoreID), r.nullIfEmpty(p.Channel)
+	if p.Sequence > 0 {
+		row.Sequence = r.amounts.add(int64(p.Sequence))
+	}
+	if p.Revised {
+		row.Revision = new(int32(p.Revision))
+	}
+	if p.ImportID != "" {
+		r.asOf = time.Unix(p.AsOfSeconds, int64(p.AsOfNanos)).UTC()
+		row.ImportID, row.AsOf = r.texts.add(p.ImportID), &r.asOf
+	}
+	if p.BasketID != p.EventID {
+		row.OrderID = r.nullIfEmpty(p.BasketID)
+	}
+	amount, discount := p.Shipping+p.Tax, int64(0)
+	for i := range p.Lines {
+		amount, discount = amount+p.Lines[i].Amount, discount+p.Lines[i].Discount
+	}
+	r.lineCount = int32(len(p.Lines))
+	row.Amount, row.Discount, row.Lines = r.amounts.add(amount), r.amounts.add(discount), &r.lineCount
+	if p.HasShipping {
+		row.Shipping = r.amounts.add(p.Shipping)
+	}
+	if p.HasTax {
+		row.Tax = r.amounts.add(p.Tax)
+	}
+	if p.Nanos%1000 != 0 || p.ImportID != "" && p.AsOfNanos%1000 != 0 || p.Revision > math.MaxInt32 {
+		row.Raw, row.RawType = e.Raw, new(int32(e.Type))
+	}
+}
+
+// setDecoded fills the columns of an event, and reports whether it is a new order that has changed
+// nothing else.
+func (r *Rows) setDecoded(e *logscan.Event) (newOrder bool) {
+	row, ev := &r.event, e.Event
+	row.CustomerID, row.EventID, row.Kind = cmp.Or(e.CustomerID, ev.GetCustomerId()), ev.GetEventId(), messages.KindName(ev)
+	row.Producer = r.nullIfEmpty(ev.GetProducer())
+	c := columns{row: row, exact: ev != nil && len(ev.ProtoReflect().GetUnknown()) == 0}
 	if ev.GetTime().CheckValid() == nil {
 		row.Time = c.time(ev.GetTime())
 	} else {
@@ -99,17 +193,11 @@ func (r *Rows) Add(shard int, e *logscan.Event) error {
 		c.exact = c.exact && row.AsOf != nil
 	}
 	c.kind(ev)
-	newOrder := ev.GetPurchase() != nil && row.Result == applied && len(e.Changes.Orders) == 0
+	newOrder = ev.GetPurchase() != nil && row.Result == applied && len(e.Changes.Orders) == 0
 	if e.Raw != nil && (e.Control != nil || !c.exact || ev.GetPurchase() != nil && !newOrder) {
 		row.Raw, row.RawType = e.Raw, new(int32(e.Type))
 	}
-	r.Events = append(r.Events, row)
-	if newOrder {
-		if err := r.addNewOrder(&row, ev); err != nil {
-			return err
-		}
-	}
-	return r.addChanges(&row, &e.Changes)
+	return newOrder
 }
 
 func controlKind(c *footfallv1.Control) string {

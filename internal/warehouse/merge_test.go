@@ -1,6 +1,7 @@
 package warehouse
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -37,11 +38,12 @@ func TestMerge(t *testing.T) {
 			require.NoError(t, err)
 			all = append(all, files...)
 		}
-		body, n, err := w.merge(t.Context(), all, func(row parquet.Row) bool { return row[column.ColumnIndex].Int64()%3 == 0 }, t.Context().Err)
+		drop := &filter{drops: func(row parquet.Row) bool { return row[column.ColumnIndex].Int64()%3 == 0 }}
+		merged, err := w.merge(t.Context(), all, drop, t.Context().Err)
 		require.NoError(t, err)
-		require.EqualValues(t, len(want), n)
+		require.EqualValues(t, len(want), merged.rows)
 		f := File{Table: "events", Month: "2026-12", Log: "a1", Epoch: seed, Number: 99}
-		require.NoError(t, w.files.write(t.Context(), f.Path(), body))
+		require.NoError(t, w.files.write(t.Context(), f.Path(), merged.body))
 		var have []string
 		require.NoError(t, Read(t.Context(), w, f, nil, func(some []Event) error {
 			for _, r := range some {
@@ -52,5 +54,61 @@ func TestMerge(t *testing.T) {
 		slices.Sort(want)
 		slices.Sort(have)
 		require.Equal(t, want, have, "seed %d", seed)
+	}
+}
+
+// TestMergeCopies merges two large files and two small ones, and erases a customer of the second.
+// The bytes of the first one are copied, and every customer can still be looked up.
+func TestMergeCopies(t *testing.T) {
+	w, err := Open(t.Context(), t.TempDir())
+	require.NoError(t, err)
+	at := time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
+	var all []File
+	want := map[string][]Event{}
+	for part, n := range []int{minCopiedRows, minCopiedRows + 10, 20, 30} {
+		var rows []Event
+		for i := range n {
+			row := Event{CustomerID: fmt.Sprint("c", i%50), EventID: fmt.Sprint(part, "-", i), Time: at, Written: at, LogOffset: int64(part<<16 + i)}
+			if part == 1 && i < 10 {
+				row.CustomerID = "erased"
+			} else {
+				want[row.CustomerID] = append(want[row.CustomerID], row)
+			}
+			rows = append(rows, row)
+		}
+		files, err := Events.Write(t.Context(), w, File{Log: "a1", Number: part}, rows)
+		require.NoError(t, err)
+		all = append(all, files...)
+	}
+	merged, err := w.merge(t.Context(), all, dropErased([]erasure{{Customer: "erased", Offset: 1 << 20}}, Events.Name, true), t.Context().Err)
+	require.NoError(t, err)
+	require.EqualValues(t, 2*minCopiedRows+50, merged.rows)
+	require.EqualValues(t, minCopiedRows, merged.copied)
+
+	// parquet-go silently encodes a group again if it cannot copy it. It would then choose another
+	// size of pages for this one.
+	var paged bytes.Buffer
+	to := parquet.NewGenericWriter[Event](&paged, layouts[Events.Name].writerOptions(0)...)
+	for range 20 {
+		_, err = to.Write(want["c1"])
+		require.NoError(t, err)
+	}
+	require.NoError(t, to.Close())
+	source, err := parquet.OpenFile(bytes.NewReader(paged.Bytes()), int64(paged.Len()))
+	require.NoError(t, err)
+	copied, err := layouts[Events.Name].concatenate(source.RowGroups(), t.Context().Err)
+	require.NoError(t, err)
+	require.True(t, bytes.HasPrefix(copied, paged.Bytes()[:4+source.Metadata().RowGroups[0].TotalCompressedSize]))
+
+	f := File{Table: Events.Name, Month: "2026-12", Log: "a1", Number: 99}
+	require.NoError(t, w.files.write(t.Context(), f.Path(), merged.body))
+	for _, id := range []string{"c0", "c7", "c49", "erased"} {
+		var have []Event
+		require.NoError(t, Read(t.Context(), w, f, []string{id}, func(rows []Event) error {
+			have = append(have, rows...)
+			return nil
+		}))
+		slices.SortFunc(have, func(a, b Event) int { return Events.compare(&a, &b) })
+		require.Equal(t, want[id], have, id)
 	}
 }

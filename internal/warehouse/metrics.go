@@ -27,7 +27,7 @@ func newMetrics(w *Writer, reg prometheus.Registerer) *metrics {
 		writer: w,
 		rows: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_warehouse_written_rows_total",
-			Help: "Rows written into the warehouse, also into files that replace others.",
+			Help: "Rows encoded for the warehouse, also for files that replace others. Rows whose bytes a merge copies do not count.",
 		}, []string{"table"}),
 		bytes: factory.NewCounter(prometheus.CounterOpts{
 			Name: "footfall_warehouse_written_bytes_total",

@@ -25,7 +25,7 @@ const maxProductsDelay = time.Minute
 // WriteProducts writes a catalogue as a Parquet file of the table products. It calls yield between
 // short units of work, and stops at its first error.
 func WriteProducts(out io.Writer, c *catalogue.Catalogue, yield func() error) error {
-	w := parquet.NewGenericWriter[Product](out, writerOptions(layouts[ProductsTable].schema)...)
+	w := parquet.NewGenericWriter[Product](out, layouts[ProductsTable].writerOptions(int64(c.Len()))...)
 	rows := make([]Product, 0, 256)
 	for p := range c.All() {
 		rows = append(rows, Product{
@@ -96,10 +96,10 @@ func (g *group) writeProducts(ctx context.Context) error {
 	if c.Len() > 0 {
 		f := g.nextFile(c.Version(), 0)
 		f.Table, f.Month = ProductsTable, monthOf(g.Now()).String()
-		files = append(files, newFile{f, func(yield yieldFunc) ([]byte, int64, error) {
+		files = append(files, newFile{f, func(yield yieldFunc) (encoded, error) {
 			var body bytes.Buffer
 			err := WriteProducts(&body, c, yield)
-			return body.Bytes(), int64(c.Len()), err
+			return encoded{body: body.Bytes(), rows: int64(c.Len())}, err
 		}})
 	}
 	if err := g.commitFiles(ctx, files, &ch); err != nil {

@@ -8,96 +8,94 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/parquet-go/parquet-go"
-	"github.com/parquet-go/parquet-go/compress/zstd"
 )
 
 // Table is a table whose rows have the type R.
 type Table[R any] struct {
 	Name string
-	// customer and month return a row's sort key and partition.
-	customer func(*R) string
-	month    func(*R) Month
-	// compare sorts the rows of one customer.
+	// month returns a row's partition.
+	month func(*R) Month
+	// compare sorts the rows of one customer, or of another key: see layouts.
 	compare func(a, b *R) int
 }
 
 // The tables.
 var (
 	Events = Table[Event]{
-		"events", func(r *Event) string { return r.CustomerID }, (*Event).month,
+		"events", (*Event).month,
 		func(a, b *Event) int {
 			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex))
 		},
 	}
 	Orders = Table[Order]{
-		"orders", func(r *Order) string { return r.CustomerID }, func(r *Order) Month { return monthOf(r.Time) },
+		"orders", func(r *Order) Month { return monthOf(r.Time) },
 		func(a, b *Order) int {
 			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex), cmp.Compare(a.Ordinal, b.Ordinal))
 		},
 	}
 	OrderLines = Table[OrderLine]{
-		"order_lines", func(r *OrderLine) string { return r.CustomerID }, func(r *OrderLine) Month { return monthOf(r.Time) },
+		"order_lines", func(r *OrderLine) Month { return monthOf(r.Time) },
 		func(a, b *OrderLine) int {
 			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex),
 				cmp.Compare(a.Ordinal, b.Ordinal), cmp.Compare(a.Line, b.Line))
 		},
 	}
 	Refunds = Table[Refund]{
-		"refunds", func(r *Refund) string { return r.CustomerID }, func(r *Refund) Month { return monthOf(r.Time) },
+		"refunds", func(r *Refund) Month { return monthOf(r.Time) },
 		func(a, b *Refund) int {
 			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex))
 		},
 	}
 	VisibleIDs = Table[VisibleID]{
-		"visible_ids", func(r *VisibleID) string { return r.CustomerID }, func(r *VisibleID) Month { return monthOf(r.Time) },
+		"visible_ids", func(r *VisibleID) Month { return monthOf(r.Time) },
 		func(a, b *VisibleID) int {
 			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex))
 		},
 	}
 	Withdrawals = Table[Withdrawal]{
-		"withdrawals", func(r *Withdrawal) string { return r.CustomerID }, func(r *Withdrawal) Month { return monthOf(r.Time) },
+		"withdrawals", func(r *Withdrawal) Month { return monthOf(r.Time) },
 		func(a, b *Withdrawal) int {
 			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex))
 		},
 	}
 	Customers = Table[Customer]{
-		"customers", func(r *Customer) string { return r.CustomerID }, func(r *Customer) Month { return monthOfDay(r.Day) },
+		"customers", func(r *Customer) Month { return monthOfDay(r.Day) },
 		func(a, b *Customer) int { return cmp.Compare(a.Day, b.Day) },
 	}
 	Scores = Table[Score]{
-		"scores", func(r *Score) string { return r.CustomerID }, func(r *Score) Month { return monthOfDay(r.Day) },
+		"scores", func(r *Score) Month { return monthOfDay(r.Day) },
 		func(a, b *Score) int { return cmp.Or(cmp.Compare(a.Day, b.Day), strings.Compare(a.Model, b.Model)) },
 	}
 	Outcomes = Table[Outcome]{
-		"outcomes", func(r *Outcome) string { return r.CustomerID }, func(r *Outcome) Month { return monthOfDay(r.Day) },
+		"outcomes", func(r *Outcome) Month { return monthOfDay(r.Day) },
 		func(a, b *Outcome) int { return cmp.Or(cmp.Compare(a.Day, b.Day), strings.Compare(a.Model, b.Model)) },
 	}
 	QualityOfModels = Table[Quality]{
-		"quality", func(*Quality) string { return "" }, func(r *Quality) Month { return monthOfDay(r.Day) },
+		"quality", func(r *Quality) Month { return monthOfDay(r.Day) },
 		func(a, b *Quality) int {
 			return cmp.Or(strings.Compare(a.Model, b.Model), cmp.Compare(a.Day, b.Day), cmp.Compare(a.Bin, b.Bin))
 		},
 	}
 	Distributions = Table[Distribution]{
-		"distributions", func(*Distribution) string { return "" }, func(r *Distribution) Month { return monthOfDay(r.Day) },
+		"distributions", func(r *Distribution) Month { return monthOfDay(r.Day) },
 		func(a, b *Distribution) int {
 			return cmp.Or(strings.Compare(a.Feature, b.Feature), cmp.Compare(a.Day, b.Day), strings.Compare(a.Value, b.Value))
 		},
 	}
 	Tombstones = Table[Tombstone]{
-		"tombstones", func(r *Tombstone) string { return r.Customer }, func(r *Tombstone) Month { return monthOf(r.Time) },
+		"tombstones", func(r *Tombstone) Month { return monthOf(r.Time) },
 		func(a, b *Tombstone) int {
 			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset))
 		},
 	}
 	Transitions = Table[Transition]{
-		"transitions", func(r *Transition) string { return r.CustomerID }, func(r *Transition) Month { return monthOf(r.Time) },
+		"transitions", func(r *Transition) Month { return monthOf(r.Time) },
 		func(a, b *Transition) int {
 			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Sequence, b.Sequence))
 		},
@@ -117,13 +115,16 @@ func monthOfDay(day int32) Month { return monthOf(time.Unix(int64(day)*86_400, 0
 // String returns a month as 2026-12.
 func (m Month) String() string { return fmt.Sprintf("%04d-%02d", m/12, m%12+1) }
 
-// rowsPerGroup limits the rows that a reader who looks for one customer has to read.
-const rowsPerGroup = 128 << 10
-
-// newFile is a file that is not written yet. encode returns its content and the number of rows.
+// newFile is a file that is not written yet.
 type newFile struct {
 	File
-	encode func(yield yieldFunc) (body []byte, rows int64, err error)
+	encode func(yield yieldFunc) (encoded, error)
+}
+
+// encoded is the content of a file. copied counts the rows whose bytes come from other files.
+type encoded struct {
+	body         []byte
+	rows, copied int64
 }
 
 // yieldFunc is called between short units of work. An error aborts the work.
@@ -139,9 +140,9 @@ func (t Table[R]) Write(ctx context.Context, w *Warehouse, in File, rows []R) ([
 func (w *Warehouse) writeFiles(ctx context.Context, files []newFile) ([]File, error) {
 	var out []File
 	for _, f := range files {
-		body, _, err := f.encode(ctx.Err)
+		content, err := f.encode(ctx.Err)
 		if err == nil {
-			err = w.files.write(ctx, f.Path(), body)
+			err = w.files.write(ctx, f.Path(), content.body)
 		}
 		if err != nil {
 			return out, fmt.Errorf("warehouse: %s: %w", f, err)
@@ -151,100 +152,18 @@ func (w *Warehouse) writeFiles(ctx context.Context, files []newFile) ([]File, er
 	return out, nil
 }
 
-// splitByMonth partitions rows into one new file per month, in order.
-func (t Table[R]) splitByMonth(in File, rows []R) (out []newFile) {
-	in.Table = t.Name
-	months := map[Month][]int32{}
+// splitByMonth partitions rows in any order into one new file per month.
+func (t Table[R]) splitByMonth(in File, rows []R) []newFile {
+	sorted := make([]*R, len(rows))
 	for i := range rows {
-		m := t.month(&rows[i])
-		months[m] = append(months[m], int32(i))
+		sorted[i] = &rows[i]
 	}
-	for _, month := range slices.Sorted(maps.Keys(months)) {
-		in.Month = month.String()
-		out = append(out, newFile{in, func(yield yieldFunc) ([]byte, int64, error) {
-			body, err := t.encode(rows, months[month], yield)
-			return body, int64(len(months[month])), err
-		}})
+	slices.SortStableFunc(sorted, t.compare)
+	var b buffer[R]
+	for _, row := range sorted {
+		b.add(&t, row)
 	}
-	return out
-}
-
-// encode returns a Parquet file with the rows that have the given indexes.
-func (t Table[R]) encode(rows []R, order []int32, yield yieldFunc) ([]byte, error) {
-	order = t.sort(rows, order)
-	var body bytes.Buffer
-	to := parquet.NewGenericWriter[R](&body, writerOptions(parquet.SchemaOf(new(R)))...)
-	next := make([]R, 0, 256)
-	for len(order) > 0 {
-		next = next[:0]
-		for _, i := range order[:min(len(order), cap(next))] {
-			next = append(next, rows[i])
-		}
-		order = order[len(next):]
-		if _, err := to.Write(next); err != nil {
-			return nil, err
-		}
-		if err := yield(); err != nil {
-			return nil, err
-		}
-	}
-	if err := to.Close(); err != nil {
-		return nil, err
-	}
-	return body.Bytes(), nil
-}
-
-// sort returns indexes of rows by customer, then in the order of the table. Most rows follow one of
-// the same customer, and a customer's rows are mostly in order, so this is much faster than
-// comparing all rows.
-func (t Table[R]) sort(rows []R, order []int32) []int32 {
-	byCustomer := map[string]*[]int32{}
-	var (
-		last string
-		of   *[]int32
-	)
-	for _, i := range order {
-		if id := t.customer(&rows[i]); of == nil || id != last {
-			if last, of = id, byCustomer[id]; of == nil {
-				of = new([]int32)
-				byCustomer[id] = of
-			}
-		}
-		*of = append(*of, i)
-	}
-	compare := func(i, j int32) int { return t.compare(&rows[i], &rows[j]) }
-	out := make([]int32, 0, len(order))
-	for _, id := range slices.Sorted(maps.Keys(byCustomer)) {
-		own := *byCustomer[id]
-		if !slices.IsSortedFunc(own, compare) {
-			slices.SortFunc(own, compare)
-		}
-		out = append(out, own...)
-	}
-	return out
-}
-
-// codec compresses all files. Each codec has its own pool of encoders, and an encoder takes 20 MB or
-// more.
-var codec = &zstd.Codec{Level: zstd.SpeedDefault}
-
-func writerOptions(schema *parquet.Schema) []parquet.WriterOption {
-	options := []parquet.WriterOption{
-		parquet.Compression(codec),
-		parquet.MaxRowsPerRowGroup(rowsPerGroup),
-		parquet.CreatedBy("footfall", "", ""),
-	}
-	if hasCustomers(schema) {
-		options = append(options, parquet.BloomFilters(parquet.SplitBlockFilter(10, customerColumn)))
-	}
-	return options
-}
-
-const customerColumn = "customer_id"
-
-func hasCustomers(s *parquet.Schema) bool {
-	_, ok := s.Lookup(customerColumn)
-	return ok
+	return b.files(in, nil)
 }
 
 // Retry repeats read if a file has vanished because compaction replaced it. read must list the
@@ -258,17 +177,20 @@ func Retry(read func() error) (err error) {
 	return err
 }
 
-// Read calls each with the rows of a file, in order. R may have fewer columns than the table; only
-// these columns are read. With customers it reads only their rows, in the order of the given IDs.
-// The rows are valid until each returns; the strings in them stay valid.
+// Read calls each with the rows of a file. R may have fewer columns than the table; only these
+// columns are read. With customers it reads only their rows. The rows are sorted within each row
+// group only. They are valid until each returns; the strings in them stay valid.
 func Read[R any](ctx context.Context, w *Warehouse, f File, customers []string, each func([]R) error) error {
-	if err := read(ctx, w, f, customers, each); err != nil {
-		return fmt.Errorf("warehouse: %s: %w", f, err)
-	}
-	return nil
+	return read(ctx, w, f, customers, nil, each)
 }
 
-func read[R any](ctx context.Context, w *Warehouse, f File, customers []string, each func([]R) error) (err error) {
+// read is [Read] for the row groups for which wanted is true; nil stands for all.
+func read[R any](ctx context.Context, w *Warehouse, f File, customers []string, wanted func(parquet.RowGroup) bool, each func([]R) error) (err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("warehouse: %s: %w", f, err)
+		}
+	}()
 	body, size, err := w.files.open(ctx, f.Path())
 	if err != nil {
 		return err
@@ -280,6 +202,9 @@ func read[R any](ctx context.Context, w *Warehouse, f File, customers []string, 
 	}
 	buffer := make([]R, 1024)
 	for _, group := range file.RowGroups() {
+		if wanted != nil && !wanted(group) {
+			continue
+		}
 		if customers == nil {
 			if err := readGroup(ctx, group, 0, group.NumRows(), buffer, each); err != nil {
 				return err
@@ -297,6 +222,17 @@ func read[R any](ctx context.Context, w *Warehouse, f File, customers []string, 
 		}
 	}
 	return nil
+}
+
+// boundsOf returns the range of a group's values in a column of 32-bit integers.
+func boundsOf(group parquet.RowGroup, name string) (lowest, highest int32) {
+	column, _ := group.Schema().Lookup(name)
+	if chunk, ok := group.ColumnChunks()[column.ColumnIndex].(*parquet.FileColumnChunk); ok {
+		if low, high, ok := chunk.Bounds(); ok {
+			return low.Int32(), high.Int32()
+		}
+	}
+	return math.MinInt32, math.MaxInt32
 }
 
 func readGroup[R any](ctx context.Context, group parquet.RowGroup, from, to int64, buffer []R, each func([]R) error) (err error) {

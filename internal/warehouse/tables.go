@@ -199,7 +199,7 @@ type Withdrawal struct {
 
 // Customer is a row of the table customers: a customer, but no guest, soon after the end of a day.
 // A day has the customers with events since the last one, and all if it is the first day of a month
-// or of the node's run.
+// or of the node's run, or if about a million have had events.
 type Customer struct {
 	CustomerID string `parquet:"customer_id,dict"`
 	// Day counts from 1970-01-01.

@@ -8,8 +8,10 @@ import (
 // throttle limits the writer's CPU share while the shards have events to fold. It is not safe for
 // concurrent use.
 type throttle struct {
-	// busy reports whether the shards need the CPU, urgent whether a caller waits for the writer.
-	busy, urgent func() bool
+	// idlePerWork returns the ratio of sleep time to work time that the shards need now.
+	idlePerWork func() int
+	// urgent reports whether a caller waits for the writer.
+	urgent func() bool
 	// began is the start of the current work slice; calls counts the calls of yield.
 	began time.Time
 	calls int
@@ -18,8 +20,9 @@ type throttle struct {
 const (
 	// workSlice is how long the writer works before it checks whether the shards are busy.
 	workSlice = 5 * time.Millisecond
-	// idlePerWork is the ratio of sleep time to work time while the shards are busy.
-	idlePerWork = 12
+	// idleWhileFolding and idleWhileLagging are the ratios of sleep time to work time while the
+	// shards fold events, and while they are behind.
+	idleWhileFolding, idleWhileLagging = 2, 8
 	// maxSleep is how long a sleeping writer may take to notice a flush.
 	maxSleep = 100 * time.Millisecond
 )
@@ -35,8 +38,8 @@ func (p *throttle) yield(ctx context.Context) error {
 	if worked < workSlice {
 		return nil
 	}
-	if worked < time.Second && p.busy() { // a longer slice included waiting
-		for idle := idlePerWork * worked; idle > 0 && !p.urgent(); idle -= maxSleep {
+	if worked < time.Second { // a longer slice included waiting
+		for idle := time.Duration(p.idlePerWork()) * worked; idle > 0 && !p.urgent(); idle -= maxSleep {
 			sleep(ctx, min(idle, maxSleep))
 		}
 	}

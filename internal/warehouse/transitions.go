@@ -7,37 +7,32 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// readTransitions adds the transitions of a shard that are not written yet.
-func (g *group) readTransitions(ctx context.Context, c *chunk, shard int, epoch uint64) error {
+// readTransitions adds the transitions of a shard that are not written yet, and reports whether
+// some did not fit into the chunk.
+func (g *group) readTransitions(ctx context.Context, c *chunk, shard int, epoch uint64) (more bool, err error) {
 	at := g.positionAfter(c, shard)
-	before := at.Transitions
-	for {
+	for !c.isFull() {
 		page, err := g.Store.Transitions(ctx, shard, epoch, at.Transitions, 1000)
 		if g.lostShard(err, epoch, shard) {
-			return nil
+			return false, nil
 		}
-		if err != nil {
-			return err
+		if err != nil || len(page) == 0 {
+			return false, err
 		}
 		for _, row := range page {
 			at.Transitions = row.Seq
 			var t footfallv1.Transition
 			if err := t.UnmarshalVT(row.Body); err != nil {
-				return err
+				return false, err
 			}
 			// An erase would keep the customer's ID, and a changed consent changes no membership.
 			if t.GetCause() != audiences.Erase.String() && t.GetRouting().GetPurpose() == "" {
-				c.transitions = append(c.transitions, transitionRow(&t))
+				c.transitions.add(&Transitions, new(transitionRow(&t)))
 			}
 		}
-		if len(page) == 0 {
-			break
-		}
-	}
-	if at.Transitions != before {
 		c.positions[shard] = at
 	}
-	return nil
+	return true, nil
 }
 
 func transitionRow(t *footfallv1.Transition) Transition {

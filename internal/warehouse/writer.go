@@ -8,12 +8,15 @@ import (
 	"hash/crc32"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
 	"footfall/actors"
@@ -75,6 +78,9 @@ type Options struct {
 	Currency string
 	// Interval is the maximum time that a small number of events waits to be written.
 	Interval time.Duration
+	// Memory limits the writer's buffers, in bytes; 0 is [DefaultMemory]. They are only held during
+	// a write. With less memory, a large backlog gives more and smaller files.
+	Memory int64
 	// Reserve is the disk space in bytes that the writer leaves free, because log and store may
 	// share the disk.
 	Reserve int64
@@ -84,6 +90,9 @@ type Options struct {
 	Logger    *slog.Logger
 	Registry  prometheus.Registerer
 }
+
+// DefaultMemory is the default of Options.Memory, in bytes.
+const DefaultMemory = 150 << 20
 
 // Writer writes the events that this node's shards have folded to a warehouse. Shards that are
 // written together form a group.
@@ -107,7 +116,7 @@ type Writer struct {
 	epochs map[int]uint64     // of the shards that the node owns
 	fresh  map[int]*freshness // of the same shards
 	groups map[int]*group     // by first shard
-	// folded is the sum of the shards' log offsets at the last call of busy.
+	// folded is the sum of the shards' log offsets at the last call of idlePerWork.
 	folded uint64
 	// requests counts the calls of RequestFlush and Own.
 	requests uint64
@@ -122,6 +131,7 @@ const parallelFlushes = 4
 
 // NewWriter returns a writer that works once [Writer.Own] is called.
 func NewWriter(o Options) *Writer {
+	o.Memory = cmp.Or(o.Memory, DefaultMemory)
 	w := &Writer{
 		Options: o, log: fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(o.Log))),
 		writing: semaphore.NewWeighted(parallelFlushes), epochs: map[int]uint64{}, fresh: map[int]*freshness{}, groups: map[int]*group{},
@@ -166,8 +176,8 @@ func (w *Writer) addShard(shard int, epoch uint64) *group {
 		return nil
 	}
 	g := &group{
-		Writer: w, shard: shard, epoch: epoch, logger: w.Logger, wake: make(chan struct{}, 1),
-		throttle: throttle{busy: w.busy, urgent: w.isUrgent},
+		Writer: w, shard: shard, epoch: epoch, logger: w.Logger, wake: make(chan struct{}, 1), progress: map[int]progress{},
+		throttle: throttle{idlePerWork: w.idlePerWork, urgent: w.isUrgent}, bytesPerEvent: usualBytesPerEvent, compacted: w.Now(),
 	}
 	if !w.SingleNode {
 		g.logger = w.Logger.With("shard", shard)
@@ -250,14 +260,18 @@ type group struct {
 	products productPolls
 	// number counts the files written in this epoch.
 	number int
-	// wrote is the start time of the last complete round.
-	wrote time.Time
-	// before is how many messages the shards had folded when isDue was last called.
-	before uint64
+	// wrote is the start time of the last complete round, compacted the end of the last compaction.
+	wrote, compacted time.Time
+	// before is how many events the shards had folded when isDue was last called. loading is set if
+	// many had arrived since the call before.
+	before  uint64
+	loading bool
+	// bytesPerEvent is the memory that an event took in the last large chunk.
+	bytesPerEvent int64
 	// progress has the event counts of each shard.
 	progress map[int]progress
 	// changed holds hashes of the customers with events since their last snapshot. It is nil if
-	// they are unknown, as after a restart.
+	// they are unknown, as after a restart, or too many.
 	changed map[uint64]struct{}
 
 	// The fields below are guarded by Writer.mu.
@@ -412,95 +426,6 @@ func (g *group) ownedShards() (shards []int, epochs map[int]uint64) {
 	return slices.Sorted(maps.Keys(epochs)), epochs
 }
 
-// progress counts the events of a shard that are written. Messages say little about that: one of an
-// import has hundreds of events, the next may have one.
-type progress struct {
-	// next and events are from the previous status.
-	next, events uint64
-	// written is a lower bound of the written events.
-	written uint64
-}
-
-// maxUnwritten returns an upper bound of the events that a shard has accepted from an offset on.
-func (g *group) maxUnwritten(shard int, st *actors.Status, from uint64) uint64 {
-	if g.progress == nil {
-		g.progress = map[int]progress{}
-	}
-	p := g.progress[shard]
-	if st.Next <= from {
-		p.written = st.Events
-	} else if p.next <= from {
-		p.written = max(p.written, p.events)
-	}
-	p.next, p.events = st.Next, st.Events
-	g.progress[shard] = p
-	return st.Events - min(p.written, st.Events)
-}
-
-// few and some are numbers of events.
-const few, some = 64, 1000
-
-// backlog estimates the checkpointed events that wait to be written, and the written ones.
-func (g *group) backlog() (waiting, written uint64) {
-	shards, _ := g.ownedShards()
-	for _, shard := range shards {
-		at, st := g.catalog.positions[shard], g.Shards.ShardStatus(shard)
-		each := max(1, st.Events/max(1, st.Next)) // a message of an import has hundreds of events
-		waiting += each * (max(st.Checkpointed.Next, at.Log.Next) - at.Log.Next)
-		written += each * at.Log.Next
-	}
-	return waiting, written
-}
-
-// isDue reports whether enough events are waiting to start a round. A few events wait for the end
-// of the day or for the interval. A large share of all events, as in a new warehouse or after an
-// import, is written at once; a smaller share is written when events stop arriving. An erase
-// shortens the interval, and a request for a flush ends it.
-func (g *group) isDue() bool {
-	now := g.Now()
-	waiting, written := g.backlog()
-	var folded uint64
-	interval := g.Interval
-	shards, _ := g.ownedShards()
-	g.unwritten = 0
-	for _, shard := range shards {
-		at, st := g.catalog.positions[shard], g.Shards.ShardStatus(shard)
-		g.unwritten += g.maxUnwritten(shard, &st, at.Log.Next)
-		folded += st.Next
-		if at.Log.Next < st.AfterErase && st.AfterErase <= st.Checkpointed.Next {
-			interval = min(interval, maxEraseDelay)
-		}
-	}
-	dayEnded, quiet := g.hasEndedDay(), folded == g.before
-	g.before = folded
-	due := waiting > 0 && (now.Sub(g.wrote) >= interval || waiting >= few+written/8) || quiet && waiting >= few+written/50 || dayEnded || g.erasureDue(now)
-	g.observeShards(shards)
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, shard := range shards {
-		if f := g.fresh[shard]; f != nil {
-			f.backlogged = min(waiting, g.unwritten) > some+written/50
-			due = due || f.isRequestDue()
-		}
-	}
-	switch {
-	case !due:
-		g.due = time.Time{}
-	case g.due.IsZero():
-		g.due = now
-	}
-	return due
-}
-
-// hasEndedDay reports whether a day has ended whose rows are not written.
-func (g *group) hasEndedDay() bool {
-	shards, _ := g.ownedShards()
-	return slices.ContainsFunc(shards, func(shard int) bool {
-		at := g.catalog.positions[shard]
-		return max(g.Shards.ShardStatus(shard).LastTick, at.Day) > at.Customers
-	})
-}
-
 // overdue returns how long a write has been due.
 func (g *group) overdue(now time.Time) time.Duration {
 	if g.due.IsZero() {
@@ -551,21 +476,34 @@ func (g *group) maintain(ctx context.Context) error {
 	return g.deleteGarbage(ctx, true)
 }
 
-// maxBufferedRows limits the rows in memory, and so the rows that one write adds to a month's
-// files.
-const maxBufferedRows = 300_000
+// chunkSize returns the limit of the buffered rows in bytes. The rest of the memory is for sorting
+// and encoding them.
+func (w *Writer) chunkSize() int64 { return w.Memory * 2 / 3 }
+
+// usualBytesPerEvent is about the memory of the rows of an order with three lines.
+const usualBytesPerEvent = 200
 
 // chunk has rows for one commit.
 type chunk struct {
 	Rows
-	transitions []Transition
+	transitions buffer[Transition]
 	positions   map[int]position
 	// from and next are sums over the positions of the shards.
 	from, next uint64
 	erasures   []erasure
+	// read counts the events, and limit is the maximum size in bytes.
+	read, limit int64
 }
 
-func (c *chunk) rows() int { return c.Len() + len(c.transitions) }
+func (c *chunk) size() int64 { return c.Rows.size() + c.transitions.size }
+
+func (c *chunk) isFull() bool { return c.size() >= c.limit }
+
+func (c *chunk) reset() {
+	c.Rows.reset()
+	c.transitions.reset()
+	c.positions, c.from, c.next, c.erasures, c.read = map[int]position{}, 0, 0, nil, 0
+}
 
 // cursor reads the log of a shard during a round.
 type cursor struct {
@@ -579,12 +517,15 @@ type cursor struct {
 	redactor redactor
 }
 
-// eventsPerRead is about how many events are read from one shard at a time.
-const eventsPerRead = 1 << 10
+// eventsPerRead is about how many events are read from one shard before the next one's turn.
+const eventsPerRead = 2 << 10
+
+// errShardLost means that a chunk has a part of a message of a shard that has another owner now.
+var errShardLost = errors.New("the shard was lost")
 
 // writeEvents writes the events that the shards have folded since the last commit. It reads them in
-// about the order in which they were appended to all logs. An import is sorted by time, so each
-// chunk then has large files of a few months, which need no merging.
+// about the order in which they were appended to all logs. If they are sorted by time, each chunk
+// then has large files of a few months.
 func (g *group) writeEvents(ctx context.Context) error {
 	shards, epochs := g.ownedShards()
 	var all []*cursor
@@ -594,22 +535,28 @@ func (g *group) writeEvents(ctx context.Context) error {
 			redactor: redactor{load: func() (*footfallv1.CheckpointMeta, error) { return g.Store.Load(ctx, shard, epochs[shard]) }},
 		})
 	}
-	c := &chunk{Rows: Rows{Currency: g.Currency, Calendar: g.Calendar}, positions: map[int]position{}}
+	c := &chunk{Rows: Rows{Currency: g.Currency, Calendar: g.Calendar}, positions: map[int]position{}, limit: g.chunkSize()}
+	defer c.reset()
 	for cursors := slices.Clone(all); len(cursors) > 0; {
 		oldest := slices.MinFunc(cursors, func(a, b *cursor) int { return cmp.Compare(a.appended, b.appended) })
 		more, err := g.read(ctx, c, oldest)
+		if errors.Is(err, errShardLost) {
+			c.reset()
+			all = slices.DeleteFunc(all, func(other *cursor) bool { return other == oldest })
+			cursors = slices.Clone(all)
+			continue
+		}
 		if err != nil {
 			return fmt.Errorf("shard %d: %w", oldest.shard, err)
 		}
 		if !more {
 			cursors = slices.DeleteFunc(cursors, func(other *cursor) bool { return other == oldest })
 		}
-		if c.rows() >= maxBufferedRows {
+		if c.isFull() {
 			if err := g.write(ctx, c); err != nil {
 				return err
 			}
 			c.reset()
-			*c = chunk{Rows: c.Rows, positions: map[int]position{}}
 			if !g.isUrgent() {
 				cursors = slices.Clone(all) // the others may have new checkpoints by now
 			}
@@ -629,9 +576,13 @@ func (g *group) positionAfter(c *chunk, shard int) position {
 // read adds the next events of a shard to a chunk, and after the last ones its transitions.
 func (g *group) read(ctx context.Context, c *chunk, from *cursor) (more bool, err error) {
 	at, yield := g.positionAfter(c, from.shard), g.yield(ctx)
-	rows, erasures := c.Rows, c.erasures
-	next, err := g.Shards.ReadFolded(ctx, from.shard, from.epoch, at.Log, eventsPerRead, func(e *logscan.Event) error {
-		e, err := from.redactor.redact(e)
+	before, limit := c.read, eventsPerRead
+	if !g.SingleNode {
+		limit = math.MaxInt // opening a stream is expensive
+	}
+	next, err := g.Shards.ReadFolded(ctx, from.shard, from.epoch, at.Log, limit, func(folded *logscan.Event) error {
+		c.read++
+		e, err := from.redactor.redact(folded)
 		if err != nil {
 			return err
 		}
@@ -641,16 +592,19 @@ func (g *group) read(ctx context.Context, c *chunk, from *cursor) (more bool, er
 		from.appended = e.Record.Time
 		at.Restored = at.Restored || isRestore(e)
 		if day := e.Control.GetTick().GetDate(); day > at.Day {
-			at.Day = day
+			at.Day = strings.Clone(day)
 		}
 		g.markChanged(e.CustomerID)
-		if row := &c.Events[len(c.Events)-1]; row.Kind == eraseKind && row.Result == applied {
+		if row := &c.event; row.Kind == eraseKind && row.Result == applied {
 			c.erasures = append(c.erasures, newErasure(row, e.Control.GetRelay(), g.Now()))
 		}
+		folded.Stop = c.isFull()
 		return yield()
 	})
 	if g.lostShard(err, from.epoch, from.shard) {
-		c.Rows, c.erasures = rows, erasures
+		if c.read > before {
+			return false, errShardLost
+		}
 		return false, nil // another owner continues
 	}
 	if err != nil {
@@ -664,7 +618,7 @@ func (g *group) read(ctx context.Context, c *chunk, from *cursor) (more bool, er
 			return true, nil
 		}
 	}
-	return false, g.readTransitions(ctx, c, from.shard, from.epoch)
+	return g.readTransitions(ctx, c, from.shard, from.epoch)
 }
 
 // lostShard reports whether a shard other than the group's first has failed or moved to another
@@ -702,10 +656,15 @@ func (g *group) write(ctx context.Context, c *chunk) error {
 		return nil
 	}
 	sent := Counts{}
-	sent.Events(&c.Rows, g.Calendar)
-	g.dropErasedRows(c)
+	sent.Events(&c.Rows)
+	if size := c.size(); size >= c.limit/4 {
+		g.bytesPerEvent = min(size/max(1, c.read), 100*usualBytesPerEvent)
+	}
+	erasures := append(g.pendingErasures(), c.erasures...)
+	// New orders need no row to tie withdrawals to their lines, which are dropped with them.
+	erased := func(table string) *filter { return dropErased(erasures, table, table == Orders.Name) }
 	of := g.nextFile(c.from, c.next)
-	files := slices.Concat(c.splitByMonth(of), Transitions.splitByMonth(of, c.transitions), Distributions.splitByMonth(of, sent.Rows()))
+	files := slices.Concat(c.files(of, erased), c.transitions.files(of, erased), Distributions.splitByMonth(of, sent.Rows()))
 	var ch change
 	for shard, at := range c.positions {
 		ch.position(shard, at)
@@ -749,26 +708,53 @@ func (g *group) commitFiles(ctx context.Context, files []newFile, ch *change) er
 	if err := g.catalog.commit(ctx, &planned); err != nil {
 		return err
 	}
-	for _, f := range files {
-		body, rows, err := f.encode(g.yield(ctx))
-		if err != nil {
-			return fmt.Errorf("%s: %w", f, err)
+	for len(files) > 0 {
+		n := 1
+		for n < len(files) && files[n].Table == files[0].Table {
+			n++
 		}
-		if rows == 0 {
-			continue // all of them were erased
-		}
-		if err := g.Warehouse.files.write(ctx, f.Path(), body); err != nil {
+		if err := g.writeTable(ctx, files[:n], ch); err != nil {
 			return err
 		}
-		ch.add(FileInfo{File: f.File, Rows: rows, Bytes: int64(len(body))})
-		g.metrics.rows.WithLabelValues(f.Table).Add(float64(rows))
-		g.metrics.bytes.Add(float64(len(body)))
+		files = files[n:]
 	}
 	if err := g.catalog.commit(ctx, ch); err != nil {
 		return err
 	}
 	g.publishFiles()
 	return nil
+}
+
+// parallelWrites is how many files of a table are stored at the same time. They mostly wait for the
+// disk or the object store.
+const parallelWrites = 4
+
+// writeTable writes new files of one table, and adds them to a change.
+func (g *group) writeTable(ctx context.Context, files []newFile, ch *change) error {
+	var writes errgroup.Group
+	writes.SetLimit(parallelWrites)
+	encoding, stop := context.WithCancel(ctx)
+	defer stop()
+	for _, f := range files {
+		content, err := f.encode(g.yield(encoding))
+		if err = cmp.Or(err, encoding.Err()); err != nil {
+			return cmp.Or(writes.Wait(), fmt.Errorf("%s: %w", f, err))
+		}
+		if content.rows == 0 {
+			continue // all of them were erased
+		}
+		ch.add(FileInfo{File: f.File, Rows: content.rows, Bytes: int64(len(content.body))})
+		writes.Go(func() error {
+			if err := g.Warehouse.files.write(ctx, f.Path(), content.body); err != nil {
+				stop()
+				return err
+			}
+			g.metrics.rows.WithLabelValues(f.Table).Add(float64(content.rows - content.copied))
+			g.metrics.bytes.Add(float64(len(content.body)))
+			return nil
+		})
+	}
+	return writes.Wait()
 }
 
 // garbageAge is how long the deletion of an uncommitted file is repeated, because a previous owner
@@ -825,16 +811,17 @@ func (g *group) yield(ctx context.Context) yieldFunc {
 // shards.
 const maxThrottleDelay = time.Hour
 
-// busy reports whether the writer should yield the CPU: the shards have events to fold, or have
-// folded some since the last call.
-func (w *Writer) busy() bool {
+// idlePerWork returns how many times longer than it has worked the writer should sleep, to leave the
+// CPU to the shards. It does not sleep if they have folded nothing since the last call, or after a
+// request for a flush, which ends an import.
+func (w *Writer) idlePerWork() int {
 	w.mu.Lock()
-	shards, now := slices.Collect(maps.Keys(w.epochs)), w.Now()
+	shards, now, hurry := slices.Collect(maps.Keys(w.epochs)), w.Now(), false
 	for _, g := range w.groups {
-		if g.overdue(now) > maxThrottleDelay {
-			w.mu.Unlock()
-			return false
-		}
+		hurry = hurry || g.overdue(now) > maxThrottleDelay
+	}
+	for _, f := range w.fresh {
+		hurry = hurry || f.isRequestDue()
 	}
 	w.mu.Unlock()
 	var lag, folded uint64
@@ -846,5 +833,12 @@ func (w *Writer) busy() bool {
 	defer w.mu.Unlock()
 	before := w.folded
 	w.folded = folded
-	return lag > 0 || folded != before
+	switch {
+	case lag > 0 && !hurry:
+		return idleWhileLagging
+	case folded != before && !hurry:
+		return idleWhileFolding
+	default:
+		return 0
+	}
 }

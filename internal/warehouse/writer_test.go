@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http/httptest"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -39,6 +40,9 @@ func (s shards) ReadFolded(_ context.Context, shard int, _ uint64, from messages
 		}
 		if err := each(e); err != nil {
 			return from, err
+		}
+		if e.Stop {
+			limit = 0
 		}
 		from.Next++
 	}
@@ -97,11 +101,14 @@ func objectStore(t *testing.T) string {
 type failures struct {
 	*rand.Rand
 	share float64
+	mu    sync.Mutex
 }
 
 var errInjected = errors.New("fault")
 
 func (f *failures) call(do func() error) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	if f.Float64() < f.share/2 {
 		return errInjected
 	}
@@ -153,7 +160,7 @@ func TestExactlyOnce(t *testing.T) {
 		}
 		house, err := Open(t.Context(), location)
 		require.NoError(t, err)
-		f := &failures{random, .1}
+		f := &failures{Rand: rand.New(rand.NewPCG(seed, 2)), share: .1}
 		house.files = faultyFiles{house.files, f}
 		log, now := make(shards, parts), time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
 		var g *group

@@ -73,7 +73,7 @@ func (s *grocer) until(t *testing.T, last int32, change func(*footfallv1.Purchas
 			s.records[ev.GetCustomerId()], _ = behavior.Apply(s.records[ev.GetCustomerId()], &flat, s.calendar)
 			require.NoError(t, rows.Add(0, &warehouse.LogEvent{Event: ev, Outcome: "applied", Record: &messages.Record{}}))
 		}
-		s.counts.Events(&rows, s.calendar)
+		s.counts.Events(&rows)
 		for _, rec := range s.records {
 			v := rec.View()
 			s.counts.Customer(&v, s.day-1, s.day)
