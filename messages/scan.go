@@ -25,6 +25,9 @@ type ScannedPurchase struct {
 	// Shipping and Tax are in ten-thousandths.
 	Shipping, Tax int64
 	Lines         []ScannedLine
+	// Currency is empty, and HasShipping and HasTax are false, if the purchase has no such field.
+	Currency            string
+	HasShipping, HasTax bool
 }
 
 // ScannedLine is a line of a purchase. Amounts are in ten-thousandths; Thousandths of a unit come
@@ -112,6 +115,7 @@ func (v *Validator) scanPurchase(s string, into *ScannedPurchase) bool {
 	into.Channel, s = scanText(s, channelTag)
 	shipping, s = scanText(s, shippingTag)
 	tax, s = scanText(s, taxTag)
+	into.Currency, into.HasShipping, into.HasTax = currency, shipping != "", tax != ""
 	var badShipping, badTax string
 	into.Shipping, badShipping = parseOptionalAmount(shipping)
 	into.Tax, badTax = parseOptionalAmount(tax)
