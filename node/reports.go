@@ -107,15 +107,25 @@ func (n *Node) reportFiles(shards []int) (out []warehouse.File, err error) {
 	return out, nil
 }
 
-// exportReports computes all reports for the dashboards and the model monitor: at the start, at the
-// end of each day, and after an import. The reports cover whole days, so they do not flush the
-// warehouse, and may lack the newest events.
+// exportReports computes the reports for the dashboards and the model monitor: at the start, at the
+// end of each day, after an import, and when the events have grown by a quarter. The reports cover
+// whole days, so they do not flush the warehouse, and may lack the newest events. Those that only
+// dashboards need read all orders, so they wait until the metrics are scraped.
 func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 	defer to.Clear()
 	defer n.monitor.Clear()
 	t := time.NewTicker(max(100*time.Millisecond, min(time.Minute, n.cfg.WarehouseInterval)))
 	defer t.Stop()
-	shown, ended, imports, changed := int32(0), "", uint64(0), true
+	type cause struct {
+		today   int32
+		ended   string
+		imports uint64
+		scraped bool
+	}
+	var (
+		shown           cause
+		events, changed = int64(0), true
+	)
 	for {
 		select {
 		case <-t.C:
@@ -123,22 +133,22 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 			return
 		}
 		today, err := n.host.Today(ctx, 0)
-		written, requests := n.warehouse.LastDay(0), n.warehouse.FlushRequests()
-		_, owned := n.warehouse.Files()
+		now := cause{today, n.warehouse.LastDay(0), n.warehouse.FlushRequests(), to.Collected()}
+		files, owned := n.warehouse.Files()
 		until, _ := n.warehouse.Freshen(ctx, owned, warehouse.NoFlush)
-		incomplete := len(owned) == 0 || until.IsZero()
-		if changed = changed || incomplete || today != shown || written != ended || requests != imports; err != nil || incomplete || !changed {
+		incomplete, rows := len(owned) == 0 || until.IsZero(), eventRows(files)
+		if changed = changed || now != shown || rows > events*5/4+minGrowth; err != nil || incomplete || !changed {
 			continue
 		}
-		shown, ended, imports, changed = today, written, requests, false
+		shown, events, changed = now, rows, false
 		made := map[string]*footfallv1.Report{}
 		for _, r := range reports.Shipped() {
-			if r.Gauges == nil {
+			if r.Gauges == nil || !now.scraped && r.Name != "drift" && r.Name != "quality" {
 				continue
 			}
 			request := &footfallv1.GetReportRequest{Name: r.Name}
-			if r.EndOfDay && ended != "" {
-				request.Parameters = map[string]string{"date": ended}
+			if r.EndOfDay && now.ended != "" {
+				request.Parameters = map[string]string{"date": now.ended}
 			}
 			report, err := n.api.Report(ctx, request)
 			if err != nil {
@@ -164,4 +174,16 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 			n.logger.Warn("the findings about models could not be stored; retrying", "error", err)
 		}
 	}
+}
+
+// minGrowth is the number of new events for which reports are not exported again on the same day.
+const minGrowth = 1000
+
+func eventRows(files []warehouse.FileInfo) (rows int64) {
+	for _, f := range files {
+		if f.Table == warehouse.Events.Name {
+			rows += f.Rows
+		}
+	}
+	return rows
 }

@@ -26,7 +26,7 @@ func TestProductsHaveOneFile(t *testing.T) {
 	defer func() { require.NoError(t, kept.Close()) }()
 	house, err := Open(ctx, t.TempDir())
 	require.NoError(t, err)
-	f := &failures{rand.New(rand.NewPCG(1, 2)), .3}
+	f := &failures{Rand: rand.New(rand.NewPCG(1, 2)), share: .3}
 	house.files = faultyFiles{house.files, f}
 	var (
 		c *catalogue.Catalogue

@@ -99,7 +99,7 @@ func (g *group) isDue() bool {
 	defer g.mu.Unlock()
 	for _, shard := range shards {
 		if f := g.fresh[shard]; f != nil {
-			f.backlogged = min(waiting, g.unwritten) > some+written/50
+			f.backlogged = min(waiting+unsaved, g.unwritten) > some+written/50
 			due = due || f.isRequestDue()
 		}
 	}

@@ -20,6 +20,7 @@ type Gauges struct {
 	values map[string][]prometheus.Metric // by report
 	// completeUntil has the time before which all events are in the numbers, by report.
 	completeUntil map[string]time.Time
+	collected     bool
 }
 
 var cellDesc = prometheus.NewDesc("footfall_report_cell", "A number of a report about all customers, by the row of the report. In a grid, column names the grid's column.",
@@ -38,6 +39,7 @@ func (*Gauges) Describe(to chan<- *prometheus.Desc) {
 func (g *Gauges) Collect(to chan<- prometheus.Metric) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.collected = true
 	for _, all := range g.values {
 		for _, m := range all {
 			to <- m
@@ -46,6 +48,13 @@ func (g *Gauges) Collect(to chan<- prometheus.Metric) {
 	for report, until := range g.completeUntil {
 		to <- prometheus.MustNewConstMetric(ageDesc, prometheus.GaugeValue, time.Since(until).Seconds(), report)
 	}
+}
+
+// Collected reports whether the metrics have ever been read. Until then nobody needs the numbers.
+func (g *Gauges) Collected() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.collected
 }
 
 // Set replaces the numbers of a report, whose header must have gauges.
