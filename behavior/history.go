@@ -381,9 +381,16 @@ func DecodeChanges(b []byte) (changes []Change, err error) {
 	return changes, nil
 }
 
-// NewOrder returns the order of a purchase that no refund reduces. Its Day is in UTC.
-func (e *Event) NewOrder() (o Order) {
-	versions := [1]version{versionOf(e, stampOf(int32(e.Time/dayMillis), e.Time), make([]byte, 0, 32+32*len(e.Lines)))}
-	(&item{versions: versions[:]}).order(&o)
-	return o
+// NewOrder returns the order of a purchase that no refund reduces, and its line items in the memory
+// of buffer. Its Day is in UTC, and [Order.Lines] has none.
+func (e *Event) NewOrder(buffer []OrderLine) (Order, []OrderLine) {
+	lines := buffer[:0]
+	for i := range e.Lines {
+		l := &e.Lines[i]
+		lines = append(lines, OrderLine{ProductID: l.ProductID, Department: l.Department, Quantity: quantityOf(l), Amount: l.Amount, Discount: l.Discount})
+	}
+	return Order{
+		EventID: e.EventID, Number: e.Number, Store: e.Store, Channel: e.Channel, Time: e.Time, Day: int32(e.Time / dayMillis),
+		Paid: clampMoney(e.Spend), Discount: clampMoney(e.Discount), Shipping: e.Shipping, Tax: e.Tax,
+	}, lines
 }

@@ -276,7 +276,7 @@ func (c *customer) history() History { return History{c.rec, c.pages} }
 func (c *customer) apply(ev *Event) (out Outcome) {
 	c.rec, out, _ = c.env.Apply(c.rec, ev)
 	if out == Applied && ev.Kind == Purchase && len(c.env.Changes.Orders) == 0 {
-		c.copies[ev.EventID] = orderOf(new(ev.NewOrder()))
+		c.copies[ev.EventID] = orderWithLines(ev.NewOrder(nil))
 	}
 	c.takeChanges()
 	return out
@@ -329,9 +329,11 @@ func (c *customer) String() string {
 	return fmt.Sprintf("%+v\n%v\n%v\n%+v %v %v %v\n%v", c.rec.Lifetime(), f, s, v.Baskets(), c.rec.Attributes(), c.rec.Consents(), c.rec.Cart(), orders)
 }
 
-func orderOf(o *Order) behaviortest.Order {
+func orderOf(o *Order) behaviortest.Order { return orderWithLines(*o, o.Lines(nil)) }
+
+func orderWithLines(o Order, lines []OrderLine) behaviortest.Order {
 	out := behaviortest.Order{Store: strings.Clone(o.Store), Channel: strings.Clone(o.Channel), Time: o.Time, Paid: o.Paid, Repaid: o.Repaid}
-	for _, l := range o.Lines(nil) {
+	for _, l := range lines {
 		out.Lines = append(out.Lines, behaviortest.Line{Product: strings.Clone(l.ProductID), Amount: l.Amount, Repaid: l.Repaid})
 	}
 	return out

@@ -76,7 +76,7 @@ func (p *partition) add(key string, shard uint16, row []byte) (allocated int64) 
 	if len(p.blocks) > 0 {
 		block = p.blocks[len(p.blocks)-1]
 	}
-	if need := runHeader + binary.MaxVarintLen32 + len(key) + len(row); need > cap(block)-len(block) {
+	if need := runHeader + binary.MaxVarintLen32 + len(key) + len(row) + numberPadding; need > cap(block)-len(block) {
 		if need <= blockSize {
 			block = blockPool.Get().(*[blockSize]byte)[:0]
 		} else {
@@ -244,15 +244,25 @@ func (b *batch) decode(key string, rows []byte) []byte {
 	for rest := b.varying; rest != 0; rest &= rest - 1 {
 		i := bits.TrailingZeros64(rest)
 		f := &b.fields[i]
-		switch differs := differing>>i&1 != 0; {
-		case f.leaves == nil && differs:
-			b.values[f.column][b.n], rows = f.readValue(rows, b.first[i].number)
-		case f.leaves == nil:
-			b.values[f.column][b.n] = b.defaults[i]
-		case differs:
-			b.nested[i], rows = readText(rows)
+		differs := differing>>i&1 != 0
+		if f.leaves != nil {
+			if b.nested[i] = b.first[i].text; differs {
+				b.nested[i], rows = readText(rows)
+			}
+			continue
+		}
+		var difference int64
+		switch to := &b.values[f.column][b.n]; {
+		case !differs:
+			*to = b.defaults[i]
+		case f.typ == int64Field && !f.optional: // the usual fields, without the cost of a call
+			difference, rows = readNumber(rows)
+			*to = parquet.Int64Value(b.first[i].number + difference)
+		case f.typ == int32Field && !f.optional:
+			difference, rows = readNumber(rows)
+			*to = parquet.Int32Value(int32(b.first[i].number + difference))
 		default:
-			b.nested[i] = b.first[i].text
+			*to, rows = f.readValue(rows, b.first[i].number)
 		}
 	}
 	return rows

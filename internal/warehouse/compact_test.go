@@ -66,7 +66,7 @@ func TestImportIsWrittenByMonth(t *testing.T) {
 	house, err := Open(t.Context(), t.TempDir())
 	require.NoError(t, err)
 	g := ownerOf(t, house, log, parts, time.Now)
-	g.Memory = 8 << 20
+	g.Memory = 3 << 20
 	require.NoError(t, g.writePending(t.Context()))
 	var files, rows int64
 	for _, f := range g.catalog.list() {

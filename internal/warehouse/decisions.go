@@ -16,7 +16,8 @@ import (
 
 // addNewOrder adds the rows of the flattened purchase, which has changed no other order or refund.
 func (r *Rows) addNewOrder(row *Event) {
-	o := r.flat.NewOrder()
+	var o behavior.Order
+	o, r.orderLines = r.flat.NewOrder(r.orderLines)
 	r.addOrder(row, &o, 0)
 	for i := range r.orderLines {
 		r.sent.add(&r.sent.departments, r.orderLines[i].Department, r.order.Day)
@@ -41,6 +42,7 @@ func (r *Rows) addChanges(row *Event, changes *behavior.Changes) error {
 		switch {
 		case !c.Adds:
 		case c.Kind == behavior.Purchase:
+			r.orderLines = o.Lines(r.orderLines)
 			r.addOrder(row, o, ordinal)
 			ordinal++
 		default:
@@ -56,8 +58,8 @@ func (r *Rows) addChanges(row *Event, changes *behavior.Changes) error {
 	return nil
 }
 
+// addOrder adds the rows of an order whose line items are in r.orderLines.
 func (r *Rows) addOrder(row *Event, o *behavior.Order, ordinal int32) {
-	r.orderLines = o.Lines(r.orderLines)
 	order := &r.order
 	*order = Order{
 		CustomerID: row.CustomerID, Time: time.UnixMilli(o.Time).UTC(), Day: r.Calendar.Day(o.Time), EventID: o.EventID, OrderID: r.nullIfEmpty(o.Number),

@@ -111,31 +111,43 @@ func number(n float64) string {
 // sentCounts counts the values that publishers have sent, by value and day. Its keys are faster to
 // look up than those of [Counts].
 type sentCounts struct {
-	kinds, publishers, departments map[string]map[int32]int64
+	kinds, publishers, departments map[string]dayCounts
 	// size estimates the memory in bytes that the counts take until they are written.
 	size int64
 }
 
-func (s *sentCounts) add(feature *map[string]map[int32]int64, value string, day int32) {
+// dayCounts has the count of a day at [day>>5][day&31].
+type dayCounts map[int32]*[32]int32
+
+func (s *sentCounts) add(feature *map[string]dayCounts, value string, day int32) {
 	days := (*feature)[value]
 	if days == nil {
 		if *feature == nil {
-			*feature = map[string]map[int32]int64{}
+			*feature = map[string]dayCounts{}
 		}
-		days = map[int32]int64{}
+		days = dayCounts{}
 		(*feature)[strings.Clone(value)] = days
 	}
-	before := len(days)
-	days[day]++
-	s.size += 200 * int64(len(days)-before)
+	counts := days[day>>5]
+	if counts == nil {
+		counts = new([32]int32)
+		days[day>>5], s.size = counts, s.size+256
+	}
+	if counts[day&31]++; counts[day&31] == 1 {
+		s.size += 200
+	}
 }
 
 // Events adds the kinds, publishers and departments of applied events.
 func (c Counts) Events(rows *Rows) {
-	for feature, values := range map[string]map[string]map[int32]int64{Kind: rows.sent.kinds, Publisher: rows.sent.publishers, Department: rows.sent.departments} {
+	for feature, values := range map[string]map[string]dayCounts{Kind: rows.sent.kinds, Publisher: rows.sent.publishers, Department: rows.sent.departments} {
 		for value, days := range values {
-			for day, n := range days {
-				c[Distribution{Day: day, Feature: feature, Value: value}] += n
+			for first, counts := range days {
+				for i, n := range counts {
+					if n > 0 {
+						c[Distribution{Day: first<<5 + int32(i), Feature: feature, Value: value}] += int64(n)
+					}
+				}
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"math/bits"
 	"reflect"
 	"slices"
 	"strings"
@@ -130,9 +131,9 @@ func layoutOf[R any](table string, order ...string) *layout {
 	return l
 }
 
-// codec compresses all files. Each codec has its own pool of encoders, and an encoder takes 20 MB or
-// more.
-var codec = &zstd.Codec{Level: zstd.SpeedDefault}
+// codec compresses all files. Each codec has its own pool of encoders, and an encoder takes
+// several MB.
+var codec = &zstd.Codec{Level: zstd.SpeedFastest}
 
 // rowsPerGroup limits the rows that a reader who looks for one customer has to read. It is a
 // multiple of rowsPerBatch.
@@ -264,12 +265,25 @@ func (l *layout) appendRow(b []byte, row unsafe.Pointer, other []cell) (_ []byte
 	b = binary.LittleEndian.AppendUint64(b, 0)[:start+l.maskSize()]
 	for i := range l.fields {
 		f, o := &l.fields[i], &other[i]
-		c := f.load(row)
+		var c cell
+		switch p := unsafe.Add(row, f.offset); { // the usual fields, without the cost of a call
+		case f.pointer && *(*unsafe.Pointer)(p) == nil:
+			c.null = true
+		case f.pointer:
+			c = f.load(row)
+		case f.typ == int64Field:
+			c.number = *(*int64)(p)
+		case f.typ == int32Field:
+			c.number = int64(*(*int32)(p))
+		case f.typ == stringField:
+			c.text = *(*string)(p)
+		default:
+			c = f.load(row)
+		}
 		if c.number == o.number && c.null == o.null && c.text == o.text {
 			continue
 		}
 		differing |= 1 << i
-		b[start+i/8] |= 1 << (i % 8)
 		if c.null {
 			b = append(b, 0)
 			continue
@@ -278,10 +292,13 @@ func (l *layout) appendRow(b []byte, row unsafe.Pointer, other []cell) (_ []byte
 			b = append(b, 1)
 		}
 		if f.typ < stringField {
-			b = binary.AppendVarint(b, c.number-o.number)
+			b = appendNumber(b, c.number-o.number)
 		} else {
 			b = appendText(b, c.text)
 		}
+	}
+	for i := range l.maskSize() {
+		b[start+i] = byte(differing >> (8 * i))
 	}
 	return b, differing
 }
@@ -305,8 +322,8 @@ func (f *field) readValue(b []byte, other int64) (_ parquet.Value, rest []byte) 
 	switch {
 	case c.null:
 	case f.typ < stringField:
-		difference, n := binary.Varint(b)
-		c.number, b = other+difference, b[n:]
+		c.number, b = readNumber(b)
+		c.number += other
 	default:
 		c.text, b = readText(b)
 	}
@@ -366,13 +383,33 @@ func (f *field) appendEntries(columns [][]parquet.Value, entries string) {
 	}
 }
 
+// appendNumber appends a byte with the lowest four bits of a number and the count of its other
+// bytes, and then these. Unlike a varint, it is read without branches.
+func appendNumber(b []byte, n int64) []byte {
+	u := uint64(n<<1 ^ n>>63)
+	size := (bits.Len64(u>>4) + 7) >> 3
+	return binary.LittleEndian.AppendUint64(append(b, byte(u<<4)|byte(size)), u>>4)[:len(b)+1+size]
+}
+
+// numberPadding is the capacity that readNumber needs after a number.
+const numberPadding = 8
+
+func readNumber(b []byte) (n int64, rest []byte) {
+	size := b[0] & 15
+	u := binary.LittleEndian.Uint64(b[1:9])&(1<<(8*size)-1)<<4 | uint64(b[0]>>4)
+	return int64(u>>1) ^ -int64(u&1), b[1+size:]
+}
+
 func appendText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
 // readText returns a text that points into b.
 func readText(b []byte) (text string, rest []byte) {
-	size, n := binary.Uvarint(b)
+	size, n := uint64(b[0]), 1
+	if size >= 0x80 {
+		size, n = binary.Uvarint(b)
+	}
 	return asText(b[n:][:size]), b[n:][size:]
 }
 

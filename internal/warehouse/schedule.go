@@ -91,7 +91,7 @@ func (g *group) isDue() bool {
 	g.before, g.loading = folded, min(arrived, g.unwritten) >= some
 	due := waiting > 0 && (waited >= g.Interval && !g.loading || erased && waited >= min(g.Interval, maxEraseDelay)) ||
 		int64(waiting)*g.bytesPerEvent >= g.chunkSize()*4/5 ||
-		waiting >= few+written/50 && 100*max(arrived, unsaved) <= waiting ||
+		waiting >= few+written/50 && 1000*max(arrived, unsaved) <= waiting ||
 		g.isDayDue() || g.erasureDue(now)
 	dayEnded := g.hasEndedDay()
 	g.observeShards(shards)

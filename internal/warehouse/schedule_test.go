@@ -191,8 +191,8 @@ func TestRowsAreEncodedOnce(t *testing.T) {
 		"an import in a cluster":       {imported, 4000, false, 0, 1, 2 * months * tables},
 		"an import larger than memory": {imported, 4000, true, 5 << 20, 1.1, 3 * 6 * months * tables},
 		"a replay larger than memory":  {history, 4000, true, 5 << 20, 1.1, 3 * 7 * tables},
-		"live orders":                  {history, 20, true, 0, 1.1, 3 * 10 * tables},
-		"live orders in a cluster":     {history, 20, false, 0, 1.3, 2 * 3 * 10 * tables},
+		"live orders":                  {history, 30, true, 0, 1.1, 3 * 6 * tables},
+		"live orders in a cluster":     {history, 30, false, 0, 1.3, 2 * 3 * 6 * tables},
 	} {
 		t.Run(name, func(t *testing.T) {
 			logs := newGrowingLogs(2)
@@ -210,6 +210,7 @@ func TestRowsAreEncodedOnce(t *testing.T) {
 				w.poll(t)
 			}
 			w.poll(t)
+			w.now = w.now.Add(time.Hour)
 			w.poll(t)
 			kept, encoded := map[string]int64{}, 0.0
 			files, _ := w.Files()
@@ -246,7 +247,7 @@ func TestChunksFitIntoMemory(t *testing.T) {
 
 // BenchmarkImport writes an import of two years.
 func BenchmarkImport(b *testing.B) {
-	const n = 400_000
+	const n = 300_000
 	logs := newGrowingLogs(64)
 	for batch := range slices.Chunk(byCustomer(shopOrders(n, 730*24*time.Hour)), 8000) {
 		logs.publish(b, batch)

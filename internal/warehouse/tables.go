@@ -31,7 +31,7 @@ type Event struct {
 	Sequence *int64  `parquet:"sequence,optional"`
 	// ImportID and AsOf belong to a restatement. A retract has the ImportID, too.
 	ImportID *string    `parquet:"import_id,optional,dict"`
-	AsOf     *time.Time `parquet:"as_of,optional,timestamp(microsecond)"`
+	AsOf     *time.Time `parquet:"as_of,optional,dict,timestamp(microsecond)"`
 
 	// OrderID is the order's number: of a purchase whose number is not its event_id, and of a
 	// refund or redemption that names its order.
@@ -69,7 +69,7 @@ type Event struct {
 	Value      *float64          `parquet:"value,optional"`
 	Attributes map[string]string `parquet:"attributes,optional"`
 
-	Shard     int32 `parquet:"shard"`
+	Shard     int32 `parquet:"shard,dict"`
 	LogOffset int64 `parquet:"log_offset,delta"`
 	LogIndex  int32 `parquet:"log_index,dict"`
 	// Written is when the message was appended to the log.
@@ -113,7 +113,7 @@ type Order struct {
 	Units int64 `parquet:"units,dict,decimal(3:18)"`
 	// Counts is false for a fully refunded order.
 	Counts    bool  `parquet:"counts"`
-	Shard     int32 `parquet:"shard"`
+	Shard     int32 `parquet:"shard,dict"`
 	LogOffset int64 `parquet:"log_offset,delta"`
 	LogIndex  int32 `parquet:"log_index,dict"`
 	// Ordinal numbers the orders that one event has changed, from 0.
@@ -140,7 +140,7 @@ type OrderLine struct {
 	// Counts is false if the line or its order was fully refunded.
 	Counts bool `parquet:"counts"`
 	// Shard, LogOffset, LogIndex and Ordinal equal the columns of the order's row.
-	Shard     int32 `parquet:"shard"`
+	Shard     int32 `parquet:"shard,dict"`
 	LogOffset int64 `parquet:"log_offset,dict"`
 	LogIndex  int32 `parquet:"log_index"`
 	Ordinal   int32 `parquet:"ordinal,dict"`

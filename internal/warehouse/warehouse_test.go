@@ -87,6 +87,40 @@ func TestRowsKeepEvents(t *testing.T) {
 	}
 }
 
+// TestScannedPurchases checks that a purchase has the same rows whether it is scanned or decoded.
+func TestScannedPurchases(t *testing.T) {
+	g := behaviortest.Generator{Rand: rand.New(rand.NewPCG(1, 2)), Zone: time.UTC, Customers: []string{"kim", "lee"}, Imports: true}
+	events := g.Events(1000)
+	for i, ev := range events {
+		switch p := ev.GetPurchase(); {
+		case p == nil:
+		case i%5 == 0:
+			p.Currency, p.Shipping = "usd", "0"
+		case i%5 == 1:
+			ev.Producer, ev.Sequence, p.Tax = "till", uint64(i), "0.19"
+		case i%5 == 2:
+			ev.Time.Nanos++
+		}
+	}
+	var houses [2]*warehouse.Warehouse
+	validator, scanned := messages.Validator{Shards: 1, Currency: "USD"}, 0
+	for i := range houses {
+		rows := warehouse.Rows{Calendar: behavior.NewCalendar(time.UTC)}
+		for _, e := range logOf(t, events) {
+			if p := new(messages.ScannedPurchase); i == 1 && validator.ScanPurchase(0, e.Raw, p) {
+				e.Event, e.Purchase, scanned = nil, p, scanned+1
+			}
+			require.NoError(t, rows.Add(0, &e))
+		}
+		houses[i] = open(t)
+		require.NoError(t, rows.Write(t.Context(), houses[i], warehouse.File{Log: "a1"}))
+	}
+	require.Greater(t, scanned, 200)
+	require.Equal(t, readAll[warehouse.Event](t, houses[0], "events"), readAll[warehouse.Event](t, houses[1], "events"))
+	require.Equal(t, readAll[warehouse.Order](t, houses[0], "orders"), readAll[warehouse.Order](t, houses[1], "orders"))
+	require.Equal(t, readAll[warehouse.OrderLine](t, houses[0], "order_lines"), readAll[warehouse.OrderLine](t, houses[1], "order_lines"))
+}
+
 // difference compares events by their meaning: amounts are numbers.
 func difference(want, have *footfallv1.Event) string {
 	normal := func(ev *footfallv1.Event) *footfallv1.Event {

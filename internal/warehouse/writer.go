@@ -481,7 +481,7 @@ func (g *group) maintain(ctx context.Context) error {
 func (w *Writer) chunkSize() int64 { return w.Memory * 2 / 3 }
 
 // usualBytesPerEvent is about the memory of the rows of an order with three lines.
-const usualBytesPerEvent = 200
+const usualBytesPerEvent = 220
 
 // chunk has rows for one commit.
 type chunk struct {
