@@ -189,10 +189,10 @@ func TestRowsAreEncodedOnce(t *testing.T) {
 	}{
 		"an import":                    {imported, 4000, true, 0, 1, months * tables},
 		"an import in a cluster":       {imported, 4000, false, 0, 1, 2 * months * tables},
-		"an import larger than memory": {imported, 4000, true, 5 << 20, 1.1, 3 * 6 * months * tables},
-		"a replay larger than memory":  {history, 4000, true, 5 << 20, 1.1, 3 * 7 * tables},
-		"live orders":                  {history, 30, true, 0, 1.1, 3 * 6 * tables},
-		"live orders in a cluster":     {history, 30, false, 0, 1.3, 2 * 3 * 6 * tables},
+		"an import larger than memory": {imported, 4000, true, 5 << 20, 1.1, 8 * months * tables},
+		"a replay larger than memory":  {history, 4000, true, 5 << 20, 1.1, 4 * months * tables},
+		"live orders":                  {history, 30, true, 0, 1.1, 5 * months * tables},
+		"live orders in a cluster":     {history, 30, false, 0, 1.1, 2 * 5 * months * tables},
 	} {
 		t.Run(name, func(t *testing.T) {
 			logs := newGrowingLogs(2)
@@ -245,22 +245,24 @@ func TestChunksFitIntoMemory(t *testing.T) {
 	require.InDelta(t, g.chunkSize(), c.size(), memory/10)
 }
 
-// BenchmarkImport writes an import of two years.
+// BenchmarkImport writes an import of two years, on a single node and in files of each shard.
 func BenchmarkImport(b *testing.B) {
-	const n = 300_000
-	logs := newGrowingLogs(64)
-	for batch := range slices.Chunk(byCustomer(shopOrders(n, 730*24*time.Hour)), 8000) {
-		logs.publish(b, batch)
-	}
-	for b.Loop() {
-		w := newPolledWriter(b, logs, true, 0)
-		require.NoError(b, w.groups[0].writePending(b.Context()))
-		files, _ := w.Files()
-		bytes := int64(0)
-		for _, f := range files {
-			bytes += f.Bytes
-		}
-		b.ReportMetric(float64(bytes)/n, "bytes/order")
-		b.ReportMetric(float64(w.groups[0].bytesPerEvent), "buffered/order")
+	const n = 150_000
+	history := byCustomer(shopOrders(n, 730*24*time.Hour))
+	for name, shards := range map[string]int{"single": 64, "cluster": 16} {
+		b.Run(name, func(b *testing.B) {
+			logs := newGrowingLogs(shards)
+			for batch := range slices.Chunk(history, 8000) {
+				logs.publish(b, batch)
+			}
+			for b.Loop() {
+				w := newPolledWriter(b, logs, name == "single", 0)
+				for _, g := range w.groups {
+					require.NoError(b, g.writePending(b.Context()))
+				}
+				b.ReportMetric(testutil.ToFloat64(w.metrics.bytes)/n, "bytes/order")
+				b.ReportMetric(float64(w.requests.Load()), "files")
+			}
+		})
 	}
 }

@@ -103,10 +103,10 @@ func TestScannedPurchases(t *testing.T) {
 		}
 	}
 	var houses [2]*warehouse.Warehouse
-	validator, scanned := messages.Validator{Shards: 1, Currency: "USD"}, 0
+	log, validator, scanned := logOf(t, events), messages.Validator{Shards: 1, Currency: "USD"}, 0
 	for i := range houses {
 		rows := warehouse.Rows{Calendar: behavior.NewCalendar(time.UTC)}
-		for _, e := range logOf(t, events) {
+		for _, e := range log {
 			if p := new(messages.ScannedPurchase); i == 1 && validator.ScanPurchase(0, e.Raw, p) {
 				e.Event, e.Purchase, scanned = nil, p, scanned+1
 			}
