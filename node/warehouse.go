@@ -38,6 +38,7 @@ func (n *Node) openWarehouse(reg prometheus.Registerer) error {
 		Calendar:  behavior.NewCalendar(n.cfg.Location),
 		Reserve:   2 * n.cfg.DiskReserve, // log and store stop at the reserve
 		Interval:  n.cfg.WarehouseInterval,
+		Memory:    min(n.split.Heap*3/8, warehouse.DefaultMemory),
 		Retention: n.cfg.WarehouseAge,
 		Now:       n.now,
 		Logger:    n.logger,

@@ -89,7 +89,10 @@ func (g *group) isDue() bool {
 	}
 	arrived, waited := folded-min(g.before, folded), now.Sub(g.wrote)
 	g.before, g.loading = folded, min(arrived, g.unwritten) >= some
-	due := waiting > 0 && (waited >= g.Interval && !g.loading || erased && waited >= min(g.Interval, maxEraseDelay)) ||
+	if waiting == 0 || g.waitingSince.IsZero() {
+		g.waitingSince = now
+	}
+	due := waiting > 0 && (waited >= g.Interval && g.hasPausedOrWaited(g.Interval) || erased && waited >= min(g.Interval, maxEraseDelay)) ||
 		int64(waiting)*g.bytesPerEvent >= g.chunkSize()*4/5 ||
 		waiting >= few+written/50 && 1000*max(arrived, unsaved) <= waiting ||
 		g.isDayDue() || g.erasureDue(now)
@@ -134,7 +137,13 @@ func (g *group) isDayDue() bool {
 		scored = scored && at.Day >= st.LastTick && g.hasScores(shard, at.Day)
 		unread = unread || at.Day < st.LastTick && at.Log.Next < st.Checkpointed.Next
 	}
-	return scored || unread && (!g.loading || g.Now().Sub(g.wrote) >= min(g.Interval, maxDayDelay) && !g.wrote.IsZero())
+	return scored || unread && g.hasPausedOrWaited(min(g.Interval, maxDayDelay))
+}
+
+// hasPausedOrWaited reports whether few events are arriving, or else the first of them have waited
+// for a duration. The start of an import is not worth files of its own.
+func (g *group) hasPausedOrWaited(d time.Duration) bool {
+	return !g.loading || g.Now().Sub(g.waitingSince) >= d
 }
 
 // maxDayDelay limits how long the end of a day waits for a pause in the events.

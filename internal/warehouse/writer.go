@@ -262,6 +262,8 @@ type group struct {
 	number int
 	// wrote is the start time of the last complete round, compacted the end of the last compaction.
 	wrote, compacted time.Time
+	// waitingSince is about when the oldest unwritten event was checkpointed.
+	waitingSince time.Time
 	// before is how many events the shards had folded when isDue was last called. loading is set if
 	// many had arrived since the call before.
 	before  uint64
@@ -452,7 +454,7 @@ func (g *group) writePending(ctx context.Context) error {
 	if err := g.endDays(ctx); err != nil {
 		return err
 	}
-	g.wrote = began
+	g.wrote, g.waitingSince = began, began
 	g.observeShards(shards)
 	g.mu.Lock()
 	defer g.mu.Unlock()
