@@ -19,6 +19,7 @@ import (
 	"footfall/actors/audiences"
 	"footfall/actors/audiences/expression"
 	"footfall/actors/committer"
+	"footfall/actors/dispatch"
 	"footfall/actors/limiter"
 	"footfall/actors/logscan"
 	"footfall/actors/pacer"
@@ -118,7 +119,7 @@ func NewHost(cfg Config, log store.Log, store Store, scorer Scorer) (*Host, erro
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.system = actor.NewActorSystem(actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return cfg.Logger }))
-	mailboxes := actor.WithDispatcher(&dispatcher{next: make(chan func()), done: h.ctx.Done()})
+	mailboxes := actor.WithDispatcher(dispatch.NewPool(h.ctx.Done()))
 	for id := range cfg.Shards {
 		s := &shard{
 			id: id, host: h, logger: cfg.Logger.With("shard", id),

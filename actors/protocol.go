@@ -274,6 +274,9 @@ type (
 	}
 )
 
+// yieldAfter is the duration from which a message counts as long.
+const yieldAfter = 200 * time.Microsecond
+
 // Receive implements [actor.Actor]. After a long message it yields, because a busy shard would
 // otherwise hold its processor for 10 ms at a time and delay API calls.
 func (s *shard) Receive(ctx actor.Context) {

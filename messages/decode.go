@@ -117,6 +117,8 @@ func splitEvents(t RecordType, body []byte) ([]DecodedEvent, error) {
 	case EventRecord:
 		parts = [][]byte{body}
 	case BatchRecord:
+		count, _ := CheckBatch(body) // the loop reports errors
+		parts = make([][]byte, 0, min(count, MaxEvents))
 		for rest := body; len(rest) > 0; {
 			raw, n := NextInBatch(rest)
 			if n < 0 {
