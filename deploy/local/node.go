@@ -9,7 +9,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -88,19 +87,6 @@ func NewNode(o NodeOptions) (*Node, error) {
 		return nil, errors.Join(err, n.Close())
 	}
 	return n, nil
-}
-
-// NewNodes makes the nodes n1, n2, … of one cluster: each joins all others. It starts none.
-func NewNodes(count int, o NodeOptions) (nodes []*Node, err error) {
-	for i := range count {
-		o.Name = "n" + strconv.Itoa(i+1)
-		n, err := NewNode(o)
-		if err != nil {
-			return nil, errors.Join(err, CloseNodes(nodes))
-		}
-		nodes = append(nodes, n)
-	}
-	return nodes, JoinNodes(nodes...)
 }
 
 // JoinNodes configures each node to join all others.

@@ -92,9 +92,10 @@ func TestNodeThatFailsCanBeStartedAgain(t *testing.T) {
 }
 
 func TestNodesJoinEachOther(t *testing.T) {
-	nodes, err := local.NewNodes(3, local.NodeOptions{Dir: t.TempDir(), Command: local.ThisBinary})
-	require.NoError(t, err)
-	defer func() { require.NoError(t, local.CloseNodes(nodes)) }()
-	require.Equal(t, "n2", nodes[1].Name)
+	var nodes []*local.Node
+	for _, name := range []string{"n1", "n2", "n3"} {
+		nodes = append(nodes, local.TestNode(t, local.NodeOptions{Name: name}))
+	}
+	require.NoError(t, local.JoinNodes(nodes...))
 	require.Equal(t, nodes[0].Gossip+","+nodes[2].Gossip, nodes[1].Settings["cluster.join"])
 }

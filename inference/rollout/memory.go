@@ -10,7 +10,7 @@ import (
 	"footfall/messages"
 )
 
-// Memory keeps states in memory, for tests and benchmarks. The zero value is empty.
+// Memory keeps states in memory, for tests. The zero value is empty.
 type Memory struct {
 	mu  sync.Mutex
 	all map[string]messages.Document

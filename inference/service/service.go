@@ -125,7 +125,7 @@ func New(c Config) (_ *Service, err error) {
 	return s, nil
 }
 
-// Open serves the models in a directory without a node, for benchmarks and tests. Without devices
+// Open serves the models in a directory without a node, for tests. Without devices
 // it uses the default ones.
 func Open(ctx context.Context, dir string, runner inference.Runner, devices ...string) (*Service, error) {
 	s, err := New(Config{

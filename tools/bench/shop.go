@@ -303,7 +303,9 @@ func loadShop(ctx context.Context, r *shopRun) error {
 	r.add("idle after", cost.wall.Seconds(), "s", goal{})
 	r.add("meanwhile, a query, p99", quantile(queries, .99), "ms", goal{})
 	r.add("meanwhile, from a live order until queries show it, p99", quantile(orders, .99), "ms", goal{})
-	r.add("CPU while idle", 100*cost.idleCPU, "% of a core", goal{})
+	if !r.busy {
+		r.add("CPU while idle", 100*cost.idleCPU, "% of a core", goal{})
+	}
 	return r.addSizes(ctx)
 }
 

@@ -149,6 +149,9 @@ func (r *shopRun) finishWork(ctx context.Context, before sample, quiet time.Dura
 // remainder of up to 2% of its rows, whose cost is then missing.
 func (r *shopRun) awaitIdle(ctx context.Context, before sample, quiet time.Duration, flush bool) (cost workCost, err error) {
 	deadline := time.Now().Add(r.suite.Shop.MaxWait)
+	if r.busy && r.legacy { // it compacts for a quarter of an hour after a large import
+		deadline = time.Now().Add(2 * quiet)
+	}
 	var window []sample // the samples of the last quiet period
 	for drained := false; ; {
 		if !drained {
@@ -224,8 +227,11 @@ func (r *shopRun) flush(ctx context.Context) (complete bool, err error) {
 		return false, nil
 	}
 	r.flushed = time.Now()
-	_, err = r.callWithRetry(ctx, http.MethodGet, "/v1/reports/drift", "")
-	return false, err
+	if _, err := r.callWithRetry(ctx, http.MethodGet, "/v1/reports/drift", ""); err != nil {
+		return false, err
+	}
+	lines, _, err = r.warehouseTable(ctx, "order_lines")
+	return lines == r.lines.Load(), err
 }
 
 // flushInterval is a little longer than the minimum time between two flushes of a node.

@@ -77,6 +77,7 @@ func (l liveLoad) measure(ctx context.Context, r *shopRun) error {
 	if err != nil {
 		return err
 	}
+	r.residentBytes = customers.bytes / customers.resident
 	cost, err := r.finishWork(ctx, before, liveQuiet)
 	if err != nil {
 		return err

@@ -51,7 +51,7 @@ type shopRun struct {
 	// flushed is the time of the last flush of the warehouse.
 	flushed time.Time
 
-	// loadingCPU is in seconds; residentBytes is the mean memory of a customer after loading.
+	// loadingCPU is in seconds; residentBytes is the mean memory of a resident customer.
 	loadingCPU, residentBytes float64
 	// group and note are those of the next row.
 	group, note string
