@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"log"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -53,7 +55,7 @@ func (s *shopServers) start(ctx context.Context, dir string) (err error) {
 		s.requests[requestCounter(r.In)].Add(1)
 		r.SetURL(endpoint)
 		r.Out.Host = r.In.Host // the signature covers it
-	}})
+	}, ErrorLog: log.New(io.Discard, "", 0)}) // nodes cancel requests, and report the errors that matter
 	s.cluster, err = local.StartCluster(ctx, local.BrokerOptions{Dir: filepath.Join(dir, "broker")}, local.PostgresOptions{Dir: filepath.Join(dir, "postgres")})
 	if err != nil {
 		return err
@@ -148,18 +150,21 @@ func (r *shopRun) addServerRows(cost *workCost, orders float64) {
 // shardProbeRate is the number of queries per second for each shard that moves.
 const shardProbeRate = 25
 
+// failoverOrders leaves two cores, which all nodes and servers share, the time to take over shards.
+var failoverOrders = liveLoad{name: "2,000 orders/s, 100 per request", rate: 2000, batch: 100, senders: 16}
+
 // measureFailover kills the last node of a cluster under load, starts it again, and drains it.
 func measureFailover(ctx context.Context, r *shopRun) error {
 	if r.servers == nil {
 		return nil
 	}
-	r.beginGroup("losing a node at " + batchedOrders.name)
+	r.beginGroup("losing a node at " + failoverOrders.name)
 	members := len(r.nodes)
 	first, victim := r.nodes[0], r.nodes[members-1]
 	r.entries = r.nodes[:members-1]
 	defer func() { r.entries = r.nodes }()
 	names := []string{victim.Name}
-	_, err := r.whileSending(ctx, batchedOrders, func(ctx context.Context) error {
+	_, err := r.whileSending(ctx, failoverOrders, func(ctx context.Context) error {
 		// The victim's shards must have events that are in no checkpoint.
 		if err := sleep(ctx, r.liveDuration()); err != nil {
 			return err

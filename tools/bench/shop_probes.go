@@ -117,6 +117,7 @@ type webhook struct {
 	waiting sync.Map // customer ID → chan struct{}
 }
 
+// ServeHTTP implements http.Handler.
 func (h *webhook) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	var body struct {
 		Data struct {
