@@ -129,6 +129,7 @@ func tune(o *Options) *pebble.Options {
 		// which Pebble counts twice.
 		L0CompactionThreshold:     16,
 		L0CompactionFileThreshold: 2000,
+		MaxOpenFiles:              3000, // a read opens each of these tables of its shard
 		// Pebble must never delay a commit for a compaction.
 		L0StopWritesThreshold: 1 << 20,
 		LBaseMaxBytes:         512 << 20,
