@@ -42,7 +42,7 @@ func TestSeaweedFS(tb TB) *SeaweedFS {
 	tb.Helper()
 	s, err := StartSeaweedFS(tb.Context(), Checkout(tb), tb.TempDir())
 	if errors.Is(err, ErrNoSeaweedFS) {
-		SkipMissing(tb, err.Error())
+		SkipMissing(tb, "%v", err)
 	}
 	if err != nil {
 		tb.Fatalf("%v", err)

@@ -25,16 +25,17 @@ func TestQuickRun(t *testing.T) {
 	bin := filepath.Dir(local.Binary(t, "footfall-node"))
 	t.Chdir(local.Checkout(t))
 
-	runs := map[string][]string{"shop-cluster": {"shop", "--nodes", "3", "--phases", "batches,failover"}}
+	runs := map[string][]string{"shop-cluster": {"shop", "--nodes", "3", "--shards", "8", "--phases", "batches,failover"}}
 	for _, b := range benchmarks {
 		runs[b.name] = []string{b.name}
 	}
+	runs["shop"] = []string{"shop", "--phases", "again,batches,lists,freshness,quarter"} // each live load takes a minute
 	for name, args := range runs {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "new", "results.json")
 			err := run(t.Context(), append(args, "--quick", "--dir", filepath.Join(dir, "new"), "--bin", bin, "--results", file))
 			if errors.Is(err, local.ErrNoSeaweedFS) {
-				local.SkipMissing(t, err.Error())
+				local.SkipMissing(t, "%v", err)
 			}
 			require.NoError(t, err)
 			text, err := os.ReadFile(file)

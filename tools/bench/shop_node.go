@@ -53,7 +53,7 @@ type shopRun struct {
 
 	// loadingCPU is in seconds; residentBytes is the mean memory of a resident customer.
 	loadingCPU, residentBytes float64
-	// group and note are those of the next row.
+	// group and note belong to the next row.
 	group, note string
 	// busy is set if the last wait for idle nodes has expired.
 	busy bool

@@ -50,6 +50,7 @@ run_suite() {
 	leases) go_test -run TestLeasesOnBusyMachine $(column 2 cluster) ;;
 	chaos) FOOTFALL_CHAOS_ROUNDS=20 go_test $(column 2 chaos) ;;
 	models) make oip-client && tools/scripts/seaweedfs.sh && go_test -skip TestModelsFollowCustomers $(column 2 models) ;;
+	bench) tools/scripts/seaweedfs.sh && go_test $(column 2 bench) ;;
 	retraining) go_test -run TestModelsFollowCustomers ./cmd/footfall-node ;;
 	training) make lab test-python ;;
 	commands | warehouse) make spark && go_test $(column 2 "$1") ;;
