@@ -50,8 +50,8 @@ func mergeable(files []FileInfo, past bool) (out []FileInfo) {
 // compact merges small files. It leaves that to a later round during an import, which would merge
 // them again, and while a caller waits for a flush.
 func (g *group) compact(ctx context.Context) error {
-	if waiting, written := g.backlog(); waiting >= some+written/8 || g.loading && g.Now().Sub(g.compacted) < g.Interval {
-		g.untidy = true
+	g.postponed = g.loading && g.Now().Sub(g.compacted) < g.Interval
+	if waiting, written := g.backlog(); waiting >= some+written/8 || g.postponed {
 		return nil
 	}
 	byMonth := map[string][]FileInfo{}

@@ -166,7 +166,7 @@ func (w *polledWriter) poll(t testing.TB) {
 		if g.isDue() {
 			require.NoError(t, g.writePending(t.Context()))
 		}
-		if g.untidy {
+		if g.needsMaintenance() {
 			require.NoError(t, g.maintain(t.Context()))
 		}
 	}

@@ -254,6 +254,8 @@ type group struct {
 	throttle throttle
 	// untidy is set if files were written since the last complete maintenance.
 	untidy bool
+	// postponed is set if compaction waits for a pause in the events.
+	postponed bool
 	// unwritten is an upper bound of the unwritten events at the last call of isDue.
 	unwritten uint64
 	// products decides when the table products is written.
@@ -379,7 +381,7 @@ func (g *group) writeLoop(ctx context.Context, succeeded func()) error {
 			}
 			succeeded()
 		}
-		if polled && g.untidy {
+		if polled && g.needsMaintenance() {
 			if err := g.withPermit(ctx, parallelFlushes, g.maintain); err != nil {
 				return err
 			}
@@ -461,6 +463,8 @@ func (g *group) writePending(ctx context.Context) error {
 	g.flushesServed = flushes
 	return nil
 }
+
+func (g *group) needsMaintenance() bool { return g.untidy || g.postponed && !g.loading }
 
 // maintain erases customers, merges small files, and deletes expired files and garbage. It leaves
 // untidy set if work remains.
