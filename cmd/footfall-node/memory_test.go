@@ -40,12 +40,17 @@ func TestNodeStaysWithinMemoryLimit(t *testing.T) {
 	require.NoError(t, n.Start(t.Context()))
 	process, err := procfs.NewProc(n.Process().Pid())
 	require.NoError(t, err)
+	deadline := time.Now().Add(10 * time.Minute)
 	footfall := func(args ...string) string {
-		cmd := exec.CommandContext(t.Context(), cli, append(args, "--node", n.GRPC)...)
-		cmd.Dir, cmd.Env = dir, env
-		out, err := cmd.CombinedOutput()
-		require.NoError(t, err, "%s", out)
-		return string(out)
+		for {
+			cmd := exec.CommandContext(t.Context(), cli, append(args, "--node", n.GRPC)...)
+			cmd.Dir, cmd.Env = dir, env
+			out, err := cmd.CombinedOutput()
+			if !strings.Contains(string(out), "the report is incomplete") || time.Now().After(deadline) {
+				require.NoError(t, err, "%s", out)
+				return string(out)
+			}
+		}
 	}
 	checkPeak := func(after string) {
 		status, err := process.NewStatus()
@@ -81,7 +86,7 @@ func TestNodeStaysWithinMemoryLimit(t *testing.T) {
 		return string(body)
 	}
 	// The warehouse has the day's snapshot once all customers are scored.
-	for deadline := time.Now().Add(10 * time.Minute); !strings.Contains(get("/v1/warehouse/files"), "customers/"); <-time.After(time.Second) {
+	for ; !strings.Contains(get("/v1/warehouse/files"), "customers/"); <-time.After(time.Second) {
 		require.True(t, time.Now().Before(deadline), "the warehouse has no snapshot of the customers")
 	}
 	checkPeak("an erase and the snapshot")
