@@ -86,6 +86,7 @@ type Publisher struct {
 	// their length. A queue sends one batch at a time, which keeps each shard in order.
 	pending  []batch
 	queues   [queueCount]chan batch
+	free     chan []byte    // buffers of sent batches
 	inFlight sync.WaitGroup // unacknowledged batches
 	running  sync.WaitGroup // goroutines of the queues
 
@@ -157,6 +158,7 @@ func NewPublisher(ctx context.Context, ingest Ingest, o PublisherOptions) *Publi
 	if o.Bulk {
 		p.pending, p.maxEvents, p.maxBytes = make([]batch, p.shards), messages.MaxEvents, min(maxBulkBytes, maxBulkPending/p.shards)
 	}
+	p.free = make(chan []byte, len(p.pending))
 	p.ctx, p.cancel = context.WithCancelCause(ctx)
 	for i := range p.queues {
 		p.queues[i] = make(chan batch, 1)
@@ -164,6 +166,12 @@ func NewPublisher(ctx context.Context, ingest Ingest, o PublisherOptions) *Publi
 			for b := range p.queues[i] {
 				if err := p.publish(b); err != nil {
 					p.cancel(err)
+				}
+				if b.encoded != nil {
+					select {
+					case p.free <- b.encoded:
+					default:
+					}
 				}
 				p.inFlight.Done()
 			}
@@ -196,7 +204,7 @@ func (p *Publisher) add(ev *footfallv1.Event, fields []byte, encode bool) error 
 	}
 	if encode || len(b.encoded) > 0 {
 		if b.encoded == nil {
-			b.encoded = make([]byte, 0, p.maxBytes)
+			b.encoded = p.newBuffer()
 		}
 		encoded := protowire.AppendVarint(protowire.AppendTag(b.encoded, eventsField, protowire.BytesType), uint64(headSize+len(fields)))
 		encoded = slices.Grow(encoded, headSize)[:len(encoded)+headSize]
@@ -212,6 +220,16 @@ func (p *Publisher) add(ev *footfallv1.Event, fields []byte, encode bool) error 
 		p.dispatch(i)
 	}
 	return nil
+}
+
+// newBuffer returns an empty buffer for encoded events, if possible that of a sent batch.
+func (p *Publisher) newBuffer() []byte {
+	select {
+	case buffer := <-p.free:
+		return buffer[:0]
+	default:
+		return make([]byte, 0, p.maxBytes)
+	}
 }
 
 // eventsField is the number of EventBatch.events.

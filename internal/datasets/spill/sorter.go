@@ -17,8 +17,10 @@ type Sorter struct {
 	// text has the entries of the current run, which follows the sorted runs.
 	text    []byte
 	entries []sortEntry
-	runs    []*List
-	n       int64
+	// shared is the prefix that all keys of the current run have.
+	shared []byte
+	runs   []*List
+	n      int64
 }
 
 // sortEntry locates an entry of the current run. prefix has 16 bytes of its key, after the bytes
@@ -53,6 +55,12 @@ func (s *Sorter) Add(key, value []byte) error {
 	if n := len(s.entries); n == cap(s.entries) {
 		s.entries = slices.Grow(s.entries, n)
 	}
+	if len(s.entries) == 0 {
+		s.shared = append(s.shared[:0], key...)
+	}
+	for !bytes.HasPrefix(key, s.shared) {
+		s.shared = s.shared[:len(s.shared)-1]
+	}
 	s.entries = append(s.entries, sortEntry{at: len(s.text)})
 	s.text = appendEntry(s.text, key, value)
 	s.n++
@@ -66,23 +74,23 @@ func (s *Sorter) keyAt(at int) []byte {
 
 // endRun sorts the current run and moves it to the store.
 func (s *Sorter) endRun() error {
-	shared := s.keyAt(0)
-	for i := 1; i < len(s.entries) && len(shared) > 0; i++ {
-		for key := s.keyAt(s.entries[i].at); !bytes.HasPrefix(key, shared); {
-			shared = shared[:len(shared)-1]
-		}
-	}
 	for i := range s.entries {
 		e := &s.entries[i]
 		var prefix [16]byte
-		copy(prefix[:], s.keyAt(e.at)[len(shared):])
+		copy(prefix[:], s.keyAt(e.at)[len(s.shared):])
 		e.prefix = [2]uint64{binary.BigEndian.Uint64(prefix[:]), binary.BigEndian.Uint64(prefix[8:])}
 	}
 	s.sort(s.entries, 0)
 	run := s.store.NewList(BlockSize)
-	for _, e := range s.entries {
-		key, value, _ := Cut(s.text[e.at:])
-		run.Add(key, value)
+	// The entries lie all over the text. Locating several at once lets their cache misses overlap.
+	var keys, values [32][]byte
+	for chunk := range slices.Chunk(s.entries, len(keys)) {
+		for i, e := range chunk {
+			keys[i], values[i], _ = Cut(s.text[e.at:])
+		}
+		for i := range chunk {
+			run.Add(keys[i], values[i])
+		}
 	}
 	run.flush()
 	run.last = nil

@@ -134,14 +134,25 @@ func (l *List) Err() error { return l.err }
 
 // Add appends a copy of an entry.
 func (l *List) Add(key, value []byte) {
-	if len(l.last)+len(key)+len(value)+2*binary.MaxVarintLen32 > l.blockSize {
-		if l.flush(); l.last == nil {
-			l.last = make([]byte, 0, l.blockSize)
-		}
+	if size := len(key) + len(value) + 2*binary.MaxVarintLen32; size > cap(l.last)-len(l.last) {
+		l.makeRoom(size)
 	}
 	before := len(l.last)
 	l.last = appendEntry(l.last, key, value)
 	l.n, l.size = l.n+1, l.size+int64(len(l.last)-before)
+}
+
+// smallList is the size up to which a list does without a whole block, in bytes.
+const smallList = 2 << 10
+
+// makeRoom prepares the last block for an entry of at most size bytes.
+func (l *List) makeRoom(size int) {
+	if len(l.last)+size > l.blockSize {
+		l.flush()
+	}
+	if cap(l.last) < l.blockSize && l.size > smallList {
+		l.last = append(make([]byte, 0, l.blockSize), l.last...)
+	}
 }
 
 func (l *List) flush() {
