@@ -28,7 +28,7 @@ const (
 	maxScanNumbers = 20_000
 	// maxStores bounds the set of stores. Files with more cover every store.
 	maxStores = 100_000
-	// listMemory is the memory for the lists of the files, and for those of a comparison, in bytes.
+	// listMemory is the memory for the lists of the files, and again for a comparison, in bytes.
 	listMemory = 16 << 20
 )
 

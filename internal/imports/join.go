@@ -23,7 +23,7 @@ const (
 // buckets summarize the records of both sides by the hash of their order number, so that only the
 // buckets that differ have to be joined.
 type buckets struct {
-	// sums has the fingerprints of the cluster's records less those of the files. It is 0 if both
+	// sums has the fingerprints of the cluster's records less the files' ones. It is 0 if both
 	// sides have the same orders, and nothing else.
 	sums []uint64
 	// inCluster is set if the cluster has a record.

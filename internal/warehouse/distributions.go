@@ -109,7 +109,7 @@ func number(n float64) string {
 }
 
 // sentCounts counts the values that publishers have sent, by value and day. Its keys are faster to
-// look up than those of [Counts].
+// look up than the keys of [Counts].
 type sentCounts struct {
 	kinds, publishers, departments map[string]dayCounts
 	// size estimates the memory in bytes that the counts take until they are written.

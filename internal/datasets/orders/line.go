@@ -92,7 +92,7 @@ type lineRun struct {
 	texts   [10][]byte
 }
 
-// The bits for the values that an encoded line has. Those of the numbers come first.
+// The bits for the values that an encoded line has. The bits of the numbers come first.
 const (
 	firstTextBit = 16
 	headBit      = 31
