@@ -112,3 +112,54 @@ func TestMergeCopies(t *testing.T) {
 		require.Equal(t, want[id], have, id)
 	}
 }
+
+// TestEraseAfterMerge erases customers from a merged file, whose copied row groups have several
+// pages of long IDs. Unlike the other tables, visible_ids has no dictionary for its Bloom filter.
+func TestEraseAfterMerge(t *testing.T) {
+	testEraseAfterMerge(t, VisibleIDs, func(id string) VisibleID { return VisibleID{CustomerID: id} })
+	testEraseAfterMerge(t, Withdrawals, func(id string) Withdrawal { return Withdrawal{CustomerID: id} })
+}
+
+func testEraseAfterMerge[R any](t *testing.T, table Table[R], rowOf func(id string) R) {
+	t.Helper()
+	w, err := Open(t.Context(), t.TempDir())
+	require.NoError(t, err)
+	id := func(part, i int) string { return fmt.Sprintf("guest:a-long-common-prefix-%06d-%d", i, part) }
+	var (
+		files    []File
+		erasures []erasure
+		total    int
+	)
+	for part, n := range []int{rowsPerGroup + 100, 5 * minCopiedRows, 20} {
+		rows := make([]R, n)
+		for i := range rows {
+			rows[i] = rowOf(id(part, i))
+		}
+		written, err := table.Write(t.Context(), w, File{Log: "a1", Number: part}, rows)
+		require.NoError(t, err)
+		files, total = append(files, written...), total+n
+		for _, i := range []int{0, n / 2, n - 1} {
+			erasures = append(erasures, erasure{Customer: id(part, i), Offset: 1})
+		}
+	}
+	merge := func(drop *filter) int64 {
+		merged, err := w.merge(t.Context(), files, drop, t.Context().Err)
+		require.NoError(t, err)
+		files = files[:1]
+		files[0].Epoch++
+		require.NoError(t, w.files.write(t.Context(), files[0].Path(), merged.body))
+		return merged.rows
+	}
+	has := func(e ...erasure) bool {
+		found, err := w.has(t.Context(), files[0], dropErased(e, table.Name, true))
+		require.NoError(t, err)
+		return found
+	}
+	require.EqualValues(t, total, merge(nil))
+	for _, e := range erasures {
+		require.True(t, has(e), "%s: %s", table.Name, e.Customer)
+	}
+	require.EqualValues(t, total-len(erasures), merge(dropErased(erasures, table.Name, true)))
+	require.False(t, has(erasures...))
+	require.True(t, has(erasure{Customer: id(1, 1)}))
+}
