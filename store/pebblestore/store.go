@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -96,6 +97,9 @@ func Open(dir string, o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkLayout(db); err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
 	if o.deadLetters == 0 {
 		o.deadLetters = 10_000
 	}
@@ -108,6 +112,16 @@ func Open(dir string, o Options) (*Store, error) {
 	return &Store{
 		db: db, maxDeadLetters: o.deadLetters, maxDeadLetterBytes: o.deadLetterBytes, minTableBytes: o.minTableBytes, shards: map[int]*shard{},
 	}, nil
+}
+
+// checkLayout refuses a store whose keys have no region. It would look empty, and the node would
+// make and deliver all transitions again.
+func checkLayout(db *pebbledb.DB) error {
+	owner, err := db.GetCopy([]byte{1, 0, ownerKind}) // of shard 0; shorter than any current key
+	if err == nil && owner != nil {
+		return errors.New("the store was written by a build before the first release: start with an empty log and store")
+	}
+	return err
 }
 
 // tune returns settings for small values that are overwritten often.

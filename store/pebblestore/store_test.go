@@ -38,6 +38,15 @@ func open(t *testing.T, dir string, o Options) *Store {
 	return s
 }
 
+func TestStoreWithoutRegionsIsRefused(t *testing.T) {
+	o := mem(vfs.NewMem())
+	s := open(t, "store", o)
+	require.NoError(t, s.db.SetSync([]byte{1, 0, ownerKind}, []byte("owner")))
+	require.NoError(t, s.Close())
+	_, err := Open("store", o)
+	require.ErrorContains(t, err, "before the first release")
+}
+
 func TestConformance(t *testing.T) { testConformance(t, 0) }
 
 // TestConformanceOfTables writes every checkpoint as a table.
