@@ -54,7 +54,9 @@ func unmapStartupCode() {
 		case len(f) >= 5 && !strings.HasSuffix(f[0], ":"): // address, permissions, offset, device, inode, path
 			_, err := fmt.Sscanf(f[0], "%x-%x", &start, &end)
 			readOnly = err == nil && (f[1] == "r--p" || f[1] == "r-xp") && f[4] != "0" && !strings.Contains(line, " /dev/")
-		case readOnly && len(f) > 1 && f[0] == "Anonymous:" && f[1] == "0": // relocated pages would be lost
+		case len(f) > 1 && (f[0] == "Anonymous:" || f[0] == "Swap:") && f[1] != "0": // relocated pages would be lost
+			readOnly = false
+		case readOnly && len(f) > 1 && f[0] == "Swap:": // it follows Anonymous
 			_, _, _ = unix.Syscall(unix.SYS_MADVISE, start, end-start, unix.MADV_DONTNEED) // after an error, they stay
 		}
 	}
