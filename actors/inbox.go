@@ -100,6 +100,7 @@ func (s *shard) foldQueued() {
 		return
 	}
 	began := s.host.cfg.Now()
+	s.decisions.now = s.termMillis(began) // the last step of a settled shard may be a second old
 	before := s.fold.Processed()
 	for len(b.queue) > 0 && (b.checked || !s.checkpoints.blocksFold()) && !s.relays.full() {
 		batch := b.queue[0]
