@@ -103,8 +103,10 @@ const (
 	// maxDecisionDelay is how long a changed customer may wait for a decision under load. The delay
 	// combines many events of a customer into one decision.
 	maxDecisionDelay = 700 * time.Millisecond
-	// maxScoreWait is how long rules wait for new scores before they use the previous ones.
-	maxScoreWait = 2 * time.Second
+	// maxScoreWait is how long rules wait for new scores before they use the previous ones, and
+	// maxBacklogWait how long while the scorer works through a backlog, as after a crash.
+	maxScoreWait   = 2 * time.Second
+	maxBacklogWait = 30 * time.Second
 	// maxPromptDecisions is how many customers the process decides without delay per
 	// [maintainInterval]. Further ones wait for maxDecisionDelay.
 	maxPromptDecisions = 2000
@@ -212,7 +214,11 @@ func (d *decisions) step() {
 				d.recoverCustomer(id, audiences.Time)
 			}
 		}
-		finished := d.decideQueue(&d.queue, maxDecisionDelay, began) && d.decideQueue(&d.late, maxScoreWait, began) && d.continueComparison(began)
+		scoreWait := maxScoreWait
+		if began.Sub(time.UnixMilli(s.host.scoredAt.Load())) < maxScoreWait {
+			scoreWait = maxBacklogWait
+		}
+		finished := d.decideQueue(&d.queue, maxDecisionDelay, began) && d.decideQueue(&d.late, scoreWait, began) && d.continueComparison(began)
 		if !finished {
 			d.resuming = true
 			s.send(resumeDeciding{inTerm{s.term}})

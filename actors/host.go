@@ -67,6 +67,8 @@ type Host struct {
 	// scorer.
 	rounds   *pacer.Pacer
 	bulkRows *semaphore.Weighted
+	// scoredAt is when a shard last received scores, in Unix milliseconds.
+	scoredAt atomic.Int64
 
 	// audiences has the audience rules and the catalogue.
 	audiences audiences.Binder

@@ -384,6 +384,7 @@ func (p *pipeline) onScored(job *scoringJob, reply *messages.ScoreReply) {
 		return
 	}
 	p.retryAt = time.Time{}
+	s.host.scoredAt.Store(s.host.cfg.Now().UnixMilli())
 	if reply.Whole {
 		p.setServing(reply.Models)
 	}

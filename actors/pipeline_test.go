@@ -175,7 +175,7 @@ func TestNextOwnerScoresOnlyTheBacklog(t *testing.T) {
 // Rules without scores do not wait for them. The others, and rules that name those, never see a new
 // order with the old score, unless no score comes.
 func TestRulesWithScoresWait(t *testing.T) {
-	for _, end := range []string{"scores", "crash", "timeout"} {
+	for _, end := range []string{"scores", "crash", "backlog", "timeout"} {
 		t.Run(end, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n, _ := newAudienceNode(t)
@@ -210,6 +210,15 @@ func TestRulesWithScoresWait(t *testing.T) {
 					<-scorer.requests
 					n.crash()
 					n.start()
+					answer(0.1)
+				case "backlog":
+					held := <-scorer.requests
+					for i := range 5 {
+						n.publish(purchase(fmt.Sprint("new", i), "1", day1, "1.00"))
+						answer(0.9)
+						<-time.After(maxScoreWait / 2)
+					}
+					scorer.requests <- held
 					answer(0.1)
 				case "timeout":
 					<-time.After(maxScoreWait)

@@ -222,7 +222,7 @@ func (p *Publisher) add(ev *footfallv1.Event, fields []byte, encode bool) error 
 	return nil
 }
 
-// newBuffer returns an empty buffer for encoded events, if possible that of a sent batch.
+// newBuffer returns an empty buffer for encoded events, if possible from a sent batch.
 func (p *Publisher) newBuffer() []byte {
 	select {
 	case buffer := <-p.free:

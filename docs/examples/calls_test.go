@@ -1,10 +1,15 @@
 package examples_test
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/csv"
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
+	"mime/multipart"
+	"net/http"
 	"net/url"
 	"os"
 	"os/exec"
@@ -32,7 +37,12 @@ var (
 // checkCommands runs every example of curl and grpcurl, and of the commands that answer questions
 // about customers.
 func (d *demo) checkCommands(t *testing.T, e *examples) {
+	var uploads [][]string
 	for _, c := range e.commands {
+		if strings.Contains(strings.Join(c.args, " "), "/v1/uploads") {
+			uploads = append(uploads, c.args)
+			continue
+		}
 		t.Run(c.page, func(t *testing.T) {
 			args := c.args
 			t.Log(strings.Join(args, " "))
@@ -46,6 +56,55 @@ func (d *demo) checkCommands(t *testing.T, e *examples) {
 			}
 		})
 	}
+	t.Run("uploads", func(t *testing.T) { d.checkUploads(t, uploads) }) // last, because it adds a customer
+}
+
+// uploadFiles raise one question, whose second reading leaves out the order of 7.00.
+var uploadFiles = map[string]string{
+	"orders.csv":   "order,customer,date,total,status\nu1,uploaded,2020-03-01,10,paid\nu2,uploaded,2020-03-02,7,x\nu3,,2020-03-03,5,paid\n",
+	"mapping.yaml": "columns: {order: order, customer: customer, time: date, total: total}\nrows: [sale: {status: paid}]",
+}
+
+// checkUploads runs the calls of curl that import a file, in their order.
+func (d *demo) checkUploads(t *testing.T, calls [][]string) {
+	var upload struct{ ID, State, Error string }
+	var answers string
+	for _, args := range calls {
+		address := httpAddress.ReplaceAllString(args[slices.IndexFunc(args, httpAddress.MatchString)], "http://"+d.http)
+		method, body := cmp.Or(flagValue(args, "-X"), http.MethodGet), bytes.NewBufferString(flagValue(args, "-d"))
+		form := multipart.NewWriter(body)
+		for i, arg := range args {
+			if field, file, _ := strings.Cut(arg, "=@"); i > 0 && args[i-1] == "-F" {
+				part, err := form.CreateFormFile(field, file)
+				require.NoError(t, err)
+				_, err = io.WriteString(part, uploadFiles[file])
+				require.NoError(t, err)
+			}
+		}
+		contentType := "application/x-www-form-urlencoded"
+		if slices.Contains(args, "-F") {
+			require.NoError(t, form.Close())
+			contentType = form.FormDataContentType()
+		}
+		if body.Len() > 0 {
+			method = http.MethodPost
+		}
+		answer := send(t.Context(), t, method, strings.Replace(address, "/ID", "/"+upload.ID, 1), contentType, body.String())
+		if answers += answer; method != http.MethodPost {
+			continue
+		}
+		require.NoError(t, json.Unmarshal([]byte(answer), &upload))
+		eventually(t, func(c *assert.CollectT) {
+			d.getJSON(t.Context(), c, "/v1/uploads/"+upload.ID, &upload)
+			require.Contains(c, []string{"ready", "done", "failed"}, upload.State)
+		})
+		require.Empty(t, upload.Error)
+	}
+	require.Equal(t, "done", upload.State)
+	require.Contains(t, answers, "u3,,2020-03-03,5,paid", "the skipped row")
+	var got struct{ Lifetime struct{ Purchases int } }
+	d.getJSON(t.Context(), t, "/v1/customers/uploaded", &got)
+	require.Equal(t, 1, got.Lifetime.Purchases)
 }
 
 // flagValue returns the argument after a flag; "" without the flag.
@@ -194,7 +253,7 @@ var placeholders = strings.NewReplacer(
 
 // emptyRoutes matches the routes for which the demo has nothing to list. /v1/transitions never
 // ends.
-var emptyRoutes = regexp.MustCompile(`^/v1/(destinations|deadletters|trackers|trainings|customers:hot|transitions)`)
+var emptyRoutes = regexp.MustCompile(`^/v1/(destinations|deadletters|trackers|trainings|imports|uploads|customers:hot|transitions)`)
 
 // checkRoutes calls every GET route that a page names, and checks that its answer has data.
 func (d *demo) checkRoutes(t *testing.T, e *examples) {

@@ -284,10 +284,15 @@ func request(ctx context.Context, t require.TestingT, url, body string) string {
 	if body != "" {
 		method = http.MethodPost
 	}
+	return send(ctx, t, method, url, "application/x-www-form-urlencoded", body) // as curl -d does
+}
+
+// send returns the successful answer to a request.
+func send(ctx context.Context, t require.TestingT, method, url, contentType, body string) string {
 	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	require.NoError(t, err)
 	if body != "" {
-		req.Header.Set("Content-Type", "application/x-www-form-urlencoded") // as curl -d does
+		req.Header.Set("Content-Type", contentType)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	require.NoError(t, err)

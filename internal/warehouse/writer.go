@@ -499,6 +499,8 @@ type chunk struct {
 	erasures   []erasure
 	// read counts the events, and limit is the maximum size in bytes.
 	read, limit int64
+	// began is the start of the round.
+	began time.Time
 }
 
 func (c *chunk) size() int64 { return c.Rows.size() + c.transitions.size }
@@ -515,8 +517,8 @@ func (c *chunk) reset() {
 type cursor struct {
 	shard int
 	epoch uint64
-	// until is the checkpoint at the start of the round, at which it ends if a flush waits.
-	// Otherwise it goes on, so that the shards stay in step although their checkpoints are not.
+	// until is the checkpoint at the start of the round, at which it ends unless it follows the log.
+	// Following keeps the shards in step although their checkpoints are not.
 	until uint64
 	// appended is when the last read message was appended, in Unix milliseconds.
 	appended int64
@@ -541,7 +543,7 @@ func (g *group) writeEvents(ctx context.Context) error {
 			redactor: redactor{load: func() (*footfallv1.CheckpointMeta, error) { return g.Store.Load(ctx, shard, epochs[shard]) }},
 		})
 	}
-	c := &chunk{Rows: Rows{Currency: g.Currency, Calendar: g.Calendar}, positions: map[int]position{}, limit: g.chunkSize()}
+	c := &chunk{Rows: Rows{Currency: g.Currency, Calendar: g.Calendar}, positions: map[int]position{}, limit: g.chunkSize(), began: g.Now()}
 	defer c.reset()
 	for cursors := slices.Clone(all); len(cursors) > 0; {
 		oldest := slices.MinFunc(cursors, func(a, b *cursor) int { return cmp.Compare(a.appended, b.appended) })
@@ -563,13 +565,20 @@ func (g *group) writeEvents(ctx context.Context) error {
 				return err
 			}
 			c.reset()
-			if !g.isUrgent() {
+			if g.followsLog(c) {
 				cursors = slices.Clone(all) // the others may have new checkpoints by now
 			}
 		}
 	}
 	return g.write(ctx, c)
 }
+
+// maxRound limits how long a round follows a growing log, because erasures and the rows of a day
+// wait for its end.
+const maxRound = 10 * time.Minute
+
+// followsLog reports whether a round also reads the events that were checkpointed since it began.
+func (g *group) followsLog(c *chunk) bool { return !g.isUrgent() && g.Now().Sub(c.began) < maxRound }
 
 // positionAfter returns the position of a shard once a chunk is committed.
 func (g *group) positionAfter(c *chunk, shard int) position {
@@ -620,7 +629,7 @@ func (g *group) read(ctx context.Context, c *chunk, from *cursor) (more bool, er
 		c.from, c.next = c.from+at.Log.Next, c.next+next.Next
 		at.Log = next
 		c.positions[from.shard] = at
-		if next.Next < from.until || !g.isUrgent() {
+		if next.Next < from.until || g.followsLog(c) {
 			return true, nil
 		}
 	}
