@@ -42,6 +42,7 @@ func checkScan(tb rapid.TB, shard int, raw []byte) bool {
 		Revision: 1, Revised: ev.Revision != nil,
 		Seconds: ev.Time.Seconds, Nanos: ev.Time.Nanos,
 		BasketID: purchase.Purchase.BasketId, StoreID: purchase.Purchase.StoreId,
+		Currency: purchase.Purchase.Currency, HasShipping: purchase.Purchase.Shipping != "", HasTax: purchase.Purchase.Tax != "",
 	}
 	if ev.Revision != nil {
 		want.Revision = *ev.Revision

@@ -42,10 +42,10 @@ type Backlog struct {
 }
 
 const (
-	// MaxReplay and MaxStandaloneReplay are the events and transitions of a shard from which it no
-	// longer postpones a checkpoint. A cluster has about a second to replay a node's shards; a
-	// standalone node replays only when it starts after a crash.
-	MaxReplay           = 512
+	// MaxReplay is the number of events and transitions from which a shard no longer postpones a
+	// checkpoint. A cluster has about a second to replay a node's shards.
+	MaxReplay = 512
+	// MaxStandaloneReplay is the same for a standalone node, which replays only after a crash.
 	MaxStandaloneReplay = 4096
 
 	// maxIntervals and maxDelay bound the wait of a change. maxDelay is below the threshold of the

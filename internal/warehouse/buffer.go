@@ -208,7 +208,7 @@ func (p *partition) encode(drop *filter, yield yieldFunc) (encoded, error) {
 // equal is filled only once.
 type batch struct {
 	*partition
-	writer *parquet.Writer
+	writer *parquet.GenericWriter[any]
 	// values has n values of each column. The columns of maps and lists may have more.
 	values  [][]parquet.Value
 	n       int
@@ -219,7 +219,7 @@ type batch struct {
 	nested []string
 }
 
-func newBatch(p *partition, w *parquet.Writer) *batch {
+func newBatch(p *partition, w *parquet.GenericWriter[any]) *batch {
 	size := min(rowsPerBatch, p.rows)
 	b := &batch{
 		partition: p, writer: w, values: make([][]parquet.Value, len(w.ColumnWriters())),

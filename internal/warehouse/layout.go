@@ -161,9 +161,9 @@ func (l *layout) writerOptions(rows int64) []parquet.WriterOption {
 }
 
 // newWriter returns a writer for at most a number of rows. Writers are not reused, because
-// [parquet.Writer.Reset] clears the column names in the footer of the next file.
-func (l *layout) newWriter(out io.Writer, rows int64) *parquet.Writer {
-	return parquet.NewWriter(out, l.writerOptions(rows)...)
+// [parquet.GenericWriter.Reset] clears the column names in the footer of the next file.
+func (l *layout) newWriter(out io.Writer, rows int64) *parquet.GenericWriter[any] {
+	return parquet.NewGenericWriter[any](out, l.writerOptions(rows)...)
 }
 
 const customerColumn = "customer_id"

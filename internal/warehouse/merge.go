@@ -84,7 +84,7 @@ func (l *layout) rewrite(lists [][]parquet.RowGroup, drop *filter, yield yieldFu
 }
 
 // mergeRows writes the rows of several row groups in order, and ends the row group.
-func (l *layout) mergeRows(to *parquet.Writer, groups []parquet.RowGroup, drop *filter, yield yieldFunc) (rows int64, err error) {
+func (l *layout) mergeRows(to *parquet.GenericWriter[any], groups []parquet.RowGroup, drop *filter, yield yieldFunc) (rows int64, err error) {
 	order := make([]parquet.SortingColumn, len(l.order))
 	for i, name := range l.order {
 		order[i] = parquet.Ascending(name)
@@ -125,7 +125,7 @@ func (l *layout) concatenate(groups []parquet.RowGroup, yield yieldFunc) ([]byte
 	bloom := &copiedFilter{BloomFilterColumn: customerFilter}
 	write := func(filter parquet.BloomFilterColumn) ([]byte, error) {
 		var out bytes.Buffer
-		to := parquet.NewWriter(&out, append(l.writerOptions(rowsPerGroup), parquet.BloomFilters(filter))...)
+		to := parquet.NewGenericWriter[any](&out, append(l.writerOptions(rowsPerGroup), parquet.BloomFilters(filter))...)
 		for _, group := range groups {
 			if f := group.ColumnChunks()[l.key.column].BloomFilter(); f != nil {
 				bloom.size = int(f.Size())

@@ -102,8 +102,15 @@ func (s Split) LogValue() slog.Value {
 		name  string
 		bytes int64
 	}{
-		{"limit", s.Limit}, {"customers", s.Customers}, {"program", s.Program}, {"heap", s.Heap}, {"store", s.Store}, {"log", s.Log},
-		{"margin", s.Margin}, {"report", s.Report}, {"upload", s.Upload},
+		{"limit", s.Limit},
+		{"customers", s.Customers},
+		{"program", s.Program},
+		{"heap", s.Heap},
+		{"store", s.Store},
+		{"log", s.Log},
+		{"margin", s.Margin},
+		{"report", s.Report},
+		{"upload", s.Upload},
 	} {
 		attrs = append(attrs, slog.String(part.name, fmt.Sprint(part.bytes/mib, "MiB")))
 	}
