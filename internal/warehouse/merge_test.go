@@ -59,6 +59,8 @@ func TestMerge(t *testing.T) {
 
 // TestMergeCopies merges two large files and two small ones, and erases a customer of the second.
 // The bytes of the first one are copied, and every customer can still be looked up.
+// It needs copiedFilter: parquet-go v0.32.0 encodes a row group again if a dictionary column with
+// repeated values has a Bloom filter (findings/parquet-go-bloom-filter-prevents-copying.sh).
 func TestMergeCopies(t *testing.T) {
 	w, err := Open(t.Context(), t.TempDir())
 	require.NoError(t, err)
