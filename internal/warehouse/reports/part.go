@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 
@@ -144,15 +145,34 @@ func (r *Reports) lookUp(q *partQuery) (key cacheKey, rows []byte, err error) {
 
 // runPart runs a query. It fails with [fs.ErrNotExist] if the writer has replaced one of the files.
 func (r *Reports) runPart(ctx context.Context, q *partQuery) ([]byte, error) {
-	rows, err := r.runPartWithin(ctx, q, min(r.o.Memory, usualMemory))
-	if _, exceeded := errors.AsType[memoryError](err); exceeded && r.o.Memory > usualMemory {
-		return r.runPartWithin(ctx, q, r.o.Memory)
+	// All files are protected before anything slow, or a busy writer would replace one in every try.
+	files := slices.Concat(slices.Collect(maps.Values(q.files))...)
+	local, release, err := r.o.Warehouse.LocalPaths(ctx, files)
+	if err != nil {
+		return nil, err
 	}
-	return rows, err
+	defer release()
+	paths := map[string][]string{}
+	for i, f := range files {
+		paths[f.Table] = append(paths[f.Table], local[i])
+	}
+	rows, err := r.runPartWithin(ctx, q, paths, min(r.o.Memory, usualMemory))
+	if _, exceeded := errors.AsType[memoryError](err); exceeded && r.o.Memory > usualMemory {
+		rows, err = r.runPartWithin(ctx, q, paths, r.o.Memory)
+	}
+	if err == nil {
+		return rows, nil
+	}
+	for _, path := range local {
+		if _, gone := os.Stat(path); errors.Is(gone, fs.ErrNotExist) {
+			return nil, gone
+		}
+	}
+	return nil, err
 }
 
-// runPartWithin is runPart with so many bytes of memory.
-func (r *Reports) runPartWithin(ctx context.Context, q *partQuery, memory int64) (rows []byte, err error) {
+// runPartWithin runs a query over the local files of each table, with so many bytes of memory.
+func (r *Reports) runPartWithin(ctx context.Context, q *partQuery, paths map[string][]string, memory int64) ([]byte, error) {
 	var functions []Function
 	if q.usesForecasts() {
 		functions = forecastFunctions(r.o.Value())
@@ -166,25 +186,7 @@ func (r *Reports) runPartWithin(ctx context.Context, q *partQuery, memory int64)
 	if err := errors.Join(s.exec(ctx, "SET preserve_insertion_order = false"), s.setParameters(ctx, q.report.Parameters, q.values, nil)); err != nil {
 		return nil, err
 	}
-	paths := map[string][]string{}
-	for table, files := range q.files {
-		var release func()
-		if paths[table], release, err = r.o.Warehouse.LocalPaths(ctx, files); err != nil {
-			return nil, err
-		}
-		defer release()
-	}
-	if rows, err = r.queryPart(ctx, s, q, paths); err == nil {
-		return rows, nil
-	}
-	for _, all := range paths {
-		for _, path := range all {
-			if _, gone := os.Stat(path); errors.Is(gone, fs.ErrNotExist) {
-				return nil, gone
-			}
-		}
-	}
-	return nil, err
+	return r.queryPart(ctx, s, q, paths)
 }
 
 // queryPart defines everything that a query needs, and runs it.

@@ -146,6 +146,10 @@ func TestReplacedFile(t *testing.T) {
 			}
 			return files, err
 		}
+		o.Borrow = func(context.Context, int64) func() {
+			require.NotEqual(t, 2, calls, "a query protects its files before it waits for memory")
+			return func() {}
+		}
 	})
 	require.Equal(t, "11.00", reportstest.Rows(s.Report("mine"))[0]["sales"])
 }
