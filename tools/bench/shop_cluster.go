@@ -253,7 +253,13 @@ func (r *shopRun) watchMove(ctx context.Context, node *local.Node, remove func()
 	}
 	began := time.Now()
 	if err = remove(); err == nil {
-		_, err = r.nodes[0].AwaitBalance(ctx, len(r.nodes)-1)
+		err = local.Await(ctx, func(ctx context.Context) error {
+			owners, err := local.Owners(ctx, r.nodes[0].Client, len(r.nodes)-1)
+			if slices.Contains(owners, node.Name) { // a drained member is not counted
+				return errors.New(node.Name + " still owns shards")
+			}
+			return err
+		})
 	}
 	m.took = time.Since(began)
 	stop()
