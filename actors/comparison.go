@@ -233,8 +233,8 @@ func (d *decisions) finishComparison() {
 // markRulesCompared records that every customer was compared with the current rules.
 func (d *decisions) markRulesCompared() {
 	for i := range d.set.Audiences() {
-		if a := &d.set.Audiences()[i]; a.Err == nil {
-			d.membersOf(a.Key, a.Name).digest = a.Digest
+		if a := &d.set.Audiences()[i]; a.Err == nil && d.membersOf(a.Key, a.Name).digest != a.Digest {
+			d.membersOf(a.Key, a.Name).digest, d.shard.checkpoints.newRules = a.Digest, true
 		}
 	}
 	for key, a := range d.audiences {

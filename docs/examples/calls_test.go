@@ -68,7 +68,7 @@ var uploadFiles = map[string]string{
 // checkUploads runs the calls of curl that import a file, in their order.
 func (d *demo) checkUploads(t *testing.T, calls [][]string) {
 	var upload struct{ ID, State, Error string }
-	var answers string
+	var answers strings.Builder
 	for _, args := range calls {
 		address := httpAddress.ReplaceAllString(args[slices.IndexFunc(args, httpAddress.MatchString)], "http://"+d.http)
 		method, body := cmp.Or(flagValue(args, "-X"), http.MethodGet), bytes.NewBufferString(flagValue(args, "-d"))
@@ -90,7 +90,8 @@ func (d *demo) checkUploads(t *testing.T, calls [][]string) {
 			method = http.MethodPost
 		}
 		answer := send(t.Context(), t, method, strings.Replace(address, "/ID", "/"+upload.ID, 1), contentType, body.String())
-		if answers += answer; method != http.MethodPost {
+		answers.WriteString(answer)
+		if method != http.MethodPost {
 			continue
 		}
 		require.NoError(t, json.Unmarshal([]byte(answer), &upload))
@@ -101,7 +102,7 @@ func (d *demo) checkUploads(t *testing.T, calls [][]string) {
 		require.Empty(t, upload.Error)
 	}
 	require.Equal(t, "done", upload.State)
-	require.Contains(t, answers, "u3,,2020-03-03,5,paid", "the skipped row")
+	require.Contains(t, answers.String(), "u3,,2020-03-03,5,paid", "the skipped row")
 	var got struct{ Lifetime struct{ Purchases int } }
 	d.getJSON(t.Context(), t, "/v1/customers/uploaded", &got)
 	require.Equal(t, 1, got.Lifetime.Purchases)
