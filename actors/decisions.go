@@ -51,8 +51,8 @@ type decisions struct {
 	// audiences has the audiences of set, and removed ones that still have members.
 	audiences map[uint32]*audienceMembers
 
-	// queue has the customers to decide, and late those that await scores; entries without a cause
-	// are skipped. now is the time of the last step or fold, as shard.termMillis.
+	// queue has the customers to decide. late has the customers that await scores; entries without
+	// a cause are skipped. now is the time of the last step or fold, as shard.termMillis.
 	queue, late residents.Queue
 	now         uint32
 	// missed is the weakest cause among the changed customers that were not queued. If it is set,

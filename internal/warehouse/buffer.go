@@ -181,7 +181,7 @@ func (p *partition) sortedRuns() []runRef {
 	return runs
 }
 
-// encode returns a Parquet file with the sorted rows, without those that a filter drops.
+// encode returns a Parquet file with the sorted rows. It omits the rows that a filter drops.
 func (p *partition) encode(drop *filter, yield yieldFunc) (encoded, error) {
 	var body bytes.Buffer
 	to := newBatch(p, p.newWriter(&body, int64(p.rows)))
