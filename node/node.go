@@ -33,6 +33,7 @@ import (
 	"footfall/internal/warehouse"
 	"footfall/internal/warehouse/reports"
 	"footfall/messages"
+	"footfall/messages/health"
 	"footfall/node/config"
 	"footfall/node/memory"
 	"footfall/node/tracing"
@@ -90,6 +91,7 @@ type Node struct {
 	access    *access.Access
 	api       *api.API
 	metrics   *metrics
+	health    health.Monitor
 
 	httpListener, grpcListener, debugListener net.Listener
 
