@@ -61,6 +61,16 @@ func Binary(tb TB, name string) string {
 	return file
 }
 
+// BuiltNode returns the value of [NodeOptions.Command] that runs the program footfall-node, with
+// further environment variables.
+func BuiltNode(tb TB, env ...string) func(configFile string) Command {
+	tb.Helper()
+	program := Binary(tb, "footfall-node")
+	return func(configFile string) Command {
+		return Command{Path: program, Args: []string{"--config", configFile}, Env: append(os.Environ(), env...)}
+	}
+}
+
 // buildProgram runs go build, which does nothing if file is up to date. A lock on the output
 // directory keeps concurrent test binaries from linking the same program.
 func buildProgram(root, pkg, file string) (err error) {

@@ -18,6 +18,9 @@ import (
 // BrokerOptions configure a RabbitMQ broker. The zero value is a broker with the user footfall in a
 // temporary folder.
 type BrokerOptions struct {
+	// Prefix is a conda environment with RabbitMQ, such as [CurrentRabbitMQ]. By default the broker
+	// is the machine's.
+	Prefix string
 	// Dir holds everything that the broker writes; StartBroker creates it if it is missing. A
 	// broker that is started with the same folder again has the same data. By default it is a
 	// temporary folder, which Stop removes.
@@ -85,6 +88,8 @@ type Broker struct {
 	temporary bool
 	lock      *os.File
 
+	// seed is the broker whose cluster this one has joined, or nil.
+	seed   *Broker
 	epmd   *Process
 	server *Process
 }
@@ -96,14 +101,18 @@ type brokerPorts struct {
 
 // StartBroker starts a broker and waits until it answers.
 func StartBroker(ctx context.Context, o BrokerOptions) (*Broker, error) {
-	found, err := findRabbitMQ()
+	return startBroker(ctx, o, nil)
+}
+
+func startBroker(ctx context.Context, o BrokerOptions, seed *Broker) (*Broker, error) {
+	found, err := findRabbitMQ(o.Prefix)
 	if err != nil {
 		return nil, err
 	}
 	if len(o.Users) == 0 {
 		o.Users = []User{{Name: "footfall", Password: "footfall", Tags: []string{"administrator"}, Configure: ".*", Write: ".*", Read: ".*"}}
 	}
-	b := &Broker{options: o, found: found}
+	b := &Broker{options: o, found: found, seed: seed}
 	if err := b.prepare(); err != nil {
 		return nil, errors.Join(err, b.cleanUp())
 	}
@@ -132,6 +141,9 @@ func (b *Broker) prepare() error {
 		return err
 	}
 	b.port = brokerPorts{amqp: o.Port, dist: b.ports.Next(), epmd: b.ports.Next()}
+	if b.seed != nil {
+		b.port.epmd = b.seed.port.epmd
+	}
 	if o.Port == 0 {
 		b.port.amqp = b.ports.Next()
 	}
@@ -151,7 +163,7 @@ func (b *Broker) prepare() error {
 	if b.lock, err = LockFolder(dir); err != nil {
 		return err
 	}
-	return b.files.write(*o, b.port)
+	return b.files.write(*o, b.port, b.joinSettings())
 }
 
 // start starts the broker, and its port mapper if that does not run: it survives crashes of the
@@ -159,7 +171,7 @@ func (b *Broker) prepare() error {
 func (b *Broker) start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if b.epmd == nil || b.epmd.Ended() != nil {
+	if b.seed == nil && (b.epmd == nil || b.epmd.Ended() != nil) {
 		if err := b.startEpmd(ctx); err != nil {
 			return err
 		}
@@ -395,10 +407,15 @@ func servesHTTP(ctx context.Context, url string) error {
 // RabbitMQ is not installed.
 func TestBroker(tb TB, o BrokerOptions) *Broker {
 	tb.Helper()
+	return testBroker(tb, o, nil)
+}
+
+func testBroker(tb TB, o BrokerOptions, seed *Broker) *Broker {
+	tb.Helper()
 	if o.Dir == "" {
 		o.Dir = filepath.Join(tb.TempDir(), "rabbitmq")
 	}
-	b, err := StartBroker(tb.Context(), o)
+	b, err := startBroker(tb.Context(), o, seed)
 	if err != nil {
 		tb.Fatalf("%v", err)
 	}

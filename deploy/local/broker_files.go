@@ -33,7 +33,7 @@ func (f brokerFiles) definitions() string     { return f.path("definitions.json"
 func (f brokerFiles) home() string            { return f.path("home") }
 func (f brokerFiles) data() string            { return f.path("data") }
 
-func (f brokerFiles) write(o BrokerOptions, port brokerPorts) error {
+func (f brokerFiles) write(o BrokerOptions, port brokerPorts, join map[string]string) error {
 	for _, dir := range []string{f.home(), f.data()} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
@@ -46,7 +46,7 @@ func (f brokerFiles) write(o BrokerOptions, port brokerPorts) error {
 	if err != nil {
 		return err
 	}
-	config, err := f.settings(o, port)
+	config, err := f.settings(o, port, join)
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (f brokerFiles) writeCookie() error {
 }
 
 // settings returns the text of rabbitmq.conf.
-func (f brokerFiles) settings(o BrokerOptions, port brokerPorts) ([]byte, error) {
+func (f brokerFiles) settings(o BrokerOptions, port brokerPorts, join map[string]string) ([]byte, error) {
 	s := map[string]string{
 		"listeners.tcp.1": Address(port.amqp),
 		// The broker imports users and permissions as it starts: rabbitmqctl would take half a
@@ -131,6 +131,7 @@ func (f brokerFiles) settings(o BrokerOptions, port brokerPorts) ([]byte, error)
 	if port.stream != 0 {
 		s["stream.listeners.tcp.1"] = Address(port.stream)
 	}
+	maps.Copy(s, join)
 	maps.Copy(s, o.Config)
 	var b bytes.Buffer
 	for _, key := range slices.Sorted(maps.Keys(s)) {

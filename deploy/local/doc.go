@@ -12,5 +12,7 @@
 //   - After a stop no process is left, nor after the death of this process, even by SIGKILL.
 //
 // RabbitMQ and PostgreSQL must be installed: tools/scripts/servers.sh does that, and the error for
-// a missing one names the make target.
+// a missing one names the make target. Slow tests also run on current versions ([CurrentRabbitMQ],
+// [CurrentPostgres]), with a cluster of brokers ([Brokers]), a [Replica], [PgBouncer] and
+// [SeaweedFS].
 package local

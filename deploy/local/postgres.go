@@ -27,6 +27,9 @@ const postgresUser = "footfall"
 // PostgresOptions configure a PostgreSQL server. The zero value is a durable server in a temporary
 // folder.
 type PostgresOptions struct {
+	// Prefix is a conda environment with PostgreSQL, such as [CurrentPostgres]. By default the
+	// server is the machine's newest.
+	Prefix string
 	// Dir holds the server's data, which the next server with the same folder finds again. By
 	// default it is a temporary folder, which Stop removes. If this process is root, the user
 	// postgres must have access to it.
@@ -56,7 +59,7 @@ type Postgres struct {
 // PostgreSQL refuses to run as root. If this process is root, the server runs as the user postgres,
 // or else as nobody.
 func StartPostgres(ctx context.Context, o PostgresOptions) (_ *Postgres, err error) {
-	bin, err := postgresBin()
+	bin, err := postgresBin(o.Prefix)
 	if err != nil {
 		return nil, err
 	}
@@ -90,8 +93,12 @@ func StartPostgres(ctx context.Context, o PostgresOptions) (_ *Postgres, err err
 	return p, p.Restart(ctx)
 }
 
-// postgresBin returns the folder with the programs of the newest installed server.
-func postgresBin() (string, error) {
+// postgresBin returns the folder with the programs of a conda environment, or without one of the
+// newest installed server.
+func postgresBin(prefix string) (string, error) {
+	if prefix != "" {
+		return filepath.Join(prefix, "bin"), nil
+	}
 	found, err := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
 	if err != nil {
 		return "", err
@@ -153,12 +160,8 @@ func (p *Postgres) init(ctx context.Context, o PostgresOptions) error {
 	if err := os.WriteFile(p.passwordFile(), []byte(p.password+"\n"), 0o600); err != nil {
 		return err
 	}
-	if p.account != nil {
-		for _, path := range []string{p.dir, p.data(), p.passwordFile()} {
-			if err := os.Chown(path, int(p.account.Uid), int(p.account.Gid)); err != nil {
-				return err
-			}
-		}
+	if err := errors.Join(p.own(p.dir), p.own(p.data()), p.own(p.passwordFile())); err != nil {
+		return err
 	}
 	args := []string{
 		"--pgdata", p.data(), "--username", postgresUser, "--pwfile", p.passwordFile(),
@@ -171,6 +174,23 @@ func (p *Postgres) init(ctx context.Context, o PostgresOptions) error {
 		return err
 	}
 	return os.WriteFile(made, nil, 0o600)
+}
+
+// own gives a file to the user that the server runs as.
+func (p *Postgres) own(path string) error {
+	if p.account == nil {
+		return nil
+	}
+	return os.Chown(path, int(p.account.Uid), int(p.account.Gid))
+}
+
+// makeFolder creates a folder below the server's, for a program that runs as the same user.
+func (p *Postgres) makeFolder(pattern string) (string, error) {
+	dir, err := os.MkdirTemp(p.dir, pattern)
+	if err != nil {
+		return "", err
+	}
+	return dir, p.own(dir)
 }
 
 // run runs a program of PostgreSQL to its end.
@@ -257,17 +277,20 @@ func (p *Postgres) restart(ctx context.Context) error {
 	p.process = process
 	ctx, cancel := process.Watch(ctx)
 	defer cancel(nil)
-	err = Await(ctx, func(ctx context.Context) error {
-		conn, err := pgconn.Connect(ctx, p.URL(""))
-		if err != nil {
-			return err
-		}
-		return conn.Close(ctx)
-	})
+	err = Await(ctx, func(ctx context.Context) error { return connect(ctx, p.URL("")) })
 	if err != nil && process.Ended() != nil && strings.Contains(logFrom(p.Log(), size), "pre-existing shared memory block") {
 		return errOrphans
 	}
 	return err
+}
+
+// connect returns an error unless a database accepts a connection.
+func connect(ctx context.Context, url string) error {
+	conn, err := pgconn.Connect(ctx, url)
+	if err != nil {
+		return err
+	}
+	return conn.Close(ctx)
 }
 
 func logSize(path string) int64 {
@@ -292,16 +315,24 @@ func (p *Postgres) Log() string { return filepath.Join(p.dir, "postgres.log") }
 // Process is the server's main process of the last start.
 func (p *Postgres) Process() *Process { return p.process }
 
+// Bin is the folder with the server's programs, such as pg_dump and psql.
+func (p *Postgres) Bin() string { return p.bin }
+
+// Address is the server's host and port.
+func (p *Postgres) Address() string { return Address(p.port) }
+
 // URL is the address of a database, with the password; "" stands for the database that every server
 // has.
-func (p *Postgres) URL(database string) string {
+func (p *Postgres) URL(database string) string { return p.urlAt(p.port, database) }
+
+func (p *Postgres) urlAt(port int, database string) string {
 	if database == "" {
 		database = "postgres"
 	}
 	u := url.URL{
 		Scheme:   "postgres",
 		User:     url.UserPassword(postgresUser, p.password),
-		Host:     Address(p.port),
+		Host:     Address(port),
 		Path:     "/" + database,
 		RawQuery: "sslmode=disable",
 	}

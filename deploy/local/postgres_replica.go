@@ -26,13 +26,8 @@ func (p *Postgres) StartReplica(ctx context.Context) (_ *Replica, err error) {
 			err = errors.Join(err, s.Stop(ctx))
 		}
 	}()
-	if s.dir, err = os.MkdirTemp(p.dir, "replica-"); err != nil {
+	if s.dir, err = p.makeFolder("replica-"); err != nil {
 		return nil, err
-	}
-	if s.account != nil {
-		if err := os.Chown(s.dir, int(s.account.Uid), int(s.account.Gid)); err != nil {
-			return nil, err
-		}
 	}
 	if s.ports, err = ReservePorts(1); err != nil {
 		return nil, err
@@ -64,13 +59,21 @@ func (r *Replica) Disconnect(ctx context.Context) error {
 	return r.server.awaitTrue(ctx, `SELECT count(*) = 0 FROM pg_stat_wal_receiver`)
 }
 
-// FailOver crashes the primary and promotes the replica, which then serves at the primary's
-// address. From then on the methods of the primary control the promoted server.
-func (r *Replica) FailOver(ctx context.Context) error {
+// Address is the replica's own host and port.
+func (r *Replica) Address() string { return r.server.Address() }
+
+// Promote crashes the primary and promotes the replica, which serves at its own address.
+func (r *Replica) Promote(ctx context.Context) error {
 	if err := r.primary.process.Stop(ctx, syscall.SIGQUIT); err != nil {
 		return err
 	}
-	if err := r.server.query(ctx, `SELECT pg_promote()`); err != nil {
+	return r.server.query(ctx, `SELECT pg_promote()`)
+}
+
+// FailOver crashes the primary and promotes the replica, which then serves at the primary's
+// address. From then on the methods of the primary control the promoted server.
+func (r *Replica) FailOver(ctx context.Context) error {
+	if err := r.Promote(ctx); err != nil {
 		return err
 	}
 	if err := r.server.Halt(ctx); err != nil {
@@ -85,7 +88,7 @@ func (r *Replica) FailOver(ctx context.Context) error {
 	return r.primary.Restart(ctx)
 }
 
-// Stop stops the replica unless it was promoted, and removes its folder.
+// Stop stops the replica unless it has replaced the primary, and removes its folder.
 func (r *Replica) Stop(ctx context.Context) error { return r.server.Stop(ctx) }
 
 // query runs a statement on a new connection. With targets, it scans the first row into them.

@@ -28,8 +28,12 @@ type rabbitmq struct {
 // debianRabbitMQ is a variable for tests.
 var debianRabbitMQ = "/usr/lib/rabbitmq/lib/rabbitmq_server-*"
 
-// findRabbitMQ looks in the folder of Debian's package, then for rabbitmq-server on PATH.
-func findRabbitMQ() (rabbitmq, error) {
+// findRabbitMQ looks in a conda environment. Without one it looks in the folder of Debian's
+// package, then for rabbitmq-server on PATH.
+func findRabbitMQ(prefix string) (rabbitmq, error) {
+	if prefix != "" {
+		return rabbitmqAt(filepath.Join(prefix, "lib", "rabbitmq"), filepath.Join(prefix, "bin", "epmd"))
+	}
 	homes, _ := filepath.Glob(debianRabbitMQ) // the pattern is valid
 	slices.Reverse(homes)
 	if path, err := exec.LookPath("rabbitmq-server"); err == nil {
@@ -38,44 +42,45 @@ func findRabbitMQ() (rabbitmq, error) {
 		}
 	}
 	for _, home := range homes {
-		r := rabbitmq{home: home}
 		// A wrapper has no such script beside it.
-		if _, err := os.Stat(r.script("rabbitmq-env")); err != nil {
-			continue
+		if _, err := os.Stat(filepath.Join(home, "sbin", "rabbitmq-env")); err == nil {
+			return rabbitmqAt(home, "epmd")
 		}
-		apps, _ := filepath.Glob(filepath.Join(home, "plugins", "rabbit-*"))
-		if len(apps) > 0 {
-			r.version = strings.TrimSuffix(strings.TrimPrefix(filepath.Base(apps[0]), "rabbit-"), ".ez")
-		}
-		epmd, err := exec.LookPath("epmd")
-		if err != nil {
-			return rabbitmq{}, fmt.Errorf("epmd of Erlang is missing: %w", err)
-		}
-		r.epmd = epmd
-		return r, nil
 	}
 	return rabbitmq{}, ErrNoRabbitMQ
 }
 
-func (r rabbitmq) script(name string) string { return filepath.Join(r.home, "sbin", name) }
+// rabbitmqAt describes the installation in the folder home. epmd is a path, or a name on PATH.
+func rabbitmqAt(home, epmd string) (_ rabbitmq, err error) {
+	r := rabbitmq{home: home}
+	if apps, _ := filepath.Glob(filepath.Join(home, "plugins", "rabbit-*")); len(apps) > 0 {
+		r.version = strings.TrimSuffix(strings.TrimPrefix(filepath.Base(apps[0]), "rabbit-"), ".ez")
+	}
+	if r.epmd, err = exec.LookPath(epmd); err != nil {
+		return rabbitmq{}, fmt.Errorf("epmd of Erlang is missing: %w", err)
+	}
+	return r, nil
+}
 
-// nodeName is the same for every broker, since each has its own port mapper. RabbitMQ finds its
-// data by this name.
-const nodeName = "footfall@localhost"
+func (r rabbitmq) script(name string) string { return filepath.Join(r.home, "sbin", name) }
 
 // env is the whole environment of the broker and its tools, so that no setting of the machine's own
 // broker applies.
 func (b *Broker) env() []string {
-	f := b.files
+	f, schedulers := b.files, "2:2"
+	if b.options.Prefix != "" {
+		schedulers = "1:1" // such brokers run in threes
+	}
 	return []string{
-		"PATH=" + os.Getenv("PATH"),
+		// Erlang is beside its port mapper.
+		"PATH=" + filepath.Dir(b.found.epmd) + string(os.PathListSeparator) + os.Getenv("PATH"),
 		"LANG=C.UTF-8",
-		"HOME=" + f.home(),
+		"HOME=" + b.home(),
 		"TMPDIR=" + os.TempDir(),
 		"ERL_EPMD_PORT=" + strconv.Itoa(b.port.epmd),
 		"ERL_EPMD_ADDRESS=127.0.0.1",
 		"ERL_CRASH_DUMP_SECONDS=0",
-		"RABBITMQ_NODENAME=" + nodeName,
+		"RABBITMQ_NODENAME=" + b.Name(),
 		"RABBITMQ_NODE_IP_ADDRESS=127.0.0.1",
 		"RABBITMQ_NODE_PORT=" + strconv.Itoa(b.port.amqp),
 		"RABBITMQ_DIST_PORT=" + strconv.Itoa(b.port.dist),
@@ -94,21 +99,27 @@ func (b *Broker) env() []string {
 		"RUNNING_UNDER_SYSTEMD=true",
 		// Few threads, not bound to cores. The port mapper runs already.
 		"RABBITMQ_SCHEDULER_BIND_TYPE=u",
-		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+S 2:2 -start_epmd false -kernel inet_dist_use_interface {127,0,0,1}",
-		"RABBITMQ_CTL_ERL_ARGS=+S 1:1 -start_epmd false",
+		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+S " + schedulers + " -start_epmd false -kernel inet_dist_use_interface {127,0,0,1}",
+		"RABBITMQ_CTL_ERL_ARGS=+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none -start_epmd false",
 	}
 }
 
 // Control runs rabbitmqctl for this broker, such as Control(ctx, "set_vm_memory_high_watermark",
 // "0"), and returns its output. It takes a second or two.
 func (b *Broker) Control(ctx context.Context, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, b.found.script("rabbitmqctl"), append([]string{"--quiet"}, args...)...)
+	return b.Run(ctx, "rabbitmqctl", args...)
+}
+
+// Run runs one of RabbitMQ's tools for this broker, such as rabbitmq-streams, and returns its
+// output.
+func (b *Broker) Run(ctx context.Context, tool string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, b.found.script(tool), append([]string{"--quiet"}, args...)...)
 	cmd.Env, cmd.Dir = b.env(), b.files.dir
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("rabbitmqctl %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(stderr.String()+string(out)))
+		return "", fmt.Errorf("%s %s: %w: %s", tool, strings.Join(args, " "), err, strings.TrimSpace(stderr.String()+string(out)))
 	}
 	return strings.TrimSpace(string(out)), nil
 }

@@ -34,8 +34,13 @@ func (s *SeaweedFS) URL(prefix string) string {
 	return "s3://" + S3Bucket + "/" + prefix + "?region=us-east-1&use_path_style=true&endpoint=" + s.Endpoint
 }
 
+// Env returns the environment variables with which a client signs in.
+func (s *SeaweedFS) Env() []string {
+	return []string{"AWS_ACCESS_KEY_ID=" + S3AccessKey, "AWS_SECRET_ACCESS_KEY=" + S3SecretKey}
+}
+
 // ErrNoSeaweedFS reports that SeaweedFS is not installed.
-var ErrNoSeaweedFS = errors.New("SeaweedFS is missing: run tools/scripts/seaweedfs.sh")
+var ErrNoSeaweedFS = errors.New("SeaweedFS is missing: run tools/scripts/conda.sh seaweedfs")
 
 // TestSeaweedFS starts SeaweedFS with an empty bucket, and stops it when the test ends.
 func TestSeaweedFS(tb TB) *SeaweedFS {
@@ -88,7 +93,7 @@ func StartSeaweedFS(ctx context.Context, checkout, dir string) (_ *SeaweedFS, er
 	}
 	s.process, err = StartProcess(Command{
 		Title: "SeaweedFS", Path: weed, Args: args, Dir: dir, Log: filepath.Join(dir, "weed.log"),
-		Env: append(os.Environ(), "AWS_ACCESS_KEY_ID="+S3AccessKey, "AWS_SECRET_ACCESS_KEY="+S3SecretKey),
+		Env: append(os.Environ(), s.Env()...),
 	})
 	if err != nil {
 		return nil, err

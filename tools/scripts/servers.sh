@@ -2,7 +2,7 @@
 # Installs the named programs with apt if they are missing, and keeps servers from starting by themselves. Tests and make
 # targets start their own (deploy/local).
 #
-#	tools/scripts/servers.sh rabbitmq postgres prometheus chromium java maven node
+#	tools/scripts/servers.sh rabbitmq postgres pgbouncer prometheus chromium java maven node
 set -euo pipefail
 # shellcheck source=tools/scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -25,6 +25,10 @@ describe() {
 		title=PostgreSQL package=postgresql units='postgresql.service' image=postgres:17
 		found() { compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || have initdb; }
 		;;
+	pgbouncer)
+		title=PgBouncer package=pgbouncer units='pgbouncer.service' image=debian:stable
+		found() { [ -x /usr/sbin/pgbouncer ] || have pgbouncer; }
+		;;
 	prometheus)
 		title=Prometheus package=prometheus units='prometheus.service' image=prom/prometheus:v3.5.0
 		found() { have prometheus && have promtool; }
@@ -46,7 +50,7 @@ describe() {
 		title=Node.js package='nodejs npm' units='' image=node:24
 		found() { have node && have npm; }
 		;;
-	*) die "tools/scripts/servers.sh: $1 is unknown: use rabbitmq, postgres, prometheus, chromium, java, maven or node" ;;
+	*) die "tools/scripts/servers.sh: $1 is unknown: use rabbitmq, postgres, pgbouncer, prometheus, chromium, java, maven or node" ;;
 	esac
 }
 

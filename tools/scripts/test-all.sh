@@ -17,6 +17,7 @@ node       | ./node                                   | one node: repeated kill 
 cluster    | ./node/clustertest                       | several nodes: hand-overs, rolling upgrades, fail-over
 leases     |                                          | leases on a machine that is overloaded for ten minutes
 chaos      | ./node/chaos                             | 20 rounds of random faults under load
+recovery   | ./node/recoverytest                      | six disasters, three brokers and PgBouncer, on current servers
 models     | ./inference/... ./internal/learning/... ./cmd/footfall-node | roll-outs, object stores, the inference protocol
 retraining |                                          | a year of a shop whose models are trained and replaced by themselves
 training   |                                          | the Python tests with full training runs
@@ -49,8 +50,9 @@ run_suite() {
 	cluster) go_test -skip TestLeasesOnBusyMachine $(column 2 cluster) ;;
 	leases) go_test -run TestLeasesOnBusyMachine $(column 2 cluster) ;;
 	chaos) FOOTFALL_CHAOS_ROUNDS=20 go_test $(column 2 chaos) ;;
-	models) make oip-client && tools/scripts/seaweedfs.sh && go_test -skip TestModelsFollowCustomers $(column 2 models) ;;
-	bench) tools/scripts/seaweedfs.sh && go_test $(column 2 bench) ;;
+	recovery) tools/scripts/conda.sh rabbitmq-server postgresql seaweedfs && tools/scripts/servers.sh pgbouncer && go_test $(column 2 recovery) ;;
+	models) make oip-client && tools/scripts/conda.sh seaweedfs && go_test -skip TestModelsFollowCustomers $(column 2 models) ;;
+	bench) tools/scripts/conda.sh seaweedfs && go_test $(column 2 bench) ;;
 	retraining) go_test -run TestModelsFollowCustomers ./cmd/footfall-node ;;
 	training) make lab test-python ;;
 	commands | warehouse) make spark && go_test $(column 2 "$1") ;;
