@@ -92,7 +92,9 @@ type CheckpointMeta struct {
 	Gaps          []uint64 `protobuf:"varint,33,rep,packed,name=gaps,proto3" json:"gaps,omitempty"`
 	GapsCustomers uint64   `protobuf:"varint,34,opt,name=gaps_customers,json=gapsCustomers,proto3" json:"gaps_customers,omitempty"`
 	// The purposes of destinations whose consents the memberships track.
-	Purposes      []string `protobuf:"bytes,40,rep,name=purposes,proto3" json:"purposes,omitempty"`
+	Purposes []string `protobuf:"bytes,40,rep,name=purposes,proto3" json:"purposes,omitempty"`
+	// The last resynchronisation; not set if there was none.
+	Resync        *Resync `protobuf:"bytes,41,opt,name=resync,proto3" json:"resync,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -379,12 +381,22 @@ func (x *CheckpointMeta) GetPurposes() []string {
 	return nil
 }
 
+func (x *CheckpointMeta) GetResync() *Resync {
+	if x != nil {
+		return x.Resync
+	}
+	return nil
+}
+
 type EvaluatedAudience struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// A digest of its rule.
-	Digest        uint64 `protobuf:"fixed64,2,opt,name=digest,proto3" json:"digest,omitempty"`
-	Customers     uint64 `protobuf:"varint,3,opt,name=customers,proto3" json:"customers,omitempty"`
+	Digest    uint64 `protobuf:"fixed64,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	Customers uint64 `protobuf:"varint,3,opt,name=customers,proto3" json:"customers,omitempty"`
+	// The digest of the rule that no longer counts as changed. It is set before digest if a crash has
+	// lost the other results of the comparison.
+	Settled       uint64 `protobuf:"fixed64,4,opt,name=settled,proto3" json:"settled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -440,6 +452,113 @@ func (x *EvaluatedAudience) GetCustomers() uint64 {
 	return 0
 }
 
+func (x *EvaluatedAudience) GetSettled() uint64 {
+	if x != nil {
+		return x.Settled
+	}
+	return 0
+}
+
+// Resync is the state of a shard's resynchronisation after a recovery: see package resync.
+type Resync struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The sequence of its first transition; 0 while it is only requested.
+	First uint64 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	// Set while the memberships lack the warehouse's transitions with sequences above known.
+	Restoring bool   `protobuf:"varint,2,opt,name=restoring,proto3" json:"restoring,omitempty"`
+	Known     uint64 `protobuf:"varint,3,opt,name=known,proto3" json:"known,omitempty"`
+	// Set once its last transition is stored.
+	Done bool `protobuf:"varint,4,opt,name=done,proto3" json:"done,omitempty"`
+	// Receivers may have unknown entries of the customers with events from this time on, in Unix
+	// milliseconds; 0 stands for all customers.
+	ActiveSince int64 `protobuf:"varint,5,opt,name=active_since,json=activeSince,proto3" json:"active_since,omitempty"`
+	// Events up to this time may be lost, in Unix milliseconds; 0 if none are.
+	LostUntil int64 `protobuf:"varint,6,opt,name=lost_until,json=lostUntil,proto3" json:"lost_until,omitempty"`
+	// The destinations at its start. Those without a position begin at first.
+	Destinations  []string `protobuf:"bytes,7,rep,name=destinations,proto3" json:"destinations,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Resync) Reset() {
+	*x = Resync{}
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Resync) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Resync) ProtoMessage() {}
+
+func (x *Resync) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Resync.ProtoReflect.Descriptor instead.
+func (*Resync) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Resync) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Resync) GetRestoring() bool {
+	if x != nil {
+		return x.Restoring
+	}
+	return false
+}
+
+func (x *Resync) GetKnown() uint64 {
+	if x != nil {
+		return x.Known
+	}
+	return 0
+}
+
+func (x *Resync) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+func (x *Resync) GetActiveSince() int64 {
+	if x != nil {
+		return x.ActiveSince
+	}
+	return 0
+}
+
+func (x *Resync) GetLostUntil() int64 {
+	if x != nil {
+		return x.LostUntil
+	}
+	return 0
+}
+
+func (x *Resync) GetDestinations() []string {
+	if x != nil {
+		return x.Destinations
+	}
+	return nil
+}
+
 // Delivery is how far a destination has got with the transitions of a shard.
 type Delivery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -474,7 +593,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[2]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -486,7 +605,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[2]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -499,7 +618,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{2}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Delivery) GetThrough() uint64 {
@@ -600,7 +719,7 @@ type SuppressedEntry struct {
 
 func (x *SuppressedEntry) Reset() {
 	*x = SuppressedEntry{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[3]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -612,7 +731,7 @@ func (x *SuppressedEntry) String() string {
 func (*SuppressedEntry) ProtoMessage() {}
 
 func (x *SuppressedEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[3]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -625,7 +744,7 @@ func (x *SuppressedEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuppressedEntry.ProtoReflect.Descriptor instead.
 func (*SuppressedEntry) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{3}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SuppressedEntry) GetSequence() uint64 {
@@ -663,7 +782,7 @@ type DestinationState struct {
 
 func (x *DestinationState) Reset() {
 	*x = DestinationState{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[4]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -675,7 +794,7 @@ func (x *DestinationState) String() string {
 func (*DestinationState) ProtoMessage() {}
 
 func (x *DestinationState) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[4]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -688,7 +807,7 @@ func (x *DestinationState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestinationState.ProtoReflect.Descriptor instead.
 func (*DestinationState) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{4}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DestinationState) GetPaused() bool {
@@ -729,7 +848,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[5]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -741,7 +860,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[5]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -754,7 +873,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{5}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SetAside) GetSequence() uint64 {
@@ -824,7 +943,7 @@ type EarlyEvent struct {
 
 func (x *EarlyEvent) Reset() {
 	*x = EarlyEvent{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[6]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -836,7 +955,7 @@ func (x *EarlyEvent) String() string {
 func (*EarlyEvent) ProtoMessage() {}
 
 func (x *EarlyEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[6]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -849,7 +968,7 @@ func (x *EarlyEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlyEvent.ProtoReflect.Descriptor instead.
 func (*EarlyEvent) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *EarlyEvent) GetOffset() uint64 {
@@ -924,7 +1043,7 @@ type Outcomes struct {
 
 func (x *Outcomes) Reset() {
 	*x = Outcomes{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[7]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -936,7 +1055,7 @@ func (x *Outcomes) String() string {
 func (*Outcomes) ProtoMessage() {}
 
 func (x *Outcomes) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[7]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -949,7 +1068,7 @@ func (x *Outcomes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcomes.ProtoReflect.Descriptor instead.
 func (*Outcomes) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Outcomes) GetFirst() uint64 {
@@ -1017,7 +1136,7 @@ type EventChanges struct {
 
 func (x *EventChanges) Reset() {
 	*x = EventChanges{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[8]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1029,7 +1148,7 @@ func (x *EventChanges) String() string {
 func (*EventChanges) ProtoMessage() {}
 
 func (x *EventChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[8]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1042,7 +1161,7 @@ func (x *EventChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventChanges.ProtoReflect.Descriptor instead.
 func (*EventChanges) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *EventChanges) GetOffset() uint64 {
@@ -1095,7 +1214,7 @@ type Tombstone struct {
 
 func (x *Tombstone) Reset() {
 	*x = Tombstone{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[9]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1107,7 +1226,7 @@ func (x *Tombstone) String() string {
 func (*Tombstone) ProtoMessage() {}
 
 func (x *Tombstone) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[9]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1120,7 +1239,7 @@ func (x *Tombstone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tombstone.ProtoReflect.Descriptor instead.
 func (*Tombstone) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Tombstone) GetCustomer() uint64 {
@@ -1154,7 +1273,7 @@ type RelayMark struct {
 
 func (x *RelayMark) Reset() {
 	*x = RelayMark{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1166,7 +1285,7 @@ func (x *RelayMark) String() string {
 func (*RelayMark) ProtoMessage() {}
 
 func (x *RelayMark) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1179,7 +1298,7 @@ func (x *RelayMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayMark.ProtoReflect.Descriptor instead.
 func (*RelayMark) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RelayMark) GetShard() uint32 {
@@ -1206,7 +1325,7 @@ type PendingRelay struct {
 
 func (x *PendingRelay) Reset() {
 	*x = PendingRelay{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1218,7 +1337,7 @@ func (x *PendingRelay) String() string {
 func (*PendingRelay) ProtoMessage() {}
 
 func (x *PendingRelay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1231,7 +1350,7 @@ func (x *PendingRelay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingRelay.ProtoReflect.Descriptor instead.
 func (*PendingRelay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PendingRelay) GetShard() uint32 {
@@ -1262,7 +1381,7 @@ type ProducerMark struct {
 
 func (x *ProducerMark) Reset() {
 	*x = ProducerMark{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[12]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1274,7 +1393,7 @@ func (x *ProducerMark) String() string {
 func (*ProducerMark) ProtoMessage() {}
 
 func (x *ProducerMark) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[12]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1287,7 +1406,7 @@ func (x *ProducerMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerMark.ProtoReflect.Descriptor instead.
 func (*ProducerMark) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ProducerMark) GetProducer() string {
@@ -1321,7 +1440,7 @@ type ModelRef struct {
 
 func (x *ModelRef) Reset() {
 	*x = ModelRef{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[13]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1333,7 +1452,7 @@ func (x *ModelRef) String() string {
 func (*ModelRef) ProtoMessage() {}
 
 func (x *ModelRef) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[13]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1346,7 +1465,7 @@ func (x *ModelRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelRef.ProtoReflect.Descriptor instead.
 func (*ModelRef) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ModelRef) GetModel() string {
@@ -1367,7 +1486,7 @@ var File_footfall_v1_checkpoint_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1cfootfall/v1/checkpoint.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\"\xac\v\n" +
+	"\x1cfootfall/v1/checkpoint.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\"\xd9\v\n" +
 	"\x0eCheckpointMeta\x12\x1f\n" +
 	"\vnext_offset\x18\x01 \x01(\x04R\n" +
 	"nextOffset\x12\x10\n" +
@@ -1409,14 +1528,25 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\rcount_members\x18  \x01(\bR\fcountMembers\x12\x12\n" +
 	"\x04gaps\x18! \x03(\x04R\x04gaps\x12%\n" +
 	"\x0egaps_customers\x18\" \x01(\x04R\rgapsCustomers\x12\x1a\n" +
-	"\bpurposes\x18( \x03(\tR\bpurposes\x1a?\n" +
+	"\bpurposes\x18( \x03(\tR\bpurposes\x12+\n" +
+	"\x06resync\x18) \x01(\v2\x13.footfall.v1.ResyncR\x06resync\x1a?\n" +
 	"\x11PendingLinksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"]\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"w\n" +
 	"\x11EvaluatedAudience\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\x06R\x06digest\x12\x1c\n" +
-	"\tcustomers\x18\x03 \x01(\x04R\tcustomers\"\xfd\x03\n" +
+	"\tcustomers\x18\x03 \x01(\x04R\tcustomers\x12\x18\n" +
+	"\asettled\x18\x04 \x01(\x06R\asettled\"\xcc\x01\n" +
+	"\x06Resync\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x1c\n" +
+	"\trestoring\x18\x02 \x01(\bR\trestoring\x12\x14\n" +
+	"\x05known\x18\x03 \x01(\x04R\x05known\x12\x12\n" +
+	"\x04done\x18\x04 \x01(\bR\x04done\x12!\n" +
+	"\factive_since\x18\x05 \x01(\x03R\vactiveSince\x12\x1d\n" +
+	"\n" +
+	"lost_until\x18\x06 \x01(\x03R\tlostUntil\x12\"\n" +
+	"\fdestinations\x18\a \x03(\tR\fdestinations\"\xfd\x03\n" +
 	"\bDelivery\x12\x18\n" +
 	"\athrough\x18\x01 \x01(\x04R\athrough\x122\n" +
 	"\tset_aside\x18\x02 \x03(\v2\x15.footfall.v1.SetAsideR\bsetAside\x12\x1c\n" +
@@ -1510,53 +1640,55 @@ func file_footfall_v1_checkpoint_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_checkpoint_proto_rawDescData
 }
 
-var file_footfall_v1_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_footfall_v1_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_footfall_v1_checkpoint_proto_goTypes = []any{
 	(*CheckpointMeta)(nil),    // 0: footfall.v1.CheckpointMeta
 	(*EvaluatedAudience)(nil), // 1: footfall.v1.EvaluatedAudience
-	(*Delivery)(nil),          // 2: footfall.v1.Delivery
-	(*SuppressedEntry)(nil),   // 3: footfall.v1.SuppressedEntry
-	(*DestinationState)(nil),  // 4: footfall.v1.DestinationState
-	(*SetAside)(nil),          // 5: footfall.v1.SetAside
-	(*EarlyEvent)(nil),        // 6: footfall.v1.EarlyEvent
-	(*Outcomes)(nil),          // 7: footfall.v1.Outcomes
-	(*EventChanges)(nil),      // 8: footfall.v1.EventChanges
-	(*Tombstone)(nil),         // 9: footfall.v1.Tombstone
-	(*RelayMark)(nil),         // 10: footfall.v1.RelayMark
-	(*PendingRelay)(nil),      // 11: footfall.v1.PendingRelay
-	(*ProducerMark)(nil),      // 12: footfall.v1.ProducerMark
-	(*ModelRef)(nil),          // 13: footfall.v1.ModelRef
-	nil,                       // 14: footfall.v1.CheckpointMeta.PendingLinksEntry
-	nil,                       // 15: footfall.v1.Delivery.SuppressedCountsEntry
-	(ClockMode)(0),            // 16: footfall.v1.ClockMode
-	(*Relay)(nil),             // 17: footfall.v1.Relay
-	(*Rules)(nil),             // 18: footfall.v1.Rules
+	(*Resync)(nil),            // 2: footfall.v1.Resync
+	(*Delivery)(nil),          // 3: footfall.v1.Delivery
+	(*SuppressedEntry)(nil),   // 4: footfall.v1.SuppressedEntry
+	(*DestinationState)(nil),  // 5: footfall.v1.DestinationState
+	(*SetAside)(nil),          // 6: footfall.v1.SetAside
+	(*EarlyEvent)(nil),        // 7: footfall.v1.EarlyEvent
+	(*Outcomes)(nil),          // 8: footfall.v1.Outcomes
+	(*EventChanges)(nil),      // 9: footfall.v1.EventChanges
+	(*Tombstone)(nil),         // 10: footfall.v1.Tombstone
+	(*RelayMark)(nil),         // 11: footfall.v1.RelayMark
+	(*PendingRelay)(nil),      // 12: footfall.v1.PendingRelay
+	(*ProducerMark)(nil),      // 13: footfall.v1.ProducerMark
+	(*ModelRef)(nil),          // 14: footfall.v1.ModelRef
+	nil,                       // 15: footfall.v1.CheckpointMeta.PendingLinksEntry
+	nil,                       // 16: footfall.v1.Delivery.SuppressedCountsEntry
+	(ClockMode)(0),            // 17: footfall.v1.ClockMode
+	(*Relay)(nil),             // 18: footfall.v1.Relay
+	(*Rules)(nil),             // 19: footfall.v1.Rules
 }
 var file_footfall_v1_checkpoint_proto_depIdxs = []int32{
-	16, // 0: footfall.v1.CheckpointMeta.clock:type_name -> footfall.v1.ClockMode
-	12, // 1: footfall.v1.CheckpointMeta.producers:type_name -> footfall.v1.ProducerMark
-	13, // 2: footfall.v1.CheckpointMeta.models:type_name -> footfall.v1.ModelRef
-	17, // 3: footfall.v1.CheckpointMeta.parts:type_name -> footfall.v1.Relay
-	14, // 4: footfall.v1.CheckpointMeta.pending_links:type_name -> footfall.v1.CheckpointMeta.PendingLinksEntry
-	13, // 5: footfall.v1.CheckpointMeta.serving:type_name -> footfall.v1.ModelRef
-	18, // 6: footfall.v1.CheckpointMeta.rules:type_name -> footfall.v1.Rules
-	6,  // 7: footfall.v1.CheckpointMeta.early:type_name -> footfall.v1.EarlyEvent
-	9,  // 8: footfall.v1.CheckpointMeta.tombstones:type_name -> footfall.v1.Tombstone
-	10, // 9: footfall.v1.CheckpointMeta.relayed:type_name -> footfall.v1.RelayMark
-	10, // 10: footfall.v1.CheckpointMeta.received:type_name -> footfall.v1.RelayMark
-	11, // 11: footfall.v1.CheckpointMeta.pending:type_name -> footfall.v1.PendingRelay
+	17, // 0: footfall.v1.CheckpointMeta.clock:type_name -> footfall.v1.ClockMode
+	13, // 1: footfall.v1.CheckpointMeta.producers:type_name -> footfall.v1.ProducerMark
+	14, // 2: footfall.v1.CheckpointMeta.models:type_name -> footfall.v1.ModelRef
+	18, // 3: footfall.v1.CheckpointMeta.parts:type_name -> footfall.v1.Relay
+	15, // 4: footfall.v1.CheckpointMeta.pending_links:type_name -> footfall.v1.CheckpointMeta.PendingLinksEntry
+	14, // 5: footfall.v1.CheckpointMeta.serving:type_name -> footfall.v1.ModelRef
+	19, // 6: footfall.v1.CheckpointMeta.rules:type_name -> footfall.v1.Rules
+	7,  // 7: footfall.v1.CheckpointMeta.early:type_name -> footfall.v1.EarlyEvent
+	10, // 8: footfall.v1.CheckpointMeta.tombstones:type_name -> footfall.v1.Tombstone
+	11, // 9: footfall.v1.CheckpointMeta.relayed:type_name -> footfall.v1.RelayMark
+	11, // 10: footfall.v1.CheckpointMeta.received:type_name -> footfall.v1.RelayMark
+	12, // 11: footfall.v1.CheckpointMeta.pending:type_name -> footfall.v1.PendingRelay
 	1,  // 12: footfall.v1.CheckpointMeta.evaluated:type_name -> footfall.v1.EvaluatedAudience
-	5,  // 13: footfall.v1.Delivery.set_aside:type_name -> footfall.v1.SetAside
-	15, // 14: footfall.v1.Delivery.suppressed_counts:type_name -> footfall.v1.Delivery.SuppressedCountsEntry
-	3,  // 15: footfall.v1.Delivery.suppressed:type_name -> footfall.v1.SuppressedEntry
-	6,  // 16: footfall.v1.Outcomes.released:type_name -> footfall.v1.EarlyEvent
-	8,  // 17: footfall.v1.Outcomes.changes:type_name -> footfall.v1.EventChanges
-	17, // 18: footfall.v1.PendingRelay.relay:type_name -> footfall.v1.Relay
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	2,  // 13: footfall.v1.CheckpointMeta.resync:type_name -> footfall.v1.Resync
+	6,  // 14: footfall.v1.Delivery.set_aside:type_name -> footfall.v1.SetAside
+	16, // 15: footfall.v1.Delivery.suppressed_counts:type_name -> footfall.v1.Delivery.SuppressedCountsEntry
+	4,  // 16: footfall.v1.Delivery.suppressed:type_name -> footfall.v1.SuppressedEntry
+	7,  // 17: footfall.v1.Outcomes.released:type_name -> footfall.v1.EarlyEvent
+	9,  // 18: footfall.v1.Outcomes.changes:type_name -> footfall.v1.EventChanges
+	18, // 19: footfall.v1.PendingRelay.relay:type_name -> footfall.v1.Relay
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_checkpoint_proto_init() }
@@ -1565,14 +1697,14 @@ func file_footfall_v1_checkpoint_proto_init() {
 		return
 	}
 	file_footfall_v1_control_proto_init()
-	file_footfall_v1_checkpoint_proto_msgTypes[8].OneofWrappers = []any{}
+	file_footfall_v1_checkpoint_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_checkpoint_proto_rawDesc), len(file_footfall_v1_checkpoint_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

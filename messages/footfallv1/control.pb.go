@@ -85,6 +85,7 @@ type Control struct {
 	//	*Control_Rules
 	//	*Control_Relay
 	//	*Control_Refused
+	//	*Control_Decided
 	Kind          isControl_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -188,6 +189,15 @@ func (x *Control) GetRefused() *RefusedEvent {
 	return nil
 }
 
+func (x *Control) GetDecided() *Decided {
+	if x != nil {
+		if x, ok := x.Kind.(*Control_Decided); ok {
+			return x.Decided
+		}
+	}
+	return nil
+}
+
 type isControl_Kind interface {
 	isControl_Kind()
 }
@@ -216,6 +226,10 @@ type Control_Refused struct {
 	Refused *RefusedEvent `protobuf:"bytes,7,opt,name=refused,proto3,oneof"`
 }
 
+type Control_Decided struct {
+	Decided *Decided `protobuf:"bytes,12,opt,name=decided,proto3,oneof"`
+}
+
 func (*Control_Epoch) isControl_Kind() {}
 
 func (*Control_Tick) isControl_Kind() {}
@@ -227,6 +241,8 @@ func (*Control_Rules) isControl_Kind() {}
 func (*Control_Relay) isControl_Kind() {}
 
 func (*Control_Refused) isControl_Kind() {}
+
+func (*Control_Decided) isControl_Kind() {}
 
 // EpochBegin is the first record of a new owner. The owner becomes active when it reads the record
 // back.
@@ -612,6 +628,53 @@ func (x *RefusedEvent) GetBody() []byte {
 	return nil
 }
 
+// Decided says how many transitions the store has confirmed. An owner that finds fewer knows that
+// the store has gone back in time.
+type Decided struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The sequence of the last one.
+	Sequence      uint64 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Decided) Reset() {
+	*x = Decided{}
+	mi := &file_footfall_v1_control_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Decided) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Decided) ProtoMessage() {}
+
+func (x *Decided) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_control_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Decided.ProtoReflect.Descriptor instead.
+func (*Decided) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_control_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Decided) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
 // Tick ends a calendar day of the retailer's time zone.
 type Tick struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -623,7 +686,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_footfall_v1_control_proto_msgTypes[5]
+	mi := &file_footfall_v1_control_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -635,7 +698,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_control_proto_msgTypes[5]
+	mi := &file_footfall_v1_control_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -648,7 +711,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_control_proto_rawDescGZIP(), []int{5}
+	return file_footfall_v1_control_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Tick) GetDate() string {
@@ -668,7 +731,7 @@ type ClockChange struct {
 
 func (x *ClockChange) Reset() {
 	*x = ClockChange{}
-	mi := &file_footfall_v1_control_proto_msgTypes[6]
+	mi := &file_footfall_v1_control_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -680,7 +743,7 @@ func (x *ClockChange) String() string {
 func (*ClockChange) ProtoMessage() {}
 
 func (x *ClockChange) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_control_proto_msgTypes[6]
+	mi := &file_footfall_v1_control_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -693,7 +756,7 @@ func (x *ClockChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockChange.ProtoReflect.Descriptor instead.
 func (*ClockChange) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_control_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_control_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ClockChange) GetMode() ClockMode {
@@ -707,7 +770,7 @@ var File_footfall_v1_control_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x19footfall/v1/control.proto\x12\vfootfall.v1\x1a\x17footfall/v1/event.proto\"\xc6\x02\n" +
+	"\x19footfall/v1/control.proto\x12\vfootfall.v1\x1a\x17footfall/v1/event.proto\"\xf8\x02\n" +
 	"\aControl\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12/\n" +
 	"\x05epoch\x18\x02 \x01(\v2\x17.footfall.v1.EpochBeginH\x00R\x05epoch\x12'\n" +
@@ -715,7 +778,8 @@ const file_footfall_v1_control_proto_rawDesc = "" +
 	"\x05clock\x18\x04 \x01(\v2\x18.footfall.v1.ClockChangeH\x00R\x05clock\x12*\n" +
 	"\x05rules\x18\x05 \x01(\v2\x12.footfall.v1.RulesH\x00R\x05rules\x12*\n" +
 	"\x05relay\x18\x06 \x01(\v2\x12.footfall.v1.RelayH\x00R\x05relay\x125\n" +
-	"\arefused\x18\a \x01(\v2\x19.footfall.v1.RefusedEventH\x00R\arefusedB\x06\n" +
+	"\arefused\x18\a \x01(\v2\x19.footfall.v1.RefusedEventH\x00R\arefused\x120\n" +
+	"\adecided\x18\f \x01(\v2\x14.footfall.v1.DecidedH\x00R\adecidedB\x06\n" +
 	"\x04kindJ\x04\b\x0f\x10\x10\"b\n" +
 	"\n" +
 	"EpochBegin\x12\x14\n" +
@@ -754,7 +818,9 @@ const file_footfall_v1_control_proto_rawDesc = "" +
 	"\bevent_id\x18\x02 \x01(\tR\aeventId\x12\x14\n" +
 	"\x05field\x18\x03 \x01(\tR\x05field\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x12\n" +
-	"\x04body\x18\x05 \x01(\fR\x04body\"\x1a\n" +
+	"\x04body\x18\x05 \x01(\fR\x04body\"%\n" +
+	"\aDecided\x12\x1a\n" +
+	"\bsequence\x18\x01 \x01(\x04R\bsequence\"\x1a\n" +
 	"\x04Tick\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\tR\x04date\"9\n" +
 	"\vClockChange\x12*\n" +
@@ -777,7 +843,7 @@ func file_footfall_v1_control_proto_rawDescGZIP() []byte {
 }
 
 var file_footfall_v1_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_footfall_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_footfall_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_footfall_v1_control_proto_goTypes = []any{
 	(ClockMode)(0),       // 0: footfall.v1.ClockMode
 	(*Control)(nil),      // 1: footfall.v1.Control
@@ -785,25 +851,27 @@ var file_footfall_v1_control_proto_goTypes = []any{
 	(*Rules)(nil),        // 3: footfall.v1.Rules
 	(*Relay)(nil),        // 4: footfall.v1.Relay
 	(*RefusedEvent)(nil), // 5: footfall.v1.RefusedEvent
-	(*Tick)(nil),         // 6: footfall.v1.Tick
-	(*ClockChange)(nil),  // 7: footfall.v1.ClockChange
-	(*Event)(nil),        // 8: footfall.v1.Event
+	(*Decided)(nil),      // 6: footfall.v1.Decided
+	(*Tick)(nil),         // 7: footfall.v1.Tick
+	(*ClockChange)(nil),  // 8: footfall.v1.ClockChange
+	(*Event)(nil),        // 9: footfall.v1.Event
 }
 var file_footfall_v1_control_proto_depIdxs = []int32{
-	2, // 0: footfall.v1.Control.epoch:type_name -> footfall.v1.EpochBegin
-	6, // 1: footfall.v1.Control.tick:type_name -> footfall.v1.Tick
-	7, // 2: footfall.v1.Control.clock:type_name -> footfall.v1.ClockChange
-	3, // 3: footfall.v1.Control.rules:type_name -> footfall.v1.Rules
-	4, // 4: footfall.v1.Control.relay:type_name -> footfall.v1.Relay
-	5, // 5: footfall.v1.Control.refused:type_name -> footfall.v1.RefusedEvent
-	3, // 6: footfall.v1.EpochBegin.rules:type_name -> footfall.v1.Rules
-	8, // 7: footfall.v1.Relay.event:type_name -> footfall.v1.Event
-	0, // 8: footfall.v1.ClockChange.mode:type_name -> footfall.v1.ClockMode
-	9, // [9:9] is the sub-list for method output_type
-	9, // [9:9] is the sub-list for method input_type
-	9, // [9:9] is the sub-list for extension type_name
-	9, // [9:9] is the sub-list for extension extendee
-	0, // [0:9] is the sub-list for field type_name
+	2,  // 0: footfall.v1.Control.epoch:type_name -> footfall.v1.EpochBegin
+	7,  // 1: footfall.v1.Control.tick:type_name -> footfall.v1.Tick
+	8,  // 2: footfall.v1.Control.clock:type_name -> footfall.v1.ClockChange
+	3,  // 3: footfall.v1.Control.rules:type_name -> footfall.v1.Rules
+	4,  // 4: footfall.v1.Control.relay:type_name -> footfall.v1.Relay
+	5,  // 5: footfall.v1.Control.refused:type_name -> footfall.v1.RefusedEvent
+	6,  // 6: footfall.v1.Control.decided:type_name -> footfall.v1.Decided
+	3,  // 7: footfall.v1.EpochBegin.rules:type_name -> footfall.v1.Rules
+	9,  // 8: footfall.v1.Relay.event:type_name -> footfall.v1.Event
+	0,  // 9: footfall.v1.ClockChange.mode:type_name -> footfall.v1.ClockMode
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_control_proto_init() }
@@ -819,6 +887,7 @@ func file_footfall_v1_control_proto_init() {
 		(*Control_Rules)(nil),
 		(*Control_Relay)(nil),
 		(*Control_Refused)(nil),
+		(*Control_Decided)(nil),
 	}
 	file_footfall_v1_control_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
@@ -827,7 +896,7 @@ func file_footfall_v1_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_control_proto_rawDesc), len(file_footfall_v1_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -32,10 +32,12 @@ type Transition struct {
 	// The ID of the customer, as in answers and lists. An exit has the ID of its entry: when a
 	// member's ID changes, the previous ID leaves and the new one enters.
 	CustomerId string `protobuf:"bytes,3,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
-	// entered or left.
+	// entered or left; or resynced, without audience and customer, at the end of a shard's
+	// resynchronisation.
 	Change string `protobuf:"bytes,4,opt,name=change,proto3" json:"change,omitempty"`
 	// The trigger: event, time (time passing), rule (a changed rule), merge, correction, import or
 	// erase. Destinations with a purpose also get consent: a member has granted or withdrawn it.
+	// After a recovery it is resync: the receiver may have had the change before.
 	Cause string `protobuf:"bytes,5,opt,name=cause,proto3" json:"cause,omitempty"`
 	// When the owner decided.
 	Time *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=time,proto3" json:"time,omitempty"`
@@ -47,13 +49,13 @@ type Transition struct {
 	Values map[string]float64 `protobuf:"bytes,9,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// The text variables of the rule, with their values.
 	Texts map[string]string `protobuf:"bytes,10,rep,name=texts,proto3" json:"texts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Counts the transitions of the shard.
+	// Increases with each transition of the shard. It is below 2^53.
 	Sequence uint64 `protobuf:"varint,11,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// Earlier transitions of the customer that this destination refused: their IDs. Only destinations
 	// get it.
 	Missed []string `protobuf:"bytes,12,rep,name=missed,proto3" json:"missed,omitempty"`
 	// The time for which the rule was evaluated: the log's time if its clock is driven, else the
-	// same as time.
+	// same as time. An entry that a resynchronisation repeats has the time of the original.
 	AsOf *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
 	// The ID of the customer's record; for merged IDs, the one that sorts first. The transitions of
 	// a record are in order.
@@ -62,8 +64,10 @@ type Transition struct {
 	Routing *TransitionRouting `protobuf:"bytes,15,opt,name=routing,proto3" json:"routing,omitempty"`
 	// Set in an entry that only changes a member's ID: the ID that has just left.
 	PreviousCustomerId string `protobuf:"bytes,16,opt,name=previous_customer_id,json=previousCustomerId,proto3" json:"previous_customer_id,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Set if change is resynced.
+	Resync        *ResyncScope `protobuf:"bytes,17,opt,name=resync,proto3" json:"resync,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Transition) Reset() {
@@ -208,6 +212,68 @@ func (x *Transition) GetPreviousCustomerId() string {
 	return ""
 }
 
+func (x *Transition) GetResync() *ResyncScope {
+	if x != nil {
+		return x.Resync
+	}
+	return nil
+}
+
+// ResyncScope says which rows of a receiver's list a resynchronisation has replaced: those with
+// crc32(record_id) mod shards equal to the transition's shard.
+type ResyncScope struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Shards uint32                 `protobuf:"varint,1,opt,name=shards,proto3" json:"shards,omitempty"`
+	// Such rows with a lower sequence are no longer members.
+	FirstSequence uint64 `protobuf:"varint,2,opt,name=first_sequence,json=firstSequence,proto3" json:"first_sequence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResyncScope) Reset() {
+	*x = ResyncScope{}
+	mi := &file_footfall_v1_transition_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResyncScope) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResyncScope) ProtoMessage() {}
+
+func (x *ResyncScope) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_transition_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResyncScope.ProtoReflect.Descriptor instead.
+func (*ResyncScope) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ResyncScope) GetShards() uint32 {
+	if x != nil {
+		return x.Shards
+	}
+	return 0
+}
+
+func (x *ResyncScope) GetFirstSequence() uint64 {
+	if x != nil {
+		return x.FirstSequence
+	}
+	return 0
+}
+
 // TransitionRouting is stored with a transition to decide which destinations get it.
 type TransitionRouting struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -221,14 +287,19 @@ type TransitionRouting struct {
 	// The sequence of the entry that began the membership.
 	Entry uint64 `protobuf:"varint,4,opt,name=entry,proto3" json:"entry,omitempty"`
 	// The cause of that entry.
-	EntryCause    string `protobuf:"bytes,5,opt,name=entry_cause,json=entryCause,proto3" json:"entry_cause,omitempty"`
+	EntryCause string `protobuf:"bytes,5,opt,name=entry_cause,json=entryCause,proto3" json:"entry_cause,omitempty"`
+	// If set, the membership is unchanged: a resynchronisation tells receivers how it stands.
+	Repeat bool `protobuf:"varint,6,opt,name=repeat,proto3" json:"repeat,omitempty"`
+	// If set, the transition was copied back from the warehouse. It changes the membership, and is
+	// neither sent nor written to the warehouse again.
+	Restored      bool `protobuf:"varint,7,opt,name=restored,proto3" json:"restored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TransitionRouting) Reset() {
 	*x = TransitionRouting{}
-	mi := &file_footfall_v1_transition_proto_msgTypes[1]
+	mi := &file_footfall_v1_transition_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -240,7 +311,7 @@ func (x *TransitionRouting) String() string {
 func (*TransitionRouting) ProtoMessage() {}
 
 func (x *TransitionRouting) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_transition_proto_msgTypes[1]
+	mi := &file_footfall_v1_transition_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -253,7 +324,7 @@ func (x *TransitionRouting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransitionRouting.ProtoReflect.Descriptor instead.
 func (*TransitionRouting) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{1}
+	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *TransitionRouting) GetErasure() uint64 {
@@ -291,6 +362,20 @@ func (x *TransitionRouting) GetEntryCause() string {
 	return ""
 }
 
+func (x *TransitionRouting) GetRepeat() bool {
+	if x != nil {
+		return x.Repeat
+	}
+	return false
+}
+
+func (x *TransitionRouting) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
+}
+
 type WatchTransitionsResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Transition *Transition            `protobuf:"bytes,1,opt,name=transition,proto3" json:"transition,omitempty"`
@@ -302,7 +387,7 @@ type WatchTransitionsResponse struct {
 
 func (x *WatchTransitionsResponse) Reset() {
 	*x = WatchTransitionsResponse{}
-	mi := &file_footfall_v1_transition_proto_msgTypes[2]
+	mi := &file_footfall_v1_transition_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -314,7 +399,7 @@ func (x *WatchTransitionsResponse) String() string {
 func (*WatchTransitionsResponse) ProtoMessage() {}
 
 func (x *WatchTransitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_transition_proto_msgTypes[2]
+	mi := &file_footfall_v1_transition_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -327,7 +412,7 @@ func (x *WatchTransitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTransitionsResponse.ProtoReflect.Descriptor instead.
 func (*WatchTransitionsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{2}
+	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *WatchTransitionsResponse) GetTransition() *Transition {
@@ -358,7 +443,7 @@ type TransitionPosition struct {
 
 func (x *TransitionPosition) Reset() {
 	*x = TransitionPosition{}
-	mi := &file_footfall_v1_transition_proto_msgTypes[3]
+	mi := &file_footfall_v1_transition_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -370,7 +455,7 @@ func (x *TransitionPosition) String() string {
 func (*TransitionPosition) ProtoMessage() {}
 
 func (x *TransitionPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_transition_proto_msgTypes[3]
+	mi := &file_footfall_v1_transition_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -383,7 +468,7 @@ func (x *TransitionPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransitionPosition.ProtoReflect.Descriptor instead.
 func (*TransitionPosition) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{3}
+	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TransitionPosition) GetShard() uint32 {
@@ -419,7 +504,7 @@ type ReadTransitionsResponse struct {
 
 func (x *ReadTransitionsResponse) Reset() {
 	*x = ReadTransitionsResponse{}
-	mi := &file_footfall_v1_transition_proto_msgTypes[4]
+	mi := &file_footfall_v1_transition_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -431,7 +516,7 @@ func (x *ReadTransitionsResponse) String() string {
 func (*ReadTransitionsResponse) ProtoMessage() {}
 
 func (x *ReadTransitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_transition_proto_msgTypes[4]
+	mi := &file_footfall_v1_transition_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -444,7 +529,7 @@ func (x *ReadTransitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTransitionsResponse.ProtoReflect.Descriptor instead.
 func (*ReadTransitionsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{4}
+	return file_footfall_v1_transition_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ReadTransitionsResponse) GetTransitions() []*Transition {
@@ -465,7 +550,7 @@ var File_footfall_v1_transition_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_transition_proto_rawDesc = "" +
 	"\n" +
-	"\x1cfootfall/v1/transition.proto\x12\vfootfall.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbf\x05\n" +
+	"\x1cfootfall/v1/transition.proto\x12\vfootfall.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf1\x05\n" +
 	"\n" +
 	"Transition\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
@@ -485,21 +570,27 @@ const file_footfall_v1_transition_proto_rawDesc = "" +
 	"\x05as_of\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\x12\x1b\n" +
 	"\trecord_id\x18\x0e \x01(\tR\brecordId\x128\n" +
 	"\arouting\x18\x0f \x01(\v2\x1e.footfall.v1.TransitionRoutingR\arouting\x120\n" +
-	"\x14previous_customer_id\x18\x10 \x01(\tR\x12previousCustomerId\x1a9\n" +
+	"\x14previous_customer_id\x18\x10 \x01(\tR\x12previousCustomerId\x120\n" +
+	"\x06resync\x18\x11 \x01(\v2\x18.footfall.v1.ResyncScopeR\x06resync\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a8\n" +
 	"\n" +
 	"TextsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa7\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"L\n" +
+	"\vResyncScope\x12\x16\n" +
+	"\x06shards\x18\x01 \x01(\rR\x06shards\x12%\n" +
+	"\x0efirst_sequence\x18\x02 \x01(\x04R\rfirstSequence\"\xdb\x01\n" +
 	"\x11TransitionRouting\x12\x18\n" +
 	"\aerasure\x18\x01 \x01(\x06R\aerasure\x12'\n" +
 	"\x0fwithout_consent\x18\x02 \x03(\tR\x0ewithoutConsent\x12\x18\n" +
 	"\apurpose\x18\x03 \x01(\tR\apurpose\x12\x14\n" +
 	"\x05entry\x18\x04 \x01(\x04R\x05entry\x12\x1f\n" +
 	"\ventry_cause\x18\x05 \x01(\tR\n" +
-	"entryCause\"o\n" +
+	"entryCause\x12\x16\n" +
+	"\x06repeat\x18\x06 \x01(\bR\x06repeat\x12\x1a\n" +
+	"\brestored\x18\a \x01(\bR\brestored\"o\n" +
 	"\x18WatchTransitionsResponse\x127\n" +
 	"\n" +
 	"transition\x18\x01 \x01(\v2\x17.footfall.v1.TransitionR\n" +
@@ -525,31 +616,33 @@ func file_footfall_v1_transition_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_transition_proto_rawDescData
 }
 
-var file_footfall_v1_transition_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_footfall_v1_transition_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_footfall_v1_transition_proto_goTypes = []any{
 	(*Transition)(nil),               // 0: footfall.v1.Transition
-	(*TransitionRouting)(nil),        // 1: footfall.v1.TransitionRouting
-	(*WatchTransitionsResponse)(nil), // 2: footfall.v1.WatchTransitionsResponse
-	(*TransitionPosition)(nil),       // 3: footfall.v1.TransitionPosition
-	(*ReadTransitionsResponse)(nil),  // 4: footfall.v1.ReadTransitionsResponse
-	nil,                              // 5: footfall.v1.Transition.ValuesEntry
-	nil,                              // 6: footfall.v1.Transition.TextsEntry
-	(*timestamppb.Timestamp)(nil),    // 7: google.protobuf.Timestamp
+	(*ResyncScope)(nil),              // 1: footfall.v1.ResyncScope
+	(*TransitionRouting)(nil),        // 2: footfall.v1.TransitionRouting
+	(*WatchTransitionsResponse)(nil), // 3: footfall.v1.WatchTransitionsResponse
+	(*TransitionPosition)(nil),       // 4: footfall.v1.TransitionPosition
+	(*ReadTransitionsResponse)(nil),  // 5: footfall.v1.ReadTransitionsResponse
+	nil,                              // 6: footfall.v1.Transition.ValuesEntry
+	nil,                              // 7: footfall.v1.Transition.TextsEntry
+	(*timestamppb.Timestamp)(nil),    // 8: google.protobuf.Timestamp
 }
 var file_footfall_v1_transition_proto_depIdxs = []int32{
-	7, // 0: footfall.v1.Transition.time:type_name -> google.protobuf.Timestamp
-	5, // 1: footfall.v1.Transition.values:type_name -> footfall.v1.Transition.ValuesEntry
-	6, // 2: footfall.v1.Transition.texts:type_name -> footfall.v1.Transition.TextsEntry
-	7, // 3: footfall.v1.Transition.as_of:type_name -> google.protobuf.Timestamp
-	1, // 4: footfall.v1.Transition.routing:type_name -> footfall.v1.TransitionRouting
-	0, // 5: footfall.v1.WatchTransitionsResponse.transition:type_name -> footfall.v1.Transition
-	0, // 6: footfall.v1.ReadTransitionsResponse.transitions:type_name -> footfall.v1.Transition
-	3, // 7: footfall.v1.ReadTransitionsResponse.next:type_name -> footfall.v1.TransitionPosition
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	8, // 0: footfall.v1.Transition.time:type_name -> google.protobuf.Timestamp
+	6, // 1: footfall.v1.Transition.values:type_name -> footfall.v1.Transition.ValuesEntry
+	7, // 2: footfall.v1.Transition.texts:type_name -> footfall.v1.Transition.TextsEntry
+	8, // 3: footfall.v1.Transition.as_of:type_name -> google.protobuf.Timestamp
+	2, // 4: footfall.v1.Transition.routing:type_name -> footfall.v1.TransitionRouting
+	1, // 5: footfall.v1.Transition.resync:type_name -> footfall.v1.ResyncScope
+	0, // 6: footfall.v1.WatchTransitionsResponse.transition:type_name -> footfall.v1.Transition
+	0, // 7: footfall.v1.ReadTransitionsResponse.transitions:type_name -> footfall.v1.Transition
+	4, // 8: footfall.v1.ReadTransitionsResponse.next:type_name -> footfall.v1.TransitionPosition
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_transition_proto_init() }
@@ -563,7 +656,7 @@ func file_footfall_v1_transition_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_transition_proto_rawDesc), len(file_footfall_v1_transition_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
