@@ -230,7 +230,9 @@ func TestReadFoldedTrimmed(t *testing.T) {
 		require.NoError(t, err)
 		require.LessOrEqual(t, retain(epoch, unread), unread)
 		var got []string
-		next, err := h.ReadFolded(t.Context(), 0, epoch, messages.LogPosition{}, math.MaxInt, func(ev *logscan.Event) error {
+		next, err := h.ReadFolded(t.Context(), 0, epoch, messages.LogPosition{}, math.MaxInt, nil)
+		require.ErrorIs(t, err, logscan.ErrSkipped)
+		next, err = h.ReadFolded(t.Context(), 0, epoch, next, math.MaxInt, func(ev *logscan.Event) error {
 			if eventID(ev) != "" {
 				got = append(got, eventID(ev)+" "+ev.Outcome)
 			}

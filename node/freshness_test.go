@@ -201,7 +201,11 @@ func TestTodayEqualsReports(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close()) }()
 	db.SetMaxOpenConns(1) // the views belong to a connection
-	_, err = db.ExecContext(t.Context(), warehouse.Views(paths, "UTC"))
+	for _, table := range warehouse.TableNames() {
+		_, err = db.ExecContext(t.Context(), warehouse.TableView(table, paths[table]))
+		require.NoError(t, err)
+	}
+	_, err = db.ExecContext(t.Context(), warehouse.ValidViews)
 	require.NoError(t, err)
 	var stored string
 	require.NoError(t, db.QueryRowContext(t.Context(), `

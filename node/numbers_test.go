@@ -162,12 +162,7 @@ func (s *randomShop) checkSQL(t *testing.T) {
 		}
 	}
 	require.EventuallyWithT(t, func(c *assert.CollectT) { // the node still writes and merges files
-		files, _ := s.node.warehouse.Files()
-		paths := map[string][]string{}
-		for _, f := range files {
-			paths[f.Table] = append(paths[f.Table], s.node.warehouse.Warehouse.Location()+"/"+f.Path())
-		}
-		have, err := warehousetest.Query(t, warehouse.Views(paths, s.node.cfg.Location.String()),
+		have, err := warehousetest.Query(t, warehouse.Views(s.node.warehouse.Warehouse.Location()),
 			"SELECT customer_id, count(*), CAST(10000 * sum(spend) AS BIGINT) FROM valid_orders GROUP BY ALL ORDER BY ALL",
 			"SELECT customer_id, product_id, CAST(10000 * sum(net_sales) AS BIGINT) FROM valid_order_lines GROUP BY ALL ORDER BY ALL")
 		require.NoError(c, err)
@@ -215,7 +210,7 @@ func (rowsByDate) Close() error { return nil }
 // answer for that time, and their labels with the models.
 func (s *randomShop) checkExport(t *testing.T) {
 	c := s.node.cfg
-	past, err := export.OpenPast(t.Context(), s.node.warehouse.Warehouse, c.Location, 0, 1)
+	past, err := export.OpenPast(t.Context(), s.node.warehouse.Warehouse, 0, 1)
 	require.NoError(t, err)
 	data := datasets.Of(datasets.Dataset{
 		Name: "warehouse", Producer: "warehouse", Location: c.Location, Currency: c.Currency, FirstDay: past.FirstDay, LastDay: past.LastDay,

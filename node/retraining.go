@@ -44,7 +44,7 @@ const canarySampleSize = 20_000
 // a day.
 func (n *Node) outcomes(ctx context.Context, c *inference.Contract, champion string, since int32) ([]retraining.Outcome, error) {
 	customers := n.host.ShardStatus(0).Customers * uint64(n.cfg.Shards)
-	past, err := export.OpenPast(ctx, n.warehouse.Warehouse, n.cfg.Location, 0, int(1+customers/canarySampleSize))
+	past, err := export.OpenPast(ctx, n.warehouse.Warehouse, 0, int(1+customers/canarySampleSize))
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"footfall/behavior"
 	"footfall/internal/warehouse"
 	"footfall/messages/footfallv1"
+	"footfall/store/storage"
 )
 
 // openWarehouse makes the node write the history of the shards that it owns.
@@ -22,12 +23,12 @@ func (n *Node) openWarehouse(reg prometheus.Registerer) error {
 	}
 	n.warehouse = warehouse.NewWriter(warehouse.Options{
 		Warehouse:  w,
-		Currency:   n.cfg.Currency,
+		Identity:   storage.Identity(n.cfg.Shards, n.cfg.Location, n.cfg.Currency),
 		Shards:     n.host,
 		Store:      n.storage.Store,
 		WaitIdle:   func(ctx context.Context) error { return n.api.WaitIdle(ctx) },
 		Catalogue:  n.host.Catalogue,
-		Log:        n.storage.Log.UUID(),
+		Log:        n.storage.Log,
 		SingleNode: !n.cfg.Clustered(),
 		Predicts: func(model, version string) string {
 			if n.scoring == nil {
@@ -58,7 +59,7 @@ func (w warehouseFiles) URL() string { return w.Warehouse.URL() }
 func (w warehouseFiles) Files() (out []*footfallv1.WarehouseFile, shards []int) {
 	files, shards := w.Writer.Files()
 	for _, f := range files {
-		out = append(out, &footfallv1.WarehouseFile{Path: f.Path(), Table: f.Table, Month: f.Month, Rows: uint64(f.Rows), Bytes: uint64(f.Bytes)})
+		out = append(out, f.Message())
 	}
 	return out, shards
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/behavior"
 	"footfall/behavior/behaviortest"
@@ -132,6 +133,64 @@ func TestWarehouseOfKilledNode(t *testing.T) {
 		return errors.Join(err, other) == nil && len(list.GetMissing()) == 0 && files == len(list.GetFiles())
 	}, time.Minute, 10*time.Millisecond)
 	t.Logf("%d rounds, %d rows, %d files", rounds, len(want), files)
+}
+
+// TestStoreOlderThanWarehouse starts a node with an old copy of its store, and then with an empty
+// one. Since the copy, the warehouse has merged files, ended a day and begun an erasure.
+func TestStoreOlderThanWarehouse(t *testing.T) {
+	local.SkipUnlessHeavy(t)
+	c, old := testConfig(t.TempDir()), t.TempDir()
+	c.Shards, c.WarehouseInterval = 2, time.Millisecond
+	orders := 0
+	run := func(do func(*testNode)) (snapshot *warehouse.Snapshot, customers []warehouse.Customer) {
+		n := startNode(t, c)
+		do(n)
+		for range 2 {
+			orders++
+			n.publish(t, purchase("a", fmt.Sprint(orders), monday.Add(time.Duration(orders)*time.Minute), "2.50"))
+			n.waitIdle(t)
+			require.NoError(t, n.host.Checkpoint(t.Context()))
+			notErased := func(rows []logRow) []logRow {
+				return slices.DeleteFunc(rows, func(r logRow) bool { return r.CustomerID == "erased" })
+			}
+			want := notErased(n.logRows(t))
+			require.EventuallyWithT(t, func(c *assert.CollectT) {
+				require.Equal(c, want, notErased(n.warehouseRows(c)))
+				var err error
+				snapshot, err = n.warehouse.Warehouse.Snapshot(t.Context())
+				require.NoError(c, err)
+				present, err := n.warehouse.Warehouse.List(t.Context(), "")
+				require.NoError(c, err)
+				require.Len(c, present, len(snapshot.Files))
+				totals, err := n.warehouse.Warehouse.Totals(t.Context(), snapshot, nil)
+				require.NoError(c, err)
+				require.Equal(c, warehouse.Totals{Orders: int64(orders), Spend: 25_000 * int64(orders)}, totals)
+			}, time.Minute, 10*time.Millisecond)
+		}
+		report, err := n.GetReport(t.Context(), &footfallv1.GetReportRequest{Name: "sales", Parameters: map[string]string{"by": "month", "from": "2017-01-01"}})
+		require.NoError(t, err)
+		require.EqualValues(t, orders, report.GetRows()[0].GetFields()["orders"].GetNumberValue())
+		customers = rowsOf[warehouse.Customer](t, n, warehouse.Customers.Name)
+		n.stop(t)
+		return snapshot, customers
+	}
+	run(func(*testNode) {})
+	require.NoError(t, os.CopyFS(old, os.DirFS(c.StoreDir)))
+	before, days := run(func(n *testNode) {
+		n.publish(t, purchase("erased", "1", monday, "9"), &footfallv1.Event{
+			EventId: "e", CustomerId: "erased", Time: timestamppb.New(monday.Add(time.Hour)), Kind: &footfallv1.Event_Erase{Erase: &footfallv1.Erase{}},
+		})
+		_, err := n.Tick(t.Context(), &footfallv1.TickRequest{Date: "2017-01-04"})
+		require.NoError(t, err)
+		require.Eventually(t, func() bool { return len(rowsOf[warehouse.Customer](t, n, warehouse.Customers.Name)) > 0 }, time.Minute, 10*time.Millisecond)
+	})
+	require.Len(t, before.Erasures, 1)
+	for _, copied := range []string{old, t.TempDir()} {
+		require.NoError(t, errors.Join(os.RemoveAll(c.StoreDir), os.CopyFS(c.StoreDir, os.DirFS(copied))))
+		after, customers := run(func(*testNode) {})
+		require.Equal(t, before.Erasures, after.Erasures)
+		require.Equal(t, days, customers)
+	}
 }
 
 // rowsOf reads a table from its valid files. If merging removes one meanwhile, it begins again with

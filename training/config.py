@@ -110,8 +110,8 @@ class Config(_Section):
     Attributes:
         source: the training data: a source of `footfall features`, such as `node`, or a table that it has written: a
             file (.parquet), or a folder with its parts.
-        timezone: time zone of a file or a warehouse, by default UTC.
-        currency: currency of a file or a warehouse, by default USD.
+        timezone: time zone of a file, by default UTC.
+        currency: currency of a file, by default USD.
         footfall: path of the footfall binary, which exports the features.
         rows: approximate maximum number of rows; of larger shops, only some customers are used.
         seed: seed of all random numbers.

@@ -1,9 +1,8 @@
-r"""Exports the features of past days from a warehouse with Spark, for histories that one machine cannot fold.
+"""Exports the features of past days from a warehouse with Spark, for histories that one machine cannot fold.
 
 Each task runs ``footfall features`` for one part of the customers, so the result equals a local run::
 
-    spark-submit training/spark_features.py /mnt/warehouse /mnt/features --parts 256 --footfall bin/footfall \
-        --timezone Europe/Berlin --currency EUR
+    spark-submit training/spark_features.py /mnt/warehouse /mnt/features --parts 256 --footfall bin/footfall
 
 Every executor must see both folders. docs/guides/export-features.md has more.
 """

@@ -34,7 +34,7 @@ func (s *Scanner) ReadCustomerEvents(ctx context.Context, shard int, owned bool,
 				return ErrDropped
 			}
 			// The log begins with messages from before KeepOutcomes, or from a restore.
-			if from, err = s.recoverOutcomes(ctx, shard, epoch, from, parts[0].Start()); err != nil {
+			if from, err = s.recoverOutcomes(ctx, shard, epoch, from, parts[0].Start()); err != nil && !errors.Is(err, ErrSkipped) {
 				return err
 			}
 			continue

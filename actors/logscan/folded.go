@@ -39,13 +39,17 @@ type Event struct {
 	Stop bool
 }
 
+// ErrSkipped reports that [Scanner.ReadFolded] has passed over a part of the log.
+var ErrSkipped = errors.New("a part of the log can no longer be read")
+
 // ReadFolded calls each with a shard's events between two log positions, in order, and returns
 // where to continue. It stops after about limit events. until must be the position of the last
 // checkpoint, and epoch the shard's current epoch. each must not retain the Event or the data
 // that it points to.
 //
 // If the outcomes of a range were not stored, ReadFolded first recovers them by a replay. If that
-// is impossible because the log was trimmed, it skips the range and logs an error.
+// is impossible because the log was trimmed, it logs an error, and returns the end of the range
+// with [ErrSkipped].
 func (s *Scanner) ReadFolded(ctx context.Context, shard int, epoch uint64, from, until messages.LogPosition, limit int, each func(*Event) error) (next messages.LogPosition, err error) {
 	for next = from; next.Next < until.Next; {
 		parts, err := s.outcomesAfter(ctx, shard, epoch, next.Next)
@@ -64,10 +68,7 @@ func (s *Scanner) ReadFolded(ctx context.Context, shard int, epoch uint64, from,
 		}
 		read, err := s.readParts(ctx, shard, next, parts, &eventReader{scan: true, limit: limit, each: each})
 		if _, trimmed := errors.AsType[*messages.LogGapError](err); trimmed && read == next {
-			if next, err = s.skipLostRange(ctx, shard, epoch, next, until); err != nil {
-				return next, err
-			}
-			continue
+			return s.skipLostRange(ctx, shard, epoch, next, until)
 		}
 		return read, err
 	}
@@ -249,7 +250,7 @@ func (s *Scanner) recoverOutcomes(ctx context.Context, shard int, epoch uint64, 
 }
 
 // skipLostRange returns the first log position after from at which reading can continue: the base
-// snapshot, the start of a stored part, or else until.
+// snapshot, the start of a stored part, or else until. Its error is [ErrSkipped] if it succeeds.
 func (s *Scanner) skipLostRange(ctx context.Context, shard int, epoch uint64, from, until messages.LogPosition) (next messages.LogPosition, err error) {
 	first, _, err := s.log.Bounds(ctx, shard)
 	if err != nil {
@@ -284,7 +285,7 @@ func (s *Scanner) skipLostRange(ctx context.Context, shard int, epoch uint64, fr
 		next = messages.LogPosition{Next: at, Sum: base.GetSum()}
 	}
 	s.logger.Error("the warehouse lacks a part of the log: the state in which it was folded is gone", "shard", shard, "from", from.Next, "until", next.Next)
-	return next, nil
+	return next, ErrSkipped
 }
 
 // DropFolded returns the changes of the shard's values that delete the outcomes before a log

@@ -99,7 +99,9 @@ func TestAnalysis(t *testing.T) {
 	queries := blocks(t, "guides/query-the-warehouse.md", "sql")
 	query(t, queries...) // also before each table has rows
 	later := rowsOfLater(t)
-	extra, _, _ = strings.Cut(warehouse.Views(later, "UTC"), "\n\n")
+	for table, files := range later {
+		extra += warehouse.TableView(table, files)
+	}
 	for i, table := range query(t, queries...) {
 		require.Greater(t, len(table), 1, "no rows:\n%s", queries[i])
 	}
@@ -113,10 +115,14 @@ func TestAnalysis(t *testing.T) {
 		}
 		if local.Heavy() {
 			more, _, _ := strings.Cut(warehouse.SparkViews(later, "UTC"), "\n\n")
-			require.NoError(t, os.WriteFile("spark.sql", []byte(command("", "warehouse", "views", "--spark")+"\n"+more), 0o600))
+			require.NoError(t, os.WriteFile("spark.sql", []byte(command("", "warehouse", "views", "--spark", "--from", "warehouse")+"\n"+more), 0o600))
 			require.Equal(t, want[1:], onSpark(t, code, queries))
 		}
 	}
+	files := footfall(t, "", "warehouse", "files", "orders", "--from", "warehouse")
+	require.Contains(t, files.out, "orders/month=", files.err)
+	require.Contains(t, files.err, "Complete until")
+	require.Equal(t, views, footfall(t, "", "warehouse", "views", "--from", "warehouse").out)
 	features := footfall(t, "", "features", "warehouse", "--every", "day", "--out", filepath.Join(dir, "features.parquet"))
 	require.Equal(t, cli.ExitOK, features.code, features.err)
 	require.Contains(t, features.out, "rows of warehouse")

@@ -1,179 +1,295 @@
 package warehouse
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"footfall/messages"
-	"footfall/store"
 )
 
-// catalog is the committed state of a group, as values of its first shard:
-//
-//	warehouse/file/PATH       a valid file
-//	warehouse/garbage/PATH    a file that may be there but is not valid: one that is being written, or that was replaced
-//	warehouse/position/SHARD  how far the shard is written
-//	warehouse/erase/POSITION  a customer whose rows have to leave the files
-//
-// A commit changes all of them in one transaction, under the owner's epoch.
+// catalog is the content of a group's newest manifest.
 type catalog struct {
-	store store.ValueStore
-	shard int
-	epoch uint64
-
-	files     map[string]FileInfo // by path
-	garbage   map[string]time.Time
-	positions map[int]position
-	erasures  map[string]erasure
+	// epoch and number are those of the manifest.
+	epoch, number uint64
+	files         map[File]FileInfo
+	positions     map[int]Position
+	erasures      map[Erasure]struct{}
+	trimmedBefore string
 }
 
-// FileInfo describes a valid file.
-type FileInfo struct {
-	File  `json:"-"`
-	Rows  int64 `json:"rows"`
-	Bytes int64 `json:"bytes"`
-}
-
-// position records how far a shard has been written.
-type position struct {
-	Log messages.LogPosition `json:"log"`
-	// Transitions is the sequence number of the last written transition.
-	Transitions uint64 `json:"transitions,omitempty"`
-	// Day is the last day that has ended in the log up to here, such as 2026-12-24. Customers is
-	// the last one with rows of customers.
-	Day       string `json:"day,omitempty"`
-	Customers string `json:"customers,omitempty"`
-	// Restored is set if the log begins with restored customers, whose earlier events it lacks.
-	Restored bool `json:"restored,omitempty"`
-}
-
-const (
-	valuePrefix    = "warehouse/"
-	filePrefix     = valuePrefix + "file/"
-	garbagePrefix  = valuePrefix + "garbage/"
-	positionPrefix = valuePrefix + "position/"
-	erasePrefix    = valuePrefix + "erase/"
-)
-
-// loadCatalog reads the state of a group.
-func loadCatalog(ctx context.Context, from store.ValueStore, shard int, epoch uint64) (*catalog, error) {
+func newCatalog(m *Manifest) *catalog {
 	c := &catalog{
-		store: from, shard: shard, epoch: epoch,
-		files: map[string]FileInfo{}, garbage: map[string]time.Time{}, positions: map[int]position{}, erasures: map[string]erasure{},
+		epoch: m.Epoch, number: m.Number, trimmedBefore: m.TrimmedBefore,
+		files: map[File]FileInfo{}, positions: map[int]Position{}, erasures: map[Erasure]struct{}{},
 	}
-	for after := ""; ; {
-		page, err := from.Values(ctx, shard, epoch, valuePrefix, after, 1000)
-		if err != nil || len(page) == 0 {
-			return c, err
-		}
-		for _, v := range page {
-			if err := c.set(v); err != nil {
-				return nil, &messages.CorruptError{What: fmt.Sprintf("value %s of shard %d", v.Name, shard), Reason: err.Error()}
-			}
-		}
-		after = page[len(page)-1].Name
+	ch := change{added: m.Files, erasures: m.Erasures, positions: map[int]Position{}}
+	for _, at := range m.Positions {
+		ch.positions[at.Shard] = at
 	}
+	c.apply(&ch)
+	return c
 }
 
-// set applies a stored value; an empty value deletes its entry.
-func (c *catalog) set(v messages.ShardValue) error {
-	switch {
-	case strings.HasPrefix(v.Name, filePrefix):
-		path := v.Name[len(filePrefix):]
-		return setEntry(c.files, path, v.Body, func(info *FileInfo) error {
-			var ok bool
-			if info.File, ok = ParseFile(path); !ok {
-				return fmt.Errorf("%q is not a warehouse file", path)
-			}
-			return nil
-		})
-	case strings.HasPrefix(v.Name, garbagePrefix):
-		return setEntry(c.garbage, v.Name[len(garbagePrefix):], v.Body, nil)
-	case strings.HasPrefix(v.Name, positionPrefix):
-		shard, err := strconv.Atoi(v.Name[len(positionPrefix):])
-		if err != nil {
-			return err
-		}
-		return setEntry(c.positions, shard, v.Body, nil)
-	case strings.HasPrefix(v.Name, erasePrefix):
-		return setEntry(c.erasures, v.Name[len(erasePrefix):], v.Body, nil)
-	}
-	return nil // of a newer version
-}
-
-func setEntry[K comparable, V any](in map[K]V, key K, body []byte, complete func(*V) error) error {
-	if len(body) == 0 {
-		delete(in, key)
-		return nil
-	}
-	var v V
-	if err := json.Unmarshal(body, &v); err != nil {
-		return err
-	}
-	if complete != nil {
-		if err := complete(&v); err != nil {
-			return err
-		}
-	}
-	in[key] = v
-	return nil
-}
-
-// change gathers the values of one commit.
+// change is the difference between two manifests.
 type change struct {
-	values []messages.ShardValue
-	err    error
+	added   []FileInfo
+	removed []File
+	// positions are the new ones, by shard.
+	positions map[int]Position
+	// erasures begin, and erased are complete.
+	erasures, erased []Erasure
+	trimmedBefore    string
 }
 
-func (c *change) put(name string, v any) {
-	body, err := json.Marshal(v)
-	if err != nil {
-		c.err = err
+func (c *catalog) apply(ch *change) {
+	for _, f := range ch.removed {
+		delete(c.files, f)
 	}
-	c.values = append(c.values, messages.ShardValue{Name: name, Body: body})
-}
-
-func (c *change) remove(name string) { c.values = append(c.values, messages.ShardValue{Name: name}) }
-
-func (c *change) add(f FileInfo) {
-	c.put(filePrefix+f.Path(), f)
-	c.remove(garbagePrefix + f.Path())
-}
-
-// replace makes a valid file garbage. Its time is zero, because nobody can still be writing it.
-func (c *change) replace(f File) {
-	c.remove(filePrefix + f.Path())
-	c.put(garbagePrefix+f.Path(), time.Time{})
-}
-
-func (c *change) position(shard int, at position) {
-	c.put(fmt.Sprintf("%s%04d", positionPrefix, shard), at)
-}
-
-// commit writes a change. After an error it is not known whether it was written: load the catalog
-// again.
-func (c *catalog) commit(ctx context.Context, ch *change) error {
-	if ch.err != nil || len(ch.values) == 0 {
-		return ch.err
+	for _, f := range ch.added {
+		c.files[f.File] = f
 	}
-	if err := c.store.PutValues(ctx, c.shard, c.epoch, ch.values); err != nil {
-		return err
+	for shard, at := range ch.positions {
+		at.Shard = shard
+		c.positions[shard] = at
 	}
-	for _, v := range ch.values {
-		if err := c.set(v); err != nil {
-			return err
-		}
+	for _, e := range ch.erasures {
+		c.erasures[e] = struct{}{}
 	}
-	return nil
+	for _, e := range ch.erased {
+		delete(c.erasures, e)
+	}
+	c.trimmedBefore = max(c.trimmedBefore, ch.trimmedBefore)
 }
 
 // list returns the valid files, in order.
 func (c *catalog) list() []FileInfo {
 	return slices.SortedFunc(maps.Values(c.files), func(a, b FileInfo) int { return a.Compare(b.File) })
+}
+
+// fenceValue names the value in which the group's first shard stores a [fence].
+const fenceValue = "warehouse/manifest"
+
+// fence describes the last manifest that an owner has begun to write.
+type fence struct {
+	Location string `json:"location"`
+	Epoch    uint64 `json:"epoch"`
+	Number   uint64 `json:"number"`
+	Files    int    `json:"files"`
+}
+
+// loadState continues from the group's newest manifest, whatever the store remembers. It writes
+// that manifest again in a new epoch, so that no later write of an earlier owner, or of an earlier
+// attempt, can become the newest.
+func (g *group) loadState(ctx context.Context) error {
+	stored, err := g.loadFence(ctx)
+	if err != nil {
+		return err
+	}
+	m, err := g.loadManifest(ctx, stored)
+	if err != nil {
+		return err
+	}
+	switch {
+	case m.Number > stored.Number:
+		g.logger.Info("the store is older than the warehouse; continuing from the warehouse", "manifest", m.Path())
+	case m.Number+1 < stored.Number && stored.Files > 0:
+		g.logger.Warn("the warehouse is older than the store; writing the rest from the log again", "warehouse", g.Warehouse.Location(), "previous", stored.Location)
+	}
+	failed := g.catalog != nil
+	g.catalog, g.garbage = newCatalog(m), map[File]struct{}{}
+	g.publishFiles()
+	g.catalog.epoch = max(g.epoch, stored.Epoch+1, m.Epoch+1)
+	if err := g.commit(ctx, &change{}); err != nil {
+		return err
+	}
+	g.sweeps = sweeps{}
+	if m.Epoch > 0 { // otherwise nobody has written a file
+		g.sweeps = sweeps{since: g.Now(), next: g.Now()}
+	}
+	if failed { // the attempt may have filled the disk
+		if err := g.sweep(ctx); err != nil {
+			return err
+		}
+	}
+	return g.deleteGarbage(ctx)
+}
+
+func (g *group) loadFence(ctx context.Context) (f fence, err error) {
+	values, err := g.Store.Values(ctx, g.shard, g.epoch, fenceValue, "", 1)
+	if err != nil || len(values) == 0 {
+		return f, err
+	}
+	if err := json.Unmarshal(values[0].Body, &f); err != nil {
+		return f, &messages.CorruptError{What: fmt.Sprintf("value %s of shard %d", fenceValue, g.shard), Reason: err.Error()}
+	}
+	return f, nil
+}
+
+// loadManifest returns the group's newest manifest, or an empty one for a new warehouse. It fails
+// if the log does not continue the warehouse.
+func (g *group) loadManifest(ctx context.Context, stored fence) (*Manifest, error) {
+	names, err := g.Warehouse.listManifests(ctx, manifestsFolder)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if name.log != g.log || (name.shard == AllShards) != g.SingleNode {
+			return nil, g.refusal("has the history of other data, such as " + name.path())
+		}
+	}
+	m, err := g.Warehouse.newestManifest(ctx, g.fileShard())
+	if err != nil {
+		return nil, err
+	}
+	if m == nil {
+		return &Manifest{}, g.checkUnused(ctx, stored)
+	}
+	if err := g.checkIdentity(m); err != nil {
+		return nil, err
+	}
+	for _, at := range m.Positions {
+		if err := g.checkPosition(ctx, at); err != nil {
+			return nil, err
+		}
+	}
+	return m, nil
+}
+
+// refusal returns the error for a warehouse that cannot be continued. Writing next to its files
+// would count events twice, and erasures would never reach them.
+func (w *Writer) refusal(reason string) error {
+	return fmt.Errorf("%s %s: recover that history with 'footfall rebuild', or set warehouse.url to an empty location (docs/operate/back-up.md)", w.Warehouse.Location(), reason)
+}
+
+func (w *Writer) checkIdentity(m *Manifest) error {
+	switch {
+	case m.Log != w.Log.UUID():
+		return w.refusal("has the history of other data, such as " + m.Path())
+	case m.Identity != w.Identity:
+		return w.refusal(fmt.Sprintf("was written with %d shards, time zone %s, currency %s and fold version %d", m.Shards, m.Timezone, m.Currency, m.FoldVersion))
+	}
+	return nil
+}
+
+// checkPosition fails if the warehouse has messages that the log has lost.
+func (w *Writer) checkPosition(ctx context.Context, at Position) error {
+	reader, err := w.Log.Open(ctx, at.Shard, at.Log)
+	if _, regressed := errors.AsType[*messages.LogRegressedError](err); regressed {
+		return w.refusal(fmt.Sprintf("is ahead of the log, which has lost messages of shard %d before offset %d", at.Shard, at.Log.Next))
+	}
+	if _, trimmed := errors.AsType[*messages.LogGapError](err); trimmed {
+		return nil // the next round skips what is lost, and marks the position as partial
+	}
+	if err != nil {
+		return err
+	}
+	return reader.Close()
+}
+
+// checkUnused fails if a location without a manifest of the group must not become a new warehouse.
+func (g *group) checkUnused(ctx context.Context, stored fence) error {
+	location := g.Warehouse.Location()
+	files, err := g.Warehouse.List(ctx, "")
+	if err != nil {
+		return err
+	}
+	for _, f := range files {
+		if f.Log != g.log || f.Shard == g.shard || f.Shard == AllShards || g.SingleNode {
+			return fmt.Errorf("%s has files without a manifest, such as %s: restore its folder %s, or set warehouse.url to an empty location", location, f, manifestsFolder)
+		}
+	}
+	if stored.Location != location || stored.Files == 0 {
+		return nil
+	}
+	shards := []int{g.shard}
+	for shard := 1; g.SingleNode && shard < g.Identity.Shards; shard++ {
+		shards = append(shards, shard)
+	}
+	for _, shard := range shards {
+		if first, _, err := g.Log.Bounds(ctx, shard); err != nil || first > 0 {
+			return cmp.Or(err, fmt.Errorf("%s has lost its files, and the log no longer has all their events: mount or restore it, or set warehouse.url to another, empty location", location))
+		}
+	}
+	return nil
+}
+
+// commit writes the manifest that results from a change. After an error it is not known whether the
+// manifest holds: load the state again.
+//
+// The store fences the write twice. A replaced owner normally fails before it. If it is replaced
+// after that, the next owner may or may not see the manifest, so it deletes nothing unless the
+// second check passes.
+func (g *group) commit(ctx context.Context, ch *change) error {
+	c := g.catalog
+	c.apply(ch)
+	c.number++
+	g.stampPositions()
+	m := &Manifest{
+		Log: g.Log.UUID(), Identity: g.Identity, Shard: g.fileShard(), Epoch: c.epoch, Number: c.number, Written: g.Now().UTC(),
+		TrimmedBefore: c.trimmedBefore, Erasures: g.pendingErasures(), Files: c.list(),
+		Positions: slices.SortedFunc(maps.Values(c.positions), func(a, b Position) int { return cmp.Compare(a.Shard, b.Shard) }),
+	}
+	body, err := json.Marshal(fence{g.Warehouse.Location(), m.Epoch, m.Number, len(m.Files)})
+	if err != nil {
+		return err
+	}
+	if err := g.Store.PutValues(ctx, g.shard, g.epoch, []messages.ShardValue{{Name: fenceValue, Body: body}}); err != nil {
+		return err
+	}
+	if err := g.Warehouse.WriteManifest(ctx, m); err != nil {
+		return err
+	}
+	if err := g.Store.CheckFence(ctx, g.shard, g.epoch); err != nil {
+		return err
+	}
+	g.manifest, g.committed = m.name(), g.Now()
+	for _, f := range ch.removed {
+		g.garbage[f] = struct{}{}
+	}
+	g.publishFiles()
+	return nil
+}
+
+// stampPositions advances the time until which each position of the catalog is complete.
+func (g *group) stampPositions() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for shard, at := range g.catalog.positions {
+		if f := g.fresh[shard]; f != nil {
+			if until := f.completeAt(at.Log.Next); until.After(at.CompleteUntil) {
+				at.CompleteUntil = until.UTC()
+				g.catalog.positions[shard] = at
+			}
+		}
+	}
+}
+
+// isManifestOutdated reports whether the files are complete for much longer than the manifest says,
+// as in a shard without events. A recovery would take that time for lost.
+func (g *group) isManifestOutdated() bool {
+	now := g.Now()
+	if now.Sub(g.committed) < pollInterval {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for shard, at := range g.catalog.positions {
+		if f := g.fresh[shard]; f != nil && now.Sub(at.CompleteUntil) >= g.Interval && f.completeAt(at.Log.Next).After(at.CompleteUntil) {
+			return true
+		}
+	}
+	return false
+}
+
+// renewManifest writes a manifest with the same files.
+func (g *group) renewManifest(ctx context.Context) error {
+	if err := g.commit(ctx, &change{}); err != nil {
+		return err
+	}
+	return g.deleteGarbage(ctx)
 }

@@ -59,7 +59,7 @@ func (g *group) compact(ctx context.Context) error {
 		key := f.Table + f.Month
 		byMonth[key] = append(byMonth[key], f)
 	}
-	current := monthOf(g.Now()).String()
+	current, batch := monthOf(g.Now()).String(), merges{group: g}
 	for _, key := range slices.Sorted(maps.Keys(byMonth)) {
 		files := mergeable(byMonth[key], byMonth[key][0].Month < current)
 		if len(files) == 0 {
@@ -67,33 +67,54 @@ func (g *group) compact(ctx context.Context) error {
 		}
 		if g.isUrgent() {
 			g.untidy = true
-			return nil
+			return nil // without the merges of the batch, which have not begun
 		}
-		if err := g.replace(ctx, files, dropErased(g.pendingErasures(), files[0].Table, false)); err != nil {
+		if err := batch.add(ctx, files, dropErased(g.pendingErasures(), files[0].Table, false)); err != nil {
 			return err
 		}
 		g.untidy = g.untidy || len(files) < len(byMonth[key]) // the rest may be mergeable, too
 	}
 	g.compacted = g.Now()
-	return nil
+	return batch.commit(ctx)
 }
 
-// replace merges files of one table and month into one, without the rows that a filter drops.
-func (g *group) replace(ctx context.Context, files []FileInfo, drop *filter) error {
-	of := g.nextFile(files[0].From, files[0].Next)
+// maxMergesPerCommit limits the merges that share a manifest, because a flush waits for them.
+const maxMergesPerCommit = 16
+
+// merges gathers the merges of one commit. A manifest is often larger than a merged file.
+type merges struct {
+	group    *group
+	merged   []newFile
+	replaced []File
+	rows     int64
+}
+
+// add plans to merge files of one table and month into one, without the rows that a filter drops.
+// It commits the batch once that is full.
+func (b *merges) add(ctx context.Context, files []FileInfo, drop *filter) error {
+	of := b.group.nextFile(files[0].From, files[0].Next)
 	of.Table, of.Month = files[0].Table, files[0].Month
-	var (
-		names []File
-		ch    change
-	)
+	var names []File
 	for _, f := range files {
 		of.From, of.Next = min(of.From, f.From), max(of.Next, f.Next)
-		ch.replace(f.File)
-		names = append(names, f.File)
+		names, b.rows = append(names, f.File), b.rows+f.Rows
 	}
-	merged := newFile{of, func(yield yieldFunc) (encoded, error) { return g.Warehouse.merge(ctx, names, drop, yield) }}
-	if err := g.commitFiles(ctx, []newFile{merged}, &ch); err != nil {
+	b.replaced = append(b.replaced, names...)
+	b.merged = append(b.merged, newFile{of, func(yield yieldFunc) (encoded, error) { return b.group.Warehouse.merge(ctx, names, drop, yield) }})
+	if len(b.merged) < maxMergesPerCommit && b.rows < maxMergedRows/8 {
+		return nil
+	}
+	return b.commit(ctx)
+}
+
+// commit does the planned merges.
+func (b *merges) commit(ctx context.Context) error {
+	if len(b.merged) == 0 {
+		return nil
+	}
+	if err := b.group.commitFiles(ctx, b.merged, &change{removed: b.replaced}); err != nil {
 		return err
 	}
-	return g.deleteGarbage(ctx, false) // readers of the folder see the rows twice until then
+	*b = merges{group: b.group}
+	return b.group.deleteGarbage(ctx) // readers of the folder see the rows twice until then
 }

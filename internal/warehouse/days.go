@@ -63,14 +63,14 @@ func (g *group) endDays(ctx context.Context) error {
 	}
 	d := &days{changed: g.changed, counts: Counts{}, quality: map[qualityKey]*Quality{}}
 	defer d.reset()
-	var ch change
+	ch := change{positions: map[int]Position{}}
 	for i, shard := range due {
 		at := g.catalog.positions[shard]
 		if err := g.endDay(ctx, d, due[i:], at); err != nil {
 			return err
 		}
 		at.Customers = last
-		ch.position(shard, at)
+		ch.positions[shard] = at
 		if d.customers.size+d.scores.size+d.outcomes.size < g.Memory/3 && i < len(due)-1 {
 			continue
 		}
@@ -81,7 +81,7 @@ func (g *group) endDays(ctx context.Context) error {
 		if err := g.commitFiles(ctx, files, &ch); err != nil {
 			return err
 		}
-		ch = change{}
+		ch = change{positions: map[int]Position{}}
 		d.reset()
 	}
 	g.changed = map[uint64]struct{}{}
@@ -142,7 +142,7 @@ const earlierBytes = 4 * 24
 
 // endDay adds the customers of the first of the remaining shards who have events since the last
 // written day, and at the beginning of a month all of them.
-func (g *group) endDay(ctx context.Context, d *days, remaining []int, at position) error {
+func (g *group) endDay(ctx context.Context, d *days, remaining []int, at Position) error {
 	shard := remaining[0]
 	day, err := behavior.ParseDate(at.Day)
 	if err != nil {

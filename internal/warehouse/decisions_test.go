@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -173,7 +175,7 @@ func modelRows(m *behaviortest.Model) (rows []string) {
 func viewRows(t *testing.T, w *warehouse.Warehouse) map[string][]string {
 	t.Helper()
 	byCustomer := map[string][]string{}
-	for _, table := range warehousetest.DuckDB(t, w.Location(), "UTC",
+	for _, table := range warehousetest.DuckDB(t, w.Location(),
 		`CREATE MACRO money(x) AS CAST(x * 10000 AS BIGINT)`,
 		`SELECT customer_id, 'order', event_id, epoch_ms(time), store_id, channel, money(amount), money(repaid), money(spend), money(net_sales) FROM valid_orders`,
 		`SELECT customer_id, 'line', event_id, product_id, money(amount), money(repaid) FROM valid_order_lines`,
@@ -227,17 +229,53 @@ func TestTransitionsView(t *testing.T) {
 		Kind: &footfallv1.Event_Identify{Identify: &footfallv1.Identify{KnownAs: "zoe"}},
 	})
 	cluster.Flush()
-	rows := warehousetest.DuckDB(t, cluster.Warehouse.Location(), "UTC",
+	rows := warehousetest.DuckDB(t, cluster.Warehouse.Location(),
 		`CREATE TEMPORARY TABLE two AS SELECT * FROM transitions UNION ALL BY NAME SELECT unnest(['ann', 'bob']) AS customer_id`,
 		`CREATE OR REPLACE TEMPORARY VIEW transitions AS SELECT * FROM two`,
 		`SELECT customer_id FROM valid_transitions ORDER BY 1`)
 	require.Equal(t, warehousetest.Table{{"customer_id"}, {"bob"}, {"zoe"}}, rows[2])
 }
 
+// TestViewsReadManifests keeps the replaced files of a merge in the folder. The views and the totals
+// count each order once, and the views refuse a warehouse that lacks a shard.
+func TestViewsReadManifests(t *testing.T) {
+	t.Parallel()
+	cluster, house := warehousetest.NewCluster(t, shardCount, time.UTC), open(t)
+	write := warehouse.Rounds(t, house, folded{cluster}, shardCount, time.Now)
+	log := slices.Concat(randomHistories(1)...)
+	for events := range slices.Chunk(log, len(log)/3+1) {
+		for _, ev := range events {
+			cluster.Publish(ev)
+		}
+		write()
+		files, err := house.List(t.Context(), "")
+		require.NoError(t, err)
+		_, release, err := house.LocalPaths(t.Context(), files)
+		require.NoError(t, err)
+		defer release()
+	}
+	snapshot, err := house.Snapshot(t.Context())
+	require.NoError(t, err)
+	totals, err := house.Totals(t.Context(), snapshot, nil)
+	require.NoError(t, err)
+	tables := warehousetest.DuckDB(t, house.Location(),
+		"SELECT count(*), CAST(10000 * sum(spend) AS BIGINT) FROM valid_orders",
+		"SELECT count(*) - count(DISTINCT (shard, log_offset, log_index, ordinal)) FROM orders",
+		"SELECT count(*) > (SELECT count(*) FROM orders) FROM read_parquet(getvariable('warehouse') || '/orders/*/*.parquet')")
+	require.Equal(t, [][]string{{fmt.Sprint(totals.Orders), fmt.Sprint(totals.Spend)}, {"0"}, {"True"}}, [][]string{tables[0][1], tables[1][1], tables[2][1]})
+
+	cluster.Commit()
+	require.NoError(t, os.RemoveAll(filepath.Join(cluster.Warehouse.Location(), "manifests", "shard-0001")))
+	_, err = warehousetest.Query(t, warehouse.Views(cluster.Warehouse.Location()))
+	require.ErrorContains(t, err, "Error: a shard has no manifest")
+}
+
 // TestViewsWithoutFiles queries a warehouse on its first day.
 func TestViewsWithoutFiles(t *testing.T) {
-	require.Empty(t, viewRows(t, open(t)))
-	for _, table := range warehousetest.DuckDB(t, t.TempDir(), "UTC", "SELECT lines[1].product_id FROM refunds", "SELECT upper(brand) FROM products WHERE exclude_from_recommendations") {
+	cluster := warehousetest.NewCluster(t, shardCount, time.UTC)
+	cluster.Flush()
+	require.Empty(t, viewRows(t, cluster.Warehouse))
+	for _, table := range warehousetest.DuckDB(t, cluster.Warehouse.Location(), "SELECT lines[1].product_id FROM refunds", "SELECT upper(brand) FROM products WHERE exclude_from_recommendations") {
 		require.Len(t, table, 1)
 	}
 }

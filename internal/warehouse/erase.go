@@ -19,8 +19,8 @@ import (
 // applied is the result of an event that counts.
 const applied = "applied"
 
-// erasure is a pending deletion of a customer's rows up to the erase event.
-type erasure struct {
+// Erasure is a pending deletion of a customer's rows up to the erase event.
+type Erasure struct {
 	Customer string `json:"customer"`
 	Shard    int32  `json:"shard"`
 	Offset   int64  `json:"offset"`
@@ -31,8 +31,8 @@ type erasure struct {
 	KeepAfter int64 `json:"keep_after,omitempty"`
 }
 
-func newErasure(row *Event, relay *footfallv1.Relay, now time.Time) erasure {
-	e := erasure{Customer: strings.Clone(row.CustomerID), Shard: row.Shard, Offset: row.LogOffset, Index: row.LogIndex, Since: now}
+func newErasure(row *Event, relay *footfallv1.Relay, now time.Time) Erasure {
+	e := Erasure{Customer: strings.Clone(row.CustomerID), Shard: row.Shard, Offset: row.LogOffset, Index: row.LogIndex, Since: now.UTC()}
 	if fold.KeepsNewer(relay) {
 		e.KeepAfter = row.Time.UnixMilli()
 	}
@@ -41,18 +41,13 @@ func newErasure(row *Event, relay *footfallv1.Relay, now time.Time) erasure {
 
 // keeps reports whether a covered row of the table events stays. The merge has written newer orders
 // again, and the row of an identify event may hold an older history.
-func (e *erasure) keeps(kind string, at int64) bool {
+func (e *Erasure) keeps(kind string, at int64) bool {
 	return e.KeepAfter != 0 && at > e.KeepAfter && kind != behavior.Purchase.String() && kind != behavior.Identify.String()
-}
-
-// name returns the name of the stored value that records the pending erasure.
-func (e *erasure) name() string {
-	return fmt.Sprintf("%s%04d-%012d-%d", erasePrefix, e.Shard, e.Offset, e.Index)
 }
 
 // covers reports whether a row of the customer must be deleted. Rows after the erase event belong
 // to a new customer.
-func (e *erasure) covers(shard int32, offset int64, index int32) bool {
+func (e *Erasure) covers(shard int32, offset int64, index int32) bool {
 	return shard == e.Shard && (offset < e.Offset || offset == e.Offset && index <= e.Index)
 }
 
@@ -114,7 +109,7 @@ const maxEraseDelay = time.Minute
 const ErasedWithin = 24 * time.Hour
 
 func (g *group) erasureDue(now time.Time) bool {
-	for _, e := range g.catalog.erasures {
+	for e := range g.catalog.erasures {
 		if now.Sub(e.Since) >= ErasedWithin/2 {
 			return true
 		}
@@ -122,17 +117,14 @@ func (g *group) erasureDue(now time.Time) bool {
 	return false
 }
 
-func (g *group) pendingErasures() []erasure { return slices.Collect(maps.Values(g.catalog.erasures)) }
+func (g *group) pendingErasures() []Erasure { return slices.Collect(maps.Keys(g.catalog.erasures)) }
 
 // erase rewrites the files that hold rows of erased customers, and writes tombstones.
 func (g *group) erase(ctx context.Context) error {
 	if !g.erasureDue(g.Now()) {
 		return nil
 	}
-	var (
-		tombstones []Tombstone
-		ch         change
-	)
+	var tombstones []Tombstone
 	erasures := g.pendingErasures() // a flush may add more, whose markers have to stay
 	for _, e := range erasures {
 		tombstone, err := g.tombstone(ctx, &e)
@@ -140,8 +132,8 @@ func (g *group) erase(ctx context.Context) error {
 			return err
 		}
 		tombstones = append(tombstones, tombstone)
-		ch.remove(e.name())
 	}
+	batch := merges{group: g}
 	for _, f := range g.catalog.list() { // in order of the tables, so lines go before orders, and withdrawals last
 		if g.hasFlush() {
 			if err := g.writePending(ctx); err != nil {
@@ -154,15 +146,18 @@ func (g *group) erase(ctx context.Context) error {
 			return err
 		}
 		if has {
-			if err := g.replace(ctx, []FileInfo{f}, drop); err != nil {
+			if err := batch.add(ctx, []FileInfo{f}, drop); err != nil {
 				return err
 			}
 		}
 	}
-	return g.commitFiles(ctx, Tombstones.splitByMonth(g.nextFile(0, 0), tombstones), &ch)
+	if err := batch.commit(ctx); err != nil {
+		return err
+	}
+	return g.commitFiles(ctx, Tombstones.splitByMonth(g.nextFile(0, 0), tombstones), &change{erased: erasures})
 }
 
-func (g *group) tombstone(ctx context.Context, e *erasure) (Tombstone, error) {
+func (g *group) tombstone(ctx context.Context, e *Erasure) (Tombstone, error) {
 	_, epochs := g.ownedShards()
 	meta, err := g.Store.Load(ctx, int(e.Shard), epochs[int(e.Shard)])
 	hash := fold.HashErased(meta.GetRules().GetEraseKey(), e.Customer)
@@ -194,7 +189,7 @@ func (w *Warehouse) has(ctx context.Context, f File, drop *filter) (bool, error)
 // filter selects the rows to delete from a table. A nil filter selects none.
 type filter struct {
 	// erasures has the customers whose rows drops may select.
-	erasures map[string][]erasure
+	erasures map[string][]Erasure
 	drops    func(parquet.Row) bool
 }
 
@@ -216,7 +211,7 @@ func (f *filter) concernsGroup(group parquet.RowGroup) (bool, error) {
 
 // dropErased returns a filter for the rows to delete from a table, or nil if there are none. With
 // dropMarkers it also matches erase events, withdrawals, and the orders that tie withdrawals to lines.
-func dropErased(erasures []erasure, table string, dropMarkers bool) *filter {
+func dropErased(erasures []Erasure, table string, dropMarkers bool) *filter {
 	schema := layouts[table].schema
 	if len(erasures) == 0 || !layouts[table].hasCustomers() || (table == Withdrawals.Name || table == Orders.Name) && !dropMarkers {
 		return nil
@@ -232,7 +227,7 @@ func dropErased(erasures []erasure, table string, dropMarkers bool) *filter {
 	if table == Events.Name {
 		dated = column("time")
 	}
-	f := &filter{erasures: map[string][]erasure{}}
+	f := &filter{erasures: map[string][]Erasure{}}
 	for _, e := range erasures {
 		f.erasures[e.Customer] = append(f.erasures[e.Customer], e)
 	}

@@ -14,12 +14,12 @@ type File struct {
 	Table string
 	// Month is the rows' month in UTC, such as 2026-12.
 	Month string
-	// Log identifies the shard's log: a new cluster, or one that was restored, continues beside the
-	// files of the old one.
+	// Log identifies the shard's log: see [LogName].
 	Log string
 	// Shard is [AllShards] for a file with rows of all shards.
 	Shard int
-	// Epoch is the writer's ownership epoch; Number counts the files written in it.
+	// Epoch grows whenever a writer starts on the shard, even if the store went back in time. Number
+	// counts the writer's files.
 	Epoch  uint64
 	Number int
 	// From and Next are the offsets of the first message that the file may have rows of, and of the
@@ -33,11 +33,14 @@ const AllShards = -1
 
 // Path returns the file's path in the warehouse.
 func (f File) Path() string {
-	shard := "all"
-	if f.Shard != AllShards {
-		shard = fmt.Sprintf("%04d", f.Shard)
+	return fmt.Sprintf("%s/month=%s/%s-shard-%s-epoch-%08d-%04d-%012d-%012d.parquet", f.Table, f.Month, f.Log, shardName(f.Shard), f.Epoch, f.Number, f.From, f.Next)
+}
+
+func shardName(shard int) string {
+	if shard == AllShards {
+		return "all"
 	}
-	return fmt.Sprintf("%s/month=%s/%s-shard-%s-epoch-%08d-%04d-%012d-%012d.parquet", f.Table, f.Month, f.Log, shard, f.Epoch, f.Number, f.From, f.Next)
+	return fmt.Sprintf("%04d", shard)
 }
 
 func (f File) String() string { return f.Path() }

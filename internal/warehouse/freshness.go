@@ -62,7 +62,7 @@ type mark struct {
 // from open to saved once a checkpoint includes it, and to complete once the files do.
 type freshness struct {
 	// written is the committed position. It is nil until the catalog is loaded.
-	written     *position
+	written     *Position
 	open, saved mark
 	complete    moment
 	// required is Writer.requests after the shard's last request.
@@ -118,6 +118,18 @@ func (f *freshness) advance(m mark, st *actors.Status) bool {
 		f.complete = m.moment
 	}
 	return true
+}
+
+// completeAt returns the time until which files with the log before an offset are complete. The
+// offset is not below the committed position.
+func (f *freshness) completeAt(next uint64) time.Time {
+	until := f.complete.time
+	for _, m := range [...]mark{f.inRound, f.flushed, f.saved} {
+		if m.end <= next && m.time.After(until) {
+			until = m.time
+		}
+	}
+	return until
 }
 
 // isRequestDue reports whether the next round would write the events before the last request.

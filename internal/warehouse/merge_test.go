@@ -82,7 +82,7 @@ func TestMergeCopies(t *testing.T) {
 		require.NoError(t, err)
 		all = append(all, files...)
 	}
-	merged, err := w.merge(t.Context(), all, dropErased([]erasure{{Customer: "erased", Offset: 1 << 20}}, Events.Name, true), t.Context().Err)
+	merged, err := w.merge(t.Context(), all, dropErased([]Erasure{{Customer: "erased", Offset: 1 << 20}}, Events.Name, true), t.Context().Err)
 	require.NoError(t, err)
 	require.EqualValues(t, 2*minCopiedRows+50, merged.rows)
 	require.EqualValues(t, minCopiedRows, merged.copied)
@@ -129,7 +129,7 @@ func testEraseAfterMerge[R any](t *testing.T, table Table[R], rowOf func(id stri
 	id := func(part, i int) string { return fmt.Sprintf("guest:a-long-common-prefix-%06d-%d", i, part) }
 	var (
 		files    []File
-		erasures []erasure
+		erasures []Erasure
 		total    int
 	)
 	for part, n := range []int{rowsPerGroup + 100, 5 * minCopiedRows, 20} {
@@ -141,7 +141,7 @@ func testEraseAfterMerge[R any](t *testing.T, table Table[R], rowOf func(id stri
 		require.NoError(t, err)
 		files, total = append(files, written...), total+n
 		for _, i := range []int{0, n / 2, n - 1} {
-			erasures = append(erasures, erasure{Customer: id(part, i), Offset: 1})
+			erasures = append(erasures, Erasure{Customer: id(part, i), Offset: 1})
 		}
 	}
 	merge := func(drop *filter) int64 {
@@ -152,7 +152,7 @@ func testEraseAfterMerge[R any](t *testing.T, table Table[R], rowOf func(id stri
 		require.NoError(t, w.files.write(t.Context(), files[0].Path(), merged.body))
 		return merged.rows
 	}
-	has := func(e ...erasure) bool {
+	has := func(e ...Erasure) bool {
 		found, err := w.has(t.Context(), files[0], dropErased(e, table.Name, true))
 		require.NoError(t, err)
 		return found
@@ -163,5 +163,5 @@ func testEraseAfterMerge[R any](t *testing.T, table Table[R], rowOf func(id stri
 	}
 	require.EqualValues(t, total-len(erasures), merge(dropErased(erasures, table.Name, true)))
 	require.False(t, has(erasures...))
-	require.True(t, has(erasure{Customer: id(1, 1)}))
+	require.True(t, has(Erasure{Customer: id(1, 1)}))
 }

@@ -3,7 +3,6 @@ package warehouse
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,7 +10,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -35,9 +33,7 @@ type Past struct {
 
 // pastEvent is an event of a person, from a file or from the log.
 type pastEvent struct {
-	log      string
 	at       messages.Position
-	written  time.Time
 	customer string
 	// from is the other ID of a relayed event or merged history.
 	from, outcome string
@@ -66,13 +62,9 @@ func (p *Past) CustomerAt(ctx context.Context, today *actors.Answer, at int64) (
 }
 
 func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (state *behavior.Past, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, partial bool, err error) {
-	person := person{Past: p, ids: append(today.Record.Aliases(), today.CustomerID), byID: map[string][]pastEvent{}}
+	person := person{Past: p, ids: append(today.Record.Aliases(), today.CustomerID), byID: map[string][]pastEvent{}, manifests: map[int]*Manifest{}}
 	slices.Sort(person.ids)
-	// The log comes first: an event written to a file meanwhile is read twice, and counts once.
 	if err := person.readLog(ctx); err != nil {
-		return nil, nil, nil, false, err
-	}
-	if person.files, err = p.Warehouse.List(ctx, ""); err != nil {
 		return nil, nil, nil, false, err
 	}
 	if err := person.readFiles(ctx); err != nil {
@@ -82,7 +74,7 @@ func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (
 	if state, err = foldUntil(today, lastVersions(events, at), at); err != nil {
 		return nil, nil, nil, false, err
 	}
-	if person.restored || p.Retention > 0 {
+	if person.partial {
 		if partial, err = lacksEvents(today, events); err != nil {
 			return nil, nil, nil, false, err
 		}
@@ -137,8 +129,10 @@ type person struct {
 	ids   []string
 	files []File
 	byID  map[string][]pastEvent
-	// restored is set if the log of one of the person's shards begins with a restore.
-	restored bool
+	// manifests are those of the person's shards, by the shard in their names.
+	manifests map[int]*Manifest
+	// partial is set if the files of one of these shards lack events.
+	partial bool
 }
 
 func (p *person) add(e pastEvent) { p.byID[e.customer] = append(p.byID[e.customer], e) }
@@ -158,14 +152,14 @@ func (p *person) readLog(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		p.restored = p.restored || at.Restored
+		p.partial = p.partial || at.Partial
 		err = p.Host.ReadCustomerEvents(ctx, shard, at.Log, ids, func(ev *logscan.Event) error {
 			if ev.CustomerID == "" {
-				p.restored = p.restored || isRestore(ev)
+				p.partial = p.partial || isRestore(ev)
 				return nil
 			}
 			p.add(pastEvent{
-				log: p.log, at: ev.Position, written: time.UnixMilli(ev.Record.Time), customer: ev.CustomerID,
+				at: ev.Position, customer: ev.CustomerID,
 				from: ev.Control.GetRelay().GetFrom(), outcome: ev.Outcome, event: ev.Event,
 			})
 			return nil
@@ -177,23 +171,31 @@ func (p *person) readLog(ctx context.Context) error {
 	return nil
 }
 
-// position returns how far a shard is written, by whatever node.
-func (w *Writer) position(ctx context.Context, shard int) (at position, err error) {
-	group := w.firstShard(shard)
-	_, epoch, err := w.Store.Owner(ctx, group)
-	if err != nil || epoch == 0 {
-		return at, err
+// position returns how far a shard is written, by whatever node, and adds its files to p.files.
+func (p *person) position(ctx context.Context, shard int) (Position, error) {
+	of := p.fileShardOf(shard)
+	if p.manifests[of] == nil {
+		m, err := p.Warehouse.newestManifest(ctx, of)
+		if err != nil || m == nil {
+			return Position{}, err
+		}
+		if err := p.checkIdentity(m); err != nil {
+			return Position{}, err
+		}
+		p.manifests[of], p.partial = m, p.partial || m.TrimmedBefore != ""
+		for _, f := range m.Files {
+			p.files = append(p.files, f.File)
+		}
 	}
-	name := fmt.Sprintf("%s%04d", positionPrefix, shard)
-	values, err := w.Store.Values(ctx, group, epoch, name, "", 1)
-	if err != nil || len(values) == 0 {
-		return at, err
+	for _, at := range p.manifests[of].Positions {
+		if at.Shard == shard {
+			return at, nil
+		}
 	}
-	return at, json.Unmarshal(values[0].Body, &at)
+	return Position{}, nil
 }
 
-// readFiles reads the rows of the person. Files that were merged may still be there, so a row may
-// come twice.
+// readFiles reads the rows of the person.
 func (p *person) readFiles(ctx context.Context) error {
 	for _, f := range p.files {
 		if f.Table != Events.Name {
@@ -201,7 +203,7 @@ func (p *person) readFiles(ctx context.Context) error {
 		}
 		err := Read(ctx, p.Warehouse, f, p.ids, func(rows []Event) error {
 			for i := range rows {
-				if err := p.addRow(f.Log, &rows[i]); err != nil {
+				if err := p.addRow(&rows[i]); err != nil {
 					return err
 				}
 			}
@@ -215,9 +217,9 @@ func (p *person) readFiles(ctx context.Context) error {
 	return nil
 }
 
-func (p *person) addRow(log string, r *Event) error {
+func (p *person) addRow(r *Event) error {
 	e := pastEvent{
-		log: log, at: messages.Position{Offset: uint64(r.LogOffset), Index: uint32(r.LogIndex)}, written: r.Written, customer: strings.Clone(r.CustomerID),
+		at: messages.Position{Offset: uint64(r.LogOffset), Index: uint32(r.LogIndex)}, customer: strings.Clone(r.CustomerID),
 		from: text(r.FromID), outcome: r.Result,
 	}
 	if !r.counted() || r.Kind == behavior.Purchase.String() {
@@ -244,12 +246,8 @@ func (p *person) join(to []pastEvent, id string) []pastEvent {
 	own := p.byID[id]
 	delete(p.byID, id)
 	slices.SortFunc(own, func(a, b pastEvent) int {
-		if a.log != b.log { // the cluster was restored or divided anew: its log is another one
-			return a.written.Compare(b.written)
-		}
 		return cmp.Or(cmp.Compare(a.at.Offset, b.at.Offset), cmp.Compare(a.at.Index, b.at.Index))
 	})
-	own = slices.CompactFunc(own, func(a, b pastEvent) bool { return a.log == b.log && a.at == b.at })
 	for i, e := range slices.Backward(own) {
 		if e.event.GetErase() != nil && e.outcome == applied { // later events belong to a new customer
 			own = own[i+1:]

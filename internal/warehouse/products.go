@@ -90,7 +90,7 @@ func (g *group) writeProducts(ctx context.Context) error {
 	c := g.Catalogue()
 	var ch change
 	if previous, ok := g.productsFile(); ok {
-		ch.replace(previous)
+		ch.removed = []File{previous}
 	}
 	var files []newFile
 	if c.Len() > 0 {
@@ -106,5 +106,5 @@ func (g *group) writeProducts(ctx context.Context) error {
 		return err
 	}
 	g.products.same, g.products.next = g.Now(), g.Now().Add(time.Duration(c.Len()/productsPerSecond)*time.Second)
-	return g.deleteGarbage(ctx, false)
+	return g.deleteGarbage(ctx)
 }

@@ -35,7 +35,7 @@ func TestProductsHaveOneFile(t *testing.T) {
 	log, now := shards{{purchaseOf("anna")}}, time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
 	newOwner := func() {
 		g = acquire(t, NewWriter(Options{
-			Warehouse: house, Shards: log, Store: faultyStore{kept, f}, Log: "log", SingleNode: true, Interval: time.Hour, Retention: 24 * time.Hour,
+			Warehouse: house, Shards: log, Store: faultyStore{kept, f}, Log: testLog{uuid: "log"}, Identity: identityOf(1), SingleNode: true, Interval: time.Hour, Retention: 24 * time.Hour,
 			Calendar: behavior.NewCalendar(time.UTC), Catalogue: func() *catalogue.Catalogue { return c },
 			Now: func() time.Time { return now }, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 		}), kept, 1)
@@ -84,6 +84,7 @@ func TestProductsHaveOneFile(t *testing.T) {
 	for _, c = range []*catalogue.Catalogue{nil, current} {
 		require.False(t, isDue())
 	}
+	require.NoError(t, g.maintain(ctx))
 	existing, err := house.List(ctx, ProductsTable)
 	require.NoError(t, err)
 	require.Equal(t, written, existing)

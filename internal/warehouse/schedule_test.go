@@ -109,29 +109,39 @@ func (l *growingLogs) ShardStatus(shard int) actors.Status {
 // countedFiles counts the requests that an object store would get.
 type countedFiles struct {
 	files
-	requests *atomic.Int64
+	// requests are for the files of tables. manifests counts the written manifests.
+	requests, manifests *atomic.Int64
+}
+
+func (c countedFiles) count(path string) {
+	if _, ok := ParseFile(path); ok {
+		c.requests.Add(1)
+	}
 }
 
 func (c countedFiles) write(ctx context.Context, path string, body []byte) error {
-	c.requests.Add(1)
+	if _, ok := parseManifestName(path); ok {
+		c.manifests.Add(1)
+	}
+	c.count(path)
 	return c.files.write(ctx, path, body)
 }
 
 func (c countedFiles) open(ctx context.Context, path string) (content, int64, error) {
-	c.requests.Add(1)
+	c.count(path)
 	return c.files.open(ctx, path)
 }
 
 func (c countedFiles) remove(ctx context.Context, path string) error {
-	c.requests.Add(1)
+	c.count(path)
 	return c.files.remove(ctx, path)
 }
 
 // polledWriter is a writer whose polls and clock a test drives.
 type polledWriter struct {
 	*Writer
-	now      time.Time
-	requests atomic.Int64
+	now                 time.Time
+	requests, manifests atomic.Int64
 }
 
 func newPolledWriter(t testing.TB, logs *growingLogs, single bool, memory int64) *polledWriter {
@@ -142,9 +152,9 @@ func newPolledWriter(t testing.TB, logs *growingLogs, single bool, memory int64)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, cmp.Or(kept.Close(), house.Close())) })
 	w := &polledWriter{now: shopEnd}
-	house.files = countedFiles{house.files, &w.requests}
+	house.files = countedFiles{house.files, &w.requests, &w.manifests}
 	w.Writer = NewWriter(Options{
-		Warehouse: house, Shards: logs, Store: kept, Log: "log", SingleNode: single, Interval: time.Hour, Memory: memory, Calendar: behavior.NewCalendar(time.UTC),
+		Warehouse: house, Shards: logs, Store: kept, Log: testLog{uuid: "log"}, Identity: identityOf(len(logs.batches)), SingleNode: single, Interval: time.Hour, Memory: memory, Calendar: behavior.NewCalendar(time.UTC),
 		Now: func() time.Time { return w.now }, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	})
 	for shard := range logs.batches {
@@ -200,7 +210,7 @@ func TestRowsAreEncodedOnce(t *testing.T) {
 			logs.sweeping, logs.lastTick = true, "2026-12-23"
 			for _, g := range w.groups {
 				for shard := range logs.batches {
-					g.catalog.positions[shard] = position{Day: logs.lastTick}
+					g.catalog.positions[shard] = Position{Day: logs.lastTick}
 				}
 			}
 			for events := range slices.Chunk(tt.events, tt.perPoll) {
@@ -223,9 +233,10 @@ func TestRowsAreEncodedOnce(t *testing.T) {
 				encoded += testutil.ToFloat64(w.metrics.rows.WithLabelValues(table))
 			}
 			ratio := encoded / float64(2*n+kept[OrderLines.Name])
-			t.Logf("%.2f encodings a row, %d files, %d requests", ratio, len(files), w.requests.Load())
+			t.Logf("%.2f encodings a row, %d files, %d requests, %d manifests", ratio, len(files), w.requests.Load(), w.manifests.Load())
 			require.LessOrEqual(t, ratio, tt.maxEncoded)
 			require.LessOrEqual(t, w.requests.Load(), tt.maxRequests)
+			require.LessOrEqual(t, w.manifests.Load(), int64(len(w.groups))+tt.maxRequests/tables)
 		})
 	}
 }
@@ -238,7 +249,7 @@ func TestChunksFitIntoMemory(t *testing.T) {
 	}
 	const memory = 3 << 19
 	g := newPolledWriter(t, logs, false, memory).groups[0]
-	c := &chunk{Rows: Rows{Calendar: g.Calendar}, positions: map[int]position{}, limit: g.chunkSize()}
+	c := &chunk{Rows: Rows{Calendar: g.Calendar}, positions: map[int]Position{}, limit: g.chunkSize()}
 	more, err := g.read(t.Context(), c, &cursor{})
 	require.NoError(t, err)
 	require.True(t, more)

@@ -17,15 +17,21 @@ var ValidViews string
 // TableNames returns the names of all tables, in order.
 func TableNames() []string { return slices.Sorted(maps.Keys(layouts)) }
 
-// Views returns SQL that defines the tables and views of docs/reference/tables.md for DuckDB. files
-// are paths, patterns or URLs, by table. Days begin at midnight in the time zone.
-func Views(files map[string][]string, timezone string) string {
+//go:embed manifests.sql
+var readManifests string
+
+// Views returns SQL that defines the tables and views of docs/reference/tables.md for DuckDB.
+// location is a folder or a URL without options. The SQL reads the manifests each time it runs.
+func Views(location string) string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "SET TimeZone = %s;\n", Quote(timezone))
-	for _, table := range slices.Sorted(maps.Keys(files)) {
-		out.WriteString(TableView(table, files[table]))
+	fmt.Fprintf(&out, "SET VARIABLE warehouse = %s;\n\n%s\n", Quote(location), readManifests)
+	for _, table := range TableNames() {
+		// DuckDB refuses to read an empty list of files.
+		files := fmt.Sprintf("getvariable('warehouse_files')[%s]", Quote(table))
+		fmt.Fprintf(&out, "CREATE OR REPLACE TEMPORARY VIEW %s AS FROM query(CASE WHEN len(%s) > 0\n  THEN $$FROM read_parquet(%s)$$\n  ELSE $$%s$$ END);\n",
+			table, files, files, selectNothing(table))
 	}
-	return out.String() + "\n" + withoutRows(files) + ValidViews
+	return out.String() + "\n" + ValidViews
 }
 
 // TableView returns the statement that defines a table over some files for DuckDB. Without files,
@@ -38,8 +44,9 @@ func TableView(table string, files []string) string {
 	return fmt.Sprintf("CREATE OR REPLACE TEMPORARY VIEW %s AS SELECT * FROM read_parquet([\n  %s\n]);\n", table, quoted(files, ",\n  "))
 }
 
-// SparkViews returns the same for Spark. The files must be in a folder for each month, in one for
-// each table.
+// SparkViews returns the tables and views for Spark, over fixed files: paths or URLs, by table. They
+// must be in a folder for each month, in one for each table. Days begin at midnight in the time
+// zone.
 func SparkViews(files map[string][]string, timezone string) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "SET TIME ZONE %s;\n", Quote(timezone))
@@ -70,11 +77,16 @@ func withoutRows(files map[string][]string) string {
 }
 
 func emptyView(table string) string {
+	return fmt.Sprintf("CREATE OR REPLACE TEMPORARY VIEW %s AS %s;\n", table, selectNothing(table))
+}
+
+// selectNothing returns a query with the columns of a table and no rows.
+func selectNothing(table string) string {
 	var columns []string
 	for _, f := range layouts[table].schema.Fields() {
 		columns = append(columns, fmt.Sprintf("CAST(NULL AS %s) AS %s", cmp.Or(types[table+"."+f.Name()], types[f.GoType().String()], types[f.Type().String()], f.Type().String()), f.Name()))
 	}
-	return fmt.Sprintf("CREATE OR REPLACE TEMPORARY VIEW %s AS SELECT %s WHERE false;\n", table, strings.Join(columns, ", "))
+	return "SELECT " + strings.Join(columns, ", ") + " WHERE false"
 }
 
 // types maps types of Parquet and Go, and single columns, to the names that DuckDB uses. sparkTypes

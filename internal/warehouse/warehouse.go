@@ -84,7 +84,7 @@ func (w *Warehouse) URL() string { return w.url }
 func (w *Warehouse) Close() error { return errors.Join(w.files.Close(), os.RemoveAll(w.local.dir)) }
 
 // List lists the files of a table, or of all tables for "". The result may include replaced files
-// and leftovers of a crash; only the shard owners know which files are valid.
+// and leftovers of a crash; [Warehouse.Snapshot] has the valid files.
 func (w *Warehouse) List(ctx context.Context, table string) ([]File, error) {
 	var out []File
 	err := w.files.list(ctx, table, func(path string) {
@@ -185,7 +185,11 @@ func (d folder) Close() error { return nil }
 type bucket struct{ *blob.Bucket }
 
 func (b bucket) write(ctx context.Context, path string, body []byte) error {
-	return b.WriteAll(ctx, path, body, &blob.WriterOptions{ContentType: "application/vnd.apache.parquet"})
+	contentType := "application/vnd.apache.parquet"
+	if filepath.Ext(path) == ".json" {
+		contentType = "application/json"
+	}
+	return b.WriteAll(ctx, path, body, &blob.WriterOptions{ContentType: contentType})
 }
 
 func (b bucket) open(ctx context.Context, path string) (content, int64, error) {

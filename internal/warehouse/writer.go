@@ -1,11 +1,11 @@
 package warehouse
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"log/slog"
 	"maps"
 	"math"
@@ -34,13 +34,21 @@ type Store interface {
 	store.CheckpointReader
 	store.TransitionReader
 	store.ValueStore
+	CheckFence(ctx context.Context, shard int, epoch uint64) error
+}
+
+// Log is the part of [store.Log] that the writer uses.
+type Log interface {
+	UUID() string
+	Open(ctx context.Context, shard int, at messages.LogPosition) (store.Reader, error)
+	Bounds(ctx context.Context, shard int) (first, next uint64, err error)
 }
 
 // Shards are the shards of a node. *actors.Host implements it.
 type Shards interface {
 	// ReadFolded calls each for the events that a shard has folded, in order, from a log position
 	// up to its last checkpoint or about limit events. It returns the position at which to
-	// continue.
+	// continue, also with logscan.ErrSkipped.
 	ReadFolded(ctx context.Context, shard int, epoch uint64, from messages.LogPosition, limit int, each func(*logscan.Event) error) (next messages.LogPosition, err error)
 	// DropFolded returns the changes to the shard's values that delete the data kept for ReadFolded
 	// before a log position.
@@ -65,8 +73,9 @@ type Options struct {
 	// Catalogue returns the products; nil before they are loaded. Without this function the table
 	// products is not written.
 	Catalogue func() *catalogue.Catalogue
-	// Log is the UUID of the log.
-	Log string
+	Log       Log
+	// Identity is that of the store.
+	Identity messages.Identity
 	// SingleNode means that this node always owns all shards, so one file may hold rows of all of
 	// them.
 	SingleNode bool
@@ -74,8 +83,6 @@ type Options struct {
 	// unknown.
 	Predicts func(model, version string) string
 	Calendar *behavior.Calendar
-	// Currency is the currency of the cluster.
-	Currency string
 	// Interval is the maximum time that a small number of events waits to be written.
 	Interval time.Duration
 	// Memory limits the writer's buffers, in bytes; 0 is [DefaultMemory]. They are only held during
@@ -100,10 +107,9 @@ const DefaultMemory = 150 << 20
 //	read log and outcomes ─► write files ─► commit ─► merge small files ─► commit
 //
 // Invariants:
-//  1. A row is in one valid file: the store lists the valid files, and changes the list and the
-//     positions of the shards in one transaction.
-//  2. Every existing file is listed in the store, as valid or as garbage. The owner deletes
-//     garbage.
+//  1. A row is in one valid file: a [Manifest] lists the valid files together with the positions of
+//     the shards. The store only fences it, so it may go back in time.
+//  2. A file is deleted, and the log trimmed, only after a manifest that every later owner sees.
 type Writer struct {
 	Options
 	log     string
@@ -133,7 +139,7 @@ const parallelFlushes = 4
 func NewWriter(o Options) *Writer {
 	o.Memory = cmp.Or(o.Memory, DefaultMemory)
 	w := &Writer{
-		Options: o, log: fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(o.Log))),
+		Options: o, log: LogName(o.Log.UUID()),
 		writing: semaphore.NewWeighted(parallelFlushes), epochs: map[int]uint64{}, fresh: map[int]*freshness{}, groups: map[int]*group{},
 	}
 	w.metrics = newMetrics(w, o.Registry)
@@ -249,6 +255,13 @@ type group struct {
 	epoch   uint64
 	logger  *slog.Logger
 	catalog *catalog
+	// manifest is the last committed one, and committed its time. cleaned is the last one whose
+	// predecessors are deleted.
+	manifest, cleaned manifestName
+	committed         time.Time
+	// garbage has the invalid files that are not deleted yet.
+	garbage map[File]struct{}
+	sweeps  sweeps
 	// wake ends the wait for the next poll.
 	wake     chan struct{}
 	throttle throttle
@@ -260,7 +273,7 @@ type group struct {
 	unwritten uint64
 	// products decides when the table products is written.
 	products productPolls
-	// number counts the files written in this epoch.
+	// number counts the calls of nextFile.
 	number int
 	// wrote is the start time of the last complete round, compacted the end of the last compaction.
 	wrote, compacted time.Time
@@ -282,7 +295,7 @@ type group struct {
 
 	// valid and positions are copies of the catalog's, once it is loaded.
 	valid     []FileInfo
-	positions map[int]position
+	positions map[int]Position
 	loaded    bool
 	// due is the time at which a write became due, or zero.
 	due time.Time
@@ -323,38 +336,8 @@ func (g *group) setFailed(failed bool) {
 	defer g.mu.Unlock()
 	if g.failed = failed; failed {
 		g.flushesServed = g.flushesWanted
+		g.due = cmp.Or(g.due, g.Now()) // also if it has failed before it could look for events
 	}
-}
-
-// loadState loads the catalog and deletes the garbage of previous owners.
-func (g *group) loadState(ctx context.Context) (err error) {
-	if g.catalog, err = loadCatalog(ctx, g.Store, g.shard, g.epoch); err != nil {
-		return err
-	}
-	if err := g.checkUnused(ctx); err != nil {
-		return err
-	}
-	g.publishFiles()
-	return g.deleteGarbage(ctx, true)
-}
-
-// checkUnused fails if the warehouse has files but the store has no catalog, as after a restore, a
-// reshard or the loss of the store. Writing next to those files would count events twice, and
-// erasures would never reach them.
-func (g *group) checkUnused(ctx context.Context) error {
-	if c := g.catalog; len(c.files)+len(c.garbage)+len(c.positions) > 0 {
-		return nil
-	}
-	files, err := g.Warehouse.List(ctx, "")
-	if err != nil {
-		return err
-	}
-	for _, f := range files {
-		if f.Log != g.log || f.Shard == g.shard || f.Shard == AllShards {
-			return fmt.Errorf("%s has the history of other data, such as %s: set warehouse.url to an empty location (docs/operate/back-up.md)", g.Warehouse.Location(), f)
-		}
-	}
-	return nil
 }
 
 // writeLoop writes whenever a round is due or a flush is wanted. Maintenance follows a flush only
@@ -383,6 +366,12 @@ func (g *group) writeLoop(ctx context.Context, succeeded func()) error {
 		}
 		if polled && g.needsMaintenance() {
 			if err := g.withPermit(ctx, parallelFlushes, g.maintain); err != nil {
+				return err
+			}
+			succeeded()
+		}
+		if polled && g.isManifestOutdated() {
+			if err := g.withPermit(ctx, 1, g.renewManifest); err != nil {
 				return err
 			}
 			succeeded()
@@ -464,7 +453,9 @@ func (g *group) writePending(ctx context.Context) error {
 	return nil
 }
 
-func (g *group) needsMaintenance() bool { return g.untidy || g.postponed && !g.loading }
+func (g *group) needsMaintenance() bool {
+	return g.untidy || g.postponed && !g.loading || g.sweeps.isDue(g.Now())
+}
 
 // maintain erases customers, merges small files, and deletes expired files and garbage. It leaves
 // untidy set if work remains.
@@ -479,7 +470,10 @@ func (g *group) maintain(ctx context.Context) error {
 	if err := g.expire(ctx); err != nil {
 		return err
 	}
-	return g.deleteGarbage(ctx, true)
+	if err := g.sweep(ctx); err != nil {
+		return err
+	}
+	return g.deleteGarbage(ctx)
 }
 
 // chunkSize returns the limit of the buffered rows in bytes. The rest of the memory is for sorting
@@ -493,10 +487,10 @@ const usualBytesPerEvent = 220
 type chunk struct {
 	Rows
 	transitions buffer[Transition]
-	positions   map[int]position
+	positions   map[int]Position
 	// from and next are sums over the positions of the shards.
 	from, next uint64
-	erasures   []erasure
+	erasures   []Erasure
 	// read counts the events, and limit is the maximum size in bytes.
 	read, limit int64
 	// began is the start of the round.
@@ -510,7 +504,7 @@ func (c *chunk) isFull() bool { return c.size() >= c.limit }
 func (c *chunk) reset() {
 	c.Rows.reset()
 	c.transitions.reset()
-	c.positions, c.from, c.next, c.erasures, c.read = map[int]position{}, 0, 0, nil, 0
+	c.positions, c.from, c.next, c.erasures, c.read = map[int]Position{}, 0, 0, nil, 0
 }
 
 // cursor reads the log of a shard during a round.
@@ -543,7 +537,7 @@ func (g *group) writeEvents(ctx context.Context) error {
 			redactor: redactor{load: func() (*footfallv1.CheckpointMeta, error) { return g.Store.Load(ctx, shard, epochs[shard]) }},
 		})
 	}
-	c := &chunk{Rows: Rows{Currency: g.Currency, Calendar: g.Calendar}, positions: map[int]position{}, limit: g.chunkSize(), began: g.Now()}
+	c := &chunk{Rows: Rows{Currency: g.Identity.Currency, Calendar: g.Calendar}, positions: map[int]Position{}, limit: g.chunkSize(), began: g.Now()}
 	defer c.reset()
 	for cursors := slices.Clone(all); len(cursors) > 0; {
 		oldest := slices.MinFunc(cursors, func(a, b *cursor) int { return cmp.Compare(a.appended, b.appended) })
@@ -581,7 +575,7 @@ const maxRound = 10 * time.Minute
 func (g *group) followsLog(c *chunk) bool { return !g.isUrgent() && g.Now().Sub(c.began) < maxRound }
 
 // positionAfter returns the position of a shard once a chunk is committed.
-func (g *group) positionAfter(c *chunk, shard int) position {
+func (g *group) positionAfter(c *chunk, shard int) Position {
 	if at, ok := c.positions[shard]; ok {
 		return at
 	}
@@ -605,7 +599,7 @@ func (g *group) read(ctx context.Context, c *chunk, from *cursor) (more bool, er
 			return err
 		}
 		from.appended = e.Record.Time
-		at.Restored = at.Restored || isRestore(e)
+		at.Partial = at.Partial || isRestore(e)
 		if day := e.Control.GetTick().GetDate(); day > at.Day {
 			at.Day = strings.Clone(day)
 		}
@@ -616,6 +610,9 @@ func (g *group) read(ctx context.Context, c *chunk, from *cursor) (more bool, er
 		folded.Stop = c.isFull()
 		return yield()
 	})
+	if errors.Is(err, logscan.ErrSkipped) {
+		at.Partial, err = true, nil
+	}
 	if g.lostShard(err, from.epoch, from.shard) {
 		if c.read > before {
 			return false, errShardLost
@@ -654,15 +651,17 @@ func (g *group) lostShard(err error, epoch uint64, shard int) bool {
 // month.
 func (g *group) nextFile(from, next uint64) File {
 	g.number++
-	return File{Log: g.log, Shard: g.fileShard(), Epoch: g.epoch, Number: g.number, From: from, Next: next}
+	return File{Log: g.log, Shard: g.fileShard(), Epoch: g.catalog.epoch, Number: g.number, From: from, Next: next}
 }
 
 // fileShard returns the shard in the names of the group's files.
-func (g *group) fileShard() int {
-	if g.SingleNode {
+func (g *group) fileShard() int { return g.fileShardOf(g.shard) }
+
+func (w *Writer) fileShardOf(shard int) int {
+	if w.SingleNode {
 		return AllShards
 	}
-	return g.shard
+	return shard
 }
 
 // write writes the files of a chunk and commits them.
@@ -680,14 +679,7 @@ func (g *group) write(ctx context.Context, c *chunk) error {
 	erased := func(table string) *filter { return dropErased(erasures, table, table == Orders.Name) }
 	of := g.nextFile(c.from, c.next)
 	files := slices.Concat(c.files(of, erased), c.transitions.files(of, erased), Distributions.splitByMonth(of, sent.Rows()))
-	var ch change
-	for shard, at := range c.positions {
-		ch.position(shard, at)
-	}
-	for _, e := range c.erasures {
-		ch.put(e.name(), e)
-	}
-	if err := g.commitFiles(ctx, files, &ch); err != nil {
+	if err := g.commitFiles(ctx, files, &change{positions: c.positions, erasures: c.erasures}); err != nil {
 		return err
 	}
 	return g.dropFolded(ctx, c)
@@ -708,20 +700,12 @@ func (g *group) dropFolded(ctx context.Context, c *chunk) error {
 	return nil
 }
 
-// commitFiles writes files and commits them together with a change. It first records them as
-// garbage, so that they are deleted if the commit never happens.
+// commitFiles writes files and commits them together with a change.
 func (g *group) commitFiles(ctx context.Context, files []newFile, ch *change) error {
 	if len(files) > 0 {
 		if free, err := g.Warehouse.files.free(); err != nil || free < g.Reserve {
 			return cmp.Or(err, fmt.Errorf("the disk has %d MiB free, less than %d MiB: free some space, or lower warehouse.retention", free>>20, g.Reserve>>20))
 		}
-	}
-	var planned change
-	for _, f := range files {
-		planned.put(garbagePrefix+f.Path(), g.Now())
-	}
-	if err := g.catalog.commit(ctx, &planned); err != nil {
-		return err
 	}
 	for len(files) > 0 {
 		n := 1
@@ -733,11 +717,7 @@ func (g *group) commitFiles(ctx context.Context, files []newFile, ch *change) er
 		}
 		files = files[n:]
 	}
-	if err := g.catalog.commit(ctx, ch); err != nil {
-		return err
-	}
-	g.publishFiles()
-	return nil
+	return g.commit(ctx, ch)
 }
 
 // parallelWrites is how many files of a table are stored at the same time. They mostly wait for the
@@ -758,7 +738,13 @@ func (g *group) writeTable(ctx context.Context, files []newFile, ch *change) err
 		if content.rows == 0 {
 			continue // all of them were erased
 		}
-		ch.add(FileInfo{File: f.File, Rows: content.rows, Bytes: int64(len(content.body))})
+		info := FileInfo{File: f.File, Rows: content.rows, Bytes: int64(len(content.body))}
+		if f.Table == Orders.Name {
+			if info, err = describe(f.File, bytes.NewReader(content.body), info.Bytes); err != nil {
+				return cmp.Or(writes.Wait(), err)
+			}
+		}
+		ch.added = append(ch.added, info)
 		writes.Go(func() error {
 			if err := g.Warehouse.files.write(ctx, f.Path(), content.body); err != nil {
 				stop()
@@ -772,49 +758,22 @@ func (g *group) writeTable(ctx context.Context, files []newFile, ch *change) err
 	return writes.Wait()
 }
 
-// garbageAge is how long the deletion of an uncommitted file is repeated, because a previous owner
-// may still finish writing it.
-const garbageAge = 24 * time.Hour
-
-// deleteGarbage deletes replaced files, and with all also uncommitted ones. A file that a query is
-// reading stays until the next maintenance.
-func (g *group) deleteGarbage(ctx context.Context, all bool) error {
-	var ch change
-	for path, since := range g.catalog.garbage {
-		f, ok := ParseFile(path)
-		if !ok || !all && !since.IsZero() {
-			continue
-		}
-		removed, err := g.Warehouse.removeUnused(ctx, f)
-		if err != nil {
-			return err
-		}
-		if !removed {
-			g.untidy = true
-		} else if g.Now().Sub(since) > garbageAge {
-			ch.remove(garbagePrefix + path)
-		}
-	}
-	return g.catalog.commit(ctx, &ch)
-}
-
 // expire deletes the months that ended before the retention.
 func (g *group) expire(ctx context.Context) error {
 	if g.Retention <= 0 {
 		return nil
 	}
 	oldest := monthOf(g.Now().Add(-g.Retention)).String()
-	var ch change
-	for _, f := range g.catalog.list() {
+	ch := change{trimmedBefore: oldest}
+	for f := range g.catalog.files {
 		if f.Month < oldest && f.Table != VisibleIDs.Name && f.Table != Withdrawals.Name && f.Table != ProductsTable { // newer rows depend on these
-			ch.replace(f.File)
+			ch.removed = append(ch.removed, f)
 		}
 	}
-	if err := g.catalog.commit(ctx, &ch); err != nil {
-		return err
+	if len(ch.removed) == 0 {
+		return nil
 	}
-	g.publishFiles()
-	return nil
+	return g.commit(ctx, &ch)
 }
 
 // yield returns the function that the writer calls between short units of work.

@@ -65,6 +65,34 @@ func (shards) WaitShardIdle(context.Context, int, bool) error { return nil }
 
 func (shards) CheckpointShard(context.Context, int) error { return nil }
 
+// testLog is a log that has every position up to end, and the messages from first on. An end of 0 is
+// no limit.
+type testLog struct {
+	uuid       string
+	first, end uint64
+}
+
+func (l testLog) UUID() string { return l.uuid }
+
+func (l testLog) Bounds(context.Context, int) (first, next uint64, err error) {
+	return l.first, l.end, nil
+}
+
+func (l testLog) Open(_ context.Context, shard int, at messages.LogPosition) (store.Reader, error) {
+	if l.end > 0 && at.Next > l.end {
+		return nil, &messages.LogRegressedError{Shard: shard}
+	}
+	return l, nil
+}
+
+func (testLog) Next(context.Context, *messages.RecordBatch) error { return errors.ErrUnsupported }
+
+func (testLog) Close() error { return nil }
+
+func identityOf(shards int) messages.Identity {
+	return messages.Identity{Shards: shards, Timezone: "UTC"}
+}
+
 // writeRound does the work of one poll.
 func (g *group) writeRound(ctx context.Context) error {
 	if err := g.writePending(ctx); err != nil {
@@ -140,9 +168,9 @@ func (s faultyFiles) remove(ctx context.Context, path string) error {
 	return s.call(func() error { return s.files.remove(ctx, path) })
 }
 
-// TestExactlyOnce writes a growing log while files and store fail at random, and owners end at any
-// call. In the end each event has one row, and only valid files are left. Erased customers have
-// none.
+// TestExactlyOnce writes a growing log while files and store fail at random, owners end at any call,
+// and the store is lost. In the end each event has one row, and only valid files are left. Erased
+// customers have none.
 func TestExactlyOnce(t *testing.T) {
 	const parts = 3
 	seeds := uint64(2)
@@ -166,7 +194,7 @@ func TestExactlyOnce(t *testing.T) {
 		var g *group
 		start := func() {
 			w := NewWriter(Options{
-				Warehouse: house, Shards: log, Store: faultyStore{kept, f}, Log: "log", SingleNode: true, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
+				Warehouse: house, Shards: log, Store: faultyStore{kept, f}, Log: testLog{uuid: "log"}, Identity: identityOf(parts), SingleNode: true, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
 				Now: func() time.Time { return now }, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 			})
 			g = acquire(t, w, kept, parts)
@@ -190,6 +218,11 @@ func TestExactlyOnce(t *testing.T) {
 			}
 			now = now.Add(time.Duration(random.IntN(8)) * time.Hour)
 			if random.IntN(10) == 0 { // the node was killed, or has lost the shards
+				if random.IntN(2) == 0 {
+					require.NoError(t, kept.Close())
+					kept, err = pebblestore.Open(t.TempDir(), pebblestore.Options{})
+					require.NoError(t, err)
+				}
 				start()
 				began = false
 			}
@@ -216,6 +249,9 @@ func TestExactlyOnce(t *testing.T) {
 		}
 		var valid []File
 		files, _ := g.Files()
+		snapshot, err := house.Snapshot(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, files, snapshot.Files)
 		for _, file := range files {
 			valid = append(valid, file.File)
 			n := int64(0)
@@ -272,7 +308,7 @@ func ownerOf(t *testing.T, house *Warehouse, log Shards, n int, now func() time.
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, errors.Join(kept.Close(), house.Close())) })
 	w := NewWriter(Options{
-		Warehouse: house, Shards: log, Store: kept, Log: "log", SingleNode: true, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
+		Warehouse: house, Shards: log, Store: kept, Log: testLog{uuid: "log"}, Identity: identityOf(n), SingleNode: true, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
 		Now: now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	})
 	g := acquire(t, w, kept, n)
@@ -373,8 +409,8 @@ func (i imported) ShardStatus(int) actors.Status { return i.Status }
 // mislead.
 func TestEndOfImport(t *testing.T) {
 	status := actors.Status{Next: 100, Events: 30_000, Checkpointed: messages.LogPosition{Next: 100}}
-	g := NewWriter(Options{Shards: imported{Status: status}, SingleNode: true, Interval: time.Hour, Now: time.Now}).addShard(0, 1)
-	g.wrote, g.catalog = time.Now(), &catalog{positions: map[int]position{0: {Log: messages.LogPosition{Next: 93}}}}
+	g := NewWriter(Options{Log: testLog{}, Shards: imported{Status: status}, SingleNode: true, Interval: time.Hour, Now: time.Now}).addShard(0, 1)
+	g.wrote, g.catalog = time.Now(), &catalog{positions: map[int]Position{0: {Log: messages.LogPosition{Next: 93}}}}
 	require.False(t, g.isDue(), "more events may come")
 	require.True(t, g.fresh[0].backlogged)
 	require.True(t, g.isDue())
@@ -386,13 +422,13 @@ func TestEraseAfterImport(t *testing.T) {
 	now := time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
 	for _, imports := range []uint64{4, 1000} { // messages
 		log := &imported{Status: actors.Status{Next: imports, Events: 2000 * imports, Checkpointed: messages.LogPosition{Next: imports}}}
-		g := NewWriter(Options{Shards: log, SingleNode: true, Interval: time.Hour, Now: func() time.Time { return now }}).addShard(0, 1)
-		g.wrote, g.catalog = now.Add(-maxEraseDelay), &catalog{positions: map[int]position{0: {Log: log.Checkpointed}}}
+		g := NewWriter(Options{Log: testLog{}, Shards: log, SingleNode: true, Interval: time.Hour, Now: func() time.Time { return now }}).addShard(0, 1)
+		g.wrote, g.catalog = now.Add(-maxEraseDelay), &catalog{positions: map[int]Position{0: {Log: log.Checkpointed}}}
 		require.False(t, g.isDue())
 		log.Next, log.Events, log.AfterErase, log.Checkpointed.Next = imports+1, log.Events+1, imports+1, imports+1
 		require.True(t, g.isDue())
 		require.False(t, g.fresh[0].backlogged)
-		g.catalog.positions[0] = position{Log: log.Checkpointed}
+		g.catalog.positions[0] = Position{Log: log.Checkpointed}
 		require.False(t, g.isDue())
 	}
 }
@@ -407,7 +443,7 @@ func TestOtherData(t *testing.T) {
 		require.NoError(t, err)
 		defer func() { require.NoError(t, kept.Close()) }()
 		w := NewWriter(Options{
-			Warehouse: house, Shards: shards{{purchaseOf("anna")}, {purchaseOf("anna")}}, Store: kept, Log: log, Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
+			Warehouse: house, Shards: shards{{purchaseOf("anna")}, {purchaseOf("anna")}}, Store: kept, Log: testLog{uuid: log}, Identity: identityOf(3), Interval: time.Hour, Calendar: behavior.NewCalendar(time.UTC),
 			Now: time.Now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 		})
 		epoch, err := kept.Acquire(t.Context(), shard, "a")
@@ -420,7 +456,7 @@ func TestOtherData(t *testing.T) {
 	}
 	require.NoError(t, begin("a", 0))
 	require.NoError(t, begin("a", 1), "another shard of the same cluster")
-	require.ErrorContains(t, begin("a", 1), "set warehouse.url to an empty location", "the store was lost")
+	require.NoError(t, begin("a", 1), "the store was lost")
 	require.ErrorContains(t, begin("b", 2), "set warehouse.url to an empty location")
 }
 

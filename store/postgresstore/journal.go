@@ -19,8 +19,7 @@ const (
 
 // journal keeps a shard's recent transitions, deliveries and values in memory, so that they can be
 // written again if the database loses them. Unlike checkpoints, they cannot be recomputed from the
-// log: receivers already know the IDs of the transitions, and the warehouse has already deleted the
-// files that its older catalogue lists.
+// log: receivers already know the IDs of the transitions.
 type journal struct {
 	mu sync.Mutex
 	// entries are all writes with numbers above after, in order.
@@ -146,7 +145,7 @@ func (s *Store) restoreWrites(ctx context.Context, tx pgx.Tx, shard int, g *gran
 	}
 	entries, complete := g.journal.since(remaining)
 	if !fits || !complete {
-		s.options.Logger.Error("lost transitions and warehouse commits could not be restored: see the runbook FootfallStoreRegressed", "shard", shard)
+		s.options.Logger.Error("lost transitions could not be restored: see the runbook FootfallStoreRegressed", "shard", shard)
 		return stored, nil
 	}
 	var rows transitionRows
@@ -160,6 +159,6 @@ func (s *Store) restoreWrites(ctx context.Context, tx pgx.Tx, shard int, g *gran
 	w.writeNumbers(&chainWrite{fence: fence{shard: shard}, chain: appendChain, number: stored.writes[appendChain]})
 	w.transitions(&rows)
 	w.values(shard, values)
-	s.options.Logger.Info("restoring lost transitions and warehouse commits", "shard", shard, "writes", len(entries))
+	s.options.Logger.Info("restoring lost transitions", "shard", shard, "writes", len(entries))
 	return stored, w.flush(ctx)
 }

@@ -16,6 +16,7 @@ import (
 	"footfall/internal/warehouse"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
+	"footfall/store/storage"
 )
 
 // historyEngine is an engine that writes a warehouse.
@@ -39,7 +40,7 @@ func (s *Suite) openHistory(ctx context.Context, dir string) (r historyEngine, e
 		return r, err
 	}
 	r.writer = warehouse.NewWriter(warehouse.Options{
-		Warehouse: w, Currency: cfg.Currency, Shards: r.host, Store: r.storage.Store, Log: r.storage.Log.UUID(), SingleNode: true, Interval: time.Second, Calendar: behavior.NewCalendar(time.UTC),
+		Warehouse: w, Identity: storage.Identity(cfg.Shards, cfg.Location, cfg.Currency), Shards: r.host, Store: r.storage.Store, Log: r.storage.Log, SingleNode: true, Interval: time.Second, Calendar: behavior.NewCalendar(time.UTC),
 		Predicts: func(string, string) string { return "" },
 		Now:      time.Now, Logger: s.Logger, Registry: prometheus.NewRegistry(),
 	})

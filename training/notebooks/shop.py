@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -20,15 +21,18 @@ class Shop:
     """A node and its warehouse.
 
     It asks with the command line, which takes address and token of the node from the environment (FOOTFALL_NODE …).
+    With a warehouse, `sql` and `features` need no node.
 
     Args:
         footfall: path of the command line.
+        warehouse: folder or URL of the warehouse; by default FOOTFALL_WAREHOUSE, or else that of the node.
     """
 
-    def __init__(self, footfall: Path = CHECKOUT / "bin" / "footfall") -> None:
+    def __init__(self, footfall: Path = CHECKOUT / "bin" / "footfall", warehouse: str | None = None) -> None:
         self._footfall = footfall
+        self._source = warehouse or os.environ.get("FOOTFALL_WAREHOUSE")
         self._warehouse = duckdb.connect()
-        self._warehouse.execute(self.run("warehouse", "views"))
+        self._views = self.run("warehouse", "views", *(["--from", self._source] if self._source else []))
 
     def run(self, *arguments: str) -> str:
         """Runs a command and returns its output.
@@ -43,6 +47,7 @@ class Shop:
 
     def sql(self, query: str) -> pd.DataFrame:
         """Queries the warehouse. The documentation of the tables lists all views."""
+        self._warehouse.execute(self._views)  # nodes replace files as they merge them
         return self._warehouse.sql(query).df()
 
     def report(self, name: str, **parameters: object) -> pd.DataFrame:
@@ -57,5 +62,5 @@ class Shop:
         """Exports the features of past days from the warehouse, with what each customer did next."""
         out = CHECKOUT / "build" / "notebooks" / "features.parquet"
         out.parent.mkdir(parents=True, exist_ok=True)
-        self.run("features", "node", "--out", str(out))
+        self.run("features", self._source or "node", "--out", str(out))
         return table.read(out, config.load().rows)

@@ -30,12 +30,17 @@ type Past struct {
 	FirstDay, LastDay int32
 	// Digest identifies the events, in whatever files they are.
 	Digest string
+	// Location and Currency are the shop's.
+	Location *time.Location
+	Currency string
 
-	warehouse   *warehouse.Warehouse
+	warehouse *warehouse.Warehouse
+	// snapshot is replaced when nodes have merged its files.
+	snapshot    *warehouse.Snapshot
 	part, parts int
-	// ends has the end of each shard's log when the past was opened. Later rows are left out, or an
+	// ends has the position of each shard when the past was opened. Later rows are left out, or an
 	// order that changes meanwhile would count twice.
-	ends      map[int32]int64
+	ends      []warehouse.Position
 	withdrawn warehouse.Withdrawn
 	// visible maps the IDs of records to visible IDs where they differ.
 	visible map[string]string
@@ -49,33 +54,33 @@ func counts(result string) bool {
 
 // OpenPast reads the small tables and the campaigns of a warehouse. Nodes may write and merge files
 // meanwhile.
-func OpenPast(ctx context.Context, w *warehouse.Warehouse, loc *time.Location, number, parts int) (p *Past, err error) {
+func OpenPast(ctx context.Context, w *warehouse.Warehouse, number, parts int) (p *Past, err error) {
 	err = warehouse.Retry(func() error {
-		p = &Past{warehouse: w, part: number, parts: parts, ends: map[int32]int64{}, visible: map[string]string{}}
-		return p.open(ctx, behavior.NewCalendar(loc))
+		p = &Past{warehouse: w, part: number, parts: parts, visible: map[string]string{}}
+		return p.open(ctx)
 	})
 	return p, err
 }
 
-func (p *Past) open(ctx context.Context, cal *behavior.Calendar) error {
-	all, err := p.warehouse.List(ctx, "")
-	if err != nil {
+func (p *Past) open(ctx context.Context) (err error) {
+	if p.snapshot, err = p.warehouse.Snapshot(ctx); err != nil {
 		return err
 	}
-	table := func(name string) []warehouse.File {
-		return slices.DeleteFunc(slices.Clone(all), func(f warehouse.File) bool { return f.Table != name })
+	if p.Location, err = time.LoadLocation(p.snapshot.Timezone); err != nil {
+		return fmt.Errorf("the time zone of %s: %w", p.warehouse.Location(), err)
 	}
+	p.Currency, p.ends = p.snapshot.Currency, p.snapshot.Positions
+	table := p.snapshot.Table
 	events := table(warehouse.Events.Name)
 	if len(events) == 0 {
-		return fmt.Errorf("%s has no events: 'footfall warehouse files' shows where the nodes write theirs", p.warehouse.Location())
+		return fmt.Errorf("%s has no events yet: nodes write them within warehouse.interval", p.warehouse.Location())
 	}
-	if err := p.days(ctx, events, cal); err != nil {
+	if err := p.days(ctx, events, behavior.NewCalendar(p.Location)); err != nil {
 		return err
 	}
 	if err := p.readOffers(ctx, events); err != nil {
 		return err
 	}
-	// A node writes events last, so the other tables are complete up to the ends.
 	p.withdrawn, err = warehouse.ReadWithdrawn(ctx, p.warehouse, table(warehouse.Withdrawals.Name), func(r *warehouse.Withdrawal) bool {
 		return p.hasRow(r.CustomerID, r.Shard, r.LogOffset)
 	})
@@ -95,7 +100,7 @@ func (p *Past) open(ctx context.Context, cal *behavior.Calendar) error {
 
 // hasRow reports whether a row belongs to this part, and existed when the past was opened.
 func (p *Past) hasRow(id string, shard int32, offset int64) bool {
-	return offset < p.ends[shard] && p.has(id)
+	return uint64(offset) < p.ends[shard].Log.Next && p.has(id)
 }
 
 // has reports whether a customer belongs to this part. Guests have no features.
@@ -225,7 +230,7 @@ func (r *offerRow) isNeeded() bool {
 }
 
 // readOffers reads the campaigns and coupons of this part's customers under all their IDs, and sets
-// the digest and the ends.
+// the digest.
 func (p *Past) readOffers(ctx context.Context, files []warehouse.File) error {
 	var (
 		sum    uint64
@@ -242,7 +247,6 @@ func (p *Past) readOffers(ctx context.Context, files []warehouse.File) error {
 		}
 	}
 	err := readOwn(ctx, p, files, func(r *offerRow) {
-		p.ends[r.Shard] = max(p.ends[r.Shard], r.LogOffset+1)
 		if p.has(r.CustomerID) && (counts(r.Result) || r.Result == "joined") {
 			sum += xxhash.Sum64String(r.CustomerID) ^ xxhash.Sum64String(r.EventID)*31 ^ uint64(r.LogOffset)*0x9E3779B97F4A7C15
 			add(r)
@@ -313,12 +317,21 @@ func (p *Past) visibleID(id string) string { return cmp.Or(p.visible[id], id) }
 func (p *Past) Events(ctx context.Context) iter.Seq2[*footfallv1.Event, error] {
 	return func(yield func(*footfallv1.Event, error) bool) {
 		for month, done := "", false; !done; {
-			var events []*footfallv1.Event
+			var (
+				events   []*footfallv1.Event
+				outdated bool
+			)
 			err := warehouse.Retry(func() (err error) {
+				if outdated {
+					if p.snapshot, err = p.warehouse.Snapshot(ctx); err != nil {
+						return err
+					}
+				}
 				var next string
 				if next, events, err = p.readMonth(ctx, month); err == nil {
 					month, done = next, next == ""
 				}
+				outdated = true
 				return err
 			})
 			if err != nil {
@@ -340,12 +353,9 @@ func (p *Past) Events(ctx context.Context) iter.Seq2[*footfallv1.Event, error] {
 // readMonth returns the first month after a given one that has orders or refunds, and its events.
 // The month is "" if there is none.
 func (p *Past) readMonth(ctx context.Context, after string) (month string, events []*footfallv1.Event, err error) {
-	// A node writes the lines before their orders, so the orders are listed first.
 	var files [3][]warehouse.File
 	for i, table := range [...]string{warehouse.Orders.Name, warehouse.Refunds.Name, warehouse.OrderLines.Name} {
-		if files[i], err = p.warehouse.List(ctx, table); err != nil {
-			return "", nil, err
-		}
+		files[i] = p.snapshot.Table(table)
 		for _, f := range files[i] {
 			if f.Month > after && (month == "" || f.Month < month) {
 				month = f.Month
@@ -358,8 +368,7 @@ func (p *Past) readMonth(ctx context.Context, after string) (month string, event
 	}
 	lines := map[position][]warehouse.OrderLine{}
 	err = readOwn(ctx, p, groupByMonth(files[2])[month], func(l *warehouse.OrderLine) {
-		// While a node replaces files, the folder has some rows twice.
-		if at := (position{l.Shard, l.LogIndex, l.Ordinal, l.LogOffset}); p.has(l.CustomerID) && int(l.Line) == len(lines[at]) {
+		if at := (position{l.Shard, l.LogIndex, l.Ordinal, l.LogOffset}); p.has(l.CustomerID) {
 			lines[at] = append(lines[at], *l)
 		}
 	})

@@ -37,7 +37,7 @@ type logs struct {
 func newLogs(t *testing.T) *logs { return &logs{warehousetest.NewCluster(t, 4, time.UTC), t} }
 
 func (l *logs) open(part, parts int) *Past {
-	p, err := OpenPast(l.t.Context(), l.Warehouse, time.UTC, part, parts)
+	p, err := OpenPast(l.t.Context(), l.Warehouse, part, parts)
 	require.NoError(l.t, err)
 	return p
 }
@@ -138,6 +138,7 @@ func TestPastOfMergedFiles(t *testing.T) {
 	for _, f := range files {
 		require.NoError(t, os.Rename(f, filepath.Join(filepath.Dir(f), "merged-"+strings.TrimPrefix(filepath.Base(f), "test-"))))
 	}
+	l.Commit()
 	require.Equal(t, want, read(p))
 }
 

@@ -34,10 +34,11 @@ func TestSparkEqualsReports(t *testing.T) {
 	path := filepath.Join(s.Warehouse.Location(), warehouse.File{Table: warehouse.ProductsTable, Month: "2026-03", Log: "test"}.Path())
 	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 	require.NoError(t, os.WriteFile(path, products.Bytes(), 0o600))
-	files, err := s.Warehouse.List(t.Context(), "")
+	s.Commit()
+	snapshot, err := s.Warehouse.Snapshot(t.Context())
 	require.NoError(t, err)
 	paths, dir := map[string][]string{}, t.TempDir()
-	for _, f := range files {
+	for _, f := range snapshot.Files {
 		paths[f.Table] = append(paths[f.Table], filepath.Join(s.Warehouse.Location(), f.Path()))
 	}
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "spark.sql"), []byte(warehouse.SparkViews(paths, s.Now.Location().String())), 0o600))

@@ -17,10 +17,13 @@ import (
 type Cluster struct {
 	Warehouse *warehouse.Warehouse
 
-	t      testing.TB
-	shards []*shard
-	relays []relay
-	files  int
+	t         testing.TB
+	shards    []*shard
+	relays    []relay
+	files     int
+	commits   uint64
+	identity  messages.Identity
+	described map[warehouse.File]warehouse.FileInfo
 	// now is the time of the last record, in Unix milliseconds.
 	now int64
 }
@@ -49,6 +52,8 @@ func NewCluster(t testing.TB, shards int, zone *time.Location) *Cluster {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, w.Close()) })
 	c := &Cluster{Warehouse: w, t: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()}
+	c.identity = messages.Identity{FoldVersion: behavior.FoldVersion, Shards: shards, Timezone: zone.String(), Currency: "USD"}
+	c.described = map[warehouse.File]warehouse.FileInfo{}
 	for i := range shards {
 		s := &shard{cluster: c}
 		s.Reset(i, fold.Config{Shards: shards, Location: zone, Currency: "USD"})
@@ -89,7 +94,7 @@ func (c *Cluster) fold(number int, e *warehouse.LogEvent) {
 // Log returns the events that a shard has folded. Each has a record of its own.
 func (c *Cluster) Log(shard int) []*warehouse.LogEvent { return c.shards[shard].log }
 
-// Flush writes the new rows into files.
+// Flush writes the new rows into files, and commits them.
 func (c *Cluster) Flush() {
 	for i, s := range c.shards {
 		rows := warehouse.Rows{Currency: "USD", Calendar: s.Fold.Calendar}
@@ -98,6 +103,31 @@ func (c *Cluster) Flush() {
 		}
 		c.files++
 		require.NoError(c.t, rows.Write(c.t.Context(), c.Warehouse, warehouse.File{Log: "test", Shard: i, Epoch: 1, Number: c.files, Next: s.Fold.Next}))
+	}
+	c.Commit()
+}
+
+// Commit writes manifests that list all files of the warehouse.
+func (c *Cluster) Commit() {
+	files, err := c.Warehouse.List(c.t.Context(), "")
+	require.NoError(c.t, err)
+	c.commits++
+	for i, s := range c.shards {
+		m := warehouse.Manifest{
+			Log: "test", Identity: c.identity, Shard: i, Epoch: 1, Number: c.commits,
+			Positions: []warehouse.Position{{Shard: i, Log: s.Fold.LogPosition()}},
+		}
+		for _, f := range files {
+			if f.Shard != i {
+				continue
+			}
+			if _, known := c.described[f]; !known {
+				c.described[f], err = c.Warehouse.Describe(c.t.Context(), f)
+				require.NoError(c.t, err)
+			}
+			m.Files = append(m.Files, c.described[f])
+		}
+		require.NoError(c.t, c.Warehouse.WriteManifest(c.t.Context(), &m))
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"footfall/deploy/local"
@@ -35,19 +34,9 @@ json.dump(out, sys.stdout)
 type Table [][]string
 
 // DuckDB runs queries on the tables and views of a warehouse in a directory.
-func DuckDB(t testing.TB, dir, timezone string, queries ...string) []Table {
+func DuckDB(t testing.TB, dir string, queries ...string) []Table {
 	t.Helper()
-	files := map[string][]string{}
-	tables, err := filepath.Glob(filepath.Join(dir, "*"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, table := range tables {
-		if name := filepath.Base(table); name[0] != '.' {
-			files[name] = []string{filepath.Join(table, "*", "*.parquet")}
-		}
-	}
-	out, err := Query(t, warehouse.Views(files, timezone), queries...)
+	out, err := Query(t, warehouse.Views(dir), queries...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,6 +25,9 @@ import (
 	"footfall/messages/footfallv1"
 )
 
+// The defaults of --timezone and --currency. A warehouse has its own.
+const defaultTimezone, defaultCurrency = "UTC", "USD"
+
 // NewCommand returns the command 'footfall features'.
 func NewCommand(app *cli.App) *cobra.Command {
 	var opts Options
@@ -41,14 +44,13 @@ SOURCE is one of:
   FILE                                             events as JSON: one per line (NDJSON) or an array
   FOLDER or URL                                    a warehouse, or one part of it: --part 3/64 exports the fourth
                                                    of 64 parts, which together have all customers
-  node                                             the warehouse of the running node that --node names, with its
-                                                   time zone and currency
+  node                                             the warehouse of the running node that --node names
 
 --format lifetimes exports one row per customer with frequency, recency, T and monetary_value, as
 the Python package lifetimes needs them.`,
 		Example: `  footfall features completejourney --out build/features.parquet
   footfall features completejourney --out build/daily.parquet --every day --from 2017-06-01 --to 2017-06-30
-  footfall features data/warehouse --timezone Europe/Berlin --currency EUR --out build/own.parquet
+  footfall features data/warehouse --out build/own.parquet
   footfall features cdnow-sample --format lifetimes --to 1997-09-30 --out build/cdnow.csv`,
 		Args: cli.ExactArgs("SOURCE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -63,8 +65,8 @@ the Python package lifetimes needs them.`,
 	flags.StringVar(&opts.to, "to", "", "last day, such as 2017-12-31; with --format lifetimes the end of the observation")
 	flags.StringVar(&opts.Unit, "unit", "week", "with --format lifetimes: unit of recency and T, week or day")
 	flags.StringVar(&opts.Part, "part", "0/1", "with a warehouse: the part to export, counted from 0, and the number of parts")
-	flags.StringVar(&opts.Timezone, "timezone", "UTC", "time zone of a file or a warehouse")
-	flags.StringVar(&opts.Currency, "currency", "USD", "currency of a file or a warehouse")
+	flags.StringVar(&opts.Timezone, "timezone", defaultTimezone, "time zone of a file")
+	flags.StringVar(&opts.Currency, "currency", defaultCurrency, "currency of a file")
 	return cmd
 }
 
@@ -176,14 +178,7 @@ func ExportSource(ctx context.Context, app *cli.App, name string, f *Options) er
 
 // ExportNode exports features from the warehouse of a running node.
 func ExportNode(ctx context.Context, app *cli.App, c *client.Client, f *Options) error {
-	cluster, err := c.GetCluster(ctx, &footfallv1.GetClusterRequest{})
-	if err != nil {
-		return err
-	}
 	list, err := c.ListWarehouseFiles(ctx, &footfallv1.ListWarehouseFilesRequest{})
-	if err == nil {
-		err = cli.CheckWarehouseComplete(list)
-	}
 	if err != nil {
 		return err
 	}
@@ -193,30 +188,28 @@ func ExportNode(ctx context.Context, app *cli.App, c *client.Client, f *Options)
 	if info, err := os.Stat(location); list.GetUrl() == "" && (err != nil || !info.IsDir()) {
 		return fmt.Errorf("the warehouse of the node at %s is its folder %s, which this machine does not have: run the command there, or name a copy as the source", app.Node, location)
 	}
-	f.Timezone, f.Currency = cluster.GetTimezone(), cluster.GetCurrency()
 	return exportWarehouse(ctx, app, location, f)
 }
 
 // exportWarehouse exports features from the files that nodes have written.
 func exportWarehouse(ctx context.Context, app *cli.App, dir string, f *Options) error {
-	loc, err := time.LoadLocation(f.Timezone)
-	if err != nil {
-		return cli.Usagef("--timezone %s is unknown; use a name such as Europe/Berlin", f.Timezone)
-	}
 	files, err := warehouse.Open(ctx, dir)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = files.Close() }() // only read
-	past, err := export.OpenPast(ctx, files, loc, f.partIndex, f.partCount)
+	past, err := export.OpenPast(ctx, files, f.partIndex, f.partCount)
 	if err != nil {
 		return err
+	}
+	if f.Timezone != defaultTimezone && f.Timezone != past.Location.String() || f.Currency != defaultCurrency && f.Currency != past.Currency {
+		return cli.Usagef("the warehouse has the time zone %s and the currency %s: omit --timezone and --currency", past.Location, past.Currency)
 	}
 	if f.days.To == 0 || f.days.To > past.LastDay {
 		f.days.To = past.LastDay
 	}
 	return exportDataset(ctx, app, datasets.Of(datasets.Dataset{
-		Name: "warehouse", Producer: "warehouse", Digest: past.Digest, Location: loc, Currency: f.Currency, FirstDay: past.FirstDay, LastDay: past.LastDay,
+		Name: "warehouse", Producer: "warehouse", Digest: past.Digest, Location: past.Location, Currency: past.Currency, FirstDay: past.FirstDay, LastDay: past.LastDay,
 	}, past.Events), export.History{FirstDay: past.FirstDay, LastDay: past.LastDay}, f)
 }
 

@@ -50,8 +50,8 @@ there.`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.source, "source", "", "data to learn from (default: the warehouse of the node)")
-	flags.StringVar(&f.timezone, "timezone", "UTC", "time zone of --source")
-	flags.StringVar(&f.currency, "currency", "USD", "currency of --source")
+	flags.StringVar(&f.timezone, "timezone", "UTC", "time zone of a file in --source")
+	flags.StringVar(&f.currency, "currency", "USD", "currency of a file in --source")
 	flags.StringVar(&f.out, "out", "", "write versions to this folder of models instead of publishing them")
 	flags.StringVar(&f.through, "through", "", "use the history up to this day, such as 2026-09-30 (default: all of it)")
 	flags.StringVar(&f.config, "config", "", "configuration (default: config.yaml of the package)")
