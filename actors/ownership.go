@@ -105,7 +105,7 @@ func (s *shard) startTerm() {
 		// The shard is active once it reads this record back.
 		begin := &footfallv1.EpochBegin{Epoch: a.epoch, Token: a.token}
 		if a.meta.GetRules() == nil {
-			begin.Rules = fold.DefaultRules(s.host.cfg.Location)
+			begin.Rules, begin.Clock = fold.DefaultRules(s.host.cfg.Location), s.host.cfg.Clock
 		}
 		if err := s.appendControl(ctx, &footfallv1.Control{Node: s.host.cfg.Node, Kind: &footfallv1.Control_Epoch{Epoch: begin}}); err != nil && ctx.Err() == nil {
 			s.send(logFailed{inTerm{t}, err})

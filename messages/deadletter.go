@@ -39,6 +39,7 @@ const (
 	TypeEvent   = "footfall.v1.Event"
 	TypeBatch   = "footfall.v1.EventBatch"
 	TypeControl = "footfall.v1.Control"
+	TypeHistory = "footfall.v1.History"
 )
 
 // Content returns the content type of records and, for protobuf, the name of the message. Both are
@@ -51,6 +52,8 @@ func (t RecordType) Content() (contentType, name string) {
 		return ContentProtobuf, TypeBatch
 	case ControlRecord:
 		return ContentProtobuf, TypeControl
+	case HistoryRecord:
+		return ContentProtobuf, TypeHistory
 	case JSONRecord:
 		return ContentJSON, ""
 	default:
@@ -60,7 +63,7 @@ func (t RecordType) Content() (contentType, name string) {
 
 // RecordTypeOf returns the record type for the results of Content.
 func RecordTypeOf(contentType, name string) RecordType {
-	for _, t := range []RecordType{EventRecord, BatchRecord, ControlRecord, JSONRecord} {
+	for _, t := range []RecordType{EventRecord, BatchRecord, ControlRecord, JSONRecord, HistoryRecord} {
 		if c, n := t.Content(); c == contentType && n == name {
 			return t
 		}

@@ -17,6 +17,8 @@ const (
 	ControlRecord RecordType = 3
 	// JSONRecord holds events in any form that [SplitJSONEvents] reads.
 	JSONRecord RecordType = 4
+	// HistoryRecord holds one footfall.v1.History.
+	HistoryRecord RecordType = 5
 )
 
 // Record is one message of a shard's log.

@@ -61,6 +61,8 @@ func eachEventPrefetched(rec *messages.Record, places *[PrefetchWindow][]byte, p
 			rest = rest[n:]
 			return n
 		}
+	case messages.HistoryRecord:
+		return errors.New("a history that is not from a node, or is unreadable")
 	case messages.UnknownRecord:
 		return errors.New("the message is neither application/x-protobuf of type footfall.v1.Event or footfall.v1.EventBatch nor application/json, or it is compressed")
 	default:

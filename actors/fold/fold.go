@@ -42,12 +42,14 @@ type Fold struct {
 	shard     int
 	validator messages.Validator
 	// rules are the current rules of the log, nil until the first owner has written them.
-	rules      *footfallv1.Rules
-	epochRead  uint64
-	producers  producers
-	recent     recentMessages
-	early      earlyEvents
-	tombstones tombstones
+	rules     *footfallv1.Rules
+	epochRead uint64
+	// lastAccepted is the last time that a node has stamped into a record, in Unix milliseconds.
+	lastAccepted int64
+	producers    producers
+	recent       recentMessages
+	early        earlyEvents
+	tombstones   tombstones
 	// sent and received have the last sequences of the relays to and from other shards.
 	sent, received relaySequences
 	// parts are the relays of merged histories whose last part has not arrived.
@@ -74,6 +76,13 @@ type Fold struct {
 	imported, sameSettings bool
 	// relay is the relay that carried the event, nil if the event was published to this shard.
 	relay *footfallv1.Relay
+	// past is set if the event belongs to a history.
+	past bool
+
+	// admit, if set, is called instead of applying an event or relay: see [Screen].
+	admit func(customer string)
+	// onPastRelay, if set, receives the relays that the events of a history cause: see [Rehearsal].
+	onPastRelay func(*footfallv1.Relay)
 
 	decoder decoder
 	event   behavior.Event
@@ -92,6 +101,9 @@ type Result struct {
 	FieldError *messages.FieldError
 	// Erased is set if the event was refused because it predates the erasure of its customer.
 	Erased bool
+	// Resent is set if the event is a repeat by its producer's sequence, its message ID or its
+	// relay's sequence, and so has not reached the customer.
+	Resent bool
 	// Shard and Sequence identify the relay that forwarded the event to another shard. Sequence is
 	// 0 if there is none.
 	Shard    int
@@ -199,6 +211,10 @@ func (f *Fold) EachCustomer(rec *messages.Record, want func(id string)) {
 		f.eachCustomerOfControl(rec, want)
 		return
 	}
+	if IsHistory(rec) {
+		eachCustomerOfHistory(rec, want)
+		return
+	}
 	prefetch := func(_ int, raws [][]byte) {
 		for _, raw := range raws {
 			if id, ok := customerOf(rec.Type, raw, false); ok {
@@ -237,6 +253,9 @@ func (f *Fold) eachCustomerOfControl(rec *messages.Record, want func(id string))
 	case *footfallv1.Control_Relay:
 		want(k.Relay.GetCustomerId())
 		return
+	case *footfallv1.Control_Replacement:
+		want(k.Replacement.GetCustomerId())
+		return
 	case *footfallv1.Control_Refused:
 		return
 	}
@@ -257,11 +276,16 @@ func (f *Fold) Apply(rec *messages.Record, to Customers) error {
 	}
 	f.fromNode = rec.FromNode && rec.MessageID == messages.MessageID{}
 	if f.stamped = 0; rec.FromNode {
-		f.stamped = rec.Time
+		f.stamped, f.lastAccepted = rec.Time, cmp.Or(rec.Time, f.lastAccepted)
 	}
-	if rec.Type == messages.ControlRecord {
+	switch {
+	case rec.Type == messages.ControlRecord:
 		f.foldControl(rec, messages.Position{Offset: rec.Offset}, to)
-	} else {
+	case IsHistory(rec):
+		EachPastEvent(rec, func(index uint32, e *footfallv1.PastEvent) {
+			f.foldPast(messages.Position{Offset: rec.Offset, Index: index}, e, to)
+		})
+	default:
 		f.kind, f.republished = rec.Type, rec.FromNode && f.recent.seen(rec.MessageID)
 		prefetch := func(first int, raws [][]byte) {
 			for i, raw := range raws {
@@ -302,8 +326,8 @@ func (f *Fold) foldEvent(at messages.Position, raw []byte, to Customers) {
 	}
 	ev, fieldErr := f.decoder.decode(f.kind, raw, f.shard, &f.validator, &f.event)
 	f.imported = strings.HasPrefix(ev.producer, ImportProducer) || f.event.Import != 0
-	if f.event.Import == 0 { // a publisher's own clock may be wrong, but no event is older than the log
-		f.event.AsOf = cmp.Or(f.stamped, max(f.event.Time, f.DayEnd))
+	if f.event.Import == 0 {
+		f.event.AsOf = f.acceptedAt()
 	}
 	switch {
 	case fieldErr != nil:
@@ -314,10 +338,17 @@ func (f *Fold) foldEvent(at messages.Position, raw []byte, to Customers) {
 		f.holdEarly(ev, f.event.Time, to)
 	case ev.producer != "" && f.isResent(ev):
 		f.reportRepeated(ev, to)
+	case f.admit != nil:
+		f.Newest = max(f.Newest, f.event.Time)
+		f.admit(ev.customer)
 	default:
 		f.applyEvent(ev.customer, ev.event, to)
 	}
 }
+
+// acceptedAt returns when the current event was accepted, in Unix milliseconds. A publisher's own
+// clock may be wrong, but no event is older than the log.
+func (f *Fold) acceptedAt() int64 { return cmp.Or(f.stamped, max(f.event.Time, f.DayEnd)) }
 
 // isResent reports whether the producer has already sent the event. An order, refund or void whose
 // sequence is too old to check counts as new, because the customer's record recognises these by ID.
@@ -334,18 +365,23 @@ func (f *Fold) isResent(ev header) bool {
 
 func (f *Fold) reportRepeated(ev header, to Customers) {
 	f.Repeated++
-	f.result = Result{Outcome: behavior.Repeated}
+	f.result = Result{Outcome: behavior.Repeated, Resent: true}
 	f.report(f.at, ev.customer, ev.event, to)
 }
 
 // report reports the result of the event at a position.
 func (f *Fold) report(at messages.Position, customer, event string, to Customers) {
 	f.Outcomes.add(at, &f.result)
+	f.recordChanges(at)
+	to.EventFolded(customer, event, &f.result)
+}
+
+// recordChanges records the changes of orders, refunds and the visible ID at a position.
+func (f *Fold) recordChanges(at messages.Position) {
 	if f.changes.Reidentified || len(f.changes.Orders) > 0 {
 		f.Outcomes.addChanges(at, &f.changes)
 		f.changes = behavior.Changes{}
 	}
-	to.EventFolded(customer, event, &f.result)
 }
 
 // applyEvent folds the decoded event into a customer.
@@ -466,7 +502,7 @@ func (f *Fold) foldControl(rec *messages.Record, at messages.Position, to Custom
 }
 
 func (f *Fold) applyControl(c *footfallv1.Control, to Customers) error {
-	if c.GetRelay() == nil && c.GetRefused() == nil {
+	if c.GetRelay() == nil && c.GetRefused() == nil && c.GetReplacement() == nil {
 		f.Outcomes.add(f.at, &Result{Outcome: behavior.Applied})
 	}
 	switch k := c.GetKind().(type) {
@@ -496,6 +532,10 @@ func (f *Fold) applyControl(c *footfallv1.Control, to Customers) error {
 		to.DayEnded(day)
 	case *footfallv1.Control_Clock:
 		f.Clock = k.Clock.GetMode()
+	case *footfallv1.Control_Tombstones:
+		f.tombstones.inherit(k.Tombstones)
+	case *footfallv1.Control_Replacement:
+		f.replace(k.Replacement, to)
 	case *footfallv1.Control_Rules:
 		if err := f.SetRules(k.Rules); err != nil {
 			return err
@@ -529,8 +569,8 @@ func (f *Fold) Save(m *footfallv1.CheckpointMeta) {
 		m.LastTick = behavior.FormatDate(f.LastTick)
 	}
 	m.Producers, m.Origins = f.producers.marks(), f.recent.bytes()
-	m.Rules, m.NewestEvent = f.rules, f.Newest
-	m.Early, m.Tombstones = slices.Clone(f.early.events), f.tombstones.list()
+	m.Rules, m.NewestEvent, m.LastAccepted = f.rules, f.Newest, f.lastAccepted
+	m.Early, m.Tombstones, m.EarlierKeys = slices.Clone(f.early.events), f.tombstones.list(), slices.Clone(f.tombstones.earlier)
 	m.Relayed, m.Received = f.sent.list(), f.received.list()
 	m.Events, m.Repeated, m.Rejected, m.Parts = f.Events, f.Repeated, f.Rejected, slices.Clone(f.parts)
 	m.Corrected, m.Held, m.Forgotten = f.Corrected, f.Held, f.Erased
@@ -559,9 +599,9 @@ func (f *Fold) Restore(m *footfallv1.CheckpointMeta) error {
 		}
 		f.endDay(day)
 	}
-	f.Newest = m.GetNewestEvent()
+	f.Newest, f.lastAccepted = m.GetNewestEvent(), m.GetLastAccepted()
 	f.early.restore(m.GetEarly())
-	f.tombstones.restore(m.GetTombstones())
+	f.tombstones.restore(m)
 	f.sent.restore(m.GetRelayed())
 	f.received.restore(m.GetReceived())
 	f.producers = restoreProducers(m.GetProducers())

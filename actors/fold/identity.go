@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/behavior"
@@ -21,8 +22,8 @@ import (
 // merge. The shard of a redirecting ID forwards its state and all later events to the primary's
 // log, as relays. Sequences let the receiver drop repeated relays.
 
-// sortsFirst reports whether a becomes the primary ID if a and b are merged.
-func sortsFirst(a, b string) bool {
+// SortsFirst reports whether a becomes the primary ID if a and b are merged.
+func SortsFirst(a, b string) bool {
 	guestA, guestB := strings.HasPrefix(a, messages.GuestPrefix), strings.HasPrefix(b, messages.GuestPrefix)
 	if guestA != guestB {
 		return guestB
@@ -33,12 +34,19 @@ func sortsFirst(a, b string) bool {
 // sendRelay sends a relay to the shard of a customer. It fills in the source, the sequence and, if
 // the relay has none, the current event.
 func (f *Fold) sendRelay(customer string, r *footfallv1.Relay, to Customers) {
-	shard := messages.ShardOf(customer, f.validator.Shards)
-	r.Source, r.Sequence, r.CustomerId = uint32(f.shard), f.sent.next(shard), strings.Clone(customer)
-	r.From, r.Accepted = strings.Clone(r.GetFrom()), f.event.AsOf
+	if f.past && f.onPastRelay == nil { // the receiver's history has it
+		return
+	}
+	r.CustomerId, r.From, r.Accepted = strings.Clone(customer), strings.Clone(r.GetFrom()), f.event.AsOf
 	if r.Event == nil {
 		r.Event = f.Message()
 	}
+	if f.past {
+		f.onPastRelay(r)
+		return
+	}
+	shard := messages.ShardOf(customer, f.validator.Shards)
+	r.Source, r.Sequence = uint32(f.shard), f.sent.next(shard)
 	f.result.Shard, f.result.Sequence = shard, r.GetSequence()
 	to.SendRelay(shard, r)
 }
@@ -118,7 +126,7 @@ func (f *Fold) link(id, agreed string, to Customers) {
 		f.result.Outcome = to.Apply(id, &f.event, f.place) // the name of the last identify
 	case rec.Shared():
 		f.refuseShared(id, other)
-	case asks, sortsFirst(id, other):
+	case asks, SortsFirst(id, other):
 		if _, waits := f.pendingLinks[id]; asks && !waits {
 			f.pendingLinks[strings.Clone(id)] = other
 		}
@@ -142,7 +150,7 @@ func (f *Fold) receiveLink(id, from string, answer bool, to Customers) {
 	switch until, erased := f.tombstones.erasedUntil(id, f.event.Time); {
 	case !erased:
 		f.link(id, from, to)
-	case sortsFirst(id, from) && !to.Record(id).Shared(): // mergeState erases the history
+	case SortsFirst(id, from) && !to.Record(id).Shared(): // mergeState erases the history
 		f.result.Outcome = behavior.Redirected
 		f.sendRelay(from, &footfallv1.Relay{From: id, Link: true}, to)
 	case answer && from != "" && from != id: // the erase came after the identify, so it covers both IDs
@@ -225,9 +233,9 @@ func loadHistory(state []byte, pages [][]byte) (h behavior.History, err error) {
 
 // receiveRelay folds a relay from another shard.
 func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
-	if !f.received.advance(r.GetSource(), r.GetSequence()) {
+	if !f.past && !f.received.advance(r.GetSource(), r.GetSequence()) {
 		f.Repeated++
-		f.Outcomes.add(f.at, &Result{Outcome: behavior.Repeated})
+		f.Outcomes.add(f.at, &Result{Outcome: behavior.Repeated, Resent: true})
 		return nil
 	}
 	if err := behavior.Flatten(r.GetEvent(), &f.event); err != nil {
@@ -239,10 +247,11 @@ func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 	defer func() { f.relay = nil }()
 	f.place = NotPrefetched
 	id, event := r.GetCustomerId(), r.GetEvent().GetEventId()
-	answer := (r.GetLink() || r.GetLinkRefused() || r.MergeState != nil) && f.pendingLinks[id] == f.event.Name
-	if answer {
-		delete(f.pendingLinks, id)
+	if f.admit != nil {
+		f.admit(id)
+		return nil
 	}
+	answer := f.endPendingLink(r)
 	switch {
 	case KeepsNewer(r):
 		f.result = Result{Outcome: behavior.Applied}
@@ -289,6 +298,17 @@ func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 	f.Count(f.result.Outcome)
 	f.report(f.at, id, event, to)
 	return nil
+}
+
+// endPendingLink reports whether a relay is the answer that its customer has waited for, and ends
+// the wait then.
+func (f *Fold) endPendingLink(r *footfallv1.Relay) bool {
+	id := r.GetCustomerId()
+	answer := (r.GetLink() || r.GetLinkRefused() || r.MergeState != nil) && f.pendingLinks[id] == r.GetEvent().GetIdentify().GetKnownAs()
+	if answer {
+		delete(f.pendingLinks, id)
+	}
+	return answer
 }
 
 // mergeState merges the state of another ID into a customer.
@@ -338,6 +358,19 @@ func (f *Fold) mergeErased(id string, other behavior.History, from string, until
 	}
 	f.merge(id, other, from, until, to)
 	f.result = Result{Outcome: behavior.Joined}
+}
+
+// NewerPart returns a copy of a relay with a merged history, without the events up to a time in
+// Unix milliseconds. It returns nil if there are no newer events, or if the history has several parts.
+func NewerPart(r *footfallv1.Relay, until int64, cal *behavior.Calendar) *footfallv1.Relay {
+	other, err := loadHistory(r.GetMergeState(), r.GetPages())
+	if err != nil || other.Record.LastEvent() <= until {
+		return nil
+	}
+	env := behavior.Env{Calendar: cal, Pages: behavior.PageMap{}}
+	out, newer := proto.CloneOf(r), env.Merge(nil, other, r.GetFrom(), until)
+	out.MergeState, out.Pages = newer, clonePages(newer, env.Pages)
+	return out
 }
 
 // KeepsNewer reports whether a relay erases only the events up to its time, because newer ones of

@@ -42,6 +42,9 @@ type outcomeRun struct {
 // OutcomesPrefix is the prefix of the names of the shard values that hold outcomes.
 const OutcomesPrefix = "outcomes/"
 
+// ResentReason is the reason of a repeat that has not reached the customer: see [Result].
+const ResentReason = "resent"
+
 // OutcomesName returns the name of the part that ends at an offset. Names sort by offset.
 func OutcomesName(end uint64) string { return fmt.Sprintf("%s%016x", OutcomesPrefix, end) }
 
@@ -61,6 +64,8 @@ func (o *Outcomes) addOther(at messages.Position, r *Result) {
 	outcome := uint64(r.Outcome)
 	if r.FieldError != nil {
 		outcome += 16 * o.reasonNumber(r.FieldError.Error())
+	} else if r.Resent {
+		outcome += 16 * o.reasonNumber(ResentReason)
 	}
 	if o.open && o.last.outcome == outcome {
 		o.last.last = at

@@ -7,6 +7,8 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -32,10 +34,17 @@ func (f *Fold) ErasureMark(id string) uint64 { return f.tombstones.mark(id) }
 
 // tombstones records the erased customers, by the keyed hashes of their IDs.
 type tombstones struct {
-	key  []byte
-	byID map[uint64]tombstone
+	key []byte
+	// earlier has the keys of the tombstones that a rebuild has taken over. Hashes cannot be
+	// converted to another key.
+	earlier []*footfallv1.EraseKey
+	byID    map[uint64]tombstone
 	// latest is the maximum of all times. Most events are newer and need no lookup.
 	latest int64
+	// lastID and lastStone cache the last lookup, because imports and histories come customer by
+	// customer.
+	lastID    []byte
+	lastStone tombstone
 }
 
 // tombstone has the time up to which events are refused, and the last erase event.
@@ -44,7 +53,39 @@ type tombstone struct {
 	event uint64
 }
 
-func (t *tombstones) hash(id string) uint64 { return HashErased(t.key, id) }
+// find returns the tombstone of an ID, or the zero value.
+func (t *tombstones) find(id string) tombstone {
+	if len(t.byID) == 0 {
+		return tombstone{}
+	}
+	if id == string(t.lastID) && id != "" {
+		return t.lastStone
+	}
+	stone := t.byID[HashErased(t.key, id)]
+	for _, k := range slices.Backward(t.earlier) {
+		if messages.ShardOf(id, int(k.GetShards())) != int(k.GetShard()) {
+			continue
+		}
+		if other := t.byID[HashErased(k.GetKey(), id)]; other.until > stone.until {
+			stone = other
+		}
+	}
+	t.lastID, t.lastStone = append(t.lastID[:0], id...), stone
+	return stone
+}
+
+// inherit adds tombstones of an earlier log.
+func (t *tombstones) inherit(from *footfallv1.Tombstones) {
+	key := from.GetKey()
+	if key.GetShards() > 0 && !slices.ContainsFunc(t.earlier, func(k *footfallv1.EraseKey) bool { return proto.Equal(k, key) }) {
+		t.earlier = append(t.earlier, key)
+	}
+	for _, s := range from.GetTombstones() {
+		if s.GetUntil() >= t.byID[s.GetCustomer()].until {
+			t.put(s.GetCustomer(), tombstone{s.GetUntil(), s.GetEvent()})
+		}
+	}
+}
 
 // HashErased returns the keyed hash that replaces the ID of an erased customer. key is the erase
 // key of the log's rules.
@@ -60,35 +101,31 @@ func (t *tombstones) erasedUntil(id string, at int64) (ms int64, erased bool) {
 	if at > t.latest || len(t.byID) == 0 {
 		return 0, false
 	}
-	stone, known := t.byID[t.hash(id)]
-	return stone.until, known && at <= stone.until
+	stone := t.find(id)
+	return stone.until, stone != tombstone{} && at <= stone.until
 }
 
 // mark implements [Fold.ErasureMark].
 func (t *tombstones) mark(id string) uint64 {
-	if len(t.byID) == 0 {
-		return 0
-	}
-	stone := t.byID[t.hash(id)]
+	stone := t.find(id)
 	return stone.event + uint64(stone.until)
 }
 
 // erasedBy reports whether an event is the last one that has erased a customer.
 func (t *tombstones) erasedBy(id string, event uint64) bool {
-	stone, known := t.byID[t.hash(id)]
-	return known && stone.event == event
+	stone := t.find(id)
+	return stone != tombstone{} && stone.event == event
 }
 
 func (t *tombstones) add(id string, until int64, event uint64) {
-	h := t.hash(id)
-	t.put(h, tombstone{max(t.byID[h].until, until), event})
+	t.put(HashErased(t.key, id), tombstone{max(t.find(id).until, until), event})
 }
 
 func (t *tombstones) put(hash uint64, stone tombstone) {
 	if t.byID == nil {
 		t.byID = map[uint64]tombstone{}
 	}
-	t.byID[hash] = stone
+	t.byID[hash], t.lastID = stone, t.lastID[:0]
 	t.latest = max(t.latest, stone.until)
 }
 
@@ -100,9 +137,9 @@ func (t *tombstones) list() (out []*footfallv1.Tombstone) {
 	return out
 }
 
-func (t *tombstones) restore(list []*footfallv1.Tombstone) {
-	t.byID, t.latest = nil, 0
-	for _, s := range list {
+func (t *tombstones) restore(m *footfallv1.CheckpointMeta) {
+	*t = tombstones{key: m.GetRules().GetEraseKey(), earlier: slices.Clone(m.GetEarlierKeys())}
+	for _, s := range m.GetTombstones() {
 		t.put(s.GetCustomer(), tombstone{s.GetUntil(), s.GetEvent()})
 	}
 }
@@ -110,10 +147,17 @@ func (t *tombstones) restore(list []*footfallv1.Tombstone) {
 // ErasedIn returns a function that reports whether a customer's event at a time, in Unix
 // milliseconds, predates an erasure in a checkpoint.
 func ErasedIn(m *footfallv1.CheckpointMeta) func(id string, at int64) bool {
-	t := &tombstones{key: m.GetRules().GetEraseKey()}
-	t.restore(m.GetTombstones())
+	erasedUntil := ErasedUntilIn(m)
 	return func(id string, at int64) bool {
-		_, erased := t.erasedUntil(id, at)
+		_, erased := erasedUntil(id, at)
 		return erased
 	}
+}
+
+// ErasedUntilIn is like [ErasedIn]. Its function also returns the time up to which events are
+// refused. Neither function is safe for concurrent use.
+func ErasedUntilIn(m *footfallv1.CheckpointMeta) func(id string, at int64) (until int64, erased bool) {
+	t := &tombstones{}
+	t.restore(m)
+	return t.erasedUntil
 }

@@ -16,7 +16,7 @@ type Event struct {
 	// Position is unique in the shard. An early event appears a second time, at the position of the
 	// control record that released it.
 	Position messages.Position
-	// Record is the message that has the position.
+	// Record is the message that has the position. In a history, its time is the event's own.
 	Record *messages.Record
 	// CustomerID is the ID under which the shard has folded the event, as far as it can be read.
 	CustomerID string
@@ -30,8 +30,9 @@ type Event struct {
 	// Raw has the event's own bytes. Type says how to read them.
 	Raw  []byte
 	Type messages.RecordType
-	// Outcome is the name of a [behavior.Outcome], and Reason says why an event was refused. A
-	// redirected event appears again as a relay in the log of the primary ID's shard.
+	// Outcome is the name of a [behavior.Outcome], and Reason says why an event was refused, or
+	// is [fold.ResentReason]. A redirected event appears again as a relay in the log of the primary
+	// ID's shard.
 	Outcome, Reason string
 	// Changes are the fold's changes of the customer's orders, refunds and visible ID.
 	Changes behavior.Changes
@@ -131,6 +132,8 @@ type eventReader struct {
 	validator messages.Validator
 	event     Event
 	purchase  messages.ScannedPurchase
+	// past is a copy of a history, with the time of the current event.
+	past messages.Record
 }
 
 var applied = behavior.Applied.String()
@@ -166,6 +169,15 @@ func (r *eventReader) readRecord(p *fold.OutcomesPart, rec *messages.Record) (er
 		}
 		return err
 	}
+	if fold.IsHistory(rec) {
+		r.past = *rec
+		rec = &r.past
+		fold.EachPastEvent(rec, func(index uint32, e *footfallv1.PastEvent) {
+			rec.Time = e.GetAccepted()
+			one(index, messages.RecordType(e.GetType()), e.GetBody())
+		})
+		return err
+	}
 	kind := messages.EventRecord
 	if rec.Type == messages.JSONRecord {
 		kind = rec.Type
@@ -190,7 +202,7 @@ func (e *Event) decode() {
 			e.decode()
 			return
 		}
-		e.Control, e.Event, e.CustomerID = c, c.GetRelay().GetEvent(), c.GetRelay().GetCustomerId()
+		e.Control, e.Event, e.CustomerID = c, c.GetRelay().GetEvent(), fold.CustomerOfControl(c)
 	case messages.JSONRecord:
 		ev, fieldErr := messages.DecodeJSONEvent(e.Raw)
 		if fieldErr != nil {

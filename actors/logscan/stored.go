@@ -88,6 +88,14 @@ func countEvents(rec *messages.Record, ids map[string]bool) (n uint64) {
 		}
 		return n
 	}
+	if fold.IsHistory(rec) {
+		fold.EachPastEvent(rec, func(_ uint32, e *footfallv1.PastEvent) {
+			if ids[fold.CustomerOfPast(e)] {
+				n++
+			}
+		})
+		return n
+	}
 	_ = fold.EachEvent(rec, func(_ uint32, raw []byte) { // the fold reports unreadable records
 		if ids[fold.CustomerID(rec.Type, raw)] {
 			n++

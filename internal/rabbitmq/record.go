@@ -68,6 +68,8 @@ func recordType(d *amqp.Delivery) messages.RecordType {
 			return messages.BatchRecord
 		case messages.TypeControl:
 			return messages.ControlRecord
+		case messages.TypeHistory:
+			return messages.HistoryRecord
 		}
 	case messages.ContentJSON:
 		return messages.JSONRecord

@@ -210,6 +210,10 @@ func controlKind(c *footfallv1.Control) string {
 		return "clock"
 	case *footfallv1.Control_Rules:
 		return "rules"
+	case *footfallv1.Control_Tombstones:
+		return "tombstones"
+	case *footfallv1.Control_Replacement:
+		return "replacement"
 	default:
 		return ""
 	}

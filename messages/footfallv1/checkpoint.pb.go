@@ -62,8 +62,12 @@ type CheckpointMeta struct {
 	Early []*EarlyEvent `protobuf:"bytes,18,rep,name=early,proto3" json:"early,omitempty"`
 	// The time of the newest event, Unix milliseconds.
 	NewestEvent int64 `protobuf:"varint,19,opt,name=newest_event,json=newestEvent,proto3" json:"newest_event,omitempty"`
+	// When a node wrote the last folded message, Unix milliseconds.
+	LastAccepted int64 `protobuf:"varint,37,opt,name=last_accepted,json=lastAccepted,proto3" json:"last_accepted,omitempty"`
 	// The tombstones of erased customers.
 	Tombstones []*Tombstone `protobuf:"bytes,20,rep,name=tombstones,proto3" json:"tombstones,omitempty"`
+	// The keys of the tombstones that come from earlier logs.
+	EarlierKeys []*EraseKey `protobuf:"bytes,36,rep,name=earlier_keys,json=earlierKeys,proto3" json:"earlier_keys,omitempty"`
 	// The last sequence of relays to and from other shards.
 	Relayed  []*RelayMark `protobuf:"bytes,21,rep,name=relayed,proto3" json:"relayed,omitempty"`
 	Received []*RelayMark `protobuf:"bytes,22,rep,name=received,proto3" json:"received,omitempty"`
@@ -269,9 +273,23 @@ func (x *CheckpointMeta) GetNewestEvent() int64 {
 	return 0
 }
 
+func (x *CheckpointMeta) GetLastAccepted() int64 {
+	if x != nil {
+		return x.LastAccepted
+	}
+	return 0
+}
+
 func (x *CheckpointMeta) GetTombstones() []*Tombstone {
 	if x != nil {
 		return x.Tombstones
+	}
+	return nil
+}
+
+func (x *CheckpointMeta) GetEarlierKeys() []*EraseKey {
+	if x != nil {
+		return x.EarlierKeys
 	}
 	return nil
 }
@@ -1199,70 +1217,6 @@ func (x *EventChanges) GetShared() bool {
 	return false
 }
 
-// Tombstone refuses late events of an erased customer.
-type Tombstone struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The keyed hash of the customer ID.
-	Customer uint64 `protobuf:"fixed64,1,opt,name=customer,proto3" json:"customer,omitempty"`
-	// Events up to this time are refused, Unix milliseconds.
-	Until int64 `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`
-	// The hash of the last erase event's ID. That event has no effect when it comes again.
-	Event         uint64 `protobuf:"fixed64,3,opt,name=event,proto3" json:"event,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Tombstone) Reset() {
-	*x = Tombstone{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Tombstone) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Tombstone) ProtoMessage() {}
-
-func (x *Tombstone) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Tombstone.ProtoReflect.Descriptor instead.
-func (*Tombstone) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{10}
-}
-
-func (x *Tombstone) GetCustomer() uint64 {
-	if x != nil {
-		return x.Customer
-	}
-	return 0
-}
-
-func (x *Tombstone) GetUntil() int64 {
-	if x != nil {
-		return x.Until
-	}
-	return 0
-}
-
-func (x *Tombstone) GetEvent() uint64 {
-	if x != nil {
-		return x.Event
-	}
-	return 0
-}
-
 type RelayMark struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -1273,7 +1227,7 @@ type RelayMark struct {
 
 func (x *RelayMark) Reset() {
 	*x = RelayMark{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1285,7 +1239,7 @@ func (x *RelayMark) String() string {
 func (*RelayMark) ProtoMessage() {}
 
 func (x *RelayMark) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1298,7 +1252,7 @@ func (x *RelayMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayMark.ProtoReflect.Descriptor instead.
 func (*RelayMark) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RelayMark) GetShard() uint32 {
@@ -1325,7 +1279,7 @@ type PendingRelay struct {
 
 func (x *PendingRelay) Reset() {
 	*x = PendingRelay{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[12]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1337,7 +1291,7 @@ func (x *PendingRelay) String() string {
 func (*PendingRelay) ProtoMessage() {}
 
 func (x *PendingRelay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[12]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1350,7 +1304,7 @@ func (x *PendingRelay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingRelay.ProtoReflect.Descriptor instead.
 func (*PendingRelay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PendingRelay) GetShard() uint32 {
@@ -1381,7 +1335,7 @@ type ProducerMark struct {
 
 func (x *ProducerMark) Reset() {
 	*x = ProducerMark{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[13]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1393,7 +1347,7 @@ func (x *ProducerMark) String() string {
 func (*ProducerMark) ProtoMessage() {}
 
 func (x *ProducerMark) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[13]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1406,7 +1360,7 @@ func (x *ProducerMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerMark.ProtoReflect.Descriptor instead.
 func (*ProducerMark) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ProducerMark) GetProducer() string {
@@ -1440,7 +1394,7 @@ type ModelRef struct {
 
 func (x *ModelRef) Reset() {
 	*x = ModelRef{}
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[14]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1452,7 +1406,7 @@ func (x *ModelRef) String() string {
 func (*ModelRef) ProtoMessage() {}
 
 func (x *ModelRef) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_checkpoint_proto_msgTypes[14]
+	mi := &file_footfall_v1_checkpoint_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1465,7 +1419,7 @@ func (x *ModelRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelRef.ProtoReflect.Descriptor instead.
 func (*ModelRef) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_checkpoint_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ModelRef) GetModel() string {
@@ -1486,7 +1440,7 @@ var File_footfall_v1_checkpoint_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1cfootfall/v1/checkpoint.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\"\xd9\v\n" +
+	"\x1cfootfall/v1/checkpoint.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\"\xb8\f\n" +
 	"\x0eCheckpointMeta\x12\x1f\n" +
 	"\vnext_offset\x18\x01 \x01(\x04R\n" +
 	"nextOffset\x12\x10\n" +
@@ -1510,10 +1464,12 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\aserving\x18\x10 \x03(\v2\x15.footfall.v1.ModelRefR\aserving\x12(\n" +
 	"\x05rules\x18\x11 \x01(\v2\x12.footfall.v1.RulesR\x05rules\x12-\n" +
 	"\x05early\x18\x12 \x03(\v2\x17.footfall.v1.EarlyEventR\x05early\x12!\n" +
-	"\fnewest_event\x18\x13 \x01(\x03R\vnewestEvent\x126\n" +
+	"\fnewest_event\x18\x13 \x01(\x03R\vnewestEvent\x12#\n" +
+	"\rlast_accepted\x18% \x01(\x03R\flastAccepted\x126\n" +
 	"\n" +
 	"tombstones\x18\x14 \x03(\v2\x16.footfall.v1.TombstoneR\n" +
-	"tombstones\x120\n" +
+	"tombstones\x128\n" +
+	"\fearlier_keys\x18$ \x03(\v2\x15.footfall.v1.EraseKeyR\vearlierKeys\x120\n" +
 	"\arelayed\x18\x15 \x03(\v2\x16.footfall.v1.RelayMarkR\arelayed\x122\n" +
 	"\breceived\x18\x16 \x03(\v2\x16.footfall.v1.RelayMarkR\breceived\x123\n" +
 	"\apending\x18\x17 \x03(\v2\x19.footfall.v1.PendingRelayR\apending\x12\x1c\n" +
@@ -1609,11 +1565,7 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"visible_id\x18\x04 \x01(\tH\x00R\tvisibleId\x88\x01\x01\x12\x16\n" +
 	"\x06shared\x18\x05 \x01(\bR\x06sharedB\r\n" +
-	"\v_visible_id\"S\n" +
-	"\tTombstone\x12\x1a\n" +
-	"\bcustomer\x18\x01 \x01(\x06R\bcustomer\x12\x14\n" +
-	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x14\n" +
-	"\x05event\x18\x03 \x01(\x06R\x05event\"=\n" +
+	"\v_visible_id\"=\n" +
 	"\tRelayMark\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\"N\n" +
@@ -1640,7 +1592,7 @@ func file_footfall_v1_checkpoint_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_checkpoint_proto_rawDescData
 }
 
-var file_footfall_v1_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_footfall_v1_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_footfall_v1_checkpoint_proto_goTypes = []any{
 	(*CheckpointMeta)(nil),    // 0: footfall.v1.CheckpointMeta
 	(*EvaluatedAudience)(nil), // 1: footfall.v1.EvaluatedAudience
@@ -1652,43 +1604,45 @@ var file_footfall_v1_checkpoint_proto_goTypes = []any{
 	(*EarlyEvent)(nil),        // 7: footfall.v1.EarlyEvent
 	(*Outcomes)(nil),          // 8: footfall.v1.Outcomes
 	(*EventChanges)(nil),      // 9: footfall.v1.EventChanges
-	(*Tombstone)(nil),         // 10: footfall.v1.Tombstone
-	(*RelayMark)(nil),         // 11: footfall.v1.RelayMark
-	(*PendingRelay)(nil),      // 12: footfall.v1.PendingRelay
-	(*ProducerMark)(nil),      // 13: footfall.v1.ProducerMark
-	(*ModelRef)(nil),          // 14: footfall.v1.ModelRef
-	nil,                       // 15: footfall.v1.CheckpointMeta.PendingLinksEntry
-	nil,                       // 16: footfall.v1.Delivery.SuppressedCountsEntry
-	(ClockMode)(0),            // 17: footfall.v1.ClockMode
-	(*Relay)(nil),             // 18: footfall.v1.Relay
-	(*Rules)(nil),             // 19: footfall.v1.Rules
+	(*RelayMark)(nil),         // 10: footfall.v1.RelayMark
+	(*PendingRelay)(nil),      // 11: footfall.v1.PendingRelay
+	(*ProducerMark)(nil),      // 12: footfall.v1.ProducerMark
+	(*ModelRef)(nil),          // 13: footfall.v1.ModelRef
+	nil,                       // 14: footfall.v1.CheckpointMeta.PendingLinksEntry
+	nil,                       // 15: footfall.v1.Delivery.SuppressedCountsEntry
+	(ClockMode)(0),            // 16: footfall.v1.ClockMode
+	(*Relay)(nil),             // 17: footfall.v1.Relay
+	(*Rules)(nil),             // 18: footfall.v1.Rules
+	(*Tombstone)(nil),         // 19: footfall.v1.Tombstone
+	(*EraseKey)(nil),          // 20: footfall.v1.EraseKey
 }
 var file_footfall_v1_checkpoint_proto_depIdxs = []int32{
-	17, // 0: footfall.v1.CheckpointMeta.clock:type_name -> footfall.v1.ClockMode
-	13, // 1: footfall.v1.CheckpointMeta.producers:type_name -> footfall.v1.ProducerMark
-	14, // 2: footfall.v1.CheckpointMeta.models:type_name -> footfall.v1.ModelRef
-	18, // 3: footfall.v1.CheckpointMeta.parts:type_name -> footfall.v1.Relay
-	15, // 4: footfall.v1.CheckpointMeta.pending_links:type_name -> footfall.v1.CheckpointMeta.PendingLinksEntry
-	14, // 5: footfall.v1.CheckpointMeta.serving:type_name -> footfall.v1.ModelRef
-	19, // 6: footfall.v1.CheckpointMeta.rules:type_name -> footfall.v1.Rules
+	16, // 0: footfall.v1.CheckpointMeta.clock:type_name -> footfall.v1.ClockMode
+	12, // 1: footfall.v1.CheckpointMeta.producers:type_name -> footfall.v1.ProducerMark
+	13, // 2: footfall.v1.CheckpointMeta.models:type_name -> footfall.v1.ModelRef
+	17, // 3: footfall.v1.CheckpointMeta.parts:type_name -> footfall.v1.Relay
+	14, // 4: footfall.v1.CheckpointMeta.pending_links:type_name -> footfall.v1.CheckpointMeta.PendingLinksEntry
+	13, // 5: footfall.v1.CheckpointMeta.serving:type_name -> footfall.v1.ModelRef
+	18, // 6: footfall.v1.CheckpointMeta.rules:type_name -> footfall.v1.Rules
 	7,  // 7: footfall.v1.CheckpointMeta.early:type_name -> footfall.v1.EarlyEvent
-	10, // 8: footfall.v1.CheckpointMeta.tombstones:type_name -> footfall.v1.Tombstone
-	11, // 9: footfall.v1.CheckpointMeta.relayed:type_name -> footfall.v1.RelayMark
-	11, // 10: footfall.v1.CheckpointMeta.received:type_name -> footfall.v1.RelayMark
-	12, // 11: footfall.v1.CheckpointMeta.pending:type_name -> footfall.v1.PendingRelay
-	1,  // 12: footfall.v1.CheckpointMeta.evaluated:type_name -> footfall.v1.EvaluatedAudience
-	2,  // 13: footfall.v1.CheckpointMeta.resync:type_name -> footfall.v1.Resync
-	6,  // 14: footfall.v1.Delivery.set_aside:type_name -> footfall.v1.SetAside
-	16, // 15: footfall.v1.Delivery.suppressed_counts:type_name -> footfall.v1.Delivery.SuppressedCountsEntry
-	4,  // 16: footfall.v1.Delivery.suppressed:type_name -> footfall.v1.SuppressedEntry
-	7,  // 17: footfall.v1.Outcomes.released:type_name -> footfall.v1.EarlyEvent
-	9,  // 18: footfall.v1.Outcomes.changes:type_name -> footfall.v1.EventChanges
-	18, // 19: footfall.v1.PendingRelay.relay:type_name -> footfall.v1.Relay
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	19, // 8: footfall.v1.CheckpointMeta.tombstones:type_name -> footfall.v1.Tombstone
+	20, // 9: footfall.v1.CheckpointMeta.earlier_keys:type_name -> footfall.v1.EraseKey
+	10, // 10: footfall.v1.CheckpointMeta.relayed:type_name -> footfall.v1.RelayMark
+	10, // 11: footfall.v1.CheckpointMeta.received:type_name -> footfall.v1.RelayMark
+	11, // 12: footfall.v1.CheckpointMeta.pending:type_name -> footfall.v1.PendingRelay
+	1,  // 13: footfall.v1.CheckpointMeta.evaluated:type_name -> footfall.v1.EvaluatedAudience
+	2,  // 14: footfall.v1.CheckpointMeta.resync:type_name -> footfall.v1.Resync
+	6,  // 15: footfall.v1.Delivery.set_aside:type_name -> footfall.v1.SetAside
+	15, // 16: footfall.v1.Delivery.suppressed_counts:type_name -> footfall.v1.Delivery.SuppressedCountsEntry
+	4,  // 17: footfall.v1.Delivery.suppressed:type_name -> footfall.v1.SuppressedEntry
+	7,  // 18: footfall.v1.Outcomes.released:type_name -> footfall.v1.EarlyEvent
+	9,  // 19: footfall.v1.Outcomes.changes:type_name -> footfall.v1.EventChanges
+	17, // 20: footfall.v1.PendingRelay.relay:type_name -> footfall.v1.Relay
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_checkpoint_proto_init() }
@@ -1704,7 +1658,7 @@ func file_footfall_v1_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_checkpoint_proto_rawDesc), len(file_footfall_v1_checkpoint_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -85,6 +85,8 @@ type Control struct {
 	//	*Control_Rules
 	//	*Control_Relay
 	//	*Control_Refused
+	//	*Control_Tombstones
+	//	*Control_Replacement
 	//	*Control_Decided
 	Kind          isControl_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
@@ -189,6 +191,24 @@ func (x *Control) GetRefused() *RefusedEvent {
 	return nil
 }
 
+func (x *Control) GetTombstones() *Tombstones {
+	if x != nil {
+		if x, ok := x.Kind.(*Control_Tombstones); ok {
+			return x.Tombstones
+		}
+	}
+	return nil
+}
+
+func (x *Control) GetReplacement() *Replacement {
+	if x != nil {
+		if x, ok := x.Kind.(*Control_Replacement); ok {
+			return x.Replacement
+		}
+	}
+	return nil
+}
+
 func (x *Control) GetDecided() *Decided {
 	if x != nil {
 		if x, ok := x.Kind.(*Control_Decided); ok {
@@ -226,6 +246,14 @@ type Control_Refused struct {
 	Refused *RefusedEvent `protobuf:"bytes,7,opt,name=refused,proto3,oneof"`
 }
 
+type Control_Tombstones struct {
+	Tombstones *Tombstones `protobuf:"bytes,8,opt,name=tombstones,proto3,oneof"`
+}
+
+type Control_Replacement struct {
+	Replacement *Replacement `protobuf:"bytes,9,opt,name=replacement,proto3,oneof"`
+}
+
 type Control_Decided struct {
 	Decided *Decided `protobuf:"bytes,12,opt,name=decided,proto3,oneof"`
 }
@@ -242,6 +270,10 @@ func (*Control_Relay) isControl_Kind() {}
 
 func (*Control_Refused) isControl_Kind() {}
 
+func (*Control_Tombstones) isControl_Kind() {}
+
+func (*Control_Replacement) isControl_Kind() {}
+
 func (*Control_Decided) isControl_Kind() {}
 
 // EpochBegin is the first record of a new owner. The owner becomes active when it reads the record
@@ -252,7 +284,10 @@ type EpochBegin struct {
 	// A random number by which the owner recognises its own record.
 	Token uint64 `protobuf:"fixed64,2,opt,name=token,proto3" json:"token,omitempty"`
 	// The initial rules. They apply if the log has no rules yet.
-	Rules         *Rules `protobuf:"bytes,3,opt,name=rules,proto3" json:"rules,omitempty"`
+	Rules *Rules `protobuf:"bytes,3,opt,name=rules,proto3" json:"rules,omitempty"`
+	// The configured clock mode, set together with rules. A rebuild reads it if the log has no
+	// ClockChange.
+	Clock         ClockMode `protobuf:"varint,4,opt,name=clock,proto3,enum=footfall.v1.ClockMode" json:"clock,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -306,6 +341,13 @@ func (x *EpochBegin) GetRules() *Rules {
 		return x.Rules
 	}
 	return nil
+}
+
+func (x *EpochBegin) GetClock() ClockMode {
+	if x != nil {
+		return x.Clock
+	}
+	return ClockMode_CLOCK_MODE_UNSPECIFIED
 }
 
 // Rules decide whether, and on which day, an event counts. They apply from their position in the
@@ -628,6 +670,376 @@ func (x *RefusedEvent) GetBody() []byte {
 	return nil
 }
 
+// Tombstone refuses late events of an erased customer.
+type Tombstone struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The keyed hash of the customer ID.
+	Customer uint64 `protobuf:"fixed64,1,opt,name=customer,proto3" json:"customer,omitempty"`
+	// Events up to this time are refused, Unix milliseconds.
+	Until int64 `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`
+	// The hash of the last erase event's ID. That event has no effect when it comes again.
+	Event         uint64 `protobuf:"fixed64,3,opt,name=event,proto3" json:"event,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Tombstone) Reset() {
+	*x = Tombstone{}
+	mi := &file_footfall_v1_control_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Tombstone) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Tombstone) ProtoMessage() {}
+
+func (x *Tombstone) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_control_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Tombstone.ProtoReflect.Descriptor instead.
+func (*Tombstone) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_control_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Tombstone) GetCustomer() uint64 {
+	if x != nil {
+		return x.Customer
+	}
+	return 0
+}
+
+func (x *Tombstone) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *Tombstone) GetEvent() uint64 {
+	if x != nil {
+		return x.Event
+	}
+	return 0
+}
+
+// EraseKey is the key with which a shard of an earlier log has hashed the IDs in its tombstones.
+type EraseKey struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Key   []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// The shard, and the number of shards of that log.
+	Shard         uint32 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	Shards        uint32 `protobuf:"varint,3,opt,name=shards,proto3" json:"shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EraseKey) Reset() {
+	*x = EraseKey{}
+	mi := &file_footfall_v1_control_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EraseKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EraseKey) ProtoMessage() {}
+
+func (x *EraseKey) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_control_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EraseKey.ProtoReflect.Descriptor instead.
+func (*EraseKey) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_control_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *EraseKey) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *EraseKey) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *EraseKey) GetShards() uint32 {
+	if x != nil {
+		return x.Shards
+	}
+	return 0
+}
+
+// Tombstones passes tombstones of an earlier log on to a rebuilt one.
+type Tombstones struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           *EraseKey              `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Tombstones    []*Tombstone           `protobuf:"bytes,2,rep,name=tombstones,proto3" json:"tombstones,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Tombstones) Reset() {
+	*x = Tombstones{}
+	mi := &file_footfall_v1_control_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Tombstones) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Tombstones) ProtoMessage() {}
+
+func (x *Tombstones) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_control_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Tombstones.ProtoReflect.Descriptor instead.
+func (*Tombstones) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_control_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Tombstones) GetKey() *EraseKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *Tombstones) GetTombstones() []*Tombstone {
+	if x != nil {
+		return x.Tombstones
+	}
+	return nil
+}
+
+// History has events that an earlier log has accepted. Only a rebuild writes it, at the start of a
+// new log. The fold does not check them against rules, producers or days again, and sends no relays
+// for them: the histories of the receiving shards have these.
+type History struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Events        []*PastEvent           `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *History) Reset() {
+	*x = History{}
+	mi := &file_footfall_v1_control_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *History) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*History) ProtoMessage() {}
+
+func (x *History) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_control_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use History.ProtoReflect.Descriptor instead.
+func (*History) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_control_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *History) GetEvents() []*PastEvent {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+// PastEvent is an event or a control record of an earlier log.
+type PastEvent struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The messages.RecordType of body. A control record is a relay or a replacement.
+	Type uint32 `protobuf:"varint,1,opt,name=type,proto3" json:"type,omitempty"`
+	Body []byte `protobuf:"bytes,2,opt,name=body,proto3" json:"body,omitempty"`
+	// When it was accepted, Unix milliseconds.
+	Accepted int64 `protobuf:"varint,3,opt,name=accepted,proto3" json:"accepted,omitempty"`
+	// The behavior.Outcome of an event that the earlier log has not applied, with the reason. It is
+	// not applied now either. 0 for all other events.
+	Skipped       uint32 `protobuf:"varint,4,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PastEvent) Reset() {
+	*x = PastEvent{}
+	mi := &file_footfall_v1_control_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PastEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PastEvent) ProtoMessage() {}
+
+func (x *PastEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_control_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PastEvent.ProtoReflect.Descriptor instead.
+func (*PastEvent) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_control_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *PastEvent) GetType() uint32 {
+	if x != nil {
+		return x.Type
+	}
+	return 0
+}
+
+func (x *PastEvent) GetBody() []byte {
+	if x != nil {
+		return x.Body
+	}
+	return nil
+}
+
+func (x *PastEvent) GetAccepted() int64 {
+	if x != nil {
+		return x.Accepted
+	}
+	return 0
+}
+
+func (x *PastEvent) GetSkipped() uint32 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+func (x *PastEvent) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// Replacement replaces the record of an ID in a history, where the cause is not in the history.
+type Replacement struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	CustomerId string                 `protobuf:"bytes,1,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
+	// The ID to which it redirects from now on, and the time of the identify event in Unix
+	// milliseconds. Without one the record is removed: it belongs to a guest who has expired.
+	Redirect      string `protobuf:"bytes,2,opt,name=redirect,proto3" json:"redirect,omitempty"`
+	Since         int64  `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Replacement) Reset() {
+	*x = Replacement{}
+	mi := &file_footfall_v1_control_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Replacement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Replacement) ProtoMessage() {}
+
+func (x *Replacement) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_control_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Replacement.ProtoReflect.Descriptor instead.
+func (*Replacement) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_control_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Replacement) GetCustomerId() string {
+	if x != nil {
+		return x.CustomerId
+	}
+	return ""
+}
+
+func (x *Replacement) GetRedirect() string {
+	if x != nil {
+		return x.Redirect
+	}
+	return ""
+}
+
+func (x *Replacement) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
 // Decided says how many transitions the store has confirmed. An owner that finds fewer knows that
 // the store has gone back in time.
 type Decided struct {
@@ -640,7 +1052,7 @@ type Decided struct {
 
 func (x *Decided) Reset() {
 	*x = Decided{}
-	mi := &file_footfall_v1_control_proto_msgTypes[5]
+	mi := &file_footfall_v1_control_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -652,7 +1064,7 @@ func (x *Decided) String() string {
 func (*Decided) ProtoMessage() {}
 
 func (x *Decided) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_control_proto_msgTypes[5]
+	mi := &file_footfall_v1_control_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -665,7 +1077,7 @@ func (x *Decided) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decided.ProtoReflect.Descriptor instead.
 func (*Decided) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_control_proto_rawDescGZIP(), []int{5}
+	return file_footfall_v1_control_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Decided) GetSequence() uint64 {
@@ -686,7 +1098,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_footfall_v1_control_proto_msgTypes[6]
+	mi := &file_footfall_v1_control_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -698,7 +1110,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_control_proto_msgTypes[6]
+	mi := &file_footfall_v1_control_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -711,7 +1123,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_control_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_control_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Tick) GetDate() string {
@@ -731,7 +1143,7 @@ type ClockChange struct {
 
 func (x *ClockChange) Reset() {
 	*x = ClockChange{}
-	mi := &file_footfall_v1_control_proto_msgTypes[7]
+	mi := &file_footfall_v1_control_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -743,7 +1155,7 @@ func (x *ClockChange) String() string {
 func (*ClockChange) ProtoMessage() {}
 
 func (x *ClockChange) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_control_proto_msgTypes[7]
+	mi := &file_footfall_v1_control_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -756,7 +1168,7 @@ func (x *ClockChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockChange.ProtoReflect.Descriptor instead.
 func (*ClockChange) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_control_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_control_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ClockChange) GetMode() ClockMode {
@@ -770,7 +1182,7 @@ var File_footfall_v1_control_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x19footfall/v1/control.proto\x12\vfootfall.v1\x1a\x17footfall/v1/event.proto\"\xf8\x02\n" +
+	"\x19footfall/v1/control.proto\x12\vfootfall.v1\x1a\x17footfall/v1/event.proto\"\xf1\x03\n" +
 	"\aControl\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12/\n" +
 	"\x05epoch\x18\x02 \x01(\v2\x17.footfall.v1.EpochBeginH\x00R\x05epoch\x12'\n" +
@@ -778,14 +1190,19 @@ const file_footfall_v1_control_proto_rawDesc = "" +
 	"\x05clock\x18\x04 \x01(\v2\x18.footfall.v1.ClockChangeH\x00R\x05clock\x12*\n" +
 	"\x05rules\x18\x05 \x01(\v2\x12.footfall.v1.RulesH\x00R\x05rules\x12*\n" +
 	"\x05relay\x18\x06 \x01(\v2\x12.footfall.v1.RelayH\x00R\x05relay\x125\n" +
-	"\arefused\x18\a \x01(\v2\x19.footfall.v1.RefusedEventH\x00R\arefused\x120\n" +
+	"\arefused\x18\a \x01(\v2\x19.footfall.v1.RefusedEventH\x00R\arefused\x129\n" +
+	"\n" +
+	"tombstones\x18\b \x01(\v2\x17.footfall.v1.TombstonesH\x00R\n" +
+	"tombstones\x12<\n" +
+	"\vreplacement\x18\t \x01(\v2\x18.footfall.v1.ReplacementH\x00R\vreplacement\x120\n" +
 	"\adecided\x18\f \x01(\v2\x14.footfall.v1.DecidedH\x00R\adecidedB\x06\n" +
-	"\x04kindJ\x04\b\x0f\x10\x10\"b\n" +
+	"\x04kindJ\x04\b\x0f\x10\x10\"\x90\x01\n" +
 	"\n" +
 	"EpochBegin\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x06R\x05token\x12(\n" +
-	"\x05rules\x18\x03 \x01(\v2\x12.footfall.v1.RulesR\x05rules\"\xd1\x01\n" +
+	"\x05rules\x18\x03 \x01(\v2\x12.footfall.v1.RulesR\x05rules\x12,\n" +
+	"\x05clock\x18\x04 \x01(\x0e2\x16.footfall.v1.ClockModeR\x05clock\"\xd1\x01\n" +
 	"\x05Rules\x12#\n" +
 	"\rearliest_date\x18\x01 \x01(\tR\fearliestDate\x12\x1f\n" +
 	"\vmissing_ids\x18\x02 \x03(\tR\n" +
@@ -818,7 +1235,34 @@ const file_footfall_v1_control_proto_rawDesc = "" +
 	"\bevent_id\x18\x02 \x01(\tR\aeventId\x12\x14\n" +
 	"\x05field\x18\x03 \x01(\tR\x05field\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x12\n" +
-	"\x04body\x18\x05 \x01(\fR\x04body\"%\n" +
+	"\x04body\x18\x05 \x01(\fR\x04body\"S\n" +
+	"\tTombstone\x12\x1a\n" +
+	"\bcustomer\x18\x01 \x01(\x06R\bcustomer\x12\x14\n" +
+	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x14\n" +
+	"\x05event\x18\x03 \x01(\x06R\x05event\"J\n" +
+	"\bEraseKey\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
+	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x16\n" +
+	"\x06shards\x18\x03 \x01(\rR\x06shards\"m\n" +
+	"\n" +
+	"Tombstones\x12'\n" +
+	"\x03key\x18\x01 \x01(\v2\x15.footfall.v1.EraseKeyR\x03key\x126\n" +
+	"\n" +
+	"tombstones\x18\x02 \x03(\v2\x16.footfall.v1.TombstoneR\n" +
+	"tombstones\"9\n" +
+	"\aHistory\x12.\n" +
+	"\x06events\x18\x01 \x03(\v2\x16.footfall.v1.PastEventR\x06events\"\x81\x01\n" +
+	"\tPastEvent\x12\x12\n" +
+	"\x04type\x18\x01 \x01(\rR\x04type\x12\x12\n" +
+	"\x04body\x18\x02 \x01(\fR\x04body\x12\x1a\n" +
+	"\baccepted\x18\x03 \x01(\x03R\baccepted\x12\x18\n" +
+	"\askipped\x18\x04 \x01(\rR\askipped\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"`\n" +
+	"\vReplacement\x12\x1f\n" +
+	"\vcustomer_id\x18\x01 \x01(\tR\n" +
+	"customerId\x12\x1a\n" +
+	"\bredirect\x18\x02 \x01(\tR\bredirect\x12\x14\n" +
+	"\x05since\x18\x03 \x01(\x03R\x05since\"%\n" +
 	"\aDecided\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\"\x1a\n" +
 	"\x04Tick\x12\x12\n" +
@@ -843,7 +1287,7 @@ func file_footfall_v1_control_proto_rawDescGZIP() []byte {
 }
 
 var file_footfall_v1_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_footfall_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_footfall_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_footfall_v1_control_proto_goTypes = []any{
 	(ClockMode)(0),       // 0: footfall.v1.ClockMode
 	(*Control)(nil),      // 1: footfall.v1.Control
@@ -851,27 +1295,39 @@ var file_footfall_v1_control_proto_goTypes = []any{
 	(*Rules)(nil),        // 3: footfall.v1.Rules
 	(*Relay)(nil),        // 4: footfall.v1.Relay
 	(*RefusedEvent)(nil), // 5: footfall.v1.RefusedEvent
-	(*Decided)(nil),      // 6: footfall.v1.Decided
-	(*Tick)(nil),         // 7: footfall.v1.Tick
-	(*ClockChange)(nil),  // 8: footfall.v1.ClockChange
-	(*Event)(nil),        // 9: footfall.v1.Event
+	(*Tombstone)(nil),    // 6: footfall.v1.Tombstone
+	(*EraseKey)(nil),     // 7: footfall.v1.EraseKey
+	(*Tombstones)(nil),   // 8: footfall.v1.Tombstones
+	(*History)(nil),      // 9: footfall.v1.History
+	(*PastEvent)(nil),    // 10: footfall.v1.PastEvent
+	(*Replacement)(nil),  // 11: footfall.v1.Replacement
+	(*Decided)(nil),      // 12: footfall.v1.Decided
+	(*Tick)(nil),         // 13: footfall.v1.Tick
+	(*ClockChange)(nil),  // 14: footfall.v1.ClockChange
+	(*Event)(nil),        // 15: footfall.v1.Event
 }
 var file_footfall_v1_control_proto_depIdxs = []int32{
 	2,  // 0: footfall.v1.Control.epoch:type_name -> footfall.v1.EpochBegin
-	7,  // 1: footfall.v1.Control.tick:type_name -> footfall.v1.Tick
-	8,  // 2: footfall.v1.Control.clock:type_name -> footfall.v1.ClockChange
+	13, // 1: footfall.v1.Control.tick:type_name -> footfall.v1.Tick
+	14, // 2: footfall.v1.Control.clock:type_name -> footfall.v1.ClockChange
 	3,  // 3: footfall.v1.Control.rules:type_name -> footfall.v1.Rules
 	4,  // 4: footfall.v1.Control.relay:type_name -> footfall.v1.Relay
 	5,  // 5: footfall.v1.Control.refused:type_name -> footfall.v1.RefusedEvent
-	6,  // 6: footfall.v1.Control.decided:type_name -> footfall.v1.Decided
-	3,  // 7: footfall.v1.EpochBegin.rules:type_name -> footfall.v1.Rules
-	9,  // 8: footfall.v1.Relay.event:type_name -> footfall.v1.Event
-	0,  // 9: footfall.v1.ClockChange.mode:type_name -> footfall.v1.ClockMode
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	8,  // 6: footfall.v1.Control.tombstones:type_name -> footfall.v1.Tombstones
+	11, // 7: footfall.v1.Control.replacement:type_name -> footfall.v1.Replacement
+	12, // 8: footfall.v1.Control.decided:type_name -> footfall.v1.Decided
+	3,  // 9: footfall.v1.EpochBegin.rules:type_name -> footfall.v1.Rules
+	0,  // 10: footfall.v1.EpochBegin.clock:type_name -> footfall.v1.ClockMode
+	15, // 11: footfall.v1.Relay.event:type_name -> footfall.v1.Event
+	7,  // 12: footfall.v1.Tombstones.key:type_name -> footfall.v1.EraseKey
+	6,  // 13: footfall.v1.Tombstones.tombstones:type_name -> footfall.v1.Tombstone
+	10, // 14: footfall.v1.History.events:type_name -> footfall.v1.PastEvent
+	0,  // 15: footfall.v1.ClockChange.mode:type_name -> footfall.v1.ClockMode
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_control_proto_init() }
@@ -887,6 +1343,8 @@ func file_footfall_v1_control_proto_init() {
 		(*Control_Rules)(nil),
 		(*Control_Relay)(nil),
 		(*Control_Refused)(nil),
+		(*Control_Tombstones)(nil),
+		(*Control_Replacement)(nil),
 		(*Control_Decided)(nil),
 	}
 	file_footfall_v1_control_proto_msgTypes[3].OneofWrappers = []any{}
@@ -896,7 +1354,7 @@ func file_footfall_v1_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_control_proto_rawDesc), len(file_footfall_v1_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   8,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
