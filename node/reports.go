@@ -58,6 +58,7 @@ func (n *Node) openReports(engine reports.Engine, reg prometheus.Registerer) (ap
 		Shards:    n.reportShards,
 		Files:     n.reportFiles,
 		Freshen:   n.warehouse.Freshen,
+		Partial:   n.warehouse.IsPartial,
 		Catalogue: n.host.Catalogue,
 		Value:     n.host.Value,
 		CheckRule: func(ctx context.Context, where string) ([]string, error) { return n.api.CheckRule(ctx, where) },

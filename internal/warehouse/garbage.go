@@ -66,6 +66,11 @@ func (g *group) sweep(ctx context.Context) error {
 	if !g.sweeps.isDue(g.Now()) {
 		return nil
 	}
+	if w := g.Warehouse; w.bucket == nil {
+		if err := folder(w.location).removeIncomplete(ctx); err != nil {
+			return err
+		}
+	}
 	present := map[File]bool{}
 	err := g.Warehouse.files.list(ctx, "", func(path string) {
 		if f, ok := ParseFile(path); ok && f.Log == g.log && f.Shard == g.fileShard() {

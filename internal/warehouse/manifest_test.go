@@ -3,6 +3,7 @@ package warehouse
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -229,12 +230,32 @@ func TestMissingFileKeepsLeftovers(t *testing.T) {
 	s := newSite(t)
 	s.order()
 	require.NoError(t, s.owner().writeRound(t.Context()))
-	valid := s.check().Table(Orders.Name)[0]
+	snapshot := s.check()
+	valid := snapshot.Table(Orders.Name)[0]
 	leftover := valid
 	leftover.Number += 100
 	require.NoError(t, os.Rename(filepath.Join(s.dir, valid.Path()), filepath.Join(s.dir, leftover.Path())))
 	require.NoError(t, s.owner().maintain(t.Context()))
 	require.FileExists(t, filepath.Join(s.dir, leftover.Path()))
+	require.ErrorIs(t, s.open().CheckFiles(t.Context(), snapshot), fs.ErrNotExist)
+}
+
+// TestLeftoversBehindALink removes the files of a crash from a folder that is a symbolic link.
+func TestLeftoversBehindALink(t *testing.T) {
+	s := newSite(t)
+	link := filepath.Join(t.TempDir(), "link")
+	require.NoError(t, os.Symlink(s.dir, link))
+	s.dir = link
+	s.order()
+	require.NoError(t, s.owner().writeRound(t.Context()))
+	leftover := s.check().Table(Orders.Name)[0]
+	leftover.Number += 100
+	for _, path := range []string{leftover.Path(), incoming + "/half"} {
+		require.NoError(t, os.WriteFile(filepath.Join(s.dir, path), nil, 0o600))
+		require.NoError(t, os.Chtimes(filepath.Join(s.dir, path), time.Time{}, time.Now().Add(-2*maxWriteTime)))
+	}
+	require.NoError(t, s.owner().maintain(t.Context()))
+	s.check()
 }
 
 // activeShards are shards that have folded and checkpointed their logs.
@@ -299,7 +320,7 @@ func TestManifestsNameWhatIsMissing(t *testing.T) {
 		return snapshot
 	}
 	first := snapshot()
-	require.True(t, first.Positions[0].Partial)
+	require.True(t, first.Positions[0].Partial && g.IsPartial([]int{0}))
 	require.Empty(t, first.TrimmedBefore, "nothing was old enough")
 	g.Retention = 24 * time.Hour
 	require.Equal(t, "2026-12", snapshot().TrimmedBefore)

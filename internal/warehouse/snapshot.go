@@ -105,6 +105,25 @@ func (w *Warehouse) newestManifests(ctx context.Context) ([]*Manifest, error) {
 	return manifests, reads.Wait()
 }
 
+// CheckFiles fails with [fs.ErrNotExist] if a file of a snapshot is missing, as in an incomplete
+// copy of the warehouse.
+func (w *Warehouse) CheckFiles(ctx context.Context, s *Snapshot) error {
+	present, err := w.List(ctx, "")
+	if err != nil {
+		return err
+	}
+	found := make(map[File]bool, len(present))
+	for _, f := range present {
+		found[f] = true
+	}
+	for _, f := range s.Files {
+		if !found[f.File] {
+			return fmt.Errorf("%s/%s: %w: if this is a copy of a warehouse, copy it again", w.location, f.File, fs.ErrNotExist)
+		}
+	}
+	return nil
+}
+
 // Table returns the valid files of a table, in order.
 func (s *Snapshot) Table(name string) (files []File) {
 	for _, f := range s.Files {

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/google/renameio/v2"
 	"gocloud.dev/blob"
@@ -121,6 +122,23 @@ func (d folder) write(_ context.Context, path string, body []byte) error {
 	return syncFolder(filepath.Dir(target))
 }
 
+// maxWriteTime is the age at which a temporary file is taken for the leftover of a crash.
+const maxWriteTime = time.Hour
+
+// removeIncomplete deletes old temporary files, which may have rows of erased customers.
+func (d folder) removeIncomplete(ctx context.Context) error {
+	entries, err := os.ReadDir(filepath.Join(string(d), incoming))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		if info, gone := e.Info(); gone == nil && time.Since(info.ModTime()) > maxWriteTime {
+			err = errors.Join(err, d.remove(ctx, incoming+"/"+e.Name()))
+		}
+	}
+	return err
+}
+
 // syncFolder makes the names in a directory durable.
 func syncFolder(dir string) error {
 	f, err := os.Open(dir)
@@ -143,7 +161,8 @@ func (d folder) open(_ context.Context, path string) (content, int64, error) {
 }
 
 func (d folder) list(ctx context.Context, below string, each func(string)) error {
-	return filepath.WalkDir(filepath.Join(string(d), filepath.FromSlash(below)), func(target string, e fs.DirEntry, err error) error {
+	root := filepath.Join(string(d), filepath.FromSlash(below)) + string(filepath.Separator) // follows a link
+	return filepath.WalkDir(root, func(target string, e fs.DirEntry, err error) error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // removed meanwhile, or a table without files
 			return nil

@@ -238,6 +238,17 @@ func (w *Writer) Files() (files []FileInfo, shards []int) {
 	return files, shards
 }
 
+// IsPartial reports whether the files lack events of some of this node's shards for good: see
+// [Position.Partial].
+func (w *Writer) IsPartial(shards []int) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.ContainsFunc(shards, func(shard int) bool {
+		g := w.groups[w.firstShard(shard)]
+		return g != nil && g.positions[shard].Partial
+	})
+}
+
 // LastDay returns the last day whose end is written for a shard; "" if there is none.
 func (w *Writer) LastDay(shard int) string {
 	w.mu.Lock()

@@ -370,6 +370,8 @@ type ReportPart struct {
 	// As in Report.
 	CompleteUntil *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=complete_until,json=completeUntil,proto3" json:"complete_until,omitempty"`
 	Stale         bool                   `protobuf:"varint,5,opt,name=stale,proto3" json:"stale,omitempty"`
+	// Whether the warehouse lacks earlier events of these shards for good.
+	Partial       bool `protobuf:"varint,6,opt,name=partial,proto3" json:"partial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -435,6 +437,13 @@ func (x *ReportPart) GetCompleteUntil() *timestamppb.Timestamp {
 func (x *ReportPart) GetStale() bool {
 	if x != nil {
 		return x.Stale
+	}
+	return false
+}
+
+func (x *ReportPart) GetPartial() bool {
+	if x != nil {
+		return x.Partial
 	}
 	return false
 }
@@ -1154,14 +1163,15 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
 	"\vInputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xa7\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xc1\x01\n" +
 	"\n" +
 	"ReportPart\x12\x16\n" +
 	"\x06shards\x18\x01 \x03(\rR\x06shards\x12\x14\n" +
 	"\x05today\x18\x02 \x01(\x05R\x05today\x12\x12\n" +
 	"\x04rows\x18\x03 \x01(\fR\x04rows\x12A\n" +
 	"\x0ecomplete_until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\rcompleteUntil\x12\x14\n" +
-	"\x05stale\x18\x05 \x01(\bR\x05stale\"W\n" +
+	"\x05stale\x18\x05 \x01(\bR\x05stale\x12\x18\n" +
+	"\apartial\x18\x06 \x01(\bR\apartial\"W\n" +
 	"\x10FindNamesRequest\x12+\n" +
 	"\x05names\x18\x01 \x03(\v2\x15.footfall.v1.RuleNameR\x05names\x12\x16\n" +
 	"\x06shards\x18\x02 \x03(\rR\x06shards\"2\n" +

@@ -44,6 +44,7 @@ func (r *Reports) Part(ctx context.Context, request *footfallv1.GetReportPartReq
 	if out.Today, out.Stale = today, stale; !until.IsZero() {
 		out.CompleteUntil = timestamppb.New(until)
 	}
+	out.Partial = r.o.Partial != nil && r.o.Partial(shards)
 	if request.GetTable() == "" {
 		return out, nil
 	}

@@ -47,6 +47,8 @@ type Options struct {
 	// Freshen returns the time before which all events of some shards are in the files, and whether
 	// that is too long ago. It first writes the pending rows that flush names.
 	Freshen   func(ctx context.Context, shards []int, flush warehouse.Flush) (completeUntil time.Time, stale bool)
+	// Partial, which may be nil, reports whether the files lack earlier events of some shards.
+	Partial func(shards []int) bool
 	Catalogue func() *catalogue.Catalogue
 	// Value returns the parameters of forecasts, nil as long as there are none.
 	Value func() *value.Model
@@ -147,6 +149,9 @@ func (r *Reports) Make(ctx context.Context, request *footfallv1.GetReportRequest
 	}
 	c.out.AsOf = cmp.Or(values["to"], values["date"], behavior.FormatDate(c.today))
 	c.describe()
+	if slices.ContainsFunc(parts, (*footfallv1.ReportPart).GetPartial) {
+		c.out.Notes = append(c.out.Notes, "The warehouse lacks a part of the history, so orders and customers may be missing.")
+	}
 	return c.out, c.run(ctx)
 }
 

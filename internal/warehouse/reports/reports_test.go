@@ -205,3 +205,11 @@ func TestCohorts(t *testing.T) {
 	require.Equal(t, []string{"The latest order is from 2025-12-22. The days since count as days without sales: choose 2025-12-22 as the last day."}, r.GetNotes())
 	require.Len(t, s.Report("cohorts", "date", "2025-12-24").GetNotes(), 1, "two days without orders are usual")
 }
+
+// TestPartialHistory requires a note if the warehouse lacks events of one shard.
+func TestPartialHistory(t *testing.T) {
+	s := reportstest.NewShop(t, newYear, func(o *reports.Options) {
+		o.Partial = func(shards []int) bool { return shards[0] == 1 }
+	})
+	require.Contains(t, fmt.Sprint(s.Report("sales").GetNotes()), "lacks a part of the history")
+}

@@ -47,8 +47,8 @@ func newFilesCommand(app *cli.App) *cobra.Command {
 		Long: `List the valid files of the warehouse, or of one table. While a node replaces files, the
 folder has the same rows twice for some seconds; this list never does.
 
-With --from, the command reads the warehouse's manifests and needs no node. It then also says until
-when the files are complete.`,
+With --from, the command reads the warehouse's manifests and needs no node. It then also checks that
+the files exist, and says until when they are complete.`,
 		Example: `  footfall warehouse files
   footfall warehouse files orders --from 's3://shop/warehouse?region=eu-west-1'
   duckdb -c "SELECT kind, count(*) FROM read_parquet($(footfall warehouse files events --sql)) GROUP BY kind"`,
@@ -100,7 +100,13 @@ func readManifests(ctx context.Context, location, table string) (*footfallv1.Lis
 		return nil, nil, err
 	}
 	defer func() { _ = w.Close() }() // only read
-	snapshot, err := w.Snapshot(ctx)
+	var snapshot *warehouse.Snapshot
+	err = warehouse.Retry(func() (err error) {
+		if snapshot, err = w.Snapshot(ctx); err != nil {
+			return err
+		}
+		return w.CheckFiles(ctx, snapshot)
+	})
 	if errors.Is(err, warehouse.ErrEmpty) {
 		err = fmt.Errorf("%w; pass the nodes' warehouse.url, or the folder warehouse in a single node's data", err)
 	}
