@@ -13,7 +13,7 @@ import (
 
 // drainedName is the name of the document that lists the drained members. One document lists them
 // all, so draining several members is atomic.
-const drainedName = "drained"
+const drainedName = messages.DrainedMembers
 
 // drainedList is the content of that document.
 type drainedList struct {

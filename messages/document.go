@@ -9,7 +9,10 @@ type Document struct {
 	Name string
 	// Generation counts the changes, from 1.
 	Generation uint64
-	Body       []byte
+	// Changed is the time of the change in Unix microseconds, and grows with each generation. A store
+	// that went back in time uses generations again, but not these times.
+	Changed int64
+	Body    []byte
 }
 
 // DocumentKind is the type of a [Document]. Stores use it in their keys.
@@ -34,12 +37,25 @@ const (
 	ProductDocument DocumentKind = "product"
 	// ImportDocument describes an import; its name is the import's ID.
 	ImportDocument DocumentKind = "import"
+	// RemovalDocument lists dead letters that were removed, so that a replay does not bring them back.
+	RemovalDocument DocumentKind = "removal"
+)
+
+// The names of documents that more than one package knows.
+const (
+	// CatalogueHead is the [ProductDocument] that lists the valid parts. It sorts after their names.
+	CatalogueHead = "head"
+	// DrainedMembers is the [ClusterDocument] that lists the drained members.
+	DrainedMembers = "drained"
+	// RebuildInProgress is the [ClusterDocument] that keeps nodes from using an unfinished rebuild.
+	RebuildInProgress = "rebuild"
 )
 
 // DocumentKinds returns all kinds.
 func DocumentKinds() []DocumentKind {
 	return []DocumentKind{
 		RolloutDocument, AudienceDocument, DestinationDocument, TrainingDocument, ClusterDocument, TrackerDocument, ProductDocument, ImportDocument,
+		RemovalDocument,
 	}
 }
 

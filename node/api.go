@@ -37,7 +37,7 @@ func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (
 		Admin:         n.host,
 		Erasure:       n.host,
 		Scans:         n.host,
-		Imports:       n.storage.Store,
+		Imports:       n.documents,
 		Delivery:      n.delivery,
 		Audiences:     n.audiences,
 		Catalogue:     n.products,
@@ -67,7 +67,7 @@ func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (
 		options.Unsharded = n.broker
 	}
 	if n.warehouse != nil {
-		options.Warehouse = warehouseFiles{n.warehouse}
+		options.Warehouse = warehouseFiles{n.warehouse, n.deadLetterCopies}
 		options.Past = &warehouse.Past{Writer: n.warehouse, Host: n.host, ShardCount: n.cfg.Shards}
 	}
 	n.api, err = api.New(options)

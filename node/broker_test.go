@@ -85,6 +85,8 @@ func TestWithBroker(t *testing.T) {
 		{"Ingest", testIngestFromAPIAndBroker},
 		{"Erase", withBrokerConfig(testErase)},
 		{"EraseFindsOthersDeadLetters", withBrokerConfig(testEraseFindsOthersDeadLetters)},
+		{"OldStoreCatchesUp", withBrokerConfig(testOldStoreCatchesUp)},
+		{"DeadLettersOfBridgeAreCopied", testDeadLettersOfBridgeAreCopied},
 		{"Destination", testBrokerDestination},
 		{"BrokerStartsLate", testBrokerStartsLate},
 		{"ConnectionLost", testConnectionLost},

@@ -13,7 +13,7 @@ import (
 func (n *Node) openDelivery(reg prometheus.Registerer) error {
 	o := delivery.Options{
 		Destinations: n.cfg.Destinations,
-		Store:        n.storage.Store,
+		Store:        n.documents,
 		Customers:    n.host,
 		Committed:    n.host.Committed,
 		Encode: func(t *footfallv1.Transition) ([]byte, error) {

@@ -31,12 +31,14 @@ import (
 	"footfall/internal/trackers/usage"
 	"footfall/internal/uploads"
 	"footfall/internal/warehouse"
+	"footfall/internal/warehouse/copies"
 	"footfall/internal/warehouse/reports"
 	"footfall/messages"
 	"footfall/messages/health"
 	"footfall/node/config"
 	"footfall/node/memory"
 	"footfall/node/tracing"
+	"footfall/store"
 	"footfall/store/storage"
 )
 
@@ -92,6 +94,13 @@ type Node struct {
 	api       *api.API
 	metrics   *metrics
 	health    health.Monitor
+
+	// documents is the store for all who read or change documents.
+	documents store.CheckpointStore
+	// files is the warehouse. It and the copies in it are nil without one.
+	files            *warehouse.Warehouse
+	copies           *copies.Store
+	deadLetterCopies *copies.DeadLetters
 
 	httpListener, grpcListener, debugListener net.Listener
 
@@ -166,6 +175,9 @@ func New(o Options) (_ *Node, err error) {
 	if err := n.openStorage(reg); err != nil {
 		return nil, err
 	}
+	if err := n.openCopies(); err != nil {
+		return nil, err
+	}
 	if err := n.openScoring(o.Runner, reg); err != nil {
 		return nil, err
 	}
@@ -195,17 +207,13 @@ func New(o Options) (_ *Node, err error) {
 		Split: n.split, Customers: n.host, MaxCustomerBytes: n.cfg.CustomerMemory, TrimMalloc: o.TrimMalloc, Logger: n.logger, Registry: reg,
 	})
 	n.host.WhileOwned(n.runRetention)
-	if n.broker != nil {
-		n.host.WhileOwned(n.broker.DeadLetterRelay(n.storage.DeadLetters(), n.host.DeadLetters).Run)
-	}
+	n.openDeadLetters()
 	if err := n.openDelivery(reg); err != nil {
 		return nil, err
 	}
-	n.products = products.New(n.storage.Store, n.host.SetCatalogue, n.logger)
+	n.products = products.New(n.documents, n.host.SetCatalogue, n.logger)
 	n.openAudiences(reg)
-	if err := n.openWarehouse(reg); err != nil {
-		return nil, err
-	}
+	n.openWarehouse(reg)
 	tables, err := n.openReports(o.SQL, reg)
 	if err != nil {
 		return nil, err
@@ -284,8 +292,8 @@ func (n *Node) Close() error {
 	if n.broker != nil {
 		errs = append(errs, n.broker.Close())
 	}
-	if n.warehouse != nil {
-		errs = append(errs, n.warehouse.Warehouse.Close())
+	if n.files != nil {
+		errs = append(errs, n.files.Close())
 	}
 	if n.scratch != nil {
 		errs = append(errs, n.scratch.Close())
@@ -363,8 +371,11 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Add(func() error { return n.products.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.audiences.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.trackers.Run(background) }, func(error) { stopBackground() })
-	forecasts := forecast.Service{Host: n.host, Store: n.storage.Store, Logger: n.logger, Now: n.now}
+	forecasts := forecast.Service{Host: n.host, Store: n.documents, Logger: n.logger, Now: n.now}
 	g.Add(func() error { return forecasts.Run(background) }, func(error) { stopBackground() })
+	if n.copies != nil {
+		g.Add(func() error { return n.copies.Run(background) }, func(error) { stopBackground() })
+	}
 	if n.broker != nil {
 		g.Add(func() error { return n.broker.RunBridge(background) }, func(error) { stopBackground() })
 	}

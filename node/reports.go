@@ -24,7 +24,7 @@ import (
 
 // openReports sets up the reports, if the node writes a warehouse and can run SQL.
 func (n *Node) openReports(engine reports.Engine, reg prometheus.Registerer) (api.Reports, error) {
-	n.monitor = &monitor.Service{Store: n.storage.Store, Serving: n.serving}
+	n.monitor = &monitor.Service{Store: n.documents, Serving: n.serving}
 	if n.warehouse == nil {
 		return nil, nil
 	}

@@ -17,7 +17,7 @@ import (
 // openRetraining makes the owner of shard 0 keep the models up to date.
 func (n *Node) openRetraining(reg prometheus.Registerer) *retraining.Service {
 	s := &retraining.Service{
-		Node: n.cfg.Name, Host: n.host, Store: n.storage.Store, Promote: n.cfg.ModelsPromote, Logger: n.logger, Now: n.now, Interval: n.cfg.ModelsWatch,
+		Node: n.cfg.Name, Host: n.host, Store: n.documents, Promote: n.cfg.ModelsPromote, Logger: n.logger, Now: n.now, Interval: n.cfg.ModelsWatch,
 		Findings: n.monitor.Findings,
 		Contract: func(model, version string) *inference.Contract {
 			if n.scoring == nil {

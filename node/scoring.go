@@ -36,7 +36,7 @@ func (n *Node) openScoring(runner inference.Runner, reg prometheus.Registerer) (
 		CacheBytes:      n.cfg.ModelsCacheSize,
 		Watch:           n.cfg.ModelsWatch,
 		NewVersionShare: n.cfg.ModelsCanary,
-		States:          n.storage.Store,
+		States:          n.documents,
 		Runner:          runner,
 		Devices:         n.cfg.InferenceDevices,
 		MaxRows:         n.cfg.InferenceRows,

@@ -6,7 +6,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"footfall/internal/api/deadletters"
 	"footfall/internal/api/erasure"
 	"footfall/internal/rabbitmq"
 	"footfall/internal/rabbitmq/broker"
@@ -46,8 +45,10 @@ func (n *Node) openStorage(reg prometheus.Registerer) error {
 			Node:      n.cfg.Name,
 			Identity:  identity,
 			Retention: retention,
-			Logger:    n.logger,
-			Registry:  reg,
+
+			CopyDeadLetters: n.cfg.Warehouse() != "",
+			Logger:          n.logger,
+			Registry:        reg,
 		}); err != nil {
 			return err
 		}
@@ -76,12 +77,4 @@ func (n *Node) retentionPeriods() erasure.Retention {
 		periods.Destinations = append(periods.Destinations, d.Name)
 	}
 	return periods
-}
-
-// deadLetters returns the dead letters of the store and, with a broker, of the broker's queue.
-func (n *Node) deadLetters() deadletters.Store {
-	if n.broker != nil {
-		return n.broker.DeadLetters(n.storage.DeadLetters())
-	}
-	return n.storage.DeadLetters()
 }

@@ -7,22 +7,18 @@ import (
 
 	"footfall/behavior"
 	"footfall/internal/warehouse"
+	"footfall/internal/warehouse/copies"
 	"footfall/messages/footfallv1"
 	"footfall/store/storage"
 )
 
 // openWarehouse makes the node write the history of the shards that it owns.
-func (n *Node) openWarehouse(reg prometheus.Registerer) error {
-	location := n.cfg.Warehouse()
-	if location == "" {
-		return nil
-	}
-	w, err := warehouse.Open(context.Background(), location)
-	if err != nil {
-		return err
+func (n *Node) openWarehouse(reg prometheus.Registerer) {
+	if n.files == nil {
+		return
 	}
 	n.warehouse = warehouse.NewWriter(warehouse.Options{
-		Warehouse:  w,
+		Warehouse:  n.files,
 		Identity:   storage.Identity(n.cfg.Shards, n.cfg.Location, n.cfg.Currency),
 		Shards:     n.host,
 		Store:      n.storage.Store,
@@ -46,11 +42,17 @@ func (n *Node) openWarehouse(reg prometheus.Registerer) error {
 		Registry:  reg,
 	})
 	n.host.WhileOwned(n.warehouse.Own)
-	return nil
 }
 
 // warehouseFiles implements api.Warehouse.
-type warehouseFiles struct{ *warehouse.Writer }
+type warehouseFiles struct {
+	*warehouse.Writer
+	deadLetters *copies.DeadLetters
+}
+
+func (w warehouseFiles) EraseDeadLetters(ctx context.Context, match func(*footfallv1.DeadLetter) bool) error {
+	return w.deadLetters.Erase(ctx, match)
+}
 
 func (w warehouseFiles) Location() string { return w.Warehouse.Location() }
 

@@ -27,6 +27,7 @@ type CheckpointStore interface {
 	BaseWriter
 	DocumentStore
 	LargeDocumentStore
+	DocumentRestorer
 	Lifecycle
 }
 
@@ -154,6 +155,15 @@ type LargeDocumentStore interface {
 	// DeleteDocuments deletes the documents of a kind with from <= name < before, in byte order.
 	// Their generations start again, so do not reuse the names.
 	DeleteDocuments(ctx context.Context, kind messages.DocumentKind, from, before string) error
+}
+
+// DocumentRestorer compares the documents with their copies elsewhere, and restores them.
+type DocumentRestorer interface {
+	// ListDocuments is Documents without the bodies.
+	ListDocuments(ctx context.Context, kind messages.DocumentKind) ([]messages.Document, error)
+	// RestoreDocument stores a document with its time of change, unless the stored one has the same
+	// or a later time. It raises the generation if the stored one is not below it.
+	RestoreDocument(ctx context.Context, d messages.Document) error
 }
 
 // Lifecycle checks a store after it is opened, reports its health, and closes it.

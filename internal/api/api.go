@@ -141,6 +141,9 @@ func New(o Options) (*API, error) {
 		Find: customers.find, LogRules: admin.logRules,
 		WaitIdle: func(ctx context.Context, shards []uint32) error { return admin.waitIdle(ctx, shards, false) },
 	}
+	if o.Warehouse != nil {
+		customers.eraser.Warehouse = erasedInWarehouse{admin}
+	}
 	audiences := &Audiences{
 		host: o.AudienceSizes, id: o.Identity, router: router, now: o.Now, definitions: o.Audiences, customers: customers,
 		delivery: o.Delivery, feeds: feed.New(o.Identity.Shards, router, o.Delivery),

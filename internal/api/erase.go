@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"footfall/internal/api/deadletters"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -25,4 +26,16 @@ func (s *Customers) find(ctx context.Context, id string) (*footfallv1.Customer, 
 		return nil, nil
 	}
 	return c, err
+}
+
+// erasedInWarehouse implements erasure.Warehouse.
+type erasedInWarehouse struct{ admin *Admin }
+
+func (w erasedInWarehouse) Flush(ctx context.Context, shards []uint32) error {
+	_, err := w.admin.FlushWarehouse(ctx, &footfallv1.FlushWarehouseRequest{Shards: shards, Wait: true})
+	return err
+}
+
+func (w erasedInWarehouse) EraseDeadLetters(ctx context.Context, ids []string) error {
+	return w.admin.warehouse.EraseDeadLetters(ctx, func(l *footfallv1.DeadLetter) bool { return deadletters.BelongsTo(l, ids) })
 }

@@ -22,6 +22,10 @@ type Warehouse interface {
 	Files() (files []*footfallv1.WarehouseFile, shards []int)
 	// RequestFlush makes later reports include the events that a shard of this node has accepted.
 	RequestFlush(shard int)
+	// AwaitWritten returns once the warehouse has the events that a shard of this node has accepted.
+	AwaitWritten(ctx context.Context, shard int) error
+	// EraseDeadLetters deletes the copies of dead letters that were removed or that match.
+	EraseDeadLetters(ctx context.Context, match func(*footfallv1.DeadLetter) bool) error
 	// Location is a directory or the URL of an object store.
 	Location() string
 	// URL opens the object store from another machine; it is empty for a directory.
@@ -61,14 +65,18 @@ func (s *Admin) FlushWarehouse(ctx context.Context, r *footfallv1.FlushWarehouse
 		return nil, err
 	}
 	err = s.atOwners(ctx, shards,
-		func(_ context.Context, shard int) error {
-			if s.warehouse != nil {
+		func(ctx context.Context, shard int) error {
+			switch {
+			case s.warehouse == nil:
+			case r.GetWait():
+				return s.warehouse.AwaitWritten(ctx, shard)
+			default:
 				s.warehouse.RequestFlush(shard)
 			}
 			return nil
 		},
 		func(ctx context.Context, owner footfallv1.AdminServiceClient, shard uint32) error {
-			_, err := owner.FlushWarehouse(ctx, &footfallv1.FlushWarehouseRequest{Shards: []uint32{shard}})
+			_, err := owner.FlushWarehouse(ctx, &footfallv1.FlushWarehouseRequest{Shards: []uint32{shard}, Wait: r.GetWait()})
 			return err
 		})
 	if err != nil {

@@ -204,7 +204,7 @@ func requireTransitions(t *testing.T, s *storage.Storage, shards int, restored b
 			require.Empty(t, got, "drained members belong to the old cluster")
 			continue
 		}
-		require.Equal(t, []messages.Document{{Kind: kind, Name: "d", Generation: 1, Body: []byte(kind)}}, got)
+		require.Equal(t, []messages.Document{{Kind: kind, Name: "d", Generation: 1, Changed: got[0].Changed, Body: []byte(kind)}}, got)
 	}
 	return len(seen), waiting
 }

@@ -14,8 +14,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// headName is the name of the head's document. It sorts after the names of parts.
-const headName = "head"
+const headName = messages.CatalogueHead
 
 // head is the JSON document that lists the valid parts, oldest first.
 type head struct {

@@ -1,7 +1,7 @@
 // Package products stores the product catalogue, and keeps a node's copy of it current.
 //
 // The catalogue is a list of immutable parts, and a small head that names them. All are documents
-// of the store, so backups include them. A change writes a part, then replaces the head unless
+// of the store, so they are copied to the warehouse. A change writes a part, then replaces the head unless
 // another node has replaced it first: changes are atomic and have one order. Nodes poll the head,
 // and read only the parts that they lack. Once half of the stored entries are obsolete, a change
 // rewrites the whole catalogue.

@@ -109,6 +109,8 @@ type Topology struct {
 	// Identity has the settings of the log. The store keeps the fold version.
 	Identity  messages.Identity
 	Retention Retention
+	// CopyDeadLetters adds a queue that receives each dead letter a second time, for the warehouse.
+	CopyDeadLetters bool
 }
 
 func (t Topology) name(s string) string {
@@ -130,6 +132,9 @@ func (t Topology) UnshardedName() string { return t.name(".unsharded") }
 
 // DeadLetterName is the name of the exchange and the queue for dead letters.
 func (t Topology) DeadLetterName() string { return t.name(".dead") }
+
+// DeadLetterCopyName is the name of the queue whose dead letters wait to be copied to the warehouse.
+func (t Topology) DeadLetterCopyName() string { return t.name(".dead.copies") }
 
 // TransitionsExchange is the exchange for customers who enter and leave audiences.
 func (t Topology) TransitionsExchange() string { return t.name(".transitions") }
@@ -225,6 +230,10 @@ func (t Topology) declare(ctx context.Context, ch *amqp.Channel, isNew bool) err
 	d.exchange(t.DeadLetterName(), amqp.ExchangeFanout, false, nil)
 	d.queue(t.DeadLetterName(), quorum)
 	d.bind(t.DeadLetterName(), "", t.DeadLetterName())
+	if t.CopyDeadLetters {
+		d.queue(t.DeadLetterCopyName(), quorum)
+		d.bind(t.DeadLetterCopyName(), "", t.DeadLetterName())
+	}
 	d.exchange(t.TransitionsExchange(), amqp.ExchangeTopic, false, nil)
 	d.exchange(t.ModelsExchange(), amqp.ExchangeTopic, false, nil)
 	d.queue(t.TrainingQueue(), amqp.Table{

@@ -2,7 +2,6 @@ package warehouse
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -119,20 +118,12 @@ func (g *group) erasureDue(now time.Time) bool {
 
 func (g *group) pendingErasures() []Erasure { return slices.Collect(maps.Keys(g.catalog.erasures)) }
 
-// erase rewrites the files that hold rows of erased customers, and writes tombstones.
+// erase rewrites the files that hold rows of erased customers.
 func (g *group) erase(ctx context.Context) error {
 	if !g.erasureDue(g.Now()) {
 		return nil
 	}
-	var tombstones []Tombstone
 	erasures := g.pendingErasures() // a flush may add more, whose markers have to stay
-	for _, e := range erasures {
-		tombstone, err := g.tombstone(ctx, &e)
-		if err != nil {
-			return err
-		}
-		tombstones = append(tombstones, tombstone)
-	}
 	batch := merges{group: g}
 	for _, f := range g.catalog.list() { // in order of the tables, so lines go before orders, and withdrawals last
 		if g.hasFlush() {
@@ -154,14 +145,7 @@ func (g *group) erase(ctx context.Context) error {
 	if err := batch.commit(ctx); err != nil {
 		return err
 	}
-	return g.commitFiles(ctx, Tombstones.splitByMonth(g.nextFile(0, 0), tombstones), &change{erased: erasures})
-}
-
-func (g *group) tombstone(ctx context.Context, e *Erasure) (Tombstone, error) {
-	_, epochs := g.ownedShards()
-	meta, err := g.Store.Load(ctx, int(e.Shard), epochs[int(e.Shard)])
-	hash := fold.HashErased(meta.GetRules().GetEraseKey(), e.Customer)
-	return Tombstone{Customer: fmt.Sprintf("%016x", hash), Time: e.Since, Shard: e.Shard, LogOffset: e.Offset}, err
+	return g.commit(ctx, &change{erased: erasures})
 }
 
 // has reports whether a file has rows of the customers of a filter.

@@ -308,12 +308,17 @@ func (w *Writer) startFlush(ctx context.Context, days bool) {
 	}
 	for _, g := range w.groups {
 		if !g.failed {
-			g.flushesWanted++
-			select {
-			case g.wake <- struct{}{}:
-			default: // it has not received the last value yet
-			}
+			g.requestFlush()
 		}
+	}
+}
+
+// requestFlush makes the group start a round at once. The caller holds Writer.mu.
+func (g *group) requestFlush() {
+	g.flushesWanted++
+	select {
+	case g.wake <- struct{}{}:
+	default: // it has not received the last value yet
 	}
 }
 

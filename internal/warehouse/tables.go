@@ -312,14 +312,24 @@ type Product struct {
 	ExcludeFromRecommendations bool    `parquet:"exclude_from_recommendations"`
 }
 
-// Tombstone is a row of the table tombstones: the hashed ID of an erased customer. It lets owners
-// of copies of older files find that customer's rows.
+// Tombstone is a row of the table tombstones: the hashed ID of an erased customer. It is committed
+// with the erase event, and stays when that is deleted. It lets owners of copies of the warehouse
+// delete the customer there too, and a rebuild refuse the customer's events.
 type Tombstone struct {
 	// Customer is the hash of the ID that the log's tombstones have, too: the first 8 bytes of
-	// HMAC-SHA-256, in hexadecimal. Its key is in the log.
+	// HMAC-SHA-256 with Key, as a little-endian number in hexadecimal.
 	Customer string `parquet:"customer"`
 	// Time is when the writer read the erase event.
-	Time      time.Time `parquet:"time,timestamp(microsecond)"`
-	Shard     int32     `parquet:"shard"`
-	LogOffset int64     `parquet:"log_offset"`
+	Time time.Time `parquet:"time,timestamp(microsecond)"`
+	// Until is the time up to which the customer's events are refused.
+	Until time.Time `parquet:"until,timestamp(microsecond)"`
+	// EraseID is the hash of the erase event's ID, in hexadecimal.
+	EraseID string `parquet:"erase_id"`
+	// Key is the erase key of the shard KeyShard of KeyShards, in hexadecimal. After a rebuild, that
+	// is a shard of an earlier log.
+	Key       string `parquet:"key"`
+	KeyShard  int32  `parquet:"key_shard"`
+	KeyShards int32  `parquet:"key_shards"`
+	Shard     int32  `parquet:"shard"`
+	LogOffset int64  `parquet:"log_offset"`
 }

@@ -312,6 +312,9 @@ type group struct {
 	due time.Time
 	// failed is set from an error until the retry.
 	failed bool
+	// failures counts the errors, and failure is the last one.
+	failures uint64
+	failure  error
 	// flushesWanted counts the flushes; flushesServed is that count at the start of the last
 	// complete round.
 	flushesWanted, flushesServed uint64
@@ -329,24 +332,33 @@ const (
 // have been applied.
 func (g *group) run(ctx context.Context) {
 	retry := &backoff.ExponentialBackOff{InitialInterval: minBackoff, Multiplier: 2, MaxInterval: maxBackoff}
-	write := func() (struct{}, error) {
-		g.setFailed(false)
-		defer g.setFailed(true)
-		return struct{}{}, g.writeLoop(ctx, retry.Reset)
-	}
-	report := func(err error, delay time.Duration) {
+	retry.Reset()
+	for {
+		g.setFailure(nil)
+		err := g.writeLoop(ctx, retry.Reset)
+		g.setFailure(err)
+		if ctx.Err() != nil {
+			return
+		}
+		delay := retry.NextBackOff()
 		g.metrics.errors.Inc()
 		g.logger.Error("the warehouse could not be written; trying again", "warehouse", g.Warehouse.Location(), "error", err, "in", delay)
+		select {
+		case <-time.After(delay):
+		case <-g.wake: // an erase waits
+		case <-ctx.Done():
+			return
+		}
 	}
-	_, _ = backoff.Retry(ctx, write, backoff.WithBackOff(retry), backoff.WithMaxElapsedTime(0), backoff.WithNotify(report)) // the error is ctx's
 }
 
-// setFailed records whether the group waits for a retry. Nobody waits for its flush meanwhile.
-func (g *group) setFailed(failed bool) {
+// setFailure records the error after which the group waits for a retry, or nil once it retries.
+// Nobody waits for its flush meanwhile.
+func (g *group) setFailure(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.failed = failed; failed {
-		g.flushesServed = g.flushesWanted
+	if g.failed = err != nil; g.failed {
+		g.flushesServed, g.failures, g.failure = g.flushesWanted, g.failures+1, err
 		g.due = cmp.Or(g.due, g.Now()) // also if it has failed before it could look for events
 	}
 }
@@ -688,8 +700,13 @@ func (g *group) write(ctx context.Context, c *chunk) error {
 	erasures := append(g.pendingErasures(), c.erasures...)
 	// New orders need no row to tie withdrawals to their lines, which are dropped with them.
 	erased := func(table string) *filter { return dropErased(erasures, table, table == Orders.Name) }
+	tombstones, err := g.tombstones(ctx, c.erasures)
+	if err != nil {
+		return err
+	}
 	of := g.nextFile(c.from, c.next)
-	files := slices.Concat(c.files(of, erased), c.transitions.files(of, erased), Distributions.splitByMonth(of, sent.Rows()))
+	files := slices.Concat(
+		c.files(of, erased), c.transitions.files(of, erased), Distributions.splitByMonth(of, sent.Rows()), Tombstones.splitByMonth(of, tombstones))
 	if err := g.commitFiles(ctx, files, &change{positions: c.positions, erasures: c.erasures}); err != nil {
 		return err
 	}
@@ -769,6 +786,9 @@ func (g *group) writeTable(ctx context.Context, files []newFile, ch *change) err
 	return writes.Wait()
 }
 
+// neverExpired are the tables whose old rows still hold.
+var neverExpired = []string{VisibleIDs.Name, Withdrawals.Name, ProductsTable, Tombstones.Name}
+
 // expire deletes the months that ended before the retention.
 func (g *group) expire(ctx context.Context) error {
 	if g.Retention <= 0 {
@@ -777,7 +797,7 @@ func (g *group) expire(ctx context.Context) error {
 	oldest := monthOf(g.Now().Add(-g.Retention)).String()
 	ch := change{trimmedBefore: oldest}
 	for f := range g.catalog.files {
-		if f.Month < oldest && f.Table != VisibleIDs.Name && f.Table != Withdrawals.Name && f.Table != ProductsTable { // newer rows depend on these
+		if f.Month < oldest && !slices.Contains(neverExpired, f.Table) {
 			ch.removed = append(ch.removed, f)
 		}
 	}

@@ -2541,7 +2541,9 @@ func (*WaitIdleResponse) Descriptor() ([]byte, []int) {
 type FlushWarehouseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only these shards; empty means all.
-	Shards        []uint32 `protobuf:"varint,1,rep,packed,name=shards,proto3" json:"shards,omitempty"`
+	Shards []uint32 `protobuf:"varint,1,rep,packed,name=shards,proto3" json:"shards,omitempty"`
+	// Return only once the events are in the warehouse.
+	Wait          bool `protobuf:"varint,2,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2583,6 +2585,13 @@ func (x *FlushWarehouseRequest) GetShards() []uint32 {
 	return nil
 }
 
+func (x *FlushWarehouseRequest) GetWait() bool {
+	if x != nil {
+		return x.Wait
+	}
+	return false
+}
+
 type FlushWarehouseResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2619,6 +2628,104 @@ func (*FlushWarehouseResponse) Descriptor() ([]byte, []int) {
 	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
+type BackupRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupRequest) Reset() {
+	*x = BackupRequest{}
+	mi := &file_footfall_v1_admin_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupRequest) ProtoMessage() {}
+
+func (x *BackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_admin_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
+func (*BackupRequest) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{38}
+}
+
+// BackupResponse is a chunk of a backup file.
+type BackupResponse struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Archive []byte                 `protobuf:"bytes,1,opt,name=archive,proto3" json:"archive,omitempty"`
+	// How many bytes of the node's files have been read, and their total size.
+	DoneBytes     uint64 `protobuf:"varint,2,opt,name=done_bytes,json=doneBytes,proto3" json:"done_bytes,omitempty"`
+	TotalBytes    uint64 `protobuf:"varint,3,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupResponse) Reset() {
+	*x = BackupResponse{}
+	mi := &file_footfall_v1_admin_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupResponse) ProtoMessage() {}
+
+func (x *BackupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_admin_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupResponse.ProtoReflect.Descriptor instead.
+func (*BackupResponse) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *BackupResponse) GetArchive() []byte {
+	if x != nil {
+		return x.Archive
+	}
+	return nil
+}
+
+func (x *BackupResponse) GetDoneBytes() uint64 {
+	if x != nil {
+		return x.DoneBytes
+	}
+	return 0
+}
+
+func (x *BackupResponse) GetTotalBytes() uint64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
+}
+
 type VerifyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty means all.
@@ -2629,7 +2736,7 @@ type VerifyRequest struct {
 
 func (x *VerifyRequest) Reset() {
 	*x = VerifyRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[38]
+	mi := &file_footfall_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2641,7 +2748,7 @@ func (x *VerifyRequest) String() string {
 func (*VerifyRequest) ProtoMessage() {}
 
 func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[38]
+	mi := &file_footfall_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2654,7 +2761,7 @@ func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyRequest.ProtoReflect.Descriptor instead.
 func (*VerifyRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *VerifyRequest) GetShards() []uint32 {
@@ -2682,7 +2789,7 @@ type VerifyProgress struct {
 
 func (x *VerifyProgress) Reset() {
 	*x = VerifyProgress{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[39]
+	mi := &file_footfall_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2694,7 +2801,7 @@ func (x *VerifyProgress) String() string {
 func (*VerifyProgress) ProtoMessage() {}
 
 func (x *VerifyProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[39]
+	mi := &file_footfall_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2707,7 +2814,7 @@ func (x *VerifyProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyProgress.ProtoReflect.Descriptor instead.
 func (*VerifyProgress) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *VerifyProgress) GetShard() uint32 {
@@ -2775,7 +2882,7 @@ type ListDeadLettersRequest struct {
 
 func (x *ListDeadLettersRequest) Reset() {
 	*x = ListDeadLettersRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[40]
+	mi := &file_footfall_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2787,7 +2894,7 @@ func (x *ListDeadLettersRequest) String() string {
 func (*ListDeadLettersRequest) ProtoMessage() {}
 
 func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[40]
+	mi := &file_footfall_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2800,7 +2907,7 @@ func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListDeadLettersRequest) GetLimit() uint32 {
@@ -2844,7 +2951,7 @@ type ListDeadLettersResponse struct {
 
 func (x *ListDeadLettersResponse) Reset() {
 	*x = ListDeadLettersResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[41]
+	mi := &file_footfall_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2856,7 +2963,7 @@ func (x *ListDeadLettersResponse) String() string {
 func (*ListDeadLettersResponse) ProtoMessage() {}
 
 func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[41]
+	mi := &file_footfall_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2869,7 +2976,7 @@ func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListDeadLettersResponse) GetLetters() []*DeadLetter {
@@ -2921,7 +3028,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[42]
+	mi := &file_footfall_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2933,7 +3040,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[42]
+	mi := &file_footfall_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2946,7 +3053,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DeadLetter) GetId() string {
@@ -3042,7 +3149,7 @@ type GetDeadLetterRequest struct {
 
 func (x *GetDeadLetterRequest) Reset() {
 	*x = GetDeadLetterRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[43]
+	mi := &file_footfall_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3054,7 +3161,7 @@ func (x *GetDeadLetterRequest) String() string {
 func (*GetDeadLetterRequest) ProtoMessage() {}
 
 func (x *GetDeadLetterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[43]
+	mi := &file_footfall_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3067,7 +3174,7 @@ func (x *GetDeadLetterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeadLetterRequest.ProtoReflect.Descriptor instead.
 func (*GetDeadLetterRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetDeadLetterRequest) GetId() string {
@@ -3092,7 +3199,7 @@ type GetDeadLetterResponse struct {
 
 func (x *GetDeadLetterResponse) Reset() {
 	*x = GetDeadLetterResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[44]
+	mi := &file_footfall_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3104,7 +3211,7 @@ func (x *GetDeadLetterResponse) String() string {
 func (*GetDeadLetterResponse) ProtoMessage() {}
 
 func (x *GetDeadLetterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[44]
+	mi := &file_footfall_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3117,7 +3224,7 @@ func (x *GetDeadLetterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeadLetterResponse.ProtoReflect.Descriptor instead.
 func (*GetDeadLetterResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetDeadLetterResponse) GetLetter() *DeadLetter {
@@ -3160,7 +3267,7 @@ type ReplayDeadLettersRequest struct {
 
 func (x *ReplayDeadLettersRequest) Reset() {
 	*x = ReplayDeadLettersRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[45]
+	mi := &file_footfall_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3172,7 +3279,7 @@ func (x *ReplayDeadLettersRequest) String() string {
 func (*ReplayDeadLettersRequest) ProtoMessage() {}
 
 func (x *ReplayDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[45]
+	mi := &file_footfall_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3185,7 +3292,7 @@ func (x *ReplayDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ReplayDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ReplayDeadLettersRequest) GetIds() []string {
@@ -3238,7 +3345,7 @@ type ReplayDeadLettersResponse struct {
 
 func (x *ReplayDeadLettersResponse) Reset() {
 	*x = ReplayDeadLettersResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[46]
+	mi := &file_footfall_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3250,7 +3357,7 @@ func (x *ReplayDeadLettersResponse) String() string {
 func (*ReplayDeadLettersResponse) ProtoMessage() {}
 
 func (x *ReplayDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[46]
+	mi := &file_footfall_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3263,7 +3370,7 @@ func (x *ReplayDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ReplayDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReplayDeadLettersResponse) GetReplayed() uint32 {
@@ -3304,7 +3411,7 @@ type DeadLetterRefusal struct {
 
 func (x *DeadLetterRefusal) Reset() {
 	*x = DeadLetterRefusal{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[47]
+	mi := &file_footfall_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3316,7 +3423,7 @@ func (x *DeadLetterRefusal) String() string {
 func (*DeadLetterRefusal) ProtoMessage() {}
 
 func (x *DeadLetterRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[47]
+	mi := &file_footfall_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3329,7 +3436,7 @@ func (x *DeadLetterRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterRefusal.ProtoReflect.Descriptor instead.
 func (*DeadLetterRefusal) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DeadLetterRefusal) GetId() string {
@@ -3371,7 +3478,7 @@ type FixDeadLetterRequest struct {
 
 func (x *FixDeadLetterRequest) Reset() {
 	*x = FixDeadLetterRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[48]
+	mi := &file_footfall_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3383,7 +3490,7 @@ func (x *FixDeadLetterRequest) String() string {
 func (*FixDeadLetterRequest) ProtoMessage() {}
 
 func (x *FixDeadLetterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[48]
+	mi := &file_footfall_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3396,7 +3503,7 @@ func (x *FixDeadLetterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FixDeadLetterRequest.ProtoReflect.Descriptor instead.
 func (*FixDeadLetterRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *FixDeadLetterRequest) GetId() string {
@@ -3424,7 +3531,7 @@ type FixDeadLetterResponse struct {
 
 func (x *FixDeadLetterResponse) Reset() {
 	*x = FixDeadLetterResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[49]
+	mi := &file_footfall_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3436,7 +3543,7 @@ func (x *FixDeadLetterResponse) String() string {
 func (*FixDeadLetterResponse) ProtoMessage() {}
 
 func (x *FixDeadLetterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[49]
+	mi := &file_footfall_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3449,7 +3556,7 @@ func (x *FixDeadLetterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FixDeadLetterResponse.ProtoReflect.Descriptor instead.
 func (*FixDeadLetterResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *FixDeadLetterResponse) GetAccepted() uint32 {
@@ -3478,7 +3585,7 @@ type DropDeadLettersRequest struct {
 
 func (x *DropDeadLettersRequest) Reset() {
 	*x = DropDeadLettersRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[50]
+	mi := &file_footfall_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3490,7 +3597,7 @@ func (x *DropDeadLettersRequest) String() string {
 func (*DropDeadLettersRequest) ProtoMessage() {}
 
 func (x *DropDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[50]
+	mi := &file_footfall_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3503,7 +3610,7 @@ func (x *DropDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DropDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DropDeadLettersRequest) GetIds() []string {
@@ -3554,7 +3661,7 @@ type DropDeadLettersResponse struct {
 
 func (x *DropDeadLettersResponse) Reset() {
 	*x = DropDeadLettersResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[51]
+	mi := &file_footfall_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3566,7 +3673,7 @@ func (x *DropDeadLettersResponse) String() string {
 func (*DropDeadLettersResponse) ProtoMessage() {}
 
 func (x *DropDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[51]
+	mi := &file_footfall_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3579,7 +3686,7 @@ func (x *DropDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DropDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DropDeadLettersResponse) GetDropped() uint32 {
@@ -3608,7 +3715,7 @@ type PublishModelRequest struct {
 
 func (x *PublishModelRequest) Reset() {
 	*x = PublishModelRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[52]
+	mi := &file_footfall_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3620,7 +3727,7 @@ func (x *PublishModelRequest) String() string {
 func (*PublishModelRequest) ProtoMessage() {}
 
 func (x *PublishModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[52]
+	mi := &file_footfall_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3633,7 +3740,7 @@ func (x *PublishModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishModelRequest.ProtoReflect.Descriptor instead.
 func (*PublishModelRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PublishModelRequest) GetArchive() []byte {
@@ -3654,7 +3761,7 @@ type PublishModelResponse struct {
 
 func (x *PublishModelResponse) Reset() {
 	*x = PublishModelResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[53]
+	mi := &file_footfall_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3666,7 +3773,7 @@ func (x *PublishModelResponse) String() string {
 func (*PublishModelResponse) ProtoMessage() {}
 
 func (x *PublishModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[53]
+	mi := &file_footfall_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3679,7 +3786,7 @@ func (x *PublishModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishModelResponse.ProtoReflect.Descriptor instead.
 func (*PublishModelResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PublishModelResponse) GetModel() string {
@@ -3707,7 +3814,7 @@ type DownloadModelRequest struct {
 
 func (x *DownloadModelRequest) Reset() {
 	*x = DownloadModelRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[54]
+	mi := &file_footfall_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3719,7 +3826,7 @@ func (x *DownloadModelRequest) String() string {
 func (*DownloadModelRequest) ProtoMessage() {}
 
 func (x *DownloadModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[54]
+	mi := &file_footfall_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3732,7 +3839,7 @@ func (x *DownloadModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadModelRequest.ProtoReflect.Descriptor instead.
 func (*DownloadModelRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DownloadModelRequest) GetName() string {
@@ -3759,7 +3866,7 @@ type DownloadModelResponse struct {
 
 func (x *DownloadModelResponse) Reset() {
 	*x = DownloadModelResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[55]
+	mi := &file_footfall_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3771,7 +3878,7 @@ func (x *DownloadModelResponse) String() string {
 func (*DownloadModelResponse) ProtoMessage() {}
 
 func (x *DownloadModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[55]
+	mi := &file_footfall_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3784,7 +3891,7 @@ func (x *DownloadModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadModelResponse.ProtoReflect.Descriptor instead.
 func (*DownloadModelResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DownloadModelResponse) GetArchive() []byte {
@@ -3815,7 +3922,7 @@ type TrainingRequest struct {
 
 func (x *TrainingRequest) Reset() {
 	*x = TrainingRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[56]
+	mi := &file_footfall_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3827,7 +3934,7 @@ func (x *TrainingRequest) String() string {
 func (*TrainingRequest) ProtoMessage() {}
 
 func (x *TrainingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[56]
+	mi := &file_footfall_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3840,7 +3947,7 @@ func (x *TrainingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrainingRequest.ProtoReflect.Descriptor instead.
 func (*TrainingRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *TrainingRequest) GetId() string {
@@ -3913,7 +4020,7 @@ type TrainingResult struct {
 
 func (x *TrainingResult) Reset() {
 	*x = TrainingResult{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[57]
+	mi := &file_footfall_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3925,7 +4032,7 @@ func (x *TrainingResult) String() string {
 func (*TrainingResult) ProtoMessage() {}
 
 func (x *TrainingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[57]
+	mi := &file_footfall_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3938,7 +4045,7 @@ func (x *TrainingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrainingResult.ProtoReflect.Descriptor instead.
 func (*TrainingResult) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *TrainingResult) GetId() string {
@@ -4021,7 +4128,7 @@ type AwaitedTrial struct {
 
 func (x *AwaitedTrial) Reset() {
 	*x = AwaitedTrial{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[58]
+	mi := &file_footfall_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4033,7 +4140,7 @@ func (x *AwaitedTrial) String() string {
 func (*AwaitedTrial) ProtoMessage() {}
 
 func (x *AwaitedTrial) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[58]
+	mi := &file_footfall_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4046,7 +4153,7 @@ func (x *AwaitedTrial) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedTrial.ProtoReflect.Descriptor instead.
 func (*AwaitedTrial) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *AwaitedTrial) GetVersion() string {
@@ -4096,7 +4203,7 @@ type Trainings struct {
 
 func (x *Trainings) Reset() {
 	*x = Trainings{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[59]
+	mi := &file_footfall_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4108,7 +4215,7 @@ func (x *Trainings) String() string {
 func (*Trainings) ProtoMessage() {}
 
 func (x *Trainings) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[59]
+	mi := &file_footfall_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4121,7 +4228,7 @@ func (x *Trainings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trainings.ProtoReflect.Descriptor instead.
 func (*Trainings) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Trainings) GetRequests() []*TrainingRequest {
@@ -4167,7 +4274,7 @@ type ListTrainingsRequest struct {
 
 func (x *ListTrainingsRequest) Reset() {
 	*x = ListTrainingsRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[60]
+	mi := &file_footfall_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4179,7 +4286,7 @@ func (x *ListTrainingsRequest) String() string {
 func (*ListTrainingsRequest) ProtoMessage() {}
 
 func (x *ListTrainingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[60]
+	mi := &file_footfall_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4192,7 +4299,7 @@ func (x *ListTrainingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTrainingsRequest.ProtoReflect.Descriptor instead.
 func (*ListTrainingsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 type RequestTrainingRequest struct {
@@ -4207,7 +4314,7 @@ type RequestTrainingRequest struct {
 
 func (x *RequestTrainingRequest) Reset() {
 	*x = RequestTrainingRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[61]
+	mi := &file_footfall_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4219,7 +4326,7 @@ func (x *RequestTrainingRequest) String() string {
 func (*RequestTrainingRequest) ProtoMessage() {}
 
 func (x *RequestTrainingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[61]
+	mi := &file_footfall_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4232,7 +4339,7 @@ func (x *RequestTrainingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestTrainingRequest.ProtoReflect.Descriptor instead.
 func (*RequestTrainingRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RequestTrainingRequest) GetModels() []string {
@@ -4258,7 +4365,7 @@ type ReportTrainingRequest struct {
 
 func (x *ReportTrainingRequest) Reset() {
 	*x = ReportTrainingRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[62]
+	mi := &file_footfall_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4270,7 +4377,7 @@ func (x *ReportTrainingRequest) String() string {
 func (*ReportTrainingRequest) ProtoMessage() {}
 
 func (x *ReportTrainingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[62]
+	mi := &file_footfall_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4283,7 +4390,7 @@ func (x *ReportTrainingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTrainingRequest.ProtoReflect.Descriptor instead.
 func (*ReportTrainingRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ReportTrainingRequest) GetResult() *TrainingResult {
@@ -4301,7 +4408,7 @@ type ReportTrainingResponse struct {
 
 func (x *ReportTrainingResponse) Reset() {
 	*x = ReportTrainingResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[63]
+	mi := &file_footfall_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4313,7 +4420,7 @@ func (x *ReportTrainingResponse) String() string {
 func (*ReportTrainingResponse) ProtoMessage() {}
 
 func (x *ReportTrainingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[63]
+	mi := &file_footfall_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4326,7 +4433,7 @@ func (x *ReportTrainingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTrainingResponse.ProtoReflect.Descriptor instead.
 func (*ReportTrainingResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 type ListWarehouseFilesRequest struct {
@@ -4339,7 +4446,7 @@ type ListWarehouseFilesRequest struct {
 
 func (x *ListWarehouseFilesRequest) Reset() {
 	*x = ListWarehouseFilesRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[64]
+	mi := &file_footfall_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4351,7 +4458,7 @@ func (x *ListWarehouseFilesRequest) String() string {
 func (*ListWarehouseFilesRequest) ProtoMessage() {}
 
 func (x *ListWarehouseFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[64]
+	mi := &file_footfall_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4364,7 +4471,7 @@ func (x *ListWarehouseFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWarehouseFilesRequest.ProtoReflect.Descriptor instead.
 func (*ListWarehouseFilesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListWarehouseFilesRequest) GetTable() string {
@@ -4392,7 +4499,7 @@ type ListWarehouseFilesResponse struct {
 
 func (x *ListWarehouseFilesResponse) Reset() {
 	*x = ListWarehouseFilesResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[65]
+	mi := &file_footfall_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4404,7 +4511,7 @@ func (x *ListWarehouseFilesResponse) String() string {
 func (*ListWarehouseFilesResponse) ProtoMessage() {}
 
 func (x *ListWarehouseFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[65]
+	mi := &file_footfall_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4417,7 +4524,7 @@ func (x *ListWarehouseFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWarehouseFilesResponse.ProtoReflect.Descriptor instead.
 func (*ListWarehouseFilesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListWarehouseFilesResponse) GetLocation() string {
@@ -4467,7 +4574,7 @@ type WarehouseFile struct {
 
 func (x *WarehouseFile) Reset() {
 	*x = WarehouseFile{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[66]
+	mi := &file_footfall_v1_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4479,7 +4586,7 @@ func (x *WarehouseFile) String() string {
 func (*WarehouseFile) ProtoMessage() {}
 
 func (x *WarehouseFile) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[66]
+	mi := &file_footfall_v1_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4492,7 +4599,7 @@ func (x *WarehouseFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarehouseFile.ProtoReflect.Descriptor instead.
 func (*WarehouseFile) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *WarehouseFile) GetPath() string {
@@ -4538,7 +4645,7 @@ type ListTrackersRequest struct {
 
 func (x *ListTrackersRequest) Reset() {
 	*x = ListTrackersRequest{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[67]
+	mi := &file_footfall_v1_admin_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4550,7 +4657,7 @@ func (x *ListTrackersRequest) String() string {
 func (*ListTrackersRequest) ProtoMessage() {}
 
 func (x *ListTrackersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[67]
+	mi := &file_footfall_v1_admin_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4563,7 +4670,7 @@ func (x *ListTrackersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTrackersRequest.ProtoReflect.Descriptor instead.
 func (*ListTrackersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{67}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{69}
 }
 
 // ListTrackersResponse summarises the calls of trackers.
@@ -4579,7 +4686,7 @@ type ListTrackersResponse struct {
 
 func (x *ListTrackersResponse) Reset() {
 	*x = ListTrackersResponse{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[68]
+	mi := &file_footfall_v1_admin_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4591,7 +4698,7 @@ func (x *ListTrackersResponse) String() string {
 func (*ListTrackersResponse) ProtoMessage() {}
 
 func (x *ListTrackersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[68]
+	mi := &file_footfall_v1_admin_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4604,7 +4711,7 @@ func (x *ListTrackersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTrackersResponse.ProtoReflect.Descriptor instead.
 func (*ListTrackersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{68}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListTrackersResponse) GetCalls() []*TrackerCalls {
@@ -4646,7 +4753,7 @@ type TrackerCalls struct {
 
 func (x *TrackerCalls) Reset() {
 	*x = TrackerCalls{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[69]
+	mi := &file_footfall_v1_admin_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4658,7 +4765,7 @@ func (x *TrackerCalls) String() string {
 func (*TrackerCalls) ProtoMessage() {}
 
 func (x *TrackerCalls) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[69]
+	mi := &file_footfall_v1_admin_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4671,7 +4778,7 @@ func (x *TrackerCalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackerCalls.ProtoReflect.Descriptor instead.
 func (*TrackerCalls) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{69}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *TrackerCalls) GetName() string {
@@ -4748,7 +4855,7 @@ type TrackerRefusal struct {
 
 func (x *TrackerRefusal) Reset() {
 	*x = TrackerRefusal{}
-	mi := &file_footfall_v1_admin_proto_msgTypes[70]
+	mi := &file_footfall_v1_admin_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4760,7 +4867,7 @@ func (x *TrackerRefusal) String() string {
 func (*TrackerRefusal) ProtoMessage() {}
 
 func (x *TrackerRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_admin_proto_msgTypes[70]
+	mi := &file_footfall_v1_admin_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4773,7 +4880,7 @@ func (x *TrackerRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackerRefusal.ProtoReflect.Descriptor instead.
 func (*TrackerRefusal) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{70}
+	return file_footfall_v1_admin_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *TrackerRefusal) GetFrom() string {
@@ -5001,10 +5108,18 @@ const file_footfall_v1_admin_proto_rawDesc = "" +
 	"\x0fWaitIdleRequest\x12\x16\n" +
 	"\x06scored\x18\x01 \x01(\bR\x06scored\x12\x16\n" +
 	"\x06shards\x18\x02 \x03(\rR\x06shards\"\x12\n" +
-	"\x10WaitIdleResponse\"/\n" +
+	"\x10WaitIdleResponse\"C\n" +
 	"\x15FlushWarehouseRequest\x12\x16\n" +
-	"\x06shards\x18\x01 \x03(\rR\x06shards\"\x18\n" +
-	"\x16FlushWarehouseResponse\"'\n" +
+	"\x06shards\x18\x01 \x03(\rR\x06shards\x12\x12\n" +
+	"\x04wait\x18\x02 \x01(\bR\x04wait\"\x18\n" +
+	"\x16FlushWarehouseResponse\"\x0f\n" +
+	"\rBackupRequest\"j\n" +
+	"\x0eBackupResponse\x12\x18\n" +
+	"\aarchive\x18\x01 \x01(\fR\aarchive\x12\x1d\n" +
+	"\n" +
+	"done_bytes\x18\x02 \x01(\x04R\tdoneBytes\x12\x1f\n" +
+	"\vtotal_bytes\x18\x03 \x01(\x04R\n" +
+	"totalBytes\"'\n" +
 	"\rVerifyRequest\x12\x16\n" +
 	"\x06shards\x18\x01 \x03(\rR\x06shards\"\xc0\x01\n" +
 	"\x0eVerifyProgress\x12\x14\n" +
@@ -5169,7 +5284,7 @@ const file_footfall_v1_admin_proto_rawDesc = "" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x04R\x05count\x127\n" +
-	"\tlast_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\blastTime2\xc0\x12\n" +
+	"\tlast_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\blastTime2\x85\x13\n" +
 	"\fAdminService\x12B\n" +
 	"\n" +
 	"GetCluster\x12\x1e.footfall.v1.GetClusterRequest\x1a\x14.footfall.v1.Cluster\x12M\n" +
@@ -5177,7 +5292,8 @@ const file_footfall_v1_admin_proto_rawDesc = "" +
 	"ListShards\x12\x1e.footfall.v1.ListShardsRequest\x1a\x1f.footfall.v1.ListShardsResponse\x12_\n" +
 	"\x10ListHotCustomers\x12$.footfall.v1.ListHotCustomersRequest\x1a%.footfall.v1.ListHotCustomersResponse\x12e\n" +
 	"\x12ListWarehouseFiles\x12&.footfall.v1.ListWarehouseFilesRequest\x1a'.footfall.v1.ListWarehouseFilesResponse\x12Y\n" +
-	"\x0eFlushWarehouse\x12\".footfall.v1.FlushWarehouseRequest\x1a#.footfall.v1.FlushWarehouseResponse\x12S\n" +
+	"\x0eFlushWarehouse\x12\".footfall.v1.FlushWarehouseRequest\x1a#.footfall.v1.FlushWarehouseResponse\x12C\n" +
+	"\x06Backup\x12\x1a.footfall.v1.BackupRequest\x1a\x1b.footfall.v1.BackupResponse0\x01\x12S\n" +
 	"\fDrainMembers\x12 .footfall.v1.DrainMembersRequest\x1a!.footfall.v1.DrainMembersResponse\x12S\n" +
 	"\fAdmitMembers\x12 .footfall.v1.AdmitMembersRequest\x1a!.footfall.v1.AdmitMembersResponse\x12M\n" +
 	"\n" +
@@ -5216,7 +5332,7 @@ func file_footfall_v1_admin_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_admin_proto_rawDescData
 }
 
-var file_footfall_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
+var file_footfall_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
 var file_footfall_v1_admin_proto_goTypes = []any{
 	(*GetClusterRequest)(nil),          // 0: footfall.v1.GetClusterRequest
 	(*Cluster)(nil),                    // 1: footfall.v1.Cluster
@@ -5256,151 +5372,155 @@ var file_footfall_v1_admin_proto_goTypes = []any{
 	(*WaitIdleResponse)(nil),           // 35: footfall.v1.WaitIdleResponse
 	(*FlushWarehouseRequest)(nil),      // 36: footfall.v1.FlushWarehouseRequest
 	(*FlushWarehouseResponse)(nil),     // 37: footfall.v1.FlushWarehouseResponse
-	(*VerifyRequest)(nil),              // 38: footfall.v1.VerifyRequest
-	(*VerifyProgress)(nil),             // 39: footfall.v1.VerifyProgress
-	(*ListDeadLettersRequest)(nil),     // 40: footfall.v1.ListDeadLettersRequest
-	(*ListDeadLettersResponse)(nil),    // 41: footfall.v1.ListDeadLettersResponse
-	(*DeadLetter)(nil),                 // 42: footfall.v1.DeadLetter
-	(*GetDeadLetterRequest)(nil),       // 43: footfall.v1.GetDeadLetterRequest
-	(*GetDeadLetterResponse)(nil),      // 44: footfall.v1.GetDeadLetterResponse
-	(*ReplayDeadLettersRequest)(nil),   // 45: footfall.v1.ReplayDeadLettersRequest
-	(*ReplayDeadLettersResponse)(nil),  // 46: footfall.v1.ReplayDeadLettersResponse
-	(*DeadLetterRefusal)(nil),          // 47: footfall.v1.DeadLetterRefusal
-	(*FixDeadLetterRequest)(nil),       // 48: footfall.v1.FixDeadLetterRequest
-	(*FixDeadLetterResponse)(nil),      // 49: footfall.v1.FixDeadLetterResponse
-	(*DropDeadLettersRequest)(nil),     // 50: footfall.v1.DropDeadLettersRequest
-	(*DropDeadLettersResponse)(nil),    // 51: footfall.v1.DropDeadLettersResponse
-	(*PublishModelRequest)(nil),        // 52: footfall.v1.PublishModelRequest
-	(*PublishModelResponse)(nil),       // 53: footfall.v1.PublishModelResponse
-	(*DownloadModelRequest)(nil),       // 54: footfall.v1.DownloadModelRequest
-	(*DownloadModelResponse)(nil),      // 55: footfall.v1.DownloadModelResponse
-	(*TrainingRequest)(nil),            // 56: footfall.v1.TrainingRequest
-	(*TrainingResult)(nil),             // 57: footfall.v1.TrainingResult
-	(*AwaitedTrial)(nil),               // 58: footfall.v1.AwaitedTrial
-	(*Trainings)(nil),                  // 59: footfall.v1.Trainings
-	(*ListTrainingsRequest)(nil),       // 60: footfall.v1.ListTrainingsRequest
-	(*RequestTrainingRequest)(nil),     // 61: footfall.v1.RequestTrainingRequest
-	(*ReportTrainingRequest)(nil),      // 62: footfall.v1.ReportTrainingRequest
-	(*ReportTrainingResponse)(nil),     // 63: footfall.v1.ReportTrainingResponse
-	(*ListWarehouseFilesRequest)(nil),  // 64: footfall.v1.ListWarehouseFilesRequest
-	(*ListWarehouseFilesResponse)(nil), // 65: footfall.v1.ListWarehouseFilesResponse
-	(*WarehouseFile)(nil),              // 66: footfall.v1.WarehouseFile
-	(*ListTrackersRequest)(nil),        // 67: footfall.v1.ListTrackersRequest
-	(*ListTrackersResponse)(nil),       // 68: footfall.v1.ListTrackersResponse
-	(*TrackerCalls)(nil),               // 69: footfall.v1.TrackerCalls
-	(*TrackerRefusal)(nil),             // 70: footfall.v1.TrackerRefusal
-	nil,                                // 71: footfall.v1.ModelVersion.EvaluationEntry
-	nil,                                // 72: footfall.v1.TrainingResult.EvaluationEntry
-	nil,                                // 73: footfall.v1.TrainingResult.ChampionEntry
-	nil,                                // 74: footfall.v1.TrainingResult.DataEntry
-	nil,                                // 75: footfall.v1.Trainings.TrialsEntry
-	(ClockMode)(0),                     // 76: footfall.v1.ClockMode
-	(*timestamppb.Timestamp)(nil),      // 77: google.protobuf.Timestamp
-	(*Event)(nil),                      // 78: footfall.v1.Event
+	(*BackupRequest)(nil),              // 38: footfall.v1.BackupRequest
+	(*BackupResponse)(nil),             // 39: footfall.v1.BackupResponse
+	(*VerifyRequest)(nil),              // 40: footfall.v1.VerifyRequest
+	(*VerifyProgress)(nil),             // 41: footfall.v1.VerifyProgress
+	(*ListDeadLettersRequest)(nil),     // 42: footfall.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),    // 43: footfall.v1.ListDeadLettersResponse
+	(*DeadLetter)(nil),                 // 44: footfall.v1.DeadLetter
+	(*GetDeadLetterRequest)(nil),       // 45: footfall.v1.GetDeadLetterRequest
+	(*GetDeadLetterResponse)(nil),      // 46: footfall.v1.GetDeadLetterResponse
+	(*ReplayDeadLettersRequest)(nil),   // 47: footfall.v1.ReplayDeadLettersRequest
+	(*ReplayDeadLettersResponse)(nil),  // 48: footfall.v1.ReplayDeadLettersResponse
+	(*DeadLetterRefusal)(nil),          // 49: footfall.v1.DeadLetterRefusal
+	(*FixDeadLetterRequest)(nil),       // 50: footfall.v1.FixDeadLetterRequest
+	(*FixDeadLetterResponse)(nil),      // 51: footfall.v1.FixDeadLetterResponse
+	(*DropDeadLettersRequest)(nil),     // 52: footfall.v1.DropDeadLettersRequest
+	(*DropDeadLettersResponse)(nil),    // 53: footfall.v1.DropDeadLettersResponse
+	(*PublishModelRequest)(nil),        // 54: footfall.v1.PublishModelRequest
+	(*PublishModelResponse)(nil),       // 55: footfall.v1.PublishModelResponse
+	(*DownloadModelRequest)(nil),       // 56: footfall.v1.DownloadModelRequest
+	(*DownloadModelResponse)(nil),      // 57: footfall.v1.DownloadModelResponse
+	(*TrainingRequest)(nil),            // 58: footfall.v1.TrainingRequest
+	(*TrainingResult)(nil),             // 59: footfall.v1.TrainingResult
+	(*AwaitedTrial)(nil),               // 60: footfall.v1.AwaitedTrial
+	(*Trainings)(nil),                  // 61: footfall.v1.Trainings
+	(*ListTrainingsRequest)(nil),       // 62: footfall.v1.ListTrainingsRequest
+	(*RequestTrainingRequest)(nil),     // 63: footfall.v1.RequestTrainingRequest
+	(*ReportTrainingRequest)(nil),      // 64: footfall.v1.ReportTrainingRequest
+	(*ReportTrainingResponse)(nil),     // 65: footfall.v1.ReportTrainingResponse
+	(*ListWarehouseFilesRequest)(nil),  // 66: footfall.v1.ListWarehouseFilesRequest
+	(*ListWarehouseFilesResponse)(nil), // 67: footfall.v1.ListWarehouseFilesResponse
+	(*WarehouseFile)(nil),              // 68: footfall.v1.WarehouseFile
+	(*ListTrackersRequest)(nil),        // 69: footfall.v1.ListTrackersRequest
+	(*ListTrackersResponse)(nil),       // 70: footfall.v1.ListTrackersResponse
+	(*TrackerCalls)(nil),               // 71: footfall.v1.TrackerCalls
+	(*TrackerRefusal)(nil),             // 72: footfall.v1.TrackerRefusal
+	nil,                                // 73: footfall.v1.ModelVersion.EvaluationEntry
+	nil,                                // 74: footfall.v1.TrainingResult.EvaluationEntry
+	nil,                                // 75: footfall.v1.TrainingResult.ChampionEntry
+	nil,                                // 76: footfall.v1.TrainingResult.DataEntry
+	nil,                                // 77: footfall.v1.Trainings.TrialsEntry
+	(ClockMode)(0),                     // 78: footfall.v1.ClockMode
+	(*timestamppb.Timestamp)(nil),      // 79: google.protobuf.Timestamp
+	(*Event)(nil),                      // 80: footfall.v1.Event
 }
 var file_footfall_v1_admin_proto_depIdxs = []int32{
 	4,  // 0: footfall.v1.Cluster.members:type_name -> footfall.v1.Member
-	76, // 1: footfall.v1.Cluster.clock:type_name -> footfall.v1.ClockMode
+	78, // 1: footfall.v1.Cluster.clock:type_name -> footfall.v1.ClockMode
 	2,  // 2: footfall.v1.Cluster.outages:type_name -> footfall.v1.Outage
 	3,  // 3: footfall.v1.Cluster.unsharded:type_name -> footfall.v1.UnshardedQueue
-	77, // 4: footfall.v1.Outage.since:type_name -> google.protobuf.Timestamp
-	77, // 5: footfall.v1.Member.started:type_name -> google.protobuf.Timestamp
+	79, // 4: footfall.v1.Outage.since:type_name -> google.protobuf.Timestamp
+	79, // 5: footfall.v1.Member.started:type_name -> google.protobuf.Timestamp
 	11, // 6: footfall.v1.ListShardsResponse.shards:type_name -> footfall.v1.Shard
 	2,  // 7: footfall.v1.ListShardsResponse.outages:type_name -> footfall.v1.Outage
 	3,  // 8: footfall.v1.ListShardsResponse.unsharded:type_name -> footfall.v1.UnshardedQueue
-	77, // 9: footfall.v1.Shard.last_checkpoint:type_name -> google.protobuf.Timestamp
-	77, // 10: footfall.v1.Shard.unserved_since:type_name -> google.protobuf.Timestamp
+	79, // 9: footfall.v1.Shard.last_checkpoint:type_name -> google.protobuf.Timestamp
+	79, // 10: footfall.v1.Shard.unserved_since:type_name -> google.protobuf.Timestamp
 	14, // 11: footfall.v1.ListHotCustomersResponse.customers:type_name -> footfall.v1.HotCustomer
 	17, // 12: footfall.v1.ListModelsResponse.models:type_name -> footfall.v1.Model
 	25, // 13: footfall.v1.Model.versions:type_name -> footfall.v1.ModelVersion
 	18, // 14: footfall.v1.Model.events:type_name -> footfall.v1.RolloutEvent
-	77, // 15: footfall.v1.RolloutEvent.time:type_name -> google.protobuf.Timestamp
-	77, // 16: footfall.v1.ModelTrial.since:type_name -> google.protobuf.Timestamp
+	79, // 15: footfall.v1.RolloutEvent.time:type_name -> google.protobuf.Timestamp
+	79, // 16: footfall.v1.ModelTrial.since:type_name -> google.protobuf.Timestamp
 	20, // 17: footfall.v1.CanaryModelRequest.limits:type_name -> footfall.v1.RolloutLimits
 	20, // 18: footfall.v1.ShadowModelRequest.limits:type_name -> footfall.v1.RolloutLimits
-	71, // 19: footfall.v1.ModelVersion.evaluation:type_name -> footfall.v1.ModelVersion.EvaluationEntry
+	73, // 19: footfall.v1.ModelVersion.evaluation:type_name -> footfall.v1.ModelVersion.EvaluationEntry
 	19, // 20: footfall.v1.ModelVersion.trial:type_name -> footfall.v1.ModelTrial
 	26, // 21: footfall.v1.ModelVersion.nodes:type_name -> footfall.v1.ModelPlacement
-	76, // 22: footfall.v1.SetClockRequest.mode:type_name -> footfall.v1.ClockMode
-	42, // 23: footfall.v1.ListDeadLettersResponse.letters:type_name -> footfall.v1.DeadLetter
-	42, // 24: footfall.v1.GetDeadLetterResponse.letter:type_name -> footfall.v1.DeadLetter
-	47, // 25: footfall.v1.ReplayDeadLettersResponse.refusals:type_name -> footfall.v1.DeadLetterRefusal
-	78, // 26: footfall.v1.FixDeadLetterRequest.events:type_name -> footfall.v1.Event
-	77, // 27: footfall.v1.TrainingRequest.requested:type_name -> google.protobuf.Timestamp
-	72, // 28: footfall.v1.TrainingResult.evaluation:type_name -> footfall.v1.TrainingResult.EvaluationEntry
-	73, // 29: footfall.v1.TrainingResult.champion:type_name -> footfall.v1.TrainingResult.ChampionEntry
-	74, // 30: footfall.v1.TrainingResult.data:type_name -> footfall.v1.TrainingResult.DataEntry
-	77, // 31: footfall.v1.TrainingResult.time:type_name -> google.protobuf.Timestamp
-	56, // 32: footfall.v1.Trainings.requests:type_name -> footfall.v1.TrainingRequest
-	57, // 33: footfall.v1.Trainings.results:type_name -> footfall.v1.TrainingResult
-	75, // 34: footfall.v1.Trainings.trials:type_name -> footfall.v1.Trainings.TrialsEntry
-	57, // 35: footfall.v1.ReportTrainingRequest.result:type_name -> footfall.v1.TrainingResult
-	66, // 36: footfall.v1.ListWarehouseFilesResponse.files:type_name -> footfall.v1.WarehouseFile
-	69, // 37: footfall.v1.ListTrackersResponse.calls:type_name -> footfall.v1.TrackerCalls
-	70, // 38: footfall.v1.ListTrackersResponse.refusals:type_name -> footfall.v1.TrackerRefusal
-	77, // 39: footfall.v1.TrackerCalls.last_time:type_name -> google.protobuf.Timestamp
-	77, // 40: footfall.v1.TrackerRefusal.last_time:type_name -> google.protobuf.Timestamp
-	58, // 41: footfall.v1.Trainings.TrialsEntry.value:type_name -> footfall.v1.AwaitedTrial
+	78, // 22: footfall.v1.SetClockRequest.mode:type_name -> footfall.v1.ClockMode
+	44, // 23: footfall.v1.ListDeadLettersResponse.letters:type_name -> footfall.v1.DeadLetter
+	44, // 24: footfall.v1.GetDeadLetterResponse.letter:type_name -> footfall.v1.DeadLetter
+	49, // 25: footfall.v1.ReplayDeadLettersResponse.refusals:type_name -> footfall.v1.DeadLetterRefusal
+	80, // 26: footfall.v1.FixDeadLetterRequest.events:type_name -> footfall.v1.Event
+	79, // 27: footfall.v1.TrainingRequest.requested:type_name -> google.protobuf.Timestamp
+	74, // 28: footfall.v1.TrainingResult.evaluation:type_name -> footfall.v1.TrainingResult.EvaluationEntry
+	75, // 29: footfall.v1.TrainingResult.champion:type_name -> footfall.v1.TrainingResult.ChampionEntry
+	76, // 30: footfall.v1.TrainingResult.data:type_name -> footfall.v1.TrainingResult.DataEntry
+	79, // 31: footfall.v1.TrainingResult.time:type_name -> google.protobuf.Timestamp
+	58, // 32: footfall.v1.Trainings.requests:type_name -> footfall.v1.TrainingRequest
+	59, // 33: footfall.v1.Trainings.results:type_name -> footfall.v1.TrainingResult
+	77, // 34: footfall.v1.Trainings.trials:type_name -> footfall.v1.Trainings.TrialsEntry
+	59, // 35: footfall.v1.ReportTrainingRequest.result:type_name -> footfall.v1.TrainingResult
+	68, // 36: footfall.v1.ListWarehouseFilesResponse.files:type_name -> footfall.v1.WarehouseFile
+	71, // 37: footfall.v1.ListTrackersResponse.calls:type_name -> footfall.v1.TrackerCalls
+	72, // 38: footfall.v1.ListTrackersResponse.refusals:type_name -> footfall.v1.TrackerRefusal
+	79, // 39: footfall.v1.TrackerCalls.last_time:type_name -> google.protobuf.Timestamp
+	79, // 40: footfall.v1.TrackerRefusal.last_time:type_name -> google.protobuf.Timestamp
+	60, // 41: footfall.v1.Trainings.TrialsEntry.value:type_name -> footfall.v1.AwaitedTrial
 	0,  // 42: footfall.v1.AdminService.GetCluster:input_type -> footfall.v1.GetClusterRequest
 	9,  // 43: footfall.v1.AdminService.ListShards:input_type -> footfall.v1.ListShardsRequest
 	12, // 44: footfall.v1.AdminService.ListHotCustomers:input_type -> footfall.v1.ListHotCustomersRequest
-	64, // 45: footfall.v1.AdminService.ListWarehouseFiles:input_type -> footfall.v1.ListWarehouseFilesRequest
+	66, // 45: footfall.v1.AdminService.ListWarehouseFiles:input_type -> footfall.v1.ListWarehouseFilesRequest
 	36, // 46: footfall.v1.AdminService.FlushWarehouse:input_type -> footfall.v1.FlushWarehouseRequest
-	5,  // 47: footfall.v1.AdminService.DrainMembers:input_type -> footfall.v1.DrainMembersRequest
-	7,  // 48: footfall.v1.AdminService.AdmitMembers:input_type -> footfall.v1.AdmitMembersRequest
-	15, // 49: footfall.v1.AdminService.ListModels:input_type -> footfall.v1.ListModelsRequest
-	21, // 50: footfall.v1.AdminService.CanaryModel:input_type -> footfall.v1.CanaryModelRequest
-	22, // 51: footfall.v1.AdminService.ShadowModel:input_type -> footfall.v1.ShadowModelRequest
-	23, // 52: footfall.v1.AdminService.PromoteModel:input_type -> footfall.v1.PromoteModelRequest
-	24, // 53: footfall.v1.AdminService.RollbackModel:input_type -> footfall.v1.RollbackModelRequest
-	52, // 54: footfall.v1.AdminService.PublishModel:input_type -> footfall.v1.PublishModelRequest
-	54, // 55: footfall.v1.AdminService.DownloadModel:input_type -> footfall.v1.DownloadModelRequest
-	67, // 56: footfall.v1.AdminService.ListTrackers:input_type -> footfall.v1.ListTrackersRequest
-	60, // 57: footfall.v1.AdminService.ListTrainings:input_type -> footfall.v1.ListTrainingsRequest
-	61, // 58: footfall.v1.AdminService.RequestTraining:input_type -> footfall.v1.RequestTrainingRequest
-	62, // 59: footfall.v1.AdminService.ReportTraining:input_type -> footfall.v1.ReportTrainingRequest
-	27, // 60: footfall.v1.AdminService.Tick:input_type -> footfall.v1.TickRequest
-	29, // 61: footfall.v1.AdminService.SetClock:input_type -> footfall.v1.SetClockRequest
-	31, // 62: footfall.v1.AdminService.GetRules:input_type -> footfall.v1.GetRulesRequest
-	33, // 63: footfall.v1.AdminService.SetRules:input_type -> footfall.v1.SetRulesRequest
-	34, // 64: footfall.v1.AdminService.WaitIdle:input_type -> footfall.v1.WaitIdleRequest
-	38, // 65: footfall.v1.AdminService.Verify:input_type -> footfall.v1.VerifyRequest
-	40, // 66: footfall.v1.AdminService.ListDeadLetters:input_type -> footfall.v1.ListDeadLettersRequest
-	43, // 67: footfall.v1.AdminService.GetDeadLetter:input_type -> footfall.v1.GetDeadLetterRequest
-	45, // 68: footfall.v1.AdminService.ReplayDeadLetters:input_type -> footfall.v1.ReplayDeadLettersRequest
-	48, // 69: footfall.v1.AdminService.FixDeadLetter:input_type -> footfall.v1.FixDeadLetterRequest
-	50, // 70: footfall.v1.AdminService.DropDeadLetters:input_type -> footfall.v1.DropDeadLettersRequest
-	1,  // 71: footfall.v1.AdminService.GetCluster:output_type -> footfall.v1.Cluster
-	10, // 72: footfall.v1.AdminService.ListShards:output_type -> footfall.v1.ListShardsResponse
-	13, // 73: footfall.v1.AdminService.ListHotCustomers:output_type -> footfall.v1.ListHotCustomersResponse
-	65, // 74: footfall.v1.AdminService.ListWarehouseFiles:output_type -> footfall.v1.ListWarehouseFilesResponse
-	37, // 75: footfall.v1.AdminService.FlushWarehouse:output_type -> footfall.v1.FlushWarehouseResponse
-	6,  // 76: footfall.v1.AdminService.DrainMembers:output_type -> footfall.v1.DrainMembersResponse
-	8,  // 77: footfall.v1.AdminService.AdmitMembers:output_type -> footfall.v1.AdmitMembersResponse
-	16, // 78: footfall.v1.AdminService.ListModels:output_type -> footfall.v1.ListModelsResponse
-	17, // 79: footfall.v1.AdminService.CanaryModel:output_type -> footfall.v1.Model
-	17, // 80: footfall.v1.AdminService.ShadowModel:output_type -> footfall.v1.Model
-	17, // 81: footfall.v1.AdminService.PromoteModel:output_type -> footfall.v1.Model
-	17, // 82: footfall.v1.AdminService.RollbackModel:output_type -> footfall.v1.Model
-	53, // 83: footfall.v1.AdminService.PublishModel:output_type -> footfall.v1.PublishModelResponse
-	55, // 84: footfall.v1.AdminService.DownloadModel:output_type -> footfall.v1.DownloadModelResponse
-	68, // 85: footfall.v1.AdminService.ListTrackers:output_type -> footfall.v1.ListTrackersResponse
-	59, // 86: footfall.v1.AdminService.ListTrainings:output_type -> footfall.v1.Trainings
-	56, // 87: footfall.v1.AdminService.RequestTraining:output_type -> footfall.v1.TrainingRequest
-	63, // 88: footfall.v1.AdminService.ReportTraining:output_type -> footfall.v1.ReportTrainingResponse
-	28, // 89: footfall.v1.AdminService.Tick:output_type -> footfall.v1.TickResponse
-	30, // 90: footfall.v1.AdminService.SetClock:output_type -> footfall.v1.SetClockResponse
-	32, // 91: footfall.v1.AdminService.GetRules:output_type -> footfall.v1.EventRules
-	32, // 92: footfall.v1.AdminService.SetRules:output_type -> footfall.v1.EventRules
-	35, // 93: footfall.v1.AdminService.WaitIdle:output_type -> footfall.v1.WaitIdleResponse
-	39, // 94: footfall.v1.AdminService.Verify:output_type -> footfall.v1.VerifyProgress
-	41, // 95: footfall.v1.AdminService.ListDeadLetters:output_type -> footfall.v1.ListDeadLettersResponse
-	44, // 96: footfall.v1.AdminService.GetDeadLetter:output_type -> footfall.v1.GetDeadLetterResponse
-	46, // 97: footfall.v1.AdminService.ReplayDeadLetters:output_type -> footfall.v1.ReplayDeadLettersResponse
-	49, // 98: footfall.v1.AdminService.FixDeadLetter:output_type -> footfall.v1.FixDeadLetterResponse
-	51, // 99: footfall.v1.AdminService.DropDeadLetters:output_type -> footfall.v1.DropDeadLettersResponse
-	71, // [71:100] is the sub-list for method output_type
-	42, // [42:71] is the sub-list for method input_type
+	38, // 47: footfall.v1.AdminService.Backup:input_type -> footfall.v1.BackupRequest
+	5,  // 48: footfall.v1.AdminService.DrainMembers:input_type -> footfall.v1.DrainMembersRequest
+	7,  // 49: footfall.v1.AdminService.AdmitMembers:input_type -> footfall.v1.AdmitMembersRequest
+	15, // 50: footfall.v1.AdminService.ListModels:input_type -> footfall.v1.ListModelsRequest
+	21, // 51: footfall.v1.AdminService.CanaryModel:input_type -> footfall.v1.CanaryModelRequest
+	22, // 52: footfall.v1.AdminService.ShadowModel:input_type -> footfall.v1.ShadowModelRequest
+	23, // 53: footfall.v1.AdminService.PromoteModel:input_type -> footfall.v1.PromoteModelRequest
+	24, // 54: footfall.v1.AdminService.RollbackModel:input_type -> footfall.v1.RollbackModelRequest
+	54, // 55: footfall.v1.AdminService.PublishModel:input_type -> footfall.v1.PublishModelRequest
+	56, // 56: footfall.v1.AdminService.DownloadModel:input_type -> footfall.v1.DownloadModelRequest
+	69, // 57: footfall.v1.AdminService.ListTrackers:input_type -> footfall.v1.ListTrackersRequest
+	62, // 58: footfall.v1.AdminService.ListTrainings:input_type -> footfall.v1.ListTrainingsRequest
+	63, // 59: footfall.v1.AdminService.RequestTraining:input_type -> footfall.v1.RequestTrainingRequest
+	64, // 60: footfall.v1.AdminService.ReportTraining:input_type -> footfall.v1.ReportTrainingRequest
+	27, // 61: footfall.v1.AdminService.Tick:input_type -> footfall.v1.TickRequest
+	29, // 62: footfall.v1.AdminService.SetClock:input_type -> footfall.v1.SetClockRequest
+	31, // 63: footfall.v1.AdminService.GetRules:input_type -> footfall.v1.GetRulesRequest
+	33, // 64: footfall.v1.AdminService.SetRules:input_type -> footfall.v1.SetRulesRequest
+	34, // 65: footfall.v1.AdminService.WaitIdle:input_type -> footfall.v1.WaitIdleRequest
+	40, // 66: footfall.v1.AdminService.Verify:input_type -> footfall.v1.VerifyRequest
+	42, // 67: footfall.v1.AdminService.ListDeadLetters:input_type -> footfall.v1.ListDeadLettersRequest
+	45, // 68: footfall.v1.AdminService.GetDeadLetter:input_type -> footfall.v1.GetDeadLetterRequest
+	47, // 69: footfall.v1.AdminService.ReplayDeadLetters:input_type -> footfall.v1.ReplayDeadLettersRequest
+	50, // 70: footfall.v1.AdminService.FixDeadLetter:input_type -> footfall.v1.FixDeadLetterRequest
+	52, // 71: footfall.v1.AdminService.DropDeadLetters:input_type -> footfall.v1.DropDeadLettersRequest
+	1,  // 72: footfall.v1.AdminService.GetCluster:output_type -> footfall.v1.Cluster
+	10, // 73: footfall.v1.AdminService.ListShards:output_type -> footfall.v1.ListShardsResponse
+	13, // 74: footfall.v1.AdminService.ListHotCustomers:output_type -> footfall.v1.ListHotCustomersResponse
+	67, // 75: footfall.v1.AdminService.ListWarehouseFiles:output_type -> footfall.v1.ListWarehouseFilesResponse
+	37, // 76: footfall.v1.AdminService.FlushWarehouse:output_type -> footfall.v1.FlushWarehouseResponse
+	39, // 77: footfall.v1.AdminService.Backup:output_type -> footfall.v1.BackupResponse
+	6,  // 78: footfall.v1.AdminService.DrainMembers:output_type -> footfall.v1.DrainMembersResponse
+	8,  // 79: footfall.v1.AdminService.AdmitMembers:output_type -> footfall.v1.AdmitMembersResponse
+	16, // 80: footfall.v1.AdminService.ListModels:output_type -> footfall.v1.ListModelsResponse
+	17, // 81: footfall.v1.AdminService.CanaryModel:output_type -> footfall.v1.Model
+	17, // 82: footfall.v1.AdminService.ShadowModel:output_type -> footfall.v1.Model
+	17, // 83: footfall.v1.AdminService.PromoteModel:output_type -> footfall.v1.Model
+	17, // 84: footfall.v1.AdminService.RollbackModel:output_type -> footfall.v1.Model
+	55, // 85: footfall.v1.AdminService.PublishModel:output_type -> footfall.v1.PublishModelResponse
+	57, // 86: footfall.v1.AdminService.DownloadModel:output_type -> footfall.v1.DownloadModelResponse
+	70, // 87: footfall.v1.AdminService.ListTrackers:output_type -> footfall.v1.ListTrackersResponse
+	61, // 88: footfall.v1.AdminService.ListTrainings:output_type -> footfall.v1.Trainings
+	58, // 89: footfall.v1.AdminService.RequestTraining:output_type -> footfall.v1.TrainingRequest
+	65, // 90: footfall.v1.AdminService.ReportTraining:output_type -> footfall.v1.ReportTrainingResponse
+	28, // 91: footfall.v1.AdminService.Tick:output_type -> footfall.v1.TickResponse
+	30, // 92: footfall.v1.AdminService.SetClock:output_type -> footfall.v1.SetClockResponse
+	32, // 93: footfall.v1.AdminService.GetRules:output_type -> footfall.v1.EventRules
+	32, // 94: footfall.v1.AdminService.SetRules:output_type -> footfall.v1.EventRules
+	35, // 95: footfall.v1.AdminService.WaitIdle:output_type -> footfall.v1.WaitIdleResponse
+	41, // 96: footfall.v1.AdminService.Verify:output_type -> footfall.v1.VerifyProgress
+	43, // 97: footfall.v1.AdminService.ListDeadLetters:output_type -> footfall.v1.ListDeadLettersResponse
+	46, // 98: footfall.v1.AdminService.GetDeadLetter:output_type -> footfall.v1.GetDeadLetterResponse
+	48, // 99: footfall.v1.AdminService.ReplayDeadLetters:output_type -> footfall.v1.ReplayDeadLettersResponse
+	51, // 100: footfall.v1.AdminService.FixDeadLetter:output_type -> footfall.v1.FixDeadLetterResponse
+	53, // 101: footfall.v1.AdminService.DropDeadLetters:output_type -> footfall.v1.DropDeadLettersResponse
+	72, // [72:102] is the sub-list for method output_type
+	42, // [42:72] is the sub-list for method input_type
 	42, // [42:42] is the sub-list for extension type_name
 	42, // [42:42] is the sub-list for extension extendee
 	0,  // [0:42] is the sub-list for field type_name
@@ -5420,7 +5540,7 @@ func file_footfall_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_admin_proto_rawDesc), len(file_footfall_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   76,
+			NumMessages:   78,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const (
 	AdminService_ListHotCustomers_FullMethodName   = "/footfall.v1.AdminService/ListHotCustomers"
 	AdminService_ListWarehouseFiles_FullMethodName = "/footfall.v1.AdminService/ListWarehouseFiles"
 	AdminService_FlushWarehouse_FullMethodName     = "/footfall.v1.AdminService/FlushWarehouse"
+	AdminService_Backup_FullMethodName             = "/footfall.v1.AdminService/Backup"
 	AdminService_DrainMembers_FullMethodName       = "/footfall.v1.AdminService/DrainMembers"
 	AdminService_AdmitMembers_FullMethodName       = "/footfall.v1.AdminService/AdmitMembers"
 	AdminService_ListModels_FullMethodName         = "/footfall.v1.AdminService/ListModels"
@@ -64,8 +65,11 @@ type AdminServiceClient interface {
 	// files for a few seconds.
 	ListWarehouseFiles(ctx context.Context, in *ListWarehouseFilesRequest, opts ...grpc.CallOption) (*ListWarehouseFilesResponse, error)
 	// FlushWarehouse makes every later report include all events that were accepted before the call.
-	// It returns before they are written.
+	// Without wait, it returns before they are written.
 	FlushWarehouse(ctx context.Context, in *FlushWarehouseRequest, opts ...grpc.CallOption) (*FlushWarehouseResponse, error)
+	// Backup sends a file with the log, the store and the warehouse of a single node. It needs the roles
+	// operate and read. It fails with FAILED_PRECONDITION if the log or the store is on a server.
+	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupResponse], error)
 	// DrainMembers makes members hand over their shards and get none until AdmitMembers, even after a
 	// restart. It returns once the decision is stored. Without force it fails with
 	// FAILED_PRECONDITION if no active member would be left to own shards.
@@ -179,6 +183,25 @@ func (c *adminServiceClient) FlushWarehouse(ctx context.Context, in *FlushWareho
 	return out, nil
 }
 
+func (c *adminServiceClient) Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &AdminService_ServiceDesc.Streams[0], AdminService_Backup_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[BackupRequest, BackupResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type AdminService_BackupClient = grpc.ServerStreamingClient[BackupResponse]
+
 func (c *adminServiceClient) DrainMembers(ctx context.Context, in *DrainMembersRequest, opts ...grpc.CallOption) (*DrainMembersResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DrainMembersResponse)
@@ -251,7 +274,7 @@ func (c *adminServiceClient) RollbackModel(ctx context.Context, in *RollbackMode
 
 func (c *adminServiceClient) PublishModel(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PublishModelRequest, PublishModelResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &AdminService_ServiceDesc.Streams[0], AdminService_PublishModel_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &AdminService_ServiceDesc.Streams[1], AdminService_PublishModel_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -264,7 +287,7 @@ type AdminService_PublishModelClient = grpc.ClientStreamingClient[PublishModelRe
 
 func (c *adminServiceClient) DownloadModel(ctx context.Context, in *DownloadModelRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DownloadModelResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &AdminService_ServiceDesc.Streams[1], AdminService_DownloadModel_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &AdminService_ServiceDesc.Streams[2], AdminService_DownloadModel_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -373,7 +396,7 @@ func (c *adminServiceClient) WaitIdle(ctx context.Context, in *WaitIdleRequest, 
 
 func (c *adminServiceClient) Verify(ctx context.Context, in *VerifyRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[VerifyProgress], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &AdminService_ServiceDesc.Streams[2], AdminService_Verify_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &AdminService_ServiceDesc.Streams[3], AdminService_Verify_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -454,8 +477,11 @@ type AdminServiceServer interface {
 	// files for a few seconds.
 	ListWarehouseFiles(context.Context, *ListWarehouseFilesRequest) (*ListWarehouseFilesResponse, error)
 	// FlushWarehouse makes every later report include all events that were accepted before the call.
-	// It returns before they are written.
+	// Without wait, it returns before they are written.
 	FlushWarehouse(context.Context, *FlushWarehouseRequest) (*FlushWarehouseResponse, error)
+	// Backup sends a file with the log, the store and the warehouse of a single node. It needs the roles
+	// operate and read. It fails with FAILED_PRECONDITION if the log or the store is on a server.
+	Backup(*BackupRequest, grpc.ServerStreamingServer[BackupResponse]) error
 	// DrainMembers makes members hand over their shards and get none until AdmitMembers, even after a
 	// restart. It returns once the decision is stored. Without force it fails with
 	// FAILED_PRECONDITION if no active member would be left to own shards.
@@ -533,6 +559,9 @@ func (UnimplementedAdminServiceServer) ListWarehouseFiles(context.Context, *List
 }
 func (UnimplementedAdminServiceServer) FlushWarehouse(context.Context, *FlushWarehouseRequest) (*FlushWarehouseResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FlushWarehouse not implemented")
+}
+func (UnimplementedAdminServiceServer) Backup(*BackupRequest, grpc.ServerStreamingServer[BackupResponse]) error {
+	return status.Error(codes.Unimplemented, "method Backup not implemented")
 }
 func (UnimplementedAdminServiceServer) DrainMembers(context.Context, *DrainMembersRequest) (*DrainMembersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DrainMembers not implemented")
@@ -716,6 +745,17 @@ func _AdminService_FlushWarehouse_Handler(srv interface{}, ctx context.Context, 
 	}
 	return interceptor(ctx, in, info, handler)
 }
+
+func _AdminService_Backup_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(BackupRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(AdminServiceServer).Backup(m, &grpc.GenericServerStream[BackupRequest, BackupResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type AdminService_BackupServer = grpc.ServerStreamingServer[BackupResponse]
 
 func _AdminService_DrainMembers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DrainMembersRequest)
@@ -1237,6 +1277,11 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Backup",
+			Handler:       _AdminService_Backup_Handler,
+			ServerStreams: true,
+		},
 		{
 			StreamName:    "PublishModel",
 			Handler:       _AdminService_PublishModel_Handler,

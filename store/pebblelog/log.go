@@ -163,6 +163,10 @@ func (l *Log) CheckIdentity(want messages.Identity) error {
 // nil while it works.
 func (l *Log) Err() error { return l.db.Err() }
 
+// Snapshot creates a directory that opens as a log with all appends so far. The caller must call
+// remove before the next Snapshot.
+func (l *Log) Snapshot() (dir string, remove func() error, err error) { return l.db.Snapshot() }
+
 // Close waits for running appends, fails waiting readers, and closes the log. It is idempotent.
 func (l *Log) Close() error { return l.db.Close() }
 

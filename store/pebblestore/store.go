@@ -174,6 +174,10 @@ func tune(o *Options) *pebble.Options {
 // CheckIdentity implements store.Lifecycle.
 func (s *Store) CheckIdentity(want messages.Identity) error { return s.db.CheckIdentity(want) }
 
+// Snapshot creates a directory that opens as a store with all writes so far. The caller must call
+// remove before the next Snapshot.
+func (s *Store) Snapshot() (dir string, remove func() error, err error) { return s.db.Snapshot() }
+
 // CheckLog implements store.Lifecycle.
 func (s *Store) CheckLog(uuid string) error {
 	leave, err := s.db.Enter()

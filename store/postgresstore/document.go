@@ -20,25 +20,38 @@ func checkKind(kind messages.DocumentKind) error {
 }
 
 // Documents implements store.DocumentStore. The first database keeps all documents.
-func (s *Store) Documents(ctx context.Context, kind messages.DocumentKind) (out []messages.Document, err error) {
+func (s *Store) Documents(ctx context.Context, kind messages.DocumentKind) ([]messages.Document, error) {
+	return s.documents(ctx, kind, "body")
+}
+
+// ListDocuments implements store.DocumentRestorer.
+func (s *Store) ListDocuments(ctx context.Context, kind messages.DocumentKind) ([]messages.Document, error) {
+	return s.documents(ctx, kind, "NULL::bytea")
+}
+
+// documents returns the documents of a kind. body is the SQL expression for their bodies.
+func (s *Store) documents(ctx context.Context, kind messages.DocumentKind, body string) (out []messages.Document, err error) {
 	if err := checkKind(kind); err != nil {
 		return nil, err
 	}
 	db := s.databases[0]
 	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
-		rows, err := conn.Query(ctx, `SELECT name, generation, body FROM footfall_documents WHERE kind = $1 ORDER BY name COLLATE "C"`, string(kind))
+		rows, err := conn.Query(ctx, `SELECT name, generation, changed, `+body+` FROM footfall_documents WHERE kind = $1 ORDER BY name COLLATE "C"`, string(kind))
 		if err != nil {
 			return err
 		}
 		out, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (messages.Document, error) {
 			d := messages.Document{Kind: kind}
-			err := row.Scan(&d.Name, &d.Generation, &d.Body)
+			err := row.Scan(&d.Name, &d.Generation, &d.Changed, &d.Body)
 			return d, err
 		})
 		return err
 	})
 	return out, err
 }
+
+// nowMicros is the database's time in Unix microseconds.
+const nowMicros = `(extract(epoch FROM clock_timestamp()) * 1000000)::bigint`
 
 // PutDocument implements store.DocumentStore.
 func (s *Store) PutDocument(ctx context.Context, kind messages.DocumentKind, name string, generation uint64, body []byte) error {
@@ -51,9 +64,11 @@ func (s *Store) PutDocument(ctx context.Context, kind messages.DocumentKind, nam
 		body = []byte{} // the column allows no NULL
 	}
 	return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
-		sql := `UPDATE footfall_documents SET generation = $3 + 1, write_id = $4, body = $5 WHERE kind = $1 AND name = $2 AND generation = $3`
+		sql := `UPDATE footfall_documents SET generation = $3 + 1, write_id = $4, body = $5, changed = greatest(changed + 1, ` + nowMicros + `)
+			WHERE kind = $1 AND name = $2 AND generation = $3`
 		if generation == 0 {
-			sql = `INSERT INTO footfall_documents (kind, name, generation, write_id, body) VALUES ($1, $2, $3 + 1, $4, $5) ON CONFLICT (kind, name) DO NOTHING`
+			sql = `INSERT INTO footfall_documents (kind, name, generation, write_id, body, changed) VALUES ($1, $2, $3 + 1, $4, $5, ` + nowMicros + `)
+				ON CONFLICT (kind, name) DO NOTHING`
 		}
 		done, err := conn.Exec(ctx, sql, string(kind), name, int64(generation), id, body)
 		if err != nil || done.RowsAffected() > 0 {
@@ -81,8 +96,8 @@ func (s *Store) Document(ctx context.Context, kind messages.DocumentKind, name s
 	}
 	db := s.databases[0]
 	err := db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
-		d.Generation, d.Body = 0, nil
-		err := conn.QueryRow(ctx, `SELECT generation, body FROM footfall_documents WHERE kind = $1 AND name = $2`, string(kind), name).Scan(&d.Generation, &d.Body)
+		d.Generation, d.Changed, d.Body = 0, 0, nil
+		err := conn.QueryRow(ctx, `SELECT generation, changed, body FROM footfall_documents WHERE kind = $1 AND name = $2`, string(kind), name).Scan(&d.Generation, &d.Changed, &d.Body)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return nil
 		}
@@ -99,6 +114,25 @@ func (s *Store) DeleteDocuments(ctx context.Context, kind messages.DocumentKind,
 	db := s.databases[0]
 	return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
 		_, err := conn.Exec(ctx, `DELETE FROM footfall_documents WHERE kind = $1 AND name COLLATE "C" >= $2 AND name COLLATE "C" < $3`, string(kind), from, before)
+		return err
+	})
+}
+
+// RestoreDocument implements store.DocumentRestorer.
+func (s *Store) RestoreDocument(ctx context.Context, d messages.Document) error {
+	if err := checkKind(d.Kind); err != nil {
+		return err
+	}
+	if d.Body == nil {
+		d.Body = []byte{} // the column allows no NULL
+	}
+	db := s.databases[0]
+	return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+		_, err := conn.Exec(ctx, `
+			INSERT INTO footfall_documents AS d (kind, name, generation, changed, write_id, body) VALUES ($1, $2, $3, $4, 0, $5)
+			ON CONFLICT (kind, name) DO UPDATE
+			SET generation = greatest(excluded.generation, d.generation + 1), changed = excluded.changed, write_id = 0, body = excluded.body
+			WHERE d.changed < excluded.changed`, string(d.Kind), d.Name, int64(d.Generation), d.Changed, d.Body)
 		return err
 	})
 }

@@ -20,8 +20,11 @@ type DeadLetters struct {
 }
 
 // DeadLetters returns the dead letters of all shards.
-func (s *Storage) DeadLetters() *DeadLetters {
-	return &DeadLetters{store: s.Store, shards: s.shards}
+func (s *Storage) DeadLetters() *DeadLetters { return DeadLettersOf(s.Store, s.shards) }
+
+// DeadLettersOf returns the dead letters of a store with a number of shards.
+func DeadLettersOf(s store.DeadLetterStore, shards int) *DeadLetters {
+	return &DeadLetters{store: s, shards: shards}
 }
 
 // Process calls do with every dead letter in order of shard and position, until do returns

@@ -127,9 +127,41 @@ func testLargeDocuments(t *testing.T, h Harness) {
 		}
 		have, err := s.Document(ctx, messages.ProductDocument, name)
 		require.NoError(t, err)
+		require.Equal(t, want.Generation > 0, have.Changed > 0)
+		want.Changed = have.Changed
 		require.Equal(t, want, have)
 	}
 	others, err := s.Documents(ctx, messages.RolloutDocument)
 	require.NoError(t, err)
 	require.Len(t, others, len(names))
+}
+
+// testRestoreDocuments restores versions whose generations and times disagree, as they do once a
+// store has gone back in time.
+func testRestoreDocuments(t *testing.T, h Harness) {
+	const kind = messages.AudienceDocument
+	ctx, s := t.Context(), h.Store
+	stored := func() messages.Document {
+		t.Helper()
+		d, err := s.Document(ctx, kind, "a")
+		require.NoError(t, err)
+		return d
+	}
+	first := messages.Document{Kind: kind, Name: "a", Generation: 7, Changed: 100, Body: []byte("first")}
+	require.NoError(t, s.RestoreDocument(ctx, first))
+	require.Equal(t, first, stored())
+	for _, changed := range []int64{99, 100} {
+		require.NoError(t, s.RestoreDocument(ctx, messages.Document{Kind: kind, Name: "a", Generation: 9, Changed: changed}))
+		require.Equal(t, first, stored(), "the time decides, not the generation")
+	}
+
+	future := messages.Document{Kind: kind, Name: "a", Generation: 3, Changed: 1 << 60, Body: []byte("second")}
+	require.NoError(t, s.RestoreDocument(ctx, future))
+	future.Generation = 8
+	require.Equal(t, future, stored(), "a writer who has read generation 7 must fail")
+
+	require.NoError(t, s.PutDocument(ctx, kind, "a", 8, []byte("third")))
+	listed, err := s.ListDocuments(ctx, kind)
+	require.NoError(t, err)
+	require.Equal(t, []messages.Document{{Kind: kind, Name: "a", Generation: 9, Changed: future.Changed + 1}}, listed, "the time grows even if the clock is behind")
 }

@@ -88,6 +88,7 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 		{"a document is replaced only at its generation", testDocuments},
 		{"one of competing changes of a document succeeds", testDocumentRace},
 		{"documents are read singly and deleted by range", testLargeDocuments},
+		{"a document is restored unless the stored one is newer", testRestoreDocuments},
 		{"random operations match a map", testOracle},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })

@@ -146,7 +146,7 @@ func (r *Registry) sync(ctx context.Context) (fileErr, err error) {
 	var all strings.Builder
 	fmt.Fprint(&all, r.content, fileErr != nil)
 	for i := range r.saved {
-		fmt.Fprintf(&all, "\n%s %d", r.saved[i].Name, r.saved[i].Generation)
+		fmt.Fprintf(&all, "\n%s %d %d", r.saved[i].Name, r.saved[i].Generation, r.saved[i].Changed)
 	}
 	if inputs := all.String(); inputs != r.inputs && (r.List() != nil || fileErr == nil && err == nil) {
 		r.update(fileErr != nil)

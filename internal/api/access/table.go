@@ -65,6 +65,7 @@ var methods = map[string]Role{
 	"/footfall.v1.AdminService/ListDeadLetters":    Read,
 	"/footfall.v1.AdminService/GetDeadLetter":      Read,
 	"/footfall.v1.AdminService/Verify":             Operate, // it replays the whole log
+	"/footfall.v1.AdminService/Backup":             Operate, // its handler also requires read
 	"/footfall.v1.AdminService/DrainMembers":       Operate,
 	"/footfall.v1.AdminService/AdmitMembers":       Operate,
 	"/footfall.v1.AdminService/Tick":               Operate,

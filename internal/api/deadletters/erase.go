@@ -38,6 +38,12 @@ func (s *Service) Erase(ctx context.Context, ids []string, dryRun bool) (removed
 	return removed, unclear, err
 }
 
+// BelongsTo reports whether [Service.Erase] removes a dead letter for a person with some IDs.
+func BelongsTo(l *footfallv1.DeadLetter, ids []string) bool {
+	own, _ := matchCustomer(l, ids)
+	return own
+}
+
 // matchCustomer reports whether all events of a dead letter belong to one of the IDs (own), and
 // whether any does (named).
 func matchCustomer(l *footfallv1.DeadLetter, ids []string) (own, named bool) {

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -48,10 +49,19 @@ type DeadLetters interface {
 	Erase(ctx context.Context, ids []string, dryRun bool) (removed, unclear uint64, err error)
 }
 
-// Eraser erases customers. All fields are required.
+// Warehouse makes erasures outlast the log and the store.
+type Warehouse interface {
+	// Flush returns once the warehouse has the events of some shards, or of all for nil.
+	Flush(ctx context.Context, shards []uint32) error
+	// EraseDeadLetters deletes the copies of a person's dead letters.
+	EraseDeadLetters(ctx context.Context, ids []string) error
+}
+
+// Eraser erases customers. All fields but Warehouse are required.
 type Eraser struct {
 	Host        Host
 	DeadLetters DeadLetters
+	Warehouse   Warehouse
 	Retention   Retention
 	// Validator checks the erase event, and has the number of shards.
 	Validator messages.Validator
@@ -67,7 +77,8 @@ type Eraser struct {
 }
 
 // Erase erases a person under all IDs. Any node can erase any customer: it appends an erase event
-// to the customer's shard, and returns when all shards of the person have folded it.
+// to the customer's shard, and returns when all shards of the person have folded it, and the warehouse
+// has their tombstones. After an error, calling it again is safe.
 func (s *Eraser) Erase(ctx context.Context, r *footfallv1.EraseCustomerRequest) (*footfallv1.EraseReceipt, error) {
 	id := r.GetCustomerId()
 	ev := &footfallv1.Event{
@@ -96,6 +107,11 @@ func (s *Eraser) Erase(ctx context.Context, r *footfallv1.EraseCustomerRequest) 
 		out.Erased = timestamppb.New(now)
 	}
 	letters, unclear, lettersErr := s.DeadLetters.Erase(ctx, out.GetIds(), r.GetDryRun())
+	if !r.GetDryRun() && s.Warehouse != nil {
+		if err := s.awaitWarehouse(ctx, out.GetIds(), customer != nil); err != nil {
+			return nil, err
+		}
+	}
 	retention := s.Retention
 	today := s.Calendar.DayOf(now)
 	out.Locations = []*footfallv1.DataLocation{
@@ -133,6 +149,42 @@ func (s *Eraser) Erase(ctx context.Context, r *footfallv1.EraseCustomerRequest) 
 		})
 	}
 	return out, nil
+}
+
+// awaitWarehouse returns once no recovery from the warehouse can bring a person back. If the person
+// is not known, an earlier call may have erased IDs that are unknown now, so it waits for all shards.
+func (s *Eraser) awaitWarehouse(ctx context.Context, ids []string, known bool) error {
+	if deadline, ok := ctx.Deadline(); ok { // the caller must get the error below, not its own timeout
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)*9/10)
+		defer cancel()
+	}
+	var shards []uint32
+	if known {
+		shards = s.shardsOf(ids)
+	}
+	err := s.Warehouse.EraseDeadLetters(ctx, ids)
+	if err == nil {
+		err = s.Warehouse.Flush(ctx, shards)
+	}
+	if err != nil {
+		return &messages.UnavailableError{
+			What:   "warehouse",
+			Reason: "the customer is erased, but the warehouse does not have the tombstone yet, so there is no receipt; erase the customer again once the warehouse can be written",
+			Err:    errors.New(messages.TruncateText(err.Error(), messages.MaxText)), // every shard may report it
+		}
+	}
+	return nil
+}
+
+// shardsOf returns the shards of some IDs, sorted.
+func (s *Eraser) shardsOf(ids []string) []uint32 {
+	shards := make([]uint32, 0, len(ids))
+	for _, id := range ids {
+		shards = append(shards, uint32(messages.ShardOf(id, s.Validator.Shards)))
+	}
+	slices.Sort(shards)
+	return slices.Compact(shards)
 }
 
 // idsOf returns all IDs of a person, sorted.
@@ -189,12 +241,7 @@ func (s *Eraser) appendAndWait(ctx context.Context, ev *footfallv1.Event, ids []
 	if err := s.Host.Append(ctx, int(first), []*footfallv1.Event{ev}); err != nil {
 		return err
 	}
-	all := make([]uint32, 0, len(ids))
-	for _, id := range ids {
-		all = append(all, uint32(messages.ShardOf(id, s.Validator.Shards)))
-	}
-	slices.Sort(all)
-	all = slices.Compact(all)
+	all := s.shardsOf(ids)
 	if err := s.WaitIdle(ctx, []uint32{first}); err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// Options configures a [Broker]. All fields but Files are required.
+// Options configures a [Broker]. All fields but Files and CopyDeadLetters are required.
 type Options struct {
 	// URL and Files are as in [rabbitmq.Options].
 	URL   string
@@ -28,8 +28,10 @@ type Options struct {
 	Node      string
 	Identity  messages.Identity
 	Retention rabbitmq.Retention
-	Logger    *slog.Logger
-	Registry  prometheus.Registerer
+	// CopyDeadLetters is as in [rabbitmq.Topology]. Set it if the cluster has a warehouse.
+	CopyDeadLetters bool
+	Logger          *slog.Logger
+	Registry        prometheus.Registerer
 }
 
 // Broker holds a node's connections to RabbitMQ. It has separate connections for appending, for
@@ -68,7 +70,7 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 		Name: "footfall_dead_letters_moved_total",
 		Help: "Dead letters of shards that were moved from the store to the queue.",
 	})
-	topology := rabbitmq.Topology{Identity: o.Identity, Retention: o.Retention}
+	topology := rabbitmq.Topology{Identity: o.Identity, Retention: o.Retention, CopyDeadLetters: o.CopyDeadLetters}
 	connection := rabbitmq.Options{URL: o.URL, Files: o.Files, Client: "footfall " + o.Node, Logger: o.Logger, Metrics: metrics}
 	b.log, err = retryWhileStarting(ctx, o.Logger, func() (*rabbitmq.Log, error) {
 		return rabbitmq.OpenLog(ctx, rabbitmq.LogOptions{Connection: connection, Topology: topology})
@@ -198,6 +200,19 @@ type DeadLetters interface {
 
 // DeadLetters returns the dead letters that are still in the store, followed by the queue's.
 func (b *Broker) DeadLetters(store DeadLetters) DeadLetters { return deadLetterChain{store, b.queue} }
+
+// QueuedDeadLetters returns the dead letters of the queue.
+func (b *Broker) QueuedDeadLetters() DeadLetters { return b.queue }
+
+// PutDeadLetters is [rabbitmq.DeadLetterQueue.Put].
+func (b *Broker) PutDeadLetters(ctx context.Context, letters []*footfallv1.DeadLetter) error {
+	return b.queue.Put(ctx, letters...)
+}
+
+// ConsumeDeadLetters is [rabbitmq.DeadLetterQueue.ConsumeCopies].
+func (b *Broker) ConsumeDeadLetters(ctx context.Context, write func([]*footfallv1.DeadLetter, []time.Time) error) error {
+	return b.queue.ConsumeCopies(ctx, write)
+}
 
 // deadLetterChain processes the dead letters of several sources, one after the other.
 type deadLetterChain []DeadLetters

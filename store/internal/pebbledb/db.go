@@ -113,6 +113,9 @@ func Open(dir string, o Options) (*DB, error) {
 		}
 	}
 	db.lock = lock
+	if err := db.removeSnapshot(); err != nil { // of a crash
+		return nil, errors.Join(db.unavailable(err), lock.Close())
+	}
 	po := o.Pebble
 	po.FS = db.guard
 	po.Lock = lock

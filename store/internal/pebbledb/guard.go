@@ -111,6 +111,9 @@ func (g *guard) change(op, name string, do func() error) error {
 }
 
 func (g *guard) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if isSnapshot(filepath.Dir(name)) {
+		return g.FS.Create(name, category)
+	}
 	return g.create("create", name, category, func() (vfs.File, error) { return g.FS.Create(name, category) })
 }
 
@@ -141,8 +144,8 @@ func (g *guard) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 
 func (g *guard) OpenDir(name string) (vfs.File, error) {
 	f, err := g.FS.OpenDir(name)
-	if err != nil {
-		return nil, err
+	if err != nil || isSnapshot(name) {
+		return f, err
 	}
 	return newFile(g, f, name, vfs.WriteCategoryUnspecified), nil
 }
@@ -172,6 +175,9 @@ func (g *guard) Rename(oldname, newname string) error {
 }
 
 func (g *guard) MkdirAll(dir string, perm os.FileMode) error {
+	if isSnapshot(dir) {
+		return g.FS.MkdirAll(dir, perm)
+	}
 	return g.change("mkdir", dir, func() error { return g.FS.MkdirAll(dir, perm) })
 }
 

@@ -119,6 +119,8 @@ CREATE TABLE IF NOT EXISTS footfall_documents (
 	kind       text   NOT NULL,
 	name       text   NOT NULL,
 	generation bigint NOT NULL,
+	-- The time of the change in Unix microseconds. It grows with each generation.
+	changed    bigint NOT NULL,
 	-- As in footfall_checkpoints.
 	write_id   bigint NOT NULL,
 	body       bytea  NOT NULL,
