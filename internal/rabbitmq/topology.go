@@ -101,7 +101,9 @@ func brokerAge(d time.Duration) string {
 //
 //	models (topic exchange) ── retrain.requested ──► training (quorum queue) ─► workers
 //
-//	dead (exchange, quorum queue)    transitions (topic exchange)    identity.…
+//	dead (exchange, quorum queue) ──► dead.copies (quorum queue) ─► the warehouse
+//
+//	transitions (topic exchange)    identity.…
 type Topology struct {
 	// Prefix begins all names: "" is [DefaultPrefix]. Clusters that share a virtual host need
 	// different prefixes.

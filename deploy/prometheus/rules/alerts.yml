@@ -361,7 +361,7 @@ groups:
           summary: '{{ $labels.cluster }}: database {{ $labels.database }} has lost committed writes'
           description: >-
             Database {{ $labels.database }} went back in time, as after a failover to a lagging replica. The shards replay
-            their logs, so no event is lost. Recent changes to audiences, roll-outs and dead letters may be undone.
+            their logs, so no event is lost. Without a warehouse, recent changes to audiences and roll-outs are undone.
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallStoreRegressed
       - alert: FootfallDiskRefusesWrites
         expr: >-

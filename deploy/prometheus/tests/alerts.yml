@@ -614,7 +614,7 @@ tests:
               summary: 'staging: database 0 has lost committed writes'
               description: >-
                 Database 0 went back in time, as after a failover to a lagging replica. The shards replay their logs, so no
-                event is lost. Recent changes to audiences, roll-outs and dead letters may be undone.
+                event is lost. Without a warehouse, recent changes to audiences and roll-outs are undone.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallStoreRegressed
       - {alertname: FootfallStoreRegressed, eval_time: 70m, exp_alerts: []}
 

@@ -133,7 +133,7 @@ func (s *Eraser) Erase(ctx context.Context, r *footfallv1.EraseCustomerRequest) 
 		},
 		{
 			Name: "backups", Contents: "the state at the time of each backup",
-			Action: fmt.Sprintf("Delete the backups from before %s. If you restore one, erase the customer again.", now.UTC().Format(time.RFC3339)),
+			Action: fmt.Sprintf("Delete the backups from before %s. If you restore one without --erasures, erase the customer again.", now.UTC().Format(time.RFC3339)),
 		},
 	}
 	if retention.Warehouse > 0 {

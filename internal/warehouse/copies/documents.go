@@ -52,7 +52,9 @@ func (v versions) sorted() []messages.Document {
 	return out
 }
 
-func documentFolder(kind messages.DocumentKind) string { return Folder + "/documents/" + string(kind) }
+const documentsFolder = Folder + "/documents"
+
+func documentFolder(kind messages.DocumentKind) string { return documentsFolder + "/" + string(kind) }
 
 func documentPath(d *messages.Document) string {
 	return fmt.Sprintf("%s/%s.%d.%d.gz", documentFolder(d.Kind), url.QueryEscape(d.Name), d.Changed, d.Generation)
@@ -63,9 +65,12 @@ var documentPattern = regexp.MustCompile(`^(.*)\.([0-9]{1,19})\.([0-9]{1,19})\.g
 // listDocuments returns the newest copy of each document of a kind, and the paths of the others.
 func (f files) listDocuments(ctx context.Context, kind messages.DocumentKind) (newest versions, replaced []string, err error) {
 	paths, err := f.list(ctx, documentFolder(kind))
-	if err != nil {
-		return nil, nil, err
-	}
+	newest, replaced = parseDocuments(paths, kind)
+	return newest, replaced, err
+}
+
+// parseDocuments is listDocuments for paths that may also be those of other kinds.
+func parseDocuments(paths []string, kind messages.DocumentKind) (newest versions, replaced []string) {
 	newest = versions{}
 	for _, p := range paths {
 		m := documentPattern.FindStringSubmatch(path.Base(p))
@@ -73,7 +78,7 @@ func (f files) listDocuments(ctx context.Context, kind messages.DocumentKind) (n
 			continue
 		}
 		d := messages.Document{Kind: kind}
-		d.Name, _ = url.QueryUnescape(m[1]) // the comparison below finds all errors
+		d.Name, _ = url.QueryUnescape(m[1]) // the comparison below finds errors and other kinds
 		d.Changed, _ = strconv.ParseInt(m[2], 10, 64)
 		d.Generation, _ = strconv.ParseUint(m[3], 10, 64)
 		switch other, known := newest[d.Name]; {
@@ -86,14 +91,16 @@ func (f files) listDocuments(ctx context.Context, kind messages.DocumentKind) (n
 			replaced = append(replaced, p)
 		}
 	}
-	return newest, replaced, nil
+	return newest, replaced
 }
 
 func listStored(ctx context.Context, s DocumentStore, kind messages.DocumentKind) (versions, error) {
 	list, err := s.ListDocuments(ctx, kind)
 	stored := versions{}
 	for _, d := range list {
-		stored[d.Name] = d
+		if isCopied(&d) {
+			stored[d.Name] = d
+		}
 	}
 	return stored, err
 }
@@ -123,7 +130,7 @@ func (f files) download(ctx context.Context, copied, stored versions, to Documen
 func (f files) upload(ctx context.Context, stored, copied versions, from DocumentStore) (replaced []string, err error) {
 	for _, listed := range stored.sorted() {
 		previous, known := copied[listed.Name]
-		if listed.Changed <= previous.Changed || !isCopied(&listed) {
+		if listed.Changed <= previous.Changed {
 			continue
 		}
 		d, err := from.Document(ctx, listed.Kind, listed.Name)

@@ -19,8 +19,8 @@ const Folder = "copies"
 
 const (
 	logFile = Folder + "/log"
-	// listTimeout bounds how long a change, or the start of a node, waits for a warehouse that does not
-	// answer. fileTimeout bounds the transfer of a file.
+	// listTimeout bounds how long the start of a node waits for a warehouse that does not answer.
+	// fileTimeout bounds the transfer of a file.
 	listTimeout = 5 * time.Second
 	fileTimeout = 30 * time.Second
 )

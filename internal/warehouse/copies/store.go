@@ -1,6 +1,7 @@
 package copies
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ const (
 	// syncInterval is how often all documents are compared with their copies. That finds the changes
 	// of a node that crashed before it copied them.
 	syncInterval = time.Minute
+	// changeTimeout bounds how long a change waits for the warehouse, before and after it is stored.
+	changeTimeout = 10 * time.Second
 	// retryInterval is the backoff after an error.
 	retryInterval = 5 * time.Second
 )
@@ -49,6 +52,7 @@ type Store struct {
 	files files
 	kinds map[messages.DocumentKind]*kindState
 
+	// claimed is set once the copies are known to be this log's, failing while the warehouse fails.
 	claimed, failing atomic.Bool
 }
 
@@ -92,17 +96,17 @@ func (s *Store) Run(ctx context.Context) error {
 	var synced time.Time
 	for failed := false; ; {
 		var err error
-		if failed || s.failing.Load() || time.Since(synced) >= syncInterval {
+		if failed || s.failing.Load() || s.isDirty() || time.Since(synced) >= syncInterval {
 			synced, err = time.Now(), s.Sync(ctx)
-		} else {
-			err = s.syncKinds(ctx, func(k *kindState) bool { return k.dirty.Load() })
 		}
 		if ctx.Err() != nil {
 			return nil
 		}
-		s.o.Health.Report(ctx, health.Warehouse, "saved audiences, catalogue and roll-outs cannot be copied to the warehouse", err)
-		if err != nil && !failed {
-			s.o.Logger.Error("documents could not be copied to the warehouse; trying again", "warehouse", s.files.Location(), "error", err)
+		if !isOfStore(err) { // the store reports itself
+			s.o.Health.Report(ctx, health.Warehouse, "saved audiences, catalogue and roll-outs cannot be copied to the warehouse", err)
+			if err != nil && !failed {
+				s.o.Logger.Error("documents could not be copied to the warehouse; trying again", "warehouse", s.files.Location(), "error", err)
+			}
 		}
 		failed = err != nil
 		select {
@@ -113,27 +117,41 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 }
 
-// Sync makes all documents and their copies equal.
-func (s *Store) Sync(ctx context.Context) error {
-	s.claimed.Store(false) // the warehouse may have been emptied
-	if err := s.claim(ctx); err != nil {
-		s.failing.Store(true)
-		return err
+func (s *Store) isDirty() bool {
+	for _, k := range s.kinds {
+		if k.dirty.Load() {
+			return true
+		}
 	}
-	err := s.syncKinds(ctx, func(*kindState) bool { return true })
-	s.failing.Store(err != nil)
-	return err
+	return false
 }
 
-// syncKinds syncs the selected kinds, and returns the first error. One damaged copy must not keep the
-// other kinds from being copied.
-func (s *Store) syncKinds(ctx context.Context, selected func(*kindState) bool) (first error) {
+// isOfStore reports whether an error comes from the store, and so says nothing about the warehouse.
+func isOfStore(err error) bool {
+	_, unavailable := errors.AsType[*messages.UnavailableError](err)
+	return unavailable
+}
+
+// Sync makes all documents and their copies equal, and returns the first error. If they are equal
+// already, it makes two requests to the warehouse.
+func (s *Store) Sync(ctx context.Context) (first error) {
+	s.claimed.Store(false) // the warehouse may have been emptied
+	var paths []string
+	if first = s.claim(ctx); first == nil {
+		paths, first = s.files.list(ctx, documentsFolder)
+	}
+	if s.failing.Store(first != nil); first != nil {
+		return first
+	}
 	for _, kind := range copiedKinds() {
-		if !selected(s.kinds[kind]) {
-			continue
+		copied, replaced := parseDocuments(paths, kind)
+		stored, err := listStored(ctx, s.CheckpointStore, kind)
+		if err != nil {
+			return err
 		}
-		if err := s.sync(ctx, kind); first == nil {
-			first = err
+		equal := len(replaced) == 0 && maps.EqualFunc(copied, stored, func(a, b messages.Document) bool { return a.Changed == b.Changed })
+		if !equal || s.kinds[kind].dirty.Load() {
+			first = cmp.Or(first, s.sync(ctx, kind)) // a damaged copy must not hold up the other kinds
 		}
 	}
 	return first
@@ -164,11 +182,9 @@ func (s *Store) sync(ctx context.Context, kind messages.DocumentKind) error {
 		k.dirty.Store(true)
 		err = fmt.Errorf("documents of kind %s: %w", kind, err)
 	}
-	// An error of the store says nothing about the warehouse, and the store may return from it with
-	// older documents.
-	if _, ofStore := errors.AsType[*messages.UnavailableError](err); ctx.Err() == nil && !ofStore {
+	if ctx.Err() == nil && !isOfStore(err) { // the store may return with older documents
 		k.attempted.Store(true)
-		if err != nil {
+		if _, damaged := errors.AsType[*messages.CorruptError](err); err != nil && !damaged {
 			s.failing.Store(true)
 		}
 	}
@@ -215,11 +231,18 @@ func (s *Store) syncOnce(ctx context.Context, kind messages.DocumentKind, k *kin
 	return nil
 }
 
-// trySync syncs a kind unless the warehouse is known to fail. Run retries after an error.
+// trySync syncs a kind unless the warehouse is known to fail. It leaves its caller time for the store.
 func (s *Store) trySync(ctx context.Context, kind messages.DocumentKind) {
-	if !s.failing.Load() {
-		_ = s.sync(ctx, kind) // Run reports it
+	if s.failing.Load() {
+		return
 	}
+	timeout := changeTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	_ = s.sync(ctx, kind) // Run retries it, and reports errors
 }
 
 // catchUpOnce syncs a kind before its first read.
@@ -280,7 +303,7 @@ func (k *kindState) observe(documents []messages.Document, expected map[string]i
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, d := range documents {
-		if d.Changed > k.seen[d.Name] {
+		if d.Changed > k.seen[d.Name] && isCopied(&d) {
 			k.seen[d.Name] = d.Changed
 		}
 		if d.Changed >= expected[d.Name] {

@@ -30,8 +30,10 @@ func NewEraseCommand(app *cli.App) *cobra.Command {
 on. A later order creates a new customer.
 
 The command prints a receipt: each place that holds the customer's data, and the day by which the
-data is gone. Keep it until then. If you restore a backup from before the erase, erase the customer
-again.`,
+data is gone. Keep it until then.
+
+The receipt comes once the warehouse has the customer's tombstone, so no rebuild brings the customer
+back. If the warehouse cannot be written, the command erases the customer and fails: run it again.`,
 		Example: `  footfall erase 900 --dry-run               # only list where data is stored
   footfall erase 900 --reason "mail of 3 May"
   footfall erase 900 -o json > receipt-900.json`,
