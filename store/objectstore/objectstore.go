@@ -95,12 +95,16 @@ func (u URL) Portable() string {
 	return (&url.URL{Scheme: u.scheme, Host: u.bucket, Path: u.prefix, RawQuery: query.Encode()}).String()
 }
 
+// Configure adjusts the client of each bucket that is opened. Package drivers sets it.
+var Configure = func(*blob.Bucket) {}
+
 // Open returns the bucket, with keys relative to the prefix. The caller must close it.
 func (u URL) Open(ctx context.Context) (*blob.Bucket, error) {
 	b, err := blob.OpenBucket(ctx, (&url.URL{Scheme: u.scheme, Host: u.bucket, RawQuery: u.query.Encode()}).String())
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", u, err)
 	}
+	Configure(b)
 	if u.prefix != "" {
 		b = blob.PrefixedBucket(b, u.prefix+"/")
 	}

@@ -94,7 +94,7 @@ func (s *shopServers) stop(ctx context.Context) (err error) {
 // settings returns the settings that connect a node to the servers.
 func (s *shopServers) settings() map[string]string {
 	counted := local.SeaweedFS{Endpoint: s.proxy.URL}
-	return s.cluster.Settings(map[string]string{"warehouse.url": counted.URL("warehouse") + "&response_checksum_validation=when_required"})
+	return s.cluster.Settings(map[string]string{"warehouse.url": counted.URL("warehouse")})
 }
 
 // read sets the counters of the servers.
