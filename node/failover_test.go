@@ -21,6 +21,24 @@ import (
 // and an erasure survive a restart, the receiver gets each transition under one ID, and the
 // warehouse equals the log.
 func TestFailoverToLaggingReplica(t *testing.T) {
+	failOver(t, (*local.Replica).FailOver, func(p *local.Postgres, _ *local.Replica) string { return p.URL("") })
+}
+
+// TestFailoverToSecondHost is that failover to a replica that keeps its own address.
+func TestFailoverToSecondHost(t *testing.T) {
+	local.SkipUnlessHeavy(t)
+	failOver(t, (*local.Replica).Promote, func(p *local.Postgres, r *local.Replica) string {
+		return strings.Replace(p.URL(""), p.Address(), p.Address()+","+r.Address(), 1) + "&target_session_attrs=read-write"
+	})
+}
+
+// TestFailoverBehindPgBouncer is that failover for a node whose connections end at a pooler.
+func TestFailoverBehindPgBouncer(t *testing.T) {
+	local.SkipUnlessHeavy(t)
+	failOver(t, (*local.Replica).FailOver, func(p *local.Postgres, _ *local.Replica) string { return local.TestPgBouncer(t, p, nil).URL("") })
+}
+
+func failOver(t *testing.T, promote func(*local.Replica, context.Context) error, storeURL func(*local.Postgres, *local.Replica) string) {
 	servers := local.TestCluster(t, local.BrokerOptions{}, local.PostgresOptions{Unsynced: true})
 	broker, postgres := servers.Broker, servers.Postgres
 	replica, err := postgres.StartReplica(t.Context())
@@ -28,7 +46,7 @@ func TestFailoverToLaggingReplica(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, replica.Stop(context.WithoutCancel(t.Context()))) })
 	receiver := newHook(t)
 	c := withHook(t, brokerConfig(t.TempDir(), broker.URL()), receiver)
-	c.StoreDir, c.StoreDatabases, c.ClusterListen = "", []string{postgres.URL("")}, "127.0.0.1:0"
+	c.StoreDir, c.StoreDatabases, c.ClusterListen = "", []string{storeURL(postgres, replica)}, "127.0.0.1:0"
 	c.Shards, c.CustomerMemory, c.WarehouseInterval, c.DrainDelay = 2, 1, 100*time.Millisecond, 0
 	c.WarehouseURL, c.Destinations[0].Audiences = t.TempDir(), []string{"vips"}
 	n := startWithVIPs(t, c)
@@ -89,7 +107,7 @@ func TestFailoverToLaggingReplica(t *testing.T) {
 	settle(map[string][]string{returns: {"entered", "left"}, leaves: {"entered"}, stays: {"entered"}})
 	before := n.host.Status()
 	require.Less(t, before[busyShard].Resident, before[busyShard].Customers, "no customer is passivated")
-	require.NoError(t, replica.FailOver(t.Context()))
+	require.NoError(t, promote(replica, t.Context()))
 
 	order(2, func(id string) bool { return messages.ShardOf(id, c.Shards) == busyShard && len(id)%2 == 1 })
 	n.members(t, "no", leaves)

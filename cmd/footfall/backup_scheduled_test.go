@@ -45,7 +45,7 @@ func TestScheduledBackup(t *testing.T) {
 	require.NoError(t, os.Chmod(dir, 0o777))
 	script, err := os.ReadFile("../../deploy/helm/footfall/files/backup.sh")
 	require.NoError(t, err)
-	run := func(env ...string) string {
+	try := func(env ...string) (string, error) {
 		t.Helper()
 		args := []string{"bash", "-c", string(script)}
 		if os.Geteuid() == 0 { // PostgreSQL refuses to run as root
@@ -57,15 +57,24 @@ func TestScheduledBackup(t *testing.T) {
 		job.Dir = dir
 		job.Env = append(env, "PATH="+strings.Join(programs, ":")+":"+os.Getenv("PATH"), "BACKUPS="+dir+"/backups", "SCRATCH="+dir, "KEEP=2")
 		out, err := job.CombinedOutput()
-		require.NoError(t, err, string(out))
-		return string(out)
+		return string(out), err
+	}
+	run := func(env ...string) string {
+		t.Helper()
+		out, err := try(env...)
+		require.NoError(t, err, out)
+		return out
 	}
 
 	file, url := database("first")
 	addr, stop := clusterNode(t, file)
 	publish(addr, "2017-01-01", 40)
-	// A setting of the nodes' pool, which PostgreSQL's programs do not know.
-	pooled := "FOOTFALL_STORE_URL=" + strings.Replace(url, "?", "?pool_max_conns=5&", 1)
+	out, err := try("FOOTFALL_STORE_URL=" + local.TestPgBouncer(t, postgres, nil).URL("first"))
+	require.Error(t, err)
+	require.Contains(t, out, "database 0 is behind a pooler")
+	// The first host is down, and PostgreSQL's programs do not know the nodes' options.
+	pooled := "FOOTFALL_STORE_URL=" + strings.NewReplacer("?", "?pool_max_conns=5&lock_timeout=5000&", "@", "@127.0.0.1:1,").Replace(url)
+	require.Contains(t, run(pooled+", "+url), "database 1: ")
 	require.Eventually(t, func() bool { return strings.Contains(run(pooled), "database 0: 40 customers\n") }, time.Minute, time.Second)
 	for range 2 {
 		// The names have seconds.

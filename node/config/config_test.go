@@ -1,6 +1,7 @@
 package config
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -281,6 +282,38 @@ func TestListenersBeyondLoopbackNeedProtection(t *testing.T) {
 			require.Contains(t, f.Reason, tt.errs[f.Key], tt.file)
 			require.NotEmpty(t, tt.errs[f.Key], f.Key)
 		}
+	}
+}
+
+// A comma separates the hosts of a database, unless another URL follows it.
+func TestStoreURLWithSeveralHosts(t *testing.T) {
+	for _, urls := range [][]string{
+		{"postgres://u:s3cr3t@a:5432,b:5433/shop?target_session_attrs=read-write"},
+		{"postgresql://u:s3cr3t@a,postgres:5432,c/shop"},
+		{"postgres://u:s3cr3t@a:5432,b/shop"},
+		{"postgres://u:s3cr3t@[::1]:5432,[::2]:5432/shop"},
+		{"postgres://u:s3cr3t,s3cr3t@a,b/shop"},
+		{"postgres://u:s3cr3t@/shop?host=a,b&port=5432,5433"},
+		{"postgres://u:s3cr3t@a,b/one?sslmode=require", "postgresql://u:s3cr3t@c,d/two", "postgres://u:s3cr3t@e"},
+	} {
+		list, err := json.Marshal(urls)
+		require.NoError(t, err)
+		for file, env := range map[string]string{"store.url: " + string(list): "FOOTFALL_SHARDS=8", "": "FOOTFALL_STORE_URL=" + strings.Join(urls, ", ")} {
+			c, err := load(t, file, []string{"FOOTFALL_LOG_URL=amqp://broker", env})
+			require.NoError(t, err, urls)
+			require.Equal(t, urls, c.StoreDatabases)
+			var out strings.Builder
+			require.NoError(t, c.WriteYAML(&out))
+			require.Contains(t, out.String(), strings.NewReplacer("s3cr3t,s3cr3t", "xxxxx", "s3cr3t", "xxxxx").Replace(strings.Join(urls, ",")))
+		}
+	}
+	for _, text := range []string{
+		"postgres://u:s3cr3t@a,b:port/shop", "postgres://u:s3cr3t@a,/shop", "postgres://u:s3cr3t@a/shop,mysql://u:s3cr3t@b/shop",
+		"postgres://u:s3cr3t@a/shop,u:s3cr3t@b/shop", "postgres://u:s3cr3t@a,u:s3cr3t@b/shop", "postgres://u:s3cr3t@a/shop,b/shop",
+	} {
+		_, err := load(t, "", []string{"FOOTFALL_LOG_URL=amqp://broker"}, "--store-url="+text)
+		require.ErrorContains(t, err, "store.url", text)
+		require.NotContains(t, err.Error(), "s3cr3t")
 	}
 }
 

@@ -52,7 +52,7 @@ var keys = []Key{
 	{"log.tls.key", "private key of log.tls.cert", func(c *Config) value { return text(&c.LogTLS.Key, parsePath) }},
 	{"log.retention.age", "how long the log keeps events; 0: no limit", func(c *Config) value { return durationOrZero(&c.LogAge) }},
 	{"log.retention.size", "maximum size of each shard's log; 0: no limit", func(c *Config) value { return sizeOrZero(&c.LogSize) }},
-	{"store.url", "location of checkpoints: pebble:DIR, or one or more postgres://USER:PASSWORD@HOST:PORT/DATABASE", func(c *Config) value { return &storeValue{&c.StoreDir, &c.StoreDatabases} }},
+	{"store.url", "location of checkpoints: pebble:DIR, or postgres://USER:PASSWORD@HOST:PORT/DATABASE, with HOST:PORT,HOST:PORT for a primary and its standbys; a list of such URLs spreads the shards over several databases", func(c *Config) value { return &storeValue{&c.StoreDir, &c.StoreDatabases} }},
 	{"disk.reserve", "free disk space below which writes are refused", func(c *Config) value { return sizeOrZero(&c.DiskReserve) }},
 
 	{"clock", "how days end: wall (at midnight) or driven (by ticks of a replay); used only when the log is created", func(c *Config) value { return clock(&c.Clock) }},

@@ -6,7 +6,6 @@ import (
 	"math"
 	"net"
 	"net/netip"
-	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -20,6 +19,7 @@ import (
 	"footfall/messages/footfallv1"
 	"footfall/messages/redact"
 	"footfall/store/objectstore"
+	"footfall/store/postgresstore"
 )
 
 // value reads and writes a field of a Config as text. If Set returns an error, the field keeps its
@@ -488,18 +488,8 @@ func (v *storeValue) Set(s string) error {
 		return nil
 	}
 	var databases []string
-	for text := range strings.SplitSeq(s, ",") {
-		text = strings.TrimSpace(text)
-		scheme, _, _ := strings.Cut(text, ":")
-		if scheme != "postgres" && scheme != "postgresql" {
-			return errors.New("must be pebble:DIR, or one or more of postgres://USER:PASSWORD@HOST:PORT/DATABASE")
-		}
-		if u, err := url.Parse(text); err != nil || u.Host == "" && u.Query().Get("host") == "" {
-			return errors.New("contains an invalid URL: each must be like postgres://USER:PASSWORD@HOST:PORT/DATABASE")
-		}
-		if err := redact.CheckURL(text); errors.Is(err, redact.ErrList) {
-			return errors.New("must separate its URLs by commas")
-		} else if err != nil {
+	for _, text := range postgresstore.SplitURLs(s) {
+		if err := postgresstore.CheckURL(text); err != nil {
 			return err
 		}
 		if slices.Contains(databases, text) {

@@ -36,7 +36,7 @@ func (s *Store) SnapshotBase(ctx context.Context, shard int, epoch uint64) error
 		return err
 	}
 	f := s.newWriteFence(shard, epoch)
-	return db.retryWithin(ctx, db.pool, baseTimeout, baseTimeout, func(ctx context.Context, conn *pgx.Conn, try int) error {
+	return db.retryWithin(ctx, db.pool, baseTimeout, baseTimeout, func(ctx context.Context, conn *connection, try int) error {
 		var generation int64
 		err := inTxOnConn(ctx, conn, shard, lockWrite, try, f.guard(func(ctx context.Context, tx pgx.Tx, _ *shardRow, _ int) error {
 			return tx.QueryRow(ctx, `UPDATE footfall_shards SET generation = generation + 1 WHERE shard = $1 RETURNING generation`, shard).
@@ -46,7 +46,7 @@ func (s *Store) SnapshotBase(ctx context.Context, shard int, epoch uint64) error
 			return err
 		}
 		var meta []byte
-		err = pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.RepeatableRead}, func(tx pgx.Tx) error {
+		err = conn.inTx(ctx, pgx.RepeatableRead, func(tx pgx.Tx) error {
 			meta, err = copyBase(ctx, tx, shard, generation)
 			return err
 		})
@@ -102,7 +102,7 @@ func copyBase(ctx context.Context, tx pgx.Tx, shard int, generation int64) (meta
 }
 
 // deleteBases deletes the customers of all generations below one, a bounded number at a time.
-func deleteBases(ctx context.Context, conn *pgx.Conn, shard int, below int64) error {
+func deleteBases(ctx context.Context, conn *connection, shard int, below int64) error {
 	for {
 		tag, err := conn.Exec(ctx, `
 			DELETE FROM footfall_base_customers WHERE (shard, generation, id) IN (
@@ -126,7 +126,7 @@ func (s *Store) base(ctx context.Context, shard int) (generation uint64, base, c
 	if err != nil {
 		return 0, nil, nil, err
 	}
-	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, _ int) error {
 		generation, base, checkpoint = 0, nil, nil
 		rows, err := conn.Query(ctx, `
 			SELECT coalesce(b.generation, 0), b.meta, c.meta FROM footfall_checkpoints c
@@ -154,7 +154,7 @@ func (s *Store) ScanBase(ctx context.Context, shard int, generation uint64, afte
 		return nil, err
 	}
 	return s.scan(shard, after, limit, func(p *page) error {
-		return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+		return db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, _ int) error {
 			p.begin()
 			rows, err := conn.Query(ctx, `
 				SELECT c.id, c.value FROM footfall_bases b

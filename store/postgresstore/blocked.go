@@ -29,19 +29,32 @@ func (s *Store) acquireTx(ctx context.Context, shard int, member, incarnation st
 	if err != nil {
 		return err
 	}
-	return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, try int) error {
+	return db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, try int) error {
 		if err := checkHeld(ctx, conn, shard, member, incarnation); err != nil {
 			return err
 		}
-		stop := db.terminateBlockers(ctx, shard, conn.PgConn().PID())
-		defer stop()
-		return inTxOnConn(ctx, conn, shard, lockExclusive, try, do)
+		return conn.inTx(ctx, pgx.ReadCommitted, func(tx pgx.Tx) error {
+			// Behind a pooler, the server process is ours only during the transaction.
+			pid := conn.conn.PgConn().PID()
+			if conn.isPooled() {
+				if err := tx.QueryRow(ctx, `SELECT pg_backend_pid()`).Scan(&pid); err != nil {
+					return err
+				}
+			}
+			stop := db.terminateBlockers(ctx, shard, pid)
+			defer stop()
+			row, err := lockShard(ctx, tx, shard, lockExclusive)
+			if err != nil {
+				return err
+			}
+			return do(ctx, tx, row, try)
+		})
 	})
 }
 
 // checkHeld fails with *messages.HeldError if another member, or another incarnation of this
 // one, holds the shard. It takes no lock, so the transaction checks again: see checkFree.
-func checkHeld(ctx context.Context, conn *pgx.Conn, shard int, member, incarnation string) error {
+func checkHeld(ctx context.Context, conn *connection, shard int, member, incarnation string) error {
 	held := messages.HeldError{Shard: shard}
 	var holder string
 	err := conn.QueryRow(ctx, `
@@ -74,9 +87,11 @@ func (db *database) terminateBlockers(ctx context.Context, shard int, blocked ui
 				return
 			}
 			var n int
-			err := db.lease.QueryRow(ctx, `
-				SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
-				WHERE pid = ANY(pg_blocking_pids($1)) AND datname = current_database() AND usename = current_user`, int32(blocked)).Scan(&n)
+			err := db.attempt(ctx, db.lease, db.store.options.timeout, func(ctx context.Context, conn *connection) error {
+				return conn.QueryRow(ctx, `
+					SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
+					WHERE pid = ANY(pg_blocking_pids($1)) AND datname = current_database() AND usename = current_user`, int32(blocked)).Scan(&n)
+			})
 			switch {
 			case ctx.Err() != nil:
 			case err != nil:

@@ -17,8 +17,10 @@ import (
 // An owner freezes in the middle of a checkpoint: the server has half of a statement, holds the
 // shard's row, and waits for the rest. Once the owner's lease has lapsed, another member can
 // acquire the shard nevertheless.
-func TestAcquireFromFrozenOwner(t *testing.T) {
-	addr := newDatabase(t)
+func TestAcquireFromFrozenOwner(t *testing.T) { acquireFromFrozenOwner(t, direct) }
+
+func acquireFromFrozenOwner(t *testing.T, reach func(addr string) string) {
+	addr := reach(newDatabase(t))
 	p, through := newProxy(t, addr, func(fromClient bool, piece []byte) verdict {
 		if fromClient && bytes.Contains(piece, []byte("INSERT INTO footfall_customers")) {
 			return holdHalf

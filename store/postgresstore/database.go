@@ -4,15 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/prometheus/client_golang/prometheus"
@@ -29,9 +27,15 @@ const leaseConns = 2
 type database struct {
 	store *Store
 	index int
-	// name is the address without user and password: "host:5432/name".
+	// name is the address without user and password: "host:5432/name" or "a:5432,b:5432/name".
 	name        string
 	pool, lease *pgxpool.Pool
+	// settings are the server's settings for the store's statements, by name.
+	settings map[string]string
+	// pooled is set once a connection has led to a pooler.
+	pooled atomic.Bool
+	// primary is the host and port that accepted the last connection; nil before the first.
+	primary atomic.Pointer[string]
 
 	// failed is the reason why the last call failed; nil after a successful one.
 	failed            atomic.Pointer[messages.UnavailableError]
@@ -49,10 +53,15 @@ func openDatabase(s *Store, index int, addr string) (*database, error) {
 		return nil, fmt.Errorf("database %d: its URL must read postgres://user:password@host:port/database?sslmode=verify-full&...: %s", index, describeParseError(addr, err))
 	}
 	cc := cfg.ConnConfig
+	var hosts []string
+	for _, h := range hostsOf(&cc.Config) {
+		hosts = append(hosts, address(h))
+	}
 	db := &database{
-		store: s,
-		index: index,
-		name:  net.JoinHostPort(cc.Host, strconv.Itoa(int(cc.Port))) + "/" + cc.Database,
+		store:    s,
+		index:    index,
+		name:     strings.Join(slices.Compact(hosts), ",") + "/" + cc.Database,
+		settings: takeSettings(cc.RuntimeParams, s.options.timeout),
 
 		seconds:      s.calls.WithLabelValues(strconv.Itoa(index), poolShards),
 		leaseSeconds: s.calls.WithLabelValues(strconv.Itoa(index), poolLeases),
@@ -64,20 +73,10 @@ func openDatabase(s *Store, index int, addr string) (*database, error) {
 	if cc.ConnectTimeout == 0 {
 		cc.ConnectTimeout = 5 * time.Second
 	}
-	timeout := strconv.FormatInt(s.options.timeout.Milliseconds(), 10)
-	for name, value := range map[string]string{
-		"application_name":  "footfall",
-		"statement_timeout": timeout,
-		"lock_timeout":      timeout,
-		// The server ends the transactions of a dead node after 2 s, which frees the rows of its
-		// shards.
-		"idle_in_transaction_session_timeout": "2000",
-	} {
-		if _, set := cc.RuntimeParams[name]; !set {
-			cc.RuntimeParams[name] = value
-		}
+	if cc.ValidateConnect == nil { // the URL has no target_session_attrs
+		cc.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
 	}
-	cfg.AfterConnect = db.prepareConn
+	cfg.BeforeConnect, cfg.AfterConnect = db.beforeConnect, db.configure
 	// The pool connects with the first call.
 	if db.pool, err = pgxpool.NewWithConfig(s.ctx, cfg); err != nil {
 		return nil, fmt.Errorf("database %d (%s): %w", index, db.name, err)
@@ -94,40 +93,13 @@ func openDatabase(s *Store, index int, addr string) (*database, error) {
 // describeParseError returns the driver's error about a URL without the password. It quotes nothing
 // of a URL that cannot be parsed.
 func describeParseError(text string, err error) string {
-	u, parseErr := url.Parse(text)
-	if parseErr != nil || u.Scheme == "" || u.Host == "" {
+	if CheckURL(text) != nil {
 		return "this one does not; in a password, write % as %25, / as %2F and @ as %40"
 	}
 	if _, reason, ok := strings.Cut(err.Error(), "`: "); ok {
 		err = errors.New(reason) // the text before it quotes the URL
 	}
 	return redact.Error(err, text).Error()
-}
-
-// plannerSettings make PostgreSQL read through indexes. All statements read a few rows in the order
-// of their keys, from shards that may be large. With the defaults, PostgreSQL may read and sort a
-// whole shard as long as it has no statistics of a new table.
-//
-// jit is off because PostgreSQL would otherwise compile scans of small tables, whose estimated cost
-// these settings raise. That takes half a second on each new connection, too long for the renewal
-// of a lease.
-const plannerSettings = `SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off;
-	SET enable_hashjoin = off; SET enable_mergejoin = off; SET jit = off`
-
-// prepareConn configures a new connection.
-func (db *database) prepareConn(ctx context.Context, conn *pgx.Conn) error {
-	var mode string
-	err := conn.QueryRow(ctx, `SHOW synchronous_commit`, pgx.QueryExecModeSimpleProtocol).Scan(&mode)
-	if err == nil && mode == "off" {
-		_, err = conn.Exec(ctx, `SET synchronous_commit = on`)
-	}
-	if err == nil {
-		_, err = conn.Exec(ctx, plannerSettings, pgx.QueryExecModeSimpleProtocol)
-	}
-	if _, ok := errors.AsType[*pgconn.PgError](err); ok && !conn.IsClosed() {
-		return nil // other servers may not know these settings
-	}
-	return err
 }
 
 func (db *database) close() {
@@ -145,12 +117,12 @@ func newBackoff() backoff.BackOff {
 // retry calls do with a connection until it succeeds, fails permanently, or options.retryFor or ctx
 // ends. try counts attempts from 0. do must be idempotent: an earlier attempt may have succeeded,
 // and if its connection was lost during a commit, that commit may still be running.
-func (db *database) retry(ctx context.Context, pool *pgxpool.Pool, do func(ctx context.Context, conn *pgx.Conn, try int) error) error {
+func (db *database) retry(ctx context.Context, pool *pgxpool.Pool, do func(ctx context.Context, conn *connection, try int) error) error {
 	return db.retryWithin(ctx, pool, db.store.options.timeout, db.store.options.retryFor, do)
 }
 
 // retryWithin is retry with another timeout for each attempt and for all of them.
-func (db *database) retryWithin(ctx context.Context, pool *pgxpool.Pool, timeout, retryFor time.Duration, do func(ctx context.Context, conn *pgx.Conn, try int) error) error {
+func (db *database) retryWithin(ctx context.Context, pool *pgxpool.Pool, timeout, retryFor time.Duration, do func(ctx context.Context, conn *connection, try int) error) error {
 	switch {
 	case db.store.ctx.Err() != nil:
 		return errClosed
@@ -166,7 +138,7 @@ func (db *database) retryWithin(ctx context.Context, pool *pgxpool.Pool, timeout
 	var last error
 	delays := newBackoff()
 	for try := 0; ; try++ {
-		err := db.attempt(retrying, pool, timeout, func(ctx context.Context, conn *pgx.Conn) error { return do(ctx, conn, try) })
+		err := db.attempt(retrying, pool, timeout, func(ctx context.Context, conn *connection) error { return do(ctx, conn, try) })
 		failed := db.classify(err)
 		if !failed.retry {
 			return failed.err
@@ -201,12 +173,15 @@ func (db *database) retryWithin(ctx context.Context, pool *pgxpool.Pool, timeout
 		if try == 0 && errors.Is(ctx.Err(), context.Canceled) {
 			return ctx.Err() // the caller cancelled it
 		}
+		if errors.Is(last, pgconn.ErrReadOnlyConnection) {
+			return db.unavailable("no host accepts writes: promote a standby, or name all servers of the database in one URL, as in postgres://host1,host2/database", errors.Join(last, ctx.Err()))
+		}
 		return db.unavailable("it does not answer, or fails: check that it runs and is reachable", errors.Join(last, ctx.Err()))
 	}
 }
 
 // attempt calls do once.
-func (db *database) attempt(ctx context.Context, pool *pgxpool.Pool, timeout time.Duration, do func(context.Context, *pgx.Conn) error) error {
+func (db *database) attempt(ctx context.Context, pool *pgxpool.Pool, timeout time.Duration, do func(context.Context, *connection) error) error {
 	ctx, done := context.WithTimeout(ctx, timeout)
 	defer done()
 	seconds := db.seconds
@@ -216,11 +191,14 @@ func (db *database) attempt(ctx context.Context, pool *pgxpool.Pool, timeout tim
 	began := time.Now()
 	defer func() { seconds.Observe(time.Since(began).Seconds()) }()
 	conn, err := pool.Acquire(ctx)
+	if errors.Is(err, errPoolerFound) {
+		conn, err = pool.Acquire(ctx)
+	}
 	if err != nil {
 		return &lostError{err: err}
 	}
 	defer conn.Release()
-	if err = do(ctx, conn.Conn()); err != nil && conn.Conn().IsClosed() {
+	if err = do(ctx, conn.Conn().PgConn().CustomData()[connectionKey].(*connection)); err != nil && conn.Conn().IsClosed() {
 		return &lostError{err: err, used: true}
 	}
 	return err
@@ -260,7 +238,8 @@ func (db *database) classify(err error) failure {
 		}
 		return failure{err: err, retry: lost}
 	}
-	switch pg.Code {
+	code := errorCode(pg)
+	switch code {
 	case "57P01", "57P02", // the server is shutting down, or has crashed
 		"25006": // it is a standby
 		db.errors[reasonServer].Add(1)
@@ -279,12 +258,14 @@ func (db *database) classify(err error) failure {
 	case "53100": // the disk is full
 		return failure{err: db.unavailable("its disk is full: free space on the server; no accepted data is lost", err)}
 	}
-	if strings.HasPrefix(pg.Code, "08") { // connection errors
+	if strings.HasPrefix(code, "08") { // connection errors
 		db.errors[reasonConnection].Add(1)
 		return failure{err: err, retry: true}
 	}
 	db.errors[reasonRefused].Add(1)
-	switch pg.Code {
+	switch code {
+	case "42704":
+		return failure{err: db.unavailable("it refuses an option of store.url: remove it", err)}
 	case "28P01", "28000":
 		return failure{err: db.unavailable("it refuses the user or the password of store.url", err)}
 	case "3D000":
@@ -293,6 +274,21 @@ func (db *database) classify(err error) failure {
 		return failure{err: db.unavailable("the user of store.url lacks a privilege: make it the owner of the schema of the tables", err)}
 	}
 	return failure{err: db.unavailable("it rejects a statement", err)}
+}
+
+// errorCode returns the SQLSTATE of an error. PgBouncer gives all of its errors the code of a
+// protocol violation; those that a retry cannot fix get the code that PostgreSQL has for them.
+func errorCode(err *pgconn.PgError) string {
+	switch {
+	case err.Code != "08P01":
+	case strings.Contains(err.Message, "authentication failed"):
+		return "28P01"
+	case strings.HasPrefix(err.Message, "no such database"):
+		return "3D000"
+	case strings.HasPrefix(err.Message, "unsupported startup parameter"):
+		return "42704"
+	}
+	return err.Code
 }
 
 func (db *database) unavailable(reason string, err error) error {

@@ -134,7 +134,7 @@ func (s *Store) DeadLetters(ctx context.Context, shard int, from messages.Positi
 	if err != nil {
 		return nil, err
 	}
-	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, _ int) error {
 		out = nil
 		rows, err := conn.Query(ctx, `
 			SELECT message, event, body FROM footfall_dead_letters
@@ -208,7 +208,7 @@ func (s *Store) DeadLetterCounts(ctx context.Context, shard int) (kept, dropped 
 	if err != nil {
 		return 0, 0, err
 	}
-	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, _ int) error {
 		kept, dropped = 0, 0
 		rows, err := conn.Query(ctx, `SELECT dead_kept, dead_dropped FROM footfall_shards WHERE shard = $1`, shard)
 		if err != nil {

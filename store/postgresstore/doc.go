@@ -71,6 +71,20 @@
 // its lease in every database, so that one transaction can compare lease and epoch. The number and
 // order of the databases are fixed at creation.
 //
+// # Several hosts
+//
+// A URL may name several hosts of one database. The store uses the one that accepts writes, and
+// stays with it until its connections fail or it becomes read-only.
+//
+// # Poolers
+//
+// A pooler in transaction mode, such as PgBouncer, runs each transaction on any of its connections
+// to the server, and shares them with other clients. The store recognizes a pooler by the process
+// ID of a new connection, which differs from pg_backend_pid(). Then it leaves nothing in the
+// session: it prepares no statements, and begins each transaction, also that of a single statement,
+// with its timeouts and planner settings. A direct connection gets them once. The store uses no
+// advisory locks, notifications or temporary tables.
+//
 // # Requirements on the server
 //
 // Commits must be durable; the store switches synchronous_commit on if it is off. They should

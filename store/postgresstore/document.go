@@ -35,7 +35,7 @@ func (s *Store) documents(ctx context.Context, kind messages.DocumentKind, body 
 		return nil, err
 	}
 	db := s.databases[0]
-	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, _ int) error {
 		rows, err := conn.Query(ctx, `SELECT name, generation, changed, `+body+` FROM footfall_documents WHERE kind = $1 ORDER BY name COLLATE "C"`, string(kind))
 		if err != nil {
 			return err
@@ -63,7 +63,7 @@ func (s *Store) PutDocument(ctx context.Context, kind messages.DocumentKind, nam
 	if body == nil {
 		body = []byte{} // the column allows no NULL
 	}
-	return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+	return db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, _ int) error {
 		sql := `UPDATE footfall_documents SET generation = $3 + 1, write_id = $4, body = $5, changed = greatest(changed + 1, ` + nowMicros + `)
 			WHERE kind = $1 AND name = $2 AND generation = $3`
 		if generation == 0 {
@@ -95,7 +95,7 @@ func (s *Store) Document(ctx context.Context, kind messages.DocumentKind, name s
 		return d, err
 	}
 	db := s.databases[0]
-	err := db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+	err := db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, _ int) error {
 		d.Generation, d.Changed, d.Body = 0, 0, nil
 		err := conn.QueryRow(ctx, `SELECT generation, changed, body FROM footfall_documents WHERE kind = $1 AND name = $2`, string(kind), name).Scan(&d.Generation, &d.Changed, &d.Body)
 		if errors.Is(err, pgx.ErrNoRows) {
@@ -112,7 +112,7 @@ func (s *Store) DeleteDocuments(ctx context.Context, kind messages.DocumentKind,
 		return err
 	}
 	db := s.databases[0]
-	return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+	return db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, _ int) error {
 		_, err := conn.Exec(ctx, `DELETE FROM footfall_documents WHERE kind = $1 AND name COLLATE "C" >= $2 AND name COLLATE "C" < $3`, string(kind), from, before)
 		return err
 	})
@@ -127,7 +127,7 @@ func (s *Store) RestoreDocument(ctx context.Context, d messages.Document) error 
 		d.Body = []byte{} // the column allows no NULL
 	}
 	db := s.databases[0]
-	return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+	return db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, _ int) error {
 		_, err := conn.Exec(ctx, `
 			INSERT INTO footfall_documents AS d (kind, name, generation, changed, write_id, body) VALUES ($1, $2, $3, $4, 0, $5)
 			ON CONFLICT (kind, name) DO UPDATE

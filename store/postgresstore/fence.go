@@ -72,16 +72,16 @@ func (s *Store) inTx(ctx context.Context, shard int, l rowLock, do txFunc) error
 	if err != nil {
 		return err
 	}
-	return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, try int) error {
+	return db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, try int) error {
 		return inTxOnConn(ctx, conn, shard, l, try, do)
 	})
 }
 
-func inTxOnConn(ctx context.Context, conn *pgx.Conn, shard int, l rowLock, try int, do txFunc) error {
+func inTxOnConn(ctx context.Context, conn *connection, shard int, l rowLock, try int, do txFunc) error {
 	if try > 0 {
 		l = lockExclusive
 	}
-	return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
+	return conn.inTx(ctx, pgx.ReadCommitted, func(tx pgx.Tx) error {
 		row, err := lockShard(ctx, tx, shard, l)
 		if err != nil {
 			return err
@@ -198,7 +198,7 @@ func (s *Store) readFenced(ctx context.Context, shard int, epoch uint64, sql str
 		return err
 	}
 	f := s.newFence(shard, epoch)
-	return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+	return db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, _ int) error {
 		begin()
 		rows, err := conn.Query(ctx, sql, append([]any{shard}, args...)...)
 		if err != nil {

@@ -139,7 +139,7 @@ func (s *Store) Renew(ctx context.Context, member, incarnation string, ttl time.
 		wg.Go(func() {
 			var sent time.Time
 			// An attempt that hangs must leave time for another one before the lease ends.
-			errs[i] = db.retryWithin(ctx, db.lease, max(ttl/3, minTimeout), max(ttl, minRetryFor), func(ctx context.Context, conn *pgx.Conn, _ int) error {
+			errs[i] = db.retryWithin(ctx, db.lease, max(ttl/3, minTimeout), max(ttl, minRetryFor), func(ctx context.Context, conn *connection, _ int) error {
 				sent = time.Now()
 				return renew(ctx, conn, member, incarnation, ttl, fresh)
 			})
@@ -163,7 +163,7 @@ const (
 // deleteAfter is the time after which the lapsed lease of a missing member is deleted.
 const deleteAfter = "7 days"
 
-func renew(ctx context.Context, conn *pgx.Conn, member, incarnation string, ttl time.Duration, fresh bool) error {
+func renew(ctx context.Context, conn *connection, member, incarnation string, ttl time.Duration, fresh bool) error {
 	if fresh {
 		if _, err := conn.Exec(ctx, `DELETE FROM footfall_leases WHERE expires < clock_timestamp() - interval '`+deleteAfter+`'`); err != nil {
 			return err
@@ -195,7 +195,7 @@ func renew(ctx context.Context, conn *pgx.Conn, member, incarnation string, ttl 
 func (s *Store) GiveUp(ctx context.Context, member, incarnation string) error {
 	var errs []error
 	for _, db := range s.databases {
-		errs = append(errs, db.retry(ctx, db.lease, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+		errs = append(errs, db.retry(ctx, db.lease, func(ctx context.Context, conn *connection, _ int) error {
 			_, err := conn.Exec(ctx, `
 				UPDATE footfall_leases SET incarnation = '', expires = clock_timestamp() WHERE member = $1 AND incarnation = $2`, member, incarnation)
 			return err
@@ -208,7 +208,7 @@ func (s *Store) GiveUp(ctx context.Context, member, incarnation string) error {
 // days ago may be missing.
 func (s *Store) Leases(ctx context.Context) (leases []messages.Lease, err error) {
 	db := s.databases[0]
-	err = db.retry(ctx, db.lease, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+	err = db.retry(ctx, db.lease, func(ctx context.Context, conn *connection, _ int) error {
 		rows, err := conn.Query(ctx, `SELECT member, incarnation, expires - clock_timestamp() FROM footfall_leases ORDER BY member`)
 		if err != nil {
 			return err

@@ -89,23 +89,25 @@ func snapshot(t *testing.T, urls ...string) (restore func()) {
 	}
 }
 
-func conformance(t *testing.T, databases int) {
+// conformance runs the tests of all stores. through returns the URL that the store gets for a database.
+func conformance(t *testing.T, databases int, through func(addr string) string) {
 	storetest.Run(t, func(t *testing.T) storetest.Harness {
-		var urls []string
-		for range databases {
+		var urls, reached []string
+		for i := range databases {
 			urls = append(urls, newDatabase(t))
+			reached = append(reached, through(urls[i]))
 		}
 		o := Options{deadLetters: 20}
-		s := open(t, o, urls...)
+		s := open(t, o, reached...)
 		return storetest.Harness{
 			Store:       s,
 			DeadLetters: 20,
 			Reopen: func(t *testing.T) store.CheckpointStore {
 				require.NoError(t, s.Close())
-				s = open(t, o, urls...)
+				s = open(t, o, reached...)
 				return s
 			},
-			Another:  func(t *testing.T) store.CheckpointStore { return open(t, o, urls...) },
+			Another:  func(t *testing.T) store.CheckpointStore { return open(t, o, reached...) },
 			Snapshot: func(t *testing.T) func() { return snapshot(t, urls...) },
 			Corrupt: func(t *testing.T, shard int, id string) {
 				statement(t, urls[shard%databases], `
@@ -116,9 +118,9 @@ func conformance(t *testing.T, databases int) {
 	})
 }
 
-func TestConformance(t *testing.T) { conformance(t, 1) }
+func TestConformance(t *testing.T) { conformance(t, 1, direct) }
 
 func TestConformanceOfSeveralDatabases(t *testing.T) {
 	local.SkipUnlessHeavy(t)
-	conformance(t, 3)
+	conformance(t, 3, direct)
 }

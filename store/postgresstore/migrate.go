@@ -58,7 +58,7 @@ func (db *database) migrate(ctx context.Context, all []migration) error {
 	newest := all[len(all)-1].version
 	for {
 		var have int
-		err := db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) (err error) {
+		err := db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, _ int) (err error) {
 			have, err = db.migrateOnce(ctx, conn, all)
 			return err
 		})
@@ -103,7 +103,7 @@ const usableKey = "tables usable from version"
 
 // usableFrom returns the value of usableKey; 0 without one.
 func (db *database) usableFrom(ctx context.Context) (version int, err error) {
-	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, _ int) error {
 		var text string
 		err := conn.QueryRow(ctx, `SELECT value FROM footfall_identity WHERE name = $1`, usableKey).Scan(&text)
 		if errors.Is(err, pgx.ErrNoRows) {
@@ -119,7 +119,7 @@ func (db *database) usableFrom(ctx context.Context) (version int, err error) {
 
 // migrateOnce runs the first migration that is missing, and returns the version of the tables after
 // it.
-func (db *database) migrateOnce(ctx context.Context, conn *pgx.Conn, all []migration) (version int, err error) {
+func (db *database) migrateOnce(ctx context.Context, conn *connection, all []migration) (version int, err error) {
 	const selectVersion = `SELECT version FROM footfall_schema WHERE one = 1`
 	err = conn.QueryRow(ctx, selectVersion).Scan(&version)
 	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "42P01" || errors.Is(err, pgx.ErrNoRows) {
@@ -128,7 +128,7 @@ func (db *database) migrateOnce(ctx context.Context, conn *pgx.Conn, all []migra
 	if err != nil || version >= all[len(all)-1].version || tooOld(version, all) {
 		return version, err
 	}
-	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+	err = conn.inTx(ctx, pgx.ReadCommitted, func(tx pgx.Tx) error {
 		if err := tx.QueryRow(ctx, selectVersion+` FOR UPDATE`).Scan(&version); err != nil || tooOld(version, all) {
 			return err
 		}
@@ -152,7 +152,7 @@ func (db *database) migrateOnce(ctx context.Context, conn *pgx.Conn, all []migra
 }
 
 // createVersion creates the row that holds the version of the tables.
-func (db *database) createVersion(ctx context.Context, conn *pgx.Conn) error {
+func (db *database) createVersion(ctx context.Context, conn *connection) error {
 	const create = `CREATE TABLE IF NOT EXISTS footfall_schema (one int PRIMARY KEY, version int NOT NULL)`
 	if _, err := conn.Exec(ctx, create); err != nil {
 		// If two nodes create the table at the same time, PostgreSQL reports to one of them that

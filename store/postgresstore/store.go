@@ -160,7 +160,7 @@ func (s *Store) checkDatabases(ctx context.Context) error {
 
 // setOnce stores a value under a name that has none yet, and returns the stored value.
 func (db *database) setOnce(ctx context.Context, name, value string) (have string, err error) {
-	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, _ int) error {
 		if _, err := conn.Exec(ctx, `INSERT INTO footfall_identity (name, value) VALUES ($1, $2) ON CONFLICT (name) DO NOTHING`, name, value); err != nil {
 			return err
 		}
@@ -296,7 +296,7 @@ func (s *Store) Owner(ctx context.Context, shard int) (owner string, epoch uint6
 	if err != nil {
 		return "", 0, err
 	}
-	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+	err = db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, _ int) error {
 		err := conn.QueryRow(ctx, `SELECT owner, epoch FROM footfall_shards WHERE shard = $1`, shard).Scan(&owner, &epoch)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return nil
@@ -311,7 +311,7 @@ func (s *Store) Owned(ctx context.Context, member, incarnation string) (map[int]
 	owned := map[int]uint64{}
 	for _, db := range s.databases {
 		var found map[int]uint64
-		err := db.retry(ctx, db.lease, func(ctx context.Context, conn *pgx.Conn, _ int) error {
+		err := db.retry(ctx, db.lease, func(ctx context.Context, conn *connection, _ int) error {
 			found = map[int]uint64{}
 			rows, err := conn.Query(ctx, `SELECT shard, epoch FROM footfall_shards WHERE owner = $1 AND incarnation = $2`, member, incarnation)
 			if err != nil {

@@ -103,12 +103,12 @@ func (s *Store) appendTransitions(ctx context.Context, db *database, batches []m
 		w.indexes = append(w.indexes, i)
 		w.content.rows, w.content.deliveries = append(w.content.rows, b.Rows...), append(w.content.deliveries, b.Deliveries...)
 	}
-	return db.retry(ctx, db.pool, func(ctx context.Context, conn *pgx.Conn, try int) error {
+	return db.retry(ctx, db.pool, func(ctx context.Context, conn *connection, try int) error {
 		lock := lockShared
 		if try > 0 {
 			lock = lockExclusive
 		}
-		return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
+		return conn.inTx(ctx, pgx.ReadCommitted, func(tx pgx.Tx) error {
 			stored, err := lockShards(ctx, tx, shards, lock)
 			if err != nil {
 				return err

@@ -37,13 +37,15 @@ log:
   # Ports of the broker that the network policy allows.
   ports: [5672, 5671]
 store:
-  # Name of the secret, and the key with postgres://USER:PASSWORD@HOST:PORT/DATABASE, or several separated by commas.
+  # Name of the secret, and the key with postgres://USER:PASSWORD@HOST:PORT/DATABASE. A primary and its standbys are
+  # HOST:PORT,HOST:PORT in one URL; several databases are complete URLs separated by commas.
   secretName: ""
   secretKey: store-url
   # A secret with ca.crt, and with tls.crt and tls.key if nodes need a client certificate. Pods have its files in
   # /etc/footfall/store-tls. The URL must name them: ?sslmode=verify-full&sslrootcert=/etc/footfall/store-tls/ca.crt.
   tlsSecretName: ""
-  ports: [5432]
+  # Ports of PostgreSQL and PgBouncer that the network policy allows.
+  ports: [5432, 6432]
 
 # Authentication of nodes and callers. Each pod needs its own certificate, with the name
 # footfall://TRUST-DOMAIN/node/POD: cert-manager's CSI driver issues it, or a secret contains all of them.
@@ -196,6 +198,8 @@ backup:
   schedule: "0 3 * * *"
   # Number of backups that are kept.
   keep: 7
+  # If store.secretKey leads to a pooler such as PgBouncer: another key of that secret, with the URLs of the servers themselves.
+  secretKey: ""
   # At least the version of the databases.
   image: {repository: postgres, tag: "17.6", digest: ""}
   volume:

@@ -66,7 +66,7 @@ spec:
               command: [bash, /etc/footfall/backup/backup.sh]
               env:
                 - name: FOOTFALL_STORE_URL
-                  valueFrom: {secretKeyRef: {name: {{ .Values.store.secretName }}, key: {{ .Values.store.secretKey }}}}
+                  valueFrom: {secretKeyRef: {name: {{ .Values.store.secretName }}, key: {{ default .Values.store.secretKey $b.secretKey }}}}
                 - {name: BACKUPS, value: /backups}
                 - {name: SCRATCH, value: /scratch}
                 - {name: KEEP, value: {{ int $b.keep | quote }}}
