@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/behavior/behaviortest"
+	"footfall/deploy/local"
 	"footfall/internal/warehouse"
 	"footfall/internal/warehouse/duckdb"
 	"footfall/messages"
@@ -234,4 +235,56 @@ func TestGaugesOfBusyNode(t *testing.T) {
 	require.NoError(t, err)
 	require.Positive(t, count)
 	require.Len(t, rowsOf[warehouse.Order](t, n, warehouse.Orders.Name), 2)
+}
+
+// TestGaugesFollowReports checks that the gauges come to equal the report: after a few more
+// customers, and while steady traffic keeps the warehouse of a young node behind.
+func TestGaugesFollowReports(t *testing.T) {
+	local.SkipUnlessHeavy(t)
+	c := testConfig(t.TempDir())
+	c.WarehouseInterval = 200 * time.Millisecond // without a checkpoint it writes nothing
+	n, skip := lazyNode(t, c)
+	customers := 0
+	add := func(count int) {
+		var events []*footfallv1.Event
+		for range count {
+			customers++
+			events = append(events, purchase(fmt.Sprint("c", customers), "1", monday, "2.50"))
+		}
+		n.publish(t, events...)
+	}
+	awaitGauges := func() {
+		t.Helper()
+		require.EventuallyWithT(t, func(ct *assert.CollectT) {
+			skip(time.Minute) // ends the pause between two exports
+			families, err := n.registry.Gather()
+			require.NoError(ct, err)
+			var shown float64
+			for _, family := range families {
+				for _, m := range family.GetMetric() {
+					labels := map[string]string{}
+					for _, l := range m.GetLabel() {
+						labels[l.GetName()] = l.GetValue()
+					}
+					if labels["report"] == "rfm" && labels["value"] == "customers" {
+						shown += m.GetGauge().GetValue()
+					}
+				}
+			}
+			require.EqualValues(ct, customers, shown)
+		}, 2*time.Minute, time.Second)
+	}
+	add(620)
+	n.publish(t, purchase("c1", "2", monday.AddDate(0, 0, 1), "2.50")) // reports end with the day before
+	n.flushedOrders(t)
+	awaitGauges()
+
+	add(148)
+	skip(2 * warehouse.MaxReportAge)
+	n.flushedOrders(t)
+	awaitGauges()
+
+	add(900)
+	add(900)
+	awaitGauges()
 }

@@ -20,6 +20,7 @@ import (
 	"footfall/internal/warehouse"
 	"footfall/internal/warehouse/reports"
 	"footfall/messages/footfallv1"
+	"footfall/messages/health"
 )
 
 // openReports sets up the reports, if the node writes a warehouse and can run SQL.
@@ -108,14 +109,30 @@ func (n *Node) reportFiles(shards []int) (out []warehouse.File, err error) {
 	return out, nil
 }
 
+const (
+	// minGrowth is the number of new events for which reports are not exported again at once.
+	minGrowth = 1000
+	// exportIdleFactor limits the CPU share of the exports that only refresh numbers: the next one
+	// waits this many times as long as the last export took.
+	exportIdleFactor = 50
+	// exportPatience is the number of polls for which an export waits for the warehouse.
+	exportPatience = 5
+	// bulkRate is the rate from which a node's events count as an import, per second.
+	bulkRate = 1000
+)
+
 // exportReports computes the reports for the dashboards and the model monitor: at the start, at the
-// end of each day, after an import, and when the events have grown by a quarter. The reports cover
-// whole days, so they do not flush the warehouse, and may lack the newest events. Those that only
+// end of each day, after an import, and when the events have grown by a quarter. It refreshes them
+// after any other change of the warehouse, as often as exportIdleFactor allows. Those that only
 // dashboards need read all orders, so they wait until the metrics are scraped.
+//
+// An export waits while the warehouse lacks many events, which may be half an import. Steady traffic
+// on a young node looks the same until its next write, so then an export flushes the warehouse.
 func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 	defer to.Clear()
 	defer n.monitor.Clear()
-	t := time.NewTicker(max(100*time.Millisecond, min(time.Minute, n.cfg.WarehouseInterval)))
+	poll := max(100*time.Millisecond, min(time.Minute, n.cfg.WarehouseInterval))
+	t := time.NewTicker(poll)
 	defer t.Stop()
 	type cause struct {
 		today   int32
@@ -126,6 +143,9 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 	var (
 		shown           cause
 		events, changed = int64(0), true
+		folded          uint64
+		waited          int       // polls since the warehouse was complete or an import ran
+		last, next      time.Time // the end of the last export, and the earliest refresh
 	)
 	for {
 		select {
@@ -137,48 +157,81 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 		now := cause{today, n.warehouse.LastDay(0), n.warehouse.FlushRequests(), to.Collected()}
 		files, owned := n.warehouse.Files()
 		until, _ := n.warehouse.Freshen(ctx, owned, warehouse.NoFlush)
-		incomplete, rows := len(owned) == 0 || until.IsZero(), eventRows(files)
-		if changed = changed || now != shown || rows > events*5/4+minGrowth; err != nil || incomplete || !changed {
+		rows, before := eventRows(files), folded
+		if folded = n.foldedEvents(); float64(folded)-float64(before) > bulkRate*poll.Seconds() {
+			waited = 0
+		}
+		changed = changed || now != shown || rows > events*5/4+minGrowth
+		mayRefresh := now.scraped && !n.now().Before(next)
+		// The files of other nodes are unknown here. They change once per interval.
+		refresh := mayRefresh && (rows != events || n.cfg.Clustered() && n.now().Sub(last) >= n.cfg.WarehouseInterval)
+		flush := mayRefresh && waited >= exportPatience
+		switch {
+		case err != nil || len(owned) == 0:
+			continue
+		case until.IsZero() && !flush:
+			waited++
+			continue
+		case !changed && !refresh && !flush:
+			waited = 0
 			continue
 		}
-		shown, events, changed = now, rows, false
-		made := map[string]*footfallv1.Report{}
-		for _, r := range reports.Shipped() {
-			if r.Gauges == nil || !now.scraped && r.Name != "drift" && r.Name != "quality" {
-				continue
-			}
-			request := &footfallv1.GetReportRequest{Name: r.Name}
-			if r.EndOfDay && now.ended != "" {
-				request.Parameters = map[string]string{"date": now.ended}
-			}
-			report, err := n.api.Report(ctx, request)
-			if err != nil {
-				changed = true
-				if ctx.Err() == nil {
-					n.logger.Warn("a report could not be made for dashboards; retrying", "report", r.Name, "error", err)
-				}
-				continue
-			}
-			if report.GetCompleteUntil() == nil || len(report.GetMissing()) > 0 { // another node is behind: the numbers would stay wrong for a day
-				changed = true
-				break
-			}
-			made[r.Name] = report
-			to.Set(r, report)
+		began := time.Now()
+		complete, err := n.exportOnce(ctx, to, now.ended, now.scraped, flush)
+		if err != nil && ctx.Err() == nil {
+			n.logger.Warn("reports could not be made for dashboards and the model monitor; retrying", "error", err)
 		}
-		drift, quality := made["drift"], made["quality"]
-		if drift == nil || quality == nil {
-			continue
-		}
-		if err := n.monitor.Update(ctx, drift, quality); err != nil && ctx.Err() == nil {
+		n.health.Report(ctx, health.Reports, "reports for dashboards and the model monitor cannot be made", err)
+		if !complete && !flush {
 			changed = true
-			n.logger.Warn("the findings about models could not be stored; retrying", "error", err)
+			waited++
+			continue
 		}
+		// The model monitor gets its turn once the warehouse is complete without a flush.
+		shown, events, changed, waited = now, rows, err != nil || flush, 0
+		last = n.now()
+		next = last.Add(exportIdleFactor * time.Since(began))
 	}
 }
 
-// minGrowth is the number of new events for which reports are not exported again on the same day.
-const minGrowth = 1000
+// exportOnce computes the reports, as of the ended day where they need one, and sets their gauges.
+// Unless all is true, it leaves out those that only dashboards need. complete is false if it has
+// stopped because the warehouse of some node lacks many events.
+func (n *Node) exportOnce(ctx context.Context, to *reports.Gauges, ended string, all, flush bool) (complete bool, err error) {
+	made := map[string]*footfallv1.Report{}
+	for _, r := range reports.Shipped() {
+		if r.Gauges == nil || !all && r.Name != "drift" && r.Name != "quality" {
+			continue
+		}
+		request := &footfallv1.GetReportRequest{Name: r.Name}
+		if r.EndOfDay && ended != "" {
+			request.Parameters = map[string]string{"date": ended}
+		}
+		report, failure := n.api.Report(ctx, request, flush)
+		if failure != nil {
+			err = cmp.Or(err, fmt.Errorf("%s: %w", r.Name, failure))
+			continue
+		}
+		if report.GetCompleteUntil() == nil || len(report.GetMissing()) > 0 {
+			return false, err
+		}
+		made[r.Name] = report
+		to.Set(r, report)
+	}
+	// A flush may have written a part of an import, which would look like drift.
+	if drift, quality := made["drift"], made["quality"]; drift != nil && quality != nil && !flush {
+		err = errors.Join(err, n.monitor.Update(ctx, drift, quality))
+	}
+	return true, err
+}
+
+// foldedEvents returns the number of events that the shards of this node have folded.
+func (n *Node) foldedEvents() (events uint64) {
+	for _, st := range n.host.Status() {
+		events += st.Events
+	}
+	return events
+}
 
 func eventRows(files []warehouse.FileInfo) (rows int64) {
 	for _, f := range files {

@@ -97,9 +97,9 @@ type API struct {
 	HTTP *http.Server
 	// CancelCalls makes HTTP answer the calls in progress with an error.
 	CancelCalls func()
-	// Report computes a report over the whole cluster, like the GetReport call, but from the rows that
-	// the warehouse already has.
-	Report func(context.Context, *footfallv1.GetReportRequest) (*footfallv1.Report, error)
+	// Report computes a report over the whole cluster. With flush it is like the GetReport call;
+	// without, it uses the rows that the warehouse already has.
+	Report func(ctx context.Context, r *footfallv1.GetReportRequest, flush bool) (*footfallv1.Report, error)
 	// CheckRule validates the expression where as ListCustomers does, and returns its warnings.
 	CheckRule func(ctx context.Context, where string) (warnings []string, err error)
 	// WaitIdle waits until all shards of the cluster have folded their logs, like the WaitIdle call.
@@ -172,12 +172,10 @@ func New(o Options) (*API, error) {
 		LocalGRPC:    newGRPC(i, o.Limits, o.Access, o.Tracing, maxConnectionAge, grpc.Creds(insecure.NewCredentials())),
 		HTTP:         newHTTP(tracedHTTP(o.Tracing, closeWhileDraining(o.State, handler)), o.Limits, o.Access, o.Logger),
 		CancelCalls:  func() { cancel(errStopping) },
-		Report: func(ctx context.Context, r *footfallv1.GetReportRequest) (*footfallv1.Report, error) {
-			return customers.makeReport(ctx, r, false)
-		},
-		CheckRule: customers.checkRule,
-		health:    health.NewServer(),
-		patterns:  s.patterns,
+		Report:       customers.makeReport,
+		CheckRule:    customers.checkRule,
+		health:       health.NewServer(),
+		patterns:     s.patterns,
 	}
 	a.WaitIdle = func(ctx context.Context) error {
 		_, err := admin.WaitIdle(routing.NewCall(ctx), &footfallv1.WaitIdleRequest{})

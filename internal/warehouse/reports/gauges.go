@@ -26,7 +26,7 @@ type Gauges struct {
 var cellDesc = prometheus.NewDesc("footfall_report_cell", "A number of a report about all customers, by the row of the report. In a grid, column names the grid's column.",
 	[]string{"report", "row", "column", "value"}, nil)
 
-var ageDesc = prometheus.NewDesc("footfall_report_age_seconds", "Age of the numbers of a report: they lack the events that were accepted since. They are computed at the end of each day and after an import.",
+var ageDesc = prometheus.NewDesc("footfall_report_age_seconds", "Age of the numbers of a report: they lack the events that were accepted since. They are computed at the end of each day, after an import, and after other writes to the warehouse.",
 	[]string{"report"}, nil)
 
 // Describe implements prometheus.Collector.
