@@ -22,9 +22,9 @@ func consumersGlance() row {
 			q(`sum(footfall_score_customers{model="churn_risk",bin=~"0.8|0.9|1.0"}) / clamp_min(sum(footfall_score_customers{model="churn_risk"}), 1)`, "at risk")).wide(4).upTo(1),
 		figure("Expected this week", "Customers with a purchase_prediction above 0.5, who will probably buy within seven days.", unitShort,
 			q(`sum(footfall_score_customers{model="purchase_prediction",bin=~"0.6|0.7|0.8|0.9|1.0"})`, "expected")).wide(4),
-		figure("Purchases", "Purchases per hour. Refunds are not deducted.", unitHourly,
+		figure("Purchases per hour", "Purchases per hour. Refunds are not deducted.", unitGrouped,
 			q(`sum(rate(footfall_events_applied_total{kind="purchase"}[$__rate_interval])) * 3600`, "purchases")).wide(4).digits(0),
-		figure("Sales", "Sales per hour in the cluster's currency, after discounts. Refunds are not deducted.", unitHourly,
+		figure("Sales per hour", "Sales per hour in the cluster's currency, after discounts. Refunds are not deducted.", unitGrouped,
 			q(`sum(rate(footfall_sales_total[$__rate_interval])) * 3600`, "sales")).wide(4).digits(0),
 	)
 }

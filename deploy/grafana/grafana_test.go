@@ -260,6 +260,71 @@ tests:
 	t.Fatal("there is no such panel")
 }
 
+// A minute after all nodes have stopped, no stat panel shows a number, although the series of the
+// last minutes are still there.
+func TestNumbersEndWithNodes(t *testing.T) {
+	chosen := strings.NewReplacer("$__rate_interval", "5m", "$__range", "1h", "$cluster", "shop", "$node", ".*", "$shard", ".*", "$model", ".*", "$version", ".*")
+	tests, running := "", map[string]int{"Nodes ready": 1, "Dead letters, 24 h": 0, "Alerts": 0, "Sales per hour": 60}
+	for _, d := range loaded(t) {
+		for _, p := range panels(d) {
+			if p.Type != "stat" {
+				continue
+			}
+			require.True(t, *p.Targets[0].(*prometheus.Dataquery).Instant, *p.Title)
+			require.Equal(t, "no data", *p.FieldConfig.Defaults.NoValue, *p.Title)
+			expr := chosen.Replace(exprs(p)[0])
+			tests += fmt.Sprintf("      - {expr: %q, eval_time: 11m, exp_samples: []}\n", expr)
+			if value, ok := running[*p.Title]; ok {
+				tests += fmt.Sprintf("      - {expr: %q, eval_time: 9m, exp_samples: [{labels: '{}', value: %d}]}\n", "round("+expr+")", value)
+			}
+		}
+	}
+	require.Greater(t, strings.Count(tests, "\n"), 25)
+	file := filepath.Join(t.TempDir(), "test.yml")
+	require.NoError(t, os.WriteFile(file, []byte(`
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'footfall_ready{cluster="shop"}', values: '1x9 stale'}
+      - {series: 'footfall_ready{cluster="other"}', values: '1x20'}
+      - {series: 'footfall_shard_dead_letters_total{cluster="shop"}', values: '0x9 stale'}
+      - {series: 'footfall_inference_errors_total{cluster="shop"}', values: '0x9 stale'}
+      - {series: 'footfall_sales_total{cluster="shop"}', values: '0+1x9 stale'}
+      - {series: 'footfall_events_applied_total{cluster="shop",kind="purchase"}', values: '0+1x9 stale'}
+      - {series: 'footfall:events_rejected:ratio_rate5m{cluster="shop"}', values: '0x14'}
+    promql_expr_test:
+`+tests), 0o600))
+	out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", file).CombinedOutput()
+	require.NoError(t, err, string(out))
+}
+
+// The row "no alert" has no value while an alert fires, nor while no node answers.
+func TestRowWithoutAlerts(t *testing.T) {
+	for _, d := range loaded(t) {
+		for _, p := range panels(d) {
+			if *p.Title != "Firing alerts" {
+				continue
+			}
+			file := filepath.Join(t.TempDir(), "test.yml")
+			require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, `
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'footfall_ready{cluster="shop"}', values: '1x5 stale'}
+      - {series: 'ALERTS{cluster="shop",alertname="FootfallNoFeed",alertstate="firing",severity="warning"}', values: '_ _ 1 1 stale'}
+    promql_expr_test:
+      - {expr: %[1]q, eval_time: 1m, exp_samples: [{labels: '{alertname="no alert"}', value: 0}]}
+      - {expr: %[1]q, eval_time: 3m, exp_samples: [{labels: '{alertname="FootfallNoFeed"}', value: 2}]}
+      - {expr: %[1]q, eval_time: 7m, exp_samples: []}
+`, strings.ReplaceAll(exprs(p)[0], "$cluster", "shop")), 0o600))
+			out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", file).CombinedOutput()
+			require.NoError(t, err, string(out))
+			return
+		}
+	}
+	t.Fatal("there is no such panel")
+}
+
 // All colours are from the palette.
 func TestColors(t *testing.T) {
 	allowed := []string{"#0072B2", "#E69F00", "#D55E00", "#56B4E9", "#009E73", "#F0E442", "#CC79A7", "#8E8E8E"}

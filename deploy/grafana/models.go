@@ -58,7 +58,7 @@ func rolloutRow() row {
 	// the legend "no trial".
 	trial := func(measure string) string {
 		return `max by (model, version) (footfall_model_trial{instance=~"$node",model=~"$model",measure="` + measure + `"})
-  or label_replace(label_replace(vector(0), "model", "no", "", ""), "version", "trial", "", "")`
+  or on () label_replace(label_replace(` + zero + `, "model", "no", "", ""), "version", "trial", "", "")`
 	}
 	return open("Roll-out",
 		series("Customers, by version", "Share of the customers that each version scores as champion, canary or shadow. Scores of a shadow are only compared, never served.", unitShare,
@@ -66,8 +66,8 @@ func rolloutRow() row {
 		series("Difference from the champion", "Mean absolute difference between the scores of a canary or shadow and the champion's, for the same customers.", "none",
 			q(trial("absolute_difference"), "{{model}} {{version}}")).digits(3),
 		series("Rollbacks", "Rollbacks by reason, and versions that could not be loaded. The reason asked is a rollback by an operator. Normal: none.", "none",
-			q(`sum by (model, reason) (increase(footfall_model_rollbacks_total{instance=~"$node",model=~"$model"}[$__rate_interval])) or vector(0)`, "{{model}} {{reason}}"),
-			q(`sum by (model) (increase(footfall_model_load_failures_total{instance=~"$node",model=~"$model"}[$__rate_interval])) or vector(0)`, "{{model}} not loaded")).
+			q(`sum by (model, reason) (increase(footfall_model_rollbacks_total{instance=~"$node",model=~"$model"}[$__rate_interval])) or `+zero, "{{model}} {{reason}}"),
+			q(`sum by (model) (increase(footfall_model_load_failures_total{instance=~"$node",model=~"$model"}[$__rate_interval])) or `+zero, "{{model}} not loaded")).
 			asBars().runbook("FootfallRolloutRolledBack", "FootfallModelLoadFailing"),
 	)
 }
@@ -81,7 +81,7 @@ func devicesRow() row {
 			asBars().runbook("FootfallInferenceDeviceOut"),
 		series("Rows scored by another device", "Rows that were repeated on another device after a failure, and rows that other nodes scored.", unitRows,
 			q(`sum(rate(footfall_inference_retried_rows_total{instance=~"$node"}[$__rate_interval]))`, "repeated"),
-			q(`sum(rate(footfall_inference_remote_rows_total{instance=~"$node"}[$__rate_interval])) or vector(0)`, "by another node")),
+			q(`sum(rate(footfall_inference_remote_rows_total{instance=~"$node"}[$__rate_interval])) or `+zero, "by another node")),
 	)
 }
 

@@ -52,18 +52,18 @@ func atAGlance() row {
 			q(`histogram_quantile(0.99, sum by (le) (rate(footfall_query_seconds_bucket{instance=~"$node"}[$__rate_interval])))`, "p99")).
 			limits(0.1, 0.5).runbook("FootfallQueriesSlow", "FootfallQueriesSlowing"),
 		figure("Dead letters, 24 h", "Events of the last 24 hours that could not be folded. Normal: 0.", unitShort,
-			q(`sum(increase(footfall_shard_dead_letters_total[1d])) + (sum(increase(footfall_bridge_rejected_total[1d])) or vector(0))`, "dead")).
+			q(`sum(increase(footfall_shard_dead_letters_total[1d])) + (sum(increase(footfall_bridge_rejected_total[1d])) or `+zero+`)`, "dead")).
 			anyIsOdd().digits(0).runbook("FootfallDeadLetters"),
 		figure("Alerts", "Number of firing alerts. The panel below lists them. Normal: 0.", "none",
-			q(`count(ALERTS{alertstate="firing",alertname=~"Footfall.*"}) or vector(0)`, "firing")).anyIsWrong(),
+			q(`count(ALERTS{alertstate="firing",alertname=~"Footfall.*"}) or `+zero, "firing")).anyIsWrong(),
 		timeline("Firing alerts", "Firing alerts over time. Click one to open its runbook.",
 			[]state{{"0", "none", well}, {"1", "info", sky}, {"2", "warning", watch}, {"3", "critical", wrong}},
-			// The highest severity of each alert; without alerts, one line that says so.
+			// The highest severity of each alert; while there is none, one line that says so.
 			q(`max by (alertname) (
   3 * (ALERTS{alertstate="firing",alertname=~"Footfall.*",severity="critical"})
   or 2 * (ALERTS{alertstate="firing",alertname=~"Footfall.*",severity="warning"})
   or (ALERTS{alertstate="firing",alertname=~"Footfall.*",severity="info"})
-  or label_replace(vector(0), "alertname", "all is well", "", ""))`, "{{alertname}}")).
+  or on () label_replace(`+zero+`, "alertname", "no alert", "", ""))`, "{{alertname}}")).
 			wide(24).tall(6).opens("Runbook", "${runbooks}/${__field.labels.alertname}"),
 	)
 }
@@ -166,7 +166,7 @@ func storeRow() row {
 			q(`sum by (pool) (footfall_store_connections{instance=~"$node",state="busy"})`, "{{pool}}: busy"),
 			q(`sum by (pool) (footfall_store_connections_limit{instance=~"$node"})`, "{{pool}}: limit")).runbook("FootfallStorePoolExhausted"),
 		series("Time of a call", "Time of each attempt of a call to the database.", unitSeconds, quantiles("footfall_store_call_seconds", `instance=~"$node"`)...).colored(pairColors),
-		series("Customers written", "Customers in committed checkpoints. One database can write some ten thousand per second.", "suffix: customers/s",
+		series("Customers written", "Customers in committed checkpoints. One database can write some ten thousand per second.", "suffix:customers/s",
 			q(`sum by (instance) (rate(footfall_store_customers_total{instance=~"$node"}[$__rate_interval]))`, "{{instance}}")).stacked(),
 		series("Errors", "Failed attempts by reason, and calls that failed after all attempts. Normal: none, or few conflicts.", "none",
 			q(`sum by (reason) (increase(footfall_store_errors_total{instance=~"$node"}[$__rate_interval]))`, "{{reason}}"),
@@ -177,13 +177,15 @@ func storeRow() row {
 func nodesRow() row {
 	const node = `{job=~".*footfall.*",instance=~"$node"}`
 	return folded("Nodes",
+		series("Failing parts", "Background work whose last attempt has failed, by part: the number of nodes. Their /readyz has the error. Normal: 0.", "none",
+			q(`sum by (part) (footfall_part_failing{instance=~"$node"}) > 0 or on () `+zero, "{{part}}")).stacked().wide(24).runbook("FootfallPartFailing"),
 		series("CPU", "CPU time that each node uses, in cores.", unitCores, q(`rate(process_cpu_seconds_total`+node+`[$__rate_interval])`, "{{instance}}")),
 		series("Memory", "Resident memory of each node, including TensorFlow and reports, and its memory.limit.", unitBytes,
 			q(`process_resident_memory_bytes`+node, "{{instance}}"), q(`footfall_memory_limit_bytes{instance=~"$node"}`, "{{instance}} limit")).runbook("FootfallMemoryNearLimit"),
 		series("Gossip", "Health score of each node's gossip. Normal: 0. It rises if the node's CPU is busy or the network loses packets.", "none",
 			q(`footfall_gossip_health_score{instance=~"$node"}`, "{{instance}}")).limits(2, 4).runbook("FootfallMemberFlapping"),
 		series("Connections", "Open connections of clients and other nodes, by listener.", "none", q(`sum by (listener) (footfall_connections{instance=~"$node"})`, "{{listener}}")).stacked(),
-		series("Refused calls", "Calls and handshakes that failed authentication or authorization, by reason, and calls above a client's rate limit. Normal: none.", "suffix: /s",
+		series("Refused calls", "Calls and handshakes that failed authentication or authorization, by reason, and calls above a client's rate limit. Normal: none.", "suffix:/s",
 			q(`sum by (reason) (rate(footfall_auth_refused_total{instance=~"$node"}[$__rate_interval]))`, "{{reason}}"),
 			q(`sum(rate(footfall_requests_limited_total{instance=~"$node"}[$__rate_interval]))`, "rate limit")).stacked().wide(16).runbook("FootfallCallersRefused"),
 	)

@@ -62,6 +62,10 @@ type query struct{ expr, legend string }
 
 func q(expr, legend string) query { return query{ofCluster(expr), legend} }
 
+// zero is 0 while any node answers. It stands for series that are absent as long as nothing has
+// happened; vector(0) would show that all is well without nodes, too.
+const zero = "0 * count(footfall_ready)"
+
 // metricName matches the metrics that the dashboards use, up to the { of a selector.
 var metricName = regexp.MustCompile(`\b(?:ALERTS|(?:footfall|process|go)[_:][a-z0-9_:]+)\b\{?`)
 
@@ -88,9 +92,13 @@ func series(title, about, unit string, queries ...query) *panel {
 	return &panel{kind: lines, title: title, about: about, unit: unit, queries: queries, width: 8, height: 8, min: new(0.0)}
 }
 
-// figure makes a panel with the last value as a number, over a small graph.
-func figure(title, about, unit string, queries ...query) *panel {
-	return &panel{kind: number, title: title, about: about, unit: unit, queries: queries, width: 3, height: 4, thresholds: thresholds(well)}
+// figure makes a panel with the current value as a number. It says "no data" while no node answers,
+// also if the query looks back over a range.
+func figure(title, about, unit string, of query) *panel {
+	if !strings.Contains(of.expr, "ALERTS") { // alerts fire without nodes, too
+		of.expr = "(" + of.expr + ") and on () " + ofCluster("footfall_ready")
+	}
+	return &panel{kind: number, title: title, about: about, unit: unit, queries: []query{of}, width: 3, height: 4, thresholds: thresholds(well)}
 }
 
 // ranks makes a panel with a bar for the last value of each series.
@@ -245,6 +253,9 @@ func (p *panel) Build() (dashboard.Panel, error) {
 	if p.states != nil {
 		d.Mappings = mappings(p.states)
 	}
+	if p.kind == number {
+		d.NoValue, d.Mappings = new(noData), noDataMappings()
+	}
 	d.Color = &dashboard.FieldColor{Mode: dashboard.FieldColorModeIdThresholds}
 	if p.kind == lines || p.kind == columns {
 		d.Color.Mode = dashboard.FieldColorModeIdPaletteClassicByName
@@ -295,7 +306,7 @@ func (p *panel) targets() (all []variants.Dataquery, err error) {
 		switch p.kind {
 		case grid, columns:
 			b = b.Instant().Format(prometheus.PromQueryFormatTable)
-		case ranking:
+		case number, ranking: // a range would keep the last value of a series that has ended
 			b = b.Instant().Format(prometheus.PromQueryFormatTimeSeries)
 		case density:
 			b = b.Range().Format(prometheus.PromQueryFormatHeatmap)
@@ -316,13 +327,13 @@ func (p *panel) targets() (all []variants.Dataquery, err error) {
 
 // shape returns the options that all panels of a kind share.
 func (p *panel) shape() (dashboard.Panel, error) {
-	last := common.NewReduceDataOptionsBuilder().Calcs([]string{"lastNotNull"})
+	last := common.NewReduceDataOptionsBuilder().Calcs([]string{"last"})
 	tooltip := common.NewVizTooltipOptionsBuilder().Mode(common.TooltipDisplayModeMulti).Sort(common.SortOrderDescending)
 	legend := common.NewVizLegendOptionsBuilder().DisplayMode(common.LegendDisplayModeList).Placement(common.LegendPlacementBottom).ShowLegend(true)
 	var b cog.Builder[dashboard.Panel]
 	switch p.kind {
 	case number:
-		b = stat.NewPanelBuilder().ReduceOptions(last).GraphMode(common.BigValueGraphModeArea).ColorMode(common.BigValueColorModeValue).
+		b = stat.NewPanelBuilder().ReduceOptions(last).GraphMode(common.BigValueGraphModeNone).ColorMode(common.BigValueColorModeValue).
 			JustifyMode(common.BigValueJustifyModeAuto).TextMode(common.BigValueTextModeValue)
 	case ranking:
 		b = bargauge.NewPanelBuilder().ReduceOptions(last).Orientation(common.VizOrientationHorizontal).DisplayMode(common.BarGaugeDisplayModeBasic).

@@ -20,7 +20,7 @@ func qualityGlance() row {
 			q(`sum(rate(footfall_event_results_total{result="repeated"}[5m])) / clamp_min(sum(rate(footfall_event_results_total[5m])), 1e-9)`, "repeated")).
 			wide(5).limits(0.05, 0.5),
 		figure("Dead letters, 24 h", "Events of the last 24 hours that could not be folded. Normal: 0.", unitShort,
-			q(`sum(increase(footfall_shard_dead_letters_total[1d])) + (sum(increase(footfall_bridge_rejected_total[1d])) or vector(0))`, "dead")).
+			q(`sum(increase(footfall_shard_dead_letters_total[1d])) + (sum(increase(footfall_bridge_rejected_total[1d])) or `+zero+`)`, "dead")).
 			wide(5).anyIsOdd().digits(0).runbook("FootfallDeadLetters"),
 		figure("Since the last purchase", "Time since the last purchase was folded.", unitSeconds,
 			q(`time() - max(footfall_events_last_applied_timestamp_seconds{kind="purchase"})`, "ago")).wide(5).limits(1800, 7200).runbook("FootfallNoFeed", "FootfallFeedMissing"),

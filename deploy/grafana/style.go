@@ -37,8 +37,9 @@ const (
 	unitRows    = "rowsps"
 	unitCalls   = "reqps"
 	unitMessage = "mps"
-	unitHourly  = "suffix: per hour"
-	unitCores   = "suffix: cores"
+	unitGrouped = "locale" // with separators of thousands
+	unitHourly  = "suffix:per hour"
+	unitCores   = "suffix:cores"
 )
 
 // step is a threshold: values from there on have this colour.
@@ -65,6 +66,19 @@ func mappings(states []state) []dashboard.ValueMapping {
 		m.Options[s.value] = dashboard.ValueMappingResult{Text: new(s.word), Color: new(s.color), Index: new(int32(i))}
 	}
 	return []dashboard.ValueMapping{{ValueMap: m}}
+}
+
+// noData is the text of a number that is missing.
+const noData = "no data"
+
+// noDataMappings show a missing number in grey. Otherwise it would have the first threshold's colour.
+func noDataMappings() []dashboard.ValueMapping {
+	return []dashboard.ValueMapping{{SpecialValueMap: &dashboard.SpecialValueMap{
+		Type: dashboard.MappingTypeSpecialValue,
+		Options: dashboard.DashboardSpecialValueMapOptions{
+			Match: dashboard.SpecialValueMatchNullAndNan, Result: dashboard.ValueMappingResult{Text: new(noData), Color: new(grey), Index: new(int32(0))},
+		},
+	}}}
 }
 
 // upOrOut returns the states of a gauge that is 1 while something works, and else 0.
