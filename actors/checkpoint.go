@@ -273,6 +273,7 @@ func (c *checkpointer) onWritten(cp *messages.Checkpoint, at messages.LogPositio
 	}
 	c.writing = c.writing[:0]
 	s.decisions.due.onSaved(cp.DueThrough, err)
+	s.report("checkpoints cannot be written", err)
 	if pin != nil {
 		c.answerPin(pin, err)
 	}

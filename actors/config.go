@@ -12,6 +12,7 @@ import (
 	"footfall/actors/telemetry"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
+	"footfall/messages/health"
 )
 
 // Config configures a [Host]. Zero durations and sizes select the defaults, which are given in
@@ -50,6 +51,8 @@ type Config struct {
 
 	Now    func() time.Time
 	Logger *slog.Logger
+	// Health gets the results of background work; it may be nil.
+	Health *health.Monitor
 	// Tracer creates the spans of traced calls and messages. It may be nil.
 	Tracer trace.Tracer
 	// Metrics receives the metrics of the shards. It may be nil.

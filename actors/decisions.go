@@ -460,6 +460,7 @@ func (d *decisions) commit(now time.Time) {
 func (d *decisions) onCommitted(err error) {
 	s := d.shard
 	d.commitInFlight = false
+	s.report("transitions cannot be written", err)
 	switch {
 	case messages.IsFenced(err):
 		s.fail(err)

@@ -111,6 +111,7 @@ func (d *decisions) onClockRegression() {
 
 func (d *decisions) onDueRead(rows []messages.DueCustomer, err error) {
 	s, q := d.shard, &d.due
+	s.report("due customers cannot be read", err)
 	switch {
 	case messages.IsFenced(err):
 		s.fail(err)

@@ -13,6 +13,7 @@ import (
 	"footfall/actors/telemetry"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
+	"footfall/messages/health"
 	"footfall/store"
 )
 
@@ -253,6 +254,13 @@ func (s *shard) startOwnedWork() {
 			<-ctx.Done()
 			s.send(ownedWorkEnded{inTerm{t}})
 		})
+	}
+}
+
+// report records the result of background work, while the shard is active.
+func (s *shard) report(what string, err error) {
+	if s.term != nil && s.term.owned != nil {
+		s.host.cfg.Health.Report(s.term.owned, health.Shards, what, err)
 	}
 }
 

@@ -372,6 +372,7 @@ func (p *pipeline) onScored(job *scoringJob, reply *messages.ScoreReply) {
 	p.jobs = slices.DeleteFunc(p.jobs, func(other *scoringJob) bool { return other == job })
 	job.queue.jobs--
 	now, live := s.host.cfg.Now(), job.queue == &p.live
+	s.report("customers cannot be scored", reply.Err)
 	if reply.Err != nil {
 		s.logger.Warn("scoring failed; retrying", "rows", job.request.Rows, "error", reply.Err)
 		p.retryAt = now.Add(time.Second)

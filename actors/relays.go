@@ -62,6 +62,7 @@ func (q *relayQueue) send() {
 func (q *relayQueue) onSent(count int, err error) {
 	s := q.shard
 	q.sending = false
+	s.report("relays cannot be appended to the logs of other shards", err)
 	if err != nil {
 		s.logger.Warn("relays could not be appended to the logs of other shards; retrying", "error", err)
 		q.retryAt = s.host.cfg.Now().Add(retryBackoff)

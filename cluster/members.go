@@ -17,6 +17,7 @@ import (
 
 	"footfall/messages"
 	"footfall/messages/footfallv1"
+	"footfall/messages/health"
 	"footfall/store"
 )
 
@@ -45,8 +46,10 @@ type MembersConfig struct {
 	// handshake, "" if there is none.
 	Credentials func(expected func() string) credentials.TransportCredentials
 	// Dial is added to the options of connections to other nodes.
-	Dial     []grpc.DialOption
-	Logger   *slog.Logger
+	Dial   []grpc.DialOption
+	Logger *slog.Logger
+	// Health gets the results of background work; it may be nil.
+	Health   *health.Monitor
 	Registry prometheus.Registerer
 }
 
@@ -97,14 +100,14 @@ func Join(ctx context.Context, o MembersConfig) (_ *Members, err error) {
 	}()
 	m.gossip, err = NewMembership(ctx, MembershipConfig{
 		Self: m.self, Cluster: o.Cluster, Listen: o.Listen, Advertise: o.Advertise, Join: o.Join, KeysFile: o.KeysFile,
-		Now: o.Now, Logger: o.Logger,
+		Now: o.Now, Logger: o.Logger, Health: o.Health,
 	})
 	if err != nil {
 		return nil, err
 	}
 	m.reconciler, err = NewReconciler(ReconcilerConfig{
 		Ownership:   OwnershipConfig{Name: m.self.Name, Shards: m.self.Shards, Databases: o.Databases, NoShards: !m.self.Owns()},
-		Incarnation: m.self.Incarnation, Now: o.Now, Logger: o.Logger, Observe: m.observe, Offer: m.offer,
+		Incarnation: m.self.Incarnation, Now: o.Now, Logger: o.Logger, Health: o.Health, Observe: m.observe, Offer: m.offer,
 	}, o.Host, m.leases, m.gossip)
 	if err != nil {
 		return nil, err

@@ -23,6 +23,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"footfall/messages"
+	"footfall/messages/health"
 )
 
 // MembershipConfig configures a [Membership]. Zero durations mean the defaults in parentheses.
@@ -55,6 +56,8 @@ type MembershipConfig struct {
 
 	Now    func() time.Time
 	Logger *slog.Logger
+	// Health gets the results of background work; it may be nil.
+	Health *health.Monitor
 }
 
 func (c MembershipConfig) withDefaults() MembershipConfig {
@@ -404,6 +407,7 @@ func (m *Membership) watchKeys(ctx context.Context, last [][]byte) {
 				last = keys
 			}
 		}
+		m.cfg.Health.Report(ctx, health.Membership, "the changed gossip keys are not in use", err)
 		switch {
 		case err == nil:
 			failing = ""

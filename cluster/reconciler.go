@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"footfall/messages"
+	"footfall/messages/health"
 )
 
 // Host runs the shards of this process. Its methods must not block. They are called by one
@@ -69,6 +70,8 @@ type ReconcilerConfig struct {
 	// Now must be monotonic, and should advance while the process is suspended.
 	Now    func() time.Time
 	Logger *slog.Logger
+	// Health gets the results of background work; it may be nil.
+	Health *health.Monitor
 	// Observe, if set, is called by the loop with every event and its commands.
 	Observe func(Event, []Command)
 	// Offer, if set, offers a shard to its next owner and returns once that member is prepared.
@@ -377,6 +380,7 @@ func (r *Reconciler) readPlaces(ctx context.Context) {
 		call, cancel := context.WithTimeout(ctx, r.cfg.PlacesInterval)
 		read, err := r.leases.Places(call)
 		cancel()
+		r.cfg.Health.Report(ctx, health.Membership, "the places of members cannot be read", err)
 		switch {
 		case ctx.Err() != nil:
 			return

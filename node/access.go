@@ -7,11 +7,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"footfall/internal/api/access"
+	"footfall/messages/health"
 	"footfall/node/config"
 )
 
 // openAccess creates the access control for callers and other nodes.
-func openAccess(cfg *config.Config, now func() time.Time, logger *slog.Logger, reg prometheus.Registerer) (*access.Access, error) {
+func openAccess(cfg *config.Config, now func() time.Time, logger *slog.Logger, reg prometheus.Registerer, monitor *health.Monitor) (*access.Access, error) {
 	c := access.Config{
 		TokensFile: cfg.TokensFile,
 		CertFile:   cfg.TLS.Cert, KeyFile: cfg.TLS.Key, CAFile: cfg.TLS.CA,
@@ -21,7 +22,7 @@ func openAccess(cfg *config.Config, now func() time.Time, logger *slog.Logger, r
 			Connections: cfg.Connections, ConnectionsPerAddress: cfg.ConnectionsPerAddress,
 		},
 		TrustedProxies: cfg.TrustedProxies,
-		Now:            now, Logger: logger, Registerer: reg,
+		Now:            now, Logger: logger, Registerer: reg, Health: monitor,
 	}
 	if cfg.Clustered() && cfg.TLS.CA != "" {
 		c.Node = cfg.Name

@@ -23,6 +23,7 @@ func (n *Node) openDelivery(reg prometheus.Registerer) error {
 		Now:       n.now,
 		Logger:    n.logger,
 		Registry:  reg,
+		Health:    &n.health,
 	}
 	if n.broker != nil { // otherwise the interface must be nil
 		o.Broker = n.broker

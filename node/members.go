@@ -57,6 +57,7 @@ func (n *Node) join(version string, reg prometheus.Registerer, m *api.Metrics) e
 		Dial:        append(api.DialTraced(n.tracing.Provider()), grpc.WithDefaultCallOptions(grpc.ForceCodecV2(api.Codec))),
 		Changed:     n.setDevices,
 		Logger:      n.logger,
+		Health:      &n.health,
 		Registry:    reg,
 	})
 	if err != nil {

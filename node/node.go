@@ -158,12 +158,12 @@ func New(o Options) (_ *Node, err error) {
 
 	// One Prometheus may watch several clusters, whose shards and nodes have the same names.
 	reg := prometheus.WrapRegistererWith(prometheus.Labels{"cluster": n.cfg.ClusterName}, o.Registry)
-	if n.access, err = openAccess(n.cfg, n.now, n.logger, reg); err != nil {
+	if n.access, err = openAccess(n.cfg, n.now, n.logger, reg, &n.health); err != nil {
 		return nil, err
 	}
 	if n.tracing, err = tracing.Open(context.Background(), tracing.Options{
 		Endpoint: n.cfg.TraceEndpoint, Sample: n.cfg.TraceSample, Node: n.cfg.Name, Version: o.Version,
-		Logger: n.logger, Registry: reg, Now: n.now,
+		Logger: n.logger, Registry: reg, Now: n.now, Health: &n.health,
 	}); err != nil {
 		return nil, err
 	}
@@ -197,6 +197,7 @@ func New(o Options) (_ *Node, err error) {
 		Now:                n.now,
 		Logger:             n.logger,
 		Metrics:            shardMetrics,
+		Health:             &n.health,
 		Meaning:            n.meaning,
 		Tracer:             n.tracing.Tracer(),
 	}, n.storage.Log, n.storage.Store, scorer)
@@ -229,7 +230,7 @@ func New(o Options) (_ *Node, err error) {
 	if err := n.openAPI(o, tables, trainings); err != nil {
 		return nil, err
 	}
-	reg.MustRegister(readinessCollector{n})
+	reg.MustRegister(readinessCollector{n}, healthCollector{n})
 	return n, nil
 }
 
@@ -371,7 +372,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Add(func() error { return n.products.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.audiences.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.trackers.Run(background) }, func(error) { stopBackground() })
-	forecasts := forecast.Service{Host: n.host, Store: n.documents, Logger: n.logger, Now: n.now}
+	forecasts := forecast.Service{Host: n.host, Store: n.documents, Logger: n.logger, Now: n.now, Health: &n.health}
 	g.Add(func() error { return forecasts.Run(background) }, func(error) { stopBackground() })
 	if n.copies != nil {
 		g.Add(func() error { return n.copies.Run(background) }, func(error) { stopBackground() })

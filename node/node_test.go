@@ -501,6 +501,7 @@ func TestScoresAndSegments(t *testing.T) {
 	require.True(t, r.Ready)
 	require.Len(t, r.Notes, 1)
 	require.Contains(t, r.Notes[0], "model broken 1 cannot be loaded")
+	require.EqualValues(t, 1, n.metric(t, "footfall_part_failing", "models"))
 	models, err := n.ListModels(t.Context(), &footfallv1.ListModelsRequest{})
 	require.NoError(t, err)
 	require.Len(t, models.GetModels(), 3)

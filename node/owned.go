@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"footfall/messages/health"
 	"footfall/store"
 )
 
@@ -53,6 +54,7 @@ func (n *Node) trimLog(ctx context.Context, shard int, epoch uint64) {
 	if errors.Is(err, context.Canceled) {
 		return
 	}
+	n.health.Report(ctx, health.Retention, "the log cannot be trimmed", err)
 	n.metrics.trimmed.Add(float64(count))
 	n.metrics.retained.Set(float64(n.now().UnixMilli()) / 1e3)
 	switch {

@@ -32,17 +32,12 @@ func (n *Node) Ready() api.Readiness {
 		r.Reasons, r.Notes = append(r.Reasons, reasons...), append(r.Notes, notes...)
 	}
 	r.Notes = append(r.Notes, n.access.Notes()...)
-	if err := n.products.Err(); err != nil && n.storage.Store.Err() == nil {
-		r.Notes = append(r.Notes, err.Error())
-	}
-	if n.broker != nil {
-		r.Notes = append(r.Notes, n.broker.Notes()...)
-	}
 	if n.scoring != nil {
 		reasons, notes := n.scoring.Health()
 		r.Reasons = append(r.Reasons, reasons...)
 		r.Notes = append(r.Notes, notes...)
 	}
+	r.Notes = append(r.Notes, n.failureNotes()...)
 	r.Ready = len(r.Reasons) == 0
 	return r
 }

@@ -18,7 +18,7 @@ import (
 func (n *Node) openRetraining(reg prometheus.Registerer) *retraining.Service {
 	s := &retraining.Service{
 		Node: n.cfg.Name, Host: n.host, Store: n.documents, Promote: n.cfg.ModelsPromote, Logger: n.logger, Now: n.now, Interval: n.cfg.ModelsWatch,
-		Findings: n.monitor.Findings,
+		Findings: n.monitor.Findings, Health: &n.health,
 		Contract: func(model, version string) *inference.Contract {
 			if n.scoring == nil {
 				return nil

@@ -49,6 +49,7 @@ func (n *Node) openScoring(runner inference.Runner, reg prometheus.Registerer) (
 		Visible:         func(models []messages.ModelScores) { n.host.SetServing(models) },
 		Registry:        reg,
 		Log:             n.logger,
+		Health:          &n.health,
 	})
 	return err
 }

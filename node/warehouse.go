@@ -40,6 +40,7 @@ func (n *Node) openWarehouse(reg prometheus.Registerer) {
 		Now:       n.now,
 		Logger:    n.logger,
 		Registry:  reg,
+		Health:    &n.health,
 	})
 	n.host.WhileOwned(n.warehouse.Own)
 }

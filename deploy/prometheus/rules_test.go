@@ -1,6 +1,7 @@
 package prometheus_test
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"footfall/deploy/local"
+	"footfall/messages/health"
 )
 
 // rule has the fields of a rule that the tests check.
@@ -123,6 +125,29 @@ func TestRulesUseExistingSeries(t *testing.T) {
 			base := strings.TrimSuffix(strings.TrimSuffix(m, "_bucket"), "_count")
 			require.True(t, known[m] || known[base], "%s%s uses %s, which does not exist", r.Alert, r.Record, m)
 		}
+	}
+}
+
+// Each part of a node has its row in the runbook, and each counter of errors leads to an alert: a
+// rule reads it, or the gauge of its part.
+func TestFailuresAlert(t *testing.T) {
+	runbook := string(read(t, "../../docs/operate/runbooks/FootfallPartFailing.md"))
+	for _, part := range health.Parts() {
+		require.Contains(t, runbook, "`"+string(part)+"`")
+	}
+	var expressions string
+	for _, r := range rules(t) {
+		expressions += r.Expr + "\n"
+	}
+	through := map[string]string{
+		"footfall_warehouse_errors_total":          "footfall_part_failing",
+		"footfall_store_errors_total":              "footfall_store_failures_total", // the calls whose retries fail, too
+		"footfall_inference_device_failures_total": "footfall_inference_device_up",
+	}
+	counters := regexp.MustCompile(`footfall_\w+_(?:errors|failures)_total`).FindAllString(string(read(t, "../../docs/reference/metrics.md")), -1)
+	require.NotEmpty(t, counters)
+	for _, name := range counters {
+		require.Contains(t, expressions, cmp.Or(through[name], name))
 	}
 }
 

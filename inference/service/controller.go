@@ -17,6 +17,7 @@ import (
 	"footfall/inference/modelstore"
 	"footfall/inference/rollout"
 	"footfall/messages"
+	"footfall/messages/health"
 )
 
 // States stores the roll-out states of all models, for all nodes, as documents of kind
@@ -57,6 +58,8 @@ type ControllerConfig struct {
 	Registry prometheus.Registerer
 	// Log is discarded by default.
 	Log *slog.Logger
+	// Health gets the results of background work; it may be nil.
+	Health *health.Monitor
 }
 
 // Controller applies the cluster's rollout decisions to a node's pool. It is safe for concurrent
@@ -122,7 +125,10 @@ func (c *Controller) SetPool(p Pool) {
 // Run calls Sync repeatedly until ctx ends.
 func (c *Controller) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		if err := c.Sync(ctx); err != nil && ctx.Err() == nil {
+		err := c.Sync(ctx)
+		c.Health.Report(ctx, health.Models, "roll-out decisions cannot be applied", err)
+		c.Health.Report(ctx, health.ModelWatch, "new versions of models and roll-outs are not seen", c.metrics.readErr())
+		if err != nil && ctx.Err() == nil {
 			c.Log.Warn("roll-out decisions could not be applied", "error", err)
 		}
 		select {
@@ -186,7 +192,7 @@ func (c *Controller) readStates(ctx context.Context) {
 
 // readFailed counts a failed read, and logs the first one.
 func (c *Controller) readFailed(source string, err error) {
-	if c.metrics.failed(source) {
+	if c.metrics.failed(source, err) {
 		c.Log.Warn("versions or roll-out decisions can't be read: the last known ones stay valid", "what", source, "error", err)
 	}
 }

@@ -54,6 +54,24 @@ func (s *Service) Health() (reasons, notes []string) {
 	return nil, notes
 }
 
+// Failing reports whether scores are missing or old for a reason that [Service.Health] notes: an
+// inference server is out of service, the models cannot be listed, or a model's newest version
+// cannot be loaded. A node without any models is not failing.
+func (s *Service) Failing() bool {
+	if !s.hasDevices() {
+		return slices.ContainsFunc(s.remote.Status(), func(d inference.DeviceStatus) bool { return d.Err != nil })
+	}
+	p := s.pool.Load()
+	if p == nil {
+		return false
+	}
+	models := p.Models()
+	return len(models) == 0 && s.models.Err() != nil || slices.ContainsFunc(models, func(m *footfallv1.Model) bool {
+		versions := m.GetVersions()
+		return len(versions) > 0 && rollout.VersionState(versions[len(versions)-1].GetState()) == rollout.Failed
+	})
+}
+
 func (s *Service) remoteNotes() (notes []string) {
 	for _, d := range s.remote.Status() {
 		if d.Err != nil {

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"strconv"
 	"sync"
 
@@ -21,7 +22,7 @@ type metrics struct {
 
 	mu sync.Mutex
 	// failing has the sources whose last read failed.
-	failing map[string]bool
+	failing map[string]error
 }
 
 // newMetrics registers the metrics. With a nil reg they are not exported.
@@ -44,7 +45,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 			Name: "footfall_models_watch_errors_total",
 			Help: "Failed reads of the versions of models (registry) or of roll-out decisions (store).",
 		}, []string{"what"}),
-		failing: make(map[string]bool),
+		failing: make(map[string]error),
 	}
 	for _, source := range []string{"registry", "store"} {
 		m.errors.WithLabelValues(source)
@@ -53,19 +54,26 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 }
 
 // failed counts a failed read. It reports whether the last one succeeded.
-func (m *metrics) failed(source string) bool {
+func (m *metrics) failed(source string, err error) bool {
 	m.errors.WithLabelValues(source).Inc()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	first := !m.failing[source]
-	m.failing[source] = true
+	first := m.failing[source] == nil
+	m.failing[source] = err
 	return first
 }
 
 func (m *metrics) succeeded(source string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.failing[source] = false
+	delete(m.failing, source)
+}
+
+// readErr returns the error of the last read of versions, or else of decisions.
+func (m *metrics) readErr() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return cmp.Or(m.failing["registry"], m.failing["store"])
 }
 
 func (m *metrics) rolledBack(model, reason string) { m.rollbacks.WithLabelValues(model, reason).Inc() }

@@ -31,6 +31,7 @@ import (
 	"footfall/inference/rollout"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
+	"footfall/messages/health"
 )
 
 // Config configures a service.
@@ -77,6 +78,8 @@ type Config struct {
 
 	Registry prometheus.Registerer
 	Log      *slog.Logger
+	// Health gets the results of background work; it may be nil.
+	Health *health.Monitor
 }
 
 // Service scores customers with the models of this node or of other nodes.
@@ -156,7 +159,7 @@ func (s *Service) prepareDevices(queueRows int) (err error) {
 	}
 	s.controller, err = NewController(ControllerConfig{
 		States: s.cfg.States, Models: s.models, Node: s.cfg.Node, Interval: s.cfg.Watch, NewVersionShare: s.cfg.NewVersionShare,
-		Visible: s.cfg.Visible, Registry: s.cfg.Registry, Log: s.cfg.Log,
+		Visible: s.cfg.Visible, Registry: s.cfg.Registry, Log: s.cfg.Log, Health: s.cfg.Health,
 	})
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 
 	"footfall/messages"
 	"footfall/messages/footfallv1"
+	"footfall/messages/health"
 	"footfall/store"
 )
 
@@ -39,7 +40,7 @@ const (
 	webhookCalls, brokerCalls = 32, 256
 )
 
-// Options configure a [Service]. All fields but Broker and Backoff are required.
+// Options configure a [Service]. All fields but Broker, Health and Backoff are required.
 type Options struct {
 	Destinations []Destination
 	Store        Store
@@ -56,6 +57,8 @@ type Options struct {
 	Now       func() time.Time
 	Logger    *slog.Logger
 	Registry  prometheus.Registerer
+	// Health gets the results of background work; it may be nil.
+	Health *health.Monitor
 	// Backoff is the first backoff before a failed call is retried; 0 is 500 ms.
 	Backoff time.Duration
 }
@@ -145,7 +148,7 @@ func (s *Service) Deliver(ctx context.Context, shard int, epoch uint64) {
 	s.mu.Unlock()
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalWriteTimeout)
 	defer cancel()
-	s.writePositions(last, []*term{t})
+	_ = s.writePositions(last, []*term{t})
 }
 
 // start creates the workers of a shard. It waits until the node knows which destinations are
@@ -162,7 +165,7 @@ func (s *Service) start(ctx context.Context, t *term) []*worker {
 	}
 	workers := make([]*worker, len(s.destinations))
 	for i, d := range s.destinations {
-		workers[i] = newWorker(d, t.log, stored[d.Name], func(ctx context.Context) { s.writePositions(ctx, []*term{t}) }, s.o.Logger)
+		workers[i] = newWorker(d, t.log, stored[d.Name], func(ctx context.Context) { _ = s.writePositions(ctx, []*term{t}) }, s.o.Logger)
 	}
 	t.workers.Store(&workers)
 	return workers
@@ -173,6 +176,7 @@ func (s *Service) loadPositions(ctx context.Context, t *term) (map[string]*footf
 	var rows []messages.DeliveryRow
 	err := retry(ctx, backoff.NewConstantBackOff(storeBackoff), func() (err error) {
 		rows, err = s.o.Store.Deliveries(ctx, t.shard, t.epoch)
+		s.o.Health.Report(ctx, health.Destinations, "the positions of destinations cannot be read", err)
 		return err
 	})
 	if err != nil {
@@ -204,7 +208,9 @@ func (s *Service) follow(ctx context.Context, t *term) {
 			s.grown = make(chan struct{})
 			s.mu.Unlock()
 		case <-expire.C:
-			if err := s.expire(ctx, t); err != nil && ctx.Err() == nil {
+			err := s.expire(ctx, t)
+			s.o.Health.Report(ctx, health.Transitions, "old transitions cannot be deleted", err)
+			if err != nil && ctx.Err() == nil {
 				s.o.Logger.Warn("old transitions could not be deleted: the node retries in a minute", "shard", t.shard, "error", err)
 			}
 		case <-ctx.Done():
@@ -247,7 +253,7 @@ func (s *Service) expire(ctx context.Context, t *term) error {
 		for _, w := range t.all() {
 			s.metrics.lost.WithLabelValues(w.d.Name).Add(float64(w.expire(found[:n])))
 		}
-		s.writePositions(ctx, []*term{t}) // first, so that a crash does not hide the loss
+		_ = s.writePositions(ctx, []*term{t}) // first, so that a crash does not hide the loss
 		if err := s.o.Store.DeleteTransitions(ctx, t.shard, t.epoch, after); err != nil {
 			return err
 		}
@@ -267,18 +273,50 @@ func (s *Service) Run(ctx context.Context) error {
 	defer t.Stop()
 	markRead := sync.OnceFunc(func() { close(s.statesRead) })
 	for {
-		if err := s.readStates(ctx); err == nil {
+		err := s.readStates(ctx)
+		s.o.Health.Report(ctx, health.Destinations, "the states of destinations cannot be read", err)
+		if err == nil {
 			markRead()
 		} else if ctx.Err() == nil {
 			s.o.Logger.Warn("the states of destinations could not be read: the node retries", "error", err)
 		}
-		s.writePositions(ctx, s.ownedTerms())
+		terms := s.ownedTerms()
+		s.o.Health.Report(ctx, health.Destinations, "the positions of destinations cannot be written", s.writePositions(ctx, terms))
+		for _, d := range s.destinations {
+			s.o.Health.Report(ctx, health.Destinations, "destination "+d.Name+" gets no transitions", d.deliveryError(terms))
+		}
 		select {
 		case <-t.C:
 		case <-ctx.Done():
 			return nil
 		}
 	}
+}
+
+// deliveryError returns why the destination gets no transitions of these shards; nil if it gets
+// them, is paused, or nothing waits for it.
+func (d *destination) deliveryError(terms []*term) error {
+	if d.currentState().GetPaused() {
+		return nil
+	}
+	failing, lastErr := d.gate.failing()
+	for _, t := range terms {
+		for _, w := range t.all() {
+			if w.d != d {
+				continue
+			}
+			w.mu.Lock()
+			waiting, err := len(w.pending) > 0, w.readErr
+			w.mu.Unlock()
+			if err != nil {
+				return err
+			}
+			if failing && waiting {
+				return errors.New(lastErr)
+			}
+		}
+	}
+	return nil
 }
 
 // ownedTerms returns the terms of all owned shards.
@@ -292,10 +330,11 @@ func (s *Service) ownedTerms() []*term {
 	return out
 }
 
-// writePositions writes the changed positions, in one transaction per database.
-func (s *Service) writePositions(ctx context.Context, terms []*term) {
+// writePositions writes the changed positions, in one transaction per database. It logs its errors
+// and returns one of them; the next call writes those positions again.
+func (s *Service) writePositions(ctx context.Context, terms []*term) (failure error) {
 	if !acquire(ctx, s.writing) {
-		return
+		return nil
 	}
 	defer func() { <-s.writing }()
 	var (
@@ -319,7 +358,7 @@ func (s *Service) writePositions(ctx context.Context, terms []*term) {
 		}
 	}
 	if len(batches) == 0 {
-		return
+		return nil
 	}
 	for i, err := range s.o.Store.AppendTransitions(ctx, batches) {
 		if err == nil {
@@ -330,6 +369,8 @@ func (s *Service) writePositions(ctx context.Context, terms []*term) {
 		}
 		if !messages.IsFenced(err) && ctx.Err() == nil {
 			s.o.Logger.Warn("the positions of destinations could not be written: the node retries", "shard", batches[i].Shard, "error", err)
+			failure = err
 		}
 	}
+	return failure
 }

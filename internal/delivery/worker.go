@@ -56,6 +56,8 @@ type worker struct {
 	located bool
 	// recovering: the previous owner may have made calls after it wrote the position.
 	recovering bool
+	// readErr ended the last session; it is nil once a session has read the log.
+	readErr error
 }
 
 // newWorker returns a worker that continues at a stored position. Without one, it begins at the end
@@ -82,6 +84,7 @@ func (w *worker) run(ctx context.Context) {
 			err := w.session(ctx)
 			if err != nil && !messages.IsFenced(err) && ctx.Err() == nil {
 				w.logger.Warn("transitions cannot be read: the node retries", "error", err)
+				w.setReadErr(err)
 			}
 			return err
 		})
@@ -89,6 +92,12 @@ func (w *worker) run(ctx context.Context) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.setIdle(!w.recovering)
+}
+
+func (w *worker) setReadErr(err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.readErr = err
 }
 
 // errRestart ends a session.
@@ -125,6 +134,7 @@ func (w *worker) session(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		w.setReadErr(nil)
 		if len(found) == 0 {
 			w.skipGap(end)
 		}

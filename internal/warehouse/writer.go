@@ -25,6 +25,7 @@ import (
 	"footfall/behavior/catalogue"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
+	"footfall/messages/health"
 	"footfall/store"
 )
 
@@ -96,6 +97,8 @@ type Options struct {
 	Now       func() time.Time
 	Logger    *slog.Logger
 	Registry  prometheus.Registerer
+	// Health gets the results of background work; it may be nil.
+	Health *health.Monitor
 }
 
 // DefaultMemory is the default of Options.Memory, in bytes.
@@ -184,6 +187,7 @@ func (w *Writer) addShard(shard int, epoch uint64) *group {
 	g := &group{
 		Writer: w, shard: shard, epoch: epoch, logger: w.Logger, wake: make(chan struct{}, 1), progress: map[int]progress{},
 		throttle: throttle{idlePerWork: w.idlePerWork, urgent: w.isUrgent}, bytesPerEvent: usualBytesPerEvent, compacted: w.Now(),
+		due: w.Now(), // until the group has found out what is written
 	}
 	if !w.SingleNode {
 		g.logger = w.Logger.With("shard", shard)
@@ -342,6 +346,7 @@ func (g *group) run(ctx context.Context) {
 		}
 		delay := retry.NextBackOff()
 		g.metrics.errors.Inc()
+		g.reportHealth(ctx, err)
 		g.logger.Error("the warehouse could not be written; trying again", "warehouse", g.Warehouse.Location(), "error", err, "in", delay)
 		select {
 		case <-time.After(delay):
@@ -350,6 +355,11 @@ func (g *group) run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// reportHealth records whether the group's last poll has done all work that was due.
+func (g *group) reportHealth(ctx context.Context, err error) {
+	g.Health.Report(ctx, health.Warehouse, "the warehouse cannot be written", err)
 }
 
 // setFailure records the error after which the group waits for a retry, or nil once it retries.
@@ -398,6 +408,9 @@ func (g *group) writeLoop(ctx context.Context, succeeded func()) error {
 				return err
 			}
 			succeeded()
+		}
+		if polled {
+			g.reportHealth(ctx, nil)
 		}
 		select {
 		case <-poll.C:

@@ -20,6 +20,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 
+	"footfall/messages/health"
 	"footfall/messages/redact"
 	"footfall/node/config"
 )
@@ -35,7 +36,9 @@ type Options struct {
 	// Node and Version identify the process in its traces.
 	Node, Version string
 	Logger        *slog.Logger
-	Registry      prometheus.Registerer
+	// Health gets the results of background work; it may be nil.
+	Health   *health.Monitor
+	Registry prometheus.Registerer
 	// Now is the clock.
 	Now func() time.Time
 }
@@ -93,7 +96,7 @@ func Open(ctx context.Context, o Options) (*Tracing, error) {
 		return nil, fmt.Errorf("trace.endpoint: %w", err)
 	}
 	t.provider = sdktrace.NewTracerProvider(
-		sdktrace.WithBatcher(&countingExporter{SpanExporter: exporter, url: collectorURL, metrics: t.metrics, logger: o.Logger}),
+		sdktrace.WithBatcher(&countingExporter{SpanExporter: exporter, url: collectorURL, metrics: t.metrics, logger: o.Logger, health: o.Health}),
 		sdktrace.WithSampler(newLimitedSampler(o.Sample, o.Now, t.metrics.limited)),
 		sdktrace.WithResource(resource.NewSchemaless(
 			attribute.String("service.name", "footfall"),
@@ -143,6 +146,7 @@ type countingExporter struct {
 	url     string
 	metrics *metrics
 	logger  *slog.Logger
+	health  *health.Monitor
 	failing atomic.Bool
 }
 
@@ -150,9 +154,13 @@ type countingExporter struct {
 func (c *countingExporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
 	err := c.SpanExporter.ExportSpans(ctx, spans)
 	if err != nil {
+		err = errors.New(redact.ResponseText(err.Error(), c.url))
+	}
+	c.health.Report(context.WithoutCancel(ctx), health.Traces, "traces cannot be sent", err)
+	if err != nil {
 		c.metrics.failed.Add(float64(len(spans)))
 		if !c.failing.Swap(true) {
-			c.logger.Warn("cannot send traces: dropping them", "error", redact.ResponseText(err.Error(), c.url))
+			c.logger.Warn("cannot send traces: dropping them", "error", err)
 		}
 		return nil // the SDK would print the error
 	}

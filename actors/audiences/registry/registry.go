@@ -25,6 +25,7 @@ import (
 	"footfall/actors/audiences"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
+	"footfall/messages/health"
 )
 
 // The sources of a definition.
@@ -63,6 +64,8 @@ type Config struct {
 	// Registry exports metrics.
 	Registry prometheus.Registerer
 	Logger   *slog.Logger
+	// Health gets the results of background work; it may be nil.
+	Health *health.Monitor
 }
 
 // Registry keeps the definitions up to date. Its methods may be called from any goroutine.
@@ -108,13 +111,23 @@ func (r *Registry) Run(ctx context.Context) error {
 	ticks := time.NewTicker(syncInterval)
 	defer ticks.Stop()
 	for {
-		_ = r.Sync(ctx) // logged
+		r.Health.Report(ctx, health.Audiences, "the definitions of audiences are not up to date", cmp.Or(r.Sync(ctx), r.invalidErr()))
 		select {
 		case <-ticks.C:
 		case <-ctx.Done():
 			return nil
 		}
 	}
+}
+
+// invalidErr returns the error of the first invalid definition; nil if all are valid.
+func (r *Registry) invalidErr() error {
+	for _, a := range r.List() {
+		if a.GetError() != "" {
+			return fmt.Errorf("%s: %s", a.GetName(), a.GetError())
+		}
+	}
+	return nil
 }
 
 // Sync reads file and store. If it fails, the last known definitions stay valid.

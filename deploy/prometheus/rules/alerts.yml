@@ -35,6 +35,19 @@ groups:
           description: >-
             {{ $labels.instance }} answers, but its /readyz returns 503 for two minutes. The response lists the reasons.
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallNodeNotReady
+      # The parts that are left out have alerts of their own, and nearly all parts fail without the store.
+      - alert: FootfallPartFailing
+        expr: >-
+          max by (cluster, instance, part) (footfall_part_failing{part!~"audiences|bridge|model_watch|retention"}) == 1
+          unless on (cluster, instance) ALERTS{alertname="FootfallStoreAway",alertstate="firing"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.cluster }}: background work of {{ $labels.instance }} fails ({{ $labels.part }})'
+          description: >-
+            The part {{ $labels.part }} of {{ $labels.instance }} has failed for five minutes. The node stays ready and
+            retries. The notes of its /readyz have the error.
+          runbook_url: http://127.0.0.1:8080/runbooks/FootfallPartFailing
       # Graceful restarts do not count. Each loss and each return is a change.
       - alert: FootfallMemberFlapping
         expr: max by (cluster) (changes(footfall_cluster_members{state="missing"}[10m])) > 3
@@ -432,8 +445,11 @@ groups:
             {{ $value | humanize }} requests to {{ $labels.model }} {{ $labels.version }} have failed within ten minutes.
             The label reason says why. run: TensorFlow returned an error. value: a score was no finite number.
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallInferenceErrors
+      # A series begins with the first rollback, which increase() does not see.
       - alert: FootfallRolloutRolledBack
-        expr: 'sum by (cluster, model, reason) (increase(footfall_model_rollbacks_total{reason!="asked"}[1h])) > 0'
+        expr: >-
+          sum by (cluster, model, reason) (increase(footfall_model_rollbacks_total{reason!="asked"}[1h]) > 0
+          or (footfall_model_rollbacks_total{reason!="asked"} unless last_over_time(footfall_model_rollbacks_total[1h] offset 1h))) > 0
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.cluster }}: A version of {{ $labels.model }} was rolled back ({{ $labels.reason }})'

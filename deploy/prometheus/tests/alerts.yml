@@ -753,6 +753,45 @@ tests:
                 all customers.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallRolloutRolledBack
 
+  # The first rollback of a node begins its series.
+  - interval: 1m
+    input_series:
+      - {series: 'footfall_model_rollbacks_total{cluster="staging",instance="n1",model="churn_risk",reason="load"}', values: '_x5 1x70'}
+    alert_rule_test:
+      - alertname: FootfallRolloutRolledBack
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {cluster: "staging", model: "churn_risk", reason: "load", severity: "warning"}
+            exp_annotations:
+              summary: 'staging: A version of churn_risk was rolled back (load)'
+              description: >-
+                The nodes have rolled back a canary or shadow of churn_risk, for the reason load. The champion scores
+                all customers.
+              runbook_url: http://127.0.0.1:8080/runbooks/FootfallRolloutRolledBack
+      - {alertname: FootfallRolloutRolledBack, eval_time: 70m, exp_alerts: []}
+
+  # The warehouse of n1 fails from the first scrape on. That of n2 recovers, and n3 has lost its store.
+  - interval: 1m
+    input_series:
+      - {series: 'footfall_part_failing{cluster="staging",instance="n1",part="warehouse"}', values: '1x10'}
+      - {series: 'footfall_part_failing{cluster="staging",instance="n1",part="retention"}', values: '1x10'}
+      - {series: 'footfall_part_failing{cluster="staging",instance="n1",part="models"}', values: '0x10'}
+      - {series: 'footfall_part_failing{cluster="staging",instance="n2",part="warehouse"}', values: '1x3 0x6'}
+      - {series: 'footfall_part_failing{cluster="staging",instance="n3",part="warehouse"}', values: '1x10'}
+      - {series: 'footfall_store_up{cluster="staging",instance="n3",database="0"}', values: '0x10'}
+    alert_rule_test:
+      - {alertname: FootfallPartFailing, eval_time: 4m, exp_alerts: []}
+      - alertname: FootfallPartFailing
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {cluster: "staging", instance: "n1", part: "warehouse", severity: "warning"}
+            exp_annotations:
+              summary: 'staging: background work of n1 fails (warehouse)'
+              description: >-
+                The part warehouse of n1 has failed for five minutes. The node stays ready and retries. The notes of
+                its /readyz have the error.
+              runbook_url: http://127.0.0.1:8080/runbooks/FootfallPartFailing
+
   # A version is broken.
   - interval: 1m
     input_series:

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"footfall/messages/health"
 )
 
 // Config configures how a node authenticates its callers.
@@ -37,7 +39,9 @@ type Config struct {
 	Now            func() time.Time
 	ReloadInterval time.Duration
 	Logger         *slog.Logger
-	Registerer     prometheus.Registerer
+	// Health gets the results of background work; it may be nil.
+	Health     *health.Monitor
+	Registerer prometheus.Registerer
 }
 
 // Limits bound calls and connections. 0 means no limit.
@@ -159,6 +163,7 @@ func (a *Access) Run(ctx context.Context) error {
 		if a.checkFiles() {
 			recheck = time.After(recheckDelay)
 		}
+		a.reportFiles(ctx)
 	}
 }
 
@@ -178,9 +183,11 @@ func (a *Access) checkFiles() (pending bool) {
 		case err != nil && changed:
 			f.pending, pending = err, true
 		case before != nil && !changed:
+			f.invalid = before
 			a.metrics.failed.WithLabelValues(name).Inc()
 			a.logger.Error("cannot use a changed file: the previous one stays in use", "file", name, "error", before)
 		case changed:
+			f.invalid = nil
 			a.logger.Info("reloaded a changed file", "file", name)
 		}
 	}
@@ -188,6 +195,15 @@ func (a *Access) checkFiles() (pending bool) {
 		a.log.Warn("the node's certificate has expired: replace tls.cert_file and tls.key_file", "expired", t.cert.Leaf.NotAfter)
 	}
 	return pending
+}
+
+// reportFiles reports the files whose current content is not in use.
+func (a *Access) reportFiles(ctx context.Context) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for name, f := range a.files {
+		a.cfg.Health.Report(ctx, health.Secrets, "the changed "+name+" file is not in use", f.invalid)
+	}
 }
 
 // Notes returns problems for /readyz that do not make the node unready.
@@ -207,6 +223,8 @@ type watchedFiles struct {
 	// pending is an error of the last check. It may disappear: a certificate may have been read
 	// before its key was replaced.
 	pending error
+	// invalid is why the current content is not in use; nil if it is.
+	invalid error
 }
 
 // maxFileBytes bounds the size of a file.

@@ -15,6 +15,7 @@ import (
 	"footfall/actors"
 	"footfall/behavior/value"
 	"footfall/messages"
+	"footfall/messages/health"
 	"footfall/store"
 )
 
@@ -35,6 +36,8 @@ type Service struct {
 	Store  store.DocumentStore
 	Logger *slog.Logger
 	Now    func() time.Time
+	// Health gets the results of background work; it may be nil.
+	Health *health.Monitor
 
 	known   uint64 // the generation of the last document that was read
 	current parameters
@@ -67,7 +70,9 @@ func (s *Service) Run(ctx context.Context) error {
 	ticks := time.NewTicker(interval)
 	defer ticks.Stop()
 	for {
-		if err := errors.Join(s.read(ctx), s.learn(ctx)); err != nil && ctx.Err() == nil {
+		err := errors.Join(s.read(ctx), s.learn(ctx))
+		s.Health.Report(ctx, health.Forecasts, "the parameters of forecasts are not up to date", err)
+		if err != nil && ctx.Err() == nil {
 			s.Logger.Warn("the parameters of forecasts are not up to date: the node tries again in a few seconds", "error", err)
 		}
 		select {

@@ -23,6 +23,7 @@ import (
 	"footfall/internal/rabbitmq"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
+	"footfall/messages/health"
 	"footfall/store"
 )
 
@@ -57,6 +58,8 @@ type Service struct {
 	Promote bool
 	Logger  *slog.Logger
 	Now     func() time.Time
+	// Health gets the results of background work; it may be nil.
+	Health *health.Monitor
 	// Interval is the time between two checks: 5 s by default.
 	Interval time.Duration
 
@@ -127,7 +130,9 @@ func (s *Service) Own(ctx context.Context, shard int, _ uint64) {
 		case <-ctx.Done():
 			return
 		}
-		if err := s.check(ctx); err != nil && ctx.Err() == nil {
+		err := s.check(ctx)
+		s.Health.Report(ctx, health.Retraining, "trainings are not requested and canaries not judged", err)
+		if err != nil && ctx.Err() == nil {
 			s.Logger.Warn("models are not watched: the node tries again in a few seconds", "error", err)
 		}
 	}

@@ -170,13 +170,8 @@ func (b *Broker) Backlog() (waiting int, oldest time.Duration, active bool) {
 	return waiting, oldest, b.bridge.Status().State == rabbitmq.BridgeActive
 }
 
-// Notes returns problems of the bridge for the operator.
-func (b *Broker) Notes() (notes []string) {
-	if st := b.bridge.Status(); st.Err != nil {
-		notes = append(notes, fmt.Sprintf("events of publishers that name no shard wait: %v", st.Err))
-	}
-	return notes
-}
+// BridgeErr returns why the bridge was interrupted; nil while it works.
+func (b *Broker) BridgeErr() error { return b.bridge.Status().Err }
 
 // Close closes the connections, but not the log.
 func (b *Broker) Close() error {

@@ -9,6 +9,7 @@ import (
 
 	"footfall/messages"
 	"footfall/messages/footfallv1"
+	"footfall/messages/health"
 )
 
 // relayBackoff is the backoff after a failure to move dead letters.
@@ -37,6 +38,8 @@ type DeadLetterRelay struct {
 	Logger  *slog.Logger
 	// Moved counts moved dead letters; it may be nil.
 	Moved prometheus.Counter
+	// Health gets the results of background work; it may be nil.
+	Health *health.Monitor
 }
 
 // DeadLetterRelay returns a relay from a store to the queue. written is [DeadLetterRelay.Written].
@@ -55,6 +58,7 @@ func (r *DeadLetterRelay) Run(ctx context.Context, shard int, epoch uint64) {
 		if ctx.Err() != nil {
 			return
 		}
+		r.Health.Report(ctx, health.DeadLetters, "dead letters cannot be moved to the queue", err)
 		next, retry := written, (<-chan time.Time)(nil)
 		if err != nil {
 			next, retry = nil, time.After(relayBackoff)

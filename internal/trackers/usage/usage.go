@@ -55,6 +55,8 @@ type Service struct {
 	unsaved *counts
 	// saving is held while unsaved moves to the store, so that List counts it once.
 	saving sync.Mutex
+	// failure is the result of the last save. mu guards it.
+	failure error
 }
 
 // New returns the service of a node. The caller must call Run.
@@ -208,12 +210,19 @@ func (s *Service) save(ctx context.Context) {
 		all.trim(day)
 		return json.Marshal(all)
 	})
-	if err != nil {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failure = err; err != nil {
 		s.logger.Warn("the counts of trackers were not saved; retrying", "error", err)
-		s.mu.Lock()
 		s.unsaved.merge(day, unsaved)
-		s.mu.Unlock()
 	}
+}
+
+// Err returns why the counts are not saved; nil if the last attempt succeeded.
+func (s *Service) Err() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.failure
 }
 
 // List returns the tracker calls that all nodes received in the last seven days.
