@@ -131,7 +131,7 @@ spec:
     - ports: [{port: 53, protocol: UDP}, {port: 53}]
     # RabbitMQ and PostgreSQL.
     - ports: [{port: 5672}, {port: 5671}]
-    - ports: [{port: 5432}]
+    - ports: [{port: 5432}, {port: 6432}]
 ---
 # Source: footfall/templates/nodes.yaml
 apiVersion: apps/v1

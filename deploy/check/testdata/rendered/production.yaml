@@ -20,10 +20,23 @@ data:
     # With RESTORE=TIME it restores that backup into the databases of FOOTFALL_STORE_URL, which must be empty.
     set -euo pipefail
     
-    IFS=, read -ra urls <<<"$FOOTFALL_STORE_URL"
+    # A comma separates databases if another URL follows it, and else the hosts of one database.
+    mapfile -t urls < <(sed -E 's#,[[:space:]]*(postgres(ql)?://)#\n\1#g' <<<"${FOOTFALL_STORE_URL//$'\n'/}")
+    # Like the nodes, use the host that accepts writes, and do not wait long for a dead one.
+    export PGTARGETSESSIONATTRS=read-write PGCONNECT_TIMEOUT=10
     for i in "${!urls[@]}"; do
-    	# PostgreSQL's programs refuse the settings of the nodes' connection pools.
-    	urls[i]=$(sed -E 's/([?&])pool_[a-z_]+=[^&]*/\1/g; s/&+/\&/g; s/\?&/?/; s/[?&]$//' <<<"${urls[i]}")
+    	# PostgreSQL's programs refuse the options that only nodes know.
+    	urls[i]=$(sed -E 's/([?&])(pool_[a-z_]+|(statement|lock|idle_in_transaction_session)_timeout|default_query_exec_mode)=[^&]*/\1/g
+    		s/&+/\&/g; s/\?&/?/; s/[?&]$//' <<<"${urls[i]}")
+    	# pg_dump and pg_restore change their session, which a pooler would pass on to other clients. A pooler refuses or drops
+    	# startup options.
+    	psql --dbname="${urls[i]}" --quiet --command=''
+    	direct=$(PGOPTIONS='-c footfall.direct=yes' psql --dbname="${urls[i]}" --tuples-only --no-align \
+    		--command="SELECT current_setting('footfall.direct', true)") || true
+    	if [ "$direct" != yes ] && [[ ${urls[i]} != *[?\&]options=* ]]; then
+    		echo "database $i is behind a pooler such as PgBouncer: set backup.secretKey to a key with the URLs of the servers themselves" >&2
+    		exit 1
+    	fi
     done
     
     restore() { pg_restore --exit-on-error --single-transaction --no-owner --no-privileges --dbname="$2" "$1"; }
@@ -326,7 +339,7 @@ spec:
     - to: [{"ipBlock":{"cidr":"10.1.0.0/24"}}]
       ports: [{port: 5671}]
     - to: [{"ipBlock":{"cidr":"10.2.0.0/24"}}]
-      ports: [{port: 5432}]
+      ports: [{port: 5432}, {port: 6432}]
     # Rules of networkPolicy.extraEgress.
     - ports:
       - port: 443
