@@ -37,7 +37,9 @@ func (n *Node) openDeadLetters() {
 		stored = n.deadLetterCopies
 	}
 	if n.broker != nil {
-		n.host.WhileOwned(n.broker.DeadLetterRelay(stored, n.host.DeadLetters).Run)
+		relay := n.broker.DeadLetterRelay(stored, n.host.DeadLetters)
+		relay.Health = &n.health
+		n.host.WhileOwned(relay.Run)
 	}
 }
 
