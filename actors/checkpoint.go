@@ -38,10 +38,6 @@ type checkpointer struct {
 	saved    messages.LogPosition // of the last checkpoint
 	savedDay int32                // its watermark; the warehouse waits for a later one
 
-	// newRules is set once all customers were compared with a changed rule. Until a checkpoint says
-	// so, a new owner would give the entries of replayed events the cause "rule", and not send them.
-	newRules bool
-
 	// requested are callers that wait for the next checkpoint; waiting are callers that wait for
 	// the one in progress.
 	requested, waiting []chan<- error
@@ -143,7 +139,7 @@ func (c *checkpointer) isDue(now time.Time, requested bool) bool {
 	d := &s.decisions
 	return c.schedule.IsDue(now, limiter.Backlog{
 		Work: s.fold.Processed() + d.lastApplied, Customers: len(c.changed), Standalone: s.notify == nil,
-		Awaited:   c.newRules || len(c.deadLetters) > 0 || s.fold.AfterErase > c.saved.Next || s.fold.LastTick != c.savedDay || !c.retryAt.IsZero(),
+		Awaited:   len(c.deadLetters) > 0 || s.fold.AfterErase > c.saved.Next || s.fold.LastTick != c.savedDay || !c.retryAt.IsZero(),
 		Importing: d.imports.Comparisons > 0 || d.comparison.running && d.comparison.cause == audiences.Import,
 	})
 }
@@ -198,7 +194,7 @@ func (c *checkpointer) write(now time.Time) {
 	c.writing, c.changed = c.changed, c.writing[:0]
 	c.changedBytes, c.deadLetters, c.values = 0, nil, nil
 	c.waiting, c.requested = c.requested, nil
-	c.inProgress, c.newRules, c.retryAt, c.savedDay = true, false, time.Time{}, s.fold.LastTick
+	c.inProgress, c.retryAt, c.savedDay = true, time.Time{}, s.fold.LastTick
 	c.schedule.Restart(now, s.fold.Processed()+s.decisions.lastApplied)
 	pin := c.pin
 	p, t := c.permit, s.term

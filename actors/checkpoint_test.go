@@ -149,7 +149,6 @@ func TestImportCheckpointsCustomersOnce(t *testing.T) {
 		n.audiences = rules(t, "buyer", "purchases >= 1")
 		n.start()
 		defer n.closeStore()
-		<-time.After(2 * n.cfg.CheckpointInterval) // the checkpoint for the new rule
 		for i := 0; i < customers; i += 100 {
 			var events []*footfallv1.Event
 			for j := range 100 {

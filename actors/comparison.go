@@ -9,6 +9,7 @@ import (
 	"footfall/actors/audiences/expression"
 	"footfall/actors/fold"
 	"footfall/actors/residents"
+	"footfall/actors/resync"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -34,6 +35,8 @@ type comparison struct {
 	last    uint64
 	// rewriteDue also writes the due times of passivated customers.
 	rewriteDue bool
+	// repeats is set if the comparison belongs to a resynchronisation.
+	repeats bool
 	// counting is set while the audience sizes are recounted, from the customers with the flag
 	// Compared.
 	counting bool
@@ -61,6 +64,7 @@ func (d *decisions) startComparison(cause audiences.Cause) {
 	d.comparison = comparison{
 		sweep: sweep{running: true, run: d.comparison.run + 1}, cause: cause, rewriteDue: d.rewriteDue, gaps: new(expression.Gaps),
 		counting: d.comparison.counting, lastGaps: d.comparison.lastGaps, lastCustomers: d.comparison.lastCustomers,
+		repeats: d.resync.Phase == resync.Deciding,
 	}
 	if d.rulesOnly {
 		d.comparison.rules = d.set.Only(func(a *audiences.Audience) bool { return d.membersOf(a.Key, a.Name).digest != a.Digest })
@@ -186,7 +190,7 @@ func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 		return true
 	}
 	rules := cmp.Or(p.rules, d.set)
-	if changes, due := d.evaluate(rules, found.ID, v, 0); len(changes) == 0 && !d.imports.Has(found.ID) {
+	if changes, due := d.evaluate(rules, found.ID, v, 0); len(d.repeat(found.ID, v, changes)) == 0 && !d.imports.Has(found.ID) {
 		if p.counting {
 			d.eachMember(v.Memberships, func(a *audienceMembers) { a.count(true) })
 		}
@@ -219,7 +223,12 @@ func (d *decisions) finishComparison() {
 		return
 	}
 	if d.imports.Comparisons == 0 {
-		d.markRulesCompared()
+		if !d.settleRules() {
+			return
+		}
+		if d.markRulesCompared(); p.repeats {
+			d.endResync()
+		}
 	}
 	p.lastGaps, p.lastCustomers = p.gaps, p.customers
 	s.host.gaps.Set(s.id, p.lastGaps)
@@ -233,8 +242,9 @@ func (d *decisions) finishComparison() {
 // markRulesCompared records that every customer was compared with the current rules.
 func (d *decisions) markRulesCompared() {
 	for i := range d.set.Audiences() {
-		if a := &d.set.Audiences()[i]; a.Err == nil && d.membersOf(a.Key, a.Name).digest != a.Digest {
-			d.membersOf(a.Key, a.Name).digest, d.shard.checkpoints.newRules = a.Digest, true
+		if a := &d.set.Audiences()[i]; a.Err == nil {
+			m := d.membersOf(a.Key, a.Name)
+			m.digest, m.settled = a.Digest, a.Digest
 		}
 	}
 	for key, a := range d.audiences {

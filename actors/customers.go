@@ -155,11 +155,14 @@ func (s *shard) DayEnded(day int32) {
 
 // EpochBegan handles the epoch record of an owner. The shard's own record, recognised by its token,
 // activates the shard. After that, a higher epoch belongs to a newer owner. Earlier records belong
-// to previous owners whatever their epochs, because a lost store starts again at epoch 1.
+// to previous owners whatever their epochs. If one has reached the shard's epoch, the store has
+// gone back in time.
 func (s *shard) EpochBegan(epoch, token uint64) {
 	switch {
 	case s.state == messages.ShardRecovering && epoch == s.epoch && token == s.term.token:
 		s.activate()
+	case s.state == messages.ShardRecovering && epoch >= s.epoch:
+		s.decisions.resync.Request()
 	case s.state != messages.ShardRecovering && epoch > s.epoch:
 		s.fail(&messages.StaleEpochError{Shard: s.id, Epoch: s.epoch, Stored: epoch})
 	}

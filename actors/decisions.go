@@ -3,6 +3,7 @@ package actors
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"footfall/actors/fold"
 	"footfall/actors/pages"
 	"footfall/actors/residents"
+	"footfall/actors/resync"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -81,6 +83,10 @@ type decisions struct {
 	comparison comparison
 	imports    audiences.Imports
 	due        dueTimes
+	settling   settling
+	resync     resync.State
+	// scoringSince is when the resynchronisation began to wait for scores, in Unix milliseconds.
+	scoringSince int64
 
 	// evaluations counts the customers whose rules were evaluated, also for queries.
 	evaluations uint64
@@ -98,6 +104,9 @@ type decidedTransition struct {
 	slot       uint32
 	transition *footfallv1.Transition
 }
+
+// noSlot is the slot of a transition without a customer.
+const noSlot = math.MaxUint32
 
 const (
 	// maxDecisionDelay is how long a changed customer may wait for a decision under load. The delay
@@ -198,7 +207,13 @@ func (d *decisions) onScored(slot uint32) {
 
 // canDecide reports whether customers can be decided now.
 func (d *decisions) canDecide() bool {
-	return d.shard.state == messages.ShardActive && !d.disabled() && !d.full()
+	return d.canCompare() && !d.held()
+}
+
+// canCompare reports whether a comparison of all customers can go on now.
+func (d *decisions) canCompare() bool {
+	waits := d.resync.Running() && d.resync.Phase < resync.Deciding
+	return d.shard.state == messages.ShardActive && !d.disabled() && !d.full() && !waits
 }
 
 // step decides customers for one time slice, reads due customers and commits transitions.
@@ -207,7 +222,14 @@ func (d *decisions) step() {
 	began := s.host.cfg.Now()
 	d.now = s.termMillis(began)
 	d.imports.NoteScoring(s.pipeline.sweep.missed || s.pipeline.sweep.searching, d.scored == nil || s.pipeline.bulkIdle())
-	if !d.resuming && d.canDecide() {
+	switch s.state {
+	case messages.ShardRecovering:
+		d.checkStore() // before a checkpoint passes the evidence
+	case messages.ShardActive:
+		d.advanceResync(began)
+	default:
+	}
+	if !d.resuming && d.canCompare() {
 		d.startComparisonIfNeeded()                                          // first, so that a changed rule is named as the cause
 		if !d.comparison.running || d.comparison.cause != audiences.Import { // it decides them anyway
 			for _, id := range d.imports.Release() {
@@ -224,7 +246,7 @@ func (d *decisions) step() {
 			s.send(resumeDeciding{inTerm{s.term}})
 		}
 	}
-	if s.state == messages.ShardActive && !d.disabled() {
+	if s.state == messages.ShardActive && !d.disabled() && !d.held() {
 		d.readDue(began)
 	}
 	d.commit(began)
@@ -240,7 +262,7 @@ func (d *decisions) sliceEnded(began time.Time, n int) bool {
 // time slice ended first.
 func (d *decisions) decideQueue(q *residents.Queue, maxWait time.Duration, began time.Time) (finished bool) {
 	r, late := d.shard.residents, q == &d.late
-	for n := 0; q.Len() > 0 && !d.full(); n++ {
+	for n := 0; q.Len() > 0 && !d.full() && !d.held(); n++ {
 		slot := q.Entries()[0].Slot
 		if !r.InUse(slot) || r.At(slot).Cause() == audiences.NoCause || r.At(slot).Has(residents.Deciding) || r.At(slot).AwaitsScores() != late {
 			q.Pop()
@@ -279,7 +301,8 @@ func (d *decisions) decideRules(set *audiences.Set, slot uint32, cause audiences
 		return
 	}
 	renewed := !c.Has(residents.Compared)
-	if renewed && set != d.unscored { // else the other rules have yet to see the customer
+	compared := renewed && set != d.unscored // else the other rules have yet to see the customer
+	if compared {
 		if c.Set(residents.Compared); d.comparison.counting {
 			d.eachMember(c.Memberships(), func(a *audienceMembers) { a.count(true) })
 		}
@@ -292,7 +315,7 @@ func (d *decisions) decideRules(set *audiences.Set, slot uint32, cause audiences
 	if cause == audiences.Erase || !c.Record().Exists() {
 		trigger = audiences.Trigger(cause)
 		d.imports.Forget(id)
-	} else if wait {
+	} else if wait && !(compared && d.comparison.repeats) {
 		return
 	}
 	if cause = trigger.Cause(); trigger&audiences.Imported != 0 {
@@ -313,6 +336,9 @@ func (d *decisions) decideRules(set *audiences.Set, slot uint32, cause audiences
 		changes, due = d.evaluate(set, bytesString(c.ID()), c.Value(), audiences.Trigger(cause))
 	}
 	d.scheduleDue(c, due)
+	if compared && cause != audiences.Erase {
+		changes = d.repeat(bytesString(c.ID()), c.Value(), changes)
+	}
 	if len(changes) == 0 {
 		d.imports.Done(bytesString(c.ID()))
 		return
@@ -400,7 +426,7 @@ func (d *decisions) addTransitions(slot uint32, id string, changes []audiences.C
 	now, asOf := timestamppb.New(s.host.cfg.Now()), timestamppb.New(time.UnixMilli(d.facts.At))
 	c := s.residents.At(slot)
 	visible := cmp.Or(c.Record().KnownAs(), id)
-	erasure := s.fold.ErasureMark(id)
+	erasure, resynced := s.fold.ErasureMark(id), d.resync.Covers(cause, c.Record().LastEvent(), now.AsTime())
 	for _, change := range changes {
 		d.lastDecided++
 		a, cause := change.Audience, max(cause, change.Cause)
@@ -411,13 +437,18 @@ func (d *decisions) addTransitions(slot uint32, id string, changes []audiences.C
 		if change.Entered {
 			t.Change = audiences.Entered
 		}
+		if change.Since != 0 {
+			t.AsOf = timestamppb.New(time.UnixMilli(change.Since))
+		}
 		c.Memberships().SetCustomerID(t, visible)
 		switch {
+		case resynced:
+			t.Cause = audiences.Resync.String()
 		case t.GetRouting().GetPurpose() != "":
 			if cause != audiences.Import || !change.Entered { // imported consents must not mail everybody
 				t.Cause = audiences.ConsentCause
 			}
-		case a.Removed || renewed && d.membersOf(a.Key, a.Name).digest != a.Digest:
+		case a.Removed || renewed && d.membersOf(a.Key, a.Name).settled != a.Digest:
 			t.Cause = audiences.Rule.String()
 		}
 		if erasure != 0 {
@@ -474,12 +505,15 @@ func (d *decisions) onCommitted(err error) {
 	}
 	for _, one := range d.committing {
 		d.apply(one.slot, one.transition)
-		if one.transition.GetRouting().GetPurpose() == "" {
+		if one.transition.GetRouting().GetPurpose() == "" && !audiences.OnlyInforms(one.transition) {
 			s.host.cfg.Metrics.countTransition(one.transition)
 		}
 	}
+	s.witness.Committed = d.lastApplied
 	for _, one := range d.committing {
-		d.release(one.slot)
+		if one.slot != noSlot {
+			d.release(one.slot)
+		}
 	}
 	clear(d.committing)
 	d.committing = d.committing[:0]
@@ -516,9 +550,18 @@ func (d *decisions) release(slot uint32) {
 	}
 }
 
-// apply changes the memberships of a resident customer by a committed transition.
+// apply changes the memberships of a resident customer by a committed transition. With noSlot it
+// only records the sequence.
 func (d *decisions) apply(slot uint32, t *footfallv1.Transition) {
 	s := d.shard
+	d.lastApplied = t.GetSequence()
+	d.lastDecided = max(d.lastDecided, d.lastApplied)
+	if d.resync.Applied(d.lastApplied, t.GetChange() == audiences.Resynced); t.GetChange() == audiences.Resynced {
+		d.publishSizes()
+	}
+	if slot == noSlot || audiences.OnlyInforms(t) {
+		return
+	}
 	c := s.residents.At(slot)
 	a := d.membersOf(audiences.KeyOf(t.GetAudience()), t.GetAudience())
 	before := c.Memberships().In(a.key)
@@ -531,8 +574,6 @@ func (d *decisions) apply(slot uint32, t *footfallv1.Transition) {
 		}
 	}
 	s.checkpoints.add(slot, c)
-	d.lastApplied = t.GetSequence()
-	d.lastDecided = max(d.lastDecided, d.lastApplied)
 }
 
 // currentSet returns the current rules, which may be empty but not nil.
@@ -558,7 +599,7 @@ func (d *decisions) prepareEviction(slot uint32) bool {
 	s := d.shard
 	c := s.residents.At(slot)
 	if cause := c.Cause(); cause != audiences.NoCause {
-		if s.state == messages.ShardActive && !d.full() || !s.loader.dropsWork() {
+		if s.state == messages.ShardActive && !d.full() && !d.held() || !s.loader.dropsWork() {
 			return false // it is decided soon
 		}
 		d.markMissed(cause)
@@ -575,6 +616,9 @@ func (d *decisions) prepareEviction(slot uint32) bool {
 
 // idle reports whether every change has been decided and committed.
 func (d *decisions) idle() bool {
+	if d.resync.Running() && d.set != nil {
+		return false
+	}
 	return d.disabled() || d.queueLen() == 0 && d.missed == audiences.NoCause && !d.comparison.running && d.imports.Idle() &&
 		len(d.decided)+len(d.committing)+len(d.recovered) == 0
 }
@@ -590,9 +634,9 @@ func (d *decisions) oldestAge() time.Duration {
 // save stores the state of the decisions in a checkpoint. If too many customers are undecided, the
 // next owner compares all.
 func (d *decisions) save(m *footfallv1.CheckpointMeta) {
-	m.Transitions, m.Purposes = d.lastApplied, d.purposes
+	m.Transitions, m.Purposes, m.Resync = d.lastApplied, d.purposes, d.resync.Stored()
 	for _, a := range d.audiences {
-		m.Evaluated = append(m.Evaluated, &footfallv1.EvaluatedAudience{Name: a.name, Digest: a.digest, Customers: a.customers.Load()})
+		m.Evaluated = append(m.Evaluated, &footfallv1.EvaluatedAudience{Name: a.name, Digest: a.digest, Settled: a.settled, Customers: a.customers.Load()})
 	}
 	slices.SortFunc(m.Evaluated, func(a, b *footfallv1.EvaluatedAudience) int { return cmp.Compare(a.GetName(), b.GetName()) })
 	d.comparison.save(m)
@@ -602,7 +646,7 @@ func (d *decisions) save(m *footfallv1.CheckpointMeta) {
 	}
 	waiting, minCause := maps.Clone(d.recovered), audiences.Erase
 	add := func(slot uint32) {
-		if !d.shard.residents.InUse(slot) {
+		if slot == noSlot || !d.shard.residents.InUse(slot) {
 			return
 		}
 		c := d.shard.residents.At(slot)
@@ -647,9 +691,10 @@ func (d *decisions) save(m *footfallv1.CheckpointMeta) {
 // restore continues from a checkpoint.
 func (d *decisions) restore(m *footfallv1.CheckpointMeta) {
 	d.lastApplied, d.lastDecided, d.purposes = m.GetTransitions(), m.GetTransitions(), m.GetPurposes()
+	d.resync, d.settling.sequence = resync.Load(m), m.GetTransitions()
 	for _, e := range m.GetEvaluated() {
 		a := d.membersOf(audiences.KeyOf(e.GetName()), e.GetName())
-		a.digest = e.GetDigest()
+		a.digest, a.settled = e.GetDigest(), cmp.Or(e.GetDigest(), e.GetSettled())
 		a.customers.Store(e.GetCustomers())
 	}
 	d.comparison.restore(d.shard, m)
@@ -735,7 +780,7 @@ func (d *decisions) applyStored() {
 				s.fail(&messages.CorruptError{What: "stored transition", Reason: err.Error()})
 				return
 			}
-			if _, ok := s.residents.Find(transitions[i].GetRecordId()); !ok && !s.residents.Complete && !t.loaded {
+			if _, ok := s.residents.Find(transitions[i].GetRecordId()); !ok && !s.residents.Complete && !t.loaded && !audiences.OnlyInforms(&transitions[i]) {
 				s.loader.want(transitions[i].GetRecordId(), nil)
 				missing = true
 			}
@@ -754,7 +799,15 @@ func (d *decisions) applyStored() {
 }
 
 func (d *decisions) applyStoredTransition(t *footfallv1.Transition) {
-	r := d.shard.residents
+	s, r := d.shard, d.shard.residents
+	// The warehouse keeps the rows of an erased customer for a while. They do not apply to a new
+	// customer with the same ID.
+	reused := t.GetRouting().GetRestored() && s.Record(t.GetRecordId()).Exists() && s.fold.ErasedSince(t.GetRecordId(), t.GetAsOf().AsTime().UnixMilli())
+	if reused || audiences.OnlyInforms(t) {
+		d.apply(noSlot, t)
+		return
+	}
+	d.unsettle(t)
 	slot, ok := r.Find(t.GetRecordId())
 	if !ok { // the customer is in the log, but not yet in the checkpoint
 		slot = r.Add(strings.Clone(t.GetRecordId()), fold.Value{})

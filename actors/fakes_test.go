@@ -233,6 +233,10 @@ func (*memStore) Deliveries(context.Context, int, uint64) ([]messages.DeliveryRo
 	return nil, nil
 }
 
+func (*memStore) Values(context.Context, int, uint64, string, string, int) ([]messages.ShardValue, error) {
+	return nil, nil
+}
+
 func (s *memStore) Release(_ context.Context, shard int, epoch uint64) error {
 	return s.fenced(shard, epoch, func() {})
 }

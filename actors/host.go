@@ -24,6 +24,7 @@ import (
 	"footfall/actors/logscan"
 	"footfall/actors/pacer"
 	"footfall/actors/residents"
+	"footfall/actors/resync"
 	"footfall/actors/telemetry"
 	"footfall/behavior"
 	"footfall/behavior/value"
@@ -52,6 +53,7 @@ type Host struct {
 	log       store.Log
 	appender  *appender.Appender
 	store     Store
+	resync    resync.Config
 	scorer    Scorer // nil: nothing is scored
 	calendar  *behavior.Calendar
 	system    *actor.ActorSystem

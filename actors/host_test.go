@@ -17,6 +17,7 @@ import (
 
 	"footfall/actors/audiences"
 	"footfall/actors/logscan"
+	"footfall/actors/resync"
 	"footfall/behavior"
 	"footfall/behavior/catalogue"
 	"footfall/deploy/local"
@@ -45,6 +46,7 @@ type testNode struct {
 	durable   store.CheckpointStore
 	audiences *audiences.Set
 	catalogue *catalogue.Catalogue
+	resync    resync.Config
 }
 
 func newTestNode(t *testing.T, scorer Scorer) *testNode {
@@ -67,6 +69,7 @@ func (n *testNode) start() {
 	n.host, err = NewHost(n.cfg, n.log, checkpoints, n.scorer)
 	require.NoError(n.t, err)
 	n.host.SetCatalogue(n.catalogue)
+	n.host.SetResync(n.resync)
 	if n.audiences != nil {
 		n.host.SetAudiences(n.audiences)
 	}

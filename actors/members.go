@@ -15,6 +15,9 @@ type audienceMembers struct {
 	// digest identifies the rule with which all customers were last compared, 0 from a change
 	// of the rule until the comparison has ended.
 	digest uint64
+	// settled identifies the rule that is no longer the cause of transitions. It differs from digest
+	// while a comparison is repeated after a crash: see settledValue.
+	settled uint64
 	// customers counts the members, including passivated ones; any goroutine may read it. members
 	// has the slots of the resident ones.
 	customers atomic.Uint64
@@ -58,13 +61,15 @@ func (d *decisions) setAudiences(set *audiences.Set) {
 		a := &set.Audiences()[i]
 		if a.Err != nil {
 			if m := d.audiences[a.Key]; m != nil { // it misses changes until its rule is fixed
-				m.digest = 0
+				m.digest, m.settled = 0, 0
 			}
 			continue
 		}
 		// Some customers may be decided by this rule before another replaces it, even the previous one.
 		if m := d.membersOf(a.Key, a.Name); m.digest != a.Digest {
-			m.digest = 0
+			if m.digest = 0; m.settled != a.Digest {
+				m.settled = 0
+			}
 			changed = changed || d.set == nil || !d.set.Has(a)
 		}
 	}
@@ -73,7 +78,7 @@ func (d *decisions) setAudiences(set *audiences.Set) {
 	var removed []string
 	for key, a := range d.audiences {
 		if set.Of(key) == nil { // it may return with the same rule after some members have left
-			removed, a.digest = append(removed, a.name), 0
+			removed, a.digest, a.settled = append(removed, a.name), 0, 0
 		}
 	}
 	d.given, d.set = set, set.With(removed...)
@@ -103,7 +108,7 @@ func (d *decisions) publishSizes() {
 	if d.set == nil {
 		return
 	}
-	sizes := &audienceSizes{customers: make(map[string]*atomic.Uint64, len(d.audiences)), evaluating: d.comparison.counting, set: d.given}
+	sizes := &audienceSizes{customers: make(map[string]*atomic.Uint64, len(d.audiences)), evaluating: d.comparison.counting || d.resync.Running(), set: d.given}
 	for key, a := range d.audiences {
 		now := d.set.Of(key)
 		if now != nil && !now.Removed {

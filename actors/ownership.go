@@ -49,6 +49,8 @@ type term struct {
 	owned    context.Context //nolint:containedctx // it ends with the term
 	stopWork context.CancelFunc
 	working  int
+	// resyncSaved is closed once a checkpoint has the active shard's resynchronisation, if any.
+	resyncSaved chan struct{}
 }
 
 // retryBackoff is the time before a shard retries a failed operation, and before a failed shard of
@@ -120,6 +122,7 @@ type acquisition struct {
 	meta         *footfallv1.CheckpointMeta // nil before the first checkpoint
 	transitions  []messages.TransitionRow   // the first ones after it
 	delivered    uint64                     // the last transition delivered to any destination
+	settled      *footfallv1.CheckpointMeta // see settledValue
 	reader       store.Reader
 }
 
@@ -133,13 +136,16 @@ func (s *shard) acquireFromStore(ctx context.Context) (a acquisition, err error)
 	if a.transitions, err = s.host.store.Transitions(ctx, s.id, a.epoch, a.meta.GetTransitions(), maxStoredRows); err != nil {
 		return a, err
 	}
+	if a.settled, err = loadSettled(ctx, s.host.store, s.id, a.epoch); err != nil {
+		return a, err
+	}
 	deliveries, err := s.host.store.Deliveries(ctx, s.id, a.epoch)
 	if err != nil {
 		return a, err
 	}
 	for _, row := range deliveries {
 		var d footfallv1.Delivery
-		if err := d.UnmarshalVT(row.Body); err == nil { // a damaged one is replaced when the destination begins
+		if err := d.UnmarshalVT(row.Body); err == nil && !a.meta.GetResync().GetRestoring() { // a damaged one is replaced when the destination begins
 			a.delivered = max(a.delivered, d.GetThrough())
 		}
 	}
@@ -204,6 +210,7 @@ func (s *shard) onAcquired(t *term, a acquisition, err error) {
 			return
 		}
 	}
+	s.decisions.restoreSettled(a.settled)
 	s.decisions.setAudiences(s.host.audiences.Set())
 	s.decisions.continueAfter(a.transitions, a.delivered)
 	s.counter.start(s.fold)
@@ -234,6 +241,7 @@ func (s *shard) restore(m *footfallv1.CheckpointMeta) error {
 // activate is called when the shard reads its own epoch record, which means that it has folded
 // everything that was in the log when the term began.
 func (s *shard) activate() {
+	s.decisions.checkStore()
 	s.state = messages.ShardActive
 	s.term.takeoverTime = s.host.cfg.Now().Sub(s.term.began)
 	s.notifyState()
@@ -241,6 +249,7 @@ func (s *shard) activate() {
 		m.handoff.Observe(s.term.takeoverTime.Seconds())
 	}
 	s.startOwnedWork()
+	s.decisions.beginResync()
 }
 
 func (s *shard) startOwnedWork() {

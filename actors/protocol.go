@@ -214,6 +214,17 @@ type (
 		rows []messages.TransitionRow
 		err  error
 	}
+	// membersRestored reports that the store has the warehouse's transitions. See resync.go.
+	membersRestored struct {
+		inTerm
+		err error
+	}
+	// rulesSettled reports that the store has written or refused the result of a comparison.
+	rulesSettled struct {
+		inTerm
+		run int
+		err error
+	}
 	// dueRead delivers the customers whose due time has come.
 	dueRead struct {
 		inTerm
@@ -396,6 +407,10 @@ func (s *shard) handle(m message) {
 		s.decisions.onCommitted(m.err)
 	case transitionsRead:
 		s.decisions.onStoredRead(m.rows, m.err)
+	case membersRestored:
+		s.decisions.onRestored(m.err)
+	case rulesSettled:
+		s.decisions.onSettled(m.run, m.err)
 	case dueRead:
 		s.decisions.onDueRead(m.rows, m.err)
 	case tickFailed:

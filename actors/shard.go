@@ -14,6 +14,7 @@ import (
 	"footfall/actors/fold"
 	"footfall/actors/pages"
 	"footfall/actors/residents"
+	"footfall/actors/resync"
 	"footfall/actors/telemetry"
 	"footfall/messages"
 )
@@ -66,6 +67,8 @@ type shard struct {
 	releasing []chan<- error
 	// poison has the positions of events at which the fold panicked. It outlives the term.
 	poison map[messages.Position]string
+	// witness outlives the term, too, so that the next one notices lost transitions.
+	witness resync.Witness
 
 	fold        *fold.Fold
 	residents   *residents.Table

@@ -3,8 +3,10 @@ package node
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"footfall/actors/resync"
 	"footfall/behavior"
 	"footfall/internal/delivery"
+	"footfall/internal/warehouse"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -34,4 +36,18 @@ func (n *Node) openDelivery(reg prometheus.Registerer) error {
 	}
 	n.host.WhileOwned(n.delivery.Deliver)
 	return nil
+}
+
+// configureResync tells the shards about destinations and warehouse, for use after a recovery.
+func (n *Node) configureResync() {
+	c := resync.Config{
+		Witness:      n.broker != nil,
+		Destinations: delivery.Names(n.cfg.Destinations),
+		Listed:       func(audience string) bool { return delivery.Listed(n.cfg.Destinations, audience) },
+		Health:       &n.health,
+	}
+	if n.warehouse != nil {
+		c.History = (&warehouse.History{Writer: n.warehouse}).Read
+	}
+	n.host.SetResync(c)
 }

@@ -215,6 +215,7 @@ func New(o Options) (_ *Node, err error) {
 	n.products = products.New(n.documents, n.host.SetCatalogue, n.logger)
 	n.openAudiences(reg)
 	n.openWarehouse(reg)
+	n.configureResync()
 	tables, err := n.openReports(o.SQL, reg)
 	if err != nil {
 		return nil, err

@@ -343,9 +343,12 @@ const (
 	Merge
 	Event
 	Erase
+	// Resync replaces the other causes in the transitions of a resynchronisation. Nobody is
+	// evaluated with it.
+	Resync
 )
 
-var causes = [...]string{"", "time", "rule", "import", "correction", "merge", "event", "erase"}
+var causes = [...]string{"", "time", "rule", "import", "correction", "merge", "event", "erase", "resync"}
 
 // String returns the name of the cause in a transition.
 func (c Cause) String() string {
@@ -361,6 +364,8 @@ type Change struct {
 	Entered  bool
 	// Cause, if set, replaces the cause of the evaluation. See [Set.MarkRecent].
 	Cause Cause
+	// Since is the time of a repeated entry, in Unix milliseconds; otherwise 0. See [Set.Repeat].
+	Since int64
 	// Values are the variables of the rule and their values.
 	Values []expression.Value
 	// Routing is stored with the transition; nil if all destinations may get it.

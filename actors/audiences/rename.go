@@ -45,7 +45,7 @@ func (st State) SetCustomerID(t *footfallv1.Transition, visible string) {
 	}
 	m, _ := e.decode()
 	entered := cmp.Or(m.CustomerID, t.GetRecordId())
-	if t.GetChange() == Entered && t.GetRouting().GetPurpose() == "" {
+	if t.GetChange() == Entered && t.GetRouting().GetPurpose() == "" && !t.GetRouting().GetRepeat() {
 		t.PreviousCustomerId = entered
 	} else {
 		t.CustomerId = entered

@@ -217,6 +217,8 @@ func (s *Set) Apply(st State, t *footfallv1.Transition, cal *behavior.Calendar) 
 const (
 	Entered = "entered"
 	Left    = "left"
+	// Resynced ends the resynchronisation of a shard. It has no audience and no customer.
+	Resynced = "resynced"
 )
 
 func appendMember(b []byte, key uint32, since int64, t *footfallv1.Transition) []byte {

@@ -38,6 +38,9 @@ type Fold struct {
 	// AfterErase is the offset after the last record that has erased an ID. Checkpoints do not
 	// store it.
 	AfterErase uint64
+	// Decided is the highest sequence of a transition that an owner has noted in the log. Checkpoints
+	// do not store it.
+	Decided uint64
 
 	shard     int
 	validator messages.Validator
@@ -530,6 +533,8 @@ func (f *Fold) applyControl(c *footfallv1.Control, to Customers) error {
 		f.endDay(day)
 		f.releaseEarly(to)
 		to.DayEnded(day)
+	case *footfallv1.Control_Decided:
+		f.Decided = max(f.Decided, k.Decided.GetSequence())
 	case *footfallv1.Control_Clock:
 		f.Clock = k.Clock.GetMode()
 	case *footfallv1.Control_Tombstones:

@@ -28,6 +28,12 @@ func (f *Fold) IsErased(d *messages.DeadLetter) bool {
 	return erased
 }
 
+// ErasedSince reports whether an ID was erased at or after a time, in Unix milliseconds.
+func (f *Fold) ErasedSince(id string, at int64) bool {
+	_, erased := f.tombstones.erasedUntil(id, at)
+	return erased
+}
+
 // ErasureMark returns a number that changes with each erasure of an ID, or 0 if the ID was never
 // erased.
 func (f *Fold) ErasureMark(id string) uint64 { return f.tombstones.mark(id) }

@@ -153,6 +153,9 @@ func (r *eventReader) readRecord(p *fold.OutcomesPart, rec *messages.Record) (er
 		} else {
 			ev.decode()
 		}
+		if ev.Control.GetDecided() != nil { // it concerns the store alone
+			return
+		}
 		r.limit--
 		if err = r.each(ev); ev.Stop {
 			r.limit = 0

@@ -45,7 +45,7 @@ const RabbitMQ = "rabbitmq"
 
 var (
 	changes = []string{"entered", "left"}
-	causes  = []string{"event", "time", "rule", "merge", "correction", "import", "erase"}
+	causes  = []string{"event", "time", "rule", "merge", "correction", "import", "erase", "resync"}
 	// DefaultCauses exclude imports and changed rules: loading three years of orders, or saving a
 	// new rule, must not send a mail to everybody.
 	DefaultCauses = []string{"event", "time", "merge", "correction", "erase"}
@@ -107,6 +107,19 @@ func Purposes(all []Destination) (purposes []string) {
 		}
 	}
 	return purposes
+}
+
+// Names returns the names of destinations.
+func Names(all []Destination) (names []string) {
+	for i := range all {
+		names = append(names, all[i].Name)
+	}
+	return names
+}
+
+// Listed reports whether any of the destinations may keep a list of an audience's members.
+func Listed(all []Destination, audience string) bool {
+	return slices.ContainsFunc(all, func(d Destination) bool { return d.keepsList() && d.selectsAudience(audience) })
 }
 
 var nameForm = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,62}$`)
@@ -191,19 +204,41 @@ func (d *Destination) shownURL() string { return redact.Origin(d.URL) }
 // selects reports whether a transition passes the destination's filters. start is the sequence
 // after which the destination began.
 func (d *Destination) selects(t *footfallv1.Transition, start uint64) bool {
-	if len(d.Audiences) > 0 && !slices.Contains(d.Audiences, t.GetAudience()) || !d.selectsChange(t.GetChange()) {
+	if t.GetChange() == audiences.Resynced {
+		return d.keepsList()
+	}
+	if !d.selectsAudience(t.GetAudience()) || !d.selectsChange(t.GetChange()) {
 		return false
 	}
 	if t.GetPreviousCustomerId() != "" && !d.selectsChange(audiences.Left) {
 		return false // the destination keeps no list, and the member has not entered anew
 	}
 	r := t.GetRouting()
-	entrySelected := r.GetEntry() > start && d.selectsChange(audiences.Entered) && slices.Contains(d.Causes, r.GetEntryCause())
+	if r.GetRepeat() && isEntry(t) {
+		return d.selectsCause(t.GetCause()) && d.selectsCause(r.GetEntryCause())
+	} else if r.GetRepeat() {
+		return d.keepsList()
+	}
+	entrySelected := r.GetEntry() > start && d.selectsChange(audiences.Entered) && d.selectsCause(r.GetEntryCause())
 	if r.GetPurpose() == "" { // an exit follows its entry, whatever its own cause
-		return entrySelected || slices.Contains(d.Causes, t.GetCause())
+		return entrySelected || d.selectsCause(t.GetCause())
 	}
 	// A changed consent concerns the destination only if it has selected the member's entry.
-	return r.GetPurpose() == d.Purpose && entrySelected && (t.GetCause() == audiences.ConsentCause || slices.Contains(d.Causes, t.GetCause()))
+	return r.GetPurpose() == d.Purpose && entrySelected && (t.GetCause() == audiences.ConsentCause || d.selectsCause(t.GetCause()))
+}
+
+func (d *Destination) selectsAudience(name string) bool {
+	return len(d.Audiences) == 0 || slices.Contains(d.Audiences, name)
+}
+
+// selectsCause reports whether a cause passes the filter. No list stays right without resync.
+func (d *Destination) selectsCause(cause string) bool {
+	return slices.Contains(d.Causes, cause) || cause == audiences.Resync.String() && d.keepsList()
+}
+
+// keepsList reports whether the receiver gets entries and exits, and so may keep a list of members.
+func (d *Destination) keepsList() bool {
+	return d.selectsChange(audiences.Entered) && d.selectsChange(audiences.Left)
 }
 
 func (d *Destination) selectsChange(change string) bool {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"footfall/actors/audiences"
 	"footfall/messages/footfallv1"
 )
 
@@ -23,6 +24,8 @@ type shardLog struct {
 	shard int
 	epoch uint64
 	store Store
+	// resync is the shard's last resynchronisation; nil if there was none.
+	resync *footfallv1.Resync
 
 	mu sync.Mutex
 	// opened: end is known.
@@ -39,8 +42,17 @@ type shardLog struct {
 	grown chan struct{}
 }
 
-func newShardLog(s Store, shard int, epoch uint64) *shardLog {
-	return &shardLog{shard: shard, epoch: epoch, store: s, behind: true, grown: make(chan struct{})}
+func newShardLog(s Store, shard int, epoch uint64, resync *footfallv1.Resync) *shardLog {
+	return &shardLog{shard: shard, epoch: epoch, store: s, resync: resync, behind: true, grown: make(chan struct{})}
+}
+
+// beforeResync returns the sequence that precedes the last resynchronisation; 0 if there was none.
+func (l *shardLog) beforeResync() uint64 { return max(l.resync.GetFirst(), 1) - 1 }
+
+// isSuperseded reports whether a resynchronisation has replaced a transition. Receivers may have
+// had it long ago, and later ones, too. The notice to forget a customer is never replaced.
+func (l *shardLog) isSuperseded(t *footfallv1.Transition) bool {
+	return t.GetSequence() <= l.beforeResync() && t.GetCause() != audiences.Erase.String()
 }
 
 // markCommitted wakes the readers after the shard has committed transitions.
@@ -118,7 +130,7 @@ func (l *shardLog) catchUp(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		l.opened, l.end = true, meta.GetTransitions()
+		l.opened, l.end = true, max(meta.GetTransitions(), l.beforeResync())
 	}
 	defer func() { l.known.Store(l.end) }()
 	for l.behind {

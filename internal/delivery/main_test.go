@@ -85,10 +85,17 @@ func own(t *testing.T, s store.CheckpointStore, shards int, change func(*Options
 }
 
 // neverErased stands in for the shards. Package node tests erasure and consent with real ones.
-type neverErased struct{ Customers }
+type neverErased struct {
+	Customers
+	resync *footfallv1.Resync
+}
 
 func (neverErased) Erasures(_ int, ids []string) ([]uint64, error) {
 	return make([]uint64, len(ids)), nil
+}
+
+func (c neverErased) AwaitResync(context.Context, int) (*footfallv1.Resync, error) {
+	return c.resync, nil
 }
 
 func encode(t *footfallv1.Transition) ([]byte, error) {

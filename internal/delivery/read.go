@@ -42,8 +42,8 @@ func (s *Service) Read(ctx context.Context, r *footfallv1.ReadTransitionsRequest
 			if err != nil {
 				return nil, err
 			}
-			next := &footfallv1.TransitionPosition{Shard: at.GetShard(), Sequence: at.GetSequence()}
-			if at.GetEnd() || at.GetSequence() > end { // a restored backup may end before the position of a client
+			next := &footfallv1.TransitionPosition{Shard: at.GetShard(), Sequence: max(at.GetSequence(), t.log.beforeResync())}
+			if at.GetEnd() || at.GetSequence() > end { // the position may come from other data
 				next.Sequence, began = end, true
 			}
 			found, err := t.log.read(ctx, next.GetSequence(), limit)

@@ -17,6 +17,7 @@ import (
 type Customers interface {
 	Ask(ctx context.Context, customerID string) (*actors.Answer, error)
 	Erasures(shard int, ids []string) ([]uint64, error)
+	AwaitResync(ctx context.Context, shard int) (*footfallv1.Resync, error)
 }
 
 // suppression is the reason why an entry is not sent.
@@ -44,7 +45,7 @@ func isEntry(t *footfallv1.Transition) bool { return t.GetChange() == audiences.
 
 // membershipOf returns the sequence of the entry that began a transition's membership.
 func membershipOf(t *footfallv1.Transition) uint64 {
-	if isEntry(t) && t.GetRouting().GetPurpose() == "" {
+	if isEntry(t) && t.GetRouting().GetPurpose() == "" && !t.GetRouting().GetRepeat() {
 		return t.GetSequence()
 	}
 	return t.GetRouting().GetEntry()
@@ -156,7 +157,8 @@ func (w *worker) suppress(t *footfallv1.Transition, reason suppression) {
 	p := w.position
 	delete(w.pending, t.GetSequence())
 	w.countSuppressed(reason)
-	if reason != erased && t.GetSequence() > p.GetMaybeSent() && len(p.GetSuppressed()) < maxSuppressed {
+	maybeSent := t.GetSequence() <= p.GetMaybeSent() || t.GetCause() == audiences.Resync.String()
+	if reason != erased && !maybeSent && len(p.GetSuppressed()) < maxSuppressed {
 		p.Suppressed = append(p.Suppressed, &footfallv1.SuppressedEntry{Sequence: t.GetSequence(), Membership: membershipOf(t)})
 	}
 }
@@ -172,12 +174,20 @@ func (w *worker) countSuppressed(reason suppression) {
 }
 
 // skipSuppressed finishes a transition if it is a recorded suppressed entry, which comes again in a
-// replay, or the exit of one. It reports whether it did.
+// replay, or the exit of one, or if a resynchronisation has replaced it. It reports whether it did.
 func (w *worker) skipSuppressed(t *footfallv1.Transition) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	sequence := t.GetSequence()
+	if w.log.isSuperseded(t) {
+		delete(w.pending, sequence)
+		w.written = false
+		return true
+	}
 	for _, s := range w.position.GetSuppressed() {
+		if s.GetSequence() <= w.log.beforeResync() {
+			continue
+		}
 		if !isEntry(t) && s.GetExit() == 0 && s.GetMembership() == membershipOf(t) && s.GetSequence() < sequence {
 			s.Exit = sequence
 		}

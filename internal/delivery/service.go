@@ -131,7 +131,11 @@ func (s *Service) open(c *Destination) (*destination, error) {
 // Deliver delivers the transitions of a shard until ctx ends. The owner of the shard calls it while
 // the shard is active.
 func (s *Service) Deliver(ctx context.Context, shard int, epoch uint64) {
-	t := &term{shard: shard, epoch: epoch, log: newShardLog(s.o.Store, shard, epoch)}
+	resync, err := s.o.Customers.AwaitResync(ctx, shard)
+	if err != nil {
+		return // the term has ended
+	}
+	t := &term{shard: shard, epoch: epoch, log: newShardLog(s.o.Store, shard, epoch, resync)}
 	s.mu.Lock()
 	s.terms[shard] = t
 	s.mu.Unlock()

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -50,5 +51,5 @@ func (q *queue) send(ctx context.Context, t *footfallv1.Transition) (time.Durati
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return 0, q.broker.PublishTransition(ctx, t.GetId(), t.GetAudience()+"."+t.GetChange(), body)
+	return 0, q.broker.PublishTransition(ctx, t.GetId(), cmp.Or(t.GetAudience(), "all")+"."+t.GetChange(), body)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 	"google.golang.org/protobuf/proto"
 
+	"footfall/actors/audiences"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -231,6 +232,9 @@ func (w *worker) locate(ctx context.Context, state *footfallv1.DestinationState)
 		if err != nil {
 			return err
 		}
+		if position == nil && slices.Contains(w.log.resync.GetDestinations(), w.d.Name) {
+			through = w.log.beforeResync() // it is not new: its position was lost
+		}
 		w.seek(through, state.GetReplay())
 	}
 	end, err := w.log.lastSequence(ctx)
@@ -302,8 +306,8 @@ func (w *worker) peek(found []*footfallv1.Transition) {
 	}
 }
 
-// skipGap moves the position to the end of a log whose last sequences have no transitions, as after
-// a reshard. Otherwise they would count as waiting.
+// skipGap moves the position to the end of a log whose last sequences have no transitions, as before
+// a resynchronisation. Otherwise they would count as waiting.
 func (w *worker) skipGap(end uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -312,16 +316,25 @@ func (w *worker) skipGap(end uint64) {
 	}
 }
 
+// selects reports whether the destination selects a transition. The caller holds the lock.
+func (w *worker) selects(t *footfallv1.Transition) bool {
+	start := w.position.GetStart()
+	if start <= w.log.beforeResync() {
+		start = 0 // the earlier entries were repeated
+	}
+	return !w.log.isSuperseded(t) && w.d.selects(t, start)
+}
+
 // skip moves the position past a transition that the destination does not select, or that was
 // decided without consent. It reports whether it did.
 func (w *worker) skip(t *footfallv1.Transition) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	selected := w.d.selects(t, w.position.GetStart())
+	selected := w.selects(t)
 	if selected && !w.d.lacksConsent(t) {
 		return false
 	}
-	if selected && isEntry(t) {
+	if selected && isEntry(t) && !t.GetRouting().GetRepeat() {
 		w.countSuppressed(noConsent)
 	}
 	w.position.Through, w.written = max(w.position.Through, t.GetSequence()), false
@@ -329,13 +342,23 @@ func (w *worker) skip(t *footfallv1.Transition) bool {
 }
 
 // enqueue queues a transition behind the earlier transitions of its customer, once a slot is free.
+// The end of a resynchronisation waits for all slots, so it follows all earlier transitions.
 func (w *worker) enqueue(ctx context.Context, t *footfallv1.Transition, slots chan struct{}, calls *sync.WaitGroup) error {
-	select {
-	case slots <- struct{}{}:
-	case <-w.restart:
-		return errRestart
-	case <-ctx.Done():
-		return ctx.Err()
+	needed := 1
+	if t.GetChange() == audiences.Resynced {
+		needed = cap(slots)
+	}
+	for range needed {
+		select {
+		case slots <- struct{}{}:
+		case <-w.restart:
+			return errRestart
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	for range needed - 1 {
+		<-slots
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -458,7 +481,7 @@ func (w *worker) expire(expired []*footfallv1.Transition) (lost uint64) {
 	}
 	p := w.position
 	for _, t := range expired {
-		if _, waits := w.pending[t.GetSequence()]; waits || t.GetSequence() > p.Through && w.d.selects(t, p.GetStart()) && !w.d.lacksConsent(t) {
+		if _, waits := w.pending[t.GetSequence()]; waits || t.GetSequence() > p.Through && w.selects(t) && !w.d.lacksConsent(t) {
 			lost++
 		}
 		delete(w.pending, t.GetSequence())
@@ -520,8 +543,8 @@ func (w *worker) progress() progress {
 		waiting: uint64(len(w.pending)), delivered: w.position.GetDelivered(), setAside: uint64(len(w.position.GetSetAside())), lost: w.position.GetLost(),
 		suppressed: maps.Clone(w.position.GetSuppressedCounts()),
 	}
-	if end := w.log.known.Load(); end > w.position.GetThrough() {
-		p.waiting += end - w.position.GetThrough()
+	if end, through := w.log.known.Load(), max(w.position.GetThrough(), w.log.beforeResync()); end > through {
+		p.waiting += end - through
 	}
 	note := func(t *footfallv1.Transition) {
 		if at := t.GetTime().AsTime(); t != nil && (p.oldest.IsZero() || at.Before(p.oldest)) {

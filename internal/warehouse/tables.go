@@ -300,6 +300,10 @@ type Transition struct {
 	Shard      int32              `parquet:"shard"`
 	LogOffset  int64              `parquet:"log_offset,delta"`
 	Sequence   int64              `parquet:"sequence,delta"`
+	// VisibleID is the ID that receivers got. WithoutConsent has the purposes of the destinations that
+	// did not get the transition.
+	VisibleID      string   `parquet:"visible_id"`
+	WithoutConsent []string `parquet:"without_consent,list"`
 }
 
 // Product is a row of the table products: an entry of the catalogue.

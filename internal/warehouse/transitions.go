@@ -3,6 +3,8 @@ package warehouse
 import (
 	"context"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"footfall/actors/audiences"
 	"footfall/messages/footfallv1"
 )
@@ -25,9 +27,8 @@ func (g *group) readTransitions(ctx context.Context, c *chunk, shard int, epoch 
 			if err := t.UnmarshalVT(row.Body); err != nil {
 				return false, err
 			}
-			// An erase would keep the customer's ID, and a changed consent changes no membership.
-			if t.GetCause() != audiences.Erase.String() && t.GetRouting().GetPurpose() == "" {
-				c.transitions.add(&Transitions, new(transitionRow(&t)))
+			if row, ok := TransitionRow(&t); ok {
+				c.transitions.add(&Transitions, &row)
 			}
 		}
 		c.positions[shard] = at
@@ -35,11 +36,26 @@ func (g *group) readTransitions(ctx context.Context, c *chunk, shard int, epoch 
 	return true, nil
 }
 
-func transitionRow(t *footfallv1.Transition) Transition {
+// TransitionRow returns the row of a stored transition. ok is false if it has none: it changes no
+// membership, it came from the warehouse, or it would keep the ID of an erased customer.
+func TransitionRow(t *footfallv1.Transition) (row Transition, ok bool) {
+	if r := t.GetRouting(); r.GetPurpose() != "" || audiences.OnlyInforms(t) || r.GetRestored() || t.GetCause() == audiences.Erase.String() {
+		return row, false
+	}
 	return Transition{
-		ID: t.GetId(), Audience: t.GetAudience(), CustomerID: t.GetRecordId(),
+		ID: t.GetId(), Audience: t.GetAudience(), CustomerID: t.GetRecordId(), VisibleID: t.GetCustomerId(),
 		Change: t.GetChange(), Cause: t.GetCause(), Time: t.GetTime().AsTime(), AsOf: t.GetAsOf().AsTime(),
-		Numbers: t.GetValues(), Texts: t.GetTexts(),
+		Numbers: t.GetValues(), Texts: t.GetTexts(), WithoutConsent: t.GetRouting().GetWithoutConsent(),
 		Shard: int32(t.GetShard()), LogOffset: t.GetOffset(), Sequence: int64(t.GetSequence()),
+	}, true
+}
+
+// proto is the reverse of [TransitionRow].
+func (t *Transition) proto() *footfallv1.Transition {
+	return &footfallv1.Transition{
+		Id: t.ID, Audience: t.Audience, RecordId: t.CustomerID, CustomerId: t.VisibleID,
+		Change: t.Change, Cause: t.Cause, Time: timestamppb.New(t.Time), AsOf: timestamppb.New(t.AsOf),
+		Values: t.Numbers, Texts: t.Texts, Routing: &footfallv1.TransitionRouting{WithoutConsent: t.WithoutConsent},
+		Shard: uint32(t.Shard), Offset: t.LogOffset, Sequence: uint64(t.Sequence),
 	}
 }

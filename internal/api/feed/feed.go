@@ -223,7 +223,9 @@ func (f *feed) handleResponse(r *pendingRead) (answered map[int]bool, err error)
 		}
 	}
 	if len(f.query.Audiences) > 0 {
-		found = slices.DeleteFunc(found, func(t *footfallv1.Transition) bool { return !slices.Contains(f.query.Audiences, t.GetAudience()) })
+		found = slices.DeleteFunc(found, func(t *footfallv1.Transition) bool {
+			return t.GetResync() == nil && !slices.Contains(f.query.Audiences, t.GetAudience())
+		})
 	}
 	if len(found) == 0 {
 		return answered, nil

@@ -39,18 +39,24 @@ func parsePosition(text string, shards int) ([]*footfallv1.TransitionPosition, e
 	if err != nil || len(b) == 0 || b[0] != positionVersion {
 		return nil, invalid
 	}
-	b = b[1:]
-	for _, p := range at {
+	var all []uint64
+	for b = b[1:]; len(b) > 0; {
 		next, n := binary.Uvarint(b)
 		if n <= 0 {
 			return nil, invalid
 		}
-		if b = b[n:]; next > 0 {
-			p.Sequence, p.End = next-1, false
-		}
+		all, b = append(all, next), b[n:]
 	}
-	if len(b) > 0 {
+	if len(all) == 0 {
 		return nil, invalid
+	}
+	for shard, p := range at {
+		switch {
+		case len(all) != shards: // from before a rebuild: the feed begins with its resynchronisation
+			p.End = false
+		case all[shard] > 0:
+			p.Sequence, p.End = all[shard]-1, false
+		}
 	}
 	return at, nil
 }

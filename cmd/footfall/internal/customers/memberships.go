@@ -67,4 +67,5 @@ func printMemberships(app *cli.App, c *footfallv1.Customer, loc *time.Location) 
 // causeText describes why a customer entered an audience.
 var causeText = map[string]string{
 	"event": "an event", "time": "time passing", "rule": "a new rule", "merge": "merged IDs", "correction": "a correction", "import": "an import",
+	"resync": "a recovery",
 }

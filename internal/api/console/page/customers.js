@@ -170,6 +170,7 @@ function profile(c, titles, explanations) {
 
 const causes = {
   event: 'after an event', time: 'because time passed', rule: 'when the rule changed', merge: 'when two IDs were merged', correction: 'after a correction', import: 'with an import',
+  resync: 'found after a recovery',
 };
 
 function memberships(c, titles) {

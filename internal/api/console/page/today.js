@@ -30,6 +30,7 @@ export async function showToday({signal}) {
   // The feed begins with the latest changes. Some shards have more than their share of them.
   follow(`v1/transitions?recent=${Math.min(shownTransitions, Math.ceil(4 * shownTransitions / shards))}`, signal, event => {
     const {id, customer_id: customer, audience, change, time, ...why} = event;
+    if (why.cause === 'resync') return; // a recovery repeats all members
     if (document.getElementById(id)) return; // after an interruption, some come again
     quiet.hidden = true;
     const older = [...feed.children].find(item => new Date(item.firstChild.dateTime) <= new Date(time));

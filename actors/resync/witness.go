@@ -1,0 +1,33 @@
+package resync
+
+import (
+	"time"
+
+	"footfall/messages/footfallv1"
+)
+
+// WitnessInterval is the minimum time between two notes of a shard.
+const WitnessInterval = time.Second
+
+// Witness decides when a shard notes in its log how many transitions the store has. Without the
+// notes, a restored dump would look like a crash.
+//
+// A note follows a commit at once, unless there was one within [WitnessInterval]. So a loss goes
+// unnoticed only if it is shorter than that and the owner dies with the database. Delivery does not
+// wait for the notes.
+type Witness struct {
+	// Committed is the sequence of the last transition that the store has confirmed to this process.
+	Committed uint64
+
+	noted uint64
+	last  time.Time
+}
+
+// Next returns the record to append now; nil if none is due.
+func (w *Witness) Next(node string, now time.Time) *footfallv1.Control {
+	if w.Committed <= w.noted || now.Sub(w.last).Abs() < WitnessInterval {
+		return nil
+	}
+	w.noted, w.last = w.Committed, now
+	return &footfallv1.Control{Node: node, Kind: &footfallv1.Control_Decided{Decided: &footfallv1.Decided{Sequence: w.Committed}}}
+}
