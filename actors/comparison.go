@@ -223,9 +223,6 @@ func (d *decisions) finishComparison() {
 		return
 	}
 	if d.imports.Comparisons == 0 {
-		if !d.settleRules() {
-			return
-		}
 		if d.markRulesCompared(); p.repeats {
 			d.endResync()
 		}
@@ -239,14 +236,9 @@ func (d *decisions) finishComparison() {
 	d.publishSizes()
 }
 
-// markRulesCompared records that every customer was compared with the current rules.
+// markRulesCompared settles the current rules, and forgets deleted audiences without members.
 func (d *decisions) markRulesCompared() {
-	for i := range d.set.Audiences() {
-		if a := &d.set.Audiences()[i]; a.Err == nil {
-			m := d.membersOf(a.Key, a.Name)
-			m.digest, m.settled = a.Digest, a.Digest
-		}
-	}
+	d.settleRules()
 	for key, a := range d.audiences {
 		if now := d.set.Of(key); a.customers.Load() == 0 && (now == nil || now.Removed) {
 			delete(d.audiences, key)

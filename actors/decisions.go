@@ -249,6 +249,7 @@ func (d *decisions) step() {
 	if s.state == messages.ShardActive && !d.disabled() && !d.held() {
 		d.readDue(began)
 	}
+	d.saveSettled(began)
 	d.commit(began)
 }
 
@@ -616,7 +617,7 @@ func (d *decisions) prepareEviction(slot uint32) bool {
 
 // idle reports whether every change has been decided and committed.
 func (d *decisions) idle() bool {
-	if d.resync.Running() && d.set != nil {
+	if d.resync.Running() && d.set != nil || d.settling.unsaved != nil {
 		return false
 	}
 	return d.disabled() || d.queueLen() == 0 && d.missed == audiences.NoCause && !d.comparison.running && d.imports.Idle() &&

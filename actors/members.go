@@ -108,7 +108,7 @@ func (d *decisions) publishSizes() {
 	if d.set == nil {
 		return
 	}
-	sizes := &audienceSizes{customers: make(map[string]*atomic.Uint64, len(d.audiences)), evaluating: d.comparison.counting || d.resync.Running(), set: d.given}
+	sizes := &audienceSizes{customers: make(map[string]*atomic.Uint64, len(d.audiences)), evaluating: d.comparison.counting || d.resync.Running() || d.settling.unsaved != nil, set: d.given}
 	for key, a := range d.audiences {
 		now := d.set.Of(key)
 		if now != nil && !now.Removed {

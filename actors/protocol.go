@@ -222,7 +222,6 @@ type (
 	// rulesSettled reports that the store has written or refused the result of a comparison.
 	rulesSettled struct {
 		inTerm
-		run int
 		err error
 	}
 	// dueRead delivers the customers whose due time has come.
@@ -410,7 +409,7 @@ func (s *shard) handle(m message) {
 	case membersRestored:
 		s.decisions.onRestored(m.err)
 	case rulesSettled:
-		s.decisions.onSettled(m.run, m.err)
+		s.decisions.onSettled(m.err)
 	case dueRead:
 		s.decisions.onDueRead(m.rows, m.err)
 	case tickFailed:

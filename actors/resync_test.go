@@ -111,7 +111,7 @@ func testResync(t *testing.T, rnd *rand.Rand) {
 	n.audiences, errs = audiences.Compile([]*footfallv1.Audience{
 		{Name: "two", Where: "purchases == 2"},
 		{Name: "once", Where: "purchases == 1 || purchases >= 3", Reentry: "once"},
-		{Name: "scored", Where: "churn_risk >= 0.0"},
+		{Name: "scored", Where: "churn_risk < 0.5"},
 	})
 	require.Empty(t, errs)
 	var warehouse []*footfallv1.Transition

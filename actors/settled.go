@@ -13,60 +13,67 @@ import (
 // settledValue is the shard value with the rules of the last comparison that had a changed rule,
 // and the sequence of the last transition at its end. It is a CheckpointMeta with only these fields.
 //
-// The comparison ends only once the value is stored. Otherwise a new owner whose checkpoint is older
-// would take the rule for changed, and give the entries of replayed events the cause rule, which
-// most destinations skip.
+// Audiences count as evaluating until the value is stored. Without it, a new owner whose checkpoint
+// is older would take the rule for changed, and give the entries of replayed events the cause rule,
+// which most destinations skip.
 const settledValue = "audiences/settled"
 
 // settling tracks the writes of settledValue.
 type settling struct {
-	writing bool
-	retryAt time.Time
-	// run is the comparison whose result is stored.
-	run int
+	// unsaved is the value to write, writing the one in flight; both may be nil.
+	unsaved, writing *footfallv1.CheckpointMeta
+	retryAt          time.Time
 	// sequence is the last transition at the time of the restored digests.
 	sequence uint64
 }
 
-// settleRules reports whether the store knows that no rule counts as changed after the running
-// comparison. If not, it starts the write.
-func (d *decisions) settleRules() bool {
-	s, w := d.shard, &d.settling
-	m, changed := &footfallv1.CheckpointMeta{Transitions: d.lastApplied}, false
+// settleRules records that every customer was compared with the current rules.
+func (d *decisions) settleRules() {
+	value := &footfallv1.CheckpointMeta{Transitions: d.lastApplied}
 	for _, a := range d.set.Audiences() {
-		if a.Err == nil {
-			m.Evaluated = append(m.Evaluated, &footfallv1.EvaluatedAudience{Name: a.Name, Settled: a.Digest})
-			changed = changed || d.membersOf(a.Key, a.Name).settled != a.Digest
+		if a.Err != nil {
+			continue
 		}
+		m := d.membersOf(a.Key, a.Name)
+		if m.settled != a.Digest {
+			d.settling.unsaved = value
+		}
+		m.digest, m.settled = a.Digest, a.Digest
+		value.Evaluated = append(value.Evaluated, &footfallv1.EvaluatedAudience{Name: a.Name, Settled: a.Digest})
 	}
-	if !changed || w.run == d.comparison.run {
-		return true
+}
+
+// saveSettled starts a write of settledValue if one is due.
+func (d *decisions) saveSettled(now time.Time) {
+	s, w := d.shard, &d.settling
+	if w.unsaved == nil || w.writing != nil || now.Before(w.retryAt) {
+		return
 	}
-	if w.writing || s.host.cfg.Now().Before(w.retryAt) {
-		return false
-	}
-	w.writing = true
-	t, epoch, run := s.term, s.epoch, d.comparison.run
+	w.writing = w.unsaved
+	t, epoch, value := s.term, s.epoch, w.unsaved
 	s.background.Go(func() {
-		body, err := m.MarshalVT()
+		body, err := value.MarshalVT()
 		if err == nil {
 			err = s.host.store.PutValues(s.host.ctx, s.id, epoch, []messages.ShardValue{{Name: settledValue, Body: body}})
 		}
-		s.send(rulesSettled{inTerm{t}, run, err})
+		s.send(rulesSettled{inTerm{t}, err})
 	})
-	return false
 }
 
-// onSettled handles the result of the write for a comparison.
-func (d *decisions) onSettled(run int, err error) {
-	switch d.settling.writing = false; {
-	case err == nil:
-		d.settling.run = run
+// onSettled handles the result of saveSettled.
+func (d *decisions) onSettled(err error) {
+	s, w := d.shard, &d.settling
+	current := w.writing == w.unsaved
+	switch w.writing = nil; {
+	case s.state != messages.ShardActive: // its last checkpoint has the digests
 	case messages.IsFenced(err):
-		d.shard.fail(err)
-	default:
-		d.shard.logger.Warn("the result of a comparison could not be written; retrying", "error", err)
-		d.settling.retryAt = d.shard.host.cfg.Now().Add(retryBackoff)
+		s.fail(err)
+	case err != nil:
+		s.logger.Warn("the result of a comparison could not be written; retrying", "error", err)
+		w.retryAt = s.host.cfg.Now().Add(retryBackoff)
+	case current:
+		w.unsaved = nil
+		d.publishSizes()
 	}
 }
 

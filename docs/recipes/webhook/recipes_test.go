@@ -16,11 +16,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/deploy/local"
+	"footfall/messages"
+	"footfall/messages/footfallv1"
 )
 
 const secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 
-// Each receiver accepts a signed transition, and refuses a changed and an old one.
+// Each receiver accepts a signed transition, refuses a changed and an old one, and follows a
+// resynchronisation.
 func TestReceivers(t *testing.T) {
 	for _, recipe := range [][]string{
 		{"python3", "python/receive.py", "PORT"},
@@ -54,15 +57,51 @@ func TestReceivers(t *testing.T) {
 				}
 				return err == nil
 			}, time.Minute, 10*time.Millisecond)
-			body := `{"type":"audience.entered","timestamp":"2026-03-12T08:00:00Z","data":{"id":"t1","customer_id":"900","change":"entered","audience":"about_to_leave"}}`
+			body := payload(t, entry("900", "time", 1))
 			require.Equal(t, http.StatusUnauthorized, send(t, address, time.Now(), body, body+" "))
 			require.Equal(t, http.StatusUnauthorized, send(t, address, time.Now().Add(-time.Hour), body, body))
 			require.Equal(t, http.StatusNoContent, send(t, address, time.Now(), body, body))
-			line, err := bufio.NewReader(out).ReadString('\n')
+			lines := bufio.NewReader(out)
+			line, err := lines.ReadString('\n')
 			require.NoError(t, err)
 			require.Equal(t, "t1 900 entered about_to_leave\n", line)
+
+			// Of three members, 900 is not repeated, one is, and one belongs to another shard.
+			const first, shards = 1798300000000000, 3
+			shard := messages.ShardOf("900", shards)
+			for _, tr := range []*footfallv1.Transition{
+				entry(idIn(shard, shards), "resync", first), entry(idIn((shard+1)%shards, shards), "resync", 2),
+				{Change: "resynced", Cause: "resync", Shard: uint32(shard), Resync: &footfallv1.ResyncScope{Shards: shards, FirstSequence: first}},
+			} {
+				body := payload(t, tr)
+				require.Equal(t, http.StatusNoContent, send(t, address, time.Now(), body, body))
+			}
+			line, err = lines.ReadString('\n')
+			require.NoError(t, err)
+			require.Equal(t, "2 members\n", line)
 		})
 	}
+}
+
+func entry(customer, cause string, sequence uint64) *footfallv1.Transition {
+	return &footfallv1.Transition{Id: "t1", Audience: "about_to_leave", CustomerId: customer, RecordId: customer, Change: "entered", Cause: cause, Sequence: sequence}
+}
+
+// idIn returns a customer ID of a shard.
+func idIn(shard, shards int) string {
+	for i := 0; ; i++ {
+		if id := fmt.Sprint("Zoë ", i); messages.ShardOf(id, shards) == shard {
+			return id
+		}
+	}
+}
+
+// payload returns the body of a call, with the transition as a node encodes it.
+func payload(t *testing.T, tr *footfallv1.Transition) string {
+	t.Helper()
+	data, err := messages.Marshaler{}.Marshal(tr)
+	require.NoError(t, err)
+	return fmt.Sprintf(`{"type":"audience.%s","timestamp":"2026-03-12T08:00:00Z","data":%s}`, tr.GetChange(), data)
 }
 
 // send signs one body and sends another.

@@ -1,9 +1,10 @@
-// Receives transitions from Footfall and checks their signatures.
+// Receives transitions from Footfall, checks their signatures, and keeps a list.
 //
 //   WEBHOOK_SECRET=whsec_… node receive.mjs 9000
 
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { createServer } from "node:http";
+import { crc32 } from "node:zlib"; // Node.js 20.15 or newer
 
 const key = Buffer.from(process.env.WEBHOOK_SECRET.replace(/^whsec_/, ""), "base64");
 
@@ -18,6 +19,22 @@ function isSigned(headers, body) {
   });
 }
 
+// members has each member's entry, by audience, record ID and customer ID. Use your database.
+const members = new Map();
+
+// updateList applies a transition to the list of members.
+function updateList(t) {
+  const id = JSON.stringify([t.audience, t.record_id, t.customer_id]);
+  if (t.change === "entered") members.set(id, { record: t.record_id, sequence: Number(t.sequence) });
+  if (t.change === "left") members.delete(id);
+  if (t.change === "resynced") { // after a recovery: the shard has repeated all its members
+    for (const [id, { record, sequence }] of members) {
+      if (sequence < Number(t.resync.first_sequence) && crc32(record) % t.resync.shards === t.shard) members.delete(id);
+    }
+    console.log(`${members.size} members`);
+  }
+}
+
 createServer(async (request, response) => {
   const chunks = [];
   for await (const chunk of request) chunks.push(chunk);
@@ -25,6 +42,9 @@ createServer(async (request, response) => {
   if (!isSigned(request.headers, body)) return response.writeHead(401).end();
   const transition = JSON.parse(body).data;
   // The same ID may come again: store it with your work, and skip known IDs.
-  console.log(transition.id, transition.customer_id, transition.change, transition.audience);
+  updateList(transition);
+  if (transition.cause !== "resync") { // send your message here
+    console.log(transition.id, transition.customer_id, transition.change, transition.audience);
+  }
   response.writeHead(204).end();
 }).listen(Number(process.argv[2]), "127.0.0.1");

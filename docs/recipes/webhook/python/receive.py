@@ -1,4 +1,4 @@
-"""Receives transitions from Footfall and checks their signatures.
+"""Receives transitions from Footfall, checks their signatures, and keeps a list.
 
 WEBHOOK_SECRET=whsec_… python3 receive.py 9000
 """
@@ -9,10 +9,16 @@ import hmac
 import json
 import os
 import sys
+import threading
 import time
+import zlib
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 KEY = base64.b64decode(os.environ["WEBHOOK_SECRET"].removeprefix("whsec_"))
+
+# The sequence of each member's entry, by audience, record ID and customer ID. Use your database.
+members: dict[tuple[str, str, str], int] = {}
+lock = threading.Lock()
 
 
 def is_signed(headers, body: bytes) -> bool:
@@ -25,6 +31,21 @@ def is_signed(headers, body: bytes) -> bool:
     return any(hmac.compare_digest(want, s) for s in headers.get("webhook-signature", "").split())
 
 
+def update_list(t: dict) -> None:
+    """Applies a transition to the list of members."""
+    key = (t["audience"], t["record_id"], t["customer_id"])
+    if t["change"] == "entered":
+        members[key] = int(t["sequence"])
+    elif t["change"] == "left":
+        members.pop(key, None)
+    elif t["change"] == "resynced":  # after a recovery: the shard has repeated all its members
+        shards, first = t["resync"]["shards"], int(t["resync"]["first_sequence"])
+        for key, sequence in list(members.items()):
+            if sequence < first and zlib.crc32(key[1].encode()) % shards == t["shard"]:
+                del members[key]
+        print(len(members), "members", flush=True)
+
+
 class Receiver(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"  # keeps connections open
 
@@ -34,7 +55,10 @@ class Receiver(BaseHTTPRequestHandler):
         if valid:
             transition = json.loads(body)["data"]
             # The same ID may come again: store it with your work, and skip known IDs.
-            print(transition["id"], transition["customer_id"], transition["change"], transition["audience"], flush=True)
+            with lock:
+                update_list(transition)
+            if transition["cause"] != "resync":  # send your message here
+                print(*(transition[f] for f in ("id", "customer_id", "change", "audience")), flush=True)
         self.send_response(204 if valid else 401)
         self.send_header("content-length", "0")
         self.end_headers()
