@@ -125,6 +125,11 @@ func (d *decisions) continueComparison(began time.Time) (finished bool) {
 // minGapCustomers is the number of customers above which a shard first counts their gaps.
 const minGapCustomers = 32
 
+// onlyCounts reports whether the running comparison only counts the gaps for a later one.
+func (d *decisions) onlyCounts() bool {
+	return d.imports.Comparisons > 0 || d.resync.Phase == resync.Counting
+}
+
 func (d *decisions) compare(slot uint32) {
 	r, p := d.shard.residents, &d.comparison
 	if !r.InUse(slot) {
@@ -140,7 +145,7 @@ func (d *decisions) compare(slot uint32) {
 	if c.Has(residents.Compared) {
 		return
 	}
-	if d.imports.Comparisons > 0 { // this one only counts
+	if d.onlyCounts() {
 		c.Set(residents.Compared)
 		return
 	}
@@ -186,7 +191,7 @@ func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 		return true
 	}
 	d.countGaps(v)
-	if d.imports.Comparisons > 0 {
+	if d.onlyCounts() {
 		return true
 	}
 	rules := cmp.Or(p.rules, d.set)
@@ -222,7 +227,7 @@ func (d *decisions) finishComparison() {
 	if d.lastApplied < p.last {
 		return
 	}
-	if d.imports.Comparisons == 0 {
+	if !d.onlyCounts() {
 		if d.markRulesCompared(); p.repeats {
 			d.endResync()
 		}
@@ -231,7 +236,10 @@ func (d *decisions) finishComparison() {
 	s.host.gaps.Set(s.id, p.lastGaps)
 	d.imports.Compared(d.now)
 	*p = comparison{
-		sweep: sweep{run: p.run}, lastGaps: p.lastGaps, lastCustomers: p.lastCustomers, counting: p.counting && d.imports.Comparisons > 0,
+		sweep: sweep{run: p.run}, lastGaps: p.lastGaps, lastCustomers: p.lastCustomers, counting: p.counting && d.onlyCounts(),
+	}
+	if d.resync.Phase == resync.Counting {
+		d.resync.Phase = resync.Scoring
 	}
 	d.publishSizes()
 }

@@ -212,8 +212,7 @@ func (d *decisions) canDecide() bool {
 
 // canCompare reports whether a comparison of all customers can go on now.
 func (d *decisions) canCompare() bool {
-	waits := d.resync.Running() && d.resync.Phase < resync.Deciding
-	return d.shard.state == messages.ShardActive && !d.disabled() && !d.full() && !waits
+	return d.shard.state == messages.ShardActive && !d.disabled() && !d.full() && (!d.held() || d.resync.Phase == resync.Counting)
 }
 
 // step decides customers for one time slice, reads due customers and commits transitions.
@@ -222,13 +221,8 @@ func (d *decisions) step() {
 	began := s.host.cfg.Now()
 	d.now = s.termMillis(began)
 	d.imports.NoteScoring(s.pipeline.sweep.missed || s.pipeline.sweep.searching, d.scored == nil || s.pipeline.bulkIdle())
-	switch s.state {
-	case messages.ShardRecovering:
-		d.checkStore() // before a checkpoint passes the evidence
-	case messages.ShardActive:
-		d.advanceResync(began)
-	default:
-	}
+	d.noteDecided(began)
+	d.advanceResync(began)
 	if !d.resuming && d.canCompare() {
 		d.startComparisonIfNeeded()                                          // first, so that a changed rule is named as the cause
 		if !d.comparison.running || d.comparison.cause != audiences.Import { // it decides them anyway

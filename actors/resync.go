@@ -13,8 +13,13 @@ import (
 
 // This file takes a shard through the phases of package resync.
 
-// witnessTimeout bounds the append of a note of [resync.Witness].
-const witnessTimeout = 10 * time.Second
+const (
+	// witnessTimeout bounds the append of a note of [resync.Witness].
+	witnessTimeout = 10 * time.Second
+	// countingPause is how long no shard of the node must have prepared a resynchronisation before
+	// rules read the gaps of all. Preparing shards report once per maintainInterval.
+	countingPause = 700 * time.Millisecond
+)
 
 // SetResync configures resynchronisations. Call it before any shard is acquired.
 func (h *Host) SetResync(c resync.Config) { h.resync = c }
@@ -81,32 +86,51 @@ func (d *decisions) onRestored(err error) {
 	d.resync.Phase, d.stored.more = resync.Applying, true
 }
 
-// advanceResync enters the next phase of an active shard if the current one is complete.
-func (d *decisions) advanceResync(now time.Time) {
-	s, r := d.shard, &d.resync
-	if c := s.witness.Next(s.host.cfg.Node, now); c != nil && s.host.resync.Witness {
-		owned := s.term.owned
+// noteDecided appends the next note of the shard's witness to the log, if one is due.
+func (d *decisions) noteDecided(now time.Time) {
+	s, owned := d.shard, d.shard.term.owned
+	if !s.host.resync.Witness || s.state != messages.ShardActive {
+		return
+	}
+	if c := s.witness.Next(s.host.cfg.Node, now); c != nil {
 		s.background.Go(func() {
 			ctx, cancel := context.WithTimeout(owned, witnessTimeout)
 			defer cancel()
 			_ = s.appendControl(ctx, c) // the next one replaces it
 		})
 	}
+}
+
+// advanceResync enters the next phase if the current one is complete.
+func (d *decisions) advanceResync(now time.Time) {
+	s, r := d.shard, &d.resync
+	if s.state == messages.ShardRecovering {
+		d.checkStore() // before a checkpoint passes the evidence
+	}
+	if !r.Running() || d.set == nil || !s.folding() {
+		return
+	}
+	if r.Phase < resync.Scoring {
+		d.scoringSince = now.UnixMilli()
+		s.host.countingAt.Store(d.scoringSince)
+	}
 	if r.Phase == resync.Applying && !d.stored.waiting() {
 		d.lastApplied = max(d.lastApplied, r.First()-1)
-		d.lastDecided, d.scoringSince, r.Phase = d.lastApplied, now.UnixMilli(), resync.Scoring
+		d.lastDecided, r.Phase = d.lastApplied, resync.Scoring
 		r.Applied(d.lastApplied, false)
 		s.pipeline.startSweep()
+		if d.markMissed(audiences.Time); d.set.Daily() && s.residents.Customers > 2*d.comparison.lastCustomers {
+			r.Phase = resync.Counting
+		}
 	}
-	if r.Phase == resync.Scoring && d.set != nil {
-		if quiet := now.Sub(time.UnixMilli(max(d.scoringSince, s.host.scoredAt.Load()))); d.scored != nil && !s.pipeline.bulkIdle() && quiet < maxBacklogWait {
+	if r.Phase == resync.Scoring {
+		since := func(ms int64) time.Duration { return now.Sub(time.UnixMilli(ms)).Abs() }
+		scoring := d.scored != nil && !s.pipeline.bulkIdle() && since(max(d.scoringSince, s.host.scoredAt.Load())) < maxBacklogWait
+		if scoring || d.set.Daily() && since(s.host.countingAt.Load()) < countingPause {
 			return
 		}
 		r.Phase = resync.Deciding
 		d.markMissed(audiences.Time)
-		if d.set.Daily() && s.residents.Customers > 2*d.comparison.lastCustomers {
-			d.imports.RestoreFlags(audiences.Imported) // the gaps are counted first
-		}
 	}
 	if r.Phase == resync.Deciding && len(d.audiences) == 0 {
 		d.endResync()
@@ -114,9 +138,7 @@ func (d *decisions) advanceResync(now time.Time) {
 }
 
 // held reports whether a resynchronisation keeps changed and due customers from being decided.
-func (d *decisions) held() bool {
-	return d.resync.Running() && (d.resync.Phase < resync.Deciding || d.imports.Comparisons > 0)
-}
+func (d *decisions) held() bool { return d.resync.Running() && d.resync.Phase < resync.Deciding }
 
 // repeat appends the changes that tell receivers how a customer's memberships stand, if the running
 // comparison belongs to a resynchronisation. It follows the customer's evaluation.

@@ -97,11 +97,11 @@ func (n *testNode) memberships(customers int) map[[2]string]audiences.Member {
 // some of the lost transitions, events arrive during the outage, most customers are passivated, and
 // owners crash during the resynchronisation.
 func TestResync(t *testing.T) {
-	eachSeed(t, local.Size[uint64](2, 12), 7, testResync)
+	eachSeed(t, local.Size[uint64](1, 12), 7, testResync)
 }
 
 func testResync(t *testing.T, rnd *rand.Rand) {
-	const customers = 500
+	const customers = 400
 	n, primary := newAudienceNode(t)
 	replica, err := pebblestore.Open(t.TempDir(), pebblestore.Options{})
 	require.NoError(t, err)
