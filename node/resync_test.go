@@ -147,6 +147,7 @@ func testResync(t *testing.T, c *config.Config, snapshot, goBack func()) {
 }
 
 func TestResyncOfEmptyStore(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	dir := t.TempDir()
 	testResync(t, testConfig(dir), func() {}, func() { require.NoError(t, os.RemoveAll(filepath.Join(dir, "store"))) })
 }
