@@ -27,8 +27,8 @@ type Host interface {
 }
 
 // enoughBuyers is the number of customers from which a fit reads no further shard. Shards are random
-// samples, so more would cost memory and scans without changing the parameters.
-const enoughBuyers = 500_000
+// samples, so more would cost memory and CPU time, and hardly change a forecast.
+const enoughBuyers = 50_000
 
 // Service keeps the parameters of one node up to date.
 type Service struct {
