@@ -14,7 +14,7 @@ import (
 
 const (
 	// window is how long a group waits for more requests.
-	window = 8 * time.Millisecond
+	window = 12 * time.Millisecond
 	// maxRequests is the size at which a group is written without further waiting.
 	maxRequests = 16
 	// largeRequest is the number of events from which a request is worth a write of its own.
@@ -26,7 +26,7 @@ const (
 	quiet = 4 * window
 
 	// slowWrite is the duration of a write from which the log counts as slow.
-	slowWrite = 2 * window
+	slowWrite = 16 * time.Millisecond
 	// bulkRequest is the number of events from which a request never waits, and maxGroupEvents the
 	// number at which a group stops waiting for a slow log.
 	bulkRequest    = 256
