@@ -138,7 +138,7 @@ func (c *checkpointer) isDue(now time.Time, requested bool) bool {
 	}
 	d := &s.decisions
 	return c.schedule.IsDue(now, limiter.Backlog{
-		Work: s.fold.Processed() + d.lastApplied, Customers: len(c.changed), Standalone: s.notify == nil,
+		Work: s.fold.Processed() + d.lastApplied, Customers: len(c.changed), Standalone: s.notify == nil, Overloaded: s.host.overload.Active(),
 		Awaited:   len(c.deadLetters) > 0 || s.fold.AfterErase > c.saved.Next || s.fold.LastTick != c.savedDay || !c.retryAt.IsZero(),
 		Importing: d.imports.Comparisons > 0 || d.comparison.running && d.comparison.cause == audiences.Import,
 	})
@@ -156,7 +156,7 @@ func (c *checkpointer) acquirePermit(requested bool) bool {
 	s := c.shard
 	switch {
 	case c.permit == nil:
-		p, t := &limiter.Permit{Shard: s.id, Requested: requested}, s.term
+		p, t := &limiter.Permit{Shard: s.id, Requested: requested, Bytes: c.size()}, s.term
 		p.Notify = func() {
 			s.send(checkpointPermitted{inTerm{t}, p})
 		}

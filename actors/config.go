@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"footfall/actors/fold"
+	"footfall/actors/pacer"
 	"footfall/actors/telemetry"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -57,6 +58,9 @@ type Config struct {
 	Tracer trace.Tracer
 	// Metrics receives the metrics of the shards. It may be nil.
 	Metrics *Metrics
+
+	// saturated reports whether work waits for the CPU. Only tests set it.
+	saturated func() bool
 }
 
 const (
@@ -82,6 +86,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Clock == footfallv1.ClockMode_CLOCK_MODE_UNSPECIFIED {
 		c.Clock = footfallv1.ClockMode_CLOCK_MODE_WALL
+	}
+	if c.saturated == nil {
+		c.saturated = pacer.GoroutinesWait
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

@@ -392,12 +392,10 @@ func (d *decisions) evaluate(set *audiences.Set, id string, v fold.Value, t audi
 func (d *decisions) sourceOf(id string, v fold.Value, at int64) *expression.Source {
 	s := d.shard
 	d.source = expression.Source{ID: id, History: s.history(id, v.Record), Calendar: s.fold.Calendar, At: at, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Catalogue: d.set.Catalogue(), Scores: d.source.Scores[:0]}
-	for scores := v.Scores; len(scores) > 0 && d.scored != nil; scores = scores[fold.ScoreBytes:] {
-		score := fold.ReadScore(scores)
-		if int(score.Model) >= len(s.pipeline.models.Refs) {
-			continue
+	for score := range fold.EachScore(v.Scores) {
+		if refs := s.pipeline.models.Refs; d.scored != nil && int(score.Model) < len(refs) {
+			d.source.AddScore(refs[score.Model].GetModel(), score.Value, d.segments(score.Model))
 		}
-		d.source.AddScore(s.pipeline.models.Refs[score.Model].GetModel(), score.Value, d.segments(score.Model))
 	}
 	return &d.source
 }

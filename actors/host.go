@@ -71,6 +71,7 @@ type Host struct {
 	// scorer.
 	rounds   *pacer.Pacer
 	bulkRows *semaphore.Weighted
+	overload pacer.Overload
 	// scoredAt is when a shard last received scores, in Unix milliseconds.
 	scoredAt atomic.Int64
 
@@ -118,6 +119,7 @@ func NewHost(cfg Config, log store.Log, store Store, scorer Scorer) (*Host, erro
 		rounds:     pacer.New(scoringPeriod, cfg.Now), bulkRows: semaphore.NewWeighted(int64(2 * ScoreRows * runtime.GOMAXPROCS(0))),
 	}
 	h.memoryBudget.Store(cfg.MemoryBudget)
+	h.overload.Logger, h.overload.Saturated = cfg.Logger, cfg.saturated
 	h.appender = appender.New(h.appendRecords, cfg.Now)
 	h.audiences.Publish = h.sendAudiences
 	for i := range h.committers {
@@ -156,6 +158,7 @@ func (h *Host) StartMaintenance() {
 				h.refreshRules()
 				h.promptDecisions.Store(0)
 				now := h.cfg.Now()
+				h.overload.Sample(now)
 				for _, s := range h.shards {
 					if !s.settled.Load() || (tick+s.id)%idleTicks == 0 {
 						s.send(maintain{now: now})

@@ -55,6 +55,7 @@ func newTestNode(t *testing.T, scorer Scorer) *testNode {
 		cfg: Config{
 			Node: "n1", Shards: 4, Location: newYork, Currency: "USD",
 			Clock: footfallv1.ClockMode_CLOCK_MODE_DRIVEN, Now: time.Now, CheckpointInterval: time.Second,
+			saturated: func() bool { return false },
 		},
 	}
 }

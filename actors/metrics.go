@@ -282,8 +282,7 @@ func (v residentsView) Visit(slot uint32, score func(model uint16, value float32
 	if !fold.IsCustomer(string(cell.ID()), rec) {
 		return nil
 	}
-	for scores := cell.Scores(); len(scores) > 0; scores = scores[fold.ScoreBytes:] {
-		s := fold.ReadScore(scores)
+	for s := range fold.EachScore(cell.Scores()) {
 		score(s.Model, s.Value)
 	}
 	return rec

@@ -1,6 +1,8 @@
 package actors
 
 import (
+	"math"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -24,7 +26,7 @@ import (
 //
 // All shards of a node submit their customers in the same rounds, so that the models run on large
 // batches. Imports and sweeps are bulk work: the node bounds its rows at the scorer, so that live
-// changes never wait behind many of them.
+// changes never wait behind many of them. An overloaded node makes its rounds small.
 type pipeline struct {
 	shard *shard
 
@@ -96,6 +98,8 @@ type scoringJob struct {
 const (
 	// scoringPeriod is the time between two rounds of a busy node.
 	scoringPeriod = 500 * time.Millisecond
+	// overloadRows bounds a round of an overloaded node, per core: about a tenth of its CPU.
+	overloadRows = 2048
 	// maxInFlight bounds the requests of each queue of a shard at the scorer.
 	maxInFlight = 2
 	// maxUnscoredIDs bounds the list of unscored customers in a checkpoint; beyond it recovery
@@ -206,10 +210,8 @@ func (p *pipeline) sweepCustomer(slot uint32) {
 	if !p.enabled() || !fold.IsPerson(id, cell.Record()) {
 		return
 	}
-	scores := cell.Scores()
-	fresh := !fold.Outdated(scores)
-	for at := 0; at < len(scores); at += fold.ScoreBytes {
-		score := fold.ReadScore(scores[at:])
+	fresh := !fold.Outdated(cell.Scores())
+	for score := range fold.EachScore(cell.Scores()) {
 		fresh = fresh && score.Time >= p.shard.fold.DayEnd && !p.serving.Replaced(p.models, score.Model)
 	}
 	if !fresh {
@@ -259,7 +261,7 @@ func (p *pipeline) submit() {
 		p.startRound()
 	}
 	for p.sendJobs() && p.live.jobs < maxInFlight && p.live.Popped() < p.live.until {
-		p.addJob(&p.live, ScoreRows)
+		p.addJob(&p.live, int(min(ScoreRows, p.live.until-p.live.Popped())))
 	}
 	// A full request and a sweep gain nothing by waiting for a round.
 	due := p.bulk.Len() >= ScoreRows || p.sweep.running || p.bulk.Popped() < p.bulk.until
@@ -277,8 +279,19 @@ func (p *pipeline) submit() {
 	}
 }
 
-// startRound lets all queued customers be scored.
-func (p *pipeline) startRound() { p.live.until, p.bulk.until = p.live.Pushed(), p.bulk.Pushed() }
+// startRound lets the queued customers be scored.
+func (p *pipeline) startRound() {
+	p.live.until, p.bulk.until = p.live.Popped()+uint64(min(p.live.Len(), p.roundRows())), p.bulk.Pushed()
+}
+
+// roundRows bounds the live changes of a round. A customer who waits longer is scored once for more
+// events. A shard that is short of memory does not wait, because it evicts only scored customers.
+func (p *pipeline) roundRows() int {
+	if s := p.shard; s.host.overload.Active() && !s.loader.evicted {
+		return 1 + overloadRows*runtime.GOMAXPROCS(0)/int(max(1, s.host.owned.Load()))
+	}
+	return math.MaxInt
+}
 
 // onPermitted builds a request of the bulk queue.
 func (p *pipeline) onPermitted(s *shard, t *term, rows int) {
@@ -386,10 +399,13 @@ func (p *pipeline) onScored(job *scoringJob, reply *messages.ScoreReply) {
 	}
 	p.retryAt = time.Time{}
 	s.host.scoredAt.Store(s.host.cfg.Now().UnixMilli())
+	if live {
+		s.host.overload.NoteScoreDelay(time.Duration(s.termMillis(now)-job.customers[0].Since) * time.Millisecond)
+	}
 	if reply.Whole {
 		p.setServing(reply.Models)
 	}
-	var scratch [8 * fold.ScoreBytes]byte
+	var scores []byte
 	numbers := make([]uint16, len(reply.Models))
 	for j, model := range reply.Models {
 		numbers[j] = p.models.Number(model.Model, model.Version)
@@ -403,8 +419,7 @@ func (p *pipeline) onScored(job *scoringJob, reply *messages.ScoreReply) {
 			s.decisions.onScored(slot)
 			continue
 		}
-		scores := append(scratch[:0], s.residents.At(slot).Scores()...)
-		scores = p.models.MergeRow(scores, reply.Models, numbers, i, fold.PackedScore{Epoch: uint32(s.epoch), Position: job.position, Time: job.times[i]})
+		scores = p.models.MergeRow(scores[:0], s.residents.At(slot).Scores(), reply.Models, numbers, i, fold.PackedScore{Epoch: uint32(s.epoch), Position: job.position, Time: job.times[i]})
 		fold.SetOutdated(scores, s.residents.At(slot).Has(residents.Unscored))
 		s.residents.SetScores(slot, scores)
 		if live {

@@ -2,7 +2,10 @@ package actors
 
 import (
 	"fmt"
+	"runtime"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -102,6 +105,48 @@ func TestScoringInRounds(t *testing.T) {
 			}
 		}
 		require.EqualValues(t, rows, fresh)
+	})
+}
+
+// A node without spare CPU scores few rows once its scores are late, and the rest when it has CPU
+// again.
+func TestOverloadDefersScoring(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // the size of a round depends on it
+	synctest.Test(t, func(t *testing.T) {
+		const customers, perSecond = 60_000, 6000
+		scorer := newSlowScorer(time.Second / perSecond)
+		n := newTestNode(t, scorer)
+		var saturated atomic.Bool
+		saturated.Store(true)
+		n.cfg.saturated = saturated.Load
+		n.start()
+		defer n.stop()
+		rowsWithin := func(d time.Duration) int {
+			before, _, _ := scorer.counts()
+			<-time.After(d)
+			after, _, _ := scorer.counts()
+			return after - before
+		}
+		n.publish(purchase("lone", "1", day1, "1.00"))
+		<-time.After(5 * time.Second)
+		require.False(t, n.host.overload.Active(), "the scores are fresh")
+
+		events := make([]*footfallv1.Event, customers)
+		for i := range events {
+			events[i] = purchase(fmt.Sprint("c", i), "1", day1, "1.00")
+		}
+		for half := range slices.Chunk(events, customers/2) {
+			n.publish(half...)
+			<-time.After(2 * time.Second)
+		}
+		require.InDelta(t, 4*overloadRows, rowsWithin(4*scoringPeriod), overloadRows/2)
+
+		saturated.Store(false)
+		<-time.After(2 * time.Second)
+		require.InDelta(t, 2*perSecond, rowsWithin(2*time.Second), 2*ScoreRows)
+		require.NoError(t, n.host.WaitIdle(t.Context(), true))
+		rows, scored, _ := scorer.counts()
+		require.Equal(t, []int{customers + 1, customers + 1}, []int{rows, scored})
 	})
 }
 

@@ -31,8 +31,8 @@ func (h *Host) States(ctx context.Context, shard int, wanted func(id string) boo
 		}
 		r.Load(expression.Audiences, id, v)
 		s = State{CustomerID: id, History: r.Source.History, Scores: s.Scores[:0], Audiences: r.Source.Audiences, At: r.Source.At, Calendar: r.Calendar}
-		for scores := v.Scores; len(scores) > 0; scores = scores[fold.ScoreBytes:] {
-			if score := fold.ReadScore(scores); int(score.Model) < len(r.Models) {
+		for score := range fold.EachScore(v.Scores) {
+			if int(score.Model) < len(r.Models) {
 				ref := r.Models[score.Model]
 				s.Scores = append(s.Scores, fold.Score{
 					Model: ref.GetModel(), Version: ref.GetVersion(), Value: score.Value, Epoch: uint64(score.Epoch), Position: score.Position, Time: score.Time,

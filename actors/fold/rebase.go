@@ -18,12 +18,11 @@ func Rebased(c messages.CustomerRecord) (messages.CustomerRecord, error) {
 	if err != nil {
 		return c, err
 	}
-	v.Scores = slices.Clone(v.Scores)
-	for at := 0; at < len(v.Scores); at += ScoreBytes {
-		s := ReadScore(v.Scores[at:])
-		s.Epoch, s.Position = 0, messages.Position{}
-		s.put(v.Scores[at:])
+	scores := slices.Collect(EachScore(v.Scores))
+	for i := range scores {
+		scores[i].Epoch, scores[i].Position = 0, messages.Position{}
 	}
+	v.Scores = appendScores(nil, scores)
 	return messages.CustomerRecord{ID: c.ID, Value: v.Append(make([]byte, 0, len(c.Value)))}, nil
 }
 

@@ -2,6 +2,7 @@ package fold
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -17,7 +18,7 @@ func TestRebased(t *testing.T) {
 	rec, _ := behavior.Apply(nil, &behavior.Event{}, cal)
 	table := &ModelTable{}
 	old := PackedScore{Model: table.Number("m", "1"), Value: .5, Epoch: 7, Position: messages.Position{Offset: 41_000, Index: 3}, Time: 9}
-	value := Value{Scores: table.Merge(nil, old), Record: rec}.Append(nil)
+	value := Value{Scores: appendScores(nil, []PackedScore{old}), Record: rec}.Append(nil)
 	before := append([]byte(nil), value...)
 
 	got, err := Rebased(messages.CustomerRecord{ID: "a", Value: value})
@@ -30,7 +31,7 @@ func TestRebased(t *testing.T) {
 
 	// The first score from the new log replaces it, although the old log's offsets were higher.
 	next := PackedScore{Model: table.Number("m", "2"), Value: .75, Epoch: 1, Position: messages.Position{Offset: 1}, Time: 9}
-	require.Equal(t, float32(.75), ReadScore(table.Merge(parts.Scores, next)).Value)
+	require.Equal(t, float32(.75), table.merge(slices.Collect(EachScore(parts.Scores)), next)[0].Value)
 
 	_, err = Rebased(messages.CustomerRecord{ID: "a", Value: []byte{9}})
 	require.Error(t, err)

@@ -2,6 +2,7 @@ package fold
 
 import (
 	"encoding/binary"
+	"iter"
 	"math"
 	"slices"
 
@@ -20,15 +21,26 @@ type Score struct {
 	Time int64
 }
 
-// ScoreBytes is the size of an encoded score:
+// The encoded scores of a customer follow each other. Each is
 //
-//	model u16 │ outdated u8 │ spare │ value f32 │ epoch u32 │ index u32 │ offset u64 │ time i64
+//	model u16 │ outdated u8 │ stamped u8 │ value f32
 //
-// model is an index into the shard's list of model versions. For outdated, see [Outdated].
-const ScoreBytes = 32
-
-// maxScores bounds the scores of a customer.
-const maxScores = 64
+// and, if stamped is 1, the state that was scored:
+//
+//	epoch u32 │ index u32 │ offset u64 │ time i64
+//
+// A score without a stamp has that of the score before it. Models usually score a customer together,
+// so six scores take 72 bytes. model is an index into the shard's list of model versions. For
+// outdated, see [Outdated].
+const (
+	// ScoreBytes is the size of a score without its stamp. Encoded scores take a multiple of it.
+	ScoreBytes = 8
+	stampBytes = 3 * ScoreBytes
+	// maxScores bounds the scores of a customer, so that one byte can count their ScoreBytes.
+	maxScores = math.MaxUint8 * ScoreBytes / (ScoreBytes + stampBytes)
+	// usualScores is the number of scores that need no allocation.
+	usualScores = 8
+)
 
 // PackedScore is a [Score] whose model version is a number in a [ModelTable].
 type PackedScore struct {
@@ -39,27 +51,40 @@ type PackedScore struct {
 	Time     int64
 }
 
-func (s PackedScore) put(b []byte) {
-	binary.LittleEndian.PutUint16(b, s.Model)
-	binary.LittleEndian.PutUint16(b[2:], 0)
-	binary.LittleEndian.PutUint32(b[4:], math.Float32bits(s.Value))
-	binary.LittleEndian.PutUint32(b[8:], s.Epoch)
-	binary.LittleEndian.PutUint32(b[12:], s.Position.Index)
-	binary.LittleEndian.PutUint64(b[16:], s.Position.Offset)
-	binary.LittleEndian.PutUint64(b[24:], uint64(s.Time))
+// appendScores appends the encoding of scores that are not outdated.
+func appendScores(b []byte, scores []PackedScore) []byte {
+	le := binary.LittleEndian
+	for i, s := range scores {
+		var stamped byte
+		if i == 0 || s.Epoch != scores[i-1].Epoch || s.Position != scores[i-1].Position || s.Time != scores[i-1].Time {
+			stamped = 1
+		}
+		b = le.AppendUint32(append(le.AppendUint16(b, s.Model), 0, stamped), math.Float32bits(s.Value))
+		if stamped == 1 {
+			b = le.AppendUint32(le.AppendUint32(b, s.Epoch), s.Position.Index)
+			b = le.AppendUint64(le.AppendUint64(b, s.Position.Offset), uint64(s.Time))
+		}
+	}
+	return b
 }
 
-// ReadScore decodes the score at the start of b.
-func ReadScore(b []byte) PackedScore {
-	return PackedScore{
-		Model: binary.LittleEndian.Uint16(b),
-		Value: math.Float32frombits(binary.LittleEndian.Uint32(b[4:])),
-		Epoch: binary.LittleEndian.Uint32(b[8:]),
-		Position: messages.Position{
-			Index:  binary.LittleEndian.Uint32(b[12:]),
-			Offset: binary.LittleEndian.Uint64(b[16:]),
-		},
-		Time: int64(binary.LittleEndian.Uint64(b[24:])),
+// EachScore yields the encoded scores of a customer.
+func EachScore(scores []byte) iter.Seq[PackedScore] {
+	return func(yield func(PackedScore) bool) {
+		le := binary.LittleEndian
+		var s PackedScore
+		for b := scores; len(b) >= ScoreBytes; {
+			stamped := b[3] == 1
+			s.Model, s.Value = le.Uint16(b), math.Float32frombits(le.Uint32(b[4:]))
+			if b = b[ScoreBytes:]; stamped && len(b) >= stampBytes {
+				s.Epoch, s.Time = le.Uint32(b), int64(le.Uint64(b[16:]))
+				s.Position = messages.Position{Index: le.Uint32(b[4:]), Offset: le.Uint64(b[8:])}
+				b = b[stampBytes:]
+			}
+			if !yield(s) {
+				return
+			}
+		}
 	}
 }
 
@@ -103,42 +128,31 @@ func (t *ModelTable) Number(model, version string) uint16 {
 	return uint16(len(t.Refs) - 1)
 }
 
-// find returns the offset of the score of any version of a model; -1 if there is none. It first
-// looks for the same version, which needs no comparison of names.
-func (t *ModelTable) find(scores []byte, number uint16) int {
-	for at := 0; at < len(scores); at += ScoreBytes {
-		if binary.LittleEndian.Uint16(scores[at:]) == number {
-			return at
-		}
+// merge adds s to the scores of a customer. It replaces an older score of any version of the same
+// model; an older s changes nothing.
+func (t *ModelTable) merge(scores []PackedScore, s PackedScore) []PackedScore {
+	// The same version needs no comparison of names.
+	i := slices.IndexFunc(scores, func(old PackedScore) bool { return old.Model == s.Model })
+	if i < 0 {
+		i = slices.IndexFunc(scores, func(old PackedScore) bool { return t.Refs[old.Model].GetModel() == t.Refs[s.Model].GetModel() })
 	}
-	for at := 0; at < len(scores); at += ScoreBytes {
-		if t.Refs[binary.LittleEndian.Uint16(scores[at:])].GetModel() == t.Refs[number].GetModel() {
-			return at
-		}
+	switch {
+	case i < 0 && len(scores) < maxScores:
+		return append(scores, s)
+	case i >= 0 && s.supersedes(scores[i]):
+		scores[i] = s
 	}
-	return -1
+	return scores
 }
 
-// Merge adds s to the encoded scores of a customer. It replaces an older score of the same model;
-// an older s changes nothing.
-func (t *ModelTable) Merge(scores []byte, s PackedScore) []byte {
-	if at := t.find(scores, s.Model); at >= 0 {
-		if s.supersedes(ReadScore(scores[at:])) {
-			s.put(scores[at:])
-		}
-		return scores
+// MergeRow appends to dst the encoded scores of a customer, merged with the values that models gave
+// one row of a request. numbers has the numbers of the models, and s the other fields of the new
+// scores.
+func (t *ModelTable) MergeRow(dst, scores []byte, models []messages.ModelScores, numbers []uint16, row int, s PackedScore) []byte {
+	all := make([]PackedScore, 0, usualScores)
+	for old := range EachScore(scores) {
+		all = append(all, old)
 	}
-	if len(scores) >= maxScores*ScoreBytes {
-		return scores
-	}
-	var b [ScoreBytes]byte
-	s.put(b[:])
-	return append(scores, b[:]...)
-}
-
-// MergeRow merges the values that models gave one row of a request. numbers has the numbers of the
-// models, and s the other fields of the scores.
-func (t *ModelTable) MergeRow(scores []byte, models []messages.ModelScores, numbers []uint16, row int, s PackedScore) []byte {
 	for j := range models {
 		value, chosen := row, true
 		if rows := models[j].Rows; rows != nil {
@@ -146,17 +160,16 @@ func (t *ModelTable) MergeRow(scores []byte, models []messages.ModelScores, numb
 		}
 		if chosen {
 			s.Model, s.Value = numbers[j], models[j].Values[value]
-			scores = t.Merge(scores, s)
+			all = t.merge(all, s)
 		}
 	}
-	return scores
+	return appendScores(dst, all)
 }
 
 // Decode returns the scores with the names of their models.
 func (t *ModelTable) Decode(scores []byte) []Score {
 	out := make([]Score, 0, len(scores)/ScoreBytes)
-	for at := 0; at < len(scores); at += ScoreBytes {
-		s := ReadScore(scores[at:])
+	for s := range EachScore(scores) {
 		if int(s.Model) >= len(t.Refs) {
 			continue
 		}

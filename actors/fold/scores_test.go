@@ -1,9 +1,11 @@
 package fold
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 
 	"footfall/messages"
 )
@@ -29,11 +31,32 @@ func TestMergeKeepsNewestScore(t *testing.T) {
 		{at(churn2, 11, 6, .6), []Score{{Model: "churn_risk", Version: "2", Value: .6}}},
 		{at(buy, 1, 1, .7), []Score{{Model: "churn_risk", Version: "2", Value: .6}, {Model: "purchase_prediction", Version: "1", Value: .7}}},
 	} {
-		scores = table.Merge(scores, step.score)
+		s := step.score
+		scores = table.MergeRow(nil, scores, []messages.ModelScores{{Values: []float32{s.Value}}}, []uint16{s.Model}, 0, s)
 		got := table.Decode(scores)
 		for i := range got {
 			got[i].Epoch, got[i].Position, got[i].Time = 0, messages.Position{}, 0
 		}
 		require.Equal(t, step.want, got)
 	}
+}
+
+// TestScoresShareStamps checks that each score keeps the state that it was computed from, and that
+// scores of the same state store it once.
+func TestScoresShareStamps(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		want := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) PackedScore {
+			bit := func(name string) uint32 { return rapid.Uint32Range(0, 1).Draw(t, name) }
+			return PackedScore{
+				Model: rapid.Uint16().Draw(t, "model"), Value: rapid.Float32Range(-1, 1).Draw(t, "value"), Epoch: bit("epoch"),
+				Position: messages.Position{Offset: uint64(bit("offset")) << 60, Index: bit("index")}, Time: -int64(bit("time")),
+			}
+		}), 1, maxScores).Draw(t, "scores")
+		v, err := SplitValue("a", Value{Scores: appendScores(nil, want)}.Append(nil))
+		require.NoError(t, err)
+		require.False(t, Outdated(v.Scores))
+		SetOutdated(v.Scores, true)
+		require.Equal(t, want, slices.Collect(EachScore(v.Scores)))
+	})
+	require.Len(t, appendScores(nil, slices.Repeat([]PackedScore{{Epoch: 1, Time: 2}}, 6)), 72)
 }

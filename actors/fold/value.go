@@ -20,13 +20,13 @@ type Value struct {
 
 // The value of a customer in the store:
 //
-//	version 2 │ number of scores │ length of the memberships (uvarint) │ scores │ memberships │ record
+//	format 4 │ length of the scores ÷ 8 │ length of the memberships (uvarint) │ scores │ memberships │ record
 //
-// Customers without memberships use format 1, which omits the length and the memberships. An erased
+// Customers without memberships use format 3, which omits the length and the memberships. An erased
 // customer has an empty record until its exits from all audiences are committed.
 const (
-	formatWithMemberships = 2
-	formatPlain           = 1
+	formatWithMemberships = 4
+	formatPlain           = 3
 )
 
 // Empty reports whether the value has neither record nor memberships, and so can be deleted.
@@ -71,10 +71,10 @@ func SplitValue(id string, value []byte) (v Value, err error) {
 		}
 		state, at = int(size), at+n
 	default:
-		return v, corruptValueError(id, "value version %d: this program reads versions up to %d", value[0], formatWithMemberships)
+		return v, corruptValueError(id, "value version %d: this program reads versions %d and %d", value[0], formatPlain, formatWithMemberships)
 	}
 	if at+scores+state > len(value) {
-		return v, corruptValueError(id, "%d bytes cannot hold %d scores and %d bytes of memberships", len(value), value[1], state)
+		return v, corruptValueError(id, "%d bytes cannot hold %d bytes of scores and %d of memberships", len(value), scores, state)
 	}
 	rest := value[at:]
 	return Value{rest[:scores:scores], audiences.State(rest[scores : scores+state : scores+state]), behavior.Record(rest[scores+state:])}, nil

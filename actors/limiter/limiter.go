@@ -21,6 +21,7 @@ import (
 //
 // Invariants:
 //  1. At most MaxWrites permits are granted, and a due one only while fewer than MaxDue are.
+//     None is granted while the granted ones have MaxBytes.
 //  2. Permits of a queue are granted in the order of their requests.
 //  3. Every permit is released once.
 //
@@ -32,6 +33,7 @@ type Limiter struct {
 
 type permitQueue struct {
 	granted        int
+	bytes          int64 // of the granted permits
 	requested, due []*Permit
 }
 
@@ -41,6 +43,9 @@ const (
 	// MaxWrites limits all checkpoints per database, including requested ones. The remaining
 	// connections are left for reads.
 	MaxWrites = 8
+	// MaxBytes limits the memory of the checkpoints per database, which are copies of customers. The
+	// last one may exceed it.
+	MaxBytes = 32 << 20
 )
 
 // Permit allows a shard to write one checkpoint.
@@ -50,6 +55,8 @@ type Permit struct {
 	// Requested is set if a caller waits for the checkpoint. Only the limiter changes it once the
 	// permit is acquired.
 	Requested bool
+	// Bytes is the estimated size of the checkpoint.
+	Bytes int64
 	// Notify is called once if the permit is granted later than it is requested. It must not block.
 	Notify func()
 
@@ -102,6 +109,7 @@ func (l *Limiter) Release(p *Permit) {
 		return
 	}
 	q.granted--
+	q.bytes -= p.Bytes
 	q.grant(nil)
 }
 
@@ -110,6 +118,8 @@ func (q *permitQueue) grant(caller *Permit) (granted bool) {
 	for {
 		var from *[]*Permit
 		switch {
+		case q.bytes >= MaxBytes:
+			return granted
 		case len(q.requested) > 0 && q.granted < MaxWrites:
 			from = &q.requested
 		case len(q.due) > 0 && q.granted < MaxDue:
@@ -121,6 +131,7 @@ func (q *permitQueue) grant(caller *Permit) (granted bool) {
 		*from = slices.Delete(*from, 0, 1)
 		p.granted = true
 		q.granted++
+		q.bytes += p.Bytes
 		if p == caller {
 			granted = true
 		} else {

@@ -124,3 +124,18 @@ func TestLimiterAgainstModel(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeCheckpointsWaitForMemory(t *testing.T) {
+	limiter, notified := New(1), 0
+	permit := func(bytes int64) *Permit {
+		return &Permit{Requested: true, Bytes: bytes, Notify: func() { notified++ }}
+	}
+	first, second := permit(MaxBytes/2), permit(2*MaxBytes)
+	require.True(t, limiter.Acquire(first))
+	require.True(t, limiter.Acquire(second), "no checkpoint is too large")
+	require.False(t, limiter.Acquire(permit(1)))
+	limiter.Release(first)
+	require.Zero(t, notified)
+	limiter.Release(second)
+	require.Equal(t, 1, notified)
+}

@@ -12,7 +12,8 @@ import "time"
 //   - its oldest change has waited for 18 intervals or three minutes.
 //
 // A standalone node also waits for the end of an import, after which it stores the memberships of
-// all imported customers. A cluster does not, because a takeover must stay quick.
+// all imported customers, and for three intervals while it is overloaded. A cluster does not, because
+// a takeover must stay quick.
 type Schedule struct {
 	interval time.Duration
 	// next is the earliest time of the next checkpoint.
@@ -37,6 +38,8 @@ type Backlog struct {
 	Awaited bool
 	// Importing is set until the audiences have been evaluated after a large import.
 	Importing bool
+	// Overloaded is set while the node has too little CPU for its events.
+	Overloaded bool
 	// Standalone is set unless the shard belongs to a cluster.
 	Standalone bool
 }
@@ -52,6 +55,8 @@ const (
 	// alert FootfallCheckpointOld.
 	maxIntervals = 18
 	maxDelay     = 3 * time.Minute
+	// overloadIntervals is the wait of a change on an overloaded standalone node.
+	overloadIntervals = 3
 )
 
 // NewSchedule returns the schedule of one of a number of shards. Their first checkpoints are spread
@@ -82,7 +87,7 @@ func (s *Schedule) IsDue(now time.Time, b Backlog) bool {
 		return false
 	case b.Awaited, now.Sub(s.firstChange) >= min(maxIntervals*s.interval, maxDelay):
 		return true
-	case b.Importing && b.Standalone:
+	case b.Standalone && (b.Importing || b.Overloaded && now.Sub(s.firstChange) < overloadIntervals*s.interval):
 		return false
 	default:
 		return b.Work-s.saved >= maxReplay || now.Sub(s.lastChange) >= s.interval/2

@@ -23,6 +23,8 @@ func TestSchedule(t *testing.T) {
 		{"standalone", Backlog{Standalone: true}, MaxStandaloneReplay / 64, 100, []int{64, 105}},
 		{"awaited", Backlog{Awaited: true, Importing: true, Standalone: true}, 1, 25, []int{10, 20, 30}},
 		{"import", Backlog{Importing: true, Standalone: true}, MaxStandaloneReplay, 100, []int{181}},
+		{"overload", Backlog{Overloaded: true, Standalone: true}, MaxStandaloneReplay, 70, []int{31, 62, 93}},
+		{"overload in a cluster", Backlog{Overloaded: true}, MaxStandaloneReplay, 25, []int{10, 20, 30}},
 		{"import in a cluster", Backlog{Importing: true}, MaxStandaloneReplay, 25, []int{10, 20, 30}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

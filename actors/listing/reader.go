@@ -39,8 +39,7 @@ func (r *Reader) Load(needs expression.Needs, id string, v fold.Value) {
 		ID: id, History: r.History(id, v.Record), Calendar: r.Calendar, At: r.AsOf(v.Record.LastEvent(), r.Now), Gaps: r.Gaps, Value: r.Value,
 		Catalogue: r.Catalogue, Scores: s.Scores[:0],
 	}
-	for scores := v.Scores; len(scores) > 0; scores = scores[fold.ScoreBytes:] {
-		score := fold.ReadScore(scores)
+	for score := range fold.EachScore(v.Scores) {
 		if int(score.Model) >= len(r.Models) {
 			continue
 		}

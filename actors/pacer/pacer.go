@@ -1,5 +1,6 @@
 // Package pacer gathers the work of a node's shards into rounds. A run of a model has a fixed cost
 // of dozens of rows, so the shards offer their rows at the same moment, a few times a second.
+// [Overload] tells them when to offer fewer.
 package pacer
 
 import (

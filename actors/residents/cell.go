@@ -39,9 +39,9 @@ const (
 // Pinned are the flags that prevent eviction.
 const Pinned = Changed | InCheckpoint | Scoring | Deciding
 
-func (c Cell) capacity() int   { return int(binary.LittleEndian.Uint32(c)) }
-func (c Cell) idLen() int      { return int(binary.LittleEndian.Uint16(c[4:])) }
-func (c Cell) scoreCount() int { return int(c[7]) }
+func (c Cell) capacity() int  { return int(binary.LittleEndian.Uint32(c)) }
+func (c Cell) idLen() int     { return int(binary.LittleEndian.Uint16(c[4:])) }
+func (c Cell) scoresLen() int { return int(c[7]) * fold.ScoreBytes }
 
 // RecordLen returns the length of the record.
 func (c Cell) RecordLen() int { return int(binary.LittleEndian.Uint32(c[8:])) }
@@ -62,12 +62,12 @@ func (c Cell) ID() []byte { return c[cellHeader : cellHeader+c.idLen()] }
 // Scores returns the encoded scores, as a part of the cell.
 func (c Cell) Scores() []byte {
 	at := cellHeader + c.idLen()
-	return c[at : at+c.scoreCount()*fold.ScoreBytes]
+	return c[at : at+c.scoresLen()]
 }
 
 // Memberships returns the packed memberships, as a part of the cell.
 func (c Cell) Memberships() audiences.State {
-	at := cellHeader + c.idLen() + c.scoreCount()*fold.ScoreBytes
+	at := cellHeader + c.idLen() + c.scoresLen()
 	return audiences.State(c[at : at+c.MembershipsLen()])
 }
 
@@ -121,7 +121,7 @@ func (c Cell) SetDue(v uint32) { binary.LittleEndian.PutUint32(c[20:], v) }
 func (c Cell) need() int { return c.recordStart() + c.RecordLen() }
 
 func (c Cell) recordStart() int {
-	return cellHeader + c.idLen() + c.scoreCount()*fold.ScoreBytes + c.MembershipsLen()
+	return cellHeader + c.idLen() + c.scoresLen() + c.MembershipsLen()
 }
 
 // Record returns the folded state; the spare bytes of the cell are its capacity.

@@ -24,7 +24,8 @@ import (
 // A record changes in place while it fits its cell. One that outgrows it moves to the end of the
 // head segment and leaves a hole. Once holes and spare bytes exceed a third of the memory,
 // compaction moves the customers of the emptiest segments into the head segment, as in
-// log-structured memory. An idle shard compacts down to a twentieth, and leaves fewer spare bytes.
+// log-structured memory. Periodic steps compact down to a twelfth, in an idle shard to a twentieth,
+// and leave fewer spare bytes.
 //
 // Invariants:
 //  1. index and slots name exactly the live cells, each once.
@@ -393,6 +394,7 @@ const (
 	wasteBusy, spareBusy = 3, 256
 	wasteIdle, spareIdle = 20, 8
 	wasteTight           = 8
+	wasteSteady          = 12
 )
 
 // Compact compacts as far as is worthwhile for a busy shard.
@@ -407,6 +409,17 @@ func (r *Table) CompactIdle() { r.compact(wasteIdle, spareIdle, idleSegments) }
 
 // CompactTight takes one step towards holes of an eighth, for a shard that is short of memory.
 func (r *Table) CompactTight() { r.compact(wasteTight, spareIdle, idleSegments) }
+
+// CompactSteady takes one step towards holes of a twelfth, for a shard that is folding events. A
+// table that keeps pace copies each byte of a hole several times, so call it periodically: that
+// bounds its CPU time at any rate of events. Holes below steadySlack are not worth it.
+func (r *Table) CompactSteady() {
+	if r.used-r.live > steadySlack {
+		r.compact(wasteSteady, spareIdle, idleSegments)
+	}
+}
+
+const steadySlack = 1 << 20
 
 // compact empties up to maxSegments segments, until holes and spare bytes are at most 1/nth of the
 // memory.

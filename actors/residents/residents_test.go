@@ -149,3 +149,28 @@ func TestCompactionEnds(t *testing.T) {
 		require.LessOrEqual(t, r.Allocated(), r.Size()*3/2+3*segmentBytes, name)
 	}
 }
+
+// Growing customers leave holes, which periodic steps keep small. The steps end.
+func TestSteadyCompaction(t *testing.T) {
+	const customers = 15_000
+	r := New()
+	for i := range customers {
+		r.Add(fmt.Sprint(i), fold.Value{Record: make(behavior.Record, 1000)})
+	}
+	for range 10 {
+		r.CompactIdle()
+	}
+	for i := range uint32(customers) {
+		slot := i * 7919 % customers
+		c := r.Reserve(slot)
+		r.SetRecord(slot, c, c.Record()[:c.RecordLen()+100])
+		if r.Compact(); i%100 == 0 {
+			r.CompactSteady()
+		}
+	}
+	r.CompactSteady()
+	require.Less(t, r.Allocated(), r.Size()*9/8)
+	before := slices.Clone(r.slots)
+	r.CompactSteady()
+	require.True(t, slices.Equal(before, r.slots), "a second compaction has moved customers")
+}

@@ -48,8 +48,8 @@ func value(i int) []byte {
 	cal := behavior.NewCalendar(time.UTC)
 	rec, _ := behavior.Apply(nil, &behavior.Event{ID: uint64(i) + 1, Time: 1_483_272_000_000 + int64(i)}, cal)
 	score := make([]byte, 32)
-	score[7], score[8], score[16] = 0x3f, 7, 0xa0
-	return slices.Concat([]byte{1, 1}, score, rec)
+	score[3], score[7], score[8], score[16] = 1, 0x3f, 7, 0xa0
+	return slices.Concat([]byte{3, 4}, score, rec)
 }
 
 // fill writes customers and dead letters to an empty storage, like a node does. With several
@@ -115,7 +115,7 @@ func addWalkIn(t *testing.T, s *storage.Storage, shards int) int {
 		})
 	}
 	require.True(t, rec.Paged())
-	stored := func(rec behavior.Record) []byte { return slices.Concat([]byte{1, 0}, rec) }
+	stored := func(rec behavior.Record) []byte { return slices.Concat([]byte{3, 0}, rec) }
 	records := []messages.CustomerRecord{
 		{ID: "till", Value: stored(rec)},
 		{ID: "guest:2", Value: value(1)},
@@ -659,7 +659,7 @@ func shopper(i int) []byte {
 			Lines: []behavior.Line{{ProductID: fmt.Sprint("p-", day%7), Department: "DELI", Amount: int64(i%90+1) * 10_000}},
 		}, cal)
 	}
-	return slices.Concat([]byte{1, 4}, make([]byte, 4*32), rec)
+	return slices.Concat([]byte{3, 9}, make([]byte, 9*8), rec)
 }
 
 // BenchmarkRestore copies a million customers from an archive and compares them.

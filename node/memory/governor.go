@@ -61,7 +61,7 @@ const (
 	interval = 250 * time.Millisecond
 	// garbageBytes is how much garbage may collect, unless the limit is near. Less would make
 	// collections frequent.
-	garbageBytes = 128 * mib
+	garbageBytes = 96 * mib
 	// minGarbageBytes keeps the collector from running all the time while customers are evicted.
 	minGarbageBytes = 32 * mib
 	// regrowSteps is the number of intervals in which the customers regain about two thirds of free
