@@ -25,6 +25,7 @@ import (
 	"footfall/actors/pacer"
 	"footfall/actors/residents"
 	"footfall/actors/resync"
+	"footfall/actors/sales"
 	"footfall/actors/telemetry"
 	"footfall/behavior"
 	"footfall/behavior/value"
@@ -131,7 +132,7 @@ func NewHost(cfg Config, log store.Log, store Store, scorer Scorer) (*Host, erro
 	for id := range cfg.Shards {
 		s := &shard{
 			id: id, host: h, logger: cfg.Logger.With("shard", id),
-			poison: map[messages.Position]string{}, deadLetters: make(chan struct{}, 1), committed: make(chan struct{}, 1), residents: residents.New(), sales: newSalesCache(), status: Status{Shard: id},
+			poison: map[messages.Position]string{}, deadLetters: make(chan struct{}, 1), committed: make(chan struct{}, 1), residents: residents.New(), sales: sales.NewCache(), status: Status{Shard: id},
 		}
 		s.checkpoints.shard, s.loader.shard, s.relays.shard = s, s, s
 		s.pid = h.system.Root.Spawn(actor.PropsFromProducer(func() actor.Actor { return s }, mailboxes))
@@ -222,7 +223,7 @@ func (h *Host) stop(ctx context.Context) error {
 			errs = append(errs, fmt.Errorf("stop shard %d: %w", s.id, err))
 		}
 		s.background.Wait()
-		s.standby.close()
+		s.standby.Close()
 	}
 	for i := range h.committers {
 		h.committers[i].Wait()

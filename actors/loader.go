@@ -333,7 +333,7 @@ func (l *loader) evictCustomer(slot uint32) bool {
 		s.pipeline.sweep.missed = true
 	}
 	id := bytesString(c.ID())
-	s.sales.onEvicted(residents.Hash(id), c.Record())
+	s.sales.OnEvicted(residents.Hash(id), c.Record())
 	delete(s.inbox.absent, id)
 	r.Evict(slot)
 	l.moves++

@@ -97,11 +97,11 @@ func (n *testNode) memberships(customers int) map[[2]string]audiences.Member {
 // some of the lost transitions, events arrive during the outage, most customers are passivated, and
 // owners crash during the resynchronisation.
 func TestResync(t *testing.T) {
-	eachSeed(t, local.Size[uint64](1, 12), 7, testResync)
+	eachSeed(t, local.Size[uint64](1, 6), 7, testResync)
 }
 
 func testResync(t *testing.T, rnd *rand.Rand) {
-	const customers = 400
+	customers := local.Size(400, 3000)
 	n, primary := newAudienceNode(t)
 	replica, err := pebblestore.Open(t.TempDir(), pebblestore.Options{})
 	require.NoError(t, err)
@@ -135,7 +135,7 @@ func testResync(t *testing.T, rnd *rand.Rand) {
 	now := day1
 	order := func() {
 		var events []*footfallv1.Event
-		for range 300 {
+		for range customers * 3 / 4 {
 			now = now.Add(time.Second)
 			events = append(events, purchase(fmt.Sprint("c", rnd.IntN(customers)), fmt.Sprint("e", rnd.Uint64()), now, "1.00"))
 		}

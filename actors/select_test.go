@@ -13,6 +13,7 @@ import (
 
 	"footfall/actors/audiences/expression"
 	"footfall/actors/listing"
+	"footfall/actors/sales"
 	"footfall/behavior"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -162,13 +163,13 @@ func TestSales(t *testing.T) {
 	var cents, orders int64
 	check := func(day string, wantOrders, wantCents int64) {
 		t.Helper()
-		var sum DaySales
+		var sum sales.Day
 		for shard := range n.cfg.Shards {
 			days, _, err := n.host.Sales(t.Context(), shard)
 			require.NoError(t, err)
 			for _, d := range days {
 				if behavior.FormatDate(d.Day) == day {
-					sum.add(d)
+					sum.Orders, sum.Revenue = sum.Orders+d.Orders, sum.Revenue+d.Revenue
 				}
 			}
 		}
@@ -191,9 +192,7 @@ func TestSales(t *testing.T) {
 		_, err := n.host.Ask(t.Context(), fmt.Sprintf("c%05d", i))
 		require.NoError(t, err)
 	}
-	for shard := range n.cfg.Shards {
-		n.host.shards[shard].sales.refreshedAt = time.Time{} // as if a second had passed
-	}
+	<-time.After(sales.RefreshInterval)
 	check("2017-01-01", orders, cents)
 	events = nil
 	for i := range 40 {

@@ -15,6 +15,8 @@ import (
 	"footfall/actors/pages"
 	"footfall/actors/residents"
 	"footfall/actors/resync"
+	"footfall/actors/sales"
+	"footfall/actors/standby"
 	"footfall/actors/telemetry"
 	"footfall/messages"
 )
@@ -87,7 +89,7 @@ type shard struct {
 	work        telemetry.Work
 	counter     processCounter
 
-	standby standby
+	standby standby.Slot
 	// deadLetters receives a value after a checkpoint with dead letters.
 	deadLetters chan struct{}
 	// committed receives a value after a commit of transitions. sizes has the current sizes of the
@@ -99,7 +101,7 @@ type shard struct {
 	mailed     atomic.Int64 // messages in the mailbox
 	queries    atomic.Int64
 	walks      atomic.Int64
-	sales      *salesCache
+	sales      *sales.Cache
 	lastTick   atomicDay
 
 	// settled is set while the shard has no work that waits for a deadline or a retry.

@@ -9,6 +9,7 @@ import (
 	"footfall/actors/fold"
 	"footfall/actors/listing"
 	"footfall/actors/logscan"
+	"footfall/actors/sales"
 	"footfall/behavior"
 	"footfall/behavior/catalogue"
 	"footfall/behavior/value"
@@ -50,7 +51,7 @@ type QueryHost interface {
 	// Select returns the matching customers of a shard.
 	Select(ctx context.Context, shard int, sel *listing.Request) (*listing.Page, error)
 	// Sales returns the orders of a shard by day.
-	Sales(ctx context.Context, shard int) (days []actors.DaySales, today int32, err error)
+	Sales(ctx context.Context, shard int) (days []sales.Day, today int32, err error)
 	// Catalogue returns the product catalogue.
 	Catalogue() *catalogue.Catalogue
 	// Value returns the parameters of forecasts, or nil if there are none yet.

@@ -30,6 +30,7 @@ import (
 	"footfall/actors/fold"
 	"footfall/actors/listing"
 	"footfall/actors/logscan"
+	"footfall/actors/sales"
 	"footfall/behavior"
 	"footfall/behavior/catalogue"
 	"footfall/behavior/value"
@@ -208,7 +209,7 @@ func (h *scripted) Select(context.Context, int, *listing.Request) (*listing.Page
 
 func (h *scripted) FindNames(context.Context, int, *expression.NameFinder) error { return h.askErr }
 
-func (h *scripted) Sales(context.Context, int) ([]actors.DaySales, int32, error) {
+func (h *scripted) Sales(context.Context, int) ([]sales.Day, int32, error) {
 	return nil, 0, h.askErr
 }
 

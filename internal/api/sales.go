@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"footfall/actors"
+	"footfall/actors/sales"
 	"footfall/behavior"
 	"footfall/internal/api/routing"
 	"footfall/messages"
@@ -23,15 +23,15 @@ func (s *Customers) GetSales(ctx context.Context, r *footfallv1.GetSalesRequest)
 	switch {
 	case days == 0:
 		days = defaultSalesDays
-	case days > actors.SalesDays:
-		return nil, &messages.FieldError{Field: "days", Reason: fmt.Sprintf("must be at most %d", actors.SalesDays)}
+	case days > sales.Days:
+		return nil, &messages.FieldError{Field: "days", Reason: fmt.Sprintf("must be at most %d", sales.Days)}
 	}
 	out := &footfallv1.Sales{Currency: s.id.Currency}
 	var (
 		wg    sync.WaitGroup
 		mu    sync.Mutex
 		today int32
-		sums  = map[int32]actors.DaySales{}
+		sums  = map[int32]sales.Day{}
 		fatal error
 	)
 	for shard := range s.id.Shards {

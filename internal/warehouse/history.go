@@ -33,8 +33,8 @@ type historyRequest struct {
 }
 
 const (
-	// maxHistoryRows bounds the rows, and so the memory, of one pass over the files.
-	maxHistoryRows = 1 << 20
+	// maxMemberships bounds the memory of one pass over the files to about 50 MB.
+	maxMemberships = 1_500_000
 	// loadTimeout is how long Read waits for the list of a shard's files.
 	loadTimeout = 10 * time.Second
 )
@@ -97,7 +97,7 @@ func (h *History) serve(ctx context.Context, requests map[int]*historyRequest) {
 	files = slices.DeleteFunc(files, func(f FileInfo) bool {
 		return f.Table != Transitions.Name || f.Shard != AllShards && requests[f.Shard] == nil
 	})
-	err := readHistory(ctx, h.Writer.Warehouse, files, requests, maxHistoryRows)
+	err := readHistory(ctx, h.Writer.Warehouse, files, requests, maxMemberships)
 	for _, r := range requests {
 		r.err = errors.Join(r.err, err)
 	}
@@ -115,20 +115,17 @@ type transitionKey struct {
 // lastSequences has the sequences of a membership's last entry and last exit, 0 for none.
 type lastSequences struct{ entry, exit int64 }
 
-// readHistory serves requests from files, in passes over about maxRows rows each. The rows of a
-// membership are in no order across files, so a pass first finds the last ones.
-func readHistory(ctx context.Context, w *Warehouse, files []FileInfo, requests map[int]*historyRequest, maxRows int64) error {
-	var total int64
-	for _, f := range files {
-		total += f.Rows
-	}
-	seed, passes := maphash.MakeSeed(), uint64(total/maxRows+1)
+// readHistory serves requests from files, in passes over at most about limit memberships each. The
+// rows of a membership are in no order across files, so a pass first finds the last ones.
+func readHistory(ctx context.Context, w *Warehouse, files []FileInfo, requests map[int]*historyRequest, limit int) error {
+	seed := maphash.MakeSeed()
 	hash := func(customer, audience string) uint64 { return maphash.Comparable(seed, [2]string{customer, audience}) }
-	for pass := range passes {
+	for pass, passes := uint64(0), uint64(1); pass < passes; {
 		last := map[uint64]lastSequences{}
+		tooMany := func() bool { return pass == 0 && len(last) > limit }
 		relevant, err := readEach(ctx, w, files, func(t *transitionKey) bool {
 			r, key := requests[int(t.Shard)], hash(t.CustomerID, t.Audience)
-			if r == nil || t.Sequence <= r.after || key%passes != pass {
+			if r == nil || t.Sequence <= r.after || key%passes != pass || tooMany() {
 				return false
 			}
 			l := last[key]
@@ -143,6 +140,11 @@ func readHistory(ctx context.Context, w *Warehouse, files []FileInfo, requests m
 		if err != nil {
 			return err
 		}
+		if tooMany() {
+			passes *= 2
+			continue
+		}
+		pass++
 		_, err = readEach(ctx, w, relevant, func(t *Transition) bool {
 			if r := requests[int(t.Shard)]; r != nil && r.err == nil {
 				r.err = r.emit(t, last[hash(t.CustomerID, t.Audience)])

@@ -40,7 +40,7 @@ func TestReadHistory(t *testing.T) {
 		got[id] = append(got[id], tr.GetChange()+" "+tr.GetId())
 		return nil
 	}
-	require.NoError(t, readHistory(t.Context(), w, files, map[int]*historyRequest{0: {after: 10, each: each}, 1: {each: each}}, 4))
+	require.NoError(t, readHistory(t.Context(), w, files, map[int]*historyRequest{0: {after: 10, each: each}, 1: {each: each}}, 1))
 	require.Equal(t, map[string][]string{
 		"returned": {"entered 15"}, "passed": {"entered 13", "left 13"}, "left": {"left 17"}, "other": {"entered 18"},
 	}, got)
