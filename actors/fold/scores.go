@@ -29,7 +29,7 @@ type Score struct {
 //
 //	epoch u32 │ index u32 │ offset u64 │ time i64
 //
-// A score without a stamp has that of the score before it. Models usually score a customer together,
+// A score without a stamp shares the previous one. Models usually score a customer together,
 // so six scores take 72 bytes. model is an index into the shard's list of model versions. For
 // outdated, see [Outdated].
 const (
