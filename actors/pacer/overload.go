@@ -14,7 +14,7 @@ import (
 //
 // One goroutine may call Sample, and any the other methods.
 type Overload struct {
-	// Logger is told of an overload, at most once a minute.
+	// Logger gets a warning during an overload, at most once a minute.
 	Logger *slog.Logger
 	// Saturated reports whether work waits for the CPU now. See [GoroutinesWait].
 	Saturated func() bool
