@@ -70,3 +70,13 @@ func TestShippedAudiencesTable(t *testing.T) {
 		require.Contains(t, text, "| `"+a.GetName()+"` | "+a.GetDescription()+" |\n")
 	}
 }
+
+// TestVersionsTable compares the tested versions in versions.md with the pins of conda.sh.
+func TestVersionsTable(t *testing.T) {
+	titles := map[string]string{"rabbitmq-server": "RabbitMQ", "postgresql": "PostgreSQL", "seaweedfs": "SeaweedFS"}
+	pins := regexp.MustCompile(`pin=([a-z-]+)=(\S+)`).FindAllStringSubmatch(read(t, "../tools/scripts/conda.sh"), -1)
+	require.Len(t, pins, len(titles))
+	for _, pin := range pins {
+		require.Regexp(t, `\n\| `+titles[pin[1]]+` \|[^|]*\| `+regexp.QuoteMeta(pin[2])+` \|\n`, read(t, "operate/versions.md"))
+	}
+}
