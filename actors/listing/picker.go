@@ -187,6 +187,7 @@ func (p *Picker) Page(r *Reader) *Page {
 			}
 		}
 		c.Segment, c.Audiences = r.Source.Segment, r.Audiences.Names(v.Memberships, nil)
+		slices.Sort(c.Audiences)
 		var view behavior.Snapshot
 		view.Load(v.Record, r.facts.At, r.Calendar)
 		_, c.Spend84 = view.Spend()
