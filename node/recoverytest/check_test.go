@@ -28,11 +28,9 @@ func (s *shop) requireExact(t *testing.T) {
 			s.publish(t, c.orders[0].purchase(), c.orders[len(c.orders)-1].purchase())
 		}
 	}
-	eventually(t, "the customers", s.compareCustomers)
-	eventually(t, "the catalogue", s.compareCatalogue)
-	eventually(t, "the list of all members", func(context.Context) error { return s.compareList(s.crm, anyCustomer) })
-	eventually(t, "the list of members who consent", func(context.Context) error {
-		return s.compareList(s.mail, func(c *customer) bool { return c.consents })
+	eventually(t, "customers, catalogue and lists", func(ctx context.Context) error {
+		return errors.Join(s.compareCustomers(ctx), s.compareCatalogue(ctx),
+			s.compareList(s.crm, anyCustomer), s.compareList(s.mail, func(c *customer) bool { return c.consents }))
 	})
 	s.flushWarehouse(t)
 	eventually(t, "sales by month", func(ctx context.Context) error {

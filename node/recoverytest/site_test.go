@@ -109,6 +109,7 @@ func (s *site) run(t *testing.T, env []string, program string, args ...string) s
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
+	defer logSlow(t, fmt.Sprint(args), time.Now())
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir, cmd.Env = s.dir, append(env, s.env...)
 	out, err := cmd.CombinedOutput()
@@ -123,11 +124,20 @@ func (s *site) write(t *testing.T, name, text string) string {
 	return name
 }
 
+// logSlow shows where the suite spends its time.
+func logSlow(t *testing.T, what string, began time.Time) {
+	t.Helper()
+	if took := time.Since(began); took > 5*time.Second {
+		t.Logf("%v for %s", took.Round(time.Second), what)
+	}
+}
+
 // eventually repeats a check until it passes. The pause keeps it from loading the nodes.
 func eventually(t *testing.T, what string, check func(context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
+	defer logSlow(t, what, time.Now())
 	for err := check(ctx); err != nil; {
 		select {
 		case <-ctx.Done():
