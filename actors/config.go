@@ -50,6 +50,9 @@ type Config struct {
 	// Meaning describes the values of a model version, for metrics; it may be nil.
 	Meaning func(model, version string) telemetry.Meaning
 
+	// ReadErr returns why the log of a shard is not being read, for [Status]; it may be nil.
+	ReadErr func(shard int) error
+
 	Now    func() time.Time
 	Logger *slog.Logger
 	// Health gets the results of background work; it may be nil.

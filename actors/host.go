@@ -400,6 +400,9 @@ func (h *Host) ShardStatus(shard int) Status {
 	if next := h.log.Seen(shard); next > st.Next {
 		st.Lag = next - st.Next
 	}
+	if h.cfg.ReadErr != nil && st.State != messages.ShardIdle {
+		st.LogErr = h.cfg.ReadErr(shard)
+	}
 	st.LeaseExpired = st.State == messages.ShardActive && h.hasLease != nil && !h.hasLease(shard)
 	return st
 }

@@ -31,7 +31,7 @@ type Metrics struct {
 var (
 	shardLabel    = []string{"shard"}
 	eventsDesc    = prometheus.NewDesc("footfall_shard_events_total", "Events that this process has applied to customers; events folded again after a crash count again.", shardLabel, nil)
-	lagDesc       = prometheus.NewDesc("footfall_shard_lag_messages", "Messages of the log that are not folded yet.", shardLabel, nil)
+	lagDesc       = prometheus.NewDesc("footfall_shard_lag_messages", "Messages of the log that are not folded yet; absent while the owner cannot read the log.", shardLabel, nil)
 	customersDesc = prometheus.NewDesc("footfall_shard_customers", "Customers by state: resident in memory, or passivated.", []string{"shard", "state"}, nil)
 	bytesDesc     = prometheus.NewDesc("footfall_shard_resident_bytes", "Memory of the resident customers.", shardLabel, nil)
 	ownedDesc     = prometheus.NewDesc("footfall_shard_owned", "1 if this node serves the shard, 0 while it acquires or drains it, or may not answer because its lease has ended.", shardLabel, nil)
@@ -136,7 +136,9 @@ func (st *Status) collect(out chan<- prometheus.Metric) {
 	counter(foldedDesc, float64(st.work.Bytes))
 	counter(queriesDesc, float64(st.work.Queries))
 	counter(busyDesc, st.work.Busy.Seconds())
-	gauge(lagDesc, float64(st.Lag))
+	if st.LogErr == nil {
+		gauge(lagDesc, float64(st.Lag))
+	}
 	gauge(customersDesc, float64(st.Resident), "resident")
 	gauge(customersDesc, float64(max(st.Customers, st.Resident)-st.Resident), "passivated")
 	gauge(bytesDesc, float64(st.ResidentBytes))

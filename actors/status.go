@@ -20,6 +20,8 @@ type Status struct {
 	// Next is the first offset that is not folded, Lag the number of messages from there to the end
 	// of the log.
 	Next, Lag uint64
+	// LogErr says why the log is not being read. Lag is only a lower bound then.
+	LogErr error
 	// Checkpointed is the log position of the last checkpoint: from there on the shard needs its
 	// log.
 	Checkpointed   messages.LogPosition

@@ -12,6 +12,7 @@
 //     one, and only after it was released or the lease of its owner has ended.
 //   - Shards move only when the set of members changes, and then few do. A member that is away for
 //     a while keeps its place, so that the same shards return to it.
+//   - A member that cannot reach the log hands its shards over, but only to members that can.
 //   - An owner answers only within its lease, and after a lapse only once the store has confirmed
 //     that no other node has taken the shard.
 //   - Gossip and lease continue while shards are handed over, so that the remaining shards are

@@ -25,6 +25,8 @@ type (
 	Ready struct{}
 	// DrainRequested reports that the node must hand over all its shards and stop.
 	DrainRequested struct{}
+	// LogChanged reports that the node has lost the log, or reaches it again.
+	LogChanged struct{ Lost bool }
 	// Ticked reports that time has passed. It should come every [TickInterval].
 	Ticked struct{}
 )
@@ -63,6 +65,7 @@ func (MembersChanged) event() {}
 func (PlacesRead) event()     {}
 func (Ready) event()          {}
 func (DrainRequested) event() {}
+func (LogChanged) event()     {}
 func (Ticked) event()         {}
 func (LeaseRenewed) event()   {}
 func (LeaseLost) event()      {}

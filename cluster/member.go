@@ -9,7 +9,9 @@ type Member struct {
 	// Incarnation identifies one process among all processes that have used the name.
 	Incarnation string
 	State       MemberState
-	Roles       Roles
+	// LogLost is set while the member cannot reach the log.
+	LogLost bool
+	Roles   Roles
 	// GRPC and HTTP are the addresses of its API, host:port.
 	GRPC, HTTP string
 	// Version is the version of its binary.
@@ -47,6 +49,9 @@ const (
 	MemberDraining
 	// MemberDrained gets no shards until an operator admits it, whether it runs or not.
 	MemberDrained
+	// MemberDisconnected gets no shards because it cannot reach the log while others can, or has not
+	// reached it for long enough yet.
+	MemberDisconnected
 
 	// The following states are not gossiped. Other members infer them from the member's lease.
 
@@ -56,7 +61,7 @@ const (
 	MemberMissing
 )
 
-var memberStates = [...]string{"joining", "active", "draining", "drained", "stopped", "missing"}
+var memberStates = [...]string{"joining", "active", "draining", "drained", "disconnected", "stopped", "missing"}
 
 func (s MemberState) String() string {
 	if int(s) < len(memberStates) {

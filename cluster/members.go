@@ -36,6 +36,8 @@ type MembersConfig struct {
 
 	Host  Host
 	Store store.LeaseStore
+	// LogErr is as in [ReconcilerConfig].
+	LogErr func() error
 	// Now must be monotonic, and should advance while the process is suspended: the lease expires
 	// by this clock.
 	Now func() time.Time
@@ -107,7 +109,7 @@ func Join(ctx context.Context, o MembersConfig) (_ *Members, err error) {
 	}
 	m.reconciler, err = NewReconciler(ReconcilerConfig{
 		Ownership:   OwnershipConfig{Name: m.self.Name, Shards: m.self.Shards, Databases: o.Databases, NoShards: !m.self.Owns()},
-		Incarnation: m.self.Incarnation, Now: o.Now, Logger: o.Logger, Health: o.Health, Observe: m.observe, Offer: m.offer,
+		Incarnation: m.self.Incarnation, Now: o.Now, Logger: o.Logger, Health: o.Health, LogErr: o.LogErr, Observe: m.observe, Offer: m.offer,
 	}, o.Host, m.leases, m.gossip)
 	if err != nil {
 		return nil, err
@@ -149,7 +151,7 @@ func (m *Members) Run() error {
 func (m *Members) Ready() { m.reconciler.Ready() }
 
 // Active returns a channel that is closed once the member is active, or would be if it were not
-// drained.
+// drained or disconnected.
 func (m *Members) Active() <-chan struct{} { return m.active }
 
 // Drain hands over every shard. It returns once nothing is owned, or with the error of ctx.
@@ -290,7 +292,12 @@ func (m *Members) Missing() (reasons, notes []string) {
 		reasons = append(reasons, "the node is not an active member of its cluster yet")
 	case MemberDrained:
 		notes = append(notes, fmt.Sprintf("%[1]s is drained: it owns no shards until 'footfall cluster admit %[1]s'", m.self.Name))
+	case MemberDisconnected:
+		notes = append(notes, m.self.Name+" has handed its shards over because it could not reach the log: they return once it has reached it for a while")
 	default:
+	}
+	if m.reconciler.CutOff() {
+		reasons = append(reasons, "the node cannot reach the log, while other members can")
 	}
 	if m.self.Owns() && !m.leases.held() {
 		notes = append(notes, fmt.Sprintf("the lease of %s is not held, since the store could not renew it: customers are answered with allow_stale only", m.self.Name))

@@ -432,6 +432,15 @@ func (m *Membership) SetState(s MemberState) {
 	signal(m.updated)
 }
 
+// SetLogLost gossips whether this member cannot reach the log. It does not block.
+func (m *Membership) SetLogLost(lost bool) {
+	m.mu.Lock()
+	m.self.LogLost = lost
+	m.writeMeta()
+	m.mu.Unlock()
+	signal(m.updated)
+}
+
 // Advertise gossips the devices of this member. It does not block.
 func (m *Membership) Advertise(devices []string) {
 	m.mu.Lock()

@@ -14,6 +14,7 @@ import (
 //	state    1 byte
 //	roles    1 byte
 //	shards   uvarint
+//	flags    uvarint; bit 0 says that the log is lost
 //	incarnation, gRPC address, HTTP address, program version   each a uvarint length and bytes
 //	devices left out   uvarint
 //	devices            uvarint count, then each a uvarint length and bytes
@@ -22,6 +23,8 @@ import (
 // memberlist transmits the name. The version byte changes only if older versions cannot read the
 // rest; then both formats must be in use for a while.
 const metaVersion = 1
+
+const logLostFlag = 1
 
 // metaLimit is memberlist's limit, in bytes.
 const metaLimit = 512
@@ -60,7 +63,12 @@ func (m *Member) checkMeta() (errs []error) {
 // counted.
 func encodeMeta(m *Member, limit int) []byte {
 	b := []byte{metaVersion, byte(m.State), byte(m.Roles)}
+	var flags uint64
+	if m.LogLost {
+		flags |= logLostFlag
+	}
 	b = binary.AppendUvarint(b, uint64(m.Shards))
+	b = binary.AppendUvarint(b, flags)
 	for _, s := range []string{m.Incarnation, m.GRPC, m.HTTP, m.Version} {
 		b = appendString(b, s)
 	}
@@ -98,11 +106,12 @@ func decodeMeta(b []byte) (m Member, err error) {
 		return m, &metaError{fmt.Sprintf("version %d is not known, only %d", b[0], metaVersion)}
 	}
 	m.State, m.Roles = MemberState(b[1]), Roles(b[2])
-	if m.State > MemberDrained {
+	if m.State > MemberDisconnected {
 		m.State = MemberJoining
 	}
 	r := metaReader{rest: b[3:]}
 	shards := r.uvarint()
+	m.LogLost = r.uvarint()&logLostFlag != 0
 	m.Incarnation, m.GRPC, m.HTTP, m.Version = r.string(), r.string(), r.string(), r.string()
 	leftOut := r.uvarint()
 	count := r.uvarint()

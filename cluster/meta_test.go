@@ -14,7 +14,7 @@ func drawMember(t *rapid.T) Member {
 		return rapid.StringN(0, -1, limit).Draw(t, label)
 	}
 	return Member{
-		Incarnation: text("incarnation", maxIncarnation), State: MemberState(rapid.IntRange(0, 3).Draw(t, "state")),
+		Incarnation: text("incarnation", maxIncarnation), State: MemberState(rapid.IntRange(0, 4).Draw(t, "state")), LogLost: rapid.Bool().Draw(t, "lost"),
 		Roles: Roles(rapid.Byte().Draw(t, "roles")), GRPC: text("grpc", maxAddress), HTTP: text("http", maxAddress),
 		Version: text("version", maxVersion), Shards: rapid.IntRange(0, 1<<20).Draw(t, "shards"),
 		Devices: rapid.SliceOfN(rapid.StringN(0, -1, maxDevice), 0, 40).Draw(t, "devices"),

@@ -34,6 +34,9 @@ import (
 //	                            ▼    │                │
 //	                            drained ──────────────┘
 //
+// A node that would be active is disconnected instead while it alone cannot reach the log: see
+// [logAccess].
+//
 // Invariants:
 //
 //  1. A shard is acquired only while this node is active, the placement gives it the shard, and its
@@ -69,6 +72,7 @@ type Ownership struct {
 	placed  placed
 	owners  []string // by shard
 	dirty   bool     // placed may have changed
+	log     logAccess
 
 	// Shards are not handed over before settled. The members began to change at unsettled, when the
 	// owners were previous.
@@ -195,6 +199,8 @@ func (o *Ownership) Step(now time.Time, e Event) []Command {
 		if o.self != MemberDraining {
 			o.become(MemberDraining)
 		}
+	case LogChanged:
+		o.log.lost, o.log.changed = e.Lost, o.now
 	case Ticked:
 		o.budget = acquiresPerTick
 	case LeaseRenewed:
@@ -211,12 +217,8 @@ func (o *Ownership) Step(now time.Time, e Event) []Command {
 			k.retryAt, k.refusals = o.now, 0
 		}
 	}
-	switch drained := slices.Contains(o.drained, o.cfg.Name); {
-	case o.self == MemberJoining && (!o.ready || !o.leasedAny() && !o.cfg.NoShards), o.self == MemberDraining:
-	case drained && o.self != MemberDrained:
-		o.become(MemberDrained)
-	case !drained && o.self != MemberActive:
-		o.become(MemberActive)
+	if s := o.nextState(); s != o.self {
+		o.become(s)
 	}
 	if o.dirty {
 		o.place()
@@ -227,6 +229,20 @@ func (o *Ownership) Step(now time.Time, e Event) []Command {
 }
 
 func (o *Ownership) do(c Command) { o.out = append(o.out, c) }
+
+// nextState returns the state that this node should be in.
+func (o *Ownership) nextState() MemberState {
+	disconnected := o.updateLogAccess()
+	switch {
+	case o.self == MemberJoining && (!o.ready || !o.leasedAny() && !o.cfg.NoShards), o.self == MemberDraining:
+		return o.self
+	case slices.Contains(o.drained, o.cfg.Name):
+		return MemberDrained
+	case disconnected:
+		return MemberDisconnected
+	}
+	return MemberActive
+}
 
 func (o *Ownership) become(s MemberState) {
 	o.self, o.dirty = s, true

@@ -53,6 +53,7 @@ type Gossip interface {
 	Members() []Member
 	Changed() <-chan struct{}
 	SetState(MemberState)
+	SetLogLost(bool)
 	NotifyReleased(member string, shard int)
 	Releases() <-chan int
 	// PlacesChanged receives a signal when another member has changed the store's data about
@@ -72,6 +73,8 @@ type ReconcilerConfig struct {
 	Logger *slog.Logger
 	// Health gets the results of background work; it may be nil.
 	Health *health.Monitor
+	// LogErr, if set, returns why this node cannot reach the log, or nil. It must not block.
+	LogErr func() error
 	// Observe, if set, is called by the loop with every event and its commands.
 	Observe func(Event, []Command)
 	// Offer, if set, offers a shard to its next owner and returns once that member is prepared.
@@ -202,12 +205,14 @@ func (r *Reconciler) postFunc(run func(context.Context)) {
 func (r *Reconciler) loop(ctx context.Context) {
 	tick := time.NewTicker(TickInterval)
 	defer tick.Stop()
+	r.checkLog(ctx)
 	r.step(ctx, MembersChanged{r.gossip.Members()})
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			r.checkLog(ctx)
 			r.step(ctx, Ticked{})
 		case <-r.gossip.Changed():
 			r.step(ctx, MembersChanged{r.gossip.Members()})
@@ -222,6 +227,14 @@ func (r *Reconciler) loop(ctx context.Context) {
 				run(ctx)
 			}
 		}
+	}
+}
+
+// checkLog tells the ownership and the other members when this node loses or regains the log.
+func (r *Reconciler) checkLog(ctx context.Context) {
+	if lost := r.cfg.LogErr != nil && r.cfg.LogErr() != nil; lost != r.own.log.lost {
+		r.gossip.SetLogLost(lost)
+		r.step(ctx, LogChanged{lost})
 	}
 }
 
@@ -449,6 +462,13 @@ func (r *Reconciler) State() MemberState {
 	r.state.RLock()
 	defer r.state.RUnlock()
 	return r.own.State()
+}
+
+// CutOff reports whether this node cannot reach the log while another member can.
+func (r *Reconciler) CutOff() bool {
+	r.state.RLock()
+	defer r.state.RUnlock()
+	return r.own.CutOff()
 }
 
 // Owners returns the members that should own the shards, by shard, as this node sees it.

@@ -64,7 +64,7 @@ func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (
 		options.Models = n.scoring
 	}
 	if n.broker != nil {
-		options.Unsharded = n.broker
+		options.Unsharded, options.LogProblems = n.broker, n.broker.Problems
 	}
 	if n.warehouse != nil {
 		options.Warehouse = warehouseFiles{n.warehouse, n.deadLetterCopies}

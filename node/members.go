@@ -52,6 +52,7 @@ func (n *Node) join(version string, reg prometheus.Registerer, m *api.Metrics) e
 		Databases:   len(n.cfg.StoreDatabases),
 		Host:        n.host,
 		Store:       shared,
+		LogErr:      n.broker.Log().Unreachable,
 		Now:         time.Now, // even if n.now is set: the store measures leases in real time
 		Credentials: n.access.PeerCredentials,
 		Dial:        append(api.DialTraced(n.tracing.Provider()), grpc.WithDefaultCallOptions(grpc.ForceCodecV2(api.Codec))),

@@ -199,6 +199,7 @@ func New(o Options) (_ *Node, err error) {
 		Metrics:            shardMetrics,
 		Health:             &n.health,
 		Meaning:            n.meaning,
+		ReadErr:            n.readErr,
 		Tracer:             n.tracing.Tracer(),
 	}, n.storage.Log, n.storage.Store, scorer)
 	if err != nil {
@@ -380,6 +381,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	if n.broker != nil {
 		g.Add(func() error { return n.broker.RunBridge(background) }, func(error) { stopBackground() })
+		g.Add(func() error { return n.broker.WatchReplicas(background) }, func(error) { stopBackground() })
 	}
 
 	recovery, stopRecovery := context.WithCancel(context.Background())

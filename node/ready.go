@@ -17,6 +17,7 @@ const maxReasons = 8
 // Ready reports whether this node should get requests. Reasons are failures of the node itself. An
 // outage of the broker or the databases is only a note: it affects all nodes alike, and each can
 // still answer queries or accept events, which would stop if all were taken out of service.
+// A node that alone cannot reach the log is not ready.
 func (n *Node) Ready() api.Readiness {
 	var r api.Readiness
 	switch n.state.Load() {
@@ -32,6 +33,9 @@ func (n *Node) Ready() api.Readiness {
 		r.Reasons, r.Notes = append(r.Reasons, reasons...), append(r.Notes, notes...)
 	}
 	r.Notes = append(r.Notes, n.access.Notes()...)
+	if n.broker != nil {
+		r.Notes = append(r.Notes, n.broker.Notes()...)
+	}
 	if n.scoring != nil {
 		reasons, notes := n.scoring.Health()
 		r.Reasons = append(r.Reasons, reasons...)

@@ -74,7 +74,7 @@ func (n *Node) setDevices(members []cluster.Member) {
 	var withDevices []service.Member
 	for _, m := range members {
 		hasDevices := len(m.Devices) > 0 || m.DevicesLeftOut > 0
-		if m.State == cluster.MemberActive && m.Roles&cluster.RoleInference != 0 && hasDevices {
+		if (m.State == cluster.MemberActive || m.State == cluster.MemberDisconnected) && m.Roles&cluster.RoleInference != 0 && hasDevices {
 			withDevices = append(withDevices, service.Member{Name: m.Name, Address: m.GRPC})
 		}
 	}

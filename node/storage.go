@@ -65,6 +65,14 @@ func (n *Node) openStorage(reg prometheus.Registerer) error {
 	return nil
 }
 
+// readErr returns why a shard may not receive the messages of its log, or nil.
+func (n *Node) readErr(shard int) error {
+	if n.broker == nil {
+		return nil
+	}
+	return n.broker.Log().ReadErr(shard)
+}
+
 // retentionPeriods returns the retention period of each kind of data, for erasure receipts.
 func (n *Node) retentionPeriods() erasure.Retention {
 	periods := erasure.Retention{

@@ -9,7 +9,9 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import re
 import signal
+import socket
 import ssl
 import subprocess
 import sys
@@ -17,6 +19,7 @@ import time
 
 import pika
 from pika.adapters.blocking_connection import BlockingChannel, BlockingConnection
+from pika.adapters.utils.connection_workflow import AMQPConnectorException
 from pika.exceptions import AMQPError, ChannelClosed, ChannelClosedByBroker
 
 QUEUE = "footfall.training"
@@ -34,7 +37,7 @@ RESOURCE_LOCKED = 405
 def arguments(argv: list[str] | None = None) -> argparse.Namespace:
     """Parses the command line, by default the process's arguments."""
     parser = argparse.ArgumentParser(prog="python -m training.worker", description=__doc__.partition("\n")[0])
-    parser.add_argument("url", nargs="?", help="the broker of the nodes, amqp://USER:PASSWORD@HOST (FOOTFALL_LOG_URL)")
+    parser.add_argument("url", nargs="?", help="the nodes' brokers, amqp://USER:PASSWORD@HOST,HOST (FOOTFALL_LOG_URL)")
     parser.add_argument("--node", help="gRPC address of a node (FOOTFALL_NODE)")
     parser.add_argument("--config", help="configuration of the training (default: the package's)")
     parser.add_argument("--footfall", default="footfall", help="path of the footfall binary (default: %(default)s)")
@@ -148,26 +151,51 @@ def tls(host: str) -> pika.SSLOptions:
     return pika.SSLOptions(context, host)
 
 
-def main(argv: list[str] | None = None) -> int:
-    """Runs the command until it gets a signal."""
-    args = arguments(argv)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
-    parameters = pika.URLParameters(args.url)
-    if "heartbeat" not in args.url:
+def split_url(brokers: str) -> list[str]:
+    """Returns one URL for each broker. Commas separate hosts or whole URLs, as in log.url.
+
+    Raises:
+        ValueError: if a URL does not begin with amqp:// or amqps://.
+    """
+    urls = []
+    for url in re.split(r"\s*,\s*(?=amqps?://)", brokers):
+        if not (parts := re.fullmatch(r"(amqps?://(?:[^/?#]*@)?)([^/?#]*)(.*)", url)):
+            raise ValueError("not an AMQP URL")
+        urls += [parts[1] + host.strip() + parts[3] for host in parts[2].split(",")]
+    return urls
+
+
+def connection_parameters(url: str) -> pika.URLParameters:
+    """Returns the parameters for the URL of one broker."""
+    parameters = pika.URLParameters(url)
+    if "heartbeat" not in url:
         parameters.heartbeat = HEARTBEAT
     if parameters.ssl_options:
         parameters.ssl_options = tls(parameters.host)
     parameters.client_properties = {"connection_name": "footfall training worker"}
+    return parameters
+
+
+def main(argv: list[str] | None = None) -> int:
+    """Runs the command until it gets a signal."""
+    args = arguments(argv)
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+    try:
+        brokers = [connection_parameters(url) for url in split_url(args.url)]
+    except ValueError:  # its text may quote the password
+        say("the URL must be like amqp://USER:PASSWORD@HOST:PORT,HOST:PORT/VHOST; percent-encode special characters")
+        return 2
     options = {"--node": args.node, "--config": args.config}
     command = [args.footfall, "train", *(f"{name}={value}" for name, value in options.items() if value)]
     while True:
-        try:
-            with pika.BlockingConnection(parameters) as connection:
-                Worker(connection, command, args.backoff).run()
-        except AMQPError as error:
-            # pika's errors often have no text.
-            say(f"the broker is not available, trying again: {error or type(error).__name__}")
-            time.sleep(args.backoff)
+        for broker in brokers:
+            try:
+                with pika.BlockingConnection(broker) as connection:
+                    Worker(connection, command, args.backoff).run()
+            except (AMQPError, AMQPConnectorException, socket.gaierror, ssl.SSLError) as error:
+                reason = str(error) or type(error).__name__  # pika's errors often have no text
+                say(f"the broker is not available, trying again: {broker.host}:{broker.port}: {reason}")
+        time.sleep(args.backoff)
 
 
 if __name__ == "__main__":

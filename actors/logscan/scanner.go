@@ -11,6 +11,7 @@ import (
 	"iter"
 	"log/slog"
 	"sync"
+	"time"
 
 	"footfall/actors/fold"
 	"footfall/messages"
@@ -77,7 +78,11 @@ type logRange struct {
 // records yields the records of a range in order. An error is the last value.
 func records(ctx context.Context, log store.Log, r logRange) iter.Seq2[*messages.Record, error] {
 	return func(yield func(*messages.Record, error) bool) {
-		reader, err := log.Open(ctx, r.shard, r.from)
+		var reader store.Reader
+		err := withReadTimeout(ctx, func(ctx context.Context) (err error) {
+			reader, err = log.Open(ctx, r.shard, r.from)
+			return err
+		})
 		if err != nil {
 			yield(nil, err)
 			return
@@ -88,7 +93,7 @@ func records(ctx context.Context, log store.Log, r logRange) iter.Seq2[*messages
 			if r.retain {
 				batch = &messages.RecordBatch{}
 			}
-			if err := reader.Next(ctx, batch); err != nil {
+			if err := withReadTimeout(ctx, func(ctx context.Context) error { return reader.Next(ctx, batch) }); err != nil {
 				yield(nil, err)
 				return
 			}
@@ -100,6 +105,18 @@ func records(ctx context.Context, log store.Log, r logRange) iter.Seq2[*messages
 			}
 		}
 	}
+}
+
+// readTimeout bounds the wait for records that are known to exist. A reader by itself waits until
+// its broker is back.
+const readTimeout = time.Minute
+
+var errReadTimeout = &messages.UnavailableError{What: "log", Reason: "it has delivered nothing for a minute; 'footfall cluster' shows its state"}
+
+func withReadTimeout(ctx context.Context, read func(context.Context) error) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, readTimeout, errReadTimeout)
+	defer cancel()
+	return read(ctx)
 }
 
 // customers yields the customers that scan returns chunk by chunk, starting after an ID. An error

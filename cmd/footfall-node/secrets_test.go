@@ -125,10 +125,10 @@ func TestNoSecretInOutput(t *testing.T) {
 		return fmt.Sprintf(`--destinations=[{name: crm, url: %q, %s}]`, url, more)
 	}
 	cases := []secretCase{
-		withSecret("not a list", "--log-url=amqp://u:MARKER1@a:5672/,amqp://u:MARKER2@b:5672/"),
-		withSecret("not a list", "--log-url=amqp://u:MARKER1@a,amqp://u:MARKER2@b"),
-		withSecret("not a list", "--log-url=amqp://u:MARKER1@a/ amqp://u:MARKER2@b/"),
-		withSecret("not a list", "--log-url=amqp://u:MARKER@a:1,b:2"),
+		withSecret("same scheme, user and virtual host", "--log-url=amqp://u:MARKER1@a:5672/a,amqp://u:MARKER2@b:5672/b"),
+		withSecret("does not speak TLS", "--log-url=amqps://u:MARKER1@"+host+",amqps://u:MARKER2@"+host),
+		withSecret("by commas", "--log-url=amqp://u:MARKER1@a/ amqp://u:MARKER2@b/"),
+		withSecret("percent-encode", "--log-url=amqp://u:MARKER@a:1,u:12/MARKER@b:2"),
 		withSecret("percent-encode", "--log-url=amqp://u:12/MARKER@a"),
 		withSecret("log.url", "--log-url=amqp://u:%zzMARKER@a"),
 		withSecret("does not speak TLS", "--log-url=amqps://u:MARKER@"+host+"/?token=MARKER"),

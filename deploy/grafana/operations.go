@@ -2,7 +2,7 @@ package grafana
 
 // The colours of series that appear in several panels.
 var (
-	memberColors = map[string]string{"active": blue, "joining": sky, "draining": orange, "stopped": grey, "drained": purple, "missing": vermilion}
+	memberColors = map[string]string{"active": blue, "joining": sky, "draining": orange, "stopped": grey, "drained": purple, "disconnected": vermilion, "missing": vermilion}
 	whereColors  = map[string]string{"owner": blue, "forwarded": orange}
 	pairColors   = map[string]string{"p50": blue, "p99": orange}
 )
@@ -144,6 +144,10 @@ func rabbitRow() row {
 		timeline("Blocked", "Whether the broker accepts messages from each node. It blocks publishers while it has a memory or disk alarm.",
 			[]state{{"0", "accepts", well}, {"1", "blocked", wrong}},
 			q(`max by (instance) (footfall_rabbitmq_blocked{instance=~"$node"})`, "{{instance}}")).runbook("FootfallBrokerBlocked"),
+		timeline("Brokers", "Whether all nodes can use each broker of log.url. Nodes check that at least once a minute.", upOrOut("up", "down"),
+			q(`min by (broker) (footfall_rabbitmq_broker_up{instance=~"$node"})`, "{{broker}}")).runbook("FootfallBrokerDown"),
+		series("Missing replicas", "Streams and quorum queues that need a replica on each broker and have none. Normal: 0.", "none",
+			q(`max by (broker) (footfall_rabbitmq_missing_replicas{instance=~"$node"})`, "{{broker}}")).runbook("FootfallReplicasMissing"),
 		series("Published and read", "Messages that the broker has confirmed to nodes, and messages that the shards have read.", unitMessage,
 			q(`sum(rate(footfall_rabbitmq_published_total{instance=~"$node"}[$__rate_interval]))`, "published"),
 			q(`sum(rate(footfall_rabbitmq_deliveries_total{instance=~"$node"}[$__rate_interval]))`, "read")),
@@ -151,7 +155,7 @@ func rabbitRow() row {
 			quantiles("footfall_rabbitmq_confirm_seconds", `instance=~"$node"`)...).colored(pairColors),
 		series("Not confirmed", "Messages that the broker refused or could not route, and messages without an answer because the connection was lost. Normal: none.", "none",
 			q(`sum(increase(footfall_rabbitmq_nacked_total{instance=~"$node"}[$__rate_interval]))`, "refused"),
-			q(`sum(increase(footfall_rabbitmq_returned_total{instance=~"$node"}[$__rate_interval]))`, "not routed"),
+			q(`sum(increase(footfall_rabbitmq_returned_total{instance=~"$node",publisher!="transitions"}[$__rate_interval]))`, "not routed"),
 			q(`sum(increase(footfall_rabbitmq_lost_total{instance=~"$node"}[$__rate_interval]))`, "lost")).asBars().runbook("FootfallPublishFailing"),
 		series("Events without a shard", "Events that were published without a shard, and that the bridge has moved to their shards.", unitEvents,
 			q(`sum(rate(footfall_bridge_events_total{instance=~"$node"}[$__rate_interval]))`, "moved")).runbook("FootfallBridgeFailing"),

@@ -18,7 +18,7 @@ func Owners(ctx context.Context, c *client.Client, members int) (owners []string
 	if err != nil {
 		return nil, err
 	}
-	out := []string{"drained", "stopped", "missing"}
+	out := []string{"drained", "disconnected", "stopped", "missing"}
 	running := slices.DeleteFunc(cluster.GetMembers(), func(m *footfallv1.Member) bool { return slices.Contains(out, m.GetState()) })
 	if got := len(running); got != members {
 		return nil, fmt.Errorf("the cluster has %d members, not %d", got, members)

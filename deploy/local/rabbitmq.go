@@ -113,13 +113,22 @@ func (b *Broker) Control(ctx context.Context, args ...string) (string, error) {
 // Run runs one of RabbitMQ's tools for this broker, such as rabbitmq-streams, and returns its
 // output.
 func (b *Broker) Run(ctx context.Context, tool string, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, b.found.script(tool), append([]string{"--quiet"}, args...)...)
+	return b.run(ctx, b.found.script(tool), append([]string{"--quiet"}, args...)...)
+}
+
+// Shell runs a command line as on the broker's machine, and returns its output.
+func (b *Broker) Shell(ctx context.Context, command string) (string, error) {
+	return b.run(ctx, "sh", "-ec", `PATH="$0:$PATH"; `+command, b.found.script(""))
+}
+
+func (b *Broker) run(ctx context.Context, program string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env, cmd.Dir = b.env(), b.files.dir
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("%s %s: %w: %s", tool, strings.Join(args, " "), err, strings.TrimSpace(stderr.String()+string(out)))
+		return "", fmt.Errorf("%s %s: %w: %s", filepath.Base(program), strings.Join(args, " "), err, strings.TrimSpace(stderr.String()+string(out)))
 	}
 	return strings.TrimSpace(string(out)), nil
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,7 @@ type Admin struct {
 	cluster     Cluster         // nil for a single node
 	deadLetters *deadletters.Service
 	logErr      func(context.Context) error
+	logProblems func() []string
 	// unsharded is nil if the log is not on RabbitMQ.
 	unsharded Unsharded
 	// warehouse is nil without one.
@@ -182,8 +184,53 @@ func (s *Admin) Verify(r *footfallv1.VerifyRequest, stream grpc.ServerStreamingS
 	return nil
 }
 
-// verify verifies a shard at its owner.
+// verify verifies a shard at its owner. That may take hours, so it has no deadline; instead it
+// fails once the shard or its log has been unavailable for a while.
 func (s *Admin) verify(ctx context.Context, shard uint32) (*footfallv1.VerifyProgress, error) {
+	if routing.IsForwarded(ctx) {
+		return s.verifyAtOwner(ctx, shard)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	outage := make(chan error)
+	go func() {
+		err := s.awaitOutage(ctx, shard)
+		cancel()
+		outage <- err
+	}()
+	p, err := s.verifyAtOwner(ctx, shard)
+	cancel()
+	if unavailable := <-outage; err != nil && unavailable != nil {
+		return nil, unavailable
+	}
+	return p, err
+}
+
+// A shard has an outage once outageChecks checks in a row, outageInterval apart, have found it
+// without an owner that reads its log. That is longer than a fail-over or a hand-over takes.
+const (
+	outageInterval = 5 * time.Second
+	outageChecks   = 4
+)
+
+// awaitOutage returns an error when a shard has an outage, and nil when ctx ends.
+func (s *Admin) awaitOutage(ctx context.Context, shard uint32) error {
+	for failed := 0; ; {
+		select {
+		case <-time.After(outageInterval):
+		case <-ctx.Done():
+			return nil
+		}
+		list, _ := s.ListShards(ctx, &footfallv1.ListShardsRequest{}) // never fails
+		sh := list.GetShards()[shard]
+		if sh.GetLag() >= 0 && sh.GetError() == "" && sh.GetOwner() != "" {
+			failed = 0
+		} else if failed++; failed == outageChecks {
+			return &messages.UnavailableError{What: fmt.Sprint("shard ", shard), Reason: cmp.Or(sh.GetError(), "no owner answers for it")}
+		}
+	}
+}
+
+func (s *Admin) verifyAtOwner(ctx context.Context, shard uint32) (*footfallv1.VerifyProgress, error) {
 	return routing.Route(ctx, s.router, int(shard),
 		func(ctx context.Context) (*footfallv1.VerifyProgress, error) { return s.verifyLocal(ctx, shard) },
 		func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.VerifyProgress, error) {

@@ -60,6 +60,8 @@ type Options struct {
 	DeadLetters deadletters.Store
 	// LogErr returns why the log accepts no events; nil while it does.
 	LogErr func(context.Context) error
+	// LogProblems, if set, describes the log's missing brokers and replicas.
+	LogProblems func() []string
 	// Unsharded is nil if the log is not on RabbitMQ.
 	Unsharded Unsharded
 	// Warehouse is nil without one.
@@ -132,7 +134,7 @@ func New(o Options) (*API, error) {
 	admin := &Admin{
 		host: o.Admin, cluster: o.Cluster, id: o.Identity, models: o.Models, router: router, state: o.State, now: o.Now, logger: o.Logger,
 		deadLetters: deadletters.New(o.DeadLetters, ingest.republish, o.Logger),
-		unsharded:   o.Unsharded, warehouse: o.Warehouse, trainings: o.Trainings, trackers: o.Trackers, logErr: o.LogErr,
+		unsharded:   o.Unsharded, warehouse: o.Warehouse, trainings: o.Trainings, trackers: o.Trackers, logErr: o.LogErr, logProblems: o.LogProblems,
 	}
 	customers.admin, customers.definitions, customers.catalogue = admin, o.Audiences, o.Catalogue
 	customers.eraser = &erasure.Eraser{

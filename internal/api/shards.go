@@ -15,6 +15,7 @@ import (
 // ListShards implements the gRPC service.
 func (s *Admin) ListShards(ctx context.Context, r *footfallv1.ListShardsRequest) (*footfallv1.ListShardsResponse, error) {
 	out := s.localShards()
+	out.Outages = s.logOutages(ctx)
 	if routing.IsForwarded(ctx) {
 		return out, nil
 	}
@@ -25,11 +26,21 @@ func (s *Admin) ListShards(ctx context.Context, r *footfallv1.ListShardsRequest)
 		responses[s.id.Name] = out
 		out = merge.Shards(responses, s.cluster.Owners())
 	}
-	out.Outages = merge.Outages(out.GetShards(), s.now())
-	if err := s.logErr(ctx); err != nil {
-		out.Outages = append(out.Outages, &footfallv1.Outage{Reason: s.id.Name + " accepts no events: " + err.Error()})
-	}
+	out.Outages = append(merge.Outages(out.GetShards(), s.now()), out.GetOutages()...)
 	return out, nil
+}
+
+// logOutages describes this node's problems with the log.
+func (s *Admin) logOutages(ctx context.Context) (out []*footfallv1.Outage) {
+	if err := s.logErr(ctx); err != nil {
+		out = append(out, &footfallv1.Outage{Reason: s.id.Name + " accepts no events: " + err.Error()})
+	}
+	if s.logProblems != nil {
+		for _, problem := range s.logProblems() {
+			out = append(out, &footfallv1.Outage{Reason: problem})
+		}
+	}
+	return out
 }
 
 // localShards describes all shards as this node sees them.
@@ -65,6 +76,9 @@ func (s *Admin) localShards() *footfallv1.ListShardsResponse {
 		}
 		if !st.InactiveSince.IsZero() {
 			sh.UnservedSince = timestamppb.New(st.InactiveSince)
+		}
+		if st.LogErr != nil {
+			sh.Lag, sh.Error = -1, st.LogErr.Error()
 		}
 		if st.Err != nil {
 			sh.Error = st.Err.Error()

@@ -213,6 +213,9 @@ func (b *Bridge) runOnce(ctx context.Context) error {
 // consume moves messages from one channel. It reports whether the bridge must consume on another
 // channel.
 func (b *Bridge) consume(ctx context.Context, targets *bridgeTargets, first bool) (again bool, err error) {
+	if err := b.o.Conn.awaitConnected(ctx); err != nil {
+		return false, err
+	}
 	ch, err := b.o.Conn.Channel(ctx)
 	if err != nil {
 		return false, err

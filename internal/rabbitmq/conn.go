@@ -2,7 +2,6 @@ package rabbitmq
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net"
 	"sync"
@@ -11,30 +10,30 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 	amqp "github.com/rabbitmq/amqp091-go"
-
-	"footfall/messages/redact"
 )
 
 const (
-	// handshakeTimeout bounds dialling, TLS and the AMQP handshake.
-	handshakeTimeout = 15 * time.Second
 	// closeTimeout bounds a graceful close; after it the socket is closed.
 	closeTimeout = 2 * time.Second
 	// minBackoff and defaultMaxBackoff bound the backoff before another attempt to connect or to
 	// open a channel. It doubles with each attempt.
 	minBackoff        = 100 * time.Millisecond
-	defaultMaxBackoff = 5 * time.Second
+	defaultMaxBackoff = 2 * time.Second
 	// defaultHeartbeat is the interval of heartbeats. A connection without any traffic for one and
 	// a half of it is lost.
-	defaultHeartbeat = 10 * time.Second
+	defaultHeartbeat = 5 * time.Second
 )
 
 // Options configures a [Conn]. Only URL is required.
 type Options struct {
 	// URL is amqp://user:password@host:port/vhost, or amqps:// for TLS. Special characters of user
 	// and password are percent-encoded. The URL names the user also where a client certificate
-	// authenticates it (?auth_mechanism=external).
+	// authenticates it (?auth_mechanism=external). It may name several brokers of one cluster: see
+	// [SplitURL].
 	URL string
+	// Accept, if set, checks each new connection to one of several brokers. After an error the next
+	// broker is tried. See [Topology.Holds].
+	Accept func(*amqp.Connection) error
 	// Files are the PEM files for amqps. They are read again for each connection, so that
 	// certificates can be renewed while a node runs. Without them the URL's cacertfile, certfile
 	// and keyfile apply, else the system's certificate authorities.
@@ -49,7 +48,7 @@ type Options struct {
 	// Metrics may be nil.
 	Metrics *Metrics
 
-	// Heartbeat is the interval of heartbeats in whole seconds; 0 means 10 s. The broker closes a
+	// Heartbeat is the interval of heartbeats in whole seconds; 0 means 5 s. The broker closes a
 	// connection after two to three of them without traffic, which is how it notices that a node is
 	// suspended or cut off.
 	Heartbeat time.Duration
@@ -71,6 +70,8 @@ type Options struct {
 //	    │                        │
 //	    └──────► closed ◄────────┘
 //
+// Of several brokers it uses the first that answers, and after a lost connection the next one.
+//
 // Each reconnect begins a new generation. A channel belongs to one generation and ends with it;
 // the code that opened the channel must open another one, and declare and consume again.
 //
@@ -81,12 +82,10 @@ type Options struct {
 //   - calls that write run in goroutines of their own, and their callers can stop waiting;
 //   - a lost or closed connection closes its socket first, which releases those locks.
 type Conn struct {
-	o      Options
-	user   string
-	addr   string
-	secure bool // TLS
-	log    *slog.Logger
-	m      *connSeries
+	o       Options
+	brokers []endpoint
+	log     *slog.Logger
+	m       *connSeries
 
 	// state is replaced, never changed; mu orders replacements.
 	mu    sync.Mutex
@@ -102,9 +101,11 @@ type Conn struct {
 
 // connState is an immutable snapshot of a connection's state.
 type connState struct {
-	link    *link  // nil while disconnected
-	err     error  // the reason while disconnected
-	gen     uint64 // counts connections
+	link    *link     // nil while disconnected
+	err     error     // the reason while disconnected
+	lost    time.Time // since when it is disconnected
+	gen     uint64    // counts connections
+	broker  int       // the index of the current or the last broker
 	blocked bool
 	reason  string        // why the broker blocks publishers
 	changed chan struct{} // closed when another state replaces this one
@@ -113,25 +114,23 @@ type connState struct {
 // link is one AMQP connection, from dial to loss.
 type link struct {
 	gen     uint64
+	broker  int
 	conn    *amqp.Connection
 	raw     net.Conn // below TLS
 	out     *bufferedConn
 	closes  chan *amqp.Error
 	blocks  chan amqp.Blocking
 	dropped sync.Once
+	// left is why this side has dropped the connection, if it has said so.
+	left atomic.Pointer[error]
 }
 
-// Open connects to the broker. An error is a *ConnectError that gives the cause in one line.
+// Open connects to a broker. An error is one line, and has a *ConnectError for each broker.
 // After Open has succeeded, the connection reconnects by itself until Close.
 func Open(ctx context.Context, o Options) (*Conn, error) {
-	if err := redact.CheckURL(o.URL); errors.Is(err, redact.ErrList) {
-		return nil, &ConnectError{Addr: "the broker", Reason: "the URL " + err.Error()}
-	}
-	uri, err := amqp.ParseURI(o.URL)
-	if err != nil || redact.CheckURL(o.URL) != nil {
-		// The cause may contain parts of the password.
-		return nil, &ConnectError{Addr: "the broker", Reason: "the URL is not of the form amqp://user:password@host:port/vhost; " +
-			"special characters of user and password must be percent-encoded"}
+	brokers, err := parseEndpoints(o.URL)
+	if err != nil {
+		return nil, err
 	}
 	if o.Heartbeat == 0 {
 		o.Heartbeat = defaultHeartbeat
@@ -142,14 +141,11 @@ func Open(ctx context.Context, o Options) (*Conn, error) {
 	if o.Client == "" {
 		o.Client = "footfall"
 	}
-	c := &Conn{
-		o: o, user: uri.Username, addr: address(uri), secure: uri.Scheme == "amqps",
-		log: logger(o.Logger).With("connection", o.Name),
-	}
+	c := &Conn{o: o, brokers: brokers, log: logger(o.Logger).With("connection", o.Name)}
 	c.m = o.Metrics.conn(o.Name)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.state.Store(&connState{changed: make(chan struct{})})
-	l, err := c.dial(ctx)
+	l, err := c.dialAny(ctx, 0)
 	if err != nil {
 		c.cancel()
 		return nil, err
@@ -160,12 +156,12 @@ func Open(ctx context.Context, o Options) (*Conn, error) {
 }
 
 // User returns the name of the broker's user that the connection authenticates as.
-func (c *Conn) User() string { return c.user }
+func (c *Conn) User() string { return c.brokers[0].uri.Username }
 
-// Addr returns host and port of the broker.
-func (c *Conn) Addr() string { return c.addr }
+// Addr returns host and port of the current broker, or of the last one while disconnected.
+func (c *Conn) Addr() string { return c.brokers[c.state.Load().broker].addr }
 
-// Err returns nil while connected, else a *ConnectError with the reason.
+// Err returns nil while connected, else the reason, as Open does.
 func (c *Conn) Err() error {
 	if s := c.state.Load(); s.link == nil {
 		return s.err
@@ -201,12 +197,21 @@ func (c *Conn) Close() error {
 	return nil
 }
 
-func (c *Conn) closedError() error { return &ConnectError{Addr: c.addr, Reason: "closed"} }
+func (c *Conn) closedError() error { return &ConnectError{Addr: c.Addr(), Reason: "closed"} }
 
 // drop closes the current socket, which ends all calls that hang in it. The connection then
 // reconnects.
 func (c *Conn) drop() {
 	if l := c.state.Load().link; l != nil {
+		l.drop()
+	}
+}
+
+// leave drops the connection of a generation, if it is still the current one, so that the next
+// broker is tried.
+func (c *Conn) leave(gen uint64, why error) {
+	if l := c.state.Load().link; l != nil && l.gen == gen {
+		l.left.Store(&why)
 		l.drop()
 	}
 }
@@ -230,10 +235,13 @@ func (c *Conn) watch(l *link) error {
 	for {
 		select {
 		case e := <-l.closes:
+			if why := l.left.Load(); why != nil {
+				return &ConnectError{Addr: c.Addr(), Reason: "the connection was given up: " + (*why).Error()}
+			}
 			if e == nil {
 				e = amqp.ErrClosed
 			}
-			return &ConnectError{Addr: c.addr, Reason: "the connection was lost", Err: e}
+			return &ConnectError{Addr: c.Addr(), Reason: "the connection was lost", Err: e}
 		case b, ok := <-l.blocks:
 			if !ok { // lost
 				l.blocks = nil
@@ -253,6 +261,12 @@ func (c *Conn) closeLink(l *link) {
 		l.drop()
 		return
 	}
+	l.close()
+}
+
+// close closes a connection gracefully, within closeTimeout.
+func (l *link) close() {
+	defer l.drop()
 	stop := time.AfterFunc(closeTimeout, l.drop)
 	defer stop.Stop()
 	_ = l.conn.CloseDeadline(time.Now().Add(closeTimeout))
@@ -270,7 +284,7 @@ func (c *Conn) redial() *link {
 		case <-c.ctx.Done():
 			return nil
 		}
-		l, err := c.dial(c.ctx)
+		l, err := c.dialAny(c.ctx, c.state.Load().broker+1)
 		if c.ctx.Err() != nil {
 			if l != nil {
 				c.closeLink(l)
@@ -280,7 +294,7 @@ func (c *Conn) redial() *link {
 		if err == nil {
 			c.setConnected(l)
 			c.m.reconnects.Inc()
-			c.log.Info("broker connection restored")
+			c.log.Info("broker connection restored", "broker", c.Addr())
 			return l
 		}
 		if previous := c.Err(); previous == nil || previous.Error() != err.Error() {
@@ -298,65 +312,6 @@ func newBackoff(first, limit time.Duration) *backoff.ExponentialBackOff {
 	}
 }
 
-// dial makes one attempt to connect. An error is a *ConnectError.
-func (c *Conn) dial(ctx context.Context) (*link, error) {
-	l := &link{}
-	config := amqp.Config{
-		Heartbeat:  c.o.Heartbeat,
-		Locale:     "en_US",
-		Properties: amqp.NewConnectionProperties(),
-	}
-	config.Properties.SetClientConnectionName(c.o.Client + " " + c.o.Name)
-	if c.o.Files != (TLSFiles{}) {
-		t, err := c.o.Files.Config()
-		if err != nil {
-			return nil, &ConnectError{Addr: c.addr, Reason: "TLS files", Err: err}
-		}
-		config.TLSClientConfig = t
-	}
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
-	defer cancel()
-	unwatch := func() bool { return true }
-	config.Dial = func(network, addr string) (net.Conn, error) {
-		raw, err := c.dialTCP(ctx, network, addr)
-		if err != nil {
-			return nil, err
-		}
-		l.raw, l.out = raw, &bufferedConn{Conn: raw}
-		// The handshake with a silent broker ends with ctx.
-		unwatch = context.AfterFunc(ctx, l.drop)
-		return l.out, nil
-	}
-	conn, err := amqp.DialConfig(c.o.URL, config)
-	if !unwatch() && err == nil {
-		err = context.Cause(ctx)
-	}
-	if err != nil {
-		if l.raw != nil {
-			l.drop()
-		}
-		return nil, connectError(ctx, c.addr, c.user, l.raw != nil, c.secure, err)
-	}
-	// amqp091-go sets a read deadline with each frame that it reads, and clears it at the end of
-	// the handshake. Without this deadline, a broker that falls silent right then would never time
-	// out.
-	if h := conn.Config.Heartbeat; h > 0 {
-		_ = l.raw.SetReadDeadline(time.Now().Add(h * 3 / 2))
-	}
-	l.conn = conn
-	l.closes = conn.NotifyClose(make(chan *amqp.Error, 1))
-	l.blocks = conn.NotifyBlocked(make(chan amqp.Blocking, 8))
-	return l, nil
-}
-
-func (c *Conn) dialTCP(ctx context.Context, network, addr string) (net.Conn, error) {
-	if c.o.dial != nil {
-		return c.o.dial(network, addr)
-	}
-	var d net.Dialer
-	return d.DialContext(ctx, network, addr)
-}
-
 // setState replaces the state and wakes all goroutines that wait for a change.
 func (c *Conn) setState(change func(s *connState)) {
 	c.mu.Lock()
@@ -372,14 +327,19 @@ func (c *Conn) setState(change func(s *connState)) {
 func (c *Conn) setConnected(l *link) {
 	c.setState(func(s *connState) {
 		s.gen++
-		l.gen = s.gen
+		l.gen, s.broker = s.gen, l.broker
 		s.link, s.err, s.blocked, s.reason = l, nil, false, ""
 	})
 	c.m.connected.Set(1)
 }
 
 func (c *Conn) setDisconnected(why error) {
-	c.setState(func(s *connState) { s.link, s.err, s.blocked, s.reason = nil, why, false, "" })
+	c.setState(func(s *connState) {
+		if s.link != nil {
+			s.lost = time.Now()
+		}
+		s.link, s.err, s.blocked, s.reason = nil, why, false, ""
+	})
 	c.m.connected.Set(0)
 	c.m.blocked.Set(0)
 }

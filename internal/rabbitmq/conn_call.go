@@ -17,20 +17,48 @@ const callTimeout = 5 * time.Second
 
 var errNoAnswer = errors.New("the broker does not answer")
 
-// Channel opens a channel on the current connection. While the connection is lost or blocked, it
-// waits until ctx ends.
+// outageTimeout is how long after the loss of a connection callers still wait for the next one.
+const outageTimeout = 10 * time.Second
+
+// awaitConnected waits until there is a connection, for work that outlasts any outage.
+func (c *Conn) awaitConnected(ctx context.Context) error {
+	for s := c.state.Load(); s.link == nil; s = c.state.Load() {
+		if err := c.awaitChange(ctx, s, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitChange waits until a state is replaced. At the timeout it returns the state's error.
+func (c *Conn) awaitChange(ctx context.Context, s *connState, timeout <-chan time.Time) error {
+	select {
+	case <-s.changed:
+		return nil
+	case <-timeout:
+		return s.err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-c.ctx.Done():
+		return c.closedError()
+	}
+}
+
+// Channel opens a channel on the current connection. While the connection is blocked, it waits
+// until ctx ends. It waits for a reconnect, too, but fails with the error of Err once the
+// connection has been lost for ten seconds.
 func (c *Conn) Channel(ctx context.Context) (*amqp.Channel, error) {
 	for {
 		s := c.state.Load()
 		if s.link == nil || s.blocked {
-			select {
-			case <-s.changed:
-				continue
-			case <-ctx.Done():
-				return nil, context.Cause(ctx)
-			case <-c.ctx.Done():
-				return nil, c.closedError()
+			var timeout <-chan time.Time
+			if s.link == nil {
+				timeout = time.After(time.Until(s.lost.Add(outageTimeout)))
 			}
+			if err := c.awaitChange(ctx, s, timeout); err != nil {
+				return nil, err
+			}
+			continue
 		}
 		var ch *amqp.Channel
 		err := c.await(ctx, func() (err error) {

@@ -91,6 +91,7 @@ func TestOpenErrors(t *testing.T) {
 		_, err := Open(ctx, Options{URL: port(plain, dumb.Addr().String())})
 		require.ErrorContains(t, err, "did not finish the handshake")
 	})
+	t.Run("a broker outside the cluster", func(t *testing.T) { testStrayBroker(t, broker) })
 	t.Run("TLS with a client certificate", func(t *testing.T) {
 		c := openConn(t, Options{URL: tls, Files: good, Name: "tls"})
 		_, err := c.Channel(t.Context())

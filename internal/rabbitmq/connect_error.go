@@ -35,6 +35,15 @@ func (e *ConnectError) Error() string {
 
 func (e *ConnectError) Unwrap() error { return e.Err }
 
+// connectErrors has the *ConnectError of each of several brokers.
+type connectErrors []error
+
+func (e connectErrors) Error() string {
+	return strings.ReplaceAll(errors.Join(e...).Error(), "\n", "; ")
+}
+
+func (e connectErrors) Unwrap() []error { return e }
+
 func address(uri amqp.URI) string { return net.JoinHostPort(uri.Host, strconv.Itoa(uri.Port)) }
 
 // refusedTLS is the reason when the broker ends the connection right after the TLS handshake. In

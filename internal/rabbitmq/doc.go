@@ -5,7 +5,7 @@
 //
 // The other types, from the wire up:
 //
-//   - [Conn] is an AMQP connection that reconnects.
+//   - [Conn] is an AMQP connection that reconnects, to the next of several brokers.
 //   - [Publisher] sends messages in order and reports the outcome of each: stored, not stored, or
 //     unknown.
 //   - [Topology] names and declares the exchanges, queues and streams, and reports the ones that

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -82,13 +83,20 @@ func fetchOn(ch *amqp.Channel, stream string, at any, n int) ([]messageInfo, err
 	return got, nil
 }
 
+// boundsTimeout bounds [Log.Bounds].
+const boundsTimeout = time.Minute
+
+var errBoundsTimeout = &messages.UnavailableError{What: "log", Reason: errNoAnswer.Error()}
+
 // Bounds returns the oldest offset of the shard's log and the one to be written next. It asks the
 // broker, which takes some 20 ms. The broker's own count of messages would be up to five seconds
-// old.
+// old. It fails with *messages.UnavailableError if the broker is away or does not answer.
 func (l *Log) Bounds(ctx context.Context, shard int) (first, next uint64, err error) {
 	if err := l.check(ctx, shard); err != nil {
 		return 0, 0, err
 	}
+	ctx, cancel := context.WithTimeoutCause(ctx, boundsTimeout, errBoundsTimeout)
+	defer cancel()
 	got, err := l.fetch(ctx, shard, "first", 1)
 	if err != nil {
 		return 0, 0, l.readError(ctx, err)
@@ -174,7 +182,9 @@ func (l *Log) readError(ctx context.Context, err error) error {
 	case l.ctx.Err() != nil:
 		return errLogClosed()
 	case errors.As(err, &disconnected):
-		return &messages.UnavailableError{What: "log", Reason: "no connection to the broker", Err: err}
+		return errNoConnection(err)
+	case hasNoReplica(err):
+		return &messages.UnavailableError{What: "log", Reason: "the broker has no running replica of the stream; 'footfall cluster' shows the command that adds a missing one", Err: err}
 	case errors.As(err, &reply) && reply.Code == amqp.NotFound:
 		return &messages.UnavailableError{What: "log", Reason: "the stream is missing on the broker, or does not run yet", Err: err}
 	default:

@@ -74,6 +74,32 @@ func (t Topology) LogName(ctx context.Context, c *Conn) (string, error) {
 	return "", fmt.Errorf("the name of the log, in the arguments of exchange %s, cannot be read", t.identityName("log"))
 }
 
+// errNoLog is the error of [Topology.Holds].
+var errNoLog = errors.New("it does not hold the log; all brokers of the URL must be one RabbitMQ cluster (rabbitmqctl join_cluster)")
+
+// Holds returns a check for [Options.Accept]: the broker must have the log of a name, or any log if
+// the name is empty. A broker outside the cluster would confirm events that no node reads. The
+// check creates nothing.
+func (t Topology) Holds(logName string) func(*amqp.Connection) error {
+	return func(conn *amqp.Connection) error {
+		ch, err := conn.Channel()
+		if err != nil {
+			return err
+		}
+		defer ch.Close() //nolint:errcheck // a channel that the broker has closed is closed
+		if logName == "" {
+			err = ch.ExchangeDeclarePassive(t.EventsExchange(), amqp.ExchangeDirect, true, false, false, false, nil)
+		} else if err = ch.ExchangeDeclarePassive(t.identityName("log"), amqp.ExchangeFanout, true, false, true, false, nil); err == nil {
+			err = t.compareAndSetLogName(context.Background(), ch, logName)
+		}
+		_, other := errors.AsType[*messages.IdentityError](err)
+		if reply, ok := errors.AsType[*amqp.Error](err); other || ok && reply.Code == amqp.NotFound {
+			return errNoLog
+		}
+		return err
+	}
+}
+
 func (t Topology) declareLogName(ctx context.Context, c *Conn, name string) error {
 	ch, err := c.Channel(ctx)
 	if err != nil {
@@ -81,8 +107,12 @@ func (t Topology) declareLogName(ctx context.Context, c *Conn, name string) erro
 	}
 	return c.await(ctx, func() error {
 		defer ch.Close() //nolint:errcheck // a channel that the broker has closed is closed
-		d := declarer{ctx: ctx, ch: ch}
-		d.exchange(t.identityName("log"), amqp.ExchangeFanout, true, amqp.Table{alternateArg: t.identityValue(name)})
-		return t.identityError(d.err)
+		return t.compareAndSetLogName(ctx, ch, name)
 	}, nil)
+}
+
+func (t Topology) compareAndSetLogName(ctx context.Context, ch *amqp.Channel, name string) error {
+	d := declarer{ctx: ctx, ch: ch}
+	d.exchange(t.identityName("log"), amqp.ExchangeFanout, true, amqp.Table{alternateArg: t.identityValue(name)})
+	return t.identityError(d.err)
 }

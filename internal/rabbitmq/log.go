@@ -28,7 +28,7 @@ const (
 
 // LogOptions configures a [Log].
 type LogOptions struct {
-	// Connection configures each connection of the log. Its Name is ignored.
+	// Connection configures each connection of the log. Its Name and Accept are ignored.
 	Connection Options
 	Topology   Topology
 
@@ -85,6 +85,7 @@ func (o *LogOptions) setDefaults() {
 //     that were unconfirmed when a connection was lost may be in the log or not.
 //  5. Only the nodes' user can publish with its own name as the user of a message: the broker
 //     checks that. So a record with this name is from a node.
+//  6. Of several brokers, only those that hold the log's name are used.
 type Log struct {
 	o    LogOptions
 	log  *slog.Logger
@@ -100,6 +101,9 @@ type Log struct {
 	// declareErr is why the last attempt failed.
 	declaredGen atomic.Uint64
 	declareErr  atomic.Pointer[error]
+	// attached counts the attached readers. stalled is set while appends are not confirmed.
+	attached atomic.Int64
+	stalled  atomic.Pointer[messages.UnavailableError]
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -114,6 +118,8 @@ type shardStream struct {
 	lagging atomic.Bool
 	// meanSize is the mean size of the bodies that the last reader received.
 	meanSize atomic.Int64
+	// refused is why the broker refused the last consumer; nil if it accepted it.
+	refused atomic.Pointer[error]
 
 	// publisher is opened by the first append; opening is a lock for that. Each shard has a
 	// publisher of its own: brokers before 4.0 may lose confirmed messages of a channel that
@@ -138,6 +144,9 @@ func OpenLog(ctx context.Context, o LogOptions) (_ *Log, err error) {
 			err = errors.Join(err, l.Close())
 		}
 	}()
+	if l.name, err = declareLog(ctx, o); err != nil {
+		return nil, err
+	}
 	for i := range o.consumers {
 		c, err := l.connect(ctx, "consume-"+strconv.Itoa(i))
 		if err != nil {
@@ -145,26 +154,44 @@ func OpenLog(ctx context.Context, o LogOptions) (_ *Log, err error) {
 		}
 		l.consume = append(l.consume, c)
 	}
-	gen := l.consume[0].Generation()
-	if err := o.Topology.Declare(ctx, l.consume[0]); err != nil {
-		return nil, err
-	}
-	l.declaredGen.Store(gen)
-	if l.name, err = o.Topology.LogName(ctx, l.consume[0]); err != nil {
-		return nil, err
-	}
+	l.declaredGen.Store(1)
 	if l.publish, err = l.connect(ctx, "publish"); err != nil {
 		return nil, err
 	}
 	l.user = l.publish.User()
 	l.work.Go(l.redeclareLoop)
 	l.work.Go(l.refreshEndsLoop)
+	l.work.Go(l.watchConfirmsLoop)
+	for i, c := range l.consume[:min(len(l.consume), len(l.shards))] {
+		_ = l.probe(ctx, i) // so that a node knows before it takes shards whether it can read them
+		l.work.Go(func() { l.retryRefusedLoop(c) })
+	}
 	return l, nil
+}
+
+// declareLog declares the topology and returns the log's name. It prefers a broker that has a log,
+// so that an empty broker outside the cluster does not get a second one.
+func declareLog(ctx context.Context, o LogOptions) (name string, err error) {
+	options := o.Connection
+	options.Name, options.Metrics, options.Accept = "declare", nil, o.Topology.Holds("")
+	c, err := Open(ctx, options)
+	if errors.Is(err, errNoLog) {
+		options.Accept = nil
+		c, err = Open(ctx, options)
+	}
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, c.Close()) }()
+	if err := o.Topology.Declare(ctx, c); err != nil {
+		return "", err
+	}
+	return o.Topology.LogName(ctx, c)
 }
 
 func (l *Log) connect(ctx context.Context, name string) (*Conn, error) {
 	o := l.o.Connection
-	o.Name = name
+	o.Name, o.Accept = name, l.o.Topology.Holds(l.name)
 	return Open(ctx, o)
 }
 
@@ -192,12 +219,13 @@ func (l *Log) Err() error {
 	if err := l.ctx.Err(); err != nil {
 		return errLogClosed()
 	}
-	for _, c := range append([]*Conn{l.publish}, l.consume...) {
-		if err := c.Err(); err != nil {
-			return &messages.UnavailableError{What: "log", Reason: "no connection to the broker", Err: err}
-		}
+	if err := l.disconnected(); err != nil {
+		return err
 	}
 	if err := l.writable(); err != nil {
+		return err
+	}
+	if err := l.stalled.Load(); err != nil {
 		return err
 	}
 	if l.declaredGen.Load() != l.consume[0].Generation() {
@@ -213,7 +241,7 @@ func (l *Log) Err() error {
 // writable returns nil if the broker accepts messages now.
 func (l *Log) writable() error {
 	if err := l.publish.Err(); err != nil {
-		return &messages.UnavailableError{What: "log", Reason: "no connection to the broker", Err: err}
+		return errNoConnection(err)
 	}
 	if reason, blocked := l.publish.Blocked(); blocked {
 		return blockedError(reason)
@@ -376,7 +404,7 @@ func appendError(err error) error {
 	case errors.As(err, &lost) && lost.Sent:
 		return &messages.UnavailableError{What: "log", Reason: "the connection was lost before the broker confirmed; send the events again", Err: err}
 	case errors.As(err, &lost):
-		return &messages.UnavailableError{What: "log", Reason: "no connection to the broker", Err: err}
+		return errNoConnection(err)
 	case errors.As(err, &returned):
 		return &messages.UnavailableError{What: "log", Reason: "the stream is missing on the broker", Err: err}
 	case errors.As(err, &nacked):
@@ -427,9 +455,7 @@ func (l *Log) redeclareLoop() {
 			}
 			l.declareErr.Store(&err)
 			l.log.Error("cannot declare the streams", "reason", err)
-			select {
-			case <-time.After(declareBackoff):
-			case <-l.ctx.Done():
+			if !l.sleep(declareBackoff) {
 				return
 			}
 			continue
@@ -445,12 +471,7 @@ func (l *Log) redeclareLoop() {
 // refreshEndsLoop asks the broker for the ends of streams whose readers lag. The other readers have
 // reached the end, so they know it.
 func (l *Log) refreshEndsLoop() {
-	for {
-		select {
-		case <-time.After(endRefreshInterval):
-		case <-l.ctx.Done():
-			return
-		}
+	for l.sleep(endRefreshInterval) {
 		for i := range l.shards {
 			if l.shards[i].lagging.Swap(false) {
 				// The beginning of the last chunk is close enough.

@@ -57,6 +57,10 @@ type Publisher struct {
 	queue chan *outgoing
 	// down is why messages fail at once; nil while a channel is open.
 	down atomic.Pointer[error]
+	// unconfirmed counts the messages that are being sent or wait for their confirm, and confirmed
+	// all that were stored.
+	unconfirmed atomic.Int64
+	confirmed   atomic.Uint64
 
 	stop sync.Once
 	stopped,
@@ -300,7 +304,13 @@ func (p *Publisher) reopen() *amqp.Channel {
 
 // openWithRetry opens a channel, with a backoff between attempts. It returns nil when ctx ends.
 func (p *Publisher) openWithRetry(ctx context.Context) *amqp.Channel {
-	ch, _ := backoff.Retry(ctx, func() (*amqp.Channel, error) { return p.open(ctx) }, // fails only when ctx ends
+	open := func() (*amqp.Channel, error) {
+		if err := p.conn.awaitConnected(ctx); err != nil {
+			return nil, err
+		}
+		return p.open(ctx)
+	}
+	ch, _ := backoff.Retry(ctx, open, // fails only when ctx ends
 		backoff.WithBackOff(newBackoff(minBackoff, p.conn.o.maxBackoff)), backoff.WithMaxElapsedTime(0),
 		backoff.WithNotify(func(err error, _ time.Duration) { p.log.Warn("cannot open a publishing channel", "reason", err) }))
 	return ch

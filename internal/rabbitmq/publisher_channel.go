@@ -118,8 +118,10 @@ func (c *publisherChannel) nextBatch(first *outgoing) []*outgoing {
 
 func (c *publisherChannel) write(m *outgoing) (err error) {
 	m.sent = time.Now()
+	c.p.unconfirmed.Add(1)
 	m.confirm, err = c.ch.PublishWithDeferredConfirm(m.exchange, m.key, true, false, m.msg)
 	if err != nil {
+		c.p.unconfirmed.Add(-1)
 		c.p.m.lost.Inc()
 		m.conf.settle(&LostError{Exchange: m.exchange, Key: m.key, Sent: !errors.Is(err, amqp.ErrClosed), Err: err})
 		// The broker's reason says more than the failed write.
@@ -165,7 +167,9 @@ func (c *publisherChannel) confirmLoop() {
 		if err == nil {
 			c.p.m.confirm.Observe(time.Since(m.sent).Seconds())
 			c.p.m.published.Inc()
+			c.p.confirmed.Add(1)
 		}
+		c.p.unconfirmed.Add(-1)
 		c.p.m.unconfirmed.Dec()
 		m.conf.settle(err)
 	}

@@ -66,6 +66,7 @@ type reader struct {
 	meanSize int
 
 	// Valid while attached.
+	attached   bool
 	ch         *amqp.Channel
 	deliveries <-chan amqp.Delivery
 	unacked    int
@@ -100,14 +101,21 @@ func (l *Log) Open(ctx context.Context, shard int, at messages.LogPosition) (Rea
 }
 
 // attach retries until the reader is attached, its position is proven to be missing, or the broker
-// has refused for lagTimeout. A lost connection restarts that time.
+// has refused for lagTimeout. A lost connection restarts that time. A log that seems too short
+// is looked for on the other brokers, too: the replica of a restarted broker may lag for long.
 func (r *reader) attach(ctx context.Context) error {
 	timeout := time.After(r.log.o.lagTimeout)
 	delays := newBackoff(minBackoff, time.Second)
+	short := map[uint64]bool{} // the generations on which the log was too short
 	for {
+		if err := r.conn.awaitConnected(ctx); err != nil {
+			return r.log.readError(ctx, err)
+		}
 		gen := r.conn.Generation()
 		err := r.tryAttach(ctx)
 		if err == nil {
+			r.attached = true
+			r.log.attached.Add(1)
 			r.conn.m.attached.Inc()
 			return nil
 		}
@@ -118,8 +126,11 @@ func (r *reader) attach(ctx context.Context) error {
 		if _, gap := errors.AsType[*messages.LogGapError](err); gap || r.log.ctx.Err() != nil {
 			return err
 		}
-		if e, ok := errors.AsType[*messages.LogRegressedError](err); ok && e.Next >= r.at.Next {
-			return err // the log is long enough, so it is another one
+		if e, ok := errors.AsType[*messages.LogRegressedError](err); ok {
+			if e.Next >= r.at.Next {
+				return err // the log is long enough, so it is another one
+			}
+			short[gen] = true
 		}
 		select {
 		case <-time.After(delays.NextBackOff()):
@@ -135,7 +146,11 @@ func (r *reader) attach(ctx context.Context) error {
 		}
 		select {
 		case <-timeout:
-			return err
+			if !short[gen] || len(short) >= len(r.conn.brokers) {
+				return err
+			}
+			r.conn.leave(gen, err)
+			timeout = time.After(r.log.o.lagTimeout)
 		default:
 		}
 	}
@@ -144,8 +159,11 @@ func (r *reader) attach(ctx context.Context) error {
 // tryAttach makes one attempt.
 func (r *reader) tryAttach(ctx context.Context) error {
 	if err := r.consume(ctx); err != nil {
-		return r.log.readError(ctx, err)
+		err = r.log.readError(ctx, err)
+		r.log.recordRead(r.shard, err)
+		return err
 	}
+	r.log.recordRead(r.shard, nil)
 	got, err := r.receiveFirst(ctx)
 	if err != nil {
 		return err
@@ -491,7 +509,10 @@ func (r *reader) detach() {
 		ch := r.ch
 		r.conn.spawn(func() { _ = ch.Close() })
 	}
-	r.ch, r.deliveries, r.unacked = nil, nil, 0
+	if r.attached {
+		r.log.attached.Add(-1)
+	}
+	r.attached, r.ch, r.deliveries, r.unacked = false, nil, nil, 0
 	r.pending, r.hasPending = amqp.Delivery{}, false
 }
 

@@ -97,7 +97,7 @@ func (f *freshness) observe(now moment, st *actors.Status) {
 	if f.advance(f.open, st) {
 		f.open = mark{}
 	}
-	if st.State != messages.ShardActive || st.LeaseExpired || st.PendingRelays > 0 {
+	if st.State != messages.ShardActive || st.LeaseExpired || st.LogErr != nil || st.PendingRelays > 0 {
 		return
 	}
 	current := mark{now, max(st.Next+st.Lag, f.minEnd)}

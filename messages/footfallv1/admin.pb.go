@@ -185,11 +185,11 @@ func (x *Cluster) GetUnsharded() *UnshardedQueue {
 	return nil
 }
 
-// Outage describes a current loss of service: some shards are not served, or events are not
-// accepted.
+// Outage describes a current loss of service: some shards are not served, events are not accepted,
+// or the log lacks a broker or replicas.
 type Outage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The unserved shards; empty if the outage is that events are not accepted.
+	// The unserved shards; empty if the outage concerns the log.
 	Shards []uint32 `protobuf:"varint,1,rep,packed,name=shards,proto3" json:"shards,omitempty"`
 	// When the outage began; not set if that is not known.
 	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
@@ -320,7 +320,7 @@ type Member struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the node, unique in the cluster.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// joining, active, draining, drained, stopped (shut down gracefully), or missing.
+	// joining, active, draining, drained, disconnected (from the log), stopped or missing.
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	// The roles of the node: shards, inference or both.
 	Roles []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
@@ -736,7 +736,7 @@ type Shard struct {
 	Epoch uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// The offset of the last folded message; -1 before the first.
 	Offset int64 `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
-	// The number of messages in the log that are not folded yet.
+	// The number of messages in the log that are not folded yet; -1 if that is not known.
 	Lag int64 `protobuf:"varint,6,opt,name=lag,proto3" json:"lag,omitempty"`
 	// The number of customers in the shard.
 	Customers uint64 `protobuf:"varint,7,opt,name=customers,proto3" json:"customers,omitempty"`

@@ -160,7 +160,7 @@ func (c *cluster) settle(n *local.Node) {
 		require.NoError(t, err)
 		offsets, lag := int64(0), int64(0)
 		for _, s := range list.GetShards() {
-			offsets, lag = offsets+s.GetOffset(), lag+s.GetLag()
+			offsets, lag = offsets+s.GetOffset(), lag+max(s.GetLag(), -s.GetLag()) // -1 is unknown
 		}
 		if lag == 0 && offsets == before {
 			return

@@ -105,7 +105,7 @@ func TestValues(t *testing.T) {
 		{"http.listen", "localhost:0", ""},
 		{"debug.listen", "", ""},
 		{"debug.listen", "192.0.2.1:6060", "can be reached from other machines"},
-		{"log.url", "amqp://localhost:port", "is not the URL of a broker"},
+		{"log.url", "amqp://localhost:port", "is not of the form amqp://user:password@host:port/vhost"},
 		{"log.url", "kafka://localhost", "must be pebble:DIR"},
 		{"log.url", "pebble:", "must name a directory"},
 		{"store.url", "mysql://localhost", "must be pebble:DIR"},

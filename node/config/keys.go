@@ -46,7 +46,7 @@ var keys = []Key{
 	{"cluster.join", "members to join: HOST:PORT, a list of them, or a DNS name with several addresses", func(c *Config) value { return optionalList(&c.ClusterJoin, parseAddress) }},
 	{"cluster.keys_file", "file with the keys that encrypt gossip; empty: no encryption", func(c *Config) value { return text(&c.ClusterKeysFile, parsePath) }},
 
-	{"log.url", "location of the log: pebble:DIR, or RabbitMQ as amqp:// or amqps://USER:PASSWORD@HOST:PORT/VHOST", func(c *Config) value { return &logValue{&c.LogDir, &c.LogBroker} }},
+	{"log.url", "location of the log: pebble:DIR, or RabbitMQ as amqp:// or amqps://USER:PASSWORD@HOST:PORT/VHOST; separate several brokers by commas, as hosts or as whole URLs", func(c *Config) value { return &logValue{&c.LogDir, &c.LogBroker} }},
 	{"log.tls.ca", "CA of an amqps broker; empty: the CAs of the system", func(c *Config) value { return text(&c.LogTLS.CA, parsePath) }},
 	{"log.tls.cert", "client certificate for an amqps broker", func(c *Config) value { return text(&c.LogTLS.Cert, parsePath) }},
 	{"log.tls.key", "private key of log.tls.cert", func(c *Config) value { return text(&c.LogTLS.Key, parsePath) }},

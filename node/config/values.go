@@ -12,9 +12,8 @@ import (
 	"strings"
 	"time"
 
-	amqp "github.com/rabbitmq/amqp091-go"
-
 	"footfall/internal/delivery"
+	"footfall/internal/rabbitmq"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/messages/redact"
@@ -437,7 +436,7 @@ func parseDir(s, scheme string) (string, error) {
 
 // The errors of the types below never repeat the value, which may contain a password.
 
-// logValue is the location of the log: a directory for Pebble, or the URL of a broker.
+// logValue is the location of the log: a directory for Pebble, or the URLs of brokers.
 type logValue struct{ dir, broker *string }
 
 func (v *logValue) Set(s string) error {
@@ -450,13 +449,8 @@ func (v *logValue) Set(s string) error {
 		}
 		s = ""
 	case "amqp", "amqps":
-		if err := redact.CheckURL(s); errors.Is(err, redact.ErrList) {
-			return fmt.Errorf("%w: a node connects to one broker; name one, or a load balancer in front of several", err)
-		} else if err != nil {
+		if _, err := rabbitmq.SplitURL(s); err != nil {
 			return err
-		}
-		if _, err := amqp.ParseURI(s); err != nil {
-			return fmt.Errorf("is not the URL of a broker, such as %s://USER:PASSWORD@HOST:PORT/VHOST", scheme)
 		}
 	default:
 		return errors.New("must be pebble:DIR, amqp://USER:PASSWORD@HOST:PORT/VHOST or amqps://…")
@@ -469,7 +463,11 @@ func (v *logValue) String() string {
 	if *v.broker == "" {
 		return "pebble:" + *v.dir
 	}
-	return redact.URL(*v.broker)
+	urls, _ := rabbitmq.SplitURL(*v.broker) // Set has checked it
+	for i, u := range urls {
+		urls[i] = redact.URL(u)
+	}
+	return strings.Join(urls, ",")
 }
 
 // storeValue is the location of the store: a directory for Pebble, or the URLs of databases.

@@ -27,7 +27,8 @@ config: {}
 
 # The chart does not install RabbitMQ and PostgreSQL. Put their URLs into a secret, since they contain passwords.
 log:
-  # Name of the secret, and the key with amqp:// or amqps://USER:PASSWORD@HOST:PORT/VHOST.
+  # Name of the secret, and the key with amqp:// or amqps://USER:PASSWORD@HOST1:PORT,HOST2:PORT,HOST3:PORT/VHOST.
+  # List the brokers themselves, not their service: nodes then fail over between them, and check their replicas.
   secretName: ""
   secretKey: log-url
   # For amqps: a secret with ca.crt, if the broker's CA is private, and with tls.crt and tls.key, if nodes need a client

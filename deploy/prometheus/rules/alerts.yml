@@ -276,7 +276,7 @@ groups:
           summary: '{{ $labels.cluster }}: {{ $labels.instance }} has no connection to RabbitMQ'
           description: >-
             A connection of {{ $labels.instance }} to the broker has been down for a minute. The node answers publishers
-            with 503. Its shards still answer queries, and go on reading once the broker is back.
+            with 503. Members that reach the log take its shards; if none does, they go on answering queries here.
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallBrokerAway
       - alert: FootfallBrokerBlocked
         expr: max by (cluster, instance) (footfall_rabbitmq_blocked) == 1
@@ -288,9 +288,34 @@ groups:
             The broker has a memory or disk alarm and has blocked {{ $labels.instance }} for a minute. The node answers
             publishers with 429.
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallBrokerBlocked
+      - alert: FootfallBrokerDown
+        expr: >-
+          min by (cluster, broker) (footfall_rabbitmq_broker_up == 0 and on (cluster, instance) footfall_rabbitmq_connected == 1) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.cluster }}: the broker at {{ $labels.broker }} is not available'
+          description: >-
+            Nodes have been unable to use this broker for five minutes, and work with the others. The loss of a further
+            broker may stop the log.
+          runbook_url: http://127.0.0.1:8080/runbooks/FootfallBrokerDown
+      - alert: FootfallReplicasMissing
+        expr: max by (cluster, broker) (footfall_rabbitmq_missing_replicas) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.cluster }}: the broker at {{ $labels.broker }} lacks replicas'
+          description: >-
+            Streams and quorum queues without a replica on this broker: {{ $value }}. The loss of one broker may stop the
+            log or lose events. 'footfall cluster' prints the command that adds the replicas.
+          runbook_url: http://127.0.0.1:8080/runbooks/FootfallReplicasMissing
+      # A transition that no queue is bound for is returned, too. That is no failure.
       - alert: FootfallPublishFailing
         expr: >-
-          sum by (cluster, instance, publisher) (increase(footfall_rabbitmq_nacked_total[10m]) + increase(footfall_rabbitmq_returned_total[10m]) + increase(footfall_rabbitmq_lost_total[10m])) > 0
+          sum by (cluster, instance, publisher) (
+            increase(footfall_rabbitmq_nacked_total[10m]) + increase(footfall_rabbitmq_lost_total[10m])
+            + (increase(footfall_rabbitmq_returned_total{publisher!="transitions"}[10m]) or 0 * footfall_rabbitmq_returned_total)
+          ) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

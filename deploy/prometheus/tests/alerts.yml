@@ -434,8 +434,8 @@ tests:
             exp_annotations:
               summary: 'staging: n1 has no connection to RabbitMQ'
               description: >-
-                A connection of n1 to the broker has been down for a minute. The node answers publishers with 503. Its
-                shards still answer queries, and go on reading once the broker is back.
+                A connection of n1 to the broker has been down for a minute. The node answers publishers with 503.
+                Members that reach the log take its shards; if none does, they go on answering queries here.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallBrokerAway
 
   # The broker has an alarm.
@@ -473,6 +473,61 @@ tests:
                 Within ten minutes the broker has refused or not routed 30 messages of the publisher log, or their
                 connection was lost. The node has repeated them, or returned an error to its callers.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallPublishFailing
+
+  # No queue is bound for the transitions of n1. Those of n2 are refused.
+  - interval: 1m
+    input_series:
+      - {series: 'footfall_rabbitmq_nacked_total{cluster="staging",instance="n1",publisher="transitions"}', values: '0x30'}
+      - {series: 'footfall_rabbitmq_returned_total{cluster="staging",instance="n1",publisher="transitions"}', values: '0+50x30'}
+      - {series: 'footfall_rabbitmq_lost_total{cluster="staging",instance="n1",publisher="transitions"}', values: '0x30'}
+      - {series: 'footfall_rabbitmq_nacked_total{cluster="staging",instance="n2",publisher="transitions"}', values: '0+1x30'}
+      - {series: 'footfall_rabbitmq_returned_total{cluster="staging",instance="n2",publisher="transitions"}', values: '0+50x30'}
+      - {series: 'footfall_rabbitmq_lost_total{cluster="staging",instance="n2",publisher="transitions"}', values: '0x30'}
+    alert_rule_test:
+      - alertname: FootfallPublishFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {cluster: "staging", instance: "n2", publisher: "transitions", severity: "warning"}
+            exp_annotations:
+              summary: 'staging: messages of n2 are not confirmed'
+              description: >-
+                Within ten minutes the broker has refused or not routed 10 messages of the publisher transitions, or their
+                connection was lost. The node has repeated them, or returned an error to its callers.
+              runbook_url: http://127.0.0.1:8080/runbooks/FootfallPublishFailing
+
+  # Broker b2 lacks replicas and b3 is down. n2 reaches no broker, which is another alert.
+  - interval: 1m
+    input_series:
+      - {series: 'footfall_rabbitmq_connected{cluster="staging",instance="n1",connection="publish"}', values: '1x10'}
+      - {series: 'footfall_rabbitmq_connected{cluster="staging",instance="n2",connection="publish"}', values: '0x10'}
+      - {series: 'footfall_rabbitmq_broker_up{cluster="staging",instance="n1",broker="b1:5672"}', values: '1x10'}
+      - {series: 'footfall_rabbitmq_broker_up{cluster="staging",instance="n2",broker="b1:5672"}', values: '0x10'}
+      - {series: 'footfall_rabbitmq_broker_up{cluster="staging",instance="n1",broker="b3:5672"}', values: '0x10'}
+      - {series: 'footfall_rabbitmq_missing_replicas{cluster="staging",instance="n1",broker="b1:5672"}', values: '0x10'}
+      - {series: 'footfall_rabbitmq_missing_replicas{cluster="staging",instance="n1",broker="b2:5672"}', values: '11x10'}
+    alert_rule_test:
+      - {alertname: FootfallBrokerDown, eval_time: 4m, exp_alerts: []}
+      - {alertname: FootfallReplicasMissing, eval_time: 4m, exp_alerts: []}
+      - alertname: FootfallBrokerDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {cluster: "staging", broker: "b3:5672", severity: "warning"}
+            exp_annotations:
+              summary: 'staging: the broker at b3:5672 is not available'
+              description: >-
+                Nodes have been unable to use this broker for five minutes, and work with the others. The loss of a further
+                broker may stop the log.
+              runbook_url: http://127.0.0.1:8080/runbooks/FootfallBrokerDown
+      - alertname: FootfallReplicasMissing
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {cluster: "staging", broker: "b2:5672", severity: "warning"}
+            exp_annotations:
+              summary: 'staging: the broker at b2:5672 lacks replicas'
+              description: >-
+                Streams and quorum queues without a replica on this broker: 11. The loss of one broker may stop the
+                log or lose events. 'footfall cluster' prints the command that adds the replicas.
+              runbook_url: http://127.0.0.1:8080/runbooks/FootfallReplicasMissing
 
   # The bridge restarts every minute.
   - interval: 1m

@@ -19,7 +19,7 @@ func Clusters(responses map[string]*footfallv1.Cluster, members []cluster.Member
 			continue
 		}
 		member := r.GetMembers()[0]
-		if m.State == cluster.MemberDrained || m.State == cluster.MemberMissing {
+		if m.State == cluster.MemberDrained || m.State == cluster.MemberMissing || m.State == cluster.MemberDisconnected {
 			member.State = m.State.String() // the node itself may not know
 		}
 		out.Members = append(out.Members, member)

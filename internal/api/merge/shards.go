@@ -3,6 +3,7 @@ package merge
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -17,15 +18,19 @@ func Shards(responses map[string]*footfallv1.ListShardsResponse, owners []string
 	out := &footfallv1.ListShardsResponse{Shards: make([]*footfallv1.Shard, len(owners))}
 	for _, r := range responses {
 		out.Unsharded = mergeUnsharded(out.GetUnsharded(), r.GetUnsharded())
+		out.Outages = append(out.Outages, r.GetOutages()...)
 		for _, sh := range r.GetShards() {
 			if i := int(sh.GetShard()); i < len(out.GetShards()) && outranks(sh, out.GetShards()[i]) {
 				out.Shards[i] = sh
 			}
 		}
 	}
+	// Several members report the same problem of a broker.
+	slices.SortFunc(out.GetOutages(), func(a, b *footfallv1.Outage) int { return strings.Compare(a.GetReason(), b.GetReason()) })
+	out.Outages = slices.CompactFunc(out.GetOutages(), func(a, b *footfallv1.Outage) bool { return a.GetReason() == b.GetReason() })
 	for i, sh := range out.GetShards() {
 		if responses[owners[i]] == nil && owners[i] != "" && (sh == nil || !slices.Contains(ownedStates, sh.GetState())) {
-			out.Shards[i] = &footfallv1.Shard{Shard: uint32(i), Owner: owners[i], State: stateUnknown, Offset: -1}
+			out.Shards[i] = &footfallv1.Shard{Shard: uint32(i), Owner: owners[i], State: stateUnknown, Offset: -1, Lag: -1}
 		}
 	}
 	return out

@@ -64,7 +64,7 @@ func TestWorkers(t *testing.T) {
 	start := func() *local.Process {
 		t.Helper()
 		p, err := local.StartProcess(local.Command{
-			Path: python, Args: []string{"-m", "training.worker", server.URL(), "--footfall", "./footfall", "--backoff", "0.2"}, Dir: dir,
+			Path: python, Args: []string{"-m", "training.worker", "amqp://footfall:footfall@127.0.0.1:1," + server.URL(), "--footfall", "./footfall", "--backoff", "0.2"}, Dir: dir,
 			Env: append(os.Environ(), "PYTHONPATH="+root), Log: filepath.Join(dir, "worker.log"),
 		})
 		require.NoError(t, err)

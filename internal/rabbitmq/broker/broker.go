@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
@@ -48,6 +49,8 @@ type Broker struct {
 	bridge      *rabbitmq.Bridge
 	moved       prometheus.Counter
 	logger      *slog.Logger
+	// reports is the last inspection of the brokers; nil before the first.
+	reports atomic.Pointer[[]rabbitmq.BrokerReport]
 }
 
 // Open connects to the broker and declares the topology. While the broker is still starting, it
@@ -78,7 +81,7 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("log.url: %w", err)
 	}
-	connection.Name, connection.Heartbeat = "bridge", bridgeHeartbeat
+	connection.Name, connection.Heartbeat, connection.Accept = "bridge", bridgeHeartbeat, topology.Holds(b.log.UUID())
 	if b.conn, err = retryWhileStarting(ctx, o.Logger, func() (*rabbitmq.Conn, error) { return rabbitmq.Open(ctx, connection) }); err != nil {
 		return nil, err
 	}
@@ -105,6 +108,7 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 		_, oldest := b.bridge.Backlog()
 		return oldest.Seconds()
 	})
+	o.Registry.MustRegister(replicaCollector{b})
 	return b, nil
 }
 
@@ -172,6 +176,15 @@ func (b *Broker) Backlog() (waiting int, oldest time.Duration, active bool) {
 
 // BridgeErr returns why the bridge was interrupted; nil while it works.
 func (b *Broker) BridgeErr() error { return b.bridge.Status().Err }
+
+// Notes returns problems of the brokers and of reading the log for the operator.
+func (b *Broker) Notes() []string {
+	notes := b.Problems()
+	if err := b.log.Refused(); err != nil {
+		notes = append(notes, err.Error())
+	}
+	return notes
+}
 
 // Close closes the connections, but not the log.
 func (b *Broker) Close() error {

@@ -5,4 +5,5 @@
 //  1. The topology is declared again after every reconnect. Until that has succeeded, Err of the
 //     log names the missing part.
 //  2. A dead letter of a shard leaves the store only after it is in the queue ([DeadLetterRelay]).
+//  3. A broker that is away or lacks replicas is reported ([Broker.WatchReplicas]).
 package broker

@@ -128,11 +128,15 @@ func shardsTable(app *cli.App, shards []*footfallv1.Shard) table.Writer {
 			state += ", sweeping"
 		}
 		t.AppendRow(table.Row{
-			s.GetShard(), s.GetOwner(), state, s.GetEpoch(), format.Count(s.GetOffset()), format.Count(s.GetLag()), format.Count(s.GetCustomers()),
+			s.GetShard(), s.GetOwner(), state, s.GetEpoch(), format.Count(s.GetOffset()), formatLag(s.GetLag()), format.Count(s.GetCustomers()),
 			format.Count(s.GetResident()), format.Bytes(s.GetResidentBytes()), format.Count(s.GetEvents()), format.Rate(s.GetRate()), percentOfCore(s.GetApplyShare()), format.Rate(s.GetQueryRate()), format.Count(s.GetUnscored()),
 			s.GetLastTick(), checkpointAge(app, s), format.OneLine(s.GetError()),
 		})
-		sum.Lag += s.GetLag()
+		if s.GetLag() < 0 || sum.GetLag() < 0 {
+			sum.Lag = -1
+		} else {
+			sum.Lag += s.GetLag()
+		}
 		sum.Customers += s.GetCustomers()
 		sum.Resident += s.GetResident()
 		sum.ResidentBytes += s.GetResidentBytes()
@@ -143,10 +147,18 @@ func shardsTable(app *cli.App, shards []*footfallv1.Shard) table.Writer {
 		sum.Unscored += s.GetUnscored()
 	}
 	t.AppendFooter(table.Row{
-		len(shards), "shards", "", "", "", format.Count(sum.GetLag()), format.Count(sum.GetCustomers()), format.Count(sum.GetResident()),
+		len(shards), "shards", "", "", "", formatLag(sum.GetLag()), format.Count(sum.GetCustomers()), format.Count(sum.GetResident()),
 		format.Bytes(sum.GetResidentBytes()), format.Count(sum.GetEvents()), format.Rate(sum.GetRate()), percentOfCore(sum.GetApplyShare()), format.Rate(sum.GetQueryRate()), format.Count(sum.GetUnscored()), "", "", "",
 	})
 	return t
+}
+
+// formatLag formats a lag, which is negative if it is not known.
+func formatLag(lag int64) string {
+	if lag < 0 {
+		return "unknown"
+	}
+	return format.Count(lag)
 }
 
 // checkpointAge formats the time since the last checkpoint of a shard.

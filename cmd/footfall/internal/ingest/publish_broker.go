@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/url"
 	"strconv"
+	"strings"
 	"sync"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -31,23 +32,28 @@ type brokerFlags struct {
 }
 
 func (f *brokerFlags) addFlags(flags *pflag.FlagSet) {
-	flags.StringVar(&f.url, "broker", "", "publish to RabbitMQ instead of a node: amqp:// or amqps:// URL; the password may be in FOOTFALL_BROKER_PASSWORD")
+	flags.StringVar(&f.url, "broker", "", "publish to RabbitMQ instead of a node: amqp:// or amqps:// URL, with commas between several brokers; the password may be in FOOTFALL_BROKER_PASSWORD")
 	flags.IntVar(&f.shards, "shards", 0, "with --broker: number of shards of the cluster; 0 lets the nodes route the events")
 	flags.StringVar(&f.files.CA, "broker-ca", "", "with --broker: CA file for amqps; default: the CAs of this machine")
 	flags.StringVar(&f.files.Cert, "broker-cert", "", "with --broker: client certificate file")
 	flags.StringVar(&f.files.Key, "broker-key", "", "with --broker: key file of the client certificate")
 }
 
-// withPassword adds a password to a URL that has a user but no password.
-func withPassword(broker, password string) string {
-	u, err := url.Parse(broker)
-	if err != nil || u.User == nil || password == "" {
-		return broker // rabbitmq.Open reports an invalid URL
+// withPassword adds a password to each URL that has a user but no password.
+func withPassword(brokers, password string) string {
+	urls, err := rabbitmq.SplitURL(brokers)
+	if err != nil || password == "" {
+		return brokers // rabbitmq.Open reports an invalid URL
 	}
-	if _, has := u.User.Password(); !has {
-		u.User = url.UserPassword(u.User.Username(), password)
+	for i, broker := range urls {
+		if u, err := url.Parse(broker); err == nil && u.User != nil {
+			if _, has := u.User.Password(); !has {
+				u.User = url.UserPassword(u.User.Username(), password)
+				urls[i] = u.String()
+			}
+		}
 	}
-	return u.String()
+	return strings.Join(urls, ",")
 }
 
 // publishToBroker sends events to a broker without a node.
@@ -84,7 +90,9 @@ func openBroker(ctx context.Context, broker string, files rabbitmq.TLSFiles, sha
 		return nil, cli.Usagef("--shards %d: use 1 to %d, or 0 to let the nodes route the events", shards, messages.MaxShards)
 	}
 	b := &brokerIngest{shards: shards, publishers: map[string]*rabbitmq.Publisher{}}
-	if b.conn, err = rabbitmq.Open(ctx, rabbitmq.Options{URL: broker, Files: files, Name: "publish", Client: "footfall publish"}); err != nil {
+	if b.conn, err = rabbitmq.Open(ctx, rabbitmq.Options{
+		URL: broker, Files: files, Name: "publish", Client: "footfall publish", Accept: b.topology.Holds(""),
+	}); err != nil {
 		return nil, err
 	}
 	defer func() {

@@ -56,7 +56,7 @@ function overview({members, clock: mode, last_tick: lastDay, timezone, outages},
       ['Shards', number(shards.length), `${number(shards.filter(s => s.state === 'active').length)} active`],
       ['Customers', number(sum('customers')), `${number(sum('resident'))} in memory`],
       ['Events', number(sum('events')), `${number(sum('rate'))} per second`],
-      ['Lag', number(sum('lag')), 'messages in the log'],
+      ['Lag', shards.some(s => s.lag < 0) ? 'unknown' : number(sum('lag')), 'messages in the log'],
     ].map(([title, value, note]) => el('div', {}, el('dt', {}, title), el('dd', {}, value), el('dd', {className: 'note'}, note)))),
     ready instanceof Error && problem(ready),
     ...ready.notes?.map(note => el('p', {className: 'problem'}, note)) ?? [],
@@ -66,7 +66,7 @@ function overview({members, clock: mode, last_tick: lastDay, timezone, outages},
     el('p', {className: 'soft'}, `Days end in ${timezone}${mode === 'driven' ? ', by command' : ''}. Last day ended: ${lastDay || 'none'}.`),
     el('details', {}, el('summary', {}, 'All shards as a table'), table('Shards', [
       ['Shard', s => s.shard, 'n'], ['Node', s => s.owner], ['State', s => s.state], ['Customers', s => number(s.customers), 'n'], ['Events/s', s => number(s.rate), 'n'],
-      ['Lag', s => number(s.lag), 'n'], ['Epoch', s => number(s.epoch), 'n wide'], ['Offset', s => number(s.offset), 'n wide'], ['Checkpoint', s => ago(s.last_checkpoint), 'n wide'],
+      ['Lag', s => s.lag < 0 ? 'unknown' : number(s.lag), 'n'], ['Epoch', s => number(s.epoch), 'n wide'], ['Offset', s => number(s.offset), 'n wide'], ['Checkpoint', s => ago(s.last_checkpoint), 'n wide'],
     ], shards)),
   ];
 }
