@@ -44,7 +44,7 @@ func TestServersRefuseFromTheStart(t *testing.T) {
 		`FOOTFALL_DESTINATIONS=[{name: crm, url: "`+server.URL+`/hooks/MARKER", secret: whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw}]`)
 	options := "?region=us-east-1&use_path_style=true&endpoint=" + server.URL
 	audiences := filepath.Join(dir, "audiences.yaml")
-	require.NoError(t, os.WriteFile(audiences, []byte("audiences:\n  - {name: buyers, where: orders > 0}\n"), 0o600))
+	require.NoError(t, os.WriteFile(audiences, []byte("audiences:\n  - {name: buyers, where: spend > 0}\n"), 0o600))
 	n := local.TestNode(t, local.NodeOptions{
 		Name: "n1",
 		Command: func(file string) local.Command {

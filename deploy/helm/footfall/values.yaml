@@ -202,7 +202,7 @@ backup:
   # If store.secretKey leads to a pooler such as PgBouncer: another key of that secret, with the URLs of the servers themselves.
   secretKey: ""
   # At least the version of the databases.
-  image: {repository: postgres, tag: "17.6", digest: ""}
+  image: {repository: postgres, tag: "18.6", digest: ""}
   volume:
     # An existing claim; empty: the chart creates one, which helm uninstall keeps.
     claimName: ""

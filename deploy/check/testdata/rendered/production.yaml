@@ -131,7 +131,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: backup
-              image: postgres:17.6
+              image: postgres:18.6
               command: [bash, /etc/footfall/backup/backup.sh]
               env:
                 - name: FOOTFALL_STORE_URL
