@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -71,13 +72,18 @@ func TestServersRefuseFromTheStart(t *testing.T) {
 		require.Less(t, response.StatusCode, 300, string(text))
 		return string(text)
 	}
-	order := `[{"event_id":"1","customer_id":"kim","time":"` + time.Now().UTC().Format(time.RFC3339) + `","purchase":{"lines":[{"product_id":"tea","amount":"4.50"}]}}]`
+	customers := 0
+	order := func(t require.TestingT) {
+		customers++
+		call(t, http.MethodPost, "/v1/events", fmt.Sprintf(`[{"event_id":"1","customer_id":"c%d","time":%q,"purchase":{"lines":[{"product_id":"tea","amount":"4.50"}]}}]`,
+			customers, time.Now().UTC().Format(time.RFC3339)))
+	}
 	notes := map[string]string{
 		"warehouse": "the warehouse cannot be written", "destinations": "destination crm gets no transitions",
 		"models": "customers get no scores", "model_watch": "new versions of models", "traces": "traces cannot be sent",
 	}
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		call(c, http.MethodPost, "/v1/events", order)
+		order(c)
 		ready, metrics := call(c, http.MethodGet, "/readyz", ""), call(c, http.MethodGet, "/metrics", "")
 		require.NotContains(c, ready, "MARKER")
 		for part, note := range notes {
@@ -89,7 +95,7 @@ func TestServersRefuseFromTheStart(t *testing.T) {
 
 	accepted.Store(true)
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		call(c, http.MethodPost, "/v1/events", order)
+		order(c)
 		require.NotRegexp(c, `footfall_part_failing.* 1\n`, call(c, http.MethodGet, "/metrics", ""))
 	}, 2*time.Minute, 500*time.Millisecond)
 }

@@ -36,6 +36,7 @@ type gate struct {
 	until        time.Time // no call begins before this time
 	accepted     uint64
 	lastErr      string
+	refused      bool // the destination has refused a call, and accepted none since
 }
 
 func newGate(concurrent int, firstBackoff time.Duration, now func() time.Time) *gate {
@@ -110,7 +111,7 @@ func (g *gate) report(err error, retryAfter time.Duration, probing bool) {
 	defer g.mu.Unlock()
 	switch {
 	case err == nil:
-		g.failures = 0
+		g.failures, g.refused = 0, false
 		g.accepted++
 		return
 	case errors.Is(err, errNoResult):
@@ -118,7 +119,7 @@ func (g *gate) report(err error, retryAfter time.Duration, probing bool) {
 	}
 	g.lastErr = err.Error()
 	if isRefusal(err) {
-		g.failures = 0
+		g.failures, g.refused = 0, true
 		return
 	}
 	g.failures++
@@ -142,6 +143,13 @@ func (g *gate) reset() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.failures, g.until = 0, time.Time{}
+}
+
+// refusing reports whether the destination has accepted no call since it refused one.
+func (g *gate) refusing() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.refused
 }
 
 // acceptedCalls returns how many calls the destination has accepted.

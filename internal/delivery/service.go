@@ -304,18 +304,19 @@ func (d *destination) deliveryError(terms []*term) error {
 		return nil
 	}
 	failing, lastErr := d.gate.failing()
+	refusing := d.gate.refusing()
 	for _, t := range terms {
 		for _, w := range t.all() {
 			if w.d != d {
 				continue
 			}
 			w.mu.Lock()
-			waiting, err := len(w.pending) > 0, w.readErr
+			waiting, setAside, err := len(w.pending) > 0, len(w.position.GetSetAside()) > 0, w.readErr
 			w.mu.Unlock()
 			if err != nil {
 				return err
 			}
-			if failing && waiting {
+			if failing && waiting || refusing && setAside {
 				return errors.New(lastErr)
 			}
 		}

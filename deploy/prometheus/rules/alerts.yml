@@ -35,10 +35,11 @@ groups:
           description: >-
             {{ $labels.instance }} answers, but its /readyz returns 503 for two minutes. The response lists the reasons.
           runbook_url: http://127.0.0.1:8080/runbooks/FootfallNodeNotReady
-      # The parts that are left out have alerts of their own, and nearly all parts fail without the store.
+      # The failures that are left out have alerts of their own, and nearly all parts fail without the store.
       - alert: FootfallPartFailing
         expr: >-
-          max by (cluster, instance, part) (footfall_part_failing{part!~"audiences|bridge|model_watch|retention"}) == 1
+          max by (cluster, instance, part) (footfall_part_failing{part!~"bridge|model_watch|retention"}) == 1
+          unless on (cluster, instance, part) (footfall_part_failing{part="audiences"} and on (cluster, instance) footfall_audiences_invalid > 0)
           unless on (cluster, instance) ALERTS{alertname="FootfallStoreAway",alertstate="firing"}
         for: 5m
         labels: {severity: warning}

@@ -830,6 +830,8 @@ tests:
     input_series:
       - {series: 'footfall_part_failing{cluster="staging",instance="n1",part="warehouse"}', values: '1x10'}
       - {series: 'footfall_part_failing{cluster="staging",instance="n1",part="retention"}', values: '1x10'}
+      - {series: 'footfall_part_failing{cluster="staging",instance="n1",part="audiences"}', values: '1x10'}
+      - {series: 'footfall_audiences_invalid{cluster="staging",instance="n1",source="file"}', values: '1x10'}
       - {series: 'footfall_part_failing{cluster="staging",instance="n1",part="models"}', values: '0x10'}
       - {series: 'footfall_part_failing{cluster="staging",instance="n2",part="warehouse"}', values: '1x3 0x6'}
       - {series: 'footfall_part_failing{cluster="staging",instance="n3",part="warehouse"}', values: '1x10'}
