@@ -121,6 +121,11 @@ linters:
           files: ["${config-path}/internal/rabbitmq/**", "!$test"]
           deny: *ours
           allow: [footfall/internal/rabbitmq, footfall/messages]
+        rebuild:
+          list-mode: lax
+          files: ["${config-path}/internal/rebuild/**", "!$test"]
+          deny: *ours
+          allow: [footfall/actors, footfall/behavior, footfall/internal/datasets/spill, footfall/internal/warehouse, footfall/messages, footfall/store]
         trackers:
           list-mode: lax
           files: ["${config-path}/internal/trackers/**", "!$test"]

@@ -89,7 +89,7 @@ func (e *IdentityError) Error() string {
 	text := fmt.Sprintf("%s is fixed at creation: stored %s, configured %s", e.Field, e.Have, e.Want)
 	switch e.Field {
 	case "shards":
-		text += fmt.Sprintf("; set shards: %s, or double them with 'footfall cluster reshard'", e.Have)
+		text += fmt.Sprintf("; set shards: %s, or change the number with 'footfall rebuild --shards'", e.Have)
 	case "timezone", "currency":
 		text += fmt.Sprintf("; set %s: %s, or start with an empty log and store", e.Field, e.Have)
 	}
@@ -101,7 +101,7 @@ func (e *IdentityError) foldVersion() string {
 	want, _ := strconv.Atoi(e.Want)
 	text := fmt.Sprintf("the state in the store has fold version %d, and this version of Footfall needs %d: ", have, want)
 	if have < want {
-		return text + "use the older version of Footfall that wrote it, or start with an empty log and store"
+		return text + "convert the data with 'footfall rebuild', or use the older version of Footfall that wrote it"
 	}
 	return text + "use the newer version of Footfall that wrote it"
 }

@@ -1,11 +1,9 @@
 package node
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -23,10 +21,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/deploy/local"
-	"footfall/internal/backup"
 	"footfall/internal/delivery"
 	"footfall/messages/footfallv1"
-	"footfall/store/storage"
 )
 
 // mailer is a webhook that records every call. Its destination is named after the URL's path.
@@ -99,7 +95,6 @@ type shop struct {
 	conn   grpc.ClientConnInterface
 	mailer *mailer
 	events int
-	shards int // 0 is the default of testConfig
 }
 
 func reachableAudience(t *testing.T) (file string) {
@@ -117,7 +112,7 @@ func (s *shop) destination(name, fields string) string {
 func (s *shop) start(dir, destinations string) *testNode {
 	s.t.Helper()
 	c := testConfig(dir)
-	c.AudiencesFile, c.Shards = reachableAudience(s.t), cmp.Or(s.shards, c.Shards)
+	c.AudiencesFile = reachableAudience(s.t)
 	var err error
 	c.Destinations, err = delivery.ParseDestinations(destinations)
 	require.NoError(s.t, err)
@@ -126,28 +121,6 @@ func (s *shop) start(dir, destinations string) *testNode {
 	awaitDestinations(s.t, n.conn)
 	s.publish()
 	return n
-}
-
-// reshard copies the data of a stopped node into twice as many shards, as backup and restore copy
-// them, and returns the new directory.
-func (s *shop) reshard(dir string) string {
-	s.t.Helper()
-	into, c := s.t.TempDir(), testConfig(dir)
-	open := func(dir string, shards int) *storage.Storage {
-		c := testConfig(dir)
-		opened, err := storage.Open(storage.Options{
-			LogDir: c.LogDir, StoreDir: c.StoreDir, Identity: storage.Identity(shards, c.Location, c.Currency), Logger: slog.New(slog.DiscardHandler),
-		})
-		require.NoError(s.t, err)
-		return opened
-	}
-	s.shards = 2 * c.Shards
-	from, to := open(dir, c.Shards), open(into, s.shards)
-	source := &backup.StoreSource{Store: from.Store, ID: storage.Identity(c.Shards, c.Location, c.Currency)}
-	require.NoError(s.t, backup.Write(s.t.Context(), backup.Split{From: source}, to, func(int, uint64) {}))
-	require.NoError(s.t, from.Close())
-	require.NoError(s.t, to.Close())
-	return into
 }
 
 func (s *shop) audiences() footfallv1.AudienceServiceClient {
@@ -336,7 +309,7 @@ func TestConsentOfDestination(t *testing.T) {
 	s.expect()
 
 	n.stop(t)
-	s.start(s.reshard(dir), destinations)
+	s.start(dir, destinations)
 
 	// A replay sends no entry without the current consent, and repeats the exits that were sent.
 	s.replay("mail")

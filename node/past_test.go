@@ -18,7 +18,7 @@ import (
 
 	"footfall/behavior"
 	"footfall/deploy/local"
-	"footfall/internal/backup"
+	"footfall/internal/rebuild"
 	"footfall/internal/datasets/datasetstest"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -161,7 +161,7 @@ func TestCustomerAt(t *testing.T) {
 	require.Equal(t, http.StatusOK, n.get(t, customerPath(orders[0].GetCustomerId())+"?at="+last.In(location).Format("2006-01-02"), &struct{}{}))
 }
 
-// TestWarehouseOfRestoredNode restores a backup. The new warehouse lacks the earlier events, but
+// TestWarehouseOfRestoredNode copies the checkpoints. The new warehouse lacks the earlier events, but
 // the records have the orders. An answer says if other events are missing.
 func TestWarehouseOfRestoredNode(t *testing.T) {
 	old, restored := testConfig(t.TempDir()), testConfig(t.TempDir())
@@ -182,8 +182,8 @@ func TestWarehouseOfRestoredNode(t *testing.T) {
 		return s
 	}
 	from, to := open(old), open(restored)
-	require.NoError(t, backup.Write(t.Context(), &backup.StoreSource{Log: from.Log, Store: from.Store, ID: identity}, to, func(int, uint64) {}))
-	require.NoError(t, errors.Join(from.Close(), to.Close()))
+	_, err := rebuild.CopyCheckpoints(t.Context(), rebuild.Options{From: rebuild.Source{Store: from.Store}, To: rebuild.Target{Storage: to, Identity: identity}})
+	require.NoError(t, errors.Join(err, from.Close(), to.Close()))
 
 	n = startNode(t, restored)
 	n.publish(t, view("carl", 4), view("bob", 1))
@@ -192,10 +192,7 @@ func TestWarehouseOfRestoredNode(t *testing.T) {
 	ask := func(id string, days int) (*footfallv1.Customer, error) {
 		return n.GetCustomer(t.Context(), &footfallv1.GetCustomerRequest{CustomerId: id, At: timestamppb.New(monday.AddDate(0, 0, days))})
 	}
-	var (
-		c   *footfallv1.Customer
-		err error
-	)
+	var c *footfallv1.Customer
 	require.Eventually(t, func() bool { // the warehouse is being filled
 		c, err = ask("anna", 3)
 		return status.Code(err) != codes.Unavailable

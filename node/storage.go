@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -9,6 +10,7 @@ import (
 	"footfall/internal/api/erasure"
 	"footfall/internal/rabbitmq"
 	"footfall/internal/rabbitmq/broker"
+	"footfall/internal/rebuild"
 	"footfall/internal/warehouse"
 	"footfall/store"
 	"footfall/store/storage"
@@ -57,6 +59,9 @@ func (n *Node) openStorage(reg prometheus.Registerer) error {
 	var err error
 	if n.storage, err = storage.Open(o); err != nil {
 		return err
+	}
+	if err := rebuild.CheckComplete(context.Background(), n.storage.Store); err != nil {
+		return fmt.Errorf("store.url: %w", err)
 	}
 	if databases, ok := n.storage.Store.(prometheus.Collector); ok {
 		reg.MustRegister(databases)

@@ -236,6 +236,8 @@ type Rehearsal struct {
 	Replay
 	// Erased has the IDs that the events have erased.
 	Erased map[string]bool
+	// JustErased is set if the last event has removed the record of its ID by an erasure.
+	JustErased bool
 
 	relays []*footfallv1.Relay
 	result Result
@@ -255,7 +257,7 @@ func NewRehearsal(cfg Config, rules *footfallv1.Rules, tombstones []*footfallv1.
 
 // Try folds an event of a history. It returns its result, and the relays that it has caused.
 func (r *Rehearsal) Try(e *footfallv1.PastEvent) (Result, []*footfallv1.Relay) {
-	r.relays, r.result = nil, Result{}
+	r.relays, r.result, r.JustErased = nil, Result{}, false
 	r.Fold.foldPast(messages.Position{}, e, r)
 	return r.result, r.relays
 }
@@ -275,4 +277,6 @@ func (r *Rehearsal) ErasedBy(id, event string) bool {
 func (r *Rehearsal) EventFolded(_, _ string, result *Result) { r.result = *result }
 
 // DropDeadLetters implements [Customers].
-func (r *Rehearsal) DropDeadLetters(id string) { r.Erased[strings.Clone(id)] = true }
+func (r *Rehearsal) DropDeadLetters(id string) {
+	r.Erased[strings.Clone(id)], r.JustErased = true, len(r.Record(id)) == 0
+}

@@ -257,10 +257,7 @@ func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 		f.result = Result{Outcome: behavior.Applied}
 		f.addTombstone(id, f.event.Time, to)
 	case len(r.GetErased()) > 0:
-		f.result = Result{Outcome: behavior.Applied}
-		if slices.Contains(r.GetErased(), to.Record(id).Redirect()) {
-			f.eraseID(id, f.event.Time, to)
-		}
+		f.eraseAlias(id, r, to)
 	case r.GetLink():
 		f.result = Result{}
 		f.receiveLink(id, r.GetFrom(), answer, to)
@@ -298,6 +295,22 @@ func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 	f.Count(f.result.Outcome)
 	f.report(f.at, id, event, to)
 	return nil
+}
+
+// eraseAlias folds a relay that erases another ID of a person. If the outcome is Applied, the
+// warehouse deletes all rows of the ID, so it must not keep a history of its own then.
+func (f *Fold) eraseAlias(id string, r *footfallv1.Relay, to Customers) {
+	f.result = Result{Outcome: behavior.Applied}
+	rec := to.Record(id)
+	own := len(rec) > 0 && rec.Redirect() == ""
+	switch {
+	case own && f.ErasureMark(id) != 0: // it was erased before, and is a new customer
+		f.result.Outcome = behavior.Repeated
+	case own: // a guest whose redirect has expired
+		f.eraseID(id, max(f.event.Time, rec.LastEvent()), to)
+	case slices.Contains(r.GetErased(), rec.Redirect()):
+		f.eraseID(id, f.event.Time, to)
+	}
 }
 
 // endPendingLink reports whether a relay is the answer that its customer has waited for, and ends

@@ -1,7 +1,6 @@
 package fold
 
 import (
-	"fmt"
 	"slices"
 	"testing"
 
@@ -42,46 +41,4 @@ func TestRebasedMeta(t *testing.T) {
 	got := RebasedMeta(m, messages.LogPosition{Next: 1, Sum: 8})
 	require.EqualValues(t, 41_000, m.GetNextOffset())
 	require.True(t, proto.Equal(&footfallv1.CheckpointMeta{NextOffset: 1, Sum: 8, LastTick: "2017-01-31", Customers: 3, EvaluateAll: true, CountMembers: true}, got), got)
-}
-
-func TestSplitMeta(t *testing.T) {
-	const before = 4
-	// Shard 1 of 4 becomes the shards 1 and 5 of 8.
-	var ids [2]string
-	for i := 0; ids[0] == "" || ids[1] == ""; i++ {
-		if id := fmt.Sprint(i); messages.ShardOf(id, before) == 1 {
-			ids[messages.ShardOf(id, 2*before)/before] = id
-		}
-	}
-	early := func(id string) *footfallv1.EarlyEvent {
-		body, err := (&footfallv1.Event{EventId: "e", CustomerId: id}).MarshalVT()
-		require.NoError(t, err)
-		return &footfallv1.EarlyEvent{Type: uint32(messages.EventRecord), Body: body}
-	}
-	pending := func(shard int, id string) *footfallv1.PendingRelay {
-		return &footfallv1.PendingRelay{Shard: uint32(shard), Relay: &footfallv1.Relay{Source: 1, Sequence: 7, CustomerId: id}}
-	}
-	unreadable := &footfallv1.EarlyEvent{Type: uint32(messages.EventRecord), Body: []byte{0xff}}
-	rules, received := DefaultRules(newYork), []*footfallv1.RelayMark{{Shard: 3, Sequence: 9}}
-	m := &footfallv1.CheckpointMeta{
-		NextOffset: 5, Customers: 10, Events: 20, Held: 3, Unscored: ids[:], Rules: rules, Received: received,
-		Early:   []*footfallv1.EarlyEvent{early(ids[1]), unreadable, early(ids[0])},
-		Relayed: []*footfallv1.RelayMark{{Shard: 1, Sequence: 7}},
-		Pending: []*footfallv1.PendingRelay{pending(1, ids[1]), pending(1, ids[0])},
-	}
-	given := proto.CloneOf(m)
-	lower := SplitMeta(m, 1, 2*before, 6)
-	require.True(t, proto.Equal(&footfallv1.CheckpointMeta{
-		NextOffset: 5, Customers: 6, Events: 20, Held: 3, Unscored: ids[:1], Rules: rules, Received: received,
-		Early:       []*footfallv1.EarlyEvent{unreadable, early(ids[0])},
-		Relayed:     []*footfallv1.RelayMark{{Shard: 1, Sequence: 7}, {Shard: 5, Sequence: 7}},
-		Pending:     []*footfallv1.PendingRelay{pending(5, ids[1]), pending(1, ids[0])},
-		EvaluateAll: true, CountMembers: true,
-	}, lower), lower)
-	higher := SplitMeta(m, 5, 2*before, 4)
-	require.True(t, proto.Equal(&footfallv1.CheckpointMeta{
-		NextOffset: 5, Customers: 4, Unscored: ids[1:], Rules: rules, Received: received, Early: []*footfallv1.EarlyEvent{early(ids[1])},
-		EvaluateAll: true, CountMembers: true,
-	}, higher), higher)
-	require.True(t, proto.Equal(given, m), "the argument is not changed")
 }

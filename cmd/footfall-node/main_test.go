@@ -57,7 +57,7 @@ func TestCalls(t *testing.T) {
 		out, errs string
 	}{
 		{[]string{"--version"}, exitOK, "unknown\n", ""},
-		{[]string{"--print-config", "--shards=8"}, exitOK, "shards: 8 # number of shards, a power of two; fixed at creation (--shards)", ""},
+		{[]string{"--print-config", "--shards=8"}, exitOK, "shards: 8 # number of shards; only footfall rebuild changes it (--shards)", ""},
 		{[]string{"--nonsense"}, exitUsage, "", "footfall-node: unknown flag: --nonsense (see footfall-node --help)"},
 		{[]string{"start"}, exitUsage, "", `unexpected argument "start"`},
 		{[]string{"--shards=7", "--clock=sun"}, exitUsage, "", "configuration has 2 errors:"},

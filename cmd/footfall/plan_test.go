@@ -65,7 +65,7 @@ func TestPlan(t *testing.T) {
 func TestPlanOfTooManyMembers(t *testing.T) {
 	addr := clitest.Serve(t, planned())
 	r := footfall(t, "", "cluster", "plan", "--members", "2000000000", "--node", addr)
-	require.Equal(t, result{cli.ExitFailed, "", "footfall: 2000000000 members are too many for 16 shards: some would own none; 'footfall cluster reshard' doubles the shards\n"}, r)
+	require.Equal(t, result{cli.ExitFailed, "", "footfall: 2000000000 members are too many for 16 shards: some would own none; 'footfall rebuild --shards' changes their number\n"}, r)
 	r = footfall(t, "", "cluster", "plan", "--members", "-1", "--node", addr)
 	require.Equal(t, result{cli.ExitUsage, "", "footfall: --members -1: use 1 or more (see 'footfall cluster plan --help')\n"}, r)
 }

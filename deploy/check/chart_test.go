@@ -490,7 +490,7 @@ func TestChartRejectsInvalidValues(t *testing.T) {
 		"two certificates":     {func(v map[string]any) { v["tls"].(map[string]any)["secretName"] = "x" }, "tls.secretName"},
 		"a typing error":       {func(v map[string]any) { v["replicas"] = 3 }, "replicas"},
 		"a typing error deep":  {func(v map[string]any) { v["nodes"] = map[string]any{"replica": 3} }, "replica"},
-		"shards":               {func(v map[string]any) { v["cluster"] = map[string]any{"shards": 63} }, "shards"},
+		"shards":               {func(v map[string]any) { v["cluster"] = map[string]any{"shards": 2001} }, "shards"},
 		"too few shards":       {func(v map[string]any) { v["cluster"] = map[string]any{"shards": 4} }, "cluster.shards"},
 		"no shards role":       {func(v map[string]any) { v["nodes"] = map[string]any{"roles": []any{"inference"}} }, "roles"},
 		"two pools score":      {func(v map[string]any) { v["inference"] = map[string]any{"enabled": true} }, "nodes.roles"},

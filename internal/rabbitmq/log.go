@@ -31,6 +31,9 @@ type LogOptions struct {
 	// Connection configures each connection of the log. Its Name and Accept are ignored.
 	Connection Options
 	Topology   Topology
+	// Existing opens a log that is only read. Its topology is not declared, so its retention does not
+	// matter.
+	Existing bool
 
 	// For tests and benchmarks; 0 is the default.
 
@@ -159,7 +162,9 @@ func OpenLog(ctx context.Context, o LogOptions) (_ *Log, err error) {
 		return nil, err
 	}
 	l.user = l.publish.User()
-	l.work.Go(l.redeclareLoop)
+	if !o.Existing {
+		l.work.Go(l.redeclareLoop)
+	}
 	l.work.Go(l.refreshEndsLoop)
 	l.work.Go(l.watchConfirmsLoop)
 	for i, c := range l.consume[:min(len(l.consume), len(l.shards))] {
@@ -175,7 +180,7 @@ func declareLog(ctx context.Context, o LogOptions) (name string, err error) {
 	options := o.Connection
 	options.Name, options.Metrics, options.Accept = "declare", nil, o.Topology.Holds("")
 	c, err := Open(ctx, options)
-	if errors.Is(err, errNoLog) {
+	if errors.Is(err, errNoLog) && !o.Existing {
 		options.Accept = nil
 		c, err = Open(ctx, options)
 	}
@@ -183,8 +188,10 @@ func declareLog(ctx context.Context, o LogOptions) (name string, err error) {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
-	if err := o.Topology.Declare(ctx, c); err != nil {
-		return "", err
+	if !o.Existing {
+		if err := o.Topology.Declare(ctx, c); err != nil {
+			return "", err
+		}
 	}
 	return o.Topology.LogName(ctx, c)
 }

@@ -59,8 +59,9 @@ const eraseKind = "erase"
 type redactor struct {
 	load func() (*footfallv1.CheckpointMeta, error)
 	// erased has the tombstones of a checkpoint, and next is the first offset after it.
-	erased func(id string, at int64) bool
-	next   uint64
+	erased   func(id string, at int64) (until int64, erased bool)
+	next     uint64
+	calendar *behavior.Calendar
 }
 
 // redact returns the event, or a copy without the data that an erasure covers.
@@ -82,15 +83,20 @@ func (r *redactor) redact(e *logscan.Event) (*logscan.Event, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.erased, r.next = fold.ErasedIn(meta), meta.GetNextOffset()
+		r.erased, r.next = fold.ErasedUntilIn(meta), meta.GetNextOffset()
 	}
-	if !r.erased(e.CustomerID, e.Event.GetTime().AsTime().UnixMilli()) {
+	until, erased := r.erased(e.CustomerID, e.Event.GetTime().AsTime().UnixMilli())
+	if !erased {
 		return e, nil
 	}
 	if e.Outcome == behavior.Joined.String() { // its changes have only the newer orders
 		joined := *e
 		joined.Raw = nil
-		return &joined, nil
+		var err error
+		if newer := fold.NewerPart(relay, until, r.calendar); newer != nil { // a rebuild needs it
+			joined.Raw, err = (&footfallv1.Control{Kind: &footfallv1.Control_Relay{Relay: newer}}).MarshalVT()
+		}
+		return &joined, err
 	}
 	out := blank("") // the reason may quote the event
 	if e.Outcome == behavior.Redirected.String() && len(e.Changes.Orders) > 0 {

@@ -570,7 +570,7 @@ func (g *group) writeEvents(ctx context.Context) error {
 	for _, shard := range shards {
 		all = append(all, &cursor{
 			shard: shard, epoch: epochs[shard], until: g.Shards.ShardStatus(shard).Checkpointed.Next,
-			redactor: redactor{load: func() (*footfallv1.CheckpointMeta, error) { return g.Store.Load(ctx, shard, epochs[shard]) }},
+			redactor: redactor{calendar: g.Calendar, load: func() (*footfallv1.CheckpointMeta, error) { return g.Store.Load(ctx, shard, epochs[shard]) }},
 		})
 	}
 	c := &chunk{Rows: Rows{Currency: g.Identity.Currency, Calendar: g.Calendar}, positions: map[int]Position{}, limit: g.chunkSize(), began: g.Now()}

@@ -61,7 +61,7 @@ func TestAllFaultsAreReportedAtOnce(t *testing.T) {
 	_, err := load(t, `
 htpp: {listen: 127.0.0.1:1}
 http: {listen: 0.0.0.0:8080, listen_address: x}
-shards: 12
+shards: -12
 tls: {cert: a.pem}
 store: {url: "pebble:./data/log"}
 log: {retention: {age: soon}}
@@ -79,7 +79,7 @@ node: {name: {first: x}}
 		"htpp":                "node.yaml:2 no such key",
 		"http.listen":         "node.yaml:3 0.0.0.0:8080 can be reached from other machines without tls.cert_file and tls.key_file (traffic is not encrypted) and without auth.tokens_file (callers need no token): set these (footfall auth certs, footfall auth token and footfall auth gossipkey create the files), listen on 127.0.0.1, or set insecure to true",
 		"http.listen_address": "node.yaml:3 no such key",
-		"shards":              `node.yaml:4 must be a power of two from 1 to 16384, not "12"node.yaml:9 is set in line 4 already`,
+		"shards":              `node.yaml:4 must be a whole number from 1 to 16384, not "-12"node.yaml:9 is set in line 4 already`,
 		"tls.cert":            "node.yaml:5 no such key: did you mean log.tls.cert?",
 		"store.url":           "node.yaml:6 is also the directory of log.url: each needs its own",
 		"log.retention.age":   `node.yaml:7 must be a duration like 90s, 12h or 35d, not "soon"`,
@@ -137,8 +137,8 @@ func TestValues(t *testing.T) {
 		{"node.roles", "shards,shards", "twice"},
 		{"node.roles", "cook", "not \"cook\""},
 		{"node.roles", "inference", "needs shards"},
-		{"shards", "0", "power of two"},
-		{"shards", "32768", "power of two"},
+		{"shards", "0", "from 1 to 16384"},
+		{"shards", "32768", "from 1 to 16384"},
 		{"insecure", "yes", "true or false"},
 		{"trusted_proxies", "", ""},
 		{"trusted_proxies", "10.0.0.7, 10.1.0.0/16, 2001:db8::/32, ::1", ""},

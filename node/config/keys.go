@@ -58,7 +58,7 @@ var keys = []Key{
 	{"clock", "how days end: wall (at midnight) or driven (by ticks of a replay); used only when the log is created", func(c *Config) value { return clock(&c.Clock) }},
 	{"timezone", "the retailer's time zone, such as Europe/Berlin; fixed at creation", func(c *Config) value { return timezone(&c.Location) }},
 	{"currency", "currency of all amounts (ISO 4217); fixed at creation", func(c *Config) value { return text(&c.Currency, parseCurrency) }},
-	{"shards", "number of shards, a power of two; fixed at creation", func(c *Config) value { return shardCount(&c.Shards) }},
+	{"shards", "number of shards; only footfall rebuild changes it", func(c *Config) value { return shardCount(&c.Shards) }},
 
 	{"models.url", "location of the models: file:DIR, or an object store (s3:, gs:, azblob:)", func(c *Config) value { return &modelsValue{&c.ModelsDir, &c.ModelsURL} }},
 	{"models.watch", "how often to check for new versions and rollout decisions; 0: never", func(c *Config) value { return durationOrZero(&c.ModelsWatch) }},

@@ -58,6 +58,19 @@ func (v *flagValue) Set(s string) error { v.text = s; return nil }
 func (v *flagValue) String() string     { return v.text }
 func (*flagValue) Type() string         { return "value" }
 
+// Set sets one key from its text, without checking its combination with others. The error omits
+// passwords.
+func (c *Config) Set(key, text string) error {
+	i := slices.IndexFunc(keys, func(k Key) bool { return k.Name == key })
+	if i < 0 {
+		return fmt.Errorf("%s is no key", key)
+	}
+	if err := keys[i].value(c).Set(text); err != nil {
+		return errors.New(redact.Text(err.Error(), text))
+	}
+	return nil
+}
+
 // Load reads a configuration. The error is [FieldErrors], or the error of reading the file.
 func Load(from Sources) (*Config, error) {
 	c := Default()

@@ -230,8 +230,8 @@ func number(p *int, lowest, highest int) value {
 func shardCount(p *int) value {
 	return field[int]{p, func(s string) (int, error) {
 		n, err := strconv.Atoi(s)
-		if err != nil || n < 1 || n > messages.MaxShards || n&(n-1) != 0 {
-			return 0, fmt.Errorf("must be a power of two from 1 to %d, not %q", messages.MaxShards, s)
+		if err != nil || n < 1 || n > messages.MaxShards {
+			return 0, fmt.Errorf("must be a whole number from 1 to %d, not %q", messages.MaxShards, s)
 		}
 		return n, nil
 	}, strconv.Itoa}

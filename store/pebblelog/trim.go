@@ -122,3 +122,18 @@ func (l *Log) retainedFrom(ctx context.Context, shard int, r store.Retention, no
 	}
 	return first + uint64(cut), nil
 }
+
+// Oldest returns the first position at which a shard's log can be opened.
+func (l *Log) Oldest(_ context.Context, shard int) (messages.LogPosition, error) {
+	leave, err := l.db.Enter()
+	if err != nil {
+		return messages.LogPosition{}, err
+	}
+	defer leave()
+	s, err := l.shard(shard)
+	if err != nil {
+		return messages.LogPosition{}, err
+	}
+	first, _, sum := s.bounds()
+	return messages.LogPosition{Next: first, Sum: sum}, nil
+}

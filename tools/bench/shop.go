@@ -75,7 +75,7 @@ type shopPhase struct {
 	run  func(context.Context, *shopRun) error
 }
 
-// shopPhases are in the order in which they run. The last two restart the nodes.
+// shopPhases are in the order in which they run. The last three restart the nodes.
 var shopPhases = []shopPhase{
 	{"again", importAgain},
 	{"single", singleOrders.measure},
@@ -85,6 +85,7 @@ var shopPhases = []shopPhase{
 	{"failover", measureFailover},
 	{"freshness", measureFreshness},
 	{"quarter", measureQuarterResident},
+	{"rebuild", measureRebuild},
 }
 
 func phaseNames() (names []string) {

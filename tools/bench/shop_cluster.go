@@ -93,8 +93,13 @@ func (s *shopServers) stop(ctx context.Context) (err error) {
 
 // settings returns the settings that connect a node to the servers.
 func (s *shopServers) settings() map[string]string {
+	return s.cluster.Settings(map[string]string{"warehouse.url": s.warehouseURL("warehouse")})
+}
+
+// warehouseURL returns the URL of a folder whose requests are counted.
+func (s *shopServers) warehouseURL(folder string) string {
 	counted := local.SeaweedFS{Endpoint: s.proxy.URL}
-	return s.cluster.Settings(map[string]string{"warehouse.url": counted.URL("warehouse")})
+	return counted.URL(folder)
 }
 
 // read sets the counters of the servers.

@@ -12,7 +12,8 @@ imagePullSecrets: []
 nameOverride: ""
 fullnameOverride: ""
 
-# The same for all nodes. Shards, time zone and currency cannot change once the cluster has data.
+# The same for all nodes. Time zone and currency cannot change once the cluster has data, and shards only by
+# a rebuild (docs/operate/back-up.md).
 cluster:
   # The label cluster of metrics, by which dashboards and alerts tell clusters apart. Empty: RELEASE.NAMESPACE.
   name: ""

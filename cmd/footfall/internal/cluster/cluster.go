@@ -12,7 +12,6 @@ import (
 	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
-	"footfall/cmd/footfall/internal/offline"
 	"footfall/messages/footfallv1"
 )
 
@@ -28,7 +27,7 @@ func NewCommand(app *cli.App) *cobra.Command {
 			return runCluster(cmd.Context(), app)
 		},
 	}
-	cmd.AddCommand(newShardsCommand(app), newPlanCommand(app), newDrainCommand(app), newAdmitCommand(app), newRulesCommand(app), offline.NewReshardCommand(app))
+	cmd.AddCommand(newShardsCommand(app), newPlanCommand(app), newDrainCommand(app), newAdmitCommand(app), newRulesCommand(app))
 	return cmd
 }
 

@@ -164,7 +164,7 @@ func computePlan(ctx context.Context, app *cli.App, c *client.Client, members in
 	p := &scalePlan{Made: app.Now().UTC()}
 	checkCount := func(members int) error {
 		if n := len(list.GetShards()); members > n {
-			return fmt.Errorf("%d members are too many for %d shards: some would own none; 'footfall cluster reshard' doubles the shards", members, n)
+			return fmt.Errorf("%d members are too many for %d shards: some would own none; 'footfall rebuild --shards' changes their number", members, n)
 		}
 		return nil
 	}

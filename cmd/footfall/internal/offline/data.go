@@ -1,5 +1,5 @@
 // Package offline implements the commands that open the log and the store of a stopped node:
-// backup, restore, 'cluster reshard' and verify, which can also check a running cluster.
+// backup, restore, rebuild and verify, which can also check a running cluster.
 package offline
 
 import (
@@ -17,7 +17,6 @@ import (
 
 	"footfall/actors/fold"
 	"footfall/cmd/footfall/internal/cli"
-	"footfall/internal/backup"
 	"footfall/internal/rabbitmq"
 	"footfall/internal/rabbitmq/broker"
 	"footfall/messages"
@@ -49,10 +48,7 @@ func (l *dataLocation) validate() error {
 // offlineData is the open log and store of a stopped node or cluster.
 type offlineData struct {
 	*storage.Storage
-	id     messages.Identity
-	name   string
 	broker *broker.Broker // nil unless the log is on a broker
-	folder *backup.Folder // nil unless the command creates the data in a folder
 }
 
 // Close closes the log and the store.
@@ -64,77 +60,8 @@ func (d *offlineData) Close() error {
 	return err
 }
 
-// finish closes newly created data and marks them as complete.
-func (d *offlineData) finish() error {
-	if d.folder != nil {
-		return d.folder.Finish()
-	}
-	return d.Close()
-}
-
-// backupSource returns the data as the source of a backup.
-func (d *offlineData) backupSource() *backup.StoreSource {
-	return &backup.StoreSource{Log: d.Log, Store: d.Store, ID: d.id}
-}
-
 // brokerTimeout limits the wait for a connection to the broker.
 const brokerTimeout = 30 * time.Second
-
-// openSource opens existing data. With storeOnly it does not open the log.
-func openSource(ctx context.Context, l dataLocation, storeOnly bool) (*offlineData, error) {
-	if l.folder != "" {
-		s, id, err := openFolder(l.folder)
-		if err != nil {
-			return nil, err
-		}
-		name, err := filepath.Abs(l.folder)
-		return &offlineData{Storage: s, id: id, name: name}, err
-	}
-	cfg, err := loadConfig(l.config)
-	if err != nil {
-		return nil, err
-	}
-	for _, dir := range []string{cfg.LogDir, cfg.StoreDir} {
-		if dir == "" {
-			continue
-		}
-		// storage.Open would create a missing folder.
-		if _, err := os.Stat(dir); err != nil {
-			return nil, err
-		}
-	}
-	id := storage.Identity(cfg.Shards, cfg.Location, cfg.Currency)
-	if storeOnly {
-		store, err := storage.OpenStore(storage.Options{StoreDir: cfg.StoreDir, Databases: cfg.StoreDatabases, Identity: id, Logger: discardLogs()})
-		if err != nil {
-			return nil, err
-		}
-		return &offlineData{Storage: &storage.Storage{Store: store}, id: id, name: l.config}, nil
-	}
-	return openConfigured(ctx, cfg, id, l.config)
-}
-
-// openTarget opens the location for new data. origin identifies the source, so that an interrupted
-// command can resume.
-func openTarget(ctx context.Context, l dataLocation, origin string, id messages.Identity) (*offlineData, error) {
-	if l.folder != "" {
-		f, err := backup.OpenFolder(l.folder, origin, id)
-		if err != nil {
-			return nil, err
-		}
-		return &offlineData{Storage: f.Storage, id: id, name: l.folder, folder: f}, nil
-	}
-	cfg, err := loadConfig(l.config)
-	if err != nil {
-		return nil, err
-	}
-	have := storage.Identity(cfg.Shards, cfg.Location, cfg.Currency)
-	if have != id {
-		return nil, fmt.Errorf("%s does not match the data: it has shards: %d, timezone: %s, currency: %s; set shards: %d, timezone: %s, currency: %s",
-			l.config, have.Shards, have.Timezone, have.Currency, id.Shards, id.Timezone, id.Currency)
-	}
-	return openConfigured(ctx, cfg, id, l.config)
-}
 
 // loadConfig loads a configuration as a node would, including the environment.
 func loadConfig(file string) (*config.Config, error) {
@@ -142,8 +69,8 @@ func loadConfig(file string) (*config.Config, error) {
 }
 
 // openConfigured opens the log and the store that a configuration names.
-func openConfigured(ctx context.Context, cfg *config.Config, id messages.Identity, name string) (*offlineData, error) {
-	d := &offlineData{id: id, name: name}
+func openConfigured(ctx context.Context, cfg *config.Config, id messages.Identity) (*offlineData, error) {
+	d := &offlineData{}
 	o := storage.Options{LogDir: cfg.LogDir, StoreDir: cfg.StoreDir, Databases: cfg.StoreDatabases, Identity: id, Logger: discardLogs()}
 	if cfg.LogBroker != "" {
 		ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
@@ -155,7 +82,7 @@ func openConfigured(ctx context.Context, cfg *config.Config, id messages.Identit
 		var err error
 		d.broker, err = broker.Open(ctx, broker.Options{
 			URL: cfg.LogBroker, Files: rabbitmq.TLSFiles(cfg.LogTLS), Node: "footfall", Identity: id, Retention: retention,
-			Logger: discardLogs(), Registry: prometheus.NewRegistry(),
+			CopyDeadLetters: cfg.Warehouse() != "", Logger: discardLogs(), Registry: prometheus.NewRegistry(),
 		})
 		if err != nil {
 			return nil, err
