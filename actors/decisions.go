@@ -158,6 +158,9 @@ func (d *decisions) markChanged(slot uint32, c residents.Cell, t audiences.Trigg
 
 // enqueue queues a customer, unless it is already queued. The strongest cause wins.
 func (d *decisions) enqueue(slot uint32, c residents.Cell, cause audiences.Cause) {
+	if d.coveredByResync(cause) {
+		return
+	}
 	had := c.Cause()
 	c.SetCause(max(cause, had))
 	if cause != audiences.NoCause && (had == audiences.NoCause || c.AwaitsScores()) {
@@ -591,7 +594,7 @@ func (d *decisions) onLoaded(slot uint32) {
 func (d *decisions) prepareEviction(slot uint32) bool {
 	s := d.shard
 	c := s.residents.At(slot)
-	if cause := c.Cause(); cause != audiences.NoCause {
+	if cause := c.Cause(); cause != audiences.NoCause && !d.coveredByResync(cause) {
 		if s.state == messages.ShardActive && !d.full() && !d.held() || !s.loader.dropsWork() {
 			return false // it is decided soon
 		}

@@ -19,6 +19,8 @@ const (
 	// countingPause is how long no shard of the node must have prepared a resynchronisation before
 	// rules read the gaps of all. Preparing shards report once per maintainInterval.
 	countingPause = 700 * time.Millisecond
+	// maxScorerOutage is how long a resynchronisation keeps members from leaving for lack of scores.
+	maxScorerOutage = 15 * time.Minute
 )
 
 // SetResync configures resynchronisations. Call it before any shard is acquired.
@@ -63,7 +65,9 @@ func (d *decisions) beginResync() {
 	d.resync.Begin(at, s.host.resync.Destinations, s.host.cfg.Now())
 	d.publishSizes()
 	state, written := d.resync.Stored(), make(chan error, 1)
-	r := resync.Restorer{Config: s.host.resync, Store: s.host.store, Logger: s.logger, Shard: s.id, Epoch: s.epoch, Last: d.lastApplied}
+	r := resync.Restorer{
+		History: s.host.resync.History, Health: s.host.cfg.Health, Store: s.host.store, Logger: s.logger, Shard: s.id, Epoch: s.epoch, Last: d.lastApplied,
+	}
 	s.checkpoints.request(written)
 	s.background.Go(func() {
 		err := await(t.owned, written)
@@ -125,7 +129,7 @@ func (d *decisions) advanceResync(now time.Time) {
 	}
 	if r.Phase == resync.Scoring {
 		since := func(ms int64) time.Duration { return now.Sub(time.UnixMilli(ms)).Abs() }
-		scoring := d.scored != nil && !s.pipeline.bulkIdle() && since(max(d.scoringSince, s.host.scoredAt.Load())) < maxBacklogWait
+		scoring := d.scored != nil && !s.pipeline.bulkIdle() && since(max(d.scoringSince, s.host.scoredAt.Load())) < d.scorerTimeout()
 		if scoring || d.set.Daily() && since(s.host.countingAt.Load()) < countingPause {
 			return
 		}
@@ -137,8 +141,25 @@ func (d *decisions) advanceResync(now time.Time) {
 	}
 }
 
+// scorerTimeout returns how long a resynchronisation waits if no scores arrive. Models may start
+// later than the shards.
+func (d *decisions) scorerTimeout() time.Duration {
+	for key, a := range d.audiences {
+		if a.customers.Load() > 0 && d.scored.Of(key) != nil {
+			return maxScorerOutage
+		}
+	}
+	return maxBacklogWait
+}
+
 // held reports whether a resynchronisation keeps changed and due customers from being decided.
 func (d *decisions) held() bool { return d.resync.Running() && d.resync.Phase < resync.Deciding }
+
+// coveredByResync reports whether a customer need not wait in the queue, because the coming
+// comparison decides it. Waiting customers would leave no memory for scoring the others.
+func (d *decisions) coveredByResync(cause audiences.Cause) bool {
+	return d.held() && cause != audiences.Erase
+}
 
 // repeat appends the changes that tell receivers how a customer's memberships stand, if the running
 // comparison belongs to a resynchronisation. It follows the customer's evaluation.

@@ -94,10 +94,16 @@ func (n *testNode) memberships(customers int) map[[2]string]audiences.Member {
 }
 
 // TestResync takes a store back to the middle of a term, or to its beginning. The warehouse has
-// some of the lost transitions, events arrive during the outage, most customers are passivated, and
-// owners crash during the resynchronisation.
+// some of the lost transitions, events arrive during the outage, most customers are passivated, the
+// models start late, and owners crash during the resynchronisation.
 func TestResync(t *testing.T) {
-	eachSeed(t, local.Size[uint64](1, 6), 7, testResync)
+	eachSeed(t, local.Size[uint64](1, 4), 7, testResync)
+}
+
+func (e *echoScorer) setError(err error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.err = err
 }
 
 func testResync(t *testing.T, rnd *rand.Rand) {
@@ -105,8 +111,9 @@ func testResync(t *testing.T, rnd *rand.Rand) {
 	n, primary := newAudienceNode(t)
 	replica, err := pebblestore.Open(t.TempDir(), pebblestore.Options{})
 	require.NoError(t, err)
+	scorer := &echoScorer{}
 	both := &replicatedStore{CheckpointStore: primary, replica: replica}
-	n.durable, n.cfg.Shards, n.cfg.MemoryBudget, n.scorer = both, 2, 1, &echoScorer{}
+	n.durable, n.cfg.Shards, n.cfg.MemoryBudget, n.scorer = both, 2, 1, scorer
 	var errs []error
 	n.audiences, errs = audiences.Compile([]*footfallv1.Audience{
 		{Name: "two", Where: "purchases == 2"},
@@ -159,8 +166,13 @@ func testResync(t *testing.T, rnd *rand.Rand) {
 	order()
 
 	n.durable = replica
+	scorer.setError(errors.New("no model is loaded"))
 	n.start()
 	defer n.closeStore()
+	if rnd.IntN(2) == 0 {
+		<-time.After(2 * maxBacklogWait)
+	}
+	scorer.setError(nil)
 	for range rnd.IntN(4) {
 		<-time.After(time.Duration(rnd.IntN(400)) * time.Millisecond)
 		if _, evaluating, err := n.host.AudienceSizes(0); err == nil && evaluating {

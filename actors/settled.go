@@ -64,6 +64,7 @@ func (d *decisions) saveSettled(now time.Time) {
 func (d *decisions) onSettled(err error) {
 	s, w := d.shard, &d.settling
 	current := w.writing == w.unsaved
+	s.report("the results of comparisons cannot be written", err)
 	switch w.writing = nil; {
 	case s.state != messages.ShardActive: // its last checkpoint has the digests
 	case messages.IsFenced(err):

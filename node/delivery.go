@@ -44,7 +44,6 @@ func (n *Node) configureResync() {
 		Witness:      n.broker != nil,
 		Destinations: delivery.Names(n.cfg.Destinations),
 		Listed:       func(audience string) bool { return delivery.Listed(n.cfg.Destinations, audience) },
-		Health:       &n.health,
 	}
 	if n.warehouse != nil {
 		c.History = (&warehouse.History{Writer: n.warehouse}).Read

@@ -24,7 +24,6 @@ type Config struct {
 	Listed func(audience string) bool
 	// History is nil without a warehouse.
 	History History
-	Health  *health.Monitor
 }
 
 // History calls each with the transitions of a shard that lead to the last memberships in the
@@ -35,11 +34,12 @@ type History func(ctx context.Context, shard int, after uint64, each func(*footf
 // Restorer copies transitions from the warehouse to the store, where the shard applies them as it
 // does after a crash.
 type Restorer struct {
-	Config
-	Store  store.TransitionStore
-	Logger *slog.Logger
-	Shard  int
-	Epoch  uint64
+	History History
+	Health  *health.Monitor
+	Store   store.TransitionStore
+	Logger  *slog.Logger
+	Shard   int
+	Epoch   uint64
 	// Last is the sequence of the store's last transition. The copies get the following ones.
 	Last uint64
 }
@@ -64,7 +64,7 @@ func (r *Restorer) Run(ctx context.Context, state *footfallv1.Resync) error {
 		if messages.IsFenced(err) || err != nil && ctx.Err() != nil {
 			return struct{}{}, backoff.Permanent(err)
 		}
-		if r.Health.Report(ctx, health.Audiences, what, err); err != nil {
+		if r.Health.Report(ctx, health.Shards, what, err); err != nil {
 			r.Logger.Error(what, "error", err)
 		}
 		return struct{}{}, err
