@@ -115,8 +115,8 @@ const (
 	// exportIdleFactor limits the CPU share of the exports that only refresh numbers: the next one
 	// waits this many times as long as the last export took.
 	exportIdleFactor = 50
-	// exportPatience is the number of polls for which an export waits for the warehouse.
-	exportPatience = 5
+	// maxExportWaits is the number of polls for which an export waits for the warehouse.
+	maxExportWaits = 5
 	// bulkRate is the rate from which a node's events count as an import, per second.
 	bulkRate = 1000
 )
@@ -165,7 +165,7 @@ func (n *Node) exportReports(ctx context.Context, to *reports.Gauges) {
 		mayRefresh := now.scraped && !n.now().Before(next)
 		// The files of other nodes are unknown here. They change once per interval.
 		refresh := mayRefresh && (rows != events || n.cfg.Clustered() && n.now().Sub(last) >= n.cfg.WarehouseInterval)
-		flush := mayRefresh && waited >= exportPatience
+		flush := mayRefresh && waited >= maxExportWaits
 		switch {
 		case err != nil || len(owned) == 0:
 			continue

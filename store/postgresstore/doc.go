@@ -81,7 +81,7 @@
 // A pooler in transaction mode, such as PgBouncer, runs each transaction on any of its connections
 // to the server, and shares them with other clients. The store recognizes a pooler by the process
 // ID of a new connection, which differs from pg_backend_pid(). Then it leaves nothing in the
-// session: it prepares no statements, and begins each transaction, also that of a single statement,
+// session: it prepares no statements, and begins each transaction, also for a single statement,
 // with its timeouts and planner settings. A direct connection gets them once. The store uses no
 // advisory locks, notifications or temporary tables.
 //

@@ -825,7 +825,7 @@ tests:
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallRolloutRolledBack
       - {alertname: FootfallRolloutRolledBack, eval_time: 70m, exp_alerts: []}
 
-  # The warehouse of n1 fails from the first scrape on. That of n2 recovers, and n3 has lost its store.
+  # The warehouse of n1 fails from the first scrape on. n2 recovers, and n3 has lost its store.
   - interval: 1m
     input_series:
       - {series: 'footfall_part_failing{cluster="staging",instance="n1",part="warehouse"}', values: '1x10'}
