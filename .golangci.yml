@@ -85,7 +85,7 @@ linters:
           list-mode: lax
           files: ["${config-path}/internal/backup/**", "!$test"]
           deny: *ours
-          allow: [footfall/actors, footfall/behavior, footfall/internal/backup, footfall/messages, footfall/store]
+          allow: [footfall/actors, footfall/behavior, footfall/internal/backup, footfall/internal/warehouse, footfall/messages, footfall/store]
         cents:
           list-mode: lax
           files: ["${config-path}/internal/cents/**", "!$test"]

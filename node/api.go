@@ -43,6 +43,7 @@ func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (
 		Catalogue:     n.products,
 		DeadLetters:   n.deadLetters(),
 		LogErr:        n.storage.LogErr,
+		Backups:       &backups{node: n, version: o.Version},
 		Trainings:     trainings,
 		Trackers:      n.trackers,
 		Uploads:       n.uploads,

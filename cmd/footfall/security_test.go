@@ -143,7 +143,8 @@ func TestErrorsHaveNoSecrets(t *testing.T) {
 		{"health", "--http", "u:MARKER@127.0.0.1:1"},
 		{"features", "s3://id:MARKER@bucket"},
 		{"features", "azblob://container?sig=MARKER"},
-		{"backup", "--config", "postgres://u:MARKER@db/footfall", "backup.ffb"},
+		{"rebuild", "--from", "old", "--config", "postgres://u:MARKER@db/footfall"},
+		{"restore", "backup.ffb", "--data", "new", "--erasures", "s3://id:MARKER@bucket"},
 	} {
 		r := footfall(t, "", args...)
 		require.NotZero(t, r.code, args)

@@ -42,6 +42,7 @@ type Admin struct {
 	unsharded Unsharded
 	// warehouse is nil without one.
 	warehouse Warehouse
+	backups   Backups
 	trainings Trainings
 	trackers  Trackers
 	state     func() string

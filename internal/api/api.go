@@ -66,6 +66,7 @@ type Options struct {
 	Unsharded Unsharded
 	// Warehouse is nil without one.
 	Warehouse Warehouse
+	Backups   Backups
 	Trainings Trainings
 	Trackers  Trackers
 	Retention erasure.Retention
@@ -134,7 +135,7 @@ func New(o Options) (*API, error) {
 	admin := &Admin{
 		host: o.Admin, cluster: o.Cluster, id: o.Identity, models: o.Models, router: router, state: o.State, now: o.Now, logger: o.Logger,
 		deadLetters: deadletters.New(o.DeadLetters, ingest.republish, o.Logger),
-		unsharded:   o.Unsharded, warehouse: o.Warehouse, trainings: o.Trainings, trackers: o.Trackers, logErr: o.LogErr, logProblems: o.LogProblems,
+		unsharded:   o.Unsharded, warehouse: o.Warehouse, backups: o.Backups, trainings: o.Trainings, trackers: o.Trackers, logErr: o.LogErr, logProblems: o.LogProblems,
 	}
 	customers.admin, customers.definitions, customers.catalogue = admin, o.Audiences, o.Catalogue
 	customers.eraser = &erasure.Eraser{

@@ -667,3 +667,15 @@ func TestWriteKeyCannotChangeProducts(t *testing.T) {
 	require.NoError(t, err)
 	refused(scan.Recv())
 }
+
+// A backup has the data of all customers, and occupies the node.
+func TestBackupNeedsOperateAndRead(t *testing.T) {
+	g := guard(t, access.Limits{})
+	admin := footfallv1.NewAdminServiceClient(g.dial(t))
+	for _, caller := range []string{"reader", "operator"} {
+		stream, err := admin.Backup(as(t, g.tokens[caller]), &footfallv1.BackupRequest{})
+		require.NoError(t, err)
+		_, err = stream.Recv()
+		require.Equal(t, codes.PermissionDenied, status.Code(err), caller)
+	}
+}

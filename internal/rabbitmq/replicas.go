@@ -145,7 +145,11 @@ func (t Topology) missingMembers(ctx context.Context, broker endpoint, o Options
 			r.Streams = append(r.Streams, shard)
 		}
 	}
-	for _, queue := range []string{t.UnshardedName(), t.DeadLetterName(), t.TrainingQueue()} {
+	queues := []string{t.UnshardedName(), t.DeadLetterName(), t.TrainingQueue()}
+	if t.CopyDeadLetters {
+		queues = append(queues, t.DeadLetterCopyName())
+	}
+	for _, queue := range queues {
 		members, err := m.members(ctx, queue)
 		if err != nil {
 			return "", r, err

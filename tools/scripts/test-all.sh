@@ -63,7 +63,7 @@ run_suite() {
 	notebooks) make notebooks ;;
 	# The packages with goroutines of their own. The race detector cannot check TensorFlow's C code.
 	race) FOOTFALL_HEAVY='' go_test -race ./actors ./actors/{audiences/registry,limiter,telemetry} ./cluster ./client ./store/... \
-		./inference ./inference/{oip,service} ./internal/api/{.,lists,routing} ./internal/{backup,delivery,trackers,uploads,warehouse} ;;
+		./inference ./inference/{oip,service} ./internal/api/{.,lists,routing} ./internal/{delivery,trackers,uploads,warehouse,warehouse/copies} ;;
 	race-node) FOOTFALL_HEAVY='' go_test -race ./node ./node/clustertest ./internal/rabbitmq ;;
 	*) go_test $(column 2 "$1") ;;
 	esac

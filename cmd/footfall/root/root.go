@@ -107,7 +107,8 @@ Try it: 'footfall demo' starts one node and replays real retail data into it.`,
 	add(groupOperate,
 		cluster.NewCommand(app), node.NewHealthCommand(app), deadletters.NewCommand(app),
 		destinations.NewCommand(app), warehouse.NewCommand(app), customers.NewEraseCommand(app),
-		offline.NewVerifyCommand(app), offline.NewRebuildCommand(app), auth.NewCommand(app), newVersionCommand(app),
+		offline.NewVerifyCommand(app), offline.NewRebuildCommand(app), offline.NewBackupCommand(app), offline.NewRestoreCommand(app),
+		auth.NewCommand(app), newVersionCommand(app),
 	)
 	return root
 }

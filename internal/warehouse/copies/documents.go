@@ -52,7 +52,7 @@ func (v versions) sorted() []messages.Document {
 	return out
 }
 
-const documentsFolder = Folder + "/documents"
+const documentsFolder = root + "/documents"
 
 func documentFolder(kind messages.DocumentKind) string { return documentsFolder + "/" + string(kind) }
 

@@ -14,11 +14,11 @@ import (
 	"footfall/messages"
 )
 
-// Folder is the folder of the warehouse that has the copies.
-const Folder = "copies"
+// root is the folder of the warehouse that has the copies.
+const root = "copies"
 
 const (
-	logFile = Folder + "/log"
+	logFile = root + "/log"
 	// listTimeout bounds how long the start of a node waits for a warehouse that does not answer.
 	// fileTimeout bounds the transfer of a file.
 	listTimeout = 5 * time.Second

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	segmentFolder = Folder + "/dead-letters"
+	segmentFolder = root + "/dead-letters"
 	// fullSegment is the size in bytes, before compression, from which a segment is not merged.
 	fullSegment = 4 << 20
 )

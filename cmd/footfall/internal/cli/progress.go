@@ -27,6 +27,11 @@ const lineInterval = 5 * time.Second
 
 // NewProgress starts a progress report; total is -1 if it is unknown.
 func (a *App) NewProgress(label string, total int64) *Progress {
+	return a.NewProgressOf(label, total, "events")
+}
+
+// NewProgressOf is NewProgress for another unit than events.
+func (a *App) NewProgressOf(label string, total int64, unit string) *Progress {
 	p := &Progress{w: a.Err, label: label, total: total, now: a.Now, start: a.Now()}
 	p.lastLine = p.start
 	width, ok := terminalWidth(a.Err)
@@ -41,7 +46,7 @@ func (a *App) NewProgress(label string, total int64) *Progress {
 		progressbar.OptionSetPredictTime(true),
 		progressbar.OptionShowCount(),
 		progressbar.OptionShowIts(),
-		progressbar.OptionSetItsString("events"),
+		progressbar.OptionSetItsString(unit),
 		progressbar.OptionSetTheme(progressbar.Theme{Saucer: "━", SaucerHead: "╸", SaucerPadding: " ", BarStart: "", BarEnd: ""}),
 		progressbar.OptionClearOnFinish(),
 	)
