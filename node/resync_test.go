@@ -21,7 +21,6 @@ import (
 
 	"footfall/deploy/local"
 	"footfall/internal/delivery"
-	"footfall/internal/warehouse"
 	"footfall/messages/footfallv1"
 	"footfall/node/config"
 )
@@ -109,18 +108,8 @@ func testResync(t *testing.T, c *config.Config, snapshot, goBack func()) {
 	n.members(t, "yes", "written")
 	n.members(t, "no", "leaves")
 	receiver.await(t, 0, "old", "written")
-	require.NoError(t, n.host.Checkpoint(t.Context()))
-	n.warehouse.RequestFlush(0)
-	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		rows := 0
-		require.NoError(c, (&warehouse.History{Writer: n.warehouse}).Read(t.Context(), 0, 0, func(tr *footfallv1.Transition) error {
-			if tr.GetAudience() == "vips" {
-				rows++
-			}
-			return nil
-		}))
-		require.Equal(c, 4, rows)
-	}, time.Minute, 10*time.Millisecond)
+	_, err := n.FlushWarehouse(t.Context(), &footfallv1.FlushWarehouseRequest{Wait: true})
+	require.NoError(t, err)
 	feed := n.watch(t, "?audiences=vips", "")
 	require.True(t, feed.lines.Scan()) // the feed has begun
 	n.members(t, "yes", "unwritten")
@@ -162,4 +151,40 @@ func TestResyncOfOldDatabase(t *testing.T) {
 	c := brokerConfig(t.TempDir(), servers.Broker.URL())
 	c.StoreDir, c.StoreDatabases, c.ClusterListen, c.WarehouseURL = "", []string{servers.Postgres.URL("")}, "127.0.0.1:0", t.TempDir()
 	testResync(t, c, func() { require.NoError(t, replica.Disconnect(t.Context())) }, func() { require.NoError(t, replica.FailOver(t.Context())) })
+}
+
+// A resynchronisation names members by their visible IDs. It does not name customers without consent
+// whom the receiver never had, and sends nothing but the notice to forget about erased ones.
+func TestResyncRespectsConsentAndErasure(t *testing.T) {
+	local.SkipUnlessHeavy(t)
+	s, dir := &shop{t: t, mailer: newMailer(t)}, t.TempDir()
+	destinations := s.destination("mail", "purpose: email") + s.destination("welcome", "changes: [entered]")
+	n := s.start(dir, destinations)
+	for _, id := range []string{"ann", "dan", "erased", "leaves", "withdraws"} {
+		s.publish(consent(id, true), enter(id))
+	}
+	s.publish(enter("refuses"), leave("stranger"), merge("dan", "zed"))
+	_, err := n.EraseCustomer(t.Context(), &footfallv1.EraseCustomerRequest{CustomerId: "erased"})
+	require.NoError(t, err)
+	_, err = n.FlushWarehouse(t.Context(), &footfallv1.FlushWarehouseRequest{Wait: true})
+	require.NoError(t, err)
+	s.publish(leave("leaves"), consent("withdraws", false))
+	n.stop(t)
+	s.mailer.take()
+	require.NoError(t, os.RemoveAll(filepath.Join(dir, "store")))
+
+	n = s.start(dir, destinations)
+	var got []string
+	ends := 0
+	s.await(func(*footfallv1.Destination) bool {
+		for _, c := range s.mailer.take() {
+			if c.Data.Change == "resynced" {
+				ends++
+			} else if c.Data.Cause != "erase" || c.Data.Change != "left" {
+				got = append(got, fmt.Sprint(c.destination, ": ", c.Data.CustomerID, " ", c.Data.Change, " ", c.Data.Cause))
+			}
+		}
+		return ends == len(n.host.Status())
+	})
+	require.ElementsMatch(t, []string{"mail: ann entered resync", "mail: zed entered resync", "mail: leaves left resync", "mail: withdraws left resync"}, got)
 }

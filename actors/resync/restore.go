@@ -64,7 +64,7 @@ func (r *Restorer) Run(ctx context.Context, state *footfallv1.Resync) error {
 		if messages.IsFenced(err) || err != nil && ctx.Err() != nil {
 			return struct{}{}, backoff.Permanent(err)
 		}
-		if r.Health.Report(ctx, health.Shards, what, err); err != nil {
+		if r.Health.Report(ctx, health.Audiences, what, err); err != nil {
 			r.Logger.Error(what, "error", err)
 		}
 		return struct{}{}, err
