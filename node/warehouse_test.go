@@ -56,7 +56,9 @@ func (n *testNode) logRows(t *testing.T) (out []logRow) {
 			require.NoError(t, reader.Next(t.Context(), &batch))
 			for _, rec := range batch.Records {
 				if rec.Type == messages.ControlRecord {
-					out = append(out, logRow{Shard: int32(shard), LogOffset: int64(rec.Offset)})
+					if c := new(footfallv1.Control); c.UnmarshalVT(rec.Body) != nil || c.GetDecided() == nil { // the table omits those
+						out = append(out, logRow{Shard: int32(shard), LogOffset: int64(rec.Offset)})
+					}
 					continue
 				}
 				events, err := messages.DecodeEvents(rec.Type, rec.Body)
