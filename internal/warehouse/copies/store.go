@@ -272,7 +272,7 @@ func (s *Store) read(ctx context.Context, kind messages.DocumentKind, name strin
 		if err != nil {
 			return nil, err
 		}
-		if k.observe(documents, expected) {
+		if k.observe(documents, expected) || mayBeDeleted(kind, name) && s.failing.Load() {
 			return documents, nil
 		}
 		if syncErr != nil {
@@ -283,6 +283,12 @@ func (s *Store) read(ctx context.Context, kind messages.DocumentKind, name strin
 		}
 		syncErr = s.sync(ctx, kind)
 	}
+}
+
+// mayBeDeleted reports whether a read may miss documents because another node has deleted them. Only
+// the warehouse can tell that from a store that went back in time.
+func mayBeDeleted(kind messages.DocumentKind, name string) bool {
+	return kind == messages.ImportDocument || kind == messages.RemovalDocument || kind == messages.ProductDocument && name != messages.CatalogueHead
 }
 
 // expected returns the times of change that a later read must reach, by name.
@@ -347,8 +353,8 @@ func (s *Store) PutDocument(ctx context.Context, kind messages.DocumentKind, nam
 	return err
 }
 
-// DeleteDocuments implements store.LargeDocumentStore. Run deletes the copies later. If it never
-// does, the documents come back, so delete only documents that nothing refers to.
+// DeleteDocuments implements store.LargeDocumentStore. The documents may come back until their copies
+// are deleted, too, so delete only documents that nothing refers to.
 func (s *Store) DeleteDocuments(ctx context.Context, kind messages.DocumentKind, from, before string) error {
 	k := s.kinds[kind]
 	if k == nil {
@@ -357,12 +363,16 @@ func (s *Store) DeleteDocuments(ctx context.Context, kind messages.DocumentKind,
 	if err := k.syncing.Acquire(ctx, 1); err != nil { // a sync would restore them
 		return err
 	}
-	defer k.syncing.Release(1)
 	r := nameRange{from, before}
 	k.deleted = append(k.deleted, r)
 	k.mu.Lock()
 	maps.DeleteFunc(k.seen, func(name string, _ int64) bool { return r.has(name) })
 	k.mu.Unlock()
 	k.dirty.Store(true)
-	return s.CheckpointStore.DeleteDocuments(ctx, kind, from, before)
+	err := s.CheckpointStore.DeleteDocuments(ctx, kind, from, before)
+	k.syncing.Release(1)
+	if err == nil {
+		s.trySync(ctx, kind) // or the next read of another node would restore them
+	}
+	return err
 }

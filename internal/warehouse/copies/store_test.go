@@ -153,6 +153,21 @@ func TestReusedGeneration(t *testing.T) {
 	require.Equal(t, want, bodies(t, s.node(), messages.AudienceDocument))
 }
 
+// A document that another node has deleted must not look like a store that went back in time.
+func TestDeletionByAnotherNode(t *testing.T) {
+	s := newSite(t)
+	a, b := s.node(), s.node()
+	put(t, a, messages.ImportDocument, "1", "")
+	put(t, a, messages.ImportDocument, "2", "")
+	require.Len(t, bodies(t, b, messages.ImportDocument), 2)
+	require.NoError(t, a.DeleteDocuments(t.Context(), messages.ImportDocument, "1", "1!"))
+	require.Equal(t, map[string]string{"2": ""}, bodies(t, b, messages.ImportDocument))
+
+	s.breakWarehouse(t)
+	require.NoError(t, a.DeleteDocuments(t.Context(), messages.ImportDocument, "2", "2!"))
+	require.Empty(t, bodies(t, b, messages.ImportDocument))
+}
+
 func TestCatalogueCatchesUp(t *testing.T) {
 	s := newSite(t)
 	n := s.node()
