@@ -19,7 +19,9 @@ type Overload struct {
 	// Saturated reports whether work waits for the CPU now. See [GoroutinesWait].
 	Saturated func() bool
 
-	late, active atomic.Bool
+	active atomic.Bool
+	// lateFor is the number of samples for which scores still count as late.
+	lateFor atomic.Int64
 	// samples has a bit for each of the last samples, set if the CPU was saturated.
 	samples  uint16
 	loggedAt time.Time
@@ -28,13 +30,21 @@ type Overload struct {
 const (
 	// lateAfter is the delay from which scores are late.
 	lateAfter = time.Second
+	// lateSamples is how long late scores count if no others follow.
+	lateSamples = 100
 	// Of the last 16 samples, beginSamples must be saturated to begin an overload, and more than
 	// endSamples to continue it.
 	beginSamples, endSamples = 11, 7
 )
 
 // NoteScoreDelay records how long a live change has waited for its scores.
-func (o *Overload) NoteScoreDelay(d time.Duration) { o.late.Store(d > lateAfter) }
+func (o *Overload) NoteScoreDelay(d time.Duration) {
+	if d > lateAfter {
+		o.lateFor.Store(lateSamples)
+	} else {
+		o.lateFor.Store(0)
+	}
+}
 
 // Active reports whether the node is overloaded.
 func (o *Overload) Active() bool { return o.active.Load() }
@@ -45,7 +55,7 @@ func (o *Overload) Sample(now time.Time) {
 		o.samples |= 1
 	}
 	saturated := bits.OnesCount16(o.samples)
-	active := o.late.Load() && (saturated >= beginSamples || o.Active() && saturated > endSamples)
+	active := o.lateFor.Add(-1) >= 0 && (saturated >= beginSamples || o.Active() && saturated > endSamples)
 	o.active.Store(active)
 	if active && now.Sub(o.loggedAt) >= time.Minute {
 		o.loggedAt = now
