@@ -101,12 +101,18 @@ func (g *group) loadState(ctx context.Context) error {
 		g.logger.Warn("the warehouse is older than the store; writing the rest from the log again", "warehouse", g.Warehouse.Location(), "previous", stored.Location)
 	}
 	failed := g.catalog != nil
-	g.catalog, g.garbage = newCatalog(m), map[File]struct{}{}
-	g.publishFiles()
-	g.catalog.epoch = max(g.epoch, stored.Epoch+1, m.Epoch+1)
-	if err := g.commit(ctx, &change{}); err != nil {
+	if err := g.continueFrom(ctx, m, max(g.epoch, stored.Epoch+1, m.Epoch+1)); err != nil {
 		return err
 	}
+	// An owner in a copy of the store is not fenced, and deletes files until it sees the new epoch.
+	late, err := g.lateManifest(ctx, m)
+	if err == nil && late != nil {
+		m, err = late, g.continueFrom(ctx, late, g.catalog.epoch)
+	}
+	if err != nil {
+		return err
+	}
+	g.takeListing() // it may lack files of the manifest
 	g.sweeps = sweeps{}
 	if m.Epoch > 0 { // otherwise nobody has written a file
 		g.sweeps = sweeps{since: g.Now(), next: g.Now()}
@@ -117,6 +123,28 @@ func (g *group) loadState(ctx context.Context) error {
 		}
 	}
 	return g.deleteGarbage(ctx)
+}
+
+// continueFrom makes a manifest the catalog, and commits it in an epoch.
+func (g *group) continueFrom(ctx context.Context, m *Manifest, epoch uint64) error {
+	g.catalog, g.garbage = newCatalog(m), map[File]struct{}{}
+	g.publishFiles()
+	g.catalog.epoch = epoch
+	return g.commit(ctx, &change{})
+}
+
+// lateManifest returns the last manifest that an earlier owner has written after the given one, or
+// nil if there is none.
+func (g *group) lateManifest(ctx context.Context, after *Manifest) (*Manifest, error) {
+	names, err := g.Warehouse.listManifests(ctx, manifestsOf(g.fileShard()))
+	if err != nil {
+		return nil, err
+	}
+	i := slices.Index(names, g.manifest)
+	if i < 1 || names[i-1].number <= after.Number || names[i-1].epoch < after.Epoch {
+		return nil, nil
+	}
+	return g.Warehouse.readManifest(ctx, names[i-1])
 }
 
 func (g *group) loadFence(ctx context.Context) (f fence, err error) {
@@ -228,7 +256,6 @@ func (g *group) commit(ctx context.Context, ch *change) error {
 	c := g.catalog
 	c.apply(ch)
 	c.number++
-	g.stampPositions()
 	m := &Manifest{
 		Log: g.Log.UUID(), Identity: g.Identity, Shard: g.fileShard(), Epoch: c.epoch, Number: c.number, Written: g.Now().UTC(),
 		TrimmedBefore: c.trimmedBefore, Erasures: g.pendingErasures(), Files: c.list(),
@@ -253,43 +280,4 @@ func (g *group) commit(ctx context.Context, ch *change) error {
 	}
 	g.publishFiles()
 	return nil
-}
-
-// stampPositions advances the time until which each position of the catalog is complete.
-func (g *group) stampPositions() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for shard, at := range g.catalog.positions {
-		if f := g.fresh[shard]; f != nil {
-			if until := f.completeAt(at.Log.Next); until.After(at.CompleteUntil) {
-				at.CompleteUntil = until.UTC()
-				g.catalog.positions[shard] = at
-			}
-		}
-	}
-}
-
-// isManifestOutdated reports whether the files are complete for much longer than the manifest says,
-// as in a shard without events. A recovery would take that time for lost.
-func (g *group) isManifestOutdated() bool {
-	now := g.Now()
-	if now.Sub(g.committed) < pollInterval {
-		return false
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for shard, at := range g.catalog.positions {
-		if f := g.fresh[shard]; f != nil && now.Sub(at.CompleteUntil) >= g.Interval && f.completeAt(at.Log.Next).After(at.CompleteUntil) {
-			return true
-		}
-	}
-	return false
-}
-
-// renewManifest writes a manifest with the same files.
-func (g *group) renewManifest(ctx context.Context) error {
-	if err := g.commit(ctx, &change{}); err != nil {
-		return err
-	}
-	return g.deleteGarbage(ctx)
 }

@@ -69,6 +69,10 @@ type freshness struct {
 	required uint64
 	// inRound is saved at the start of the last round, flushed the mark of the last flush.
 	inRound, flushed mark
+	// confirmed is the mark of the last flush that has read the end of the log.
+	confirmed mark
+	// proposed is the last time that was considered for [Position.CompleteUntil].
+	proposed time.Time
 	// scoredDay is the last ended day for which a flush has seen all customers scored.
 	scoredDay string
 	// unscored is when a flush last gave up waiting for that.
@@ -353,6 +357,9 @@ func (w *Writer) checkpoint(ctx context.Context, shard int, f *freshness, now mo
 		return
 	}
 	f.flushed, f.minEnd = m, m.end
+	if err == nil {
+		f.confirmed = m
+	}
 	w.flushHadRows = w.flushHadRows || m.end > f.written.Log.Next
 	f.observe(now, &st)
 	dayEnded := f.dayEnded

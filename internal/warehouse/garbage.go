@@ -63,6 +63,7 @@ func (s *sweeps) advance(now time.Time) {
 // sweep adds the invalid files of earlier epochs to the garbage, if a search is due. It adds none if
 // a valid file is missing, because they may be the only copy of its rows.
 func (g *group) sweep(ctx context.Context) error {
+	listed := g.takeListing()
 	if !g.sweeps.isDue(g.Now()) {
 		return nil
 	}
@@ -71,18 +72,17 @@ func (g *group) sweep(ctx context.Context) error {
 			return err
 		}
 	}
-	present := map[File]bool{}
-	err := g.Warehouse.files.list(ctx, "", func(path string) {
-		if f, ok := ParseFile(path); ok && f.Log == g.log && f.Shard == g.fileShard() {
-			present[f] = true
+	shared := listed != nil && !listed.began.Before(g.sweeps.next)
+	if !shared {
+		var err error
+		if listed, err = g.listFiles(ctx); err != nil {
+			return err
 		}
-	})
-	if err != nil {
-		return err
 	}
+	present := listed.files
 	g.sweeps.advance(g.Now())
 	for f := range g.catalog.files {
-		if !present[f] {
+		if !present[f] && (!shared || f.Epoch < g.catalog.epoch) { // others may be newer than the listing
 			g.metrics.errors.Inc()
 			g.logger.Error("a valid file of the warehouse is missing: restore it from a copy", "warehouse", g.Warehouse.Location(), "file", f.Path())
 			return nil
@@ -95,4 +95,48 @@ func (g *group) sweep(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// listing has the files of a group that existed at about a time.
+type listing struct {
+	began time.Time
+	files map[File]bool
+}
+
+// listFiles lists the group's files. That takes a listing of the whole warehouse, so it leaves the
+// other groups their parts: the sweeps of a node are due at about the same time.
+func (g *group) listFiles(ctx context.Context) (*listing, error) {
+	own := &listing{g.Now(), map[File]bool{}}
+	byShard := map[int]*listing{}
+	g.mu.Lock()
+	for _, other := range g.groups {
+		byShard[other.fileShard()] = &listing{own.began, map[File]bool{}}
+	}
+	g.mu.Unlock()
+	byShard[g.fileShard()] = own
+	err := g.Warehouse.files.list(ctx, "", func(path string) {
+		if f, ok := ParseFile(path); ok && f.Log == g.log && byShard[f.Shard] != nil {
+			byShard[f.Shard].files[f] = true
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, other := range g.groups {
+		if other.shard != g.shard {
+			other.listed = byShard[other.fileShard()]
+		}
+	}
+	return own, nil
+}
+
+// takeListing removes the listing that another group has left, and returns it or nil.
+func (g *group) takeListing() *listing {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	listed := g.listed
+	g.listed = nil
+	return listed
 }

@@ -20,6 +20,7 @@ import (
 	"footfall/behavior"
 	"footfall/deploy/local"
 	"footfall/messages"
+	"footfall/store"
 	"footfall/store/pebblestore"
 )
 
@@ -154,6 +155,64 @@ func TestReplacedOwner(t *testing.T) {
 			s.check()
 		}
 	}
+}
+
+// TestOwnerInAnotherStore lets an owner that is not fenced merge and delete files after the next one
+// has read the manifest that lists them.
+func TestOwnerInAnotherStore(t *testing.T) {
+	s := newSite(t)
+	first := s.owner()
+	s.order()
+	require.NoError(t, first.writeRound(t.Context()))
+	s.loseStore()
+	second, overtaken := s.acquire(), false
+	second.Warehouse.files = interceptedFiles{second.Warehouse.files, func(request, path string) {
+		if request == "write" && strings.HasPrefix(path, manifestsFolder) && !overtaken {
+			overtaken = true
+			s.order()
+			require.NoError(t, first.writeRound(t.Context()))
+		}
+	}}
+	require.NoError(t, second.loadState(t.Context()))
+	require.NoError(t, second.writeRound(t.Context()))
+	s.check()
+}
+
+// TestSweepsShareAListing requires that the shards of a node find their leftovers with one listing.
+func TestSweepsShareAListing(t *testing.T) {
+	s := newSite(t)
+	s.order()
+	s.log = append(s.log, s.log[0], s.log[0])
+	var w *Writer
+	for range 2 {
+		w = NewWriter(Options{
+			Warehouse: s.open(), Shards: s.log, Store: s.store, Log: testLog{uuid: "log"}, Identity: identityOf(len(s.log)), Interval: time.Hour,
+			Calendar: behavior.NewCalendar(time.UTC), Now: func() time.Time { return s.now }, Logger: slog.New(slog.DiscardHandler),
+		})
+		acquire(t, w, s.store, len(s.log))
+		for _, g := range w.groups {
+			require.NoError(t, g.loadState(t.Context()))
+			require.NoError(t, g.writePending(t.Context()))
+		}
+	}
+	valid, _ := w.Files()
+	for _, f := range valid {
+		f.Number += 100
+		require.NoError(t, os.WriteFile(filepath.Join(s.dir, f.Path()), nil, 0o600))
+	}
+	listings := 0
+	w.Warehouse.files = interceptedFiles{w.Warehouse.files, func(request, path string) {
+		if request == "list" && path == "" {
+			listings++
+		}
+	}}
+	for _, g := range w.groups {
+		require.NoError(t, g.maintain(t.Context()))
+	}
+	require.Equal(t, 1, listings)
+	present, err := s.open().List(t.Context(), "")
+	require.NoError(t, err)
+	require.Len(t, present, len(valid))
 }
 
 // TestRequestsOfARound requires that a round asks for nothing that earlier rounds have deleted, and
@@ -292,6 +351,48 @@ func TestCompleteUntil(t *testing.T) {
 	s.now = s.now.Add(time.Hour)
 	require.True(t, g.isDue())
 	require.False(t, g.isManifestOutdated())
+}
+
+// unreadLog has a message with a time that has not reached the shard, or fails.
+type unreadLog struct {
+	testLog
+	appended time.Time
+	err      error
+}
+
+func (l unreadLog) Open(context.Context, int, messages.LogPosition) (store.Reader, error) {
+	return l, l.err
+}
+
+func (l unreadLog) Next(_ context.Context, into *messages.RecordBatch) error {
+	into.Records = []messages.Record{{FromNode: true, Time: l.appended.UnixMilli()}}
+	return nil
+}
+
+// TestCompleteUntilWithALateReader has a shard that reports no lag, although the log has another
+// message.
+func TestCompleteUntilWithALateReader(t *testing.T) {
+	s := newSite(t)
+	g := s.owner()
+	g.Shards = activeShards{s.log}
+	s.order()
+	require.True(t, g.isDue())
+	require.NoError(t, g.writeRound(t.Context()))
+	written := s.now
+	for _, err := range []error{context.DeadlineExceeded, nil} {
+		want := written
+		if err == nil {
+			want = written.Add(time.Minute)
+		}
+		g.Log = unreadLog{testLog{uuid: "log", end: 2}, written.Add(time.Minute), err}
+		s.now = s.now.Add(time.Hour)
+		require.False(t, g.isDue())
+		require.True(t, g.isManifestOutdated())
+		require.NoError(t, g.renewManifest(t.Context()))
+		require.Equal(t, want, s.check().CompleteUntil())
+		s.now = s.now.Add(pollInterval)
+		require.False(t, g.isManifestOutdated(), "nothing new is known")
+	}
 }
 
 // trimmedShards have lost their first message.

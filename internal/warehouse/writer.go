@@ -312,6 +312,8 @@ type group struct {
 	valid     []FileInfo
 	positions map[int]Position
 	loaded    bool
+	// listed is the group's part of the last listing of any group, until a sweep takes it.
+	listed *listing
 	// due is the time at which a write became due, or zero.
 	due time.Time
 	// failed is set from an error until the retry.
@@ -720,7 +722,7 @@ func (g *group) write(ctx context.Context, c *chunk) error {
 	of := g.nextFile(c.from, c.next)
 	files := slices.Concat(
 		c.files(of, erased), c.transitions.files(of, erased), Distributions.splitByMonth(of, sent.Rows()), Tombstones.splitByMonth(of, tombstones))
-	if err := g.commitFiles(ctx, files, &change{positions: c.positions, erasures: c.erasures}); err != nil {
+	if err := g.commitFiles(ctx, files, &change{positions: g.stampPositions(ctx, c.positions), erasures: c.erasures}); err != nil {
 		return err
 	}
 	return g.dropFolded(ctx, c)

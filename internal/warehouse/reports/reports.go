@@ -46,9 +46,9 @@ type Options struct {
 	Files func(shards []int) ([]warehouse.File, error)
 	// Freshen returns the time before which all events of some shards are in the files, and whether
 	// that is too long ago. It first writes the pending rows that flush names.
-	Freshen   func(ctx context.Context, shards []int, flush warehouse.Flush) (completeUntil time.Time, stale bool)
+	Freshen func(ctx context.Context, shards []int, flush warehouse.Flush) (completeUntil time.Time, stale bool)
 	// Partial, which may be nil, reports whether the files lack earlier events of some shards.
-	Partial func(shards []int) bool
+	Partial   func(shards []int) bool
 	Catalogue func() *catalogue.Catalogue
 	// Value returns the parameters of forecasts, nil as long as there are none.
 	Value func() *value.Model
