@@ -123,7 +123,7 @@ func (t Topology) streamsWithoutReplica(conn *amqp.Connection) (shards []int, er
 // hasNoReplica reports whether a broker refused a consumer because it has no replica of the stream.
 func hasNoReplica(err error) bool {
 	reply, ok := errors.AsType[*amqp.Error](err)
-	return ok && reply.Code == amqp.PreconditionFailed && strings.Contains(reply.Reason, "running replica")
+	return ok && reply.Code == amqp.PreconditionFailed && strings.Contains(reply.Reason, "replica on the local node")
 }
 
 // missingMembers returns the name of a broker in its cluster, and the streams and queues that lack
