@@ -799,6 +799,9 @@ func (d *decisions) applyStoredTransition(t *footfallv1.Transition) {
 	// The warehouse keeps the rows of an erased customer for a while. They do not apply to a new
 	// customer with the same ID.
 	reused := t.GetRouting().GetRestored() && s.Record(t.GetRecordId()).Exists() && s.fold.ErasedSince(t.GetRecordId(), t.GetAsOf().AsTime().UnixMilli())
+	if t.GetChange() == audiences.Resynced {
+		d.markMissed(audiences.Time) // nobody was queued so far: see coveredByResync
+	}
 	if reused || audiences.OnlyInforms(t) {
 		d.apply(noSlot, t)
 		return

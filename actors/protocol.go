@@ -214,8 +214,8 @@ type (
 		rows []messages.TransitionRow
 		err  error
 	}
-	// membersRestored reports that the store has the warehouse's transitions. See resync.go.
-	membersRestored struct {
+	// resyncStepEnded reports the end of a resynchronisation's background work. See resync.go.
+	resyncStepEnded struct {
 		inTerm
 		err error
 	}
@@ -406,8 +406,8 @@ func (s *shard) handle(m message) {
 		s.decisions.onCommitted(m.err)
 	case transitionsRead:
 		s.decisions.onStoredRead(m.rows, m.err)
-	case membersRestored:
-		s.decisions.onRestored(m.err)
+	case resyncStepEnded:
+		s.decisions.onResyncStep(m.err)
 	case rulesSettled:
 		s.decisions.onSettled(m.err)
 	case dueRead:

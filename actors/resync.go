@@ -16,8 +16,8 @@ import (
 const (
 	// witnessTimeout bounds the append of a note of [resync.Witness].
 	witnessTimeout = 10 * time.Second
-	// countingPause is how long no shard of the node must have prepared a resynchronisation before
-	// rules read the gaps of all. Preparing shards report once per maintainInterval.
+	// countingPause is how old Host.countingAt must be before rules read the gaps. Shards that still
+	// lack theirs renew it once per maintainInterval.
 	countingPause = 700 * time.Millisecond
 	// maxScorerOutage is how long a resynchronisation keeps members from leaving for lack of scores.
 	maxScorerOutage = 15 * time.Minute
@@ -64,30 +64,48 @@ func (d *decisions) beginResync() {
 	at := resync.Position{Applied: d.lastApplied, Used: max(s.fold.Decided, s.witness.Committed), Newest: s.fold.Newest}
 	d.resync.Begin(at, s.host.resync.Destinations, s.host.cfg.Now())
 	d.publishSizes()
-	state, written := d.resync.Stored(), make(chan error, 1)
+	state := d.resync.Stored()
 	r := resync.Restorer{
 		History: s.host.resync.History, Health: s.host.cfg.Health, Store: s.host.store, Logger: s.logger, Shard: s.id, Epoch: s.epoch, Last: d.lastApplied,
 	}
+	d.afterCheckpoint(func() error {
+		close(t.resyncSaved)
+		return r.Run(t.owned, state)
+	})
+}
+
+// endResync ends a resynchronisation once a checkpoint has its scores, gaps and due times.
+func (d *decisions) endResync() {
+	d.resync.Phase = resync.Ending
+	d.afterCheckpoint(func() error { return nil })
+}
+
+// afterCheckpoint requests a checkpoint, then runs work in the background, and then onResyncStep.
+func (d *decisions) afterCheckpoint(work func() error) {
+	s, t, written := d.shard, d.shard.term, make(chan error, 1)
 	s.checkpoints.request(written)
 	s.background.Go(func() {
 		err := await(t.owned, written)
 		if err == nil {
-			close(t.resyncSaved)
-			err = r.Run(t.owned, state)
+			err = work()
 		}
 		if t.owned.Err() == nil {
-			s.send(membersRestored{inTerm{t}, err})
+			s.send(resyncStepEnded{inTerm{t}, err})
 		}
 	})
 }
 
-// onRestored applies the transitions that were copied to the store.
-func (d *decisions) onRestored(err error) {
-	if err != nil {
-		d.shard.fail(err)
-		return
+// onResyncStep applies the transitions that were copied to the store, or decides the last one.
+func (d *decisions) onResyncStep(err error) {
+	switch s := d.shard; {
+	case err != nil:
+		s.fail(err)
+	case d.resync.Phase == resync.Restoring:
+		d.resync.Phase, d.stored.more = resync.Applying, true
+	default:
+		d.lastDecided++
+		d.decided = append(d.decided, decidedTransition{noSlot, d.resync.Last(s.id, s.host.cfg.Shards, d.lastDecided, s.host.cfg.Now())})
 	}
-	d.resync.Phase, d.stored.more = resync.Applying, true
 }
 
 // noteDecided appends the next note of the shard's witness to the log, if one is due.
@@ -172,11 +190,4 @@ func (d *decisions) repeat(id string, v fold.Value, changes []audiences.Change) 
 		r.Exits = d.shard.host.resync.Listed
 	}
 	return d.set.Repeat(v.Memberships, v.Record, d.facts.At, r, changes)
-}
-
-// endResync decides the last transition of a resynchronisation.
-func (d *decisions) endResync() {
-	s := d.shard
-	d.lastDecided++
-	d.decided = append(d.decided, decidedTransition{noSlot, d.resync.End(s.id, s.host.cfg.Shards, d.lastDecided, s.host.cfg.Now())})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
@@ -278,8 +279,7 @@ func TestResentEventsAreResync(t *testing.T) {
 	})
 }
 
-// A crash after a changed rule, before any checkpoint, does not turn live entries into those of the
-// rule.
+// A crash after a changed rule, before a checkpoint, does not give live entries the cause rule.
 func TestCrashAfterChangedRule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, faulty := newAudienceNode(t)
@@ -310,5 +310,35 @@ func TestCrashAfterChangedRule(t *testing.T) {
 			causes[tr.GetCustomerId()] = tr.GetCause()
 		}
 		require.Equal(t, map[string]string{"anna": "rule", "ben": "event", "dora": "event", "carl": "rule"}, causes)
+	})
+}
+
+// The due times that a resynchronisation computes survive a crash right after it.
+func TestCrashAfterResync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := newAudienceNode(t)
+		n.cfg.Shards, n.cfg.Clock, n.cfg.CheckpointInterval = 1, footfallv1.ClockMode_CLOCK_MODE_WALL, time.Hour
+		n.audiences = rules(t, "quiet", "since(purchase) > minutes(1)")
+		n.start()
+		n.publish(purchase("anna", "1", time.Now(), "1.00"))
+		require.NoError(t, n.host.WaitIdle(t.Context(), true))
+		n.stop()
+		epoch, err := n.durable.Acquire(t.Context(), 0, "test")
+		require.NoError(t, err)
+		meta, err := n.durable.Load(t.Context(), 0, epoch)
+		require.NoError(t, err)
+		require.NoError(t, n.durable.Checkpoint(t.Context(), &messages.Checkpoint{Epoch: epoch, Meta: meta, DueThrough: math.MaxInt64 / 2}))
+		require.NoError(t, resync.Mark(t.Context(), n.durable, 1, time.Time{}))
+		n.start()
+		defer n.closeStore()
+		require.NoError(t, n.host.WaitIdle(t.Context(), true))
+		n.crash()
+		n.start()
+		<-time.After(2 * time.Minute)
+		var got []string
+		for _, tr := range n.storedTransitions() {
+			got = append(got, tr.GetChange()+": "+tr.GetCause())
+		}
+		require.Equal(t, []string{"resynced: resync", "entered: time"}, got)
 	})
 }

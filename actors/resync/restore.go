@@ -27,8 +27,8 @@ type Config struct {
 }
 
 // History calls each with the transitions of a shard that lead to the last memberships in the
-// warehouse, as far as their sequences are above after. Those of one customer and audience are in
-// order. each may change them.
+// warehouse, as far as their sequences are above after. The transitions of one customer and
+// audience are in order. each may change them.
 type History func(ctx context.Context, shard int, after uint64, each func(*footfallv1.Transition) error) error
 
 // Restorer copies transitions from the warehouse to the store, where the shard applies them as it
@@ -52,7 +52,7 @@ const (
 )
 
 // Run copies the transitions that a resynchronisation lacks. It retries until ctx ends, because
-// deciding without them would lose for good since when customers are members.
+// deciding without them would permanently lose the times of the memberships.
 func (r *Restorer) Run(ctx context.Context, state *footfallv1.Resync) error {
 	if r.History == nil || !state.GetRestoring() {
 		return nil

@@ -48,7 +48,7 @@ const (
 	Scoring
 	// Deciding compares all customers with the rules, and repeats their memberships.
 	Deciding
-	// Ending commits the last transition.
+	// Ending writes a checkpoint, and then commits the last transition.
 	Ending
 )
 
@@ -90,8 +90,8 @@ func (s *State) Request() {
 	s.includeActive(s.newest)
 }
 
-// includeActive extends the customers who may have unknown entries to those who were active shortly
-// before an event's time, or later.
+// includeActive assumes unknown entries of the customers who were active shortly before an event's
+// time, or later.
 func (s *State) includeActive(event int64) {
 	if event > 0 {
 		s.stored.ActiveSince = min(s.stored.GetActiveSince(), event-audiences.RecentPeriod.Milliseconds())
@@ -110,8 +110,7 @@ type Position struct {
 // Begin enters the phase Restoring, for a requested or an interrupted resynchronisation.
 //
 // The first sequence is the time in Unix microseconds. That is above every earlier sequence, also
-// the unknown ones and those of other shards, because no shard decides a million transitions a
-// second.
+// unknown ones and other shards' sequences, because no shard decides a million transitions a second.
 func (s *State) Begin(at Position, destinations []string, now time.Time) {
 	r := s.stored
 	if r.GetFirst() == 0 {
@@ -147,9 +146,8 @@ func (s *State) Covers(cause audiences.Cause, lastEvent int64, now time.Time) bo
 	return cause != audiences.Erase && (s.Running() || resent)
 }
 
-// End enters the phase Ending, and returns the last transition.
-func (s *State) End(shard, shards int, sequence uint64, now time.Time) *footfallv1.Transition {
-	s.Phase = Ending
+// Last returns the transition that ends the resynchronisation.
+func (s *State) Last(shard, shards int, sequence uint64, now time.Time) *footfallv1.Transition {
 	return &footfallv1.Transition{
 		Id: audiences.NewTransitionID(), Change: audiences.Resynced, Cause: audiences.Resync.String(), Time: timestamppb.New(now),
 		AsOf: timestamppb.New(now), Shard: uint32(shard), Sequence: sequence,

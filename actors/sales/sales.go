@@ -111,7 +111,7 @@ type Shard struct {
 	Walk func(residentsOnly bool, visit Visit) error
 }
 
-// Visit gets a customer. stored says that it comes from the store, so an eviction may have overtaken it.
+// Visit gets a customer. stored says that it comes from the store, and so may be outdated.
 type Visit func(id string, rec behavior.Record, stored bool)
 
 // Get returns the shard's orders on the last [Days] days, oldest first and without empty days, and
