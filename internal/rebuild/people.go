@@ -269,6 +269,10 @@ func (p *planner) rehearse(h *history) {
 			continue
 		}
 		early = p.release(e, early)
+		var before warehouse.Totals
+		if e.outcome == behavior.Redirected {
+			addTotals(&before, p.rehearsal.Record(h.id), 1)
+		}
 		switch r := e.relay(); {
 		case r != nil && isPart(r):
 			parts = append(parts, r)
@@ -279,6 +283,11 @@ func (p *planner) rehearse(h *history) {
 		case e.kind == messages.ControlRecord && e.outcome == behavior.Repeated: // a relay that came twice
 		default:
 			p.writeEvent(h.id, e)
+		}
+		if rec := p.rehearsal.Record(h.id); e.outcome == behavior.Redirected && !counted && rec.Redirect() == "" {
+			// Nothing says where the event went, so it counts here.
+			addTotals(&p.added, rec, 1)
+			p.added.Orders, p.added.Spend = p.added.Orders-before.Orders, p.added.Spend-before.Spend
 		}
 		if p.rehearsal.JustErased {
 			early, p.rehearsal.JustErased = nil, false
@@ -347,33 +356,44 @@ func (p *planner) writeEvent(id string, e *entry) {
 	p.try(id, &p.past, true)
 }
 
-// restoreRedirect makes an ID a redirect if the old log has passed its event on. The rows that say
-// why were deleted when somebody else was erased, who had used the same device.
+// restoreRedirect makes an ID a redirect if the old log has passed its event on. An erasure has
+// deleted the rows that say why: of somebody who used the same device, or of its own older events.
 func (p *planner) restoreRedirect(id string, e *entry, ev *footfallv1.Event) {
 	identifies := ev.GetIdentify() != nil
 	passedOn := e.outcome == behavior.Redirected && !identifies || e.outcome == behavior.Repeated && identifies && isGuest(id)
-	if !passedOn && (!e.fromLog || identifies) || p.rehearsal.ErasedAt(id, timeOf(ev)) {
-		return
+	if e.fromLog && !identifies && !p.rehearsal.ErasedAt(id, timeOf(ev)) {
+		passedOn = slices.ContainsFunc(p.relays, func(r *footfallv1.Relay) bool {
+			return r.GetFrom() == id && p.lacksCause(r) && keyOfRelay(r) == keyOf(id, r.GetCustomerId(), ev)
+		})
 	}
-	var to *footfallv1.Relay
+	if passedOn {
+		p.redirectAsBefore(id, e.accepted)
+	}
+}
+
+// lacksCause reports whether the rehearsal has not sent a recorded relay so far.
+func (p *planner) lacksCause(r *footfallv1.Relay) bool {
+	key := keyOfRelay(r)
+	return len(p.sent[key]) < len(p.recorded[key])
+}
+
+// redirectAsBefore makes an ID a redirect to the customer who has received its last identify event
+// up to a time, if there is one.
+func (p *planner) redirectAsBefore(id string, at int64) {
+	var last *footfallv1.Relay
 	for _, r := range p.relays {
-		switch key := keyOfRelay(r); {
-		case !redirects(r) || key.from != id || len(p.sent[key]) >= len(p.recorded[key]):
-		case !identifies && key == keyOf(id, key.to, ev):
-			p.replace(&footfallv1.Replacement{CustomerId: id, Redirect: key.to, Since: cmp.Or(timeOf(to.GetEvent()), key.at)}, e.accepted)
-			return
-		case r.GetEvent().GetIdentify() != nil && r.GetAccepted() <= e.accepted && r.GetAccepted() >= to.GetAccepted():
-			to = r
+		if r.GetFrom() == id && redirects(r) && p.lacksCause(r) && r.GetAccepted() <= at && r.GetAccepted() >= last.GetAccepted() {
+			last = r
 		}
 	}
-	if to != nil && passedOn {
-		p.replace(&footfallv1.Replacement{CustomerId: id, Redirect: to.GetCustomerId(), Since: timeOf(to.GetEvent())}, e.accepted)
+	if last != nil {
+		p.replace(&footfallv1.Replacement{CustomerId: id, Redirect: last.GetCustomerId(), Since: timeOf(last.GetEvent())}, at)
 	}
 }
 
 // redirects reports whether a relay shows that its sender redirects to its receiver.
 func redirects(r *footfallv1.Relay) bool {
-	return r.GetFrom() != "" && r.GetFrom() != r.GetCustomerId() && !r.GetLink() && !r.GetLinkRefused() && r.GetEvent().GetErase() == nil
+	return r.GetFrom() != "" && r.GetFrom() != r.GetCustomerId() && !r.GetLink() && !r.GetLinkRefused() && r.GetEvent().GetIdentify() != nil
 }
 
 // receive writes a relay of the old log. It prefers a merged history that was folded anew.
@@ -386,6 +406,9 @@ func (p *planner) receive(e *entry, d delivery) {
 		p.past.Body = encodeRelay(d.last())
 		p.try(key.to, &p.past, false)
 		return
+	}
+	if r := d.last(); e.outcome == behavior.Redirected && !r.GetLink() && p.rehearsal.Record(key.to).Redirect() == "" {
+		p.redirectAsBefore(key.to, e.accepted)
 	}
 	if again := p.sent[key]; n < len(again) && again[n].last().MergeState != nil && d.last().MergeState != nil {
 		d = again[n]
@@ -448,7 +471,7 @@ func (p *planner) redirectSenders() {
 	slices.SortStableFunc(p.relays, func(a, b *footfallv1.Relay) int { return cmp.Compare(a.GetAccepted(), b.GetAccepted()) })
 	for _, r := range p.relays {
 		key := keyOfRelay(r)
-		if !redirects(r) || r.GetEvent().GetIdentify() == nil || p.received[key] <= len(p.sent[key]) {
+		if !redirects(r) || !p.lacksCause(r) {
 			continue
 		}
 		if p.rehearsal.ErasedAt(key.from, key.at) && (r.MergeState == nil || !p.keptNewer(key)) {
@@ -470,7 +493,8 @@ func (p *planner) keptNewer(merge relayKey) bool {
 			rec = p.rehearsal.Record(rec.Redirect())
 		}
 	}
-	return p.rehearsal.ErasedAt(merge.to, merge.at) && slices.Contains(rec.Aliases(), merge.from)
+	// A guest may also have been erased with the next user of its device.
+	return slices.Contains(rec.Aliases(), merge.from) && (!isGuest(merge.from) || p.rehearsal.ErasedAt(merge.to, merge.at))
 }
 
 // deliverOutbox delivers the relays that are in no history, and the ones that these cause.
