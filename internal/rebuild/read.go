@@ -100,7 +100,7 @@ func (l *oldLog) readWarehouse(ctx context.Context, w *warehouse.Warehouse, s *w
 		var err error
 		switch f.Table {
 		case warehouse.Events.Name:
-			err = warehouse.Read(ctx, w, f.File, nil, func(rows []warehouse.Event) error {
+			err = warehouse.Scan(ctx, w, f.File, func(rows []warehouse.Event) error {
 				for i := range rows {
 					if r := &rows[i]; !erased.HasEvent(r) {
 						if err := l.addRow(r); err != nil {
@@ -111,7 +111,7 @@ func (l *oldLog) readWarehouse(ctx context.Context, w *warehouse.Warehouse, s *w
 				return count(len(rows))
 			})
 		case warehouse.OrderLines.Name:
-			err = warehouse.Read(ctx, w, f.File, nil, func(rows []lineRow) error {
+			err = warehouse.Scan(ctx, w, f.File, func(rows []lineRow) error {
 				l.addLines(rows)
 				return count(len(rows))
 			})

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -137,7 +138,9 @@ func (r *rebuild) run(ctx context.Context, fresh *state, writeLog, writeStore, c
 		if r.Step != s.step {
 			continue
 		}
-		if err := s.do(ctx); err != nil {
+		if err := s.do(ctx); errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("%w; if the old nodes still run, stop them and %s", err, startAgain)
+		} else if err != nil {
 			return nil, err
 		}
 		if err := r.advance(ctx, r.To.Store, s.next); err != nil {
@@ -157,7 +160,7 @@ func (r *rebuild) freshState(ctx context.Context, log string, inputs hash.Hash, 
 		return nil, errors.New("the old log is not the one of this warehouse: name that one, or leave it out if it is lost")
 	}
 	if from.Store != nil {
-		if err := CheckComplete(ctx, from.Store); err != nil {
+		if err := cmp.Or(CheckComplete(ctx, from.Store), checkStopped(ctx, from.Store)); err != nil {
 			return nil, fmt.Errorf("the old store: %w", err)
 		}
 	}
@@ -173,6 +176,21 @@ func (r *rebuild) freshState(ctx context.Context, log string, inputs hash.Hash, 
 		}
 	}
 	return s, nil
+}
+
+// checkStopped fails if a node of a cluster holds a lease in a store.
+func checkStopped(ctx context.Context, s store.CheckpointStore) error {
+	shared, ok := s.(store.LeaseStore)
+	if !ok {
+		return nil // its folder is locked
+	}
+	leases, err := shared.Leases(ctx)
+	for _, l := range leases {
+		if l.Left > 0 {
+			return fmt.Errorf("the node %s still uses it: stop all old nodes first", l.Member)
+		}
+	}
+	return err
 }
 
 // writeLog writes the new log, the documents and the dead letters.

@@ -65,11 +65,12 @@ func (s *site) randomCuts(rnd *rand.Rand) []uint64 {
 // in any number of shards, and again after a second rebuild. Without it, the check passes, and no ID
 // is both merged and a customer of its own.
 func TestRandomHistories(t *testing.T) {
-	for seed := range local.Size[uint64](1, 16) {
+	local.SkipUnlessHeavy(t)
+	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 2))
 			old := newSite(t, 2+rnd.IntN(3)).start()
-			old.publishRandom(seed, local.Size(15, 40))
+			old.publishRandom(seed, 40)
 			want, cuts := old.records(), old.randomCuts(rnd)
 			if seed%4 == 3 {
 				cuts = old.ends()
@@ -109,6 +110,7 @@ func (s *site) isErased(id string) bool {
 // The decisions that depend on a shard's rules, days and producers stay, whether they are in the
 // warehouse or only in the log. The new shards then decide as the old ones would.
 func TestDecisionsOfShards(t *testing.T) {
+	t.Parallel()
 	for _, inWarehouse := range []bool{true, false} {
 		t.Run(fmt.Sprint("in the warehouse: ", inWarehouse), func(t *testing.T) {
 			ctx, old := t.Context(), newSite(t, 2).start()
@@ -164,8 +166,69 @@ func TestDecisionsOfShards(t *testing.T) {
 	}
 }
 
+// readTable returns the rows of a site's table.
+func readTable[R any](s *site, table warehouse.Table[R]) (all []R) {
+	for _, f := range s.snapshot().Table(table.Name) {
+		require.NoError(s.t, warehouse.Read(s.t.Context(), s.Warehouse, f, nil, func(rows []R) error {
+			all = append(all, rows...)
+			clear(rows)
+			return nil
+		}))
+	}
+	return all
+}
+
+// Rows that do not follow from the log move to the new shards, unless their customer was erased.
+// Later refunds, retracts and erasures reach the rebuilt rows.
+func TestWarehouseContinues(t *testing.T) {
+	t.Parallel()
+	ctx, old := t.Context(), newSite(t, 1).start()
+	imported := purchase("kim", "2", day1, "20")
+	imported.Import = &footfallv1.Import{Id: "file", AsOf: imported.GetTime()}
+	old.publish(purchase("kim", "1", day1, "10"), imported, purchase("lee", "1", day1, "40"), purchase("eve", "1", day1, "80"), erase("eve", day1))
+	old.write(old.ends(), false)
+	m := old.snapshot().Manifests[0]
+	in := warehouse.File{Log: warehouse.LogName(m.Log), Epoch: m.Epoch, Number: 100}
+	for i, id := range []string{"eve", "kim", "lee"} {
+		in.Number++
+		scores, err := warehouse.Scores.Write(ctx, old.Warehouse, in, []warehouse.Score{{CustomerID: id, Day: 19_783, Model: "churn", Score: 0.5, Computed: day1, LogOffset: 2}})
+		require.NoError(t, err)
+		transitions, err := warehouse.Transitions.Write(ctx, old.Warehouse, in, []warehouse.Transition{
+			{CustomerID: id, Time: day1, AsOf: day1, Numbers: map[string]float64{id: 1}, LogOffset: 2, Sequence: int64(i)},
+		})
+		require.NoError(t, err)
+		for _, f := range append(scores, transitions...) {
+			info, err := old.Warehouse.Describe(ctx, f)
+			require.NoError(t, err)
+			m.Files = append(m.Files, info)
+		}
+	}
+	m.Number++
+	require.NoError(t, old.Warehouse.WriteManifest(ctx, m))
+
+	to, _ := old.rebuild(2, true)
+	require.Len(t, readTable(to, warehouse.Scores), 2)
+	require.Len(t, readTable(to, warehouse.Transitions), 2)
+	for _, row := range readTable(to, warehouse.Transitions) {
+		require.Equal(t, map[string]float64{row.CustomerID: 1}, row.Numbers)
+		require.EqualValues(t, messages.ShardOf(row.CustomerID, 2), row.Shard)
+	}
+
+	refund, retract := event("kim", "r", day1), event("kim", "x", day1)
+	refund.Kind = &footfallv1.Event_Refund{Refund: &footfallv1.Refund{BasketId: "1", Amount: "3"}}
+	retract.Kind = &footfallv1.Event_Retract{Retract: &footfallv1.Retract{ImportId: "file"}}
+	to.start().publish(refund, retract, erase("lee", day1))
+	to.write(to.ends(), true)
+	totals, err := to.Warehouse.Totals(ctx, to.snapshot(), nil)
+	require.NoError(t, err)
+	require.Equal(t, warehouse.Totals{Orders: 1, Spend: 7_0000}, totals)
+	require.Len(t, readTable(to, warehouse.Scores), 1)
+	require.Len(t, readTable(to, warehouse.Tombstones), 2)
+}
+
 // A merge counts once, whichever of its two shards has lost it.
 func TestMergeAcrossTheEnd(t *testing.T) {
+	t.Parallel()
 	const guest, customer = "guest:b", "kim"
 	require.NotEqual(t, messages.ShardOf(guest, 3), messages.ShardOf(customer, 3))
 	for _, loses := range []string{guest, customer} {
@@ -186,6 +249,7 @@ func TestMergeAcrossTheEnd(t *testing.T) {
 
 // The lost span of a trimmed log ends at its first message, and the later events count.
 func TestTrimmedLog(t *testing.T) {
+	t.Parallel()
 	ctx, old := t.Context(), newSite(t, 1).start()
 	old.publish(purchase("kim", "written", day1, "1"))
 	old.write(old.ends(), false)
@@ -300,6 +364,7 @@ func TestResume(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
+	t.Parallel()
 	ctx, old := t.Context(), newSite(t, 1).start()
 	_, err := old.Warehouse.Snapshot(ctx)
 	require.ErrorContains(t, CheckWarehouse(old.Warehouse, nil, err), "no manifests; check --from, or leave out --from and give --old-store")
@@ -336,6 +401,7 @@ func TestRefusals(t *testing.T) {
 
 // The history in a merge's relay has the bytes of a fold version, so it must be folded again.
 func TestMergedHistoryOfAnotherFoldVersion(t *testing.T) {
+	t.Parallel()
 	old := newSite(t, 1).start()
 	old.publish(purchase("guest:a", "1", day1, "1"), identify("guest:a", "kim", day1, false))
 	old.write([]uint64{1}, false)
@@ -371,6 +437,7 @@ func (r unreadableReader) Next(ctx context.Context, into *messages.RecordBatch) 
 
 // Without a warehouse, the customers come from the checkpoints, and later events from the log.
 func TestCopyCheckpoints(t *testing.T) {
+	t.Parallel()
 	ctx, old := t.Context(), newSite(t, 2).start()
 	old.publishRandom(1, 5)
 	old.stop()

@@ -165,7 +165,7 @@ func (w *Warehouse) Totals(ctx context.Context, s *Snapshot, progress func(rows 
 			continue
 		}
 		var rows, spend int64
-		err := Read(ctx, w, f.File, nil, func(orders []order) error {
+		err := Scan(ctx, w, f.File, func(orders []order) error {
 			for _, o := range orders {
 				rows, spend = rows+1, spend+o.Amount-o.Repaid
 				if o.Counts && !withdrawn.Has(o.CustomerID, behavior.Purchase, o.EventID, o.LogOffset, o.LogIndex) {

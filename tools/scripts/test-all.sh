@@ -22,7 +22,7 @@ models     | ./inference/... ./internal/learning/... ./cmd/footfall-node | roll-
 retraining |                                          | a year of a shop whose models are trained and replaced by themselves
 training   |                                          | the Python tests with full training runs
 commands   | ./cmd/footfall/...                       | the command line, backups, and the SQL of the guides in Spark
-warehouse  | ./internal/warehouse/... ./internal/api/console | crashes of the writer, reports and their pages, and features in Spark
+warehouse  | ./internal/warehouse/... ./internal/rebuild ./internal/api/console | crashes of the writer, rebuilds, reports and their pages, and features in Spark
 trackers   | ./internal/trackers/...                  | all tracker SDKs against a node
 docs       | ./docs/...                               | examples, recipes, and the scaling guide against a cluster
 gameday    |                                          | the game day against a cluster

@@ -146,11 +146,11 @@ func runRebuild(ctx context.Context, app *cli.App, opts *rebuildOptions) (err er
 			bar.End()
 		}
 	}
-	r.Now, r.AcceptDifferences, r.Scratch = app.Now, opts.acceptDifferences, cmp.Or(opts.scratch, opts.to.folder)
+	r.AcceptDifferences, r.Scratch = opts.acceptDifferences, cmp.Or(opts.scratch, opts.to.folder)
 	r.Progress = func(step string, total int64) func(int64) {
 		endBar()
-		fmt.Fprintln(app.Err, step+"…")
-		bar = app.NewProgress("", cmp.Or(total, -1))
+		fmt.Fprintln(app.Err, "rebuild: "+step)
+		bar = app.NewProgress("rebuild:", cmp.Or(total, -1))
 		return func(done int64) { bar.Update(done, step) }
 	}
 	run := rebuild.Run
