@@ -46,7 +46,7 @@ func (d *decisions) settleRules() {
 // saveSettled starts a write of settledValue if one is due.
 func (d *decisions) saveSettled(now time.Time) {
 	s, w := d.shard, &d.settling
-	if w.unsaved == nil || w.writing != nil || now.Before(w.retryAt) {
+	if w.unsaved == nil || w.writing != nil || now.Before(w.retryAt) || s.state != messages.ShardActive {
 		return
 	}
 	w.writing = w.unsaved
