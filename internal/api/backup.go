@@ -15,7 +15,8 @@ import (
 
 // Backups makes backups of this node.
 type Backups interface {
-	// Write writes a backup file. It calls progress with the bytes that it has read, and their total.
+	// Write writes a backup file. It calls progress with the bytes that it has read, and their
+	// total.
 	Write(ctx context.Context, out io.Writer, progress func(done, total int64)) error
 }
 

@@ -12,7 +12,7 @@
 //  2. The log has every message that the store and the warehouse have yet to read.
 //  3. The store has the outcomes of the events that the warehouse lacks.
 //
-// So [Take] reads the three in this order, and its caller holds up the writer of the warehouse and the
-// trimming of the log meanwhile. The warehouse's copies of documents and dead letters are left out:
-// the restored node writes them again from its store.
+// So [Take] reads the three in this order, and its caller holds up the writer of the warehouse and
+// the trimming of the log meanwhile. The warehouse's copies of documents and dead letters are left
+// out: the restored node writes them again from its store.
 package backup

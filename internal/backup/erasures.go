@@ -64,8 +64,8 @@ func (e *Erasures) Repeat(ctx context.Context, data *storage.Storage, shards int
 	return erased, nil
 }
 
-// repeatInShard appends the tombstones that a shard's checkpoint and log lack, and an erase event for
-// each of their IDs that the shard has.
+// repeatInShard appends the tombstones that a shard's checkpoint and log lack, and an erase event
+// for each of their IDs that the shard has.
 func repeatInShard(ctx context.Context, data *storage.Storage, shard int, tombstones []warehouse.Tombstone) (erased int, err error) {
 	_, end, err := data.Log.Bounds(ctx, shard)
 	if err != nil {
@@ -113,9 +113,9 @@ func repeatInShard(ctx context.Context, data *storage.Storage, shard int, tombst
 	})
 }
 
-// findCustomers returns the wanted IDs in the checkpoint of a shard and in its log up to end, each with
-// the time of one of its events in Unix milliseconds. It leaves out IDs that redirect: the erasure of
-// their person reaches them, and a guest may have passed to another person since.
+// findCustomers returns the wanted IDs in the checkpoint of a shard and in its log up to end, each
+// with the time of one of its events in Unix milliseconds. It leaves out IDs that redirect: the
+// erasure of their person reaches them, and a guest may have passed to another person since.
 func findCustomers(ctx context.Context, data *storage.Storage, shard int, end uint64, wanted func(id string) bool) (map[string]int64, error) {
 	_, epoch, err := data.Store.Owner(ctx, shard)
 	if err != nil || epoch == 0 {

@@ -28,7 +28,7 @@ func (e *DamagedError) Error() string {
 
 func (e *DamagedError) Unwrap() error { return e.Err }
 
-// damageReader marks the errors of a reader as damage, unlike those of the writer in the same copy.
+// damageReader marks the errors of a reader as damage, unlike the errors of the writer.
 type damageReader struct{ io.Reader }
 
 func (r damageReader) Read(p []byte) (int, error) {
@@ -39,8 +39,8 @@ func (r damageReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// read calls check with the header of a backup, and then each with its files. Their content can only
-// be trusted once read returns nil, because the checksum is at the end.
+// read calls check with the header of a backup, and then each with its files. Their content can
+// only be trusted once read returns nil, because the checksum is at the end.
 func read(ctx context.Context, from io.Reader, progress Progress, check func(Header) error, each func(name string, content io.Reader) error) (h Header, err error) {
 	z, err := zstd.NewReader(from, zstd.WithDecoderConcurrency(1))
 	if err != nil {
@@ -104,13 +104,13 @@ func Save(ctx context.Context, path string, write func(io.Writer) error, progres
 	return h, syncDir(filepath.Dir(path))
 }
 
-// unpacking is the folder inside a data folder that has the files until a restore is complete. It is
-// inside, because the data folder may be a mounted volume.
+// unpacking is the folder inside a data folder that has the files until a restore is complete. It
+// is inside, because the data folder may be a mounted volume.
 const unpacking = "restore.tmp"
 
-// Restore unpacks a backup into a data folder that has no log, store and warehouse. It calls prepare
-// with a complete and verified data folder, and then moves that one's content into place. After an
-// error or a crash, another call starts again.
+// Restore unpacks a backup into a data folder that has no log, store and warehouse. It calls
+// prepare with a complete and verified data folder, and then moves that one's content into place.
+// After an error or a crash, another call starts again.
 func Restore(ctx context.Context, path, dir string, progress Progress, prepare func(dir string, h Header) error) (h Header, err error) {
 	from, err := os.Open(path)
 	if err != nil {

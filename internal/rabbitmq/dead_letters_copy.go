@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// copyBatch is the maximum number of dead letters in a batch of ConsumeCopies, and copyDelay how
-	// long its first one waits for others.
+	// copyBatch is the maximum number of dead letters in a batch of ConsumeCopies, and copyDelay
+	// how long its first one waits for others.
 	copyBatch = 256
 	copyDelay = 500 * time.Millisecond
 )
 
-// ConsumeCopies passes the dead letters of the copy queue to write in batches, with the times at which
-// they were published, until ctx ends or an error occurs. A batch stays in the queue unless write
-// returns nil. The first batch is empty, and tells that the consumer runs. The topology must have
-// CopyDeadLetters.
+// ConsumeCopies passes the dead letters of the copy queue to write in batches, with the times at
+// which they were published, until ctx ends or an error occurs. A batch stays in the queue unless
+// write returns nil. The first batch is empty, and tells that the consumer runs. The topology must
+// have CopyDeadLetters.
 func (q *DeadLetterQueue) ConsumeCopies(ctx context.Context, write func(letters []*footfallv1.DeadLetter, queued []time.Time) error) error {
 	conn, name := q.o.Conn, q.o.Topology.DeadLetterCopyName()
 	ch, err := conn.Channel(ctx)

@@ -40,8 +40,8 @@ type attempt struct {
 	failures uint64
 }
 
-// requestRound reports whether a shard is written up to an offset, and otherwise wakes its group. It
-// fails if the group has failed since the first call.
+// requestRound reports whether a shard is written up to an offset, and otherwise wakes its group.
+// It fails if the group has failed since the first call.
 func (w *Writer) requestRound(shard int, end uint64, asked *attempt) (done bool, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -54,8 +54,8 @@ func (w *Warehouse) Paths(ctx context.Context, folder string) (paths []string, e
 // Remove deletes a file. It succeeds if there is none.
 func (w *Warehouse) Remove(ctx context.Context, path string) error { return w.files.remove(ctx, path) }
 
-// Pin keeps this node from deleting some files until release is called. The error is [fs.ErrNotExist]
-// if one is being deleted.
+// Pin keeps this node from deleting some files until release is called. The error is
+// [fs.ErrNotExist] if one is being deleted.
 func (w *Warehouse) Pin(files []File) (release func(), err error) {
 	pinned, err := w.local.pin(files)
 	return func() { w.local.unpin(pinned) }, err

@@ -39,7 +39,8 @@ func (g *group) tombstones(ctx context.Context, erasures []Erasure) (rows []Tomb
 	return rows, nil
 }
 
-// ReadTombstones returns the rows of files of the table tombstones. An ID has a row for each erasure.
+// ReadTombstones returns the rows of files of the table tombstones. An ID has a row for each
+// erasure.
 func ReadTombstones(ctx context.Context, w *Warehouse, files []File) (all []Tombstone, err error) {
 	for _, f := range files {
 		err := Read(ctx, w, f, nil, func(rows []Tombstone) error {

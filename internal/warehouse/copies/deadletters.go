@@ -22,7 +22,8 @@ type Action = func(*footfallv1.DeadLetter) (messages.DeadLetterAction, error)
 
 // Source holds dead letters: a store, or a broker's queue.
 type Source interface {
-	// Process calls do for each dead letter, and removes those for which it returns RemoveDeadLetter.
+	// Process calls do for each dead letter, and removes those for which it returns
+	// RemoveDeadLetter.
 	Process(ctx context.Context, do Action) error
 }
 
@@ -41,7 +42,8 @@ type Feed interface {
 
 // Shards are the shards of a node. *actors.Host implements it.
 type Shards interface {
-	// DeadLetters returns a channel that receives a value after a checkpoint has written dead letters.
+	// DeadLetters returns a channel that receives a value after a checkpoint has written dead
+	// letters.
 	DeadLetters(shard int) <-chan struct{}
 	// Checkpointed returns the log position of the last checkpoint.
 	Checkpointed(shard int) messages.LogPosition
@@ -51,8 +53,8 @@ type Shards interface {
 // hides their copies until these are deleted, and the dead letters that a shard produces again when
 // it replays its log.
 //
-// The owner of shard 0 copies the dead letters of a broker, and tidies all copies. Without a broker,
-// each shard copies its own.
+// The owner of shard 0 copies the dead letters of a broker, and tidies all copies. Without a
+// broker, each shard copies its own.
 type DeadLetters struct {
 	store    *Store
 	shards   Shards
@@ -67,7 +69,8 @@ type DeadLetters struct {
 	removed chan struct{}
 }
 
-// NewDeadLetters returns the copies of the dead letters in stored, or with a broker of those in feed.
+// NewDeadLetters returns the copies of the dead letters in stored, or with a broker of those in
+// feed.
 func NewDeadLetters(s *Store, shards Shards, stored ShardSource, feed Feed) *DeadLetters {
 	return &DeadLetters{
 		store: s, shards: shards, stored: stored, feed: feed, removals: removalList{store: s, loading: semaphore.NewWeighted(1)},
@@ -312,8 +315,8 @@ func (d *DeadLetters) findNext(ctx context.Context) error {
 // tidier deletes the copies of removed dead letters, and merges small segments.
 type tidier struct {
 	*DeadLetters
-	// version is that of the removals at the last pass over all segments, and segments the number of
-	// full ones then.
+	// version is the removals' version at the last pass over all segments, and full the number of
+	// full segments then.
 	version, full int
 }
 
@@ -344,8 +347,8 @@ func (t *tidier) tidy(ctx context.Context) error {
 	return t.removals.merge(ctx)
 }
 
-// droppedByStore returns a function that reports whether the store has dropped a dead letter to stay
-// within its limits, and one that returns its first error. A broker's queue has no limit.
+// droppedByStore returns a function that reports whether the store has dropped a dead letter to
+// stay within its limits, and one that returns its first error. A broker's queue has no limit.
 func (t *tidier) droppedByStore(ctx context.Context) (dropped func(*footfallv1.DeadLetter) bool, failure func() error) {
 	var err error
 	oldest := map[int]messages.Position{}
@@ -355,7 +358,8 @@ func (t *tidier) droppedByStore(ctx context.Context) (dropped func(*footfallv1.D
 		}
 		shard := int(l.GetShard())
 		if _, known := oldest[shard]; !known {
-			// A store that went back in time has yet to write the dead letters after its checkpoint.
+			// A store that went back in time has yet to write the dead letters after its
+			// checkpoint.
 			oldest[shard] = messages.Position{Offset: t.shards.Checkpointed(shard).Next}
 			var page []messages.DeadLetter
 			if page, err = t.store.DeadLetters(ctx, shard, messages.Position{}, 1); len(page) > 0 {

@@ -28,8 +28,8 @@ func copiedKinds() []messages.DocumentKind {
 	return slices.DeleteFunc(messages.DocumentKinds(), func(k messages.DocumentKind) bool { return k == messages.TrackerDocument })
 }
 
-// isCopied reports whether a document of a copied kind is copied. Those about one set of machines or
-// one store are not.
+// isCopied reports whether a document of a copied kind is copied. Those about one set of machines
+// or one store are not.
 func isCopied(d *messages.Document) bool {
 	return d.Kind != messages.ClusterDocument || d.Name != messages.DrainedMembers && d.Name != messages.RebuildInProgress
 }
@@ -69,7 +69,7 @@ func (f files) listDocuments(ctx context.Context, kind messages.DocumentKind) (n
 	return newest, replaced, err
 }
 
-// parseDocuments is listDocuments for paths that may also be those of other kinds.
+// parseDocuments is listDocuments for paths that may also belong to other kinds.
 func parseDocuments(paths []string, kind messages.DocumentKind) (newest versions, replaced []string) {
 	newest = versions{}
 	for _, p := range paths {
@@ -105,8 +105,8 @@ func listStored(ctx context.Context, s DocumentStore, kind messages.DocumentKind
 	return stored, err
 }
 
-// download stores the copies that are newer than the stored documents, and updates stored. The error
-// is [fs.ErrNotExist] if a copy was replaced meanwhile.
+// download stores the copies that are newer than the stored documents, and updates stored. The
+// error is [fs.ErrNotExist] if a copy was replaced meanwhile.
 func (f files) download(ctx context.Context, copied, stored versions, to DocumentStore) (n int, err error) {
 	for _, d := range copied.sorted() {
 		if d.Changed <= stored[d.Name].Changed {
@@ -151,8 +151,8 @@ func (f files) upload(ctx context.Context, stored, copied versions, from Documen
 }
 
 // RestoreDocuments writes the documents of a warehouse to the store of another log, and returns how
-// many it has written. It keeps stored documents that are as new, so it is safe to repeat. It does not
-// change the warehouse.
+// many it has written. It keeps stored documents that are as new, so it is safe to repeat. It does
+// not change the warehouse.
 func RestoreDocuments(ctx context.Context, from *warehouse.Warehouse, to DocumentStore) (restored int, err error) {
 	for _, kind := range copiedKinds() {
 		err := warehouse.Retry(func() error {

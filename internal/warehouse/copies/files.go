@@ -29,7 +29,7 @@ const (
 // reveals damage.
 type files struct{ *warehouse.Warehouse }
 
-// claim marks the copies as those of a log, and fails if they belong to another one. Otherwise a new
+// claim marks the copies as a log's, and fails if they belong to another log. Otherwise a new
 // cluster with the wrong warehouse.url would adopt and overwrite them.
 func (f files) claim(ctx context.Context, log string) error {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)

@@ -52,8 +52,8 @@ func (r removals) with(bodies ...[]byte) removals {
 }
 
 // has reports whether a dead letter that was queued at a time has been removed. The ID of a shard's
-// dead letter names a place in the log, so its removal is permanent. Other IDs are digests, and come
-// again if a publisher repeats the message.
+// dead letter names a place in the log, so its removal is permanent. Other IDs are digests, and
+// come again if a publisher repeats the message.
 func (r removals) has(l *footfallv1.DeadLetter, queued int64) bool {
 	if len(r) == 0 {
 		return false
@@ -69,15 +69,15 @@ func isOfShard(l *footfallv1.DeadLetter) bool {
 
 func positionOf(l *footfallv1.DeadLetter) messages.Position { return messages.DeadLetterOf(l).Position }
 
-// removalList is a node's view of the removals in the store. It never forgets one, even if the store
-// does.
+// removalList is a node's view of the removals in the store. It never forgets one, even if the
+// store does.
 type removalList struct {
 	store *Store
 	// loading guards the fields below.
 	loading *semaphore.Weighted
 	all     removals
-	// names are the documents that the store had at the last load, and version counts the loads that
-	// found new ones.
+	// names are the documents that the store had at the last load, and version counts the loads
+	// that found new ones.
 	names   map[string]bool
 	version int
 }

@@ -14,8 +14,8 @@ import (
 	"footfall/store/storage"
 )
 
-// DeadLetterSources are what is left of the dead letters of a log. No node may use them. Any of them
-// may be absent.
+// DeadLetterSources are what is left of the dead letters of a log. No node may use them. Any of
+// them may be absent.
 type DeadLetterSources struct {
 	Warehouse *warehouse.Warehouse
 	// Store has Shards shards.
@@ -30,12 +30,12 @@ type DeadLetterSources struct {
 // PutFunc adds dead letters to a store or a queue.
 type PutFunc func(ctx context.Context, letters []*footfallv1.DeadLetter) error
 
-// RestoreDeadLetters passes each dead letter that was not removed to put, for a new log with a number
-// of shards, and returns their number. It does not change the sources, and a second call passes the
-// same dead letters with the same IDs.
+// RestoreDeadLetters passes each dead letter that was not removed to put, for a new log with a
+// number of shards, and returns their number. It does not change the sources, and a second call
+// passes the same dead letters with the same IDs.
 //
-// The dead letters of shards get the IDs SHARD-0-INDEX, because the new log will use their old ones.
-// So each shard's log must begin with a control record.
+// The dead letters of shards get the IDs SHARD-0-INDEX, because the new log will use their old
+// ones. So each shard's log must begin with a control record.
 func RestoreDeadLetters(ctx context.Context, from DeadLetterSources, shards int, put PutFunc) (n int, err error) {
 	removed, err := from.removals(ctx)
 	if err != nil {

@@ -108,8 +108,8 @@ func (f files) eachEntry(ctx context.Context, each func(entry) error) error {
 	return nil
 }
 
-// rewrite replaces the segments that have entries to drop. With merge it also merges the small ones.
-// The error is [fs.ErrNotExist] if another node has replaced one meanwhile.
+// rewrite replaces the segments that have entries to drop. With merge it also merges the small
+// ones. The error is [fs.ErrNotExist] if another node has replaced one meanwhile.
 func (f files) rewrite(ctx context.Context, segments []segment, merge bool, drop func(entry) bool) error {
 	var (
 		sources []string

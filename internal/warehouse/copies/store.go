@@ -21,10 +21,11 @@ import (
 )
 
 const (
-	// syncInterval is how often all documents are compared with their copies. That finds the changes
-	// of a node that crashed before it copied them.
+	// syncInterval is how often all documents are compared with their copies. That finds the
+	// changes of a node that crashed before it copied them.
 	syncInterval = time.Minute
-	// changeTimeout bounds how long a change waits for the warehouse, before and after it is stored.
+	// changeTimeout bounds how long a change waits for the warehouse, before and after it is
+	// stored.
 	changeTimeout = 10 * time.Second
 	// retryInterval is the backoff after an error.
 	retryInterval = 5 * time.Second
@@ -62,8 +63,8 @@ type kindState struct {
 	syncing *semaphore.Weighted
 	// deleted has the names that were deleted from the store and may still have copies.
 	deleted []nameRange
-	// attempted is set once a sync has succeeded or failed. dirty is set while the copies may lack a
-	// change of this node.
+	// attempted is set once a sync has succeeded or failed. dirty is set while the copies may lack
+	// a change of this node.
 	attempted, dirty atomic.Bool
 
 	mu sync.Mutex
@@ -231,7 +232,8 @@ func (s *Store) syncOnce(ctx context.Context, kind messages.DocumentKind, k *kin
 	return nil
 }
 
-// trySync syncs a kind unless the warehouse is known to fail. It leaves its caller time for the store.
+// trySync syncs a kind unless the warehouse is known to fail. It leaves its caller time for the
+// store.
 func (s *Store) trySync(ctx context.Context, kind messages.DocumentKind) {
 	if s.failing.Load() {
 		return
@@ -285,8 +287,8 @@ func (s *Store) read(ctx context.Context, kind messages.DocumentKind, name strin
 	}
 }
 
-// mayBeDeleted reports whether a read may miss documents because another node has deleted them. Only
-// the warehouse can tell that from a store that went back in time.
+// mayBeDeleted reports whether a read may miss documents because another node has deleted them.
+// Only the warehouse can tell that from a store that went back in time.
 func mayBeDeleted(kind messages.DocumentKind, name string) bool {
 	return kind == messages.ImportDocument || kind == messages.RemovalDocument || kind == messages.ProductDocument && name != messages.CatalogueHead
 }
@@ -353,8 +355,8 @@ func (s *Store) PutDocument(ctx context.Context, kind messages.DocumentKind, nam
 	return err
 }
 
-// DeleteDocuments implements store.LargeDocumentStore. The documents may come back until their copies
-// are deleted, too, so delete only documents that nothing refers to.
+// DeleteDocuments implements store.LargeDocumentStore. The documents may come back until their
+// copies are deleted, too, so delete only documents that nothing refers to.
 func (s *Store) DeleteDocuments(ctx context.Context, kind messages.DocumentKind, from, before string) error {
 	k := s.kinds[kind]
 	if k == nil {

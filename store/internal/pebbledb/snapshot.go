@@ -13,13 +13,13 @@ import (
 // do not cross file systems.
 const snapshotDir = "snapshot.tmp"
 
-// isSnapshot reports whether a directory is that of a snapshot. The guard lets its errors pass: the
+// isSnapshot reports whether a directory holds a snapshot. The guard lets its errors pass: the
 // database does not depend on these files.
 func isSnapshot(dir string) bool { return filepath.Base(dir) == snapshotDir }
 
-// Snapshot creates a directory that opens as a database with all writes so far. Most of its files are
-// hard links, so it is quick and needs little space until compactions replace them. The caller must
-// call remove before the next Snapshot.
+// Snapshot creates a directory that opens as a database with all writes so far. Most of its files
+// are hard links, so it is quick and needs little space until compactions replace them. The caller
+// must call remove before the next Snapshot.
 func (db *DB) Snapshot() (dir string, remove func() error, err error) {
 	leave, err := db.Enter()
 	if err != nil {
