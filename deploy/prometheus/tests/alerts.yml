@@ -474,7 +474,7 @@ tests:
                 connection was lost. The node has repeated them, or returned an error to its callers.
               runbook_url: http://127.0.0.1:8080/runbooks/FootfallPublishFailing
 
-  # No queue is bound for the transitions of n1. Those of n2 are refused.
+  # No queue is bound for the transitions of n1. The broker refuses the transitions of n2.
   - interval: 1m
     input_series:
       - {series: 'footfall_rabbitmq_nacked_total{cluster="staging",instance="n1",publisher="transitions"}', values: '0x30'}
