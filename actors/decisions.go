@@ -595,7 +595,7 @@ func (d *decisions) prepareEviction(slot uint32) bool {
 	s := d.shard
 	c := s.residents.At(slot)
 	if cause := c.Cause(); cause != audiences.NoCause && !d.coveredByResync(cause) {
-		if s.state == messages.ShardActive && !d.full() && !d.held() || !s.loader.dropsWork() {
+		if s.state == messages.ShardActive && !d.full() && !d.held() || !s.loader.dropsWork() || d.awaitsRepeat(c) {
 			return false // it is decided soon
 		}
 		d.markMissed(cause)

@@ -6,6 +6,7 @@ import (
 
 	"footfall/actors/audiences"
 	"footfall/actors/fold"
+	"footfall/actors/residents"
 	"footfall/actors/resync"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -118,7 +119,9 @@ func (d *decisions) noteDecided(now time.Time) {
 		s.background.Go(func() {
 			ctx, cancel := context.WithTimeout(owned, witnessTimeout)
 			defer cancel()
-			_ = s.appendControl(ctx, c) // the next one replaces it
+			if err := s.appendControl(ctx, c); err != nil {
+				s.witness.Retry()
+			}
 		})
 	}
 }
@@ -190,4 +193,11 @@ func (d *decisions) repeat(id string, v fold.Value, changes []audiences.Change) 
 		r.Exits = d.shard.host.resync.Listed
 	}
 	return d.set.Repeat(v.Memberships, v.Record, d.facts.At, r, changes)
+}
+
+// awaitsRepeat reports whether a resident customer's memberships have yet to be repeated, and the
+// scan of the store would not find it again. Receivers delete the members that were not repeated.
+func (d *decisions) awaitsRepeat(c residents.Cell) bool {
+	p := &d.comparison
+	return p.repeats && c.MembershipsLen() > 0 && !c.Has(residents.Compared) && (p.scanned || p.passed(bytesString(c.ID())))
 }

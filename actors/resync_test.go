@@ -251,6 +251,37 @@ func testResync(t *testing.T, rnd *rand.Rand) {
 	n.verify()
 }
 
+// Crashes and restarts are not taken for a store that went back in time, wherever they interrupt
+// commits, notes and checkpoints.
+func TestRestartsCauseNoResync(t *testing.T) {
+	eachSeed(t, local.Size[uint64](1, 8), 11, func(t *testing.T, rnd *rand.Rand) {
+		n, _ := newAudienceNode(t)
+		n.cfg.Shards, n.cfg.CheckpointInterval, n.audiences, n.resync.Witness = 2, time.Second, rules(t, "big", "spend > 30.0"), true
+		n.start()
+		defer n.closeStore()
+		require.NoError(t, n.host.WaitIdle(t.Context(), true))
+		const rounds = 30
+		for i := range rounds {
+			n.publish(purchase(fmt.Sprint("c", i), "1", day1, "40.00"))
+			<-time.After([]time.Duration{0, time.Millisecond, 300 * time.Millisecond, 3 * time.Second}[rnd.IntN(4)])
+			switch rnd.IntN(3) {
+			case 0:
+				n.crash()
+				n.start()
+			case 1:
+				n.stop()
+				n.start()
+			}
+		}
+		require.NoError(t, n.host.WaitIdle(t.Context(), true))
+		all := n.storedTransitions()
+		require.Len(t, all, rounds)
+		for _, tr := range all {
+			require.Equal(t, "event", tr.GetCause(), "%v", tr)
+		}
+	})
+}
+
 // Lost events that are published again may have caused an entry before.
 func TestResentEventsAreResync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -276,6 +307,46 @@ func TestResentEventsAreResync(t *testing.T) {
 		require.ElementsMatch(t, []string{
 			"regular entered: event", "regular entered: resync", "rare left: resync", " resynced: resync", "resent entered: resync", "new entered: event",
 		}, got)
+	})
+}
+
+// A quiet shard may have no later transition whose note would replace one that the log has refused.
+func TestRefusedNoteIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, primary := newAudienceNode(t)
+		replica, err := pebblestore.Open(t.TempDir(), pebblestore.Options{})
+		require.NoError(t, err)
+		both := &replicatedStore{CheckpointStore: primary, replica: replica}
+		n.durable, n.cfg.Shards, n.audiences, n.resync.Witness = both, 1, rules(t, "big", "spend > 30.0"), true
+		var logDown atomic.Bool
+		n.log.onAppend = func(_ int, records []messages.Record) (int, error) {
+			if records[0].Type == messages.ControlRecord && logDown.Load() {
+				return 0, errors.New("no connection to the broker")
+			}
+			return len(records), nil
+		}
+		n.start()
+		require.NoError(t, n.host.WaitIdle(t.Context(), true))
+		require.NoError(t, n.host.Checkpoint(t.Context()))
+		both.disconnected.Store(true)
+		logDown.Store(true)
+		n.publish(purchase("anna", "1", day1, "40.00"))
+		require.NoError(t, n.host.WaitIdle(t.Context(), true))
+		<-time.After(time.Minute)
+		logDown.Store(false)
+		<-time.After(time.Minute)
+		n.crash()
+		require.NoError(t, primary.Close())
+
+		n.durable = replica
+		n.start()
+		defer n.closeStore()
+		require.NoError(t, n.host.WaitIdle(t.Context(), true))
+		var got []string
+		for _, tr := range n.storedTransitions() {
+			got = append(got, fmt.Sprintf("%s %s: %s", tr.GetCustomerId(), tr.GetChange(), tr.GetCause()))
+		}
+		require.Equal(t, []string{"anna entered: resync", " resynced: resync"}, got)
 	})
 }
 
