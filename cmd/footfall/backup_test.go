@@ -148,7 +148,7 @@ func TestRestoreRepeatsErasures(t *testing.T) {
 	n.stop()
 
 	var result offline.BackupResult
-	require.NoError(t, json.Unmarshal([]byte(succeed(t, "restore", file, "--data", data, "--erasures", filepath.Join(n.dir, "warehouse"), "-o", "json")), &result))
+	require.NoError(t, json.Unmarshal([]byte(succeed(t, "restore", file, "--data", data, "--erasures", n.dir, "-o", "json")), &result))
 	require.Equal(t, len(erased), result.Erased)
 	n = startBackedUpNode(t, data)
 	n.buy(t, "after the backup", "5") // its publisher sends it again
@@ -182,6 +182,9 @@ func TestRestoreRepeatsErasures(t *testing.T) {
 	require.EqualValues(t, 1, n.orders(t))
 	n.stop()
 	require.Contains(t, succeed(t, "rebuild", "--from", again, "--data", filepath.Join(dir, "rebuilt")), "Rebuilt 1 customer in")
+	n = startBackedUpNode(t, filepath.Join(dir, "rebuilt"))
+	n.buy(t, "after the backup", "5")
+	require.EqualValues(t, 1, n.orders(t), "a rebuild keeps the repeated erasures")
 }
 
 func TestBackupRejectsWrongUsage(t *testing.T) {

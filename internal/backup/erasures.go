@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -44,39 +45,76 @@ func ReadErasures(ctx context.Context, location string) (_ *Erasures, err error)
 	return &Erasures{w.Location(), content.Log, tombstones}, err
 }
 
-// Repeat erases from restored data the customers who were erased after the backup, and returns the
-// number of their IDs. It appends to the log, so the node erases the customers as it starts.
-func (e *Erasures) Repeat(ctx context.Context, data *storage.Storage, shards int) (erased int, err error) {
+// Repeat erases from a restored folder the customers who were erased after the backup, and returns
+// the number of their IDs. It appends to the log, so the node erases the customers as it starts.
+func (e *Erasures) Repeat(ctx context.Context, dir string, data *storage.Storage, h Header) (erased int, err error) {
 	if e.log != data.Log.UUID() {
 		return 0, fmt.Errorf("%s is not the warehouse of the node that was backed up", e.location)
 	}
-	byShard := make([][]warehouse.Tombstone, shards)
-	for _, t := range e.tombstones {
-		byShard[t.Shard] = append(byShard[t.Shard], t)
-	}
-	for shard, tombstones := range byShard {
-		n, err := repeatInShard(ctx, data, shard, tombstones)
+	var all []warehouse.Tombstone
+	for shard := range h.Identity.Shards {
+		_, end, err := data.Log.Bounds(ctx, shard)
+		if err != nil {
+			return 0, fmt.Errorf("shard %d: %w", shard, err)
+		}
+		first := len(all)
+		for _, t := range e.tombstones {
+			if int(t.Shard) == shard && uint64(t.LogOffset) >= end {
+				t.LogOffset = int64(end) // where the restored log has it
+				all = append(all, t)
+			}
+		}
+		n, err := repeatInShard(ctx, data, shard, end, all[first:])
 		if err != nil {
 			return 0, fmt.Errorf("shard %d: %w", shard, err)
 		}
 		erased += n
 	}
-	return erased, nil
+	if !h.Warehouse || len(all) == 0 {
+		return erased, nil
+	}
+	return erased, addTombstones(ctx, filepath.Join(dir, warehouseFolder), all)
 }
 
-// repeatInShard appends the tombstones that a shard's checkpoint and log lack, and an erase event
-// for each of their IDs that the shard has.
-func repeatInShard(ctx context.Context, data *storage.Storage, shard int, tombstones []warehouse.Tombstone) (erased int, err error) {
-	_, end, err := data.Log.Bounds(ctx, shard)
+// addTombstones adds rows to a restored warehouse, where a later rebuild looks for them. The node
+// only writes the rows of IDs that the backup has.
+func addTombstones(ctx context.Context, dir string, rows []warehouse.Tombstone) (err error) {
+	w, err := warehouse.Open(ctx, dir)
 	if err != nil {
-		return 0, err
+		return err
 	}
+	defer func() { err = errors.Join(err, w.Close()) }()
+	content, err := w.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	m := content.Manifests[0] // a single node has one
+	next := warehouse.File{Log: warehouse.LogName(m.Log), Shard: m.Shard, Epoch: m.Epoch, Number: 1}
+	for _, f := range m.Files {
+		next.Number = max(next.Number, f.Number+1)
+	}
+	files, err := warehouse.Tombstones.Write(ctx, w, next, rows)
+	if err != nil {
+		return err
+	}
+	for _, f := range files {
+		info, err := w.Describe(ctx, f)
+		if err != nil {
+			return err
+		}
+		m.Files = append(m.Files, info)
+	}
+	m.Number++
+	return w.WriteManifest(ctx, m)
+}
+
+// repeatInShard appends tombstones to a shard's log, which ends at end, and an erase event for each
+// of their IDs that the shard has.
+func repeatInShard(ctx context.Context, data *storage.Storage, shard int, end uint64, tombstones []warehouse.Tombstone) (erased int, err error) {
 	newer, hashes := &footfallv1.Tombstones{}, map[uint64]bool{}
 	for _, t := range tombstones {
-		if uint64(t.LogOffset) >= end {
-			newer.Key, newer.Tombstones = t.EraseKey(), append(newer.Tombstones, t.Proto())
-			hashes[t.Proto().GetCustomer()] = true
-		}
+		newer.Key, newer.Tombstones = t.EraseKey(), append(newer.Tombstones, t.Proto())
+		hashes[t.Proto().GetCustomer()] = true
 	}
 	if len(hashes) == 0 {
 		return 0, nil

@@ -194,6 +194,9 @@ func runRestore(ctx context.Context, app *cli.App, opts *restoreOptions, file st
 		erased int
 	)
 	if opts.erasures != "" {
+		if dir, ok := dataFolder(opts.erasures); ok {
+			opts.erasures = filepath.Join(dir, "warehouse")
+		}
 		if later, err = backup.ReadErasures(ctx, opts.erasures); err != nil {
 			return fmt.Errorf("--erasures: %w", err)
 		}
@@ -205,7 +208,7 @@ func runRestore(ctx context.Context, app *cli.App, opts *restoreOptions, file st
 			return err
 		}
 		if later != nil {
-			erased, err = later.Repeat(ctx, data, h.Identity.Shards)
+			erased, err = later.Repeat(ctx, dir, data, h)
 		}
 		if err == nil {
 			err = resync.Mark(ctx, data.Store, h.Identity.Shards, start)
