@@ -105,7 +105,7 @@ func TestRebuild(t *testing.T) {
 	require.Nil(t, result.Lost)
 	require.Equal(t, "1 shard, 23 customers, 271 events: equal\n", succeed(t, "verify", "--data", again))
 
-	require.Contains(t, succeed(t, "rebuild", "--old-store", filepath.Join(old, "store"), "--data", copied), "Lost: events that were accepted from ")
+	require.Contains(t, succeed(t, "rebuild", "--old-store", old, "--data", copied), "Lost: events that were accepted from ")
 	continues(copied, 4, false)
 
 	for args, want := range map[string]string{
@@ -114,6 +114,10 @@ func TestRebuild(t *testing.T) {
 		"--from " + old + " --data " + old:                             "the target is the source",
 		"--from " + old + " --data " + again + " --shards 1":           "the target has data from another source",
 		"--old-store " + old + "/store --data " + six + "x --shards 8": "only a rebuild from a warehouse can make 8",
+		"--from " + old + " --data " + six:                             "the target has data with shards 6, not 4",
+		"--from " + views + " --data " + dir + "/x":                    "for a backup, use 'footfall restore'",
+		"--from " + old + " --data " + dir + "/x --old-store " + dir:   "has no log or store",
+		"--from " + old + " --data " + dir + "/x --old-store " + six:   "the old store is not the one of this warehouse",
 	} {
 		r := footfall(t, "", strings.Fields("rebuild "+args)...)
 		require.Equal(t, cli.ExitFailed, r.code, args)

@@ -73,7 +73,7 @@ const defaultMemory = 256 << 20
 // CheckWarehouse returns an error that names the alternative if a warehouse lacks a part of the
 // history. err is the error of reading the snapshot.
 func CheckWarehouse(w *warehouse.Warehouse, s *warehouse.Snapshot, err error) error {
-	const alternative = "leave out --from and give --old-store, which copies the customers from their last checkpoints; " +
+	const alternative = "leave out --from and give --old-store and --old-log, which copies the customers from their last checkpoints; " +
 		"if the store is lost, restore a dump or a backup of it (docs/operate/back-up.md)"
 	switch {
 	case errors.Is(err, warehouse.ErrEmpty):
@@ -119,6 +119,9 @@ func Run(ctx context.Context, o Options) (_ *Result, err error) {
 	for _, f := range o.From.Snapshot.Files {
 		fmt.Fprintln(inputs, f.Path())
 	}
+	for _, m := range o.From.Snapshot.Manifests { // a node writes one whenever it starts
+		fmt.Fprintln(inputs, m.Path())
+	}
 	fresh, err := r.freshState(ctx, o.From.Snapshot.Log, inputs, o.From.Snapshot.Shards)
 	if err != nil {
 		return nil, err
@@ -139,7 +142,7 @@ func (r *rebuild) run(ctx context.Context, fresh *state, writeLog, writeStore, c
 			continue
 		}
 		if err := s.do(ctx); errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%w; if the old nodes still run, stop them and %s", err, startAgain)
+			return nil, fmt.Errorf("%w; put the file back from a copy or, if the old nodes still run, stop them and %s", err, startAgain)
 		} else if err != nil {
 			return nil, err
 		}

@@ -397,6 +397,18 @@ func TestRefusals(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, result.Notes, 2)
 	require.NoError(t, CheckComplete(ctx, to.Store))
+
+	// A trial's result is not repeated once the source has been used again, with or without its log.
+	trial, _ := old.rebuild(1, true)
+	_, err = Run(ctx, old.options(trial, true))
+	require.NoError(t, err)
+	old.start().publish(purchase("kim", "3", day1, "4"))
+	_, err = Run(ctx, old.options(trial, true))
+	require.ErrorContains(t, err, "have changed since the target was rebuilt")
+	m := o.From.Snapshot.Manifests[0]
+	o.From.Snapshot.Manifests[0] = &warehouse.Manifest{Log: m.Log, Epoch: m.Epoch + 1}
+	_, err = Run(ctx, o)
+	require.ErrorContains(t, err, "have changed since the target was rebuilt")
 }
 
 // The history in a merge's relay has the bytes of a fold version, so it must be folded again.

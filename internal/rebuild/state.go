@@ -129,8 +129,8 @@ func begin(ctx context.Context, to *Target, fresh *state) (*state, error) {
 		return fresh, fresh.advance(ctx, to.Store, logStep)
 	case s.Source != fresh.Source:
 		return nil, errors.New("the target has data from another source: choose an empty one")
-	case s.Inputs != fresh.Inputs && s.Step == doneStep:
-		return nil, errors.New("the target was rebuilt from other inputs before: choose an empty one")
+	case s.Step == doneStep && (s.Inputs != fresh.Inputs || !slices.Equal(s.Ends, fresh.Ends)):
+		return nil, errors.New("the source or the options have changed since the target was rebuilt: choose an empty one")
 	case s.Inputs != fresh.Inputs:
 		return nil, fmt.Errorf("the source or the options have changed since the rebuild began: give the same options, or stop the old nodes and %s", startAgain)
 	}

@@ -86,25 +86,39 @@ func (o *rebuildOptions) validate() error {
 		return cli.Usagef("set --from to the old warehouse; without one, set --old-store")
 	case o.shards < 0 || o.shards > messages.MaxShards:
 		return cli.Usagef("--shards must be from 1 to %d", messages.MaxShards)
+	case o.scratch != "" && !isFolder(o.scratch):
+		return cli.Usagef("--temp-dir: %s is not a folder: create it", o.scratch)
 	}
 	return o.to.validate()
 }
 
-// expandFolder replaces a data folder in --from by its parts, as far as they are there.
-func (o *rebuildOptions) expandFolder() {
-	dir := o.from
-	if dir == "" || isFolder(filepath.Join(dir, "manifests")) || !slices.ContainsFunc([]string{"warehouse", "log", "store"}, func(part string) bool {
-		return isFolder(filepath.Join(dir, part))
-	}) {
-		return
+// expandFolders replaces the data folders in the options by their parts. The one in --from also
+// gives the log and the store, as far as they are there.
+func (o *rebuildOptions) expandFolders() {
+	dir, whole := dataFolder(o.from)
+	if whole {
+		o.from = filepath.Join(dir, "warehouse")
 	}
-	o.from = filepath.Join(dir, "warehouse")
-	if log := filepath.Join(dir, "log"); o.oldLog == "" && isFolder(log) {
-		o.oldLog = log
+	for part, option := range map[string]*string{"log": &o.oldLog, "store": &o.oldStore} {
+		if own, ok := dataFolder(*option); ok {
+			*option = filepath.Join(own, part)
+		} else if whole && *option == "" && isPebble(filepath.Join(dir, part)) {
+			*option = filepath.Join(dir, part)
+		}
 	}
-	if store := filepath.Join(dir, "store"); o.oldStore == "" && isFolder(store) {
-		o.oldStore = store
-	}
+}
+
+// dataFolder returns the folder at a location, and whether it is the data folder of a node.
+func dataFolder(location string) (string, bool) {
+	dir := strings.TrimPrefix(strings.TrimPrefix(location, "file:"), "pebble:")
+	has := func(part string) bool { return isFolder(filepath.Join(dir, part)) }
+	return dir, dir != "" && !has("manifests") && slices.ContainsFunc([]string{"warehouse", "log", "store"}, has)
+}
+
+// isPebble reports whether a folder has a log or a store. Opening any other would create one there.
+func isPebble(dir string) bool {
+	entries, _ := os.ReadDir(dir) // then it has none
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), "MANIFEST-") })
 }
 
 func isFolder(path string) bool {
@@ -127,7 +141,7 @@ func runRebuild(ctx context.Context, app *cli.App, opts *rebuildOptions) (err er
 	if err := opts.validate(); err != nil {
 		return err
 	}
-	opts.expandFolder()
+	opts.expandFolders()
 	start := app.Now()
 	r := &rebuilder{rebuildOptions: opts}
 	defer func() {
@@ -179,8 +193,8 @@ func (r *rebuilder) loadSettings(context.Context) (err error) {
 		}
 	}
 	for _, dir := range []string{r.old.LogDir, r.old.StoreDir} {
-		if dir != "" && !isFolder(dir) { // opening would create it
-			return fmt.Errorf("%s does not exist: leave its option out if it is lost", dir)
+		if dir != "" && !isPebble(dir) {
+			return fmt.Errorf("%s has no log or store: correct its option, or leave it out if it is lost", dir)
 		}
 	}
 	if r.to.folder == "" {
@@ -195,6 +209,9 @@ func (r *rebuilder) loadSettings(context.Context) (err error) {
 func (r *rebuilder) openWarehouse(ctx context.Context) error {
 	if r.from == "" {
 		return nil
+	}
+	if info, err := os.Stat(r.from); err == nil && !info.IsDir() {
+		return fmt.Errorf("--from: %s is a file, not a warehouse; for a backup, use 'footfall restore'", r.from)
 	}
 	w, err := warehouse.Open(ctx, r.from)
 	if err != nil {
@@ -225,7 +242,10 @@ func (r *rebuilder) openOldStore(context.Context) error {
 			return nil
 		}
 		corrected, ok := correctIdentity(o.Identity, err)
-		if !ok || r.from != "" || corrected == o.Identity {
+		if ok && r.from != "" {
+			return errors.New("the old store is not the one of this warehouse: name that one, or leave it out if it is lost")
+		}
+		if !ok || corrected == o.Identity {
 			return fmt.Errorf("the old store cannot be opened; stop its nodes, or leave it out if it is lost or damaged: %w", err)
 		}
 		o.Identity = corrected
@@ -305,6 +325,9 @@ func (r *rebuilder) openTarget(ctx context.Context) error {
 		r.To.Warehouse, r.opened = w, append(r.opened, w)
 	}
 	data, err := openConfigured(ctx, r.next, id)
+	if used, ok := errors.AsType[*messages.IdentityError](err); ok {
+		return fmt.Errorf("the target has data with %s %s, not %s: choose an empty one, or continue a rebuild with its options", used.Field, used.Have, used.Want)
+	}
 	if err != nil {
 		return fmt.Errorf("the target needs an empty log and store: %w", err)
 	}
