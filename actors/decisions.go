@@ -313,7 +313,7 @@ func (d *decisions) decideRules(set *audiences.Set, slot uint32, cause audiences
 	if cause == audiences.Erase || !c.Record().Exists() {
 		trigger = audiences.Trigger(cause)
 		d.imports.Forget(id)
-	} else if wait && !(compared && d.comparison.repeats) {
+	} else if wait && (!compared || !d.comparison.repeats) {
 		return
 	}
 	if cause = trigger.Cause(); trigger&audiences.Imported != 0 {

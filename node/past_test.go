@@ -18,8 +18,8 @@ import (
 
 	"footfall/behavior"
 	"footfall/deploy/local"
-	"footfall/internal/rebuild"
 	"footfall/internal/datasets/datasetstest"
+	"footfall/internal/rebuild"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/node/config"

@@ -25,9 +25,9 @@ import (
 	"footfall/node/config"
 )
 
-// listKeeper is a webhook that keeps a list of the audience vips, as
+// listReceiver is a webhook that keeps a list of the audience vips, as
 // docs/guides/send-to-destinations.md says.
-type listKeeper struct {
+type listReceiver struct {
 	mu sync.Mutex
 	// rows has the sequence of each member's entry, mails the number of its new entries.
 	rows  map[string]uint64
@@ -36,9 +36,9 @@ type listKeeper struct {
 	ends  int
 }
 
-func newListKeeper(t *testing.T, c *config.Config) *listKeeper {
+func newListReceiver(t *testing.T, c *config.Config) *listReceiver {
 	t.Helper()
-	k := &listKeeper{rows: map[string]uint64{}, mails: map[string]int{}, seen: map[string]bool{}}
+	k := &listReceiver{rows: map[string]uint64{}, mails: map[string]int{}, seen: map[string]bool{}}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var body struct{ Data json.RawMessage }
 		tr := &footfallv1.Transition{}
@@ -55,7 +55,7 @@ func newListKeeper(t *testing.T, c *config.Config) *listKeeper {
 	return k
 }
 
-func (k *listKeeper) receive(t *footfallv1.Transition) {
+func (k *listReceiver) receive(t *footfallv1.Transition) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.seen[t.GetId()] {
@@ -77,7 +77,7 @@ func (k *listKeeper) receive(t *footfallv1.Transition) {
 }
 
 // await waits for a list, and for a number of ended resynchronisations.
-func (k *listKeeper) await(t *testing.T, ends int, members ...string) {
+func (k *listReceiver) await(t *testing.T, ends int, members ...string) {
 	t.Helper()
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		k.mu.Lock()
@@ -92,7 +92,7 @@ func (k *listKeeper) await(t *testing.T, ends int, members ...string) {
 func testResync(t *testing.T, c *config.Config, snapshot, goBack func()) {
 	t.Helper()
 	c.Shards, c.WarehouseInterval, c.DrainDelay = 1, time.Hour, 0
-	receiver := newListKeeper(t, c)
+	receiver := newListReceiver(t, c)
 	n := startWithVIPs(t, c)
 	membership := func(id string) string {
 		customer, err := n.GetCustomer(t.Context(), &footfallv1.GetCustomerRequest{CustomerId: id})
@@ -123,7 +123,8 @@ func testResync(t *testing.T, c *config.Config, snapshot, goBack func()) {
 	n = startWithVIPs(t, c)
 	n.profiles = profiles
 	receiver.await(t, 1, "old", "written", "unwritten")
-	require.Equal(t, before, []string{membership("old"), membership("written")})
+	after := []string{membership("old"), membership("written")}
+	require.Equal(t, before, after)
 	feed = n.watch(t, "?audiences=vips", feed.id)
 	var fed []string
 	for tr, ok := feed.next(t); ok && tr.Change != "resynced"; tr, ok = feed.next(t) {

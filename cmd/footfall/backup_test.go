@@ -50,8 +50,9 @@ func (n *backedUpNode) buy(t *testing.T, customer, order string) {
 		EventId: order, CustomerId: customer, Time: timestamppb.New(time.Date(2017, 1, 2, 12, 0, 0, 0, time.UTC)),
 		Kind: &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{Lines: []*footfallv1.Line{{ProductId: "1", Quantity: 1, Amount: "1"}}}},
 	}}})
-	assert.NoError(t, err)
-	assert.Empty(t, answer.GetRejected())
+	if assert.NoError(t, err) {
+		assert.Empty(t, answer.GetRejected())
+	}
 }
 
 func (n *backedUpNode) flush(t *testing.T) {

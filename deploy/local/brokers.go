@@ -42,7 +42,7 @@ func TestJoin(tb TB, b *Broker, o BrokerOptions) *Broker {
 
 // Name is the broker's Erlang node name, by which RabbitMQ's tools know it.
 func (b *Broker) Name() string {
-	// RabbitMQ finds its data by the name, so that of a first broker is always the same. It has a
+	// RabbitMQ finds its data by the name, so a first broker always has the same name. It has a
 	// port mapper of its own.
 	if b.seed == nil {
 		return "footfall@localhost"

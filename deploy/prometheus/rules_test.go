@@ -135,10 +135,11 @@ func TestFailuresAlert(t *testing.T) {
 	for _, part := range health.Parts() {
 		require.Contains(t, runbook, "`"+string(part)+"`")
 	}
-	var expressions string
+	var all strings.Builder
 	for _, r := range rules(t) {
-		expressions += r.Expr + "\n"
+		all.WriteString(r.Expr + "\n")
 	}
+	expressions := all.String()
 	through := map[string]string{
 		"footfall_warehouse_errors_total":          "footfall_part_failing",
 		"footfall_store_errors_total":              "footfall_store_failures_total", // the calls whose retries fail, too

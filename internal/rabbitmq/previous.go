@@ -30,7 +30,7 @@ func (l *Log) DeadLetters() *DeadLetterQueue {
 	return NewDeadLetterQueue(DeadLetterQueueOptions{Topology: l.o.Topology, Conn: l.consume[0]})
 }
 
-// CopyUnsharded publishes the messages of the log's unsharded queue to that of another log, and
+// CopyUnsharded publishes the messages of the log's unsharded queue to another log's queue, and
 // leaves them in the queue. No node may consume it. A consumer gets at most 65,535 messages without
 // an ack; left counts the others.
 func (l *Log) CopyUnsharded(ctx context.Context, to *Log) (left int, err error) {

@@ -28,7 +28,7 @@ type logWriter struct {
 	log    store.Log
 	now    func() time.Time
 	shards []newShard
-	// recordBytes is the size at which a history ends, and queued that of the unwritten records.
+	// recordBytes is the size at which a history ends, and queued the size of the unwritten records.
 	recordBytes, queued int
 	events              int64
 }

@@ -14,7 +14,7 @@ import (
 
 // catalog is the content of a group's newest manifest.
 type catalog struct {
-	// epoch and number are those of the manifest.
+	// epoch and number identify the manifest.
 	epoch, number uint64
 	files         map[File]FileInfo
 	positions     map[int]Position

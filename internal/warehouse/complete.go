@@ -11,7 +11,7 @@ import (
 // logTimeout limits how long a commit waits for the log to confirm the time of a position.
 const logTimeout = 5 * time.Second
 
-// stampPositions returns the changed positions, and those of the catalog whose CompleteUntil
+// stampPositions returns the changed positions, and the catalog's positions whose CompleteUntil
 // advances. A recovery names the lost span from that time, so the log has to confirm it: a mark only
 // knows the messages that have reached this node. If the log fails, the times stay.
 func (g *group) stampPositions(ctx context.Context, changed map[int]Position) map[int]Position {
@@ -51,7 +51,7 @@ func (w *Writer) proposeTime(shard int, next uint64) (until time.Time, confirmed
 	return f.proposed, false
 }
 
-// confirmTime lowers a past time to that of the first events after a position, if the log has any.
+// confirmTime lowers a past time to the time of the first events after a position, if there are any.
 func (w *Writer) confirmTime(ctx context.Context, shard int, at messages.LogPosition, until time.Time) (time.Time, error) {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()

@@ -129,7 +129,7 @@ type person struct {
 	ids   []string
 	files []File
 	byID  map[string][]pastEvent
-	// manifests are those of the person's shards, by the shard in their names.
+	// manifests has the manifests of the person's shards, by the shard in their names.
 	manifests map[int]*Manifest
 	// partial is set if the files of one of these shards lack events.
 	partial bool

@@ -75,7 +75,7 @@ type Options struct {
 	// products is not written.
 	Catalogue func() *catalogue.Catalogue
 	Log       Log
-	// Identity is that of the store.
+	// Identity is the store's identity.
 	Identity messages.Identity
 	// SingleNode means that this node always owns all shards, so one file may hold rows of all of
 	// them.
@@ -242,7 +242,7 @@ func (w *Writer) Files() (files []FileInfo, shards []int) {
 	return files, shards
 }
 
-// IsPartial reports whether the files lack events of some of this node's shards for good: see
+// IsPartial reports whether the files permanently lack events of some of this node's shards: see
 // [Position.Partial].
 func (w *Writer) IsPartial(shards []int) bool {
 	w.mu.Lock()

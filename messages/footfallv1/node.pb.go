@@ -370,7 +370,7 @@ type ReportPart struct {
 	// As in Report.
 	CompleteUntil *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=complete_until,json=completeUntil,proto3" json:"complete_until,omitempty"`
 	Stale         bool                   `protobuf:"varint,5,opt,name=stale,proto3" json:"stale,omitempty"`
-	// Whether the warehouse lacks earlier events of these shards for good.
+	// Whether the warehouse permanently lacks earlier events of these shards.
 	Partial       bool `protobuf:"varint,6,opt,name=partial,proto3" json:"partial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -25,7 +25,7 @@ class Shop:
 
     Args:
         footfall: path of the command line.
-        warehouse: folder or URL of the warehouse; by default FOOTFALL_WAREHOUSE, or else that of the node.
+        warehouse: folder or URL of the warehouse; by default FOOTFALL_WAREHOUSE, or else the node's.
     """
 
     def __init__(self, footfall: Path = CHECKOUT / "bin" / "footfall", warehouse: str | None = None) -> None:

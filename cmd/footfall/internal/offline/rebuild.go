@@ -252,7 +252,7 @@ func (r *rebuilder) openOldStore(context.Context) error {
 	}
 }
 
-// checkSettings completes the configuration of a new folder, and compares that of a file with the
+// checkSettings completes the configuration of a new folder, and compares a given file with the
 // old data.
 func (r *rebuilder) checkSettings(context.Context) (err error) {
 	next, old := r.next, r.identity
