@@ -107,6 +107,8 @@ type Result struct {
 	// Resent is set if the event is a repeat by its producer's sequence, its message ID or its
 	// relay's sequence, and so has not reached the customer.
 	Resent bool
+	// kept describes the redirect that an erase relay has left: see [KeptRedirect].
+	kept string
 	// Shard and Sequence identify the relay that forwarded the event to another shard. Sequence is
 	// 0 if there is none.
 	Shard    int

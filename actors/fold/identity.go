@@ -256,8 +256,12 @@ func (f *Fold) receiveRelay(r *footfallv1.Relay, to Customers) error {
 	case KeepsNewer(r):
 		f.result = Result{Outcome: behavior.Applied}
 		f.addTombstone(id, f.event.Time, to)
+		f.result.kept = describeRedirect(to.Record(id))
 	case len(r.GetErased()) > 0:
 		f.eraseAlias(id, r, to)
+		if f.result.Outcome == behavior.Applied {
+			f.result.kept = describeRedirect(to.Record(id))
+		}
 	case r.GetLink():
 		f.result = Result{}
 		f.receiveLink(id, r.GetFrom(), answer, to)
@@ -311,6 +315,26 @@ func (f *Fold) eraseAlias(id string, r *footfallv1.Relay, to Customers) {
 	case slices.Contains(r.GetErased(), rec.Redirect()):
 		f.eraseID(id, f.event.Time, to)
 	}
+}
+
+const redirectFormat = "redirects to %q since %d"
+
+// describeRedirect returns the reason from which [KeptRedirect] reads a record's redirect, or "".
+func describeRedirect(rec behavior.Record) string {
+	if rec.Redirect() == "" {
+		return ""
+	}
+	return fmt.Sprintf(redirectFormat, rec.Redirect(), rec.RedirectedAt())
+}
+
+// KeptRedirect returns the redirect that an ID still has after an applied erase event with a reason,
+// or nil. The warehouse deletes the rows that have caused it, so it has to record it.
+func KeptRedirect(id, reason string) *footfallv1.Replacement {
+	r := &footfallv1.Replacement{CustomerId: id}
+	if _, err := fmt.Sscanf(reason, redirectFormat, &r.Redirect, &r.Since); err != nil {
+		return nil
+	}
+	return r
 }
 
 // endPendingLink reports whether a relay is the answer that its customer has waited for, and ends

@@ -53,7 +53,7 @@ func (o *Outcomes) add(at messages.Position, r *Result) {
 	if o == nil {
 		return
 	}
-	if r.Outcome == behavior.Applied {
+	if r.Outcome == behavior.Applied && r.kept == "" {
 		o.open = false
 		return
 	}
@@ -66,6 +66,8 @@ func (o *Outcomes) addOther(at messages.Position, r *Result) {
 		outcome += 16 * o.reasonNumber(r.FieldError.Error())
 	} else if r.Resent {
 		outcome += 16 * o.reasonNumber(ResentReason)
+	} else if r.kept != "" {
+		outcome += 16 * o.reasonNumber(r.kept)
 	}
 	if o.open && o.last.outcome == outcome {
 		o.last.last = at

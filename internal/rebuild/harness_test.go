@@ -241,7 +241,6 @@ func (s *site) records() map[string]behavior.Record {
 }
 
 // differences lists the IDs whose records differ in any byte. Redirects only need the same target.
-// A guest may lose a redirect to a customer who does not know it: an erasure has deleted all traces.
 func differences(want, have map[string]behavior.Record) (found []string) {
 	describe := func(r behavior.Record) string {
 		switch {
@@ -256,9 +255,6 @@ func differences(want, have map[string]behavior.Record) (found []string) {
 	}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(append(sortedKeys(want), sortedKeys(have)...)))) {
 		a, b := want[id], have[id]
-		if isGuest(id) && len(b) == 0 && len(a) > 0 && !a.IsPage() && a.Redirect() != "" && !slices.Contains(want[a.Redirect()].Aliases(), id) {
-			continue
-		}
 		if !slices.Equal(a, b) && (len(a) == 0 || a.IsPage() || a.Redirect() == "" || describe(a) != describe(b)) {
 			found = append(found, fmt.Sprintf("%q was %s, and is %s", id, describe(a), describe(b)))
 		}

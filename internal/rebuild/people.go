@@ -133,7 +133,6 @@ func (g *gatherer) flush() error {
 //
 //   - the warehouse and the log of each shard end at another moment, so a relay may be in the
 //     receiver's history and its cause missing in the sender's, or the other way round;
-//   - an erasure deletes the rows of an ID that redirects to somebody else by now;
 //   - the history in the relay of a merge has the bytes of the old fold version;
 //   - guests expire with the ends of days, which the histories do not have.
 type planner struct {
@@ -269,10 +268,6 @@ func (p *planner) rehearse(h *history) {
 			continue
 		}
 		early = p.release(e, early)
-		var before warehouse.Totals
-		if e.outcome == behavior.Redirected {
-			addTotals(&before, p.rehearsal.Record(h.id), 1)
-		}
 		switch r := e.relay(); {
 		case r != nil && isPart(r):
 			parts = append(parts, r)
@@ -283,11 +278,6 @@ func (p *planner) rehearse(h *history) {
 		case e.kind == messages.ControlRecord && e.outcome == behavior.Repeated: // a relay that came twice
 		default:
 			p.writeEvent(h.id, e)
-		}
-		if rec := p.rehearsal.Record(h.id); e.outcome == behavior.Redirected && !counted && rec.Redirect() == "" {
-			// Nothing says where the event went, so it counts here.
-			addTotals(&p.added, rec, 1)
-			p.added.Orders, p.added.Spend = p.added.Orders-before.Orders, p.added.Spend-before.Spend
 		}
 		if p.rehearsal.JustErased {
 			early, p.rehearsal.JustErased = nil, false
@@ -348,47 +338,9 @@ func (p *planner) writeEvent(id string, e *entry) {
 	if t := p.old.shards[e.shard].timelineAt(e.at.Offset); ev != nil && t.Expired(id, p.rehearsal.Record(id)) {
 		p.replace(&footfallv1.Replacement{CustomerId: id}, t.DayEnd)
 	}
-	if ev != nil && p.rehearsal.Record(id).Redirect() == "" {
-		p.restoreRedirect(id, e, ev)
-	}
 	e.distrust()
 	e.setPast(&p.past)
 	p.try(id, &p.past, true)
-}
-
-// restoreRedirect makes an ID a redirect if the old log has passed its event on. An erasure has
-// deleted the rows that say why: of somebody who used the same device, or of its own older events.
-func (p *planner) restoreRedirect(id string, e *entry, ev *footfallv1.Event) {
-	identifies := ev.GetIdentify() != nil
-	passedOn := e.outcome == behavior.Redirected && !identifies || e.outcome == behavior.Repeated && identifies && isGuest(id)
-	if e.fromLog && !identifies && !p.rehearsal.ErasedAt(id, timeOf(ev)) {
-		passedOn = slices.ContainsFunc(p.relays, func(r *footfallv1.Relay) bool {
-			return r.GetFrom() == id && p.lacksCause(r) && keyOfRelay(r) == keyOf(id, r.GetCustomerId(), ev)
-		})
-	}
-	if passedOn {
-		p.redirectAsBefore(id, e.accepted)
-	}
-}
-
-// lacksCause reports whether the rehearsal has not sent a recorded relay so far.
-func (p *planner) lacksCause(r *footfallv1.Relay) bool {
-	key := keyOfRelay(r)
-	return len(p.sent[key]) < len(p.recorded[key])
-}
-
-// redirectAsBefore makes an ID a redirect to the customer who has received its last identify event
-// up to a time, if there is one.
-func (p *planner) redirectAsBefore(id string, at int64) {
-	var last *footfallv1.Relay
-	for _, r := range p.relays {
-		if r.GetFrom() == id && redirects(r) && p.lacksCause(r) && r.GetAccepted() <= at && r.GetAccepted() >= last.GetAccepted() {
-			last = r
-		}
-	}
-	if last != nil {
-		p.replace(&footfallv1.Replacement{CustomerId: id, Redirect: last.GetCustomerId(), Since: timeOf(last.GetEvent())}, at)
-	}
 }
 
 // redirects reports whether a relay shows that its sender redirects to its receiver.
@@ -406,9 +358,6 @@ func (p *planner) receive(e *entry, d delivery) {
 		p.past.Body = encodeRelay(d.last())
 		p.try(key.to, &p.past, false)
 		return
-	}
-	if r := d.last(); e.outcome == behavior.Redirected && !r.GetLink() && p.rehearsal.Record(key.to).Redirect() == "" {
-		p.redirectAsBefore(key.to, e.accepted)
 	}
 	if again := p.sent[key]; n < len(again) && again[n].last().MergeState != nil && d.last().MergeState != nil {
 		d = again[n]
@@ -471,10 +420,7 @@ func (p *planner) redirectSenders() {
 	slices.SortStableFunc(p.relays, func(a, b *footfallv1.Relay) int { return cmp.Compare(a.GetAccepted(), b.GetAccepted()) })
 	for _, r := range p.relays {
 		key := keyOfRelay(r)
-		if !redirects(r) || !p.lacksCause(r) {
-			continue
-		}
-		if p.rehearsal.ErasedAt(key.from, key.at) && (r.MergeState == nil || !p.keptNewer(key)) {
+		if !redirects(r) || len(p.sent[key]) >= len(p.recorded[key]) || p.rehearsal.ErasedAt(key.from, key.at) {
 			continue
 		}
 		rec := p.rehearsal.Record(key.from)
@@ -482,19 +428,6 @@ func (p *planner) redirectSenders() {
 			p.replace(&footfallv1.Replacement{CustomerId: key.from, Redirect: key.to, Since: key.at}, r.GetAccepted())
 		}
 	}
-}
-
-// keptNewer reports whether a merge has come after the erasure of its receiver, and so has erased
-// only the older events of its sender.
-func (p *planner) keptNewer(merge relayKey) bool {
-	rec := p.rehearsal.Record(merge.to)
-	for range p.relays { // each hop has a relay
-		if rec.Redirect() != "" {
-			rec = p.rehearsal.Record(rec.Redirect())
-		}
-	}
-	// A guest may also have been erased with the next user of its device.
-	return slices.Contains(rec.Aliases(), merge.from) && (!isGuest(merge.from) || p.rehearsal.ErasedAt(merge.to, merge.at))
 }
 
 // deliverOutbox delivers the relays that are in no history, and the ones that these cause.

@@ -44,6 +44,12 @@ func (e *Erasure) keeps(kind string, at int64) bool {
 	return e.KeepAfter != 0 && at > e.KeepAfter && kind != behavior.Purchase.String() && kind != behavior.Identify.String()
 }
 
+// deletes reports whether a row of the customer must go. at is its time in Unix milliseconds.
+func (e *Erasure) deletes(shard int32, offset int64, index int32, kind string, at int64) bool {
+	keptRedirect := kind == replacementKind && offset == e.Offset && index == e.Index
+	return e.covers(shard, offset, index) && !e.keeps(kind, at) && !keptRedirect
+}
+
 // covers reports whether a row of the customer must be deleted. Rows after the erase event belong
 // to a new customer.
 func (e *Erasure) covers(shard int32, offset int64, index int32) bool {
@@ -245,7 +251,7 @@ func dropErased(erasures []Erasure, table string, dropMarkers bool) *filter {
 			}
 		}
 		for _, e := range f.erasures[string(id)] {
-			if e.covers(int32(in), at, int32(pos)) && !e.keeps(string(kindName), millis) {
+			if e.deletes(int32(in), at, int32(pos), string(kindName), millis) {
 				return true
 			}
 		}

@@ -149,10 +149,10 @@ func TestLateDataAfterErase(t *testing.T) {
 			for _, r := range readAll[warehouse.Event](t, house, "events") {
 				require.NotContains(t, string(r.Raw), secret+"-")
 				if r.CustomerID == guest {
-					own = append(own, r.EventID)
+					own = append(own, r.Kind+" "+r.EventID)
 				}
 			}
-			require.ElementsMatch(t, []string{"/new", "b2"}, own)
+			require.ElementsMatch(t, []string{"page_view /new", "replacement ", "purchase b2"}, own, "the guest still redirects")
 			for _, r := range readAll[warehouse.OrderLine](t, house, "order_lines") {
 				orders = append(orders, r.CustomerID+" "+r.ProductID)
 			}

@@ -38,7 +38,7 @@ func (s *Snapshot) Erased() Erased {
 // HasEvent reports whether an erasure is about to delete a row of the table events.
 func (all Erased) HasEvent(r *Event) bool {
 	return slices.ContainsFunc(all[r.CustomerID], func(e Erasure) bool {
-		return e.covers(r.Shard, r.LogOffset, r.LogIndex) && !e.keeps(r.Kind, r.Time.UnixMilli())
+		return e.deletes(r.Shard, r.LogOffset, r.LogIndex, r.Kind, r.Time.UnixMilli())
 	})
 }
 

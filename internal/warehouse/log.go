@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/actors/fold"
 	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/messages"
@@ -114,6 +115,10 @@ func (r *Rows) Add(shard int, e *logscan.Event) error {
 			return fmt.Errorf("the order at %d.%d: %w", row.LogOffset, row.LogIndex, err)
 		}
 	}
+	if row.Kind == eraseKind && row.Result == applied && row.Reason != nil {
+		row.Reason = nil
+		r.addKeptRedirect(row, fold.KeptRedirect(row.CustomerID, e.Reason))
+	}
 	r.events.add(&Events, row)
 	if row.Result == applied && row.EventID != "" { // control records have no ID
 		day := r.Calendar.Day(row.Time.UnixMilli())
@@ -126,6 +131,18 @@ func (r *Rows) Add(shard int, e *logscan.Event) error {
 		r.addNewOrder(row)
 	}
 	return r.addChanges(row, &e.Changes)
+}
+
+// replacementKind is the kind of rows that set the record of an ID.
+const replacementKind = "replacement"
+
+// addKeptRedirect adds a second row at the position of an erase event, which the erasure keeps.
+func (r *Rows) addKeptRedirect(erase *Event, kept *footfallv1.Replacement) {
+	raw, _ := (&footfallv1.Control{Kind: &footfallv1.Control_Replacement{Replacement: kept}}).MarshalVT() // never fails
+	r.events.add(&Events, &Event{
+		CustomerID: erase.CustomerID, Time: erase.Written, Kind: replacementKind, Result: applied, Raw: raw, RawType: new(int32(messages.ControlRecord)),
+		Shard: erase.Shard, LogOffset: erase.LogOffset, LogIndex: erase.LogIndex, Written: erase.Written, FromNode: true,
+	})
 }
 
 // setScanned fills the columns of a scanned purchase, as setDecoded does after decoding it.
@@ -213,7 +230,7 @@ func controlKind(c *footfallv1.Control) string {
 	case *footfallv1.Control_Tombstones:
 		return "tombstones"
 	case *footfallv1.Control_Replacement:
-		return "replacement"
+		return replacementKind
 	default:
 		return ""
 	}

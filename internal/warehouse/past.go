@@ -222,7 +222,7 @@ func (p *person) addRow(r *Event) error {
 		at: messages.Position{Offset: uint64(r.LogOffset), Index: uint32(r.LogIndex)}, customer: strings.Clone(r.CustomerID),
 		from: text(r.FromID), outcome: r.Result,
 	}
-	if !r.counted() || r.Kind == behavior.Purchase.String() {
+	if !r.counted() || r.Kind == behavior.Purchase.String() || r.Kind == replacementKind {
 		return nil
 	}
 	if r.RawType != nil && messages.RecordType(*r.RawType) == messages.ControlRecord {
