@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -159,12 +158,10 @@ func (s *shop) compareSales(ctx context.Context, dimension string, value func(*o
 		return fmt.Errorf("the report is incomplete: %q", report.GetNotes())
 	}
 	for _, row := range report.GetRows() {
-		number := func(column string, factor float64) int {
-			return int(math.Round(row.GetFields()[column].GetNumberValue() * factor))
-		}
-		if number("orders", 1) > 0 {
-			got[row.GetFields()[dimension].GetStringValue()] = fmt.Sprintf(format,
-				dollars(number("net_sales", 100)), number("orders", 1), number("customers", 1))
+		cells := row.GetFields()
+		if count := int(cells["orders"].GetNumberValue()); count > 0 {
+			got[cells[dimension].GetStringValue()] = fmt.Sprintf(format,
+				cells["net_sales"].GetStringValue(), count, int(cells["customers"].GetNumberValue()))
 		}
 	}
 	return differences(want, got, nil)
