@@ -53,7 +53,6 @@ func TestDisasters(t *testing.T) {
 
 	for _, one := range disasters {
 		t.Run(one.name, func(t *testing.T) {
-			t.Parallel()
 			d := &disaster{shop: newShop(t, s3, one.name), name: one.name, brokers: brokers, s3: s3}
 			one.strike(d, t)
 			d.awaitLoad(t, 50)

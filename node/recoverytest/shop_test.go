@@ -101,6 +101,7 @@ func (s *shop) open(t *testing.T, at *site) {
 		s.toErase = append(s.toErase, c)
 	}
 	s.addDeadLetters(t, "early")
+	s.flushWarehouse(t)
 	s.startLoad(t)
 	s.erase(t)
 }
