@@ -155,7 +155,11 @@ func (s *shop) erase(t *testing.T) {
 		c.erased = true
 		s.mu.Unlock()
 		s.publish(t, last)
-		s.at().footfall(t, "erase", c.id, "--yes")
+		// Without a receipt, the command says to erase again.
+		eventually(t, "the erase of "+c.id, func(ctx context.Context) error {
+			_, err := s.at().try(ctx, nil, local.Binary(t, "footfall"), "erase", c.id, "--yes")
+			return err
+		})
 		for _, r := range []*receiver{s.crm, s.mail} {
 			r.noteErased(append([]string{c.id}, c.aliases...)...)
 		}

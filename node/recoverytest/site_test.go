@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -48,6 +49,7 @@ func newSite(t *testing.T, s3 *local.SeaweedFS, name string, settings map[string
 		maps.Copy(all, settings)
 		s.nodes = append(s.nodes, local.TestNode(t, local.NodeOptions{Name: node, Command: local.BuiltNode(t, s3.Env()...), Settings: all}))
 	}
+	s.env = append(s.env, "FOOTFALL_NODE="+s.nodes[0].GRPC)
 	require.NoError(t, local.JoinNodes(s.nodes...))
 	return s
 }
@@ -88,7 +90,7 @@ func (s *site) stopNodes(t *testing.T) {
 // footfall runs the built command against the first node, and returns its output.
 func (s *site) footfall(t *testing.T, args ...string) string {
 	t.Helper()
-	return s.run(t, []string{"FOOTFALL_NODE=" + s.nodes[0].GRPC}, local.Binary(t, "footfall"), args...)
+	return s.run(t, nil, local.Binary(t, "footfall"), args...)
 }
 
 // runDocs runs the block of commands below a heading of back-up.md, and returns its output.
@@ -110,11 +112,19 @@ func (s *site) run(t *testing.T, env []string, program string, args ...string) s
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	defer logSlow(t, fmt.Sprint(args), time.Now())
+	out, err := s.try(ctx, env, program, args...)
+	require.NoError(t, err)
+	return out
+}
+
+func (s *site) try(ctx context.Context, env []string, program string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Dir, cmd.Env = s.dir, append(env, s.env...)
+	cmd.Dir, cmd.Env = s.dir, slices.Concat(s.env, env)
 	out, err := cmd.CombinedOutput()
-	require.NoError(t, err, "%s\n%s", fmt.Sprint(args), out)
-	return string(out)
+	if err != nil {
+		return "", fmt.Errorf("%v: %w\n%s", args, err, out)
+	}
+	return string(out), nil
 }
 
 // write creates a file in the commands' working directory, and returns its name.
