@@ -280,7 +280,7 @@ func (c *brokerCluster) timeRecovery(t *testing.T, what string, fault func() err
 	}
 	require.Eventually(t, func() bool { // the first request may have been confirmed before the fault
 		return !slices.ContainsFunc(nodes, func(i int) bool { return c.confirmed[i].Load() < before[i]+2 })
-	}, patience, 20*time.Millisecond, what)
+	}, waitTimeout, 20*time.Millisecond, what)
 	t.Logf("%s: %d nodes accept events after %.1f s", what, len(nodes), time.Since(began).Seconds())
 }
 
@@ -303,7 +303,7 @@ func (c *brokerCluster) startOrders(t *testing.T) (stop func() int64) {
 					c.confirmed[i].Add(1)
 					batch = nil
 				}
-				time.Sleep(250 * time.Millisecond)
+				<-time.After(250 * time.Millisecond)
 			}
 		})
 	}
@@ -346,7 +346,7 @@ func (c *brokerCluster) publishToBrokers(t *testing.T) {
 
 // footfall runs the built command against n1.
 func (c *brokerCluster) footfall(ctx context.Context, stdin string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, c.program, args...)
 	cmd.Stdin, cmd.Env = strings.NewReader(stdin), append(os.Environ(), "FOOTFALL_NODE="+c.nodes[0].GRPC)

@@ -202,15 +202,16 @@ func (s *shop) awaitModels(t *testing.T, want string) {
 		if err != nil {
 			return err
 		}
-		got := "versions:\n"
+		var text strings.Builder
 		for _, m := range list.GetModels() {
 			for _, v := range m.GetVersions() {
-				got += fmt.Sprintf("%s %s\n", v.GetVersion(), v.GetState())
+				fmt.Fprintf(&text, "%s %s\n", v.GetVersion(), v.GetState())
 			}
 			for _, e := range m.GetEvents() {
-				got += fmt.Sprintf("%v: %s of %s (%s)\n", e.GetTime().AsTime(), e.GetAction(), e.GetVersion(), e.GetReason())
+				fmt.Fprintf(&text, "%v: %s of %s (%s)\n", e.GetTime().AsTime(), e.GetAction(), e.GetVersion(), e.GetReason())
 			}
 		}
+		got := text.String()
 		if !strings.Contains(got, want) || strings.Contains(got, " loading\n") {
 			return errors.New(got + "does not have\n" + want)
 		}

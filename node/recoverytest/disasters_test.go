@@ -27,13 +27,13 @@ type disaster struct {
 }
 
 // TestDisasters runs a shop on two nodes, with default settings unless a disaster names others.
-// Each disaster strikes under load, shortly after an erase, and ends with the shop recovered.
+// Each disaster happens under load, shortly after an erase, and ends with the shop recovered.
 // Afterwards everything must be as the ledger has it.
 func TestDisasters(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	disasters := []struct {
-		name   string
-		strike func(*disaster, *testing.T)
+		name string
+		run  func(*disaster, *testing.T)
 	}{
 		{"lagging-failover", (*disaster).failOver},
 		{"old-dump", (*disaster).restoreDump},
@@ -54,7 +54,7 @@ func TestDisasters(t *testing.T) {
 	for _, one := range disasters {
 		t.Run(one.name, func(t *testing.T) {
 			d := &disaster{shop: newShop(t, s3, one.name), name: one.name, brokers: brokers, s3: s3}
-			one.strike(d, t)
+			one.run(d, t)
 			d.awaitLoad(t, 50)
 			d.stopLoad()
 			d.requireExact(t)
@@ -121,7 +121,7 @@ func (d *disaster) loseBoth(t *testing.T) {
 	d.awaitLoad(t, int(3*interval/storyPause))
 	d.erase(t)
 	d.awaitLoad(t, 20)
-	struck := time.Now()
+	failed := time.Now()
 	lag := warehouseLag(t, old)
 	require.NoError(t, broker.Kill())
 	require.NoError(t, old.postgres.Kill())
@@ -129,9 +129,9 @@ func (d *disaster) loseBoth(t *testing.T) {
 
 	lost := d.rebuild(t, "Database and broker are lost", nil)
 	require.NotZero(t, lost)
-	t.Logf("the span begins %v before the disaster; the reported lag was %v", struck.Sub(lost.from), lag)
+	t.Logf("the span begins %v before the disaster; the reported lag was %v", failed.Sub(lost.from), lag)
 	// The command rounds to seconds.
-	require.LessOrEqual(t, struck.Truncate(time.Second).Sub(lost.from), interval+lag+time.Second)
+	require.LessOrEqual(t, failed.Truncate(time.Second).Sub(lost.from), interval+lag+time.Second)
 	d.resend(t, lost)
 }
 

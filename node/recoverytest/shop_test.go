@@ -28,7 +28,7 @@ type shop struct {
 	site atomic.Pointer[site]
 	// settings are those that every site of the shop has.
 	settings map[string]string
-	// crm gets all members, and mail those who consent.
+	// crm gets all members, and mail the members who consent.
 	crm, mail *receiver
 	// toErase are the customers who will ask to be erased.
 	toErase []*customer
@@ -92,7 +92,7 @@ func (s *shop) open(t *testing.T, at *site) {
 	at.footfall(t, "models", "publish", model)
 	s.awaitModels(t, "2 canary")
 
-	// Those who will be erased are on both lists, and every other one has two IDs.
+	// The customers to erase are on both lists, and every other one has two IDs.
 	for i := range 6 {
 		c := l.take(func(c *customer) bool { return c.consents && slices.Contains(l.audiences(c), "best") })
 		if i%2 == 1 {
@@ -216,12 +216,12 @@ func (s *shop) confirmed() []sentEvent {
 
 func (s *shop) publish(t *testing.T, events ...*footfallv1.Event) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	require.NoError(t, s.send(ctx, events...))
 }
 
-// send publishes events to the nodes in turn until one confirms them, as a shop's publisher does.
+// send publishes events to alternating nodes until one confirms them, as a shop's publisher does.
 func (s *shop) send(ctx context.Context, events ...*footfallv1.Event) error {
 	var response *footfallv1.PublishResponse
 	var sent time.Time

@@ -18,8 +18,8 @@ import (
 	"footfall/deploy/local"
 )
 
-// patience bounds every wait. It is far longer than anything should take.
-const patience = 4 * time.Minute
+// waitTimeout bounds every wait. It is far longer than anything should take.
+const waitTimeout = 4 * time.Minute
 
 // site is where a shop runs: two nodes, and the locations of their log, store and warehouse. A
 // rebuild moves the shop to a new site.
@@ -59,7 +59,7 @@ func (s *site) setting(key string) string { return s.nodes[0].Settings[key] }
 // start starts the nodes, and waits until they share the shards.
 func (s *site) start(t *testing.T) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for _, n := range s.nodes {
 		require.NoError(t, n.Start(ctx))
@@ -79,7 +79,7 @@ func (s *site) killNodes(t *testing.T) {
 // stopNodes shuts the nodes down gracefully.
 func (s *site) stopNodes(t *testing.T) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for _, n := range s.nodes {
 		require.NoError(t, n.Crashed())
@@ -109,7 +109,7 @@ func (s *site) runDocs(t *testing.T, heading string, env ...string) string {
 
 func (s *site) run(t *testing.T, env []string, program string, args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	defer logSlow(t, fmt.Sprint(args), time.Now())
 	out, err := s.try(ctx, env, program, args...)
@@ -145,7 +145,7 @@ func logSlow(t *testing.T, what string, began time.Time) {
 // eventually repeats a check until it passes. The pause keeps it from loading the nodes.
 func eventually(t *testing.T, what string, check func(context.Context) error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	defer logSlow(t, what, time.Now())
 	for err := check(ctx); err != nil; {
