@@ -72,6 +72,12 @@ func (m *metrics) Collect(to chan<- prometheus.Metric) {
 			files, bytes = files+1, bytes+float64(f.Bytes)
 		}
 	}
+	// A recovery loses the time since CompleteUntil, whatever has delayed the manifest.
+	for _, f := range m.writer.fresh {
+		if f.written != nil && !f.written.CompleteUntil.IsZero() {
+			late = max(late, now.Sub(f.written.CompleteUntil)-m.writer.Interval)
+		}
+	}
 	m.writer.mu.Unlock()
 	to <- prometheus.MustNewConstMetric(lateDesc, prometheus.GaugeValue, late.Seconds())
 	to <- prometheus.MustNewConstMetric(filesDesc, prometheus.GaugeValue, files)

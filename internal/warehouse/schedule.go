@@ -1,6 +1,7 @@
 package warehouse
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -75,7 +76,7 @@ func (g *group) isDue() bool {
 	now := g.Now()
 	waiting, written := g.backlog()
 	var folded, unsaved uint64
-	erased := false
+	erased, behind := false, false
 	shards, _ := g.ownedShards()
 	g.unwritten = 0
 	for _, shard := range shards {
@@ -85,6 +86,7 @@ func (g *group) isDue() bool {
 		g.unwritten += p.last().events - p[0].events
 		folded += p.last().events
 		unsaved += p.between(st.Checkpointed.Next, st.Next)
+		behind = behind || at.Log.Next < st.Checkpointed.Next // also by messages without events
 		erased = erased || at.Log.Next < st.AfterErase && st.AfterErase <= st.Checkpointed.Next
 	}
 	arrived, waited := folded-min(g.before, folded), now.Sub(g.wrote)
@@ -93,6 +95,7 @@ func (g *group) isDue() bool {
 		g.waitingSince = now
 	}
 	due := waiting > 0 && (waited >= g.Interval && g.hasPausedOrWaited(g.Interval) || erased && waited >= min(g.Interval, maxEraseDelay)) ||
+		behind && g.hasIntervalPassed() ||
 		int64(waiting)*g.bytesPerEvent >= g.chunkSize()*4/5 ||
 		waiting >= few+written/50 && 1000*max(arrived, unsaved) <= waiting ||
 		g.isDayDue() || g.erasureDue(now)
@@ -113,6 +116,48 @@ func (g *group) isDue() bool {
 		g.due = now
 	}
 	return due
+}
+
+// hasIntervalPassed reports whether the last round and a shard's CompleteUntil are an interval ago,
+// unless an import has just begun.
+func (g *group) hasIntervalPassed() bool {
+	now := g.Now()
+	if now.Sub(g.wrote) < g.Interval || !g.hasPausedOrWaited(g.Interval) {
+		return false
+	}
+	for _, at := range g.catalog.positions {
+		if !at.CompleteUntil.IsZero() && now.Sub(at.CompleteUntil) >= g.Interval {
+			return true
+		}
+	}
+	return false
+}
+
+// checkpointTimeout limits how long a round waits for the checkpoints that it has asked for.
+const checkpointTimeout = 10 * time.Second
+
+// checkpointIfDue asks for checkpoints once the interval has passed. A round reads only up to them,
+// and a busy shard would postpone its next one for minutes.
+func (g *group) checkpointIfDue(ctx context.Context) {
+	if !g.hasIntervalPassed() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	shards, _ := g.ownedShards()
+	for _, shard := range shards {
+		now, st := g.currentMoment(), g.Shards.ShardStatus(shard)
+		if st.Checkpointed.Next >= st.Next {
+			continue
+		}
+		g.mu.Lock()
+		if f := g.fresh[shard]; f != nil && st.Lag == 0 {
+			f.open = mark{} // the checkpoint will include the present, too
+			f.observe(now, &st)
+		}
+		g.mu.Unlock()
+		_ = g.Shards.CheckpointShard(ctx, shard) // the shard reports its failures, and the lag grows
+	}
 }
 
 // hasEndedDay reports whether a day has ended whose rows are not written.

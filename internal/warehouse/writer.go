@@ -384,6 +384,9 @@ func (g *group) writeLoop(ctx context.Context, succeeded func()) error {
 	poll := time.NewTicker(min(pollInterval, g.Interval))
 	defer poll.Stop()
 	for polled := true; ; {
+		if polled {
+			g.checkpointIfDue(ctx)
+		}
 		if due, flush := g.isDue(), g.hasFlush(); due && polled || flush {
 			weight := int64(parallelFlushes)
 			if flush && g.unwritten <= some && !g.hasEndedDay() {
