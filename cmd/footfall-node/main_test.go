@@ -60,7 +60,7 @@ func TestCalls(t *testing.T) {
 		{[]string{"--print-config", "--shards=8"}, exitOK, "shards: 8 # number of shards; only footfall rebuild changes it (--shards)", ""},
 		{[]string{"--nonsense"}, exitUsage, "", "footfall-node: unknown flag: --nonsense (see footfall-node --help)"},
 		{[]string{"start"}, exitUsage, "", `unexpected argument "start"`},
-		{[]string{"--shards=7", "--clock=sun"}, exitUsage, "", "configuration has 2 errors:"},
+		{[]string{"--shards=0", "--clock=sun"}, exitUsage, "", "configuration has 2 errors:"},
 		{[]string{"--config=none.yaml"}, exitUsage, "", "none.yaml: no such file"},
 		{[]string{"--http-listen=127.0.0.1:0", "--grpc-listen=127.0.0.1:0", "--shards=2"}, exitOK, "", "msg=stopped"},
 		{[]string{"--http-listen=203.0.113.1:0", "--insecure"}, exitFailed, "", "http.listen: "},

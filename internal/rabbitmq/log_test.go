@@ -70,6 +70,7 @@ func TestConformance(t *testing.T) {
 
 // The broker sends a bounded number of bytes ahead, also if messages are large.
 func TestReadAhead(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	o := logOptions(t, sharedBroker(t).URL(), newTopology(2))
 	o.readAhead = 1 << 20
 	l := openLog(t, o)

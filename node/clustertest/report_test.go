@@ -21,6 +21,7 @@ import (
 // TestReportsOfGrowingCluster asks for reports while a second and a third node take over shards.
 // Every complete answer has the tables of the single node.
 func TestReportsOfGrowingCluster(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	c := newCluster(t)
 	settings := map[string]string{"warehouse.url": "file:" + t.TempDir()}
 	first := c.memberWith(t, local.NodeOptions{Name: "n1", Settings: settings}).run(t)

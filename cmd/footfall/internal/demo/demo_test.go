@@ -112,7 +112,7 @@ func TestDataOfAnotherFoldVersion(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, stateFile), []byte(`{"digest":"x","replayed":{}}`), 0o600))
 
 	_, err := node.New(node.Options{Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()})
-	require.ErrorContains(t, err, fmt.Sprintf("has fold version %d, and this version of Footfall needs %d: use the older version", previous.FoldVersion, behavior.FoldVersion))
+	require.ErrorContains(t, err, fmt.Sprintf("has fold version %d, and this version of Footfall needs %d: convert the data with 'footfall rebuild'", previous.FoldVersion, behavior.FoldVersion))
 
 	var steps bytes.Buffer
 	d := demo{App: cli.New(nil, nil, &steps, os.Getenv), dir: dir}
