@@ -30,7 +30,6 @@ type BrokerReport struct {
 	// Streams are the shards whose streams have no replica on the broker.
 	Streams []int
 	// Queues are the quorum queues that have fewer than three members, none of them on the broker.
-	// Brokers before RabbitMQ 4.0 do not report them.
 	Queues []string
 	// Fix is the shell command that adds the missing replicas, to be run on the broker's machine.
 	Fix string
@@ -53,6 +52,7 @@ func (r BrokerReport) Problem() string {
 
 // InspectBrokers connects to each broker of the log's URL and reports the replicas that it lacks.
 // RabbitMQ adds none to a broker that joins a cluster. It changes nothing, and takes at most 30 s.
+// Brokers before RabbitMQ 4.0 cannot list their replicas, so only their availability is reported.
 func (l *Log) InspectBrokers(ctx context.Context) []BrokerReport {
 	ctx, cancel := context.WithTimeoutCause(ctx, inspectTimeout, errNoAnswer)
 	defer cancel()
@@ -83,41 +83,16 @@ func (l *Log) inspect(ctx context.Context, broker int) (r BrokerReport, err erro
 	defer link.close()
 	defer context.AfterFunc(ctx, link.drop)()
 
-	t, node := l.o.Topology, ""
-	if version, _ := link.conn.Properties["version"].(string); !strings.HasPrefix(version, "3.") {
-		if node, r, err = t.missingMembers(ctx, c.brokers[broker], c.o); err != nil { // as during an alarm
-			l.log.Debug("the members of the queues cannot be listed", "broker", c.brokers[broker].addr, "reason", err)
-		}
+	if version, _ := link.conn.Properties["version"].(string); strings.HasPrefix(version, "3.") {
+		return r, nil
 	}
-	if node == "" {
-		r = BrokerReport{}
-		if r.Streams, err = t.streamsWithoutReplica(link.conn); err != nil {
-			return r, err
-		}
+	node, r, err := l.o.Topology.missingMembers(ctx, c.brokers[broker], c.o)
+	if err != nil { // as during an alarm, which has its own alert
+		l.log.Debug("the members of the queues cannot be listed", "broker", c.brokers[broker].addr, "reason", err)
+		return BrokerReport{}, nil
 	}
-	r.Fix = t.addReplicasCommand(r, c.brokers[broker].uri.Vhost, node)
+	r.Fix = l.o.Topology.addReplicasCommand(r, c.brokers[broker].uri.Vhost, node)
 	return r, nil
-}
-
-// streamsWithoutReplica returns the shards whose streams the broker refuses to deliver, which needs
-// a local replica. AMQP 0-9-1 has no other way to ask.
-func (t Topology) streamsWithoutReplica(conn *amqp.Connection) (shards []int, err error) {
-	for shard := range t.Identity.Shards {
-		ch, err := conn.Channel()
-		if err != nil {
-			return nil, err
-		}
-		if err = ch.Qos(1, 0, false); err == nil {
-			_, err = ch.Consume(t.StreamName(shard), "", false, false, false, false, amqp.Table{headerOffset: "next"})
-		}
-		_ = ch.Close() // the broker may have closed it
-		if hasNoReplica(err) {
-			shards = append(shards, shard)
-		} else if err != nil {
-			return nil, err
-		}
-	}
-	return shards, nil
 }
 
 // hasNoReplica reports whether a broker refused a consumer because it has no replica of the stream.
@@ -161,20 +136,10 @@ func (t Topology) missingMembers(ctx context.Context, broker endpoint, o Options
 	return m.node, r, nil
 }
 
-// addReplicasCommand returns the shell command that adds the replicas of a report. Without the
-// broker's name, the command asks for it, and also covers the quorum queues, whose members are
-// unknown then.
+// addReplicasCommand returns the shell command that adds the replicas of a report to a broker.
 func (t Topology) addReplicasCommand(r BrokerReport, vhost, node string) string {
 	var commands []string
-	queues := len(r.Queues) > 0
-	switch {
-	case len(r.Streams) == 0 && !queues:
-		return ""
-	case node == "":
-		commands, node, queues = []string{`node=$(rabbitmqctl eval 'node().' | tr -d \')`}, "$node", true
-	default:
-		node = shellWord(node)
-	}
+	node = shellWord(node)
 	if n := len(r.Streams); n > 0 {
 		shards := strings.Trim(fmt.Sprint(r.Streams), "[]")
 		if first, last := r.Streams[0], r.Streams[n-1]; n > 2 && last-first == n-1 {
@@ -182,7 +147,7 @@ func (t Topology) addReplicasCommand(r BrokerReport, vhost, node string) string 
 		}
 		commands = append(commands, fmt.Sprintf("for s in %s; do rabbitmq-streams add_replica --vhost %s %s.$s %s; done", shards, shellWord(vhost), t.EventsExchange(), node))
 	}
-	if queues {
+	if len(r.Queues) > 0 {
 		commands = append(commands, fmt.Sprintf("rabbitmq-queues grow %s all --vhost-pattern %s --queue-pattern %s",
 			node, shellWord("^"+regexp.QuoteMeta(vhost)+"$"), shellWord("^"+t.name("[.]"))))
 	}

@@ -42,7 +42,7 @@ type brokerCluster struct {
 // TestThreeBrokers kills and freezes brokers while every node gets orders.
 func TestThreeBrokers(t *testing.T) {
 	local.SkipUnlessHeavy(t)
-	c := growBrokers(t, local.CurrentRabbitMQ(t))
+	c := growBrokers(t)
 	ctx, n1, n3 := t.Context(), c.nodes[0], c.nodes[2]
 	owners := c.awaitOwners(t, 3)
 	stop := c.startOrders(t)
@@ -124,15 +124,9 @@ func TestThreeBrokers(t *testing.T) {
 	}
 }
 
-// Brokers before RabbitMQ 4.0, such as Debian's, are inspected in another way.
-func TestMissingReplicasOnOldBrokers(t *testing.T) {
-	local.SkipUnlessHeavy(t)
-	growBrokers(t, "")
-}
-
 // growBrokers creates the log on one broker, lets two more join, and adds their replicas with the
-// commands that the nodes report.
-func growBrokers(t *testing.T, prefix string) *brokerCluster {
+// commands that the nodes report. The nodes reach their database through PgBouncer.
+func growBrokers(t *testing.T) *brokerCluster {
 	t.Helper()
 	ctx := t.Context()
 	ports, err := local.ReservePorts(3)
@@ -144,13 +138,14 @@ func growBrokers(t *testing.T, prefix string) *brokerCluster {
 	)
 	for i := range options {
 		options[i] = local.BrokerOptions{
-			Prefix: prefix, Port: ports.Next(), Config: map[string]string{"net_ticktime": "10"},
+			Prefix: local.CurrentRabbitMQ(t), Port: ports.Next(), Config: map[string]string{"net_ticktime": "10"},
 			Users: []local.User{{Name: "node", Password: brokerPassword, Configure: `^footfall\.`, Write: `^(footfall\.|amq\.default$)`, Read: `^footfall\.`}},
 		}
 		addrs[i] = local.Address(options[i].Port)
 	}
 	c := &brokerCluster{program: local.Binary(t, "footfall"), brokers: local.Brokers{local.TestBroker(t, options[0])}}
 	postgres := local.TestPostgres(t, local.PostgresOptions{Prefix: local.CurrentPostgres(t), Unsynced: true})
+	store := local.TestPgBouncer(t, postgres, nil).URL("")
 	user := "amqp://node:" + brokerPassword + "@"
 	for i, url := range []string{
 		user + strings.Join(addrs[:], ","),
@@ -158,7 +153,7 @@ func growBrokers(t *testing.T, prefix string) *brokerCluster {
 		user + addrs[1],
 	} {
 		c.nodes = append(c.nodes, local.TestNode(t, local.NodeOptions{Name: fmt.Sprint("n", i+1), Command: local.BuiltNode(t), Settings: map[string]string{
-			"log.url": url, "store.url": postgres.URL(""), "shards": fmt.Sprint(brokerShards), "node.roles": "shards",
+			"log.url": url, "store.url": store, "shards": fmt.Sprint(brokerShards), "node.roles": "shards",
 		}}))
 	}
 	require.NoError(t, local.JoinNodes(c.nodes...))
@@ -173,10 +168,7 @@ func growBrokers(t *testing.T, prefix string) *brokerCluster {
 	}
 	c.awaitDisconnected(t, c.nodes[2]) // n2 finds the broker that has the streams
 
-	missing := brokerShards
-	if prefix != "" {
-		missing += 3 // the quorum queues
-	}
+	const missing = brokerShards + 3 // and the quorum queues
 	for _, b := range c.brokers[1:] {
 		problem := "too few replicas: the broker at " + b.Address()
 		eventually(t, "n1 reports the replicas", func(context.Context) error {
