@@ -217,11 +217,11 @@ func TestTodayEqualsReports(t *testing.T) {
 	require.Equal(t, live, strings.Split(stored, ","))
 }
 
-// TestGaugesOfBusyNode checks that reports are exported, with their age, although the warehouse
-// lacks events of over a minute ago, and that exporting them writes nothing.
+// TestGaugesOfBusyNode checks that reports are exported with their age, and that a postponed
+// checkpoint does not keep an order out of the warehouse beyond its interval.
 func TestGaugesOfBusyNode(t *testing.T) {
 	c := testConfig(t.TempDir())
-	c.WarehouseInterval = 500 * time.Millisecond // without a checkpoint it writes nothing
+	c.WarehouseInterval = 500 * time.Millisecond
 	n, skip := lazyNode(t, c)
 	n.publish(t, purchase("a", "1", monday, "2.50"), purchase("a", "2", monday.AddDate(0, 0, 1), "2.50"))
 	require.Len(t, n.flushedOrders(t), 2)
@@ -234,7 +234,9 @@ func TestGaugesOfBusyNode(t *testing.T) {
 	count, err := testutil.GatherAndCount(n.registry, "footfall_report_age_seconds")
 	require.NoError(t, err)
 	require.Positive(t, count)
-	require.Len(t, rowsOf[warehouse.Order](t, n, warehouse.Orders.Name), 2)
+	require.Eventually(t, func() bool {
+		return len(rowsOf[warehouse.Order](t, n, warehouse.Orders.Name)) == 3
+	}, time.Minute, 20*time.Millisecond)
 }
 
 // TestGaugesFollowReports checks that the gauges come to equal the report: after a few more
@@ -242,7 +244,7 @@ func TestGaugesOfBusyNode(t *testing.T) {
 func TestGaugesFollowReports(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	c := testConfig(t.TempDir())
-	c.WarehouseInterval = 200 * time.Millisecond // without a checkpoint it writes nothing
+	c.WarehouseInterval = 200 * time.Millisecond
 	n, skip := lazyNode(t, c)
 	customers := 0
 	add := func(count int) {

@@ -302,6 +302,8 @@ func TestEventsFoldAgain(t *testing.T) {
 		require.NoError(t, shards[i].Fold.SetRules(fold.DefaultRules(time.UTC)))
 	}
 	rows := readAll[warehouse.Event](t, cluster.Warehouse, "events")
+	// The row of a kept redirect is no record of the log. It shares the position of an erase event.
+	rows = slices.DeleteFunc(rows, func(r warehouse.Event) bool { return r.Kind == "replacement" })
 	slices.SortFunc(rows, func(a, b warehouse.Event) int { return cmp.Compare(a.LogOffset, b.LogOffset) })
 	for _, r := range rows {
 		rec := messages.Record{Offset: uint64(r.LogOffset), Type: messages.EventRecord, FromNode: r.FromNode, Time: r.Written.UnixMilli(), Body: r.Raw}
