@@ -423,31 +423,28 @@ func (m *Membership) writeMeta() {
 	m.meta.Store(&b)
 }
 
-// SetState gossips the state of this member. It does not block.
-func (m *Membership) SetState(s MemberState) {
+// updateSelf changes the description of this member under the lock, and gossips it.
+func (m *Membership) updateSelf(change func()) {
 	m.mu.Lock()
-	m.self.State = s
+	change()
 	m.writeMeta()
 	m.mu.Unlock()
 	signal(m.updated)
+}
+
+// SetState gossips the state of this member. It does not block.
+func (m *Membership) SetState(s MemberState) {
+	m.updateSelf(func() { m.self.State = s })
 }
 
 // SetLogLost gossips whether this member cannot reach the log. It does not block.
 func (m *Membership) SetLogLost(lost bool) {
-	m.mu.Lock()
-	m.self.LogLost = lost
-	m.writeMeta()
-	m.mu.Unlock()
-	signal(m.updated)
+	m.updateSelf(func() { m.self.LogLost = lost })
 }
 
 // Advertise gossips the devices of this member. It does not block.
 func (m *Membership) Advertise(devices []string) {
-	m.mu.Lock()
-	m.self.Devices, m.self.DevicesLeftOut = slices.Clone(devices), 0
-	m.writeMeta()
-	m.mu.Unlock()
-	signal(m.updated)
+	m.updateSelf(func() { m.self.Devices, m.self.DevicesLeftOut = slices.Clone(devices), 0 })
 }
 
 func signal(c chan struct{}) {

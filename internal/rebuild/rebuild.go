@@ -236,7 +236,7 @@ func (r *rebuild) writeLog(ctx context.Context) (err error) {
 	return r.restoreCopies(ctx, r.From.Snapshot.Shards, dead)
 }
 
-// read reads the warehouse and the rest of the old log, and notes what is lost.
+// read reads the warehouse and the rest of the old log, and records the lost time span.
 func (r *rebuild) read(ctx context.Context, old *oldLog) (err error) {
 	from := &r.From
 	var done int64

@@ -66,7 +66,7 @@ func errorText(ctx context.Context, app *cli.App, err error) string {
 		return fmt.Sprintf("%s; set --token or FOOTFALL_TOKEN", format.OneLine(s.Message()))
 	case codes.Unavailable:
 		switch text := s.Message(); {
-		case strings.HasPrefix(text, "unavailable: "): // a node has answered, and names what it lacks
+		case strings.HasPrefix(text, "unavailable: "): // the node's error names the unavailable service
 			return format.OneLine(text)
 		case strings.Contains(text, "x509:"):
 			return fmt.Sprintf("cannot verify the certificate of the node at %s (%s); set --ca to its CA", app.Node, format.OneLine(text))
