@@ -39,6 +39,8 @@ const (
 	ImportDocument DocumentKind = "import"
 	// RemovalDocument lists dead letters that were removed, so that a replay does not bring them back.
 	RemovalDocument DocumentKind = "removal"
+	// StatisticsDocument has the statistics of products, or says which ones are stored.
+	StatisticsDocument DocumentKind = "statistics"
 )
 
 // The names of documents that more than one package knows.
@@ -55,7 +57,7 @@ const (
 func DocumentKinds() []DocumentKind {
 	return []DocumentKind{
 		RolloutDocument, AudienceDocument, DestinationDocument, TrainingDocument, ClusterDocument, TrackerDocument, ProductDocument, ImportDocument,
-		RemovalDocument,
+		RemovalDocument, StatisticsDocument,
 	}
 }
 

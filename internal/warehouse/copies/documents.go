@@ -23,9 +23,11 @@ type DocumentStore interface {
 }
 
 // copiedKinds returns the kinds of documents that are copied. The counts of trackers are not: they
-// change every few seconds, and decide nothing.
+// change every few seconds, and decide nothing. Statistics are large, and are computed again.
 func copiedKinds() []messages.DocumentKind {
-	return slices.DeleteFunc(messages.DocumentKinds(), func(k messages.DocumentKind) bool { return k == messages.TrackerDocument })
+	return slices.DeleteFunc(messages.DocumentKinds(), func(k messages.DocumentKind) bool {
+		return k == messages.TrackerDocument || k == messages.StatisticsDocument
+	})
 }
 
 // isCopied reports whether a document of a copied kind is copied. Those about one set of machines

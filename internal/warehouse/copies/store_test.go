@@ -212,7 +212,7 @@ func TestDocumentsOfAnotherLog(t *testing.T) {
 	require.Empty(t, bodies(t, other, messages.AudienceDocument))
 
 	restored, copied := openStore(t, t.TempDir()), openStore(t, t.TempDir())
-	for _, want := range []int{len(messages.DocumentKinds()) - 2, 0} {
+	for _, want := range []int{len(messages.DocumentKinds()) - 3, 0} {
 		count, err := RestoreDocuments(t.Context(), s.files, restored)
 		require.NoError(t, err)
 		require.Equal(t, want, count)
@@ -220,7 +220,7 @@ func TestDocumentsOfAnotherLog(t *testing.T) {
 	require.NoError(t, CopyDocuments(t.Context(), s.db, copied))
 	for _, kind := range messages.DocumentKinds() {
 		want := map[string]string{"d": "body"}
-		if kind == messages.TrackerDocument || kind == messages.RemovalDocument {
+		if kind == messages.TrackerDocument || kind == messages.RemovalDocument || kind == messages.StatisticsDocument {
 			clear(want)
 		}
 		require.Equal(t, want, bodies(t, restored, kind), kind)
