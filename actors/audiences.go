@@ -76,7 +76,7 @@ func (h *Host) AudiencesAt(a *Answer, at int64) (out []audiences.Member) {
 	if set == nil {
 		return nil
 	}
-	source := expression.Source{ID: a.CustomerID, History: a.History(), Calendar: a.Calendar, At: at, Gaps: h.gaps.Load(), Value: h.value.Load(), Catalogue: set.Catalogue()}
+	source := expression.Source{ID: a.CustomerID, History: a.History(), Calendar: a.Calendar, At: at, Gaps: h.gaps.Load(), Shop: set.Shop(), Catalogue: set.Catalogue()}
 	for _, s := range a.Scores {
 		source.AddScore(s.Model, s.Value, h.segmentNames(s.Model, s.Version))
 	}

@@ -394,7 +394,7 @@ func (d *decisions) evaluate(set *audiences.Set, id string, v fold.Value, t audi
 // sourceOf returns the input for a customer's facts at a time. It is valid until the next call.
 func (d *decisions) sourceOf(id string, v fold.Value, at int64) *expression.Source {
 	s := d.shard
-	d.source = expression.Source{ID: id, History: s.history(id, v.Record), Calendar: s.fold.Calendar, At: at, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Catalogue: d.set.Catalogue(), Scores: d.source.Scores[:0]}
+	d.source = expression.Source{ID: id, History: s.history(id, v.Record), Calendar: s.fold.Calendar, At: at, Gaps: s.host.gaps.Load(), Shop: d.set.Shop(), Catalogue: d.set.Catalogue(), Scores: d.source.Scores[:0]}
 	for score := range fold.EachScore(v.Scores) {
 		if refs := s.pipeline.models.Refs; d.scored != nil && int(score.Model) < len(refs) {
 			d.source.AddScore(refs[score.Model].GetModel(), score.Value, d.segments(score.Model))

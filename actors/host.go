@@ -28,7 +28,6 @@ import (
 	"footfall/actors/sales"
 	"footfall/actors/telemetry"
 	"footfall/behavior"
-	"footfall/behavior/value"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 	"footfall/store"
@@ -80,8 +79,6 @@ type Host struct {
 	audiences audiences.Binder
 	// gaps is the distribution of the gaps between shopping days over the node's customers.
 	gaps expression.GapTotals
-	// value predicts orders and revenue; nil before the first fit.
-	value atomic.Pointer[value.Model]
 	// committers has one committer per database.
 	committers []committer.Committer
 	// promptDecisions counts the customers that were decided without delay since the last

@@ -6,41 +6,29 @@ import (
 	"footfall/actors/fold"
 	"footfall/actors/listing"
 	"footfall/actors/residents"
+	"footfall/behavior"
 	"footfall/behavior/value"
 )
 
-// SetValue replaces the parameters by which expressions predict orders and revenue.
-func (h *Host) SetValue(m *value.Model) { h.value.Store(m) }
+// SetShop replaces the horizons, thresholds and fitted models that expressions use. Call it before
+// the first SetAudiences: see [audiences.Set.WithShop].
+func (h *Host) SetShop(s *value.Shop) { h.audiences.SetShop(s) }
 
-// Value returns the parameters of SetValue, nil before its first call.
-func (h *Host) Value() *value.Model { return h.value.Load() }
+// Shop returns the value of SetShop, or the defaults before its first call.
+func (h *Host) Shop() *value.Shop { return h.audiences.Shop() }
 
-// maxTrials is the approximate number of trials that [Host.Buyers] returns.
-const maxTrials = 1000
-
-// Buyers returns the purchase summary of each customer of a shard who has bought something, as of
-// the current day, and trials for a sample of them. Guests are left out.
-func (h *Host) Buyers(ctx context.Context, shard int) (out []value.Buyer, trials []value.Tried, err error) {
-	s := h.shards[shard]
-	_, today, err := s.askToday(ctx)
+// Buyers calls visit with each customer of a shard who has bought something, a hash of the ID, and
+// the current day. Guests and shared IDs are left out. visit must not keep the view.
+func (h *Host) Buyers(ctx context.Context, shard int, visit func(v *behavior.View, hash uint64, today int32)) error {
+	_, today, err := h.shards[shard].askToday(ctx)
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
-	every := 1 + s.loadStatus().Customers/maxTrials
-	w := &walk{visit: func(_ *listing.Reader, id string, v fold.Value) {
-		if !fold.IsCustomer(id, v.Record) {
-			return
+	var view behavior.View
+	return h.walk(ctx, shard, &walk{visit: func(_ *listing.Reader, id string, v fold.Value) {
+		if fold.IsPerson(id, v.Record) && v.Record.Lifetime().ShoppingDays > 0 {
+			view = v.Record.View()
+			visit(&view, residents.Hash(id), today)
 		}
-		view := v.Record.View()
-		l := view.Lifetime()
-		if b, ok := value.BuyerOf(&l, today); ok {
-			out = append(out, b)
-		}
-		if residents.Hash(id)%every == 0 {
-			if t, ok := value.TriedOf(&view, &l, today); ok {
-				trials = append(trials, t)
-			}
-		}
-	}}
-	return out, trials, h.walk(ctx, shard, w)
+	}})
 }

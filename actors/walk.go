@@ -50,7 +50,7 @@ func (h *Host) FindNames(ctx context.Context, shard int, f *expression.NameFinde
 func (s *shard) newReader() listing.Reader {
 	r := listing.Reader{
 		Timeline: s.fold.Timeline,
-		Now:      s.host.cfg.Now().UnixMilli(), Models: s.pipeline.models.Refs, Gaps: s.host.gaps.Load(), Value: s.host.value.Load(), Audiences: s.decisions.set,
+		Now:      s.host.cfg.Now().UnixMilli(), Models: s.pipeline.models.Refs, Gaps: s.host.gaps.Load(), Shop: s.host.Shop(), Audiences: s.decisions.set,
 		History: s.history, Catalogue: s.host.Catalogue(),
 	}
 	if r.Audiences == nil {

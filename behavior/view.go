@@ -1,6 +1,9 @@
 package behavior
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // View reads the summary of a record's orders. It is valid as long as the record does not change.
 type View struct {
@@ -59,6 +62,14 @@ func (v *View) eachDay(yield func(int32) bool) {
 	}
 }
 
+// AppendDays appends all shopping days, oldest first.
+func (v *View) AppendDays(days []int32) []int32 {
+	for day := range v.eachDay {
+		days = append(days, day)
+	}
+	return days
+}
+
 // firstDay and lastDay return the first and the last shopping day, noDay without one.
 func (v *View) firstDay() int32 {
 	for day := range v.eachDay {
@@ -115,6 +126,27 @@ func (v *View) Sales(after int32, add func(day int32, orders uint64, paid int64)
 		r := v.last(rows)
 		add(r.at().day(), uint64(r.orders()), r.paid())
 	}
+}
+
+// SpendTrend compares the spend per day in the last days up to today with the spend per day before
+// them, since the first order: .5 is half as much. If a record's recent days do not reach that far
+// back, they alone count as the last days. The result is NaN unless the customer paid something
+// before, over at least half as many days.
+func (v *View) SpendTrend(today, days int32) float64 {
+	if len(v.rows) == 0 {
+		return math.NaN()
+	}
+	after, first := today-days, v.firstDay()
+	if hidden := v.dayBefore(nil); hidden > after {
+		after = hidden
+	}
+	var w window
+	w.add(v, v.rows, after)
+	earlier, earlierDays := v.Lifetime().Spend-w.spend, after-first+1
+	if earlier <= 0 || 2*earlierDays < days || after >= today {
+		return math.NaN()
+	}
+	return float64(max(0, w.spend)) / float64(today-after) / (float64(earlier) / float64(earlierDays))
 }
 
 // ShoppingDays calls add with each recent shopping day after one, newest first: with the amount

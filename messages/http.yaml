@@ -19,6 +19,8 @@ http:
       get: /v1/customers
     - selector: footfall.v1.CustomerService.GetSales
       get: /v1/sales
+    - selector: footfall.v1.CustomerService.GetShop
+      get: /v1/shop
     - selector: footfall.v1.CustomerService.ListReports
       get: /v1/reports
     - selector: footfall.v1.CustomerService.GetReport

@@ -49,6 +49,7 @@ func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (
 		Uploads:       n.uploads,
 		Reports:       tables,
 		Retention:     n.retentionPeriods(),
+		RefreshShop:   n.forecasts.Refresh,
 		Ready:         n.Ready,
 		State:         func() string { return stateNames[n.state.Load()] },
 		Now:           n.now,

@@ -16,7 +16,7 @@ func (n *Node) openAudiences(reg prometheus.Registerer) {
 	purposes := delivery.Purposes(n.cfg.Destinations)
 	set := func(s *audiences.Set) { n.host.SetAudiences(s.WithPurposes(purposes)) }
 	n.audiences = registry.New(registry.Config{
-		Store: afterCatalogue{n.documents, n.products}, File: n.cfg.AudiencesFile, Set: set,
+		Store: afterLoading{n.documents, n.products, n.forecasts}, File: n.cfg.AudiencesFile, Set: set,
 		Now: n.now, Registry: reg, Logger: n.logger, Health: &n.health,
 	})
 }

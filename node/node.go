@@ -82,6 +82,7 @@ type Node struct {
 	host      *actors.Host
 	delivery  *delivery.Service
 	products  *products.Service
+	forecasts *forecast.Service
 	audiences *registry.Registry
 	warehouse *warehouse.Writer // nil without one
 	scratch   *scratch          // nil without reports and uploads
@@ -214,6 +215,7 @@ func New(o Options) (_ *Node, err error) {
 		return nil, err
 	}
 	n.products = products.New(n.documents, n.host.SetCatalogue, n.logger)
+	n.forecasts = forecast.New(forecast.Config{Host: n.host, Store: n.documents, Settings: n.cfg.Forecasts, Logger: n.logger, Now: n.now, Health: &n.health})
 	n.openAudiences(reg)
 	n.openWarehouse(reg)
 	n.configureResync()
@@ -374,8 +376,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Add(func() error { return n.products.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.audiences.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.trackers.Run(background) }, func(error) { stopBackground() })
-	forecasts := forecast.Service{Host: n.host, Store: n.documents, Logger: n.logger, Now: n.now, Health: &n.health}
-	g.Add(func() error { return forecasts.Run(background) }, func(error) { stopBackground() })
+	g.Add(func() error { return n.forecasts.Run(background) }, func(error) { stopBackground() })
 	if n.copies != nil {
 		g.Add(func() error { return n.copies.Run(background) }, func(error) { stopBackground() })
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"footfall/internal/learning/forecast"
 	"footfall/internal/products"
 	"footfall/messages"
 	"footfall/store"
@@ -20,17 +21,21 @@ func (n *Node) readCatalogue(ctx context.Context) {
 	_ = n.products.Load(ctx) // Run logs the error
 }
 
-// afterCatalogue is a store that returns no documents before the product catalogue is loaded. The
-// definitions of audiences come from it, because members would leave an audience whose rule names a
-// category or brand of a missing catalogue.
-type afterCatalogue struct {
+// afterLoading is a store that returns no documents before the product catalogue and the shop's
+// horizons are loaded. The definitions of audiences come from it, because members would leave an
+// audience whose rule names a category of a missing catalogue, or reads the default horizon.
+type afterLoading struct {
 	store.DocumentStore
-	products *products.Service
+	products  *products.Service
+	forecasts *forecast.Service
 }
 
 // Documents implements store.DocumentStore.
-func (s afterCatalogue) Documents(ctx context.Context, kind messages.DocumentKind) ([]messages.Document, error) {
+func (s afterLoading) Documents(ctx context.Context, kind messages.DocumentKind) ([]messages.Document, error) {
 	if err := s.products.Load(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.forecasts.Load(ctx); err != nil {
 		return nil, err
 	}
 	return s.DocumentStore.Documents(ctx, kind)

@@ -14,6 +14,7 @@ import (
 	"footfall/actors"
 	"footfall/actors/audiences/expression"
 	"footfall/actors/listing"
+	"footfall/behavior/value"
 	"footfall/inference"
 	"footfall/internal/api"
 	"footfall/internal/learning/monitor"
@@ -61,7 +62,7 @@ func (n *Node) openReports(engine reports.Engine, reg prometheus.Registerer) (ap
 		Freshen:   n.warehouse.Freshen,
 		Partial:   n.warehouse.IsPartial,
 		Catalogue: n.host.Catalogue,
-		Value:     n.host.Value,
+		Value:     func() *value.Model { return n.host.Shop().Value },
 		CheckRule: func(ctx context.Context, where string) ([]string, error) { return n.api.CheckRule(ctx, where) },
 		Select:    n.selectForReport,
 	}), nil

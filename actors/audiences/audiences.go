@@ -15,6 +15,7 @@ import (
 	"footfall/actors/audiences/expression"
 	"footfall/behavior"
 	"footfall/behavior/catalogue"
+	"footfall/behavior/value"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -33,6 +34,7 @@ type Set struct {
 	daily     bool
 	purposes  []string             // see WithPurposes
 	catalogue *catalogue.Catalogue // see WithCatalogue
+	shop      *value.Shop          // see WithShop
 	partial   bool                 // see Only
 	complete  bool                 // nobody is in an audience that the set does not have
 }
@@ -40,8 +42,8 @@ type Set struct {
 // Audience is one compiled audience.
 type Audience struct {
 	Name string
-	// Digest changes with the rule, with the products that its categories and brands select, and
-	// with the digests of the audiences that it names.
+	// Digest changes with the rule, with the products that its categories and brands select, with
+	// the shop's numbers that it reads, and with the digests of the audiences that it names.
 	Digest uint64
 	// Key is the hash that represents the name in a [State].
 	Key uint32

@@ -9,6 +9,7 @@ import (
 
 	"footfall/actors/audiences/expression"
 	"footfall/behavior/catalogue"
+	"footfall/behavior/value"
 )
 
 // WithCatalogue returns a set whose rules take categories and brands from a catalogue. s must not
@@ -18,15 +19,22 @@ func (s *Set) WithCatalogue(c *catalogue.Catalogue) *Set {
 	if !s.usesCatalogue() {
 		return s
 	}
-	out := *s
-	out.catalogue, out.audiences = c, slices.Clone(s.audiences)
-	copies, selected := map[*Audience]*Audience{}, map[*Audience]uint64{}
 	hashes := expression.HashCatalogue(c)
+	out := s.withDigests(func(rule *expression.Expression) uint64 { return rule.CatalogueDigest(hashes) })
+	out.catalogue = c
+	return out
+}
+
+// withDigests returns a copy of the set whose digests include a further digest of each rule.
+func (s *Set) withDigests(digest func(*expression.Expression) uint64) *Set {
+	out := *s
+	out.audiences = slices.Clone(s.audiences)
+	copies, selected := map[*Audience]*Audience{}, map[*Audience]uint64{}
 	for i := range s.audiences {
 		a := &s.audiences[i]
 		copies[a] = &out.audiences[i]
 		for _, rule := range a.expressions() {
-			selected[a] = 31*selected[a] + rule.CatalogueDigest(hashes)
+			selected[a] = 31*selected[a] + digest(rule)
 		}
 	}
 	for _, a := range s.dependent {
@@ -65,19 +73,22 @@ const (
 	tickInterval = 100 * time.Millisecond
 )
 
-// Binder combines the rules of a node with its catalogue. Audiences keep the previous catalogue
-// until the changes pause, so that one loaded in many batches is evaluated once, and nobody leaves
-// because of a half-loaded one. A Binder is safe for concurrent use.
+// Binder combines the rules of a node with its catalogue and its shop. Audiences keep the previous
+// catalogue until the changes pause, so that one loaded in many batches is evaluated once, and
+// nobody leaves because of a half-loaded one. A Binder is safe for concurrent use.
 type Binder struct {
 	// Publish is called with each new set, one call at a time.
 	Publish func(*Set)
 
 	set       atomic.Pointer[Set]
 	catalogue atomic.Pointer[catalogue.Catalogue]
+	shop      atomic.Pointer[value.Shop]
 	pending   atomic.Bool
 
 	mu    sync.Mutex // guards the fields below
 	rules *Set
+	// bound has the rules with the catalogue of the last set, but without a shop.
+	bound *Set
 	// first and last are the times of the first and the last pending change.
 	first, last time.Time
 }
@@ -87,6 +98,18 @@ func (b *Binder) Set() *Set { return b.set.Load() }
 
 // Catalogue returns the newest catalogue, which the set may not have yet.
 func (b *Binder) Catalogue() *catalogue.Catalogue { return b.catalogue.Load() }
+
+// Shop returns the newest shop, or the defaults before the first call of SetShop.
+func (b *Binder) Shop() *value.Shop { return b.shop.Load().OrDefault() }
+
+// SetShop replaces the shop, and publishes the rules with it.
+func (b *Binder) SetShop(shop *value.Shop) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.shop.Store(shop); b.bound != nil {
+		b.publishBound(b.bound)
+	}
+}
 
 // Pending reports whether rules use categories or brands that have changed since the last set.
 func (b *Binder) Pending() bool { return b.pending.Load() }
@@ -112,10 +135,9 @@ func (b *Binder) SetCatalogue(c *catalogue.Catalogue, now time.Time) {
 		b.first, b.last = now, now
 		b.pending.Store(true)
 	default: // the digests stay, and the previous catalogue can be freed
-		same := *b.Set()
+		same := *b.bound
 		same.catalogue = c
-		b.set.Store(&same)
-		b.Publish(&same)
+		b.publishBound(&same)
 	}
 }
 
@@ -155,8 +177,13 @@ func (b *Binder) publishIf(due func() bool) {
 }
 
 func (b *Binder) publish() {
-	set := b.rules.WithCatalogue(b.Catalogue())
+	b.publishBound(b.rules.WithCatalogue(b.Catalogue()))
+	b.pending.Store(false)
+}
+
+func (b *Binder) publishBound(bound *Set) {
+	b.bound = bound
+	set := bound.WithShop(b.Shop())
 	b.set.Store(set)
 	b.Publish(set)
-	b.pending.Store(false)
 }

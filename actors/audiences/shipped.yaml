@@ -1,5 +1,8 @@
 # The audiences that every shop has from the start. None of them needs a model. A saved audience, or one of audiences.file, with the same name replaces
 # the one here.
+#
+# Periods that say when a customer is late, and all amounts, follow the shop: see `footfall shop`. The API fills in the placeholders of the descriptions.
+# The few fixed periods say how soon a message has to follow an event, which is the same in any shop.
 audiences:
   - name: about_to_leave
     title: About to leave
@@ -12,22 +15,24 @@ audiences:
   - name: overdue
     title: Later than usual
     description: Regular customers who have been away for more than two and a half times their usual time. A reminder may be enough.
-    where: shopping_days >= 4 && overdue > 2.5 && since(purchase) < days(180)
+    where: shopping_days >= 4 && overdue > 2.5 && (overdue < 5 || since(purchase) < days(3 * horizon_days))
 
   - name: spending_falls
     title: Spends much less
-    description: Regular customers who still come, but spent less than a third in the last four weeks of what they spent in four weeks before.
-    where: visit_days_84 >= 6 && visit_days_28 >= 1 && spend_28 * 6 < spend_84 - spend_28
-    stay: visit_days_84 >= 6 && visit_days_28 >= 1 && spend_28 * 4 < spend_84 - spend_28
+    description: Regular customers who still come, but spent less than a third of their usual amount in the last {{horizon}}.
+    where: shopping_days >= 4 && spend_trend < 0.33 && since(purchase) < days(horizon_days)
+    stay: shopping_days >= 4 && spend_trend < 0.5 && since(purchase) < days(horizon_days)
 
   - name: big_spender_back
     title: Big spender is back
-    description: Customers who had spent more than 500, stayed away for two months or longer, and have just bought again. Welcome them back.
-    where: gap_before_last >= 60 && spend - last_basket > 500 && since(purchase) < days(7)
+    description: >-
+      Customers who had spent as much as the top fifth of all buyers ({{top_spend}}), stayed away for {{horizon}} or longer, and have just bought again.
+      Welcome them back.
+    where: gap_before_last >= horizon_days && spend - last_basket >= shop_top_spend && since(purchase) < days(7)
 
   - name: first_order
     title: First order
-    description: New customers in the week after their first order. Whether they come back is decided now.
+    description: New customers in the week after their first order. Welcome them, and make the second order easy.
     where: purchases == 1 && since(purchase) < days(7)
     reentry: once
 
@@ -38,7 +43,7 @@ audiences:
 
   - name: new_department
     title: New department
-    description: Customers who have just bought in a department where they had not bought for twelve weeks. Show them more of it.
+    description: Customers who have just bought in a department that none of their recent orders had. Show them more of it.
     where: new_departments >= 1 && since(purchase) < days(3)
 
   - name: likely_to_buy
@@ -54,18 +59,25 @@ audiences:
     description: Customers who put something into the cart more than two hours ago, and have neither ordered nor emptied it since.
     where: cart_items > 0 && since(cart_add) >= hours(2) && since(cart_add) < days(3)
 
+  - name: one_time_buyer
+    title: Bought once, worth a reminder
+    description: >-
+      Customers who bought only once, for at least the shop's typical order ({{order_value}}), between {{cycle}} and {{horizon 2}} ago.
+      A second order is due, and they still remember the shop.
+    where: shopping_days == 1 && spend >= shop_order_value && since(purchase) >= days(cycle_days) && since(purchase) < days(2 * horizon_days)
+
   - name: two_orders_then_nothing
     title: Two orders, then nothing
-    description: Customers who bought twice and have not come back for 30 days. The third order makes a regular customer.
-    where: purchases == 2 && since(purchase) >= days(30) && since(purchase) < days(180)
+    description: Customers who bought twice and have not come back for {{horizon}}. The third order makes a regular customer.
+    where: purchases == 2 && since(purchase) >= days(horizon_days) && since(purchase) < days(3 * horizon_days)
 
   - name: looking_again
     title: Looks around again
-    description: Former customers who have visited the shop's pages today, two months or longer after their last order.
-    where: purchases >= 1 && since(purchase) >= days(60) && since(page_view) < hours(24)
+    description: Former customers who have visited the shop's pages today, {{horizon}} or longer after their last order.
+    where: purchases >= 1 && since(purchase) >= days(horizon_days) && since(page_view) < hours(24)
 
   - name: discount_hunter
     title: Buys at a discount
-    description: Regular customers who saved more than 30% of the regular prices in the last twelve weeks. Offers reach them best.
-    where: visit_days_84 >= 4 && discount_share_84 > 0.3
-    stay: visit_days_84 >= 4 && discount_share_84 > 0.25
+    description: Regular customers who have saved more than 30% of the regular prices, and have bought in the last {{horizon 3}}. Offers reach them best.
+    where: shopping_days >= 4 && discount / (spend + discount) > 0.3 && since(purchase) < days(3 * horizon_days)
+    stay: shopping_days >= 4 && discount / (spend + discount) > 0.25 && since(purchase) < days(3 * horizon_days)

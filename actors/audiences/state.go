@@ -261,6 +261,7 @@ var valueNames = [...]string{
 	"visit_rate_3", "visit_rate_7", "visit_rate_14", "visit_rate_28", "visit_rate_56", "visit_rate_112", "gap_ends_7", "gap_ends_28",
 	"log_away", "log_known", "log_shopping_days", "campaigns", "campaign_days_left", "campaign_days_left_28", "campaign_age", "redemptions",
 	"redemptions_84", "redemption_days_84", "redemption_rate", "redemption_age",
+	"spend_trend",
 }
 
 // The encodings of a value. One number holds both the encoding and the name's position.

@@ -20,7 +20,7 @@ type Reader struct {
 	Models    []*footfallv1.ModelRef
 	Segments  []map[int]string
 	Gaps      *expression.Gaps
-	Value     *value.Model
+	Shop      *value.Shop
 	Catalogue *catalogue.Catalogue
 	Audiences *audiences.Set
 	// History adds the pages to a customer's record. The result is valid until the next call.
@@ -36,7 +36,7 @@ type Reader struct {
 func (r *Reader) Load(needs expression.Needs, id string, v fold.Value) {
 	s := &r.Source
 	*s = expression.Source{
-		ID: id, History: r.History(id, v.Record), Calendar: r.Calendar, At: r.AsOf(v.Record.LastEvent(), r.Now), Gaps: r.Gaps, Value: r.Value,
+		ID: id, History: r.History(id, v.Record), Calendar: r.Calendar, At: r.AsOf(v.Record.LastEvent(), r.Now), Gaps: r.Gaps, Shop: r.Shop,
 		Catalogue: r.Catalogue, Scores: s.Scores[:0],
 	}
 	for score := range fold.EachScore(v.Scores) {

@@ -38,6 +38,7 @@ type Admin struct {
 	deadLetters *deadletters.Service
 	logErr      func(context.Context) error
 	logProblems func() []string
+	refreshShop func(context.Context) error
 	// unsharded is nil if the log is not on RabbitMQ.
 	unsharded Unsharded
 	// warehouse is nil without one.
@@ -115,6 +116,7 @@ func (s *Admin) WaitIdle(ctx context.Context, r *footfallv1.WaitIdleRequest) (*f
 	}
 	if err == nil && r.GetScored() { // the caller has finished loading
 		s.host.FlushCatalogue()
+		err = s.awaitFit(ctx, len(r.GetShards()) == 0)
 	}
 	switch {
 	case err != nil:
@@ -127,6 +129,29 @@ func (s *Admin) WaitIdle(ctx context.Context, r *footfallv1.WaitIdleRequest) (*f
 		return nil, err
 	}
 	return &footfallv1.WaitIdleResponse{}, nil
+}
+
+// awaitFit brings the horizons and fitted models up to date, since audiences depend on them. For
+// the whole cluster it first waits for all events, and for the owner of shard 0, which fits them.
+// The other owners read the fit when the call reaches them.
+func (s *Admin) awaitFit(ctx context.Context, wholeCluster bool) (err error) {
+	if s.refreshShop == nil {
+		return nil
+	}
+	if wholeCluster {
+		err = s.waitIdle(ctx, s.allShards(), false)
+	}
+	if err == nil && wholeCluster && s.router != nil {
+		_, err = routing.Route(ctx, s.router, 0,
+			func(context.Context) (*footfallv1.WaitIdleResponse, error) { return nil, nil },
+			func(ctx context.Context, owner grpc.ClientConnInterface) (*footfallv1.WaitIdleResponse, error) {
+				return footfallv1.NewAdminServiceClient(owner).WaitIdle(ctx, &footfallv1.WaitIdleRequest{Scored: true, Shards: []uint32{0}})
+			})
+	}
+	if err == nil {
+		_ = s.refreshShop(ctx) // the previous fit stays valid, and the node's health reports the failure
+	}
+	return err
 }
 
 // waitIdle waits for all shards concurrently, each at its owner.

@@ -62,6 +62,8 @@ type Options struct {
 	LogErr func(context.Context) error
 	// LogProblems, if set, describes the log's missing brokers and replicas.
 	LogProblems func() []string
+	// RefreshShop, if set, brings this node's horizons and fitted models up to date at once.
+	RefreshShop func(context.Context) error
 	// Unsharded is nil if the log is not on RabbitMQ.
 	Unsharded Unsharded
 	// Warehouse is nil without one.
@@ -136,6 +138,7 @@ func New(o Options) (*API, error) {
 		host: o.Admin, cluster: o.Cluster, id: o.Identity, models: o.Models, router: router, state: o.State, now: o.Now, logger: o.Logger,
 		deadLetters: deadletters.New(o.DeadLetters, ingest.republish, o.Logger),
 		unsharded:   o.Unsharded, warehouse: o.Warehouse, backups: o.Backups, trainings: o.Trainings, trackers: o.Trackers, logErr: o.LogErr, logProblems: o.LogProblems,
+		refreshShop: o.RefreshShop,
 	}
 	customers.admin, customers.definitions, customers.catalogue = admin, o.Audiences, o.Catalogue
 	customers.eraser = &erasure.Eraser{

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"footfall/actors/audiences"
 	"footfall/actors/audiences/expression"
 	"footfall/actors/audiences/registry"
 	"footfall/internal/api/feed"
@@ -87,7 +88,9 @@ func (s *Audiences) localAudiences() (*footfallv1.ListAudiencesResponse, error) 
 		return nil, status.Error(codes.Unavailable, "the node has not read the audiences yet; its log says why")
 	}
 	for _, a := range definitions {
-		out.Audiences = append(out.Audiences, proto.CloneOf(a))
+		a = proto.CloneOf(a)
+		a.Title, a.Description = s.describe(a.GetTitle()), s.describe(a.GetDescription())
+		out.Audiences = append(out.Audiences, a)
 	}
 	for shard := range s.id.Shards {
 		sizes, evaluating, err := s.host.AudienceSizes(shard)
@@ -106,6 +109,20 @@ func (s *Audiences) localAudiences() (*footfallv1.ListAudiencesResponse, error) 
 		a.Missing = out.GetMissing()
 	}
 	return out, nil
+}
+
+// describe fills in the shop's numbers in a title or description.
+func (s *Audiences) describe(text string) string {
+	return audiences.Describe(text, &s.customers.host.Shop().Shop, s.id.Currency)
+}
+
+// keepPlaceholders returns the stored text if a client sends it back as describe has filled it in,
+// so that it goes on following the shop. Otherwise it returns the sent text.
+func (s *Audiences) keepPlaceholders(sent, stored string) string {
+	if sent == s.describe(stored) {
+		return stored
+	}
+	return sent
 }
 
 // GetAudience implements the gRPC service.
@@ -139,8 +156,10 @@ func (s *Audiences) SaveAudience(ctx context.Context, r *footfallv1.SaveAudience
 		}
 		compiled = append(compiled, e)
 	}
+	stored := s.definitions.Get(r.GetName())
+	title, description := s.keepPlaceholders(r.GetTitle(), stored.GetTitle()), s.keepPlaceholders(r.GetDescription(), stored.GetDescription())
 	saved, err := s.definitions.Save(ctx, &footfallv1.Audience{
-		Name: r.GetName(), Title: r.GetTitle(), Description: r.GetDescription(), Where: r.GetWhere(), Stay: r.GetStay(), Reentry: r.GetReentry(),
+		Name: r.GetName(), Title: title, Description: description, Where: r.GetWhere(), Stay: r.GetStay(), Reentry: r.GetReentry(),
 	}, r.Generation)
 	if other, ok := errors.AsType[*messages.GenerationError](err); ok {
 		return nil, status.Errorf(codes.Aborted, "audience %s has changed: it has generation %d, not %d; load it again", abbreviate(r.GetName()), other.Have, other.Want)

@@ -128,7 +128,7 @@ func (s *Customers) get(ctx context.Context, r *footfallv1.GetCustomerRequest) (
 // forecast returns a customer's expected orders and revenue in the next year, or nil if there is no
 // forecast.
 func (s *Customers) forecast(a *actors.Answer, at int64) *footfallv1.Forecast {
-	l, m := a.Record.Lifetime(), s.host.Value()
+	l, m := a.Record.Lifetime(), s.host.Shop().Value
 	b, ok := value.BuyerOf(&l, a.Calendar.Day(at))
 	if !ok || m == nil {
 		return nil
@@ -136,7 +136,7 @@ func (s *Customers) forecast(a *actors.Answer, at int64) *footfallv1.Forecast {
 	f := m.Forecast(b, value.Year)
 	money := func(v float64) string { return messages.FormatMoney(int64(math.Round(v*100)) * 100) }
 	return &footfallv1.Forecast{
-		Orders: f.Orders, OrdersLow: uint32(f.LowOrders), OrdersHigh: uint32(f.HighOrders),
+		HorizonDays: value.Year, Orders: f.Orders, OrdersLow: uint32(f.LowOrders), OrdersHigh: uint32(f.HighOrders),
 		Revenue: money(f.Revenue), RevenueLow: money(f.LowRevenue), RevenueHigh: money(f.HighRevenue),
 	}
 }
@@ -323,7 +323,7 @@ func featureTime(a *actors.Answer, at *timestamppb.Timestamp) (int64, error) {
 
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339Nano) }
 
-// annotateScores sets the kind of each score, and the customer's segment.
+// annotateScores sets the kind and the period of each score, and the customer's segment.
 func (s *Customers) annotateScores(c *footfallv1.Customer) {
 	if s.models == nil {
 		return
@@ -331,6 +331,9 @@ func (s *Customers) annotateScores(c *footfallv1.Customer) {
 	for _, score := range c.GetScores() {
 		if contract := s.models.Contract(score.GetModel(), score.GetVersion()); contract != nil {
 			score.Kind = new(string(contract.Outputs[0].Kind))
+			if days := contract.Outputs[0].Horizon(); days > 0 {
+				score.HorizonDays = new(uint32(days))
+			}
 		}
 		c.Segment = cmp.Or(s.models.Segment(score.GetModel(), score.GetVersion(), float32(score.GetValue())), c.GetSegment())
 	}

@@ -54,8 +54,8 @@ type QueryHost interface {
 	Sales(ctx context.Context, shard int) (days []sales.Day, today int32, err error)
 	// Catalogue returns the product catalogue.
 	Catalogue() *catalogue.Catalogue
-	// Value returns the parameters of forecasts, or nil if there are none yet.
-	Value() *value.Model
+	// Shop returns the shop's horizons, thresholds and fitted models.
+	Shop() *value.Shop
 	// AudiencesAt returns the audiences that a customer would be in at a time under the current
 	// rules.
 	AudiencesAt(a *actors.Answer, at int64) []audiences.Member

@@ -33,6 +33,7 @@ import (
 	"footfall/actors/sales"
 	"footfall/behavior"
 	"footfall/behavior/catalogue"
+	"footfall/behavior/cycle"
 	"footfall/behavior/value"
 	"footfall/deploy/local"
 	"footfall/internal/api/erasure"
@@ -175,7 +176,7 @@ func (h *scripted) AppendRefused(_ context.Context, shard int, events []*footfal
 
 func (h *scripted) Catalogue() *catalogue.Catalogue { return nil }
 
-func (h *scripted) Value() *value.Model { return nil }
+func (h *scripted) Shop() *value.Shop { return value.NewShop(cycle.Settings{}) }
 
 func (h *scripted) AudiencesAt(*actors.Answer, int64) []audiences.Member { return nil }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"footfall/behavior/cycle"
 	"footfall/internal/delivery"
 	"footfall/messages/footfallv1"
 	"footfall/node/memory"
@@ -135,6 +137,8 @@ type Config struct {
 	// AudiencesFile has definitions of audiences, besides the shipped and the saved ones; empty:
 	// none.
 	AudiencesFile string
+	// Forecasts overrides the purchase cycle and the horizon that follow from the orders.
+	Forecasts cycle.Settings
 
 	// MaxMessage bounds one request, and IngestBudget all requests in progress, in bytes; 0
 	// means a share of MemoryLimit.
@@ -274,6 +278,9 @@ func (c *Config) Validate() error {
 	}
 	if c.LogBroker == "" && slices.ContainsFunc(c.Destinations, func(d delivery.Destination) bool { return d.URL == delivery.RabbitMQ }) {
 		report("destinations", "a destination with the url rabbitmq needs a log.url that begins with amqp: or amqps:")
+	}
+	if f := c.Forecasts; f.Horizon > 0 && (f.Horizon < cycle.MinHorizon || f.Horizon <= f.Cycle) {
+		report("forecasts.horizon_days", fmt.Sprintf("must be at least %d and longer than forecasts.cycle_days, or 0", cycle.MinHorizon))
 	}
 	if c.DrainDelay > c.DrainTimeout/2 {
 		report("drain.delay", "is more than half of drain.timeout: too little time would be left for calls in progress")

@@ -1,6 +1,10 @@
 package config
 
-import "strings"
+import (
+	"strings"
+
+	"footfall/behavior/cycle"
+)
 
 // Key is one setting of a node.
 type Key struct {
@@ -75,6 +79,9 @@ var keys = []Key{
 	{"inference.gpu_memory", "share of each GPU's memory that may be used", func(c *Config) value { return percent(&c.GPUMemory) }},
 	{"inference.gpu_reserve", "allocate inference.gpu_memory at startup instead of on demand", func(c *Config) value { return boolean(&c.GPUReserve) }},
 	{"inference.gpu_visible", "numbers of the GPUs to use, such as 0,2, which become GPU:0 and GPU:1; empty: all", func(c *Config) value { return text(&c.GPUVisible, optional(parseNumbers)) }},
+
+	{"forecasts.cycle_days", "the shop's purchase cycle in days, the same on all nodes; 0: derived from the gaps between orders, as footfall shop shows", func(c *Config) value { return number(&c.Forecasts.Cycle, 0, cycle.MaxCycle) }},
+	{"forecasts.horizon_days", "period of the chance to come back in days, the same on all nodes; 0: derived from the gaps, or four times forecasts.cycle_days if that is set", func(c *Config) value { return number(&c.Forecasts.Horizon, 0, cycle.MaxHorizon) }},
 
 	{"audiences.file", "YAML file with further audiences, the same on all nodes; reloaded when it changes; empty: none", func(c *Config) value { return text(&c.AudiencesFile, anyText) }},
 	{"audiences.retention", "how long transitions are kept for replays and for unreachable destinations", func(c *Config) value { return duration(&c.TransitionsAge) }},

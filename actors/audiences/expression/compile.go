@@ -57,6 +57,8 @@ type node struct {
 	// constant: the node is a number, duration or text without variables. value is the number.
 	constant bool
 	value    float64
+	// ofShop: the node is a number or duration that depends on the shop's numbers alone.
+	ofShop bool
 	// index is the position of a plain variable in Facts; -1 for other nodes.
 	index int
 	// name identifies a number or duration for the range check; "" for other nodes. span is the
@@ -228,6 +230,11 @@ func (c *compiler) variable(e ast.Expr) (*node, error) {
 	for i := range known {
 		if known[i].name == name {
 			return c.known(e, i), nil
+		}
+	}
+	for i := range shopVariables {
+		if shopVariables[i].name == name {
+			return c.shopVariable(e, i), nil
 		}
 	}
 	n := c.node(e, number)
@@ -510,7 +517,7 @@ func (c *compiler) duration(e ast.Expr, unit string, args []*node) (*node, error
 		n.setConstant(math.Round(args[0].value * millis))
 		return n, nil
 	}
-	n.number = func(f *Facts) float64 { return math.Round(a(f) * millis) }
+	n.number, n.ofShop = func(f *Facts) float64 { return math.Round(a(f) * millis) }, args[0].ofShop
 	return n, nil
 }
 

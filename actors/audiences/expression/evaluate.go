@@ -148,6 +148,8 @@ func (c *compiler) arithmetic(e ast.Expr, op string, args []*node) (*node, error
 	}
 	if args[0].constant && args[1].constant {
 		n.setConstant(n.number(nil))
+	} else {
+		n.ofShop = args[0].fixed() && args[1].fixed()
 	}
 	return n, nil
 }
@@ -219,7 +221,7 @@ func (c *compiler) mismatch(a, b *node) *Error {
 		switch {
 		case variable.assumed:
 			return c.unknown(variable)
-		case variable.constant || !constant.constant:
+		case variable.fixed() || !constant.fixed():
 		case variable.date:
 			return c.errorAt(constant, `%s is a date; write one in quotes, such as "2026-11-29"`, variable)
 		case variable.typ == duration && constant.typ == number:

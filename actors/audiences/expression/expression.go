@@ -28,6 +28,8 @@ type Expression struct {
 	filters []*filter
 	// names are the products, stores and other names of the shop's data, in the order of the text.
 	names []RuleName
+	// shopVariables are the indexes of the shop's numbers that the expression reads.
+	shopVariables []int
 }
 
 // audienceName is the name in "NAME" in audiences, with its position.

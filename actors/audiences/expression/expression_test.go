@@ -9,6 +9,7 @@ import (
 
 	"footfall/actors/audiences/expression"
 	"footfall/behavior"
+	"footfall/behavior/cycle"
 	"footfall/behavior/value"
 	"footfall/messages/footfallv1"
 )
@@ -110,7 +111,7 @@ func TestConditions(t *testing.T) {
 	source := expression.Source{
 		ID: "900", History: behavior.History{Record: rec}, Calendar: cal, At: noon.AddDate(0, 0, 80).UnixMilli(), Segment: "regulars", Audiences: []string{"new_department"},
 		Scores: []expression.Score{{Model: "churn_risk", Value: .75}}, Gaps: &expression.Gaps{},
-		Value: &value.Model{R: 1, Alpha: 10, A: 1, B: 4, P: 6, Q: 4, V: 100},
+		Shop: &value.Shop{Shop: cycle.Shop{Horizons: cycle.Default}, Value: &value.Model{R: 1, Alpha: 10, A: 1, B: 4, P: 6, Q: 4, V: 100}},
 	}
 	for text, want := range map[string]bool{
 		"churn_risk > 0.7 && spend_84 > 100":                                            true,

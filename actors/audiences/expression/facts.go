@@ -22,6 +22,7 @@ type Facts struct {
 	// none.
 	latest   [len(sinces)]int64
 	source   Source
+	shop     *value.Shop // not nil
 	snapshot behavior.Snapshot
 	// orders are the orders that count, once haveOrders is set. lines is a buffer.
 	orders     []behavior.Order
@@ -47,8 +48,8 @@ type Source struct {
 	Audiences []string
 	// Gaps has the gaps between the shopping days of all customers.
 	Gaps *Gaps
-	// Value predicts orders and revenue; nil: they are missing.
-	Value *value.Model
+	// Shop has the horizons, thresholds and fitted models; nil: the defaults.
+	Shop *value.Shop
 	// Catalogue has the categories and brands of products.
 	Catalogue *catalogue.Catalogue
 }
@@ -72,7 +73,7 @@ type Score struct {
 // with its Needs.
 func (f *Facts) Load(needs Needs, s *Source) {
 	f.At, f.source, f.audiences = s.At, *s, append(f.audiences[:0], s.Audiences...)
-	f.haveOrders, f.snapshot.Unlimited = false, true
+	f.shop, f.haveOrders, f.snapshot.Unlimited = s.Shop.OrDefault(), false, true
 	if needs&^(Audiences|History) == 0 {
 		return
 	}
@@ -89,6 +90,9 @@ func (f *Facts) Load(needs Needs, s *Source) {
 		n[spend28], n[spend84] = money(money28), money(money84)
 		n[usualGap], n[behavior.Overdue] = cmp.Or(v.UsualGap(), math.NaN()), v.Overdue()
 	}
+	if needs&needTrend != 0 {
+		n[spendTrend] = v.SpendTrend(s.Calendar.Day(s.At), int32(f.shop.Long))
+	}
 	if needs&needCart != 0 {
 		n[cartItems] = float64(len(s.Record.Cart()))
 	}
@@ -98,9 +102,9 @@ func (f *Facts) Load(needs Needs, s *Source) {
 	if needs&needValue != 0 {
 		n[expectedOrders], n[expectedSpend] = math.NaN(), math.NaN()
 		l := v.Lifetime()
-		if b, ok := value.BuyerOf(&l, s.Calendar.Day(s.At)); ok && s.Value != nil && !s.Record.Shared() {
-			n[expectedOrders] = s.Value.Orders(b, value.Year)
-			n[expectedSpend] = n[expectedOrders] * s.Value.Spend(b)
+		if b, ok := value.BuyerOf(&l, s.Calendar.Day(s.At)); ok && f.shop.Value != nil && !s.Record.Shared() {
+			n[expectedOrders] = f.shop.Value.Orders(b, value.Year)
+			n[expectedSpend] = n[expectedOrders] * f.shop.Value.Spend(b)
 		}
 	}
 	if needs&(needLifetime|needBaskets) != 0 {

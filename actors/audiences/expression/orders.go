@@ -42,10 +42,20 @@ func chainOf(e ast.Expr) (source ast.Expr, steps []ast.Expr) {
 type filter struct {
 	// The lists have the allowed values, sorted and distinct; nil allows all.
 	products, departments, categories, brands, stores, channels []string
-	// window is the maximum age in milliseconds; infinite for any age.
-	window float64
+	// window is the maximum age in milliseconds; infinite for any age. If it depends on the shop,
+	// shopWindow returns it instead.
+	window     float64
+	shopWindow func(*Facts) float64
 	// from and to are the first and the last day.
 	from, to int32
+}
+
+// maxAge returns the age in milliseconds from which orders and events do not pass.
+func (q *filter) maxAge(f *Facts) float64 {
+	if q.shopWindow != nil {
+		return q.shopWindow(f)
+	}
+	return q.window
 }
 
 // chain compiles a chain.
@@ -102,8 +112,12 @@ func (c *compiler) addFilter(q *filter, n *node, name string, args []ast.Expr) (
 	}
 	switch name {
 	case "within":
+		if len(values) == 1 && values[0].ofShop && values[0].typ == duration {
+			q.shopWindow = values[0].number
+			return nil
+		}
 		if !are(duration) || values[0].value <= 0 {
-			return c.errorAt(n, "within() needs a positive duration, such as within(days(365))")
+			return c.errorAt(n, "within() needs a positive duration, such as within(days(365)) or within(days(horizon_days))")
 		}
 		q.window = values[0].value
 	case "between":
@@ -179,6 +193,8 @@ func (c *compiler) aggregateCustom(n *node, q *filter, aggregate string, args []
 	switch {
 	case name == "":
 		return c.errorAt(n, `custom() needs the name of an event in quotes, such as custom("Email Opened")`)
+	case q.shopWindow != nil:
+		return c.errorAt(n, "custom events are kept for %d days, and the shop's periods may be longer; write a number, such as within(days(30))", behavior.CustomDays)
 	case math.IsInf(q.window, 1) && aggregate == "since_last":
 		q.window = kept
 	case q.window > kept:
@@ -250,7 +266,7 @@ func (c *compiler) aggregate(n *node, q *filter, aggregate string, needs Needs, 
 		return pick(f, s)
 	}
 	c.read(n.name, needs, false, show)
-	if math.IsInf(q.window, 1) {
+	if math.IsInf(q.window, 1) && q.shopWindow == nil {
 		return
 	}
 	// The aggregate changes when its oldest event leaves the window.
@@ -260,7 +276,7 @@ func (c *compiler) aggregate(n *node, q *filter, aggregate string, needs Needs, 
 		}
 		return math.NaN()
 	}
-	c.moments = append(c.moments, moment{age, func(*Facts) float64 { return q.window }, operators.Less, 1})
+	c.moments = append(c.moments, moment{age, q.maxAge, operators.Less, 1})
 }
 
 func (q *filter) selectsLines() bool {
@@ -367,9 +383,10 @@ func (f *Facts) sumOrders(q *filter, aggregate string) (s sums) {
 		f.orders, f.haveOrders = f.source.Orders(f.orders[:0]), true
 	}
 	f.days = f.days[:0]
+	maxAge := q.maxAge(f)
 	for i := range f.orders {
 		o := &f.orders[i]
-		if !o.Counts() || o.Day < q.from || o.Day > q.to || float64(f.At-o.Time) >= q.window || !allows(q.stores, o.Store) || !allows(q.channels, o.Channel) {
+		if !o.Counts() || o.Day < q.from || o.Day > q.to || float64(f.At-o.Time) >= maxAge || !allows(q.stores, o.Store) || !allows(q.channels, o.Channel) {
 			continue
 		}
 		spend, found := o.Paid-o.Repaid, true

@@ -24,6 +24,7 @@ const (
 	needReturns
 	needValue
 	needCart
+	needTrend
 	// History means that an expression reads the customer's orders, which may lie in pages.
 	History
 	// Audiences means that an expression reads the customer's audiences.
@@ -74,6 +75,7 @@ const (
 	cartRemoves
 	couponsRedeemed
 	cartItems
+	spendTrend
 	variables
 )
 
@@ -118,6 +120,8 @@ var known = withFeatures([variables]variable{
 	cartRemoves:      {name: "cart_removes", need: needLifetime, whole: true, meaning: "products taken out of the cart"},
 	couponsRedeemed:  {name: "coupons_redeemed", need: needLifetime, whole: true, meaning: "redeemed coupons"},
 	cartItems:        {name: "cart_items", need: needCart, whole: true, meaning: "different products in the cart; an order empties it"},
+
+	spendTrend: {name: "spend_trend", need: needTrend, daily: true, meaning: "spend per day in the last `horizon_days` days / spend per day before: 0.5 is half as much; missing for new customers"},
 })
 
 // withFeatures adds the names and descriptions of the features from package behavior.
@@ -174,6 +178,9 @@ func Names() (out []Name) {
 		v := &known[(i+spend28)%len(known)] // the features come last
 		out = append(out, Name{v.name, v.meaning, v.daily})
 	}
+	for _, v := range &shopVariables {
+		out = append(out, Name{v.name, v.meaning, false})
+	}
 	return append(out,
 		Name{"orders.count()", "the [order history](#orders), with filters and an aggregate", false},
 		Name{"custom(\"NAME\").within(days(30)).count()", "[custom events](#custom-events) with a name", false},
@@ -191,6 +198,9 @@ func fixedNames() []string {
 	names := []string{"customer_id", "segment", "attributes", "audiences", "consent", "orders"}
 	for i := range known {
 		names = append(names, known[i].name)
+	}
+	for _, v := range &shopVariables {
+		names = append(names, v.name)
 	}
 	return names
 }

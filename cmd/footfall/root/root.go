@@ -25,6 +25,7 @@ import (
 	"footfall/cmd/footfall/internal/offline"
 	"footfall/cmd/footfall/internal/products"
 	"footfall/cmd/footfall/internal/report"
+	"footfall/cmd/footfall/internal/shop"
 	"footfall/cmd/footfall/internal/trackers"
 	"footfall/cmd/footfall/internal/warehouse"
 	"footfall/messages/redact"
@@ -100,7 +101,7 @@ Try it: 'footfall demo' starts one node and replays real retail data into it.`,
 		ingest.NewPublishCommand(app), ingest.NewReplayCommand(app),
 	)
 	add(groupQuery,
-		customers.NewShowCommand(app), customers.NewListCommand(app), audiences.NewCommand(app),
+		customers.NewShowCommand(app), customers.NewListCommand(app), audiences.NewCommand(app), shop.NewCommand(app),
 		products.NewCommand(app), report.NewCommand(app), features.NewCommand(app), models.NewTrainCommand(app),
 		models.NewCommand(app),
 	)

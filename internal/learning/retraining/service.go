@@ -31,7 +31,7 @@ import (
 type Host interface {
 	// ShardStatus returns the state of a shard on this node.
 	ShardStatus(shard int) actors.Status
-	Buyers(ctx context.Context, shard int) ([]value.Buyer, []value.Tried, error)
+	Shop() *value.Shop
 }
 
 // Service decides when to train models, and whether to promote or roll back their canaries.
@@ -65,9 +65,6 @@ type Service struct {
 
 	// lastTick is the last day that had ended at the last check.
 	lastTick string
-	// history is the number of days since the first purchase, as of the day historyOn.
-	history   int32
-	historyOn string
 	// waiting is the time of the oldest unanswered request, or nil.
 	waiting atomic.Pointer[time.Time]
 	// comparedOn is the day of the last comparison of a model's versions.
@@ -225,17 +222,9 @@ func (s *Service) requestIfDue(ctx context.Context, t *footfallv1.Trainings, sta
 	if now.findings, err = s.Findings(ctx); err != nil {
 		return err
 	}
-	if s.historyOn != last {
-		buyers, _, err := s.Host.Buyers(ctx, 0)
-		if err != nil {
-			return err
-		}
-		s.history, s.historyOn = 0, last
-		for _, b := range buyers {
-			s.history = max(s.history, b.Age)
-		}
+	if shop := s.Host.Shop(); shop.Buyers > 0 {
+		now.history = int32(shop.HistoryDays-1) + now.day - shop.LastDay
 	}
-	now.history = s.history
 	if t.GetSince() != "" && due(t, now) == nil {
 		return nil
 	}

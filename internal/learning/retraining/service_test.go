@@ -15,6 +15,7 @@ import (
 
 	"footfall/actors"
 	"footfall/behavior"
+	"footfall/behavior/cycle"
 	"footfall/behavior/value"
 	"footfall/inference"
 	"footfall/inference/rollout"
@@ -54,8 +55,8 @@ func (s *shop) ShardStatus(int) actors.Status {
 	return actors.Status{LastTick: behavior.FormatDate(firstDay + s.day)}
 }
 
-func (s *shop) Buyers(context.Context, int) ([]value.Buyer, []value.Tried, error) {
-	return []value.Buyer{{Age: s.day / 2}, {Age: s.day}}, nil, nil
+func (s *shop) Shop() *value.Shop {
+	return &value.Shop{Shop: cycle.Shop{Horizons: cycle.Default, Buyers: 2, HistoryDays: int(s.day) + 1, LastDay: firstDay + s.day}}
 }
 
 // owner returns a new owner of shard 0, which knows nothing but the store.

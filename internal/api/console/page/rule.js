@@ -15,6 +15,8 @@ const phrases = {
   visit_days_7: days(7), visit_days_28: days(28), visit_days_84: days(84),
   spend_28: spent(windows[28]), spend_84: spent(windows[84]), log_spend_28: spent(windows[28], Math.expm1), log_spend_84: spent(windows[84], Math.expm1),
   spend: v => `${money(v)} lifetime spend`,
+  discount: v => `${money(v)} saved`,
+  spend_trend: v => `spends ${share(v)} of the usual amount`,
   usual_gap: v => `usually buys every ${plural(Math.max(1, Math.round(v)), 'day')}`,
   gap_ewma: v => `${plural(Math.round(v), 'day')} between orders on average`,
   overdue: v => v >= 1 ? `${number(v)} times the usual gap since the last order` : '',
@@ -60,7 +62,7 @@ function chainPhrase(name, value) {
   const filters = [
     any({quantity: 'of', spend: 'on'}[aggregate] ?? 'with', 'product'), any('in', 'department'), any('in', 'category'), any('from', 'brand'),
     any('in store', 'store'), any('via', 'channel'),
-    args.within && `in the last ${args.within.replace(/(day|hour|minute)s\(([\d.]+)\)/g, (_, unit, n) => plural(Number(n), unit))}`,
+    args.within && `in the last ${args.within.replace(/^days\((.*[a-z].*)\)$/, (_, text) => text.replaceAll('_days', '').replace('*', '×')).replace(/(day|hour|minute)s\(([\d.]+)\)/g, (_, unit, n) => plural(Number(n), unit))}`,
     args.between && `from ${quoted(args.between).join(' to ')}`,
   ].filter(Boolean).map(text => ` ${text}`).join('');
   const event = args.custom ? `“${quoted(args.custom)[0]}”` : 'order';

@@ -13,6 +13,7 @@ import (
 	"footfall/actors/audiences/expression"
 	"footfall/behavior"
 	"footfall/behavior/catalogue"
+	"footfall/behavior/cycle"
 	"footfall/behavior/value"
 	"footfall/internal/warehouse"
 	"footfall/internal/warehouse/duckdb"
@@ -125,7 +126,7 @@ func (s *Shop) Count(where string) (n int) {
 // list calls each with the customers that match a rule; with nil, all customers.
 func (s *Shop) list(rule *expression.Expression, each func(*expression.Source)) {
 	for id, h := range s.Histories() {
-		c := &expression.Source{ID: id, History: h, Calendar: s.calendar, Value: s.Value, At: s.Now.UnixMilli(), Catalogue: s.Catalogue, Segment: s.Segments[id]}
+		c := &expression.Source{ID: id, History: h, Calendar: s.calendar, Shop: &value.Shop{Shop: cycle.Shop{Horizons: cycle.Default}, Value: s.Value}, At: s.Now.UnixMilli(), Catalogue: s.Catalogue, Segment: s.Segments[id]}
 		if rule != nil {
 			var f expression.Facts
 			if f.Load(rule.Needs(), c); !rule.True(&f) {
