@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/actors/audiences"
+	"footfall/behavior/cycle"
 	"footfall/behavior"
 	"footfall/inference"
 	"footfall/messages/footfallv1"
@@ -66,8 +67,9 @@ func TestEvaluationTable(t *testing.T) {
 // TestShippedAudiencesTable compares the table in build-audiences.md with the shipped audiences.
 func TestShippedAudiencesTable(t *testing.T) {
 	text := read(t, "guides/build-audiences.md")
+	grocer := &cycle.Shop{Horizons: cycle.Default, OrderValue: 28, TopSpend: 3000}
 	for _, a := range audiences.Shipped() {
-		require.Contains(t, text, "| `"+a.GetName()+"` | "+a.GetDescription()+" |\n")
+		require.Contains(t, text, "| `"+a.GetName()+"` | "+audiences.Describe(a.GetDescription(), grocer, "USD")+" |\n")
 	}
 }
 
