@@ -9,9 +9,10 @@ export async function showAudiences({args: [name], query, signal}) {
 }
 
 async function all(signal) {
-  const list = el('section');
+  const list = el('section'), horizons = el('p', {className: 'soft'});
   async function refresh() {
-    const {audiences} = await call('v1/audiences', {signal});
+    const [{audiences}, {description}] = await Promise.all([call('v1/audiences', {signal}), call('v1/shop', {signal})]);
+    horizons.textContent = description;
     update(list, audiences.length ? table('Audiences', [
       ['Audience', a => [el('a', {href: `#/audiences/${a.name}`}, a.title || a.name), el('span', {className: 'why'}, a.description)]],
       ['Customers', a => number(a.customers) + (a.evaluating.length ? ' …' : ''), 'n'],
@@ -19,7 +20,7 @@ async function all(signal) {
   }
   await refresh();
   repeat(3, signal, refresh);
-  return [el('div', {className: 'title'}, el('h1', {}, 'Audiences'), el('a', {className: 'button', href: '#/audiences/new-audience'}, 'New audience')), list];
+  return [el('div', {className: 'title'}, el('h1', {}, 'Audiences'), el('a', {className: 'button', href: '#/audiences/new-audience'}, 'New audience')), horizons, list];
 }
 
 async function one(name, query, signal) {
