@@ -948,7 +948,9 @@ type Forecast struct {
 	// The lower end of the range of revenue, a decimal.
 	RevenueLow string `protobuf:"bytes,5,opt,name=revenue_low,json=revenueLow,proto3" json:"revenue_low,omitempty"`
 	// The upper end of the range of revenue, a decimal.
-	RevenueHigh   string `protobuf:"bytes,6,opt,name=revenue_high,json=revenueHigh,proto3" json:"revenue_high,omitempty"`
+	RevenueHigh string `protobuf:"bytes,6,opt,name=revenue_high,json=revenueHigh,proto3" json:"revenue_high,omitempty"`
+	// The period of the forecast in days.
+	HorizonDays   uint32 `protobuf:"varint,7,opt,name=horizon_days,json=horizonDays,proto3" json:"horizon_days,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1023,6 +1025,13 @@ func (x *Forecast) GetRevenueHigh() string {
 		return x.RevenueHigh
 	}
 	return ""
+}
+
+func (x *Forecast) GetHorizonDays() uint32 {
+	if x != nil {
+		return x.HorizonDays
+	}
+	return 0
 }
 
 // Membership says since when and why a customer is in an audience.
@@ -1680,6 +1689,191 @@ func (x *Sales) GetMissing() []uint32 {
 	return nil
 }
 
+// GetShopRequest asks for the shop's own numbers.
+type GetShopRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetShopRequest) Reset() {
+	*x = GetShopRequest{}
+	mi := &file_footfall_v1_query_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetShopRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetShopRequest) ProtoMessage() {}
+
+func (x *GetShopRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetShopRequest.ProtoReflect.Descriptor instead.
+func (*GetShopRequest) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{18}
+}
+
+// Shop has the periods and amounts that forecasts, training and built-in audiences follow. They
+// are derived after each day and after an import.
+type Shop struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The purchase cycle: the typical number of days between two shopping days of a customer.
+	CycleDays uint32 `protobuf:"varint,1,opt,name=cycle_days,json=cycleDays,proto3" json:"cycle_days,omitempty"`
+	// The period of the chance to buy soon: the cycle, but at least 7 days.
+	ShortHorizonDays uint32 `protobuf:"varint,2,opt,name=short_horizon_days,json=shortHorizonDays,proto3" json:"short_horizon_days,omitempty"`
+	// The period of the chance to come back, in days.
+	HorizonDays uint32 `protobuf:"varint,3,opt,name=horizon_days,json=horizonDays,proto3" json:"horizon_days,omitempty"`
+	// Where the periods come from: gaps (measured), short_history (estimated), few_repeats (assumed),
+	// no_orders (defaults), or setting.
+	Basis string `protobuf:"bytes,4,opt,name=basis,proto3" json:"basis,omitempty"`
+	// What was chosen and why, for people.
+	Description string `protobuf:"bytes,5,opt,name=description,proto3" json:"description,omitempty"`
+	// The average order that half of the buyers reach, rounded down; a decimal. Empty without orders.
+	OrderValue string `protobuf:"bytes,6,opt,name=order_value,json=orderValue,proto3" json:"order_value,omitempty"`
+	// The lifetime spend that a fifth of the buyers reach, rounded down; a decimal. Empty without
+	// orders.
+	TopSpend string `protobuf:"bytes,7,opt,name=top_spend,json=topSpend,proto3" json:"top_spend,omitempty"`
+	// The currency of the amounts, ISO 4217.
+	Currency string `protobuf:"bytes,8,opt,name=currency,proto3" json:"currency,omitempty"`
+	// The day of the newest order that was used, ISO 8601; empty without orders.
+	AsOf string `protobuf:"bytes,9,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
+	// The length of the order history in days.
+	HistoryDays uint32 `protobuf:"varint,10,opt,name=history_days,json=historyDays,proto3" json:"history_days,omitempty"`
+	// The number of buyers that were used: a sample in a large shop or a cluster.
+	Buyers uint32 `protobuf:"varint,11,opt,name=buyers,proto3" json:"buyers,omitempty"`
+	// The number of these with at least two shopping days.
+	RepeatBuyers  uint32 `protobuf:"varint,12,opt,name=repeat_buyers,json=repeatBuyers,proto3" json:"repeat_buyers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Shop) Reset() {
+	*x = Shop{}
+	mi := &file_footfall_v1_query_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Shop) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Shop) ProtoMessage() {}
+
+func (x *Shop) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Shop.ProtoReflect.Descriptor instead.
+func (*Shop) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Shop) GetCycleDays() uint32 {
+	if x != nil {
+		return x.CycleDays
+	}
+	return 0
+}
+
+func (x *Shop) GetShortHorizonDays() uint32 {
+	if x != nil {
+		return x.ShortHorizonDays
+	}
+	return 0
+}
+
+func (x *Shop) GetHorizonDays() uint32 {
+	if x != nil {
+		return x.HorizonDays
+	}
+	return 0
+}
+
+func (x *Shop) GetBasis() string {
+	if x != nil {
+		return x.Basis
+	}
+	return ""
+}
+
+func (x *Shop) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
+func (x *Shop) GetOrderValue() string {
+	if x != nil {
+		return x.OrderValue
+	}
+	return ""
+}
+
+func (x *Shop) GetTopSpend() string {
+	if x != nil {
+		return x.TopSpend
+	}
+	return ""
+}
+
+func (x *Shop) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *Shop) GetAsOf() string {
+	if x != nil {
+		return x.AsOf
+	}
+	return ""
+}
+
+func (x *Shop) GetHistoryDays() uint32 {
+	if x != nil {
+		return x.HistoryDays
+	}
+	return 0
+}
+
+func (x *Shop) GetBuyers() uint32 {
+	if x != nil {
+		return x.Buyers
+	}
+	return 0
+}
+
+func (x *Shop) GetRepeatBuyers() uint32 {
+	if x != nil {
+		return x.RepeatBuyers
+	}
+	return 0
+}
+
 // DaySales has the sales of one day.
 type DaySales struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1697,7 +1891,7 @@ type DaySales struct {
 
 func (x *DaySales) Reset() {
 	*x = DaySales{}
-	mi := &file_footfall_v1_query_proto_msgTypes[18]
+	mi := &file_footfall_v1_query_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1709,7 +1903,7 @@ func (x *DaySales) String() string {
 func (*DaySales) ProtoMessage() {}
 
 func (x *DaySales) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[18]
+	mi := &file_footfall_v1_query_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1722,7 +1916,7 @@ func (x *DaySales) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DaySales.ProtoReflect.Descriptor instead.
 func (*DaySales) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DaySales) GetDate() string {
@@ -1770,7 +1964,7 @@ type ConsentState struct {
 
 func (x *ConsentState) Reset() {
 	*x = ConsentState{}
-	mi := &file_footfall_v1_query_proto_msgTypes[19]
+	mi := &file_footfall_v1_query_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +1976,7 @@ func (x *ConsentState) String() string {
 func (*ConsentState) ProtoMessage() {}
 
 func (x *ConsentState) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[19]
+	mi := &file_footfall_v1_query_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +1989,7 @@ func (x *ConsentState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsentState.ProtoReflect.Descriptor instead.
 func (*ConsentState) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{19}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ConsentState) GetPurpose() string {
@@ -1842,7 +2036,7 @@ type BusyDay struct {
 
 func (x *BusyDay) Reset() {
 	*x = BusyDay{}
-	mi := &file_footfall_v1_query_proto_msgTypes[20]
+	mi := &file_footfall_v1_query_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1854,7 +2048,7 @@ func (x *BusyDay) String() string {
 func (*BusyDay) ProtoMessage() {}
 
 func (x *BusyDay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[20]
+	mi := &file_footfall_v1_query_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1867,7 +2061,7 @@ func (x *BusyDay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BusyDay.ProtoReflect.Descriptor instead.
 func (*BusyDay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{20}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *BusyDay) GetDate() string {
@@ -1911,7 +2105,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_footfall_v1_query_proto_msgTypes[21]
+	mi := &file_footfall_v1_query_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1923,7 +2117,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[21]
+	mi := &file_footfall_v1_query_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1936,7 +2130,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{21}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Explanation) GetModel() string {
@@ -1994,7 +2188,7 @@ type ShoppingDay struct {
 
 func (x *ShoppingDay) Reset() {
 	*x = ShoppingDay{}
-	mi := &file_footfall_v1_query_proto_msgTypes[22]
+	mi := &file_footfall_v1_query_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2006,7 +2200,7 @@ func (x *ShoppingDay) String() string {
 func (*ShoppingDay) ProtoMessage() {}
 
 func (x *ShoppingDay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[22]
+	mi := &file_footfall_v1_query_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2019,7 +2213,7 @@ func (x *ShoppingDay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShoppingDay.ProtoReflect.Descriptor instead.
 func (*ShoppingDay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{22}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ShoppingDay) GetAgeDays() float64 {
@@ -2075,14 +2269,16 @@ type Score struct {
 	Computed *bool `protobuf:"varint,6,opt,name=computed,proto3,oneof" json:"computed,omitempty"`
 	// The kind of value: probability, segment, or amount (money in the cluster's currency). Unset if
 	// the node does not know the model.
-	Kind          *string `protobuf:"bytes,7,opt,name=kind,proto3,oneof" json:"kind,omitempty"`
+	Kind *string `protobuf:"bytes,7,opt,name=kind,proto3,oneof" json:"kind,omitempty"`
+	// The period that the score predicts, in days from time. Unset for segments.
+	HorizonDays   *uint32 `protobuf:"varint,8,opt,name=horizon_days,json=horizonDays,proto3,oneof" json:"horizon_days,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Score) Reset() {
 	*x = Score{}
-	mi := &file_footfall_v1_query_proto_msgTypes[23]
+	mi := &file_footfall_v1_query_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2094,7 +2290,7 @@ func (x *Score) String() string {
 func (*Score) ProtoMessage() {}
 
 func (x *Score) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[23]
+	mi := &file_footfall_v1_query_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2107,7 +2303,7 @@ func (x *Score) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Score.ProtoReflect.Descriptor instead.
 func (*Score) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{23}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Score) GetModel() string {
@@ -2159,6 +2355,13 @@ func (x *Score) GetKind() string {
 	return ""
 }
 
+func (x *Score) GetHorizonDays() uint32 {
+	if x != nil && x.HorizonDays != nil {
+		return *x.HorizonDays
+	}
+	return 0
+}
+
 // Lifetime has totals over all events of a customer.
 type Lifetime struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2198,7 +2401,7 @@ type Lifetime struct {
 
 func (x *Lifetime) Reset() {
 	*x = Lifetime{}
-	mi := &file_footfall_v1_query_proto_msgTypes[24]
+	mi := &file_footfall_v1_query_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2210,7 +2413,7 @@ func (x *Lifetime) String() string {
 func (*Lifetime) ProtoMessage() {}
 
 func (x *Lifetime) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[24]
+	mi := &file_footfall_v1_query_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2223,7 +2426,7 @@ func (x *Lifetime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lifetime.ProtoReflect.Descriptor instead.
 func (*Lifetime) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{24}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Lifetime) GetEvents() uint64 {
@@ -2343,7 +2546,7 @@ type BatchGetCustomersRequest struct {
 
 func (x *BatchGetCustomersRequest) Reset() {
 	*x = BatchGetCustomersRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[25]
+	mi := &file_footfall_v1_query_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2558,7 @@ func (x *BatchGetCustomersRequest) String() string {
 func (*BatchGetCustomersRequest) ProtoMessage() {}
 
 func (x *BatchGetCustomersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[25]
+	mi := &file_footfall_v1_query_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2571,7 @@ func (x *BatchGetCustomersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchGetCustomersRequest.ProtoReflect.Descriptor instead.
 func (*BatchGetCustomersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{25}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *BatchGetCustomersRequest) GetCustomerIds() []string {
@@ -2398,7 +2601,7 @@ type BatchGetCustomersResponse struct {
 
 func (x *BatchGetCustomersResponse) Reset() {
 	*x = BatchGetCustomersResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[26]
+	mi := &file_footfall_v1_query_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2410,7 +2613,7 @@ func (x *BatchGetCustomersResponse) String() string {
 func (*BatchGetCustomersResponse) ProtoMessage() {}
 
 func (x *BatchGetCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[26]
+	mi := &file_footfall_v1_query_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2423,7 +2626,7 @@ func (x *BatchGetCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchGetCustomersResponse.ProtoReflect.Descriptor instead.
 func (*BatchGetCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{26}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *BatchGetCustomersResponse) GetCustomers() []*Customer {
@@ -2451,7 +2654,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[27]
+	mi := &file_footfall_v1_query_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2463,7 +2666,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[27]
+	mi := &file_footfall_v1_query_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2476,7 +2679,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{27}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetHistoryRequest) GetCustomerId() string {
@@ -2515,7 +2718,7 @@ type HistoryEntry struct {
 
 func (x *HistoryEntry) Reset() {
 	*x = HistoryEntry{}
-	mi := &file_footfall_v1_query_proto_msgTypes[28]
+	mi := &file_footfall_v1_query_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2527,7 +2730,7 @@ func (x *HistoryEntry) String() string {
 func (*HistoryEntry) ProtoMessage() {}
 
 func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[28]
+	mi := &file_footfall_v1_query_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2540,7 +2743,7 @@ func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEntry.ProtoReflect.Descriptor instead.
 func (*HistoryEntry) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{28}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *HistoryEntry) GetOffset() int64 {
@@ -2598,7 +2801,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[29]
+	mi := &file_footfall_v1_query_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2610,7 +2813,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[29]
+	mi := &file_footfall_v1_query_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2623,7 +2826,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{29}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetHistoryResponse) GetEntries() []*HistoryEntry {
@@ -2653,7 +2856,7 @@ type EraseCustomerRequest struct {
 
 func (x *EraseCustomerRequest) Reset() {
 	*x = EraseCustomerRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[30]
+	mi := &file_footfall_v1_query_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2665,7 +2868,7 @@ func (x *EraseCustomerRequest) String() string {
 func (*EraseCustomerRequest) ProtoMessage() {}
 
 func (x *EraseCustomerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[30]
+	mi := &file_footfall_v1_query_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2678,7 +2881,7 @@ func (x *EraseCustomerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EraseCustomerRequest.ProtoReflect.Descriptor instead.
 func (*EraseCustomerRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{30}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *EraseCustomerRequest) GetCustomerId() string {
@@ -2719,7 +2922,7 @@ type EraseReceipt struct {
 
 func (x *EraseReceipt) Reset() {
 	*x = EraseReceipt{}
-	mi := &file_footfall_v1_query_proto_msgTypes[31]
+	mi := &file_footfall_v1_query_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2731,7 +2934,7 @@ func (x *EraseReceipt) String() string {
 func (*EraseReceipt) ProtoMessage() {}
 
 func (x *EraseReceipt) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[31]
+	mi := &file_footfall_v1_query_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2744,7 +2947,7 @@ func (x *EraseReceipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EraseReceipt.ProtoReflect.Descriptor instead.
 func (*EraseReceipt) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{31}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *EraseReceipt) GetCustomerId() string {
@@ -2795,7 +2998,7 @@ type DataLocation struct {
 
 func (x *DataLocation) Reset() {
 	*x = DataLocation{}
-	mi := &file_footfall_v1_query_proto_msgTypes[32]
+	mi := &file_footfall_v1_query_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2807,7 +3010,7 @@ func (x *DataLocation) String() string {
 func (*DataLocation) ProtoMessage() {}
 
 func (x *DataLocation) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[32]
+	mi := &file_footfall_v1_query_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2820,7 +3023,7 @@ func (x *DataLocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataLocation.ProtoReflect.Descriptor instead.
 func (*DataLocation) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{32}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DataLocation) GetName() string {
@@ -2955,7 +3158,7 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\x06amount\x18\x04 \x01(\tR\x06amount\x12\x1a\n" +
 	"\bdiscount\x18\x05 \x01(\tR\bdiscount\x12\x16\n" +
 	"\x06repaid\x18\x06 \x01(\tR\x06repaid\x12\x12\n" +
-	"\x04name\x18\a \x01(\tR\x04name\"\xc0\x01\n" +
+	"\x04name\x18\a \x01(\tR\x04name\"\xe3\x01\n" +
 	"\bForecast\x12\x16\n" +
 	"\x06orders\x18\x01 \x01(\x01R\x06orders\x12\x1d\n" +
 	"\n" +
@@ -2965,7 +3168,8 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\arevenue\x18\x04 \x01(\tR\arevenue\x12\x1f\n" +
 	"\vrevenue_low\x18\x05 \x01(\tR\n" +
 	"revenueLow\x12!\n" +
-	"\frevenue_high\x18\x06 \x01(\tR\vrevenueHigh\"\xb8\x03\n" +
+	"\frevenue_high\x18\x06 \x01(\tR\vrevenueHigh\x12!\n" +
+	"\fhorizon_days\x18\a \x01(\rR\vhorizonDays\"\xb8\x03\n" +
 	"\n" +
 	"Membership\x12\x1a\n" +
 	"\baudience\x18\x01 \x01(\tR\baudience\x120\n" +
@@ -3035,7 +3239,24 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\x05Sales\x12)\n" +
 	"\x04days\x18\x01 \x03(\v2\x15.footfall.v1.DaySalesR\x04days\x12\x1a\n" +
 	"\bcurrency\x18\x02 \x01(\tR\bcurrency\x12\x18\n" +
-	"\amissing\x18\x03 \x03(\rR\amissing\"n\n" +
+	"\amissing\x18\x03 \x03(\rR\amissing\"\x10\n" +
+	"\x0eGetShopRequest\"\xfd\x02\n" +
+	"\x04Shop\x12\x1d\n" +
+	"\n" +
+	"cycle_days\x18\x01 \x01(\rR\tcycleDays\x12,\n" +
+	"\x12short_horizon_days\x18\x02 \x01(\rR\x10shortHorizonDays\x12!\n" +
+	"\fhorizon_days\x18\x03 \x01(\rR\vhorizonDays\x12\x14\n" +
+	"\x05basis\x18\x04 \x01(\tR\x05basis\x12 \n" +
+	"\vdescription\x18\x05 \x01(\tR\vdescription\x12\x1f\n" +
+	"\vorder_value\x18\x06 \x01(\tR\n" +
+	"orderValue\x12\x1b\n" +
+	"\ttop_spend\x18\a \x01(\tR\btopSpend\x12\x1a\n" +
+	"\bcurrency\x18\b \x01(\tR\bcurrency\x12\x13\n" +
+	"\x05as_of\x18\t \x01(\tR\x04asOf\x12!\n" +
+	"\fhistory_days\x18\n" +
+	" \x01(\rR\vhistoryDays\x12\x16\n" +
+	"\x06buyers\x18\v \x01(\rR\x06buyers\x12#\n" +
+	"\rrepeat_buyers\x18\f \x01(\rR\frepeatBuyers\"n\n" +
 	"\bDaySales\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\tR\x04date\x12\x16\n" +
 	"\x06orders\x18\x02 \x01(\x04R\x06orders\x12\x18\n" +
@@ -3064,7 +3285,7 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\bgap_days\x18\x02 \x01(\x01R\agapDays\x12\x1b\n" +
 	"\tlog_spend\x18\x03 \x01(\x01R\blogSpend\x12 \n" +
 	"\vdepartments\x18\x04 \x01(\x01R\vdepartments\x12%\n" +
-	"\x0ediscount_share\x18\x05 \x01(\x01R\rdiscountShare\"\xe5\x01\n" +
+	"\x0ediscount_share\x18\x05 \x01(\x01R\rdiscountShare\"\x9e\x02\n" +
 	"\x05Score\x12\x14\n" +
 	"\x05model\x18\x01 \x01(\tR\x05model\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -3072,9 +3293,11 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\x06offset\x18\x04 \x01(\x03R\x06offset\x12.\n" +
 	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1f\n" +
 	"\bcomputed\x18\x06 \x01(\bH\x00R\bcomputed\x88\x01\x01\x12\x17\n" +
-	"\x04kind\x18\a \x01(\tH\x01R\x04kind\x88\x01\x01B\v\n" +
+	"\x04kind\x18\a \x01(\tH\x01R\x04kind\x88\x01\x01\x12&\n" +
+	"\fhorizon_days\x18\b \x01(\rH\x02R\vhorizonDays\x88\x01\x01B\v\n" +
 	"\t_computedB\a\n" +
-	"\x05_kind\"\x80\x04\n" +
+	"\x05_kindB\x0f\n" +
+	"\r_horizon_days\"\x80\x04\n" +
 	"\bLifetime\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12\x1c\n" +
 	"\tpurchases\x18\x02 \x01(\x04R\tpurchases\x12#\n" +
@@ -3129,7 +3352,7 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\bcontents\x18\x02 \x01(\tR\bcontents\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x04R\x05count\x12#\n" +
 	"\rdeletion_date\x18\x04 \x01(\tR\fdeletionDate\x12\x16\n" +
-	"\x06action\x18\x05 \x01(\tR\x06action2\xd2\x05\n" +
+	"\x06action\x18\x05 \x01(\tR\x06action2\x8d\x06\n" +
 	"\x0fCustomerService\x12E\n" +
 	"\vGetCustomer\x12\x1f.footfall.v1.GetCustomerRequest\x1a\x15.footfall.v1.Customer\x12b\n" +
 	"\x11BatchGetCustomers\x12%.footfall.v1.BatchGetCustomersRequest\x1a&.footfall.v1.BatchGetCustomersResponse\x12M\n" +
@@ -3138,7 +3361,8 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\n" +
 	"ListOrders\x12\x1e.footfall.v1.ListOrdersRequest\x1a\x1f.footfall.v1.ListOrdersResponse\x12V\n" +
 	"\rListCustomers\x12!.footfall.v1.ListCustomersRequest\x1a\".footfall.v1.ListCustomersResponse\x12<\n" +
-	"\bGetSales\x12\x1c.footfall.v1.GetSalesRequest\x1a\x12.footfall.v1.Sales\x12P\n" +
+	"\bGetSales\x12\x1c.footfall.v1.GetSalesRequest\x1a\x12.footfall.v1.Sales\x129\n" +
+	"\aGetShop\x12\x1b.footfall.v1.GetShopRequest\x1a\x11.footfall.v1.Shop\x12P\n" +
 	"\vListReports\x12\x1f.footfall.v1.ListReportsRequest\x1a .footfall.v1.ListReportsResponse\x12?\n" +
 	"\tGetReport\x12\x1d.footfall.v1.GetReportRequest\x1a\x13.footfall.v1.Report\x12M\n" +
 	"\rEraseCustomer\x12!.footfall.v1.EraseCustomerRequest\x1a\x19.footfall.v1.EraseReceiptB)Z'footfall/messages/footfallv1;footfallv1b\x06proto3"
@@ -3155,7 +3379,7 @@ func file_footfall_v1_query_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_query_proto_rawDescData
 }
 
-var file_footfall_v1_query_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_footfall_v1_query_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_footfall_v1_query_proto_goTypes = []any{
 	(*GetCustomerRequest)(nil),        // 0: footfall.v1.GetCustomerRequest
 	(*AsOf)(nil),                      // 1: footfall.v1.AsOf
@@ -3175,97 +3399,101 @@ var file_footfall_v1_query_proto_goTypes = []any{
 	(*SelectCustomersResponse)(nil),   // 15: footfall.v1.SelectCustomersResponse
 	(*GetSalesRequest)(nil),           // 16: footfall.v1.GetSalesRequest
 	(*Sales)(nil),                     // 17: footfall.v1.Sales
-	(*DaySales)(nil),                  // 18: footfall.v1.DaySales
-	(*ConsentState)(nil),              // 19: footfall.v1.ConsentState
-	(*BusyDay)(nil),                   // 20: footfall.v1.BusyDay
-	(*Explanation)(nil),               // 21: footfall.v1.Explanation
-	(*ShoppingDay)(nil),               // 22: footfall.v1.ShoppingDay
-	(*Score)(nil),                     // 23: footfall.v1.Score
-	(*Lifetime)(nil),                  // 24: footfall.v1.Lifetime
-	(*BatchGetCustomersRequest)(nil),  // 25: footfall.v1.BatchGetCustomersRequest
-	(*BatchGetCustomersResponse)(nil), // 26: footfall.v1.BatchGetCustomersResponse
-	(*GetHistoryRequest)(nil),         // 27: footfall.v1.GetHistoryRequest
-	(*HistoryEntry)(nil),              // 28: footfall.v1.HistoryEntry
-	(*GetHistoryResponse)(nil),        // 29: footfall.v1.GetHistoryResponse
-	(*EraseCustomerRequest)(nil),      // 30: footfall.v1.EraseCustomerRequest
-	(*EraseReceipt)(nil),              // 31: footfall.v1.EraseReceipt
-	(*DataLocation)(nil),              // 32: footfall.v1.DataLocation
-	nil,                               // 33: footfall.v1.Customer.FeaturesEntry
-	nil,                               // 34: footfall.v1.Customer.AttributesEntry
-	nil,                               // 35: footfall.v1.Membership.ValuesEntry
-	nil,                               // 36: footfall.v1.Membership.TextsEntry
-	nil,                               // 37: footfall.v1.ListedCustomer.ValuesEntry
-	nil,                               // 38: footfall.v1.ListedCustomer.TextsEntry
-	nil,                               // 39: footfall.v1.Explanation.ContributionsEntry
-	(*timestamppb.Timestamp)(nil),     // 40: google.protobuf.Timestamp
-	(*Event)(nil),                     // 41: footfall.v1.Event
-	(*ListReportsRequest)(nil),        // 42: footfall.v1.ListReportsRequest
-	(*GetReportRequest)(nil),          // 43: footfall.v1.GetReportRequest
-	(*ListReportsResponse)(nil),       // 44: footfall.v1.ListReportsResponse
-	(*Report)(nil),                    // 45: footfall.v1.Report
+	(*GetShopRequest)(nil),            // 18: footfall.v1.GetShopRequest
+	(*Shop)(nil),                      // 19: footfall.v1.Shop
+	(*DaySales)(nil),                  // 20: footfall.v1.DaySales
+	(*ConsentState)(nil),              // 21: footfall.v1.ConsentState
+	(*BusyDay)(nil),                   // 22: footfall.v1.BusyDay
+	(*Explanation)(nil),               // 23: footfall.v1.Explanation
+	(*ShoppingDay)(nil),               // 24: footfall.v1.ShoppingDay
+	(*Score)(nil),                     // 25: footfall.v1.Score
+	(*Lifetime)(nil),                  // 26: footfall.v1.Lifetime
+	(*BatchGetCustomersRequest)(nil),  // 27: footfall.v1.BatchGetCustomersRequest
+	(*BatchGetCustomersResponse)(nil), // 28: footfall.v1.BatchGetCustomersResponse
+	(*GetHistoryRequest)(nil),         // 29: footfall.v1.GetHistoryRequest
+	(*HistoryEntry)(nil),              // 30: footfall.v1.HistoryEntry
+	(*GetHistoryResponse)(nil),        // 31: footfall.v1.GetHistoryResponse
+	(*EraseCustomerRequest)(nil),      // 32: footfall.v1.EraseCustomerRequest
+	(*EraseReceipt)(nil),              // 33: footfall.v1.EraseReceipt
+	(*DataLocation)(nil),              // 34: footfall.v1.DataLocation
+	nil,                               // 35: footfall.v1.Customer.FeaturesEntry
+	nil,                               // 36: footfall.v1.Customer.AttributesEntry
+	nil,                               // 37: footfall.v1.Membership.ValuesEntry
+	nil,                               // 38: footfall.v1.Membership.TextsEntry
+	nil,                               // 39: footfall.v1.ListedCustomer.ValuesEntry
+	nil,                               // 40: footfall.v1.ListedCustomer.TextsEntry
+	nil,                               // 41: footfall.v1.Explanation.ContributionsEntry
+	(*timestamppb.Timestamp)(nil),     // 42: google.protobuf.Timestamp
+	(*Event)(nil),                     // 43: footfall.v1.Event
+	(*ListReportsRequest)(nil),        // 44: footfall.v1.ListReportsRequest
+	(*GetReportRequest)(nil),          // 45: footfall.v1.GetReportRequest
+	(*ListReportsResponse)(nil),       // 46: footfall.v1.ListReportsResponse
+	(*Report)(nil),                    // 47: footfall.v1.Report
 }
 var file_footfall_v1_query_proto_depIdxs = []int32{
-	40, // 0: footfall.v1.GetCustomerRequest.at:type_name -> google.protobuf.Timestamp
-	40, // 1: footfall.v1.AsOf.time:type_name -> google.protobuf.Timestamp
+	42, // 0: footfall.v1.GetCustomerRequest.at:type_name -> google.protobuf.Timestamp
+	42, // 1: footfall.v1.AsOf.time:type_name -> google.protobuf.Timestamp
 	1,  // 2: footfall.v1.Customer.as_of:type_name -> footfall.v1.AsOf
-	40, // 3: footfall.v1.Customer.last_event_time:type_name -> google.protobuf.Timestamp
-	33, // 4: footfall.v1.Customer.features:type_name -> footfall.v1.Customer.FeaturesEntry
-	22, // 5: footfall.v1.Customer.sequence:type_name -> footfall.v1.ShoppingDay
-	23, // 6: footfall.v1.Customer.scores:type_name -> footfall.v1.Score
-	24, // 7: footfall.v1.Customer.lifetime:type_name -> footfall.v1.Lifetime
-	34, // 8: footfall.v1.Customer.attributes:type_name -> footfall.v1.Customer.AttributesEntry
-	21, // 9: footfall.v1.Customer.explanation:type_name -> footfall.v1.Explanation
-	19, // 10: footfall.v1.Customer.consents:type_name -> footfall.v1.ConsentState
-	20, // 11: footfall.v1.Customer.busy_days:type_name -> footfall.v1.BusyDay
+	42, // 3: footfall.v1.Customer.last_event_time:type_name -> google.protobuf.Timestamp
+	35, // 4: footfall.v1.Customer.features:type_name -> footfall.v1.Customer.FeaturesEntry
+	24, // 5: footfall.v1.Customer.sequence:type_name -> footfall.v1.ShoppingDay
+	25, // 6: footfall.v1.Customer.scores:type_name -> footfall.v1.Score
+	26, // 7: footfall.v1.Customer.lifetime:type_name -> footfall.v1.Lifetime
+	36, // 8: footfall.v1.Customer.attributes:type_name -> footfall.v1.Customer.AttributesEntry
+	23, // 9: footfall.v1.Customer.explanation:type_name -> footfall.v1.Explanation
+	21, // 10: footfall.v1.Customer.consents:type_name -> footfall.v1.ConsentState
+	22, // 11: footfall.v1.Customer.busy_days:type_name -> footfall.v1.BusyDay
 	10, // 12: footfall.v1.Customer.audiences:type_name -> footfall.v1.Membership
-	40, // 13: footfall.v1.Customer.next_evaluation:type_name -> google.protobuf.Timestamp
+	42, // 13: footfall.v1.Customer.next_evaluation:type_name -> google.protobuf.Timestamp
 	9,  // 14: footfall.v1.Customer.next_year:type_name -> footfall.v1.Forecast
 	3,  // 15: footfall.v1.Customer.rhythm:type_name -> footfall.v1.Rhythm
 	4,  // 16: footfall.v1.Customer.cart:type_name -> footfall.v1.CartItem
 	7,  // 17: footfall.v1.ListOrdersResponse.orders:type_name -> footfall.v1.Order
-	40, // 18: footfall.v1.Order.time:type_name -> google.protobuf.Timestamp
+	42, // 18: footfall.v1.Order.time:type_name -> google.protobuf.Timestamp
 	8,  // 19: footfall.v1.Order.lines:type_name -> footfall.v1.OrderLine
-	40, // 20: footfall.v1.Membership.since:type_name -> google.protobuf.Timestamp
-	35, // 21: footfall.v1.Membership.values:type_name -> footfall.v1.Membership.ValuesEntry
-	36, // 22: footfall.v1.Membership.texts:type_name -> footfall.v1.Membership.TextsEntry
+	42, // 20: footfall.v1.Membership.since:type_name -> google.protobuf.Timestamp
+	37, // 21: footfall.v1.Membership.values:type_name -> footfall.v1.Membership.ValuesEntry
+	38, // 22: footfall.v1.Membership.texts:type_name -> footfall.v1.Membership.TextsEntry
 	13, // 23: footfall.v1.ListCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
-	40, // 24: footfall.v1.ListedCustomer.last_purchase:type_name -> google.protobuf.Timestamp
-	37, // 25: footfall.v1.ListedCustomer.values:type_name -> footfall.v1.ListedCustomer.ValuesEntry
-	38, // 26: footfall.v1.ListedCustomer.texts:type_name -> footfall.v1.ListedCustomer.TextsEntry
+	42, // 24: footfall.v1.ListedCustomer.last_purchase:type_name -> google.protobuf.Timestamp
+	39, // 25: footfall.v1.ListedCustomer.values:type_name -> footfall.v1.ListedCustomer.ValuesEntry
+	40, // 26: footfall.v1.ListedCustomer.texts:type_name -> footfall.v1.ListedCustomer.TextsEntry
 	13, // 27: footfall.v1.SelectCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
 	14, // 28: footfall.v1.SelectCustomersResponse.cursors:type_name -> footfall.v1.ListCursor
-	18, // 29: footfall.v1.Sales.days:type_name -> footfall.v1.DaySales
-	40, // 30: footfall.v1.ConsentState.until:type_name -> google.protobuf.Timestamp
-	40, // 31: footfall.v1.ConsentState.time:type_name -> google.protobuf.Timestamp
-	39, // 32: footfall.v1.Explanation.contributions:type_name -> footfall.v1.Explanation.ContributionsEntry
-	40, // 33: footfall.v1.Score.time:type_name -> google.protobuf.Timestamp
-	40, // 34: footfall.v1.BatchGetCustomersRequest.at:type_name -> google.protobuf.Timestamp
+	20, // 29: footfall.v1.Sales.days:type_name -> footfall.v1.DaySales
+	42, // 30: footfall.v1.ConsentState.until:type_name -> google.protobuf.Timestamp
+	42, // 31: footfall.v1.ConsentState.time:type_name -> google.protobuf.Timestamp
+	41, // 32: footfall.v1.Explanation.contributions:type_name -> footfall.v1.Explanation.ContributionsEntry
+	42, // 33: footfall.v1.Score.time:type_name -> google.protobuf.Timestamp
+	42, // 34: footfall.v1.BatchGetCustomersRequest.at:type_name -> google.protobuf.Timestamp
 	2,  // 35: footfall.v1.BatchGetCustomersResponse.customers:type_name -> footfall.v1.Customer
-	41, // 36: footfall.v1.HistoryEntry.event:type_name -> footfall.v1.Event
+	43, // 36: footfall.v1.HistoryEntry.event:type_name -> footfall.v1.Event
 	2,  // 37: footfall.v1.HistoryEntry.state:type_name -> footfall.v1.Customer
-	28, // 38: footfall.v1.GetHistoryResponse.entries:type_name -> footfall.v1.HistoryEntry
-	40, // 39: footfall.v1.EraseReceipt.erased:type_name -> google.protobuf.Timestamp
-	32, // 40: footfall.v1.EraseReceipt.locations:type_name -> footfall.v1.DataLocation
+	30, // 38: footfall.v1.GetHistoryResponse.entries:type_name -> footfall.v1.HistoryEntry
+	42, // 39: footfall.v1.EraseReceipt.erased:type_name -> google.protobuf.Timestamp
+	34, // 40: footfall.v1.EraseReceipt.locations:type_name -> footfall.v1.DataLocation
 	0,  // 41: footfall.v1.CustomerService.GetCustomer:input_type -> footfall.v1.GetCustomerRequest
-	25, // 42: footfall.v1.CustomerService.BatchGetCustomers:input_type -> footfall.v1.BatchGetCustomersRequest
-	27, // 43: footfall.v1.CustomerService.GetHistory:input_type -> footfall.v1.GetHistoryRequest
+	27, // 42: footfall.v1.CustomerService.BatchGetCustomers:input_type -> footfall.v1.BatchGetCustomersRequest
+	29, // 43: footfall.v1.CustomerService.GetHistory:input_type -> footfall.v1.GetHistoryRequest
 	5,  // 44: footfall.v1.CustomerService.ListOrders:input_type -> footfall.v1.ListOrdersRequest
 	11, // 45: footfall.v1.CustomerService.ListCustomers:input_type -> footfall.v1.ListCustomersRequest
 	16, // 46: footfall.v1.CustomerService.GetSales:input_type -> footfall.v1.GetSalesRequest
-	42, // 47: footfall.v1.CustomerService.ListReports:input_type -> footfall.v1.ListReportsRequest
-	43, // 48: footfall.v1.CustomerService.GetReport:input_type -> footfall.v1.GetReportRequest
-	30, // 49: footfall.v1.CustomerService.EraseCustomer:input_type -> footfall.v1.EraseCustomerRequest
-	2,  // 50: footfall.v1.CustomerService.GetCustomer:output_type -> footfall.v1.Customer
-	26, // 51: footfall.v1.CustomerService.BatchGetCustomers:output_type -> footfall.v1.BatchGetCustomersResponse
-	29, // 52: footfall.v1.CustomerService.GetHistory:output_type -> footfall.v1.GetHistoryResponse
-	6,  // 53: footfall.v1.CustomerService.ListOrders:output_type -> footfall.v1.ListOrdersResponse
-	12, // 54: footfall.v1.CustomerService.ListCustomers:output_type -> footfall.v1.ListCustomersResponse
-	17, // 55: footfall.v1.CustomerService.GetSales:output_type -> footfall.v1.Sales
-	44, // 56: footfall.v1.CustomerService.ListReports:output_type -> footfall.v1.ListReportsResponse
-	45, // 57: footfall.v1.CustomerService.GetReport:output_type -> footfall.v1.Report
-	31, // 58: footfall.v1.CustomerService.EraseCustomer:output_type -> footfall.v1.EraseReceipt
-	50, // [50:59] is the sub-list for method output_type
-	41, // [41:50] is the sub-list for method input_type
+	18, // 47: footfall.v1.CustomerService.GetShop:input_type -> footfall.v1.GetShopRequest
+	44, // 48: footfall.v1.CustomerService.ListReports:input_type -> footfall.v1.ListReportsRequest
+	45, // 49: footfall.v1.CustomerService.GetReport:input_type -> footfall.v1.GetReportRequest
+	32, // 50: footfall.v1.CustomerService.EraseCustomer:input_type -> footfall.v1.EraseCustomerRequest
+	2,  // 51: footfall.v1.CustomerService.GetCustomer:output_type -> footfall.v1.Customer
+	28, // 52: footfall.v1.CustomerService.BatchGetCustomers:output_type -> footfall.v1.BatchGetCustomersResponse
+	31, // 53: footfall.v1.CustomerService.GetHistory:output_type -> footfall.v1.GetHistoryResponse
+	6,  // 54: footfall.v1.CustomerService.ListOrders:output_type -> footfall.v1.ListOrdersResponse
+	12, // 55: footfall.v1.CustomerService.ListCustomers:output_type -> footfall.v1.ListCustomersResponse
+	17, // 56: footfall.v1.CustomerService.GetSales:output_type -> footfall.v1.Sales
+	19, // 57: footfall.v1.CustomerService.GetShop:output_type -> footfall.v1.Shop
+	46, // 58: footfall.v1.CustomerService.ListReports:output_type -> footfall.v1.ListReportsResponse
+	47, // 59: footfall.v1.CustomerService.GetReport:output_type -> footfall.v1.Report
+	33, // 60: footfall.v1.CustomerService.EraseCustomer:output_type -> footfall.v1.EraseReceipt
+	51, // [51:61] is the sub-list for method output_type
+	41, // [41:51] is the sub-list for method input_type
 	41, // [41:41] is the sub-list for extension type_name
 	41, // [41:41] is the sub-list for extension extendee
 	0,  // [0:41] is the sub-list for field type_name
@@ -3282,14 +3510,14 @@ func file_footfall_v1_query_proto_init() {
 	file_footfall_v1_query_proto_msgTypes[10].OneofWrappers = []any{}
 	file_footfall_v1_query_proto_msgTypes[12].OneofWrappers = []any{}
 	file_footfall_v1_query_proto_msgTypes[13].OneofWrappers = []any{}
-	file_footfall_v1_query_proto_msgTypes[23].OneofWrappers = []any{}
+	file_footfall_v1_query_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_query_proto_rawDesc), len(file_footfall_v1_query_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   40,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

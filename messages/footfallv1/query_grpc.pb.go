@@ -25,6 +25,7 @@ const (
 	CustomerService_ListOrders_FullMethodName        = "/footfall.v1.CustomerService/ListOrders"
 	CustomerService_ListCustomers_FullMethodName     = "/footfall.v1.CustomerService/ListCustomers"
 	CustomerService_GetSales_FullMethodName          = "/footfall.v1.CustomerService/GetSales"
+	CustomerService_GetShop_FullMethodName           = "/footfall.v1.CustomerService/GetShop"
 	CustomerService_ListReports_FullMethodName       = "/footfall.v1.CustomerService/ListReports"
 	CustomerService_GetReport_FullMethodName         = "/footfall.v1.CustomerService/GetReport"
 	CustomerService_EraseCustomer_FullMethodName     = "/footfall.v1.CustomerService/EraseCustomer"
@@ -48,6 +49,9 @@ type CustomerServiceClient interface {
 	// GetSales returns orders and revenue by day, from the customers' current records. Days before
 	// today are recomputed every five minutes.
 	GetSales(ctx context.Context, in *GetSalesRequest, opts ...grpc.CallOption) (*Sales, error)
+	// GetShop returns the purchase cycle, the horizons of forecasts and the money thresholds that
+	// Footfall has derived from the shop's orders.
+	GetShop(ctx context.Context, in *GetShopRequest, opts ...grpc.CallOption) (*Shop, error)
 	// ListReports returns the available reports with their parameters.
 	ListReports(ctx context.Context, in *ListReportsRequest, opts ...grpc.CallOption) (*ListReportsResponse, error)
 	// GetReport returns a table about all customers, computed from their history.
@@ -124,6 +128,16 @@ func (c *customerServiceClient) GetSales(ctx context.Context, in *GetSalesReques
 	return out, nil
 }
 
+func (c *customerServiceClient) GetShop(ctx context.Context, in *GetShopRequest, opts ...grpc.CallOption) (*Shop, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Shop)
+	err := c.cc.Invoke(ctx, CustomerService_GetShop_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *customerServiceClient) ListReports(ctx context.Context, in *ListReportsRequest, opts ...grpc.CallOption) (*ListReportsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListReportsResponse)
@@ -172,6 +186,9 @@ type CustomerServiceServer interface {
 	// GetSales returns orders and revenue by day, from the customers' current records. Days before
 	// today are recomputed every five minutes.
 	GetSales(context.Context, *GetSalesRequest) (*Sales, error)
+	// GetShop returns the purchase cycle, the horizons of forecasts and the money thresholds that
+	// Footfall has derived from the shop's orders.
+	GetShop(context.Context, *GetShopRequest) (*Shop, error)
 	// ListReports returns the available reports with their parameters.
 	ListReports(context.Context, *ListReportsRequest) (*ListReportsResponse, error)
 	// GetReport returns a table about all customers, computed from their history.
@@ -205,6 +222,9 @@ func (UnimplementedCustomerServiceServer) ListCustomers(context.Context, *ListCu
 }
 func (UnimplementedCustomerServiceServer) GetSales(context.Context, *GetSalesRequest) (*Sales, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetSales not implemented")
+}
+func (UnimplementedCustomerServiceServer) GetShop(context.Context, *GetShopRequest) (*Shop, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetShop not implemented")
 }
 func (UnimplementedCustomerServiceServer) ListReports(context.Context, *ListReportsRequest) (*ListReportsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListReports not implemented")
@@ -344,6 +364,24 @@ func _CustomerService_GetSales_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _CustomerService_GetShop_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetShopRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CustomerServiceServer).GetShop(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CustomerService_GetShop_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CustomerServiceServer).GetShop(ctx, req.(*GetShopRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _CustomerService_ListReports_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListReportsRequest)
 	if err := dec(in); err != nil {
@@ -428,6 +466,10 @@ var CustomerService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetSales",
 			Handler:    _CustomerService_GetSales_Handler,
+		},
+		{
+			MethodName: "GetShop",
+			Handler:    _CustomerService_GetShop_Handler,
 		},
 		{
 			MethodName: "ListReports",
