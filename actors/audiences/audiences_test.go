@@ -290,6 +290,9 @@ func TestDamagedState(t *testing.T) {
 func TestNames(t *testing.T) {
 	long := compile(t, &footfallv1.Audience{Name: "a", Where: "purchases > 0"})
 	for _, n := range expression.Names() {
+		if e, err := expression.Number(n.Name, nil); err == nil && len(e.Variables()) == 0 {
+			continue // the shop's numbers are not stored
+		}
 		if strings.Contains(n.Name, `"`) || strings.Contains(n.Name, "NAME") || strings.HasPrefix(n.Name, "orders.") { // people choose a part of it
 			continue
 		}

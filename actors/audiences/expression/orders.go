@@ -117,7 +117,7 @@ func (c *compiler) addFilter(q *filter, n *node, name string, args []ast.Expr) (
 			return nil
 		}
 		if !are(duration) || values[0].value <= 0 {
-			return c.errorAt(n, "within() needs a positive duration, such as within(days(365)) or within(days(horizon_days))")
+			return c.errorAt(n, "within() needs a positive duration, such as within(days(365))")
 		}
 		q.window = values[0].value
 	case "between":
