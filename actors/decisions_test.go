@@ -96,6 +96,31 @@ func (n *testNode) closeStore() {
 	require.NoError(n.t, n.durable.Close())
 }
 
+// restart starts the node again after a crash or a graceful shutdown.
+func (n *testNode) restart(crash bool) {
+	if crash {
+		n.crash()
+	} else {
+		n.stop()
+	}
+	n.start()
+}
+
+// transitionsOf returns the stored transitions of a shard.
+func (n *testNode) transitionsOf(shard int) (all []*footfallv1.Transition) {
+	n.t.Helper()
+	_, epoch, err := n.durable.Owner(n.t.Context(), shard)
+	require.NoError(n.t, err)
+	rows, err := n.durable.Transitions(n.t.Context(), shard, epoch, 0, 1<<20)
+	require.NoError(n.t, err)
+	for _, row := range rows {
+		t := &footfallv1.Transition{}
+		require.NoError(n.t, t.UnmarshalVT(row.Body))
+		all = append(all, t)
+	}
+	return all
+}
+
 // committed returns all transitions of all shards, and checks what every reader relies on:
 // sequences without gaps, one ID for each, and customers who alternately enter and leave, under
 // one ID. The result is also the membership that follows from them, by record ID.
@@ -104,31 +129,25 @@ func (n *testNode) committed() (all []*footfallv1.Transition, members map[string
 	ids, enteredAs := map[string]bool{}, map[[2]string]string{}
 	members = map[string][]string{}
 	for shard := range n.cfg.Shards {
-		_, epoch, err := n.durable.Owner(n.t.Context(), shard)
-		require.NoError(n.t, err)
-		rows, err := n.durable.Transitions(n.t.Context(), shard, epoch, 0, 1<<20)
-		require.NoError(n.t, err)
-		for i, row := range rows {
-			var tr footfallv1.Transition
-			require.NoError(n.t, tr.UnmarshalVT(row.Body))
+		for i, tr := range n.transitionsOf(shard) {
 			require.EqualValues(n.t, i+1, tr.GetSequence())
 			require.False(n.t, ids[tr.GetId()], "ID %s comes twice", tr.GetId())
 			ids[tr.GetId()] = true
 			membership := [2]string{tr.GetRecordId(), tr.GetAudience()}
 			if tr.GetChange() == audiences.Left {
-				require.Equal(n.t, enteredAs[membership], tr.GetCustomerId(), "%v", &tr)
+				require.Equal(n.t, enteredAs[membership], tr.GetCustomerId(), "%v", tr)
 			}
 			enteredAs[membership] = tr.GetCustomerId()
 			in := members[tr.GetRecordId()]
 			at := slices.Index(in, tr.GetAudience())
-			require.Equal(n.t, tr.GetChange() == audiences.Entered, at < 0, "%v", &tr)
+			require.Equal(n.t, tr.GetChange() == audiences.Entered, at < 0, "%v", tr)
 			if at < 0 {
 				in = append(in, tr.GetAudience())
 			} else {
 				in = slices.Delete(in, at, at+1)
 			}
 			members[tr.GetRecordId()] = in
-			all = append(all, &tr)
+			all = append(all, tr)
 		}
 	}
 	return all, members
@@ -214,13 +233,9 @@ func testMembership(t *testing.T, rnd *rand.Rand) {
 			}
 		}
 		n.publish(events...)
-		switch rnd.IntN(8) {
-		case 0:
-			n.crash()
-			n.start()
-		case 1:
-			n.stop()
-			n.start()
+		switch action := rnd.IntN(8); action {
+		case 0, 1:
+			n.restart(action == 0)
 		case 2:
 			limit = 2 + rnd.IntN(4)
 			n.audiences = set()
@@ -556,13 +571,9 @@ func testReentry(t *testing.T, rnd *rand.Rand) {
 		for range rnd.IntN(100) {
 			n.publish(purchase(fmt.Sprintf("c%d", rnd.IntN(customers)), fmt.Sprint("e", rnd.Uint64()), clock.now(), "1.00"))
 		}
-		switch rnd.IntN(6) {
-		case 0:
-			n.crash()
-			n.start()
-		case 1:
-			n.stop()
-			n.start()
+		switch action := rnd.IntN(6); action {
+		case 0, 1:
+			n.restart(action == 0)
 		case 2:
 			set(&footfallv1.Audience{Name: fmt.Sprint("other", rnd.IntN(3)), Where: fmt.Sprintf("purchases > %d", rnd.IntN(4))})
 		case 3:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -61,19 +62,9 @@ func (s *replicatedStore) AppendTransitions(ctx context.Context, batches []messa
 func (n *testNode) storedTransitions() (all []*footfallv1.Transition) {
 	n.t.Helper()
 	for shard := range n.cfg.Shards {
-		_, epoch, err := n.durable.Owner(n.t.Context(), shard)
-		require.NoError(n.t, err)
-		rows, err := n.durable.Transitions(n.t.Context(), shard, epoch, 0, 1<<20)
-		require.NoError(n.t, err)
-		for _, row := range rows {
-			t := &footfallv1.Transition{}
-			require.NoError(n.t, t.UnmarshalVT(row.Body))
-			if !t.GetRouting().GetRestored() {
-				all = append(all, t)
-			}
-		}
+		all = append(all, n.transitionsOf(shard)...)
 	}
-	return all
+	return slices.DeleteFunc(all, func(t *footfallv1.Transition) bool { return t.GetRouting().GetRestored() })
 }
 
 // memberships returns the current memberships of customers, by audience and customer.
@@ -264,13 +255,8 @@ func TestRestartsCauseNoResync(t *testing.T) {
 		for i := range rounds {
 			n.publish(purchase(fmt.Sprint("c", i), "1", day1, "40.00"))
 			<-time.After([]time.Duration{0, time.Millisecond, 300 * time.Millisecond, 3 * time.Second}[rnd.IntN(4)])
-			switch rnd.IntN(3) {
-			case 0:
-				n.crash()
-				n.start()
-			case 1:
-				n.stop()
-				n.start()
+			if how := rnd.IntN(3); how < 2 {
+				n.restart(how == 0)
 			}
 		}
 		require.NoError(t, n.host.WaitIdle(t.Context(), true))

@@ -126,6 +126,10 @@ func TestBackupOfRunningNode(t *testing.T) {
 		require.Contains(t, succeed(t, "products", "--node", restored.addr), "Tea")
 		require.Contains(t, succeed(t, "audiences", "--node", restored.addr), "everyone")
 		restored.stop()
+
+		require.Contains(t, footfall(t, "", "restore", file, "--data", file+".data").err, "already exists: choose another folder")
+		require.NoError(t, os.Mkdir(filepath.Join(file+".data", "restore.tmp"), 0o700))
+		require.Contains(t, footfall(t, "", "restore", file, "--data", file+".data").err, "from an interrupted restore: delete it")
 	}
 }
 

@@ -117,12 +117,17 @@ func Restore(ctx context.Context, path, dir string, progress Progress, prepare f
 		return h, err
 	}
 	defer func() { err = errors.Join(err, from.Close()) }()
-	for _, folder := range folders() {
-		if _, err := os.Lstat(filepath.Join(dir, folder)); err == nil {
-			return h, fmt.Errorf("%s already exists: choose another folder", filepath.Join(dir, folder))
-		}
-	}
 	temp := filepath.Join(dir, unpacking)
+	for _, folder := range folders() {
+		existing := filepath.Join(dir, folder)
+		if _, err := os.Lstat(existing); err != nil {
+			continue
+		}
+		if _, err := os.Lstat(temp); err == nil {
+			return h, fmt.Errorf("%s already exists, probably from an interrupted restore: delete it, or choose another folder", existing)
+		}
+		return h, fmt.Errorf("%s already exists: choose another folder", existing)
+	}
 	if err := os.RemoveAll(temp); err != nil {
 		return h, err
 	}

@@ -16,7 +16,7 @@ type metrics struct {
 }
 
 var (
-	lateDesc  = prometheus.NewDesc("footfall_warehouse_late_seconds", "How long events have waited to be written into the warehouse although they were due.", nil, nil)
+	lateDesc  = prometheus.NewDesc("footfall_warehouse_late_seconds", "How long the warehouse is overdue: the age of a shard's newest manifest beyond warehouse.interval, or of due events that it lacks.", nil, nil)
 	filesDesc = prometheus.NewDesc("footfall_warehouse_files", "Valid files of the warehouse with rows of this node's shards.", nil, nil)
 	sizeDesc  = prometheus.NewDesc("footfall_warehouse_size_bytes", "Size of the valid warehouse files with rows of this node's shards.", nil, nil)
 )

@@ -109,7 +109,7 @@ func (db *database) beforeConnect(_ context.Context, c *pgx.ConnConfig) error {
 }
 
 // preferPrimary makes a connection try the host that accepted the last one first. Otherwise each
-// connection would wait for a dead host, or return to a former primary that was started again. If
+// connection would wait for a dead host, or return to a previous primary that was started again. If
 // another host accepts it, the connections to the previous one are closed.
 func (db *database) preferPrimary(c *pgconn.Config) {
 	var first, rest []*pgconn.FallbackConfig

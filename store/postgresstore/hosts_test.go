@@ -43,7 +43,7 @@ func TestPromotionOfAnotherHost(t *testing.T) {
 		require.NoError(t, s.Checkpoint(t.Context(), numbered(shard, epochs[shard], 2)))
 	}
 
-	// The former primary is started again by mistake, and accepts writes.
+	// The previous primary is started again accidentally, and accepts writes.
 	require.NoError(t, primary.Restart(t.Context()))
 	for shard, s := range stores {
 		s.databases[0].pool.Reset()
