@@ -64,7 +64,8 @@ func measureRebuild(ctx context.Context, r *shopRun) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkScores(ctx, "c0"); err != nil {
+	// The live orders have made the most frequent customers shared IDs, which get no scores.
+	if err := r.checkScores(ctx, fmt.Sprint("c", r.customers/50)); err != nil {
 		return err
 	}
 	command := (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds()
@@ -78,7 +79,7 @@ func measureRebuild(ctx context.Context, r *shopRun) error {
 	return nil
 }
 
-// rebuildLocations returns the command with the nodes' present locations, and the settings for new
+// rebuildLocations returns the command with the nodes' current locations, and the settings for new
 // ones.
 func (r *shopRun) rebuildLocations(ctx context.Context) (args []string, settings map[string]string, err error) {
 	const name = "rebuilt"
