@@ -65,7 +65,7 @@ linters:
           list-mode: lax
           files: ["${config-path}/inference/**", "!$test"]
           deny: *ours
-          allow: [footfall/behavior, footfall/inference, footfall/messages, footfall/store/objectstore$]
+          allow: [footfall/actors/audiences/expression, footfall/behavior, footfall/inference, footfall/messages, footfall/store/objectstore$]
         actors:
           list-mode: lax
           files: ["${config-path}/actors/**", "!$test"]
@@ -95,7 +95,7 @@ linters:
           list-mode: lax
           files: ["${config-path}/internal/datasets/**", "!$test"]
           deny: *ours
-          allow: [footfall/actors/fold, footfall/behavior, footfall/client, footfall/internal/cents, footfall/internal/datasets, footfall/messages]
+          allow: [footfall/actors/audiences/expression, footfall/actors/fold, footfall/behavior, footfall/client, footfall/internal/cents, footfall/internal/datasets, footfall/messages]
         delivery:
           list-mode: lax
           files: ["${config-path}/internal/delivery/**", "!$test"]

@@ -8,6 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"footfall/actors/audiences/expression"
 	"footfall/actors/fold"
 	"footfall/actors/pacer"
 	"footfall/actors/telemetry"
@@ -50,6 +51,9 @@ type Config struct {
 	// Meaning describes the values of a model version, for metrics; it may be nil.
 	Meaning func(model, version string) telemetry.Meaning
 
+	// Features returns the expression features that the scorer needs in each row; it may be nil.
+	Features func() *expression.Features
+
 	// ReadErr returns why the log of a shard is not being read, for [Status]; it may be nil.
 	ReadErr func(shard int) error
 
@@ -78,6 +82,9 @@ const (
 )
 
 func (c Config) withDefaults() Config {
+	if c.Features == nil {
+		c.Features = func() *expression.Features { return nil }
+	}
 	if c.MemoryBudget == 0 {
 		c.MemoryBudget = defaultMemoryBudget
 	}

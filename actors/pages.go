@@ -63,6 +63,27 @@ func (s *shard) history(id string, rec behavior.Record) behavior.History {
 	return behavior.History{Record: rec, Pages: s.readPages.of(s, id)}
 }
 
+// maxFetchedPages is the number of pages from which fetchPages takes no further customer.
+const maxFetchedPages = 256
+
+// fetchPages reads the pages of the first customers of a list that are not resident, so that
+// [shard.history] does not wait for the store once per customer. It returns how many customers it
+// covers: at least one. The caller must clear readPages.Scanned before the shard folds again.
+func (s *shard) fetchPages(customers []residents.Queued) (covered int) {
+	var ids []string
+	for ; covered < len(customers) && len(ids) < maxFetchedPages; covered++ {
+		c := s.residents.At(customers[covered].Slot)
+		from := s.readPages.of(s, bytesString(c.ID()))
+		for n := range c.Record().OrderPages {
+			if _, ok := from.resident(n); !ok {
+				ids = append(ids, behavior.PageID(from.Customer, n))
+			}
+		}
+	}
+	s.readPages.Fetch(ids)
+	return covered
+}
+
 // AskWithOrders is [Host.Ask], but also returns the pages of the customer's order history.
 func (h *Host) AskWithOrders(ctx context.Context, customerID string) (a *Answer, err error) {
 	s := h.shardOf(customerID)

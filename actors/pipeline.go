@@ -9,6 +9,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"footfall/actors/audiences/expression"
 	"footfall/actors/fold"
 	"footfall/actors/residents"
 	"footfall/behavior"
@@ -53,6 +54,7 @@ type pipeline struct {
 	// cancelled has the slots whose customer was removed while it was being scored.
 	cancelled map[uint32]bool
 	snapshot  behavior.Snapshot // reused for each customer
+	facts     expression.Facts  // likewise
 }
 
 // scoringQueue has customers to score. Entries whose flags do not match the queue are skipped.
@@ -332,11 +334,14 @@ func (p *pipeline) addJob(q *scoringQueue, maxRows int) {
 	p.unsent++
 	q.jobs++
 	job.times = make([]int64, n)
+	features := s.host.cfg.Features()
+	width := featureCount + len(features.List())
 	job.request = messages.ScoreRequest{
-		Rows:      n,
-		Features:  make([]float32, n*featureCount),
-		Sequences: make([]float32, n*sequenceCount),
-		Customers: make([]uint64, n),
+		Rows:        n,
+		Features:    make([]float32, n*width),
+		Expressions: features.List(),
+		Sequences:   make([]float32, n*sequenceCount),
+		Customers:   make([]uint64, n),
 		Reply: func(r messages.ScoreReply) {
 			s.host.bulkRows.Release(job.permitted)
 			s.send(scoresComputed{job: job, reply: &r})
@@ -352,8 +357,43 @@ func (p *pipeline) addJob(q *scoringQueue, maxRows int) {
 		rec := cell.Record()
 		job.times[i] = s.fold.AsOf(rec.LastEvent(), now.UnixMilli())
 		p.snapshot.Load(rec, job.times[i], s.fold.Calendar)
-		p.snapshot.Row(job.request.Features[i*featureCount:], job.request.Sequences[i*sequenceCount:])
+		p.snapshot.Row(job.request.Features[i*width:], job.request.Sequences[i*sequenceCount:])
 	}
+	if features != nil {
+		p.evaluateFeatures(job, features)
+	}
+}
+
+// evaluateFeatures fills in the expression features of a request.
+func (p *pipeline) evaluateFeatures(job *scoringJob, features *expression.Features) {
+	s, width := p.shard, featureCount+len(features.List())
+	defer func() { s.readPages.Scanned = nil }()
+	for i, fetched := 0, 0; i < len(job.customers); i++ {
+		if i == fetched && features.ReadsOrders() {
+			fetched += s.fetchPages(job.customers[i:])
+		}
+		cell := s.residents.At(job.customers[i].Slot)
+		source := expression.Source{History: s.history(bytesString(cell.ID()), cell.Record()), Calendar: s.fold.Calendar, At: job.times[i], Catalogue: s.host.Catalogue()}
+		features.Evaluate(job.request.Features[i*width+featureCount:], &p.facts, &source)
+	}
+}
+
+// lacksFeatures reports whether a model has begun to read an expression feature since a request was
+// built, and so may not have scored it.
+func (p *pipeline) lacksFeatures(job *scoringJob) bool {
+	return slices.ContainsFunc(p.shard.host.cfg.Features().List(), func(e messages.FeatureExpression) bool {
+		return !slices.Contains(job.request.Expressions, e)
+	})
+}
+
+// requeue queues the customers of a request again.
+func (p *pipeline) requeue(job *scoringJob) {
+	for _, one := range job.customers {
+		if !p.finishScoring(one.Slot, job) {
+			p.enqueue(one.Slot, p.shard.residents.At(one.Slot), job.queue == &p.live)
+		}
+	}
+	job.queue.swept = job.queue.Pushed()
 }
 
 // advanceSweep queues customers of the sweep until the bulk queue fills a request.
@@ -384,17 +424,16 @@ func (p *pipeline) onScored(job *scoringJob, reply *messages.ScoreReply) {
 	}
 	p.jobs = slices.DeleteFunc(p.jobs, func(other *scoringJob) bool { return other == job })
 	job.queue.jobs--
+	if p.lacksFeatures(job) {
+		p.requeue(job)
+		return
+	}
 	now, live := s.host.cfg.Now(), job.queue == &p.live
 	s.report("customers cannot be scored", reply.Err)
 	if reply.Err != nil {
 		s.logger.Warn("scoring failed; retrying", "rows", job.request.Rows, "error", reply.Err)
 		p.retryAt = now.Add(time.Second)
-		for _, one := range job.customers {
-			if !p.finishScoring(one.Slot, job) {
-				p.enqueue(one.Slot, s.residents.At(one.Slot), live)
-			}
-		}
-		job.queue.swept = job.queue.Pushed()
+		p.requeue(job)
 		return
 	}
 	p.retryAt = time.Time{}

@@ -239,6 +239,25 @@ func (h History) Past() *Past {
 	return p
 }
 
+// Until returns a copy of the history without the events dated after a time in Unix milliseconds.
+// Attributes and consents keep their current values, because a record has no earlier ones. The copy
+// points into the history.
+func (h History) Until(until int64, cal *Calendar) History {
+	past := h.Past()
+	past.Advance(until, cal)
+	p, all := decoded(past.Record), decoded(h.Record)
+	defer p.release()
+	defer all.release()
+	p.touches = slices.DeleteFunc(append(p.touches[:0], all.touches...), func(t touch) bool { return t.at.time() > until })
+	for i, notes := range all.notes {
+		p.notes[i] = slices.DeleteFunc(append(p.notes[i][:0], notes...), func(n note) bool { return n.at.time() > until })
+	}
+	p.activity, p.attributes, p.consents = all.activity, append(p.attributes, all.attributes...), append(p.consents, all.consents...)
+	p.changes = append(p.changes[:0], all.changes...)
+	p.arrived(cal.Day(until))
+	return History{Record: slices.Clone(p.encode()), Pages: past.Pages}
+}
+
 // Advance applies the events up to a time in Unix milliseconds.
 func (p *Past) Advance(until int64, cal *Calendar) {
 	var ev Event

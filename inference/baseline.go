@@ -1,10 +1,6 @@
 package inference
 
-import (
-	"fmt"
-
-	"footfall/behavior"
-)
+import "fmt"
 
 // The columns that distinguish the days of a sequence. In the baseline, each day is one gap older
 // than the next, up to maxAgeDays.
@@ -55,18 +51,19 @@ func (b Bins) median() float32 {
 // shopping day, one gap apart, the newest last.
 func (c *Contract) baseline(in Input) ([]float32, error) {
 	row := make([]float32, Width(in.Name))
-	columns := len(in.Features)
-	newest := row[len(row)-columns:]
 	if in.Name == Features {
+		row = append(row, make([]float32, len(c.Expressions))...)
 		for _, feature := range in.Features {
 			v, ok := c.BaselineOf(feature)
 			if !ok {
 				return nil, &BaselineError{c.Name, c.VersionString(), feature}
 			}
-			row[behavior.FeatureIndex(feature)] = v
+			row[c.Expressions.column(feature)] = v
 		}
 		return row, nil
 	}
+	columns := len(in.Features)
+	newest := row[len(row)-columns:]
 	var age, gap float32
 	ageAt := -1
 	for i, feature := range in.Features {

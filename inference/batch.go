@@ -3,6 +3,7 @@ package inference
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -141,24 +142,17 @@ func (b *batch) diagnoseFailure() *messages.DeviceError {
 
 // countInputs adds the rows to the metrics of model inputs. Rows for all models are read once.
 func (b *batch) countInputs() {
-	if len(b.set.inputs) == 0 || b.weight == 0 {
+	if b.weight == 0 {
 		return
 	}
-	forAll := func(r *messages.ScoreRequest) bool { return r.Model == "" && !r.Synthetic }
-	b.eachPart(forAll, nil, func(in Batch, _ int) {
+	for _, r := range b.requests {
+		isScored := func(v *loadedVersion) bool { return b.set.isRequested(r, v) && v.missingInput(r) == nil }
+		if r.Synthetic || r.Model != "" && !slices.ContainsFunc(b.set.versions, isScored) {
+			continue
+		}
 		for i := range b.set.inputs {
-			b.set.inputs[i].count(in, "", b.weight)
+			b.set.inputs[i].count(r, b.weight)
 		}
-	})
-	for _, v := range b.set.versions {
-		forOne := func(r *messages.ScoreRequest) bool {
-			return r.Model != "" && !r.Synthetic && b.set.isRequested(r, v) && v.missingInput(r) == nil
-		}
-		b.eachPart(forOne, nil, func(in Batch, _ int) {
-			for i := range b.set.inputs {
-				b.set.inputs[i].count(in, v.contract.Name, b.weight)
-			}
-		})
 	}
 }
 
@@ -213,8 +207,8 @@ func (b *batch) answer(deviceErr *messages.DeviceError) {
 
 // eachPart calls f with the rows of the selected requests in order, at most MaxRows at a time: one
 // part, unless a single request is larger. first is the number of rows in earlier parts. The rows
-// have the features that a model reads; without a picker they have all.
-func (b *batch) eachPart(selected func(*messages.ScoreRequest) bool, features Picker, f func(in Batch, first int)) {
+// have the features that a model reads; without a picker they have none.
+func (b *batch) eachPart(selected func(*messages.ScoreRequest) bool, features *Picker, f func(in Batch, first int)) {
 	p := parts{batch: b, features: features, f: f}
 	for _, r := range b.requests {
 		if !selected(r) {
@@ -233,7 +227,7 @@ func (b *batch) eachPart(selected func(*messages.ScoreRequest) bool, features Pi
 // the end.
 type parts struct {
 	batch    *batch
-	features Picker
+	features *Picker
 	f        func(in Batch, first int)
 	first    int
 }
@@ -244,14 +238,9 @@ func (p *parts) room() int { return p.batch.device.MaxRows - p.batch.input.Rows 
 // add adds rows that fit.
 func (p *parts) add(r *messages.ScoreRequest, from, to int) {
 	in := &p.batch.input
-	if len(r.Features) > 0 {
-		n := Width(Features)
-		rows := r.Features[from*n : to*n]
-		if p.features != nil {
-			picked := p.features.Pick(p.batch.picked, rows)
-			rows, p.batch.picked = picked[len(p.batch.picked):], picked
-		}
-		in.Features = append(in.Features, rows)
+	if len(r.Features) > 0 && p.features != nil {
+		picked := p.features.Pick(p.batch.picked, r, from, to)
+		in.Features, p.batch.picked = append(in.Features, picked[len(p.batch.picked):]), picked
 	}
 	if len(r.Sequences) > 0 {
 		n := Width(Sequence)

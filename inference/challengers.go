@@ -86,7 +86,7 @@ func (b *batch) runChallengers(shadows bool) {
 }
 
 // eachChallengedPart calls f with the chosen rows in order, at most MaxRows at a time.
-func (b *batch) eachChallengedPart(chosen *challengedRows, features Picker, f func(in Batch, first int)) {
+func (b *batch) eachChallengedPart(chosen *challengedRows, features *Picker, f func(in Batch, first int)) {
 	p := parts{batch: b, features: features, f: f}
 	for i, rows := range chosen.rows {
 		for len(rows) > 0 {

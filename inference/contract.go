@@ -37,6 +37,8 @@ type Contract struct {
 	// Signature is the signature of the SavedModel to run.
 	Signature string  `yaml:"signature"`
 	Inputs    []Input `yaml:"inputs"`
+	// Expressions defines the features of Inputs that are not built in.
+	Expressions ExpressionFeatures `yaml:"expressions"`
 	// Outputs has one element.
 	Outputs []Output `yaml:"outputs"`
 	// Segments is set if the output is a segment.
@@ -146,7 +148,7 @@ type FieldError struct {
 	Reason string
 }
 
-func (f FieldError) String() string {
+func (f FieldError) Error() string {
 	s := f.Reason
 	if f.Key != "" {
 		s = f.Key + ": " + s
@@ -163,7 +165,7 @@ type ContractError struct{ Fields []FieldError }
 func (e *ContractError) Error() string {
 	lines := make([]string, len(e.Fields))
 	for i, f := range e.Fields {
-		lines[i] = f.String()
+		lines[i] = f.Error()
 	}
 	return "model.yaml: " + strings.Join(lines, "; ")
 }

@@ -136,7 +136,7 @@ func TestContractErrors(t *testing.T) {
 			have := make([]string, len(invalid.Fields))
 			for i, f := range invalid.Fields {
 				f.Line = 0
-				have[i] = f.String()
+				have[i] = f.Error()
 			}
 			require.Len(t, have, len(test.want), "%q", have)
 			for i := range have {

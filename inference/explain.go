@@ -71,8 +71,8 @@ func players(c *Contract) []player {
 		}
 		for i, name := range in.Features {
 			if in.Name == Features {
-				column := behavior.FeatureIndex(name)
-				if len(in.Features) > maxFeatures {
+				column := c.Expressions.column(name)
+				if len(in.Features) > maxFeatures && column < len(behavior.FeatureTable) {
 					name = behavior.FeatureTable[column].Group
 				}
 				add(name, column)
@@ -89,8 +89,8 @@ func players(c *Contract) []player {
 	return all
 }
 
-// Explain explains the score of one customer, given the customer's rows. score runs the contract's
-// version: [CallScorer.Score].
+// Explain explains the score of one customer, given the customer's [Contract.OwnRow] and sequence.
+// score runs the contract's version: [CallScorer.Score].
 //
 // Errors: [*ExplainError], [*BaselineError], and the errors of score.
 func Explain(ctx context.Context, c *Contract, features, sequence []float32, score func(context.Context, messages.ScoreRequest) (messages.ModelScores, error)) (*Explanation, error) {
@@ -130,7 +130,7 @@ func Explain(ctx context.Context, c *Contract, features, sequence []float32, sco
 		rows[input] = coalitions(base, customer[input], input, active)
 	}
 	scores, err := score(ctx, messages.ScoreRequest{
-		Rows: 1 << len(active), Features: rows[Features], Sequences: rows[Sequence],
+		Rows: 1 << len(active), Features: rows[Features], Expressions: c.Expressions.Keys(), Sequences: rows[Sequence],
 		Model: c.Name, Version: c.VersionString(), Synthetic: true,
 	})
 	if err != nil {

@@ -7,15 +7,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"footfall/behavior"
+	"footfall/messages"
 )
 
 // inputCounter counts the values of one column of an input by the bins of the training data. Models
 // that were trained on the same rows have the same edges and share one.
 type inputCounter struct {
 	input string
-	// width is the number of values in a row, column the one to count.
-	width, column int
-	edges         []float32
+	// column is the index of the values in a row, unless they are those of expression.
+	column     int
+	expression messages.FeatureExpression
+	edges      []float32
 	// keys are the edges as ordered integers, padded with the largest.
 	keys [maxEdges + 1]int32
 	// counters are by model, in the order of models, then by bin.
@@ -33,18 +35,21 @@ func newInputCounters(versions []*loadedVersion, m *Metrics) []inputCounter {
 				if column < 0 {
 					continue
 				}
-				width := Width(in.Name)
+				var expression messages.FeatureExpression
 				if in.Name == Sequence {
-					column += width - len(in.Features) // the newest day is the last one
-				} else {
+					column += Width(Sequence) - len(in.Features) // the newest day is the last one
+				} else if f := v.contract.Expressions.Find(b.Feature); f != nil {
+					column, expression = -1, f.Key()
+				} else if in.Name == Features {
 					column = behavior.FeatureIndex(b.Feature)
 				}
 				i := slices.IndexFunc(all, func(c inputCounter) bool {
-					return c.input == in.Name && c.column == column && slices.Equal(c.edges, b.Edges)
+					return c.input == in.Name && c.column == column && c.expression == expression && slices.Equal(c.edges, b.Edges)
 				})
 				if i < 0 {
-					all = append(all, newInputCounter(in.Name, width, column, b.Edges))
+					all = append(all, newInputCounter(in.Name, column, b.Edges))
 					i = len(all) - 1
+					all[i].expression = expression
 				}
 				all[i].models = append(all[i].models, v.contract.Name)
 				all[i].counters = append(all[i].counters, m.inputs(v.contract.Name, b))
@@ -55,8 +60,8 @@ func newInputCounters(versions []*loadedVersion, m *Metrics) []inputCounter {
 	return all
 }
 
-func newInputCounter(input string, width, column int, edges []float32) inputCounter {
-	c := inputCounter{input: input, width: width, column: column, edges: edges}
+func newInputCounter(input string, column int, edges []float32) inputCounter {
+	c := inputCounter{input: input, column: column, edges: edges}
 	for i := range c.keys {
 		c.keys[i] = math.MaxInt32
 	}
@@ -72,17 +77,19 @@ func key(v float32) int32 {
 	return b ^ b>>31&math.MaxInt32
 }
 
-// count adds the rows, each weight times, to the counters of one model, or of all models if model
-// is empty.
-func (c *inputCounter) count(b Batch, model string, weight int) {
-	if model != "" && !slices.Contains(c.models, model) {
+// count adds the rows of a request, each weight times, to the counters of the models that it asks for.
+func (c *inputCounter) count(r *messages.ScoreRequest, weight int) {
+	model, column, width := r.Model, c.column, RowWidth(r, c.input)
+	if i := slices.Index(r.Expressions, c.expression); i >= 0 {
+		column = Width(Features) + i
+	}
+	if column < 0 || model != "" && !slices.Contains(c.models, model) {
 		return
 	}
 	var bins [maxEdges + 1]int
-	for _, piece := range b.Input(c.input) {
-		for i := c.column; i < len(piece); i += c.width {
-			bins[c.bin(piece[i])] += weight
-		}
+	_, values := matrixOf(r, c.input)
+	for i := column; i < len(values); i += width {
+		bins[c.bin(values[i])] += weight
 	}
 	for i, n := range bins[:len(c.edges)+1] {
 		if n == 0 {

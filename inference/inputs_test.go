@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"footfall/messages"
 )
 
 // The binary search finds the same bin as a linear search.
@@ -22,7 +24,7 @@ func TestBin(t *testing.T) {
 		number := rapid.OneOf(rapid.SampledFrom(special), rapid.Float32(), rapid.Float32Range(-3, 3))
 		edges := rapid.SliceOfNDistinct(number.Filter(func(v float32) bool { return v == v }), 0, maxEdges, func(v float32) float32 { return v + 0 }).Draw(t, "edges")
 		slices.Sort(edges)
-		counter := newInputCounter(Features, 1, 0, edges)
+		counter := newInputCounter(Features, 0, edges)
 		for _, v := range append(rapid.SliceOf(number).Draw(t, "values"), append(special, edges...)...) {
 			want := 0
 			for want < len(edges) && edges[want] < v {
@@ -63,17 +65,17 @@ func TestInputsAreSampled(t *testing.T) {
 
 func BenchmarkInputCounter(b *testing.B) {
 	edges := []float32{.4, 1.2, 2.2, 3.3, 5.3, 7.6, 12.3, 20.5, 42.1}
-	counter := newInputCounter(Features, 10, 3, edges)
+	counter := newInputCounter(Features, 3, edges)
 	// More rows than the branch predictor can learn.
 	const rows = 400_000
-	values := make([]float32, 10*rows)
+	values := make([]float32, Width(Features)*rows)
 	rnd := rand.New(rand.NewPCG(1, 1))
 	for i := range values {
 		values[i] = float32(rnd.ExpFloat64() * 8)
 	}
-	in := Batch{Rows: rows, Features: [][]float32{values}}
+	in := &messages.ScoreRequest{Rows: rows, Features: values}
 	for b.Loop() {
-		counter.count(in, "", 1)
+		counter.count(in, 1)
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/rows, "ns/value")
 }

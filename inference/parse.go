@@ -61,9 +61,7 @@ func ParseContract(text []byte) (*Contract, error) {
 		return nil, yamlError(err)
 	}
 	v := validator{nodes: map[string]*yaml.Node{}}
-	if violation, ok := errors.AsType[*jsonschema.ValidationError](schemaAt(schemaURL).Validate(v.toJSON("", root))); ok {
-		v.addViolations(violation)
-	}
+	v.checkSchema(schemaURL, "", root)
 	if err := v.err(); err != nil {
 		return nil, err
 	}
@@ -182,16 +180,22 @@ func (v *validator) toJSON(key string, n *yaml.Node) any {
 	}
 }
 
-// addViolations records the leaves of a tree of schema violations. The remedy is the description of
-// the violated schema.
-func (v *validator) addViolations(e *jsonschema.ValidationError) {
+// checkSchema reports where the value of a key violates the part of the schema at a URL.
+func (v *validator) checkSchema(url, key string, n *yaml.Node) {
+	if violation, ok := errors.AsType[*jsonschema.ValidationError](schemaAt(url).Validate(v.toJSON(key, n))); ok {
+		v.addViolations(key, violation)
+	}
+}
+
+// addViolations records the leaves of a tree of schema violations below a key. The remedy is the
+// description of the violated schema.
+func (v *validator) addViolations(key string, e *jsonschema.ValidationError) {
 	for _, cause := range e.Causes {
-		v.addViolations(cause)
+		v.addViolations(key, cause)
 	}
 	if len(e.Causes) > 0 {
 		return
 	}
-	key := ""
 	for _, token := range e.InstanceLocation {
 		if n := v.nodes[key]; n != nil && n.Kind == yaml.SequenceNode {
 			key += "[" + token + "]"
@@ -239,6 +243,12 @@ func (v *validator) checkContract(c *Contract) {
 		v.checkBins("bins."+b.Feature, b)
 		if !slices.Contains(features, b.Feature) {
 			v.add("bins."+b.Feature, "no input has this feature")
+		}
+	}
+	v.checkExpressions("expressions", c.Expressions)
+	for i := range c.Expressions {
+		if name := c.Expressions[i].Name; !slices.Contains(features, name) {
+			v.add("expressions."+name, "no input has this feature")
 		}
 	}
 	for feature := range c.Baseline {

@@ -18,7 +18,7 @@ func checkRequest(r *messages.ScoreRequest, maxRows int) error {
 	}
 	for _, input := range []string{Features, Sequence} {
 		name, have := matrixOf(r, input)
-		if want := r.Rows * Width(input); len(have) != want && (len(have) > 0 || r.Model == "") {
+		if want := r.Rows * RowWidth(r, input); len(have) != want && (len(have) > 0 || r.Model == "") {
 			return &RequestError{Field: name, Reason: fmt.Sprintf("has %d values, where %d rows have %d", len(have), r.Rows, want)}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"footfall/behavior"
+	"footfall/messages"
 )
 
 // SequenceDays is the number of shopping days in a sequence.
@@ -19,12 +20,20 @@ func Columns(input string) []string {
 	return behavior.FeatureNames
 }
 
-// Width returns the number of values of an input in a row of a customer.
+// Width returns the number of values of an input in a row of a customer, without expression features.
 func Width(input string) int {
 	if input == Sequence {
 		return SequenceDays * len(behavior.SequenceNames)
 	}
 	return len(behavior.FeatureTable)
+}
+
+// RowWidth returns the number of values of an input in a row of a request.
+func RowWidth(r *messages.ScoreRequest, input string) int {
+	if input == Features {
+		return Width(input) + len(r.Expressions)
+	}
+	return Width(input)
 }
 
 // Width returns the number of values per row that the model reads.
@@ -36,45 +45,96 @@ func (in *Input) Width() int {
 	return n
 }
 
-// Picker copies the features that a model reads from customer rows. It lists their column indexes.
-type Picker []int
+// Picker copies the features that a model reads from customer rows.
+type Picker struct {
+	// columns are the indexes of the features in a row with exactly the model's expressions.
+	columns     []int
+	expressions []messages.FeatureExpression
+}
 
-// NewPicker returns the picker for some features, or an error that names the one that rows do not
-// have.
-func NewPicker(features []string) (Picker, error) {
-	p := make(Picker, len(features))
+// NewPicker returns the picker for some features, or an error that names one that is neither built
+// in nor defined.
+func NewPicker(features []string, defined ExpressionFeatures) (*Picker, error) {
+	p := &Picker{columns: make([]int, len(features)), expressions: defined.Keys()}
 	for i, name := range features {
-		if p[i] = behavior.FeatureIndex(name); p[i] < 0 {
-			return nil, fmt.Errorf("%q is not a feature of this version: docs/reference/models.md lists them", name)
+		if p.columns[i] = defined.column(name); p.columns[i] < 0 {
+			return nil, fmt.Errorf("%q is not a feature of this version: docs/reference/models.md lists them, and the key expressions defines others", name)
 		}
 	}
 	return p, nil
 }
 
-// Pick appends the features of whole rows.
-func (p Picker) Pick(to, rows []float32) []float32 {
-	const width = len(behavior.FeatureTable)
-	at := len(to)
-	to = slices.Grow(to, len(rows)/width*len(p))[:at+len(rows)/width*len(p)]
-	for ; len(rows) >= width; rows = rows[width:] {
-		row, own := rows[:width], to[at:at+len(p)]
-		for i, column := range p {
+// column returns the index of a feature in a row with exactly these expressions, -1 for an unknown
+// name.
+func (list ExpressionFeatures) column(name string) int {
+	if i := list.index(name); i >= 0 {
+		return Width(Features) + i
+	}
+	return behavior.FeatureIndex(name)
+}
+
+// Len returns the number of features.
+func (p *Picker) Len() int { return len(p.columns) }
+
+// Expressions returns the expression features that rows need. The caller must not change them.
+func (p *Picker) Expressions() []messages.FeatureExpression { return p.expressions }
+
+// Check returns a [*RequestError] if a request lacks an expression feature, as it does if it was
+// built before the model began to serve.
+func (p *Picker) Check(r *messages.ScoreRequest) error {
+	for _, e := range p.expressions {
+		if !slices.Contains(r.Expressions, e) {
+			return &RequestError{Field: Features, Reason: fmt.Sprintf("lacks the expression %.80q", e.Text)}
+		}
+	}
+	return nil
+}
+
+// Pick appends the features of the rows [first, end) of a request that has passed Check.
+func (p *Picker) Pick(to []float32, r *messages.ScoreRequest, first, end int) []float32 {
+	columns, width := p.columns, RowWidth(r, Features)
+	if len(p.expressions) > 0 {
+		columns = slices.Clone(columns)
+		for i, column := range columns {
+			if own := column - Width(Features); own >= 0 {
+				columns[i] = Width(Features) + slices.Index(r.Expressions, p.expressions[own])
+			}
+		}
+	}
+	at, n := len(to), (end-first)*len(columns)
+	to = slices.Grow(to, n)[:at+n]
+	for rows := r.Features[first*width : end*width]; len(rows) > 0; rows = rows[width:] {
+		row, own := rows[:width], to[at:at+len(columns)]
+		for i, column := range columns {
 			own[i] = row[column]
 		}
-		at += len(p)
+		at += len(columns)
 	}
 	return to
 }
 
-// Place is the inverse of Pick: it expands a model's features to full customer rows, with 0 for the
-// other features.
-func (p Picker) Place(values []float32) []float32 {
-	const width = len(behavior.FeatureTable)
-	rows := make([]float32, len(values)/len(p)*width)
+// Place is the inverse of Pick: it expands a model's features to the full customer rows of a request,
+// with 0 for the other features.
+func (p *Picker) Place(r *messages.ScoreRequest, values []float32) {
+	r.Expressions = p.expressions
+	n, width := len(p.columns), RowWidth(r, Features)
+	r.Features = make([]float32, len(values)/n*width)
 	for i, v := range values {
-		rows[i/len(p)*width+p[i%len(p)]] = v
+		r.Features[i/n*width+p.columns[i%n]] = v
 	}
-	return rows
+}
+
+// OwnRow returns the features of a request's first row with exactly the contract's expressions, as
+// [Explain] takes them. The error is that of [Picker.Check].
+func (c *Contract) OwnRow(r *messages.ScoreRequest) ([]float32, error) {
+	p := &Picker{expressions: c.Expressions.Keys()}
+	for column := range Width(Features) + len(p.expressions) {
+		p.columns = append(p.columns, column)
+	}
+	if err := p.Check(r); err != nil {
+		return nil, err
+	}
+	return p.Pick(nil, r, 0, 1), nil
 }
 
 // Check validates a contract against its path in the models directory and against the available
@@ -107,7 +167,7 @@ func (c *Contract) checkInputs() (errs []FieldError) {
 			if in.Name == Sequence && name != columns[j] {
 				reason = fmt.Sprintf("is %q, but column %d of a sequence is %q", name, j, columns[j])
 			} else if in.Name == Features {
-				if _, err := NewPicker(in.Features[j : j+1]); err != nil {
+				if _, err := NewPicker(in.Features[j:j+1], c.Expressions); err != nil {
 					reason = err.Error()
 				}
 			}

@@ -57,14 +57,15 @@ func TestModelsNameTheirFeatures(t *testing.T) {
 
 // The rows of a client, which have a model's own features, become rows of customers and back.
 func TestPicker(t *testing.T) {
-	p, err := NewPicker([]string{"redemptions", "recency_days", "log_away"})
+	p, err := NewPicker([]string{"redemptions", "recency_days", "log_away"}, nil)
 	require.NoError(t, err)
 	own := []float32{1, 2, 3, 4, 5, 6}
-	rows := p.Place(own)
-	require.Len(t, rows, 2*Width(Features))
-	require.Equal(t, float32(2), rows[behavior.RecencyDays])
-	require.Equal(t, append([]float32{9}, own...), p.Pick([]float32{9}, rows))
-	_, err = NewPicker([]string{"recency_days", "height"})
+	var r messages.ScoreRequest
+	p.Place(&r, own)
+	require.Len(t, r.Features, 2*Width(Features))
+	require.Equal(t, float32(2), r.Features[behavior.RecencyDays])
+	require.Equal(t, append([]float32{9}, own...), p.Pick([]float32{9}, &r, 0, 2))
+	_, err = NewPicker([]string{"recency_days", "height"}, nil)
 	require.ErrorContains(t, err, `"height" is not a feature of this version`)
 }
 

@@ -95,7 +95,7 @@ type loadedVersion struct {
 	version  string
 	session  Session
 	// features picks the features that the model reads; nil if it reads none.
-	features Picker
+	features *Picker
 	// setServing tells the runner whether the version serves: see [BackgroundLoader].
 	setServing func(bool)
 	device     *Device
@@ -116,7 +116,7 @@ func newLoadedVersion(c *Contract, session Session, d *Device) *loadedVersion {
 	v := &loadedVersion{contract: c, version: c.VersionString(), session: session, device: d, rows: d.stats.rows(c)}
 	for _, in := range c.Inputs {
 		if in.Name == Features {
-			v.features, _ = NewPicker(in.Features) // Check has found all of them
+			v.features, _ = NewPicker(in.Features, c.Expressions) // Check has found all of them
 		}
 	}
 	if c.Outputs[0].Kind == SegmentID {
@@ -245,12 +245,15 @@ func (v *loadedVersion) checkComparable(other *loadedVersion) error {
 	return nil
 }
 
-// missingInput reports a matrix that the version reads and the request does not have.
+// missingInput reports a matrix or a feature that the version reads and the request does not have.
 func (v *loadedVersion) missingInput(r *messages.ScoreRequest) error {
 	for _, in := range v.contract.Inputs {
 		if field, have := matrixOf(r, in.Name); len(have) == 0 {
 			return &RequestError{Field: field, Reason: fmt.Sprintf("is empty, but %s %s reads it", v.contract.Name, v.version)}
 		}
+	}
+	if v.features != nil {
+		return v.features.Check(r)
 	}
 	return nil
 }

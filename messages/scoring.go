@@ -14,8 +14,11 @@ import (
 type ScoreRequest struct {
 	Rows int
 	// Features has all features of Rows customers, row by row, in the order of
-	// behavior.FeatureTable. Each model picks its own.
+	// behavior.FeatureTable and then of Expressions. Each model picks its own.
 	Features []float32
+	// Expressions identifies the last columns of Features. It is empty unless a model reads
+	// expression features.
+	Expressions []FeatureExpression
 	// Sequences has Rows × 10 × 5 values, as behavior.Sequence orders them.
 	Sequences []float32
 	// Customers has a [CustomerHash] for each row; without it no canary and no shadow scores the
@@ -34,6 +37,15 @@ type ScoreRequest struct {
 	Deadline time.Time
 	// Reply is called exactly once, from any goroutine, and must not block.
 	Reply func(ScoreReply)
+}
+
+// FeatureExpression identifies a feature that a user has defined. It has no name, because two model
+// versions may define one name differently.
+type FeatureExpression struct {
+	// Text is the expression.
+	Text string
+	// Missing replaces a missing result.
+	Missing float32
 }
 
 // ScoreReply has the scores of every model that could score the rows. If all models failed, Err

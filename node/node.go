@@ -200,6 +200,7 @@ func New(o Options) (_ *Node, err error) {
 		Metrics:            shardMetrics,
 		Health:             &n.health,
 		Meaning:            n.meaning,
+		Features:           n.scoring.Features, // only called with a scorer
 		ReadErr:            n.readErr,
 		Tracer:             n.tracing.Tracer(),
 	}, n.storage.Log, n.storage.Store, scorer)

@@ -2,7 +2,10 @@ package fold
 
 import (
 	"iter"
+	"strings"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"footfall/behavior"
 	"footfall/messages"
@@ -18,6 +21,11 @@ type memoryReplay struct {
 	Replay
 	relays   []*footfallv1.Relay
 	fieldErr *messages.FieldError
+	// journal is nil unless [Memory.KeepJournal] was called. current is the event that is being
+	// folded, if the journal gets it.
+	journal Journal
+	keep    func(*footfallv1.Event) bool
+	current *footfallv1.Event
 }
 
 // NewMemory returns a fold without customers.
@@ -27,10 +35,24 @@ func NewMemory(loc *time.Location, currency string) (*Memory, error) {
 	return m, m.applyControl(&footfallv1.Control{Kind: &footfallv1.Control_Epoch{Epoch: &footfallv1.EpochBegin{Rules: DefaultRules(loc)}}})
 }
 
+// KeepJournal returns a journal that receives the events for which keep is true, and those that
+// revise them. customNames are the names of the custom events among them. The events must not change
+// after Apply. It must be called before the first event.
+func (m *Memory) KeepJournal(customNames []string, keep func(*footfallv1.Event) bool) (Journal, error) {
+	rules := proto.CloneOf(m.replay.Fold.rules)
+	rules.CustomNames = customNames
+	m.replay.journal, m.replay.keep = Journal{}, keep
+	return m.replay.journal, m.replay.Fold.SetRules(rules)
+}
+
 // Apply folds an event. The error is a *messages.FieldError if a node would make the event a dead
-// letter. It ignores custom events, whose names only a log's rules know.
+// letter. It ignores custom events, whose names only a log's rules know, unless the journal keeps
+// them.
 func (m *Memory) Apply(ev *footfallv1.Event) error {
-	if ev.GetCustom() != nil {
+	if m.replay.journal != nil && (m.replay.keep(ev) || Revises(ev)) {
+		m.replay.current = ev
+		defer func() { m.replay.current = nil }()
+	} else if ev.GetCustom() != nil {
 		return nil
 	}
 	body, err := ev.MarshalVT()
@@ -78,6 +100,12 @@ func (m *Memory) applyRecord(rec messages.Record) error {
 		return m.replay.fieldErr
 	}
 	return nil
+}
+
+func (m *memoryReplay) EventFolded(customer, _ string, r *Result) {
+	if m.current != nil {
+		m.journal.Add(strings.Clone(customer), JournalEntry{At: m.Fold.at, From: m.Fold.relay.GetFrom(), Outcome: r.Outcome.String(), Event: m.current})
+	}
 }
 
 func (m *memoryReplay) SendRelay(_ int, r *footfallv1.Relay) { m.relays = append(m.relays, r) }

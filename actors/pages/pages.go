@@ -54,12 +54,7 @@ func (p *Reader) Page(n int) behavior.Record {
 			ids = append(ids, behavior.PageID(p.Customer, n+len(ids)*behavior.PageStep))
 		}
 	}
-	ctx, cancel := context.WithTimeout(p.Context, timeout)
-	defer cancel()
-	values, err := p.Store.Get(ctx, p.Shard, p.Epoch, ids)
-	if err != nil {
-		panic(Error{fmt.Errorf("read the order history of %q: %w", p.Customer, err)})
-	}
+	values := p.get(ids)
 	if p.read == nil {
 		p.read = map[int]behavior.Record{}
 	}
@@ -67,6 +62,27 @@ func (p *Reader) Page(n int) behavior.Record {
 		p.read[n+i*behavior.PageStep] = parse(ids[i], value)
 	}
 	return p.read[n]
+}
+
+// Fetch reads pages of any customers in one call, and makes them the Scanned records. It sorts ids.
+func (p *Reader) Fetch(ids []string) {
+	if p.Scanned = nil; len(ids) == 0 {
+		return
+	}
+	slices.Sort(ids)
+	for i, value := range p.get(ids) {
+		p.Scanned = append(p.Scanned, messages.CustomerRecord{ID: ids[i], Value: value})
+	}
+}
+
+func (p *Reader) get(ids []string) [][]byte {
+	ctx, cancel := context.WithTimeout(p.Context, timeout)
+	defer cancel()
+	values, err := p.Store.Get(ctx, p.Shard, p.Epoch, ids)
+	if err != nil {
+		panic(Error{fmt.Errorf("read the order history of %q: %w", behavior.PageOwner(ids[0]), err)})
+	}
+	return values
 }
 
 func parse(id string, value []byte) behavior.Record {

@@ -78,9 +78,9 @@ func TestInferenceProtocolWithTritonClient(t *testing.T) {
 			if in.Name != inference.Features {
 				continue
 			}
-			p, err := inference.NewPicker(in.Features)
+			p, err := inference.NewPicker(in.Features, nil)
 			require.NoError(t, err)
-			question.Inputs[m.Model][in.Name] = slices.Collect(slices.Chunk(p.Pick(nil, matrix.Features), len(p)))
+			question.Inputs[m.Model][in.Name] = slices.Collect(slices.Chunk(p.Pick(nil, matrix, 0, matrix.Rows), p.Len()))
 		}
 	}
 	require.NotEmpty(t, want)

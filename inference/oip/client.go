@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"footfall/actors/audiences/expression"
 	"footfall/inference"
 	"footfall/messages"
 	pb "footfall/messages/inferencev2"
@@ -36,7 +38,7 @@ type Client struct {
 type metadata struct {
 	inputs []string
 	// features picks the features that the model reads.
-	features inference.Picker
+	features *inference.Picker
 	// version is the version that reads these features. Requests name it, because the next version
 	// may read other features.
 	version  string
@@ -82,8 +84,11 @@ func (c *Client) score(ctx context.Context, r messages.ScoreRequest) (messages.M
 	if err != nil {
 		return messages.ModelScores{}, err
 	}
+	if err := m.features.Check(&r); err != nil {
+		return messages.ModelScores{}, err
+	}
 	for _, in := range m.inputs {
-		if have, want := len(matrix(r, in)), r.Rows*inference.Width(in); have != want {
+		if have, want := len(matrix(r, in)), r.Rows*inference.RowWidth(&r, in); have != want {
 			return messages.ModelScores{}, &inference.RequestError{Field: in, Reason: fmt.Sprintf("has %d values, where %d rows have %d", have, r.Rows, want)}
 		}
 	}
@@ -119,7 +124,7 @@ func matrix(r messages.ScoreRequest, input string) []float32 {
 // shape returns the shape of an input.
 func (m *metadata) shape(input string, rows int) []int64 {
 	if input == inference.Features {
-		return []int64{int64(rows), int64(len(m.features))}
+		return []int64{int64(rows), int64(m.features.Len())}
 	}
 	return []int64{int64(rows), inference.SequenceDays, int64(len(inference.Columns(input)))}
 }
@@ -145,7 +150,11 @@ func (c *Client) model(ctx context.Context, name, version string) (*metadata, er
 			m.version = m.versions[0] // nodes name the one that serves first
 		}
 	}
-	if m.features, err = inference.NewPicker(features); err != nil {
+	defined, err := expressionsOf(features, meta.GetProperties())
+	if err != nil {
+		return nil, &ServerError{name, err.Error()}
+	}
+	if m.features, err = inference.NewPicker(features, defined); err != nil {
 		return nil, &ServerError{name, fmt.Sprintf("it reads %.80s", err)}
 	}
 	for _, in := range meta.GetInputs() {
@@ -172,6 +181,35 @@ func (c *Client) model(ctx context.Context, name, version string) (*metadata, er
 	return m, nil
 }
 
+// expressionsOf returns the expression features that the properties of a model define.
+func expressionsOf(features []string, properties map[string]string) (defined inference.ExpressionFeatures, err error) {
+	for _, name := range features {
+		text, ok := properties[expressionProperty+name]
+		if !ok {
+			continue
+		}
+		missing, err := strconv.ParseFloat(properties[missingProperty+name], 32)
+		if err != nil || math.IsNaN(missing) || math.IsInf(missing, 0) {
+			return nil, fmt.Errorf("its property %s%.80s is not a finite number", missingProperty, name)
+		}
+		if _, err := expression.Feature(text); err != nil {
+			return nil, fmt.Errorf("its property %s%.80s: %w", expressionProperty, name, err)
+		}
+		defined = append(defined, inference.ExpressionFeature{Name: name, Expression: text, Missing: float32(missing)})
+	}
+	return defined, nil
+}
+
+// expressions returns the expression features of a model, if its metadata are cached.
+func (c *Client) expressions(name, version string) []messages.FeatureExpression {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if m := c.models[[2]string{name, version}]; m != nil {
+		return m.features.Expressions()
+	}
+	return nil
+}
+
 // invalidate drops the metadata of a model after an error that suggests that they have changed.
 func (c *Client) invalidate(name, version string, err error) {
 	switch status.Code(err) {
@@ -188,10 +226,10 @@ func (c *Client) invalidate(name, version string, err error) {
 func (c *Client) request(m *metadata, r messages.ScoreRequest, version string, from, to int) *pb.ModelInferRequest {
 	q := &pb.ModelInferRequest{ModelName: r.Model, ModelVersion: version}
 	for _, in := range m.inputs {
-		w := inference.Width(in)
+		w := inference.RowWidth(&r, in)
 		values := matrix(r, in)[from*w : to*w]
 		if in == inference.Features {
-			values = m.features.Pick(nil, values)
+			values = m.features.Pick(nil, &r, from, to)
 		}
 		q.Inputs = append(q.Inputs, &pb.ModelInferRequest_InferInputTensor{Name: in, Datatype: fp32, Shape: m.shape(in, to-from)})
 		q.RawInputContents = append(q.RawInputContents, appendRaw(make([]byte, 0, 4*len(values)), values))

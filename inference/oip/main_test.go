@@ -126,11 +126,11 @@ func rows(model string, values ...float32) messages.ScoreRequest {
 
 // read returns the features that the models read, as clients send them.
 func read(rows []float32) []float32 {
-	p, err := inference.NewPicker(inference.Columns(inference.Features)[:10])
+	p, err := inference.NewPicker(inference.Columns(inference.Features)[:10], nil)
 	if err != nil {
 		panic(err)
 	}
-	return p.Pick(nil, rows)
+	return p.Pick(nil, &messages.ScoreRequest{Features: rows}, 0, len(rows)/inference.Width(inference.Features))
 }
 
 // served is a server with both transports.

@@ -123,7 +123,7 @@ func canaryRequest(q *messages.ScoreRequest, m Model) modelRequest {
 	c.Model, c.Version = m.Name, m.Canary
 	c.Features, c.Sequences, c.Rows = nil, nil, 0
 	hash := inference.ModelHash(m.Name)
-	features, sequence := inference.Width(inference.Features), inference.Width(inference.Sequence)
+	features, sequence := inference.RowWidth(q, inference.Features), inference.Width(inference.Sequence)
 	for row, customer := range q.Customers {
 		if !inference.Chosen(customer, hash, m.Share) {
 			continue

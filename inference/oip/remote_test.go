@@ -309,3 +309,39 @@ func TestRemotesThatDoNotServe(t *testing.T) {
 		return reply.Err == nil && len(reply.Models) == 1 && reply.Models[0].Model == "lstm"
 	}, 30*time.Second, time.Millisecond)
 }
+
+// A node without devices learns from a server's metadata which expression features rows need. The
+// champion and its canary may define one name differently.
+func TestRemoteExpressionFeatures(t *testing.T) {
+	champion, canary := messages.FeatureExpression{Text: "orders.count()", Missing: -1}, messages.FeatureExpression{Text: "spend / purchases", Missing: .1}
+	m := &models{}
+	for i, e := range []messages.FeatureExpression{champion, canary} {
+		c := contract("dense", 1+i, inference.Probability, inference.Features)
+		c.Inputs[0].Features, c.Inputs[0].Shape = []string{"own"}, []int{-1, 1}
+		c.Expressions = inference.ExpressionFeatures{{Name: "own", Expression: e.Text, Missing: e.Missing}}
+		m.serving = append(m.serving, c)
+	}
+	f := newFleet(t, nil)
+	p := f.at("a", serve(t, m).conn)
+	p.Models = func(context.Context, grpc.ClientConnInterface) ([]Model, error) {
+		return []Model{{Name: "dense", Canary: "2", Share: 1}}, nil
+	}
+	f.Set([]Endpoint{p})
+	f.up(t, 1)
+	q := rows("", 0)
+	q.Customers = []uint64{7}
+	reply := f.ask(t, q)
+	require.ErrorContains(t, reply.Err, `lacks the expression "orders.count()"`)
+	require.Nil(t, reply.DeviceErr, "the server is not at fault")
+	require.ElementsMatch(t, []messages.FeatureExpression{champion, canary}, f.Expressions())
+
+	q.Expressions, q.Features = []messages.FeatureExpression{canary, champion}, append(q.Features, 20, 10)
+	require.Len(t, f.ask(t, q).Models, 2)
+	got := map[messages.FeatureExpression]float32{}
+	m.set(func() {
+		for _, r := range m.asked {
+			got[r.Expressions[0]] = r.Features[inference.Width(inference.Features)]
+		}
+	})
+	require.Equal(t, map[messages.FeatureExpression]float32{champion: 10, canary: 20}, got)
+}

@@ -250,6 +250,23 @@ func (r *Remotes) beginCall() bool {
 	return true
 }
 
+// Expressions returns the expression features that the servers' models read, with repeats. It knows
+// those of a model version from the first request for it on.
+func (r *Remotes) Expressions() (all []messages.FeatureExpression) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, s := range r.servers {
+		models, client := s.remote.models.Load(), s.remote.client.Load()
+		if models == nil {
+			continue
+		}
+		for _, m := range *models {
+			all = slices.Concat(all, client.expressions(m.Name, ""), client.expressions(m.Name, m.Canary))
+		}
+	}
+	return all
+}
+
 // Status returns the status of each server, by name.
 func (r *Remotes) Status() []inference.DeviceStatus {
 	r.mu.Lock()

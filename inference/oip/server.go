@@ -3,6 +3,7 @@ package oip
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,6 +17,10 @@ const (
 	platform = "tensorflow_savedmodel"
 	// binaryTensors is the extension for binary tensors after the JSON of HTTP.
 	binaryTensors = "binary_tensor_data"
+	// expressionProperty and missingProperty, each followed by a feature's name, are the properties
+	// of a model that define an expression feature.
+	expressionProperty = "expression."
+	missingProperty    = "missing."
 )
 
 // Backend has the models of a server.
@@ -116,6 +121,11 @@ func (s *Server) modelMetadata(model, version string) (*pb.ModelMetadataResponse
 		m.Inputs = append(m.Inputs, &pb.ModelMetadataResponse_TensorMetadata{Name: in.Name, Datatype: fp32, Shape: shapeOf(in.Shape)})
 		if in.Name == inference.Features {
 			m.Properties = map[string]string{inference.Features: strings.Join(in.Features, ",")}
+			for i := range c.Expressions {
+				f := &c.Expressions[i]
+				m.Properties[expressionProperty+f.Name] = f.Expression
+				m.Properties[missingProperty+f.Name] = strconv.FormatFloat(float64(f.Missing), 'g', -1, 32)
+			}
 		}
 	}
 	for _, out := range c.Outputs {

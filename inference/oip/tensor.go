@@ -92,11 +92,11 @@ func (q *inferRequest) bind(c *inference.Contract, maxRows int) (*messages.Score
 		if in.name == inference.Sequence {
 			r.Sequences = values
 		} else {
-			features, err := inference.NewPicker(want.Features)
+			features, err := inference.NewPicker(want.Features, c.Expressions)
 			if err != nil {
 				return nil, invalidArgument(field, "%s", err)
 			}
-			r.Features = features.Place(values)
+			features.Place(r, values)
 		}
 	}
 	for _, in := range c.Inputs {

@@ -10,6 +10,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/actors/audiences/expression"
 	"footfall/inference"
 	"footfall/inference/modelstore"
 	"footfall/inference/rollout"
@@ -92,6 +94,8 @@ type Service struct {
 	calls      inference.CallScorer
 	pool       atomic.Pointer[inference.Pool] // nil until Load
 	poolConfig inference.PoolConfig
+	// features caches the result of Features.
+	features atomic.Pointer[expression.Features]
 
 	stop     context.CancelFunc
 	watching sync.WaitGroup
@@ -286,16 +290,36 @@ func (s *Service) Serving() (all []*inference.Contract) {
 	return all
 }
 
-// Explain returns how much each feature contributes to a customer's score of a model, given the
-// customer's rows.
-func (s *Service) Explain(ctx context.Context, model string, features, sequence []float32) (*inference.Explanation, error) {
+// Features returns the expression features that rows need for the serving versions, here or on remote
+// devices; nil if there are none. The pointer stays the same as long as they do.
+func (s *Service) Features() *expression.Features {
+	needed := append(inference.ExpressionsOf(s.Serving()...), s.remote.Expressions()...)
+	slices.SortFunc(needed, func(a, b messages.FeatureExpression) int {
+		return cmp.Or(cmp.Compare(a.Text, b.Text), cmp.Compare(a.Missing, b.Missing))
+	})
+	needed = slices.Compact(needed)
+	if cached := s.features.Load(); slices.Equal(cached.List(), needed) {
+		return cached
+	}
+	compiled, _ := expression.CompileFeatures(needed) // contracts and metadata were validated
+	s.features.Store(compiled)
+	return compiled
+}
+
+// Explain returns how much each feature contributes to a customer's score of a model, given a request
+// with the customer's row.
+func (s *Service) Explain(ctx context.Context, model string, row *messages.ScoreRequest) (*inference.Explanation, error) {
 	for retried := false; ; retried = true {
 		serving := s.Serving()
 		i := slices.IndexFunc(serving, func(c *inference.Contract) bool { return c.Name == model })
 		if i < 0 {
 			return nil, &inference.NotServingError{Model: model}
 		}
-		e, err := inference.Explain(ctx, serving[i], features, sequence, s.Infer)
+		features, err := serving[i].OwnRow(row)
+		if err != nil {
+			return nil, err
+		}
+		e, err := inference.Explain(ctx, serving[i], features, row.Sequences, s.Infer)
 		// The version may have been replaced meanwhile: then the new one is explained.
 		if _, replaced := errors.AsType[*inference.NotServingError](err); !replaced || retried {
 			return e, err

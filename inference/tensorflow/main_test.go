@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"footfall/inference"
+	"footfall/messages"
 )
 
 // models is the directory of the SavedModels that testdata/models.py exports.
@@ -91,11 +92,13 @@ func (c *cases) batch(from, to, piece int) inference.Batch {
 
 // customers returns rows of customers whose first ten features are the inputs of a test model.
 func customers(features []float32) []float32 {
-	p, err := inference.NewPicker(inference.Columns(inference.Features)[:10])
+	p, err := inference.NewPicker(inference.Columns(inference.Features)[:10], nil)
 	if err != nil {
 		panic(err)
 	}
-	return p.Place(features)
+	var r messages.ScoreRequest
+	p.Place(&r, features)
+	return r.Features
 }
 
 func readCases(tb testing.TB, model string) *cases {

@@ -30,6 +30,15 @@ inputs:
       - departments_28
       - discount_share_84
 
+# Required for features of the inputs that are not built in: their expressions (docs/guides/add-a-feature.md).
+# expressions:
+#   emails_opened:
+#     expression: custom("Email Opened").within(days(30)).count()
+#     # Optional: what explanations call the value.
+#     description: e-mails opened in the last 30 days
+#     # Optional, -1 by default: the value if the result is missing.
+#     missing: -1
+
 # The output: exactly one, with one value per row.
 outputs:
   - name: purchase_7d

@@ -96,7 +96,7 @@ func (s *Customers) get(ctx context.Context, r *footfallv1.GetCustomerRequest) (
 		}
 	}
 	ask := s.host.Ask
-	if s.past != nil && r.GetAt() != nil {
+	if s.past != nil && r.GetAt() != nil || s.expressionFeatures().ReadsOrders() {
 		ask = s.host.AskWithOrders
 	}
 	a, err := ask(ctx, r.GetCustomerId())
@@ -203,6 +203,9 @@ func (s *Customers) getLocal(ctx context.Context, r *footfallv1.BatchGetCustomer
 	}
 	out := &footfallv1.BatchGetCustomersResponse{Customers: make([]*footfallv1.Customer, 0, len(ids))}
 	for i, a := range answers {
+		if a, err = s.withOrdersForFeatures(ctx, a); err != nil {
+			return nil, err
+		}
 		if a == nil {
 			out.NotFound = append(out.NotFound, ids[i])
 			continue
@@ -351,6 +354,7 @@ func (s *Customers) render(a *actors.Answer, at int64) *footfallv1.Customer {
 			Time:    timestamppb.New(time.UnixMilli(score.Time)),
 		})
 	}
+	s.addExpressionFeatures(c, a, at)
 	s.annotateScores(c)
 	c.Audiences = s.memberships(a.Audiences)
 	if a.Due != 0 {

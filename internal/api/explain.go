@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"footfall/actors"
-	"footfall/behavior"
 	"footfall/inference"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -43,8 +42,7 @@ func (s *Customers) checkExplainable(model string) error {
 
 // explain adds to c how much each feature contributes to a model's score.
 func (s *Customers) explain(ctx context.Context, c *footfallv1.Customer, model string, a *actors.Answer, at int64) error {
-	features, sequence := modelInput(a.Record, a.Calendar, at)
-	e, err := s.models.Explain(ctx, model, features, sequence)
+	e, err := s.models.Explain(ctx, model, s.modelRow(a, at))
 	var (
 		notServing *inference.NotServingError
 		cannot     *inference.ExplainError
@@ -70,14 +68,4 @@ func (s *Customers) explain(ctx context.Context, c *footfallv1.Customer, model s
 		c.Explanation.Contributions[p.Feature] = p.Value
 	}
 	return nil
-}
-
-// modelInput returns the features and the sequence of a customer at a time, as models take them.
-func modelInput(rec behavior.Record, cal *behavior.Calendar, at int64) (features, sequence []float32) {
-	features, sequence = make([]float32, inference.Width(inference.Features)), make([]float32, inference.Width(inference.Sequence))
-	var s behavior.Snapshot
-	s.Load(rec, at, cal)
-	defer s.Close()
-	s.Row(features, sequence)
-	return features, sequence
 }

@@ -6,6 +6,7 @@ import (
 
 	"footfall/actors"
 	"footfall/actors/audiences"
+	"footfall/actors/audiences/expression"
 	"footfall/actors/fold"
 	"footfall/actors/listing"
 	"footfall/actors/logscan"
@@ -104,7 +105,9 @@ type Models interface {
 	// Backend runs single models for clients.
 	oip.Backend
 	// Explain returns how much each feature contributes to a model's score.
-	Explain(ctx context.Context, model string, features, sequence []float32) (*inference.Explanation, error)
+	Explain(ctx context.Context, model string, row *messages.ScoreRequest) (*inference.Explanation, error)
+	// Features returns the expression features of the serving versions; nil if there are none.
+	Features() *expression.Features
 	// Segment returns the name of the segment that a model version's score stands for, or "" if the
 	// model does not assign segments.
 	Segment(model, version string, score float32) string

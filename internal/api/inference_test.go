@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"footfall/actors"
+	"footfall/actors/audiences/expression"
 	"footfall/behavior"
 	"footfall/inference"
 	"footfall/inference/rollout"
@@ -32,6 +33,8 @@ type scriptedModels struct {
 
 func (q *scriptedModels) Ready() bool  { return !q.loading }
 func (q *scriptedModels) MaxRows() int { return 100 }
+
+func (*scriptedModels) Features() *expression.Features { return nil }
 
 func (q *scriptedModels) Serving() []*inference.Contract {
 	if q.none || q.loading {
@@ -63,10 +66,10 @@ func (q *scriptedModels) Infer(_ context.Context, r messages.ScoreRequest) (mess
 	return s, nil
 }
 
-func (q *scriptedModels) Explain(ctx context.Context, model string, features, sequence []float32) (*inference.Explanation, error) {
+func (q *scriptedModels) Explain(ctx context.Context, model string, row *messages.ScoreRequest) (*inference.Explanation, error) {
 	for _, c := range q.Serving() {
 		if c.Name == model {
-			return inference.Explain(ctx, c, features, sequence, q.Infer)
+			return inference.Explain(ctx, c, row.Features, row.Sequences, q.Infer)
 		}
 	}
 	return nil, &inference.NotServingError{Model: model}

@@ -16,7 +16,6 @@ import (
 	"footfall/actors"
 	"footfall/actors/fold"
 	"footfall/behavior"
-	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
@@ -76,14 +75,15 @@ func (s *Customers) scoresAt(ctx context.Context, then *actors.Answer, at int64)
 	if s.models == nil || !s.models.Ready() {
 		return nil, nil
 	}
-	features, sequence := modelInput(then.Record, then.Calendar, at)
+	row := *s.modelRow(then, at)
 	last := ""
 	for _, model := range s.models.Serving() { // the default version of each comes first
 		if model.Name == last {
 			continue
 		}
 		last = model.Name
-		scored, err := s.models.Infer(ctx, messages.ScoreRequest{Rows: 1, Features: features, Sequences: sequence, Model: model.Name, Synthetic: true})
+		row.Model = model.Name
+		scored, err := s.models.Infer(ctx, row)
 		if err != nil {
 			return nil, fmt.Errorf("score the customer with %s: %w", model.Name, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"footfall/actors/audiences/expression"
 	"footfall/actors/fold"
 	"footfall/behavior"
 	"footfall/messages/footfallv1"
@@ -55,16 +56,25 @@ type Label struct {
 type Folded struct {
 	// Customers has the histories by visible ID, without guests.
 	Customers map[string]behavior.History
+	// Events has the events that expression features read beside the histories, by visible ID and in
+	// order of time.
+	Events map[string][]*footfallv1.Event
 	// FirstDay and LastDay are the days of the oldest and the newest event; 0 without events.
 	FirstDay, LastDay int32
 }
 
 // FoldEvents folds events as a node does. An invalid event is an error, because a node would refuse
-// it, and training data must not silently differ from production.
-func FoldEvents(ctx context.Context, events iter.Seq2[*footfallv1.Event, error], loc *time.Location, currency string) (*Folded, error) {
+// it, and training data must not silently differ from production. features may be nil.
+func FoldEvents(ctx context.Context, events iter.Seq2[*footfallv1.Event, error], loc *time.Location, currency string, features *expression.Features) (*Folded, error) {
 	memory, err := fold.NewMemory(loc, currency)
 	if err != nil {
 		return nil, err
+	}
+	var journal fold.Journal
+	if features.ReadsEvents() {
+		if journal, err = memory.KeepJournal(features.CustomNames(), features.Reads); err != nil {
+			return nil, fmt.Errorf("the custom events of the features: %w", err)
+		}
 	}
 	out, cal, n := &Folded{}, behavior.NewCalendar(loc), 0
 	for ev, err := range events {
@@ -79,12 +89,16 @@ func FoldEvents(ctx context.Context, events iter.Seq2[*footfallv1.Event, error],
 		out.FirstDay, out.LastDay = min(day, cmp.Or(out.FirstDay, day)), max(day, out.LastDay)
 	}
 	out.Customers = maps.Collect(memory.Customers())
+	out.Events = journal.ByPerson(func(id string) (string, bool) {
+		rec := memory.Record(id)
+		return cmp.Or(rec.KnownAs(), id), fold.IsCustomer(id, rec)
+	})
 	return out, nil
 }
 
 // NewLabels folds the whole data set. Only orders that count at its end are outcomes.
 func NewLabels(ctx context.Context, d *Dataset) (*Labels, error) {
-	folded, err := FoldEvents(ctx, d.Events(ctx), d.Location, d.Currency)
+	folded, err := FoldEvents(ctx, d.Events(ctx), d.Location, d.Currency, nil)
 	if err != nil {
 		return nil, err
 	}

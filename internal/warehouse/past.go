@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/actors"
+	"footfall/actors/fold"
 	"footfall/actors/logscan"
 	"footfall/behavior"
 	"footfall/messages"
@@ -29,15 +29,6 @@ type Past struct {
 	}
 	// ShardCount is the cluster's number of shards.
 	ShardCount int
-}
-
-// pastEvent is an event of a person, from a file or from the log.
-type pastEvent struct {
-	at       messages.Position
-	customer string
-	// from is the other ID of a relayed event or merged history.
-	from, outcome string
-	event         *footfallv1.Event
 }
 
 // attempts is how often a reader begins again because files were merged, or written from the log,
@@ -62,7 +53,7 @@ func (p *Past) CustomerAt(ctx context.Context, today *actors.Answer, at int64) (
 }
 
 func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (state *behavior.Past, scores []*footfallv1.Score, members map[string]*footfallv1.Membership, partial bool, err error) {
-	person := person{Past: p, ids: append(today.Record.Aliases(), today.CustomerID), byID: map[string][]pastEvent{}, manifests: map[int]*Manifest{}}
+	person := person{Past: p, ids: append(today.Record.Aliases(), today.CustomerID), journal: fold.Journal{}, manifests: map[int]*Manifest{}}
 	slices.Sort(person.ids)
 	if err := person.readLog(ctx); err != nil {
 		return nil, nil, nil, false, err
@@ -70,8 +61,8 @@ func (p *Past) customerAt(ctx context.Context, today *actors.Answer, at int64) (
 	if err := person.readFiles(ctx); err != nil {
 		return nil, nil, nil, false, err
 	}
-	events := person.join(nil, today.CustomerID)
-	if state, err = foldUntil(today, lastVersions(events, at), at); err != nil {
+	events := person.journal.Take(nil, today.CustomerID)
+	if state, err = foldUntil(today, fold.LastVersions(events, at), at); err != nil {
 		return nil, nil, nil, false, err
 	}
 	if person.partial {
@@ -104,11 +95,11 @@ func foldUntil(today *actors.Answer, events []*footfallv1.Event, until int64) (*
 }
 
 // lacksEvents reports whether the current record has more than all known events of the person give.
-func lacksEvents(today *actors.Answer, known []pastEvent) (bool, error) {
-	events := lastVersions(known, math.MaxInt64)
+func lacksEvents(today *actors.Answer, known []fold.JournalEntry) (bool, error) {
+	events := fold.LastVersions(known, math.MaxInt64)
 	for _, e := range known {
-		if e.event.GetIdentify() != nil && (e.outcome == applied || e.outcome == behavior.Joined.String()) {
-			events = append(events, e.event)
+		if e.Event.GetIdentify() != nil && (e.Outcome == applied || e.Outcome == behavior.Joined.String()) {
+			events = append(events, e.Event)
 		}
 	}
 	state, err := foldUntil(today, events, math.MaxInt64)
@@ -126,16 +117,14 @@ func isRestore(e *logscan.Event) bool { return e.Position.Offset == 0 && e.Contr
 // person gathers the events of a person.
 type person struct {
 	*Past
-	ids   []string
-	files []File
-	byID  map[string][]pastEvent
+	ids     []string
+	files   []File
+	journal fold.Journal
 	// manifests has the manifests of the person's shards, by the shard in their names.
 	manifests map[int]*Manifest
 	// partial is set if the files of one of these shards lack events.
 	partial bool
 }
-
-func (p *person) add(e pastEvent) { p.byID[e.customer] = append(p.byID[e.customer], e) }
 
 // readLog reads the events that the person's shards have folded since their files were written.
 func (p *person) readLog(ctx context.Context) error {
@@ -158,10 +147,7 @@ func (p *person) readLog(ctx context.Context) error {
 				p.partial = p.partial || isRestore(ev)
 				return nil
 			}
-			p.add(pastEvent{
-				at: ev.Position, customer: ev.CustomerID,
-				from: ev.Control.GetRelay().GetFrom(), outcome: ev.Outcome, event: ev.Event,
-			})
+			p.journal.Add(ev.CustomerID, fold.JournalEntry{At: ev.Position, From: ev.Control.GetRelay().GetFrom(), Outcome: ev.Outcome, Event: ev.Event})
 			return nil
 		})
 		if err != nil {
@@ -203,8 +189,12 @@ func (p *person) readFiles(ctx context.Context) error {
 		}
 		err := Read(ctx, p.Warehouse, f, p.ids, func(rows []Event) error {
 			for i := range rows {
-				if err := p.addRow(&rows[i]); err != nil {
+				e, ok, err := rows[i].JournalEntry()
+				if err != nil {
 					return err
+				}
+				if ok {
+					p.journal.Add(strings.Clone(rows[i].CustomerID), e)
 				}
 			}
 			clear(rows) // the events have their memory now
@@ -217,81 +207,23 @@ func (p *person) readFiles(ctx context.Context) error {
 	return nil
 }
 
-func (p *person) addRow(r *Event) error {
-	e := pastEvent{
-		at: messages.Position{Offset: uint64(r.LogOffset), Index: uint32(r.LogIndex)}, customer: strings.Clone(r.CustomerID),
-		from: text(r.FromID), outcome: r.Result,
-	}
+// JournalEntry returns a row as an entry of a [fold.Journal]. ok is false for orders, and for events
+// that were not folded.
+func (r *Event) JournalEntry() (e fold.JournalEntry, ok bool, err error) {
 	if !r.counted() || r.Kind == behavior.Purchase.String() || r.Kind == replacementKind {
-		return nil
+		return e, false, nil
 	}
-	if r.RawType != nil && messages.RecordType(*r.RawType) == messages.ControlRecord {
-		var c footfallv1.Control
-		if err := c.UnmarshalVT(r.Raw); err != nil {
-			return fmt.Errorf("the relay at %d.%d: %w", r.LogOffset, r.LogIndex, err)
-		}
-		e.event = c.GetRelay().GetEvent()
-	} else {
-		var err error
-		if e.event, err = r.Message(nil); err != nil {
-			return err
-		}
+	e = fold.JournalEntry{At: messages.Position{Offset: uint64(r.LogOffset), Index: uint32(r.LogIndex)}, From: text(r.FromID), Outcome: r.Result}
+	if r.RawType == nil || messages.RecordType(*r.RawType) != messages.ControlRecord {
+		e.Event, err = r.Message(nil)
+		return e, err == nil, err
 	}
-	p.add(e)
-	return nil
-}
-
-// join appends the events of an ID, and before each join the events of the merged ID.
-func (p *person) join(to []pastEvent, id string) []pastEvent {
-	own := p.byID[id]
-	delete(p.byID, id)
-	slices.SortFunc(own, func(a, b pastEvent) int {
-		return cmp.Or(cmp.Compare(a.at.Offset, b.at.Offset), cmp.Compare(a.at.Index, b.at.Index))
-	})
-	for i, e := range slices.Backward(own) {
-		if e.event.GetErase() != nil && e.outcome == applied { // later events belong to a new customer
-			own = own[i+1:]
-			break
-		}
+	var c footfallv1.Control
+	if err := c.UnmarshalVT(r.Raw); err != nil {
+		return e, false, fmt.Errorf("the relay at %d.%d: %w", r.LogOffset, r.LogIndex, err)
 	}
-	for _, e := range own {
-		if e.outcome == behavior.Joined.String() {
-			to = p.join(to, e.from)
-		}
-		to = append(to, e)
-	}
-	return to
-}
-
-// lastVersions returns the views, cart changes, updates and custom events that are dated up to a time,
-// in order of time. Of each it returns the last version that the fold has applied, unless a void or a
-// retract was applied later.
-func lastVersions(all []pastEvent, until int64) []*footfallv1.Event {
-	type key struct{ kind, id, source string }
-	last := map[key]*footfallv1.Event{}
-	for _, e := range all {
-		if e.outcome != applied && e.outcome != behavior.Corrected.String() {
-			continue
-		}
-		switch of := (key{messages.KindName(e.event), e.event.GetEventId(), e.event.GetImport().GetId()}); of.kind {
-		case "void":
-			delete(last, key{kind: e.event.GetVoid().GetKind(), id: of.id})
-		case "retract":
-			maps.DeleteFunc(last, func(k key, _ *footfallv1.Event) bool { return k.source == e.event.GetRetract().GetImportId() })
-		case "page_view", "cart_add", "cart_remove", "profile", "consent", "custom":
-			last[of] = e.event
-		}
-	}
-	var out []*footfallv1.Event
-	for _, ev := range last {
-		if ev.GetTime().AsTime().UnixMilli() <= until {
-			out = append(out, ev)
-		}
-	}
-	slices.SortFunc(out, func(a, b *footfallv1.Event) int {
-		return cmp.Or(a.GetTime().AsTime().Compare(b.GetTime().AsTime()), cmp.Compare(a.GetEventId(), b.GetEventId()), cmp.Compare(messages.KindName(a), messages.KindName(b)))
-	})
-	return out
+	e.Event = c.GetRelay().GetEvent()
+	return e, true, nil
 }
 
 // scores returns the stored scores of the day of a time, as far as they were computed by then.

@@ -30,6 +30,8 @@ type Expression struct {
 	names []RuleName
 	// shopVariables are the indexes of the shop's numbers that the expression reads.
 	shopVariables []int
+	// customs are the names of the custom events that the expression reads.
+	customs []string
 }
 
 // audienceName is the name in "NAME" in audiences, with its position.

@@ -200,6 +200,7 @@ func (c *compiler) aggregateCustom(n *node, q *filter, aggregate string, args []
 	case q.window > kept:
 		return c.errorAt(n, "custom events are kept for %d days; write a filter such as within(days(%[1]d))", behavior.CustomDays)
 	}
+	c.customs = append(c.customs, name)
 	c.aggregate(n, q, aggregate, 0, func(f *Facts) (s sums, ok bool) {
 		for at, value := range f.source.Record.Custom(name) {
 			if float64(f.At-at) < q.window {

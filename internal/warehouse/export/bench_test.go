@@ -31,9 +31,9 @@ func BenchmarkRows(b *testing.B) {
 			records[i], _ = behavior.Apply(records[i], &ev, cal)
 		}
 	}
-	all := iter.Seq2[string, behavior.Record](func(yield func(string, behavior.Record) bool) {
+	all := iter.Seq2[string, behavior.History](func(yield func(string, behavior.History) bool) {
 		for i, id := range ids {
-			if len(records[i]) > 0 && !yield(id, records[i]) {
+			if len(records[i]) > 0 && !yield(id, behavior.History{Record: records[i]}) {
 				return
 			}
 		}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"iter"
 
+	"footfall/actors/audiences/expression"
 	"footfall/behavior"
-	"footfall/internal/datasets"
 )
 
 // LabelFunc returns what a customer did after the end of a day (days since 1970-01-01).
@@ -18,27 +18,29 @@ type ProgressFunc func(day int32, rows int)
 // selected day, in order of day and customer ID. It returns the number of rows and does not close
 // w. labels and progress may be nil.
 func Features(ctx context.Context, h History, days Days, labels Labeler, w Writer, progress ProgressFunc) (int, error) {
-	known, err := datasets.FoldEvents(ctx, h.Events, h.Location, h.Currency)
+	known, err := h.fold(ctx)
 	if err != nil {
 		return 0, err
 	}
-	out := rowWriter{w: w, progress: progress}
+	out := rowWriter{w: w, progress: progress, expressions: h.Expressions}
 	if labels != nil {
 		out.labels = labels(known)
 	}
 	_, err = replayDays(ctx, h, known, days, func(f *Fold, first, day int32) error {
-		return out.write(f.Customers(), first, day, f.calendar)
+		return out.write(f.histories(), first, day, f.calendar)
 	})
 	return out.total, err
 }
 
 // rowWriter computes and writes the rows of one day after another.
 type rowWriter struct {
-	w        Writer
-	labels   LabelFunc
-	progress ProgressFunc
+	w           Writer
+	labels      LabelFunc
+	progress    ProgressFunc
+	expressions Expressions
 
 	snapshot behavior.Snapshot
+	facts    expression.Facts
 	rows     []Row // the next ones to write
 	total    int
 }
@@ -48,11 +50,11 @@ const batchRows = 1024
 
 // write writes the rows of one day. customers are in order of ID; first is the first day of the
 // history.
-func (o *rowWriter) write(customers iter.Seq2[string, behavior.Record], first, day int32, cal *behavior.Calendar) error {
+func (o *rowWriter) write(customers iter.Seq2[string, behavior.History], first, day int32, cal *behavior.Calendar) error {
 	defer o.snapshot.Close()
 	date, at := behavior.FormatDate(day), cal.LastMilli(day)
-	for id, rec := range customers {
-		if o.snapshot.Load(rec, at, cal); !o.snapshot.Bought() {
+	for id, h := range customers {
+		if o.snapshot.Load(h.Record, at, cal); !o.snapshot.Bought() {
 			continue
 		}
 		if len(o.rows) == batchRows {
@@ -63,6 +65,10 @@ func (o *rowWriter) write(customers iter.Seq2[string, behavior.Record], first, d
 		o.rows = append(o.rows, Row{CustomerID: id, Day: day - first + 1, Date: date})
 		r := &o.rows[len(o.rows)-1]
 		r.fill(&o.snapshot)
+		if e := &o.expressions; e.Features != nil {
+			r.Expressions = make([]float32, len(e.Features.List()))
+			e.Features.Evaluate(r.Expressions, &o.facts, &expression.Source{History: h, Calendar: cal, At: at, Catalogue: e.Catalogue})
+		}
 		if o.labels != nil {
 			r.Labels = o.labels(id, day)
 		}

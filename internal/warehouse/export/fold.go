@@ -24,6 +24,25 @@ type History struct {
 	Events iter.Seq2[*footfallv1.Event, error]
 	// FirstDay and LastDay are set for a part of a history, which has the days of the whole; else 0.
 	FirstDay, LastDay int32
+	// Expressions are the expression features of the rows.
+	Expressions Expressions
+}
+
+// fold folds all events of the history.
+func (h *History) fold(ctx context.Context) (*datasets.Folded, error) {
+	e := &h.Expressions
+	journaled := e.Features
+	if e.events != nil {
+		journaled = nil
+	}
+	known, err := datasets.FoldEvents(ctx, h.Events, h.Location, h.Currency, journaled)
+	if err != nil {
+		return nil, err
+	}
+	if e.events != nil {
+		known.Events = maps.Clone(e.events)
+	}
+	return known, checkImportedSettings(known, e.Features)
 }
 
 // Fold has the customers of a history at the end of a day. They have the events dated up to then, as
@@ -33,13 +52,26 @@ type Fold struct {
 	// ids is sorted, and customers has the same order.
 	ids       []string
 	customers []*behavior.Past
+	// further has the events of [datasets.Folded.Events] that are not applied yet.
+	further map[string][]*footfallv1.Event
 }
 
 // Customers yields every customer that exists, in order of ID, without guests.
 func (f *Fold) Customers() iter.Seq2[string, behavior.Record] {
 	return func(yield func(string, behavior.Record) bool) {
+		for id, h := range f.histories() {
+			if !yield(id, h.Record) {
+				return
+			}
+		}
+	}
+}
+
+// histories is Customers with the pages of the records.
+func (f *Fold) histories() iter.Seq2[string, behavior.History] {
+	return func(yield func(string, behavior.History) bool) {
 		for i, c := range f.customers {
-			if len(c.Record) > 0 && !yield(f.ids[i], c.Record) {
+			if len(c.Record) > 0 && !yield(f.ids[i], behavior.History{Record: c.Record, Pages: c.Pages}) {
 				return
 			}
 		}
@@ -49,8 +81,14 @@ func (f *Fold) Customers() iter.Seq2[string, behavior.Record] {
 // advance applies the events up to the end of a day.
 func (f *Fold) advance(day int32) {
 	until := f.calendar.LastMilli(day)
-	for _, c := range f.customers {
+	var flat behavior.Event
+	for i, c := range f.customers {
 		c.Advance(until, f.calendar)
+		for events := f.further[f.ids[i]]; len(events) > 0 && events[0].GetTime().AsTime().UnixMilli() <= until; events = events[1:] {
+			_ = behavior.Flatten(events[0], &flat) // it was folded before
+			c.Apply(&flat, f.calendar)
+			f.further[f.ids[i]] = events[1:]
+		}
 	}
 }
 
@@ -82,7 +120,7 @@ func isSunday(day int32) bool { return day%7 == 3 }
 // FoldHistory folds h. At the end of each selected day it calls dayEnded, which may be nil; first is
 // the day of the first event. It returns the customers at the end of the last day.
 func FoldHistory(ctx context.Context, h History, days Days, dayEnded func(f *Fold, first, day int32) error) (*Fold, error) {
-	known, err := datasets.FoldEvents(ctx, h.Events, h.Location, h.Currency)
+	known, err := h.fold(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +134,7 @@ func replayDays(ctx context.Context, h History, known *datasets.Folded, days Day
 		return nil, fmt.Errorf("%s contains no events", h.Name)
 	}
 	last = min(last, cmp.Or(days.To, last))
-	f := &Fold{calendar: behavior.NewCalendar(h.Location), ids: slices.Sorted(maps.Keys(known.Customers))}
+	f := &Fold{calendar: behavior.NewCalendar(h.Location), ids: slices.Sorted(maps.Keys(known.Customers)), further: known.Events}
 	for _, id := range f.ids {
 		f.customers = append(f.customers, known.Customers[id].Past())
 	}

@@ -46,6 +46,8 @@ type Past struct {
 	visible map[string]string
 	// offers are the campaigns and coupons with their corrections and voids, in the order of the log.
 	offers []*footfallv1.Event
+	// mergedIDs are the guests and the IDs of other parts that were merged into customers of this one.
+	mergedIDs []string
 }
 
 func counts(result string) bool {
@@ -267,6 +269,7 @@ func (p *Past) readOffers(ctx context.Context, files []warehouse.File) error {
 	if err != nil {
 		return err
 	}
+	p.mergedIDs = slices.Sorted(maps.Keys(merged))
 	p.Digest = fmt.Sprintf("%x", sha256.Sum256(binary.BigEndian.AppendUint64(nil, sum)))
 	for _, id := range slices.Sorted(maps.Keys(byID)) { // the ID of a record sorts before the IDs that were merged into it
 		if !p.has(id) {

@@ -167,7 +167,7 @@ func TestPastOfRandomHistories(t *testing.T) {
 	}
 	l.Flush()
 	cal := behavior.NewCalendar(time.UTC)
-	rowsOf := func(customers iter.Seq2[string, behavior.Record]) map[string]Row {
+	rowsOf := func(customers iter.Seq2[string, behavior.History]) map[string]Row {
 		var rows rowRecorder
 		require.NoError(t, (&rowWriter{w: &rows}).write(customers, 0, day(t, "2018-06-01"), cal))
 		byID := map[string]Row{}
@@ -176,10 +176,10 @@ func TestPastOfRandomHistories(t *testing.T) {
 		}
 		return byID
 	}
-	live := map[string]behavior.Record{}
+	live := map[string]behavior.History{}
 	for id, h := range l.Histories() {
 		if !strings.HasPrefix(id, messages.GuestPrefix) {
-			live[cmp.Or(h.Record.KnownAs(), id)] = h.Record
+			live[cmp.Or(h.Record.KnownAs(), id)] = h
 		}
 	}
 	want, parts := rowsOf(maps.All(live)), []*Past{l.open(0, 2), l.open(1, 2)}
@@ -191,7 +191,7 @@ func TestPastOfRandomHistories(t *testing.T) {
 	for _, p := range parts {
 		f, err := FoldHistory(t.Context(), History{Location: time.UTC, Currency: "USD", Events: p.Events(t.Context())}, Days{}, nil)
 		require.NoError(t, err)
-		maps.Copy(have, rowsOf(f.Customers()))
+		maps.Copy(have, rowsOf(f.histories()))
 	}
 	require.Greater(t, len(want), 80)
 	for id := range want {

@@ -17,6 +17,8 @@ type Row struct {
 	Date string
 	// Features are in the order of [behavior.FeatureTable].
 	Features behavior.Features
+	// Expressions are the values of the expression features, in the order of their list.
+	Expressions []float32
 	// Sequence has the last ten shopping days, oldest first, each with behavior.SequenceNames.
 	Sequence [10][5]float64
 	Labels
