@@ -58,6 +58,9 @@ func (s *shard) markChanged(slot uint32, c residents.Cell, id string, out behavi
 	if trigger == 0 {
 		return c
 	}
+	if trigger&audiences.Imported != 0 {
+		s.imported++
+	}
 	customer := fold.IsPerson(id, c.Record())
 	if customer {
 		s.pipeline.markChanged(slot, c, trigger&audiences.Imported == 0)

@@ -71,6 +71,8 @@ type shard struct {
 	poison map[messages.Position]string
 	// witness outlives the term, too, so that the next one notices lost transitions.
 	witness resync.Witness
+	// imported is Status.Imported.
+	imported uint64
 
 	fold        *fold.Fold
 	residents   *residents.Table
@@ -192,7 +194,7 @@ func (s *shard) publishStatus() {
 			s.inactiveSince = s.host.cfg.Now()
 		}
 	}
-	st.InactiveSince = s.inactiveSince
+	st.InactiveSince, st.Imported = s.inactiveSince, s.imported
 	var refusal *NotActiveError
 	if s.state == messages.ShardFailed && messages.IsPermanent(s.err) {
 		refusal = &NotActiveError{Shard: s.id, State: s.state, Err: s.err}
@@ -203,6 +205,7 @@ func (s *shard) publishStatus() {
 	if f := s.fold; f != nil {
 		st.Next, st.Clock, st.lastTick, st.ticked = f.Next, f.Clock, f.LastTick, f.Ticked
 		st.Events, st.Repeated, st.Rejected, st.AfterErase = f.Events, f.Repeated, f.Rejected, f.AfterErase
+		st.Newest = f.Newest
 		st.Customers, st.Resident, st.ResidentBytes = s.residents.Customers, uint64(s.residents.Len()), s.residents.Allocated()
 		st.Early, st.PendingRelays = uint64(f.EarlyEvents()), uint64(len(s.relays.pending))
 		st.Undecided, st.OldestUndecided, st.DueLag = uint64(s.decisions.queueLen()), s.decisions.oldestAge(), time.Duration(s.decisions.due.lag)*time.Millisecond

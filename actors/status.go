@@ -31,6 +31,10 @@ type Status struct {
 	ResidentBytes       int64
 	// Events, Repeated and Rejected are the fold's counts since the start of the log.
 	Events, Repeated, Rejected uint64
+	// Imported counts the changes of customers that imports have made in this process.
+	Imported uint64
+	// Newest is the time of the newest event, in Unix milliseconds.
+	Newest int64
 	// AfterErase is the offset after the last erasure that this node has folded.
 	AfterErase uint64
 	// Early counts the events that wait for their day, PendingRelays the relays that are not in the

@@ -24,6 +24,7 @@ import (
 	"footfall/internal/api"
 	"footfall/internal/api/access"
 	"footfall/internal/delivery"
+	"footfall/internal/learning/assortment"
 	"footfall/internal/learning/forecast"
 	"footfall/internal/learning/monitor"
 	"footfall/internal/products"
@@ -75,6 +76,9 @@ type Node struct {
 
 	split  memory.Split
 	memory *memory.Governor
+
+	// assortment has the statistics of products.
+	assortment *assortment.Service
 
 	broker    *broker.Broker // nil if the log is a directory
 	storage   *storage.Storage
@@ -232,6 +236,7 @@ func New(o Options) (_ *Node, err error) {
 	if err := n.openUploads(); err != nil {
 		return nil, err
 	}
+	n.openAssortment()
 	if err := n.openAPI(o, tables, trainings); err != nil {
 		return nil, err
 	}
@@ -375,6 +380,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Add(func() error { return n.access.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.delivery.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.products.Run(background) }, func(error) { stopBackground() })
+	g.Add(func() error { return n.assortment.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.audiences.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.trackers.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.forecasts.Run(background) }, func(error) { stopBackground() })

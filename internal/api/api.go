@@ -16,6 +16,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/reflection"
 
+	"footfall/behavior/productstats"
 	"footfall/inference/oip"
 	"footfall/internal/api/access"
 	"footfall/internal/api/deadletters"
@@ -40,6 +41,7 @@ type Options struct {
 	Admin         AdminHost
 	Erasure       erasure.Host
 	Scans         imports.Host
+	Purchases     PurchaseHost
 
 	Delivery Delivery
 	// Audiences has the definitions of the audiences.
@@ -109,6 +111,8 @@ type API struct {
 	CheckRule func(ctx context.Context, where string) (warnings []string, err error)
 	// WaitIdle waits until all shards of the cluster have folded their logs, like the WaitIdle call.
 	WaitIdle func(context.Context) error
+	// SamplePurchases returns the purchases of a sample of the customers of any shard of the cluster.
+	SamplePurchases func(ctx context.Context, shard int) (*productstats.Sample, error)
 
 	health   *health.Server
 	patterns []string
@@ -187,6 +191,10 @@ func New(o Options) (*API, error) {
 		_, err := admin.WaitIdle(routing.NewCall(ctx), &footfallv1.WaitIdleRequest{})
 		return err
 	}
+	purchases := &purchaseSampler{host: o.Purchases, router: router}
+	a.SamplePurchases = func(ctx context.Context, shard int) (*productstats.Sample, error) {
+		return purchases.sample(routing.NewCall(ctx), shard)
+	}
 	a.HTTP.BaseContext = func(net.Listener) context.Context { return calls }
 	a.HTTP.RegisterOnShutdown(sync.OnceFunc(func() { close(i.stopping) }))
 	ingest.router = router
@@ -199,7 +207,7 @@ func New(o Options) (*API, error) {
 		footfallv1.RegisterAdminServiceServer(server, admin)
 		healthpb.RegisterHealthServer(server, &healthServer{a.health, o.Ready})
 		if router != nil {
-			footfallv1.RegisterNodeServiceServer(server, &peerService{cluster: o.Cluster, admin: admin, ingest: ingest, customers: customers, transitions: o.Delivery})
+			footfallv1.RegisterNodeServiceServer(server, &peerService{cluster: o.Cluster, admin: admin, ingest: ingest, customers: customers, purchases: purchases, transitions: o.Delivery})
 		}
 		if inferenceServer != nil {
 			inferencev2.RegisterGRPCInferenceServiceServer(server, inferenceServer)

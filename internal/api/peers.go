@@ -21,6 +21,7 @@ type peerService struct {
 	admin       *Admin
 	ingest      *Ingest
 	customers   *Customers
+	purchases   *purchaseSampler
 	transitions feed.Reader
 }
 
@@ -61,6 +62,19 @@ func (s *peerService) GetShardSales(ctx context.Context, r *footfallv1.GetShardS
 		return nil, err
 	}
 	return s.customers.shardSales(ctx, r)
+}
+
+// SamplePurchases implements the gRPC service.
+func (s *peerService) SamplePurchases(ctx context.Context, r *footfallv1.SamplePurchasesRequest) (*footfallv1.SamplePurchasesResponse, error) {
+	if err := s.checkShard(r.GetShard()); err != nil {
+		return nil, err
+	}
+	sample, err := s.purchases.sample(ctx, int(r.GetShard()))
+	if err != nil {
+		return nil, err
+	}
+	encoded, err := sample.Encode()
+	return &footfallv1.SamplePurchasesResponse{Sample: encoded}, err
 }
 
 func (s *peerService) checkShard(shard uint32) error {

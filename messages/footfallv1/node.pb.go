@@ -93,6 +93,95 @@ func (x *SelectCustomersRequest) GetAfter() *ListCursor {
 	return nil
 }
 
+type SamplePurchasesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SamplePurchasesRequest) Reset() {
+	*x = SamplePurchasesRequest{}
+	mi := &file_footfall_v1_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SamplePurchasesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SamplePurchasesRequest) ProtoMessage() {}
+
+func (x *SamplePurchasesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SamplePurchasesRequest.ProtoReflect.Descriptor instead.
+func (*SamplePurchasesRequest) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SamplePurchasesRequest) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+type SamplePurchasesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The sample as package productstats encodes it. It has no customer IDs.
+	Sample        []byte `protobuf:"bytes,1,opt,name=sample,proto3" json:"sample,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SamplePurchasesResponse) Reset() {
+	*x = SamplePurchasesResponse{}
+	mi := &file_footfall_v1_node_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SamplePurchasesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SamplePurchasesResponse) ProtoMessage() {}
+
+func (x *SamplePurchasesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SamplePurchasesResponse.ProtoReflect.Descriptor instead.
+func (*SamplePurchasesResponse) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *SamplePurchasesResponse) GetSample() []byte {
+	if x != nil {
+		return x.Sample
+	}
+	return nil
+}
+
 type GetShardSalesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -102,7 +191,7 @@ type GetShardSalesRequest struct {
 
 func (x *GetShardSalesRequest) Reset() {
 	*x = GetShardSalesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[1]
+	mi := &file_footfall_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -114,7 +203,7 @@ func (x *GetShardSalesRequest) String() string {
 func (*GetShardSalesRequest) ProtoMessage() {}
 
 func (x *GetShardSalesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[1]
+	mi := &file_footfall_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -127,7 +216,7 @@ func (x *GetShardSalesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetShardSalesRequest.ProtoReflect.Descriptor instead.
 func (*GetShardSalesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{1}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *GetShardSalesRequest) GetShard() uint32 {
@@ -149,7 +238,7 @@ type GetShardSalesResponse struct {
 
 func (x *GetShardSalesResponse) Reset() {
 	*x = GetShardSalesResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[2]
+	mi := &file_footfall_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -161,7 +250,7 @@ func (x *GetShardSalesResponse) String() string {
 func (*GetShardSalesResponse) ProtoMessage() {}
 
 func (x *GetShardSalesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[2]
+	mi := &file_footfall_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -174,7 +263,7 @@ func (x *GetShardSalesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetShardSalesResponse.ProtoReflect.Descriptor instead.
 func (*GetShardSalesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetShardSalesResponse) GetDays() []*ShardDaySales {
@@ -205,7 +294,7 @@ type ShardDaySales struct {
 
 func (x *ShardDaySales) Reset() {
 	*x = ShardDaySales{}
-	mi := &file_footfall_v1_node_proto_msgTypes[3]
+	mi := &file_footfall_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -217,7 +306,7 @@ func (x *ShardDaySales) String() string {
 func (*ShardDaySales) ProtoMessage() {}
 
 func (x *ShardDaySales) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[3]
+	mi := &file_footfall_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -230,7 +319,7 @@ func (x *ShardDaySales) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDaySales.ProtoReflect.Descriptor instead.
 func (*ShardDaySales) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ShardDaySales) GetDay() int32 {
@@ -281,7 +370,7 @@ type GetReportPartRequest struct {
 
 func (x *GetReportPartRequest) Reset() {
 	*x = GetReportPartRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[4]
+	mi := &file_footfall_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -293,7 +382,7 @@ func (x *GetReportPartRequest) String() string {
 func (*GetReportPartRequest) ProtoMessage() {}
 
 func (x *GetReportPartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[4]
+	mi := &file_footfall_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -306,7 +395,7 @@ func (x *GetReportPartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReportPartRequest.ProtoReflect.Descriptor instead.
 func (*GetReportPartRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetReportPartRequest) GetReport() string {
@@ -378,7 +467,7 @@ type ReportPart struct {
 
 func (x *ReportPart) Reset() {
 	*x = ReportPart{}
-	mi := &file_footfall_v1_node_proto_msgTypes[5]
+	mi := &file_footfall_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -390,7 +479,7 @@ func (x *ReportPart) String() string {
 func (*ReportPart) ProtoMessage() {}
 
 func (x *ReportPart) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[5]
+	mi := &file_footfall_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -403,7 +492,7 @@ func (x *ReportPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportPart.ProtoReflect.Descriptor instead.
 func (*ReportPart) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReportPart) GetShards() []uint32 {
@@ -458,7 +547,7 @@ type FindNamesRequest struct {
 
 func (x *FindNamesRequest) Reset() {
 	*x = FindNamesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	mi := &file_footfall_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -470,7 +559,7 @@ func (x *FindNamesRequest) String() string {
 func (*FindNamesRequest) ProtoMessage() {}
 
 func (x *FindNamesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	mi := &file_footfall_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -483,7 +572,7 @@ func (x *FindNamesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindNamesRequest.ProtoReflect.Descriptor instead.
 func (*FindNamesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FindNamesRequest) GetNames() []*RuleName {
@@ -512,7 +601,7 @@ type RuleName struct {
 
 func (x *RuleName) Reset() {
 	*x = RuleName{}
-	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	mi := &file_footfall_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -524,7 +613,7 @@ func (x *RuleName) String() string {
 func (*RuleName) ProtoMessage() {}
 
 func (x *RuleName) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	mi := &file_footfall_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -537,7 +626,7 @@ func (x *RuleName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleName.ProtoReflect.Descriptor instead.
 func (*RuleName) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RuleName) GetKind() string {
@@ -566,7 +655,7 @@ type FindNamesResponse struct {
 
 func (x *FindNamesResponse) Reset() {
 	*x = FindNamesResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	mi := &file_footfall_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -578,7 +667,7 @@ func (x *FindNamesResponse) String() string {
 func (*FindNamesResponse) ProtoMessage() {}
 
 func (x *FindNamesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	mi := &file_footfall_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -591,7 +680,7 @@ func (x *FindNamesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindNamesResponse.ProtoReflect.Descriptor instead.
 func (*FindNamesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FindNamesResponse) GetShards() []uint32 {
@@ -617,7 +706,7 @@ type ReadTransitionsRequest struct {
 
 func (x *ReadTransitionsRequest) Reset() {
 	*x = ReadTransitionsRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[9]
+	mi := &file_footfall_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -629,7 +718,7 @@ func (x *ReadTransitionsRequest) String() string {
 func (*ReadTransitionsRequest) ProtoMessage() {}
 
 func (x *ReadTransitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[9]
+	mi := &file_footfall_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -642,7 +731,7 @@ func (x *ReadTransitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTransitionsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTransitionsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReadTransitionsRequest) GetAfter() []*TransitionPosition {
@@ -664,7 +753,7 @@ type AwaitRelayRequest struct {
 
 func (x *AwaitRelayRequest) Reset() {
 	*x = AwaitRelayRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[10]
+	mi := &file_footfall_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -676,7 +765,7 @@ func (x *AwaitRelayRequest) String() string {
 func (*AwaitRelayRequest) ProtoMessage() {}
 
 func (x *AwaitRelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[10]
+	mi := &file_footfall_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -689,7 +778,7 @@ func (x *AwaitRelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRelayRequest.ProtoReflect.Descriptor instead.
 func (*AwaitRelayRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AwaitRelayRequest) GetShard() uint32 {
@@ -728,7 +817,7 @@ type AwaitRelayResponse struct {
 
 func (x *AwaitRelayResponse) Reset() {
 	*x = AwaitRelayResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[11]
+	mi := &file_footfall_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -740,7 +829,7 @@ func (x *AwaitRelayResponse) String() string {
 func (*AwaitRelayResponse) ProtoMessage() {}
 
 func (x *AwaitRelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[11]
+	mi := &file_footfall_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -753,7 +842,7 @@ func (x *AwaitRelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRelayResponse.ProtoReflect.Descriptor instead.
 func (*AwaitRelayResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AwaitRelayResponse) GetOutcome() string {
@@ -800,7 +889,7 @@ type NoteRejectedRequest struct {
 
 func (x *NoteRejectedRequest) Reset() {
 	*x = NoteRejectedRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[12]
+	mi := &file_footfall_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -812,7 +901,7 @@ func (x *NoteRejectedRequest) String() string {
 func (*NoteRejectedRequest) ProtoMessage() {}
 
 func (x *NoteRejectedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[12]
+	mi := &file_footfall_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -825,7 +914,7 @@ func (x *NoteRejectedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRejectedRequest.ProtoReflect.Descriptor instead.
 func (*NoteRejectedRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *NoteRejectedRequest) GetEvents() []*RejectedEvent {
@@ -843,7 +932,7 @@ type NoteRejectedResponse struct {
 
 func (x *NoteRejectedResponse) Reset() {
 	*x = NoteRejectedResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[13]
+	mi := &file_footfall_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -855,7 +944,7 @@ func (x *NoteRejectedResponse) String() string {
 func (*NoteRejectedResponse) ProtoMessage() {}
 
 func (x *NoteRejectedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[13]
+	mi := &file_footfall_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -868,7 +957,7 @@ func (x *NoteRejectedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRejectedResponse.ProtoReflect.Descriptor instead.
 func (*NoteRejectedResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 type RejectedEvent struct {
@@ -883,7 +972,7 @@ type RejectedEvent struct {
 
 func (x *RejectedEvent) Reset() {
 	*x = RejectedEvent{}
-	mi := &file_footfall_v1_node_proto_msgTypes[14]
+	mi := &file_footfall_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -895,7 +984,7 @@ func (x *RejectedEvent) String() string {
 func (*RejectedEvent) ProtoMessage() {}
 
 func (x *RejectedEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[14]
+	mi := &file_footfall_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -908,7 +997,7 @@ func (x *RejectedEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedEvent.ProtoReflect.Descriptor instead.
 func (*RejectedEvent) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RejectedEvent) GetCustomerId() string {
@@ -952,7 +1041,7 @@ type PrepareShardRequest struct {
 
 func (x *PrepareShardRequest) Reset() {
 	*x = PrepareShardRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[15]
+	mi := &file_footfall_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -964,7 +1053,7 @@ func (x *PrepareShardRequest) String() string {
 func (*PrepareShardRequest) ProtoMessage() {}
 
 func (x *PrepareShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[15]
+	mi := &file_footfall_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -977,7 +1066,7 @@ func (x *PrepareShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareShardRequest.ProtoReflect.Descriptor instead.
 func (*PrepareShardRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PrepareShardRequest) GetShard() uint32 {
@@ -1009,7 +1098,7 @@ type PrepareShardResponse struct {
 
 func (x *PrepareShardResponse) Reset() {
 	*x = PrepareShardResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[16]
+	mi := &file_footfall_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1110,7 @@ func (x *PrepareShardResponse) String() string {
 func (*PrepareShardResponse) ProtoMessage() {}
 
 func (x *PrepareShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[16]
+	mi := &file_footfall_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1123,7 @@ func (x *PrepareShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareShardResponse.ProtoReflect.Descriptor instead.
 func (*PrepareShardResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 type GetLogRulesRequest struct {
@@ -1045,7 +1134,7 @@ type GetLogRulesRequest struct {
 
 func (x *GetLogRulesRequest) Reset() {
 	*x = GetLogRulesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[17]
+	mi := &file_footfall_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1146,7 @@ func (x *GetLogRulesRequest) String() string {
 func (*GetLogRulesRequest) ProtoMessage() {}
 
 func (x *GetLogRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[17]
+	mi := &file_footfall_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1159,7 @@ func (x *GetLogRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLogRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetLogRulesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 // LogRules are the rules of a log at its end.
@@ -1086,7 +1175,7 @@ type LogRules struct {
 
 func (x *LogRules) Reset() {
 	*x = LogRules{}
-	mi := &file_footfall_v1_node_proto_msgTypes[18]
+	mi := &file_footfall_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1098,7 +1187,7 @@ func (x *LogRules) String() string {
 func (*LogRules) ProtoMessage() {}
 
 func (x *LogRules) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[18]
+	mi := &file_footfall_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1111,7 +1200,7 @@ func (x *LogRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRules.ProtoReflect.Descriptor instead.
 func (*LogRules) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LogRules) GetRules() *Rules {
@@ -1137,7 +1226,11 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x125\n" +
 	"\x04list\x18\x02 \x01(\v2!.footfall.v1.ListCustomersRequestR\x04list\x12\x1a\n" +
 	"\baudience\x18\x03 \x01(\tR\baudience\x12-\n" +
-	"\x05after\x18\x04 \x01(\v2\x17.footfall.v1.ListCursorR\x05after\",\n" +
+	"\x05after\x18\x04 \x01(\v2\x17.footfall.v1.ListCursorR\x05after\".\n" +
+	"\x16SamplePurchasesRequest\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\"1\n" +
+	"\x17SamplePurchasesResponse\x12\x16\n" +
+	"\x06sample\x18\x01 \x01(\fR\x06sample\",\n" +
 	"\x14GetShardSalesRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\"]\n" +
 	"\x15GetShardSalesResponse\x12.\n" +
@@ -1212,7 +1305,7 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\x12GetLogRulesRequest\"Q\n" +
 	"\bLogRules\x12(\n" +
 	"\x05rules\x18\x01 \x01(\v2\x12.footfall.v1.RulesR\x05rules\x12\x1b\n" +
-	"\tlast_tick\x18\x02 \x01(\tR\blastTick2\xfa\x05\n" +
+	"\tlast_tick\x18\x02 \x01(\tR\blastTick2\xd8\x06\n" +
 	"\vNodeService\x12S\n" +
 	"\fNoteRejected\x12 .footfall.v1.NoteRejectedRequest\x1a!.footfall.v1.NoteRejectedResponse\x12E\n" +
 	"\vGetLogRules\x12\x1f.footfall.v1.GetLogRulesRequest\x1a\x15.footfall.v1.LogRules\x12S\n" +
@@ -1221,7 +1314,8 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"AwaitRelay\x12\x1e.footfall.v1.AwaitRelayRequest\x1a\x1f.footfall.v1.AwaitRelayResponse\x12\\\n" +
 	"\x0fReadTransitions\x12#.footfall.v1.ReadTransitionsRequest\x1a$.footfall.v1.ReadTransitionsResponse\x12\\\n" +
 	"\x0fSelectCustomers\x12#.footfall.v1.SelectCustomersRequest\x1a$.footfall.v1.SelectCustomersResponse\x12V\n" +
-	"\rGetShardSales\x12!.footfall.v1.GetShardSalesRequest\x1a\".footfall.v1.GetShardSalesResponse\x12K\n" +
+	"\rGetShardSales\x12!.footfall.v1.GetShardSalesRequest\x1a\".footfall.v1.GetShardSalesResponse\x12\\\n" +
+	"\x0fSamplePurchases\x12#.footfall.v1.SamplePurchasesRequest\x1a$.footfall.v1.SamplePurchasesResponse\x12K\n" +
 	"\rGetReportPart\x12!.footfall.v1.GetReportPartRequest\x1a\x17.footfall.v1.ReportPart\x12J\n" +
 	"\tFindNames\x12\x1d.footfall.v1.FindNamesRequest\x1a\x1e.footfall.v1.FindNamesResponseB)Z'footfall/messages/footfallv1;footfallv1b\x06proto3"
 
@@ -1237,68 +1331,72 @@ func file_footfall_v1_node_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_node_proto_rawDescData
 }
 
-var file_footfall_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_footfall_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_footfall_v1_node_proto_goTypes = []any{
 	(*SelectCustomersRequest)(nil),  // 0: footfall.v1.SelectCustomersRequest
-	(*GetShardSalesRequest)(nil),    // 1: footfall.v1.GetShardSalesRequest
-	(*GetShardSalesResponse)(nil),   // 2: footfall.v1.GetShardSalesResponse
-	(*ShardDaySales)(nil),           // 3: footfall.v1.ShardDaySales
-	(*GetReportPartRequest)(nil),    // 4: footfall.v1.GetReportPartRequest
-	(*ReportPart)(nil),              // 5: footfall.v1.ReportPart
-	(*FindNamesRequest)(nil),        // 6: footfall.v1.FindNamesRequest
-	(*RuleName)(nil),                // 7: footfall.v1.RuleName
-	(*FindNamesResponse)(nil),       // 8: footfall.v1.FindNamesResponse
-	(*ReadTransitionsRequest)(nil),  // 9: footfall.v1.ReadTransitionsRequest
-	(*AwaitRelayRequest)(nil),       // 10: footfall.v1.AwaitRelayRequest
-	(*AwaitRelayResponse)(nil),      // 11: footfall.v1.AwaitRelayResponse
-	(*NoteRejectedRequest)(nil),     // 12: footfall.v1.NoteRejectedRequest
-	(*NoteRejectedResponse)(nil),    // 13: footfall.v1.NoteRejectedResponse
-	(*RejectedEvent)(nil),           // 14: footfall.v1.RejectedEvent
-	(*PrepareShardRequest)(nil),     // 15: footfall.v1.PrepareShardRequest
-	(*PrepareShardResponse)(nil),    // 16: footfall.v1.PrepareShardResponse
-	(*GetLogRulesRequest)(nil),      // 17: footfall.v1.GetLogRulesRequest
-	(*LogRules)(nil),                // 18: footfall.v1.LogRules
-	nil,                             // 19: footfall.v1.GetReportPartRequest.ParametersEntry
-	nil,                             // 20: footfall.v1.GetReportPartRequest.InputsEntry
-	(*ListCustomersRequest)(nil),    // 21: footfall.v1.ListCustomersRequest
-	(*ListCursor)(nil),              // 22: footfall.v1.ListCursor
-	(*timestamppb.Timestamp)(nil),   // 23: google.protobuf.Timestamp
-	(*TransitionPosition)(nil),      // 24: footfall.v1.TransitionPosition
-	(*Rules)(nil),                   // 25: footfall.v1.Rules
-	(*ReadTransitionsResponse)(nil), // 26: footfall.v1.ReadTransitionsResponse
-	(*SelectCustomersResponse)(nil), // 27: footfall.v1.SelectCustomersResponse
+	(*SamplePurchasesRequest)(nil),  // 1: footfall.v1.SamplePurchasesRequest
+	(*SamplePurchasesResponse)(nil), // 2: footfall.v1.SamplePurchasesResponse
+	(*GetShardSalesRequest)(nil),    // 3: footfall.v1.GetShardSalesRequest
+	(*GetShardSalesResponse)(nil),   // 4: footfall.v1.GetShardSalesResponse
+	(*ShardDaySales)(nil),           // 5: footfall.v1.ShardDaySales
+	(*GetReportPartRequest)(nil),    // 6: footfall.v1.GetReportPartRequest
+	(*ReportPart)(nil),              // 7: footfall.v1.ReportPart
+	(*FindNamesRequest)(nil),        // 8: footfall.v1.FindNamesRequest
+	(*RuleName)(nil),                // 9: footfall.v1.RuleName
+	(*FindNamesResponse)(nil),       // 10: footfall.v1.FindNamesResponse
+	(*ReadTransitionsRequest)(nil),  // 11: footfall.v1.ReadTransitionsRequest
+	(*AwaitRelayRequest)(nil),       // 12: footfall.v1.AwaitRelayRequest
+	(*AwaitRelayResponse)(nil),      // 13: footfall.v1.AwaitRelayResponse
+	(*NoteRejectedRequest)(nil),     // 14: footfall.v1.NoteRejectedRequest
+	(*NoteRejectedResponse)(nil),    // 15: footfall.v1.NoteRejectedResponse
+	(*RejectedEvent)(nil),           // 16: footfall.v1.RejectedEvent
+	(*PrepareShardRequest)(nil),     // 17: footfall.v1.PrepareShardRequest
+	(*PrepareShardResponse)(nil),    // 18: footfall.v1.PrepareShardResponse
+	(*GetLogRulesRequest)(nil),      // 19: footfall.v1.GetLogRulesRequest
+	(*LogRules)(nil),                // 20: footfall.v1.LogRules
+	nil,                             // 21: footfall.v1.GetReportPartRequest.ParametersEntry
+	nil,                             // 22: footfall.v1.GetReportPartRequest.InputsEntry
+	(*ListCustomersRequest)(nil),    // 23: footfall.v1.ListCustomersRequest
+	(*ListCursor)(nil),              // 24: footfall.v1.ListCursor
+	(*timestamppb.Timestamp)(nil),   // 25: google.protobuf.Timestamp
+	(*TransitionPosition)(nil),      // 26: footfall.v1.TransitionPosition
+	(*Rules)(nil),                   // 27: footfall.v1.Rules
+	(*ReadTransitionsResponse)(nil), // 28: footfall.v1.ReadTransitionsResponse
+	(*SelectCustomersResponse)(nil), // 29: footfall.v1.SelectCustomersResponse
 }
 var file_footfall_v1_node_proto_depIdxs = []int32{
-	21, // 0: footfall.v1.SelectCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
-	22, // 1: footfall.v1.SelectCustomersRequest.after:type_name -> footfall.v1.ListCursor
-	3,  // 2: footfall.v1.GetShardSalesResponse.days:type_name -> footfall.v1.ShardDaySales
-	19, // 3: footfall.v1.GetReportPartRequest.parameters:type_name -> footfall.v1.GetReportPartRequest.ParametersEntry
-	20, // 4: footfall.v1.GetReportPartRequest.inputs:type_name -> footfall.v1.GetReportPartRequest.InputsEntry
-	23, // 5: footfall.v1.ReportPart.complete_until:type_name -> google.protobuf.Timestamp
-	7,  // 6: footfall.v1.FindNamesRequest.names:type_name -> footfall.v1.RuleName
-	24, // 7: footfall.v1.ReadTransitionsRequest.after:type_name -> footfall.v1.TransitionPosition
-	14, // 8: footfall.v1.NoteRejectedRequest.events:type_name -> footfall.v1.RejectedEvent
-	25, // 9: footfall.v1.LogRules.rules:type_name -> footfall.v1.Rules
-	12, // 10: footfall.v1.NodeService.NoteRejected:input_type -> footfall.v1.NoteRejectedRequest
-	17, // 11: footfall.v1.NodeService.GetLogRules:input_type -> footfall.v1.GetLogRulesRequest
-	15, // 12: footfall.v1.NodeService.PrepareShard:input_type -> footfall.v1.PrepareShardRequest
-	10, // 13: footfall.v1.NodeService.AwaitRelay:input_type -> footfall.v1.AwaitRelayRequest
-	9,  // 14: footfall.v1.NodeService.ReadTransitions:input_type -> footfall.v1.ReadTransitionsRequest
+	23, // 0: footfall.v1.SelectCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
+	24, // 1: footfall.v1.SelectCustomersRequest.after:type_name -> footfall.v1.ListCursor
+	5,  // 2: footfall.v1.GetShardSalesResponse.days:type_name -> footfall.v1.ShardDaySales
+	21, // 3: footfall.v1.GetReportPartRequest.parameters:type_name -> footfall.v1.GetReportPartRequest.ParametersEntry
+	22, // 4: footfall.v1.GetReportPartRequest.inputs:type_name -> footfall.v1.GetReportPartRequest.InputsEntry
+	25, // 5: footfall.v1.ReportPart.complete_until:type_name -> google.protobuf.Timestamp
+	9,  // 6: footfall.v1.FindNamesRequest.names:type_name -> footfall.v1.RuleName
+	26, // 7: footfall.v1.ReadTransitionsRequest.after:type_name -> footfall.v1.TransitionPosition
+	16, // 8: footfall.v1.NoteRejectedRequest.events:type_name -> footfall.v1.RejectedEvent
+	27, // 9: footfall.v1.LogRules.rules:type_name -> footfall.v1.Rules
+	14, // 10: footfall.v1.NodeService.NoteRejected:input_type -> footfall.v1.NoteRejectedRequest
+	19, // 11: footfall.v1.NodeService.GetLogRules:input_type -> footfall.v1.GetLogRulesRequest
+	17, // 12: footfall.v1.NodeService.PrepareShard:input_type -> footfall.v1.PrepareShardRequest
+	12, // 13: footfall.v1.NodeService.AwaitRelay:input_type -> footfall.v1.AwaitRelayRequest
+	11, // 14: footfall.v1.NodeService.ReadTransitions:input_type -> footfall.v1.ReadTransitionsRequest
 	0,  // 15: footfall.v1.NodeService.SelectCustomers:input_type -> footfall.v1.SelectCustomersRequest
-	1,  // 16: footfall.v1.NodeService.GetShardSales:input_type -> footfall.v1.GetShardSalesRequest
-	4,  // 17: footfall.v1.NodeService.GetReportPart:input_type -> footfall.v1.GetReportPartRequest
-	6,  // 18: footfall.v1.NodeService.FindNames:input_type -> footfall.v1.FindNamesRequest
-	13, // 19: footfall.v1.NodeService.NoteRejected:output_type -> footfall.v1.NoteRejectedResponse
-	18, // 20: footfall.v1.NodeService.GetLogRules:output_type -> footfall.v1.LogRules
-	16, // 21: footfall.v1.NodeService.PrepareShard:output_type -> footfall.v1.PrepareShardResponse
-	11, // 22: footfall.v1.NodeService.AwaitRelay:output_type -> footfall.v1.AwaitRelayResponse
-	26, // 23: footfall.v1.NodeService.ReadTransitions:output_type -> footfall.v1.ReadTransitionsResponse
-	27, // 24: footfall.v1.NodeService.SelectCustomers:output_type -> footfall.v1.SelectCustomersResponse
-	2,  // 25: footfall.v1.NodeService.GetShardSales:output_type -> footfall.v1.GetShardSalesResponse
-	5,  // 26: footfall.v1.NodeService.GetReportPart:output_type -> footfall.v1.ReportPart
-	8,  // 27: footfall.v1.NodeService.FindNames:output_type -> footfall.v1.FindNamesResponse
-	19, // [19:28] is the sub-list for method output_type
-	10, // [10:19] is the sub-list for method input_type
+	3,  // 16: footfall.v1.NodeService.GetShardSales:input_type -> footfall.v1.GetShardSalesRequest
+	1,  // 17: footfall.v1.NodeService.SamplePurchases:input_type -> footfall.v1.SamplePurchasesRequest
+	6,  // 18: footfall.v1.NodeService.GetReportPart:input_type -> footfall.v1.GetReportPartRequest
+	8,  // 19: footfall.v1.NodeService.FindNames:input_type -> footfall.v1.FindNamesRequest
+	15, // 20: footfall.v1.NodeService.NoteRejected:output_type -> footfall.v1.NoteRejectedResponse
+	20, // 21: footfall.v1.NodeService.GetLogRules:output_type -> footfall.v1.LogRules
+	18, // 22: footfall.v1.NodeService.PrepareShard:output_type -> footfall.v1.PrepareShardResponse
+	13, // 23: footfall.v1.NodeService.AwaitRelay:output_type -> footfall.v1.AwaitRelayResponse
+	28, // 24: footfall.v1.NodeService.ReadTransitions:output_type -> footfall.v1.ReadTransitionsResponse
+	29, // 25: footfall.v1.NodeService.SelectCustomers:output_type -> footfall.v1.SelectCustomersResponse
+	4,  // 26: footfall.v1.NodeService.GetShardSales:output_type -> footfall.v1.GetShardSalesResponse
+	2,  // 27: footfall.v1.NodeService.SamplePurchases:output_type -> footfall.v1.SamplePurchasesResponse
+	7,  // 28: footfall.v1.NodeService.GetReportPart:output_type -> footfall.v1.ReportPart
+	10, // 29: footfall.v1.NodeService.FindNames:output_type -> footfall.v1.FindNamesResponse
+	20, // [20:30] is the sub-list for method output_type
+	10, // [10:20] is the sub-list for method input_type
 	10, // [10:10] is the sub-list for extension type_name
 	10, // [10:10] is the sub-list for extension extendee
 	0,  // [0:10] is the sub-list for field type_name
@@ -1318,7 +1416,7 @@ func file_footfall_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_node_proto_rawDesc), len(file_footfall_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

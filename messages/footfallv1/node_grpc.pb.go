@@ -26,6 +26,7 @@ const (
 	NodeService_ReadTransitions_FullMethodName = "/footfall.v1.NodeService/ReadTransitions"
 	NodeService_SelectCustomers_FullMethodName = "/footfall.v1.NodeService/SelectCustomers"
 	NodeService_GetShardSales_FullMethodName   = "/footfall.v1.NodeService/GetShardSales"
+	NodeService_SamplePurchases_FullMethodName = "/footfall.v1.NodeService/SamplePurchases"
 	NodeService_GetReportPart_FullMethodName   = "/footfall.v1.NodeService/GetReportPart"
 	NodeService_FindNames_FullMethodName       = "/footfall.v1.NodeService/FindNames"
 )
@@ -53,6 +54,9 @@ type NodeServiceClient interface {
 	SelectCustomers(ctx context.Context, in *SelectCustomersRequest, opts ...grpc.CallOption) (*SelectCustomersResponse, error)
 	// GetShardSales returns the sales of a shard that the called node owns.
 	GetShardSales(ctx context.Context, in *GetShardSalesRequest, opts ...grpc.CallOption) (*GetShardSalesResponse, error)
+	// SamplePurchases returns the purchases of a sample of the customers of a shard that the called
+	// node owns.
+	SamplePurchases(ctx context.Context, in *SamplePurchasesRequest, opts ...grpc.CallOption) (*SamplePurchasesResponse, error)
 	// GetReportPart computes a table of a report over shards that the called node owns.
 	GetReportPart(ctx context.Context, in *GetReportPartRequest, opts ...grpc.CallOption) (*ReportPart, error)
 	// FindNames looks up names of rules in the orders and attributes of the called node's shards.
@@ -137,6 +141,16 @@ func (c *nodeServiceClient) GetShardSales(ctx context.Context, in *GetShardSales
 	return out, nil
 }
 
+func (c *nodeServiceClient) SamplePurchases(ctx context.Context, in *SamplePurchasesRequest, opts ...grpc.CallOption) (*SamplePurchasesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SamplePurchasesResponse)
+	err := c.cc.Invoke(ctx, NodeService_SamplePurchases_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *nodeServiceClient) GetReportPart(ctx context.Context, in *GetReportPartRequest, opts ...grpc.CallOption) (*ReportPart, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReportPart)
@@ -180,6 +194,9 @@ type NodeServiceServer interface {
 	SelectCustomers(context.Context, *SelectCustomersRequest) (*SelectCustomersResponse, error)
 	// GetShardSales returns the sales of a shard that the called node owns.
 	GetShardSales(context.Context, *GetShardSalesRequest) (*GetShardSalesResponse, error)
+	// SamplePurchases returns the purchases of a sample of the customers of a shard that the called
+	// node owns.
+	SamplePurchases(context.Context, *SamplePurchasesRequest) (*SamplePurchasesResponse, error)
 	// GetReportPart computes a table of a report over shards that the called node owns.
 	GetReportPart(context.Context, *GetReportPartRequest) (*ReportPart, error)
 	// FindNames looks up names of rules in the orders and attributes of the called node's shards.
@@ -214,6 +231,9 @@ func (UnimplementedNodeServiceServer) SelectCustomers(context.Context, *SelectCu
 }
 func (UnimplementedNodeServiceServer) GetShardSales(context.Context, *GetShardSalesRequest) (*GetShardSalesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetShardSales not implemented")
+}
+func (UnimplementedNodeServiceServer) SamplePurchases(context.Context, *SamplePurchasesRequest) (*SamplePurchasesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SamplePurchases not implemented")
 }
 func (UnimplementedNodeServiceServer) GetReportPart(context.Context, *GetReportPartRequest) (*ReportPart, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetReportPart not implemented")
@@ -368,6 +388,24 @@ func _NodeService_GetShardSales_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _NodeService_SamplePurchases_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SamplePurchasesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServiceServer).SamplePurchases(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeService_SamplePurchases_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServiceServer).SamplePurchases(ctx, req.(*SamplePurchasesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _NodeService_GetReportPart_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetReportPartRequest)
 	if err := dec(in); err != nil {
@@ -438,6 +476,10 @@ var NodeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetShardSales",
 			Handler:    _NodeService_GetShardSales_Handler,
+		},
+		{
+			MethodName: "SamplePurchases",
+			Handler:    _NodeService_SamplePurchases_Handler,
 		},
 		{
 			MethodName: "GetReportPart",

@@ -83,6 +83,7 @@ var methods = map[string]Role{
 	"/footfall.v1.NodeService/AwaitRelay":      Node,
 	"/footfall.v1.NodeService/ReadTransitions": Node,
 	"/footfall.v1.NodeService/SelectCustomers": Node,
+	"/footfall.v1.NodeService/SamplePurchases": Node,
 	"/footfall.v1.NodeService/FindNames":       Node,
 	"/footfall.v1.NodeService/GetShardSales":   Node,
 	"/footfall.v1.NodeService/GetReportPart":   Node,

@@ -1,0 +1,25 @@
+package node
+
+import (
+	"context"
+
+	"footfall/behavior/productstats"
+	"footfall/internal/learning/assortment"
+)
+
+// openAssortment sets up the statistics of products. They are derived, so the warehouse has no copy.
+func (n *Node) openAssortment() {
+	n.assortment = assortment.New(assortment.Config{
+		Status: n.host.Status, Store: n.storage.Store, Logger: n.logger, Now: n.now, Health: &n.health,
+		SampleShard: func(ctx context.Context, shard int) (*productstats.Sample, error) {
+			return n.api.SamplePurchases(ctx, shard)
+		},
+	})
+}
+
+// refreshShop brings the forecasts' parameters and the statistics of products up to date.
+func (n *Node) refreshShop(ctx context.Context) error {
+	err := n.forecasts.Refresh(ctx)
+	n.assortment.Refresh(ctx)
+	return err
+}
