@@ -85,10 +85,21 @@ func (s *shard) fetchPages(customers []residents.Queued) (covered int) {
 }
 
 // AskWithOrders is [Host.Ask], but also returns the pages of the customer's order history.
-func (h *Host) AskWithOrders(ctx context.Context, customerID string) (a *Answer, err error) {
+func (h *Host) AskWithOrders(ctx context.Context, customerID string) (*Answer, error) {
+	return h.askWithPages(ctx, customerID, false)
+}
+
+// AskPurchases is [Host.AskWithOrders] for recommendations. It leaves out the memberships, and the
+// pages of a shared ID, which may have millions of orders.
+func (h *Host) AskPurchases(ctx context.Context, customerID string) (*Answer, error) {
+	return h.askWithPages(ctx, customerID, true)
+}
+
+func (h *Host) askWithPages(ctx context.Context, customerID string, purchasesOnly bool) (a *Answer, err error) {
 	s := h.shardOf(customerID)
-	if a, err = s.ask(ctx, &query{ids: []string{customerID}, withPages: true}); err != nil {
-		return nil, err
+	a, err = s.ask(ctx, &query{ids: []string{customerID}, withPages: true, purchasesOnly: purchasesOnly})
+	if err != nil || a.Pages == nil {
+		return a, err
 	}
 	defer pages.Catch(&err)
 	stored := s.storedPages(a.Epoch, customerID)

@@ -52,8 +52,10 @@ type query struct {
 	ids   []string
 	// withPages adds the resident pages of the order history to the answers.
 	withPages bool
-	answers   []*Answer
-	reply     chan error
+	// purchasesOnly leaves out the memberships, and the pages of a shared ID.
+	purchasesOnly bool
+	answers       []*Answer
+	reply         chan error
 }
 
 // tryInline answers in the caller's goroutine, between two messages of the shard, which saves two
@@ -138,10 +140,10 @@ func (q *query) answer(id string) *Answer {
 		CustomerID: id, Shard: s.id, Epoch: s.epoch, Record: rec, Scores: scores, Calendar: s.fold.Calendar,
 		AsOf: s.fold.AsOf(rec.LastEvent(), now), Next: s.fold.Next,
 	}
-	if q.withPages {
+	if q.withPages && (!q.purchasesOnly || !rec.Shared()) {
 		a.Pages = s.copyResidentPages(id, rec)
 	}
-	if d := &s.decisions; !d.disabled() {
+	if d := &s.decisions; !d.disabled() && !q.purchasesOnly {
 		a.Audiences = d.set.Members(cell.Memberships())
 		_, a.Due = d.evaluate(d.set, id, cell.Value(), 0)
 	}

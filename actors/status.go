@@ -88,7 +88,7 @@ type Answer struct {
 	// Record is the folded state, Scores the derived state, in the order of the models' names.
 	Record behavior.Record
 	Scores []fold.Score
-	// Pages has the older orders. Only [Host.AskWithOrders] sets it.
+	// Pages has the older orders. Only [Host.AskWithOrders] and [Host.AskPurchases] set it.
 	Pages behavior.PageMap
 	// Audiences has the customer's memberships, sorted by name. Due is when one of them will change
 	// if no event arrives, in Unix milliseconds; 0 means never.

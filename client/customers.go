@@ -22,6 +22,26 @@ func (c *Client) Customer(ctx context.Context, id string) (customer *footfallv1.
 	return customer, err
 }
 
+// Recommendations returns products to offer to a customer, and retries while the customer's shard
+// is unavailable. An unknown ID gets popular products.
+func (c *Client) Recommendations(ctx context.Context, request *footfallv1.RecommendRequest) (list *footfallv1.Recommendations, err error) {
+	err = Retry(ctx, DefaultRetryTimeout, func(ctx context.Context) (err error) {
+		list, err = c.Recommend(ctx, request)
+		return err
+	})
+	return list, err
+}
+
+// Favourites returns what a customer likes, and retries while the customer's shard is unavailable.
+// An unknown ID is an error with the code NotFound. GetFavourites has more options.
+func (c *Client) Favourites(ctx context.Context, id string) (favourites *footfallv1.Favourites, err error) {
+	err = Retry(ctx, DefaultRetryTimeout, func(ctx context.Context) (err error) {
+		favourites, err = c.GetFavourites(ctx, &footfallv1.GetFavouritesRequest{CustomerId: id})
+		return err
+	})
+	return favourites, err
+}
+
 // IncompleteError reports that a list lacks the customers of shards whose owner did not answer.
 type IncompleteError struct {
 	Shards []uint32

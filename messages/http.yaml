@@ -15,6 +15,10 @@ http:
       get: /v1/customers/{customer_id}/history
     - selector: footfall.v1.CustomerService.ListOrders
       get: /v1/customers/{customer_id}/orders
+    - selector: footfall.v1.CustomerService.GetFavourites
+      get: /v1/customers/{customer_id}/favourites
+    - selector: footfall.v1.CustomerService.Recommend
+      get: /v1/customers/{customer_id}/recommendations
     - selector: footfall.v1.CustomerService.ListCustomers
       get: /v1/customers
     - selector: footfall.v1.CustomerService.GetSales

@@ -8,6 +8,7 @@ import (
 
 	"footfall/actors/audiences/expression"
 	"footfall/behavior"
+	"footfall/behavior/recommend"
 )
 
 // Request selects customers of a shard.
@@ -18,6 +19,8 @@ type Request struct {
 	// set. Without it they are sorted by ID.
 	Order     *expression.Expression
 	Ascending bool
+	// LikelyToBuy replaces Order by the score of a prospect, and leaves out customers without one.
+	LikelyToBuy *recommend.Prospects
 	// Unsorted computes Order, but returns the customers in order of ID.
 	Unsorted bool
 	// Audience restricts the list to the members of an audience, unless it is empty.
@@ -68,6 +71,8 @@ type Customer struct {
 	// Order is the value of Order, NaN without one.
 	Values []expression.Value
 	Order  float64
+	// Reason explains Order if the request has LikelyToBuy.
+	Reason string
 	// Spend84 is the customer's spend in the last 84 days, in ten-thousandths.
 	Spend84 int64
 }

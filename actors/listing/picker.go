@@ -9,6 +9,7 @@ import (
 	"footfall/actors/audiences/expression"
 	"footfall/actors/fold"
 	"footfall/behavior"
+	"footfall/behavior/recommend"
 	"footfall/messages"
 )
 
@@ -53,8 +54,9 @@ func (p *Picker) InIDOrder() (after string, ok bool) { return p.after.ID, p.byID
 // candidate is a customer that may be on the page. value and pages are copies.
 type candidate struct {
 	Cursor
-	value []byte
-	pages behavior.PageMap
+	value    []byte
+	pages    behavior.PageMap
+	prospect recommend.Prospect
 }
 
 type pickHeap []candidate
@@ -75,7 +77,9 @@ func (p pickHeap) siftDown(i int) {
 }
 
 // byID reports whether the list is in order of ID.
-func (p *Picker) byID() bool { return p.req.Order == nil || p.req.Unsorted }
+func (p *Picker) byID() bool {
+	return p.req.Order == nil && p.req.LikelyToBuy == nil || p.req.Unsorted
+}
 
 // Full reports whether id and all greater IDs are beyond the page, in a list that is sorted by ID.
 func (p *Picker) Full(id string) bool { return len(p.best) > p.req.Limit && id > p.best[0].ID }
@@ -97,9 +101,16 @@ func (p *Picker) Visit(r *Reader, id string, v fold.Value) {
 	if p.byID() && !p.req.Count && !p.wanted(at) {
 		return
 	}
-	if p.needs != 0 || p.req.Where != nil || p.req.Order != nil || p.req.Each != nil {
+	if p.needs != 0 || p.req.Where != nil || p.req.Order != nil || p.req.Each != nil || p.req.LikelyToBuy != nil {
 		r.Load(p.needs, id, v)
 		if p.req.Where != nil && !p.req.Where.True(&r.facts) {
+			return
+		}
+	}
+	var prospect recommend.Prospect
+	if likely := p.req.LikelyToBuy; likely != nil {
+		var ok bool
+		if prospect, ok = likely.Score(r.Source.History, r.Calendar.Day(r.Source.At)); !ok {
 			return
 		}
 	}
@@ -108,13 +119,13 @@ func (p *Picker) Visit(r *Reader, id string, v fold.Value) {
 		return
 	}
 	if !p.byID() {
-		at.Rank = rank(p.req, &r.facts)
+		at.Rank = rank(p.req, &r.facts, prospect)
 	}
 	if !p.wanted(at) {
 		return
 	}
 	at.ID = strings.Clone(id)
-	one := candidate{Cursor: at}
+	one := candidate{Cursor: at, prospect: prospect}
 	if v.Record.Paged() && !v.Record.Shared() && (p.needs|needsOf(p.rule(r)))&expression.History != 0 {
 		one.pages = behavior.PageMap{}
 		pages := r.History(id, v.Record).Pages
@@ -137,7 +148,10 @@ func (p *Picker) Visit(r *Reader, id string, v fold.Value) {
 }
 
 // rank returns the rank of a customer by the order of a selection. A missing value comes last.
-func rank(req *Request, f *expression.Facts) float64 {
+func rank(req *Request, f *expression.Facts, prospect recommend.Prospect) float64 {
+	if req.LikelyToBuy != nil {
+		return prospect.Score
+	}
 	v, ok := req.Order.Value(f)
 	switch {
 	case !ok:
@@ -185,6 +199,9 @@ func (p *Picker) Page(r *Reader) *Page {
 			if n, ok := p.req.Order.Value(&r.facts); ok {
 				c.Order = n
 			}
+		}
+		if p.req.LikelyToBuy != nil {
+			c.Order, c.Reason = one.prospect.Score, one.prospect.Reason()
 		}
 		c.Segment, c.Audiences = r.Source.Segment, r.Audiences.Names(v.Memberships, nil)
 		slices.Sort(c.Audiences)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,7 +16,7 @@ import (
 )
 
 // TestProducts imports a catalogue, changes it with a second file, and finds its names in a
-// customer's orders, cart and history.
+// customer's orders, cart, history, favourites and recommendations.
 func TestProducts(t *testing.T) {
 	addr, _ := clitest.StartNode(t, t.TempDir(), footfallv1.ClockMode_CLOCK_MODE_DRIVEN)
 	run := func(args ...string) result { return footfall(t, "", append(args, "--node", addr)...) }
@@ -49,6 +50,15 @@ func TestProducts(t *testing.T) {
 	require.Contains(t, run("customer", "kim", "--wait-for", "2").out, "1 × Mug (mug)")
 	require.Contains(t, run("customer", "kim", "--history").out, "1 × Mug (mug)")
 	require.Regexp(t, `(?s)Green tea, 100 g \(tea/1\) .* other `, run("customer", "kim", "--orders").out)
+	require.Regexp(t, `(?s)Favourite products.*Green tea, 100 g \(tea/1\) +4.00 +on 1 of 1 shopping day.*Favourite brands`, run("customer", "kim", "--products").out)
+	require.Regexp(t, `(?s)likely to buy again.* Green tea, 100 g \(tea/1\) +bought once, today`, run("recommend", "kim").out)
+	require.Contains(t, run("recommend", "nobody", "--new").out, "There is no customer with this ID")
+	require.Regexp(t, `\nkim .* bought once, today`, run("customers", "--likely-to-buy", "tea/1").out)
+	buyers := filepath.Join(t.TempDir(), "buyers.csv")
+	require.Equal(t, cli.ExitOK, run("customers", "--likely-to-buy", "tea/1", "--out", buyers).code)
+	written, err := os.ReadFile(buyers)
+	require.NoError(t, err)
+	require.Regexp(t, `,score,reason\nkim,.*,1[.0-9]*,"bought once, today"\n$`, string(written))
 
 	require.Equal(t, "Deleted 1 of 2 products; the catalogue has 3.\n", run("products", "delete", "tea/1", "unknown").out)
 	require.Equal(t, "No product contains \"tea\".\n", run("products", "tea").out)

@@ -175,6 +175,16 @@ func (d *demo) checkCurl(t *testing.T, args []string) {
 		require.NoError(t, json.Unmarshal([]byte(flagValue(args, "-d")), &asked))
 		require.NoError(t, json.Unmarshal([]byte(call(t)), &got))
 		require.Len(t, got.Customers, len(asked.IDs))
+	case strings.HasSuffix(path, "/recommendations") || strings.HasSuffix(path, "/favourites"):
+		var got struct {
+			Products []struct{ Name, Reason string }
+			Notes    []string
+		}
+		require.NoError(t, json.Unmarshal([]byte(call(t)), &got))
+		require.Equal(t, cmp.Or(address.Query().Get("limit"), "10"), strconv.Itoa(len(got.Products)))
+		require.NotEmpty(t, got.Products[0].Name)
+		require.NotEmpty(t, got.Products[0].Reason)
+		require.Empty(t, got.Notes)
 	case strings.HasPrefix(path, "/v1/customers/"):
 		at := time.Now()
 		if date := address.Query().Get("at"); date != "" {

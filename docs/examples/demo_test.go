@@ -86,9 +86,15 @@ func startDemo(t *testing.T) *demo {
 	var summary struct {
 		FirstDay string `json:"first_day"`
 		Quality  []struct{ Model string }
+		// Recommendations has the lists "again" and "new".
+		Recommendations map[string]struct{ Products []struct{ Source string } }
 	}
 	require.NoError(t, json.Unmarshal(out, &summary))
 	require.Len(t, summary.Quality, 3)
+	for list, source := range map[string]string{"again": "bought", "new": "related"} {
+		require.NotEmpty(t, summary.Recommendations[list].Products, list)
+		require.Equal(t, source, summary.Recommendations[list].Products[0].Source)
+	}
 
 	log := filepath.Join(t.TempDir(), "demo.log")
 	p, err := local.StartProcess(local.Command{

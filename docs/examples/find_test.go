@@ -44,7 +44,7 @@ var (
 	fence        = regexp.MustCompile("(?ms)^ *```([a-z]*)\n(.*?)^ *```$")
 	codeSpan     = regexp.MustCompile("`([^`\n]+)`")
 	date         = regexp.MustCompile(`\b2026-\d\d-\d\d\b`)
-	commandRun   = regexp.MustCompile(`(?m)^ *(?:bin/)?((?:curl|grpcurl|footfall (?:customers?|audiences|report))\b(?:'[^']*'|\\\n|[^'#\n])*)`)
+	commandRun   = regexp.MustCompile(`(?m)^ *(?:bin/)?((?:curl|grpcurl|footfall (?:customers?|recommend|audiences|report))\b(?:'[^']*'|\\\n|[^'#\n])*)`)
 	ruleField    = regexp.MustCompile(`(?m)^[ -]*(?:where|stay): +(.+)$|"(?:where|stay)": ?"([^"]+)"`)
 	condition    = regexp.MustCompile(` (?:[<>]=?|[=!]=|in) |\.(?:startsWith|endsWith|contains)\(|^!?consent\("[a-z]`)
 	firstName    = regexp.MustCompile(`^[!("]*(\w+)`)

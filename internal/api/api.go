@@ -47,6 +47,9 @@ type Options struct {
 	// Audiences has the definitions of the audiences.
 	Audiences Definitions
 	Catalogue Catalogue
+	// ProductStats returns the shop's product statistics, or nil until they are computed. It may be
+	// nil.
+	ProductStats func() *productstats.Stats
 	// Imports keeps the list of imports.
 	Imports imports.Store
 	// Cluster reaches the other nodes; nil for a single node.
@@ -130,6 +133,9 @@ func New(o Options) (*API, error) {
 		host: o.Queries, id: o.Identity, models: o.Models, reports: o.Reports, past: o.Past, router: router,
 		validator: messages.Validator{Shards: o.Identity.Shards, Currency: o.Identity.Currency, Rules: messages.NoRules},
 		names:     &lists.NameChecker{Host: o.Queries, Router: router, Shards: o.Identity.Shards, Now: o.Now},
+	}
+	if customers.productStats = o.ProductStats; o.ProductStats == nil {
+		customers.productStats = func() *productstats.Stats { return nil }
 	}
 	var inferenceServer *oip.Server // nil without models
 	if o.Models != nil {

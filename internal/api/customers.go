@@ -19,6 +19,7 @@ import (
 	"footfall/actors/audiences/expression"
 	"footfall/actors/logscan"
 	"footfall/behavior"
+	"footfall/behavior/productstats"
 	"footfall/behavior/value"
 	"footfall/internal/api/erasure"
 	"footfall/internal/api/lists"
@@ -53,6 +54,8 @@ type Customers struct {
 	names       *lists.NameChecker
 	eraser      *erasure.Eraser
 	validator   messages.Validator
+	// productStats returns nil until the statistics are computed.
+	productStats func() *productstats.Stats
 }
 
 // GetCustomer implements the gRPC service.
@@ -87,13 +90,8 @@ func (s *Customers) get(ctx context.Context, r *footfallv1.GetCustomerRequest) (
 			return nil, err
 		}
 	}
-	if r.GetWaitFor() != "" {
-		switch err := s.host.WaitFor(ctx, r.GetCustomerId(), r.GetWaitFor()); {
-		case errors.Is(err, context.DeadlineExceeded):
-			return nil, fmt.Errorf("event %q of customer %q was not applied: %w", r.GetWaitFor(), r.GetCustomerId(), err)
-		case err != nil:
-			return nil, err
-		}
+	if err := s.waitFor(ctx, r.GetCustomerId(), r.GetWaitFor()); err != nil {
+		return nil, err
 	}
 	ask := s.host.Ask
 	if s.past != nil && r.GetAt() != nil || s.expressionFeatures().ReadsOrders() {
@@ -123,6 +121,18 @@ func (s *Customers) get(ctx context.Context, r *footfallv1.GetCustomerRequest) (
 		}
 	}
 	return c, nil
+}
+
+// waitFor waits until an event of a customer is applied, unless eventID is empty.
+func (s *Customers) waitFor(ctx context.Context, customerID, eventID string) error {
+	if eventID == "" {
+		return nil
+	}
+	err := s.host.WaitFor(ctx, customerID, eventID)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("event %q of customer %q was not applied: %w", eventID, customerID, err)
+	}
+	return err
 }
 
 // forecast returns a customer's expected orders and revenue in the next year, or nil if there is no

@@ -47,7 +47,7 @@ func TestEmailIDsOfEvents(t *testing.T) {
 
 func TestEmailIDsOfQueries(t *testing.T) {
 	s := serve(t, &scripted{answer: customer(t, lowerEmail)})
-	for _, path := range []string{"/" + writtenEmail, ":get?id=" + writtenEmail, "/" + writtenEmail + "/history", "/" + writtenEmail + "/orders"} {
+	for _, path := range []string{"/" + writtenEmail, ":get?id=" + writtenEmail, "/" + writtenEmail + "/history", "/" + writtenEmail + "/orders", "/" + writtenEmail + "/favourites", "/" + writtenEmail + "/recommendations"} {
 		r := s.get(t, "/v1/customers"+path)
 		require.Equal(t, http.StatusOK, r.code, "%s: %s", path, r.body)
 	}

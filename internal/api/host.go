@@ -46,6 +46,8 @@ type QueryHost interface {
 	Ask(ctx context.Context, customerID string) (*actors.Answer, error)
 	// AskWithOrders is Ask with the whole order history.
 	AskWithOrders(ctx context.Context, customerID string) (*actors.Answer, error)
+	// AskPurchases is AskWithOrders without memberships, and without the pages of a shared ID.
+	AskPurchases(ctx context.Context, customerID string) (*actors.Answer, error)
 	AskMany(ctx context.Context, ids []string) ([]*actors.Answer, error)
 	WaitFor(ctx context.Context, customerID, eventID string) error
 	History(ctx context.Context, customerID string, limit int, each func(logscan.HistoryEntry) error) (truncated bool, err error)

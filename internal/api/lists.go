@@ -13,6 +13,7 @@ import (
 
 	"footfall/actors/audiences/expression"
 	"footfall/actors/listing"
+	"footfall/behavior/recommend"
 	"footfall/internal/api/lists"
 	"footfall/internal/api/routing"
 	"footfall/messages"
@@ -43,6 +44,11 @@ func (s *Customers) list(ctx context.Context, r *footfallv1.ListCustomersRequest
 	if err != nil {
 		return nil, err
 	}
+	if sel.LikelyToBuy != nil && r.GetPage() == "" {
+		if err := s.checkTarget(ctx, sel.LikelyToBuy.Target()); err != nil {
+			return nil, err
+		}
+	}
 	out, err := lists.Collect(ctx, r, audience, s.id.Shards, s.selectCustomers)
 	if err == nil && r.GetPage() == "" {
 		out.Warnings = s.names.Warnings(ctx, sel.Where, sel.Order)
@@ -65,7 +71,27 @@ func (s *Customers) compileSelection(ctx context.Context, r *footfallv1.ListCust
 		}
 		sel.Ascending = ascending
 	}
+	if r.GetLikelyToBuy() != "" {
+		if sel.Order != nil {
+			return nil, &messages.FieldError{Field: "order", Reason: "must be empty, because likely_to_buy sorts the list"}
+		}
+		target := recommend.ParseTarget(r.GetLikelyToBuy())
+		if target.ID == "" {
+			return nil, &messages.FieldError{Field: "likely_to_buy", Reason: "needs a name after the colon, such as category:Coffee"}
+		}
+		sel.LikelyToBuy = recommend.NewProspects(target, s.productStats(), s.host.Catalogue())
+	}
 	return sel, nil
+}
+
+// checkTarget returns an error unless an order or the catalogue has the product or group. The list
+// for a misspelt name would look right, since it has the most active customers.
+func (s *Customers) checkTarget(ctx context.Context, target recommend.Target) error {
+	name := expression.RuleName{Kind: string(target.Kind), Name: target.ID}
+	if warnings := s.names.Check(ctx, name); len(warnings) > 0 {
+		return &messages.FieldError{Field: "likely_to_buy", Reason: warnings[0]}
+	}
+	return nil
 }
 
 // compile compiles an expression. It may use the cluster's audiences, and the scores of the
@@ -165,6 +191,9 @@ func renderListed(c *listing.Customer) *footfallv1.ListedCustomer {
 	}
 	if !math.IsNaN(c.Order) {
 		out.Order = &c.Order
+	}
+	if c.Reason != "" {
+		out.Reason = &c.Reason
 	}
 	for _, v := range c.Values {
 		if v.Text != "" {

@@ -231,6 +231,10 @@ func (h *scripted) AskWithOrders(ctx context.Context, id string) (*actors.Answer
 	return h.Ask(ctx, id)
 }
 
+func (h *scripted) AskPurchases(ctx context.Context, id string) (*actors.Answer, error) {
+	return h.Ask(ctx, id)
+}
+
 func (h *scripted) AskMany(ctx context.Context, ids []string) ([]*actors.Answer, error) {
 	out := make([]*actors.Answer, len(ids))
 	for i, id := range ids {

@@ -1160,7 +1160,11 @@ type ListCustomersRequest struct {
 	Guests bool `protobuf:"varint,6,opt,name=guests,proto3" json:"guests,omitempty"`
 	// Compute order for each customer, but list them by shard and ID. For long lists, which the
 	// caller sorts.
-	Unsorted      bool `protobuf:"varint,7,opt,name=unsorted,proto3" json:"unsorted,omitempty"`
+	Unsorted bool `protobuf:"varint,7,opt,name=unsorted,proto3" json:"unsorted,omitempty"`
+	// Sort by how likely customers are to buy something, instead of by order: product:ID,
+	// category:NAME, brand:NAME or department:NAME. Customers without an order and shared IDs are left
+	// out.
+	LikelyToBuy   string `protobuf:"bytes,8,opt,name=likely_to_buy,json=likelyToBuy,proto3" json:"likely_to_buy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1242,6 +1246,13 @@ func (x *ListCustomersRequest) GetUnsorted() bool {
 		return x.Unsorted
 	}
 	return false
+}
+
+func (x *ListCustomersRequest) GetLikelyToBuy() string {
+	if x != nil {
+		return x.LikelyToBuy
+	}
+	return ""
 }
 
 // ListCustomersResponse is one page of a list of customers.
@@ -1348,8 +1359,10 @@ type ListedCustomer struct {
 	Values map[string]float64 `protobuf:"bytes,8,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// The text variables of where and order, with their values.
 	Texts map[string]string `protobuf:"bytes,9,rep,name=texts,proto3" json:"texts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The value of order; not set without one.
-	Order         *float64 `protobuf:"fixed64,10,opt,name=order,proto3,oneof" json:"order,omitempty"`
+	// The value of order, or the score for likely_to_buy; not set without one.
+	Order *float64 `protobuf:"fixed64,10,opt,name=order,proto3,oneof" json:"order,omitempty"`
+	// Why the customer is likely to buy; set if the request has likely_to_buy.
+	Reason        *string `protobuf:"bytes,11,opt,name=reason,proto3,oneof" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1452,6 +1465,13 @@ func (x *ListedCustomer) GetOrder() float64 {
 		return *x.Order
 	}
 	return 0
+}
+
+func (x *ListedCustomer) GetReason() string {
+	if x != nil && x.Reason != nil {
+		return *x.Reason
+	}
+	return ""
 }
 
 // ListCursor is the sort key of a customer in a list: descending rank, then ascending ID.
@@ -3065,7 +3085,7 @@ var File_footfall_v1_query_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_query_proto_rawDesc = "" +
 	"\n" +
-	"\x17footfall/v1/query.proto\x12\vfootfall.v1\x1a\x17footfall/v1/event.proto\x1a\x18footfall/v1/report.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd3\x01\n" +
+	"\x17footfall/v1/query.proto\x12\vfootfall.v1\x1a\x17footfall/v1/event.proto\x1a\x1bfootfall/v1/recommend.proto\x1a\x18footfall/v1/report.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd3\x01\n" +
 	"\x12GetCustomerRequest\x12\x1f\n" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +
 	"customerId\x12\x19\n" +
@@ -3187,7 +3207,7 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"TextsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\v\n" +
-	"\t_computed\"\xb6\x01\n" +
+	"\t_computed\"\xda\x01\n" +
 	"\x14ListCustomersRequest\x12\x14\n" +
 	"\x05where\x18\x01 \x01(\tR\x05where\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\tR\x05order\x12\x14\n" +
@@ -3195,14 +3215,15 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\x04page\x18\x04 \x01(\tR\x04page\x12\x14\n" +
 	"\x05count\x18\x05 \x01(\bR\x05count\x12\x16\n" +
 	"\x06guests\x18\x06 \x01(\bR\x06guests\x12\x1a\n" +
-	"\bunsorted\x18\a \x01(\bR\bunsorted\"\xca\x01\n" +
+	"\bunsorted\x18\a \x01(\bR\bunsorted\x12\"\n" +
+	"\rlikely_to_buy\x18\b \x01(\tR\vlikelyToBuy\"\xca\x01\n" +
 	"\x15ListCustomersResponse\x129\n" +
 	"\tcustomers\x18\x01 \x03(\v2\x1b.footfall.v1.ListedCustomerR\tcustomers\x12\x1b\n" +
 	"\tnext_page\x18\x02 \x01(\tR\bnextPage\x12\x19\n" +
 	"\x05total\x18\x03 \x01(\x04H\x00R\x05total\x88\x01\x01\x12\x18\n" +
 	"\amissing\x18\x04 \x03(\rR\amissing\x12\x1a\n" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarningsB\b\n" +
-	"\x06_total\"\x92\x04\n" +
+	"\x06_total\"\xba\x04\n" +
 	"\x0eListedCustomer\x12\x1f\n" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +
 	"customerId\x12?\n" +
@@ -3215,7 +3236,8 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\x06values\x18\b \x03(\v2'.footfall.v1.ListedCustomer.ValuesEntryR\x06values\x12<\n" +
 	"\x05texts\x18\t \x03(\v2&.footfall.v1.ListedCustomer.TextsEntryR\x05texts\x12\x19\n" +
 	"\x05order\x18\n" +
-	" \x01(\x01H\x00R\x05order\x88\x01\x01\x1a9\n" +
+	" \x01(\x01H\x00R\x05order\x88\x01\x01\x12\x1b\n" +
+	"\x06reason\x18\v \x01(\tH\x01R\x06reason\x88\x01\x01\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a8\n" +
@@ -3223,7 +3245,8 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"TextsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\b\n" +
-	"\x06_order\"A\n" +
+	"\x06_orderB\t\n" +
+	"\a_reason\"A\n" +
 	"\n" +
 	"ListCursor\x12\x12\n" +
 	"\x04rank\x18\x01 \x01(\x01R\x04rank\x12\x1f\n" +
@@ -3352,14 +3375,16 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\bcontents\x18\x02 \x01(\tR\bcontents\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x04R\x05count\x12#\n" +
 	"\rdeletion_date\x18\x04 \x01(\tR\fdeletionDate\x12\x16\n" +
-	"\x06action\x18\x05 \x01(\tR\x06action2\x8d\x06\n" +
+	"\x06action\x18\x05 \x01(\tR\x06action2\xa4\a\n" +
 	"\x0fCustomerService\x12E\n" +
 	"\vGetCustomer\x12\x1f.footfall.v1.GetCustomerRequest\x1a\x15.footfall.v1.Customer\x12b\n" +
 	"\x11BatchGetCustomers\x12%.footfall.v1.BatchGetCustomersRequest\x1a&.footfall.v1.BatchGetCustomersResponse\x12M\n" +
 	"\n" +
 	"GetHistory\x12\x1e.footfall.v1.GetHistoryRequest\x1a\x1f.footfall.v1.GetHistoryResponse\x12M\n" +
 	"\n" +
-	"ListOrders\x12\x1e.footfall.v1.ListOrdersRequest\x1a\x1f.footfall.v1.ListOrdersResponse\x12V\n" +
+	"ListOrders\x12\x1e.footfall.v1.ListOrdersRequest\x1a\x1f.footfall.v1.ListOrdersResponse\x12K\n" +
+	"\rGetFavourites\x12!.footfall.v1.GetFavouritesRequest\x1a\x17.footfall.v1.Favourites\x12H\n" +
+	"\tRecommend\x12\x1d.footfall.v1.RecommendRequest\x1a\x1c.footfall.v1.Recommendations\x12V\n" +
 	"\rListCustomers\x12!.footfall.v1.ListCustomersRequest\x1a\".footfall.v1.ListCustomersResponse\x12<\n" +
 	"\bGetSales\x12\x1c.footfall.v1.GetSalesRequest\x1a\x12.footfall.v1.Sales\x129\n" +
 	"\aGetShop\x12\x1b.footfall.v1.GetShopRequest\x1a\x11.footfall.v1.Shop\x12P\n" +
@@ -3425,10 +3450,14 @@ var file_footfall_v1_query_proto_goTypes = []any{
 	nil,                               // 41: footfall.v1.Explanation.ContributionsEntry
 	(*timestamppb.Timestamp)(nil),     // 42: google.protobuf.Timestamp
 	(*Event)(nil),                     // 43: footfall.v1.Event
-	(*ListReportsRequest)(nil),        // 44: footfall.v1.ListReportsRequest
-	(*GetReportRequest)(nil),          // 45: footfall.v1.GetReportRequest
-	(*ListReportsResponse)(nil),       // 46: footfall.v1.ListReportsResponse
-	(*Report)(nil),                    // 47: footfall.v1.Report
+	(*GetFavouritesRequest)(nil),      // 44: footfall.v1.GetFavouritesRequest
+	(*RecommendRequest)(nil),          // 45: footfall.v1.RecommendRequest
+	(*ListReportsRequest)(nil),        // 46: footfall.v1.ListReportsRequest
+	(*GetReportRequest)(nil),          // 47: footfall.v1.GetReportRequest
+	(*Favourites)(nil),                // 48: footfall.v1.Favourites
+	(*Recommendations)(nil),           // 49: footfall.v1.Recommendations
+	(*ListReportsResponse)(nil),       // 50: footfall.v1.ListReportsResponse
+	(*Report)(nil),                    // 51: footfall.v1.Report
 }
 var file_footfall_v1_query_proto_depIdxs = []int32{
 	42, // 0: footfall.v1.GetCustomerRequest.at:type_name -> google.protobuf.Timestamp
@@ -3476,24 +3505,28 @@ var file_footfall_v1_query_proto_depIdxs = []int32{
 	27, // 42: footfall.v1.CustomerService.BatchGetCustomers:input_type -> footfall.v1.BatchGetCustomersRequest
 	29, // 43: footfall.v1.CustomerService.GetHistory:input_type -> footfall.v1.GetHistoryRequest
 	5,  // 44: footfall.v1.CustomerService.ListOrders:input_type -> footfall.v1.ListOrdersRequest
-	11, // 45: footfall.v1.CustomerService.ListCustomers:input_type -> footfall.v1.ListCustomersRequest
-	16, // 46: footfall.v1.CustomerService.GetSales:input_type -> footfall.v1.GetSalesRequest
-	18, // 47: footfall.v1.CustomerService.GetShop:input_type -> footfall.v1.GetShopRequest
-	44, // 48: footfall.v1.CustomerService.ListReports:input_type -> footfall.v1.ListReportsRequest
-	45, // 49: footfall.v1.CustomerService.GetReport:input_type -> footfall.v1.GetReportRequest
-	32, // 50: footfall.v1.CustomerService.EraseCustomer:input_type -> footfall.v1.EraseCustomerRequest
-	2,  // 51: footfall.v1.CustomerService.GetCustomer:output_type -> footfall.v1.Customer
-	28, // 52: footfall.v1.CustomerService.BatchGetCustomers:output_type -> footfall.v1.BatchGetCustomersResponse
-	31, // 53: footfall.v1.CustomerService.GetHistory:output_type -> footfall.v1.GetHistoryResponse
-	6,  // 54: footfall.v1.CustomerService.ListOrders:output_type -> footfall.v1.ListOrdersResponse
-	12, // 55: footfall.v1.CustomerService.ListCustomers:output_type -> footfall.v1.ListCustomersResponse
-	17, // 56: footfall.v1.CustomerService.GetSales:output_type -> footfall.v1.Sales
-	19, // 57: footfall.v1.CustomerService.GetShop:output_type -> footfall.v1.Shop
-	46, // 58: footfall.v1.CustomerService.ListReports:output_type -> footfall.v1.ListReportsResponse
-	47, // 59: footfall.v1.CustomerService.GetReport:output_type -> footfall.v1.Report
-	33, // 60: footfall.v1.CustomerService.EraseCustomer:output_type -> footfall.v1.EraseReceipt
-	51, // [51:61] is the sub-list for method output_type
-	41, // [41:51] is the sub-list for method input_type
+	44, // 45: footfall.v1.CustomerService.GetFavourites:input_type -> footfall.v1.GetFavouritesRequest
+	45, // 46: footfall.v1.CustomerService.Recommend:input_type -> footfall.v1.RecommendRequest
+	11, // 47: footfall.v1.CustomerService.ListCustomers:input_type -> footfall.v1.ListCustomersRequest
+	16, // 48: footfall.v1.CustomerService.GetSales:input_type -> footfall.v1.GetSalesRequest
+	18, // 49: footfall.v1.CustomerService.GetShop:input_type -> footfall.v1.GetShopRequest
+	46, // 50: footfall.v1.CustomerService.ListReports:input_type -> footfall.v1.ListReportsRequest
+	47, // 51: footfall.v1.CustomerService.GetReport:input_type -> footfall.v1.GetReportRequest
+	32, // 52: footfall.v1.CustomerService.EraseCustomer:input_type -> footfall.v1.EraseCustomerRequest
+	2,  // 53: footfall.v1.CustomerService.GetCustomer:output_type -> footfall.v1.Customer
+	28, // 54: footfall.v1.CustomerService.BatchGetCustomers:output_type -> footfall.v1.BatchGetCustomersResponse
+	31, // 55: footfall.v1.CustomerService.GetHistory:output_type -> footfall.v1.GetHistoryResponse
+	6,  // 56: footfall.v1.CustomerService.ListOrders:output_type -> footfall.v1.ListOrdersResponse
+	48, // 57: footfall.v1.CustomerService.GetFavourites:output_type -> footfall.v1.Favourites
+	49, // 58: footfall.v1.CustomerService.Recommend:output_type -> footfall.v1.Recommendations
+	12, // 59: footfall.v1.CustomerService.ListCustomers:output_type -> footfall.v1.ListCustomersResponse
+	17, // 60: footfall.v1.CustomerService.GetSales:output_type -> footfall.v1.Sales
+	19, // 61: footfall.v1.CustomerService.GetShop:output_type -> footfall.v1.Shop
+	50, // 62: footfall.v1.CustomerService.ListReports:output_type -> footfall.v1.ListReportsResponse
+	51, // 63: footfall.v1.CustomerService.GetReport:output_type -> footfall.v1.Report
+	33, // 64: footfall.v1.CustomerService.EraseCustomer:output_type -> footfall.v1.EraseReceipt
+	53, // [53:65] is the sub-list for method output_type
+	41, // [41:53] is the sub-list for method input_type
 	41, // [41:41] is the sub-list for extension type_name
 	41, // [41:41] is the sub-list for extension extendee
 	0,  // [0:41] is the sub-list for field type_name
@@ -3505,6 +3538,7 @@ func file_footfall_v1_query_proto_init() {
 		return
 	}
 	file_footfall_v1_event_proto_init()
+	file_footfall_v1_recommend_proto_init()
 	file_footfall_v1_report_proto_init()
 	file_footfall_v1_query_proto_msgTypes[1].OneofWrappers = []any{}
 	file_footfall_v1_query_proto_msgTypes[10].OneofWrappers = []any{}

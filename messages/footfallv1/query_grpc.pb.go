@@ -23,6 +23,8 @@ const (
 	CustomerService_BatchGetCustomers_FullMethodName = "/footfall.v1.CustomerService/BatchGetCustomers"
 	CustomerService_GetHistory_FullMethodName        = "/footfall.v1.CustomerService/GetHistory"
 	CustomerService_ListOrders_FullMethodName        = "/footfall.v1.CustomerService/ListOrders"
+	CustomerService_GetFavourites_FullMethodName     = "/footfall.v1.CustomerService/GetFavourites"
+	CustomerService_Recommend_FullMethodName         = "/footfall.v1.CustomerService/Recommend"
 	CustomerService_ListCustomers_FullMethodName     = "/footfall.v1.CustomerService/ListCustomers"
 	CustomerService_GetSales_FullMethodName          = "/footfall.v1.CustomerService/GetSales"
 	CustomerService_GetShop_FullMethodName           = "/footfall.v1.CustomerService/GetShop"
@@ -44,6 +46,12 @@ type CustomerServiceClient interface {
 	GetHistory(ctx context.Context, in *GetHistoryRequest, opts ...grpc.CallOption) (*GetHistoryResponse, error)
 	// ListOrders returns all orders of a person with their products, page by page.
 	ListOrders(ctx context.Context, in *ListOrdersRequest, opts ...grpc.CallOption) (*ListOrdersResponse, error)
+	// GetFavourites returns a customer's favourite products, categories, brands and stores, what they
+	// buy far more than others do, and what they have stopped buying.
+	GetFavourites(ctx context.Context, in *GetFavouritesRequest, opts ...grpc.CallOption) (*Favourites, error)
+	// Recommend returns the products that a customer is likely to buy again, or products new to them.
+	// An unknown ID is no error: it gets popular products.
+	Recommend(ctx context.Context, in *RecommendRequest, opts ...grpc.CallOption) (*Recommendations, error)
 	// ListCustomers lists the customers for whom an expression is true, on all nodes.
 	ListCustomers(ctx context.Context, in *ListCustomersRequest, opts ...grpc.CallOption) (*ListCustomersResponse, error)
 	// GetSales returns orders and revenue by day, from the customers' current records. Days before
@@ -102,6 +110,26 @@ func (c *customerServiceClient) ListOrders(ctx context.Context, in *ListOrdersRe
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListOrdersResponse)
 	err := c.cc.Invoke(ctx, CustomerService_ListOrders_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *customerServiceClient) GetFavourites(ctx context.Context, in *GetFavouritesRequest, opts ...grpc.CallOption) (*Favourites, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Favourites)
+	err := c.cc.Invoke(ctx, CustomerService_GetFavourites_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *customerServiceClient) Recommend(ctx context.Context, in *RecommendRequest, opts ...grpc.CallOption) (*Recommendations, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Recommendations)
+	err := c.cc.Invoke(ctx, CustomerService_Recommend_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -181,6 +209,12 @@ type CustomerServiceServer interface {
 	GetHistory(context.Context, *GetHistoryRequest) (*GetHistoryResponse, error)
 	// ListOrders returns all orders of a person with their products, page by page.
 	ListOrders(context.Context, *ListOrdersRequest) (*ListOrdersResponse, error)
+	// GetFavourites returns a customer's favourite products, categories, brands and stores, what they
+	// buy far more than others do, and what they have stopped buying.
+	GetFavourites(context.Context, *GetFavouritesRequest) (*Favourites, error)
+	// Recommend returns the products that a customer is likely to buy again, or products new to them.
+	// An unknown ID is no error: it gets popular products.
+	Recommend(context.Context, *RecommendRequest) (*Recommendations, error)
 	// ListCustomers lists the customers for whom an expression is true, on all nodes.
 	ListCustomers(context.Context, *ListCustomersRequest) (*ListCustomersResponse, error)
 	// GetSales returns orders and revenue by day, from the customers' current records. Days before
@@ -216,6 +250,12 @@ func (UnimplementedCustomerServiceServer) GetHistory(context.Context, *GetHistor
 }
 func (UnimplementedCustomerServiceServer) ListOrders(context.Context, *ListOrdersRequest) (*ListOrdersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListOrders not implemented")
+}
+func (UnimplementedCustomerServiceServer) GetFavourites(context.Context, *GetFavouritesRequest) (*Favourites, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetFavourites not implemented")
+}
+func (UnimplementedCustomerServiceServer) Recommend(context.Context, *RecommendRequest) (*Recommendations, error) {
+	return nil, status.Error(codes.Unimplemented, "method Recommend not implemented")
 }
 func (UnimplementedCustomerServiceServer) ListCustomers(context.Context, *ListCustomersRequest) (*ListCustomersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListCustomers not implemented")
@@ -324,6 +364,42 @@ func _CustomerService_ListOrders_Handler(srv interface{}, ctx context.Context, d
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(CustomerServiceServer).ListOrders(ctx, req.(*ListOrdersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _CustomerService_GetFavourites_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetFavouritesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CustomerServiceServer).GetFavourites(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CustomerService_GetFavourites_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CustomerServiceServer).GetFavourites(ctx, req.(*GetFavouritesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _CustomerService_Recommend_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecommendRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CustomerServiceServer).Recommend(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CustomerService_Recommend_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CustomerServiceServer).Recommend(ctx, req.(*RecommendRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -458,6 +534,14 @@ var CustomerService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListOrders",
 			Handler:    _CustomerService_ListOrders_Handler,
+		},
+		{
+			MethodName: "GetFavourites",
+			Handler:    _CustomerService_GetFavourites_Handler,
+		},
+		{
+			MethodName: "Recommend",
+			Handler:    _CustomerService_Recommend_Handler,
 		},
 		{
 			MethodName: "ListCustomers",

@@ -15,7 +15,7 @@ import (
 )
 
 // TestProducts changes the catalogue on two nodes at once. Both have all products, and the
-// warehouse has them in one file.
+// warehouse has them in one file. One node answers for the products of all customers.
 func TestProducts(t *testing.T) {
 	c := newCluster(t)
 	settings := map[string]string{"warehouse.url": "file:" + t.TempDir(), "warehouse.interval": "200ms"}
@@ -55,6 +55,19 @@ func TestProducts(t *testing.T) {
 			orders, err := first.ListOrders(t.Context(), &footfallv1.ListOrdersRequest{CustomerId: customer(i)})
 			require.NoError(ct, err)
 			require.Equal(ct, "Name of p", orders.GetOrders()[0].GetLines()[0].GetName())
+			list, err := first.Recommend(t.Context(), &footfallv1.RecommendRequest{CustomerId: customer(i)})
+			require.NoError(ct, err)
+			require.Len(ct, list.GetProducts(), 1)
+			require.Equal(ct, "bought", list.GetProducts()[0].GetSource())
+			likes, err := first.GetFavourites(t.Context(), &footfallv1.GetFavouritesRequest{CustomerId: customer(i)})
+			require.NoError(ct, err)
+			require.Len(ct, likes.GetProducts(), 1)
+		}
+		buyers, err := first.ListCustomers(t.Context(), &footfallv1.ListCustomersRequest{LikelyToBuy: "p", Limit: 2000})
+		require.NoError(ct, err)
+		require.Len(ct, buyers.GetCustomers(), customers)
+		for _, c := range buyers.GetCustomers() {
+			require.Contains(ct, c.GetReason(), "bought once")
 		}
 		files, err := first.ListWarehouseFiles(t.Context(), &footfallv1.ListWarehouseFilesRequest{Table: "products"})
 		require.NoError(ct, err)

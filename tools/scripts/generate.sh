@@ -25,7 +25,7 @@ vtproto() {
 pools=$(printf ',pool=footfall/messages/footfallv1.%s' Event EventBatch Purchase Line)
 vtproto "features=marshal+unmarshal+unmarshal_unsafe+size+pool$pools" footfall/v1/{event,control}.proto
 vtproto "features=marshal+unmarshal+unmarshal_unsafe+size" footfall/v1/import.proto
-vtproto "features=marshal+unmarshal+size" footfall/v1/{checkpoint,ingest,query,transition}.proto inference
+vtproto "features=marshal+unmarshal+size" footfall/v1/{checkpoint,ingest,query,recommend,transition}.proto inference
 
 # Generated files without a source.
 stale=$(comm -23 <(generated .) <(generated "$out"))

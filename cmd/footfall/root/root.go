@@ -101,7 +101,8 @@ Try it: 'footfall demo' starts one node and replays real retail data into it.`,
 		ingest.NewPublishCommand(app), ingest.NewReplayCommand(app),
 	)
 	add(groupQuery,
-		customers.NewShowCommand(app), customers.NewListCommand(app), audiences.NewCommand(app), shop.NewCommand(app),
+		customers.NewShowCommand(app), customers.NewListCommand(app), customers.NewRecommendCommand(app),
+		audiences.NewCommand(app), shop.NewCommand(app),
 		products.NewCommand(app), report.NewCommand(app), features.NewCommand(app), models.NewTrainCommand(app),
 		models.NewCommand(app),
 	)

@@ -154,7 +154,16 @@ func TestOrders(t *testing.T) {
 
 	publish(t, url, []event{purchase("new", "ann@shop.example", time.Now(), &footfallv1.Line{ProductId: "tea", Department: "Tea", Amount: "3"})})
 	b.becomes(t, `String(document.querySelector('.orders summary').textContent.includes('€3.00 · tea'))`, "true")
+
+	// Recommendations and favourites follow the order, and a product's page leads back to its buyers.
+	b.becomes(t, `String(/Likely to buy again\s+tea\s+bought once, today/.test(document.querySelector('.likes').innerText))`, "true")
+	require.Regexp(t, `(?s)Favourites.*p-5.*on 70 of 71 shopping days.*Store s7`, b.text(t, ".likes"))
 	require.Empty(t, b.said())
+	b.click(t, `//div[@class="likes"]//a[.="tea"]`)
+	b.do(t, chromedp.WaitVisible(`//section[@class="buyers"]//td[.="bought once, today"]`))
+	b.click(t, `//a[.="Full list"]`)
+	b.sees(t, "Most likely to buy tea")
+	require.Contains(t, b.text(t, "tbody"), "ann@shop.example")
 }
 
 // Both places where a rule is typed warn of an unknown name.

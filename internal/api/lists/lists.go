@@ -85,7 +85,9 @@ func (l *lister) fetchShards(ctx context.Context, from, to, limit int) {
 	wg.Wait()
 }
 
-func (l *lister) isSorted() bool { return l.request.GetOrder() != "" && !l.request.GetUnsorted() }
+func (l *lister) isSorted() bool {
+	return (l.request.GetOrder() != "" || l.request.GetLikelyToBuy() != "") && !l.request.GetUnsorted()
+}
 
 // mergeSorted merges the top customers of all shards.
 func (l *lister) mergeSorted(ctx context.Context) {

@@ -51,8 +51,19 @@ const (
 // Warnings returns a warning for each name of the expressions that nobody has. It only warns of
 // names that it has looked for everywhere: a shard that does not answer in time may have them.
 // Expressions may be nil.
-func (c *NameChecker) Warnings(ctx context.Context, expressions ...*expression.Expression) (warnings []string) {
-	names := c.selectUnknown(expressions)
+func (c *NameChecker) Warnings(ctx context.Context, expressions ...*expression.Expression) []string {
+	var names []expression.RuleName
+	for _, e := range expressions {
+		if e != nil {
+			names = append(names, e.RuleNames()...)
+		}
+	}
+	return c.Check(ctx, names...)
+}
+
+// Check is [NameChecker.Warnings] for names.
+func (c *NameChecker) Check(ctx context.Context, names ...expression.RuleName) (warnings []string) {
+	names = c.selectUnknown(names)
 	if len(names) == 0 {
 		return nil
 	}
@@ -76,18 +87,13 @@ func (c *NameChecker) Warnings(ctx context.Context, expressions ...*expression.E
 
 // selectUnknown returns the first distinct names that are neither cached nor products of the
 // catalogue.
-func (c *NameChecker) selectUnknown(expressions []*expression.Expression) (names []expression.RuleName) {
-	for _, e := range expressions {
-		if e == nil {
+func (c *NameChecker) selectUnknown(all []expression.RuleName) (names []expression.RuleName) {
+	for _, n := range all {
+		if _, listed := c.Host.Catalogue().Get(n.Name); listed && n.Kind == "product" || c.wasFound(n) || slices.Contains(names, n) {
 			continue
 		}
-		for _, n := range e.RuleNames() {
-			if _, listed := c.Host.Catalogue().Get(n.Name); listed && n.Kind == "product" || c.wasFound(n) || slices.Contains(names, n) {
-				continue
-			}
-			if names = append(names, n); len(names) == maxSearchedNames {
-				return names
-			}
+		if names = append(names, n); len(names) == maxSearchedNames {
+			break
 		}
 	}
 	return names

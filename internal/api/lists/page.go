@@ -20,7 +20,7 @@ type page struct {
 // digest identifies a list, so that a page token cannot be used for another list.
 func digest(r *footfallv1.ListCustomersRequest, audience string) uint32 {
 	h := fnv.New32a()
-	fmt.Fprintf(h, "%q %q %t %t %q", r.GetWhere(), r.GetOrder(), r.GetGuests(), r.GetUnsorted(), audience)
+	fmt.Fprintf(h, "%q %q %q %t %t %q", r.GetWhere(), r.GetOrder(), r.GetLikelyToBuy(), r.GetGuests(), r.GetUnsorted(), audience)
 	return h.Sum32()
 }
 

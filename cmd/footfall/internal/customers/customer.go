@@ -1,4 +1,4 @@
-// Package customers implements the commands customer, customers and erase.
+// Package customers implements the commands customer, customers, recommend and erase.
 package customers
 
 import (
@@ -15,8 +15,6 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/behavior"
@@ -32,6 +30,7 @@ type showOptions struct {
 	explain    string
 	history    bool
 	orders     bool
+	products   bool
 	page       string
 	allowStale bool
 	limit      uint32
@@ -45,6 +44,7 @@ func NewShowCommand(app *cli.App) *cobra.Command {
 		Short: "Show the behaviour, scores and lifetime totals of one customer",
 		Example: `  footfall customer 900
   footfall customer 900 --orders                 # every order with its products, newest first
+  footfall customer 900 --products               # favourites, and products no longer bought
   footfall customer 900 --history                # its events, and the state after each
   footfall customer 900 --explain churn_risk     # how much each feature contributes to that score
   footfall customer 900 --at 2026-10-30          # as of the end of that day, with later corrections
@@ -61,8 +61,9 @@ func NewShowCommand(app *cli.App) *cobra.Command {
 	cmd.Flags().BoolVar(&opts.allowStale, "allow-stale", false, "accept an answer from a node that may no longer own the customer; the output says how stale it may be")
 	cmd.Flags().BoolVar(&opts.history, "history", false, "list the events of the customer with the state after each")
 	cmd.Flags().BoolVar(&opts.orders, "orders", false, "list the orders of the customer with their products")
+	cmd.Flags().BoolVar(&opts.products, "products", false, "list the favourite products, categories, brands and stores, what the customer buys far more than others, and what no longer")
 	cmd.Flags().StringVar(&opts.page, "page", "", "with --orders: continue at this `PAGE`, which the previous output names")
-	cmd.Flags().Uint32Var(&opts.limit, "limit", 100, "with --history or --orders: maximum number of events or orders, newest first")
+	cmd.Flags().Uint32Var(&opts.limit, "limit", 0, "maximum number of events or orders, newest first (100); with --products the length of each list (10)")
 	cmd.AddCommand(newExportCommand(app))
 	return cmd
 }
@@ -74,6 +75,8 @@ func runShow(ctx context.Context, app *cli.App, opts *showOptions, args []string
 		return cli.Usagef("--history cannot be combined with --at, --wait-for, --explain or --allow-stale")
 	case opts.orders && (profile || opts.history):
 		return cli.Usagef("--orders cannot be combined with --history, --at, --wait-for, --explain or --allow-stale")
+	case opts.products && (opts.orders || opts.history || opts.at != "" || opts.explain != "" || opts.allowStale):
+		return cli.Usagef("--products cannot be combined with --orders, --history, --at, --explain or --allow-stale")
 	case opts.page != "" && !opts.orders:
 		return cli.Usagef("--page needs --orders")
 	}
@@ -85,12 +88,15 @@ func runShow(ctx context.Context, app *cli.App, opts *showOptions, args []string
 	if err != nil {
 		return err
 	}
-	loc := format.Timezone(cluster)
+	if opts.products {
+		return printFavourites(ctx, app, c, &footfallv1.GetFavouritesRequest{CustomerId: args[0], Limit: opts.limit, WaitFor: opts.waitFor}, cluster.GetCurrency())
+	}
+	loc, limit := format.Timezone(cluster), cmp.Or(opts.limit, 100)
 	if opts.history {
-		return printHistory(ctx, app, c, args[0], opts.limit, loc)
+		return printHistory(ctx, app, c, args[0], limit, loc)
 	}
 	if opts.orders {
-		return printOrders(ctx, app, c, &footfallv1.ListOrdersRequest{CustomerId: args[0], Limit: opts.limit, Page: opts.page}, cluster)
+		return printOrders(ctx, app, c, &footfallv1.ListOrdersRequest{CustomerId: args[0], Limit: limit, Page: opts.page}, cluster)
 	}
 	req := &footfallv1.GetCustomerRequest{CustomerId: args[0], WaitFor: opts.waitFor, Explain: opts.explain, AllowStale: opts.allowStale, Forecast: true}
 	if opts.at != "" {
@@ -101,11 +107,8 @@ func runShow(ctx context.Context, app *cli.App, opts *showOptions, args []string
 		req.At = timestamppb.New(t)
 	}
 	customer, err := c.GetCustomer(ctx, req)
-	if opts.waitFor != "" && status.Code(err) == codes.DeadlineExceeded {
-		return fmt.Errorf("event %q of customer %q was not applied in time; check both IDs, and the lag in 'footfall cluster shards'", opts.waitFor, args[0])
-	}
 	if err != nil {
-		return err
+		return explainWait(err, args[0], opts.waitFor)
 	}
 	if app.Output == "json" {
 		return app.PrintJSON(customer)

@@ -27,9 +27,9 @@ import (
 
 // listOptions are the flags of 'footfall customers'.
 type listOptions struct {
-	where, order, out string
-	limit             int
-	guests            bool
+	where, order, likelyToBuy, out string
+	limit                          int
+	guests                         bool
 }
 
 // PageSize is the maximum number of customers in one response.
@@ -43,11 +43,15 @@ func NewListCommand(app *cli.App) *cobra.Command {
 		Short: "List the customers for whom an expression is true",
 		Long: `List the customers for whom an expression is true, on all nodes. An expression may use features,
 totals, attributes, scores, the segment and audiences; see docs/reference/expressions.md for all
-names.`,
+names.
+
+With --likely-to-buy, list the customers who are most likely to buy a product or from a category,
+each with a reason.`,
 		Example: `  footfall customers --where 'spend_84 > 200 && since(purchase) > days(30)'
   footfall customers --where 'churn_risk > 0.7' --order spend_84        # the highest spend first
   footfall customers --where '"first_order" in audiences' --out new.csv # all of them, into a file
-  footfall customers --order 'since(purchase) asc' --limit 5            # the latest buyers`,
+  footfall customers --order 'since(purchase) asc' --limit 5            # the latest buyers
+  footfall customers --likely-to-buy category:COFFEE --limit 500 --out coffee.csv`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runList(cmd.Context(), app, &opts)
@@ -55,6 +59,7 @@ names.`,
 	}
 	cmd.Flags().StringVar(&opts.where, "where", "", "the `EXPRESSION` that is true for the customers; all customers without it")
 	cmd.Flags().StringVar(&opts.order, "order", "", "list the customers with the highest value of this `EXPRESSION` first; with \" asc\" at its end the lowest")
+	cmd.Flags().StringVar(&opts.likelyToBuy, "likely-to-buy", "", "list the most likely buyers of this `TARGET` first: a product ID, category:NAME, brand:NAME or department:NAME")
 	cmd.Flags().IntVar(&opts.limit, "limit", 0, "maximum number of customers (20, with --out all)")
 	cmd.Flags().StringVar(&opts.out, "out", "", "write all customers to this `FILE`.csv or .ndjson")
 	cmd.Flags().BoolVar(&opts.guests, "guests", false, "include guests")
@@ -64,6 +69,9 @@ names.`,
 func runList(ctx context.Context, app *cli.App, opts *listOptions) error {
 	if opts.limit < 0 {
 		return cli.Usagef("--limit must not be negative")
+	}
+	if opts.order != "" && opts.likelyToBuy != "" {
+		return cli.Usagef("--order cannot be combined with --likely-to-buy, which sorts the list")
 	}
 	c, err := app.Dial()
 	if err != nil {
@@ -76,7 +84,7 @@ func runList(ctx context.Context, app *cli.App, opts *listOptions) error {
 }
 
 func (q *listOptions) request() *footfallv1.ListCustomersRequest {
-	return &footfallv1.ListCustomersRequest{Where: q.where, Order: q.order, Guests: q.guests}
+	return &footfallv1.ListCustomersRequest{Where: q.where, Order: q.order, LikelyToBuy: q.likelyToBuy, Guests: q.guests}
 }
 
 // listCustomers prints some customers as a table.
@@ -118,6 +126,9 @@ func (q *listOptions) table(list []*footfallv1.ListedCustomer, cluster *footfall
 	for _, name := range variables {
 		columns = append(columns, ">"+name)
 	}
+	if q.likelyToBuy != "" {
+		columns = append(columns, "Why")
+	}
 	t := format.NewTable(columns...)
 	for _, customer := range list {
 		last := "never"
@@ -127,6 +138,9 @@ func (q *listOptions) table(list []*footfallv1.ListedCustomer, cluster *footfall
 		row := table.Row{customer.GetCustomerId(), last, format.Count(customer.GetPurchases()), customer.GetSpend(), customer.GetSpend_84(), customer.GetSegment(), strings.Join(customer.GetAudiences(), ", ")}
 		for _, name := range variables {
 			row = append(row, variableText(customer, name))
+		}
+		if q.likelyToBuy != "" {
+			row = append(row, customer.GetReason())
 		}
 		t.AppendRow(row)
 	}
@@ -164,7 +178,7 @@ func variableText(c *footfallv1.ListedCustomer, name string) string {
 
 // exportCustomers writes all matching customers to a file, atomically.
 func exportCustomers(ctx context.Context, app *cli.App, c *client.Client, q *listOptions) error {
-	var newWriter func(io.Writer, []string) customerWriter
+	var newWriter func(io.Writer, *listOptions) customerWriter
 	switch filepath.Ext(q.out) {
 	case ".csv":
 		newWriter = newCSVCustomers
@@ -178,7 +192,7 @@ func exportCustomers(ctx context.Context, app *cli.App, c *client.Client, q *lis
 		return err
 	}
 	defer func() { _ = f.Cleanup() }() // the error of the write matters more
-	w := newWriter(f, q.variables())
+	w := newWriter(f, q)
 	p := app.NewProgress("customers", -1)
 	defer p.End()
 	written := 0
@@ -207,7 +221,7 @@ func exportCustomers(ctx context.Context, app *cli.App, c *client.Client, q *lis
 func (q *listOptions) forEach(ctx context.Context, c *client.Client, do func(*footfallv1.ListedCustomer) error, progress func(int)) (missing []uint32, warnings []string, err error) {
 	r := q.request()
 	// A node would read all customers for each page of a long sorted list.
-	sortLocally := q.order != "" && (q.limit == 0 || q.limit > PageSize)
+	sortLocally := (q.order != "" || q.likelyToBuy != "") && (q.limit == 0 || q.limit > PageSize)
 	r.Unsorted = sortLocally
 	var all []*footfallv1.ListedCustomer
 	for read := 0; ; {
@@ -277,18 +291,23 @@ type customerWriter interface {
 type csvCustomers struct {
 	w         *csv.Writer
 	variables []string
+	reasons   bool // adds the score and the reason of likely buyers
 	row       []string
 }
 
-func newCSVCustomers(w io.Writer, variables []string) customerWriter {
+func newCSVCustomers(w io.Writer, q *listOptions) customerWriter {
 	header := []string{"customer_id", "last_purchase", "purchases", "spend", "spend_84", "segment", "audiences"}
-	c := &csvCustomers{w: csv.NewWriter(w)}
-	for _, name := range variables {
+	c := &csvCustomers{w: csv.NewWriter(w), reasons: q.likelyToBuy != ""}
+	for _, name := range q.variables() {
 		if !slices.Contains(header, name) {
 			c.variables = append(c.variables, name)
 		}
 	}
-	_ = c.w.Write(append(header, c.variables...)) // flush returns the error
+	header = append(header, c.variables...)
+	if c.reasons {
+		header = append(header, "score", "reason")
+	}
+	_ = c.w.Write(header) // flush returns the error
 	return c
 }
 
@@ -300,6 +319,9 @@ func (c *csvCustomers) write(customer *footfallv1.ListedCustomer) error {
 	c.row = append(c.row[:0], customer.GetCustomerId(), last, strconv.FormatUint(customer.GetPurchases(), 10), customer.GetSpend(), customer.GetSpend_84(), customer.GetSegment(), strings.Join(customer.GetAudiences(), " "))
 	for _, name := range c.variables {
 		c.row = append(c.row, variableText(customer, name))
+	}
+	if c.reasons {
+		c.row = append(c.row, strconv.FormatFloat(customer.GetOrder(), 'g', 6, 64), customer.GetReason())
 	}
 	for i, cell := range c.row {
 		c.row[i] = messages.SpreadsheetText(cell)
@@ -314,7 +336,7 @@ func (c *csvCustomers) flush() error {
 
 type jsonCustomers struct{ w io.Writer }
 
-func newJSONCustomers(w io.Writer, _ []string) customerWriter { return jsonCustomers{w} }
+func newJSONCustomers(w io.Writer, _ *listOptions) customerWriter { return jsonCustomers{w} }
 
 func (j jsonCustomers) write(customer *footfallv1.ListedCustomer) error {
 	line, err := format.JSON(customer) // with a line break at its end

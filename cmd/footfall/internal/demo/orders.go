@@ -129,6 +129,15 @@ func (d *demo) presentOrders(ctx context.Context) error {
 	} else if len(r.Examples) > 0 {
 		id = r.Examples[len(r.Examples)-1].Customer
 	}
+	if id != "ID" {
+		recommended, err := d.recommend(ctx, id)
+		if err != nil {
+			return err
+		}
+		if err := d.printRecommendations(recommended); err != nil {
+			return err
+		}
+	}
 	return d.printNextSteps(id)
 }
 

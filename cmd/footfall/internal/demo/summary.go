@@ -46,6 +46,8 @@ type summary struct {
 	Segments    []segment           `json:"segments"`
 	Interesting []interesting       `json:"interesting"`
 	Shop        *ingest.ShopSummary `json:"shop,omitempty"`
+	// Recommendations are for the first of the interesting customers.
+	Recommendations *recommendations `json:"recommendations,omitempty"`
 }
 
 // modelCheck measures how well the scores of a model predicted the outcomes.
@@ -312,6 +314,11 @@ func (d *demo) summarize(ctx context.Context) (*summary, error) {
 	if s.Shop, err = ingest.SummarizeShop(ctx, d.App, d.client); err != nil {
 		return nil, err
 	}
+	if len(s.Interesting) > 0 {
+		if s.Recommendations, err = d.recommend(ctx, s.Interesting[0].CustomerID); err != nil {
+			return nil, err
+		}
+	}
 	sunday, err := behavior.ParseDate(d.state.Sunday)
 	if err != nil {
 		return nil, fmt.Errorf("%s: sunday: %w", d.statePath(), err)
@@ -402,6 +409,9 @@ func (d *demo) printSummary(s *summary) error {
 	if err := d.PrintTable(t); err != nil {
 		return err
 	}
+	if err := d.printRecommendations(s.Recommendations); err != nil {
+		return err
+	}
 	id := "900"
 	if len(s.Interesting) > 0 {
 		id = s.Interesting[0].CustomerID
@@ -425,6 +435,7 @@ func (d *demo) printNextSteps(id string) error {
 	steps := []table.Row{
 		{"http://" + d.http + "/", "the console of this node"},
 		{"bin/footfall report rfm" + node, "who the best customers are, and who is about to leave; docs/guides/customer-reports.md has more reports"},
+		{"bin/footfall customer " + id + " --products" + node, "what a customer likes; 'footfall recommend' says what they will buy"},
 		{"http://" + d.http + "/v1/customers/" + url.PathEscape(id), "a customer as JSON"},
 		{"http://" + d.http + "/metrics", "the metrics for Prometheus"},
 		{"bin/footfall cluster shards" + node, "all shards with owner, state and load"},
@@ -433,7 +444,7 @@ func (d *demo) printNextSteps(id string) error {
 	}
 	if d.orders != nil { // for somebody who wants to know customers, not nodes
 		steps = []table.Row{
-			steps[0], steps[1],
+			steps[0], steps[1], steps[2],
 			{"bin/footfall customer " + id + node, "one customer, and why they are in an audience"},
 			{"bin/footfall audiences" + node, "first orders, big spenders who are back, and other audiences"},
 			{"bin/footfall customers --where 'spend > 500 && since(purchase) > days(60)'" + node, "the customers you describe; docs/reference/expressions.md has all names"},

@@ -1,6 +1,7 @@
 // Customers: a list by rule, and everything about one customer.
 import {columns} from './charts.js';
 import {ago, call, clock, day, el, link, meter, missing, money, number, path, plural, problem, repeat, share, shop, span, table, title, update, warnings} from './common.js';
+import {likes} from './likes.js';
 import {phrase, reasons, reasonsThen, ruleField} from './rule.js';
 
 export async function showCustomers({args: [id], query, signal}) {
@@ -11,7 +12,7 @@ export async function showCustomers({args: [id], query, signal}) {
 // customerTable lists customers as the API returns them.
 export function customerTable(caption, customers) {
   const some = key => customers.some(c => c[key]);
-  const why = c => reasons(c, 'since(purchase)', 'recency_days', 'purchases', 'shopping_days', 'spend', 'spend_84');
+  const why = c => c.reason ?? reasons(c, 'since(purchase)', 'recency_days', 'purchases', 'shopping_days', 'spend', 'spend_84');
   return table(caption, [
     ['Customer', c => [el('a', {href: `#/customers/${encodeURIComponent(c.customer_id)}`}, c.customer_id), el('span', {className: 'why narrow'}, why(c))]],
     ['Last order', c => ago(c.last_purchase), 'n'],
@@ -34,8 +35,9 @@ const examples = [
 ];
 
 async function list(query, signal) {
-  const where = query.get('where') ?? '', order = query.get('order') ?? 'spend_84';
-  const show = (where, order) => `#/customers?${new URLSearchParams({where, order})}`;
+  const where = query.get('where') ?? '', order = query.get('order') ?? 'spend_84', target = query.get('likely_to_buy');
+  const sorting = order => target ? {likely_to_buy: target} : {order};
+  const show = (where, order) => `#/customers?${new URLSearchParams({where, ...sorting(order)})}`;
   const rule = ruleField({value: where, label: 'Who', hint: el('p', {className: 'chips'}, examples.map(([title, text]) => el('a', {href: show(text, order), ariaCurrent: text === where ? 'true' : null}, title)))});
   const select = el('select', {name: 'order'}, ...Object.entries(orders).map(([value, title]) => el('option', {value, selected: value === order}, title)));
   const form = el('form', {className: 'filter', onsubmit: event => { event.preventDefault(); location.hash = show(rule.text.value.trim(), select.value) }}, rule.element, el('button', {}, 'Show'));
@@ -49,14 +51,14 @@ async function list(query, signal) {
   const results = el('section', {ariaLive: 'polite'});
   const found = [];
   async function more(page = '') {
-    const answer = await call(`v1/customers?${new URLSearchParams({where, order, limit: 50, ...page ? {page} : {count: true}})}`, {signal});
+    const answer = await call(`v1/customers?${new URLSearchParams({where, ...sorting(order), limit: 50, ...page ? {page} : {count: true}})}`, {signal});
     found.push(...answer.customers);
     const total = answer.total ?? results.total;
     results.total = total;
     if (!page) results.warnings = answer.warnings;
     results.replaceChildren(
       el('div', {className: 'title'}, el('h2', {}, plural(total ?? found.length, 'customer')),
-        el('p', {className: 'buttons'}, where && el('a', {href: `#/audiences/new-audience?${new URLSearchParams({where})}`}, 'Make it an audience'), el('label', {}, 'Sort by ', select))),
+        el('p', {className: 'buttons'}, where && !target && el('a', {href: `#/audiences/new-audience?${new URLSearchParams({where})}`}, 'Make it an audience'), !target && el('label', {}, 'Sort by ', select))),
       warnings(results.warnings), missing(answer.missing),
       found.length ? customerTable('Customers', found) : el('p', {className: 'empty'}, where ? 'No customer matches this rule. Try a lower threshold.' : 'No customers yet. They appear with their first event.'),
       answer.next_page ? el('p', {className: 'buttons'}, el('button', {className: 'quiet', onclick: () => more(answer.next_page)}, 'Show more')) : '');
@@ -65,14 +67,37 @@ async function list(query, signal) {
     if (err.field === 'where') rule.showError(err);
     else results.replaceChildren(problem(err));
   }
-  return [el('h1', {}, 'Customers'), form, results];
+  return [el('h1', {}, target ? ['Most likely to buy ', await targetLink(target, signal)] : 'Customers'), form, results];
+}
+
+// targetLink leads to the page of a value of likely_to_buy, such as category:Coffee.
+async function targetLink(target, signal) {
+  const [, kind = 'product', id] = target.match(/^(?:(product|category|brand|department):)?(.*)$/s);
+  const product = kind === 'product' && await call(`v1/products:get?${new URLSearchParams({id})}`, {signal}).catch(() => null);
+  return link(kind, id, product?.name);
+}
+
+// likelyBuyers shows the customers who are most likely to buy a product, or from a category, brand or department. It fills itself later,
+// because the list reads all customers.
+export function likelyBuyers(kind, id, signal) {
+  const target = {likely_to_buy: `${kind}:${id}`}, output = el('div', {}, el('p', {className: 'empty'}, 'Waiting…'));
+  const section = el('section', {className: 'buyers'},
+    el('div', {className: 'title'}, el('h2', {}, 'Most likely to buy'), el('a', {href: `#/customers?${new URLSearchParams(target)}`}, 'Full list')), output);
+  call(`v1/customers?${new URLSearchParams({...target, limit: 5})}`, {signal}).then(answer => {
+    section.hidden = !answer.customers.length && !answer.missing.length;
+    output.replaceChildren(missing(answer.missing), customerTable('Most likely to buy', answer.customers));
+  }, err => {
+    section.hidden = err.field === 'likely_to_buy'; // nobody has this name
+    output.replaceChildren(problem(err));
+  });
+  return section;
 }
 
 // --- One customer -------------------------------------------------------------------------------------------------------
 
 async function customer(id, signal) {
   const address = `v1/${path('customers', id)}`;
-  const about = el('div'), bought = orderList(address, signal), history = el('section');
+  const about = el('div'), liked = likes(address, signal), bought = orderList(address, signal), history = el('section');
   let limit = 30;
   async function refresh() {
     const [c, {entries, truncated}, {audiences}] = await Promise.all([
@@ -81,7 +106,8 @@ async function customer(id, signal) {
     const explained = c.scores.filter(({model, value}) => value >= 0 && value <= 1 && model !== 'customer_segmentation');
     const explanations = await Promise.allSettled(explained.map(({model}) => call(`${address}?explain=${model}`, {signal})));
     const titles = Object.fromEntries(audiences.map(({name, title}) => [name, title || name]));
-    await bought.refresh(JSON.stringify([c.lifetime, entries.at(-1)?.offset]));
+    const version = JSON.stringify([c.lifetime, entries.at(-1)?.offset]);
+    await Promise.all([liked.refresh(version), bought.refresh(version)]);
     update(about, ...profile(c, titles, explanations.map(({value}) => value?.explanation)));
     update(history, el('h2', {}, 'Activity'), timeline(c, entries, titles),
       truncated && entries.length >= limit && el('p', {className: 'buttons'}, el('button', {className: 'quiet', onclick: event => { limit *= 4; event.target.blur(); refresh() }}, 'Show older events')));
@@ -91,7 +117,7 @@ async function customer(id, signal) {
     return [el('h1', {}, id), el('p', {className: 'empty'}, 'There is no customer with this ID. Upper and lower case matter, except in e-mail addresses.')];
   }
   repeat(3, signal, refresh);
-  return [about, bought.element, history];
+  return [about, liked.element, bought.element, history];
 }
 
 // orderList shows a customer's orders page by page. refresh loads them again when version changes, because that reads the whole history.

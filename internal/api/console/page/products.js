@@ -1,5 +1,6 @@
 // Products: a search, and a page for each product, store, brand, category and department.
 import {call, el, go, kinds, link, number, path, plural, problem, shop, table, title} from './common.js';
+import {likelyBuyers} from './customers.js';
 import {choice, periodDays, periods} from './pickers.js';
 import {briefly, periodOf, result, run} from './results.js';
 
@@ -81,5 +82,6 @@ async function one(kind, id, query, signal) {
       ...reports.filter(r => r.name !== 'sales' && takes(r, kind)).map(r => ({name: r.name, heading: r.title, rows: takes(r, 'rows') && 5, parameters: {[kind]: id}})),
       kind === 'product' ? sales('Best stores', 'store') : sales('Best sellers', 'product'),
     ], signal),
+    kind === 'store' ? '' : likelyBuyers(kind, id, signal),
   ];
 }
