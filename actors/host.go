@@ -20,6 +20,7 @@ import (
 	"footfall/actors/audiences/expression"
 	"footfall/actors/committer"
 	"footfall/actors/dispatch"
+	"footfall/actors/fold"
 	"footfall/actors/limiter"
 	"footfall/actors/logscan"
 	"footfall/actors/pacer"
@@ -74,6 +75,8 @@ type Host struct {
 	overload pacer.Overload
 	// scoredAt is when a shard last received scores, in Unix milliseconds.
 	scoredAt atomic.Int64
+	// serving has the model versions that serve; nil until the scorer has reported them.
+	serving atomic.Pointer[fold.ServingVersions]
 
 	// audiences has the audience rules and the catalogue.
 	audiences audiences.Binder

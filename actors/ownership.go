@@ -249,6 +249,7 @@ func (s *shard) activate() {
 		m.handoff.Observe(s.term.takeoverTime.Seconds())
 	}
 	s.startOwnedWork()
+	s.pipeline.followHost()
 	s.decisions.beginResync()
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/time/rate"
 
 	"footfall/actors/audiences/expression"
 	"footfall/actors/fold"
@@ -22,7 +23,7 @@ import (
 //	changed customers ─► features ─► model scores
 //
 // It runs behind the fold and never delays it. A customer that changes while it waits is scored
-// once, with its newest state. After the end of a day, or when a model version is replaced, a sweep
+// once, with its newest state. After the end of a day, or when the serving versions change, a sweep
 // scores all customers.
 //
 // All shards of a node submit their customers in the same rounds, so that the models run on large
@@ -46,8 +47,11 @@ type pipeline struct {
 
 	models  fold.ModelTable
 	serving fold.ServingVersions
-	// sweptAt is when a replaced version last started a sweep.
-	sweptAt time.Time
+	// changedAt is when serving last changed. sweepDue is set until the sweep for that has started,
+	// which modelSweeps may delay.
+	changedAt   time.Time
+	sweepDue    bool
+	modelSweeps *rate.Limiter
 
 	// traced has the traced records whose customers are still queued.
 	traced []tracedRecord
@@ -107,9 +111,11 @@ const (
 	// maxUnscoredIDs bounds the list of unscored customers in a checkpoint; beyond it recovery
 	// sweeps all customers.
 	maxUnscoredIDs = 4096
-	// minSweepInterval is the minimum time between two sweeps for replaced versions. While the
-	// devices of a cluster switch one by one, replies alternate between old and new versions.
+	// The devices of a cluster switch versions one by one, within switchTimeout, and meanwhile replies
+	// alternate. So after sweepBurst sweeps for changed versions, one starts per minSweepInterval.
+	switchTimeout    = time.Minute
 	minSweepInterval = 10 * time.Second
+	sweepBurst       = 10
 
 	featureCount  = len(behavior.FeatureTable)
 	sequenceCount = 50
@@ -119,7 +125,7 @@ func (p *pipeline) reset(s *shard) {
 	for _, job := range p.jobs[len(p.jobs)-p.unsent:] {
 		s.host.bulkRows.Release(job.permitted)
 	}
-	*p = pipeline{shard: s}
+	*p = pipeline{shard: s, modelSweeps: rate.NewLimiter(rate.Every(minSweepInterval), sweepBurst)}
 }
 
 func (p *pipeline) enabled() bool { return p.shard != nil && p.shard.host.scorer != nil }
@@ -193,15 +199,15 @@ func (p *pipeline) idle() bool {
 
 // bulkIdle reports whether imports and sweeps have left no customer to score.
 func (p *pipeline) bulkIdle() bool {
-	return p.bulk.Len()+p.bulk.jobs+len(p.recovered) == 0 && !p.sweep.running && !p.sweep.missed
+	return p.bulk.Len()+p.bulk.jobs+len(p.recovered) == 0 && !p.sweep.running && !p.sweep.missed && !p.sweepDue
 }
 
 func (p *pipeline) startSweep() {
 	p.sweep = sweep{running: true, run: p.sweep.run + 1, searching: p.sweep.searching || p.sweep.missed}
 }
 
-// sweepCustomer queues a customer if a score is outdated, is older than the end of the last day or
-// comes from a replaced version. It also removes expired guests.
+// sweepCustomer queues a customer if a score is missing, outdated, older than the end of the last day
+// or from a version that does not serve the customer. It also removes expired guests.
 func (p *pipeline) sweepCustomer(slot uint32) {
 	cell := p.shard.residents.At(slot)
 	id := bytesString(cell.ID())
@@ -212,9 +218,9 @@ func (p *pipeline) sweepCustomer(slot uint32) {
 	if !p.enabled() || !fold.IsPerson(id, cell.Record()) {
 		return
 	}
-	fresh := !fold.Outdated(cell.Scores())
+	fresh := !fold.Outdated(cell.Scores()) && p.serving.Scored(p.models, cell.ID(), cell.Scores())
 	for score := range fold.EachScore(cell.Scores()) {
-		fresh = fresh && score.Time >= p.shard.fold.DayEnd && !p.serving.Replaced(p.models, score.Model)
+		fresh = fresh && score.Time >= p.shard.fold.DayEnd
 	}
 	if !fresh {
 		if !cell.Has(residents.Scoring) { // else onScored sees to it
@@ -398,7 +404,8 @@ func (p *pipeline) requeue(job *scoringJob) {
 
 // advanceSweep queues customers of the sweep until the bulk queue fills a request.
 func (p *pipeline) advanceSweep() {
-	if p.sweep.missed && !p.sweep.running {
+	if p.sweepDue && p.modelSweeps.AllowN(p.shard.host.cfg.Now(), 1) || p.sweep.missed && !p.sweep.running {
+		p.sweepDue = false
 		p.startSweep()
 	}
 	if !p.sweep.running {
@@ -442,7 +449,10 @@ func (p *pipeline) onScored(job *scoringJob, reply *messages.ScoreReply) {
 		s.host.overload.NoteScoreDelay(time.Duration(s.termMillis(now)-job.customers[0].Since) * time.Millisecond)
 	}
 	if reply.Whole {
-		p.setServing(reply.Models)
+		p.setServing(p.serving.With(fold.ServingOf(reply.Models)))
+	}
+	if now.Sub(p.changedAt) < switchTimeout && !p.serving.AllIn(reply.Models) {
+		p.sweepDue = true // the device has not loaded a new model yet
 	}
 	var scores []byte
 	numbers := make([]uint16, len(reply.Models))
@@ -472,18 +482,18 @@ func (p *pipeline) onScored(job *scoringJob, reply *messages.ScoreReply) {
 	}
 }
 
-// setServing records the serving versions of the given models. If a previous version no longer
-// serves, a sweep replaces its scores.
-func (p *pipeline) setServing(models []messages.ModelScores) {
-	now := fold.ServingOf(models)
-	gone := p.serving.AnyReplacedBy(now)
-	if gone && p.shard.host.cfg.Now().Before(p.sweptAt.Add(minSweepInterval)) {
-		return // the old versions stay, so that the next reply starts the sweep
+// setServing records the serving versions. If customers need other scores now, a sweep is due.
+func (p *pipeline) setServing(serving fold.ServingVersions) {
+	if p.serving.ChangedBy(serving) {
+		p.changedAt, p.sweepDue = p.shard.host.cfg.Now(), true
 	}
-	p.serving = p.serving.With(now)
-	if gone {
-		p.sweptAt = p.shard.host.cfg.Now()
-		p.startSweep()
+	p.serving = serving
+}
+
+// followHost adopts the versions of the last [Host.SetServing].
+func (p *pipeline) followHost() {
+	if p.enabled() && p.shard.state == messages.ShardActive && p.shard.host.serving.Load() != nil {
+		p.setServing(*p.shard.host.serving.Load())
 	}
 }
 
@@ -499,7 +509,7 @@ func (p *pipeline) save(m *footfallv1.CheckpointMeta) {
 	for _, job := range p.jobs {
 		lists, n = append(lists, job.customers), n+len(job.customers)
 	}
-	if m.Sweeping = p.sweep.running || p.sweep.missed || n > maxUnscoredIDs; m.Sweeping {
+	if m.Sweeping = p.sweep.running || p.sweep.missed || p.sweepDue || n > maxUnscoredIDs; m.Sweeping {
 		return
 	}
 	m.Unscored = slices.Clone(p.recovered)
@@ -528,10 +538,14 @@ func (p *pipeline) restore(m *footfallv1.CheckpointMeta) {
 	}
 }
 
-// SetServing tells the shards which versions serve the given models. The scorer's replies do the
-// same, but a shard without changes gets no replies.
+// SetServing tells the shards which models and versions serve. The scorer's replies do the same, but
+// a shard without changes gets no replies.
 func (h *Host) SetServing(models []messages.ModelScores) {
+	if len(models) == 0 { // as while a device restarts
+		return
+	}
+	h.serving.Store(new(fold.ServingOf(models)))
 	for _, s := range h.shards {
-		s.send(setServing{models: models})
+		s.send(servingReported{})
 	}
 }

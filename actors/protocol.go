@@ -59,11 +59,8 @@ type (
 		command
 		set *audiences.Set
 	}
-	// setServing names the model versions that currently serve.
-	setServing struct {
-		command
-		models []messages.ModelScores
-	}
+	// servingReported says that the host knows which model versions serve.
+	servingReported struct{ command }
 	// writeCheckpoint is answered once the next checkpoint is written.
 	writeCheckpoint struct {
 		command
@@ -338,10 +335,8 @@ func (s *shard) handle(m message) {
 		if s.running() {
 			s.decisions.setAudiences(m.set)
 		}
-	case setServing:
-		if s.state == messages.ShardActive && s.pipeline.enabled() {
-			s.pipeline.setServing(m.models)
-		}
+	case servingReported:
+		s.pipeline.followHost()
 	case writeCheckpoint:
 		s.checkpoints.request(m.reply)
 	case pinCheckpoint:

@@ -209,7 +209,7 @@ func (s *shard) publishStatus() {
 		st.Customers, st.Resident, st.ResidentBytes = s.residents.Customers, uint64(s.residents.Len()), s.residents.Allocated()
 		st.Early, st.PendingRelays = uint64(f.EarlyEvents()), uint64(len(s.relays.pending))
 		st.Undecided, st.OldestUndecided, st.DueLag = uint64(s.decisions.queueLen()), s.decisions.oldestAge(), time.Duration(s.decisions.due.lag)*time.Millisecond
-		st.Unscored, st.Sweeping = uint64(s.pipeline.queueLen()), s.pipeline.sweep.running
+		st.Unscored, st.Sweeping = uint64(s.pipeline.queueLen()), s.pipeline.sweep.running || s.pipeline.sweepDue
 	}
 	if s.observer != nil {
 		st.work, st.Rates, st.histogram = s.work, s.observer.Rates(), s.observer.Histogram()

@@ -40,7 +40,7 @@ func (b *batch) chooseRows() {
 			}
 			if r.Model == "" && !r.Synthetic && b.failed[champion] == nil && c.missingInput(r) == nil {
 				for row, customer := range r.Customers {
-					if position(customer, c.model) < c.limit {
+					if messages.InShare(customer, c.model, c.share) {
 						chosen.rows[j] = append(chosen.rows[j], uint32(row))
 						chosen.championScores = append(chosen.championScores, b.scores[champion][offset+row])
 					}
@@ -141,7 +141,7 @@ func (b *batch) appendCanary(models []messages.ModelScores, champion *loadedVers
 			continue
 		}
 		chosen := &b.challenged[j]
-		s := messages.ModelScores{Model: c.contract.Name, Version: c.version, Values: []float32{}, Rows: []uint32{}} // nil Rows would mean all
+		s := messages.ModelScores{Model: c.contract.Name, Version: c.version, Share: c.share, Values: []float32{}, Rows: []uint32{}} // nil Rows would mean all
 		n := len(chosen.rows[i])
 		if chosen.ok && n > 0 {
 			own := chosen.scores[:n:n]

@@ -33,13 +33,13 @@ func TestChosen(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		small, large := rapid.Float64Range(0, 1).Draw(t, "small"), rapid.Float64Range(0, 1).Draw(t, "large")
 		small, large = min(small, large), max(small, large)
-		a, b := ModelHash(rapid.StringMatching(`[a-z]{1,9}`).Draw(t, "a")), ModelHash(rapid.StringMatching(`[a-z]{10,12}`).Draw(t, "b"))
+		a, b := messages.ModelHash(rapid.StringMatching(`[a-z]{1,9}`).Draw(t, "a")), messages.ModelHash(rapid.StringMatching(`[a-z]{10,12}`).Draw(t, "b"))
 		var in, both int
 		for _, c := range all {
-			if Chosen(c, a, small) {
+			if messages.InShare(c, a, small) {
 				in++
-				require.True(t, Chosen(c, a, large))
-				if Chosen(c, b, large) {
+				require.True(t, messages.InShare(c, a, large))
+				if messages.InShare(c, b, large) {
 					both++
 				}
 			}
@@ -50,10 +50,10 @@ func TestChosen(t *testing.T) {
 		require.InDelta(t, small, float64(in)/n, tolerance(small))
 		require.InDelta(t, small*large, float64(both)/n, tolerance(small*large))
 	})
-	require.False(t, Chosen(all[0], 1, 0))
-	require.False(t, Chosen(all[0], 1, math.NaN()))
+	require.False(t, messages.InShare(all[0], 1, 0))
+	require.False(t, messages.InShare(all[0], 1, math.NaN()))
 	for _, c := range all {
-		require.True(t, Chosen(c, 1, 1))
+		require.True(t, messages.InShare(c, 1, 1))
 	}
 }
 
@@ -111,7 +111,7 @@ func TestCanaryAndShadow(t *testing.T) {
 				require.Equal(t, messages.ModelScores{Model: "dense", Version: "1", Values: values}, reply.Models[0])
 				var rows []uint32
 				for i, id := range ids {
-					if Chosen(id, ModelHash("dense"), .5) {
+					if messages.InShare(id, messages.ModelHash("dense"), .5) {
 						rows = append(rows, uint32(i))
 					}
 				}
@@ -158,7 +158,7 @@ func TestCanaryWithoutRows(t *testing.T) {
 		f := start(t, dir, &fakeRunner{run: byVersion}, func(c *Config) { c.Plan = trialOf("2", rollout.Canary, .5) })
 		var in, out []uint64
 		for _, c := range customers(20) {
-			if Chosen(c, ModelHash("dense"), .5) {
+			if messages.InShare(c, messages.ModelHash("dense"), .5) {
 				in = append(in, c)
 			} else {
 				out = append(out, c)
@@ -170,7 +170,7 @@ func TestCanaryWithoutRows(t *testing.T) {
 		require.True(t, f.Score(none))
 		require.True(t, f.Score(some))
 		pass(2 * time.Millisecond)
-		require.Equal(t, messages.ModelScores{Model: "dense", Version: "2", Values: []float32{}, Rows: []uint32{}}, a.take()[0].Models[1])
+		require.Equal(t, messages.ModelScores{Model: "dense", Version: "2", Values: []float32{}, Rows: []uint32{}, Share: .5}, a.take()[0].Models[1])
 		require.Equal(t, []uint32{1}, b.take()[0].Models[1].Rows)
 		require.NoError(t, f.Close())
 	})

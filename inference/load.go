@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"footfall/inference/rollout"
+	"footfall/messages"
 )
 
 // Apply makes the versions of a plan serve. New versions are loaded and warmed up beside the
@@ -139,8 +140,8 @@ func (d *Device) loadChallenger(r *Registry, model string, c *rollout.Challenger
 		return nil
 	}
 	return &challenger{
-		loadedVersion: loaded, champion: champion, shadow: c.Mode == rollout.Shadow, share: c.Share, limit: shareLimit(c.Share),
-		model: ModelHash(model), trial: d.stats.trial(model, c),
+		loadedVersion: loaded, champion: champion, shadow: c.Mode == rollout.Shadow, share: c.Share,
+		model: messages.ModelHash(model), trial: d.stats.trial(model, c),
 	}
 }
 

@@ -302,7 +302,7 @@ func (p *Pool) Visible() []messages.ModelScores {
 	}
 	for _, c := range set.challengers {
 		if !c.shadow {
-			all = append(all, messages.ModelScores{Model: c.contract.Name, Version: c.version})
+			all = append(all, messages.ModelScores{Model: c.contract.Name, Version: c.version, Share: c.share})
 		}
 	}
 	return all

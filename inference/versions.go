@@ -31,8 +31,7 @@ type challenger struct {
 	champion *loadedVersion
 	shadow   bool
 	share    float64
-	limit    uint64 // shareLimit(share)
-	model    uint64 // ModelHash of the model
+	model    uint64 // messages.ModelHash of the model
 	trial    *trial
 }
 

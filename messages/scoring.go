@@ -68,6 +68,8 @@ type ModelScores struct {
 	Values         []float32
 	// Rows are the numbers of the rows that Values belong to, ascending; nil means all rows.
 	Rows []uint32
+	// Share is the share of all customers that a canary scores; 0 for a champion.
+	Share float64
 }
 
 // CustomerHash returns the hash by which canaries and shadows choose their share of the customers.

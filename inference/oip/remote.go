@@ -94,8 +94,9 @@ func (r *remote) score(q *messages.ScoreRequest) messages.ScoreReply {
 // modelRequest is a request for one version of one model.
 type modelRequest struct {
 	messages.ScoreRequest
-	// rows are the numbers of a canary's rows; nil means all.
-	rows []uint32
+	// rows are the numbers of a canary's rows; nil means all. share is its share of the customers.
+	rows  []uint32
+	share float64
 }
 
 // split returns one request for the model that q names, or one for each model and one for each
@@ -119,13 +120,13 @@ func (r *remote) split(q *messages.ScoreRequest) (all []modelRequest) {
 
 // canaryRequest returns a request for the rows of the canary's customers.
 func canaryRequest(q *messages.ScoreRequest, m Model) modelRequest {
-	c := modelRequest{ScoreRequest: *q}
+	c := modelRequest{ScoreRequest: *q, share: m.Share}
 	c.Model, c.Version = m.Name, m.Canary
 	c.Features, c.Sequences, c.Rows = nil, nil, 0
-	hash := inference.ModelHash(m.Name)
 	features, sequence := inference.RowWidth(q, inference.Features), inference.Width(inference.Sequence)
+	hash := messages.ModelHash(m.Name)
 	for row, customer := range q.Customers {
-		if !inference.Chosen(customer, hash, m.Share) {
+		if !messages.InShare(customer, hash, m.Share) {
 			continue
 		}
 		c.rows = append(c.rows, uint32(row))
@@ -147,7 +148,7 @@ func (r *remote) scoreAll(ctx context.Context, requests []modelRequest) ([]messa
 	for i, q := range requests {
 		wg.Go(func() {
 			scores[i], errs[i] = r.scoreModel(ctx, q.ScoreRequest)
-			scores[i].Rows = q.rows
+			scores[i].Rows, scores[i].Share = q.rows, q.share
 		})
 	}
 	wg.Wait()

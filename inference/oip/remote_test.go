@@ -152,7 +152,7 @@ func TestRemoteCanary(t *testing.T) {
 	want := []uint32{}
 	for i := range q.Rows {
 		q.Customers = append(q.Customers, messages.CustomerHash([]byte{byte(i)}))
-		if inference.Chosen(q.Customers[i], inference.ModelHash("dense"), .3) {
+		if messages.InShare(q.Customers[i], messages.ModelHash("dense"), .3) {
 			want = append(want, uint32(i))
 		}
 	}

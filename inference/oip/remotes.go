@@ -32,7 +32,7 @@ type Endpoint struct {
 type Model struct {
 	Name string
 	// Canary, if set, is the version whose scores a share of the customers gets: see
-	// [inference.Chosen].
+	// [messages.InShare].
 	Canary string
 	Share  float64
 }

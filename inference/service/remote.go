@@ -165,7 +165,11 @@ func (r *remoteDevices) visible() (all []messages.ModelScores) {
 				state := rollout.VersionState(v.GetState())
 				same := func(one messages.ModelScores) bool { return one.Model == m.GetName() && one.Version == v.GetVersion() }
 				if (state == rollout.Serving || state == rollout.Canary) && !slices.ContainsFunc(all, same) {
-					all = append(all, messages.ModelScores{Model: m.GetName(), Version: v.GetVersion()})
+					one := messages.ModelScores{Model: m.GetName(), Version: v.GetVersion()}
+					if state == rollout.Canary {
+						one.Share = v.GetTraffic()
+					}
+					all = append(all, one)
 				}
 			}
 		}

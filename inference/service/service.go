@@ -209,6 +209,9 @@ func (s *Service) Load(ctx context.Context) (devices []string, err error) {
 	s.pool.Store(p)
 	if s.hasDevices() {
 		s.controller.SetPool(p)
+		if s.cfg.Visible != nil {
+			s.cfg.Visible(p.Visible())
+		}
 		if s.cfg.Watch > 0 {
 			var watch context.Context
 			watch, s.stop = context.WithCancel(context.WithoutCancel(ctx))

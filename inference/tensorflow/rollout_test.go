@@ -113,7 +113,7 @@ func TestABadVersionIsRolledBack(t *testing.T) {
 			s, _ := r.State("dense")
 			if reason != rollout.ReasonLoad {
 				require.NotNil(t, s.Challenger, "a new version enters automatically")
-				require.Equal(t, []messages.ModelScores{{Model: "dense", Version: "1"}, {Model: "dense", Version: "2"}}, r.Visible())
+				require.Equal(t, []messages.ModelScores{{Model: "dense", Version: "1"}, {Model: "dense", Version: "2", Share: .3}}, r.Visible())
 			}
 			seen := 0
 			for round := 0; round < 200 && s.Challenger != nil; round++ {

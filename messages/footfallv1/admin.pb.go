@@ -758,7 +758,7 @@ type Shard struct {
 	Error string `protobuf:"bytes,16,opt,name=error,proto3" json:"error,omitempty"`
 	// The memory that the resident customers use, in bytes.
 	ResidentBytes uint64 `protobuf:"varint,17,opt,name=resident_bytes,json=residentBytes,proto3" json:"resident_bytes,omitempty"`
-	// Whether a sweep is running: all customers are scored again after a day has ended.
+	// Whether a sweep is running: all customers are scored after a day's end or a change of models.
 	Sweeping bool `protobuf:"varint,18,opt,name=sweeping,proto3" json:"sweeping,omitempty"`
 	// How long the owner took to take the shard over: to load its state and catch up with the log.
 	TookOverSeconds float64 `protobuf:"fixed64,19,opt,name=took_over_seconds,json=tookOverSeconds,proto3" json:"took_over_seconds,omitempty"`

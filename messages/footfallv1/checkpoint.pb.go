@@ -1385,9 +1385,11 @@ func (x *ProducerMark) GetSeen() []byte {
 }
 
 type ModelRef struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Model         string                 `protobuf:"bytes,1,opt,name=model,proto3" json:"model,omitempty"`
-	Version       string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Model   string                 `protobuf:"bytes,1,opt,name=model,proto3" json:"model,omitempty"`
+	Version string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// In CheckpointMeta.serving, the share of the customers that a canary scores.
+	Share         float64 `protobuf:"fixed64,3,opt,name=share,proto3" json:"share,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1434,6 +1436,13 @@ func (x *ModelRef) GetVersion() string {
 		return x.Version
 	}
 	return ""
+}
+
+func (x *ModelRef) GetShare() float64 {
+	if x != nil {
+		return x.Share
+	}
+	return 0
 }
 
 var File_footfall_v1_checkpoint_proto protoreflect.FileDescriptor
@@ -1575,10 +1584,11 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\fProducerMark\x12\x1a\n" +
 	"\bproducer\x18\x01 \x01(\tR\bproducer\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x12\n" +
-	"\x04seen\x18\x03 \x01(\fR\x04seen\":\n" +
+	"\x04seen\x18\x03 \x01(\fR\x04seen\"P\n" +
 	"\bModelRef\x12\x14\n" +
 	"\x05model\x18\x01 \x01(\tR\x05model\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\tR\aversionB)Z'footfall/messages/footfallv1;footfallv1b\x06proto3"
+	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
+	"\x05share\x18\x03 \x01(\x01R\x05shareB)Z'footfall/messages/footfallv1;footfallv1b\x06proto3"
 
 var (
 	file_footfall_v1_checkpoint_proto_rawDescOnce sync.Once

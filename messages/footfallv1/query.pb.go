@@ -2119,6 +2119,10 @@ type Explanation struct {
 	BaselineValue float64 `protobuf:"fixed64,4,opt,name=baseline_value,json=baselineValue,proto3" json:"baseline_value,omitempty"`
 	// By the names of the model's inputs.
 	Contributions map[string]float64 `protobuf:"bytes,5,rep,name=contributions,proto3" json:"contributions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	// A sentence that says what value means, for which period, and how a typical customer compares.
+	Summary string `protobuf:"bytes,6,opt,name=summary,proto3" json:"summary,omitempty"`
+	// The contributions that matter, by topic and in words, the largest first.
+	Reasons       []*ExplanationReason `protobuf:"bytes,7,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2188,6 +2192,84 @@ func (x *Explanation) GetContributions() map[string]float64 {
 	return nil
 }
 
+func (x *Explanation) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
+}
+
+func (x *Explanation) GetReasons() []*ExplanationReason {
+	if x != nil {
+		return x.Reasons
+	}
+	return nil
+}
+
+// ExplanationReason says in a sentence how one trait of a customer changes a score.
+type ExplanationReason struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A group of features, such as recency, or the name of a feature that the shop has defined.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The sum of the contributions of the topic's features, in the unit of the score.
+	Contribution float64 `protobuf:"fixed64,2,opt,name=contribution,proto3" json:"contribution,omitempty"`
+	// The customer's value, a typical customer's, and the effect.
+	Sentence      string `protobuf:"bytes,3,opt,name=sentence,proto3" json:"sentence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExplanationReason) Reset() {
+	*x = ExplanationReason{}
+	mi := &file_footfall_v1_query_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExplanationReason) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExplanationReason) ProtoMessage() {}
+
+func (x *ExplanationReason) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExplanationReason.ProtoReflect.Descriptor instead.
+func (*ExplanationReason) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *ExplanationReason) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *ExplanationReason) GetContribution() float64 {
+	if x != nil {
+		return x.Contribution
+	}
+	return 0
+}
+
+func (x *ExplanationReason) GetSentence() string {
+	if x != nil {
+		return x.Sentence
+	}
+	return ""
+}
+
 // ShoppingDay is a day with an order, as sequence models read it. A missing day has 84 for age_days
 // and gap_days, and 0 for the other fields.
 type ShoppingDay struct {
@@ -2208,7 +2290,7 @@ type ShoppingDay struct {
 
 func (x *ShoppingDay) Reset() {
 	*x = ShoppingDay{}
-	mi := &file_footfall_v1_query_proto_msgTypes[24]
+	mi := &file_footfall_v1_query_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2220,7 +2302,7 @@ func (x *ShoppingDay) String() string {
 func (*ShoppingDay) ProtoMessage() {}
 
 func (x *ShoppingDay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[24]
+	mi := &file_footfall_v1_query_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2233,7 +2315,7 @@ func (x *ShoppingDay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShoppingDay.ProtoReflect.Descriptor instead.
 func (*ShoppingDay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{24}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ShoppingDay) GetAgeDays() float64 {
@@ -2298,7 +2380,7 @@ type Score struct {
 
 func (x *Score) Reset() {
 	*x = Score{}
-	mi := &file_footfall_v1_query_proto_msgTypes[25]
+	mi := &file_footfall_v1_query_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2310,7 +2392,7 @@ func (x *Score) String() string {
 func (*Score) ProtoMessage() {}
 
 func (x *Score) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[25]
+	mi := &file_footfall_v1_query_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2323,7 +2405,7 @@ func (x *Score) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Score.ProtoReflect.Descriptor instead.
 func (*Score) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{25}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Score) GetModel() string {
@@ -2421,7 +2503,7 @@ type Lifetime struct {
 
 func (x *Lifetime) Reset() {
 	*x = Lifetime{}
-	mi := &file_footfall_v1_query_proto_msgTypes[26]
+	mi := &file_footfall_v1_query_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2433,7 +2515,7 @@ func (x *Lifetime) String() string {
 func (*Lifetime) ProtoMessage() {}
 
 func (x *Lifetime) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[26]
+	mi := &file_footfall_v1_query_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2446,7 +2528,7 @@ func (x *Lifetime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lifetime.ProtoReflect.Descriptor instead.
 func (*Lifetime) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{26}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Lifetime) GetEvents() uint64 {
@@ -2566,7 +2648,7 @@ type BatchGetCustomersRequest struct {
 
 func (x *BatchGetCustomersRequest) Reset() {
 	*x = BatchGetCustomersRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[27]
+	mi := &file_footfall_v1_query_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2660,7 @@ func (x *BatchGetCustomersRequest) String() string {
 func (*BatchGetCustomersRequest) ProtoMessage() {}
 
 func (x *BatchGetCustomersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[27]
+	mi := &file_footfall_v1_query_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2673,7 @@ func (x *BatchGetCustomersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchGetCustomersRequest.ProtoReflect.Descriptor instead.
 func (*BatchGetCustomersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{27}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *BatchGetCustomersRequest) GetCustomerIds() []string {
@@ -2621,7 +2703,7 @@ type BatchGetCustomersResponse struct {
 
 func (x *BatchGetCustomersResponse) Reset() {
 	*x = BatchGetCustomersResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[28]
+	mi := &file_footfall_v1_query_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2633,7 +2715,7 @@ func (x *BatchGetCustomersResponse) String() string {
 func (*BatchGetCustomersResponse) ProtoMessage() {}
 
 func (x *BatchGetCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[28]
+	mi := &file_footfall_v1_query_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2646,7 +2728,7 @@ func (x *BatchGetCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchGetCustomersResponse.ProtoReflect.Descriptor instead.
 func (*BatchGetCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{28}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *BatchGetCustomersResponse) GetCustomers() []*Customer {
@@ -2674,7 +2756,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[29]
+	mi := &file_footfall_v1_query_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2686,7 +2768,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[29]
+	mi := &file_footfall_v1_query_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2699,7 +2781,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{29}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetHistoryRequest) GetCustomerId() string {
@@ -2738,7 +2820,7 @@ type HistoryEntry struct {
 
 func (x *HistoryEntry) Reset() {
 	*x = HistoryEntry{}
-	mi := &file_footfall_v1_query_proto_msgTypes[30]
+	mi := &file_footfall_v1_query_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2750,7 +2832,7 @@ func (x *HistoryEntry) String() string {
 func (*HistoryEntry) ProtoMessage() {}
 
 func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[30]
+	mi := &file_footfall_v1_query_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2763,7 +2845,7 @@ func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEntry.ProtoReflect.Descriptor instead.
 func (*HistoryEntry) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{30}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *HistoryEntry) GetOffset() int64 {
@@ -2821,7 +2903,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[31]
+	mi := &file_footfall_v1_query_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2833,7 +2915,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[31]
+	mi := &file_footfall_v1_query_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2846,7 +2928,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{31}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetHistoryResponse) GetEntries() []*HistoryEntry {
@@ -2876,7 +2958,7 @@ type EraseCustomerRequest struct {
 
 func (x *EraseCustomerRequest) Reset() {
 	*x = EraseCustomerRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[32]
+	mi := &file_footfall_v1_query_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2888,7 +2970,7 @@ func (x *EraseCustomerRequest) String() string {
 func (*EraseCustomerRequest) ProtoMessage() {}
 
 func (x *EraseCustomerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[32]
+	mi := &file_footfall_v1_query_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2901,7 +2983,7 @@ func (x *EraseCustomerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EraseCustomerRequest.ProtoReflect.Descriptor instead.
 func (*EraseCustomerRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{32}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *EraseCustomerRequest) GetCustomerId() string {
@@ -2942,7 +3024,7 @@ type EraseReceipt struct {
 
 func (x *EraseReceipt) Reset() {
 	*x = EraseReceipt{}
-	mi := &file_footfall_v1_query_proto_msgTypes[33]
+	mi := &file_footfall_v1_query_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2954,7 +3036,7 @@ func (x *EraseReceipt) String() string {
 func (*EraseReceipt) ProtoMessage() {}
 
 func (x *EraseReceipt) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[33]
+	mi := &file_footfall_v1_query_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2967,7 +3049,7 @@ func (x *EraseReceipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EraseReceipt.ProtoReflect.Descriptor instead.
 func (*EraseReceipt) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{33}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *EraseReceipt) GetCustomerId() string {
@@ -3018,7 +3100,7 @@ type DataLocation struct {
 
 func (x *DataLocation) Reset() {
 	*x = DataLocation{}
-	mi := &file_footfall_v1_query_proto_msgTypes[34]
+	mi := &file_footfall_v1_query_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3112,7 @@ func (x *DataLocation) String() string {
 func (*DataLocation) ProtoMessage() {}
 
 func (x *DataLocation) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[34]
+	mi := &file_footfall_v1_query_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3125,7 @@ func (x *DataLocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataLocation.ProtoReflect.Descriptor instead.
 func (*DataLocation) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{34}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DataLocation) GetName() string {
@@ -3293,16 +3375,22 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\aBusyDay\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\tR\x04date\x12\x16\n" +
 	"\x06orders\x18\x02 \x01(\x04R\x06orders\x12\x14\n" +
-	"\x05spend\x18\x03 \x01(\tR\x05spend\"\x8f\x02\n" +
+	"\x05spend\x18\x03 \x01(\tR\x05spend\"\xe3\x02\n" +
 	"\vExplanation\x12\x14\n" +
 	"\x05model\x18\x01 \x01(\tR\x05model\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\x01R\x05value\x12%\n" +
 	"\x0ebaseline_value\x18\x04 \x01(\x01R\rbaselineValue\x12Q\n" +
-	"\rcontributions\x18\x05 \x03(\v2+.footfall.v1.Explanation.ContributionsEntryR\rcontributions\x1a@\n" +
+	"\rcontributions\x18\x05 \x03(\v2+.footfall.v1.Explanation.ContributionsEntryR\rcontributions\x12\x18\n" +
+	"\asummary\x18\x06 \x01(\tR\asummary\x128\n" +
+	"\areasons\x18\a \x03(\v2\x1e.footfall.v1.ExplanationReasonR\areasons\x1a@\n" +
 	"\x12ContributionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xa9\x01\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"i\n" +
+	"\x11ExplanationReason\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\"\n" +
+	"\fcontribution\x18\x02 \x01(\x01R\fcontribution\x12\x1a\n" +
+	"\bsentence\x18\x03 \x01(\tR\bsentence\"\xa9\x01\n" +
 	"\vShoppingDay\x12\x19\n" +
 	"\bage_days\x18\x01 \x01(\x01R\aageDays\x12\x19\n" +
 	"\bgap_days\x18\x02 \x01(\x01R\agapDays\x12\x1b\n" +
@@ -3404,7 +3492,7 @@ func file_footfall_v1_query_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_query_proto_rawDescData
 }
 
-var file_footfall_v1_query_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_footfall_v1_query_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_footfall_v1_query_proto_goTypes = []any{
 	(*GetCustomerRequest)(nil),        // 0: footfall.v1.GetCustomerRequest
 	(*AsOf)(nil),                      // 1: footfall.v1.AsOf
@@ -3430,106 +3518,108 @@ var file_footfall_v1_query_proto_goTypes = []any{
 	(*ConsentState)(nil),              // 21: footfall.v1.ConsentState
 	(*BusyDay)(nil),                   // 22: footfall.v1.BusyDay
 	(*Explanation)(nil),               // 23: footfall.v1.Explanation
-	(*ShoppingDay)(nil),               // 24: footfall.v1.ShoppingDay
-	(*Score)(nil),                     // 25: footfall.v1.Score
-	(*Lifetime)(nil),                  // 26: footfall.v1.Lifetime
-	(*BatchGetCustomersRequest)(nil),  // 27: footfall.v1.BatchGetCustomersRequest
-	(*BatchGetCustomersResponse)(nil), // 28: footfall.v1.BatchGetCustomersResponse
-	(*GetHistoryRequest)(nil),         // 29: footfall.v1.GetHistoryRequest
-	(*HistoryEntry)(nil),              // 30: footfall.v1.HistoryEntry
-	(*GetHistoryResponse)(nil),        // 31: footfall.v1.GetHistoryResponse
-	(*EraseCustomerRequest)(nil),      // 32: footfall.v1.EraseCustomerRequest
-	(*EraseReceipt)(nil),              // 33: footfall.v1.EraseReceipt
-	(*DataLocation)(nil),              // 34: footfall.v1.DataLocation
-	nil,                               // 35: footfall.v1.Customer.FeaturesEntry
-	nil,                               // 36: footfall.v1.Customer.AttributesEntry
-	nil,                               // 37: footfall.v1.Membership.ValuesEntry
-	nil,                               // 38: footfall.v1.Membership.TextsEntry
-	nil,                               // 39: footfall.v1.ListedCustomer.ValuesEntry
-	nil,                               // 40: footfall.v1.ListedCustomer.TextsEntry
-	nil,                               // 41: footfall.v1.Explanation.ContributionsEntry
-	(*timestamppb.Timestamp)(nil),     // 42: google.protobuf.Timestamp
-	(*Event)(nil),                     // 43: footfall.v1.Event
-	(*GetFavouritesRequest)(nil),      // 44: footfall.v1.GetFavouritesRequest
-	(*RecommendRequest)(nil),          // 45: footfall.v1.RecommendRequest
-	(*ListReportsRequest)(nil),        // 46: footfall.v1.ListReportsRequest
-	(*GetReportRequest)(nil),          // 47: footfall.v1.GetReportRequest
-	(*Favourites)(nil),                // 48: footfall.v1.Favourites
-	(*Recommendations)(nil),           // 49: footfall.v1.Recommendations
-	(*ListReportsResponse)(nil),       // 50: footfall.v1.ListReportsResponse
-	(*Report)(nil),                    // 51: footfall.v1.Report
+	(*ExplanationReason)(nil),         // 24: footfall.v1.ExplanationReason
+	(*ShoppingDay)(nil),               // 25: footfall.v1.ShoppingDay
+	(*Score)(nil),                     // 26: footfall.v1.Score
+	(*Lifetime)(nil),                  // 27: footfall.v1.Lifetime
+	(*BatchGetCustomersRequest)(nil),  // 28: footfall.v1.BatchGetCustomersRequest
+	(*BatchGetCustomersResponse)(nil), // 29: footfall.v1.BatchGetCustomersResponse
+	(*GetHistoryRequest)(nil),         // 30: footfall.v1.GetHistoryRequest
+	(*HistoryEntry)(nil),              // 31: footfall.v1.HistoryEntry
+	(*GetHistoryResponse)(nil),        // 32: footfall.v1.GetHistoryResponse
+	(*EraseCustomerRequest)(nil),      // 33: footfall.v1.EraseCustomerRequest
+	(*EraseReceipt)(nil),              // 34: footfall.v1.EraseReceipt
+	(*DataLocation)(nil),              // 35: footfall.v1.DataLocation
+	nil,                               // 36: footfall.v1.Customer.FeaturesEntry
+	nil,                               // 37: footfall.v1.Customer.AttributesEntry
+	nil,                               // 38: footfall.v1.Membership.ValuesEntry
+	nil,                               // 39: footfall.v1.Membership.TextsEntry
+	nil,                               // 40: footfall.v1.ListedCustomer.ValuesEntry
+	nil,                               // 41: footfall.v1.ListedCustomer.TextsEntry
+	nil,                               // 42: footfall.v1.Explanation.ContributionsEntry
+	(*timestamppb.Timestamp)(nil),     // 43: google.protobuf.Timestamp
+	(*Event)(nil),                     // 44: footfall.v1.Event
+	(*GetFavouritesRequest)(nil),      // 45: footfall.v1.GetFavouritesRequest
+	(*RecommendRequest)(nil),          // 46: footfall.v1.RecommendRequest
+	(*ListReportsRequest)(nil),        // 47: footfall.v1.ListReportsRequest
+	(*GetReportRequest)(nil),          // 48: footfall.v1.GetReportRequest
+	(*Favourites)(nil),                // 49: footfall.v1.Favourites
+	(*Recommendations)(nil),           // 50: footfall.v1.Recommendations
+	(*ListReportsResponse)(nil),       // 51: footfall.v1.ListReportsResponse
+	(*Report)(nil),                    // 52: footfall.v1.Report
 }
 var file_footfall_v1_query_proto_depIdxs = []int32{
-	42, // 0: footfall.v1.GetCustomerRequest.at:type_name -> google.protobuf.Timestamp
-	42, // 1: footfall.v1.AsOf.time:type_name -> google.protobuf.Timestamp
+	43, // 0: footfall.v1.GetCustomerRequest.at:type_name -> google.protobuf.Timestamp
+	43, // 1: footfall.v1.AsOf.time:type_name -> google.protobuf.Timestamp
 	1,  // 2: footfall.v1.Customer.as_of:type_name -> footfall.v1.AsOf
-	42, // 3: footfall.v1.Customer.last_event_time:type_name -> google.protobuf.Timestamp
-	35, // 4: footfall.v1.Customer.features:type_name -> footfall.v1.Customer.FeaturesEntry
-	24, // 5: footfall.v1.Customer.sequence:type_name -> footfall.v1.ShoppingDay
-	25, // 6: footfall.v1.Customer.scores:type_name -> footfall.v1.Score
-	26, // 7: footfall.v1.Customer.lifetime:type_name -> footfall.v1.Lifetime
-	36, // 8: footfall.v1.Customer.attributes:type_name -> footfall.v1.Customer.AttributesEntry
+	43, // 3: footfall.v1.Customer.last_event_time:type_name -> google.protobuf.Timestamp
+	36, // 4: footfall.v1.Customer.features:type_name -> footfall.v1.Customer.FeaturesEntry
+	25, // 5: footfall.v1.Customer.sequence:type_name -> footfall.v1.ShoppingDay
+	26, // 6: footfall.v1.Customer.scores:type_name -> footfall.v1.Score
+	27, // 7: footfall.v1.Customer.lifetime:type_name -> footfall.v1.Lifetime
+	37, // 8: footfall.v1.Customer.attributes:type_name -> footfall.v1.Customer.AttributesEntry
 	23, // 9: footfall.v1.Customer.explanation:type_name -> footfall.v1.Explanation
 	21, // 10: footfall.v1.Customer.consents:type_name -> footfall.v1.ConsentState
 	22, // 11: footfall.v1.Customer.busy_days:type_name -> footfall.v1.BusyDay
 	10, // 12: footfall.v1.Customer.audiences:type_name -> footfall.v1.Membership
-	42, // 13: footfall.v1.Customer.next_evaluation:type_name -> google.protobuf.Timestamp
+	43, // 13: footfall.v1.Customer.next_evaluation:type_name -> google.protobuf.Timestamp
 	9,  // 14: footfall.v1.Customer.next_year:type_name -> footfall.v1.Forecast
 	3,  // 15: footfall.v1.Customer.rhythm:type_name -> footfall.v1.Rhythm
 	4,  // 16: footfall.v1.Customer.cart:type_name -> footfall.v1.CartItem
 	7,  // 17: footfall.v1.ListOrdersResponse.orders:type_name -> footfall.v1.Order
-	42, // 18: footfall.v1.Order.time:type_name -> google.protobuf.Timestamp
+	43, // 18: footfall.v1.Order.time:type_name -> google.protobuf.Timestamp
 	8,  // 19: footfall.v1.Order.lines:type_name -> footfall.v1.OrderLine
-	42, // 20: footfall.v1.Membership.since:type_name -> google.protobuf.Timestamp
-	37, // 21: footfall.v1.Membership.values:type_name -> footfall.v1.Membership.ValuesEntry
-	38, // 22: footfall.v1.Membership.texts:type_name -> footfall.v1.Membership.TextsEntry
+	43, // 20: footfall.v1.Membership.since:type_name -> google.protobuf.Timestamp
+	38, // 21: footfall.v1.Membership.values:type_name -> footfall.v1.Membership.ValuesEntry
+	39, // 22: footfall.v1.Membership.texts:type_name -> footfall.v1.Membership.TextsEntry
 	13, // 23: footfall.v1.ListCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
-	42, // 24: footfall.v1.ListedCustomer.last_purchase:type_name -> google.protobuf.Timestamp
-	39, // 25: footfall.v1.ListedCustomer.values:type_name -> footfall.v1.ListedCustomer.ValuesEntry
-	40, // 26: footfall.v1.ListedCustomer.texts:type_name -> footfall.v1.ListedCustomer.TextsEntry
+	43, // 24: footfall.v1.ListedCustomer.last_purchase:type_name -> google.protobuf.Timestamp
+	40, // 25: footfall.v1.ListedCustomer.values:type_name -> footfall.v1.ListedCustomer.ValuesEntry
+	41, // 26: footfall.v1.ListedCustomer.texts:type_name -> footfall.v1.ListedCustomer.TextsEntry
 	13, // 27: footfall.v1.SelectCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
 	14, // 28: footfall.v1.SelectCustomersResponse.cursors:type_name -> footfall.v1.ListCursor
 	20, // 29: footfall.v1.Sales.days:type_name -> footfall.v1.DaySales
-	42, // 30: footfall.v1.ConsentState.until:type_name -> google.protobuf.Timestamp
-	42, // 31: footfall.v1.ConsentState.time:type_name -> google.protobuf.Timestamp
-	41, // 32: footfall.v1.Explanation.contributions:type_name -> footfall.v1.Explanation.ContributionsEntry
-	42, // 33: footfall.v1.Score.time:type_name -> google.protobuf.Timestamp
-	42, // 34: footfall.v1.BatchGetCustomersRequest.at:type_name -> google.protobuf.Timestamp
-	2,  // 35: footfall.v1.BatchGetCustomersResponse.customers:type_name -> footfall.v1.Customer
-	43, // 36: footfall.v1.HistoryEntry.event:type_name -> footfall.v1.Event
-	2,  // 37: footfall.v1.HistoryEntry.state:type_name -> footfall.v1.Customer
-	30, // 38: footfall.v1.GetHistoryResponse.entries:type_name -> footfall.v1.HistoryEntry
-	42, // 39: footfall.v1.EraseReceipt.erased:type_name -> google.protobuf.Timestamp
-	34, // 40: footfall.v1.EraseReceipt.locations:type_name -> footfall.v1.DataLocation
-	0,  // 41: footfall.v1.CustomerService.GetCustomer:input_type -> footfall.v1.GetCustomerRequest
-	27, // 42: footfall.v1.CustomerService.BatchGetCustomers:input_type -> footfall.v1.BatchGetCustomersRequest
-	29, // 43: footfall.v1.CustomerService.GetHistory:input_type -> footfall.v1.GetHistoryRequest
-	5,  // 44: footfall.v1.CustomerService.ListOrders:input_type -> footfall.v1.ListOrdersRequest
-	44, // 45: footfall.v1.CustomerService.GetFavourites:input_type -> footfall.v1.GetFavouritesRequest
-	45, // 46: footfall.v1.CustomerService.Recommend:input_type -> footfall.v1.RecommendRequest
-	11, // 47: footfall.v1.CustomerService.ListCustomers:input_type -> footfall.v1.ListCustomersRequest
-	16, // 48: footfall.v1.CustomerService.GetSales:input_type -> footfall.v1.GetSalesRequest
-	18, // 49: footfall.v1.CustomerService.GetShop:input_type -> footfall.v1.GetShopRequest
-	46, // 50: footfall.v1.CustomerService.ListReports:input_type -> footfall.v1.ListReportsRequest
-	47, // 51: footfall.v1.CustomerService.GetReport:input_type -> footfall.v1.GetReportRequest
-	32, // 52: footfall.v1.CustomerService.EraseCustomer:input_type -> footfall.v1.EraseCustomerRequest
-	2,  // 53: footfall.v1.CustomerService.GetCustomer:output_type -> footfall.v1.Customer
-	28, // 54: footfall.v1.CustomerService.BatchGetCustomers:output_type -> footfall.v1.BatchGetCustomersResponse
-	31, // 55: footfall.v1.CustomerService.GetHistory:output_type -> footfall.v1.GetHistoryResponse
-	6,  // 56: footfall.v1.CustomerService.ListOrders:output_type -> footfall.v1.ListOrdersResponse
-	48, // 57: footfall.v1.CustomerService.GetFavourites:output_type -> footfall.v1.Favourites
-	49, // 58: footfall.v1.CustomerService.Recommend:output_type -> footfall.v1.Recommendations
-	12, // 59: footfall.v1.CustomerService.ListCustomers:output_type -> footfall.v1.ListCustomersResponse
-	17, // 60: footfall.v1.CustomerService.GetSales:output_type -> footfall.v1.Sales
-	19, // 61: footfall.v1.CustomerService.GetShop:output_type -> footfall.v1.Shop
-	50, // 62: footfall.v1.CustomerService.ListReports:output_type -> footfall.v1.ListReportsResponse
-	51, // 63: footfall.v1.CustomerService.GetReport:output_type -> footfall.v1.Report
-	33, // 64: footfall.v1.CustomerService.EraseCustomer:output_type -> footfall.v1.EraseReceipt
-	53, // [53:65] is the sub-list for method output_type
-	41, // [41:53] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	43, // 30: footfall.v1.ConsentState.until:type_name -> google.protobuf.Timestamp
+	43, // 31: footfall.v1.ConsentState.time:type_name -> google.protobuf.Timestamp
+	42, // 32: footfall.v1.Explanation.contributions:type_name -> footfall.v1.Explanation.ContributionsEntry
+	24, // 33: footfall.v1.Explanation.reasons:type_name -> footfall.v1.ExplanationReason
+	43, // 34: footfall.v1.Score.time:type_name -> google.protobuf.Timestamp
+	43, // 35: footfall.v1.BatchGetCustomersRequest.at:type_name -> google.protobuf.Timestamp
+	2,  // 36: footfall.v1.BatchGetCustomersResponse.customers:type_name -> footfall.v1.Customer
+	44, // 37: footfall.v1.HistoryEntry.event:type_name -> footfall.v1.Event
+	2,  // 38: footfall.v1.HistoryEntry.state:type_name -> footfall.v1.Customer
+	31, // 39: footfall.v1.GetHistoryResponse.entries:type_name -> footfall.v1.HistoryEntry
+	43, // 40: footfall.v1.EraseReceipt.erased:type_name -> google.protobuf.Timestamp
+	35, // 41: footfall.v1.EraseReceipt.locations:type_name -> footfall.v1.DataLocation
+	0,  // 42: footfall.v1.CustomerService.GetCustomer:input_type -> footfall.v1.GetCustomerRequest
+	28, // 43: footfall.v1.CustomerService.BatchGetCustomers:input_type -> footfall.v1.BatchGetCustomersRequest
+	30, // 44: footfall.v1.CustomerService.GetHistory:input_type -> footfall.v1.GetHistoryRequest
+	5,  // 45: footfall.v1.CustomerService.ListOrders:input_type -> footfall.v1.ListOrdersRequest
+	45, // 46: footfall.v1.CustomerService.GetFavourites:input_type -> footfall.v1.GetFavouritesRequest
+	46, // 47: footfall.v1.CustomerService.Recommend:input_type -> footfall.v1.RecommendRequest
+	11, // 48: footfall.v1.CustomerService.ListCustomers:input_type -> footfall.v1.ListCustomersRequest
+	16, // 49: footfall.v1.CustomerService.GetSales:input_type -> footfall.v1.GetSalesRequest
+	18, // 50: footfall.v1.CustomerService.GetShop:input_type -> footfall.v1.GetShopRequest
+	47, // 51: footfall.v1.CustomerService.ListReports:input_type -> footfall.v1.ListReportsRequest
+	48, // 52: footfall.v1.CustomerService.GetReport:input_type -> footfall.v1.GetReportRequest
+	33, // 53: footfall.v1.CustomerService.EraseCustomer:input_type -> footfall.v1.EraseCustomerRequest
+	2,  // 54: footfall.v1.CustomerService.GetCustomer:output_type -> footfall.v1.Customer
+	29, // 55: footfall.v1.CustomerService.BatchGetCustomers:output_type -> footfall.v1.BatchGetCustomersResponse
+	32, // 56: footfall.v1.CustomerService.GetHistory:output_type -> footfall.v1.GetHistoryResponse
+	6,  // 57: footfall.v1.CustomerService.ListOrders:output_type -> footfall.v1.ListOrdersResponse
+	49, // 58: footfall.v1.CustomerService.GetFavourites:output_type -> footfall.v1.Favourites
+	50, // 59: footfall.v1.CustomerService.Recommend:output_type -> footfall.v1.Recommendations
+	12, // 60: footfall.v1.CustomerService.ListCustomers:output_type -> footfall.v1.ListCustomersResponse
+	17, // 61: footfall.v1.CustomerService.GetSales:output_type -> footfall.v1.Sales
+	19, // 62: footfall.v1.CustomerService.GetShop:output_type -> footfall.v1.Shop
+	51, // 63: footfall.v1.CustomerService.ListReports:output_type -> footfall.v1.ListReportsResponse
+	52, // 64: footfall.v1.CustomerService.GetReport:output_type -> footfall.v1.Report
+	34, // 65: footfall.v1.CustomerService.EraseCustomer:output_type -> footfall.v1.EraseReceipt
+	54, // [54:66] is the sub-list for method output_type
+	42, // [42:54] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_query_proto_init() }
@@ -3544,14 +3634,14 @@ func file_footfall_v1_query_proto_init() {
 	file_footfall_v1_query_proto_msgTypes[10].OneofWrappers = []any{}
 	file_footfall_v1_query_proto_msgTypes[12].OneofWrappers = []any{}
 	file_footfall_v1_query_proto_msgTypes[13].OneofWrappers = []any{}
-	file_footfall_v1_query_proto_msgTypes[25].OneofWrappers = []any{}
+	file_footfall_v1_query_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_query_proto_rawDesc), len(file_footfall_v1_query_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   42,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

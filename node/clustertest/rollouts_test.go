@@ -127,7 +127,6 @@ func TestRolloutsAreShared(t *testing.T) {
 	// The roll-out goes on while the first node is away, and the node finds it again.
 	require.NoError(t, first.Kill())
 	require.Eventually(t, func() bool {
-		c.publishAll(t, folds) // a canary scores customers only after new events
 		some := scored(t, folds)
 		return some["1"]+some["2"] == customers && some["2"] > customers/6 && some["2"] < customers*2/3
 	}, waitTimeout, 500*time.Millisecond, "the second node does not score with the canary")
@@ -147,4 +146,13 @@ func TestRolloutsAreShared(t *testing.T) {
 	require.NoError(t, err)
 	awaitStates("1 serving, 2 refused", folds)
 	awaitScores("1")
+
+	// A first version of another model scores all customers, too.
+	other := filepath.Join(models, ".redemption")
+	require.NoError(t, os.CopyFS(filepath.Join(other, "1"), os.DirFS(filepath.Join(models, "churn_risk", "1"))))
+	text, err := os.ReadFile(filepath.Join(other, "1", "model.yaml"))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(other, "1", "model.yaml"), []byte(strings.Replace(string(text), "name: churn_risk", "name: redemption", 1)), 0o600))
+	require.NoError(t, os.Rename(other, filepath.Join(models, "redemption")))
+	eventually("all customers have scores of both models", func() bool { return scored(t, folds)["1"] == 2*customers })
 }
