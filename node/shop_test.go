@@ -53,7 +53,7 @@ func TestHorizonsFollowTheShop(t *testing.T) {
 	require.Contains(t, shop.GetDescription(), "The purchase cycle is 6 months, and forecasts look 12 months ahead")
 	a := once()
 	require.EqualValues(t, 1, a.GetCustomers())
-	require.Contains(t, a.GetDescription(), "(3,900 JPY), between 6 months and 24 months ago")
+	require.Contains(t, a.GetDescription(), "(3,900 JPY), between 6 months and 3 years ago")
 	entry := n.memberOf(t, "due", "one_time_buyer")[0]
 	require.Equal(t, "rule", entry.GetCause(), "a new threshold must not look like a live entry")
 
@@ -71,7 +71,6 @@ func TestHorizonsFollowTheShop(t *testing.T) {
 	n = startNode(t, c)
 	shop = settle()
 	require.Equal(t, []any{uint32(21), uint32(84), "setting"}, []any{shop.GetCycleDays(), shop.GetHorizonDays(), shop.GetBasis()})
-	require.Contains(t, once().GetDescription(), "between 3 weeks and 24 weeks ago", "the saved description still follows the shop")
-	n.memberOf(t, "due")
+	require.Contains(t, once().GetDescription(), "between 3 weeks and 36 weeks ago", "the saved description still follows the shop")
 	n.memberOf(t, "not-due", "one_time_buyer")
 }

@@ -26,9 +26,11 @@ audiences:
   - name: big_spender_back
     title: Big spender is back
     description: >-
-      Customers who had spent as much as the top fifth of all buyers ({{top_spend}}), stayed away for {{horizon}} or longer, and have just bought again.
-      Welcome them back.
-    where: gap_before_last >= horizon_days && spend - last_basket >= shop_top_spend && since(purchase) < days(7)
+      Customers who had spent as much as the top fifth of all buyers ({{top_spend}}), and have just bought again after a break:
+      of {{horizon}} or more, or half as long if that is unusual for them. Welcome them back.
+    where: >-
+      since(purchase) < days(7) && spend - last_basket >= shop_top_spend &&
+      (gap_before_last >= horizon_days || gap_before_last >= horizon_days / 2 && gap_before_last > 2 * usual_gap)
 
   - name: first_order
     title: First order
@@ -62,9 +64,9 @@ audiences:
   - name: one_time_buyer
     title: Bought once, worth a reminder
     description: >-
-      Customers who bought only once, for at least the shop's typical order ({{order_value}}), between {{cycle}} and {{horizon 2}} ago.
-      A second order is due, and they still remember the shop.
-    where: shopping_days == 1 && spend >= shop_order_value && since(purchase) >= days(cycle_days) && since(purchase) < days(2 * horizon_days)
+      Customers who bought only once, for at least the shop's typical order ({{order_value}}), between {{cycle}} and {{horizon 3}} ago.
+      Their second order is due: remind them.
+    where: shopping_days == 1 && spend >= shop_order_value && since(purchase) >= days(cycle_days) && since(purchase) < days(3 * horizon_days)
 
   - name: two_orders_then_nothing
     title: Two orders, then nothing
