@@ -22,7 +22,8 @@ type Feature struct {
 
 // FeatureTable has all features. New ones are appended, and none changes: files and models of
 // earlier versions stay valid. A record answers each of them exactly, however old the customer's
-// days are.
+// days are. None depends on the shop's horizons, which can change between training and serving:
+// training chooses the windows that fit them.
 var FeatureTable = [...]Feature{
 	RecencyDays:     {"recency_days", "recency", "days since the last purchase, at most 84", (*Snapshot).recency},
 	VisitDays7:      {"visit_days_7", "visits", "shopping days in the last 7 days", func(s *Snapshot) float64 { return float64(s.windows().visits7) }},
@@ -57,6 +58,15 @@ var FeatureTable = [...]Feature{
 	{"redemption_days_84", "redemptions", "days with a redeemed coupon in the last 84 days", func(s *Snapshot) float64 { return s.offers().redemptionDays84 }},
 	{"redemption_rate", "redemptions", "redeemed coupons for each received campaign", func(s *Snapshot) float64 { return s.offers().redeemed / max(1, s.offers().received) }},
 	{"redemption_age", "redemptions", "days since the last redeemed coupon, at most 84", func(s *Snapshot) float64 { return s.offers().redemptionAge }},
+
+	// For shops whose customers return after months.
+	{"visit_days_182", "visits", "shopping days in the last 182 days", visitDays(182)},
+	{"visit_days_365", "visits", "shopping days in the last 365 days", visitDays(365)},
+	{"visit_days_730", "visits", "shopping days in the last 730 days", visitDays(730)},
+	{"gap_ends_182", "rhythm", "as `gap_ends_7`, for 182 days", (*Snapshot).gapEnds182},
+	{"log_usual_gap", "rhythm", "ln(1 + `usual_gap`), as models get it; 0 until the second shopping day", func(s *Snapshot) float64 { return math.Log1p(s.usualGap()) }},
+	{"log_overdue", "rhythm", "ln(1 + days since the last purchase / `usual_gap`), without a limit; 0 until the second shopping day", (*Snapshot).logOverdue},
+	{"log_day_spend", "spend", "ln(1 + `spend` / `shopping_days`), as models get it", (*Snapshot).logDaySpend},
 }
 
 // The places of features that code refers to.
@@ -113,10 +123,11 @@ type Snapshot struct {
 	today int32
 
 	// The results of the methods of the same names.
-	haveWindows, haveShopping, haveOffers bool
-	sums                                  windows
-	days                                  shopping
-	campaigns                             offers
+	haveWindows, haveShopping, haveOffers, haveGap bool
+	medianGap                                      float64
+	sums                                           windows
+	days                                           shopping
+	campaigns                                      offers
 
 	visited []int32 // the shopping days, for shopping
 }
@@ -144,7 +155,7 @@ func (s *Snapshot) Load(r Record, at int64, cal *Calendar) {
 // Close releases the customer.
 func (s *Snapshot) Close() {
 	s.View = View{}
-	s.haveWindows, s.haveShopping, s.haveOffers = false, false, false
+	s.haveWindows, s.haveShopping, s.haveOffers, s.haveGap = false, false, false, false
 }
 
 // Feature returns the value of a feature, given its place in [FeatureTable].
@@ -208,10 +219,33 @@ func (s *Snapshot) overdue() float64 { return min(s.recency()/max(s.gap(), minGa
 // Overdue returns the days since the last purchase divided by [View.UsualGap], without a limit. It
 // is NaN for a customer with fewer than two shopping days.
 func (s *Snapshot) Overdue() float64 {
-	if gap := s.UsualGap(); gap > 0 {
+	if gap := s.usualGap(); gap > 0 {
 		return s.away() / gap
 	}
 	return math.NaN()
+}
+
+// usualGap is [View.UsualGap], computed once.
+func (s *Snapshot) usualGap() float64 {
+	if !s.haveGap {
+		s.haveGap, s.medianGap = true, s.UsualGap()
+	}
+	return s.medianGap
+}
+
+func (s *Snapshot) logOverdue() float64 {
+	if s.usualGap() == 0 {
+		return 0
+	}
+	return math.Log1p(s.Overdue())
+}
+
+func (s *Snapshot) logDaySpend() float64 {
+	if len(s.rows) == 0 {
+		return 0
+	}
+	h := s.record.head()
+	return math.Log1p(float64(max(0, h.i64(hSpend))) / 10_000 / (float64(h.u32(hOldDays)) + float64(h.u16(hRows))))
 }
 
 func (s *Snapshot) discountShare() float64 { return share(s.windows().discount84, s.windows().spend84) }
@@ -323,6 +357,15 @@ func rate(i int) func(s *Snapshot) float64 {
 	return func(s *Snapshot) float64 { return s.shopping().rates[i] }
 }
 
+// visitDays returns the function that counts the shopping days of a window beyond [RecentDays].
+func visitDays(window int32) func(s *Snapshot) float64 {
+	return func(s *Snapshot) float64 {
+		count := s.shopping().count
+		earlier, _ := slices.BinarySearch(s.visited[:count], s.today-window+1)
+		return float64(int(count) - earlier)
+	}
+}
+
 // shopping returns what follows from the shopping days up to today.
 func (s *Snapshot) shopping() *shopping {
 	d := &s.days
@@ -380,8 +423,9 @@ func (s *Snapshot) gapEnds(ended uint32, within float64) float64 {
 	return (float64(ended) + added*within/(within+7+float64(r.Days))) / (float64(r.Longer) + added)
 }
 
-func (s *Snapshot) gapEnds7() float64  { return s.gapEnds(s.shopping().rhythm.Within7, 7) }
-func (s *Snapshot) gapEnds28() float64 { return s.gapEnds(s.shopping().rhythm.Within28, 28) }
+func (s *Snapshot) gapEnds7() float64   { return s.gapEnds(s.shopping().rhythm.Within7, 7) }
+func (s *Snapshot) gapEnds28() float64  { return s.gapEnds(s.shopping().rhythm.Within28, 28) }
+func (s *Snapshot) gapEnds182() float64 { return s.gapEnds(s.shopping().rhythm.Within182, 182) }
 
 // offers is what follows from campaigns and redeemed coupons. Ages are in days, at most 84.
 type offers struct {

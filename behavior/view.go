@@ -163,9 +163,9 @@ func (v *View) ShoppingDays(after int32, add func(day int32, spend, discount int
 type Rhythm struct {
 	// Days is the number of days since the last shopping day; negative without one.
 	Days int32
-	// Longer is the number of gaps of at least as many days; Within7 and Within28 count the gaps of at
-	// most 7 and 28 days more.
-	Longer, Within7, Within28 uint32
+	// Longer is the number of gaps of at least as many days; the others count the gaps of at
+	// most 7, 28 and 182 days more.
+	Longer, Within7, Within28, Within182 uint32
 }
 
 func (r *Rhythm) add(gap int32) {
@@ -176,6 +176,9 @@ func (r *Rhythm) add(gap int32) {
 		}
 		if more <= 28 {
 			r.Within28++
+		}
+		if more <= 182 {
+			r.Within182++
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"footfall/behavior/label"
 )
 
 // The inputs of a contract.
@@ -88,6 +90,15 @@ func (o *Output) Horizon() int32 {
 	}
 	n, _ := strconv.Atoi(m[1]) // the form has digits
 	return int32(n)
+}
+
+// Label returns the outcome that a version predicts. ok is false if c is nil, and for outputs whose
+// outcomes Footfall does not know.
+func (c *Contract) Label() (l label.Label, ok bool) {
+	if c == nil || c.Outputs[0].Kind == SegmentID {
+		return label.Label{}, false
+	}
+	return label.Parse(c.Outputs[0].Name)
 }
 
 // Segment is a group of customers in a segmentation.

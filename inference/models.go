@@ -45,6 +45,9 @@ func (d *Device) describe(v Version) *footfallv1.ModelVersion {
 		return out
 	}
 	out.Description, out.Evaluation, out.Rows = v.Contract.Description, v.Contract.Evaluation, d.stats.rows(v.Contract).Load()
+	if o := &v.Contract.Outputs[0]; o.Kind != SegmentID {
+		out.Predicts = o.Name
+	}
 	set := d.loaded.Load()
 	canaries := 0.0 // the share of its canary
 	for _, c := range set.challengers {

@@ -14,6 +14,7 @@ import (
 
 	"footfall/behavior"
 	"footfall/behavior/behaviortest"
+	"footfall/behavior/label"
 	"footfall/deploy/local"
 	"footfall/internal/datasets"
 	"footfall/internal/warehouse"
@@ -217,7 +218,7 @@ func (s *randomShop) checkExport(t *testing.T) {
 	}, past.Events)
 	rows := rowsByDate{}
 	source := export.History{Name: data.Name, Location: c.Location, Currency: c.Currency, Events: data.Events(t.Context()), FirstDay: past.FirstDay, LastDay: past.LastDay}
-	_, err = export.Features(t.Context(), source, export.Days{Every: export.Daily}, export.LabelsOf(data), rows, nil)
+	_, err = export.Features(t.Context(), source, export.Days{Every: export.Daily}, export.LabelsOf(data, label.ForHorizons(7, 28)), rows, nil)
 	require.NoError(t, err)
 
 	for _, day := range []int32{s.someDay("customer-1") - 1, s.someDay("customer-2"), s.someDay("customer-3") + 100, past.LastDay} {
@@ -245,10 +246,10 @@ func (s *randomShop) checkExport(t *testing.T) {
 				for name, value := range customer.GetFeatures() {
 					require.InDelta(t, want[name], value, 1e-9, "%s of %s", name, id)
 				}
-			} else if row.Churn28d != nil {
+			} else if row.Churn != nil {
 				week, _ := s.sum(id, day, day+7)
 				month, _ := s.sum(id, day, day+28)
-				require.Equal(t, []bool{week > 0, month == 0}, []bool{*row.Purchase7d, *row.Churn28d}, "%s on %s", id, row.Date)
+				require.Equal(t, []bool{week > 0, month == 0}, []bool{*row.Purchase, *row.Churn}, "%s on %s", id, row.Date)
 			}
 		}
 		require.Subset(t, have, least, behavior.FormatDate(day))

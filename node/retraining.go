@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"footfall/behavior/label"
 	"footfall/inference"
 	"footfall/internal/datasets"
 	"footfall/internal/learning/retraining"
@@ -43,6 +44,10 @@ const canarySampleSize = 20_000
 // outcomes compares a version with the champion on the customers' actual behaviour since the end of
 // a day.
 func (n *Node) outcomes(ctx context.Context, c *inference.Contract, champion string, since int32) ([]retraining.Outcome, error) {
+	predicted, ok := c.Label()
+	if !ok {
+		return nil, nil
+	}
 	customers := n.host.ShardStatus(0).Customers * uint64(n.cfg.Shards)
 	past, err := export.OpenPast(ctx, n.warehouse.Warehouse, 0, int(1+customers/canarySampleSize))
 	if err != nil {
@@ -51,9 +56,9 @@ func (n *Node) outcomes(ctx context.Context, c *inference.Contract, champion str
 	data := datasets.Of(datasets.Dataset{
 		Name: "warehouse", Producer: "warehouse", Location: n.cfg.Location, Currency: n.cfg.Currency, FirstDay: past.FirstDay, LastDay: past.LastDay,
 	}, past.Events)
-	j := &versionComparer{node: n, ctx: ctx, contract: c, champion: champion, byCustomer: map[string]*retraining.Outcome{}}
+	j := &versionComparer{node: n, ctx: ctx, contract: c, kind: predicted.Kind, champion: champion, byCustomer: map[string]*retraining.Outcome{}}
 	history := export.History{Name: data.Name, Location: data.Location, Currency: data.Currency, FirstDay: past.FirstDay, LastDay: past.LastDay, Events: data.Events(ctx)}
-	if _, err := export.Features(ctx, history, export.Days{From: since, To: past.LastDay, Every: export.Weekly}, export.LabelsOf(data), j, nil); err != nil {
+	if _, err := export.Features(ctx, history, export.Days{From: since, To: past.LastDay, Every: export.Weekly}, export.LabelsOf(data, []label.Label{predicted}), j, nil); err != nil {
 		return nil, err
 	}
 	out := make([]retraining.Outcome, 0, len(j.byCustomer))
@@ -70,6 +75,7 @@ type versionComparer struct {
 	//nolint:containedctx // of the one call that uses the writer
 	ctx        context.Context
 	contract   *inference.Contract
+	kind       label.Kind
 	champion   string
 	byCustomer map[string]*retraining.Outcome
 }
@@ -82,11 +88,11 @@ func (j *versionComparer) Write(rows []export.Row) error {
 		customers []string
 	)
 	for i := range rows {
-		label, known := labelOf(&rows[i], j.contract.Outputs[0].Name)
+		outcome, known := rows[i].Value(j.kind)
 		if !known {
 			continue
 		}
-		labels, customers = append(labels, label), append(customers, rows[i].CustomerID)
+		labels, customers = append(labels, outcome), append(customers, rows[i].CustomerID)
 		for _, v := range rows[i].Features[:inference.Width(inference.Features)] {
 			r.Features = append(r.Features, float32(v))
 		}
@@ -108,14 +114,14 @@ func (j *versionComparer) Write(rows []export.Row) error {
 		}
 		scores[i] = s.Values
 	}
-	for i, label := range labels {
+	for i, outcome := range labels {
 		o := j.byCustomer[customers[i]]
 		if o == nil {
 			o = &retraining.Outcome{}
 			j.byCustomer[customers[i]] = o
 		}
 		o.Rows++
-		o.Gain += j.loss(scores[0][i], label) - j.loss(scores[1][i], label)
+		o.Gain += j.loss(scores[0][i], outcome) - j.loss(scores[1][i], outcome)
 	}
 	return nil
 }
@@ -124,28 +130,14 @@ func (j *versionComparer) Write(rows []export.Row) error {
 func (*versionComparer) Close() error { return nil }
 
 // loss returns the log-loss for a probability, and the absolute error for any other output.
-func (j *versionComparer) loss(score float32, label float64) float64 {
+func (j *versionComparer) loss(score float32, outcome float64) float64 {
 	p := float64(score)
 	if j.contract.Outputs[0].Kind != inference.Probability {
-		return math.Abs(p - label)
+		return math.Abs(p - outcome)
 	}
 	p = min(max(p, 1e-6), 1-1e-6)
-	if label == 0 {
+	if outcome == 0 {
 		p = 1 - p
 	}
 	return -math.Log(p)
-}
-
-// labelOf returns a row's label for the named model output.
-func labelOf(r *export.Row, output string) (value float64, known bool) {
-	happened := map[string]*bool{"purchase_7d": r.Purchase7d, "churn_28d": r.Churn28d, "redeem_28d": r.Redeem28d}[output]
-	switch {
-	case happened != nil && *happened:
-		return 1, true
-	case happened != nil:
-		return 0, true
-	case output == "next_order_28d" && r.NextOrder28d != nil:
-		return *r.NextOrder28d, true
-	}
-	return 0, false
 }

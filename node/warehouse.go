@@ -32,6 +32,12 @@ func (n *Node) openWarehouse(reg prometheus.Registerer) {
 			}
 			return n.scoring.Predicts(model, version)
 		},
+		Periods: func() []int32 {
+			if n.scoring == nil {
+				return nil
+			}
+			return n.scoring.Periods()
+		},
 		Calendar:  behavior.NewCalendar(n.cfg.Location),
 		Reserve:   2 * n.cfg.DiskReserve, // log and store stop at the reserve
 		Interval:  n.cfg.WarehouseInterval,

@@ -44,7 +44,8 @@ def fit(model: Model, train: Table, validate: Table, folder: Path, seed: int) ->
     """
     tensors, held_out = train.tensors(model.inputs), validate.tensors(model.inputs)
     if model.kind == "segment":
-        return _cluster(model, tensors["features"], held_out["features"], folder, seed)
+        scale = segments.scale(train.long_horizon)
+        return _cluster(model, scale, tensors["features"], held_out["features"], folder, seed)
     labels, labels_held_out = train.labels[model.label], validate.labels[model.label]
     networks.seed_all(seed)
     network = networks.forecast(tensors)
@@ -66,16 +67,16 @@ def fit(model: Model, train: Table, validate: Table, folder: Path, seed: int) ->
 
 
 def _cluster(
-    model: Model, x: NDArray[np.float32], x_validate: NDArray[np.float32], folder: Path, seed: int
+    model: Model, scale: segments.Scale, x: NDArray[np.float32], x_validate: NDArray[np.float32], folder: Path, seed: int
 ) -> dict[str, float]:
-    mean, scale = x.mean(axis=0, dtype=np.float64), x.std(axis=0, dtype=np.float64)
-    scale[scale == 0] = 1
-    standard, standard_validate = (x - mean) / scale, (x_validate - mean) / scale
+    mean, spread = x.mean(axis=0, dtype=np.float64), x.std(axis=0, dtype=np.float64)
+    spread[spread == 0] = 1
+    standard, standard_validate = (x - mean) / spread, (x_validate - mean) / spread
     if len(np.unique(standard, axis=0)) < model.segments:
         raise TableError(f"{model.name}: fewer different rows than {model.segments} segments")
     clusters = [KMeans(model.segments, n_init=5, random_state=seed + i).fit(standard) for i in range(1 + OTHER_SEEDS)]
     found = clusters[0].cluster_centers_
-    network = networks.segmentation(x, found[segments.order(found * scale + mean)])
+    network = networks.segmentation(x, found[segments.order(found * spread + mean, scale)])
     store.export(network, folder)
     store.check_export(folder, network, {"features": x_validate})
     group = store.score(folder, {"features": x_validate}).astype(int)
@@ -98,9 +99,10 @@ def segments_of(model: Model, folder: Path, train: Table) -> list[segments.Segme
     x = train.columns(model.inputs)
     group = store.score(folder, {"features": x}).astype(int)
     centroids = np.array([x[group == i].mean(axis=0) for i in range(model.segments)])
+    names = segments.names(centroids, x.std(axis=0), segments.scale(train.long_horizon))
     return [
         segments.Segment(i, name, segments.describe(centroid, train.take(group == i), np.mean(group == i)))
-        for i, (name, centroid) in enumerate(zip(segments.names(centroids, x.std(axis=0)), centroids, strict=True))
+        for i, (name, centroid) in enumerate(zip(names, centroids, strict=True))
     ]
 
 

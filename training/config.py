@@ -45,11 +45,13 @@ class Model(_Section):
 
     Attributes:
         name: its key in `models`, and the name under which nodes serve it.
-        description: meaning of the output, in a sentence.
+        description: meaning of the output, in a sentence; `{days}` stands for the label's period.
         kind: kind of the output: a probability, an amount of money, or a segment.
-        label: the column that it predicts. Segments are measured by how well they predict it.
+        label: the outcome that it predicts: `purchase` within the shop's short horizon; `churn`, `redeem` or
+            `next_order` within its long one; or a column such as `churn_91d`. Segments are measured by how well they
+            predict it.
         inputs: `sequence` for the last ten shopping days, names of features, patterns such as `visit_rate_*`, and names
-            with a leading `!` to leave out. By default all features.
+            with a leading `!` to leave out. By default all features. Segments have fixed inputs.
         schedule: how the network is fitted.
         segments: number of segments.
     """
@@ -57,18 +59,19 @@ class Model(_Section):
     name: str
     description: str
     kind: Literal["probability", "amount", "segment"] = "probability"
-    label: str = Field(pattern=r"_\d+d$")
+    label: str = Field(pattern=r"^(purchase|churn|redeem|next_order|.+_\d+d)$")
     inputs: tuple[str, ...] = Field(("*",), min_length=1)
     schedule: Schedule = Schedule()
     segments: int = Field(5, ge=2)
 
 
 class Splits(_Section):
-    """How the history is split by time; see :mod:`training.splits`.
+    """How the history is split; see :mod:`training.splits`.
 
     Attributes:
         through: the last day of the history to use, to train as of a past day; by default all of it.
-        test_weeks: number of the newest weeks with known outcomes on which models are compared.
+        test_weeks: number of the newest weeks with known outcomes on which models are compared; for periods of
+            more than 28 days, at least those of one period.
         min_customers: minimum number of training customers.
         min_outcomes: minimum number of positive and of negative rows, in the training and the test set.
     """

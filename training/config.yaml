@@ -4,7 +4,7 @@
 # A source of `footfall features`: a data set, a file of events, a warehouse, node for the running node's warehouse; or a table
 # that it has written, as a file (.parquet) or a folder of parts.
 source: completejourney
-rows: 500000            # of larger shops, only some customers are used
+rows: 500000            # of larger shops, only some weeks and customers are used
 seed: 7
 
 splits:
@@ -20,39 +20,39 @@ mlflow:
   tracking_uri: sqlite:///data/mlflow.db   # or the address of a server, such as http://mlflow:5000; empty: no records
   experiment: footfall
 
+# The periods follow the shop: the label purchase has its short horizon, the others have its long one. {days} is the period.
 models:
   purchase_prediction:
-    description: Probability that a customer buys within the seven days that follow.
-    label: purchase_7d
+    description: Probability that a customer buys within the {days} days that follow.
+    label: purchase
     inputs: ["*", "!campaign*", "!redemption*"]
     schedule: {epochs: 12, rate: 0.002, decay: 0.05}
 
   purchase_sequence:
-    description: Probability that a customer buys within the seven days that follow, from the last ten shopping days.
-    label: purchase_7d
+    description: Probability that a customer buys within the {days} days that follow, from the last ten shopping days.
+    label: purchase
     inputs: [sequence, log_away, log_known, log_shopping_days]
     schedule: {epochs: 8, rate: 0.004, decay: 0.02, batch: 1024}
 
   churn_risk:
-    description: Probability that a customer buys nothing within the 28 days that follow.
-    label: churn_28d
+    description: Probability that a customer buys nothing within the {days} days that follow.
+    label: churn
     inputs: ["*", "!campaign*", "!redemption*"]
     schedule: {epochs: 12, rate: 0.002, decay: 0.05}
 
   redemption:
-    description: Probability that a customer for whom a campaign runs redeems a coupon within the 28 days that follow.
-    label: redeem_28d
+    description: Probability that a customer for whom a campaign runs redeems a coupon within the {days} days that follow.
+    label: redeem
     schedule: {epochs: 15, rate: 0.001, decay: 0.2, batch: 128}
 
   next_order_value:
-    description: What a customer pays for the next order, if it comes within 28 days. Half of these orders cost more.
+    description: What a customer pays for the next order, if it comes within {days} days. Half of these orders cost more.
     kind: amount
-    label: next_order_28d
+    label: next_order
     inputs: [sequence, "*", "!campaign*", "!redemption*"]
     schedule: {epochs: 8, rate: 0.004, decay: 0.02, batch: 1024}
 
   customer_segmentation:
     description: Which group of customers with similar shopping habits a customer is in, the most active first.
     kind: segment
-    label: purchase_7d
-    inputs: [recency_days, "visit_days_*", "log_spend_*", gap_ewma, overdue, departments_28, discount_share_84]
+    label: purchase

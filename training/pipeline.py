@@ -22,10 +22,10 @@ from typing import Any
 
 import numpy as np
 
-from training import table, tracking
+from training import segments, table, tracking
 from training.config import Config, Model
 from training.splits import split
-from training.table import Table, TableError
+from training.table import Table, TableError, horizon
 
 # The modules that import TensorFlow take seconds to load. The stages import them, so that errors in the configuration
 # and in the data come first.
@@ -39,6 +39,7 @@ class Result:
         model: name of the model.
         accepted: whether the new version is better than the serving one.
         reasons: why it was accepted or rejected, or why no model could be trained.
+        label: the outcome that it predicts, such as churn_28d; empty for segments, and if no model could be trained.
         folder: the complete version, ready to publish, if it was accepted.
         evaluation: its measures on the newest weeks; empty if no model could be trained.
         champion: the measures of the serving version on the same weeks, if there is one.
@@ -48,6 +49,7 @@ class Result:
     model: str
     accepted: bool
     reasons: list[str]
+    label: str = ""
     folder: Path | None = None
     evaluation: dict[str, float] = dataclasses.field(default_factory=dict)
     champion: dict[str, float] | None = None
@@ -88,22 +90,39 @@ def features(config: Config, work: Path) -> Table:
     return table.read(out, config.rows)
 
 
+def bind(model: Model, rows: Table) -> Model:
+    """Returns a model for the shop of a table: with the column of its label, its period, and the names of its inputs.
+
+    Raises:
+        TableError: if the table lacks the label or an input.
+    """
+    label = rows.label(model.label)
+    if model.kind == "segment":
+        inputs = segments.scale(rows.long_horizon).features
+        if model.inputs not in (("*",), inputs):
+            raise TableError(f"models.{model.name}.inputs: remove it; segments consist of {', '.join(inputs)}")
+    else:
+        inputs = rows.resolve(model.inputs)
+    description = model.description.replace("{days}", str(horizon(label)))
+    return model.model_copy(update={"label": label, "inputs": inputs, "description": description})
+
+
 def train(config: Config, model: Model, rows: Table, work: Path) -> None:
     """Trains a model.
 
     Raises:
         TableError: if the data does not suffice for it.
     """
+    model = bind(model, rows)
     parts = split(rows, model, config.splits)
     from training import catalog, contract
 
-    model = model.model_copy(update={"inputs": rows.resolve(model.inputs)})
     folder = work / "models" / model.name
     shutil.rmtree(folder, ignore_errors=True)
     folder.parent.mkdir(parents=True, exist_ok=True)
     facts = catalog.fit(model, parts.train, parts.validate, folder, config.seed)
-    segments = catalog.segments_of(model, folder, parts.train)
-    contract.write(folder, contract.describe(model, folder, parts.train, facts, segments, config.seed))
+    named = catalog.segments_of(model, folder, parts.train)
+    contract.write(folder, contract.describe(model, folder, parts.train, facts, named, config.seed))
 
 
 def evaluate(config: Config, model: Model, rows: Table, work: Path, champion: Path | None) -> Result:
@@ -119,13 +138,19 @@ def evaluate(config: Config, model: Model, rows: Table, work: Path, champion: Pa
     Raises:
         TableError: if the data does not suffice, or if the model was not trained.
     """
+    model = bind(model, rows)
     parts = split(rows, model, config.splits)
     from training import catalog, contract, gate, measures, store
 
-    model = model.model_copy(update={"inputs": rows.resolve(model.inputs)})
     folder = work / "models" / model.name
     trained = contract.read(folder)
     evaluation = catalog.evaluate(model, folder, parts.train, parts.validate, parts.test)
+    notes = []
+    if champion and model.kind != "segment":
+        serving = contract.read(champion)
+        if (predicted := serving["outputs"][0]["name"]) != model.label:
+            notes.append(f"version {serving['version']} predicts {predicted}, not {model.label}, so it is no rival")
+            champion = None
     if champion:
         old = store.predict(champion, model.label, parts.train, parts.test)
         rival = f"version {contract.read(champion)['version']}"
@@ -141,7 +166,8 @@ def evaluate(config: Config, model: Model, rows: Table, work: Path, champion: Pa
     result = Result(
         model=model.name,
         accepted=decision.accepted,
-        reasons=[decision.reason],
+        reasons=[decision.reason, *notes],
+        label="" if model.kind == "segment" else model.label,
         evaluation={**evaluation.figures, **facts, **trained["evaluation"]},
         champion=measures.figures(model.kind, parts.test.labels[model.label], old) if champion else None,
         data=trained["data"],
@@ -210,7 +236,7 @@ def run(
         progress(f"exporting the features of {config.source}")
         rows = features(config, work)
         weeks = f"from {rows.date(rows.day.min())} to {rows.date(rows.day.max())}"
-        progress(f"{len(rows):,} rows of {len(rows.ids):,} customers {weeks}")
+        progress(f"{len(rows):,} rows of {len(rows.ids):,} customers {weeks}, with the labels {', '.join(rows.labels)}")
         for model in chosen:
             try:
                 progress(f"{model.name}: training")

@@ -3,10 +3,14 @@
 The newest weeks with known outcomes are the test: on them a new version is compared with the serving one. Models learn
 from all weeks before, except the weeks whose outcomes overlap the test. A tenth of the customers is held out to
 choose the epoch and to calibrate, so that no week is lost for that.
+
+With a period of months, the overlapping weeks would be the newer half of the history. Then a fifth of the customers,
+always the same ones, is the test, and models learn from all weeks of the others.
 """
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 
 import numpy as np
@@ -21,6 +25,11 @@ WARM_UP = 28
 MIN_WEEKS = 4
 # The share of the customers that is held out.
 HELD_OUT = 0.1
+# Labels with a longer period, in days, are tested on a share of the customers instead of on later weeks.
+MAX_GAP = 28
+TESTED = 0.2
+# Their rows must span this share of a period, or the model has seen nobody who was away for long.
+MIN_SPAN = 0.8
 
 # The test weeks of Complete Journey are fixed, so that results stay comparable: Sundays from 15 October to 17 December
 # 2017.
@@ -29,7 +38,7 @@ COMPLETE_JOURNEY = (288, 351)
 
 @dataclass(frozen=True)
 class Split:
-    """Training rows, validation rows (held-out customers in the same weeks), and test rows (the newest weeks)."""
+    """Training rows, validation rows (held-out customers in the same weeks), and test rows (of the newest weeks)."""
 
     train: Table
     validate: Table
@@ -42,38 +51,43 @@ def split(table: Table, model: Model, options: Splits) -> Split:
     Raises:
         TableError: if the history is too short, or has too few customers or outcomes. It names the requirement.
     """
-    if model.label not in table.labels:
-        raise TableError(f"the table has no label {model.label}: export it again with footfall features")
-    days = horizon(model.label)
-    known = ~np.isnan(table.labels[model.label])
+    label = table.label(model.label)
+    days = horizon(label)
+    known = ~np.isnan(table.labels[label])
     end = table.days
     if options.through:
         end = min(end, (options.through - table.first).days + 1)
         known &= table.day + days <= end
 
-    if end > days and not known.any():
-        raise TableError(f"{model.label} is unknown for all customers in {end} days: nothing can be learned from them")
+    if end > days + 7 and not known.any():
+        raise TableError(f"{label} is unknown for all customers in {end} days: nothing can be learned from them")
 
-    if table.source.startswith("completejourney") and not options.through:
-        first, last = COMPLETE_JOURNEY
+    number = draw(table.ids, "hold out")[table.customer]
+    last = int(table.day[known].max(initial=0))
+    learn = known & (table.day > WARM_UP)
+    if days > MAX_GAP:
+        needed = days + max(math.ceil(MIN_SPAN * days), WARM_UP + 7 * MIN_WEEKS)
+        enough = end >= needed
+        test = learn & (number >= 1 - TESTED) & (table.day > last - max(days, 7 * options.test_weeks))
+        learn &= number < 1 - TESTED
     else:
-        last = int(table.day[known].max(initial=0))
         first = last - 7 * (options.test_weeks - 1)
-    earlier = known & (table.day > WARM_UP) & (table.day <= first - days)
-    if len(np.unique(table.day[earlier] // 7)) < MIN_WEEKS:
+        if table.source.startswith("completejourney") and not options.through:
+            first, last = COMPLETE_JOURNEY
+        test = known & (table.day >= first) & (table.day <= last)
+        learn &= table.day <= first - days
         needed = WARM_UP + 7 * MIN_WEEKS + days + 7 * options.test_weeks + days
+        enough = len(np.unique(table.day[learn] // 7)) >= MIN_WEEKS
+    if not enough:
+        shorter = ", or set shorter horizons (forecasts.cycle_days, forecasts.horizon_days)" * (days > MAX_GAP)
         raise TableError(
-            f"{end} days are too few for {model.label}, which is known after {days} days: "
-            f"training needs {needed} days of history"
+            f"{end} days are too few for {label}, which is known after {days} days: "
+            f"training needs {needed} days of history; import older orders or wait until {table.date(needed)}{shorter}"
         )
 
-    held_out = (draw(table.ids, "hold out") < HELD_OUT)[table.customer]
-    result = Split(
-        train=table.take(earlier & ~held_out),
-        validate=table.take(earlier & held_out),
-        test=table.take(known & (table.day >= first) & (table.day <= last)),
-    )
-    _check(result, model, options)
+    held_out = number < HELD_OUT
+    result = Split(train=table.take(learn & ~held_out), validate=table.take(learn & held_out), test=table.take(test))
+    _check(result, model.model_copy(update={"label": label}), options)
     return result
 
 

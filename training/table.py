@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import datetime
 import hashlib
+import math
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -22,6 +23,11 @@ from numpy.typing import NDArray
 # The values of one shopping day in a sequence, in order.
 SEQUENCE: tuple[str, ...] = ("age_days", "gap_days", "log_spend", "departments", "discount_share")
 SEQUENCE_DAYS = 10
+
+# The built-in features that exist for several windows, whose days end their names.
+WINDOWED = re.compile(r"(?:visit_days|visit_rate|gap_ends)_(\d+)")
+# Patterns choose the windows from a sixteenth of the shop's long horizon to four times that horizon.
+MIN_WINDOW, MAX_WINDOW = 1 / 16, 4
 
 
 class TableError(ValueError):
@@ -76,15 +82,35 @@ class Table:
             labels={name: values[rows] for name, values in self.labels.items()},
         )
 
+    def label(self, name: str) -> str:
+        """Returns the column of a label: churn_182d for `churn` in a shop with that horizon, or the name itself.
+
+        Raises:
+            TableError: if the table lacks the label.
+        """
+        for column in self.labels:
+            if name in (column, column.rpartition("_")[0]):
+                return column
+        raise TableError(
+            f"the table has no label {name}, only {', '.join(self.labels) or 'features'}: "
+            "export it again with footfall features, whose --horizon-days chooses the period"
+        )
+
+    @property
+    def long_horizon(self) -> int:
+        """The shop's long horizon in days, which the label `churn` has."""
+        return horizon(self.label("churn"))
+
     def known(self, label: str) -> Table:
         """Returns the rows whose label is known."""
-        return self.take(~np.isnan(self.labels[label]))
+        return self.take(~np.isnan(self.labels[self.label(label)]))
 
     def resolve(self, inputs: tuple[str, ...]) -> tuple[str, ...]:
         """Returns the names of a model's inputs: `sequence` first, then features in the order of the table.
 
         Args:
             inputs: `sequence`, names of features, and patterns such as `visit_rate_*`; a leading `!` removes names.
+                A pattern skips the windows that are too short or too long for the shop's horizon.
 
         Raises:
             TableError: if nothing matches a name or pattern.
@@ -96,8 +122,15 @@ class Table:
             found = {name for name in self.names if fnmatchcase(name, pattern.removeprefix("!"))}
             if not found and not pattern.startswith("!"):
                 raise TableError(f"no feature is named {pattern}: the table has {', '.join(self.names)}")
-            chosen = chosen - found if pattern.startswith("!") else chosen | found
+            if pattern.startswith("!"):
+                chosen -= found
+            else:
+                chosen |= {name for name in found if name == pattern or self._fits_horizon(name)}
         return ("sequence",) * ("sequence" in inputs) + tuple(name for name in self.names if name in chosen)
+
+    def _fits_horizon(self, feature: str) -> bool:
+        window = WINDOWED.fullmatch(feature)
+        return not window or MIN_WINDOW <= int(window[1]) / self.long_horizon <= MAX_WINDOW
 
     def columns(self, names: tuple[str, ...]) -> NDArray[np.float32]:
         """Returns features in this order, [n, names].
@@ -159,13 +192,16 @@ def read(source: Path, max_rows: int | None = None) -> Table:
 
     Args:
         source: the file, or a folder with its parts.
-        max_rows: approximate maximum number of rows to read. If there are more, only some of the customers are read.
+        max_rows: approximate maximum number of rows to read. If there are more, only some weeks of each customer are
+            read, if their outcomes overlap, and then only some of the customers.
 
     Raises:
         TableError: if a file cannot be read, lacks a column, or has an invalid value.
     """
     try:
         parts = [pq.ParquetFile(path) for path in files(source)]
+        if len({tuple(part.schema_arrow.names) for part in parts}) > 1:
+            raise TableError("the parts have different columns: export all again with the same --horizon-days")
         share = max_rows / max(1, sum(part.metadata.num_rows for part in parts)) if max_rows else 1
         return of_arrow(pa.concat_tables([part.read() if share >= 1 else _sample(part, share) for part in parts]))
     except FileNotFoundError:
@@ -177,12 +213,21 @@ def read(source: Path, max_rows: int | None = None) -> Table:
 
 
 def _sample(file: pq.ParquetFile, share: float) -> pa.Table:
-    """Reads the rows of a share of the customers, without ever holding all rows in memory."""
+    """Reads a share of the rows, without ever holding all rows in memory.
+
+    Within a period, a customer's rows have almost the same outcome. So it keeps one week in several, down to one in
+    each period, before it leaves out customers.
+    """
+    periods = [horizon(name) for name in file.schema_arrow.names if re.fullmatch(r"purchase_\d+d", name)]
+    step = max(1, min(min(periods, default=0) // 7, math.ceil(1 / share)))
     parts = []
     for batch in file.iter_batches():
         ids = batch.column("customer_id").cast(pa.string()).dictionary_encode()
-        chosen = draw(ids.dictionary.to_pylist(), "sample") < share
-        parts.append(batch.filter(pa.array(chosen[ids.indices.to_numpy()])))
+        names, customer = ids.dictionary.to_pylist(), ids.indices.to_numpy()
+        chosen = (draw(names, "sample") < share * step)[customer]
+        if step > 1:
+            chosen &= (draw(names, "week") * step).astype(int)[customer] == batch.column("day").to_numpy() // 7 % step
+        parts.append(batch.filter(pa.array(chosen)))
     return pa.Table.from_batches(parts, file.schema_arrow)
 
 

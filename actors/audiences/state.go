@@ -262,6 +262,7 @@ var valueNames = [...]string{
 	"log_away", "log_known", "log_shopping_days", "campaigns", "campaign_days_left", "campaign_days_left_28", "campaign_age", "redemptions",
 	"redemptions_84", "redemption_days_84", "redemption_rate", "redemption_age",
 	"spend_trend",
+	"visit_days_182", "visit_days_365", "visit_days_730", "gap_ends_182", "log_usual_gap", "log_overdue", "log_day_spend",
 }
 
 // The encodings of a value. One number holds both the encoding and the name's position.

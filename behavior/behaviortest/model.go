@@ -263,7 +263,7 @@ func (m *Model) Features(at int64) map[string]float64 {
 	}
 	f["gap_ewma"] = min(f["gap_ewma"], 84)
 	f["overdue"] = min(f["recency_days"]/max(f["gap_ewma"], .5), 20)
-	for _, n := range []int{7, 28, 84} {
+	for _, n := range []int{7, 28, 84, 182, 365, 730} {
 		visits := 0.0
 		for _, day := range days {
 			if window(n)(day) {
@@ -277,6 +277,8 @@ func (m *Model) Features(at int64) map[string]float64 {
 	f["log_spend_28"], f["log_spend_84"] = math.Log(1+spend28), math.Log(1+spend84)
 	f["departments_28"] = float64(departments)
 	f["discount_share_84"] = share(discount84, spend84)
+	spend, _, _ := sums(orders, func(int) bool { return true })
+	f["log_day_spend"] = math.Log(1 + spend/float64(max(1, len(days))))
 	m.visitFeatures(f, at)
 	m.campaignFeatures(f, at)
 	return f
@@ -305,7 +307,7 @@ func (m *Model) visitFeatures(f map[string]float64, at int64) {
 		}
 		f["visit_rate_"+name] = shopped / all
 	}
-	for _, next := range []int{7, 28} {
+	for _, next := range []int{7, 28, 182} {
 		longer, ended := 3., 3*float64(next)/float64(next+7+away)
 		for i := 1; i < len(days); i++ {
 			if gap := days[i] - days[i-1]; gap >= away {
@@ -316,6 +318,19 @@ func (m *Model) visitFeatures(f map[string]float64, at int64) {
 			}
 		}
 		f[fmt.Sprint("gap_ends_", next)] = ended / longer
+	}
+	var gaps []float64
+	for i := max(1, len(days)-9); i < len(days); i++ {
+		gaps = append(gaps, float64(days[i]-days[i-1]))
+	}
+	slices.Sort(gaps)
+	if len(gaps) == 2 {
+		gaps[1] = min(gaps[1], 2*gaps[0])
+	}
+	f["log_usual_gap"], f["log_overdue"] = 0, 0
+	if n := len(gaps); n > 0 {
+		usual := (gaps[(n-1)/2] + gaps[n/2]) / 2
+		f["log_usual_gap"], f["log_overdue"] = math.Log(1+usual), math.Log(1+math.Expm1(f["log_away"])/usual)
 	}
 }
 

@@ -51,6 +51,10 @@ type ControllerConfig struct {
 	// NewVersionShare is the share of the customers that a new version gets automatically, as a
 	// canary; with 0 it waits for an operator.
 	NewVersionShare float64
+	// PromoteNewPeriods lets a new version that predicts another period replace the champion at
+	// once; otherwise it waits for an operator. It is never a canary, because the scores of one
+	// model must all have the same period.
+	PromoteNewPeriods bool
 	// Visible, if set, gets the versions whose scores customers see, after every Sync. It must not
 	// block.
 	Visible func([]messages.ModelScores)
@@ -262,6 +266,16 @@ func (c *Controller) dueDecision(m inference.Model) (next rollout.State, rollbac
 		return rollout.First(m.Name, champion, by), "", champion != ""
 	}
 	var err error
+	entering, number := c.nextVersion(m, s)
+	newPeriod := c.periodChange(m.Name, s.Champion, entering.Name)
+	if newPeriod != "" && c.PromoteNewPeriods {
+		if by.Reason = newPeriod; s.Challenger != nil {
+			next, err = s.Rollback(by) // the next decision promotes
+		} else {
+			next, err = s.Promote(entering.Name, by)
+		}
+		return next, "", err == nil
+	}
 	if ch := s.Challenger; ch != nil {
 		v := rollout.Judge(c.pool.Figures(m.Name, ch), ch.Limits)
 		if why := c.permanentLoadError(m.Name, ch.Version); why != nil {
@@ -279,17 +293,35 @@ func (c *Controller) dueDecision(m inference.Model) (next rollout.State, rollbac
 		next, err = s.Refuse(s.Champion, by)
 		return next, rollout.ReasonLoad, err == nil
 	}
-	if c.NewVersionShare <= 0 {
+	if number == 0 || newPeriod != "" {
 		return s, "", false
 	}
+	by.Reason = "a new version"
+	next, err = s.Enter(number, c.NewVersionShare, withExpectedShift(rollout.Limits{}, entering), by)
+	return next, "", err == nil
+}
+
+// nextVersion returns the highest version that may start without an operator, and its number; 0 if
+// there is none.
+func (c *Controller) nextVersion(m inference.Model, s rollout.State) (inference.Version, int) {
 	for _, v := range m.Versions { // in descending order
-		if n, isNumber := inference.VersionNumber(v.Name); isNumber && v.Err == nil && n > s.Entered {
-			by.Reason = "a new version"
-			next, err = s.Enter(n, c.NewVersionShare, withExpectedShift(rollout.Limits{}, v), by)
-			return next, "", err == nil
+		if n, isNumber := inference.VersionNumber(v.Name); isNumber && v.Err == nil && n > s.Entered && c.NewVersionShare > 0 {
+			return v, n
 		}
 	}
-	return s, "", false
+	return inference.Version{}, 0
+}
+
+// periodChange describes how the period of a version differs from the champion's. It is empty
+// unless both predict the same kind of outcome for different periods.
+func (c *Controller) periodChange(model, champion, version string) string {
+	r := c.Models.Registry()
+	before, _ := r.Contract(model, champion).Label()
+	after, _ := r.Contract(model, version).Label()
+	if before.Kind != after.Kind || before.Days == after.Days {
+		return ""
+	}
+	return fmt.Sprintf("version %s predicts %d days, and version %s %d", version, after.Days, champion, before.Days)
 }
 
 // withExpectedShift raises the default shift limit by twice the shift that training measured
@@ -425,6 +457,9 @@ func (c *Controller) nextState(ctx context.Context, change rollout.Change) (roll
 	}
 	switch {
 	case trial:
+		if why := c.periodChange(change.Model, s.Champion, version); why != "" {
+			return s, &rollout.StateError{Model: change.Model, Reason: why + ", so their scores cannot be compared: promote it instead"}
+		}
 		v, _ := c.Models.Registry().Version(change.Model, version)
 		return s.Try(version, mode, change.Share, withExpectedShift(change.Limits, v), by)
 	case change.Action == rollout.Promote:

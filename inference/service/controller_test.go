@@ -235,3 +235,30 @@ func TestInvalidChanges(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 }
+
+// A version for another period is never mixed with the champion. It replaces the champion and a
+// canary of the old period, or waits for an operator.
+func TestNewPeriodReplacesChampion(t *testing.T) {
+	dir := t.TempDir()
+	addVersion(t, dir, "1")
+	m := join(t, new(rollout.Memory), dir, "a", .1)
+	require.Equal(t, "1", m.sync(t))
+	addVersion(t, dir, "2")
+	require.Equal(t, "1, 2 on 0.1", m.sync(t))
+
+	addVersion(t, dir, "3")
+	path := filepath.Join(dir, model, "3", "model.yaml")
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(path, []byte(strings.Replace(string(text), "name: purchase_7d", "name: purchase_56d", 1)), 0o600))
+	manual := join(t, new(rollout.Memory), dir, "b", .1)
+	require.NoError(t, manual.put(t.Context(), rollout.First(model, "2", rollout.By{})))
+	require.Equal(t, "2", manual.sync(t))
+	require.ErrorContains(t, manual.Change(t.Context(), rollout.Change{Action: "canary", Model: model, Version: "3", Share: .1}),
+		"version 3 predicts 56 days, and version 2 7, so their scores cannot be compared: promote it instead")
+
+	m.PromoteNewPeriods = true
+	require.Equal(t, "3", m.sync(t))
+	require.NoError(t, m.Change(t.Context(), rollout.Change{Action: "rollback", Model: model}))
+	require.Equal(t, "1", m.sync(t), "an operator's rollback holds")
+}

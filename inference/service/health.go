@@ -137,6 +137,18 @@ func (s *Service) Predicts(model, version string) string {
 	return ""
 }
 
+// Periods returns the different periods that the listed versions predict, in days.
+func (s *Service) Periods() (days []int32) {
+	for _, m := range s.models.Registry().Models() {
+		for _, v := range m.Versions {
+			if l, ok := v.Contract.Label(); ok && !slices.Contains(days, l.Days) {
+				days = append(days, l.Days)
+			}
+		}
+	}
+	return days
+}
+
 // membersServe handles a report of the versions that members serve. A service with devices follows
 // its own.
 func (s *Service) membersServe(ctx context.Context, visible []messages.ModelScores) {

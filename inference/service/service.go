@@ -52,6 +52,8 @@ type Config struct {
 	// NewVersionShare is the share of the customers that a new version gets automatically; with 0
 	// it waits for an operator.
 	NewVersionShare float64
+	// PromoteNewPeriods is [ControllerConfig.PromoteNewPeriods].
+	PromoteNewPeriods bool
 	// States stores roll-out decisions.
 	States States
 
@@ -163,7 +165,8 @@ func (s *Service) prepareDevices(queueRows int) (err error) {
 	}
 	s.controller, err = NewController(ControllerConfig{
 		States: s.cfg.States, Models: s.models, Node: s.cfg.Node, Interval: s.cfg.Watch, NewVersionShare: s.cfg.NewVersionShare,
-		Visible: s.cfg.Visible, Registry: s.cfg.Registry, Log: s.cfg.Log, Health: s.cfg.Health,
+		PromoteNewPeriods: s.cfg.PromoteNewPeriods,
+		Visible:           s.cfg.Visible, Registry: s.cfg.Registry, Log: s.cfg.Log, Health: s.cfg.Health,
 	})
 	if err != nil {
 		return err

@@ -231,17 +231,17 @@ func TestLabels(t *testing.T) {
 			if !l.Purchased(customer, at) {
 				continue
 			}
-			label := l.At(customer, at)
-			require.True(t, label.Covered7d)
-			require.Equal(t, day <= 336, label.Covered28d)
+			week, month := l.After(customer, at, 7), l.After(customer, at, 28)
+			require.True(t, week.Covered)
+			require.Equal(t, day <= 336, month.Covered)
 			rows++
-			if label.Purchase7d {
+			if week.Purchased {
 				bought++
-				require.False(t, label.Churn28d)
+				require.True(t, month.Purchased)
 			}
-			if label.Covered28d {
+			if month.Covered {
 				rows28++
-				if label.Churn28d {
+				if !month.Purchased {
 					churned++
 				}
 			}
@@ -276,7 +276,9 @@ func TestLabelsAgainstAllEvents(t *testing.T) {
 	active := 0
 	for i, customer := range l.Customers() {
 		at := time.Date(2017, 2, 1, 17, 0, 0, 0, d.Location).AddDate(0, 0, i%300)
-		want := datasets.Label{Churn28d: true, Covered7d: true, Covered28d: at.AddDate(0, 0, 28).Year() == 2017}
+		days := []int{7, 28, 182}[i/300%3]
+		end := at.AddDate(0, 0, days)
+		want := datasets.Outcome{Covered: end.Year() == 2017}
 		for _, ev := range mine[customer] {
 			t := ev.Time.AsTime()
 			if !t.After(at) {
@@ -285,26 +287,22 @@ func TestLabelsAgainstAllEvents(t *testing.T) {
 				}
 				continue
 			}
-			in7, in28 := !t.After(at.AddDate(0, 0, 7)), !t.After(at.AddDate(0, 0, 28))
-			if ev.GetPurchase() != nil {
-				want.Purchase7d = want.Purchase7d || in7
-				if want.Churn28d && in28 {
-					want.NextOrder28d = paid(test, ev)
-				}
-				want.Churn28d = want.Churn28d && !in28
+			if t.After(end) {
+				continue
 			}
-			if ev.GetCouponRedeemed() != nil {
-				want.Redeem28d = want.Redeem28d || in28
+			if ev.GetPurchase() != nil && !want.Purchased {
+				want.Purchased, want.NextOrder = true, paid(test, ev)
 			}
+			want.Redeemed = want.Redeemed || ev.GetCouponRedeemed() != nil
 		}
-		got := l.At(customer, at)
+		got := l.After(customer, at, int32(days))
 		require.Equal(t, want, got, "%s at %v", customer, at)
 		if got.CampaignActive {
 			active++
 		}
 	}
 	require.Greater(t, active, 300)
-	require.Equal(t, datasets.Label{Churn28d: true, Covered7d: true, Covered28d: true}, l.At("nobody", time.Date(2017, 6, 1, 0, 0, 0, 0, time.UTC)))
+	require.Equal(t, datasets.Outcome{Covered: true}, l.After("nobody", time.Date(2017, 6, 1, 0, 0, 0, 0, time.UTC), 28))
 }
 
 func TestCompleteJourneyProducts(t *testing.T) {

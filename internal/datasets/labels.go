@@ -33,23 +33,18 @@ type activity struct {
 
 type campaignTime struct{ received, ends int64 }
 
-// Label holds one customer's outcomes after a time t. Days are local calendar days: t+7d is the
-// same time of day one week later.
-type Label struct {
-	// Purchase7d is set if there is a purchase in (t, t+7d].
-	Purchase7d bool
-	// Churn28d is set if there is no purchase in (t, t+28d].
-	Churn28d bool
-	// Redeem28d is set if the customer redeems a coupon in (t, t+28d]. It is meaningful only with
-	// CampaignActive: at t the customer had received a campaign that had not ended.
-	Redeem28d      bool
-	CampaignActive bool
-	// NextOrder28d is the value of the customer's first order in (t, t+28d], in ten-thousandths. It
-	// is meaningful only without Churn28d.
-	NextOrder28d int64
-	// Covered7d and Covered28d are set if the data cover the 7 or 28 days after t. Otherwise the
-	// labels are unknown.
-	Covered7d, Covered28d bool
+// Outcome is what one customer did in a period (t, t+days]. Days are local calendar days: t+7 is
+// the same time of day one week later.
+type Outcome struct {
+	// Covered is set if the data cover the period. Otherwise the outcome is unknown.
+	Covered bool
+	// Purchased is set if there is a purchase. NextOrder is the value of the first one, in
+	// ten-thousandths.
+	Purchased bool
+	NextOrder int64
+	// Redeemed is set if the customer redeems a coupon. It is meaningful only with CampaignActive:
+	// at t the customer had received a campaign that had not ended.
+	Redeemed, CampaignActive bool
 }
 
 // Folded has the customers of a stream of events at its end.
@@ -126,26 +121,21 @@ func (f *Folded) Labels(d *Dataset) *Labels {
 	return l
 }
 
-// At returns the label of a customer after t.
-func (l *Labels) At(customer string, t time.Time) Label {
-	local := t.In(l.loc)
-	after7, after28 := local.AddDate(0, 0, 7), local.AddDate(0, 0, 28)
-	label := Label{
-		Churn28d:  true,
-		Covered7d: after7.Before(l.end), Covered28d: after28.Before(l.end),
-	}
+// After returns what a customer did in some days after t.
+func (l *Labels) After(customer string, t time.Time, days int32) Outcome {
+	end := t.In(l.loc).AddDate(0, 0, int(days))
+	o := Outcome{Covered: end.Before(l.end)}
 	c := l.customers[customer]
 	if c == nil {
-		return label
+		return o
 	}
 	at := t.UnixMilli()
-	label.Purchase7d = within(c.purchases, at, after7.UnixMilli())
-	if i, _ := slices.BinarySearch(c.purchases, at+1); i < len(c.purchases) && c.purchases[i] <= after28.UnixMilli() {
-		label.Churn28d, label.NextOrder28d = false, c.paid[i]
+	if i, _ := slices.BinarySearch(c.purchases, at+1); i < len(c.purchases) && c.purchases[i] <= end.UnixMilli() {
+		o.Purchased, o.NextOrder = true, c.paid[i]
 	}
-	label.Redeem28d = within(c.redemptions, at, after28.UnixMilli())
-	label.CampaignActive = slices.ContainsFunc(c.campaigns, func(k campaignTime) bool { return k.received <= at && at <= k.ends })
-	return label
+	o.Redeemed = within(c.redemptions, at, end.UnixMilli())
+	o.CampaignActive = slices.ContainsFunc(c.campaigns, func(k campaignTime) bool { return k.received <= at && at <= k.ends })
+	return o
 }
 
 // Purchased reports whether the customer had a purchase up to t.

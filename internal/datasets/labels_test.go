@@ -30,8 +30,8 @@ func TestLabelsFollowTheFold(t *testing.T) {
 	require.NoError(t, err)
 	at := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	for _, customer := range []string{"voided", "refunded"} {
-		require.Equal(t, datasets.Label{Churn28d: true, Covered7d: true, Covered28d: true}, l.At(customer, at), customer)
+		require.Equal(t, datasets.Outcome{Covered: true}, l.After(customer, at, 28), customer)
 		require.False(t, l.Purchased(customer, at.AddDate(1, 0, 0)), customer)
 	}
-	require.Equal(t, datasets.Label{Purchase7d: true, NextOrder28d: 12 * messages.MoneyScale, Covered7d: true, Covered28d: true}, l.At("kim@shop.example", at))
+	require.Equal(t, datasets.Outcome{Covered: true, Purchased: true, NextOrder: 12 * messages.MoneyScale}, l.After("kim@shop.example", at, 7))
 }

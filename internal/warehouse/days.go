@@ -14,17 +14,8 @@ import (
 	"footfall/actors"
 	"footfall/actors/fold"
 	"footfall/behavior"
+	"footfall/behavior/label"
 )
-
-// horizons maps each label whose outcome follows from a customer's record to the number of days
-// until it is known. The report quality reads this number from the end of the label.
-var horizons = map[string]int32{"purchase_7d": 7, "churn_28d": 28, "redeem_28d": 28, nextOrder: 28}
-
-// nextOrder predicts an amount, the others probabilities.
-const nextOrder = "next_order_28d"
-
-// maxHorizon is the longest horizon, in days.
-const maxHorizon = 28
 
 // bytesPerChanged is the memory of an entry of group.changed.
 const bytesPerChanged = 24
@@ -112,10 +103,10 @@ func (d *days) reset() {
 	clear(d.quality)
 }
 
-// modelVersion is a version of a model. horizon is 0 if its scores have no outcomes.
+// modelVersion is a version of a model. Its label has no days if its scores have no outcomes.
 type modelVersion struct {
-	model, version, label string
-	horizon               int32
+	model, version string
+	label          label.Label
 }
 
 // versionIndex returns the index of a version in d.versions, to which it adds a new one.
@@ -125,8 +116,8 @@ func (g *group) versionIndex(d *days, model, version string) int32 {
 			return int32(i)
 		}
 	}
-	label := g.Predicts(model, version)
-	d.versions = append(d.versions, modelVersion{model, version, label, horizons[label]})
+	predicted, _ := label.Parse(g.Predicts(model, version))
+	d.versions = append(d.versions, modelVersion{model, version, predicted})
 	return int32(len(d.versions) - 1)
 }
 
@@ -174,7 +165,7 @@ func (g *group) endDay(ctx context.Context, d *days, remaining []int, at Positio
 		for ; i < len(d.earlier) && d.earlier[i].customer == hash; i++ {
 			e := &d.earlier[i]
 			v := &d.versions[e.version]
-			if o, ok := g.outcome(s, &view.View, &Score{CustomerID: s.CustomerID, Day: e.day, Model: v.model, Version: v.version, Score: e.score, Shard: int32(shard)}); ok {
+			if o, ok := outcome(s, &view.View, v.label, &Score{CustomerID: s.CustomerID, Day: e.day, Model: v.model, Version: v.version, Score: e.score, Shard: int32(shard)}); ok {
 				d.outcomes.add(&Outcomes, &o)
 				d.addOutcome(&o, e.version)
 			}
@@ -193,8 +184,8 @@ func (g *group) endDay(ctx context.Context, d *days, remaining []int, at Positio
 				Shard: int32(shard), LogOffset: int64(at.Log.Next),
 			}
 			d.scores.add(&Scores, &row)
-			if v := g.versionIndex(d, score.Model, score.Version); d.versions[v].horizon > 0 {
-				d.qualityOf(v, day, row.Shard, clipScore(d.versions[v].label, row.Score)).Scored++
+			if v := g.versionIndex(d, score.Model, score.Version); d.versions[v].label.Days > 0 {
+				d.qualityOf(v, day, row.Shard, clipScore(d.versions[v].label.Kind, row.Score)).Scored++
 			}
 		}
 	})
@@ -236,27 +227,30 @@ func (g *group) readScoresDue(ctx context.Context, d *days, remaining []int, aft
 	}
 	d.earlier, d.earlierShards = d.earlier[:0], remaining[:n]
 	firstShard, lastShard := int32(remaining[0]), int32(remaining[n-1])
+	if g.Periods == nil {
+		return nil
+	}
+	periods := g.Periods()
 	hasDue := func(group parquet.RowGroup) bool {
 		if lowest, highest := boundsOf(group, "shard"); highest < firstShard || lowest > lastShard {
 			return false
 		}
 		first, last := boundsOf(group, "day")
-		for _, horizon := range horizons {
-			if last > after-horizon && first <= through-horizon {
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(periods, func(days int32) bool { return last > after-days && first <= through-days })
 	}
-	first, last := monthOfDay(after+1-maxHorizon).String(), monthOfDay(through).String()
+	isDue := func(month string) bool {
+		return slices.ContainsFunc(periods, func(days int32) bool {
+			return month >= monthOfDay(after+1-days).String() && month <= monthOfDay(through-days).String()
+		})
+	}
 	for _, f := range g.catalog.list() {
-		if f.Table != Scores.Name || f.Month < first || f.Month > last {
+		if f.Table != Scores.Name || !isDue(f.Month) {
 			continue
 		}
 		err := read(ctx, g.Warehouse, f.File, nil, hasDue, func(rows []Score) error {
 			for _, r := range rows {
 				v := g.versionIndex(d, r.Model, r.Version)
-				if end := r.Day + d.versions[v].horizon; end > r.Day && end > after && end <= through && r.Shard >= firstShard && r.Shard <= lastShard {
+				if end := r.Day + d.versions[v].label.Days; end > r.Day && end > after && end <= through && r.Shard >= firstShard && r.Shard <= lastShard {
 					d.earlier = append(d.earlier, earlierScore{xxhash.Sum64String(r.CustomerID), r.Day, v, r.Score})
 				}
 			}
@@ -277,18 +271,18 @@ func (g *group) readScoresDue(ctx context.Context, d *days, remaining []int, aft
 
 // outcome returns the outcome of a score that is due. ok is false if the prediction did not apply
 // to the customer.
-func (g *group) outcome(s *actors.State, view *behavior.View, score *Score) (o Outcome, ok bool) {
+func outcome(s *actors.State, view *behavior.View, predicted label.Label, score *Score) (o Outcome, ok bool) {
 	o = Outcome{
-		CustomerID: score.CustomerID, Day: score.Day, Model: score.Model, Version: score.Version, Label: g.Predicts(score.Model, score.Version),
+		CustomerID: score.CustomerID, Day: score.Day, Model: score.Model, Version: score.Version, Label: predicted.String(),
 		Score: score.Score, Shard: score.Shard,
 	}
-	end := score.Day + horizons[o.Label]
+	end := score.Day + predicted.Days
 	_, last := view.DaysUntil(end)
 	ordered := last > score.Day
-	switch o.Label {
-	case "churn_28d":
+	switch predicted.Kind {
+	case label.Churn:
 		o.Happened = !ordered
-	case "redeem_28d":
+	case label.Redeem:
 		var then behavior.Snapshot
 		defer then.Close()
 		then.Load(s.Record, s.Calendar.LastMilli(score.Day), s.Calendar)
@@ -298,7 +292,7 @@ func (g *group) outcome(s *actors.State, view *behavior.View, score *Score) (o O
 		o.Happened = s.Record.Redeemed(score.Day, end)
 	default:
 		o.Happened = ordered
-		if o.Label == nextOrder && ordered {
+		if predicted.Kind == label.NextOrder && ordered {
 			paid, _ := s.FirstOrder(score.Day, end)
 			o.Paid = &paid
 		}
@@ -315,13 +309,13 @@ type qualityKey struct{ version, day, shard, bin int32 }
 // qualityOf returns the sums of the bin of a clipped score.
 func (d *days) qualityOf(version, day, shard int32, score float64) *Quality {
 	v, logit := &d.versions[version], math.Log(score/(1-score))
-	if v.label == nextOrder {
+	if v.label.Kind == label.NextOrder {
 		logit = math.Log1p(score)
 	}
 	key := qualityKey{version, day, shard, int32(math.Floor(4 * logit))}
 	q := d.quality[key]
 	if q == nil {
-		q = &Quality{Day: day, Model: v.model, Version: v.version, Label: v.label, Shard: shard, Bin: key.bin}
+		q = &Quality{Day: day, Model: v.model, Version: v.version, Label: v.label.String(), Shard: shard, Bin: key.bin}
 		d.quality[key] = q
 	}
 	return q
@@ -329,12 +323,13 @@ func (d *days) qualityOf(version, day, shard int32, score float64) *Quality {
 
 // addOutcome adds an outcome to the sums of its bin.
 func (d *days) addOutcome(o *Outcome, version int32) {
-	p := clipScore(o.Label, o.Score)
+	kind := d.versions[version].label.Kind
+	p := clipScore(kind, o.Score)
 	q := d.qualityOf(version, o.Day, o.Shard, p)
 	switch {
 	case o.Paid != nil:
 		q.Loss += math.Abs(p - float64(*o.Paid)/10_000)
-	case o.Label == nextOrder:
+	case kind == label.NextOrder:
 		return // without an order there is no amount
 	case o.Happened:
 		q.Loss -= math.Log(p)
@@ -356,8 +351,8 @@ func (d *days) qualityRows() (out []Quality) {
 }
 
 // clipScore returns a probability without 0 and 1, whose logarithms are infinite, or an amount.
-func clipScore(label string, score float32) float64 {
-	if label == nextOrder {
+func clipScore(kind label.Kind, score float32) float64 {
+	if kind == label.NextOrder {
 		return max(float64(score), 0)
 	}
 	return min(max(float64(score), 1e-6), 1-1e-6)

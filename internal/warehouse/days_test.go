@@ -9,6 +9,7 @@ import (
 
 	"footfall/actors"
 	"footfall/behavior"
+	"footfall/behavior/label"
 	"footfall/messages/footfallv1"
 )
 
@@ -31,7 +32,7 @@ func TestOutcomes(t *testing.T) {
 		}
 		return ev
 	}
-	g := &group{Writer: &Writer{Options: Options{Predicts: func(model, _ string) string { return model }}}}
+	const nextOrder = "next_order_28d"
 	for name, tt := range map[string]struct {
 		events []*footfallv1.Event
 		// happened has the predictions with an outcome.
@@ -69,13 +70,13 @@ func TestOutcomes(t *testing.T) {
 			}
 			view := s.Record.View()
 			happened := map[string]bool{}
-			for label := range horizons {
-				o, ok := g.outcome(s, &view, &Score{Day: day, Model: label})
+			for _, predicted := range label.ForHorizons(7, 28) {
+				o, ok := outcome(s, &view, predicted, &Score{Day: day})
 				if !ok {
 					continue
 				}
-				happened[label] = o.Happened
-				if label == nextOrder && o.Happened {
+				happened[o.Label] = o.Happened
+				if o.Label == nextOrder && o.Happened {
 					require.Equal(t, tt.paid, *o.Paid)
 				} else {
 					require.Nil(t, o.Paid)

@@ -83,6 +83,9 @@ type Options struct {
 	// Predicts returns the label that a model version predicts, such as churn_28d, or "" if it is
 	// unknown.
 	Predicts func(model, version string) string
+	// Periods returns the different periods of all versions' labels, in days. It may be nil without
+	// models.
+	Periods  func() []int32
 	Calendar *behavior.Calendar
 	// Interval is the maximum time that a small number of events waits to be written.
 	Interval time.Duration

@@ -1878,7 +1878,10 @@ type ModelVersion struct {
 	// Set while it is on trial.
 	Trial *ModelTrial `protobuf:"bytes,9,opt,name=trial,proto3" json:"trial,omitempty"`
 	// The nodes on which it is not idle, in order of name.
-	Nodes         []*ModelPlacement `protobuf:"bytes,10,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Nodes []*ModelPlacement `protobuf:"bytes,10,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// The outcome that it predicts, whose name ends with its period, such as churn_28d. It is empty
+	// for segments.
+	Predicts      string `protobuf:"bytes,11,opt,name=predicts,proto3" json:"predicts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1981,6 +1984,13 @@ func (x *ModelVersion) GetNodes() []*ModelPlacement {
 		return x.Nodes
 	}
 	return nil
+}
+
+func (x *ModelVersion) GetPredicts() string {
+	if x != nil {
+		return x.Predicts
+	}
+	return ""
 }
 
 // ModelPlacement is the state of a version on one node.
@@ -3908,7 +3918,7 @@ type TrainingRequest struct {
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Empty: every model that training is configured for.
 	Models []string `protobuf:"bytes,2,rep,name=models,proto3" json:"models,omitempty"`
-	// first, drift, quality, age or asked.
+	// first, horizon, drift, quality, age or asked.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The reason in a sentence.
 	Text string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
@@ -5055,7 +5065,7 @@ const file_footfall_v1_admin_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\tR\aversion\"B\n" +
 	"\x14RollbackModelRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xa8\x03\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xc4\x03\n" +
 	"\fModelVersion\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x18\n" +
@@ -5069,7 +5079,8 @@ const file_footfall_v1_admin_proto_rawDesc = "" +
 	"\vdescription\x18\b \x01(\tR\vdescription\x12-\n" +
 	"\x05trial\x18\t \x01(\v2\x17.footfall.v1.ModelTrialR\x05trial\x121\n" +
 	"\x05nodes\x18\n" +
-	" \x03(\v2\x1b.footfall.v1.ModelPlacementR\x05nodes\x1a=\n" +
+	" \x03(\v2\x1b.footfall.v1.ModelPlacementR\x05nodes\x12\x1a\n" +
+	"\bpredicts\x18\v \x01(\tR\bpredicts\x1a=\n" +
 	"\x0fEvaluationEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"~\n" +

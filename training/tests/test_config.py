@@ -14,7 +14,7 @@ def test_the_default_is_valid() -> None:
     settings = config.load()
     assert settings.source == "completejourney"
     assert [m.name for m in settings.choose([])] == list(settings.models)
-    assert settings.choose(["churn_risk"])[0].label == "churn_28d"
+    assert settings.choose(["churn_risk"])[0].label == "churn"
 
 
 def test_single_values_can_be_replaced() -> None:
@@ -40,7 +40,7 @@ def test_single_values_can_be_replaced() -> None:
         ),
         ({"gate.draws": 1}, "gate.draws: 1 should be greater than or equal to 20"),
         ({"models.new": {"description": "x"}}, "models.new.label is missing"),
-        ({"models.churn_risk.label": "churn"}, "models.churn_risk.label: 'churn'"),
+        ({"models.churn_risk.label": "leave"}, "models.churn_risk.label: 'leave'"),
         ({"models": {}}, "models: {}"),
         ({"seed.x": 1}, "seed.x: seed is a single value, without keys"),
     ],

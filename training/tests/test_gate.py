@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from training import config, gate
+from training import config, gate, pipeline
 from training.splits import Split
 
 
@@ -24,6 +24,7 @@ def test_a_version_must_be_better_by_something_that_matters(
     outcomes = parts.test.labels["purchase_7d"]
     old = np.full(len(outcomes), 0.5)
     new = old + by * (outcomes - 0.5)
-    decision = gate.decide(settings.models["purchase_prediction"], parts.test, new, old, "version 1", settings.gate, 1)
+    model = pipeline.bind(settings.models["purchase_prediction"], parts.test)
+    decision = gate.decide(model, parts.test, new, old, "version 1", settings.gate, 1)
     assert decision.accepted is accepted  # a bool of NumPy would break the JSON of the results
     assert reason in decision.reason

@@ -82,6 +82,26 @@ def test_more_segments_with_the_same_name_are_numbered_by_spend() -> None:
     assert len(set(segments.names(np.array([WEEKLY] * 4), SCALE))) == 4
 
 
+def test_segments_of_a_shop_with_long_gaps() -> None:
+    def slow(away: float, days: float, in_year: float, gap: float) -> list[float]:
+        return [np.log1p(away), np.log1p(days), in_year, np.log1p(gap), np.log1p(80)]
+
+    scale = segments.scale(364)
+    shuffled = np.array(
+        [slow(800, 3, 0, 150), slow(500, 1, 0, 0), slow(120, 6, 2.2, 170), slow(300, 2, 0.8, 200), slow(40, 1, 1, 0)]
+    )
+    assert segments.names(shuffled[segments.order(shuffled, scale)], np.ones(5), scale) == [
+        "regulars",  # after four months, a grocer's customer would have lapsed
+        "new customers",
+        "lapsing",
+        "one-time buyers",
+        "lapsed",
+    ]
+    assert scale.habits(scale.by_name(shuffled[2])) == (
+        "last seen 17 weeks ago, 6 shopping days so far, usually 24 weeks apart, 80 spent on each."
+    )
+
+
 def group(features: np.ndarray, purchase: list[float]) -> Table:
     count = len(purchase)
     return Table(

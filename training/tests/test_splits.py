@@ -17,7 +17,7 @@ from training.tests.conftest import SPLITS
 MODELS = config.load().models
 
 
-def history(days: int, customers: int = 300) -> Table:
+def history(days: int, customers: int = 300, long: int = 28) -> Table:
     """Makes weekly snapshots of a history of some days, whose labels are random."""
     random = np.random.default_rng(1)
     sundays = np.arange(7, days + 1, 7, dtype=np.int32)
@@ -31,7 +31,7 @@ def history(days: int, customers: int = 300) -> Table:
         sequence=np.zeros((len(day), 10, 5), dtype=np.float32),
         labels={
             "purchase_7d": np.where(day + 7 <= days, random.random(len(day)) < 0.5, np.nan),
-            "churn_28d": np.where(day + 28 <= days, random.random(len(day)) < 0.2, np.nan),
+            f"churn_{long}d": np.where(day + long <= days, random.random(len(day)) < 0.2, np.nan),
         },
         first=datetime.date(2026, 1, 5),
         days=days,
@@ -58,12 +58,36 @@ def test_all_of_the_history_is_used(days: int, name: str, horizon: int) -> None:
 def test_a_short_history_is_refused_until_it_suffices(name: str, needed: int) -> None:
     with pytest.raises(TableError) as error:
         split(history(40), MODELS[name], Splits())
-    label = MODELS[name].label
+    label = history(40).label(MODELS[name].label)
     assert str(error.value) == (
         f"40 days are too few for {label}, which is known after {label[-3:-1].strip('_')} days: "
-        f"training needs {needed} days of history"
+        f"training needs {needed} days of history; import older orders or wait until {history(40).date(needed)}"
     )
     assert len(split(history(needed), MODELS[name], Splits()).train)
+
+
+@pytest.mark.parametrize(("days", "long"), [(546, 182), (328, 182), (1095, 364)])
+def test_long_periods_are_tested_on_other_customers(days: int, long: int) -> None:
+    parts = split(history(days, long=long), MODELS["churn_risk"], Splits())
+    newest = (days - long) // 7 * 7
+    assert (parts.train.day.min(), parts.train.day.max(), parts.test.day.max()) == (35, newest, newest)
+    assert parts.test.day.min() == max(35, newest - long + 7)
+    tested = set(parts.test.customer)
+    assert len(tested) / 300 == pytest.approx(0.2, abs=0.05)
+    assert not tested & (set(parts.train.customer) | set(parts.validate.customer))
+    # An earlier version has not learned from them either.
+    assert not tested & set(split(history(2 * long, long=long), MODELS["churn_risk"], Splits()).train.customer)
+
+
+@pytest.mark.parametrize("days", [100, 327])
+def test_long_periods_need_a_long_history(days: int) -> None:
+    with pytest.raises(TableError) as error:
+        split(history(days, long=182), MODELS["churn_risk"], Splits())
+    assert str(error.value) == (
+        f"{days} days are too few for churn_182d, which is known after 182 days: training needs 328 days of history; "
+        "import older orders or wait until 2026-11-28, "
+        "or set shorter horizons (forecasts.cycle_days, forecasts.horizon_days)"
+    )
 
 
 def test_a_history_can_end_earlier() -> None:
@@ -87,7 +111,7 @@ def test_few_customers_and_outcomes_are_refused() -> None:
     never = dataclasses.replace(rows, labels={"churn_28d": np.full(len(rows), np.nan)})
     with pytest.raises(TableError, match=r"churn_28d is unknown for all customers in 400 days"):
         split(never, MODELS["churn_risk"], Splits())
-    with pytest.raises(TableError, match="the table has no label purchase_7d: export it again"):
+    with pytest.raises(TableError, match="the table has no label purchase, only churn_28d: export it again"):
         split(rare, MODELS["purchase_prediction"], Splits())
 
 

@@ -51,6 +51,18 @@ def test_of_a_large_file_some_customers_are_read(export: pa.Table, rows: Table, 
     assert read(path, max_rows=len(rows)).fingerprint() == rows.fingerprint()
 
 
+def test_weeks_are_left_out_before_customers(export: pa.Table, rows: Table, tmp_path: Path) -> None:
+    slow = export.rename_columns({"purchase_7d": "purchase_56d", "churn_28d": "churn_182d"})
+    pq.write_table(slow, tmp_path / "slow.parquet")
+    some = read(tmp_path / "slow.parquet", max_rows=len(rows) // 4)
+    assert list(some.ids) == list(rows.ids)
+    assert set(some.day) == set(rows.day)
+    assert set(np.diff(some.day[some.customer == 0])) == {28}
+    pq.write_table(export, tmp_path / "weekly.parquet")
+    with pytest.raises(TableError, match="the parts have different columns"):
+        read(tmp_path)
+
+
 def test_parts_in_a_folder_are_one_table(export: pa.Table, rows: Table, tmp_path: Path) -> None:
     for i, part in enumerate((export.slice(0, 1000), export.slice(1000))):
         pq.write_table(part, tmp_path / f"{i}.parquet")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from pathlib import Path
 
 import numpy as np
@@ -45,7 +46,7 @@ def test_models_are_trained_compared_and_written(source: Path, rows: Table, tmp_
     document = contract.read(accepted.folder)
     assert document["evaluation"]["first_day"] == 337
     # The evaluation matches the scores of the written model on the test rows.
-    model = settings.models[accepted.model]
+    model = pipeline.bind(settings.models[accepted.model], rows)
     parts = split(rows, model, settings.splits)
     scores = store.predict(accepted.folder, model.label, parts.train, parts.test)
     outcomes = parts.test.labels[model.label]
@@ -57,6 +58,25 @@ def test_models_are_trained_compared_and_written(source: Path, rows: Table, tmp_
     assert (again.accepted, again.folder) == (False, None)
     assert again.champion["log_loss"] == pytest.approx(again.evaluation["log_loss"], abs=1e-6)
     assert "version 1" in again.reasons[0]
+
+    # After the horizon has changed, the serving version answers another question.
+    document["outputs"][0]["name"] = "purchase_56d"
+    contract.write(accepted.folder, document)
+    (again,) = pipeline.run(settings, [model.name], {model.name: accepted.folder}, tmp_path, lines.append)
+    assert (again.accepted, again.champion, again.label) == (True, None, "purchase_7d")
+    assert again.reasons[1] == "version 1 predicts purchase_56d, not purchase_7d, so it is no rival"
+
+
+def test_models_follow_the_horizons(rows: Table) -> None:
+    names = ("visit_rate_7", "visit_days_84", "visit_days_365", "log_away", "opens_365")
+    slow = dataclasses.replace(rows, names=names, labels={"purchase_56d": rows.day, "churn_182d": rows.day})
+    model = config.load().models["churn_risk"]
+    bound = pipeline.bind(model, slow)
+    assert (bound.label, bound.inputs) == ("churn_182d", names[1:])
+    assert bound.description == "Probability that a customer buys nothing within the 182 days that follow."
+    bound = pipeline.bind(model, dataclasses.replace(rows, names=names))
+    assert (bound.label, bound.inputs) == ("churn_28d", ("visit_rate_7", "visit_days_84", "log_away", "opens_365"))
+    assert slow.resolve(("visit_rate_7",)) == ("visit_rate_7",), "a feature that is named is always used"
 
 
 def test_a_model_that_cannot_be_trained_does_not_stop_the_others(source: Path, tmp_path: Path) -> None:

@@ -130,7 +130,7 @@ func withFeatures(all [variables]variable) [variables]variable {
 		v := &all[i]
 		v.name, v.meaning, v.need = f.Name, cmp.Or(v.meaning, strings.TrimSuffix(f.Meaning, ", at most 84")), cmp.Or(v.need, needFeatures)
 		switch f.Name {
-		case "gap_ewma", "log_shopping_days", "campaigns_received", "redemptions", "redemption_rate": // they change with events only
+		case "gap_ewma", "log_shopping_days", "campaigns_received", "redemptions", "redemption_rate", "log_usual_gap", "log_day_spend": // they change with events only
 		default:
 			v.daily = true
 		}

@@ -116,7 +116,7 @@ func mergeVersion(all []nodeVersion, withNode bool) *footfallv1.ModelVersion {
 			trials = append(trials, t)
 		}
 		if out.GetDescription() == "" && len(out.GetEvaluation()) == 0 { // that node has not read the contract yet
-			out.Description, out.Evaluation = v.version.GetDescription(), v.version.GetEvaluation()
+			out.Description, out.Predicts, out.Evaluation = v.version.GetDescription(), v.version.GetPredicts(), v.version.GetEvaluation()
 		}
 	}
 	out.Device, out.Error, out.Trial = strings.Join(devices, ","), mergeErrors(all), mergeTrials(trials)

@@ -24,7 +24,7 @@ const (
 	// minOutcomeRows is the number of rows with an outcome needed to judge a canary.
 	minOutcomeRows = 1000
 	// unlabeledCanaryDays is the duration of a canary for a model without outcomes, such as a
-	// segmentation.
+	// segmentation, or whose outcomes take a quarter or longer.
 	unlabeledCanaryDays = 14
 	// week is the time between two comparisons.
 	week = 7
@@ -76,7 +76,11 @@ func (s *Service) judge(ctx context.Context, state rollout.State, trial *footfal
 	if contract == nil { // this node has not read it yet
 		return trial, nil
 	}
-	since, days := dayOf(trial.GetSince()), contract.Outputs[0].Horizon()
+	predicted, _ := contract.Label()
+	since, days := dayOf(trial.GetSince()), predicted.Days
+	if days >= maxModelAgeDays { // the next version would be due before the first outcome
+		days = 0
+	}
 	text, worse := "", false
 	switch {
 	case days == 0 && day-since < unlabeledCanaryDays:

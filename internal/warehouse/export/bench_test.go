@@ -38,7 +38,7 @@ func BenchmarkRows(b *testing.B) {
 			}
 		}
 	})
-	for name, w := range map[string]Writer{"features": discard{}, "Parquet": NewParquet(io.Discard)} {
+	for name, w := range map[string]Writer{"features": discard{}, "Parquet": NewParquet(io.Discard, weekly)} {
 		b.Run(name, func(b *testing.B) {
 			out, began := rowWriter{w: w}, processorTime()
 			for b.Loop() {

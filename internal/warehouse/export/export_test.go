@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/behavior"
+	"footfall/behavior/label"
 	"footfall/behavior/value"
 	"footfall/internal/datasets"
 	"footfall/internal/datasets/datasetstest"
@@ -34,6 +35,9 @@ var newYork = func() *time.Location {
 	}
 	return loc
 }()
+
+// weekly has the columns of a shop whose customers buy every week.
+var weekly = Columns{Labels: label.ForHorizons(7, 28)}
 
 func bought(customer, at, amount string) *footfallv1.Event {
 	t, err := time.ParseInLocation("2006-01-02 15:04:05.000", at, newYork)
@@ -185,7 +189,7 @@ func exampleRows(t *testing.T) []Row {
 		if d > day(t, "2017-01-08") {
 			return Labels{}
 		}
-		return Labels{Purchase7d: &yes, Churn28d: &no, NextOrder28d: &paid}
+		return Labels{Purchase: &yes, Churn: &no, NextOrder: &paid}
 	}
 	_, err := Features(t.Context(), history(
 		bought("a", "2017-01-08 09:00:00.000", "2.5"), bought("b", "2017-01-15 10:00:00.000", "1"),
@@ -198,7 +202,7 @@ func exampleRows(t *testing.T) []Row {
 func TestParquet(t *testing.T) {
 	rows := exampleRows(t)
 	var buf bytes.Buffer
-	w := NewParquet(&buf, Metadata{"footfall.source", "test"})
+	w := NewParquet(&buf, weekly, Metadata{"footfall.source", "test"})
 	require.NoError(t, w.Write(rows[:1]))
 	require.NoError(t, w.Write(rows[1:]))
 	require.NoError(t, w.Close())
@@ -257,7 +261,7 @@ func TestParquet(t *testing.T) {
 func TestCSV(t *testing.T) {
 	rows := exampleRows(t)
 	var buf bytes.Buffer
-	w := NewCSV(&buf)
+	w := NewCSV(&buf, weekly)
 	require.NoError(t, w.Write(rows))
 	require.NoError(t, w.Close())
 	all, err := csv.NewReader(&buf).ReadAll()
@@ -404,8 +408,8 @@ func TestLabelsNeedNoSecondReading(t *testing.T) {
 	})
 	src.Events = data.Events(t.Context())
 	var out rowRecorder
-	_, err := Features(t.Context(), src, Days{}, LabelsOf(data), &out, nil)
+	_, err := Features(t.Context(), src, Days{}, LabelsOf(data, weekly.Labels), &out, nil)
 	require.NoError(t, err)
-	require.Equal(t, new(true), out.rows[0].Purchase7d)
+	require.Equal(t, new(true), out.rows[0].Purchase)
 	require.Equal(t, 1, readings)
 }

@@ -223,7 +223,7 @@ func TestPartsHaveTheRowsOfTheWhole(t *testing.T) {
 	csvOf := func(h History) []string {
 		h.Name, h.Location, h.Currency = "test", data.Location, data.Currency
 		var out bytes.Buffer
-		w := NewCSV(&out)
+		w := NewCSV(&out, weekly)
 		_, err := Features(t.Context(), h, Days{}, nil, w, nil)
 		require.NoError(t, err)
 		require.NoError(t, w.Close())

@@ -6,6 +6,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"footfall/behavior"
+	"footfall/behavior/label"
 )
 
 // Row has the features and labels of one customer at the end of one day.
@@ -22,16 +23,6 @@ type Row struct {
 	// Sequence has the last ten shopping days, oldest first, each with behavior.SequenceNames.
 	Sequence [10][5]float64
 	Labels
-}
-
-// Labels say what a customer did after the end of a day. A label is nil if the history ends too
-// early.
-type Labels struct {
-	Purchase7d, Churn28d *bool
-	// Redeem28d is also nil if the customer had no active campaign.
-	Redeem28d *bool
-	// NextOrder28d is what was paid for the first order within 28 days; nil without one.
-	NextOrder28d *float64
 }
 
 // fill computes the features of a customer.
@@ -55,8 +46,13 @@ type column struct {
 // sequence is the name of the only column with a list.
 const sequence = "sequence"
 
-// columns are the columns of every file, in order. Models read 32 bits of each feature.
-var columns = func() []column {
+// Columns lists the columns that differ between files.
+type Columns struct {
+	Labels []label.Label
+}
+
+// list returns all columns of a file, in order. Models read 32 bits of each feature.
+func (c Columns) list() []column {
 	one := func(name string, model any, tag string, value func(r *Row) parquet.Value) column {
 		return column{name, model, tag, func(to []parquet.Value, r *Row) []parquet.Value { return append(to, value(r)) }}
 	}
@@ -68,14 +64,16 @@ var columns = func() []column {
 	for i := range behavior.FeatureTable {
 		all = append(all, one(behavior.FeatureTable[i].Name, float32(0), "", func(r *Row) parquet.Value { return parquet.FloatValue(float32(r.Features[i])) }))
 	}
-	return append(all,
-		column{sequence, []float32(nil), ",list", appendSequence},
-		one("purchase_7d", false, ",optional", func(r *Row) parquet.Value { return optional(r.Purchase7d) }),
-		one("churn_28d", false, ",optional", func(r *Row) parquet.Value { return optional(r.Churn28d) }),
-		one("redeem_28d", false, ",optional", func(r *Row) parquet.Value { return optional(r.Redeem28d) }),
-		one("next_order_28d", 0., ",optional", func(r *Row) parquet.Value { return optional(r.NextOrder28d) }),
-	)
-}()
+	all = append(all, column{sequence, []float32(nil), ",list", appendSequence})
+	for _, l := range c.Labels {
+		if l.Kind == label.NextOrder {
+			all = append(all, one(l.String(), 0., ",optional", func(r *Row) parquet.Value { return optional(r.NextOrder) }))
+		} else {
+			all = append(all, one(l.String(), false, ",optional", func(r *Row) parquet.Value { return optional(r.happened(l.Kind)) }))
+		}
+	}
+	return all
+}
 
 func optional[T any](v *T) parquet.Value {
 	if v == nil {
@@ -97,7 +95,7 @@ func appendSequence(to []parquet.Value, r *Row) []parquet.Value {
 
 // schema describes the columns. Parquet sorts the columns of a group by name, but keeps the order
 // of a struct.
-func schema() *parquet.Schema {
+func schema(columns []column) *parquet.Schema {
 	fields := make([]reflect.StructField, len(columns))
 	for i, c := range columns {
 		fields[i] = reflect.StructField{

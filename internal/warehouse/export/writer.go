@@ -29,13 +29,14 @@ const groupRows = 1 << 16
 // NewParquet returns a writer for Parquet, compressed with Zstandard. The metadata
 // footfall.features and footfall.groups have the names of the features and of their groups in
 // order, with commas between them.
-func NewParquet(w io.Writer, metadata ...Metadata) Writer {
+func NewParquet(w io.Writer, c Columns, metadata ...Metadata) Writer {
+	columns := c.list()
 	var names, groups []string
 	for i := range behavior.FeatureTable {
 		names, groups = append(names, behavior.FeatureTable[i].Name), append(groups, behavior.FeatureTable[i].Group)
 	}
 	options := []parquet.WriterOption{
-		schema(),
+		schema(columns),
 		parquet.Compression(&zstd.Codec{Level: zstd.SpeedFastest}),
 		parquet.CreatedBy("footfall", "", ""),
 		parquet.KeyValueMetadata("footfall.features", strings.Join(names, ",")),
@@ -44,13 +45,14 @@ func NewParquet(w io.Writer, metadata ...Metadata) Writer {
 	for _, m := range metadata {
 		options = append(options, parquet.KeyValueMetadata(m.Key, m.Value))
 	}
-	return &parquetWriter{w: parquet.NewGenericWriter[any](w, options...)}
+	return &parquetWriter{w: parquet.NewGenericWriter[any](w, options...), columns: columns}
 }
 
 type parquetWriter struct {
-	w      *parquet.GenericWriter[any]
-	values []parquet.Value
-	rows   int // of the row group
+	w       *parquet.GenericWriter[any]
+	columns []column
+	values  []parquet.Value
+	rows    int // of the row group
 }
 
 // Write writes column by column, which takes a fraction of the time that rows take.
@@ -60,7 +62,7 @@ func (p *parquetWriter) Write(rows []Row) error {
 		for i, to := range p.w.ColumnWriters() {
 			p.values = p.values[:0]
 			for k := range rows[:n] {
-				p.values = columns[i].value(p.values, &rows[k])
+				p.values = p.columns[i].value(p.values, &rows[k])
 			}
 			if _, err := to.WriteRowValues(p.values); err != nil {
 				return err
@@ -81,10 +83,10 @@ func (p *parquetWriter) Close() error { return p.w.Close() }
 
 // NewCSV returns a writer for CSV with a header. It has the columns of the Parquet file, with the
 // sequence as 50 columns s<day>_<name>. Unknown labels are empty.
-func NewCSV(w io.Writer) Writer {
-	c := &csvWriter{w: csv.NewWriter(w)}
+func NewCSV(w io.Writer, columns Columns) Writer {
+	c := &csvWriter{w: csv.NewWriter(w), columns: columns.list()}
 	var header []string
-	for _, column := range columns {
+	for _, column := range c.columns {
 		if column.name != sequence {
 			header = append(header, column.name)
 			continue
@@ -100,16 +102,17 @@ func NewCSV(w io.Writer) Writer {
 }
 
 type csvWriter struct {
-	w      *csv.Writer
-	values []parquet.Value
-	fields []string
+	w       *csv.Writer
+	columns []column
+	values  []parquet.Value
+	fields  []string
 }
 
 func (c *csvWriter) Write(rows []Row) error {
 	for i := range rows {
 		c.values, c.fields = c.values[:0], c.fields[:0]
-		for k := range columns {
-			c.values = columns[k].value(c.values, &rows[i])
+		for k := range c.columns {
+			c.values = c.columns[k].value(c.values, &rows[i])
 		}
 		for _, v := range c.values {
 			c.fields = append(c.fields, field(v))

@@ -111,6 +111,25 @@ func TestQualityOfRareOutcomes(t *testing.T) {
 	require.Equal(t, map[any][]any{"redemption 1": append(estimates, known...), "next_order_value 1": append([]any{"four weeks"}, known...)}, periods)
 }
 
+// A model for half a year is measured on the scores of half a year ago, beside one for a week.
+func TestQualityOfLongPeriods(t *testing.T) {
+	const last = 20_000
+	var rows []warehouse.Quality
+	for week := range int32(45) {
+		for name, known := range map[string]int32{"churn_182d": 26, "purchase_7d": 1} {
+			r := warehouse.Quality{Day: last - 7*week, Model: name, Version: "1", Label: name, Scored: 10}
+			if week >= known {
+				r.Customers, r.Happened, r.Scores, r.Loss = 10, 5, 5, 7
+			}
+			rows = append(rows, r)
+		}
+	}
+	got := qualityOf(t, rows, last)
+	require.Len(t, got, (1+4+12)+(1+1+15))
+	require.Subset(t, got[0], map[string]any{"model": "churn_182d 1", "horizon_days": 182., "period": "four weeks", "to": behavior.FormatDate(last - 182), "customers": 40.})
+	require.Subset(t, got[17], map[string]any{"model": "purchase_7d 1", "horizon_days": 7., "period": "four weeks", "to": behavior.FormatDate(last - 7)})
+}
+
 // TestErrorOfAUC checks that the AUC of most weeks is within the interval around the true one.
 func TestErrorOfAUC(t *testing.T) {
 	local.SkipUnlessHeavy(t)

@@ -57,14 +57,16 @@ type modelCheck struct {
 	quality.Measures
 }
 
-// outcomes defines the outcome that each model predicts.
+// outcomes defines the outcome that each of the demo's models predicts: whether a customer buys
+// within some days, or does not.
 var outcomes = []struct {
 	model, outcome string
-	happened       func(datasets.Label) (happened, known bool)
+	days           int32
+	buys           bool
 }{
-	{"purchase_prediction", "buys within 7 days", func(l datasets.Label) (bool, bool) { return l.Purchase7d, l.Covered7d }},
-	{"purchase_sequence", "buys within 7 days", func(l datasets.Label) (bool, bool) { return l.Purchase7d, l.Covered7d }},
-	{churnModel, "stays away for 28 days", func(l datasets.Label) (bool, bool) { return l.Churn28d, l.Covered28d }},
+	{"purchase_prediction", "buys within 7 days", 7, true},
+	{"purchase_sequence", "buys within 7 days", 7, true},
+	{churnModel, "stays away for 28 days", 28, false},
 }
 
 const churnModel = "churn_risk"
@@ -81,8 +83,8 @@ func checkModels(scores map[string]map[string]float64, labels *datasets.Labels, 
 			if !scored || !labels.Purchased(id, at) {
 				continue
 			}
-			if yes, known := o.happened(labels.At(id, at)); known {
-				predicted, happened = append(predicted, score), append(happened, yes)
+			if after := labels.After(id, at, o.days); after.Covered {
+				predicted, happened = append(predicted, score), append(happened, after.Purchased == o.buys)
 			}
 		}
 		if len(predicted) == 0 {

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"footfall/behavior"
+	"footfall/behavior/label"
 	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
@@ -93,6 +94,7 @@ func runFeatures(cmd *cobra.Command, app *cli.App, opts *Options, args []string)
 type Options struct {
 	Out, format, Every, from, to, Unit, Part, Timezone, Currency string
 
+	columns              export.Columns
 	days                 export.Days
 	unitDays             float64
 	partIndex, partCount int
@@ -259,9 +261,9 @@ func writeOutput(app *cli.App, f *Options, result *exportResult, write func(io.W
 // metadata.
 func (f *Options) newWriter(w io.Writer, source, digest string, loc *time.Location, more ...export.Metadata) export.Writer {
 	if f.format == "csv" {
-		return export.NewCSV(w)
+		return export.NewCSV(w, f.columns)
 	}
-	return export.NewParquet(w, append([]export.Metadata{
+	return export.NewParquet(w, f.columns, append([]export.Metadata{
 		{Key: "footfall.source", Value: source},
 		{Key: "footfall.digest", Value: digest},
 		{Key: "footfall.timezone", Value: loc.String()},
@@ -270,12 +272,13 @@ func (f *Options) newWriter(w io.Writer, source, digest string, loc *time.Locati
 }
 
 func writeRows(ctx context.Context, app *cli.App, src export.History, data *datasets.Dataset, f *Options, w io.Writer) (int, error) {
+	f.columns.Labels = label.ForHorizons(7, 28)
 	out := f.newWriter(w, data.Name, data.Digest, data.Location,
 		export.Metadata{Key: "footfall.day_1", Value: behavior.FormatDate(data.FirstDay)},
 		export.Metadata{Key: "footfall.days", Value: strconv.Itoa(int(data.LastDay-data.FirstDay) + 1)})
 	p := app.NewProgress("export", int64(data.LastDay-data.FirstDay)+1)
 	defer p.End()
-	n, err := export.Features(ctx, src, f.days, export.LabelsOf(data), out, func(day int32, _ int) {
+	n, err := export.Features(ctx, src, f.days, export.LabelsOf(data, f.columns.Labels), out, func(day int32, _ int) {
 		p.Update(int64(day-data.FirstDay)+1, behavior.FormatDate(day))
 	})
 	if err != nil {

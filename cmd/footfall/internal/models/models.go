@@ -10,6 +10,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"footfall/behavior/label"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
 	"footfall/messages/footfallv1"
@@ -64,7 +65,7 @@ var metricColumns = []string{"auc", "average_precision", "log_loss", "ece", "sil
 
 // printModels prints a table, and below it the running trials and the errors of versions.
 func printModels(app *cli.App, models []*footfallv1.Model) error {
-	columns := []string{"model", "version", "state", ">traffic", "device", ">rows"}
+	columns := []string{"model", "version", "predicts", "state", ">traffic", "device", ">rows"}
 	for _, name := range metricColumns {
 		columns = append(columns, ">"+name)
 	}
@@ -75,7 +76,7 @@ func printModels(app *cli.App, models []*footfallv1.Model) error {
 			if v.GetTrial() != nil {
 				trials = append(trials, trialLine(m.GetName(), v))
 			}
-			row := table.Row{m.GetName(), v.GetVersion(), v.GetState(), formatPercent(v.GetTraffic()), v.GetDevice(), format.Count(v.GetRows())}
+			row := table.Row{m.GetName(), v.GetVersion(), formatLabel(v.GetPredicts()), v.GetState(), formatPercent(v.GetTraffic()), v.GetDevice(), format.Count(v.GetRows())}
 			for _, name := range metricColumns {
 				row = append(row, formatMetric(v.GetEvaluation(), name))
 			}
@@ -118,6 +119,14 @@ func trialLine(model string, v *footfallv1.ModelVersion) string {
 	return fmt.Sprintf("%s %s (%s): %s compared, %s without a score; distribution shift %.3f, mean difference %+.4f (absolute %.4f); %.2f ms per run (serving version: %.2f ms)",
 		model, v.GetVersion(), v.GetState(), format.Plural(int(t.GetRows()), "row"), format.Count(t.GetErrors()), t.GetShift(), t.GetDifference(), t.GetAbsoluteDifference(),
 		t.GetSeconds()*1e3, t.GetChampionSeconds()*1e3)
+}
+
+// formatLabel returns the outcome of a model's output in words, or its name if it is not known.
+func formatLabel(name string) string {
+	if l, ok := label.Parse(name); ok {
+		return l.Describe()
+	}
+	return name
 }
 
 // formatPercent formats a share with three significant digits, so that 0.5% does not become 0%.

@@ -70,6 +70,8 @@ type trainResult struct {
 	Model    string   `json:"model"`
 	Accepted bool     `json:"accepted"`
 	Reasons  []string `json:"reasons"`
+	// Label is the outcome that the model predicts, such as churn_28d.
+	Label string `json:"label"`
 	// Folder has the version if it was written to --out, Version its number if it was published.
 	Folder  string `json:"folder,omitempty"`
 	Version string `json:"version"`
@@ -168,7 +170,7 @@ func runTrain(ctx context.Context, app *cli.App, models []string, f *trainOption
 }
 
 func printTrained(app *cli.App, all []*trainResult) error {
-	t := format.NewTable("model", "result", ">auc", ">before", ">log_loss", ">before")
+	t := format.NewTable("model", "predicts", "result", ">auc", ">before", ">log_loss", ">before")
 	var reasons []string
 	for _, m := range all {
 		result := "rejected"
@@ -180,7 +182,7 @@ func printTrained(app *cli.App, all []*trainResult) error {
 		case len(m.Evaluation) == 0:
 			result = "not trained"
 		}
-		t.AppendRow([]any{m.Model, result, formatMetric(m.Evaluation, "auc"), formatMetric(m.Champion, "auc"), formatMetric(m.Evaluation, "log_loss"), formatMetric(m.Champion, "log_loss")})
+		t.AppendRow([]any{m.Model, formatLabel(m.Label), result, formatMetric(m.Evaluation, "auc"), formatMetric(m.Champion, "auc"), formatMetric(m.Evaluation, "log_loss"), formatMetric(m.Champion, "log_loss")})
 		reasons = append(reasons, fmt.Sprintf("%s: %s", m.Model, strings.Join(m.Reasons, "; ")))
 	}
 	if err := app.PrintTable(t); err != nil {

@@ -7,6 +7,7 @@ parameters:
   - {name: date, type: date, description: the last day of the latest week, default: yesterday, value: $today - 1, max: $today}
 columns:
   - {name: model, title: Model, type: text, main: true}
+  - {name: horizon_days, title: Days ahead, type: count}
   - {name: period, title: Period, type: text}
   - {name: from, title: From, type: date}
   - {name: to, title: To, type: date, main: true}
@@ -23,24 +24,28 @@ end_of_day: true
 gauges: {row: model, column: period, values: [auc, auc_error, log_loss, avoidable_loss, calibration_error, amount_error]}
 */
 
--- The sums of 16 weeks; week 0 ends on $date. Sums of decimals do not depend on their order.
+-- A label ends with its period: the days until its outcomes are known.
+CREATE MACRO label_days(label) AS coalesce(TRY_CAST(regexp_extract(label, '_(\d+)d$', 1) AS INTEGER), 0);
+
+-- The sums of 16 weeks, or of the label's period and 12 weeks before it; week 0 ends on $date. Sums of
+-- decimals do not depend on their order.
 CREATE TABLE node_bins AS
 SELECT model, version, label, CAST(($date - day) // 7 AS INTEGER) AS week, bin,
   CAST(sum(scored) AS BIGINT) AS scored, CAST(sum(customers) AS BIGINT) AS n, CAST(sum(happened) AS BIGINT) AS hits,
   sum(CAST(scores AS DECIMAL(38, 9))) AS score_sum, sum(CAST(loss AS DECIMAL(38, 9))) AS loss
-FROM quality WHERE day > $date - 7 * 16 AND day <= $date GROUP BY 1, 2, 3, 4, 5;
+FROM quality WHERE day > $date - 7 * greatest(16, (label_days(label) + 6) // 7 + 12) AND day <= $date GROUP BY 1, 2, 3, 4, 5;
 
 -- The log-loss of a score for outcomes of which a share came true.
 CREATE MACRO bounded_ln(p) AS ln(greatest(p, 1e-12));
 CREATE MACRO cross_entropy(share, score) AS -share * bounded_ln(score) - (1 - share) * bounded_ln(1 - score);
 
--- The bins of each row. A label ends with the days until its outcomes are known. Newer weeks get an
--- estimate: what comes of the scores if they are calibrated. Some scores never get an outcome, such
--- as those for coupons without a campaign.
+-- The bins of each row. The newest four weeks without outcomes get an estimate: what comes of the
+-- scores if they are calibrated. Some scores never get an outcome, such as those for coupons without a
+-- campaign.
 CREATE TABLE bins AS
 WITH weeks AS (
   SELECT *, starts_with(label, 'next_order') AS is_amount, 1 / (1 + exp(-(bin + .5) / 4)) AS middle,
-    (coalesce(TRY_CAST(regexp_extract(label, '_(\d+)d$', 1) AS INTEGER), 0) + 6) // 7 AS known_week
+    (label_days(label) + 6) // 7 AS known_week
   FROM node_bins
 ),
 measured AS (
@@ -49,7 +54,7 @@ measured AS (
   SELECT model, version, is_amount, 'four weeks', known_week, bin, n, hits, score_sum, loss FROM weeks WHERE week - known_week BETWEEN 0 AND 3
 ),
 estimated AS (
-  SELECT model, version, week, bin, middle, CAST(sum(scored) AS DOUBLE) AS n FROM weeks WHERE week < known_week AND NOT is_amount GROUP BY 1, 2, 3, 4, 5
+  SELECT model, version, week, bin, middle, CAST(sum(scored) AS DOUBLE) AS n FROM weeks WHERE week < least(4, known_week) AND NOT is_amount GROUP BY 1, 2, 3, 4, 5
 )
 SELECT dense_rank() OVER (ORDER BY model, TRY_CAST(version AS BIGINT) DESC, version, period <> 'four weeks', newest) AS position, * FROM (
   SELECT model, version, is_amount, period, newest, bin, CAST(sum(n) AS DOUBLE) AS n, CAST(sum(hits) AS DOUBLE) AS hits,
@@ -87,18 +92,23 @@ SELECT position, sum(size * share) / sum(size) AS happened, sum(size * abs(score
   sum(size * (cross_entropy(share, score) - cross_entropy(share, share))) / sum(size) AS avoidable_loss
 FROM tenths GROUP BY position;
 
+-- The period of each version, and the first of its weeks in the report.
+CREATE TABLE horizons AS
+SELECT model, version, max(label_days(label)) AS horizon_days, max(week) AS first_week FROM node_bins GROUP BY 1, 2;
+
 -- A model is worse if right scores would save .007 of log-loss: twice as much as in any four weeks of
--- an unchanged grocer. For few customers it must also be more than chance. Package learning/monitor
--- warns of this state.
+-- an unchanged grocer. For few customers it must also be more than chance, which is larger for long
+-- periods: a customer's four weeks then have almost the same outcome. Package learning/monitor warns
+-- of this state.
 CREATE TABLE report_rows AS
 WITH periods AS (
   SELECT position, model, version, is_amount, period, newest, sum(n) AS size, sum(loss) / sum(n) AS mean_loss FROM bins GROUP BY 1, 2, 3, 4, 5, 6
 )
-SELECT model || ' ' || version AS model, period,
+SELECT model || ' ' || version AS model, horizon_days, period,
   $date - 7 * newest - CASE period WHEN 'four weeks' THEN 27 ELSE 6 END AS "from", $date - 7 * newest AS "to",
   CASE
     WHEN is_amount OR period = 'estimate' THEN ''
-    WHEN period = 'four weeks' AND avoidable_loss > greatest(.007, 30 / size) THEN 'worse'
+    WHEN period = 'four weeks' AND avoidable_loss > greatest(.007, CASE WHEN horizon_days > 28 THEN 60 ELSE 30 END / size) THEN 'worse'
     ELSE 'usual'
   END AS state,
   size AS customers, round(happened, 12) AS happened, round(auc, 12) AS auc,
@@ -106,7 +116,10 @@ SELECT model || ' ' || version AS model, period,
   CASE WHEN NOT is_amount THEN round(mean_loss, 12) END AS log_loss,
   round(avoidable_loss, 12) AS avoidable_loss, round(calibration_error, 12) AS calibration_error,
   CASE WHEN is_amount THEN cents(mean_loss) END AS amount_error
-FROM periods LEFT JOIN ranking USING (position) LEFT JOIN calibration USING (position) ORDER BY position;
+FROM periods JOIN horizons USING (model, version) LEFT JOIN ranking USING (position) LEFT JOIN calibration USING (position) ORDER BY position;
 
 CREATE TABLE report_notes AS
-SELECT 'The report begins with the first scores at the end of a day, and has outcomes a week later.' AS note FROM report_rows HAVING count(*) = 0;
+SELECT 'The report begins with the first scores at the end of a day, and has outcomes when their period has passed.' AS note FROM report_rows HAVING count(*) = 0
+UNION ALL
+SELECT model || ' ' || version || ' predicts ' || horizon_days || ' days ahead, so it has no outcomes before ' || ($date - 7 * first_week - 6 + horizon_days) || '.'
+FROM horizons WHERE 7 * first_week < horizon_days ORDER BY note;
