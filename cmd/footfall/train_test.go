@@ -21,7 +21,7 @@ func TestTrain(t *testing.T) {
 echo "$@" > "$RECORD"
 while [ "$1" != --results ]; do shift; done
 cat > "$2" <<END
-[{"model": "churn_risk", "accepted": true, "reasons": ["log-loss .31, version 1 .32"], "folder": "out/churn_risk/2", "evaluation": {"auc": 0.88, "log_loss": 0.31}, "champion": {"auc": 0.87, "log_loss": 0.32}, "data": {"rows": 47209}},
+[{"model": "churn_risk", "accepted": true, "label": "churn_182d", "reasons": ["log-loss .31, version 1 .32"], "folder": "out/churn_risk/2", "evaluation": {"auc": 0.88, "log_loss": 0.31}, "champion": {"auc": 0.87, "log_loss": 0.32}, "data": {"rows": 47209}},
  {"model": "redemption", "accepted": false, "reasons": ["40 days are too few"], "folder": null, "evaluation": {}, "champion": null, "data": {}}]
 END
 `), 0o755))
@@ -36,10 +36,10 @@ END
 
 	r := train(python, "churn_risk", "redemption", "--set", "seed=8", "--through", "2026-09-30")
 	require.Zero(t, r.code, r.err)
-	require.Equal(t, `model       result                         auc  before  log_loss  before
-──────────────────────────────────────────────────────────────────────────
-churn_risk  written to out/churn_risk/2  0.880   0.870     0.310   0.320
-redemption  not trained
+	require.Equal(t, `model       predicts                  result                         auc  before  log_loss  before
+────────────────────────────────────────────────────────────────────────────────────────────────────
+churn_risk  no order within 182 days  written to out/churn_risk/2  0.880   0.870     0.310   0.320
+redemption                            not trained
 
 churn_risk: log-loss .31, version 1 .32
 redemption: 40 days are too few

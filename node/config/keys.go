@@ -67,7 +67,7 @@ var keys = []Key{
 	{"models.url", "location of the models: file:DIR, or an object store (s3:, gs:, azblob:)", func(c *Config) value { return &modelsValue{&c.ModelsDir, &c.ModelsURL} }},
 	{"models.watch", "how often to check for new versions and rollout decisions; 0: never", func(c *Config) value { return durationOrZero(&c.ModelsWatch) }},
 	{"models.canary", "share of the customers that a new version scores automatically; 0: none", func(c *Config) value { return share(&c.ModelsCanary, false) }},
-	{"models.promote", "promote a canary once the outcomes of its scores are known and not worse; false: an operator decides", func(c *Config) value { return boolean(&c.ModelsPromote) }},
+	{"models.promote", "promote a canary once the outcomes of its scores are known and not worse, and a version for a new horizon at once; false: an operator decides", func(c *Config) value { return boolean(&c.ModelsPromote) }},
 	{"models.cache", "directory for cached models from an object store, and for the list of versions that crashed the process", func(c *Config) value { return text(&c.ModelsCache, anyText) }},
 	{"models.cache_size", "maximum size of models.cache; the least recently used versions are evicted", func(c *Config) value { return size(&c.ModelsCacheSize) }},
 	{"inference.devices", "devices that run models: auto (every GPU, else CPU:0), or a list like GPU:0,GPU:1", func(c *Config) value { return devices(&c.InferenceDevices) }},

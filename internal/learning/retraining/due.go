@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"footfall/behavior"
+	"footfall/behavior/cycle"
 	"footfall/internal/learning/monitor"
 	"footfall/messages/footfallv1"
 )
@@ -14,6 +15,8 @@ import (
 const (
 	// First: the history suffices for a first version of a model.
 	First = "first"
+	// Horizon: a model predicts another period than the shop's horizon.
+	Horizon = "horizon"
 	// Age: a quarter has gone by since the last training.
 	Age = "age"
 	// Asked: an operator asked for it.
@@ -21,11 +24,13 @@ const (
 )
 
 const (
-	// minHistoryDays is the history needed to learn a one-week prediction. Longer horizons and
-	// small shops need more, so a failed first training is retried when the history has grown by
-	// the factor growth.
-	minHistoryDays = 98
-	growth         = 1.45
+	// minHistoryDays is the history needed to learn a one-week prediction. Any prediction
+	// needs its period and minLearningDays before it. Long horizons and small shops need more, so a
+	// failed training for a missing model or period is retried when the history has grown by the
+	// factor growth.
+	minLearningDays = 56
+	minHistoryDays  = 98
+	growth          = 1.45
 	// minFindingDays is how long a finding must persist before it triggers a training.
 	minFindingDays = 7
 	// cooldownDays is the minimum time between two requests for a model, so that the second has new
@@ -41,7 +46,10 @@ type situation struct {
 	// day is the last one that has ended. history counts the days since the first purchase.
 	day, history int32
 	// serving are the models with a version that serves.
-	serving  []string
+	serving []string
+	// horizons are the shop's, and outdated the serving models that predict other periods.
+	horizons cycle.Horizons
+	outdated []string
 	findings []monitor.Finding
 }
 
@@ -49,6 +57,9 @@ type situation struct {
 func due(t *footfallv1.Trainings, now situation) *footfallv1.TrainingRequest {
 	if firstIsDue(t, now) {
 		return &footfallv1.TrainingRequest{Reason: First, Text: fmt.Sprintf("%d days of history suffice for first versions of models", now.history)}
+	}
+	if r := horizonRequest(t, now); r != nil {
+		return r
 	}
 	missing := func(model string) bool { // a model trained now would learn from incomplete data
 		return slices.ContainsFunc(now.findings, func(f monitor.Finding) bool { return f.Kind == monitor.Feed && f.Model == model })
@@ -94,14 +105,33 @@ func due(t *footfallv1.Trainings, now situation) *footfallv1.TrainingRequest {
 func firstIsDue(t *footfallv1.Trainings, now situation) bool {
 	i := slices.IndexFunc(t.GetRequests(), func(r *footfallv1.TrainingRequest) bool { return r.GetReason() == First })
 	if i < 0 {
-		return len(now.serving) == 0 && now.history >= minHistoryDays
+		return len(now.serving) == 0 && now.history >= max(minHistoryDays, int32(now.horizons.Short())+minLearningDays)
 	}
 	last := t.GetRequests()[i]
 	missing := len(now.serving) == 0 || slices.ContainsFunc(t.GetResults(), func(r *footfallv1.TrainingResult) bool {
 		return r.GetId() == last.GetId() && !slices.Contains(now.serving, r.GetModel())
 	})
-	then := now.history - (now.day - dayOf(last.GetThrough()))
-	return missing && float64(now.history) >= growth*float64(then)
+	return missing && hasGrown(last, now)
+}
+
+// hasGrown reports whether the history has grown enough since a request to repeat it.
+func hasGrown(r *footfallv1.TrainingRequest, now situation) bool {
+	then := now.history - (now.day - dayOf(r.GetThrough()))
+	return float64(now.history) >= growth*float64(then)
+}
+
+// horizonRequest returns the request for the outdated models: once for each change of the horizons,
+// and again once the history has grown. It is nil if none is due.
+func horizonRequest(t *footfallv1.Trainings, now situation) *footfallv1.TrainingRequest {
+	if len(now.outdated) == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("the shop's horizons are now %d and %d days", now.horizons.Short(), now.horizons.Long)
+	i := slices.IndexFunc(t.GetRequests(), func(r *footfallv1.TrainingRequest) bool { return r.GetReason() == Horizon })
+	if i >= 0 && t.GetRequests()[i].GetText() == text && !hasGrown(t.GetRequests()[i], now) {
+		return nil
+	}
+	return &footfallv1.TrainingRequest{Reason: Horizon, Models: now.outdated, Text: text}
 }
 
 // lastTrained returns the day of a model's last training. For an unanswered request it returns a

@@ -16,6 +16,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/actors"
+	"footfall/behavior/cycle"
+	"footfall/behavior/label"
 	"footfall/behavior/value"
 	"footfall/inference"
 	"footfall/inference/rollout"
@@ -214,15 +216,20 @@ func (s *Service) states(ctx context.Context) (out []rollout.State, err error) {
 
 // requestIfDue adds a request if a training is due.
 func (s *Service) requestIfDue(ctx context.Context, t *footfallv1.Trainings, states []rollout.State, last string) error {
-	now := situation{day: dayOf(last)}
+	shop := s.Host.Shop()
+	now := situation{day: dayOf(last), horizons: shop.Horizons}
+	labels := label.ForHorizons(int32(shop.Short()), int32(shop.Long))
 	for _, state := range states {
 		now.serving = append(now.serving, state.Model)
+		if l, ok := s.Contract(state.Model, state.Champion).Label(); ok && shop.Basis != cycle.NoOrders && !slices.Contains(labels, l) {
+			now.outdated = append(now.outdated, state.Model)
+		}
 	}
 	var err error
 	if now.findings, err = s.Findings(ctx); err != nil {
 		return err
 	}
-	if shop := s.Host.Shop(); shop.Buyers > 0 {
+	if shop.Buyers > 0 {
 		now.history = int32(shop.HistoryDays-1) + now.day - shop.LastDay
 	}
 	if t.GetSince() != "" && due(t, now) == nil {

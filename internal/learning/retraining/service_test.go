@@ -33,6 +33,9 @@ type shop struct {
 	day      int32 // since the first purchase
 	findings []monitor.Finding
 	outcomes []Outcome
+	horizons cycle.Horizons
+	// predicts is the output of all versions.
+	predicts string
 
 	mu       sync.Mutex
 	messages []string
@@ -48,7 +51,7 @@ func open(t *testing.T) *shop {
 	s, err := pebblestore.Open(t.TempDir(), pebblestore.Options{})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
-	return &shop{t: t, store: s, brokerUp: true}
+	return &shop{t: t, store: s, brokerUp: true, horizons: cycle.Default, predicts: "churn_28d"}
 }
 
 func (s *shop) ShardStatus(int) actors.Status {
@@ -56,7 +59,7 @@ func (s *shop) ShardStatus(int) actors.Status {
 }
 
 func (s *shop) Shop() *value.Shop {
-	return &value.Shop{Shop: cycle.Shop{Horizons: cycle.Default, Buyers: 2, HistoryDays: int(s.day) + 1, LastDay: firstDay + s.day}}
+	return &value.Shop{Shop: cycle.Shop{Horizons: s.horizons, Buyers: 2, HistoryDays: int(s.day) + 1, LastDay: firstDay + s.day}}
 }
 
 // owner returns a new owner of shard 0, which knows nothing but the store.
@@ -66,7 +69,7 @@ func (s *shop) owner() *Service {
 		Now:      func() time.Time { return time.Unix(1_800_000_000, 0).Add(time.Duration(s.day) * 24 * time.Hour) },
 		Findings: func(context.Context) ([]monitor.Finding, error) { return s.findings, nil },
 		Contract: func(string, string) *inference.Contract {
-			return &inference.Contract{Outputs: []inference.Output{{Name: "churn_28d", Kind: inference.Probability}}}
+			return &inference.Contract{Outputs: []inference.Output{{Name: s.predicts, Kind: inference.Probability}}}
 		},
 		Outcomes: func(context.Context, *inference.Contract, string, int32) ([]Outcome, error) { return s.outcomes, nil },
 		Send: func(_ context.Context, id, key string, body []byte) error {
@@ -153,6 +156,29 @@ func TestEachReasonOnce(t *testing.T) {
 	got, err := s.owner().Trainings(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, []string{"redemption"}, got.GetRequests()[0].GetModels())
+}
+
+// A new horizon leads to one request, and a canary for it does not wait half a year for outcomes.
+func TestHorizonChanges(t *testing.T) {
+	s := open(t)
+	s.day = 300
+	s.put(rollout.First(model, "1", rollout.By{}))
+	require.Empty(t, s.through(302))
+	s.horizons = cycle.Horizons{Cycle: 56, Long: 182}
+	require.Equal(t, []string{"retrain.requested 2026-10-30-horizon"}, s.through(304))
+	s.report(model, "")
+	require.Equal(t, []string{"model.rejected 2026-10-30-horizon-churn_risk"}, s.through(306))
+	s.horizons.Long = 91
+	require.Equal(t, []string{"retrain.requested 2026-11-03-horizon"}, s.through(308))
+
+	s.predicts = "churn_91d"
+	state, err := s.state().Enter(2, .1, rollout.Limits{}, rollout.By{})
+	require.NoError(t, err)
+	s.put(state)
+	require.Empty(t, s.through(308+unlabeledCanaryDays))
+	require.Equal(t, "1", s.state().Champion)
+	s.through(309 + unlabeledCanaryDays)
+	require.Equal(t, "2", s.state().Champion)
 }
 
 // A change leads to a few trainings, further and further apart, and to none while a canary awaits

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/behavior"
+	"footfall/behavior/cycle"
 	"footfall/behavior/label"
 	"footfall/behavior/value"
 	"footfall/internal/datasets"
@@ -398,7 +399,35 @@ func TestWriteFileIsAtomic(t *testing.T) {
 	require.Len(t, entries, 1, "the temporary file is removed")
 }
 
-// An export with labels reads the events once.
+// The labels of customers who buy twice a year look half a year and a year ahead.
+func TestLabelsFollowTheGaps(t *testing.T) {
+	var events []*footfallv1.Event
+	for order := range 6 {
+		for customer := range 40 {
+			if customer > 0 || order < 2 { // the first customer leaves
+				at := time.Date(2017, 1, 1+182*order+customer, 12, 0, 0, 0, newYork)
+				events = append(events, bought(fmt.Sprint(customer), at.Format("2006-01-02 15:04:05.000"), "9"))
+			}
+		}
+	}
+	src := history(events...)
+	horizons, err := src.Horizons(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, cycle.Horizons{Cycle: 182, Long: 364}, horizons)
+	labels := LabelsOf(&datasets.Dataset{Location: newYork, LastDay: day(t, "2019-08-08")}, label.ForHorizons(182, 364))
+	var out rowRecorder
+	_, err = Features(t.Context(), src, Days{}, labels, &out, nil)
+	require.NoError(t, err)
+	have := map[string]Labels{}
+	for _, r := range out.rows {
+		have[r.CustomerID+" "+r.Date] = r.Labels
+	}
+	require.Equal(t, Labels{Purchase: new(true), Churn: new(false), NextOrder: new(9.)}, have["0 2017-01-01"])
+	require.Equal(t, Labels{Purchase: new(false), Churn: new(true)}, have["0 2017-07-02"])
+	require.Equal(t, Labels{Purchase: new(true)}, have["1 2018-08-12"], "less than a year is left")
+}
+
+// An export with horizons and labels reads the events once.
 func TestLabelsNeedNoSecondReading(t *testing.T) {
 	src, readings := history(bought("a", "2017-01-08 09:00:00.000", "1"), bought("a", "2017-01-15 10:00:00.000", "1")), 0
 	events := src.Events
@@ -407,8 +436,10 @@ func TestLabelsNeedNoSecondReading(t *testing.T) {
 		return events
 	})
 	src.Events = data.Events(t.Context())
+	_, err := src.Horizons(t.Context())
+	require.NoError(t, err)
 	var out rowRecorder
-	_, err := Features(t.Context(), src, Days{}, LabelsOf(data, weekly.Labels), &out, nil)
+	_, err = Features(t.Context(), src, Days{}, LabelsOf(data, weekly.Labels), &out, nil)
 	require.NoError(t, err)
 	require.Equal(t, new(true), out.rows[0].Purchase)
 	require.Equal(t, 1, readings)

@@ -26,10 +26,15 @@ type History struct {
 	FirstDay, LastDay int32
 	// Expressions are the expression features of the rows.
 	Expressions Expressions
+
+	folded *datasets.Folded
 }
 
-// fold folds all events of the history.
+// fold folds all events of the history, once.
 func (h *History) fold(ctx context.Context) (*datasets.Folded, error) {
+	if h.folded != nil {
+		return h.folded, nil
+	}
 	e := &h.Expressions
 	journaled := e.Features
 	if e.events != nil {
@@ -42,7 +47,11 @@ func (h *History) fold(ctx context.Context) (*datasets.Folded, error) {
 	if e.events != nil {
 		known.Events = maps.Clone(e.events)
 	}
-	return known, checkImportedSettings(known, e.Features)
+	if err := checkImportedSettings(known, e.Features); err != nil {
+		return nil, err
+	}
+	h.folded = known
+	return known, nil
 }
 
 // Fold has the customers of a history at the end of a day. They have the events dated up to then, as

@@ -238,9 +238,15 @@ func TestPartsHaveTheRowsOfTheWhole(t *testing.T) {
 	}
 	want := csvOf(History{Events: data.Events(t.Context())})
 	require.Greater(t, len(want), 300)
+	whole := History{Location: data.Location, Currency: data.Currency, Events: data.Events(t.Context())}
+	wantHorizons, err := whole.Horizons(t.Context())
+	require.NoError(t, err)
 	var got []string
 	for part := range 3 {
 		p := l.open(part, 3)
+		horizons, err := p.Horizons(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, wantHorizons, horizons)
 		rows := csvOf(History{Events: p.Events(t.Context()), FirstDay: p.FirstDay, LastDay: p.LastDay})
 		require.NotEmpty(t, rows)
 		got = append(got, rows...)

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"footfall/behavior"
+	"footfall/behavior/cycle"
 	"footfall/behavior/label"
 	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
@@ -36,9 +37,11 @@ func NewCommand(app *cli.App) *cobra.Command {
 		Use:   "features SOURCE",
 		Short: "Export customer features for model training",
 		Long: `Export one row per customer and week: the features at the end of each Sunday, and the customer's
-subsequent outcomes (bought within 7 days, stayed away for 28 days, redeemed a coupon, paid for the
-next order). Models are trained on these rows. The code that computes the features is the same as in
-a running node.
+subsequent outcomes (bought, stayed away, redeemed a coupon, paid for the next order). Models are
+trained on these rows. The code that computes the features is the same as in a running node.
+
+Each outcome's name ends with its period, such as churn_28d. The periods are the shop's horizons: the
+ones that 'footfall shop' shows for the source node, and otherwise derived from the source's orders.
 
 SOURCE is one of:
   completejourney, cdnow, cdnow-sample, synthetic  see 'footfall replay --help'
@@ -66,9 +69,16 @@ the Python package lifetimes needs them.`,
 	flags.StringVar(&opts.to, "to", "", "last day, such as 2017-12-31; with --format lifetimes the end of the observation")
 	flags.StringVar(&opts.Unit, "unit", "week", "with --format lifetimes: unit of recency and T, week or day")
 	flags.StringVar(&opts.Part, "part", "0/1", "with a warehouse: the part to export, counted from 0, and the number of parts")
+	AddHorizonFlags(cmd, &opts.Settings)
 	flags.StringVar(&opts.Timezone, "timezone", defaultTimezone, "time zone of a file")
 	flags.StringVar(&opts.Currency, "currency", defaultCurrency, "currency of a file")
 	return cmd
+}
+
+// AddHorizonFlags adds the flags that override the horizons, as a node's settings do.
+func AddHorizonFlags(cmd *cobra.Command, s *cycle.Settings) {
+	cmd.Flags().IntVar(&s.Cycle, "cycle-days", 0, "purchase cycle, as forecasts.cycle_days: the period of the label purchase (default: the shop's)")
+	cmd.Flags().IntVar(&s.Horizon, "horizon-days", 0, "period of the other labels, as forecasts.horizon_days (default: the shop's)")
 }
 
 func runFeatures(cmd *cobra.Command, app *cli.App, opts *Options, args []string) error {
@@ -93,7 +103,11 @@ func runFeatures(cmd *cobra.Command, app *cli.App, opts *Options, args []string)
 // Options are the flags of 'footfall features'.
 type Options struct {
 	Out, format, Every, from, to, Unit, Part, Timezone, Currency string
+	// Settings override the horizons.
+	Settings cycle.Settings
 
+	// horizons are the shop's; zero until they are known.
+	horizons             cycle.Horizons
 	columns              export.Columns
 	days                 export.Days
 	unitDays             float64
@@ -128,6 +142,12 @@ func (f *Options) Validate() error {
 		f.unitDays = 1
 	default:
 		return cli.Usagef("--unit %s: use week or day", f.Unit)
+	}
+	if c := f.Settings.Cycle; c < 0 || c > cycle.MaxCycle {
+		return cli.Usagef("--cycle-days %d: use 1 to %d", c, cycle.MaxCycle)
+	}
+	if h, shortest := f.Settings.Horizon, max(cycle.MinHorizon, f.Settings.Cycle+1); h != 0 && (h < shortest || h > cycle.MaxHorizon) {
+		return cli.Usagef("--horizon-days %d: use %d to %d", h, shortest, cycle.MaxHorizon)
 	}
 	this, parts, _ := strings.Cut(f.Part, "/")
 	var errs [2]error
@@ -190,6 +210,13 @@ func ExportNode(ctx context.Context, app *cli.App, c *client.Client, f *Options)
 	if info, err := os.Stat(location); list.GetUrl() == "" && (err != nil || !info.IsDir()) {
 		return fmt.Errorf("the warehouse of the node at %s is its folder %s, which this machine does not have: run the command there, or name a copy as the source", app.Node, location)
 	}
+	shop, err := c.GetShop(ctx, &footfallv1.GetShopRequest{})
+	if err != nil {
+		return err
+	}
+	if shop.GetBasis() != string(cycle.NoOrders) {
+		f.horizons = cycle.Horizons{Cycle: int(shop.GetCycleDays()), Long: int(shop.GetHorizonDays())}
+	}
 	return exportWarehouse(ctx, app, location, f)
 }
 
@@ -206,6 +233,11 @@ func exportWarehouse(ctx context.Context, app *cli.App, dir string, f *Options) 
 	}
 	if f.Timezone != defaultTimezone && f.Timezone != past.Location.String() || f.Currency != defaultCurrency && f.Currency != past.Currency {
 		return cli.Usagef("the warehouse has the time zone %s and the currency %s: omit --timezone and --currency", past.Location, past.Currency)
+	}
+	if f.partCount > 1 && f.derivesHorizons() {
+		if f.horizons, err = past.Horizons(ctx); err != nil {
+			return err
+		}
 	}
 	if f.days.To == 0 || f.days.To > past.LastDay {
 		f.days.To = past.LastDay
@@ -271,8 +303,20 @@ func (f *Options) newWriter(w io.Writer, source, digest string, loc *time.Locati
 	}, more...)...)
 }
 
+// derivesHorizons reports whether the export still needs the horizons of its source.
+func (f *Options) derivesHorizons() bool {
+	return f.horizons == cycle.Horizons{} && f.Settings.Cycle == 0 && f.format != "lifetimes"
+}
+
 func writeRows(ctx context.Context, app *cli.App, src export.History, data *datasets.Dataset, f *Options, w io.Writer) (int, error) {
-	f.columns.Labels = label.ForHorizons(7, 28)
+	if f.derivesHorizons() {
+		var err error
+		if f.horizons, err = src.Horizons(ctx); err != nil {
+			return 0, err
+		}
+	}
+	horizons := f.Settings.Apply(f.horizons)
+	f.columns.Labels = label.ForHorizons(int32(horizons.Short()), int32(horizons.Long))
 	out := f.newWriter(w, data.Name, data.Digest, data.Location,
 		export.Metadata{Key: "footfall.day_1", Value: behavior.FormatDate(data.FirstDay)},
 		export.Metadata{Key: "footfall.days", Value: strconv.Itoa(int(data.LastDay-data.FirstDay) + 1)})

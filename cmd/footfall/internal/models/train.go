@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"footfall/behavior/cycle"
 	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/features"
@@ -33,6 +34,9 @@ func NewTrainCommand(app *cli.App) *cobra.Command {
 		Long: `Train models on the history of the shop that the node belongs to. Each new version is compared with
 the one that serves, on the newest weeks whose outcomes are known. Only a version that is
 significantly better is published. A first version has to beat the best single feature.
+
+Models predict the horizons that 'footfall shop' shows, and keep their period. After the horizons
+have changed, the next version counts as a first one, and replaces the serving version at once.
 
 The command exports the features of the warehouse and runs the Python package 'training', whose
 config.yaml has the models, their inputs and networks. It looks for the package in the working
@@ -56,6 +60,7 @@ there.`,
 	flags.StringVar(&f.through, "through", "", "use the history up to this day, such as 2026-09-30 (default: all of it)")
 	flags.StringVar(&f.config, "config", "", "configuration (default: config.yaml of the package)")
 	flags.StringVar(&f.request, "request", "", "ID of the request that this training answers; nothing happens if it was answered before")
+	features.AddHorizonFlags(cmd, &f.horizons)
 	flags.StringArrayVar(&f.set, "set", nil, "replace a value of the configuration: KEY=VALUE, such as splits.test_weeks=8")
 	return cmd
 }
@@ -63,6 +68,7 @@ there.`,
 type trainOptions struct {
 	source, timezone, currency, out, through, config, request string
 	set                                                       []string
+	horizons                                                  cycle.Settings
 }
 
 // trainResult is the outcome of training one model.
@@ -219,11 +225,14 @@ func downloadChampions(ctx context.Context, c *client.Client, names []string, di
 // in dir.
 func trainingSource(ctx context.Context, app *cli.App, dir string, f *trainOptions) (string, error) {
 	if parts, _ := filepath.Glob(filepath.Join(f.source, "*.parquet")); strings.HasSuffix(f.source, ".parquet") || f.source != "" && len(parts) > 0 {
+		if f.horizons != (cycle.Settings{}) {
+			return "", cli.Usagef("%s has its periods already: give --cycle-days and --horizon-days to 'footfall features'", f.source)
+		}
 		return f.source, nil
 	}
 	opts := features.Options{
 		Out: filepath.Join(dir, "features.parquet"), Every: "week", Unit: "week", Part: "0/1",
-		Timezone: f.timezone, Currency: f.currency,
+		Timezone: f.timezone, Currency: f.currency, Settings: f.horizons,
 	}
 	if err := opts.Validate(); err != nil {
 		return "", err

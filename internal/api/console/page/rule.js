@@ -13,6 +13,9 @@ const lately = event => v => v < 84 ? last(event, v) : `no ${event} in 12 weeks`
 const phrases = {
   recency_days: v => last('order', v),
   visit_days_7: days(7), visit_days_28: days(28), visit_days_84: days(84),
+  visit_days_182: v => `${plural(v, 'shopping day')} in 6 months`,
+  visit_days_365: v => `${plural(v, 'shopping day')} in a year`,
+  visit_days_730: v => `${plural(v, 'shopping day')} in 2 years`,
   spend_28: spent(windows[28]), spend_84: spent(windows[84]), log_spend_28: spent(windows[28], Math.expm1), log_spend_84: spent(windows[84], Math.expm1),
   spend: v => `${money(v)} lifetime spend`,
   discount: v => `${money(v)} saved`,
