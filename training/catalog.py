@@ -67,7 +67,12 @@ def fit(model: Model, train: Table, validate: Table, folder: Path, seed: int) ->
 
 
 def _cluster(
-    model: Model, scale: segments.Scale, x: NDArray[np.float32], x_validate: NDArray[np.float32], folder: Path, seed: int
+    model: Model,
+    scale: segments.Scale,
+    x: NDArray[np.float32],
+    x_validate: NDArray[np.float32],
+    folder: Path,
+    seed: int,
 ) -> dict[str, float]:
     mean, spread = x.mean(axis=0, dtype=np.float64), x.std(axis=0, dtype=np.float64)
     spread[spread == 0] = 1
