@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
-	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -27,9 +25,9 @@ func basket(customer, id string, day int, products ...string) *footfallv1.Event 
 
 // TestRecommendations asks one node about all kinds of customers.
 func TestRecommendations(t *testing.T) {
-	n, ctx := startNode(t, testConfig(t.TempDir())), t.Context()
-	recommend := func(t require.TestingT, r *footfallv1.RecommendRequest) (list *footfallv1.Recommendations, ids []string) {
-		list, err := n.Recommend(ctx, r)
+	n := startNode(t, testConfig(t.TempDir()))
+	recommend := func(t *testing.T, r *footfallv1.RecommendRequest) (list *footfallv1.Recommendations, ids []string) {
+		list, err := n.Recommend(t.Context(), r)
 		require.NoError(t, err)
 		for _, p := range list.GetProducts() {
 			require.NotEmpty(t, p.GetReason())
@@ -54,12 +52,9 @@ func TestRecommendations(t *testing.T) {
 	}
 	n.publish(t, events...)
 	n.waitIdle(t)
-	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		list, ids := recommend(c, &footfallv1.RecommendRequest{CustomerId: "ann", New: true, Limit: 1})
-		require.Equal(c, []string{"honey"}, ids)
-		require.Equal(c, "ease", list.GetRankedBy())
-		require.Equal(c, "2017-01-09", list.GetStatsDate())
-	}, time.Minute, 20*time.Millisecond)
+	list, ids = recommend(t, &footfallv1.RecommendRequest{CustomerId: "ann", New: true, Limit: 1})
+	require.Equal(t, []string{"honey"}, ids)
+	require.Equal(t, []string{"ease", "2017-01-09"}, []string{list.GetRankedBy(), list.GetStatsDate()})
 
 	t.Run("popular products", func(t *testing.T) {
 		for id, note := range map[string]string{"nobody": "no customer", "till": "shared", "visitor": "no orders", "no-products": "name no products"} {
