@@ -11,8 +11,8 @@ import (
 func (n *Node) openAssortment() {
 	n.assortment = assortment.New(assortment.Config{
 		Status: n.host.Status, Store: n.storage.Store, Logger: n.logger, Now: n.now, Health: &n.health,
-		SampleShard: func(ctx context.Context, shard int) (*productstats.Sample, error) {
-			return n.api.SamplePurchases(ctx, shard)
+		SampleShard: func(ctx context.Context, shard int, into *productstats.Sample) error {
+			return n.api.SamplePurchases(ctx, shard, into)
 		},
 	})
 }

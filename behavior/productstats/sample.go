@@ -72,6 +72,9 @@ func NewSample(through int32) *Sample {
 // Day returns the last day whose purchases the sample has.
 func (s *Sample) Day() int32 { return s.through }
 
+// Extend lets the sample take purchases up to a day from now on, if that is later than its day.
+func (s *Sample) Extend(through int32) { s.through = max(s.through, through) }
+
 // Share returns the share of the shop's customers that the sample has.
 func (s *Sample) Share() float64 { return s.Offered * float64(s.threshold) / allHashes }
 
@@ -100,9 +103,8 @@ func (s *Sample) Add(customerID string, h behavior.History) {
 	}
 	s.orders = h.Orders(s.orders[:0])
 	defer clear(s.orders)
-	slices.SortFunc(s.orders, func(a, b behavior.Order) int { return cmp.Compare(b.Day, a.Day) })
 	start := len(s.purchases)
-	for i := 0; i < len(s.orders) && len(s.purchases)-start < maxPerCustomer; i++ {
+	for i := range s.orders {
 		o := &s.orders[i]
 		if o.Day > s.through || !o.Counts() {
 			continue
@@ -121,7 +123,8 @@ func (s *Sample) Add(customerID string, h behavior.History) {
 		}
 		return int(a.Product - b.Product)
 	})
-	if s.purchases = s.purchases[:start+len(slices.Compact(own))]; len(own) > 0 {
+	own = slices.Compact(own)
+	if s.purchases = append(s.purchases[:start], own[max(0, len(own)-maxPerCustomer):]...); len(own) > 0 {
 		s.endCustomer(hashOf(customerID))
 		s.shrink()
 	}
@@ -144,7 +147,7 @@ func (s *Sample) number(p productName) int32 {
 // Merge adds the customers of another sample, which must be different ones, as those of another
 // shard are. The later of the two days applies.
 func (s *Sample) Merge(other *Sample) {
-	s.through = max(s.through, other.through)
+	s.Extend(other.through)
 	if other.threshold < s.threshold {
 		s.thin(other.threshold)
 	}

@@ -114,8 +114,9 @@ type API struct {
 	CheckRule func(ctx context.Context, where string) (warnings []string, err error)
 	// WaitIdle waits until all shards of the cluster have folded their logs, like the WaitIdle call.
 	WaitIdle func(context.Context) error
-	// SamplePurchases returns the purchases of a sample of the customers of any shard of the cluster.
-	SamplePurchases func(ctx context.Context, shard int) (*productstats.Sample, error)
+	// SamplePurchases adds the purchases of any shard of the cluster to a sample. After an error the
+	// sample may have a part of them.
+	SamplePurchases func(ctx context.Context, shard int, into *productstats.Sample) error
 
 	health   *health.Server
 	patterns []string
@@ -198,8 +199,8 @@ func New(o Options) (*API, error) {
 		return err
 	}
 	purchases := &purchaseSampler{host: o.Purchases, router: router}
-	a.SamplePurchases = func(ctx context.Context, shard int) (*productstats.Sample, error) {
-		return purchases.sample(routing.NewCall(ctx), shard)
+	a.SamplePurchases = func(ctx context.Context, shard int, into *productstats.Sample) error {
+		return purchases.sample(routing.NewCall(ctx), shard, into)
 	}
 	a.HTTP.BaseContext = func(net.Listener) context.Context { return calls }
 	a.HTTP.RegisterOnShutdown(sync.OnceFunc(func() { close(i.stopping) }))

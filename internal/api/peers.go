@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"footfall/behavior/productstats"
 	"footfall/internal/api/feed"
 	"footfall/internal/api/routing"
 	"footfall/messages"
@@ -69,8 +70,8 @@ func (s *peerService) SamplePurchases(ctx context.Context, r *footfallv1.SampleP
 	if err := s.checkShard(r.GetShard()); err != nil {
 		return nil, err
 	}
-	sample, err := s.purchases.sample(ctx, int(r.GetShard()))
-	if err != nil {
+	sample := productstats.NewSample(0)
+	if err := s.purchases.sample(ctx, int(r.GetShard()), sample); err != nil {
 		return nil, err
 	}
 	encoded, err := sample.Encode()

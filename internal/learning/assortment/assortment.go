@@ -32,8 +32,8 @@ type Store interface {
 type Config struct {
 	// Status returns the state of every shard of the cluster on this node, in order.
 	Status func() []actors.Status
-	// SampleShard returns the purchases of a shard from its owner.
-	SampleShard func(ctx context.Context, shard int) (*productstats.Sample, error)
+	// SampleShard adds the purchases of a shard to a sample, and extends that to the shard's day.
+	SampleShard func(ctx context.Context, shard int, into *productstats.Sample) error
 	Store       Store
 	Logger      *slog.Logger
 	Now         func() time.Time
@@ -191,11 +191,9 @@ func (s *Service) write(ctx context.Context, stats *productstats.Stats, last fit
 func (s *Service) Sample(ctx context.Context) (*productstats.Sample, error) {
 	all, shards := productstats.NewSample(0), len(s.Status())
 	for shard := range shards {
-		some, err := s.SampleShard(ctx, shard)
-		if err != nil {
+		if err := s.SampleShard(ctx, shard, all); err != nil {
 			return nil, fmt.Errorf("shard %d cannot be read: %w", shard, err)
 		}
-		all.Merge(some)
 		read := float64(shard + 1)
 		if all.Offered = read / float64(shards); all.Fill()*(read+1)/read > 1 {
 			break

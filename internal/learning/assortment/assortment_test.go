@@ -76,10 +76,10 @@ func TestService(t *testing.T) {
 		return New(Config{
 			Store: documents, Logger: slog.New(slog.DiscardHandler), Now: func() time.Time { return at },
 			Status: func() []actors.Status { return []actors.Status{{State: state, Events: 1}, {Shard: 1}, {Shard: 2}} },
-			SampleShard: func(_ context.Context, shard int) (*productstats.Sample, error) {
-				s := productstats.NewSample(int32(shard))
-				s.Add(strconv.Itoa(shard), behavior.History{Record: record})
-				return s, unavailable
+			SampleShard: func(_ context.Context, shard int, into *productstats.Sample) error {
+				into.Extend(int32(shard))
+				into.Add(strconv.Itoa(shard), behavior.History{Record: record})
+				return unavailable
 			},
 		})
 	}
