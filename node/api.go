@@ -51,6 +51,7 @@ func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (
 		Uploads:       n.uploads,
 		Reports:       tables,
 		Retention:     n.retentionPeriods(),
+		ProductStats:  n.assortment.Stats,
 		RefreshShop:   n.refreshShop,
 		Ready:         n.Ready,
 		State:         func() string { return stateNames[n.state.Load()] },

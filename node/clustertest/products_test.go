@@ -74,4 +74,22 @@ func TestProducts(t *testing.T) {
 		require.Len(ct, files.GetFiles(), 1)
 		require.EqualValues(ct, 41, files.GetFiles()[0].GetRows())
 	}, 2*time.Minute, 100*time.Millisecond)
+
+	// The statistics of products count the customers of both nodes, and both nodes have them.
+	events = events[:0]
+	for i := range customers {
+		events = append(events, &footfallv1.Event{
+			EventId: "own", CustomerId: customer(i), Time: timestamppb.New(monday),
+			Kind: &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{Lines: []*footfallv1.Line{{ProductId: "of " + customer(i), Amount: "1"}}}},
+		})
+	}
+	_, err = first.Publish(t.Context(), &footfallv1.EventBatch{Events: events})
+	require.NoError(t, err)
+	_, err = first.WaitIdle(t.Context(), &footfallv1.WaitIdleRequest{Scored: true})
+	require.NoError(t, err)
+	for i := range customers {
+		list, err := first.Recommend(t.Context(), &footfallv1.RecommendRequest{CustomerId: customer(i), New: true, Limit: 100})
+		require.NoError(t, err)
+		require.Len(t, list.GetProducts(), customers-1)
+	}
 }

@@ -56,6 +56,7 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&s.Shop.MemoryLimit, "memory-limit", "", "shop: memory.limit of each node, such as 3GiB (default: the node's)")
 	flags.StringVar(&s.Shop.Against, "against", "", "shop: the baseline: a directory with a second build, or the results of an earlier run")
 	flags.IntVar(&s.Shop.Rounds, "rounds", 1, "shop: interleaved runs of each build; rows show medians")
+	flags.IntSliceVar(&s.CutOffs, "cut-offs", []int{281, 309, 337}, "recommend: the days of the year after which to ask")
 	flags.Usage = func() {
 		fmt.Fprint(os.Stderr, "Benchmark Footfall on this machine. Without a NAME, all benchmarks run.\n\nUsage: bench [flags] [NAME…]\n\n")
 		for _, b := range benchmarks {

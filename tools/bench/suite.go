@@ -59,6 +59,8 @@ type Suite struct {
 	Logger *slog.Logger
 	// Shop configures the benchmark "shop".
 	Shop ShopOptions
+	// CutOffs are the days at whose end the benchmark "recommend" asks; the first day is 1.
+	CutOffs []int
 
 	Rows []Row
 }
@@ -73,6 +75,7 @@ var benchmarks = []struct {
 	{"import", "reading an export of 10M order lines, gathering them to orders, converting them to events", (*Suite).importFile},
 	{"warehouse", "the size of a real retailer's order lines in the warehouse", (*Suite).journeySize},
 	{"orders", "a new order for customers with 100, 10,000 and a million orders", (*Suite).longHistories},
+	{"recommend", "how well a built node's recommendations predict the next baskets of a real retailer's customers", (*Suite).recommend},
 	{"peer-stream", "a fixed stream, through the shards and through the durable log, interleaved with other programs", (*Suite).peerStream},
 	{"trackers", "calls of tracker SDKs, compared with the same events; memory of 10,000 connected browsers", (*Suite).trackers},
 }
