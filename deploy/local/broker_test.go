@@ -86,7 +86,7 @@ func TestBrokersShareNothing(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "footfall@localhost", out)
 	_, err = b.Control(t.Context(), "delete_user", "unknown")
-	require.ErrorContains(t, err, "rabbitmqctl delete_user unknown: exit status")
+	require.ErrorContains(t, err, "delete_user unknown: exit status")
 	require.ErrorContains(t, err, "does not exist")
 
 	for _, url := range []string{a.ManagementURL(), a.PrometheusURL()} {
