@@ -21,7 +21,7 @@ stages:
       - behavior
       - internal/warehouse/export
     params:
-      - training/config.yaml: ["source"]
+      - training/config.yaml: ["source", features]
     outs:
       - build/training/features.parquet
 

@@ -58,6 +58,11 @@ func (n *Node) outcomes(ctx context.Context, c *inference.Contract, champion str
 	}, past.Events)
 	j := &versionComparer{node: n, ctx: ctx, contract: c, kind: predicted.Kind, champion: champion, byCustomer: map[string]*retraining.Outcome{}}
 	history := export.History{Name: data.Name, Location: data.Location, Currency: data.Currency, FirstDay: past.FirstDay, LastDay: past.LastDay, Events: data.Events(ctx)}
+	features := n.scoring.Features() // of all serving versions, which include these two
+	if history.Expressions, err = past.Expressions(ctx, features); err != nil {
+		return nil, err
+	}
+	j.expressions = features.List()
 	if _, err := export.Features(ctx, history, export.Days{From: since, To: past.LastDay, Every: export.Weekly}, export.LabelsOf(data, []label.Label{predicted}), j, nil); err != nil {
 		return nil, err
 	}
@@ -73,16 +78,18 @@ func (n *Node) outcomes(ctx context.Context, c *inference.Contract, champion str
 type versionComparer struct {
 	node *Node
 	//nolint:containedctx // of the one call that uses the writer
-	ctx        context.Context
-	contract   *inference.Contract
-	kind       label.Kind
-	champion   string
-	byCustomer map[string]*retraining.Outcome
+	ctx      context.Context
+	contract *inference.Contract
+	kind     label.Kind
+	champion string
+	// expressions are the expression features of the rows.
+	expressions []messages.FeatureExpression
+	byCustomer  map[string]*retraining.Outcome
 }
 
 // Write implements export.Writer.
 func (j *versionComparer) Write(rows []export.Row) error {
-	r := messages.ScoreRequest{Model: j.contract.Name, Synthetic: true}
+	r := messages.ScoreRequest{Model: j.contract.Name, Synthetic: true, Expressions: j.expressions}
 	var (
 		labels    []float64
 		customers []string
@@ -96,6 +103,7 @@ func (j *versionComparer) Write(rows []export.Row) error {
 		for _, v := range rows[i].Features[:inference.Width(inference.Features)] {
 			r.Features = append(r.Features, float32(v))
 		}
+		r.Features = append(r.Features, rows[i].Expressions...)
 		for _, day := range rows[i].Sequence {
 			for _, v := range day {
 				r.Sequences = append(r.Sequences, float32(v))

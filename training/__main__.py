@@ -11,10 +11,10 @@ from typing import Any
 
 import yaml
 
-from training import config, pipeline, table
+from training import config, expressions, pipeline, table
 from training.pipeline import Result
 
-STAGES = ("all", "features", "train", "evaluate", "package")
+STAGES = ("all", "expressions", "features", "train", "evaluate", "package")
 
 
 def arguments(argv: list[str] | None = None) -> argparse.Namespace:
@@ -74,8 +74,12 @@ def stage(args: argparse.Namespace, settings: config.Config) -> Iterator[Result]
         yield from pipeline.run(settings, args.models, champions, args.out, say, args.work, args.version)
         return
     chosen = settings.choose(args.models)
+    serving = [champions[model.name] for model in chosen if model.name in champions]
+    if args.stage == "expressions":  # for footfall train, which exports by itself
+        expressions.write_needed(settings, serving, args.work)
+        return
     if args.stage == "features":
-        pipeline.features(settings, args.work)
+        pipeline.features(settings, args.work, serving)
         return
     rows = None if args.stage == "package" else table.read(args.work / "features.parquet", settings.rows)
     for model in chosen:

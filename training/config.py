@@ -5,15 +5,18 @@ Loading checks every key and value, before any data is read. This module does no
 
 from __future__ import annotations
 
+import ctypes
 import datetime
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Literal
 
 import yaml
-from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
 
 DEFAULT = Path(__file__).with_name("config.yaml")
+# It begins the names of the exported features that only a serving version reads.
+CHAMPION_PREFIX = "champion_"
 
 
 class ConfigError(ValueError):
@@ -24,6 +27,30 @@ class _Section(BaseModel):
     """A part of the configuration: without unknown keys, and read-only."""
 
     model_config = ConfigDict(extra="forbid", frozen=True, allow_inf_nan=False)
+
+
+class Feature(_Section):
+    """A feature that an expression defines; just the expression may stand for it.
+
+    Attributes:
+        expression: a number, duration or condition in the language of docs/reference/expressions.md.
+        description: meaning of the value, for explanations, such as "e-mails opened in the last 30 days".
+        missing: the value if the result is missing.
+    """
+
+    expression: str
+    description: str | None = None
+    missing: float = -1
+
+    @model_validator(mode="before")
+    @classmethod
+    def _expand(cls, value: Any) -> Any:  # noqa: ANN401 - a validator gets any value
+        return {"expression": value} if isinstance(value, str) else value
+
+    @property
+    def key(self) -> tuple[str, float]:
+        """The parts that determine the values; these have 32 bits."""
+        return self.expression, ctypes.c_float(self.missing).value
 
 
 class Schedule(_Section):
@@ -121,6 +148,7 @@ class Config(_Section):
         splits: how the history is split.
         gate: when a new version is accepted.
         mlflow: where experiments are recorded.
+        features: the expression features by name.
         models: the models by name.
     """
 
@@ -133,7 +161,15 @@ class Config(_Section):
     splits: Splits = Splits()
     gate: Gate = Gate()
     mlflow: MLflow = MLflow()
+    features: dict[str, Feature] = {}
     models: dict[str, Model] = Field(min_length=1)
+
+    @field_validator("features", mode="before")
+    @classmethod
+    def _check_features(cls, features: Any) -> Any:  # noqa: ANN401 - a validator gets any value
+        if isinstance(features, dict) and any(str(name).startswith(CHAMPION_PREFIX) for name in features):
+            raise ValueError(f"has a name that begins with {CHAMPION_PREFIX}, which is reserved: choose another one")
+        return features or {}
 
     @model_validator(mode="before")
     @classmethod
@@ -185,7 +221,9 @@ def load(path: Path = DEFAULT, changes: Mapping[str, Any] | None = None) -> Conf
 def _set(values: dict[str, Any], key: str, value: Any) -> None:  # noqa: ANN401 - any value of YAML
     *parents, last = key.split(".")
     for i, parent in enumerate(parents):
-        values = values.setdefault(parent, {})
+        if values.get(parent) is None:
+            values[parent] = {}
+        values = values[parent]
         if not isinstance(values, dict):
             raise ConfigError(f"{key}: {'.'.join(parents[: i + 1])} is a single value, without keys")
     values[last] = value

@@ -20,6 +20,11 @@ mlflow:
   tracking_uri: sqlite:///data/mlflow.db   # or the address of a server, such as http://mlflow:5000; empty: no records
   experiment: footfall
 
+# Your own features: expressions over orders, custom events and attributes (docs/guides/add-a-feature.md). The pattern "*" includes them.
+features:
+  # spend_in_year: orders.within(days(365)).spend()
+  # age: {expression: double(attributes.age), description: age in years, missing: -1}
+
 # The periods follow the shop: the label purchase has its short horizon, the others have its long one. {days} is the period.
 models:
   purchase_prediction:

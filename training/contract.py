@@ -16,6 +16,7 @@ import numpy as np
 import yaml
 from numpy.typing import NDArray
 
+from training import expressions
 from training.config import Model
 from training.runtime import keras, tf
 from training.segments import Segment
@@ -97,6 +98,8 @@ def describe(
             }
         ],
     }
+    if defined := {name: train.expressions[name] for name in model.inputs if name in train.expressions}:
+        document["expressions"] = expressions.as_document(defined)
     if segments:
         document["segments"] = [asdict(s) for s in segments]
     return document | {

@@ -15,14 +15,14 @@ import json
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 
-from training import segments, table, tracking
+from training import expressions, segments, table, tracking
 from training.config import Config, Model
 from training.splits import split
 from training.table import Table, TableError, horizon
@@ -67,8 +67,8 @@ def as_json(results: Result | list[Result]) -> str:
     return json.dumps(results, default=plain, indent=2) + "\n"
 
 
-def features(config: Config, work: Path) -> Table:
-    """Exports the features of the source with the command line, and reads them.
+def features(config: Config, work: Path, champions: Iterable[Path] = ()) -> Table:
+    """Exports the features of the source, also for the serving versions in some folders, and reads them.
 
     Raises:
         TableError: if the command is missing or fails, or if it exports nothing to learn from.
@@ -76,8 +76,8 @@ def features(config: Config, work: Path) -> Table:
     if table.files(Path(config.source)):
         return table.read(Path(config.source), config.rows)
     out = work / "features.parquet"
-    work.mkdir(parents=True, exist_ok=True)
-    command = [str(config.footfall), "features", config.source, "--out", str(out)]
+    needed = expressions.write_needed(config, champions, work)
+    command = [str(config.footfall), "features", config.source, "--out", str(out), "--config", str(needed)]
     for option in ("timezone", "currency"):
         if value := getattr(config, option):
             command += [f"--{option}", value]
@@ -115,6 +115,7 @@ def train(config: Config, model: Model, rows: Table, work: Path) -> None:
     """
     model = bind(model, rows)
     parts = split(rows, model, config.splits)
+    expressions.check(config, model.name, model.inputs, parts.train)
     from training import catalog, contract
 
     folder = work / "models" / model.name
@@ -234,7 +235,7 @@ def run(
     with tempfile.TemporaryDirectory(prefix="footfall-training-") as scratch:
         work = work or Path(scratch)
         progress(f"exporting the features of {config.source}")
-        rows = features(config, work)
+        rows = features(config, work, [champions[model.name] for model in chosen if model.name in champions])
         weeks = f"from {rows.date(rows.day.min())} to {rows.date(rows.day.max())}"
         progress(f"{len(rows):,} rows of {len(rows.ids):,} customers {weeks}, with the labels {', '.join(rows.labels)}")
         for model in chosen:

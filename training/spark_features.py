@@ -16,7 +16,7 @@ import sys
 from pathlib import Path
 
 
-def export(part: int, warehouse: str, out: str, parts: int, options: list[str]) -> int:
+def export(part: int, warehouse: str, out: str, parts: int, config: str, options: list[str]) -> int:
     """Exports one part of the customers, on an executor, and returns the size of the file."""
     from pyspark import SparkFiles
 
@@ -27,6 +27,8 @@ def export(part: int, warehouse: str, out: str, parts: int, options: list[str]) 
         warehouse,
         "--part",
         f"{part}/{parts}",
+        "--config",
+        SparkFiles.get(config),
         "--out",
         str(file),
         *options,
@@ -53,15 +55,26 @@ def main() -> None:
     parser.add_argument(
         "--footfall", default="bin/footfall", help="the program, which goes to all executors (default: %(default)s)"
     )
+    parser.add_argument(
+        "--config",
+        type=Path,
+        default=Path(__file__).with_name("config.yaml"),
+        help="configuration with your own features, which goes to all executors (default: %(default)s)",
+    )
     args, options = parser.parse_known_args()
     if not Path(args.footfall).is_file():
         sys.exit(f"{args.footfall} does not exist: run make build, or name the program with --footfall")
+    if not args.config.is_file():
+        sys.exit(f"{args.config} does not exist: name the configuration of the training with --config")
 
     from pyspark.sql import SparkSession
 
     context = SparkSession.builder.appName("footfall features").getOrCreate().sparkContext
     context.addFile(args.footfall)
-    one = functools.partial(export, warehouse=args.warehouse, out=args.out, parts=args.parts, options=options)
+    context.addFile(str(args.config))
+    one = functools.partial(
+        export, warehouse=args.warehouse, out=args.out, parts=args.parts, config=args.config.name, options=options
+    )
     sizes = context.parallelize(range(args.parts), args.parts).map(one).collect()
     print(f"{args.out}: {len(sizes)} files, {sum(sizes):,} bytes")
 

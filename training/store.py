@@ -11,7 +11,7 @@ from pathlib import Path
 import numpy as np
 from numpy.typing import NDArray
 
-from training import contract, networks
+from training import contract, expressions, networks
 from training.runtime import keras, tf
 from training.table import Table
 
@@ -59,7 +59,7 @@ def predict(version: Path, label: str, train: Table, rows: Table) -> NDArray[np.
         TableError: if the contract cannot be read, or if the rows lack a feature.
     """
     document = contract.read(version)
-    inputs = contract.inputs(document)
+    inputs = expressions.columns(document, contract.inputs(document), rows)
     scores = score(version, rows.tensors(inputs))
     if document["outputs"][0]["kind"] != "segment":
         return scores

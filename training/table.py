@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import datetime
 import hashlib
+import json
 import math
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from pathlib import Path
 
@@ -19,6 +20,8 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 from numpy.typing import NDArray
+
+from training.config import CHAMPION_PREFIX, Feature
 
 # The values of one shopping day in a sequence, in order.
 SEQUENCE: tuple[str, ...] = ("age_days", "gap_days", "log_spend", "departments", "discount_share")
@@ -54,6 +57,7 @@ class Table:
         source: name of the data set, with its digest if that is known.
         first: the date of day 1.
         days: number of days of the history, which ends up to six days after the last weekly snapshot.
+        expressions: the definitions of the features that are not built in, by name.
     """
 
     customer: NDArray[np.int32]
@@ -66,6 +70,7 @@ class Table:
     source: str = "unknown"
     first: datetime.date = datetime.date(1970, 1, 1)
     days: int = 0
+    expressions: dict[str, Feature] = field(default_factory=dict)
 
     def __len__(self) -> int:
         """Returns the number of rows."""
@@ -116,12 +121,16 @@ class Table:
             TableError: if nothing matches a name or pattern.
         """
         chosen: set[str] = set()
+        names = [name for name in self.names if not name.startswith(CHAMPION_PREFIX)]
         for pattern in inputs:
             if pattern == "sequence":
                 continue
-            found = {name for name in self.names if fnmatchcase(name, pattern.removeprefix("!"))}
+            found = {name for name in names if fnmatchcase(name, pattern.removeprefix("!"))}
             if not found and not pattern.startswith("!"):
-                raise TableError(f"no feature is named {pattern}: the table has {', '.join(self.names)}")
+                raise TableError(
+                    f"no feature is named {pattern}: the table has {', '.join(names)}; "
+                    "an expression needs a name under features"
+                )
             if pattern.startswith("!"):
                 chosen -= found
             else:
@@ -130,6 +139,8 @@ class Table:
 
     def _fits_horizon(self, feature: str) -> bool:
         window = WINDOWED.fullmatch(feature)
+        if feature in self.expressions:
+            return True
         return not window or MIN_WINDOW <= int(window[1]) / self.long_horizon <= MAX_WINDOW
 
     def columns(self, names: tuple[str, ...]) -> NDArray[np.float32]:
@@ -202,6 +213,8 @@ def read(source: Path, max_rows: int | None = None) -> Table:
         parts = [pq.ParquetFile(path) for path in files(source)]
         if len({tuple(part.schema_arrow.names) for part in parts}) > 1:
             raise TableError("the parts have different columns: export all again with the same --horizon-days")
+        if len({_definitions(part.schema_arrow.metadata) for part in parts}) > 1:
+            raise TableError("the parts define their features differently: export all again with the same --config")
         share = max_rows / max(1, sum(part.metadata.num_rows for part in parts)) if max_rows else 1
         return of_arrow(pa.concat_tables([part.read() if share >= 1 else _sample(part, share) for part in parts]))
     except FileNotFoundError:
@@ -260,10 +273,11 @@ def of_arrow(file: pa.Table) -> Table:
         names=names,
         features=features,
         sequence=_sequences(file),
-        labels={name: _label(file, name) for name in file.column_names if re.search(r"_\d+d$", name)},
+        labels={n: _label(file, n) for n in file.column_names if n not in names and re.search(r"_\d+d$", n)},
         source=_source(metadata),
         first=datetime.date.fromisoformat(file.column("date")[0].as_py()) - datetime.timedelta(days=int(day[0]) - 1),
         days=int(metadata.get(b"footfall.days", day.max())),
+        expressions={name: Feature.model_validate(f) for name, f in json.loads(_definitions(metadata)).items()},
     )
     if len(np.unique(customer.astype(np.int64) << 32 | day)) < len(table):
         raise TableError("a customer has two rows of one day")
@@ -276,6 +290,10 @@ def _features(file: pa.Table, metadata: dict[bytes, bytes]) -> tuple[str, ...]:
         return tuple(names.decode().split(","))
     columns = file.column_names
     return tuple(columns[columns.index("date") + 1 : columns.index("sequence")]) if "sequence" in columns else ()
+
+
+def _definitions(metadata: dict[bytes, bytes] | None) -> bytes:
+    return (metadata or {}).get(b"footfall.expressions", b"{}")
 
 
 def _source(metadata: dict[bytes, bytes]) -> str:

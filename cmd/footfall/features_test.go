@@ -1,7 +1,9 @@
 package main
 
 import (
+	"encoding/csv"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,4 +41,36 @@ func TestFeaturesSaysWhatToDo(t *testing.T) {
 	r = features(`{"event_id":"e","customer_id":"1","time":"2017-01-02T10:00:00Z","purchase":{"currency":"EUR","lines":[{"amount":"1"}]}}`)
 	require.Equal(t, cli.ExitFailed, r.code)
 	require.Contains(t, r.err, `not "EUR"; set --currency to the currency of all events`)
+}
+
+// Expression features get a column each. Errors and warnings name the feature and a remedy.
+func TestExpressionFeatures(t *testing.T) {
+	t.Setenv("FOOTFALL_CACHE", t.TempDir())
+	const imported = `"import":{"id":"i","as_of":"2017-02-01T00:00:00Z"},`
+	events := clitest.WriteFile(t, "events.ndjson", `
+{"event_id":"1","customer_id":"a","time":"2017-01-02T10:00:00Z","purchase":{"lines":[{"amount":"1"}]}}
+{"event_id":"2","customer_id":"a","time":"2017-01-10T10:00:00Z","custom":{"name":"Review","value":4}}
+{"event_id":"3","customer_id":"a","time":"2017-01-16T10:00:00Z","purchase":{"lines":[{"amount":"1"}]}}
+{"event_id":"4","customer_id":"a","time":"2017-01-16T10:00:00Z",`+imported+`"profile":{"attributes":{"city":"Ulm"}}}
+`)
+	export := func(feature string) result {
+		return footfall(t, "", "features", events, "--format", "csv", "--out", "-", "--config", clitest.WriteFile(t, "config.yaml", "features:\n  "+feature))
+	}
+	r := export(`stars_30d: custom("Review").within(days(30)).sum()`)
+	require.Empty(t, r.err)
+	rows, err := csv.NewReader(strings.NewReader(r.out)).ReadAll()
+	require.NoError(t, err)
+	require.Len(t, rows, 3)
+	column := slices.Index(rows[0], "stars_30d")
+	require.Equal(t, []string{"0", "4"}, []string{rows[1][column], rows[2][column]})
+
+	for feature, want := range map[string]string{
+		`stars: custom("review").within(days(30)).sum()`: `warning: stars is 0 in every row: check the names in custom("review")`,
+		`stars: 2 * custom("Review").sum()`:              "config.yaml: line 2: features.stars: in the expression at column 5: custom events are kept for 400 days; write a filter",
+		`tea: orders.category("Tea").count()`:            "events.ndjson has no products: load them",
+		`day: spend`:                                     "features.day: is the name of another column",
+		`local: attributes.city == "Ulm"`:                "a feature reads attributes.city, which 1 of 1 customers have only since their last imported order",
+	} {
+		require.Contains(t, export(feature).err, want)
+	}
 }

@@ -122,7 +122,11 @@ func (r *Rows) Add(shard int, e *logscan.Event) error {
 	r.events.add(&Events, row)
 	if row.Result == applied && row.EventID != "" { // control records have no ID
 		day := r.Calendar.Day(row.Time.UnixMilli())
-		r.sent.add(&r.sent.kinds, row.Kind, day)
+		if row.Name != nil { // a model may depend on one custom event
+			r.sent.add(&r.sent.kinds, row.Kind+" "+*row.Name, day)
+		} else {
+			r.sent.add(&r.sent.kinds, row.Kind, day)
+		}
 		if row.Producer != nil {
 			r.sent.add(&r.sent.publishers, *row.Producer, day)
 		}

@@ -21,15 +21,15 @@ for model in json.load(sys.stdin).get("models", []):
 
 case ${1-} in
 train)
-	"$python" -m training features --source "${SOURCE:-node}"
-	"$python" -m training train
-	;;
-evaluate)
-	# New versions have to beat the serving ones, if there is a node.
+	# New versions have to beat the serving ones, if there is a node. The export needs their features, too.
 	rm -rf "$work/champions"
 	[ -z "${FOOTFALL_NODE:-}" ] || for name in $(champions); do
 		bin/footfall models download "$name" --out "$work/champions/$name/1" >&2
 	done
+	"$python" -m training features --source "${SOURCE:-node}" --champions "$work/champions"
+	"$python" -m training train
+	;;
+evaluate)
 	"$python" -m training evaluate --champions "$work/champions"
 	;;
 gate)

@@ -53,9 +53,10 @@ var groups = map[string][]string{
 	"visits": {"visits", "recency", "rhythm", "history"}, "spend": {"spend"}, "discounts": {"discounts"}, "departments": {"departments"},
 }
 
-// dependsOn reports whether a model's inputs depend on a measure of the drift report.
+// dependsOn reports whether a model's inputs depend on a measure of the drift report. An expression
+// feature may depend on any.
 func dependsOn(c *inference.Contract, measure string) bool {
-	return slices.ContainsFunc(c.Inputs, func(in inference.Input) bool {
+	return len(c.Expressions) > 0 || slices.ContainsFunc(c.Inputs, func(in inference.Input) bool {
 		return in.Name == inference.Sequence || slices.ContainsFunc(in.Features, func(name string) bool {
 			i := slices.IndexFunc(behavior.FeatureTable[:], func(f behavior.Feature) bool { return f.Name == name })
 			return i >= 0 && slices.Contains(groups[measure], behavior.FeatureTable[i].Group)

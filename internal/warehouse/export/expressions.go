@@ -127,8 +127,8 @@ func checkImportedSettings(known *datasets.Folded, features *expression.Features
 	}
 	for _, name := range slices.Sorted(maps.Keys(leaky)) {
 		if float64(leaky[name]) > maxLeakyShare*float64(len(known.Customers)) {
-			return fmt.Errorf("a feature reads %s, which %d customers have only since their last imported order, so it would tell a model who does not come back: "+
-				"import it from a table of customers with an earlier date (columns.time or --as-of), or remove the feature", name, leaky[name])
+			return fmt.Errorf("a feature reads %s, which %d of %d customers have only since their last imported order, so it would tell a model who does not come back: "+
+				"import it from a table of customers with an earlier date (columns.time or --as-of), or remove the feature", name, leaky[name], len(known.Customers))
 		}
 	}
 	return nil

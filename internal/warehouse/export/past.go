@@ -30,6 +30,8 @@ type Past struct {
 	FirstDay, LastDay int32
 	// Digest identifies the events, in whatever files they are.
 	Digest string
+	// Incomplete is set if the files lack the oldest events, after retention or a restore.
+	Incomplete bool
 	// Location and Currency are the shop's.
 	Location *time.Location
 	Currency string
@@ -72,6 +74,7 @@ func (p *Past) open(ctx context.Context) (err error) {
 		return fmt.Errorf("the time zone of %s: %w", p.warehouse.Location(), err)
 	}
 	p.Currency, p.ends = p.snapshot.Currency, p.snapshot.Positions
+	p.Incomplete = p.snapshot.TrimmedBefore != "" || slices.ContainsFunc(p.ends, func(at warehouse.Position) bool { return at.Partial })
 	table := p.snapshot.Table
 	events := table(warehouse.Events.Name)
 	if len(events) == 0 {

@@ -1,12 +1,15 @@
 package export
 
 import (
+	"fmt"
 	"reflect"
+	"slices"
 
 	"github.com/parquet-go/parquet-go"
 
 	"footfall/behavior"
 	"footfall/behavior/label"
+	"footfall/inference"
 )
 
 // Row has the features and labels of one customer at the end of one day.
@@ -48,7 +51,35 @@ const sequence = "sequence"
 
 // Columns lists the columns that differ between files.
 type Columns struct {
-	Labels []label.Label
+	Expressions inference.ExpressionFeatures
+	Labels      []label.Label
+}
+
+// Check returns an error if an expression feature has the name of another column.
+func (c Columns) Check() error {
+	taken := append(Columns{Labels: c.Labels}.header(), sequence)
+	for i := range c.Expressions {
+		if name := c.Expressions[i].Name; slices.Contains(taken, name) {
+			return fmt.Errorf("features.%s: is the name of another column; choose another name", name)
+		}
+	}
+	return nil
+}
+
+// header returns the names of the columns of a CSV file.
+func (c Columns) header() (names []string) {
+	for _, column := range c.list() {
+		if column.name != sequence {
+			names = append(names, column.name)
+			continue
+		}
+		for i := range 10 {
+			for _, name := range behavior.SequenceNames {
+				names = append(names, fmt.Sprintf("s%d_%s", i, name))
+			}
+		}
+	}
+	return names
 }
 
 // list returns all columns of a file, in order. Models read 32 bits of each feature.
@@ -63,6 +94,9 @@ func (c Columns) list() []column {
 	}
 	for i := range behavior.FeatureTable {
 		all = append(all, one(behavior.FeatureTable[i].Name, float32(0), "", func(r *Row) parquet.Value { return parquet.FloatValue(float32(r.Features[i])) }))
+	}
+	for i := range c.Expressions {
+		all = append(all, one(c.Expressions[i].Name, float32(0), "", func(r *Row) parquet.Value { return parquet.FloatValue(r.Expressions[i]) }))
 	}
 	all = append(all, column{sequence, []float32(nil), ",list", appendSequence})
 	for _, l := range c.Labels {

@@ -2,7 +2,7 @@ package export
 
 import (
 	"encoding/csv"
-	"fmt"
+	"encoding/json"
 	"io"
 	"strconv"
 	"strings"
@@ -11,6 +11,7 @@ import (
 	"github.com/parquet-go/parquet-go/compress/zstd"
 
 	"footfall/behavior"
+	"footfall/inference"
 )
 
 // Writer writes rows in one file format. Close completes the file; it does not close the underlying
@@ -28,19 +29,26 @@ const groupRows = 1 << 16
 
 // NewParquet returns a writer for Parquet, compressed with Zstandard. The metadata
 // footfall.features and footfall.groups have the names of the features and of their groups in
-// order, with commas between them.
+// order, with commas between them. footfall.expressions has the definitions of the expression features
+// as JSON.
 func NewParquet(w io.Writer, c Columns, metadata ...Metadata) Writer {
 	columns := c.list()
 	var names, groups []string
 	for i := range behavior.FeatureTable {
 		names, groups = append(names, behavior.FeatureTable[i].Name), append(groups, behavior.FeatureTable[i].Group)
 	}
+	defined := map[string]inference.ExpressionFeature{}
+	for _, f := range c.Expressions {
+		names, groups, defined[f.Name] = append(names, f.Name), append(groups, f.Name), f
+	}
+	definitions, _ := json.Marshal(defined) // the numbers are finite
 	options := []parquet.WriterOption{
 		schema(columns),
 		parquet.Compression(&zstd.Codec{Level: zstd.SpeedFastest}),
 		parquet.CreatedBy("footfall", "", ""),
 		parquet.KeyValueMetadata("footfall.features", strings.Join(names, ",")),
 		parquet.KeyValueMetadata("footfall.groups", strings.Join(groups, ",")),
+		parquet.KeyValueMetadata("footfall.expressions", string(definitions)),
 	}
 	for _, m := range metadata {
 		options = append(options, parquet.KeyValueMetadata(m.Key, m.Value))
@@ -85,19 +93,7 @@ func (p *parquetWriter) Close() error { return p.w.Close() }
 // sequence as 50 columns s<day>_<name>. Unknown labels are empty.
 func NewCSV(w io.Writer, columns Columns) Writer {
 	c := &csvWriter{w: csv.NewWriter(w), columns: columns.list()}
-	var header []string
-	for _, column := range c.columns {
-		if column.name != sequence {
-			header = append(header, column.name)
-			continue
-		}
-		for i := range 10 {
-			for _, name := range behavior.SequenceNames {
-				header = append(header, fmt.Sprintf("s%d_%s", i, name))
-			}
-		}
-	}
-	_ = c.w.Write(header) // the writer keeps the error, and Close returns it
+	_ = c.w.Write(columns.header()) // the writer keeps the error, and Close returns it
 	return c
 }
 

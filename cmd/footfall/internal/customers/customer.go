@@ -276,6 +276,11 @@ func printCustomer(app *cli.App, c *footfallv1.Customer, loc *time.Location, cur
 		}
 		t.AppendRow(table.Row{name, format.Value(v), explain(v, currency)})
 	}
+	for _, name := range slices.Sorted(maps.Keys(c.GetFeatures())) {
+		if behavior.FeatureIndex(name) < 0 {
+			t.AppendRow(table.Row{name, format.Value(c.GetFeatures()[name]), "your own feature"})
+		}
+	}
 	if err := app.PrintTable(t); err != nil {
 		return err
 	}

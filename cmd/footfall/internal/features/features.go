@@ -13,13 +13,17 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"footfall/actors/audiences/expression"
 	"footfall/behavior"
 	"footfall/behavior/cycle"
 	"footfall/behavior/label"
 	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
+	"footfall/inference"
 	"footfall/internal/datasets"
 	"footfall/internal/warehouse"
 	"footfall/internal/warehouse/export"
@@ -42,6 +46,9 @@ trained on these rows. The code that computes the features is the same as in a r
 
 Each outcome's name ends with its period, such as churn_28d. The periods are the shop's horizons: the
 ones that 'footfall shop' shows for the source node, and otherwise derived from the source's orders.
+
+The expressions under the key features of the training's configuration get a column each
+(docs/guides/add-a-feature.md).
 
 SOURCE is one of:
   completejourney, cdnow, cdnow-sample, synthetic  see 'footfall replay --help'
@@ -69,6 +76,7 @@ the Python package lifetimes needs them.`,
 	flags.StringVar(&opts.to, "to", "", "last day, such as 2017-12-31; with --format lifetimes the end of the observation")
 	flags.StringVar(&opts.Unit, "unit", "week", "with --format lifetimes: unit of recency and T, week or day")
 	flags.StringVar(&opts.Part, "part", "0/1", "with a warehouse: the part to export, counted from 0, and the number of parts")
+	flags.StringVar(&opts.config, "config", "", "configuration with your own features (default: training/config.yaml of the checkout, if there is one)")
 	AddHorizonFlags(cmd, &opts.Settings)
 	flags.StringVar(&opts.Timezone, "timezone", defaultTimezone, "time zone of a file")
 	flags.StringVar(&opts.Currency, "currency", defaultCurrency, "currency of a file")
@@ -83,6 +91,9 @@ func AddHorizonFlags(cmd *cobra.Command, s *cycle.Settings) {
 
 func runFeatures(cmd *cobra.Command, app *cli.App, opts *Options, args []string) error {
 	if err := opts.Validate(); err != nil {
+		return err
+	}
+	if err := opts.readConfig(); err != nil {
 		return err
 	}
 	if args[0] != "node" {
@@ -105,6 +116,9 @@ type Options struct {
 	Out, format, Every, from, to, Unit, Part, Timezone, Currency string
 	// Settings override the horizons.
 	Settings cycle.Settings
+	// Expressions are the expression features to export. The command reads them from the file config.
+	Expressions inference.ExpressionFeatures
+	config      string
 
 	// horizons are the shop's; zero until they are known.
 	horizons             cycle.Horizons
@@ -195,7 +209,13 @@ func ExportSource(ctx context.Context, app *cli.App, name string, f *Options) er
 	if err != nil {
 		return err
 	}
-	return exportDataset(ctx, app, data, export.History{}, f)
+	expressions, err := f.loadExpressions(ctx, name, func(ctx context.Context, features *expression.Features) (export.Expressions, error) {
+		return export.ExpressionsOf(ctx, data, features)
+	})
+	if err != nil {
+		return err
+	}
+	return exportDataset(ctx, app, data, export.History{Expressions: expressions}, f)
 }
 
 // ExportNode exports features from the warehouse of a running node.
@@ -216,6 +236,13 @@ func ExportNode(ctx context.Context, app *cli.App, c *client.Client, f *Options)
 	}
 	if shop.GetBasis() != string(cycle.NoOrders) {
 		f.horizons = cycle.Horizons{Cycle: int(shop.GetCycleDays()), Long: int(shop.GetHorizonDays())}
+	}
+	// Whoever adds a feature has often just sent its events. A token that may only read gets the
+	// files as they are.
+	if len(f.Expressions) > 0 {
+		if _, err := c.FlushWarehouse(ctx, &footfallv1.FlushWarehouseRequest{Wait: true}); err != nil && status.Code(err) != codes.PermissionDenied {
+			return err
+		}
 	}
 	return exportWarehouse(ctx, app, location, f)
 }
@@ -242,9 +269,16 @@ func exportWarehouse(ctx context.Context, app *cli.App, dir string, f *Options) 
 	if f.days.To == 0 || f.days.To > past.LastDay {
 		f.days.To = past.LastDay
 	}
+	expressions, err := f.loadExpressions(ctx, "the warehouse", past.Expressions)
+	if err != nil {
+		return err
+	}
+	if past.Incomplete && expressions.Features != nil {
+		fmt.Fprintln(app.Err, "footfall: warning: the warehouse lacks the oldest events, so your features lack the attributes and orders from that time, which nodes still have")
+	}
 	return exportDataset(ctx, app, datasets.Of(datasets.Dataset{
 		Name: "warehouse", Producer: "warehouse", Digest: past.Digest, Location: past.Location, Currency: past.Currency, FirstDay: past.FirstDay, LastDay: past.LastDay,
-	}, past.Events), export.History{FirstDay: past.FirstDay, LastDay: past.LastDay}, f)
+	}, past.Events), export.History{FirstDay: past.FirstDay, LastDay: past.LastDay, Expressions: expressions}, f)
 }
 
 // exportDataset exports the features of a data set. src may set the first and last day.
@@ -317,9 +351,14 @@ func writeRows(ctx context.Context, app *cli.App, src export.History, data *data
 	}
 	horizons := f.Settings.Apply(f.horizons)
 	f.columns.Labels = label.ForHorizons(int32(horizons.Short()), int32(horizons.Long))
-	out := f.newWriter(w, data.Name, data.Digest, data.Location,
+	f.columns.Expressions = f.Expressions
+	if err := f.columns.Check(); err != nil {
+		return 0, err
+	}
+	out := &constantFinder{Writer: f.newWriter(w, data.Name, data.Digest, data.Location,
 		export.Metadata{Key: "footfall.day_1", Value: behavior.FormatDate(data.FirstDay)},
-		export.Metadata{Key: "footfall.days", Value: strconv.Itoa(int(data.LastDay-data.FirstDay) + 1)})
+		export.Metadata{Key: "footfall.days", Value: strconv.Itoa(int(data.LastDay-data.FirstDay) + 1)})}
+	defer out.warn(app, f.Expressions)
 	p := app.NewProgress("export", int64(data.LastDay-data.FirstDay)+1)
 	defer p.End()
 	n, err := export.Features(ctx, src, f.days, export.LabelsOf(data, f.columns.Labels), out, func(day int32, _ int) {

@@ -22,6 +22,7 @@ import (
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/features"
 	"footfall/cmd/footfall/internal/format"
+	"footfall/inference"
 	"footfall/messages/footfallv1"
 )
 
@@ -115,36 +116,27 @@ func runTrain(ctx context.Context, app *cli.App, models []string, f *trainOption
 			return err
 		}
 	}
-	source, err := trainingSource(ctx, app, dir, f)
+	if app.Version != "unknown" { // as in plain go build
+		env = append(env, "FOOTFALL_VERSION="+app.Version)
+	}
+	work := filepath.Join(dir, "work")
+	runStage := func(stage string, options ...string) error {
+		args := slices.Concat([]string{"-m", "training", stage}, models, options, f.configArgs())
+		return runPython(ctx, app, python, env, args)
+	}
+	source, err := trainingSource(ctx, app, dir, f, func() (inference.ExpressionFeatures, error) {
+		if err := runStage("expressions", "--champions", champions, "--work", work); err != nil {
+			return nil, err
+		}
+		return readExpressions(filepath.Join(work, "expressions.yaml"))
+	})
 	if err != nil {
 		return err
 	}
 
 	results := filepath.Join(dir, "results.json")
-	args := slices.Concat([]string{"-m", "training", "all"}, models, []string{
-		"--source", source, "--champions", champions, "--out", out, "--work", filepath.Join(dir, "work"), "--results", results,
-	})
-	if f.config != "" {
-		args = append(args, "--config", f.config)
-	}
-	if f.through != "" {
-		args = append(args, "--set", "splits.through="+f.through)
-	}
-	for _, set := range f.set {
-		args = append(args, "--set", set)
-	}
-	run := exec.CommandContext(ctx, python, args...) //nolint:gosec // the user chooses the Python
-	if app.Version != "unknown" {                    // as in plain go build
-		env = append(env, "FOOTFALL_VERSION="+app.Version)
-	}
-	run.Env, run.Stdout, run.Stderr = env, app.Err, app.Err
-	run.Cancel = func() error { return run.Process.Signal(syscall.SIGTERM) }
-	run.WaitDelay = 10 * time.Second
-	if err := run.Run(); err != nil {
-		if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && ctx.Err() == nil {
-			return cli.ErrReported // the package has printed the error
-		}
-		return fmt.Errorf("run %s: %w", python, err)
+	if err := runStage("all", "--source", source, "--champions", champions, "--out", out, "--work", work, "--results", results); err != nil {
+		return err
 	}
 	text, err := os.ReadFile(results)
 	if err != nil {
@@ -173,6 +165,48 @@ func runTrain(ctx context.Context, app *cli.App, models []string, f *trainOption
 		return app.PrintJSON(all)
 	}
 	return printTrained(app, all)
+}
+
+// configArgs returns the arguments that choose and change the configuration of the Python package.
+func (f *trainOptions) configArgs() (args []string) {
+	if f.config != "" {
+		args = append(args, "--config", f.config)
+	}
+	if f.through != "" {
+		args = append(args, "--set", "splits.through="+f.through)
+	}
+	for _, set := range f.set {
+		args = append(args, "--set", set)
+	}
+	return args
+}
+
+func runPython(ctx context.Context, app *cli.App, python string, env, args []string) error {
+	run := exec.CommandContext(ctx, python, args...) //nolint:gosec // the user chooses the Python
+	run.Env, run.Stdout, run.Stderr = env, app.Err, app.Err
+	run.Cancel = func() error { return run.Process.Signal(syscall.SIGTERM) }
+	run.WaitDelay = 10 * time.Second
+	if err := run.Run(); err != nil {
+		if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && ctx.Err() == nil {
+			return cli.ErrReported // the package has printed the error
+		}
+		return fmt.Errorf("run %s: %w", python, err)
+	}
+	return nil
+}
+
+// readExpressions reads the features that the stage expressions has written.
+func readExpressions(path string) (inference.ExpressionFeatures, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	list, err := inference.ParseExpressionFeatures(text)
+	if invalid, ok := errors.AsType[inference.FieldError](err); ok {
+		invalid.Line = 0 // the user has not written this file
+		return nil, fmt.Errorf("the configuration of the training: %w", invalid)
+	}
+	return list, err
 }
 
 func printTrained(app *cli.App, all []*trainResult) error {
@@ -222,8 +256,8 @@ func downloadChampions(ctx context.Context, c *client.Client, names []string, di
 }
 
 // trainingSource returns the path of a features file: --source if it is one, or else a new export
-// in dir.
-func trainingSource(ctx context.Context, app *cli.App, dir string, f *trainOptions) (string, error) {
+// in dir, with the features that expressions returns.
+func trainingSource(ctx context.Context, app *cli.App, dir string, f *trainOptions, expressions func() (inference.ExpressionFeatures, error)) (_ string, err error) {
 	if parts, _ := filepath.Glob(filepath.Join(f.source, "*.parquet")); strings.HasSuffix(f.source, ".parquet") || f.source != "" && len(parts) > 0 {
 		if f.horizons != (cycle.Settings{}) {
 			return "", cli.Usagef("%s has its periods already: give --cycle-days and --horizon-days to 'footfall features'", f.source)
@@ -235,6 +269,9 @@ func trainingSource(ctx context.Context, app *cli.App, dir string, f *trainOptio
 		Timezone: f.timezone, Currency: f.currency, Settings: f.horizons,
 	}
 	if err := opts.Validate(); err != nil {
+		return "", err
+	}
+	if opts.Expressions, err = expressions(); err != nil {
 		return "", err
 	}
 	quiet := cli.New(app.In, io.Discard, app.Err, app.Getenv) // without a line on standard output
@@ -252,14 +289,7 @@ func trainingSource(ctx context.Context, app *cli.App, dir string, f *trainOptio
 // findTraining returns a Python and the environment in which it finds the package training.
 func findTraining(app *cli.App) (python string, env []string, err error) {
 	python, env = app.Getenv("FOOTFALL_PYTHON"), os.Environ()
-	roots := []string{"."}
-	if self, err := os.Executable(); err == nil {
-		roots = append(roots, filepath.Join(filepath.Dir(self), ".."))
-	}
-	for _, root := range roots {
-		if _, err := os.Stat(filepath.Join(root, "training", "__main__.py")); err != nil {
-			continue
-		}
+	if root := features.FindCheckout(); root != "" {
 		root, err := filepath.Abs(root)
 		if err != nil {
 			return "", nil, err
