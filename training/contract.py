@@ -75,10 +75,15 @@ def describe(
             f"{list(tensors.outputs)}, not {list(values)} and one value"
         )
     output, output_shape = next(iter(tensors.outputs.items()))
-    spread = {
-        column: bins(rows[:, -1, i] if name == "sequence" else rows[:, i])
+    by_column = {
+        column: rows[:, -1, i] if name == "sequence" else rows[:, i]
         for name, rows in values.items()
         for i, column in enumerate(columns[name])
+    }
+    spread = {column: bins(rows) for column, rows in by_column.items()}
+    # Explanations compare a customer with the median. The bins lack it if most rows have the largest value.
+    baseline = {
+        column: _shortest(rows.max()) for column, rows in by_column.items() if (rows == rows.max()).mean() > 0.5
     }
     document: dict[str, Any] = {
         "name": model.name,
@@ -100,6 +105,8 @@ def describe(
     }
     if defined := {name: train.expressions[name] for name in model.inputs if name in train.expressions}:
         document["expressions"] = expressions.as_document(defined)
+    if baseline:
+        document["baseline"] = baseline
     if segments:
         document["segments"] = [asdict(s) for s in segments]
     return document | {

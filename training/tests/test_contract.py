@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import re
 from pathlib import Path
 
@@ -86,6 +87,14 @@ def test_the_contract_has_all_keys(rows: Table, saved: Path) -> None:
     text = (saved / "model.yaml").read_text()
     assert "shape: [-1, 10]\n" in text
     assert re.search(r"\ncreated: \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ\n", text)
+
+
+def test_a_feature_without_bins_has_a_baseline(rows: Table, saved: Path) -> None:
+    features = rows.features.copy()
+    features[:, FEATURES.index("departments_28")] = 1
+    document = contract.describe(MODEL, saved, dataclasses.replace(rows, features=features), {}, [], seed=7)
+    assert "departments_28" not in document["bins"]
+    assert document["baseline"] == {"departments_28": 1}
 
 
 def test_a_graph_with_another_input_is_rejected(rows: Table, saved: Path) -> None:
