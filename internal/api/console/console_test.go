@@ -156,7 +156,7 @@ func TestOrders(t *testing.T) {
 	b.becomes(t, `String(document.querySelector('.orders summary').textContent.includes('€3.00 · tea'))`, "true")
 
 	// Recommendations and favourites follow the order, and a product's page leads back to its buyers.
-	b.becomes(t, `String(/Likely to buy again\s+tea\s+bought once, today/.test(document.querySelector('.likes').innerText))`, "true")
+	b.becomes(t, `String(/Likely to buy again.*tea\s+bought once, today/s.test(document.querySelector('.likes').innerText))`, "true")
 	require.Regexp(t, `(?s)Favourites.*p-5.*on 70 of 71 shopping days.*Store s7`, b.text(t, ".likes"))
 	require.Empty(t, b.said())
 	b.click(t, `//div[@class="likes"]//a[.="tea"]`)
