@@ -51,7 +51,7 @@ each with a reason.`,
   footfall customers --where 'churn_risk > 0.7' --order spend_84        # the highest spend first
   footfall customers --where '"first_order" in audiences' --out new.csv # all of them, into a file
   footfall customers --order 'since(purchase) asc' --limit 5            # the latest buyers
-  footfall customers --likely-to-buy category:COFFEE --limit 500 --out coffee.csv`,
+  footfall customers --likely-to-buy category:Coffee --limit 500 --out coffee.csv`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runList(cmd.Context(), app, &opts)

@@ -69,7 +69,7 @@ func explainWait(err error, customerID, eventID string) error {
 
 // PrintRecommendations prints products to buy again or, with areNew, products new to a customer.
 func PrintRecommendations(app *cli.App, list *footfallv1.Recommendations, areNew bool) error {
-	heading, method := "Customer %s is likely to buy again", "ordered by "+list.GetRankedBy()+" version "+list.GetModelVersion()
+	heading, method := "What customer %s is likely to buy again", "ordered by "+list.GetRankedBy()+" version "+list.GetModelVersion()
 	if areNew {
 		heading = "New products for customer %s"
 	}
