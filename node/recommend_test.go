@@ -35,12 +35,14 @@ func TestRecommendations(t *testing.T) {
 		}
 		return list, ids
 	}
-	list, ids := recommend(t, &footfallv1.RecommendRequest{CustomerId: "ann"})
+	n.publish(t, basket("no-products", "1", 1, ""))
+	n.waitIdle(t)
+	list, ids := recommend(t, &footfallv1.RecommendRequest{CustomerId: "no-products"})
 	require.Empty(t, ids)
-	require.Len(t, list.GetNotes(), 2, "the ID is unknown, and the shop has no sales")
+	require.Contains(t, list.GetNotes()[1], "No order of the shop names a product")
 
 	n.putProducts(t, &footfallv1.Product{ProductId: "tea", Name: "Green tea", Category: "Drinks"}, &footfallv1.Product{ProductId: "bag", ExcludeFromRecommendations: true})
-	events := []*footfallv1.Event{basket("ann", "1", 0, "tea", "bag", "bread"), basket("ann", "2", 7, "tea", "bag"), basket("no-products", "1", 1, ""), view("visitor", "1", monday)}
+	events := []*footfallv1.Event{basket("ann", "1", 0, "tea", "bag", "bread"), basket("ann", "2", 7, "tea", "bag"), view("visitor", "1", monday)}
 	for i := range 30 {
 		events = append(events, basket(fmt.Sprint("tea-", i), "1", 1, "bread", "bag", "tea", "honey"), basket(fmt.Sprint("beer-", i), "1", 1, "bread", "bag", "beer"))
 	}

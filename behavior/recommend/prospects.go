@@ -59,7 +59,7 @@ type Prospect struct {
 // a shared ID.
 func (p *Prospects) Score(h behavior.History, today int32) (_ Prospect, ok bool) {
 	c := &p.purchases
-	if c.loadOrders(h, Today(today, p.stats)); len(c.Days) == 0 {
+	if c.loadOrders(h, Today(h.Record, today, p.stats)); len(c.Days) == 0 {
 		return Prospect{}, false
 	}
 	c.weights, c.visits = c.Weights(p.stats.Formula().HalfLife, c.weights), c.visits[:0]
@@ -106,14 +106,4 @@ func (p *Prospect) Reason() string {
 	default:
 		return "never bought it; " + countShoppingDays(p.days) + ", last " + formatAge(p.age)
 	}
-}
-
-// Today returns the day up to which to read a customer's orders, given the day of the customer's
-// clock. Under a driven clock, that is the day of the customer's last event until a day has ended;
-// the statistics know the shop's day.
-func Today(day int32, s *productstats.Stats) int32 {
-	if s == nil {
-		return day
-	}
-	return max(day, s.Day)
 }

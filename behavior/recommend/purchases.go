@@ -44,6 +44,18 @@ type purchase struct{ product, visit int32 }
 
 type productTally struct{ purchases, lastVisit int32 }
 
+// Today returns the day up to which a current answer reads a customer's orders. It is later than
+// clockDay, the day of the customer's clock, in two cases. An order may be dated some hours ahead.
+// And a driven clock stands at the customer's last event until a day has ended, whereas the
+// statistics have the shop's day.
+func Today(rec behavior.Record, clockDay int32, s *productstats.Stats) int32 {
+	day := max(clockDay, rec.NewestDay())
+	if s != nil {
+		day = max(day, s.Day)
+	}
+	return day
+}
+
 // Load reads the orders up to the end of a day, which may lie in the past. It leaves out refunded
 // orders and lines. A shared ID is no person, and has no purchases.
 func (p *Purchases) Load(h behavior.History, today int32) {

@@ -145,6 +145,9 @@ func TestLoadReadsOnlyWhatCounts(t *testing.T) {
 		Reason: "on 2 of 3 shopping days, last 5 days ago",
 	}}, f.Top[recommend.KindProduct])
 
+	p.Load(c.history, recommend.Today(c.history.Record, today, nil))
+	require.NotNil(t, p.Find("tomorrow"), "a current answer has an order that is dated ahead")
+
 	for range behavior.SharedOrders + 1 {
 		c.buy(3, "kept")
 	}

@@ -114,7 +114,7 @@ func (s *Customers) recommendTo(a *actors.Answer, r *footfallv1.RecommendRequest
 		p.Load(behavior.History{}, 0)
 		out.Notes = append(out.Notes, noteUnknown)
 	} else {
-		p.Load(a.History(), recommend.Today(a.Calendar.Day(a.AsOf), stats))
+		p.Load(a.History(), recommend.Today(a.Record, a.Calendar.Day(a.AsOf), stats))
 		out.CustomerId, out.AsOf = cmp.Or(a.Record.KnownAs(), a.CustomerID), timestamppb.New(time.UnixMilli(a.AsOf))
 		if len(p.Products) == 0 {
 			out.Notes = append(out.Notes, explainNoProducts(a, len(p.Days)))
@@ -197,7 +197,7 @@ func (s *Customers) getLocalFavourites(ctx context.Context, r *footfallv1.GetFav
 		return followRedirect(ctx, func(ctx context.Context) (*footfallv1.Favourites, error) { return s.GetFavourites(ctx, r) })
 	}
 	stats, products := s.productStats(), s.host.Catalogue()
-	f := recommend.FindFavourites(a.History(), recommend.Today(a.Calendar.Day(a.AsOf), stats), stats, products, int(r.GetLimit()))
+	f := recommend.FindFavourites(a.History(), recommend.Today(a.Record, a.Calendar.Day(a.AsOf), stats), stats, products, int(r.GetLimit()))
 	render := func(list []recommend.Favourite) (out []*footfallv1.Favourite) {
 		for i := range list {
 			one := &list[i]

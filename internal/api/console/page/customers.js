@@ -57,7 +57,7 @@ async function list(query, signal) {
     results.total = total;
     if (!page) results.warnings = answer.warnings;
     results.replaceChildren(
-      el('div', {className: 'title'}, el('h2', {}, plural(total ?? found.length, 'customer')),
+      el('div', {className: 'title'}, el('h2', {}, plural(total ?? found.length, 'customer'), target && el('small', {}, ' the most likely first')),
         el('p', {className: 'buttons'}, where && !target && el('a', {href: `#/audiences/new-audience?${new URLSearchParams({where})}`}, 'Make it an audience'), !target && el('label', {}, 'Sort by ', select))),
       warnings(results.warnings), missing(answer.missing),
       found.length ? customerTable('Customers', found) : el('p', {className: 'empty'}, where ? 'No customer matches this rule. Try a lower threshold.' : 'No customers yet. They appear with their first event.'),
