@@ -42,7 +42,6 @@ func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (
 		Delivery:      n.delivery,
 		Audiences:     n.audiences,
 		Catalogue:     n.products,
-		ProductStats:  n.assortment.Stats,
 		DeadLetters:   n.deadLetters(),
 		LogErr:        n.storage.LogErr,
 		Backups:       &backups{node: n, version: o.Version},
