@@ -110,7 +110,7 @@ func (s *Sample) count(day int32) (stats *Stats, positions []int32) {
 // window returns the first and last day of the window of popularity as of a day.
 //
 // The window ends with the shop's sales, so that an old export still has popular products. A few
-// later orders, such as those of a trial, do not move it; they count as if placed on its last day.
+// later orders, such as test orders, do not move it; they count as if placed on its last day.
 func (s *Sample) window(day int32) (from, through int32) {
 	perDay, total := map[int32]float64{}, 0.0
 	for _, own := range s.customers(day) {

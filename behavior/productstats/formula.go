@@ -74,7 +74,7 @@ const (
 	listLength = 10
 )
 
-// backtestCase has a customer's purchases up to a cut-off day, and those of the next shopping day.
+// backtestCase has a customer's purchases up to a cut-off day, and on the next shopping day.
 type backtestCase struct {
 	hash       uint32
 	past, next []purchase

@@ -209,9 +209,8 @@ func TestTune(t *testing.T) {
 	require.Equal(t, 540., shop(30, 180, .2).HalfLife, "few customers who buy twice a year")
 }
 
-// The values are those of ndcg_score in scikit-learn.
 func TestNDCG(t *testing.T) {
-	require.InDelta(t, 0.4776, NDCG([]int{1, 4, 10}, 3, 10), 1e-4)
+	require.InDelta(t, (1/math.Log2(3)+1/math.Log2(6))/(1+1/math.Log2(3)+.5), NDCG([]int{1, 4, 10}, 3, 10), 1e-9)
 	require.InDelta(t, 1, NDCG([]int{0, 1}, 5, 2), 1e-9)
 	require.Zero(t, NDCG(nil, 0, 10))
 }

@@ -144,8 +144,8 @@ func (s *Sample) number(p productName) int32 {
 	return n
 }
 
-// Merge adds the customers of another sample, which must be different ones, as those of another
-// shard are. The later of the two days applies.
+// Merge adds the customers of another sample, such as another shard's, which must be different ones.
+// The later of the two days applies.
 func (s *Sample) Merge(other *Sample) {
 	s.Extend(other.through)
 	if other.threshold < s.threshold {

@@ -48,7 +48,7 @@ type listKind struct {
 // listResults has a value for each case of a kind of lists.
 type listResults struct {
 	ndcg []float64
-	// lists has the times of the calls, and queries those of a customer query before each.
+	// lists has the times of the calls, and queries the time of a customer query after each.
 	lists, queries []time.Duration
 }
 
@@ -189,7 +189,7 @@ func (s *Suite) startReplayNode(ctx context.Context, dir string, data *datasets.
 	return node, nil
 }
 
-// awaitStats waits until the node's statistics of products are those of a day.
+// awaitStats waits until the node has the statistics of products as of a day.
 func awaitStats(ctx context.Context, node *local.Node, day int32) error {
 	return local.Await(ctx, func(ctx context.Context) error {
 		list, err := node.Recommend(ctx, &footfallv1.RecommendRequest{CustomerId: "nobody"})
@@ -217,15 +217,15 @@ func (k listKind) ask(ctx context.Context, node *local.Node, baskets map[string]
 			continue
 		}
 		began := time.Now()
-		if _, err := node.GetCustomer(ctx, &footfallv1.GetCustomerRequest{CustomerId: id}); err != nil {
-			return err
-		}
-		queried := time.Now()
 		list, err := node.Recommend(ctx, &footfallv1.RecommendRequest{CustomerId: id, New: k.new, Limit: listLength})
 		if err != nil {
 			return err
 		}
-		to.lists, to.queries = append(to.lists, time.Since(queried)), append(to.queries, queried.Sub(began))
+		listed := time.Now()
+		if _, err := node.GetCustomer(ctx, &footfallv1.GetCustomerRequest{CustomerId: id}); err != nil {
+			return err
+		}
+		to.lists, to.queries = append(to.lists, listed.Sub(began)), append(to.queries, time.Since(listed))
 		if by := list.GetRankedBy(); by != k.rankedBy && by != "popularity" {
 			return fmt.Errorf("the list of customer %s is ranked by %s, not by %s: %q", id, by, k.rankedBy, list.GetNotes())
 		}
