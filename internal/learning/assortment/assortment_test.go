@@ -54,8 +54,9 @@ func TestSchedule(t *testing.T) {
 	require.Equal(t, 1, fits(1, func() { shard.Events++; shard.Newest += 7 * 86_400_000 })+fits(5, idle), "a week of history without an import")
 	require.Zero(t, fits(100, func() { shard.Events += 100; shard.LastTick += "+" }), "during a replay")
 	require.True(t, poll(true), "a caller waits after the replay")
-	require.Zero(t, fits(2000, idle), "nothing changes")
-	require.Equal(t, 1, fits(1, live(1))+fits(5, idle), "any change, after a long time")
+	require.Zero(t, fits(2000, live(1)), "live orders wait for the end of the day")
+	s.last.Took = time.Millisecond
+	require.Equal(t, 1, fits(5, idle), "unless a fit is cheap")
 
 	shard.LastTick = "next day"
 	require.Equal(t, 1, fits(610, func() { shard.Events += shard.Events / 1000 }), "a shop that is never quiet")

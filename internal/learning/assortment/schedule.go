@@ -18,12 +18,13 @@ const (
 	// does if a caller waits.
 	largeChange   = 1. / 3
 	awaitedChange = .005
-	// Any other change calls for a fit once that costs a thousandth of the time since the last one.
-	// So a small shop, whose statistics change with every order, gets them within seconds.
-	refreshFactor = 1000
+	// In a small shop, single orders change the statistics. So if a fit took less than cheapFit, any
+	// change calls for another one, after refreshFactor times as long.
+	cheapFit      = 200 * time.Millisecond
+	refreshFactor = 500
 	// While events arrive, the pause after a fit is pauseFactor times as long as the fit was.
 	pauseFactor = 30
-	// retryBackoff is the pause after a failed fit, on top of that.
+	// retryBackoff is the minimum pause after a failed fit.
 	retryBackoff = 3 * time.Second
 )
 
@@ -124,8 +125,10 @@ func (s *schedule) isStale(now progress, at time.Time, awaited bool) bool {
 		return false
 	case now.LastTick != then.LastTick, now.imported != s.imported, change >= largeChange, awaited && change >= awaitedChange:
 		return true
-	default: // Old orders can be published without an import, and then no day ends.
-		return change > 0 && (later >= 24*time.Hour || at.Sub(s.last.Time) >= refreshFactor*s.last.Took)
+	case later >= 24*time.Hour: // old orders can be published without an import, and then no day ends
+		return true
+	default:
+		return change > 0 && s.last.Took < cheapFit && at.Sub(s.last.Time) >= refreshFactor*s.last.Took
 	}
 }
 
