@@ -127,7 +127,7 @@ func TestTrainingReadsSeaweedFS(t *testing.T) {
 	const trained = `(published|rejected).*log-loss .* the best single feature .*trained on [0-9]+ rows`
 	require.Regexp(t, trained, s.awaitFirstTraining())
 
-	out := s.run(s.command, "train", "--source", s3.URL("warehouse"), "--timezone", s.timezone,
+	out := s.run(s.command, "train", "--source", s3.URL("warehouse"), "--timezone", s.timezone, "--cycle-days", "7",
 		"--config", filepath.Join(s.dir, "config.yaml"), "--out", t.TempDir())
 	require.Regexp(t, `log-loss .* the best single feature`, out)
 

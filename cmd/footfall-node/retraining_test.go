@@ -34,8 +34,8 @@ const trainingConfig = `
 mlflow: {tracking_uri: ""}
 models:
   purchase_prediction:
-    description: Probability that a customer buys within the seven days that follow.
-    label: purchase_7d
+    description: Probability that a customer buys within the {days} days that follow.
+    label: purchase
     schedule: {epochs: 6, rate: 0.002, decay: 0.02}
 `
 
@@ -77,6 +77,7 @@ func openShop(t *testing.T, customers func(id string) bool, configure ...func(*c
 	c.HTTPListen, c.GRPCListen = "127.0.0.1:0", "127.0.0.1:0"
 	c.LogDir, c.LogBroker, c.StoreDir, c.ModelsDir = "", broker.URL(), filepath.Join(s.dir, "store"), filepath.Join(s.dir, "models")
 	c.ModelsWatch, c.WarehouseInterval = 100*time.Millisecond, 100*time.Millisecond
+	c.Forecasts.Cycle = 7 // the first weeks of a few customers may suggest another one
 	for _, change := range configure {
 		change(c)
 	}
@@ -247,7 +248,7 @@ func TestModelsFollowCustomers(t *testing.T) {
 	t.Log(s.run(s.command, "models", "history", trainedModel))
 
 	features := filepath.Join(s.dir, "features.parquet")
-	s.run(s.command, "features", filepath.Join(s.dir, "warehouse"), "--timezone", s.timezone, "--out", features)
+	s.run(s.command, "features", filepath.Join(s.dir, "warehouse"), "--timezone", s.timezone, "--cycle-days", "7", "--out", features)
 	versions := []string{filepath.Join(s.dir, "models", trainedModel, old), filepath.Join(s.dir, "models", trainedModel, next)}
 	result := s.run(os.Getenv("FOOTFALL_PYTHON"), append([]string{"cmd/footfall-node/testdata/compare.py", features, behavior.FormatDate(promoted), behavior.FormatDate(promoted + 27)}, versions...)...)
 	var mean, low, high float64

@@ -87,7 +87,7 @@ func Example() *Fake {
 		},
 		models: &footfallv1.ListModelsResponse{Missing: []string{"n3"}, Models: []*footfallv1.Model{
 			{Name: "purchase_prediction", Versions: []*footfallv1.ModelVersion{
-				{Version: "3", State: "serving", Traffic: 1, Device: "n1/CPU:0", Rows: 123456, Nodes: []*footfallv1.ModelPlacement{
+				{Version: "3", Predicts: "purchase_7d", State: "serving", Traffic: 1, Device: "n1/CPU:0", Rows: 123456, Nodes: []*footfallv1.ModelPlacement{
 					{Node: "n1", State: "serving", Devices: []string{"CPU:0"}, Rows: 123456},
 				}, Evaluation: map[string]float64{"rows": 22000, "ece": .0123, "auc": .8281, "log_loss": .5061, "average_precision": .8499, "baseline_visits_auc": .81}},
 				{Version: "4", State: "failed", Error: "input features has 9 columns, not 10"},
