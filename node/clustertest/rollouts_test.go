@@ -119,9 +119,12 @@ func TestRolloutsAreShared(t *testing.T) {
 	_, err := first.CanaryModel(t.Context(), &footfallv1.CanaryModelRequest{Name: "churn_risk", Version: "2", Share: .4})
 	require.NoError(t, err)
 	awaitStates("1 serving, 2 canary", second)
+	// A node may have found the version before the call, and begun a canary with the default share.
+	generation := rollout(t, first).GetGeneration()
+	require.Contains(t, []uint64{2, 3}, generation)
+	eventually("the second node has the call's generation", func() bool { return rollout(t, second).GetGeneration() == generation })
 	was := rollout(t, second)
 	require.Equal(t, "first", was.GetEvents()[0].GetNode())
-	require.Equal(t, uint64(2), was.GetGeneration())
 	require.InDelta(t, .4, was.GetVersions()[0].GetTraffic(), 1e-9)
 
 	// The roll-out goes on while the first node is away, and the node finds it again.
