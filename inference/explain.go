@@ -10,8 +10,12 @@ import (
 	"footfall/messages"
 )
 
-// maxPlayers limits the features that an explanation distinguishes: n features need 2^n rows.
-const maxPlayers = 12
+// maxPlayers limits the features that an explanation distinguishes: n features need 2^n rows. The
+// last features beyond it share the contribution otherPlayer.
+const (
+	maxPlayers  = 12
+	otherPlayer = "other"
+)
 
 // Explanation has the contribution of each feature to a customer's score, as Shapley values: the
 // change of the score when the customer's value replaces the baseline's, averaged over all orders
@@ -24,6 +28,8 @@ const maxPlayers = 12
 //  3. two features with the same effect contribute the same.
 type Explanation struct {
 	Model, Version string
+	// Contract describes that version.
+	Contract *Contract
 	// Value is the customer's score, Baseline the score of the baseline row: see
 	// [Contract.BaselineOf].
 	Value, Baseline float64
@@ -89,6 +95,28 @@ func players(c *Contract) []player {
 	return all
 }
 
+// limitPlayers merges the last features into one player, so that at most maxPlayers players differ
+// from the baseline.
+func limitPlayers(all []player, differs func(player) bool) []player {
+	active := 0
+	for _, p := range all {
+		if differs(p) {
+			active++
+		}
+	}
+	if active <= maxPlayers {
+		return all
+	}
+	other := player{name: otherPlayer, input: Features}
+	for i := len(all) - 1; active >= maxPlayers; i-- {
+		if p := all[i]; p.input == Features && differs(p) {
+			other.columns, all = append(other.columns, p.columns...), slices.Delete(all, i, i+1)
+			active--
+		}
+	}
+	return append(all, other)
+}
+
 // Explain explains the score of one customer, given the customer's [Contract.OwnRow] and sequence.
 // score runs the contract's version: [CallScorer.Score].
 //
@@ -109,22 +137,18 @@ func Explain(ctx context.Context, c *Contract, features, sequence []float32, sco
 		}
 		rows[in.Name] = base
 	}
-	e := &Explanation{Model: c.Name, Version: c.VersionString()}
+	e := &Explanation{Model: c.Name, Version: c.VersionString(), Contract: c}
 	// Players that equal the baseline contribute exactly 0 and need no rows.
+	differs := func(p player) bool {
+		return slices.ContainsFunc(p.columns, func(at int) bool { return customer[p.input][at] != rows[p.input][at] })
+	}
 	var active []player
 	var index []int
-	for _, p := range players(c) {
+	for i, p := range limitPlayers(players(c), differs) {
 		e.Contributions = append(e.Contributions, Contribution{Feature: p.name})
-		for _, at := range p.columns {
-			if customer[p.input][at] != rows[p.input][at] {
-				active = append(active, p)
-				index = append(index, len(e.Contributions)-1)
-				break
-			}
+		if differs(p) {
+			active, index = append(active, p), append(index, i)
 		}
-	}
-	if len(active) > maxPlayers {
-		return nil, &ExplainError{c.Name, c.VersionString(), fmt.Sprintf("the customer differs from the baseline in %d features; at most %d are possible", len(active), maxPlayers)}
 	}
 	for input, base := range rows {
 		rows[input] = coalitions(base, customer[input], input, active)

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"strconv"
 	"testing"
 	"testing/synctest"
 
@@ -331,4 +332,26 @@ func TestCallScorer(t *testing.T) {
 		offered[3].Reply(messages.ScoreReply{Err: ErrClosed})
 		require.ErrorIs(t, (<-fourth).err, ErrClosed)
 	})
+}
+
+// However many features a shop defines, the contributions add up.
+func TestExplainManyExpressionFeatures(t *testing.T) {
+	c := exampleContract(t)
+	row := make([]float32, Width(Features))
+	for i := range 2 * maxPlayers {
+		name := "own_" + strconv.Itoa(i)
+		c.Expressions = append(c.Expressions, ExpressionFeature{Name: name, Expression: strconv.Itoa(i)})
+		c.Inputs[0].Features, row = append(c.Inputs[0].Features, name), append(row, 1)
+	}
+	e, err := Explain(t.Context(), withBaseline(c, 0), row, nil, model(len(row), features, func(x []float32) (sum float32) {
+		for _, v := range x {
+			sum += v
+		}
+		return sum
+	}))
+	require.NoError(t, err)
+	last := e.Contributions[len(e.Contributions)-2:]
+	require.Equal(t, []string{"own_10", otherPlayer}, []string{last[0].Feature, last[1].Feature})
+	require.InDelta(t, 1, last[0].Value, 1e-6)
+	require.InDelta(t, maxPlayers+1, last[1].Value, 1e-6)
 }

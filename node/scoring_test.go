@@ -62,6 +62,7 @@ func TestExplainAndModelInfer(t *testing.T) {
 			Value          float64
 			Baseline       float64 `json:"baseline_value"`
 			Contributions  map[string]float64
+			Reasons        []struct{ Sentence string }
 		}
 	}
 	require.Equal(t, http.StatusOK, n.get(t, customerPath("7")+"?explain=churn_risk", &got))
@@ -78,6 +79,8 @@ func TestExplainAndModelInfer(t *testing.T) {
 		require.InDelta(t, want, contribution, 1e-7, feature)
 	}
 	require.Len(t, e.Contributions, 10)
+	require.Len(t, e.Reasons, 1)
+	require.Regexp(t, `^The customer had 1 shopping day in the last 12 weeks \(typical: 1\) and 1 in the last 7 days \(typical: 3\); this .* by 2 points\.$`, e.Reasons[0].Sentence)
 
 	conn, err := grpc.NewClient(n.GRPCAddr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)

@@ -313,19 +313,28 @@ func (s *Service) Features() *expression.Features {
 }
 
 // Explain returns how much each feature contributes to a customer's score of a model, given a request
-// with the customer's row.
+// with the customer's row. It explains the row's version, such as a canary, if that serves, and else
+// the champion.
 func (s *Service) Explain(ctx context.Context, model string, row *messages.ScoreRequest) (*inference.Explanation, error) {
+	explain := func(c *inference.Contract) (*inference.Explanation, error) {
+		features, err := c.OwnRow(row)
+		if err != nil {
+			return nil, err
+		}
+		return inference.Explain(ctx, c, features, row.Sequences, s.Infer)
+	}
+	if c := s.Contract(model, row.Version); c != nil {
+		if e, err := explain(c); err == nil {
+			return e, nil
+		}
+	}
 	for retried := false; ; retried = true {
 		serving := s.Serving()
 		i := slices.IndexFunc(serving, func(c *inference.Contract) bool { return c.Name == model })
 		if i < 0 {
 			return nil, &inference.NotServingError{Model: model}
 		}
-		features, err := serving[i].OwnRow(row)
-		if err != nil {
-			return nil, err
-		}
-		e, err := inference.Explain(ctx, serving[i], features, row.Sequences, s.Infer)
+		e, err := explain(serving[i])
 		// The version may have been replaced meanwhile: then the new one is explained.
 		if _, replaced := errors.AsType[*inference.NotServingError](err); !replaced || retried {
 			return e, err

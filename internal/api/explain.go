@@ -13,6 +13,7 @@ import (
 
 	"footfall/actors"
 	"footfall/inference"
+	"footfall/internal/api/wording"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -40,9 +41,20 @@ func (s *Customers) checkExplainable(model string) error {
 	return &messages.FieldError{Field: "explain", Reason: fmt.Sprintf("no model \"%s\" serves: the serving models are %s", abbreviate(model), strings.Join(names, ", "))}
 }
 
-// explain adds to c how much each feature contributes to a model's score.
+// explain adds to c why a model gives the customer its score. Unless at is another time, it uses the
+// version and the time of the stored score, so that both have the same value.
 func (s *Customers) explain(ctx context.Context, c *footfallv1.Customer, model string, a *actors.Answer, at int64) error {
-	e, err := s.models.Explain(ctx, model, s.modelRow(a, at))
+	version := ""
+	for _, score := range a.Scores {
+		if score.Model == model && at == a.AsOf {
+			if version = score.Version; score.Time >= a.Record.LastEvent() {
+				at = min(at, score.Time)
+			}
+		}
+	}
+	row := s.modelRow(a, at)
+	row.Version = version
+	e, err := s.models.Explain(ctx, model, row)
 	var (
 		notServing *inference.NotServingError
 		cannot     *inference.ExplainError
@@ -64,6 +76,7 @@ func (s *Customers) explain(ctx context.Context, c *footfallv1.Customer, model s
 		Model: e.Model, Version: e.Version, Value: shortFloat(float32(e.Value)), BaselineValue: shortFloat(float32(e.Baseline)),
 		Contributions: make(map[string]float64, len(e.Contributions)),
 	}
+	c.Explanation.Summary, c.Explanation.Reasons = wording.Explain(e, c, s.id.Currency)
 	for _, p := range e.Contributions {
 		c.Explanation.Contributions[p.Feature] = p.Value
 	}

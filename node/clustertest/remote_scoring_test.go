@@ -61,6 +61,7 @@ outputs:
     shape: [-1, 1]
     kind: probability
 data: {source: test, digest: "sha256:`+strings.Repeat("0", 64)+`", rows: 1, days: [1, 2]}
+baseline: {`+strings.Join(behavior.FeatureNames[:10], ": 0, ")+`: 0}
 evaluation: {auc: 0.9}
 trained_with: {keras: 3.12.0, tensorflow: 2.21.0, seed: 1}
 created: 2026-01-01T00:00:00Z

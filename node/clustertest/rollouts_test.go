@@ -133,6 +133,11 @@ func TestRolloutsAreShared(t *testing.T) {
 		some := scored(t, folds)
 		return some["1"]+some["2"] == customers && some["2"] > customers/6 && some["2"] < customers*2/3
 	}, waitTimeout, 500*time.Millisecond, "the second node does not score with the canary")
+	for i := range 10 {
+		got, err := folds.GetCustomer(t.Context(), &footfallv1.GetCustomerRequest{CustomerId: customer(i), Explain: "churn_risk"})
+		require.NoError(t, err)
+		require.Equal(t, got.GetScores()[0].GetVersion(), got.GetExplanation().GetVersion(), "the customer's own version is explained")
+	}
 	first.start(t)
 	awaitStates("1 serving, 2 canary", first)
 	is := rollout(t, first)

@@ -110,6 +110,10 @@ func Example() *Fake {
 		Customer: state,
 		explanation: &footfallv1.Explanation{
 			Model: "churn_risk", Version: "3", Value: .07, BaselineValue: .13,
+			Summary: "The chance of coming back within 28 days is 93%, against 87% for a typical customer.",
+			Reasons: []*footfallv1.ExplanationReason{
+				{Topic: "recency", Contribution: -.04, Sentence: "The last order was less than a day ago (typical: 5 days); this raises the chance of coming back by 4 points."},
+			},
 			Contributions: map[string]float64{
 				"recency_days": -.04, "visit_days_28": -.025, "gap_ewma": -.0149, "visit_days_7": .02, "log_spend_28": 0, "log_spend_84": .001,
 				"visit_days_84": 0, "overdue": -.0011, "departments_28": 0, "discount_share_84": 0,

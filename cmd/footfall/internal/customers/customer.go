@@ -46,7 +46,7 @@ func NewShowCommand(app *cli.App) *cobra.Command {
   footfall customer 900 --orders                 # every order with its products, newest first
   footfall customer 900 --products               # favourites, and products no longer bought
   footfall customer 900 --history                # its events, and the state after each
-  footfall customer 900 --explain churn_risk     # how much each feature contributes to that score
+  footfall customer 900 --explain churn_risk     # why the customer has that score
   footfall customer 900 --at 2026-10-30          # as of the end of that day, with later corrections
   footfall customer 900 --wait-for b-31198570044 # after that event has been applied
   footfall customer 900 --allow-stale            # even if the owner of its shard is not available`,
@@ -57,7 +57,7 @@ func NewShowCommand(app *cli.App) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&opts.at, "at", "", "show the customer as of this `TIME`: RFC 3339, or a date for the end of that day")
 	cmd.Flags().StringVar(&opts.waitFor, "wait-for", "", "answer only after the event with this `ID` has been applied")
-	cmd.Flags().StringVar(&opts.explain, "explain", "", "show how much each feature contributes to the score of this `MODEL`")
+	cmd.Flags().StringVar(&opts.explain, "explain", "", "say in sentences why the customer has the score of this `MODEL`")
 	cmd.Flags().BoolVar(&opts.allowStale, "allow-stale", false, "accept an answer from a node that may no longer own the customer; the output says how stale it may be")
 	cmd.Flags().BoolVar(&opts.history, "history", false, "list the events of the customer with the state after each")
 	cmd.Flags().BoolVar(&opts.orders, "orders", false, "list the orders of the customer with their products")

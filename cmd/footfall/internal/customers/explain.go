@@ -16,12 +16,16 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// printExplanation lists the contribution of each feature to a score, the largest first. A bar to
-// the left lowers the score, a bar to the right raises it.
+// printExplanation prints the sentences about a score, and then the contribution of each feature, the
+// largest first. A bar to the left lowers the score, a bar to the right raises it.
 func printExplanation(app *cli.App, c *footfallv1.Customer, currency string) error {
 	e := c.GetExplanation()
 	if e == nil {
 		return nil
+	}
+	fmt.Fprintf(app.Out, "\n%s\n", text.Bold.Sprint(e.GetSummary()))
+	for _, r := range e.GetReasons() {
+		fmt.Fprintf(app.Out, "- %s\n", r.GetSentence())
 	}
 	digits, unit := 3, ""
 	if slices.ContainsFunc(c.GetScores(), func(s *footfallv1.Score) bool { return s.GetModel() == e.GetModel() && s.GetKind() == amountKind }) {

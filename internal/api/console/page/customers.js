@@ -103,8 +103,8 @@ async function customer(id, signal) {
     const [c, {entries, truncated}, {audiences}] = await Promise.all([
       call(`${address}?forecast=true`, {signal}), call(`${address}/history?limit=${limit}`, {signal}), call('v1/audiences', {signal}).catch(() => ({audiences: []})),
     ]);
-    const explained = c.scores.filter(({model, value}) => value >= 0 && value <= 1 && model !== 'customer_segmentation');
-    const explanations = await Promise.allSettled(explained.map(({model}) => call(`${address}?explain=${model}`, {signal})));
+    const explainable = c.scores.filter(({kind}) => kind !== 'segment');
+    const explanations = await Promise.allSettled(explainable.map(({model}) => call(`${address}?explain=${model}`, {signal})));
     const titles = Object.fromEntries(audiences.map(({name, title}) => [name, title || name]));
     const version = JSON.stringify([c.lifetime, entries.at(-1)?.offset]);
     await Promise.all([liked.refresh(version), bought.refresh(version)]);
@@ -164,9 +164,6 @@ function profile(c, titles, explanations) {
   // The sequence limits ages to 84 days, so older shopping days have no date.
   const days = c.sequence.filter(d => d.log_spend > 0 && d.age_days < 84).map(d => ({date: new Date(new Date(c.as_of.time) - d.age_days * 86400e3), spend: Math.expm1(d.log_spend)}));
   const names = Object.entries(c.attributes);
-  // These inputs of models have upper limits, so the reasons for a forecast show the true values.
-  const {recency_days, gap_ewma, overdue, ...features} = c.features;
-  const values = {...features, recency_days: 'never', ...c.rhythm};
   const behaviour = [
     el('section', {}, el('h2', {}, 'Audiences'), memberships(c, titles)),
     c.cart.length > 0 && el('section', {}, el('h2', {}, 'In the cart'), el('ul', {className: 'people cart'}, c.cart.map(item =>
@@ -189,7 +186,7 @@ function profile(c, titles, explanations) {
     el('div', {className: 'columns'}, c.scores.length ? el('div', {}, behaviour) : behaviour,
       c.scores.length > 0 && el('section', {}, el('h2', {}, 'Forecasts'),
         el('p', {className: 'soft'}, 'From models that learned from all customers. They can differ from the chances in audiences, which follow this customer’s own rhythm.'),
-        c.scores.filter(s => s.model !== 'customer_segmentation').map(s => forecast(s, explanations.find(e => e?.model === s.model), values)))),
+        c.scores.filter(s => s.model !== 'customer_segmentation').map(s => forecast(s, explanations.find(e => e?.model === s.model))))),
     names.length > 0 && el('section', {}, el('h2', {}, 'Profile'), el('dl', {className: 'pairs'}, names.flatMap(([name, value]) => [el('dt', {}, name.replaceAll('_', ' ')), el('dd', {}, value)]))),
   ].filter(Boolean);
 }
@@ -207,20 +204,16 @@ function memberships(c, titles) {
     el('span', {className: 'why'}, reasonsThen(m))))), next);
 }
 
-// latest names the inputs of models that are shown without a value.
-const latest = {age_days: 'Dates of the latest orders', gap_days: 'Gaps between orders', gap_ewma: 'Gaps between orders', log_spend: 'Order values', departments: 'Departments', discount_share: 'Discounts', sequence: 'Latest orders'};
-
-// forecast shows a score, and how much each feature adds to it or takes from it.
-function forecast({model, value, version, kind}, explanation, features) {
-  const amount = kind === 'amount', shown = amount ? money : share;
-  const strongest = Object.entries(explanation?.contributions ?? {}).toSorted(([, a], [, b]) => Math.abs(b) - Math.abs(a)).filter(([, part]) => Math.abs(part) >= .005).slice(0, 5);
-  const max = Math.max(...strongest.map(([, part]) => Math.abs(part)));
-  const points = part => `${part < 0 ? '−' : '+'}${amount ? money(Math.abs(part)) : Math.round(Math.abs(part) * 100)}`;
+// forecast shows a score, and the sentences that explain it.
+function forecast({model, value, version, kind}, explanation) {
+  const amount = kind === 'amount';
   return el('div', {className: 'forecast'},
-    el('h3', {title: `Version ${version}`}, title(model), el('b', {}, shown(value))), !amount && meter(value),
-    strongest.length > 0 && el('table', {}, el('caption', {}, `Why ${shown(value)}, ${amount ? '' : 'in points '}above or below ${shown(explanation.baseline_value)}`),
-      el('tbody', {}, strongest.map(([name, part]) => el('tr', {},
-        el('th', {scope: 'row'}, name in features && phrase(name, features[name]) || latest[name] || title(name)), el('td', {}, meter(Math.abs(part) / max, part < 0 ? 'less' : '')), el('td', {className: 'n'}, points(part)))))));
+    el('h3', {title: `Version ${version}`}, title(model), el('b', {}, (amount ? money : share)(value))), !amount && meter(value), explained(explanation));
+}
+
+// explained shows the summary of an explanation and its three main reasons.
+function explained(explanation) {
+  return explanation && [el('p', {className: 'soft'}, explanation.summary), el('ul', {}, explanation.reasons.slice(0, 3).map(({sentence}) => el('li', {}, sentence)))];
 }
 
 const kinds = {

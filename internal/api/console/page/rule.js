@@ -34,7 +34,7 @@ const phrases = {
   gap_before_last: v => `${plural(v, 'day')} between the last two orders`,
   new_departments: v => plural(v, 'new department'),
   cart_items: v => `${plural(v, 'product')} in the cart`,
-  // Inputs of models, which appear in the reasons for a forecast.
+  // Inputs of models.
   log_away: v => last('order', v === 'never' ? v : Math.expm1(v)),
   log_known: v => `customer for ${span(Math.expm1(v) * 86400)}`,
   log_shopping_days: v => `${plural(Math.round(Math.expm1(v)), 'shopping day')} so far`,
