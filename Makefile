@@ -99,7 +99,7 @@ lab: setup ## install JupyterLab, Matplotlib, MLflow and DVC into .tools/lab
 	@tools/scripts/python-tools.sh lab
 
 .PHONY: notebooks
-notebooks: build lab ## execute training/notebooks against the demo, or against the node in FOOTFALL_NODE
+notebooks: build lab ## execute training/notebooks against the demo, or against the node in FOOTFALL_URL and FOOTFALL_NODE
 	@TF_CPP_MIN_LOG_LEVEL=2 .tools/lab/bin/python training/notebooks/run.py
 
 # The CI stages for models, in order, after test-python. Jenkinsfile, .gitlab-ci.yml and
@@ -230,6 +230,11 @@ fuzz: setup
 oip-client: setup
 	@tools/scripts/python-tools.sh oip-client
 
+# Installs the Python client with pip into an environment without TensorFlow, for its slow tests.
+.PHONY: python-client
+python-client: setup
+	@tools/scripts/python-tools.sh client
+
 # Installs the SDKs of Segment, RudderStack and Snowplow for Python and Node.js, for a test.
 .PHONY: tracker-sdks
 tracker-sdks: setup
@@ -253,13 +258,13 @@ lint: setup linters ## run the linters, which also check the import directions b
 	@.venv/bin/buf lint
 	@actionlint .github/workflows/*.yml
 	@.venv/bin/check-jsonschema --quiet --builtin-schema vendor.gitlab-ci --data-transform gitlab-ci .gitlab-ci.yml
-	@.venv/bin/ruff check training
+	@.venv/bin/ruff check training python
 
 .PHONY: fmt
 fmt: setup linters ## format Go, protobuf and Python
 	@golangci-lint fmt ./...
 	@.venv/bin/buf format --write
-	@.venv/bin/ruff format training
+	@.venv/bin/ruff format training python
 
 # The other tools are in .venv (training/requirements-common.in) or in go.mod (go tool).
 .PHONY: linters
@@ -272,6 +277,7 @@ generate: setup ## generate code from messages/proto, the dashboards, and docs/r
 	@$(WITH_ENV) tools/scripts/generate.sh
 	@$(WITH_ENV) go run ./deploy/grafana/generate
 	@$(WITH_ENV) go test ./docs -run TestReference -rewrite
+	@$(WITH_ENV) go test ./python -run TestViews -rewrite
 
 .PHONY: generate-check
 generate-check: setup

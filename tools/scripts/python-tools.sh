@@ -4,7 +4,8 @@
 #	tools/scripts/python-tools.sh oip-client    Triton's client of the Open Inference Protocol
 #	tools/scripts/python-tools.sh trackers      SDKs of trackers, which make tracker-sdks installs
 #	tools/scripts/python-tools.sh spark         PySpark, which needs Java, too
-#	tools/scripts/python-tools.sh lab           JupyterLab, Matplotlib, MLflow and DVC; this environment also sees the packages of .venv
+#	tools/scripts/python-tools.sh client        the Python client, its dependencies, mypy and pytest
+#	tools/scripts/python-tools.sh lab           JupyterLab, Matplotlib, MLflow and DVC; it also sees the packages of .venv and of the checkout
 set -euo pipefail
 # shellcheck source=tools/scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -14,11 +15,12 @@ name=${1-}
 case $name in
 oip-client) title="a client of the Open Inference Protocol (60 MB" lock=training/requirements-oip.txt build=() ;;
 trackers) title="SDKs of trackers for Python (20 MB" lock=training/requirements-trackers.txt build=() ;;
+client) title="the dependencies of the Python client (150 MB" lock=training/requirements-client.txt build=() ;;
 # There is no wheel of PySpark.
 spark) title="PySpark (450 MB" lock=training/requirements-spark.txt build=(--no-binary=pyspark) ;;
 # There is no wheel of antlr4-python3-runtime.
 lab) title="JupyterLab, Matplotlib, MLflow and DVC (500 MB" lock=training/requirements-lab.txt build=(--no-binary=antlr4-python3-runtime) ;;
-*) die "tools/scripts/python-tools.sh: ${name:-no name} is unknown: use oip-client, trackers, spark or lab" ;;
+*) die "tools/scripts/python-tools.sh: ${name:-no name} is unknown: use oip-client, trackers, client, spark or lab" ;;
 esac
 dir=.tools/$name
 
@@ -29,7 +31,15 @@ install() {
 	.venv/bin/python -m pip --python "$dir/bin/python" install --quiet --disable-pip-version-check --no-input \
 		--require-hashes --only-binary=:all: "${build[@]}" --no-deps --requirement "$lock" >&2 ||
 		die "pip could not install $lock (see above): check the network and the disk, then run the same command again"
-	[ "$name" != lab ] || .venv/bin/python -c 'import sysconfig; print(sysconfig.get_path("purelib"))' >"$(echo "$dir"/lib/python*/site-packages)/venv.pth"
 }
 
 install_once "$dir" "$lock" bin/python
+
+case $name in
+# pip also checks that the environment meets the client's dependencies.
+client) .venv/bin/python -m pip --python "$dir/bin/python" install --quiet --disable-pip-version-check --no-index --no-build-isolation ./python >&2 ;;
+lab)
+	shared=$(.venv/bin/python -c 'import sysconfig; print(sysconfig.get_path("purelib"))')
+	printf '%s\n' "$shared" "$root/python/src" "$root" >"$(echo "$dir"/lib/python*/site-packages)/venv.pth"
+	;;
+esac

@@ -28,6 +28,7 @@ docs       | ./docs/...                               | examples, recipes, and t
 gameday    |                                          | the game day against a cluster
 grafana    | ./deploy/grafana/...                     | every dashboard query against a cluster
 deploy     |                                          | a release, and the chart in a Kubernetes API server
+python     | ./python                                 | the installed Python client: its types, TLS, an object store and its guide
 notebooks  |                                          | every notebook against the demo
 bench      | ./tools/bench                            | a small run of every benchmark
 race       |                                          | the quick tests of actors, stores, inference and API with the race detector
@@ -60,6 +61,7 @@ run_suite() {
 	docs) tools/scripts/servers.sh maven && go_test -skip TestGameDay $(column 2 docs) ;;
 	gameday) go_test -run TestGameDay ./docs ;;
 	deploy) make test-deploy ;;
+	python) make python-client && tools/scripts/conda.sh seaweedfs && go_test $(column 2 python) ;;
 	notebooks) make notebooks ;;
 	# The packages with goroutines of their own. The race detector cannot check TensorFlow's C code.
 	race) FOOTFALL_HEAVY='' go_test -race ./actors ./actors/{audiences/registry,limiter,telemetry} ./cluster ./client ./store/... \
