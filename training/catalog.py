@@ -51,6 +51,7 @@ def fit(model: Model, train: Table, validate: Table, folder: Path, seed: int) ->
     network = networks.forecast(tensors)
     if model.kind == "amount":
         rows = (tensors, np.log1p(labels)), (held_out, np.log1p(labels_held_out))
+        networks.start_at(network, float(np.median(rows[0][1])))
         # The median of the logarithms is the logarithm of the median amount; the mean is not.
         facts = {"epochs": networks.fit(network, model.schedule, *rows, seed, loss="mean_absolute_error")}
         network = networks.amounts(network)

@@ -108,6 +108,11 @@ def extrapolate(
     return keras.Model(logits.input, keras.layers.Add(name="extrapolated")([logits.output, x]))
 
 
+def start_at(network: keras.Model, value: float) -> None:
+    """Makes an unfitted network answer about a value. A small shop has too few steps of fitting to get there from 0."""
+    network.get_layer("logit").bias.assign([value])
+
+
 def fit(
     network: keras.Model,
     schedule: Schedule,

@@ -79,7 +79,7 @@ def split(table: Table, model: Model, options: Splits) -> Split:
         needed = WARM_UP + 7 * MIN_WEEKS + days + 7 * options.test_weeks + days
         enough = len(np.unique(table.day[learn] // 7)) >= MIN_WEEKS
     if not enough:
-        shorter = ", or set shorter horizons (forecasts.cycle_days, forecasts.horizon_days)" * (days > MAX_GAP)
+        shorter = ", or set shorter horizons (forecasts.cycle_days, forecasts.horizon_days)" if days > MAX_GAP else ""
         raise TableError(
             f"{end} days are too few for {label}, which is known after {days} days: "
             f"training needs {needed} days of history; import older orders or wait until {table.date(needed)}{shorter}"

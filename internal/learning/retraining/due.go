@@ -24,12 +24,11 @@ const (
 )
 
 const (
-	// minHistoryDays is the history needed to learn a one-week prediction. Any prediction
-	// needs its period and minLearningDays before it. Long horizons and small shops need more, so a
-	// failed training for a missing model or period is retried when the history has grown by the
-	// factor growth.
-	minLearningDays = 56
+	// A first training needs minHistoryDays, and minLearningDays more than the short horizon. Long
+	// horizons and small shops need more, so a failed training for a missing model or period is
+	// retried when the history has grown by the factor growth.
 	minHistoryDays  = 98
+	minLearningDays = 56
 	growth          = 1.45
 	// minFindingDays is how long a finding must persist before it triggers a training.
 	minFindingDays = 7
