@@ -74,6 +74,7 @@ func checkView(t *testing.T, h History) {
 			rhythm.Longer += uint32(bit(gap >= 9, 1))
 			rhythm.Within7 += uint32(bit(gap >= 9 && gap <= 9+7, 1))
 			rhythm.Within28 += uint32(bit(gap >= 9 && gap <= 9+28, 1))
+			rhythm.Within182 += uint32(bit(gap >= 9 && gap <= 9+182, 1))
 		}
 		require.Equal(t, rhythm, v.Rhythm(days[n-1]+9))
 	}
